@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/server/internal/base/quota"
 	"github.com/sealane/sealane/server/internal/listener/frontend"
 	"github.com/sealane/sealane/server/internal/listener/scrape"
@@ -46,7 +47,7 @@ func (n *Node) assemble() {
 		publish := func(ctx context.Context, namespace, name string, c *shard.Publish) (string, error) {
 			return n.ingest.Publisher().Append(ctx, namespace, name, c)
 		}
-		n.outbound = outbound.New(n.cfg, n.log, n.proc.Descriptors, n.tracer, publish)
+		n.outbound = outbound.New(n.proc, n.tracer, publish)
 		carrier = n.outbound
 	}
 	n.inspector, _ = carrier.(destinationapi.Inspector)
@@ -95,19 +96,19 @@ func (n *Node) assemble() {
 		Access:  n.security.Access,
 	})
 	n.surveyor = survey.New(n.proc, n.peers, n.groups, n.monitor)
-	n.ingest = ingest.New(n.cfg, n.metrics, n.tracer, n.groups, n.definitions, n.reader, n.upgrader, n.refusing)
-	n.relay = relay.New(n.log, n.cfg.NodeID, n.groups, n.definitions)
+	n.ingest = ingest.New(n.proc, n.metrics, n.tracer, n.groups, n.definitions, n.reader, n.upgrader, n.refusing)
+	n.relay = relay.New(n.proc, n.groups, n.definitions)
 	n.installer.Refused = n.relay.QuotaRefused
 	n.scrubber = scrub.New(n.proc, n.store, n.groups)
 	n.backups = autobackup.New(n.proc, n.peers, n.groups)
-	n.metrics.Registry.MustRegister(n.backups, n.proc.Descriptors.Metric())
+	n.metrics.Registry.MustRegister(n.backups, n.proc.Descriptors.Metric(), n.proc.BugMetric())
 	n.metrics.Registry.MustRegister(n.relay.Metrics()...)
-	n.metrics.Registry.MustRegister(&streams.Collector{
+	n.metrics.Registry.MustRegister(n.proc.ConfineScrapes(&streams.Collector{
 		Groups: n.groups, Definitions: n.definitions, Reader: n.reader,
-		Go: n.proc.Background.Go, Running: n.proc.Running,
-	})
+		Go: n.proc.GoForCall, Running: n.proc.Running,
+	}))
 	n.meter = usage.NewMeter(n.groups, n.reader)
-	n.intake = quota.New(n.proc.Running, quota.Cluster{
+	n.intake = quota.New(bug.WithHandler(n.proc.Running, n.proc.Bugs), quota.Cluster{
 		Namespace:   n.security.Namespaces.ReadNamespace,
 		StoredBytes: n.meter.StoredBytes,
 		Share:       n.peers.ShareIntake,
@@ -115,8 +116,10 @@ func (n *Node) assemble() {
 		Refused:     n.relay.QuotaRefused,
 	})
 	n.ingest.UseQuotas(n.intake)
-	n.metrics.Registry.MustRegister(usage.NewCollector(n.proc, n.space, n.meter))
-	n.metrics.Registry.MustRegister(scrape.New(n.proc, n.store, n.security, n.peers, n.groups, n.surveyor))
+	n.metrics.Registry.MustRegister(
+		n.proc.ConfineScrapes(usage.NewCollector(n.proc, n.space, n.meter)),
+		n.proc.ConfineScrapes(scrape.New(n.proc, n.store, n.security, n.peers, n.groups, n.surveyor)),
+	)
 }
 
 // startServices creates the gRPC services of the public API, and starts their background work.

@@ -86,6 +86,12 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}: the replicas of a group differ, and no majority says which is right."
           description: They keep serving. Start any node that is down, or choose one with `sealane cluster repair --from`, as docs/operating/cluster.md says.
+      - alert: SealaneInternalError
+        expr: max by (job, cluster_id, node) (sealane:finding{kind="internal_error"})
+        labels: {severity: page}
+        annotations:
+          summary: "Cluster {{ $labels.cluster_id }}: node {{ $labels.node }} has met a bug."
+          description: "The node goes on, but some deliveries may not. It logs \"an internal error was confined\" with the stack."
       - alert: SealaneReplicaBehind
         expr: max by (job, cluster_id, node) (sealane:finding{kind="replica_behind"})
         for: 10m
@@ -160,6 +166,7 @@ groups:
         expr: |
           max by (job, cluster_id, kind, node) (sealane:finding{
             severity="problem",
+            kind!="internal_error",
             kind!~"no_leader|shard_failed|no_majority|node_unreachable|peer_port_closed|cannot_dial_peers|large_packets_lost",
             kind!~"too_few_copies|voters_missing|replica_quarantined|replicas_differ|replica_behind|storage_damaged|entries_given_up",
             kind!~"clock_wrong|disk_low|disk_frozen|replica_stopped|certificate_invalid|cluster_key_missing|log_time_ahead"

@@ -382,6 +382,7 @@ tests:
       - {series: 'sealane_finding{instance="a1",kind="large_packets_lost",node="n3",severity="problem"}', values: '1x65 stale'}
       - {series: 'sealane_finding{instance="a1",kind="too_few_copies",severity="problem"}', values: '1x65 stale'}
       - {series: 'sealane_finding{instance="a1",kind="replica_quarantined",node="n2",severity="problem"}', values: '1x65 stale'}
+      - {series: 'sealane_finding{instance="a1",kind="internal_error",node="n2",severity="problem"}', values: '1x65 stale'}
       - {series: 'sealane_finding{instance="a1",kind="replicas_differ",severity="problem"}', values: '1x65 stale'}
       - {series: 'sealane_finding{instance="a1",kind="replica_behind",node="n2",severity="problem"}', values: '1x65 stale'}
       - {series: 'sealane_finding{instance="a1",kind="storage_damaged",node="n2",severity="problem"}', values: '1x65 stale'}
@@ -411,6 +412,7 @@ tests:
           - {labels: '{alertname="SealaneReplicaQuarantined",cluster_id="a",node="n2"}', value: 1}
           - {labels: '{alertname="SealaneReplicasDifferWithoutMajority",cluster_id="a"}', value: 1}
           - {labels: '{alertname="SealaneReplicaBehind",cluster_id="a",node="n2"}', value: 1}
+          - {labels: '{alertname="SealaneInternalError",cluster_id="a",node="n2"}', value: 1}
           - {labels: '{alertname="SealaneRefillNotFinished",cluster_id="a",node="n2"}', value: 1}
           - {labels: '{alertname="SealaneClockNotTrusted",cluster_id="a",node="n2"}', value: 1}
           - {labels: '{alertname="SealaneDiskLow",cluster_id="a",node="n2"}', value: 1}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/bug"
 )
 
 // recheckEvery is the interval at which the credential of an open stream is checked, in addition to the check for each
@@ -19,15 +20,15 @@ func (c *Caller) WhileValid(ctx context.Context, stream func(context.Context) er
 		return stream(ctx)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	done := make(chan struct{})
+	var checking bug.Group
 	defer func() {
 		cancel(nil)
-		<-done // the check must not read the store after the node has closed it
+		checking.Wait() // the check must not read the store after the node has closed it
 	}()
-	go func() {
-		defer close(done)
+	checking.Go(func() {
+		defer cancel(nil) // a stream must not outlive a check that has panicked
 		cancel(c.awaitEnd(ctx))
-	}()
+	})
 	err := stream(ctx)
 	if cause := context.Cause(ctx); Ended(cause) {
 		return cause

@@ -41,6 +41,7 @@ const (
 	StorageDamaged     Kind = "storage_damaged"
 	EntriesGivenUp     Kind = "entries_given_up"
 	AuditFailing       Kind = "audit_failing"
+	InternalError      Kind = "internal_error"
 )
 
 // Problems for which no single node is at fault.
@@ -174,6 +175,10 @@ var Rules = map[Kind]Rule{
 	AuditFailing: {
 		Next: "free or replace the volume of --audit-log; " +
 			"the node writes on by itself, and records how many lines it lost",
+	},
+	InternalError: {
+		Next: "report the stack in its log, which also names the work; " +
+			"`sealane lane pause NAME --reason TEXT` stops a destination that sets the bug off",
 	},
 
 	LinkBroken: {

@@ -33,6 +33,9 @@ type Process struct {
 	// Descriptors is the division of the limit of open files.
 	Descriptors *descriptors.Budget
 	Planted     bug.Planted // set only by tests
+	// Bugs logs and counts the errors that are confined to a piece of work, and ends the node for the others.
+	Bugs     bug.Handler
+	confined *bugRecord
 
 	// Set when the store is opened, before any component exists.
 	Boot     uint64
@@ -62,6 +65,8 @@ func New(cfg *config.Config, log *slog.Logger, version string) *Process {
 	p.Memory = memory.NewNode(memory.NewPlan(cfg))
 	p.Descriptors = descriptors.Divide(descriptors.Limit(), log)
 	p.Planted = bug.Planted(cmp.Or(cfg.Seams.Bug, fault.Bug()))
+	p.Bugs = p.confine
+	p.confined = newBugRecord()
 	p.Running, p.Stop = context.WithCancel(context.Background())
 	return p
 }

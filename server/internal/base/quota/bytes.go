@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/bug"
 )
 
 const (
@@ -65,7 +66,9 @@ func (in *Intake) measureIfDue(namespace string, b *storedBytes, now time.Time) 
 		defer close(running)
 		ctx, cancel := context.WithTimeout(in.ctx, measureLimit)
 		defer cancel()
-		bytes, err := in.cluster.StoredBytes(ctx, namespace)
+		var bytes uint64
+		err := bug.ErrConfined
+		bug.HandlerOf(ctx).Run(bug.Call, func() { bytes, err = in.cluster.StoredBytes(ctx, namespace) })
 		in.mu.Lock()
 		defer in.mu.Unlock()
 		b.at = time.Now()

@@ -2,10 +2,9 @@ package wait
 
 import (
 	"cmp"
-	"fmt"
-	"runtime/debug"
-	"sync"
 	"sync/atomic"
+
+	"github.com/sealane/sealane/internal/bug"
 )
 
 // AtOnce bounds the visits of one call of Each that run at the same time.
@@ -22,16 +21,9 @@ func Each[T any](items []T, visit func(i int, item T) error) error {
 	errs := make([]error, len(items))
 	var taken atomic.Int64
 	var failed atomic.Bool
-	var panicked atomic.Pointer[string]
-	var workers sync.WaitGroup
+	var workers bug.Group
 	for range min(len(items), AtOnce) {
 		workers.Go(func() {
-			defer func() {
-				if value := recover(); value != nil {
-					failed.Store(true)
-					panicked.Store(new(fmt.Sprintf("%v\n\n%s", value, debug.Stack())))
-				}
-			}()
 			for !failed.Load() {
 				i := int(taken.Add(1)) - 1
 				if i >= len(items) {
@@ -44,8 +36,5 @@ func Each[T any](items []T, visit func(i int, item T) error) error {
 		})
 	}
 	workers.Wait()
-	if text := panicked.Load(); text != nil {
-		panic(*text)
-	}
 	return cmp.Or(errs...)
 }

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"runtime/debug"
 	"strconv"
 	"strings"
 
@@ -19,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/config"
@@ -155,18 +155,11 @@ func (g *gateway) recoverAndLimit(next http.Handler) http.Handler {
 		// error response.
 		r = r.WithContext(&out.ctx)
 		r.Body = body
-		defer func() {
-			p := recover()
-			if p == http.ErrAbortHandler { // the documented way to cut a connection
-				panic(p)
-			}
-			if p != nil {
-				g.log(r, http.StatusInternalServerError, fmt.Errorf("panic: %v\n%s", p, debug.Stack()))
-				g.fail(out, r, errors.New("a handler panicked"))
-			}
-			g.guard.metrics.Calls.WithLabelValues("http", cmp.Or(r.Pattern, "none"), strconv.Itoa(out.code)).Inc()
-		}()
-		next.ServeHTTP(out, r)
+		if p := g.guard.bugs.Catch(func() { next.ServeHTTP(out, r) }); p != nil {
+			g.guard.bugs.Report(bug.Call, p, "door", "http", "method", cmp.Or(g.routes.method(r), r.Pattern))
+			g.failCall(out, r, bug.ErrConfined, false)
+		}
+		g.guard.metrics.Calls.WithLabelValues("http", cmp.Or(r.Pattern, "none"), strconv.Itoa(out.code)).Inc()
 	})
 }
 
@@ -188,7 +181,7 @@ func (r *recorder) Unwrap() http.ResponseWriter { return r.ResponseWriter }
 // log logs a failed call: as an error if the node is at fault (status 500), and otherwise at debug level.
 func (g *gateway) log(r *http.Request, code int, err error) {
 	level := slog.LevelDebug
-	if code == http.StatusInternalServerError {
+	if code == http.StatusInternalServerError && !errors.Is(err, bug.ErrConfined) { // a panic has its own line
 		level = slog.LevelError
 	}
 	g.guard.log.Log(r.Context(), level, "a call failed", "door", "http", "call", r.Pattern, "code", code, "error", err)

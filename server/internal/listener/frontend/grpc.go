@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"runtime/debug"
 	"time"
 
 	"google.golang.org/grpc"
@@ -17,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
@@ -123,6 +123,7 @@ func newGRPC(guard *guard, s *Services) (*grpc.Server, *readiness) {
 // metrics, and logs the node's own failures.
 type guard struct {
 	log      *slog.Logger
+	bugs     bug.Handler
 	metrics  *metrics.Metrics
 	security *auth.Security
 	portal   *portal.Service
@@ -171,7 +172,7 @@ func (g *guard) unaryHandler(m grpc.MethodDesc) grpc.StreamHandler {
 // unary always fails. Every unary call is registered through unaryAsStreams, so a call that arrives here has bypassed
 // the access rules.
 func (g *guard) unary(_ context.Context, _ any, info *grpc.UnaryServerInfo, _ grpc.UnaryHandler) (any, error) {
-	return nil, g.done("grpc", info.FullMethod, nil,
+	return nil, g.done("grpc", info.FullMethod,
 		apierr.Response(fmt.Errorf("%w: %s has no guard", access.ErrRole, info.FullMethod)))
 }
 
@@ -196,10 +197,16 @@ func (g *guard) authorized(
 func (g *guard) stream(
 	srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler,
 ) (err error) {
-	defer func() {
-		err = g.done("grpc", info.FullMethod, recover(), err)
-		err = apierr.FitTrailers(err)
-	}()
+	if p := g.bugs.Catch(func() { err = g.serve(srv, stream, info, handler) }); p != nil {
+		g.bugs.Report(bug.Call, p, "door", "grpc", "method", info.FullMethod)
+		err = failed(info.FullMethod, bug.ErrConfined, false)
+	}
+	return apierr.FitTrailers(g.done("grpc", info.FullMethod, err))
+}
+
+func (g *guard) serve(
+	srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler,
+) error {
 	caller, err := g.security.AdmitGRPC(stream.Context(), info.FullMethod)
 	if err != nil {
 		g.auditRefusal(stream.Context(), caller, info.FullMethod, err)
@@ -225,7 +232,7 @@ func (g *guard) stream(
 	if g.security.Audit.Covers(info.FullMethod) {
 		stream = auditedStream{stream, call}
 	}
-	err = caller.WhileValid(stream.Context(), serve)
+	err = caller.WhileValid(bug.WithHandler(stream.Context(), g.bugs), serve)
 	call.ended(err)
 	if access.Ended(err) {
 		return apierr.Response(err)
@@ -235,9 +242,12 @@ func (g *guard) stream(
 
 // refused converts the refusal of a call to a gRPC error. For a submit or publish, the error says that the message was
 // certainly not accepted.
-func refused(method string, err error) error {
+func refused(method string, err error) error { return failed(method, err, true) }
+
+// failed converts an error to a gRPC error. certain means that a submit or publish has not been proposed.
+func failed(method string, err error, certain bool) error {
 	if isWriteMethod(method) {
-		return apierr.WithStatus(err, apierr.SubmitStatus(err, true))
+		return apierr.WithStatus(err, apierr.SubmitStatus(err, certain))
 	}
 	return apierr.Response(err)
 }
@@ -276,18 +286,13 @@ func (s *admitted) SendMsg(m any) error {
 	return s.ServerStream.SendMsg(m)
 }
 
-// done counts a finished call, turns a panic into an error, and logs failures. Payloads and headers are never logged.
-func (g *guard) done(protocol, method string, panicked any, err error) error {
-	if panicked != nil {
-		g.log.Error("a call panicked", "door", protocol, "method", method, "panic", fmt.Sprint(panicked),
-			"stack", string(debug.Stack()))
-		err = apierr.Response(errors.New("a handler panicked"))
-	}
+// done counts a finished call, and logs failures. Payloads and headers are never logged.
+func (g *guard) done(protocol, method string, err error) error {
 	code := status.Code(err)
 	g.metrics.Calls.WithLabelValues(protocol, method, code.String()).Inc()
 	switch code {
 	case codes.Internal, codes.Unknown, codes.DataLoss:
-		if panicked == nil {
+		if !errors.Is(err, bug.ErrConfined) { // a panic has its own line, whose rate is limited
 			g.log.Error("a call failed", "door", protocol, "method", method, "code", code.String(), "error", err)
 		}
 	case codes.OK:

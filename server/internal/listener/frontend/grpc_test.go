@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/base/config"
@@ -43,6 +44,7 @@ func TestGuard(t *testing.T) {
 			m := &metrics.Metrics{}
 			m.Register(prometheus.NewRegistry())
 			g := &guard{log: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError})), metrics: m, security: &auth.Security{}}
+			g.bugs = func(work string, err error, attrs ...any) { bug.Log(g.log, work, err, attrs...) }
 			const method = sealanev1.ClusterService_GetCluster_FullMethodName
 			call := &admitted{ctx: t.Context()}
 			err := g.stream(nil, call, &grpc.StreamServerInfo{FullMethod: method}, func(any, grpc.ServerStream) error { return c.handler() })

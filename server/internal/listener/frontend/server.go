@@ -75,6 +75,7 @@ func Start(proc *process.Process, sec *auth.Security, m *metrics.Metrics, bound 
 	d := &Server{proc: proc, bound: bound}
 	d.guard = &guard{
 		log:             proc.Log,
+		bugs:            proc.Bugs,
 		metrics:         m,
 		security:        sec,
 		clients:         proc.Descriptors.Clients,

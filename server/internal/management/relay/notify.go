@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/replica/group"
@@ -44,8 +44,15 @@ type notifier struct {
 // startNotifying starts the task that publishes a shard's notifications. The caller must hold r.mu.
 func (r *Runner) startNotifying(l *leadership) {
 	log := func() *slog.Logger { return r.log.With("shard", l.shard.Number) }
-	l.notifying = task{ctx: l.ctx, pool: &r.notifiers, step: l.whileLeading(notifier{l, r}.step), log: log}
+	l.notifying = task{ctx: l.ctx, pool: &r.notifiers, step: l.whileLeading(notifier{l, r}.confinedStep), log: log}
 	l.notifying.wake()
+}
+
+func (n notifier) confinedStep(ctx context.Context) (idle time.Duration, err error) {
+	if n.runner.bugs.Run(bug.Relay, func() { idle, err = n.step(ctx) }) != nil {
+		return 0, bug.ErrConfined
+	}
+	return idle, err
 }
 
 func (n notifier) step(ctx context.Context) (time.Duration, error) {
@@ -62,7 +69,7 @@ func (n notifier) step(ctx context.Context) (time.Duration, error) {
 	// that fails, they go to the streams that this node knows.
 	stale := n.runner.groups.Control.Refresh(ctx)
 	errs := make([]error, len(due))
-	var serving sync.WaitGroup
+	var serving bug.Group
 	for i, id := range due {
 		serving.Go(func() { errs[i] = n.serve(ctx, id, now, stale) })
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 )
 
@@ -81,9 +82,9 @@ func (r *Runner) NotifyPlatform(ctx context.Context, wake <-chan struct{}) {
 		case <-ctx.Done():
 			return
 		case <-wake:
-			err = r.publishChanges(ctx)
+			r.bugs.Run(bug.Relay, func() { err = r.publishChanges(ctx) })
 		case n := <-r.refusals.waiting:
-			err = r.publishRefusal(ctx, n)
+			r.bugs.Run(bug.Relay, func() { err = r.publishRefusal(ctx, n) })
 		}
 		if err != nil && ctx.Err() == nil {
 			r.log.Debug("a notification for the platform was not taken", "error", err)

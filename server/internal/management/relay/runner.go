@@ -12,7 +12,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sealane/sealane/internal/backoff"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/server/internal/base/process"
 	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/server/internal/replica/group"
@@ -33,6 +36,8 @@ const (
 // Runner keeps a worker for each partition that this node leads.
 type Runner struct {
 	log         *slog.Logger
+	bugs        bug.Handler
+	planted     bug.Planted
 	node        string // this node's ID
 	groups      *group.Set
 	definitions *definitions.Cache
@@ -61,9 +66,10 @@ type leadership struct {
 func (l *leadership) current() bool { return l.ctx.Err() == nil && l.shard.Ref.Term.Load() == l.term }
 
 // New returns a runner. It does nothing until Run.
-func New(log *slog.Logger, node string, groups *group.Set, defs *definitions.Cache) *Runner {
+func New(proc *process.Process, groups *group.Set, defs *definitions.Cache) *Runner {
 	return &Runner{
-		log: log, node: node, groups: groups, definitions: defs,
+		log: proc.Log, bugs: proc.Bugs, planted: proc.Planted, node: proc.Config.NodeID,
+		groups: groups, definitions: defs,
 		wake: make(chan struct{}, 1), starting: make(chan struct{}, maxStarting), led: map[uint16]*leadership{},
 		refusals: refusals{waiting: make(chan notification, refusalsWaiting)},
 	}
@@ -162,11 +168,7 @@ func (r *Runner) end(l *leadership) {
 // begin starts a worker for each partition in which an earlier leader may have left work, maxStarting tasks at a time.
 // A partition that changes in the meantime gets its worker from Changed at once.
 func (r *Runner) begin(l *leadership) {
-	parts, err := usedPartitions(l.replica.Reader())
-	for err != nil && wait.Idle(l.ctx, nil, group.FollowEvery) && l.current() {
-		r.log.Warn("partitions could not be listed; trying again", "shard", l.shard.Number, "error", err)
-		parts, err = usedPartitions(l.replica.Reader())
-	}
+	parts := r.listPartitions(l)
 	var added []*usedPartition
 	for _, p := range parts {
 		p.worker = r.add(l, p.Part)
@@ -181,6 +183,18 @@ func (r *Runner) begin(l *leadership) {
 	r.beginTrimming(l, added)
 }
 
+// listPartitions repeats usedPartitions until it succeeds or the term ends.
+func (r *Runner) listPartitions(l *leadership) (parts []*usedPartition) {
+	for pause := group.FollowEvery; ; pause = backoff.Next(pause, group.FollowEvery, maxPanicPause) {
+		err := bug.ErrConfined
+		r.bugs.Run(bug.Relay, func() { parts, err = usedPartitions(l.replica.Reader()) })
+		if err == nil || !wait.Idle(l.ctx, nil, pause) || !l.current() {
+			return parts
+		}
+		r.log.Warn("partitions could not be listed; trying again", "shard", l.shard.Number, "error", err)
+	}
+}
+
 // beginTrimming starts the trimming tasks of a new term: at once where a deletion or a publisher may be waiting, and
 // elsewhere a few at a time. A change in a partition starts its task before its turn.
 func (r *Runner) beginTrimming(l *leadership, parts []*usedPartition) {
@@ -190,7 +204,10 @@ func (r *Runner) beginTrimming(l *leadership, parts []*usedPartition) {
 			return
 		}
 		// After an error the task starts at once, and reports the error if it persists.
-		if urgent, err := needsRoom(l.replica.Reader(), p.Part, p.bytes); err != nil || urgent || p.deleted {
+		var urgent bool
+		err := bug.ErrConfined
+		r.bugs.Run(bug.Relay, func() { urgent, err = needsRoom(l.replica.Reader(), p.Part, p.bytes) })
+		if err != nil || urgent || p.deleted {
 			r.start(l, &p.worker.trimming)
 		} else {
 			later = append(later, &p.worker.trimming)

@@ -12,6 +12,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/internal/backoff"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/base/apierr"
@@ -58,6 +59,7 @@ type batch struct {
 }
 
 func (f *fanOut) enqueue(s *subscriber, e *shard.StreamEntry) {
+	f.runner.planted.Panic(bug.RelayPanic, e.Payload)
 	s.queue = append(s.queue, e)
 	f.queued++
 	f.offerTurn(s)

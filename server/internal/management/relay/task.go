@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"math"
 	"sync"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/backoff"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/server/internal/base/wait"
 )
 
@@ -20,6 +22,8 @@ const (
 	longestWait = 500 * time.Millisecond
 	// restartPause is the first wait of a task whose step has failed.
 	restartPause = 200 * time.Millisecond
+	// maxPanicPause is the longest wait of a task whose steps keep panicking.
+	maxPanicPause = 30 * time.Second
 )
 
 // pool tracks the goroutines of a set of tasks, and counts them for the metrics.
@@ -75,10 +79,17 @@ func (t *task) wakeAndThen(stepped func()) {
 
 func (t *task) run(woken chan struct{}, stepped func()) {
 	defer stepped()
+	var panicPause time.Duration
 	for pause := restartPause; t.ctx.Err() == nil; {
 		t.pool.steps.Add(1)
 		idle, err := t.step(t.ctx)
 		stepped()
+		if errors.Is(err, bug.ErrConfined) {
+			// A good step does not shorten this pause, because it may take several to reach the bug again.
+			panicPause = backoff.Next(panicPause, restartPause, maxPanicPause)
+			wait.Idle(t.ctx, nil, panicPause)
+			continue
+		}
 		if err != nil {
 			// Log only after the pause. If the leadership term has ended by then, that explains the error.
 			if wait.Idle(t.ctx, nil, pause) {

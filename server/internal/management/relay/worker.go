@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard"
 )
@@ -38,8 +39,8 @@ type worker struct {
 // newWorker creates and registers the worker of a partition. The caller must hold r.mu, and wakes both tasks.
 func (r *Runner) newWorker(l *leadership, part shard.Part) *worker {
 	w := &worker{leadership: l, runner: r, part: part}
-	w.relaying = task{ctx: l.ctx, pool: &r.pool, step: w.whileLeading(w.relay), log: w.log}
-	w.trimming = task{ctx: l.ctx, pool: &r.pool, step: w.whileLeading(w.trim), log: w.log}
+	w.relaying = task{ctx: l.ctx, pool: &r.pool, step: w.whileLeading(w.confinedRelay), log: w.log}
+	w.trimming = task{ctx: l.ctx, pool: &r.pool, step: w.whileLeading(w.confinedTrim), log: w.log}
 	w.pushes.Store(true)
 	w.trims.Store(true)
 	w.held.Store(true)
@@ -61,9 +62,29 @@ func (l *leadership) whileLeading(step stepFunc) stepFunc {
 	}
 }
 
-func (w *worker) log() *slog.Logger {
-	return w.runner.log.With(
-		"namespace", w.part.Namespace, "stream", stream.Name(w.part.Key), "partition", w.part.Partition)
+func (w *worker) log() *slog.Logger { return w.runner.log.With(w.logAttrs()...) }
+
+func (w *worker) logAttrs() []any {
+	return []any{"namespace", w.part.Namespace, "stream", stream.Name(w.part.Key), "partition", w.part.Partition}
+}
+
+func (w *worker) confinedRelay(ctx context.Context) (time.Duration, error) {
+	return w.confine(ctx, w.relay, func() { w.fanOut = nil })
+}
+
+func (w *worker) confinedTrim(ctx context.Context) (time.Duration, error) {
+	return w.confine(ctx, w.trim, func() { w.trimmer = trimmer{} })
+}
+
+// confine runs a step. After a panic it calls reset, so that the task starts again from the shard's state, and returns
+// bug.ErrConfined.
+func (w *worker) confine(ctx context.Context, step stepFunc, reset func()) (idle time.Duration, err error) {
+	if p := w.runner.bugs.Catch(func() { idle, err = step(ctx) }); p != nil {
+		w.runner.bugs.Report(bug.Relay, p, w.logAttrs()...)
+		reset()
+		return 0, bug.ErrConfined
+	}
+	return idle, err
 }
 
 func (w *worker) stop() {

@@ -103,7 +103,7 @@ func (c *Collector) measure() {
 	if last := c.last.Load(); last != nil && began.Before(last.reusedUntil) {
 		return
 	}
-	c.measuring.Run(c.proc.Running, c.proc.Background.Go, scrapeWait, func() {
+	c.measuring.Run(c.proc.Running, c.proc.GoForCall, scrapeWait, func() {
 		ctx, cancel := context.WithTimeout(c.proc.Running, measureLimit)
 		defer cancel()
 		namespaces, objects, err := c.meter.Measure(ctx)

@@ -3,7 +3,6 @@ package outbound
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -11,12 +10,12 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/fault"
 	"github.com/sealane/sealane/server/files"
 	"github.com/sealane/sealane/server/internal/base/auth"
-	"github.com/sealane/sealane/server/internal/base/config"
-	"github.com/sealane/sealane/server/internal/base/descriptors"
+	"github.com/sealane/sealane/server/internal/base/process"
 	"github.com/sealane/sealane/server/internal/mapping/adapter"
 	"github.com/sealane/sealane/server/internal/mapping/adapter/kinds"
 	"github.com/sealane/sealane/server/tracing"
@@ -31,6 +30,8 @@ import (
 type Carrier struct {
 	adapters *delivery.Registry
 	tracer   *tracing.Tracer // nil: attempts are not traced
+	bugs     bug.Handler
+	planted  bug.Planted
 
 	dialHistory *dialHistory
 	egressFault atomic.Pointer[peerv1.Fault]
@@ -38,18 +39,22 @@ type Carrier struct {
 }
 
 // New opens the adapters of a node.
-func New(
-	cfg *config.Config, log *slog.Logger, budget *descriptors.Budget, t *tracing.Tracer, publish adapter.Append,
-) *Carrier {
+func New(proc *process.Process, t *tracing.Tracer, publish adapter.Append) *Carrier {
 	node := adapter.Node{
-		Config:         cfg,
-		Log:            log,
+		Config:         proc.Config,
+		Log:            proc.Log,
 		Append:         publish,
-		Secret:         SecretsOf(auth.ClusterKeyFile(cfg)),
-		MaxConns:       budget.Webhooks,
-		MaxBrokerConns: budget.Brokers,
+		Secret:         SecretsOf(auth.ClusterKeyFile(proc.Config)),
+		MaxConns:       proc.Descriptors.Webhooks,
+		MaxBrokerConns: proc.Descriptors.Brokers,
 	}
-	return &Carrier{adapters: kinds.Registry(node), tracer: t, dialHistory: newDialHistory()}
+	return &Carrier{
+		adapters:    kinds.Registry(node),
+		tracer:      t,
+		bugs:        proc.Bugs,
+		planted:     proc.Planted,
+		dialHistory: newDialHistory(),
+	}
 }
 
 // errSecret replaces the error from reading a secret, whose text may contain a file path or a secret value.
@@ -105,15 +110,15 @@ func (c *Carrier) open(d *shard.Destination, credentials []byte) (host.Target, e
 		return nil, err
 	}
 	if c.tracer != nil {
-		return newTracedTarget(hostTarget{t, c.dialHistory}, c.tracer, d), nil
+		return newTracedTarget(hostTarget{t, c}, c.tracer, d), nil
 	}
-	return hostTarget{t, c.dialHistory}, nil
+	return hostTarget{t, c}, nil
 }
 
 // hostTarget adapts a delivery.Target to the host.Target interface.
 type hostTarget struct {
-	target      delivery.Target
-	dialHistory *dialHistory
+	target  delivery.Target
+	carrier *Carrier
 }
 
 func (c hostTarget) TryConn() (host.Conn, bool) {
@@ -121,14 +126,14 @@ func (c hostTarget) TryConn() (host.Conn, bool) {
 	if !ok {
 		return nil, false
 	}
-	return hostConn{conn, c.dialHistory}, true
+	return hostConn{conn, c.carrier}, true
 }
 
 func (c hostTarget) Connect(ctx context.Context) (host.Conn, error) {
-	ctx, elsewhere := c.dialHistory.traced(ctx)
+	ctx, elsewhere := c.carrier.dialHistory.traced(ctx)
 	conn, err := c.target.Connect(ctx)
 	if err == nil {
-		return hostConn{conn, c.dialHistory}, nil
+		return hostConn{conn, c.carrier}, nil
 	}
 	f := connectFailure(err)
 	if elsewhere() {
@@ -167,6 +172,7 @@ func connectFailure(err error) *host.ConnectFailure {
 }
 
 func (c hostTarget) RequestHash(d *host.Delivery) [32]byte {
+	c.carrier.planted.Panic(bug.HostPanic, d.Payload)
 	r := request(d)
 	return c.target.RequestHash(&r)
 }
@@ -174,8 +180,8 @@ func (c hostTarget) RequestHash(d *host.Delivery) [32]byte {
 func (c hostTarget) Close() { c.target.Close() }
 
 type hostConn struct {
-	conn        delivery.Conn
-	dialHistory *dialHistory
+	conn    delivery.Conn
+	carrier *Carrier
 }
 
 func (c hostConn) Send(ctx context.Context, d *host.Delivery, gate func() error) shard.Outcome {
@@ -190,9 +196,12 @@ func (c hostConn) Send(ctx context.Context, d *host.Delivery, gate func() error)
 			return err
 		}
 	}
+	if c.carrier.planted.Strikes(bug.SendPanic, d.Payload) {
+		gate = func() error { panic(bug.ErrPlanted) }
+	}
 	o := c.conn.Send(ctx, &r, gate)
 	if o.Evidence.RemoteAddr != "" && o.SideEffect == policy.Published { // only remote sends test the network
-		c.dialHistory.successes.Add(1)
+		c.carrier.dialHistory.successes.Add(1)
 	}
 	return shard.Outcome{
 		SideEffect:    o.SideEffect,

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/shard/host"
 )
 
@@ -25,7 +26,7 @@ func (c *Carrier) Inspect(ctx context.Context, namespace string, target *catalog
 	if !ok {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	ctx, cancel := context.WithTimeout(bug.WithHandler(ctx, c.bugs), inspectTimeout)
 	defer cancel()
 	return inspector.Inspect(ctx)
 }

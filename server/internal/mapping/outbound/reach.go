@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/dialtrace"
 	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/mapping/adapter/httpkind"
@@ -101,11 +102,11 @@ func (d *dialHistory) noteElsewhere(tried, connected []string) {
 // try connects to receivers concurrently, through this node's address guard and proxy, and sends them nothing. It
 // returns the outcome for each address, except addresses that the guard refused.
 func (c *Carrier) try(ctx context.Context, addresses []string) map[string]dialtrace.Outcome {
-	ctx, cancel := context.WithTimeout(ctx, tryWithin)
+	ctx, cancel := context.WithTimeout(bug.WithHandler(ctx, c.bugs), tryWithin)
 	defer cancel()
 	outcomes := map[string]dialtrace.Outcome{}
 	var mu sync.Mutex
-	var trying sync.WaitGroup
+	var trying bug.Group
 	for _, address := range addresses {
 		trying.Go(func() {
 			c.connectOnce(dialtrace.With(ctx, func(_ string, outcome dialtrace.Outcome) {
@@ -115,7 +116,7 @@ func (c *Carrier) try(ctx context.Context, addresses []string) map[string]dialtr
 			}), address)
 		})
 	}
-	trying.Wait()
+	c.bugs.Run(bug.Send, trying.Wait)
 	mu.Lock()
 	defer mu.Unlock()
 	return maps.Clone(outcomes)

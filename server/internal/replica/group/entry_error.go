@@ -19,9 +19,9 @@ import (
 )
 
 // entryError turns the error of an apply into a *bug.Entry, which describe completes. It returns a failure of the
-// store unchanged, because the entry is not at fault then.
+// store, or of other code that all groups share, unchanged.
 func entryError(index uint64, err error, describe func(*bug.Entry)) error {
-	if bug.InStorage(err) || errors.Is(err, storage.ErrClosed) || errors.Is(err, storage.ErrFailed) {
+	if !bug.Confinable(err) || errors.Is(err, storage.ErrClosed) || errors.Is(err, storage.ErrFailed) {
 		return err
 	}
 	failed := &bug.Entry{Index: index, Err: err}

@@ -32,19 +32,23 @@ func (gs *Set) replicaFailed(number uint32, err error) {
 	entry, atEntry := errors.AsType[*bug.Entry](err)
 	switch control := number == catalog.ControlGroup; {
 	case control && atEntry:
-		if p, panicked := errors.AsType[*bug.Panic](entry); panicked {
-			gs.log.Error("the control group has panicked", "stack", p.Stack)
-		}
 		const text = "%w: control group: %w; start a corrected binary, or %s"
-		gs.proc.Fail(fmt.Errorf(text, replication.ErrFailed, entry, finding.EntryAdvice))
+		gs.stopNode(fmt.Errorf(text, replication.ErrFailed, entry, finding.EntryAdvice))
 	case atEntry:
 		bug.Log(gs.log, "apply", entry, "shard", number-1)
 		gs.afterOpening(gs.Shards()[number-1], gs.isolate)
 	case !control && errors.Is(err, storage.ErrContradicted):
 		gs.replace(gs.Shards()[number-1], gs.giveUp)
 	default:
-		gs.proc.Fail(err)
+		gs.stopNode(err)
 	}
+}
+
+func (gs *Set) stopNode(err error) {
+	if p, panicked := errors.AsType[*bug.Panic](err); panicked {
+		gs.log.Error(bug.FatalMessage, "work", "apply", "error", p, "stack", p.Stack)
+	}
+	gs.proc.Fail(err)
 }
 
 // afterOpening calls do in the background, while no replica is being opened. A replica may fail before openReplica has

@@ -178,6 +178,7 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 		StillLeads:   r.stillLeads,
 		ProcessGone:  gs.processGone,
 		Failed:       gs.proc.Fail,
+		Confined:     gs.proc.BugsOfShard(sh.Number),
 		Probed:       gs.metrics.Probed,
 		MaxInFlight:  config.ShardRequests,
 		Blocked:      gs.notices.Blocked,

@@ -135,7 +135,7 @@ func (p *Peers) Listen(ctx context.Context, gate Gate, service peerv1.PeerServic
 		ApplyVersions:   p.applyVersions,
 		ElectionTimeout: p.cfg.ElectionTimeout,
 		Refused:         p.noteRefusal,
-		ServerOptions:   pool.ServerOptions(),
+		ServerOptions:   append(pool.ServerOptions(), confineCalls(p.proc.Bugs)...),
 		Register:        func(r grpc.ServiceRegistrar) { peerv1.RegisterPeerServiceServer(r, service) },
 	})
 	if err != nil {

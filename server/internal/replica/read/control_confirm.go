@@ -2,10 +2,10 @@ package read
 
 import (
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/bug"
 )
 
 // NodesBehind waits briefly for every other node to apply an index of the control group, and names those that did not
@@ -16,7 +16,7 @@ func (rd *Reader) NodesBehind(index uint64) ([]string, error) {
 		return nil, err
 	}
 	behind := make([]string, len(nodes))
-	var asking sync.WaitGroup
+	var asking bug.Group
 	for i, n := range nodes {
 		if n.State == catalog.NodeRemoved || n.ID == rd.proc.Config.NodeID {
 			continue

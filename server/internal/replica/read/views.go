@@ -14,23 +14,26 @@ import (
 func (rd *Reader) Views(
 	ctx context.Context, shards []*group.Shard, f Freshness,
 ) (vs []*View, reads []*sealanev1.ReadMetadata, pending bool, err error) {
-	vs = make([]*View, len(shards))
+	opened := make([]*View, len(shards))
+	defer func() {
+		if vs == nil { // also after a panic, because each view pins a snapshot
+			CloseViews(opened)
+		}
+	}()
 	err = wait.Each(shards, func(i int, sh *group.Shard) (err error) {
-		vs[i], _, err = rd.View(ctx, sh, f)
+		opened[i], _, err = rd.View(ctx, sh, f)
 		return err
 	})
 	if err != nil {
-		CloseViews(vs)
 		return nil, nil, false, err
 	}
-	for _, v := range vs {
+	for _, v := range opened {
 		reads = append(reads, v.Read)
 	}
-	if slices.ContainsFunc(vs, (*View).Pending) {
-		CloseViews(vs)
+	if slices.ContainsFunc(opened, (*View).Pending) {
 		return nil, reads, true, nil
 	}
-	return vs, reads, false, nil
+	return opened, reads, false, nil
 }
 
 // InOrder calls visit with a view of each shard in turn, until visit wants no more. A view may be pending. The views

@@ -3,6 +3,7 @@ package read
 import (
 	"context"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/peers"
@@ -19,7 +20,7 @@ func (rd *Reader) remoteWatch(ctx context.Context, sh *group.Shard, id shard.Mes
 	w := &watch.Watcher{Changed: make(chan struct{}, 1)}
 	go func() {
 		for ctx.Err() == nil {
-			rd.followRemote(ctx, sh, id, w)
+			rd.proc.Bugs.Run(bug.Call, func() { rd.followRemote(ctx, sh, id, w) })
 			w.Poke()
 			if wait.Pause(ctx, peers.AskPause) != nil {
 				return

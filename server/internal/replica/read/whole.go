@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/shard"
@@ -75,16 +76,14 @@ func (rd *Reader) Rehearse(
 	if _, err := shard.ReadMeta(r); err != nil { // every view begins with this read
 		return nil
 	}
-	defer func() {
-		// The public API survives a panic of a query, so the port for peers must too.
-		if problem := recover(); problem != nil {
-			rd.proc.Log.Error("a query of another node has panicked", "kind", q.GetKind(), "panic", problem)
-		}
-	}()
 	if run, ok := rd.queries.Load(q.GetKind()); ok {
 		ctx = access.With(ctx, &access.Caller{Principal: access.Principal{Namespace: q.GetNamespace()}})
 		ctx = group.WithoutCatchUp(ctx)
-		run.(func(context.Context, []byte))(context.WithValue(ctx, rehearsalKey{}, r), q.GetRequest())
+		ctx = context.WithValue(ctx, rehearsalKey{}, r)
+		// The view is of use without the rehearsal, so a panic does not fail it.
+		if rd.proc.Bugs.Run(bug.Call, func() { run.(func(context.Context, []byte))(ctx, q.GetRequest()) }) != nil {
+			return nil
+		}
 	}
 	return r.reads
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/base/wait"
@@ -36,7 +37,9 @@ func (s *Service) holdEntries(ctx context.Context, cancel context.CancelCauseFun
 	}
 	go func() {
 		for wait.Idle(ctx, nil, entryHold/8) {
-			if err := s.renewHold(ctx); err != nil {
+			err := bug.ErrConfined
+			bug.HandlerOf(ctx).Run(bug.Call, func() { err = s.renewHold(ctx) })
+			if err != nil {
 				cancel(err)
 			}
 		}

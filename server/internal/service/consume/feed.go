@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/wait"
@@ -100,11 +101,18 @@ func (s *Service) newFeed(d *definitions.Definition) *feed {
 	for i, sh := range d.Shards {
 		for _, key := range []string{d.Spec.Name, stream.Of(d.Spec.Name)} {
 			if slices.Index(d.Shards, sh) == i {
-				s.proc.Background.Go(func() { f.watch(ctx, sh, shard.Topic(d.Namespace, key)) })
+				s.proc.Background.Go(func() { f.keepWatching(ctx, sh, shard.Topic(d.Namespace, key)) })
 			}
 		}
 	}
 	return f
+}
+
+// keepWatching runs watch, and starts it again after a panic.
+func (f *feed) keepWatching(ctx context.Context, sh *group.Shard, topic shard.MessageID) {
+	for ok := true; ok; ok = wait.Idle(ctx, nil, time.Second) {
+		f.s.proc.Bugs.Run(bug.Call, func() { f.watch(ctx, sh, topic) })
+	}
 }
 
 // watch wakes the feed's readers whenever the shard applies a change to the stream or subscription that topic

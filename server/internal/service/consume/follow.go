@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
-	"sync"
 	"time"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/base/apierr"
@@ -118,7 +118,7 @@ func (f *eventStoreRead) claim(ctx context.Context) error {
 // own proposes each Own command to the shard of its partition, concurrently, and returns the first error.
 func own(ctx context.Context, d *definitions.Definition, steps []shard.Own) error {
 	errs := make([]error, len(steps))
-	var all sync.WaitGroup
+	var all bug.Group
 	for i := range steps {
 		all.Go(func() {
 			_, errs[i] = propose.Accepted(d.Shards[steps[i].Partition].Do(ctx, replication.Engine, &steps[i]))

@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
@@ -267,7 +267,7 @@ func (f *feed) unreserve(c *claim, index uint64) {
 func (r *reading) take(ctx context.Context, claims []claim) (out []*sealanev1.Delivery, err error) {
 	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaseWait)
 	defer cancel()
-	var others sync.WaitGroup
+	var others bug.Group
 	propose := func(c *claim) {
 		r.propose(detached, c, shard.Lease{
 			Count:    uint32(c.count),
@@ -328,6 +328,8 @@ func receipts(deliveries []*sealanev1.Delivery) (out []string) {
 // next leader which messages were granted. Those messages would otherwise wait for their leases to expire, and lose a
 // retry.
 func (r *reading) propose(ctx context.Context, c *claim, cmd shard.Lease) {
+	var index uint64
+	defer func() { r.unreserve(c, index) }()
 	cmd.Part = r.d.Part(c.partition)
 	cmd.Consumer = r.consumer
 	cmd.HeldSince = r.heldElsewhere(c)
@@ -340,12 +342,11 @@ func (r *reading) propose(ctx context.Context, c *claim, cmd shard.Lease) {
 	}
 	c.err = cmp.Or(err, result.Err())
 	if c.err != nil {
-		r.unreserve(c, 0)
 		return
 	}
 	c.more = result.Stream.Available
 	c.grantedAt = result.At
 	c.received = time.Now()
 	c.leased, c.err = shard.DecodeLeases(result.Stream.Leases, cmd.Token)
-	r.unreserve(c, result.Index)
+	index = result.Index
 }

@@ -3,8 +3,8 @@ package consume
 import (
 	"context"
 	"crypto/sha256"
-	"sync"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard"
 )
@@ -22,7 +22,7 @@ func tokenOf(requestID string) shard.Token {
 // releaseLost releases the leases of earlier reads whose responses the consumer never received, because the serving
 // node died. Leases that cannot be released now expire in the usual way.
 func (r *reading) releaseLost(ctx context.Context, requestIDs []string) {
-	var all sync.WaitGroup
+	var all bug.Group
 	for _, id := range requestIDs {
 		for partition := range uint32(len(r.d.Shards)) {
 			all.Go(func() {

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
@@ -56,12 +57,18 @@ func (s *Service) serve(call sealanev1.SubscriptionService_ConsumeServer, first 
 		return err
 	}
 	c := &session{s: s, d: d, call: call, credited: make(chan struct{}, 1), sending: make(chan struct{}, 1)}
-	go func() { cancel(c.receive(ctx, first)) }()
-	err = c.deliver(ctx, first)
+	go func() {
+		ended := bug.ErrConfined
+		s.proc.Bugs.Run(bug.Call, func() { ended = c.receive(ctx, first) })
+		cancel(ended)
+	}()
 	// The receiving goroutine may outlive this handler, and must not send on the stream after the handler returns.
-	c.sending <- struct{}{}
-	c.ended = true
-	<-c.sending
+	defer func() {
+		c.sending <- struct{}{}
+		c.ended = true
+		<-c.sending
+	}()
+	err = c.deliver(ctx, first)
 	return cmp.Or(context.Cause(ctx), err)
 }
 
@@ -116,14 +123,8 @@ func (c *session) deliver(ctx context.Context, first *sealanev1.ConsumeRequest) 
 		if err != nil {
 			return err
 		}
-		// The call follows new versions of its subscription, but not a new subscription that has reused the name.
-		if err := c.s.checkSame(last, r.d); err != nil {
-			c.s.leave(r)
-			return err
-		}
+		out, err := c.lease(ctx, r, last)
 		last = r.d
-		out, err := r.lease(ctx)
-		c.s.leave(r)
 		c.credit.Add(-int64(len(out)))
 		err = cmp.Or(err, access.From(ctx).Still())
 		if err == nil && len(out) > 0 {
@@ -134,4 +135,14 @@ func (c *session) deliver(ctx context.Context, first *sealanev1.ConsumeRequest) 
 			return err
 		}
 	}
+}
+
+// lease completes one read of the session. last is the subscription as the previous read has found it.
+func (c *session) lease(ctx context.Context, r *reading, last *definitions.Definition) ([]*sealanev1.Delivery, error) {
+	defer c.s.leave(r)
+	// The call follows new versions of its subscription, but not a new subscription that has reused the name.
+	if err := c.s.checkSame(last, r.d); err != nil {
+		return nil, err
+	}
+	return r.lease(ctx)
 }

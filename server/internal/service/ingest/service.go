@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
@@ -16,6 +17,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/base/config"
 	"github.com/sealane/sealane/server/internal/base/metrics"
+	"github.com/sealane/sealane/server/internal/base/process"
 	"github.com/sealane/sealane/server/internal/base/quota"
 	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
@@ -34,6 +36,7 @@ import (
 type Service struct {
 	sealanev1.UnimplementedDeliveryServiceServer
 	cfg         *config.Config
+	planted     bug.Planted
 	metrics     *metrics.Metrics
 	tracer      *tracing.Tracer
 	groups      *group.Set
@@ -47,11 +50,12 @@ type Service struct {
 
 // New returns the service.
 func New(
-	cfg *config.Config, m *metrics.Metrics, tracer *tracing.Tracer, groups *group.Set, defs *definitions.Cache,
+	proc *process.Process, m *metrics.Metrics, tracer *tracing.Tracer, groups *group.Set, defs *definitions.Cache,
 	reader *read.Reader, upgrader *upgrade.Upgrader, draining <-chan struct{},
 ) *Service {
 	return &Service{
-		cfg:         cfg,
+		cfg:         proc.Config,
+		planted:     proc.Planted,
 		metrics:     m,
 		tracer:      tracer,
 		groups:      groups,
@@ -132,6 +136,7 @@ func (s *Service) Submit(ctx context.Context, m *sealanev1.SubmitRequest) (*seal
 	span := s.startSubmit(cmd)
 	res, err := r.Do(ctx, replication.Client, cmd)
 	s.endSubmit(span, res, err)
+	s.planted.Panic(bug.CallPanic, m.GetPayload())
 	out, st := submitResponse(r, res, err)
 	if st != nil {
 		return nil, apierr.WithStatus(cmp.Or(err, res.Err()), st)
@@ -196,6 +201,7 @@ func (s *Service) start(
 		s.endSubmit(span, res, err)
 		done(submitResponse(r, res, err))
 	})
+	s.planted.Panic(bug.CallPanic, m.GetPayload())
 }
 
 func submitResult(ok *sealanev1.SubmitResponse, st *status.Status) *sealanev1.SubmitResult {

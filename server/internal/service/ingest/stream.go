@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc/status"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/memory"
 	"github.com/sealane/sealane/server/internal/base/wait"
@@ -73,6 +74,7 @@ type pipeline[In, Out any] struct {
 	// wake wakes the sending goroutine when results are ready, and freed wakes the reading goroutine when inFlight has
 	// gone down. Each also signals that the other side has ended, and has capacity 1.
 	wake, freed chan struct{}
+	panicked    atomic.Pointer[bug.Panic] // has ended the reading goroutine
 
 	mu       sync.Mutex
 	ready    []Out
@@ -86,7 +88,10 @@ func (st *pipeline[In, Out]) run(ctx context.Context) error {
 	st.wake = make(chan struct{}, 1)
 	st.freed = make(chan struct{}, 1)
 	st.envelope.sequence = new(propose.Sequence)
-	go st.receive(ctx)
+	go func() {
+		st.panicked.Store(bug.HandlerOf(ctx).Run(bug.Call, func() { st.receive(ctx) }))
+		wait.Signal(st.wake)
+	}()
 	return st.send(ctx)
 }
 
@@ -128,12 +133,20 @@ func (st *pipeline[In, Out]) proposeItems(ctx context.Context, items []In) error
 		}
 		st.answer(r)
 	}
+	proposed := false
+	defer func() {
+		// After a panic some items get no answer, and the request's memory would stay reserved.
+		if !proposed && open.Swap(0) > 0 {
+			release()
+		}
+	}()
 	st.envelope.overQuota = nil
 	st.envelope.unavailable = nil
 	for _, item := range items {
 		st.start(ctx, &lookup, &st.envelope, item, answer)
 	}
 	st.envelope.sequence.Flush()
+	proposed = true
 	return nil
 }
 
@@ -201,6 +214,7 @@ func (st *pipeline[In, Out]) send(ctx context.Context) error {
 			continue
 		}
 		spare = batch
+		st.panicked.Load().Raise()
 		if left == 0 && (ended != nil || stopped) {
 			return finalStatus(ended)
 		}

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
-	"sync"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
@@ -42,7 +42,7 @@ func (s *Service) AddShardProgress(ctx context.Context, o *catalog.Operation, ou
 	}
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	var looking sync.WaitGroup
+	var looking bug.Group
 	records := make([]*shard.OperationRecord, len(out.Targets))
 	for i, t := range out.Targets {
 		looking.Go(func() {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/memory"
@@ -69,6 +70,14 @@ func (s *Service) proposeHere(p *peerv1.Proposal, a *responseQueue) {
 			return
 		}
 	}
+	// A panic fails only this proposal, because the stream carries those of all the other node's clients.
+	if s.proc.Bugs.Run(bug.Call, func() { s.proposeReserved(p, a) }) != nil {
+		a.refuse(p, fmt.Errorf("%w: %w", replication.ErrMaybeAccepted, bug.ErrConfined))
+	}
+}
+
+// proposeReserved passes a proposal to its group, once its memory is reserved.
+func (s *Service) proposeReserved(p *peerv1.Proposal, a *responseQueue) {
 	group, err := s.groups.Group(p.GetGroup())
 	if err != nil {
 		// This node has no replica of the group, so the caller's idea of the leader is stale.

@@ -92,9 +92,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	if c.Groups.Shards() == nil {
 		return
 	}
-	c.mu.Lock()
 	survey, err := c.selectExported(ctx)
-	c.mu.Unlock()
 	defer survey.Close()
 	if err != nil {
 		return

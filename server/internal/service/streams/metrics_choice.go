@@ -57,9 +57,11 @@ func (c *Collector) most() int { return cmp.Or(c.MaxExported, maxExported) }
 
 func (c *Collector) lastChoice() *choice { return cmp.Or(c.chosen.Load(), &choice{}) }
 
-// selectExported returns the streams and subscriptions that get metric series. The caller holds mu, and must close the
-// Survey even after an error.
+// selectExported returns the streams and subscriptions that get metric series. The caller must close the Survey even
+// after an error.
 func (c *Collector) selectExported(ctx context.Context) (s selection, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if began := time.Now(); !began.Before(c.lastChoice().until) {
 		limit := inlineFactor * c.most()
 		names, err := c.names(limit + 1)
@@ -93,7 +95,13 @@ func (c *Collector) chooseInBackground() {
 
 // choose makes a new choice among all streams and subscriptions, and stores it. The caller must close the Survey.
 func (c *Collector) choose(ctx context.Context, all choice, began time.Time) (s selection, err error) {
-	s.Survey = NewSurvey(ctx, c.Reader)
+	survey := NewSurvey(ctx, c.Reader)
+	survey.closeOnPanic(func() { s, err = c.chooseBy(ctx, survey, all, began) })
+	return s, err
+}
+
+func (c *Collector) chooseBy(ctx context.Context, by *Survey, all choice, began time.Time) (s selection, err error) {
+	s.Survey = by
 	most := c.most()
 	candidates := all
 	many := all.count() > most

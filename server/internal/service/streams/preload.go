@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/server/internal/replica/group"
@@ -31,7 +32,7 @@ type records struct {
 // out what retention may trim, so it does not report which subscription keeps a partition's entries from being trimmed,
 // nor the partition's effective length cap.
 func (s *Survey) preload() {
-	var reading sync.WaitGroup
+	var reading bug.Group
 	var mu sync.Mutex
 	loaded := map[*group.Shard]*records{}
 	for sh, v := range s.views {

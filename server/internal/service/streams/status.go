@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
@@ -53,8 +54,20 @@ type partition struct {
 // close the Survey.
 func NewSurvey(ctx context.Context, reader *read.Reader, of ...*definitions.Definition) *Survey {
 	s := &Survey{views: map[*group.Shard]*read.View{}, partitions: map[shard.Part]*partition{}}
-	s.open(ctx, reader, of)
+	s.closeOnPanic(func() { s.open(ctx, reader, of) })
 	return s
+}
+
+// closeOnPanic runs work on a Survey that no caller can close yet. Open snapshots would keep disk space from returning.
+func (s *Survey) closeOnPanic(work func()) {
+	returned := false
+	defer func() {
+		if !returned {
+			s.Close()
+		}
+	}()
+	work()
+	returned = true
 }
 
 // open opens snapshots of the shards that hold these streams and subscriptions, unless the Survey has them already.
@@ -68,7 +81,7 @@ func (s *Survey) open(ctx context.Context, reader *read.Reader, of []*definition
 			}
 		}
 	}
-	var opening sync.WaitGroup
+	var opening bug.Group
 	var mu sync.Mutex
 	for _, sh := range added {
 		ctx, cancel := context.WithCancel(ctx) // no deadline, which would also end a remote view after it has opened
