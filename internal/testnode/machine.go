@@ -85,7 +85,7 @@ func (t *T) StartNode(change ...func(*server.Config)) *server.Node {
 // Boot prepares a process with the machine's current settings and disk. Listen and Dial hooks that the test has set in
 // Config.Seams are kept.
 func (m *Machine) Boot() *Process {
-	p := &Process{config: m.Config, log: m.Log}
+	p := &Process{config: m.Config, log: m.t.bugs.watch(m.Config.NodeID, m.Log)}
 	seams := &p.config.Seams
 	if m.Config.InMemory || m.Config.DataDir == DataDir {
 		seams.FS = m.Disk

@@ -23,6 +23,7 @@ type T struct {
 	Network *simnet.Network // nil in a test on real sockets
 	own     *simnet.Process // the test's own process on Network
 	trace   *trace
+	bugs    *bugGuard
 }
 
 // epoch is the time at which every simulation begins. The clock of testing/synctest starts in 2000, which is earlier
@@ -63,7 +64,7 @@ func SimulateSeeded(t *testing.T, seed uint64, test func(t *T)) {
 			// Fake time stops with the test. Goroutines of closed clients and servers may still wait for a timer.
 			time.Sleep(time.Minute)
 		})
-		test(&T{TB: t, Network: network, own: own, trace: events})
+		test(&T{TB: t, Network: network, own: own, trace: events, bugs: newBugGuard(t)})
 	})
 }
 
@@ -71,7 +72,7 @@ func SimulateSeeded(t *testing.T, seed uint64, test func(t *T)) {
 func OnSockets(t testing.TB) *T {
 	events := &trace{began: time.Now()}
 	t.Cleanup(func() { events.report(t) })
-	return &T{TB: t, trace: events}
+	return &T{TB: t, trace: events, bugs: newBugGuard(t)}
 }
 
 // Case runs one of several cases that share their nodes, and names the case if it fails. It stands in for a subtest,

@@ -13,6 +13,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/bug"
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
@@ -349,6 +350,9 @@ func (e *sealane) close() error {
 	}
 	if e.client != nil {
 		errs = append(errs, e.client.Close())
+	}
+	for _, n := range e.nodes {
+		errs = append(errs, bug.CheckLog(n.out.String()))
 	}
 	return errors.Join(append(errs, stopAll(e.nodes))...)
 }

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/doctest"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/replication/peer/peertest"
@@ -157,18 +158,32 @@ func (s *shell) execute(script string) bool {
 	s.t.Cleanup(func() {
 		_ = stdin.Close()
 		_ = cmd.Wait() // run has reported a failure already
+		for name, text := range s.logs() {
+			if err := bug.CheckLog(text); err != nil {
+				s.t.Errorf("%s: %v", name, err)
+			}
+		}
 	})
 	return bufio.NewScanner(stdout).Scan()
 }
 
-// fail ends the test with the example that failed or hung, and the logs that the examples wrote.
-func (s *shell) fail(examples []doctest.Example, outputs []string) {
-	logs, err := filepath.Glob(filepath.Join(s.dir, "*.log"))
+// logs returns the logs that the examples wrote, by their files' names.
+func (s *shell) logs() map[string]string {
+	names, err := filepath.Glob(filepath.Join(s.dir, "*.log"))
 	check(s.t, err)
-	for _, name := range append(logs, filepath.Join(s.outputs, "stderr")) {
+	logs := map[string]string{}
+	for _, name := range append(names, filepath.Join(s.outputs, "stderr")) {
 		text, err := os.ReadFile(name)
 		check(s.t, err)
-		s.t.Logf("the end of %s:\n%s", filepath.Base(name), text[max(0, len(text)-2000):])
+		logs[filepath.Base(name)] = string(text)
+	}
+	return logs
+}
+
+// fail ends the test with the example that failed or hung, and the logs that the examples wrote.
+func (s *shell) fail(examples []doctest.Example, outputs []string) {
+	for name, text := range s.logs() {
+		s.t.Logf("the end of %s:\n%s", name, text[max(0, len(text)-2000):])
 	}
 	last := len(outputs) - 1
 	if last < 0 {

@@ -106,8 +106,8 @@ func (p *Process) launch(binary string, flags []string) error {
 	return nil
 }
 
-// Close ends the process and the connection.
-func (p *Process) Close() error { return errors.Join(p.Kill(), p.conn.Close()) }
+// Close ends the process and the connection. It returns an error if the node has logged a bug.
+func (p *Process) Close() error { return errors.Join(p.Kill(), p.conn.Close(), p.CheckBugs()) }
 
 // Ready waits until the node answers, ends, or the context ends. It does not wait for the ready line, since a node
 // answers without a majority too, and an injected fault may hold that line back.

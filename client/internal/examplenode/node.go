@@ -10,9 +10,11 @@ import (
 	"log"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/sealane/sealane/client/clienttest"
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/testbuild"
 )
 
@@ -60,11 +62,12 @@ func Start() (node *clienttest.Node, stop func()) {
 type example struct {
 	testing.TB
 	cleanups []func()
+	output   strings.Builder // read only after the node has ended
 }
 
-func (*example) Helper()            {}
-func (*example) Output() io.Writer  { return os.Stderr }
-func (e *example) Cleanup(f func()) { e.cleanups = append(e.cleanups, f) }
+func (*example) Helper()             {}
+func (e *example) Output() io.Writer { return io.MultiWriter(os.Stderr, &e.output) }
+func (e *example) Cleanup(f func())  { e.cleanups = append(e.cleanups, f) }
 
 func (e *example) Fatalf(format string, args ...any) {
 	e.stop()
@@ -74,5 +77,8 @@ func (e *example) Fatalf(format string, args ...any) {
 func (e *example) stop() {
 	for _, cleanup := range slices.Backward(e.cleanups) {
 		cleanup()
+	}
+	if err := bug.CheckLog(e.output.String()); err != nil {
+		log.Fatal(err)
 	}
 }

@@ -52,7 +52,8 @@ func Background(t testing.TB, cmd *exec.Cmd) *Process {
 	return p
 }
 
-// KillAfter kills the process when a test ends. If the test has failed, it logs the end of the output under the name.
+// KillAfter kills the process when a test ends, and fails the test if the process has logged a bug. If the test has
+// failed, it logs the end of the output under the name.
 func (p *Process) KillAfter(t testing.TB, name string) {
 	t.Cleanup(func() {
 		state := "was running"
@@ -61,6 +62,9 @@ func (p *Process) KillAfter(t testing.TB, name string) {
 		}
 		if err := p.Kill(); err != nil {
 			t.Errorf("kill %s: %v", name, err)
+		}
+		if err := p.CheckBugs(); err != nil {
+			t.Errorf("%s: %v", name, err)
 		}
 		if t.Failed() {
 			t.Logf("%s %s; its output ends:\n%s", name, state, LastLines(p.AllOutput(), loggedLines))

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+
+	"github.com/sealane/sealane/internal/bug"
 )
 
 // ErrEnded means that a process exited before it did what was awaited.
@@ -27,6 +29,8 @@ type Process struct {
 	// StartCommand replaces the command's own Start, unless it is nil. It can start the program in a namespace. Such a
 	// program outlives a test that panics.
 	StartCommand func(*exec.Cmd) error
+	// ExpectedBugs are texts of the log lines that CheckBugs passes over.
+	ExpectedBugs []string
 
 	mu       sync.Mutex
 	launches []*launch
@@ -194,3 +198,6 @@ func (p *Process) AllOutput() string {
 	}
 	return all.String()
 }
+
+// CheckBugs returns an error if any launch has logged a bug that is neither planted nor expected.
+func (p *Process) CheckBugs() error { return bug.CheckLog(p.AllOutput(), p.ExpectedBugs...) }

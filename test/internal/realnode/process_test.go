@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/sealane/sealane/internal/bug"
 )
 
 func TestAwaitOutputSeesOnlyTheLatestLaunch(t *testing.T) {
@@ -22,5 +24,28 @@ func TestAwaitOutputSeesOnlyTheLatestLaunch(t *testing.T) {
 	p.Await(t, "second")
 	if got := p.AllOutput(); got != "first\nsecond\n" {
 		t.Errorf("the output of all launches is %q", got)
+	}
+}
+
+// verdict is a test that only notes its failure.
+type verdict struct {
+	testing.TB
+	failed bool
+}
+
+func (v *verdict) Errorf(string, ...any) { v.failed = true }
+
+func TestConfinedErrorFailsTheTest(t *testing.T) {
+	for text, fails := range map[string]bool{"boom": true, "declared": false, bug.ErrPlanted.Error(): false} {
+		var v verdict
+		t.Run(text, func(t *testing.T) {
+			v.TB = t
+			p := Background(&v, exec.Command("echo", bug.Message, text))
+			p.ExpectedBugs = []string{"declared"}
+			<-p.Ended()
+		})
+		if v.failed != fails {
+			t.Errorf("%s: failed is %v", text, v.failed)
+		}
 	}
 }
