@@ -188,7 +188,7 @@ func (c *Control) Deposed() {
 // Do proposes one command to the leader, and returns its result once this node's own state shows the effect. A
 // rejection is returned both in the result and as the error.
 func (c *Control) Do(ctx context.Context, cmd catalog.Command) (catalog.Result, error) {
-	b, err := logcodec.AppendCatalog(nil, cmd)
+	b, err := propose.EncodeCatalog(cmd)
 	if err != nil {
 		return catalog.Result{}, err
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/shard"
-	"github.com/sealane/sealane/shard/logcodec"
 )
 
 // Limits of one proposal of a Sequence. The proposal must fit in one log entry, so that its commands are all accepted
@@ -63,7 +62,7 @@ func (q *Sequence) add(s starter, c shard.Command, done func([]shard.Result, err
 		s.Propose(replication.Client, []shard.Command{c}, done)
 		return
 	}
-	encoded, err := logcodec.Append(nil, c)
+	encoded, err := encode(c)
 	if err != nil {
 		done(nil, err)
 		return

@@ -11,7 +11,6 @@ import (
 	"github.com/sealane/sealane/server/internal/base/memory"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/host"
-	"github.com/sealane/sealane/shard/logcodec"
 )
 
 // Shard proposes to one shard, whether or not this node has a replica of it. Propose is asynchronous and Do blocks.
@@ -95,7 +94,7 @@ func (s *Shard) send(p *proposal, done func([]shard.Result, error)) {
 // submitLocally offers a submit or a publish directly to the shard's Host on this node, which leads the shard. It falls
 // back to an ordinary proposal if the Host declines the command or loses the leadership.
 func (s *Shard) submitLocally(ctx context.Context, c shard.Command, done func([]shard.Result, error)) {
-	encoded, err := logcodec.Append(nil, c)
+	encoded, err := encode(c)
 	if err == nil {
 		err = s.Ref.CheckDisk(replication.Client, encoded)
 	}
@@ -142,7 +141,7 @@ func (s *Shard) releasing(size int64, done func([]shard.Result, error)) func([]a
 	}
 }
 
-// Encode returns commands as the log stores them.
+// Encode returns commands as the log stores them, or refuses them as CheckReadable does.
 func Encode(cmds []shard.Command) (encoded [][]byte, err error) {
 	encoded = make([][]byte, len(cmds))
 	for i, c := range cmds {
@@ -152,7 +151,7 @@ func Encode(cmds []shard.Command) (encoded [][]byte, err error) {
 		case *host.Published:
 			encoded[i] = c.Encoded
 		default:
-			if encoded[i], err = logcodec.Append(nil, c); err != nil {
+			if encoded[i], err = encode(c); err != nil {
 				return nil, err
 			}
 		}

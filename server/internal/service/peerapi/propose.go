@@ -92,6 +92,11 @@ func (s *Service) proposeReserved(p *peerv1.Proposal, a *responseQueue) {
 		a.refuse(p, err)
 		return
 	}
+	// The forwarding node may run another release, which has another codec or does not check its commands.
+	if err := propose.CheckReadable(p.GetGroup(), p.GetCommands()); err != nil {
+		a.refuse(p, err)
+		return
+	}
 	if p.GetSubmit() && !p.GetEngine() && len(p.GetCommands()) == 1 && s.submitHere(p, a) {
 		return
 	}
@@ -122,7 +127,8 @@ func (s *Service) submitHere(p *peerv1.Proposal, a *responseQueue) bool {
 	}
 	c, err := logcodec.Decode(p.GetCommands()[0])
 	if err != nil {
-		return false
+		a.refuse(p, propose.Unreadable(err))
+		return true
 	}
 	return r.Offer(c, p.GetCommands()[0], func(res shard.Result, err error) {
 		if err != nil {
