@@ -25,10 +25,11 @@ func CheckReadable(group uint32, cmds [][]byte) error {
 	return nil
 }
 
-// Unreadable turns an error of the log's codec into the refusal of a proposal.
+// Unreadable turns an error of the log's codec into the refusal of a proposal. The cause is not wrapped, because a
+// sentinel in it, such as shard.ErrInvalidID, would then decide the reason that the caller gets.
 func Unreadable(cause error) error {
 	return fmt.Errorf("%w: nothing was accepted, because the command could not be read back from the log; "+
-		"report this as a bug: %w", replication.ErrInvalid, cause)
+		"report this as a bug: %v", replication.ErrInvalid, cause)
 }
 
 // EncodeCatalog returns a command of the control group as the log stores it, or refuses it as CheckReadable does.
