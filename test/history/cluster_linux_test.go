@@ -43,6 +43,7 @@ type cluster struct {
 	client   *client.Client
 	receiver *receiver
 	meter    meter
+	loaded   int // items of all loads so far; the receiver tells them apart by their numbers
 	// spareLargest keeps the load away from the largest customer.
 	spareLargest bool
 }

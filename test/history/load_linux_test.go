@@ -24,18 +24,18 @@ type submitted struct {
 func (c *cluster) loadDuring(work func()) (load []*submitted) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
-	i := *messages
 	repeatDuring(work, loadInterval, func() {
-		i++
+		c.loaded++
+		i := *messages + c.loaded
 		it := itemAt(i)
 		if it.destination == "payments" || it.namespace == largest && c.spareLargest {
 			it = item{namespace: "default", destination: "direct"}
 		}
 		s := &submitted{key: fmt.Sprint(i), namespace: it.namespace}
 		load = append(load, s)
-		number, began := i, time.Now()
+		began := time.Now()
 		sending.Go(func() {
-			s.lookup, s.err = c.send(number, it, map[string]string{"load": s.key})
+			s.lookup, s.err = c.send(i, it, map[string]string{"load": s.key})
 			s.took = time.Since(began)
 		})
 	})
