@@ -108,3 +108,25 @@ func TestHeldPublishIsNotPassed(t *testing.T) {
 		}
 	})
 }
+
+// After a crash, a node may get its definitions back just after the first item of a request has stopped waiting.
+func TestItemWithoutItsDefinitionIsNotPassed(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := startCluster(t, 3)
+		follower := c.follower()
+		lookup := partsOf(c.Node(follower)).Definitions.NewLookup()
+		found := func(ctx context.Context) [2]bool {
+			_, errDestination := lookup.Destination(ctx, "default", "out")
+			_, errStream := lookup.Definition(ctx, catalog.Streams, "default", "orders")
+			return [2]bool{errDestination == nil, errStream == nil}
+		}
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		first := found(ended)
+		c.apply(t.Context(), follower, "out", "http://127.0.0.1:1")
+		c.through(follower).put("streams/orders", `{}`)
+		if second := found(t.Context()); first != [2]bool{} || second != first {
+			t.Errorf("the first item has found %v, and the second %v", first, second)
+		}
+	})
+}

@@ -12,13 +12,31 @@ import (
 // however many names are unknown. After that, this node has every definition that was acknowledged before the request
 // arrived.
 type Lookup struct {
-	cache *Cache
-	asked bool
-	err   error // the error from catching up with the control group's leader, if that failed
+	cache  *Cache
+	asked  bool
+	err    error // the error from catching up with the control group's leader, if that failed
+	failed map[objectName]error
 }
 
 // NewLookup begins the lookups of a request that has been received completely.
 func (c *Cache) NewLookup() Lookup { return Lookup{cache: c} }
+
+// get returns a cached definition, or reads it. A name that has failed keeps failing for the rest of the request. The
+// definition may arrive at any moment, and later items of an ordering key would then pass the one that was refused.
+func (l *Lookup) get(name objectName, read func() (*Definition, error)) (*Definition, error) {
+	if err := l.failed[name]; err != nil {
+		return nil, err
+	}
+	d, err := l.cache.get(name, read)
+	if err == nil {
+		return d, nil
+	}
+	if l.failed == nil {
+		l.failed = map[objectName]error{}
+	}
+	l.failed[name] = err
+	return nil, err
+}
 
 // refresh catches up with the control group's leader, or returns the result of the request's earlier try.
 func (l *Lookup) refresh(ctx context.Context) error {
@@ -37,7 +55,7 @@ func (c *Cache) Destination(ctx context.Context, namespace, name string) (catalo
 
 // Destination is [Cache.Destination] for one item of the request.
 func (l *Lookup) Destination(ctx context.Context, namespace, name string) (catalog.Version, error) {
-	d, err := l.cache.get(objectName{destinations, namespace, name}, func() (*Definition, error) {
+	d, err := l.get(objectName{destinations, namespace, name}, func() (*Definition, error) {
 		return l.readDestination(ctx, namespace, name)
 	})
 	if err != nil {
@@ -72,5 +90,5 @@ func (c *Cache) Definition(ctx context.Context, o catalog.Object, namespace, nam
 // Definition is [Cache.Definition] for one item of the request.
 func (l *Lookup) Definition(ctx context.Context, o catalog.Object, namespace, name string) (*Definition, error) {
 	key := objectName{o, namespace, name}
-	return l.cache.get(key, func() (*Definition, error) { return l.readDefinition(ctx, key) })
+	return l.get(key, func() (*Definition, error) { return l.readDefinition(ctx, key) })
 }
