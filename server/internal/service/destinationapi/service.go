@@ -247,7 +247,9 @@ func (s *Service) ListDestinations(
 	page, next, err := request.PageOf(request.ListDestinations, m, nameOf,
 		func(after string, limit int) ([]catalog.Version, error) {
 			s.groups.Control.CatchUp(ctx)
-			return catalog.ListLabelled(s.groups.Control.State, auth.NamespaceOf(ctx), after, m.GetLabel(), limit)
+			control, release := s.groups.ControlView()
+			defer release()
+			return catalog.ListLabelled(control, auth.NamespaceOf(ctx), after, m.GetLabel(), limit)
 		})
 	if err != nil {
 		return nil, apierr.Response(err)

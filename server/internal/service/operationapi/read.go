@@ -132,9 +132,11 @@ func (s *Service) ListOperations(
 		before = binary.BigEndian.Uint64(token)
 	}
 	s.groups.Control.CatchUp(ctx)
+	control, release := s.groups.ControlView()
+	defer release()
 	out := &sealanev1.ListOperationsResponse{}
 	for {
-		some, err := operationsBefore(s.groups.ControlState(), auth.NamespaceOf(ctx), before)
+		some, err := operationsBefore(control, auth.NamespaceOf(ctx), before)
 		if err != nil {
 			return nil, apierr.Response(err)
 		}
@@ -146,7 +148,7 @@ func (s *Service) ListOperations(
 						binary.BigEndian.AppendUint64(nil, before))
 					return out, nil
 				}
-				one, err := s.row(o)
+				one, err := s.row(control, o)
 				if err != nil {
 					return nil, apierr.Response(err)
 				}
@@ -174,13 +176,13 @@ func operationsBefore(r catalog.Reader, namespace string, before uint64) ([]cata
 }
 
 // row converts an operation for a listing. It leaves out the targets, and the message ids unless there is only one.
-func (s *Service) row(o *catalog.Operation) (*sealanev1.Operation, error) {
+func (s *Service) row(control catalog.Reader, o *catalog.Operation) (*sealanev1.Operation, error) {
 	out := s.show(o)
 	out.Targets = nil
 	if o.Work == nil || o.Work.Named != 1 {
 		return out, nil
 	}
-	w, err := catalog.GetWork(s.groups.ControlState(), o.ID)
+	w, err := catalog.GetWork(control, o.ID)
 	if w != nil {
 		setWorkParameters(out, w)
 	}

@@ -45,7 +45,9 @@ func (s *Service) destinationsByPrefix(
 	ctx context.Context, prefix, after string, limit int,
 ) ([]catalog.Version, error) {
 	after = max(after, request.BeforePrefix(prefix))
-	page, err := catalog.List(s.groups.Control.State, auth.NamespaceOf(ctx), after, limit)
+	control, release := s.groups.ControlView()
+	defer release()
+	page, err := catalog.List(control, auth.NamespaceOf(ctx), after, limit)
 	return slices.DeleteFunc(page, func(v catalog.Version) bool { return !strings.HasPrefix(v.Spec.Name, prefix) }), err
 }
 

@@ -258,7 +258,8 @@ func (a *absence) firstRefusing() int {
 // otherCauses describes the first operation that may have skipped the event since a seek last went back to it. It also
 // reports whether a message of the event could have been removed by now.
 func (a *absence) otherCauses() (skippedBy string, removable bool, err error) {
-	control := a.groups.ControlState()
+	control, release := a.groups.ControlView()
+	defer release()
 	lanes, _, err := catalog.Newest(control, a.namespace, cmp.Or(a.versions[0].Destination, a.cursor.Key))
 	if err == nil && a.operations == nil {
 		a.operations, err = catalog.OperationsOf(control, a.namespace)
