@@ -40,6 +40,7 @@ var handOvers = map[string]string{
 // ownCommands come from a caller, or from the state of the shard that they go to.
 var ownCommands = []string{
 	"server/backup InstallDestination", "server/backup Publish",
+	"server/internal/replica/propose ControlStep", // only to be read back; it is not proposed
 	"server/internal/service/clusterapi HoldEntries",
 	"server/internal/service/consume Lease", "server/internal/service/consume NoteConsumers", "server/internal/service/consume Settle",
 	"server/internal/service/ingest Cancel", "server/internal/service/ingest Publish", "server/internal/service/ingest Reschedule",
