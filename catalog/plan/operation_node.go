@@ -106,7 +106,10 @@ func (c *cluster) removeNode(o *catalog.Operation) {
 			c.advance(o, working(t, "the replica is "+state.String()), "the replica leaves")
 		case state == catalog.ReplicaVoter && t.Group != catalog.ControlGroup:
 			t.Detail = adviceForDrained(c.awaitedByRemoval(g))
-			c.advance(o, &t, "the drained nodes that the shard needs have changed")
+			if c.hasFailed(g) {
+				t.Detail = "waiting: the shard cannot apply a log entry"
+			}
+			c.advance(o, &t, "what the shard waits for has changed")
 		}
 	}
 }
@@ -168,6 +171,9 @@ func (c *cluster) adviceForLeaderless(g *group, gone *node) string {
 		if n != gone && !n.reachable() && n.State != catalog.NodeRemoved && g.State(n.Replica).Open() {
 			return waiting + "; start node " + n.ID + ". If " + gone.ID + " answers again, this removal is rejected"
 		}
+	}
+	if len(c.stopped(g)) > 0 {
+		return waiting + " until a corrected binary runs; the other groups' replicas move meanwhile"
 	}
 	return waiting + ", and may need the vote of this node; bring it back"
 }

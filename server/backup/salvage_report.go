@@ -120,6 +120,9 @@ func (s *salvaging) warnOfUnknownShards() error {
 // group. The restored control group would give that version number to the next change, and the shard would ignore the
 // change, because it never replaces a version that it already has.
 func (s *salvaging) compareDefinition(namespace, name string, version uint64) error {
+	if owner, _, err := catalog.GetNamespace(s.control, namespace); err != nil || owner.Deletion != "" {
+		return err // the deletion has removed the definition, and goes on after the restore
+	}
 	known, _, err := catalog.Newest(s.control, namespace, name)
 	if err == nil && known.Version < version {
 		s.out.warn("%s/%s is delivered by its version %d, which the control group lacks: "+

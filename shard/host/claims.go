@@ -246,7 +246,10 @@ func (h *Host) claimItem(it *item) (*claim, Why, time.Duration) {
 		term:   h.leading,
 		due:    it.due,
 	}
-	if !h.renderDelivery(c) {
+	h.rendering = c
+	rendered := h.renderDelivery(c)
+	h.rendering = nil
+	if !rendered {
 		h.dialer.releaseInHand()
 		opened.users--
 		return nil, WhySending, never // the item was gone, or is pinned to another version
@@ -412,6 +415,7 @@ func (c *claim) prepareAdmission(it *item) {
 // addAdapterFields completes the admission with the request's hash, the version of its credentials, and the
 // connection's checkpoint.
 func (c *claim) addAdapterFields() {
+	c.host.rendering = c
 	c.admit.RequestHash = c.requestHash()
 	c.admit.CredentialsVersion = c.opened.credentials
 	if conn, ok := c.conn.(ResourceConn); ok {
@@ -420,6 +424,7 @@ func (c *claim) addAdapterFields() {
 			c.addEarlierAttempts()
 		}
 	}
+	c.host.rendering = nil
 }
 
 // requestHash returns the hash that the admission records. An admission that goes with a publish does not know the

@@ -96,9 +96,10 @@ type Host struct {
 	pending   []message                   // taken from the inbox and not yet handled
 	proposing func([]shard.Result, error) // answers the arrivals that are being passed to the log
 
-	restart  restart
-	recovery recovery
-	drains   []*drain
+	restart   restart
+	rendering *claim // the claim whose request is being made; the report of a panic names its message
+	recovery  recovery
+	drains    []*drain
 }
 
 type destinationName struct{ namespace, name string }
@@ -142,7 +143,8 @@ func New(o Options) (*Host, error) {
 		bugs:    o.Confined,
 	}
 	h.inbox.wake = make(chan struct{}, 1)
-	h.base, h.stop = context.WithCancel(bug.WithHandler(context.Background(), h.bugs))
+	confined := bug.WithHandler(context.Background(), h.bugs)
+	h.base, h.stop = context.WithCancel(confined)
 	h.stamper = o.Stamper
 	h.log = proposer{log: o.Log, inbox: &h.inbox}
 	h.dialer = dialer{

@@ -40,7 +40,7 @@ func (h *Host) halt(p *bug.Panic) bool {
 		h.failed = nil
 	}
 	if p != nil {
-		h.bugs.Report(bug.Host, p)
+		h.bugs.Report(bug.Host, p, h.takeSuspect()...)
 		if !bug.Confinable(p) {
 			h.stopForGood(p)
 			return false
@@ -61,6 +61,18 @@ func (h *Host) halt(p *bug.Panic) bool {
 		r.sendsBy = max(r.sendsBy, c.expires+closeWait)
 	}
 	return true
+}
+
+// takeSuspect returns log attributes for the message whose request the loop was making, if any. That message may fail
+// the loop at every start, until an operator cancels it or pauses its lane.
+func (h *Host) takeSuspect() []any {
+	c := h.rendering
+	h.rendering = nil
+	if c == nil {
+		return nil
+	}
+	d := &c.opened.dest
+	return []any{"namespace", d.Namespace, "destination", d.Name, "message", c.item.ref.ID.String()}
 }
 
 // dropMemory returns what the loop holds of the node's resources, and replaces its state without relying on any of its

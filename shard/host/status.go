@@ -50,6 +50,9 @@ func (h *Host) laneStatus(id shard.LaneID) (LaneStatus, error) {
 	if h.failed != nil {
 		return st, h.failed
 	}
+	if h.halted.Load() && h.term.Load() != 0 {
+		return st, errInterrupted
+	}
 	if h.leading == 0 {
 		return st, ErrNotLeading
 	}

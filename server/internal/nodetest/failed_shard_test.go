@@ -205,8 +205,12 @@ func (c *faultyCluster) arrivals(payload string) (count int) {
 func TestWorkBesideAFailedShard(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startFaulty(t, 3, bug.ApplyError)
-		c.strike()
 		s := c.through()
+		c.deliver("n1", c.struck, "before")
+		t.Pause(time.Second) // a replica drops the entries that it applies together with the failing one
+		s.put("streams/old", `{"partitions": 4}`)
+		s.put("subscriptions/readers", `{"stream": "old"}`)
+		c.strike()
 		target := nameInShard("new", struckShard)
 
 		t.Case("new definitions avoid it", func() {
@@ -222,6 +226,28 @@ func TestWorkBesideAFailedShard(t *testing.T) {
 				s.publish("events", "{}", s.signUp(fmt.Sprint("customer", i), c.recv.URL+"/ok", "")...)
 			}
 			s.until("the customers' events arrive", func() bool { return c.arrivals("{}") == 8 })
+		})
+		t.Case("a refused change is not recorded", func() {
+			s.refused("PUT destinations/"+c.struck, `{"http": {"url": "http://127.0.0.1:1"}}`, "SHARD_FAILED", "shard 2")
+			s.refused("PUT subscriptions/more", `{"stream": "old"}`, "SHARD_FAILED", "shard 2")
+			s.refused("GET subscriptions/more", "", "SUBSCRIPTION_NOT_FOUND", "")
+			v, _, err := catalog.Newest(partsOf(c.Node("n1")).Groups.ControlState(), "default", c.struck)
+			s.must(err)
+			s.equal("the version", v.Version, 1)
+		})
+		t.Case("other work goes on", func() {
+			s.empty("readers")
+			if code, out := s.node().call(t, http.MethodDelete, "/v1/destinations/"+c.healthy, ""); code != http.StatusOK {
+				t.Errorf("the deletion of a destination in another shard: %v", out)
+			}
+		})
+		t.Case("views name it", func() {
+			s.equal("unreadable", rest(s, &sealanev1.GetOverviewResponse{}, "GET overview", "").UnreadableShards, "[2]")
+			s.equal("blocked", strings.Contains(s.subscription("readers").Blocked, "shard 2 has stopped"), true)
+			lanes := rest(s, &sealanev1.ListLanesResponse{}, "GET lanes?destination="+c.struck, "").GetLanes()
+			if len(lanes) != 1 || lanes[0].Hold != sealanev1.SendHold_FAILED {
+				t.Errorf("the lanes are %v", lanes)
+			}
 		})
 		t.Case("a backup fails before it holds anything", func() {
 			cluster := sealanev1.NewClusterServiceClient(c.conn("n2"))

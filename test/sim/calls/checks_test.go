@@ -23,7 +23,7 @@ import (
 var (
 	bugCodes    = []codes.Code{codes.Internal, codes.Unknown, codes.DataLoss, codes.Unimplemented}
 	bugReasons  = []string{client.ReasonInvalidCommand, client.ReasonShardFailed}
-	bugFindings = []string{"replica_stopped", "replica_quarantined", "replicas_differ", "storage_damaged"}
+	bugFindings = []string{"shard_failed", "internal_error", "replica_stopped", "replica_quarantined", "replicas_differ", "storage_damaged"}
 )
 
 // watchNodes fails the run when a node stops by itself.

@@ -34,7 +34,8 @@ func Run(
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
-			return fmt.Errorf("operation %s is %s and was not done within the timeout; it goes on", id, op.GetState())
+			return fmt.Errorf("operation %s is %s and was not done within the timeout; it goes on%s",
+				id, op.GetState(), cli.Prefixed(": ", progressText(op)))
 		}
 		op, err = get(ctx, c, id)
 		if err != nil {

@@ -118,6 +118,9 @@ const CheckLinkMTU = "check the MTU of the path between them with `ping -M do -s
 // EntryAdvice ends a text that names a log entry which cannot be applied.
 const EntryAdvice = `see "An entry cannot be applied" in docs/operating/troubleshooting.md`
 
+// AfterFailure replaces the remedy of NoLeader if all its groups have failed.
+const AfterFailure = "see the finding about the entry that cannot be applied"
+
 // RefillStopped replaces the remedy of ReplicaStopped if the other replicas have applied the entry.
 const RefillStopped = "give it the binary of the others; if it has that, run `sealane cluster repair --reason TEXT`"
 
@@ -196,8 +199,8 @@ var Rules = map[Kind]Rule{
 	},
 	ShardFailed: {
 		Shared: true,
-		Next: "start any node that is down; replace the nodes' binary with a corrected one, one at a time, " +
-			"and nothing is lost; without one, " + EntryAdvice,
+		Next: "stop the caller, whose retries can stop more shards; start any node that is down; " +
+			"give the nodes a corrected binary, one at a time, and nothing is lost; without one, " + EntryAdvice,
 	},
 	NoLeader: {
 		Shared: true,

@@ -44,7 +44,11 @@ func (ins *Installer) pauseExports(
 	}
 	var paused shard.LaneRecord
 	for slot := range to.Spec.Lane.Spread {
-		paused, ok, err = ins.reader.LaneIn(ctx, ins.groups.ShardOfSlot(&to, slot), to.Namespace, name, slot, fresh)
+		holder, need := ins.groups.ShardOfSlot(&to, slot), fresh
+		if holder.Ref.Failure() != nil {
+			need = read.Freshness{} // its last state is all that there is
+		}
+		paused, ok, err = ins.reader.LaneIn(ctx, holder, to.Namespace, name, slot, need)
 		if err != nil || !ok || !paused.PausedByOperator() {
 			return err
 		}
@@ -82,7 +86,15 @@ func (ins *Installer) nothingExported(ctx context.Context, v catalog.Version, fr
 	if err != nil {
 		return err
 	}
+	// ShardsFor has caught up with the control group, so this node knows of every exporter.
+	isTarget, err := catalog.ExportedTo(ins.groups.Control.State, v.Namespace, v.Spec.Name)
+	if err != nil {
+		return err
+	}
 	return wait.Each(shards, func(_ int, sh *group.Shard) error {
+		if !isTarget && sh.Ref.Failure() != nil {
+			return nil
+		}
 		l, ok, err := ins.reader.LaneIn(ctx, sh, v.Namespace, v.Spec.Name, shard.ExportSlot(sh.Number), fresh)
 		if err != nil {
 			return err

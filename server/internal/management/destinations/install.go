@@ -11,6 +11,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/base/apierr"
@@ -90,6 +91,9 @@ func (ins *Installer) ApplyCommand(ctx context.Context, c *catalog.ApplyDestinat
 	if err := ins.findStreams(ctx, c.Namespace, &c.Spec); err != nil {
 		return catalog.Version{}, false, err
 	}
+	if err := ins.refuseFailedShards(c); err != nil {
+		return catalog.Version{}, false, err
+	}
 	c.Actor = auth.ActorOf(ctx)
 	c.Avoid = ins.upgrader.ShardsToAvoid()
 	r, err := ins.record(ctx, c)
@@ -104,6 +108,31 @@ func (ins *Installer) ApplyCommand(ctx context.Context, c *catalog.ApplyDestinat
 		return catalog.Version{}, false, err
 	}
 	return r.Version, r.Changed, nil
+}
+
+// refuseFailedShards refuses a definition that has a lane in a failed shard, or reads a stream that has a partition
+// there. After the definition is recorded it is too late: the change would take effect in spite of the error.
+func (ins *Installer) refuseFailedShards(c *catalog.ApplyDestination) error {
+	if len(ins.groups.FailedShards()) == 0 {
+		return nil
+	}
+	names := []string{c.Spec.Name, stream.Of(c.Spec.Name), c.Home}
+	if c.Subscription != nil {
+		names = append(names, stream.Of(c.Subscription.Name))
+	}
+	for _, name := range names {
+		if name == "" {
+			continue
+		}
+		shards, err := ins.groups.ShardsOf(c.Namespace, name)
+		for _, sh := range shards {
+			err = cmp.Or(err, sh.Ref.Failure())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // NotClosed prepares to reuse the name of a deleted destination, by arranging for its closed lanes to reopen. It
@@ -211,21 +240,27 @@ func (ins *Installer) nothingPending(ctx context.Context, v catalog.Version) err
 	return ins.nothingExported(ctx, v, fresh)
 }
 
-// Install makes a version known to the shards that need it.
+// Install makes a version known to the shards that need it. It leaves a failed shard to its next leader, which installs
+// what is missing. The version is recorded, so an error would only keep the caller from the secret that came with it.
 func (ins *Installer) Install(ctx context.Context, v catalog.Version) error {
-	return ins.installAmong(ctx, nil, v)
+	holders, err := ins.holders(nil, &v)
+	if err != nil {
+		return err
+	}
+	failed := func(sh *group.Shard) bool { return sh.Ref.Failure() != nil }
+	return ins.installIn(ctx, slices.DeleteFunc(holders, failed), v)
 }
 
 // installTo makes a version known to one shard, if the shard needs it.
 func (ins *Installer) installTo(ctx context.Context, sh *group.Shard, v catalog.Version) error {
-	return ins.installAmong(ctx, []*group.Shard{sh}, v)
-}
-
-func (ins *Installer) installAmong(ctx context.Context, shards []*group.Shard, v catalog.Version) error {
-	holders, err := ins.holders(shards, &v)
+	holders, err := ins.holders([]*group.Shard{sh}, &v)
 	if err != nil {
 		return err
 	}
+	return ins.installIn(ctx, holders, v)
+}
+
+func (ins *Installer) installIn(ctx context.Context, holders []*group.Shard, v catalog.Version) error {
 	return wait.Each(holders, func(_ int, sh *group.Shard) error {
 		if err := ins.propose(ctx, sh, v, read.Linearizable); err != nil {
 			return fmt.Errorf("install %q version %d in shard %d: %w", v.Spec.Name, v.Version, sh.Number, err)
@@ -250,9 +285,6 @@ const maxInstallTries = 16
 
 // propose installs a version, unless the control group has removed it or is erasing its definition.
 func (ins *Installer) propose(ctx context.Context, sh *group.Shard, v catalog.Version, fresh read.Freshness) error {
-	if sh.Ref.Failure() != nil && !ins.hasLaneIn(&v, sh) {
-		return nil // the shard needs it only for exports, and its next leader installs what is missing
-	}
 	for try := 1; ; try++ {
 		if err := ins.pauseExports(ctx, sh, &v, fresh); err != nil {
 			return err
@@ -273,15 +305,6 @@ func (ins *Installer) propose(ctx context.Context, sh *group.Shard, v catalog.Ve
 			return err
 		}
 	}
-}
-
-func (ins *Installer) hasLaneIn(v *catalog.Version, sh *group.Shard) bool {
-	for slot := range v.Spec.Lane.Spread {
-		if ins.groups.ShardOfSlot(v, slot) == sh {
-			return true
-		}
-	}
-	return false
 }
 
 // InstallBefore runs before a step of an operation that moves messages to a version of their destination, and makes

@@ -28,8 +28,7 @@ func (c *survey) failedAt(number uint32) *peerv1.FailedEntry {
 func (c *survey) addStoppedFindings(q *quorum) (trouble string) {
 	name := catalog.GroupName(q.group)
 	if q.failedAt != nil {
-		cause := fmt.Sprintf("%s cannot apply %s, so it accepts and sends nothing; "+
-			"backups fail, and erasures wait for it", name, group.NameOf(q.failedAt))
+		cause := group.NameOf(q.failedAt) + " cannot be applied, so the shard has stopped"
 		f := c.add(finding.ShardFailed, "", cause, q.group)
 		if len(q.stopped) > 0 {
 			f.NextStep = "the error is in the log of " + strings.Join(q.stopped, ", ") + "; " + f.GetNextStep()
@@ -43,4 +42,16 @@ func (c *survey) addStoppedFindings(q *quorum) (trouble string) {
 		trouble = fmt.Sprintf("the replica on node %s has stopped", node)
 	}
 	return trouble
+}
+
+// addNoLeader reports a group without a leader. It does so for a failed shard too, because existing alerts page on
+// that kind, but an election is no remedy then.
+func (c *survey) addNoLeader(q *quorum) {
+	f := c.add(finding.NoLeader, "", "no leader with a majority is known", q.group)
+	switch {
+	case q.failedAt == nil:
+		f.NextStep = finding.Rules[finding.NoLeader].Next
+	case len(f.GetShards()) == 1 && !f.GetControlGroup():
+		f.NextStep = finding.AfterFailure
+	}
 }

@@ -279,7 +279,7 @@ func (c *survey) group(p *catalog.Placement) *sealanev1.Shard {
 		c.add(finding.TooFewCopies, "", shortage, p.Group)
 	}
 	if !out.Available {
-		c.add(finding.NoLeader, "", "no leader with a majority is known", p.Group)
+		c.addNoLeader(&q)
 	}
 	switch {
 	case stopped != "":

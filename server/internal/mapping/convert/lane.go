@@ -155,7 +155,7 @@ func overrideHold(out *sealanev1.Lane, hold sealanev1.SendHold_Value) {
 var holdTexts = map[sealanev1.SendHold_Value]string{
 	sealanev1.SendHold_NOT_LEADING:  "another node leads the shard",
 	sealanev1.SendHold_SWITCHED_OFF: "the destination is switched off",
-	sealanev1.SendHold_FAILED:       "the shard's state could not be read; the node's log says why",
+	sealanev1.SendHold_FAILED:       "a fault has stopped the shard's deliveries; the cluster's status names it",
 	sealanev1.SendHold_DRAINING:     "the node is stopping",
 	sealanev1.SendHold_ORDER_WAIT:   "all that waits is behind the heads of its ordering keys",
 	sealanev1.SendHold_RECOVERING:   "attempts of an earlier leader are being settled",

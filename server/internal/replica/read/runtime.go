@@ -41,6 +41,12 @@ func (v *View) AskRuntime(ctx context.Context, ids []shard.LaneID) error {
 	if v.rehearsed {
 		return nil
 	}
+	if v.Shard.Ref.Failure() != nil {
+		for _, id := range ids {
+			v.runtime[id] = host.LaneStatus{Why: host.WhyFailed}
+		}
+		return nil
+	}
 	if r := v.Shard.Replica.Load(); r != nil && r.Leading() {
 		for _, id := range ids {
 			st, err := r.Host.LaneStatus(ctx, id)

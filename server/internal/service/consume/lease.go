@@ -78,8 +78,7 @@ func (r *reading) lease(ctx context.Context) ([]*sealanev1.Delivery, error) {
 			if _, deleted := errors.AsType[*shard.Rejection](unreadable); deleted && pause > 0 {
 				return 0, unreadable
 			}
-			works := func(sh *group.Shard) bool { return sh.Ref.Failure() == nil }
-			if unreadable != nil && pause > 0 && !slices.ContainsFunc(r.d.Shards, works) {
+			if errors.Is(unreadable, bug.ErrShardFailed) && pause > 0 {
 				return 0, unreadable
 			}
 			// Only one read at a time listens for changes. Leave await, so that a consumer that may take the messages
@@ -150,6 +149,11 @@ func (r *reading) choose(ctx context.Context, fresh bool) (claims []claim, pause
 	for i := uint32(0); i < partitions && left > 0 && size < convert.ResponseBytes; i++ {
 		partition := (first + i) % partitions
 		seen, now, err := r.observe(ctx, partition, limits, fresh)
+		if errors.Is(err, bug.ErrShardFailed) && slices.ContainsFunc(r.d.Shards, works) {
+			// The failure lasts. Clients back off after an error, which would delay the other partitions' messages.
+			pause = min(pause, group.FollowEvery)
+			continue
+		}
 		if err != nil {
 			unreadable = err
 			pause = min(pause, retryPause)
@@ -177,6 +181,8 @@ func (r *reading) choose(ctx context.Context, fresh bool) (claims []claim, pause
 	r.next.Store(claims[len(claims)-1].partition + 1)
 	return claims, 0, unreadable
 }
+
+func works(sh *group.Shard) bool { return sh.Ref.Failure() == nil }
 
 func (r *reading) view(v *read.View, partition uint32, limits *shard.Destination) (*shard.GroupView, error) {
 	c, p, err := shard.OpenSubscription(v.State, r.d.Part(partition))

@@ -213,6 +213,9 @@ func troubled(lane *sealanev1.Lane) bool {
 	if lane.Gate != sealanev1.Gate_OPEN || lane.Failing || lane.BehindUncertain > 0 {
 		return true
 	}
+	if lane.Hold == sealanev1.SendHold_FAILED {
+		return true
+	}
 	return slices.ContainsFunc(lane.Targets, func(t *sealanev1.LaneTarget) bool {
 		inUse := t.OldestDueAt != nil || t.InFlight > 0
 		phase := t.Circuit.GetPhase()

@@ -54,6 +54,9 @@ func (s *Service) GetOverview(
 	opened := make([]*read.View, len(shards))
 	defer read.CloseViews(opened)
 	err = wait.Each(shards, func(i int, sh *group.Shard) (err error) {
+		if sh.Ref.Failure() != nil {
+			return nil // its last state would make a stopped shard look well
+		}
 		opened[i], _, err = s.reader.View(ctx, sh, defaultFreshness)
 		if errors.Is(err, apierr.ErrNoReplica) { // the overview is needed most during an outage
 			return nil

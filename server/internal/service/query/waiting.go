@@ -37,6 +37,9 @@ func waitingOf(
 		return nil, err
 	}
 	m, g := mv.Message, current.Generation
+	if v.Shard.Ref.Failure() != nil {
+		return waitForShard(), nil
+	}
 	if w := waitForAttempt(g); w != nil {
 		return w, nil
 	}
@@ -168,6 +171,9 @@ func waitForLane(
 		return turn, nil
 	}
 	status, err := read.RuntimeOf(ctx, v, l.ID)
+	if status.Why == host.WhyFailed {
+		return waitForShard(), err
+	}
 	for _, t := range status.Targets {
 		switch {
 		case t.Target != g.Target:
@@ -182,6 +188,10 @@ func waitForLane(
 		}
 	}
 	return turn, err
+}
+
+func waitForShard() *sealanev1.Waiting {
+	return waits(sealanev1.WaitCause_BLOCKED, 0, "A fault has stopped its shard's deliveries, until an operator acts.")
 }
 
 func waitForConsumer() *sealanev1.Waiting {

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -67,6 +68,11 @@ func (s *Survey) tally(d *definitions.Definition, estimate bool) *tally {
 	} else {
 		out.Status = StatusUnknown
 		out.Totals = nil
+	}
+	for number, sh := range d.Shards {
+		if err := sh.Ref.Failure(); err != nil {
+			out.Blocked = fmt.Sprintf("partition %d: %v", number, err)
+		}
 	}
 	return t
 }
