@@ -2,6 +2,7 @@ package host
 
 import (
 	"errors"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -18,6 +19,7 @@ type buggy struct {
 	place    atomic.Value // string
 	left     atomic.Int64 // how many more times the place panics
 	confined atomic.Int64
+	attrs    atomic.Pointer[[]any] // of the last report
 	failed   chan error
 }
 
@@ -79,7 +81,10 @@ func withBugs(t *testing.T, test func(b *buggy)) {
 			o.Carrier = ports
 			o.Observer = ports
 			o.Payloads = NewPayloadBudget(1 << 20)
-			o.Confined = func(string, error, ...any) { b.confined.Add(1) }
+			o.Confined = func(_ string, _ error, attrs ...any) {
+				b.attrs.Store(&attrs)
+				b.confined.Add(1)
+			}
 			o.Failed = func(err error) { b.failed <- err }
 		}))
 		test(b)
@@ -147,6 +152,9 @@ func TestPauseOfAFailingLoopGrows(t *testing.T) {
 		id := b.submit("a", 1, nil)[0]
 		elapse(5 * time.Minute)
 		b.wantConfined(10, 20)
+		if attrs := *b.attrs.Load(); !slices.Contains(attrs, any(id.String())) {
+			b.Errorf("the report does not name the message: %v", attrs)
+		}
 		b.plant("", 0)
 		elapse(maxRestartPause + time.Second)
 		b.wantState(id, shard.StateDelivered)
