@@ -71,7 +71,7 @@ func TestVersion9RoundTrips(t *testing.T) {
 			Kind: catalog.OperationKind(controlops.CancelMessages),
 			Work: &controlops.Work{Kind: controlops.CancelMessages, Filter: controlops.Filter{Error: "e", EventType: "t", DeliverAfter: 4}},
 		},
-		&catalog.ApplyDestination{AdoptedKey: "k", Home: "s:"},
+		&catalog.ApplyDestination{AdoptedKey: "k", Home: "s:", Avoid: []uint16{0, 255}},
 		&catalog.RegisterOperation{Kind: catalog.RotateKeys, Params: catalog.OperationParams{Authority: true}},
 		&catalog.RegisterOperation{Accepted: catalog.Exposure{Group: "s:g", Maxlen: 2}}) {
 		if got, err := logcodec.DecodeCatalog(mustAppendCatalog(t, c)); err != nil || !reflect.DeepEqual(got, c) {

@@ -93,10 +93,11 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 		return
 	}
 	survey, err := c.selectExported(ctx)
-	defer survey.Close()
 	if err != nil {
+		survey.Close()
 		return
 	}
+	defer survey.Close()
 	for _, d := range survey.logs {
 		collectStream(ch, survey.Stream(d))
 	}
