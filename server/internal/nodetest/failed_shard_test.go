@@ -12,6 +12,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/bug"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
@@ -41,12 +42,13 @@ func nameInShard(prefix string, number uint16) string {
 	}
 }
 
-// startFaulty plants a bug in the given nodes, or in all.
-func startFaulty(t *testnode.T, size int, planted bug.Planted, only ...string) *faultyCluster {
+// startFaulty plants a bug in all nodes, unless a change takes it out.
+func startFaulty(t *testnode.T, size int, planted bug.Planted, changes ...func(*server.Config)) *faultyCluster {
 	c := &faultyCluster{recv: newReceiver(t), struck: nameInShard("a", struckShard), healthy: nameInShard("b", 0)}
 	c.trio = startCluster(t, size, func(cfg *server.Config) {
-		if only == nil || slices.Contains(only, cfg.NodeID) {
-			cfg.Seams.Bug = string(planted)
+		cfg.Seams.Bug = string(planted)
+		for _, change := range changes {
+			change(cfg)
 		}
 	})
 	c.until(t.Context(), "n1", "every shard is replicated", replicated(min(size, 3)))
@@ -292,7 +294,11 @@ func TestWorkBesideAFailedShard(t *testing.T) {
 
 func TestRepairRefillsAStoppedReplica(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := startFaulty(t, 3, bug.ApplyPanic, "n3")
+		c := startFaulty(t, 3, bug.ApplyPanic, func(cfg *server.Config) {
+			if cfg.NodeID != "n3" {
+				cfg.Seams.Bug = ""
+			}
+		})
 		c.through("n1").operate(`"transfer_leadership": {"shard": 2, "to_node_id": "n3"}`)
 		c.deliver("n3", c.struck, bug.Trigger)
 		c.awaitFinding("n1", "replica_stopped", "on node n3 cannot apply entry")
@@ -313,6 +319,23 @@ func TestRepairRefillsAStoppedReplica(t *testing.T) {
 		c.Start("n3")
 		c.Stop("n1")
 		c.deliver("n3", c.struck, "with its vote")
+	})
+}
+
+func TestUpgradeWaitsForAFailedShard(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := startFaulty(t, 1, bug.ApplyError, func(cfg *server.Config) { cfg.HoldUpgrade = true })
+		c.strike()
+		c.order(t.Context(), "n1", upgradeRequest("raise"))
+		c.until(t.Context(), "n1", "the status names the shard", func(now *sealanev1.Cluster) bool {
+			return strings.Contains(now.GetUpgradeStatus(), "waits for shard 2")
+		})
+		s := c.through()
+		s.until("the operation names the shard", func() bool {
+			return strings.Contains(rest(s, &sealanev1.Operation{}, "GET operations/raise", "").String(), "waiting for shard 2")
+		})
+		c.roll()
+		c.until(t.Context(), "n1", "the upgrade ends", atVersion(uint32(rules.Newest)))
 	})
 }
 
