@@ -34,17 +34,9 @@ type faultyCluster struct {
 	struck, healthy string
 }
 
-func nameInShard(prefix string, number uint16) string {
-	for i := 0; ; i++ {
-		if name := fmt.Sprint(prefix, i); catalog.ShardOf(catalog.DefaultNamespace, name, 0, 4) == number {
-			return name
-		}
-	}
-}
-
 // startFaulty plants a bug in all nodes, unless a change takes it out.
 func startFaulty(t *testnode.T, size int, planted bug.Planted, changes ...func(*server.Config)) *faultyCluster {
-	c := &faultyCluster{recv: newReceiver(t), struck: nameInShard("a", struckShard), healthy: nameInShard("b", 0)}
+	c := &faultyCluster{recv: newReceiver(t), struck: nameIn(struckShard, ""), healthy: nameIn(0, "")}
 	c.trio = startCluster(t, size, func(cfg *server.Config) {
 		cfg.Seams.Bug = string(planted)
 		for _, change := range changes {
@@ -213,7 +205,7 @@ func TestWorkBesideAFailedShard(t *testing.T) {
 		s.put("streams/old", `{"partitions": 4}`)
 		s.put("subscriptions/readers", `{"stream": "old"}`)
 		c.strike()
-		target := nameInShard("new", struckShard)
+		target := nameIn(struckShard, "-new") + "-new"
 
 		t.Case("new definitions avoid it", func() {
 			c.apply(t.Context(), "n2", target, c.recv.URL+"/ok")
