@@ -370,7 +370,7 @@ bench-peers: bench-build ## the same beside NATS JetStream, RabbitMQ, River and 
 STEADY := $(BIN)/bench -run 60s -warmup 3s -rounds 3 -shards 16
 
 .PHONY: bench-steady
-bench-steady: bench-build ## the headline figures, beside JetStream and RabbitMQ in runs of 60 s; half an hour
+bench-steady: bench-build ## webhooks beside JetStream and RabbitMQ in runs of 60 s; half an hour
 	$(STEADY) -out $(BIN)/bench-steady/small -parts deliver -only sealane-rest,sealane,rabbitmq-8,sealane-3,nats-r3-1 $(BENCH)
 	$(STEADY) -out $(BIN)/bench-steady/lifelike -parts lifelike -only sealane,rabbitmq-8,sealane-3,nats-r3-1 $(BENCH)
 	$(BIN)/bench -from $(BIN)/bench-steady/small,$(BIN)/bench-steady/lifelike
@@ -394,6 +394,28 @@ bench-release: bench-build ## light and full loads beside the newest release and
 	$(BESIDE_RELEASE) -out $(BIN)/bench-release/full -rounds 3 -parts deliver \
 		-only sealane-rest,release-rest,sealane-3-rest,release-3-rest,$(THREE_NODES) $(BENCH)
 	$(BIN)/bench -from $(BIN)/bench-release/light,$(BIN)/bench-release/latency,$(BIN)/bench-release/full
+
+DISTANCE := $(BESIDE_RELEASE) -run 4s -warmup 1s -rounds 3
+
+.PHONY: bench-distance
+bench-distance: bench-build ## three nodes far apart and with slow syncs, beside JetStream and the newest release; 8 minutes
+	$(DISTANCE) -out $(BIN)/bench-distance/latency -parts zones-one,zones-many,regions -only sealane-3,nats-r3-1 $(BENCH)
+	$(DISTANCE) -out $(BIN)/bench-distance/rates -parts zones-key,zones-busy -only $(THREE_NODES) $(BENCH)
+	$(BIN)/bench -from $(BIN)/bench-distance/latency,$(BIN)/bench-distance/rates -out $(BIN)/bench-results
+
+COMPARED := $(BIN)/bench-compare
+COMPARE := $(BIN)/bench -warmup 1s -rounds 3 -shards 16
+WEBHOOK_SYSTEMS := sealane,rabbitmq-8,sealane-3,nats-r3-1
+
+.PHONY: bench-compare
+bench-compare: bench-build ## the manual's comparisons with other systems on loopback, in short runs; 20 minutes
+	$(COMPARE) -out $(COMPARED)/small -run 15s -parts deliver -only sealane-rest,$(WEBHOOK_SYSTEMS) $(BENCH)
+	$(COMPARE) -out $(COMPARED)/lifelike -run 10s -parts lifelike -only $(WEBHOOK_SYSTEMS) $(BENCH)
+	$(COMPARE) -out $(COMPARED)/light -run 4s -parts light -only sealane-3,nats-r3-1 $(BENCH)
+	$(COMPARE) -out $(COMPARED)/latency -run 3s -parts latency:3 -only sealane,rabbitmq-1,sealane-3,nats-r3-1 $(BENCH)
+	$(COMPARE) -out $(COMPARED)/groups -run 5s -parts streams -streams consume -only $(STREAM_SYSTEMS) $(BENCH)
+	$(BIN)/bench -out $(BIN)/bench-results \
+		-from $(COMPARED)/small,$(COMPARED)/lifelike,$(COMPARED)/light,$(COMPARED)/latency,$(COMPARED)/groups
 
 .PHONY: bench-customers
 bench-customers: ## what 100,000 customers with two endpoints each cost while most do nothing; about an hour

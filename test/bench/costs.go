@@ -158,18 +158,30 @@ func (b *bench) copies(ctx context.Context, t trial) ([]fact, error) {
 	return []fact{factOf(copies, "copies", "stored payload of an event for five endpoints").atMost(1.1)}, nil
 }
 
-// ordered watches the backlog of one key drain, for -run at most. Counting begins after the last submit, so that only
-// the entries of deliveries count. The goal allows a twentieth for the shard's other entries.
+// ordered measures one ordering key. The goal allows a twentieth for the shard's other entries.
 func (b *bench) ordered(ctx context.Context, t trial) ([]fact, error) {
+	entriesEach, perSecond, err := b.drainKey(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	return []fact{
+		factOf(entriesEach, "log entries", "each message of one ordering key").atMost(1.05),
+		factOf(perSecond, "/s", "messages of one ordering key"),
+	}, nil
+}
+
+// drainKey watches the backlog of one key drain, for -run at most. Counting begins after the last submit, so that only
+// the entries of deliveries count.
+func (b *bench) drainKey(ctx context.Context, t trial) (entriesEach, perSecond float64, err error) {
 	const backlog = 20_000
 	t.e.names = t.e.names[:1]
 	t.e.key = "key"
 	if _, err := t.submitAll(ctx, backlog); err != nil {
-		return nil, err
+		return 0, 0, err
 	}
 	from, err := t.progress(ctx)
 	if err != nil {
-		return nil, err
+		return 0, 0, err
 	}
 	var to progress
 	err = b.profiledAs(ctx, t.name, t.e, func() error {
@@ -184,16 +196,13 @@ func (b *bench) ordered(ctx context.Context, t trial) ([]fact, error) {
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return 0, 0, err
 	}
 	messages := float64(to.requests - from.requests)
 	if messages == 0 {
-		return nil, errors.New("no message arrived during the run")
+		return 0, 0, errors.New("no message arrived during the run")
 	}
-	return []fact{
-		factOf(float64(to.entries-from.entries)/messages, "log entries", "each message of one ordering key").atMost(1.05),
-		factOf(messages/to.at.Sub(from.at).Seconds(), "/s", "messages of one ordering key"),
-	}, nil
+	return float64(to.entries-from.entries) / messages, messages / to.at.Sub(from.at).Seconds(), nil
 }
 
 // progress is how many log entries the key's shard has, and how many requests the receiver has had.

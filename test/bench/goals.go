@@ -163,7 +163,7 @@ func (r *results) besideRelease(b *strings.Builder) {
 		title: "BESIDE THE EARLIER RELEASE: this binary's figure divided by the release's.",
 		head:  []string{"ratio", "[low, high]", "rounds"},
 	}
-	for _, m := range []measure{lightCPU, lightEventsCPU, acceptedMid, deliverRate, peakMemory} {
+	for _, m := range append([]measure{lightCPU, lightEventsCPU, acceptedMid, deliverRate, peakMemory}, distanceRates...) {
 		for _, s := range r.Systems {
 			suffix, ours := strings.CutPrefix(s.Name, "sealane")
 			e := r.ratio(m.part, s.Name, "release"+suffix, m.number)
@@ -177,6 +177,7 @@ func (r *results) besideRelease(b *strings.Builder) {
 
 func (r *results) goalTables(b *strings.Builder) {
 	first, further := r.judge(mainGoals), r.judge(furtherGoals)
+	first = append(first, r.judge(distanceGoals())...)
 	first = append(first, goal{"REST submits / streamed ones: messages/s end to end", r.ratio(partDeliver, "sealane-rest", "sealane", rate), 0.6, true})
 	if r.Rate == goalRate {
 		further = append(further,

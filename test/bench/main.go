@@ -47,6 +47,7 @@ type options struct {
 	keep    time.Duration
 
 	profiles bool
+	distance distance
 	streams  streamOptions
 }
 
@@ -60,7 +61,8 @@ func (o *options) register(f *flag.FlagSet) {
 	f.StringVar(&o.only, "only", "", "comma-separated systems; default all. -only list names them")
 	f.StringVar(&o.parts, "parts",
 		"deliver,lifelike,customers,events,copies,burst,ordered,accept,latency,light,light-events,idle,scale,streams",
-		"comma-separated parts, run in this order, each as NAME or NAME:ROUNDS; the others are soak and adapters")
+		"comma-separated parts, run in this order, each as NAME or NAME:ROUNDS; "+
+			"the others are soak, adapters, zones-one, zones-many, regions, zones-key and zones-busy")
 	f.IntVar(&o.rounds, "rounds", 10, "alternating rounds of a part that names none; latencies have half as many, idle has one")
 	f.StringVar(&o.from, "from", "", "measure nothing: make one page and its charts from the results in these comma-separated directories")
 	f.DurationVar(&o.run, "run", 5*time.Second, "length of each measured run")
@@ -72,6 +74,10 @@ func (o *options) register(f *flag.FlagSet) {
 	f.IntVar(&o.backlog, "backlog", 1_000_000, "part scale: messages pending beside the load; 0 leaves it out")
 	f.DurationVar(&o.soak, "soak", time.Hour, "part soak: how long")
 	f.DurationVar(&o.keep, "keep", 0, "part soak: how long what was delivered is kept; default a quarter of -soak")
+	f.DurationVar(&o.distance.RoundTrip, "round-trip", 0,
+		"added between the nodes of Sealane and JetStream; default 2ms in the parts zones-*, 25ms in regions, else none")
+	f.DurationVar(&o.distance.Sync, "sync-delay", 0,
+		"added to each sync of Sealane and JetStream; default 2ms in the parts zones-* and regions, else none")
 	f.BoolVar(&o.profiles, "profiles", false, "write the last round's profiles to -out as PART-SYSTEM-NODE-KIND.pprof; slows Sealane a little")
 }
 
@@ -143,6 +149,11 @@ func benchmark(ctx context.Context, o options) error {
 	chosen, err := choose(all, o)
 	if err != nil {
 		return err
+	}
+	for _, p := range parts {
+		if err := o.distance.or(p.distance).check(takingPart(p.name, chosen)); err != nil {
+			return fmt.Errorf("%s: %w", p.name, err)
+		}
 	}
 	dir, err := os.MkdirTemp(o.dir, "sealane-bench-")
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -109,7 +110,7 @@ func openNATS(ctx context.Context, s site, a natsArrangement) (engine, error) {
 }
 
 func (e *natsEngine) open(ctx context.Context, s site) error {
-	urls, err := e.serve(ctx, s.dir)
+	urls, err := e.serve(ctx, s.dir, s.zones)
 	if err != nil {
 		return err
 	}
@@ -149,14 +150,18 @@ func dialJetStream(url string, options ...jetstream.JetStreamOpt) (jetstream.Jet
 }
 
 // serve starts the servers.
-func (e *natsEngine) serve(ctx context.Context, dir string) (urls []string, err error) {
+func (e *natsEngine) serve(ctx context.Context, dir string, z *zones) (urls []string, err error) {
 	var routes []string
 	ports := make([]int, e.replicas)
+	advertised := make([]string, e.replicas)
 	for i := range ports {
 		if ports[i], err = freePort(); err != nil {
 			return nil, err
 		}
-		routes = append(routes, fmt.Sprintf("nats://127.0.0.1:%d", ports[i]))
+		if advertised[i], err = z.peerAddress(fmt.Sprintf("127.0.0.1:%d", ports[i])); err != nil {
+			return nil, err
+		}
+		routes = append(routes, "nats://"+advertised[i])
 	}
 	type started struct {
 		c   *child
@@ -166,15 +171,19 @@ func (e *natsEngine) serve(ctx context.Context, dir string) (urls []string, err 
 	err = parallel(e.replicas, e.replicas, func(i int) error {
 		conf := fmt.Sprintf("server_name: n%d\nlisten: \"127.0.0.1:-1\"\njetstream { store_dir: %q, sync_interval: always }\n", i+1, filepath.Join(dir, fmt.Sprintf("n%d", i+1)))
 		if e.replicas > 1 {
-			conf += fmt.Sprintf("cluster { name: bench, listen: \"127.0.0.1:%d\", routes: [%s] }\n", ports[i], strings.Join(routes, ", "))
+			// A server does not recognize its own relay, and would dial it.
+			others := slices.Concat(routes[:i], routes[i+1:])
+			conf += fmt.Sprintf("cluster { name: bench, listen: \"127.0.0.1:%d\", advertise: %q, routes: [%s] }\n",
+				ports[i], advertised[i], strings.Join(others, ", "))
 		}
 		path := filepath.Join(dir, fmt.Sprintf("n%d.conf", i+1))
 		if err := os.WriteFile(path, []byte(conf), 0o644); err != nil {
 			return err
 		}
-		var err error
-		nodes[i].c, nodes[i].url, err = startRole(ctx, "nats-server", path)
-		return err
+		return z.onDisk(func() (err error) {
+			nodes[i].c, nodes[i].url, err = startRole(ctx, "nats-server", path)
+			return err
+		})
 	})
 	for _, n := range nodes {
 		if n.c != nil {

@@ -38,6 +38,8 @@ func (r *results) page() string {
 	r.latencies(&b)
 	r.tails(&b)
 	r.lightTables(&b)
+	r.distanceTable(&b)
+	r.measuredDistances(&b)
 	r.groupTables(&b)
 	r.facts(&b)
 	r.besideRelease(&b)

@@ -15,6 +15,8 @@ type part struct {
 	name   string
 	run    func(*bench, context.Context, []*contender) error
 	rounds int // 0 if the entry names none
+
+	distance distance // unless the flags set another
 }
 
 var allParts = []part{
@@ -34,6 +36,11 @@ var allParts = []part{
 	{name: partStreams, run: (*bench).streams},
 	{name: partSoak, run: (*bench).soak},
 	{name: partAdapters, run: (*bench).adapters},
+	{name: partZonesOne, run: onClusters(1, (*bench).lightLatency), distance: acrossZones},
+	{name: partZonesMany, run: onClusters(sealaneLanes, (*bench).lightLatency), distance: acrossZones},
+	{name: partRegions, run: onClusters(1, (*bench).lightLatency), distance: acrossRegions},
+	{name: partZonesKey, run: onClusters(1, (*bench).keyRate), distance: acrossZones},
+	{name: partZonesBusy, run: onClusters(1, (*bench).busyRate), distance: acrossZones},
 }
 
 // parseParts reads a list such as "deliver:10,latency".

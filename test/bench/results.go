@@ -22,6 +22,8 @@ type results struct {
 	Scale    []fact    `json:"scale,omitempty"`
 	Stolen   []float64 `json:"stolen,omitempty"` // of the runs behind Scale
 	Failures []string  `json:"failures,omitempty"`
+
+	Distances []measuredDistance `json:"distances,omitempty"`
 }
 
 // system is a contender as the results name it.
@@ -148,5 +150,6 @@ func (r *results) join(o *results) error {
 	r.Machine.Busy, r.Options = max(r.Machine.Busy, o.Machine.Busy), r.Options+" "+o.Options
 	r.Runs, r.Scale = append(r.Runs, o.Runs...), append(r.Scale, o.Scale...)
 	r.Stolen, r.Failures = append(r.Stolen, o.Stolen...), append(r.Failures, o.Failures...)
+	r.Distances = append(r.Distances, o.Distances...)
 	return nil
 }

@@ -181,7 +181,14 @@ func (b *bench) open(ctx context.Context, c *contender, stamp func(time.Time) []
 		return out, err
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
-	if _, err := s.openLoop(ctx, b.o.rate, b.o.warmup, stamp); err != nil {
+	return b.measureLatency(ctx, c, s, b.o.rate, stamp)
+}
+
+// measureLatency warms a system up, and measures the times until acknowledgement and request at a fixed rate.
+func (b *bench) measureLatency(
+	ctx context.Context, c *contender, s *stage, rate int, stamp func(time.Time) []byte,
+) (out run, err error) {
+	if _, err := s.openLoop(ctx, rate, b.o.warmup, stamp); err != nil {
 		return out, fmt.Errorf("warming up: %w", err)
 	}
 	if _, err := s.receiver.takeLags(ctx, "/"); err != nil { // discard the warm-up's lags
@@ -194,7 +201,7 @@ func (b *bench) open(ctx context.Context, c *contender, stamp func(time.Time) []
 			return out, err
 		}
 	}
-	out, err = b.measureOpen(ctx, c, s, b.o.rate, stamp)
+	out, err = b.measureOpen(ctx, c, s, rate, stamp)
 	if err != nil {
 		return out, err
 	}

@@ -106,6 +106,7 @@ type sealane struct {
 	arrangement
 	args     [][]string // of each node
 	nodes    []*child
+	zones    *zones
 	grpc     []string
 	http     []string
 	profiles []string // where each node serves them
@@ -156,6 +157,7 @@ func openSealane(ctx context.Context, s site, a arrangement) (engine, error) {
 
 // open starts the nodes and waits until they lead.
 func (e *sealane) open(ctx context.Context, s site) error {
+	e.zones = s.zones
 	var founders, flags, env []string
 	var err error
 	if s.receiver.Events {
@@ -174,10 +176,15 @@ func (e *sealane) open(ctx context.Context, s site) error {
 			}
 			at[p] = fmt.Sprintf("127.0.0.1:%d", port)
 		}
+		advertised, err := e.zones.peerAddress(at[2])
+		if err != nil {
+			return err
+		}
 		id := fmt.Sprintf("n%d", i+1)
-		founders, e.grpc, e.http = append(founders, id+"="+at[2]), append(e.grpc, at[0]), append(e.http, at[1])
+		founders, e.grpc, e.http = append(founders, id+"="+advertised), append(e.grpc, at[0]), append(e.http, at[1])
 		e.args = append(e.args, []string{"serve", "--node-id", id, "--data-dir", filepath.Join(s.dir, id), "--grpc-addr", at[0], "--http-addr", at[1],
-			"--peer-addr", at[2], "--shards", fmt.Sprint(e.shards), "--allow-private-destinations", "--log-level", "warn"})
+			"--peer-addr", at[2], "--advertise-peer-addr", advertised,
+			"--shards", fmt.Sprint(e.shards), "--allow-private-destinations", "--log-level", "warn"})
 		if e.profiled {
 			e.profiles, e.args[i] = append(e.profiles, at[3]), append(e.args[i], "--profile-addr", at[3])
 		}
@@ -188,7 +195,7 @@ func (e *sealane) open(ctx context.Context, s site) error {
 		}
 		cmd := exec.Command(e.binary, append(e.args[i], flags...)...)
 		cmd.Env = append(os.Environ(), env...)
-		c, err := start(cmd)
+		c, err := e.startNode(cmd)
 		if err != nil {
 			return err
 		}
@@ -198,6 +205,14 @@ func (e *sealane) open(ctx context.Context, s site) error {
 		return err
 	}
 	return e.awaitLeaders(ctx)
+}
+
+func (e *sealane) startNode(cmd *exec.Cmd) (c *child, err error) {
+	err = e.zones.onDisk(func() error {
+		c, err = start(cmd)
+		return err
+	})
+	return c, err
 }
 
 // awaitLeaders waits until every shard is led and the leaderships are spread evenly, or have had the time for it.
@@ -236,7 +251,7 @@ func (e *sealane) restart(ctx context.Context) error {
 	if err := e.nodes[0].kill(); err != nil {
 		return err
 	}
-	c, err := start(exec.Command(e.binary, e.args[0]...))
+	c, err := e.startNode(exec.Command(e.binary, e.args[0]...))
 	if err != nil {
 		return err
 	}

@@ -28,6 +28,9 @@ type stage struct {
 	deliver  bool
 	window   int
 	total    uint64 // submitted since the start
+
+	zones     *zones
+	endProbes func() error
 }
 
 // openStage starts a system on an empty directory.
@@ -44,18 +47,25 @@ func (b *bench) openStage(ctx context.Context, c *contender, deliver bool) (*sta
 	if err != nil {
 		return nil, err
 	}
+	z, err := newZones(b.o.distance.or(b.part.distance))
+	if err != nil {
+		return nil, errors.Join(err, r.stop())
+	}
 	begin, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	e, err := c.open(begin, site{dir: dir, receiver: r.target, deliver: deliver})
+	e, err := c.open(begin, site{dir: dir, receiver: r.target, deliver: deliver, zones: z})
 	if err != nil {
-		return nil, errors.Join(err, r.stop(), os.RemoveAll(dir))
+		return nil, errors.Join(err, z.close(), r.stop(), os.RemoveAll(dir))
 	}
 	b.startUp = time.Since(began)
-	return &stage{engine: e, receiver: r, dir: dir, disk: diskOf(dir), deliver: deliver, window: b.o.window}, nil
+	return &stage{
+		engine: e, receiver: r, dir: dir, disk: diskOf(dir), deliver: deliver, window: b.o.window,
+		zones: z, endProbes: b.watchDistance(ctx, z, c.name),
+	}, nil
 }
 
 func (s *stage) close() error {
-	return errors.Join(s.engine.close(), s.receiver.stop(), os.RemoveAll(s.dir))
+	return errors.Join(s.endProbes(), s.engine.close(), s.zones.close(), s.receiver.stop(), os.RemoveAll(s.dir))
 }
 
 // payload is that of the next message of a closed loop.
