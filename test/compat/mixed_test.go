@@ -7,6 +7,10 @@ import (
 	"slices"
 	"testing"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server/fault"
@@ -27,6 +31,7 @@ func TestMixedFounders(t *testing.T) {
 				}
 				must(t, c.AwaitReady(step(t)))
 				awaitVersion(t, c, r.version)
+				checkDefinitionsAreShared(t, c)
 				c.Use(string(current))
 				for i, m := range c.Members() {
 					if builds[i] == released {
@@ -39,6 +44,28 @@ func TestMixedFounders(t *testing.T) {
 			})
 		}
 	})
+}
+
+// checkDefinitionsAreShared changes a destination through each of two nodes in turn, and reads it through the other.
+func checkDefinitionsAreShared(t *testing.T, c *robustness.Cluster) {
+	var nodes []sealanev1.DestinationServiceClient
+	for _, m := range c.Members() {
+		conn, err := grpc.NewClient(m.Site.GRPC, grpc.WithTransportCredentials(insecure.NewCredentials()))
+		must(t, err)
+		defer conn.Close()
+		nodes = append(nodes, sealanev1.NewDestinationServiceClient(conn))
+	}
+	for i := range 10 {
+		target := &sealanev1.HttpTarget{Url: fmt.Sprint("http://127.0.0.1:1/", i)}
+		d := &sealanev1.Destination{Name: "shared", Adapter: &sealanev1.Destination_Http{Http: target}}
+		applied, err := nodes[i%2].ApplyDestination(step(t), &sealanev1.ApplyDestinationRequest{Destination: d})
+		must(t, err)
+		read, err := nodes[(i+1)%2].GetDestination(step(t), &sealanev1.GetDestinationRequest{Name: d.Name})
+		must(t, err)
+		if got, want := read.GetDestination().GetVersion(), applied.GetDestination().GetVersion(); got != want {
+			t.Errorf("the other node shows version %d, want %d", got, want)
+		}
+	}
 }
 
 // TestUpgradeBegunByRelease kills a release in the middle of its own upgrade. Under a hold the current build

@@ -35,7 +35,7 @@ func unknownBatch(tb testing.TB, conn *grpc.ClientConn, size int) {
 	}
 }
 
-// Each request to the leader adds an entry to its log, so the log counts them.
+// Each barrier for an unknown name adds an entry to the log of the leader, so the log counts them.
 func TestBatchAsksTheLeaderOnce(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 3)

@@ -91,7 +91,7 @@ func (c *Cache) decodeDefinition(v catalog.Version) (d *Definition, err error) {
 // LastKey returns the catalog key of the stream or subscription with a name. If that was deleted, it returns the key of
 // the last one that had the name.
 func (c *Cache) LastKey(ctx context.Context, o catalog.Object, namespace, name string) (string, error) {
-	c.groups.Control.CatchUp(ctx)
+	c.groups.Control.TryRefresh(ctx)
 	l, key := c.NewLookup(), objectName{o, namespace, name}
 	n, err := l.named(ctx, key)
 	if err == nil && n.Key == "" {

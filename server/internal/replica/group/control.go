@@ -258,20 +258,50 @@ func (c *Control) AwaitLeader(ctx context.Context) error {
 	return err
 }
 
-// catchUpWait bounds CatchUp.
-const catchUpWait = time.Second
+const (
+	// catchUpWait bounds CatchUp and TryRefresh.
+	catchUpWait = time.Second
+	// commitNoticeWait is how long CatchUp waits for committed entries that should be on their way already.
+	commitNoticeWait = 100 * time.Millisecond
+)
 
 type noCatchUpKey struct{}
 
-// WithoutCatchUp returns a context in which CatchUp does nothing, for work whose result no caller sees.
+// WithoutCatchUp returns a context in which CatchUp and TryRefresh do nothing, for work whose result no caller sees.
 func WithoutCatchUp(ctx context.Context) context.Context {
 	return context.WithValue(ctx, noCatchUpKey{}, true)
 }
 
+func (c *Control) needsCatchUp(ctx context.Context) bool {
+	return !c.Ref.Leads() && ctx.Value(noCatchUpKey{}) == nil
+}
+
 // CatchUp tries to bring this node's state up to date before a read, so that a change made through another node is
-// visible here. If no leader answers in time, it gives up silently and the read may be stale.
+// visible here. It normally costs one round trip to the leader, and no log entry. If the current leader does not answer
+// in time, CatchUp gives up silently and the read may be stale.
 func (c *Control) CatchUp(ctx context.Context) {
-	if c.Ref.Leads() || ctx.Value(noCatchUpKey{}) != nil {
+	if !c.needsCatchUp(ctx) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
+	defer cancel()
+	index, err := c.Ref.TryCommitIndex(ctx)
+	if err != nil {
+		return
+	}
+	brief, cancelBrief := context.WithTimeout(ctx, commitNoticeWait)
+	defer cancelBrief()
+	if c.await(brief, index) != nil {
+		// This replica may have missed a commit notice, as after a restart. An idle leader takes up to a second to
+		// repeat the notice, but sends the entry of a barrier at once.
+		c.TryRefresh(ctx)
+	}
+}
+
+// TryRefresh is CatchUp with the barrier of Refresh. It is for linearizable reads and decisions on access that must go
+// on while the control group has no leader.
+func (c *Control) TryRefresh(ctx context.Context) {
+	if !c.needsCatchUp(ctx) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpWait)

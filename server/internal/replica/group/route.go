@@ -98,7 +98,7 @@ func (gs *Set) Recorded(numbers []uint16) []*Shard {
 func (gs *Set) FindSlot(ctx context.Context, namespace, destination string, slot uint32) (*Shard, error) {
 	v, known, err := catalog.Newest(gs.Control.State, namespace, destination)
 	if err == nil && (!known || v.Deleted) { // it may just have been applied through another node
-		gs.Control.CatchUp(ctx)
+		gs.Control.TryRefresh(ctx)
 		v, _, err = catalog.Newest(gs.Control.State, namespace, destination)
 	}
 	if err != nil {

@@ -31,6 +31,16 @@ func (g *Ref) ReadIndex(ctx context.Context) (uint64, error) {
 
 // TryReadIndex is ReadIndex without waiting for a leader.
 func (g *Ref) TryReadIndex(ctx context.Context) (uint64, error) {
+	return g.askLeader(ctx, &peerv1.ReadIndexRequest{Group: g.Number})
+}
+
+// TryCommitIndex is TryReadIndex without the log entry that confirms the leadership of another node. Where TryReadIndex
+// would fail because that node has been replaced unnoticed, TryCommitIndex returns an outdated index.
+func (g *Ref) TryCommitIndex(ctx context.Context) (uint64, error) {
+	return g.askLeader(ctx, &peerv1.ReadIndexRequest{Group: g.Number, Unconfirmed: true})
+}
+
+func (g *Ref) askLeader(ctx context.Context, request *peerv1.ReadIndexRequest) (uint64, error) {
 	if err := g.Failure(); err != nil {
 		return 0, err
 	}
@@ -45,7 +55,7 @@ func (g *Ref) TryReadIndex(ctx context.Context) (uint64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w: %w", replication.ErrBarrier, apierr.ErrLeaderUnreachable, err)
 	}
-	answer, err := l.Peer().ReadIndex(ctx, &peerv1.ReadIndexRequest{Group: g.Number})
+	answer, err := l.Peer().ReadIndex(ctx, request)
 	if err != nil {
 		if ctx.Err() == nil {
 			g.refused(node)

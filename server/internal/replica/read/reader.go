@@ -274,7 +274,7 @@ func (rd *Reader) ShardsFor(ctx context.Context, namespace, destination string, 
 	known := destination != "" && len(shards) > 0
 	switch linearizable := f.Consistency == sealanev1.Consistency_linearizable; {
 	case linearizable && known:
-		rd.groups.Control.CatchUp(ctx)
+		rd.groups.Control.TryRefresh(ctx)
 	case linearizable:
 		if err := rd.groups.Control.Confirm(ctx); err != nil {
 			return nil, err

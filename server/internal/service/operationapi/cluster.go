@@ -249,7 +249,7 @@ func (s *Service) beginUpgrade(ctx context.Context, op *catalog.RegisterOperatio
 // Operators and admins may cancel operations of their own namespace. Cluster operations need the role cluster, or the
 // role platform for a rollout of endpoint defaults.
 func (s *Service) mayCancel(ctx context.Context, id string) (stored string, err error) {
-	s.groups.Control.CatchUp(ctx)
+	s.groups.Control.TryRefresh(ctx)
 	o, ok, err := s.findOperation(ctx, id)
 	if err != nil {
 		return "", err

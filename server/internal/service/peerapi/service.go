@@ -213,11 +213,19 @@ func (s *Service) Register(ctx context.Context, m *peerv1.RegisterRequest) (*pee
 	return out, nil
 }
 
-// ReadIndex confirms leadership for a read on another node.
+// ReadIndex returns the log index that a read on another node must wait for.
 func (s *Service) ReadIndex(ctx context.Context, m *peerv1.ReadIndexRequest) (*peerv1.ReadIndexResponse, error) {
 	group, err := s.groups.Group(m.GetGroup())
 	if err != nil {
 		return nil, status.Error(codes.NotFound, err.Error())
+	}
+	if m.GetUnconfirmed() {
+		// A new leader is ready only when its commit index covers the entries of earlier terms. The applied index would
+		// not do, because a follower may show an entry to a reader before the leader has applied that entry.
+		if now := group.Status(); now.Ready && now.Role == replication.RoleLeader {
+			// The fields of a status are not read atomically, so the index is read again after the check.
+			return &peerv1.ReadIndexResponse{Index: group.Status().CommitIndex}, nil
+		}
 	}
 	index, err := group.ReadIndex(ctx)
 	if err != nil {

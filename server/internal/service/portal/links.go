@@ -91,7 +91,7 @@ func (s *Service) createLink(
 // defaultStreams returns the platform's default streams that exist in the caller's namespace. A namespace lacks the
 // default streams that were added after its creation.
 func (s *Service) defaultStreams(ctx context.Context) (names []string, err error) {
-	s.groups.Control.CatchUp(ctx)
+	s.groups.Control.TryRefresh(ctx)
 	platform, err := s.definitions.Platform()
 	if err != nil {
 		return nil, err

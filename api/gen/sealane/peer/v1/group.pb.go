@@ -114,7 +114,10 @@ func (ChangeGroupRequest_Kind) EnumDescriptor() ([]byte, []int) {
 type ReadIndexRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The group.
-	Group         uint32 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	Group uint32 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	// The leader may answer with its commit index, without the log entry that confirms its leadership. The index is too low
+	// if another leader has been elected unnoticed. Binaries before apply version 12 always confirm.
+	Unconfirmed   bool `protobuf:"varint,2,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -154,6 +157,13 @@ func (x *ReadIndexRequest) GetGroup() uint32 {
 		return x.Group
 	}
 	return 0
+}
+
+func (x *ReadIndexRequest) GetUnconfirmed() bool {
+	if x != nil {
+		return x.Unconfirmed
+	}
+	return false
 }
 
 // A read index.
@@ -1410,9 +1420,10 @@ var File_sealane_peer_v1_group_proto protoreflect.FileDescriptor
 
 const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\n" +
-	"\x1bsealane/peer/v1/group.proto\x12\x0fsealane.peer.v1\"(\n" +
+	"\x1bsealane/peer/v1/group.proto\x12\x0fsealane.peer.v1\"J\n" +
 	"\x10ReadIndexRequest\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\rR\x05group\")\n" +
+	"\x05group\x18\x01 \x01(\rR\x05group\x12 \n" +
+	"\vunconfirmed\x18\x02 \x01(\bR\vunconfirmed\")\n" +
 	"\x11ReadIndexResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"%\n" +
 	"\rReportRequest\x12\x14\n" +
