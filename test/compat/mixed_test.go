@@ -62,7 +62,7 @@ func checkDefinitionsAreShared(t *testing.T, c *robustness.Cluster) {
 		must(t, err)
 		read, err := nodes[(i+1)%2].GetDestination(step(t), &sealanev1.GetDestinationRequest{Name: d.Name})
 		must(t, err)
-		if got, want := read.GetDestination().GetVersion(), applied.GetDestination().GetVersion(); got != want {
+		if got, want := read.GetDestination().GetVersion(), applied.GetVersion(); got != want {
 			t.Errorf("the other node shows version %d, want %d", got, want)
 		}
 	}

@@ -131,9 +131,10 @@ func TestFrozenNodeDelaysOnlyItsCustomers(t *testing.T) {
 	})
 }
 
-// Each read barrier of the control group is a log entry that every node must store.
-func TestRehearsalAddsNoReadBarrier(t *testing.T) {
+// The calling node has caught up with the control group already, so a second round trip would only delay the read.
+func TestRehearsalDoesNotCatchUp(t *testing.T) {
 	testscale.Check(t)
+	const delay = 100 * time.Millisecond // of fake time
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCustomerSite(t, 5, 4)
 		control := partsOf(c.Node(c.others[0])).Groups.Control.Group
@@ -141,10 +142,16 @@ func TestRehearsalAddsNoReadBarrier(t *testing.T) {
 		for _, holder := range c.holders { // at most one of them leads the control group
 			c.stranger.operate(fmt.Sprintf(`"transfer_leadership": {"shard": %d, "to_node_id": %q}`, number, holder))
 			t.Pause(5 * time.Second)
+			t.Network.Slow(holder, control.LeaderNode(), delay, 0)
 			before := control.Applied()
+			began := time.Now()
 			rest(c.stranger, &sealanev1.ListEntriesResponse{}, "GET streams/events/entries", "", c.as...)
+			if took := time.Since(began); took >= delay {
+				t.Errorf("the read took %v, so %s has asked the control group's leader", took, holder)
+			}
+			t.Network.Heal()
 			t.Pause(100 * time.Millisecond)
-			c.stranger.equal("the entries of the control group", control.Applied()-before, uint64(1))
+			c.stranger.equal("the entries of the control group", control.Applied()-before, uint64(0))
 		}
 	})
 }
