@@ -214,6 +214,7 @@ func (n *Node) openStore() error {
 		CreatedBy:       "sealane " + Version,
 		FS:              fault.FS(n.cfg.Seams.FS),
 		AfterLogSync:    n.cfg.Seams.AfterLogSync,
+		BeforeEntrySync: n.cfg.Seams.BeforeEntrySync,
 	}
 	o.Refillable = peers.Refillable(n.cfg)
 	o.MustExist = n.hasStartedBefore()

@@ -194,12 +194,7 @@ func (s *Store) recordCommits(due func(*RaftLog) bool) error {
 	if !wrote {
 		return nil
 	}
-	// The writes above were not synced. One empty synced batch makes them all durable.
-	b := engineOf(s).log.NewBatch()
-	if err := b.LogData(nil, nil); err != nil {
-		return err
-	}
-	return commitLog(s, 0, b, true)
+	return s.syncLog()
 }
 
 func (l *RaftLog) hasUnrecordedCommits() bool {

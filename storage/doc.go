@@ -12,8 +12,9 @@
 //
 // Invariants:
 //   - Appended entries, stable values and markers survive a loss of power once the call has returned nil (unless
-//     Options.NoSync). Three writes become durable later: a Batch (see State.DurableApplied), the removal of entries
-//     (see RaftLog.DeleteRange), and the term of a vote, which is written together with its candidate.
+//     Options.NoSync). Four writes become durable later: a Batch (see State.DurableApplied), the removal of entries
+//     (see RaftLog.DeleteRange), the entries of RaftLog.StartStoring, and the term of a vote, which is written
+//     together with its candidate.
 //   - State and applied index move together. After a crash, a group's state is exactly the effect of its entries up
 //     to State.Applied.
 //   - The log starts at or below the durable applied index plus one. Truncation enforces this, and opening a log
@@ -33,6 +34,7 @@
 //   - store.go opens and closes the directory. flush.go makes state durable, and health.go handles failures.
 //   - reclaim.go frees the disk space of deleted data, and scrub.go removes every trace of that data from the files.
 //   - raftlog.go is the log, stable.go holds votes, and truncate.go keeps the log consistent with snapshots.
+//     logwrite.go makes each of their writes, and unsynced.go lets a leader go on while its entries are synced.
 //   - commit.go records which entries are committed, and contradiction.go detects a leader that lacks some of them.
 //     giveup.go then empties the group so that the leader can refill it, and kept.go keeps a copy of the old data.
 //   - state.go reads a group's state, and batch.go writes it.

@@ -101,7 +101,7 @@ func TestSyncErrorIsFatal(t *testing.T) {
 // TestVoteIsNotHalfKeptAfterAFailure: the held term does not leak into a later vote.
 func TestVoteIsNotHalfKeptAfterAFailure(t *testing.T) {
 	s, armed, fatal, _ := faultyStore(t, func(op errorfs.Op) error {
-		if strings.HasSuffix(op.Path, ".log") && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
+		if writesLog(op) {
 			return errInjected
 		}
 		return nil
@@ -128,7 +128,7 @@ func TestVoteIsNotHalfKeptAfterAFailure(t *testing.T) {
 func TestLogWriteDeadline(t *testing.T) {
 	release := make(chan struct{})
 	s, armed, fatal, _ := faultyStore(t, func(op errorfs.Op) error {
-		if strings.HasSuffix(op.Path, ".log") && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
+		if writesLog(op) {
 			<-release
 		}
 		return nil

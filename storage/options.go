@@ -60,6 +60,9 @@ type Options struct {
 	// a slow disk. Sleeping inside FS instead would stop fake time for good, because Pebble holds a mutex while it
 	// closes a write-ahead log.
 	AfterLogSync func()
+	// BeforeEntrySync, if set, is called between the write of log entries and their sync, with no lock held. A test can
+	// pause in it, and cut the power while the entries are not durable.
+	BeforeEntrySync func()
 	// LogWriteDeadline bounds the duration of one write of the log. A write that takes longer fails the store, because
 	// a leader whose disk hangs would otherwise stay leader. Default 20 s.
 	LogWriteDeadline time.Duration

@@ -33,7 +33,7 @@ type RaftLog struct {
 	group uint32
 	state *State
 
-	writeMu sync.Mutex            // one writer at a time; held over the sync
+	writeMu sync.Mutex            // one writer at a time
 	held    map[*logHold]struct{} // the active holds against truncation; under writeMu
 	written uint64                // bytes of entries since the log was opened; under writeMu
 
@@ -46,6 +46,9 @@ type RaftLog struct {
 
 	described [describedEntries]EntryInfo // cache for Describe, by index modulo its size; under mu
 	rewrites  uint64                      // counts removals after which an index may be reused; under mu
+
+	syncing []pendingSync // the syncs of StartStoring that have not ended; under mu
+	syncErr error         // set for ever once such a sync has failed; under mu
 
 	commits commits
 
@@ -231,20 +234,44 @@ func (l *RaftLog) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
 	}
+	w, err := l.appendEntries(logs)
+	if err != nil {
+		return err
+	}
+	if err := l.syncEntries(w); err != nil {
+		l.forgetFrom(logs[0].Index)
+		return err
+	}
+	return nil
+}
+
+// appendEntries writes entries and makes them readable. Unless it fails, the caller must call syncEntries.
+func (l *RaftLog) appendEntries(logs []*raft.Log) (logWrite, error) {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
 	if err := l.checkAppend(logs); err != nil {
-		return err
+		return logWrite{}, err
 	}
-	for rest := logs; len(rest) > 0; {
+	for rest := logs; ; {
 		n, size := splitBatch(rest)
-		// Only the last batch is synced. All batches go to one write-ahead log in order, so that sync covers the
-		// earlier ones.
-		if err := l.writeEntries(rest[:n], size, n == len(rest)); err != nil {
-			return err
+		last := n == len(rest)
+		w, err := l.writeEntries(rest[:n], size, last)
+		if err != nil {
+			return logWrite{}, err
+		}
+		if last {
+			l.noteAppended(logs)
+			return w, nil
+		}
+		if err := w.finish(); err != nil {
+			return logWrite{}, err
 		}
 		rest = rest[n:]
 	}
+}
+
+// noteAppended extends the log's bounds and caches by entries that were written. The caller holds writeMu.
+func (l *RaftLog) noteAppended(logs []*raft.Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, e := range logs {
@@ -258,7 +285,6 @@ func (l *RaftLog) StoreLogs(logs []*raft.Log) error {
 		l.first = logs[0].Index
 	}
 	l.last = logs[len(logs)-1].Index
-	return nil
 }
 
 // checkAppend refuses an append that would leave a hole or overwrite entries. An empty log continues after its
@@ -299,7 +325,8 @@ func splitBatch(logs []*raft.Log) (n, size int) {
 	return n, size
 }
 
-func (l *RaftLog) writeEntries(logs []*raft.Log, size int, sync bool) error {
+// writeEntries starts the write of one batch of an append. Only the last batch is synced, which covers the others.
+func (l *RaftLog) writeEntries(logs []*raft.Log, size int, last bool) (logWrite, error) {
 	b := engineOf(l.store).log.NewBatchWithSize(size + 64)
 	for _, e := range logs {
 		op := b.SetDeferred(entryKeyBytes, entrySize(e))
@@ -307,57 +334,13 @@ func (l *RaftLog) writeEntries(logs []*raft.Log, size int, sync bool) error {
 		binary.BigEndian.PutUint64(op.Key[prefixBytes:], e.Index)
 		encodeEntry(op.Value, l.group, e)
 		if err := op.Finish(); err != nil {
-			return errors.Join(err, b.Close())
+			return logWrite{}, errors.Join(err, b.Close())
 		}
 	}
-	if sync {
+	if last {
 		if err := putCommits(l, b); err != nil {
-			return errors.Join(err, b.Close())
+			return logWrite{}, errors.Join(err, b.Close())
 		}
 	}
-	return commitLog(l.store, l.group, b, sync)
-}
-
-// commitLog writes one batch to the log instance and closes the batch. If sync is set, it returns when the batch is
-// durable. A write that fails or exceeds LogWriteDeadline fails the store.
-func commitLog(s *Store, group uint32, b *pebble.Batch, sync bool) error {
-	if err := s.enter(); err != nil {
-		return errors.Join(err, b.Close())
-	}
-	defer s.users.leave()
-	deadline := startWriteDeadline(s.opts.LogWriteDeadline, func() {
-		s.fail(fmt.Errorf("%w of %v: group %d", ErrLogWriteDeadline, s.opts.LogWriteDeadline, group))
-	})
-	defer deadline.end()
-	s.writing.begin()
-	defer s.writing.end()
-	if err := applyLog(s, b, sync && !s.opts.NoSync); err != nil {
-		return s.fail(fmt.Errorf("write log of group %d: %w", group, err))
-	}
-	if sync && s.opts.AfterLogSync != nil {
-		s.opts.AfterLogSync()
-	}
-	// Pebble reports some failures only to its logger, and a missed deadline is not an error of the write. Both show in
-	// Failed.
-	return s.Failed()
-}
-
-// applyLog applies a batch to the log instance, and waits for the sync in a separate call. Only in that way does Pebble
-// return the error of a failed sync instead of ending the process.
-func applyLog(s *Store, b *pebble.Batch, sync bool) (err error) {
-	defer func() {
-		// Pebble panics on a write that follows a failed write. The store has failed already, or fails with this error.
-		if p := recover(); p != nil {
-			err = fmt.Errorf("pebble: %v", p)
-		}
-	}()
-	s.logWrites.RLock()
-	defer s.logWrites.RUnlock()
-	if !sync {
-		return errors.Join(engineOf(s).log.Apply(b, pebble.NoSync), b.Close())
-	}
-	if err := engineOf(s).log.ApplyNoSyncWait(b, pebble.Sync); err != nil {
-		return err
-	}
-	return errors.Join(b.SyncWait(), b.Close())
+	return startLogWrite(l.store, l.group, b, last && l.store.opts.BeforeEntrySync == nil)
 }

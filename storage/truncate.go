@@ -105,6 +105,12 @@ func (l *RaftLog) removeConflict(from, first uint64) error {
 	if err := commitLog(l.store, l.group, b, false); err != nil {
 		return err
 	}
+	l.forgetFrom(from)
+	return nil
+}
+
+// forgetFrom takes the entry at from and all later entries out of the log's bounds and caches.
+func (l *RaftLog) forgetFrom(from uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.rewrites++
@@ -114,7 +120,6 @@ func (l *RaftLog) removeConflict(from, first uint64) error {
 		l.first = 0
 		l.last = 0
 	}
-	return nil
 }
 
 // InstalledSnapshot makes the log agree with a snapshot (index, term) whose state is durable. Call it after the state

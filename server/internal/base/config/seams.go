@@ -29,6 +29,8 @@ type Seams struct {
 	CleanupEvery time.Duration
 	// AfterLogSync runs in each synced write of the log, and may pause to simulate a slow disk.
 	AfterLogSync func()
+	// BeforeEntrySync runs between the write of log entries and their sync. A crash during its pause loses them.
+	BeforeEntrySync func()
 	// Bug plants a bug in the node; internal/bug has the names.
 	Bug string
 }
