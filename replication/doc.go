@@ -22,6 +22,7 @@
 //   - A beat is a moment at which all leaders on a node send their heartbeats (see Beat).
 //
 // Invariants:
+//   - No entry is committed before a majority that includes the leader has synced it.
 //   - State and applied index move in one batch. Entries at or below the stored applied index change nothing.
 //   - StateMachine.Committed runs after a batch is committed and before any caller of that batch is answered.
 //   - A callback given to Propose runs exactly once if Propose returned nil, and never otherwise.
@@ -48,6 +49,8 @@
 //   - group.go opens and closes a group. options.go has its limits and timings.
 //   - propose.go, queue.go and proposer.go take a command to Raft. fairqueue.go shares entries among tenants, and
 //     compress.go shrinks large entries.
+//   - leaderlog.go lets a leader send entries while it syncs them. overlap.go decides when several entries are in
+//     flight, and ahead.go sends them without waiting for earlier responses.
 //   - fsm.go and apply.go take an entry to the state. notice.go and lag.go decide when followers learn of a commit,
 //     and spare.go when a follower that is not needed for the majority gets its entries.
 //   - supervisor.go and leader.go follow leadership. transfer.go moves the leadership, failover.go speeds up elections,

@@ -30,7 +30,7 @@ import (
 //	503  a leader whose disk hangs stays leader                     a deadline on log writes                   storage: TestLogWriteDeadline
 //	614  a failing log keeps winning elections                      the first failure is fatal                 TestNothingIsAcknowledgedAfterALogFailure; storage: TestSyncErrorIsFatal
 //	661  a vote is written in two steps                             one batch                                  storage: TestVoteIsAtomic
-//	612  the stock pipeline wedges a follower                       no pipeline                                TestTransportIsShielded; peer: TestNoPipeline
+//	612  the stock pipeline wedges a follower                       no pipeline; appends are sent ahead        TestTransportIsShielded; peer: TestNoPipeline, TestEntriesInFlightUnderFaults
 //	498  futures never return after a shutdown                      contexts, awaitAnswerer, abandon           TestAbandonedFuture, TestCloseWhileProposing, TestChangeThatIsNeverAnswered
 //	603  VerifyLeader confirms a deposed leader                     a read takes an entry                      TestDeposedLeaderConfirmsNoRead, TestReadIndexIsNeverOld
 //	     RestoreCommittedLogs loses the configuration               never enabled                              TestRestoreCommittedLogsStaysOff
@@ -39,6 +39,7 @@ import (
 //	524  ShutdownOnRemove ends the process's replica                off                                        TestLibraryLeaderRemovesItself
 //	     a leader that removes itself abandons what is under way    refused                                    TestOneGrowsToThreeAndShrinksToOne
 //	     a second change waits without bound                        refused                                    TestChangeWithoutAQuorum
+//	     the leader counts as soon as StoreLogs returns             confirmations wait for its sync            TestLeaderLosesPowerBeforeItsSync, TestSoleVoterWaitsForItsSync
 //	     AppliedIndex means handed over                             our own index                              TestCommittedBeforeAnswer
 //	     no-ops and barriers do not reach the machine               leader-start entry, never Barrier          TestThreeReplicasAndAnIsolatedLeader
 //	     entries are replayed after a restart                       those applied change nothing               TestReplayChangesNothing

@@ -101,9 +101,9 @@ func (g *Group) finishBootstrap(c raft.Configuration) error {
 
 // startInstance starts a new instance of Raft.
 //
-// Raft's outgoing calls pass through these wrappers, in order: electionWatcher, preVoteRetrier, commitNotifier,
-// loadingTransport, guardedTransport, historySender if the transport carries histories, and lostTransport on a lost
-// replica.
+// Raft's outgoing calls pass through these wrappers, in order: electionWatcher, preVoteRetrier, syncedTransport,
+// commitNotifier, loadingTransport, guardedTransport, historySender if the transport carries histories, and
+// lostTransport on a lost replica.
 func (g *Group) startInstance() error {
 	log := lazyLog{g.log}
 	inner, lost := g.opts.Transport, g.Lost()
@@ -115,9 +115,11 @@ func (g *Group) startInstance() error {
 	guarded := guardedTransport{inner: inner, stalled: g.stalled}
 	transport := loadingTransport{Transport: guarded, log: log, maxBytes: g.opts.BatchBytes}
 	notifier := newCommitNotifier(transport, g.committedIn)
+	notifier.ahead = g.newAheadSender(guarded)
 	g.allowLag(notifier)
 	stable := stableStore{RaftLog: g.log, group: g}
-	retrier := preVoteRetrier{Transport: notifier, group: g}
+	synced := syncedTransport{Transport: notifier, log: log}
+	retrier := preVoteRetrier{Transport: synced, group: g}
 	watched := electionWatcher{Transport: retrier, unplanned: &g.events.unplanned}
 	r, err := raft.NewRaft(g.raftConfig(), g.fsm, announcingLog{log, g, notifier}, stable, g.snaps, watched)
 	if err != nil {
@@ -173,7 +175,11 @@ func (g *Group) voters() (count int, self bool) {
 	if r == nil {
 		return 0, false
 	}
-	for _, s := range r.GetConfiguration().Configuration().Servers {
+	return g.votersAmong(r.GetConfiguration().Configuration().Servers)
+}
+
+func (g *Group) votersAmong(members []raft.Server) (count int, self bool) {
+	for _, s := range members {
 		if s.Suffrage != raft.Voter {
 			continue
 		}

@@ -154,23 +154,3 @@ func (g *Group) allowLag(n *commitNotifier) {
 		carrier.OnAskedForNotices(n.asked)
 	}
 }
-
-// announcingLog is the log that Raft writes. It tells the group about new entries before the slow write, and the
-// notifier after it.
-type announcingLog struct {
-	lazyLog
-	group    *Group
-	notifier *commitNotifier
-}
-
-func (l announcingLog) StoreLogs(entries []*raft.Log) error {
-	if len(entries) == 0 {
-		return nil
-	}
-	l.group.entriesArrive(entries[len(entries)-1].Index)
-	if err := l.lazyLog.StoreLogs(entries); err != nil {
-		return err
-	}
-	l.notifier.stored(entries)
-	return nil
-}

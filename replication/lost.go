@@ -198,8 +198,9 @@ func (s stableStore) Set(key, value []byte) error {
 }
 
 // SetUint64 stores a number. If the store has failed, it stops the group and hides the error, because Raft panics when
-// it cannot store a term. That is safe: a failed store also refuses votes and entries, so the replica confirms nothing
-// in the term that was not stored.
+// it cannot store a term. That is safe: a failed store also refuses votes and entries, so the replica confirms no entry
+// of the term that was not stored. It may confirm its own unsynced entries of an earlier term, but a leader commits
+// those only together with one of its own.
 func (s stableStore) SetUint64(key []byte, value uint64) error {
 	err := s.RaftLog.SetUint64(key, value)
 	if !errors.Is(err, storage.ErrFailed) {

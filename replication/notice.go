@@ -32,6 +32,8 @@ type commitNotifier struct {
 	// canAsk reports whether a follower can ask for prompt notices. Only such a follower may lag. It is nil if none
 	// can.
 	canAsk func(follower raft.ServerAddress) bool
+	// ahead is nil if the transport cannot send appends ahead; see ahead.go.
+	ahead *aheadSender
 
 	mu        sync.Mutex
 	followers map[raft.ServerID]*followerProgress
@@ -53,8 +55,9 @@ type followerProgress struct {
 	// notifyAfterIdle, and any other only after the longer notifyAfterBusy.
 	budgetFullAt time.Time
 	lag          followerLag
-	hold         *hold         // the append that waits because the follower is spare; nil if none does
-	usual        time.Duration // the moving average of the time that an append of entries takes
+	hold         *hold          // the append that waits because the follower is spare; nil if none does
+	usual        time.Duration  // the moving average of the time that an append of entries takes
+	ahead        []*aheadAppend // oldest first; calls counts them too
 }
 
 func newCommitNotifier(t Transport, committed func(term uint64) uint64) *commitNotifier {
@@ -89,10 +92,20 @@ func (n *commitNotifier) AppendEntries(id raft.ServerID, to raft.ServerAddress, 
 		// A heartbeat names no log entry, so its response confirms nothing.
 		return n.Transport.AppendEntries(id, to, in, out)
 	}
+	if n.answerFromAhead(id, in, out) {
+		return nil
+	}
 	held := n.holdIfSpare(id, in)
 	began := time.Now()
 	f := n.begin(id, to, in, held)
 	err := n.Transport.AppendEntries(id, to, in, out)
+	n.end(f, in, out, began, err)
+	return err
+}
+
+// end records the result of an append, and reports whether the follower has confirmed it.
+func (n *commitNotifier) end(f *followerProgress, in *raft.AppendEntriesRequest, out *raft.AppendEntriesResponse,
+	began time.Time, err error) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	f.calls--
@@ -101,10 +114,16 @@ func (n *commitNotifier) AppendEntries(id raft.ServerID, to raft.ServerAddress, 
 	}
 	if err != nil || !out.Success {
 		f.known = raft.AppendEntriesRequest{}
-		return err
+		f.forgetAhead()
+		return false
+	}
+	told := in.LeaderCommitIndex
+	if in.Term == f.known.Term {
+		told = max(told, f.known.LeaderCommitIndex) // an append that was sent ahead may repeat an older index
 	}
 	// Copy the request only after the call, because the transport may have cut entries off it.
 	f.known = *in
+	f.known.LeaderCommitIndex = told
 	if count := len(in.Entries); count > 0 {
 		f.noteResponse(f.answered.Sub(began))
 		last := in.Entries[count-1]
@@ -113,7 +132,7 @@ func (n *commitNotifier) AppendEntries(id raft.ServerID, to raft.ServerAddress, 
 		f.known.PrevLogTerm = last.Term
 	}
 	n.schedule(f)
-	return nil
+	return true
 }
 
 // answeredSince reports whether a follower has answered one of Raft's appends since the given time.
@@ -124,9 +143,7 @@ func (n *commitNotifier) answeredSince(id string, at time.Time) bool {
 	return f != nil && f.answered.After(at)
 }
 
-// begin counts an append to a follower as under way, and cancels that follower's pending notice. The append carries the
-// commit index instead, unless the follower may go on lagging. Then begin lowers the append's commit index to the one
-// that the follower knows, which is always safe. An append that was held has lagged enough.
+// begin counts an append to a follower as under way, and cancels that follower's pending notice.
 func (n *commitNotifier) begin(
 	id raft.ServerID, to raft.ServerAddress, in *raft.AppendEntriesRequest, held bool,
 ) *followerProgress {
@@ -135,20 +152,27 @@ func (n *commitNotifier) begin(
 	f := n.progressOf(id, to)
 	f.calls++
 	f.disarm()
+	n.chooseCommit(f, in, held)
+	return f
+}
+
+// chooseCommit lets an append carry the commit index, unless the follower may go on lagging. Then it lowers the
+// append's commit index to the one that the follower knows, which is always safe. An append that was held has lagged
+// enough. The caller holds mu.
+func (n *commitNotifier) chooseCommit(f *followerProgress, in *raft.AppendEntriesRequest, held bool) {
 	now := time.Now()
 	if len(in.Entries) > 0 {
 		f.lag.noteAppend(now, in.Entries)
 	}
 	told := f.known.LeaderCommitIndex
 	if in.LeaderCommitIndex <= told {
-		return f
+		return
 	}
 	if !held && in.Term == f.known.Term && n.mayLag(f, now, in.LeaderCommitIndex) && f.lag.age(now) < lagAtLeast {
 		in.LeaderCommitIndex = told
 	} else {
 		f.lag.end()
 	}
-	return f
 }
 
 // progressOf returns the record of a follower, a new one if there is none. The caller holds mu.

@@ -22,6 +22,7 @@ type entrySlot struct {
 	mark            bool // the entry is a digest mark, and barrier belongs to the callers of Group.Digest
 	commands, bytes int
 	oldest          int64 // when the oldest of items was queued; 0 without items
+	packedAt        time.Time
 	future          raft.ApplyFuture
 
 	mu      sync.Mutex
@@ -124,7 +125,7 @@ func (p *proposer) pack() {
 			return
 		}
 		if !p.queue.take(f) {
-			// The queue began to refuse proposals while pack waited for a slot, and its commands were failed.
+			// While pack waited for a slot, the queue began to refuse proposals, or entries ceased to overlap.
 			p.free <- f
 			continue
 		}
@@ -190,6 +191,7 @@ func (p *proposer) answer() {
 		}
 		if err == nil {
 			p.stuckSince.Store(0)
+			p.queue.noteFlight(f.packedAt)
 		}
 		if p.settle(f, results, index, err) {
 			p.recycle(f)

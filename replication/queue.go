@@ -54,8 +54,7 @@ func (b *barrier) settle(index uint64, err error) {
 //
 // Each entry costs a sync on every replica, however little it holds, so the queue avoids small entries in two ways.
 // LowPriority and Deferred commands cause no entry until the delay of their class has passed. And commands that do not
-// fill an entry wait while an earlier entry is in flight. That costs little latency: Raft syncs and sends one append at
-// a time, so the commands would wait about as long inside Raft, in many small entries.
+// fill an entry wait while an earlier entry is in flight, unless distance makes that wait long; see overlap.go.
 type queue struct {
 	mu         sync.Mutex
 	class      [classes]fairQueue
@@ -66,7 +65,9 @@ type queue struct {
 	final      bool     // the group has stopped, so refusal is never lifted
 	skipped    bool     // the last entry had no room for waiting Client commands, so they go first in the next
 	urgent     bool     // a caller waits for a queued command, or the delay of a command has passed
-	inFlight   int      // entries that the proposer has packed and not answered yet
+	awaited    bool     // a caller waits for a queued command
+	overlap    overlap
+	inFlight   int // entries that the proposer has packed and not answered yet
 	flushTimer *time.Timer
 	flushAt    int64 // when flushTimer fires, by Group.now; 0 while it is not running
 	idle       bool  // the proposer sleeps and must be woken
@@ -110,6 +111,7 @@ func (q *queue) push(class Class, items ...item) error {
 		return nil
 	}
 	q.urgent = true
+	q.awaited = q.awaited || delay == 0
 	q.wakeLocked()
 	return nil
 }
@@ -257,9 +259,12 @@ func (q *queue) wait(stop <-chan struct{}) bool {
 }
 
 // waitingLocked reports whether an entry should be packed now. Barriers and explicit requests never wait. Urgent
-// commands wait only while an entry is in flight and they do not fill the next entry.
+// commands wait only while an entry is in flight, they do not fill the next entry, and entries do not overlap.
 func (q *queue) waitingLocked() bool {
-	return q.start || q.barrier != nil || q.marking != nil || q.urgent && (q.inFlight == 0 || q.fillsEntryLocked())
+	if q.start || q.barrier != nil || q.marking != nil {
+		return true
+	}
+	return q.urgent && (q.inFlight == 0 || q.fillsEntryLocked() || q.overlapsLocked())
 }
 
 func (q *queue) fillsEntryLocked() bool {
@@ -272,6 +277,7 @@ func (q *queue) commandsLocked() int { return q.class[Client].commands + q.class
 // class has a delay, so the flush timer is no longer needed.
 func (q *queue) packedLocked() {
 	q.urgent = q.commandsLocked() > 0
+	q.awaited = q.awaited && q.urgent
 	if q.flushAt != 0 {
 		q.flushAt = 0
 		q.flushTimer.Stop()
@@ -290,6 +296,8 @@ func (q *queue) take(f *entrySlot) bool {
 		return false
 	}
 	q.inFlight++
+	f.packedAt = time.Now()
+	q.overlap.packedAt = f.packedAt
 	// A digest mark must be an entry without commands.
 	if q.marking != nil {
 		f.mark = true

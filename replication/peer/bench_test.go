@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/sealane/sealane/replication"
 )
 
@@ -68,7 +67,7 @@ func BenchmarkWrites(b *testing.B) {
 }
 
 func writes(b *testing.B, delay time.Duration, groups, clients int) {
-	c := newTrioOn(b, groups, nil, func() (string, vfs.FS) { return b.TempDir(), vfs.Default }, delay)
+	c := newTrioOn(b, groups, nil, site{realDisk: true, delay: delay, version: joinedAppendsFrom})
 	var leaders []*replication.Group
 	for g := range groups {
 		leaders = append(leaders, c.groups[c.leader(g)][g])

@@ -32,5 +32,5 @@
 // group.
 //
 // Start reading at Network (network.go). Then read transport.go for outgoing calls and serve.go for incoming calls.
-// frame.go, message.go and identity.go define the wire format.
+// frame.go, message.go and identity.go define the wire format. ahead.go has several appends in flight.
 package peer

@@ -13,12 +13,12 @@ import (
 const noRoomCodeFrom = 10
 
 // refuseForRoom tells the leader that this replica has no space for the entries of an append.
-func (in *incoming) refuseForRoom(f frame) {
+func (r *request) refuseForRoom() {
 	c := codeRemote
-	if in.from.Apply.Supported >= noRoomCodeFrom {
+	if r.in.from.Apply.Supported >= noRoomCodeFrom {
 		c = codeNoRoom
 	}
-	in.refuse(f, c, "no room for entries")
+	r.refuse(c, "no room for entries")
 }
 
 // noRoomPause is how long a leader waits before it sends entries again to a replica that had no space for them.

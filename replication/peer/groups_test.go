@@ -64,13 +64,20 @@ type trio struct {
 
 func newTrio(t testing.TB, groups int, adjust func(*replication.Options)) *trio {
 	t.Helper()
-	return newTrioOn(t, groups, adjust, func() (string, vfs.FS) { return "data", vfs.NewMem() }, 0)
+	return newTrioOn(t, groups, adjust, site{})
 }
 
-// newTrioOn lets the caller place each store. Instead of loopback it can use an in-memory network with a delay in each
-// direction.
-func newTrioOn(t testing.TB, groups int, adjust func(*replication.Options), place func() (string, vfs.FS), delay time.Duration) *trio {
+// site says what the nodes of a trio run on.
+type site struct {
+	realDisk bool
+	delay    time.Duration // in each direction; if set, the network is in memory and not loopback
+	sync     time.Duration // added to each sync of entries
+	version  uint32        // the apply version that the binaries support
+}
+
+func newTrioOn(t testing.TB, groups int, adjust func(*replication.Options), on site) *trio {
 	t.Helper()
+	delay := on.delay
 	slow := peertest.New()
 	c := &trio{t: t, adjust: adjust}
 	addresses := map[string]string{}
@@ -99,15 +106,14 @@ func newTrioOn(t testing.TB, groups int, adjust func(*replication.Options), plac
 		}
 		n, err := New(Options{
 			Dial: dial, Node: c.node(i), Replica: c.replicas[i], Boot: uint64(i + 1), Listener: listeners[i], Logger: quiet(), Intercept: c.intercept,
-			Resolve: func(node string) (string, bool) { a, ok := addresses[node]; return a, ok },
+			Resolve:       func(node string) (string, bool) { a, ok := addresses[node]; return a, ok },
+			ApplyVersions: supporting(on.version),
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.nodes[i] = n
-		dir, fs := place()
-		if c.stores[i], err = storage.Open(storage.Options{Dir: dir, FS: fs, Logger: quiet(), CacheBytes: 8 << 20,
-			OnFatal: func(err error) { t.Errorf("storage: %v", err) }}); err != nil {
+		if c.stores[i], err = storage.Open(on.storeOptions(t)); err != nil {
 			t.Fatal(err)
 		}
 		for g := range groups {
@@ -116,6 +122,19 @@ func newTrioOn(t testing.TB, groups int, adjust func(*replication.Options), plac
 	}
 	t.Cleanup(c.close)
 	return c
+}
+
+func (s site) storeOptions(t testing.TB) storage.Options {
+	o := storage.Options{Dir: "data", FS: vfs.NewMem(), Logger: quiet(), CacheBytes: 8 << 20,
+		OnFatal: func(err error) { t.Errorf("storage: %v", err) }}
+	if s.realDisk {
+		o.Dir = t.TempDir()
+		o.FS = vfs.Default
+	}
+	if s.sync > 0 {
+		o.BeforeEntrySync = func() { time.Sleep(s.sync) }
+	}
+	return o
 }
 
 func (c *trio) node(i int) string { return fmt.Sprintf("n%d", i+1) }
@@ -267,7 +286,7 @@ func TestGroupsOverLoopback(t *testing.T) {
 // machine copying them can take longer than the leader's lease.
 func TestLargeEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTrioOn(t, 1, nil, func() (string, vfs.FS) { return "data", vfs.NewMem() }, time.Millisecond)
+		c := newTrioOn(t, 1, nil, site{delay: time.Millisecond})
 		leader := c.leader(0)
 		var names []string
 		var wg sync.WaitGroup

@@ -49,9 +49,9 @@ func (t *Transport) CheckHistoryWith(check func(history []byte) error) { t.check
 func (t *Transport) answerHistory(r request, q *historyRequest) {
 	check := t.checkHistory.Load()
 	if check == nil {
-		r.in.refuse(r.frame, codeBusy, "")
+		r.refuse(codeBusy, "")
 		return
 	}
 	answer := raft.RPCResponse{Response: &raft.TimeoutNowResponse{RPCHeader: t.header()}, Error: (*check)(q.history)}
-	r.in.answer(r.frame, appendAnswer(nil, answer), ClassAnswer)
+	r.answer(appendAnswer(nil, answer))
 }

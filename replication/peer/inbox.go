@@ -12,7 +12,18 @@ type request struct {
 	command any
 	frame   frame // command points into frame.body
 	in      *incoming
+	joined  []frame // the appends whose entries were added to command; see inbox.joinAppends
 }
+
+// answer gives the same answer to the request and to each append that has joined it.
+func (r *request) answer(body []byte) {
+	r.in.answer(r.frame, body, ClassAnswer)
+	for _, f := range r.joined {
+		r.in.answer(f, body, ClassAnswer)
+	}
+}
+
+func (r *request) refuse(c code, text string) { r.answer(appendFailure(nil, c, text)) }
 
 // inbox is the bounded queue in front of a group's Raft.
 type inbox struct {
@@ -73,7 +84,7 @@ func (t *Transport) deliver() {
 		case <-t.inbox.wake:
 		case <-t.closing:
 			for _, r := range t.inbox.close() {
-				r.in.refuse(r.frame, codeClosed, "")
+				r.refuse(codeClosed, "")
 			}
 			return
 		}
@@ -99,25 +110,26 @@ func (t *Transport) dispatch(r request) {
 		t.answerNoticeRequest(r, q)
 		return
 	}
+	t.inbox.joinAppends(&r)
 	if t.hasNoRoomFor(r.command) {
-		r.in.refuseForRoom(r.frame)
+		r.refuseForRoom()
 		return
 	}
 	answers := make(chan raft.RPCResponse, 1)
 	select {
 	case t.consumer <- raft.RPC{Command: r.command, RespChan: answers}:
 	case <-t.closing:
-		r.in.refuse(r.frame, codeClosed, "")
+		r.refuse(codeClosed, "")
 		return
 	}
 	timeout := time.NewTimer(answerTimeout)
 	defer timeout.Stop()
 	select {
 	case answer := <-answers:
-		r.in.answer(r.frame, appendAnswer(nil, answer), ClassAnswer)
+		r.answer(appendAnswer(nil, answer))
 	case <-timeout.C:
-		r.in.refuse(r.frame, codeBusy, "")
+		r.refuse(codeBusy, "")
 	case <-t.closing:
-		r.in.refuse(r.frame, codeClosed, "")
+		r.refuse(codeClosed, "")
 	}
 }

@@ -57,5 +57,5 @@ func (t *Transport) answerNoticeRequest(r request, q *noticeRequest) {
 		(*asked)(raft.ServerAddress(q.Addr), q.through)
 	}
 	answer := raft.RPCResponse{Response: &raft.TimeoutNowResponse{RPCHeader: t.header()}}
-	r.in.answer(r.frame, appendAnswer(nil, answer), ClassAnswer)
+	r.answer(appendAnswer(nil, answer))
 }

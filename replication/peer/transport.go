@@ -30,6 +30,7 @@ type Transport struct {
 	holdUntil   time.Duration // after Interrupt: until this time, appends do not wait for unreachable nodes
 	// confirmed holds the position of the last append that each replica accepted.
 	confirmed map[raft.ServerAddress]appendPosition
+	sent      map[raft.ServerAddress]sentEntries
 
 	refusesEntries atomic.Bool
 	admit          atomic.Pointer[func(last, bytes uint64) bool]
@@ -46,6 +47,14 @@ type Transport struct {
 // and the commit index.
 type appendPosition struct{ term, last, commit uint64 }
 
+func positionOf(args *raft.AppendEntriesRequest) appendPosition {
+	return appendPosition{
+		term:   args.Term,
+		last:   args.PrevLogEntry + uint64(len(args.Entries)),
+		commit: args.LeaderCommitIndex,
+	}
+}
+
 func newTransport(n *Network, group uint32) *Transport {
 	return &Transport{
 		n:           n,
@@ -56,6 +65,7 @@ func newTransport(n *Network, group uint32) *Transport {
 		delivered:   make(chan struct{}),
 		interrupted: make(chan struct{}),
 		confirmed:   map[raft.ServerAddress]appendPosition{},
+		sent:        map[raft.ServerAddress]sentEntries{},
 	}
 }
 
@@ -127,23 +137,30 @@ func (t *Transport) sendAppend(
 		return t.call(ClassHeartbeat, to, b, frame{kind: kindAppend}, answer)
 	}
 	b := encodeAppend(args)
-	position := appendPosition{
-		term:   args.Term,
-		last:   args.PrevLogEntry + uint64(len(args.Entries)),
-		commit: args.LeaderCommitIndex,
-	}
 	// Raft sends periodic appends even in an idle group. An append that tells the replica nothing new is held for the
 	// next beat, unless entries are about to follow, which would have to wait behind it.
-	urgent := len(args.Entries) > 0 || t.isUnconfirmed(to, position)
+	urgent := len(args.Entries) > 0 || t.isUnconfirmed(to, positionOf(args))
 	if !urgent {
 		t.waiting.Add(1)
 		defer t.waiting.Add(-1)
 		urgent = t.recentlyWrote()
 	}
-	err := t.call(ClassAppend, to, b, frame{kind: kindAppend, urgent: urgent}, answer)
+	c, err := t.startCall(ClassAppend, to, b, frame{kind: kindAppend, urgent: urgent}, answer)
+	if err != nil {
+		return err
+	}
+	t.noteSent(to, c, args)
+	return t.awaitAppend(to, c, args, answer)
+}
+
+// awaitAppend waits for the answer to an append, and records what the replica has accepted.
+func (t *Transport) awaitAppend(
+	to raft.ServerAddress, c *call, args *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse,
+) error {
+	err := t.await(c)
 	if err == nil && answer.Success {
 		t.mu.Lock()
-		t.confirmed[to] = position
+		t.confirmed[to] = positionOf(args)
 		t.mu.Unlock()
 	}
 	return err
@@ -200,11 +217,7 @@ func (t *Transport) StandNow(ctx context.Context) {
 	}
 }
 
-// AppendEntriesPipeline refuses to pipeline, so Raft sends each replica one append at a time.
-//
-// Entries already batch many commands, so a pipeline gains little. On loopback with a real disk it made no measurable
-// difference at 1 to 1024 callers, and used a tenth more CPU with eight groups. With a round trip of 2 ms it gained a
-// fifth at saturation. The drawbacks outweigh that gain:
+// AppendEntriesPipeline refuses Raft's pipeline. StartAppend gives the same gain without its drawbacks:
 //   - Entries that are cut off an append would wait for the next write or half a second, because Raft sends the rest at
 //     once only without a pipeline.
 //   - A pipeline can wedge a follower (see hashicorp/raft#612).
@@ -233,32 +246,46 @@ func (t *Transport) linkTo(to raft.ServerAddress) (*link, error) {
 // call sends a request to a replica and waits until it is answered, fails or times out. The answer is decoded into
 // into.
 func (t *Transport) call(class Class, to raft.ServerAddress, b []byte, f frame, into any) error {
+	c, err := t.startCall(class, to, b, f, into)
+	if c == nil {
+		return err
+	}
+	return t.await(c)
+}
+
+// startCall queues a request. It returns no call and no error if the replica's binary is too old for the request.
+func (t *Transport) startCall(class Class, to raft.ServerAddress, b []byte, f frame, into any) (*call, error) {
 	l, err := t.linkTo(to)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	f.group = t.group
 	s, err := t.sessionFor(l, class)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if !s.peer.understands(f.kind) {
-		return nil // the newer kinds of requests are optional
+		return nil, nil // the newer kinds of requests are optional
 	}
 	c, err := s.begin(b, f, class, string(to), into)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if class == ClassAppend && !f.urgent && t.recentlyWrote() {
 		// Hurry was called after this append was classed as not urgent but before it was queued, so Hurry's flush
 		// missed it.
 		s.out.flush()
 	}
+	return c, nil
+}
+
+// await waits until a call is answered, fails or times out.
+func (t *Transport) await(c *call) error {
 	select {
 	case <-c.done:
 		return c.err
 	case <-t.closing:
-		s.finish(c.number, nil, ErrClosed)
+		c.session.finish(c.number, nil, ErrClosed)
 		<-c.done
 		return c.err
 	}
