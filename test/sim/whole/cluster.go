@@ -43,6 +43,7 @@ type stopped struct {
 type member struct {
 	*testnode.Machine
 	id      string
+	syncs   *syncDelay
 	boots   int
 	process *process
 	gone    bool // permanently removed from the cluster
@@ -75,6 +76,10 @@ func (c *cluster) add(id string) *member {
 	m := &member{id: id, Machine: c.run.t.NewMachine(id)}
 	if c.run.plan.crashes() {
 		m.Disk = vfs.NewCrashableMem()
+	}
+	if len(c.run.plan.quotas) == 0 { // the runs with customers have no site
+		m.syncs = &syncDelay{random: newDice(c.run.seed, uint64(len(c.order))).random, average: c.run.plan.site.sync}
+		m.Config.Seams.BeforeEntrySync = m.syncs.wait
 	}
 	m.UseVolume(c.run.plan.volumeBytes)
 	m.Config.DrainTimeout = 5 * time.Second
@@ -114,6 +119,7 @@ func (c *cluster) start(id string) *process {
 	m.Config.Seams.Carrier = p.carrier
 	m.Config.Seams.Bug = c.planted
 	p.Process = m.Boot()
+	p.Network.Latency = c.run.plan.site.roundTrip / 2
 	var ctx context.Context
 	ctx, p.cancel = context.WithCancel(context.Background())
 	m.process = p

@@ -7,5 +7,6 @@
 //
 // whole_test.go lists the kinds of runs, run.go is one run, nemesis.go has the faults, and audit.go the final checks.
 // desk.go adds the work of a support team, in a namespace with an audit of its own.
+// distance.go adds round trips and slow syncs.
 // Every node has a finite volume; space.go is the run that tries to fill it.
 package whole

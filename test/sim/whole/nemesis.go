@@ -26,6 +26,7 @@ var (
 		{"slow links", (*nemesis).slow}, {"resets", (*nemesis).resets}, {"sever", (*nemesis).sever},
 	}
 	clocks   = []fault{{"clock step", (*nemesis).clockStep}, {"clock drift", (*nemesis).clockDrift}}
+	disks    = []fault{{"slow disk", (*nemesis).slowDisk}, {"lost tail", (*nemesis).lostTail}}
 	stalls   = []fault{{"stalled sends", (*nemesis).stall}}
 	handing  = []fault{{"transfer", (*nemesis).transfer}, {"flapping", (*nemesis).flap}, {"snapshot", (*nemesis).snapshot}}
 	cut      = []fault{{"transfer cut off", (*nemesis).transferCut}}

@@ -18,6 +18,7 @@ type plan struct {
 	nodes           int
 	shards          uint32
 	volumeBytes     int64 // of each node
+	site            site
 	workers         int
 	registers       int
 	lasts           time.Duration // of the faults

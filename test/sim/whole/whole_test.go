@@ -21,6 +21,9 @@ var kinds = map[string]func(seed uint64) plan{
 	"network": func(s uint64) plan {
 		return plan{nodes: 3 + 2*int(s%2), lasts: 30 * time.Second, faults: together(networks, stalls)}
 	},
+	"disks": func(s uint64) plan {
+		return plan{nodes: 3 + 2*int(s%2), lasts: 30 * time.Second, faults: together(disks, disks, handing)}
+	},
 	"transfers": func(uint64) plan { return plan{nodes: 3, lasts: 25 * time.Second, faults: handing, planned: true} },
 	"restarts": func(uint64) plan {
 		return plan{nodes: 3, lasts: 25 * time.Second, faults: together(restarts, handing), planned: true}
@@ -47,7 +50,8 @@ var kinds = map[string]func(seed uint64) plan{
 	"space": spacePlan,
 	"all": func(s uint64) plan {
 		return plan{nodes: 3 + int(s%3), lasts: 60 * time.Second, clocks: true,
-			faults: together(crashes, networks, clocks, stalls, handing, cut, restarts, members, growth, leavers, losers, bugs)}
+			faults: together(crashes, networks, clocks, stalls, handing, cut, restarts, members, growth, leavers, losers,
+				bugs, disks)}
 	},
 }
 
@@ -62,6 +66,7 @@ func TestMain(m *testing.M) {
 func TestCalm(t *testing.T)      { simulate(t, "calm") }
 func TestCrashes(t *testing.T)   { simulate(t, "crashes") }
 func TestNetwork(t *testing.T)   { simulate(t, "network") }
+func TestDisks(t *testing.T)     { simulate(t, "disks") }
 func TestTransfers(t *testing.T) { simulate(t, "transfers") }
 func TestRestarts(t *testing.T)  { simulate(t, "restarts") }
 func TestMembers(t *testing.T)   { simulate(t, "members") }
@@ -103,6 +108,7 @@ func once(t *testing.T, kind string, seed uint64) {
 		p.shards, p.workers, p.registers = 4, 6, 2
 		p.volumeBytes = 192 << 20 // the smallest that the manual describes
 		p.snapshotEntries, p.trailingEntries = 60, 40
+		p.site = sites[seed%uint64(len(sites))]
 	}
 	testnode.SimulateSeeded(t, seed, func(t *testnode.T) {
 		r := newRun(t, seed, p)
