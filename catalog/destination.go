@@ -120,6 +120,8 @@ type DeadLetter struct {
 	Export    string        `json:"export,omitempty"`
 	// ExportAttempts is the number of refused attempts after which an export fails. Zero means no limit.
 	ExportAttempts uint32 `json:"export_attempts,omitempty"`
+	// ExportExpired exports expired messages too. It needs apply version 12.
+	ExportExpired bool `json:"export_expired,omitempty"`
 }
 
 // Version is one version of a destination as the control group recorded it. Only Reencrypt changes it.

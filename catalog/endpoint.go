@@ -93,6 +93,10 @@ func RefuseOwned(r Reader, namespace, key string) (verdict, err error) {
 // applyWithSubscription applies a definition and, for an endpoint, also creates, updates or deletes the subscription
 // that the endpoint owns. If any part is refused, nothing changes.
 func applyWithSubscription(st State, m *meta, c *ApplyDestination) (Result, error) {
+	if c.Spec.DeadLetter.ExportExpired && !m.version.Has(rules.ExpiredExports) {
+		verdict := fmt.Errorf("%w: include_expired needs apply version %d", ErrUpgradeRequired, rules.ExpiredExports)
+		return Result{Err: verdict}, nil
+	}
 	if !m.version.Has(rules.Endpoints) {
 		if c.Subscription != nil || c.Spec.HasKeptFields() || c.Spec.FollowNewest {
 			verdict := fmt.Errorf("%w: endpoints need apply version %d", ErrUpgradeRequired, rules.Endpoints)

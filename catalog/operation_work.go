@@ -51,6 +51,10 @@ func workTargets(r Reader, m *meta, w *controlops.Work, removes bool) (targets [
 	if err != nil {
 		return nil, nil, err
 	}
+	if w.IgnoreExpireAt && !m.version.Has(rules.ReplayKeepsTimes) {
+		const text = "%w: ignore_expire_at needs apply version %d"
+		return nil, fmt.Errorf(text, ErrUpgradeRequired, rules.ReplayKeepsTimes), nil
+	}
 	if w.SelectsByContent() && !m.version.Has(rules.DeadLetterErrors) {
 		return nil, fmt.Errorf("%w: the filter needs apply version %d", ErrUpgradeRequired, rules.DeadLetterErrors), nil
 	}

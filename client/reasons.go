@@ -29,6 +29,7 @@ const (
 	ReasonDestinationTargetInvalid = "DESTINATION_TARGET_INVALID"
 	ReasonDiskFull                 = "DISK_FULL"
 	ReasonDiskLow                  = "DISK_LOW"
+	ReasonExpireAtPassed           = "EXPIRE_AT_PASSED"
 	ReasonExportDestinationInvalid = "EXPORT_DESTINATION_INVALID"
 	ReasonForeignIncarnation       = "FOREIGN_INCARNATION"
 	ReasonIdempotencyConflict      = "IDEMPOTENCY_CONFLICT"

@@ -54,6 +54,9 @@ type Accepted struct {
 	Deduplicated bool
 	// IdempotencyKey is the key that was used.
 	IdempotencyKey string
+	// State is the message's state now, if Deduplicated is set. A repeated submit does not send a message that has
+	// ended, for example as CANCELLED. A node of release 0.11 or earlier does not report it.
+	State sealanev1.GenerationState_Value
 }
 
 // request builds the request for a message. It chooses the idempotency key and submit_by once, so that all tries that
@@ -169,6 +172,7 @@ func accepted(resp writeResponse, key string) Accepted {
 		Generation:     r.GetGeneration(),
 		Position:       r.GetPosition(),
 		Deduplicated:   r.GetDeduplicated(),
+		State:          r.GetState(),
 		IdempotencyKey: key,
 	}
 }

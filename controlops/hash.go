@@ -66,6 +66,9 @@ func (w *Work) Hash(reason string) [32]byte {
 	if w.Urgent {
 		text("urgent")
 	}
+	if w.IgnoreExpireAt {
+		text("ignore_expire_at")
+	}
 	if w.Kind == Recover {
 		flag(w.IncludeDelivered)
 	}

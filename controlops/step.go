@@ -32,6 +32,7 @@ func (o *Order) Step(number uint16, slots []uint32, executed, most uint32, end b
 		End:            end,
 		DryRun:         w.DryRun,
 		AllowDuplicate: w.AllowDuplicate,
+		IgnoreExpireAt: w.IgnoreExpireAt,
 		Version:        w.Version,
 		Verdict:        w.Verdict,
 		Evidence:       w.Evidence,
@@ -97,6 +98,8 @@ func Stage(r *shard.OperationRecord) (state TargetState, detail string, refused 
 		return TargetApplying, "", ""
 	case r.Recovered.Paused > 0:
 		return TargetCompleted, stillPaused, ""
+	case r.Action == shard.ActionReplay && r.Failed == 0:
+		return TargetCompleted, "", "" // even if every message was skipped
 	case r.Applied == 0 && len(r.Refusals) > 0 && r.Action != shard.ActionRecover:
 		// Every item was refused, so the operation had no effect here. A recover is an exception, because it also
 		// opens the lanes.

@@ -22,7 +22,8 @@ type Filter struct {
 	// UNKNOWN.
 	FailedAfter  policy.Time `json:"failed_after,omitempty"`
 	FailedBefore policy.Time `json:"failed_before,omitempty"`
-	// State is shard.StateDeadLettered or shard.StateExpired. 0 means shard.StateDeadLettered.
+	// State is shard.StateDeadLettered or shard.StateExpired. 0 means shard.StateDeadLettered, and for
+	// abandon_export both.
 	State shard.GenerationState `json:"state,omitempty"`
 
 	// The remaining fields need apply version 11, and mean the same as in shard.Selection.
@@ -69,6 +70,8 @@ type Work struct {
 	Rate           uint32 `json:"rate,omitempty"`
 	AllowDuplicate bool   `json:"allow_duplicate,omitempty"`
 	DryRun         bool   `json:"dry_run,omitempty"`
+	// IgnoreExpireAt gives the new generations of a replay or recover no expire_at. It needs apply version 12.
+	IgnoreExpireAt bool `json:"ignore_expire_at,omitempty"`
 	// SeekTo is the next entry to read after a seek. Force deletes a subscription or stream even if it has unsettled
 	// work.
 	SeekTo string `json:"seek_to,omitempty"`

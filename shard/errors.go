@@ -36,6 +36,7 @@ var (
 	ErrNotReplayable        = record.ErrNotReplayable
 	ErrPayloadRemoved       = record.ErrPayloadRemoved
 	ErrAllowDuplicate       = record.ErrAllowDuplicate
+	ErrExpireAtPassed       = record.ErrExpireAtPassed
 	ErrNotHeld              = record.ErrNotHeld
 	ErrHeld                 = record.ErrHeld
 	ErrMessageRemoved       = record.ErrMessageRemoved

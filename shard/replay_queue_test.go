@@ -58,7 +58,7 @@ func TestReplayKeepsKeyOrder(t *testing.T) {
 	const again = "control b op=x do=replay; admit b gen=2; outcome b gen=2 is=published;"
 	for name, test := range map[string]struct{ before, selection, at7, at8 string }{
 		"by ID":           {"", named, "caeb", "abce"},
-		"by filter":       {"", "d expired", "ecba", "abce"},
+		"by filter":       {"", "d expired why=EXPIRE_AT", "ecba", "abce"},
 		"full lane":       {"install d max_pending=1", named, "caeb", "abce"},
 		"replayed before": {again, named + " allow_duplicate", "caeb", "abce"},
 		"original is gone": {
@@ -92,7 +92,7 @@ func TestReplayRemembersPlaceBeyondRetention(t *testing.T) {
 }
 
 func TestReplayRaisedHalfway(t *testing.T) {
-	for selection, want := range map[string]string{"c and=(e,b,c,a)": "cabe", "d expired": "eabc"} {
+	for selection, want := range map[string]string{"c and=(e,b,c,a)": "cabe", "d expired why=EXPIRE_AT": "eabc"} {
 		s := story(t, expiredBackwards+"control "+selection+" do=replay max=1; raise")
 		if got := finishReplay(t, s, selection, 1); got != want {
 			t.Errorf("%s: sent %s, want %s", selection, got, want)
@@ -110,19 +110,19 @@ func TestReplayPagesInOneEntry(t *testing.T) {
 }
 
 func TestReplaySkipsWhatLeftItsFilter(t *testing.T) {
-	s := story(t, "raise;"+expiredBackwards+"control d expired allow_duplicate do=replay max=2")
+	s := story(t, "raise;"+expiredBackwards+"control d expired why=EXPIRE_AT allow_duplicate do=replay max=2")
 	if o, _, err := shard.GetOperation(s.State, "default", "op-1"); err != nil || o.Sorting() != 2 {
 		t.Fatalf("sorting %d (%v), want 2", o.Sorting(), err)
 	}
 	play(t, s, "control e op=x do=replay; control c op=y do=purge")
-	if got := finishReplay(t, s, "d expired allow_duplicate", 2); got != "eab" {
+	if got := finishReplay(t, s, "d expired why=EXPIRE_AT allow_duplicate", 2); got != "eab" {
 		t.Errorf("sent %s, want eab", got)
 	}
 }
 
 func TestCancelledReplayQueueIsTrimmed(t *testing.T) {
 	const operations, queue = 0x14, 0x1c
-	s := story(t, "raise;"+expiredBackwards+"control d expired do=replay max=3; control d expired do=replay end")
+	s := story(t, "raise;"+expiredBackwards+"control d expired why=EXPIRE_AT do=replay max=3; control d expired why=EXPIRE_AT do=replay end")
 	for _, want := range [][2]int{{1, 3}, {1, 1}, {0, 0}} {
 		if got := [2]int{keysOfKind(t, s.State, operations), keysOfKind(t, s.State, queue)}; got != want {
 			t.Fatalf("operations and queued messages: %v, want %v", got, want)

@@ -240,6 +240,11 @@ const (
 	BoundedStreamSelections Rule = 12
 	// AvoidedShards places a new definition outside the shards that its proposer knows to have failed.
 	AvoidedShards Rule = 12
+	// ReplayKeepsTimes gives a replay the deliver_at and expire_at of the generation that it repeats, and leaves out
+	// what is past its expire_at unless an operator asks for it.
+	ReplayKeepsTimes Rule = 12
+	// ExpiredExports lets a destination export its expired generations like its dead letters.
+	ExpiredExports Rule = 12
 )
 
 // Has reports whether a Raft group at this version follows the rule.

@@ -39,11 +39,11 @@ func catalogCleanupSamples() []catalog.Command {
 	}
 }
 
-// endpointSample sets the fields that versions 9 to 11 add to a definition.
+// endpointSample sets the fields that versions 9 to 12 add to a definition.
 func endpointSample() catalog.Destination {
 	return catalog.Destination{
 		PayloadRetention: 6, Description: "d", Labels: "a=b\n", Profile: "customer", SetByProfile: []string{"f"}, FollowNewest: true,
-		Defaults: []byte("e"), SwitchedOff: true,
+		Defaults: []byte("e"), SwitchedOff: true, DeadLetter: catalog.DeadLetter{ExportExpired: true},
 		Subscribe: &catalog.Subscribe{Stream: "s", EventTypes: []string{"t"}, Attributes: []catalog.AttributeChoice{{Name: "n", Values: []string{"v"}}}},
 	}
 }
@@ -51,9 +51,10 @@ func endpointSample() catalog.Destination {
 func TestVersion9RoundTrips(t *testing.T) {
 	install := &shard.InstallDestination{Destination: sampleDestination(), Epoch: 3}
 	install.Destination.PayloadRetention, install.Destination.FollowNewest, install.Destination.SwitchedOff = 4, true, true
+	install.Destination.ExportExpired = true
 	for _, c := range append(cleanupSamples(), install, &shard.ControlStep{Epoch: 5},
 		&shard.Relay{Offsets: []uint64{6, 7}}, &shard.SaveRelay{Local: []string{"s:d"}},
-		&shard.ControlStep{Action: shard.ActionRecover, IncludeDelivered: true},
+		&shard.ControlStep{Action: shard.ActionRecover, IncludeDelivered: true, IgnoreExpireAt: true},
 		&shard.ControlStep{Action: shard.ActionCancel, Selection: shard.Selection{Error: "e", EventType: "t", DeliverAfter: 4}},
 		&shard.ControlStep{Action: shard.ActionErase, Erase: shard.EntryToErase{Partition: 1, Offset: 2, AsOf: 3}}) {
 		if got, err := logcodec.Decode(mustAppend(t, c)); err != nil || !reflect.DeepEqual(got, c) {
@@ -64,7 +65,7 @@ func TestVersion9RoundTrips(t *testing.T) {
 		&catalog.DeleteDestination{Accepted: catalog.Exposure{Group: "s:g", Maxlen: 2}},
 		&catalog.RegisterOperation{Kind: catalog.OperationKind(controlops.Erase), Work: &controlops.Work{Kind: controlops.Erase, Offset: 7, AsOf: 8}},
 		&catalog.RegisterOperation{
-			Kind: catalog.OperationKind(controlops.Recover), Work: &controlops.Work{Kind: controlops.Recover, IncludeDelivered: true, Unrelayed: 7, Dropped: 8},
+			Kind: catalog.OperationKind(controlops.Recover), Work: &controlops.Work{Kind: controlops.Recover, IncludeDelivered: true, IgnoreExpireAt: true, Unrelayed: 7, Dropped: 8},
 		},
 		&catalog.ApplyDestination{Accepted: catalog.Exposure{Group: "s:g", Maxlen: 2, MaxAge: 3}},
 		&catalog.RegisterOperation{

@@ -38,6 +38,7 @@ func destinationToLog(d *shard.Destination) *logv1.Destination {
 		IdempotencyWindow:   int64(d.IdempotencyWindow),
 		ExportTo:            d.ExportTo,
 		ExportAttempts:      d.ExportAttempts,
+		ExportExpired:       d.ExportExpired,
 		Deleted:             d.Deleted,
 		PayloadRetention:    int64(d.PayloadRetention),
 		FollowNewest:        d.FollowNewest,
@@ -74,6 +75,7 @@ func installFromLog(m *logv1.InstallDestination) (*shard.InstallDestination, err
 		IdempotencyWindow:   duration(d.GetIdempotencyWindow()),
 		ExportTo:            d.GetExportTo(),
 		ExportAttempts:      d.GetExportAttempts(),
+		ExportExpired:       d.GetExportExpired(),
 		Deleted:             d.GetDeleted(),
 		PayloadRetention:    duration(d.GetPayloadRetention()),
 		FollowNewest:        d.GetFollowNewest(),
@@ -179,6 +181,7 @@ func specToLog(s *catalog.Destination) *logv1.DestinationSpec {
 		DeadLetterRetention:      int64(s.DeadLetter.Retention),
 		DeadLetterExport:         s.DeadLetter.Export,
 		DeadLetterExportAttempts: s.DeadLetter.ExportAttempts,
+		DeadLetterExportExpired:  s.DeadLetter.ExportExpired,
 		PayloadRetention:         int64(s.PayloadRetention),
 	}
 	endpointToLog(s, m)
@@ -253,6 +256,7 @@ func specFromLog(m *logv1.DestinationSpec) (catalog.Destination, error) {
 			Retention:      duration(m.GetDeadLetterRetention()),
 			Export:         m.GetDeadLetterExport(),
 			ExportAttempts: m.GetDeadLetterExportAttempts(),
+			ExportExpired:  m.GetDeadLetterExportExpired(),
 		},
 	}
 	if p := m.GetProbe(); p != nil {

@@ -94,6 +94,7 @@ type modelGeneration struct {
 	fromHead bool // its lifetime runs only while it is the head of its ordering key
 	isHead   bool // the generation is the head of its ordering key; maintained only if fromHead is set
 
+	repeats *modelGeneration // the failed or delivered generation that a replay sends again
 	place   *modelGeneration // the generation whose place within the ordering key a recover gave to this one
 	yielded int              // number of attempts when this generation last gave up its ordering key to a recover
 }

@@ -217,6 +217,7 @@ func (m *Model) reschedule(e *shard.Entry, ordinal uint32, c *shard.Reschedule, 
 	next := m.addGeneration(msg, g.pinned, c.DeliverAt, expireAt, e.Index, ordinal)
 	next.request = c.RequestID
 	next.replay = g.replay
+	next.repeats = g.repeats
 }
 
 func (m *Model) mustReject(what string, r shard.Result) {

@@ -1,6 +1,7 @@
 package shardtest
 
 import (
+	"cmp"
 	"reflect"
 
 	"github.com/sealane/sealane/internal/rules"
@@ -86,6 +87,11 @@ func (m *Model) replay(c *shard.ControlStep, it shard.OperationItem, i uint32) {
 	}
 	was := msg.current()
 	risk := msg.mayBeDelivered()
+	deliverAt, expireAt := m.replayTimes(c, was)
+	late := expireAt != 0 && expireAt <= deliverAt
+	if it.Refused == "" && late || it.Refused == shard.ErrExpireAtPassed.Reason && !late {
+		m.fail("replay of %s-%d: refused=%q, past its expire_at=%v", it.Ref.ID, was.number, it.Refused, late)
+	}
 	if it.Refused != "" {
 		if it.Refused == shard.ErrAllowDuplicate.Reason && (c.AllowDuplicate || !risk) {
 			m.fail("%s-%d was not replayed for want of allow_duplicate, risk=%v", it.Ref.ID, was.number, risk)
@@ -111,9 +117,32 @@ func (m *Model) replay(c *shard.ControlStep, it shard.OperationItem, i uint32) {
 		i = max(i, m.nextRank[msg.lane])
 	}
 	m.nextRank[msg.lane] = max(m.nextRank[msg.lane], i+1)
-	next := m.addGeneration(msg, pinned, 0, 0, m.entry.Index, m.ordinal+i<<16)
+	next := m.addGeneration(msg, pinned, deliverAt, expireAt, m.entry.Index, m.ordinal+i<<16)
 	next.replay = true
 	next.risk = risk
+	next.repeats = was
+	if was.state == shard.StateCancelled {
+		next.repeats = was.repeats
+	}
+}
+
+// replayTimes returns the deliver_at and expire_at that a replay of a generation must keep.
+func (m *Model) replayTimes(c *shard.ControlStep, g *modelGeneration) (deliverAt, expireAt policy.Time) {
+	if !m.version.Has(rules.ReplayKeepsTimes) {
+		return 0, 0
+	}
+	deliverAt = max(g.deliverAt, m.clock)
+	expireAt = g.expireAt
+	if g.state == shard.StateCancelled && g.repeats != nil && !g.repeats.removed {
+		g = g.repeats
+		expireAt = cmp.Or(expireAt, g.expireAt)
+	}
+	named := len(c.Selection.Messages) > 0 || c.Selection.Reason == shard.ReasonExpireAt
+	asked := c.Action == shard.ActionReplay && named && g.state == shard.StateExpired
+	if c.IgnoreExpireAt || asked && expireAt <= deliverAt {
+		return deliverAt, 0
+	}
+	return deliverAt, expireAt
 }
 
 // replayOrder checks that an operation replays the messages of one ordering key in their original order.

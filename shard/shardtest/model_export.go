@@ -3,6 +3,7 @@ package shardtest
 import (
 	"bytes"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 )
@@ -59,11 +60,15 @@ func (m *Model) exportAdmit(c *shard.ExportAdmit, r shard.Result) {
 // state.
 func (m *Model) newExport(ref shard.Ref) *modelExport {
 	_, g := m.find(ref.ID, ref.Generation)
-	if g == nil || ref.Generation == 0 || g.state != shard.StateDeadLettered {
+	if g == nil || ref.Generation == 0 || !m.exportable(g.state) {
 		return nil
 	}
 	g.export = &modelExport{}
 	return g.export
+}
+
+func (m *Model) exportable(s shard.GenerationState) bool {
+	return s == shard.StateDeadLettered || s == shard.StateExpired && m.version.Has(rules.ExpiredExports)
 }
 
 func (m *Model) exportOutcome(c *shard.ExportOutcome, r shard.Result) {
@@ -119,7 +124,7 @@ func (m *Model) exported(r shard.Reader, g *modelGeneration, v *shard.Generation
 		g.export = &modelExport{}
 	}
 	x := g.export
-	if v.DeadLetter == nil || v.DeadLetter.State != shard.StateDeadLettered {
+	if v.DeadLetter == nil || !m.exportable(v.DeadLetter.State) {
 		m.fail("%s-%d is exported and not a dead letter", ref.ID, ref.Generation)
 		return nil
 	}

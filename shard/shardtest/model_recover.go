@@ -74,7 +74,10 @@ func (m *Model) recover(c *shard.ControlStep, it shard.OperationItem, i uint32) 
 		step.AllowDuplicate = duplicate || c.IncludeDelivered
 		m.endedByRecover(msg, c, first)
 		m.replay(&step, it, i)
-		msg.current().place = msg.original()
+		// A message that was put off to another time does not hold up its ordering key at its original place.
+		if next := msg.current(); next.deliverAt <= m.clock || next.deliverAt == msg.original().deliverAt {
+			next.place = msg.original()
+		}
 		m.restoreOrder(msg, duplicate)
 	}
 }

@@ -54,6 +54,7 @@ func (t *Traffic) bulk() shard.Command {
 		Action:         a,
 		Max:            uint32(t.pick(4)),
 		AllowDuplicate: t.oneIn(2),
+		IgnoreExpireAt: t.raised() && t.oneIn(4),
 		DryRun:         t.oneIn(10),
 		Verdict:        shard.ResolveVerdict(1 + t.pick(4)),
 		Evidence:       "all of them",

@@ -24,6 +24,7 @@ func (t *Traffic) withOutageRules(e *shard.Entry) {
 		case *shard.InstallDestination:
 			d := &c.Destination
 			d.Target = fmt.Append(nil, "credentials ", d.Version)
+			d.ExportExpired = d.Version%2 == 0
 			if !t.oneIn(4) {
 				d.Retry.Preset = policy.PresetStandard
 				d.Circuit.Adaptive = !t.oneIn(4)

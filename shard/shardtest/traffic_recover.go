@@ -26,6 +26,7 @@ func (t *Traffic) recover() shard.Command {
 		Action:           shard.ActionRecover,
 		Max:              uint32(t.pick(3)),
 		AllowDuplicate:   t.oneIn(2),
+		IgnoreExpireAt:   t.oneIn(4),
 		IncludeDelivered: t.oneIn(3),
 		DryRun:           t.oneIn(10),
 		Selection: shard.Selection{

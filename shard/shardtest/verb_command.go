@@ -86,6 +86,7 @@ func (s *Script) install(a args) (string, error) {
 	d.Deleted = a.has("deleted")
 	d.FollowNewest = a.has("follow")
 	d.ExportTo = a.text("export", "")
+	d.ExportExpired = a.has("export_expired")
 	d.ExportAttempts = uint32(a.num("export_attempts", 0))
 	d.Circuit.FailureThreshold = uint32(a.num("threshold", uint64(d.Circuit.FailureThreshold)))
 	if a.has("uncertain_retries") {

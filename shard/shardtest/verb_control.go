@@ -68,6 +68,7 @@ func (s *Script) control(a args) (shard.Command, error) {
 	}
 	c.Version = a.num("version", 0)
 	c.AllowDuplicate = a.has("allow_duplicate")
+	c.IgnoreExpireAt = a.has("ignore_expire_at")
 	c.IncludeDelivered = a.has("delivered")
 	return c, s.selection(a, &c.Selection)
 }

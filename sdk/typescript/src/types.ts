@@ -558,7 +558,7 @@ export interface CountDeadLettersQuery {
   "filter.failed_before"?: Date | string;
   /** Reason of the failure. - REASON_UNSPECIFIED: The generation has not ended. - PUBLISHED: An attempt was published. - EVIDENCE: Later evidence showed that an unknown attempt had been published. - PERMANENT_FAILURE: The receiver refused the message for good. - EXHAUSTED: The attempts that the policy allows are used up. - UNCERTAINTY_GIVEN_UP: The policy gave up on an uncertainty (when_exhausted: dead_letter). - OPERATOR_GAVE_UP: A named operator gave up on an uncertainty. - LANE_CLOSED: The lane was closed before the generation was admitted. It cannot be replayed. - EXPIRE_AT: expire_at passed. - LIFETIME: The lifetime of the retry policy passed. - CANCELLED: A client cancelled it. - RESCHEDULED: A client rescheduled it. - REPLAYED: A replay made the next generation. - DISCARDED: CANCELLED without its payload: it failed for good in a consumer group that keeps no dead letters. - ERASED: CANCELLED because the entry that it was made of was erased. */
   "filter.reason"?: "REASON_UNSPECIFIED" | "PUBLISHED" | "EVIDENCE" | "PERMANENT_FAILURE" | "EXHAUSTED" | "UNCERTAINTY_GIVEN_UP" | "OPERATOR_GAVE_UP" | "LANE_CLOSED" | "EXPIRE_AT" | "LIFETIME" | "CANCELLED" | "RESCHEDULED" | "REPLAYED" | "DISCARDED" | "ERASED";
-  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED with evidence; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation. */
+  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED with evidence; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation. */
   "filter.state"?: "STATE_UNSPECIFIED" | "SCHEDULED" | "IN_FLIGHT" | "RETRY_WAIT" | "UNCERTAIN" | "DELIVERED" | "DEAD_LETTERED" | "CANCELLED" | "EXPIRED" | "SUPERSEDED";
   /** Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription. */
   "filter.stream"?: string;
@@ -866,6 +866,8 @@ export interface DeadLetterExport {
 export interface DeadLetterExportPolicy {
   /** Name of another destination in the same namespace; its newest version is used. */
   destination?: string;
+  /** Also export the messages that expire from now on. Needs apply version 12. */
+  include_expired?: boolean;
   /** Number of refusals by the target after which an export ends as FAILED_PERMANENT, up to 1,000,000. 0: retry until it succeeds. */
   max_attempts?: number;
   /** A stream to publish them to, in place of a destination. */
@@ -876,6 +878,8 @@ export interface DeadLetterExportPolicy {
 export interface DeadLetterExportPolicyOutput {
   /** Name of another destination in the same namespace; its newest version is used. */
   destination: string;
+  /** Also export the messages that expire from now on. Needs apply version 12. */
+  include_expired?: boolean;
   /** Number of refusals by the target after which an export ends as FAILED_PERMANENT, up to 1,000,000. 0: retry until it succeeds. */
   max_attempts: number;
   /** A stream to publish them to, in place of a destination. */
@@ -898,7 +902,7 @@ export interface DeadLetterFilter {
   failed_before?: Date | string;
   /** Reason of the failure. */
   reason?: TerminalReason;
-  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED. */
+  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both. */
   state?: GenerationState;
   /** Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription. */
   stream?: string;
@@ -922,7 +926,7 @@ export interface DeadLetterFilterOutput {
   failed_before?: string;
   /** Reason of the failure. */
   reason: TerminalReason;
-  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED. */
+  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both. */
   state: GenerationState;
   /** Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription. */
   stream: string;
@@ -3145,7 +3149,7 @@ export interface OperationProgress {
   missed_skipped: string;
   /** Recover: what it sent and what it left out. Absent in a listing, and once the shards no longer keep the details. */
   recover?: RecoverResult;
-  /** Left alone, since there was nothing to do or the operation had been cancelled. */
+  /** Left alone, since there was nothing to do, expire_at had passed, or the operation had been cancelled. */
   skipped: string;
   /** The total number of items to examine, as counted when each shard began. 0: unknown, for example before every shard has begun. */
   total: string;
@@ -3627,6 +3631,8 @@ export interface Recover {
   destination?: string;
   /** Only count. */
   dry_run?: boolean;
+  /** Also send what is past its expire_at, and give the replayed messages none. Needs apply version 12. */
+  ignore_expire_at?: boolean;
   /** Also send the delivered messages again. */
   include_delivered?: boolean;
   /** Only this message of the destination, so that one which waits for a retry is sent now. Needs apply version 10. */
@@ -3647,6 +3653,8 @@ export interface RecoverLeftOut {
   erased: string;
   /** For another reason, which OperationTarget.refusals names. */
   other: string;
+  /** Their expire_at has passed. ignore_expire_at sends them. */
+  past_expire_at: string;
   /** payload_retention has removed their payloads. */
   payload_removed: string;
   /** The receiver may already have them. allow_duplicate sends them. */
@@ -3661,6 +3669,8 @@ export interface RecoverOutput {
   destination: string;
   /** Only count. */
   dry_run: boolean;
+  /** Also send what is past its expire_at, and give the replayed messages none. Needs apply version 12. */
+  ignore_expire_at: boolean;
   /** Also send the delivered messages again. */
   include_delivered: boolean;
   /** Only this message of the destination, so that one which waits for a retry is sent now. Needs apply version 10. */
@@ -3821,7 +3831,7 @@ export interface RepinMessagesOutput {
   version: string;
 }
 
-/** Makes new generations, with fresh budget and lifetime. Nothing old is changed. */
+/** Makes new generations, with fresh budget and lifetime. They keep deliver_at and expire_at, and a message that is past its expire_at is skipped with EXPIRE_AT_PASSED. Nothing old is changed. */
 export interface Replay {
   /** Replay also what the receiver may already have. Without it such a message counts as failed. */
   allow_duplicate?: boolean;
@@ -3829,6 +3839,8 @@ export interface Replay {
   dry_run?: boolean;
   /** Which; either this or message_ids. */
   filter?: DeadLetterFilter;
+  /** Give the new generations no expire_at. An EXPIRED message that is selected by message_ids or by the reason EXPIRE_AT is sent without this, except through a portal link. Needs apply version 12. */
+  ignore_expire_at?: boolean;
   /** Which, 1 to 1,000 ids. A delivered message may be named too: a deliberate resend. */
   message_ids?: string[];
   /** New generations per second over all shards, up to 100,000. 0 means 100. */
@@ -3837,7 +3849,7 @@ export interface Replay {
   version?: string;
 }
 
-/** Makes new generations, with fresh budget and lifetime. Nothing old is changed. */
+/** Makes new generations, with fresh budget and lifetime. They keep deliver_at and expire_at, and a message that is past its expire_at is skipped with EXPIRE_AT_PASSED. Nothing old is changed. */
 export interface ReplayOutput {
   /** Replay also what the receiver may already have. Without it such a message counts as failed. */
   allow_duplicate: boolean;
@@ -3845,6 +3857,8 @@ export interface ReplayOutput {
   dry_run: boolean;
   /** Which; either this or message_ids. */
   filter?: DeadLetterFilterOutput;
+  /** Give the new generations no expire_at. An EXPIRED message that is selected by message_ids or by the reason EXPIRE_AT is sent without this, except through a portal link. Needs apply version 12. */
+  ignore_expire_at: boolean;
   /** Which, 1 to 1,000 ids. A delivered message may be named too: a deliberate resend. */
   message_ids: string[];
   /** New generations per second over all shards, up to 100,000. 0 means 100. */
@@ -4519,6 +4533,8 @@ export interface SubmitResponse {
   message_id: string;
   /** Where it is in the log, `shard:index`. A read at this position sees it. */
   position: string;
+  /** Only if deduplicated: the message's state now. A repeated submit does not send a message that has ended, for example as CANCELLED. */
+  state?: GenerationState;
   /** What is valid but probably unintended in a submit over REST. Each warning begins with its field. */
   warnings: string[];
 }

@@ -104,6 +104,20 @@ func portalFlood(c *portalCase) {
 	u.refused("POST operations", operationBody(resend), "PORTAL_LIMIT", "60 resends a minute")
 }
 
+func portalKeepsExpireAt(c *portalCase) {
+	u := c.customer
+	u.put("destinations/hook", c.endpoint("events", "/ok", ""))
+	u.operate(`"pause_lane": {"destination": "hook"}`)
+	id := c.admin.submitTo("hook", "code", "Sealane-Expire-At", timeIn(time.Second)).MessageId
+	u.newestMessage("hook", "EXPIRED")
+	resend := `"replay": {"message_ids": ["` + id + `"]`
+	u.contains("a resend", u.outcome(resend+`}`).GetError().GetMessage(), "past its expire_at")
+	recovered := u.outcome(`"recover": {"destination": "hook"}`).GetProgress().GetRecover()
+	u.equal("left out", recovered.GetLeftOut().GetPastExpireAt(), 1)
+	u.refused("POST operations", operationBody(resend+`, "ignore_expire_at": true}`), "NOT_FOR_PORTAL", "ignore_expire_at")
+	u.equal("generation", c.admin.message(id).Generation, 1)
+}
+
 func portalMistakes(c *portalCase) {
 	u := c.customer
 	c.admin.put("streams/events", `{"partitions": 1, "event_types": [{"name": "invoice.paid"}, {"name": "user.created"}]}`)

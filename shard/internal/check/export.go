@@ -77,7 +77,7 @@ func (c *checker) export(x *record.Export) error {
 		return err
 	}
 	return c.explained("export", ref, func(g *record.Generation) bool {
-		return g.State == record.StateDeadLettered && g.Lane == x.Source
+		return record.IsFailure(g.State) && g.Lane == x.Source
 	})
 }
 

@@ -25,6 +25,7 @@ type ControlStep struct {
 	DryRun    bool // only count
 
 	AllowDuplicate bool // Replay: also what may have been delivered
+	IgnoreExpireAt bool // Replay, Recover: give the new generations no expire_at. From apply version 12.
 	// Version is the destination version that Repin moves to, or that Replay gives the new generations. Replay also
 	// takes NewestVersion, and 0 for the version that they had.
 	Version uint64

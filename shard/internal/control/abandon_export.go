@@ -1,12 +1,19 @@
 package control
 
 import (
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/shard/internal/message"
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
 // abandonStep executes one page of abandoning exports.
 func (t *Tx) abandonStep(p *Page) error { return t.failedStep(p, t.abandonExport) }
+
+// coversExpired reports whether a filter without a state selects expired generations too. It does for exports, so that
+// one operation releases everything that is held.
+func (t *Tx) coversExpired(p *Page) bool {
+	return p.Action == record.ActionAbandonExport && t.Follows(rules.ExpiredExports)
+}
 
 // abandonExport gives up on the export of a dead letter. The dead letter stays; it is no longer held. An attempt that
 // is in flight goes on, and its outcome is recorded.
@@ -72,7 +79,11 @@ func (t *Tx) abandonOne(p *Page, ref record.Ref, x *record.Export) error {
 			record.ErrNotHeld.With("export", "%s-%d has none", ref.ID, ref.Generation))
 		return nil
 	}
-	it := record.OperationItem{Ref: ref, Lane: x.Source, State: record.StateDeadLettered}
+	g, err := t.Generation(ref)
+	if err != nil {
+		return err
+	}
+	it := record.OperationItem{Ref: ref, Lane: x.Source, State: g.State}
 	if !x.State.Held() {
 		p.note(it, record.ErrNotHeld.With("export", "is %s", x.State))
 		return nil
@@ -84,10 +95,6 @@ func (t *Tx) abandonOne(p *Page, ref record.Ref, x *record.Export) error {
 		if err := t.SaveExport(x); err != nil {
 			return err
 		}
-	}
-	g, err := t.Generation(ref)
-	if err != nil {
-		return err
 	}
 	p.noteEnded(it, g.TerminalReason, nil)
 	return nil

@@ -192,7 +192,7 @@ func (w *entryEraser) eraseGeneration(id record.MessageID, g *record.Generation)
 		return err
 	}
 	switch {
-	case g.State == record.StateDeadLettered:
+	case record.IsFailure(g.State):
 		err = w.eraseExport(record.Ref{ID: id, Generation: g.Number})
 	case !g.State.Terminal() && g.OpenInFlight == 0:
 		err = w.CancelErased(id, g)

@@ -6,7 +6,6 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/lane"
-	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/command"
 	"github.com/sealane/sealane/shard/internal/message"
 	"github.com/sealane/sealane/shard/internal/query"
@@ -70,6 +69,9 @@ func (t *Tx) mayReplay(
 ) (*record.Destination, *record.Rejection, error) {
 	if rej := checkReplayable(m, g, ref); rej != nil {
 		return nil, rej, nil
+	}
+	if rej, err := t.checkTimes(p, m, g); rej != nil || err != nil {
+		return nil, rej, err
 	}
 	if !p.AllowDuplicate {
 		risk, err := t.MayBeDelivered(m)
@@ -183,6 +185,10 @@ func (t *Tx) replayNow(
 	if err != nil {
 		return nil, err
 	}
+	times, err := t.timesOfReplay(p, m, g)
+	if err != nil {
+		return nil, err
+	}
 	next := t.NewGeneration(m, d, t.Target(l, d.TargetKey), m.Current+1)
 	next.Origin = record.OriginReplay
 	next.OriginID = p.OperationID
@@ -192,9 +198,7 @@ func (t *Tx) replayNow(
 	}
 	// Generations that one command creates keep the order in which the command processed them.
 	next.CreatedOrdinal += t.replayRank(p, l.ID) << 16
-	next.DeliverAt = t.Now
-	next.ExpireAt = 0
-	next.Deadline, next.DeadlineByLifetime = policy.GenerationDeadline(t.Now, t.Now, 0, d.Retry.Lifetime)
+	t.setTimes(next, times, d.Retry.Lifetime)
 	next.PossibleDuplicate = risk
 	if err := t.DeadLetterReplayed(record.Ref{ID: m.ID, Generation: next.Repeats}, next.Number); err != nil {
 		return nil, err
@@ -204,7 +208,7 @@ func (t *Tx) replayNow(
 		if err != nil {
 			return nil, err
 		}
-		if p.Action == record.ActionRecover {
+		if p.Action == record.ActionRecover && !t.postponed(next, m.Internal.Place) {
 			next.Internal.Place = m.Internal.Place
 		}
 	}

@@ -71,7 +71,7 @@ func (t *Tx) filter(p *Page) *query.DeadLetterFilter {
 		Before:      record.LatestTime(&t.Meta, p.op.FirstAt).Add(1),
 		Pending:     p.Action != record.ActionAbandonExport,
 	}
-	if f.State == record.StateUnspecified {
+	if f.State == record.StateUnspecified && !t.coversExpired(p) {
 		f.State = record.StateDeadLettered
 	}
 	if s.FailedBefore != 0 {

@@ -76,6 +76,8 @@ func (t *Tx) knowsStep(c *command.ControlStep) bool {
 		return false
 	case c.Erase != (command.EntryToErase{}) && !t.Follows(rules.EntryErasure):
 		return false
+	case c.IgnoreExpireAt && !t.Follows(rules.ReplayKeepsTimes):
+		return false
 	case c.IncludeDelivered && !t.Follows(rules.Recovery):
 		return false
 	case c.Selection.Error+c.Selection.EventType != "" && !t.Follows(rules.DeadLetterErrors):

@@ -19,6 +19,9 @@ func (t *Tx) total(p *Page) (n uint64, estimated bool, err error) {
 	}
 	f := t.filter(p)
 	uncounted := f.After != 0 || p.Selection.FailedBefore != 0 || f.ErrorClass+f.Error+f.EventType != ""
+	if t.coversExpired(p) && f.State != record.StateUnspecified {
+		uncounted = true // one counter has the held exports of both states
+	}
 	estimated = uncounted || a.exact == nil || !a.exact(f)
 	lanes, err := t.lanesFor(p)
 	if err != nil || len(lanes) >= record.MaxControlScan {
@@ -71,5 +74,5 @@ func countWaiting(f *query.DeadLetterFilter, c *record.LaneCounts) (n uint64) {
 func anyFilter(*query.DeadLetterFilter) bool { return true }
 
 func allDeadLetters(f *query.DeadLetterFilter) bool {
-	return f.Reason == record.ReasonNone && f.State == record.StateDeadLettered
+	return f.Reason == record.ReasonNone && f.State != record.StateExpired
 }

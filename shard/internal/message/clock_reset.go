@@ -25,7 +25,7 @@ func (t *Tx) RewindGeneration(m *record.Message, g *record.Generation) error {
 	}
 	// The pinned version does not tell the lifetime, because a generation keeps its deadline when it moves to another.
 	lifetime := g.Deadline.Sub(g.DeliverAt)
-	if at := max(requestedAt(m, g), t.Meta.Internal.Reset.To); at < g.DeliverAt {
+	if at := max(RequestedAt(m, g), t.Meta.Internal.Reset.To); at < g.DeliverAt {
 		if g.Ordered && !g.State.Terminal() {
 			g.Internal.Place = string(record.OrderPlacePrefix(g))
 		}
@@ -42,9 +42,9 @@ func (t *Tx) RewindGeneration(m *record.Message, g *record.Generation) error {
 	return t.SaveGeneration(m.ID, g)
 }
 
-// requestedAt returns the deliver_at that the caller gave for a generation, or 0. Generation.DeliverAt does not tell,
+// RequestedAt returns the deliver_at that the caller gave for a generation, or 0. Generation.DeliverAt does not tell,
 // if that time had passed on the shard clock.
-func requestedAt(m *record.Message, g *record.Generation) policy.Time {
+func RequestedAt(m *record.Message, g *record.Generation) policy.Time {
 	switch {
 	case g.DeliverAt > g.CreatedAt:
 		return g.DeliverAt

@@ -10,7 +10,7 @@ import (
 
 // Dead letters and expired generations: the record, the two indexes that list it, and the lane's counts by reason.
 
-// recordDeadLetter records how a dead letter or an expired generation ended, and begins a dead letter's export.
+// recordDeadLetter records how a dead letter or an expired generation ended, and begins its export.
 func (t *Tx) recordDeadLetter(id record.MessageID, g *record.Generation) error {
 	retries := g.Counted
 	if g.Consumer() != "" {
@@ -28,11 +28,9 @@ func (t *Tx) recordDeadLetter(id record.MessageID, g *record.Generation) error {
 		Attempts: g.Attempts, RetryCount: retries, OpenUnknown: g.OpenUnknown, PossibleDuplicate: g.PossibleDuplicate,
 		FirstErrorClass: g.FirstErrorClass, LastErrorClass: g.LastErrorClass,
 	}
-	if g.State == record.StateDeadLettered {
-		var err error
-		if rec.ExportTo, err = t.beginExport(id, g); err != nil {
-			return err
-		}
+	var err error
+	if rec.ExportTo, err = t.beginExport(id, g); err != nil {
+		return err
 	}
 	return t.putDeadLetter(rec, g, func(c *record.LaneCounts, i int) { c.Failed[i]++ })
 }

@@ -51,7 +51,7 @@ func ExportLaneState(x *record.Export) record.GenerationState {
 }
 
 // beginExport starts the export of a dead letter, if its destination names an export destination, and returns that
-// name. Expired generations are not dead letters and are not exported.
+// name. An expired generation is exported only if the destination asks for that.
 func (t *Tx) beginExport(id record.MessageID, g *record.Generation) (to string, err error) {
 	source, err := t.Lane(g.Lane)
 	if err != nil {
@@ -60,6 +60,9 @@ func (t *Tx) beginExport(id record.MessageID, g *record.Generation) (to string, 
 	d, err := t.Newest(source.Namespace, source.Destination)
 	if err != nil || d == nil || d.ExportTo == "" {
 		return "", err
+	}
+	if g.State == record.StateExpired && !d.ExportExpired {
+		return "", nil
 	}
 	l, err := t.ExportLane(source.Namespace, d.ExportTo)
 	if err != nil {

@@ -67,6 +67,9 @@ func (t *Tx) CheckRules(d *record.Destination) *record.Rejection {
 	if d.SwitchedOff && !t.Follows(rules.SwitchingOff) {
 		return record.ErrNotSupported.With("switched_off", "needs apply version %d", rules.SwitchingOff)
 	}
+	if d.ExportExpired && !t.Follows(rules.ExpiredExports) {
+		return record.ErrNotSupported.With("include_expired", "needs apply version %d", rules.ExpiredExports)
+	}
 	if d.PayloadRetention != 0 && !t.Follows(rules.PayloadRetention) {
 		return record.ErrNotSupported.With("payload_retention", "needs apply version %d", rules.PayloadRetention)
 	}

@@ -142,6 +142,7 @@ const (
 	tagTurn             fieldTag = 138 // Cursor
 	tagRedefined        fieldTag = 139 // Cursor
 	tagThrottled        fieldTag = 140 // Generation
+	tagExportExpired    fieldTag = 141 // Destination
 )
 
 // Optional adds a field at the current position, unless its value is empty.

@@ -182,6 +182,13 @@ func version11Codecs() (codecs []recordCodec) {
 
 // version12Codecs add the optional fields of version 12.
 func version12Codecs() (codecs []recordCodec) {
+	for _, c := range version11Codecs() {
+		if v, ok := c.full.(*Destination); ok {
+			v.ExportExpired = true
+			c.name = "version 12 destination"
+			codecs = append(codecs, c)
+		}
+	}
 	for _, c := range version10Codecs() {
 		if v, ok := c.full.(*Generation); ok {
 			v.Internal.Throttled = 500

@@ -39,6 +39,8 @@ type Destination struct {
 	// SwitchedOff refuses new messages and holds the waiting ones, while this version is the newest. From apply
 	// version 11.
 	SwitchedOff bool
+	// ExportExpired exports expired generations to ExportTo too. From apply version 12.
+	ExportExpired bool
 }
 
 // LaneLimits bound a destination. MaxPending and MaxPendingBytes are those of one lane; the others are split over its
@@ -195,6 +197,7 @@ func EncodeDestination(v *Destination) []byte {
 	e.optionalUint(tagPayloadRetention, uint64(v.PayloadRetention))
 	e.optionalBool(tagFollowNewest, v.FollowNewest)
 	e.optionalBool(tagSwitchedOff, v.SwitchedOff)
+	e.optionalBool(tagExportExpired, v.ExportExpired)
 	return e.B
 }
 
@@ -248,6 +251,7 @@ func DecodeDestination(b []byte) (*Destination, error) {
 	v.PayloadRetention = time.Duration(d.optionalUint(tagPayloadRetention, maxUint64))
 	v.FollowNewest = d.optionalBool(tagFollowNewest)
 	v.SwitchedOff = d.optionalBool(tagSwitchedOff)
+	v.ExportExpired = d.optionalBool(tagExportExpired)
 	return v, d.Finish()
 }
 

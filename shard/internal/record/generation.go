@@ -93,7 +93,8 @@ type GenerationInternal struct {
 
 	Place string // from apply version 9: replaces the usual OrderPlacePrefix if a recover or a reset has set it
 
-	// RequestedAt is the deliver_at of a reschedule, if that had passed on the shard clock. From apply version 10.
+	// RequestedAt is the deliver_at of a reschedule, if that had passed on the shard clock. From apply version 10, and
+	// from version 12 also that of a replay.
 	RequestedAt policy.Time
 	// Lifetime is the length of an ordered generation's running lifetime, if the pinned version may have another. From
 	// apply version 10.

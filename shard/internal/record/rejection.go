@@ -91,6 +91,8 @@ var (
 	ErrPayloadRemoved = &Rejection{Reason: "PAYLOAD_REMOVED"}
 	// ErrAllowDuplicate: the receiver may already have the message; a replay needs allow_duplicate.
 	ErrAllowDuplicate = &Rejection{Reason: "ALLOW_DUPLICATE_REQUIRED"}
+	// ErrExpireAtPassed: the sender's expire_at has passed; a replay needs ignore_expire_at.
+	ErrExpireAtPassed = &Rejection{Reason: "EXPIRE_AT_PASSED"}
 	// ErrNotHeld: there is no export to give up: none was configured, or it is settled. Detail says which.
 	ErrNotHeld = &Rejection{Reason: "NOT_HELD"}
 	// ErrHeld: the message cannot be removed: something still needs it. Detail says what.
@@ -147,6 +149,6 @@ func Rejections() []*Rejection {
 		ErrAlreadyOpen, ErrAlreadyPaused, ErrNotSupported, ErrInvalidArgument, ErrOutcomeIllegal, ErrNotReplayable,
 		ErrAllowDuplicate, ErrHeld, ErrNotHeld, ErrMessageRemoved, ErrStreamNotFound, ErrSubscriptionNotFound,
 		ErrStreamFull, ErrInvalidReceipt, ErrLeaseEnded, ErrAlreadyOwned, ErrNotOwner, ErrOffsetOutOfRange,
-		ErrPayloadRemoved, ErrLaneDisabled, ErrSwitchedOff,
+		ErrPayloadRemoved, ErrLaneDisabled, ErrSwitchedOff, ErrExpireAtPassed,
 	}
 }

@@ -199,7 +199,10 @@ type SubmitResponse struct {
 	// An earlier submit with the same key was accepted, and this is its response.
 	Deduplicated bool `protobuf:"varint,4,opt,name=deduplicated,proto3" json:"deduplicated,omitempty"`
 	// What is valid but probably unintended in a submit over REST. Each warning begins with its field.
-	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Only if deduplicated: the message's state now. A repeated submit does not send a message that has ended, for
+	// example as CANCELLED.
+	State         *GenerationState_Value `protobuf:"varint,6,opt,name=state,proto3,enum=sealane.v1.GenerationState_Value,oneof" json:"state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -267,6 +270,13 @@ func (x *SubmitResponse) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *SubmitResponse) GetState() GenerationState_Value {
+	if x != nil && x.State != nil {
+		return *x.State
+	}
+	return GenerationState_STATE_UNSPECIFIED
 }
 
 // Detail of a submit's error, beside google.rpc.ErrorInfo.
@@ -1071,7 +1081,7 @@ const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xab\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf3\x01\n" +
 	"\x0eSubmitResponse\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1e\n" +
@@ -1080,7 +1090,9 @@ const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"generation\x12\x1a\n" +
 	"\bposition\x18\x03 \x01(\tR\bposition\x12\"\n" +
 	"\fdeduplicated\x18\x04 \x01(\bR\fdeduplicated\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"g\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12<\n" +
+	"\x05state\x18\x06 \x01(\x0e2!.sealane.v1.GenerationState.ValueH\x00R\x05state\x88\x01\x01B\b\n" +
+	"\x06_state\"g\n" +
 	"\x11SubmitErrorDetail\x12<\n" +
 	"\n" +
 	"acceptance\x18\x01 \x01(\x0e2\x1c.sealane.v1.Acceptance.ValueR\n" +
@@ -1170,9 +1182,9 @@ var file_sealane_v1_delivery_calls_proto_goTypes = []any{
 	nil,                           // 14: sealane.v1.SubmitRequest.AttributesEntry
 	nil,                           // 15: sealane.v1.SubmitRequest.HeadersEntry
 	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
-	(Acceptance_Value)(0),         // 17: sealane.v1.Acceptance.Value
-	(*status.Status)(nil),         // 18: google.rpc.Status
-	(GenerationState_Value)(0),    // 19: sealane.v1.GenerationState.Value
+	(GenerationState_Value)(0),    // 17: sealane.v1.GenerationState.Value
+	(Acceptance_Value)(0),         // 18: sealane.v1.Acceptance.Value
+	(*status.Status)(nil),         // 19: google.rpc.Status
 }
 var file_sealane_v1_delivery_calls_proto_depIdxs = []int32{
 	16, // 0: sealane.v1.SubmitRequest.deliver_at:type_name -> google.protobuf.Timestamp
@@ -1180,24 +1192,25 @@ var file_sealane_v1_delivery_calls_proto_depIdxs = []int32{
 	16, // 2: sealane.v1.SubmitRequest.submit_by:type_name -> google.protobuf.Timestamp
 	14, // 3: sealane.v1.SubmitRequest.attributes:type_name -> sealane.v1.SubmitRequest.AttributesEntry
 	15, // 4: sealane.v1.SubmitRequest.headers:type_name -> sealane.v1.SubmitRequest.HeadersEntry
-	17, // 5: sealane.v1.SubmitErrorDetail.acceptance:type_name -> sealane.v1.Acceptance.Value
-	0,  // 6: sealane.v1.SubmitBatchRequest.messages:type_name -> sealane.v1.SubmitRequest
-	5,  // 7: sealane.v1.SubmitBatchResponse.results:type_name -> sealane.v1.SubmitResult
-	1,  // 8: sealane.v1.SubmitResult.submitted:type_name -> sealane.v1.SubmitResponse
-	18, // 9: sealane.v1.SubmitResult.error:type_name -> google.rpc.Status
-	7,  // 10: sealane.v1.SubmitStreamRequest.items:type_name -> sealane.v1.SubmitStreamItem
-	0,  // 11: sealane.v1.SubmitStreamItem.message:type_name -> sealane.v1.SubmitRequest
-	9,  // 12: sealane.v1.SubmitStreamResponse.results:type_name -> sealane.v1.SubmitStreamResult
-	1,  // 13: sealane.v1.SubmitStreamResult.submitted:type_name -> sealane.v1.SubmitResponse
-	18, // 14: sealane.v1.SubmitStreamResult.error:type_name -> google.rpc.Status
-	19, // 15: sealane.v1.CancelResponse.state:type_name -> sealane.v1.GenerationState.Value
-	16, // 16: sealane.v1.RescheduleRequest.deliver_at:type_name -> google.protobuf.Timestamp
-	16, // 17: sealane.v1.RescheduleRequest.expire_at:type_name -> google.protobuf.Timestamp
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	17, // 5: sealane.v1.SubmitResponse.state:type_name -> sealane.v1.GenerationState.Value
+	18, // 6: sealane.v1.SubmitErrorDetail.acceptance:type_name -> sealane.v1.Acceptance.Value
+	0,  // 7: sealane.v1.SubmitBatchRequest.messages:type_name -> sealane.v1.SubmitRequest
+	5,  // 8: sealane.v1.SubmitBatchResponse.results:type_name -> sealane.v1.SubmitResult
+	1,  // 9: sealane.v1.SubmitResult.submitted:type_name -> sealane.v1.SubmitResponse
+	19, // 10: sealane.v1.SubmitResult.error:type_name -> google.rpc.Status
+	7,  // 11: sealane.v1.SubmitStreamRequest.items:type_name -> sealane.v1.SubmitStreamItem
+	0,  // 12: sealane.v1.SubmitStreamItem.message:type_name -> sealane.v1.SubmitRequest
+	9,  // 13: sealane.v1.SubmitStreamResponse.results:type_name -> sealane.v1.SubmitStreamResult
+	1,  // 14: sealane.v1.SubmitStreamResult.submitted:type_name -> sealane.v1.SubmitResponse
+	19, // 15: sealane.v1.SubmitStreamResult.error:type_name -> google.rpc.Status
+	17, // 16: sealane.v1.CancelResponse.state:type_name -> sealane.v1.GenerationState.Value
+	16, // 17: sealane.v1.RescheduleRequest.deliver_at:type_name -> google.protobuf.Timestamp
+	16, // 18: sealane.v1.RescheduleRequest.expire_at:type_name -> google.protobuf.Timestamp
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_delivery_calls_proto_init() }
@@ -1206,6 +1219,7 @@ func file_sealane_v1_delivery_calls_proto_init() {
 		return
 	}
 	file_sealane_v1_states_proto_init()
+	file_sealane_v1_delivery_calls_proto_msgTypes[1].OneofWrappers = []any{}
 	file_sealane_v1_delivery_calls_proto_msgTypes[5].OneofWrappers = []any{
 		(*SubmitResult_Submitted)(nil),
 		(*SubmitResult_Error)(nil),

@@ -2644,9 +2644,11 @@ type DeadLetterExportPolicy struct {
 	// succeeds.
 	MaxAttempts uint32 `protobuf:"varint,2,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
 	// A stream to publish them to, in place of a destination.
-	Stream        string `protobuf:"bytes,3,opt,name=stream,proto3" json:"stream,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Stream string `protobuf:"bytes,3,opt,name=stream,proto3" json:"stream,omitempty"`
+	// Also export the messages that expire from now on. Needs apply version 12.
+	IncludeExpired *bool `protobuf:"varint,4,opt,name=include_expired,json=includeExpired,proto3,oneof" json:"include_expired,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *DeadLetterExportPolicy) Reset() {
@@ -2698,6 +2700,13 @@ func (x *DeadLetterExportPolicy) GetStream() string {
 		return x.Stream
 	}
 	return ""
+}
+
+func (x *DeadLetterExportPolicy) GetIncludeExpired() bool {
+	if x != nil && x.IncludeExpired != nil {
+		return *x.IncludeExpired
+	}
+	return false
 }
 
 var File_sealane_v1_destination_proto protoreflect.FileDescriptor
@@ -2953,11 +2962,13 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\x11_on_server_errors\"\x87\x01\n" +
 	"\x10DeadLetterPolicy\x127\n" +
 	"\tretention\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\tretention\x12:\n" +
-	"\x06export\x18\x02 \x01(\v2\".sealane.v1.DeadLetterExportPolicyR\x06export\"u\n" +
+	"\x06export\x18\x02 \x01(\v2\".sealane.v1.DeadLetterExportPolicyR\x06export\"\xb7\x01\n" +
 	"\x16DeadLetterExportPolicy\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12!\n" +
 	"\fmax_attempts\x18\x02 \x01(\rR\vmaxAttempts\x12\x16\n" +
-	"\x06stream\x18\x03 \x01(\tR\x06streamB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\x06stream\x18\x03 \x01(\tR\x06stream\x12,\n" +
+	"\x0finclude_expired\x18\x04 \x01(\bH\x00R\x0eincludeExpired\x88\x01\x01B\x12\n" +
+	"\x10_include_expiredB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_destination_proto_rawDescOnce sync.Once
@@ -3142,6 +3153,7 @@ func file_sealane_v1_destination_proto_init() {
 		(*SecretReference_Generate)(nil),
 	}
 	file_sealane_v1_destination_proto_msgTypes[24].OneofWrappers = []any{}
+	file_sealane_v1_destination_proto_msgTypes[26].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -1193,7 +1193,7 @@ type OperationProgress struct {
 	Matched uint64 `protobuf:"varint,1,opt,name=matched,proto3" json:"matched,omitempty"`
 	// Changed. With dry_run: would have been changed.
 	Applied uint64 `protobuf:"varint,2,opt,name=applied,proto3" json:"applied,omitempty"`
-	// Left alone, since there was nothing to do or the operation had been cancelled.
+	// Left alone, since there was nothing to do, expire_at had passed, or the operation had been cancelled.
 	Skipped uint64 `protobuf:"varint,3,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	// Refused individually, for example because allow_duplicate was not set.
 	Failed uint64 `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"`
@@ -1318,7 +1318,7 @@ type DeadLetterFilter struct {
 	FailedAfter *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=failed_after,json=failedAfter,proto3" json:"failed_after,omitempty"`
 	// Failed before this time.
 	FailedBefore *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=failed_before,json=failedBefore,proto3" json:"failed_before,omitempty"`
-	// DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED.
+	// DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both.
 	State GenerationState_Value `protobuf:"varint,6,opt,name=state,proto3,enum=sealane.v1.GenerationState_Value" json:"state,omitempty"`
 	// Only of this consumer group. Excludes destination.
 	Subscription string `protobuf:"bytes,7,opt,name=subscription,proto3" json:"subscription,omitempty"`
@@ -1434,7 +1434,8 @@ func (x *DeadLetterFilter) GetEventType() string {
 	return ""
 }
 
-// Makes new generations, with fresh budget and lifetime. Nothing old is changed.
+// Makes new generations, with fresh budget and lifetime. They keep deliver_at and expire_at, and a message that is past
+// its expire_at is skipped with EXPIRE_AT_PASSED. Nothing old is changed.
 type Replay struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Which; either this or message_ids.
@@ -1449,9 +1450,12 @@ type Replay struct {
 	// Replay also what the receiver may already have. Without it such a message counts as failed.
 	AllowDuplicate bool `protobuf:"varint,5,opt,name=allow_duplicate,json=allowDuplicate,proto3" json:"allow_duplicate,omitempty"`
 	// Only count.
-	DryRun        bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DryRun bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Give the new generations no expire_at. An EXPIRED message that is selected by message_ids or by the reason
+	// EXPIRE_AT is sent without this, except through a portal link. Needs apply version 12.
+	IgnoreExpireAt bool `protobuf:"varint,7,opt,name=ignore_expire_at,json=ignoreExpireAt,proto3" json:"ignore_expire_at,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Replay) Reset() {
@@ -1522,6 +1526,13 @@ func (x *Replay) GetAllowDuplicate() bool {
 func (x *Replay) GetDryRun() bool {
 	if x != nil {
 		return x.DryRun
+	}
+	return false
+}
+
+func (x *Replay) GetIgnoreExpireAt() bool {
+	if x != nil {
+		return x.IgnoreExpireAt
 	}
 	return false
 }
@@ -3325,9 +3336,11 @@ type Recover struct {
 	// Only count.
 	DryRun bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// Only this message of the destination, so that one which waits for a retry is sent now. Needs apply version 10.
-	MessageId     string `protobuf:"bytes,8,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	MessageId string `protobuf:"bytes,8,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
+	// Also send what is past its expire_at, and give the replayed messages none. Needs apply version 12.
+	IgnoreExpireAt bool `protobuf:"varint,9,opt,name=ignore_expire_at,json=ignoreExpireAt,proto3" json:"ignore_expire_at,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Recover) Reset() {
@@ -3414,6 +3427,13 @@ func (x *Recover) GetMessageId() string {
 		return x.MessageId
 	}
 	return ""
+}
+
+func (x *Recover) GetIgnoreExpireAt() bool {
+	if x != nil {
+		return x.IgnoreExpireAt
+	}
+	return false
 }
 
 // What a recover has handed back for sending, by the state in which it found each message. With dry_run: would have.
@@ -3557,7 +3577,9 @@ type RecoverLeftOut struct {
 	// are counted only for the operation as a whole.
 	Dropped uint64 `protobuf:"varint,4,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	// For another reason, which OperationTarget.refusals names.
-	Other         uint64 `protobuf:"varint,5,opt,name=other,proto3" json:"other,omitempty"`
+	Other uint64 `protobuf:"varint,5,opt,name=other,proto3" json:"other,omitempty"`
+	// Their expire_at has passed. ignore_expire_at sends them.
+	PastExpireAt  uint64 `protobuf:"varint,6,opt,name=past_expire_at,json=pastExpireAt,proto3" json:"past_expire_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3623,6 +3645,13 @@ func (x *RecoverLeftOut) GetDropped() uint64 {
 func (x *RecoverLeftOut) GetOther() uint64 {
 	if x != nil {
 		return x.Other
+	}
+	return 0
+}
+
+func (x *RecoverLeftOut) GetPastExpireAt() uint64 {
+	if x != nil {
+		return x.PastExpireAt
 	}
 	return 0
 }
@@ -3864,7 +3893,7 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x05error\x18\t \x01(\tR\x05error\x12\x1d\n" +
 	"\n" +
 	"event_type\x18\n" +
-	" \x01(\tR\teventType\"\xe3\x01\n" +
+	" \x01(\tR\teventType\"\x8d\x02\n" +
 	"\x06Replay\x124\n" +
 	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12\x1f\n" +
 	"\vmessage_ids\x18\x02 \x03(\tR\n" +
@@ -3872,7 +3901,8 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\aversion\x18\x03 \x01(\tR\aversion\x12&\n" +
 	"\x0frate_per_second\x18\x04 \x01(\rR\rratePerSecond\x12'\n" +
 	"\x0fallow_duplicate\x18\x05 \x01(\bR\x0eallowDuplicate\x12\x17\n" +
-	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"\xd0\x01\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12(\n" +
+	"\x10ignore_expire_at\x18\a \x01(\bR\x0eignoreExpireAt\"\xd0\x01\n" +
 	"\x0fUncertainFilter\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x1f\n" +
 	"\verror_class\x18\x02 \x01(\tR\n" +
@@ -3998,7 +4028,7 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x19\n" +
 	"\bentry_id\x18\x02 \x01(\tR\aentryId\x12\x17\n" +
 	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12\x16\n" +
-	"\x06urgent\x18\x04 \x01(\bR\x06urgent\"\xc5\x02\n" +
+	"\x06urgent\x18\x04 \x01(\bR\x06urgent\"\xef\x02\n" +
 	"\aRecover\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
@@ -4008,7 +4038,8 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x0frate_per_second\x18\x06 \x01(\rR\rratePerSecond\x12\x17\n" +
 	"\adry_run\x18\a \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\b \x01(\tR\tmessageId\"\xce\x02\n" +
+	"message_id\x18\b \x01(\tR\tmessageId\x12(\n" +
+	"\x10ignore_expire_at\x18\t \x01(\bR\x0eignoreExpireAt\"\xce\x02\n" +
 	"\rRecoverResult\x12#\n" +
 	"\rdead_lettered\x18\x01 \x01(\x04R\fdeadLettered\x12\x18\n" +
 	"\aexpired\x18\x02 \x01(\x04R\aexpired\x12\x18\n" +
@@ -4020,13 +4051,14 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\aenabled\x18\b \x01(\bR\aenabled\x12\x16\n" +
 	"\x06paused\x18\t \x01(\bR\x06paused\x12!\n" +
 	"\fswitched_off\x18\n" +
-	" \x01(\bR\vswitchedOff\"\x9f\x01\n" +
+	" \x01(\bR\vswitchedOff\"\xc5\x01\n" +
 	"\x0eRecoverLeftOut\x12\x1c\n" +
 	"\tuncertain\x18\x01 \x01(\x04R\tuncertain\x12'\n" +
 	"\x0fpayload_removed\x18\x02 \x01(\x04R\x0epayloadRemoved\x12\x16\n" +
 	"\x06erased\x18\x03 \x01(\x04R\x06erased\x12\x18\n" +
 	"\adropped\x18\x04 \x01(\x04R\adropped\x12\x14\n" +
-	"\x05other\x18\x05 \x01(\x04R\x05other\"/\n" +
+	"\x05other\x18\x05 \x01(\x04R\x05other\x12$\n" +
+	"\x0epast_expire_at\x18\x06 \x01(\x04R\fpastExpireAt\"/\n" +
 	"\x0fDeleteNamespace\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"u\n" +
 	"\x15ApplyEndpointDefaults\x12\x1c\n" +

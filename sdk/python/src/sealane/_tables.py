@@ -31,6 +31,7 @@ class Reason(StrEnum):
     DESTINATION_TARGET_INVALID = "DESTINATION_TARGET_INVALID"
     DISK_FULL = "DISK_FULL"
     DISK_LOW = "DISK_LOW"
+    EXPIRE_AT_PASSED = "EXPIRE_AT_PASSED"
     EXPORT_DESTINATION_INVALID = "EXPORT_DESTINATION_INVALID"
     FOREIGN_INCARNATION = "FOREIGN_INCARNATION"
     IDEMPOTENCY_CONFLICT = "IDEMPOTENCY_CONFLICT"
@@ -126,7 +127,7 @@ class Reason(StrEnum):
     WATCHER_TOO_SLOW = "WATCHER_TOO_SLOW"
 
 
-_COUNTS = frozenset({"acked", "applied", "attempts", "behind_uncertain", "bytes", "bytes_in_flight", "bytes_written", "cancelled", "count", "created", "dead_lettered", "dead_letters", "delivered", "discarded", "dlq_depth", "dropped", "dropped_unread", "erased", "examined", "expired", "failed", "free_bytes", "held", "in_flight", "kept", "lag", "leases_ended", "left_in_streams", "length", "matched", "max_bytes", "max_bytes_in_flight", "max_pending", "max_pending_bytes", "messages", "missed_skipped", "nacked", "not_published", "omitted_objects", "open_attempts", "other", "payload_removed", "pending", "pending_bytes", "published", "replayed", "reserve_bytes", "retention_maxlen", "scheduled", "skipped", "stored_bytes", "superseded", "total", "total_bytes", "uncertain", "uncertain_attempts", "unknown", "unrelayed", "waiting"})
+_COUNTS = frozenset({"acked", "applied", "attempts", "behind_uncertain", "bytes", "bytes_in_flight", "bytes_written", "cancelled", "count", "created", "dead_lettered", "dead_letters", "delivered", "discarded", "dlq_depth", "dropped", "dropped_unread", "erased", "examined", "expired", "failed", "free_bytes", "held", "in_flight", "kept", "lag", "leases_ended", "left_in_streams", "length", "matched", "max_bytes", "max_bytes_in_flight", "max_pending", "max_pending_bytes", "messages", "missed_skipped", "nacked", "not_published", "omitted_objects", "open_attempts", "other", "past_expire_at", "payload_removed", "pending", "pending_bytes", "published", "replayed", "reserve_bytes", "retention_maxlen", "scheduled", "skipped", "stored_bytes", "superseded", "total", "total_bytes", "uncertain", "uncertain_attempts", "unknown", "unrelayed", "waiting"})
 _OPAQUE = frozenset({"attribute_values", "attributes", "details", "extensions", "headers", "labels", "metadata", "params", "sources"})
 
 

@@ -47,6 +47,8 @@ class Accepted:
     position: str
     deduplicated: bool
     idempotency_key: str
+    state: str = ""
+    """If deduplicated, the message's state now. A repeated submit does not send one that is CANCELLED, for example."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +91,9 @@ SUBMIT: Kind[Accepted] = Kind(
     "destination",
     "submitted",
     frozenset({"message_id", "generation", "position", "deduplicated"}),
-    lambda r, key: Accepted(r["message_id"], r["generation"], r["position"], r["deduplicated"], key),
+    lambda r, key: Accepted(
+        r["message_id"], r["generation"], r["position"], r["deduplicated"], key, r.get("state", "")
+    ),
 )
 PUBLISH: Kind[Published] = Kind(
     "entries",

@@ -855,6 +855,8 @@ class DeadLetterExportPolicy(TypedDict):
     """Where copies of dead letters go."""
     destination: NotRequired[str]
     """Name of another destination in the same namespace; its newest version is used."""
+    include_expired: NotRequired[bool]
+    """Also export the messages that expire from now on. Needs apply version 12."""
     max_attempts: NotRequired[int]
     """Number of refusals by the target after which an export ends as FAILED_PERMANENT, up to 1,000,000. 0: retry until it succeeds."""
     stream: NotRequired[str]
@@ -865,6 +867,8 @@ class DeadLetterExportPolicyOutput(TypedDict):
     """Where copies of dead letters go."""
     destination: str
     """Name of another destination in the same namespace; its newest version is used."""
+    include_expired: NotRequired[bool]
+    """Also export the messages that expire from now on. Needs apply version 12."""
     max_attempts: int
     """Number of refusals by the target after which an export ends as FAILED_PERMANENT, up to 1,000,000. 0: retry until it succeeds."""
     stream: str
@@ -888,7 +892,7 @@ class DeadLetterFilter(TypedDict):
     reason: NotRequired['TerminalReason']
     """Reason of the failure."""
     state: NotRequired['GenerationState']
-    """DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED."""
+    """DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both."""
     stream: NotRequired[str]
     """Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription."""
     subscription: NotRequired[str]
@@ -912,7 +916,7 @@ class DeadLetterFilterOutput(TypedDict):
     reason: 'TerminalReason'
     """Reason of the failure."""
     state: 'GenerationState'
-    """DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED."""
+    """DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both."""
     stream: str
     """Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription."""
     subscription: str
@@ -3133,7 +3137,7 @@ class OperationProgress(TypedDict):
     recover: NotRequired['RecoverResult']
     """Recover: what it sent and what it left out. Absent in a listing, and once the shards no longer keep the details."""
     skipped: str
-    """Left alone, since there was nothing to do or the operation had been cancelled."""
+    """Left alone, since there was nothing to do, expire_at had passed, or the operation had been cancelled."""
     total: str
     """The total number of items to examine, as counted when each shard began. 0: unknown, for example before every shard has begun."""
     total_estimated: bool
@@ -3614,6 +3618,8 @@ class Recover(TypedDict):
     """Name of the destination."""
     dry_run: NotRequired[bool]
     """Only count."""
+    ignore_expire_at: NotRequired[bool]
+    """Also send what is past its expire_at, and give the replayed messages none. Needs apply version 12."""
     include_delivered: NotRequired[bool]
     """Also send the delivered messages again."""
     message_id: NotRequired[str]
@@ -3634,6 +3640,8 @@ class RecoverLeftOut(TypedDict):
     """They were erased with their entries."""
     other: str
     """For another reason, which OperationTarget.refusals names."""
+    past_expire_at: str
+    """Their expire_at has passed. ignore_expire_at sends them."""
     payload_removed: str
     """payload_retention has removed their payloads."""
     uncertain: str
@@ -3648,6 +3656,8 @@ class RecoverOutput(TypedDict):
     """Name of the destination."""
     dry_run: bool
     """Only count."""
+    ignore_expire_at: bool
+    """Also send what is past its expire_at, and give the replayed messages none. Needs apply version 12."""
     include_delivered: bool
     """Also send the delivered messages again."""
     message_id: str
@@ -3809,13 +3819,15 @@ class RepinMessagesOutput(TypedDict):
 
 
 class Replay(TypedDict):
-    """Makes new generations, with fresh budget and lifetime. Nothing old is changed."""
+    """Makes new generations, with fresh budget and lifetime. They keep deliver_at and expire_at, and a message that is past its expire_at is skipped with EXPIRE_AT_PASSED. Nothing old is changed."""
     allow_duplicate: NotRequired[bool]
     """Replay also what the receiver may already have. Without it such a message counts as failed."""
     dry_run: NotRequired[bool]
     """Only count."""
     filter: NotRequired['DeadLetterFilter']
     """Which; either this or message_ids."""
+    ignore_expire_at: NotRequired[bool]
+    """Give the new generations no expire_at. An EXPIRED message that is selected by message_ids or by the reason EXPIRE_AT is sent without this, except through a portal link. Needs apply version 12."""
     message_ids: NotRequired[list[str]]
     """Which, 1 to 1,000 ids. A delivered message may be named too: a deliberate resend."""
     rate_per_second: NotRequired[int]
@@ -3825,13 +3837,15 @@ class Replay(TypedDict):
 
 
 class ReplayOutput(TypedDict):
-    """Makes new generations, with fresh budget and lifetime. Nothing old is changed."""
+    """Makes new generations, with fresh budget and lifetime. They keep deliver_at and expire_at, and a message that is past its expire_at is skipped with EXPIRE_AT_PASSED. Nothing old is changed."""
     allow_duplicate: bool
     """Replay also what the receiver may already have. Without it such a message counts as failed."""
     dry_run: bool
     """Only count."""
     filter: NotRequired['DeadLetterFilterOutput']
     """Which; either this or message_ids."""
+    ignore_expire_at: bool
+    """Give the new generations no expire_at. An EXPIRED message that is selected by message_ids or by the reason EXPIRE_AT is sent without this, except through a portal link. Needs apply version 12."""
     message_ids: list[str]
     """Which, 1 to 1,000 ids. A delivered message may be named too: a deliberate resend."""
     rate_per_second: int
@@ -4507,6 +4521,8 @@ class SubmitResponse(TypedDict):
     """The message's id."""
     position: str
     """Where it is in the log, `shard:index`. A read at this position sees it."""
+    state: NotRequired['GenerationState']
+    """Only if deduplicated: the message's state now. A repeated submit does not send a message that has ended, for example as CANCELLED."""
     warnings: list[str]
     """What is valid but probably unintended in a submit over REST. Each warning begins with its field."""
 

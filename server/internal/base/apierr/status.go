@@ -156,6 +156,7 @@ var rejectionTexts = map[shard.Reason]string{
 	shard.ErrNotReplayable.Reason:        "the message has nothing to replay",
 	shard.ErrPayloadRemoved.Reason:       "the message no longer has its payload",
 	shard.ErrAllowDuplicate.Reason:       "the receiver may already have the message",
+	shard.ErrExpireAtPassed.Reason:       "the message is past its expire_at",
 	shard.ErrHeld.Reason:                 "something still needs the message",
 	shard.ErrNotHeld.Reason:              "no export of it is open",
 	shard.ErrMessageRemoved.Reason:       "the message was purged",

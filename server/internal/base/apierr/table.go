@@ -95,6 +95,7 @@ var errorTable = []Row{
 	{err: shard.ErrNotReplayable, code: codes.FailedPrecondition},
 	{err: shard.ErrPayloadRemoved, code: codes.FailedPrecondition},
 	{err: shard.ErrAllowDuplicate, code: codes.FailedPrecondition},
+	{err: shard.ErrExpireAtPassed, code: codes.FailedPrecondition},
 	{err: shard.ErrHeld, code: codes.FailedPrecondition},
 	{err: shard.ErrNotHeld, code: codes.FailedPrecondition},
 	{err: shard.ErrMessageRemoved, code: codes.NotFound},

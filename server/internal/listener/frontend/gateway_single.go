@@ -92,7 +92,7 @@ func marshalAccepted(out proto.Message) ([]byte, error) {
 	b := make([]byte, 0, 192)
 	switch m := out.(type) {
 	case *sealanev1.SubmitResponse:
-		if len(m.Warnings) == 0 {
+		if len(m.Warnings) == 0 && m.State == nil {
 			b = append(append(b, `{"message_id":"`...), m.MessageId...)
 			b = strconv.AppendUint(append(b, `","generation":`...), uint64(m.Generation), 10)
 			b = append(append(b, `,"position":"`...), m.Position...)

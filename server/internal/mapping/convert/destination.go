@@ -69,6 +69,7 @@ func DestinationSpec(d *sealanev1.Destination) (catalog.Destination, error) {
 			Retention:      r.Duration("dead_letter.retention", l.GetRetention()),
 			Export:         l.GetExport().GetDestination(),
 			ExportAttempts: l.GetExport().GetMaxAttempts(),
+			ExportExpired:  l.GetExport().GetIncludeExpired(),
 		}
 		if name := l.GetExport().GetStream(); name != "" {
 			r.Object("dead_letter.export.stream", name)
@@ -219,6 +220,9 @@ func DestinationOf(v *catalog.Version) (*sealanev1.Destination, error) {
 			Destination: d.DeadLetter.Export,
 			MaxAttempts: d.DeadLetter.ExportAttempts,
 		}
+		if d.DeadLetter.ExportExpired {
+			out.DeadLetter.Export.IncludeExpired = proto.Bool(true)
+		}
 		if e := out.DeadLetter.Export; stream.IsStream(e.Destination) {
 			e.Stream = stream.Name(e.Destination)
 			e.Destination = ""
@@ -316,6 +320,7 @@ func ShardDestination(v catalog.Version) (shard.Destination, error) {
 		IdempotencyWindow:   s.IdempotencyWindow,
 		ExportTo:            s.DeadLetter.Export,
 		ExportAttempts:      s.DeadLetter.ExportAttempts,
+		ExportExpired:       s.DeadLetter.ExportExpired,
 		Deleted:             v.Deleted,
 		PayloadRetention:    s.PayloadRetention,
 		FollowNewest:        s.FollowNewest,

@@ -153,12 +153,16 @@ func submitResponse(r *group.Shard, res shard.Result, err error) (*sealanev1.Sub
 	if err != nil {
 		return nil, apierr.SubmitStatus(err, false)
 	}
-	return &sealanev1.SubmitResponse{
+	out := &sealanev1.SubmitResponse{
 		MessageId:    res.Ref.ID.String(),
 		Generation:   res.Ref.Generation,
 		Position:     convert.PositionText(r.Number, res.Index),
 		Deduplicated: res.Deduplicated,
-	}, nil
+	}
+	if res.Deduplicated {
+		out.State = sealanev1.GenerationState_Value(res.State).Enum()
+	}
+	return out, nil
 }
 
 // SubmitBatch submits several messages at once; each has its own result, in the order of the request.

@@ -27,6 +27,7 @@ func (s *Service) recoverWork(ctx context.Context, m *sealanev1.CreateOperationR
 	w.AllSlots = true
 	w.Version = controlops.VersionLatest
 	w.AllowDuplicate = p.GetAllowDuplicate()
+	w.IgnoreExpireAt = p.GetIgnoreExpireAt()
 	w.IncludeDelivered = p.GetIncludeDelivered()
 	w.Rate = p.GetRatePerSecond()
 	w.DryRun = p.GetDryRun()
@@ -39,6 +40,10 @@ func (s *Service) recoverWork(ctx context.Context, m *sealanev1.CreateOperationR
 		r.message("message_id", p.GetMessageId())
 		rule = rules.RecoverOneMessage
 		what = r.field("message_id")
+	}
+	if w.IgnoreExpireAt {
+		rule = rules.ReplayKeepsTimes
+		what = r.field("ignore_expire_at")
 	}
 	if v := w.Check(); v != nil && r.Err() == nil {
 		r.Fail(r.field(v.Field), "%s", v.Text)
@@ -149,6 +154,7 @@ func recoverOf(w *controlops.Work, ids []string) *sealanev1.Recover {
 		Since:            convert.Timestamp(w.Filter.FailedAfter),
 		Until:            convert.Timestamp(w.Filter.FailedBefore),
 		AllowDuplicate:   w.AllowDuplicate,
+		IgnoreExpireAt:   w.IgnoreExpireAt,
 		IncludeDelivered: w.IncludeDelivered,
 		RatePerSecond:    w.Rate,
 		DryRun:           w.DryRun,
@@ -173,6 +179,8 @@ func addRecovered(out *sealanev1.RecoverResult, r *shard.OperationRecord) *seala
 		switch f.Reason {
 		case shard.ErrAllowDuplicate.Reason:
 			left.Uncertain += f.Count
+		case shard.ErrExpireAtPassed.Reason:
+			left.PastExpireAt += f.Count
 		case shard.ErrPayloadRemoved.Reason:
 			left.PayloadRemoved += f.Count - c.Erased
 			left.Erased += c.Erased

@@ -83,6 +83,9 @@ func (s *Service) workOf(ctx context.Context, m *sealanev1.CreateOperationReques
 			r.Fail(r.field(v.Field), "%s", v.Text)
 		}
 	}
+	if r.Err() == nil && r.w.IgnoreExpireAt {
+		return r.w, s.upgrader.Require(ctx, rules.ReplayKeepsTimes, r.field("ignore_expire_at"))
+	}
 	if r.Err() == nil && r.w.SelectsByContent() {
 		return r.w, s.upgrader.Require(ctx, rules.DeadLetterErrors, "a filter by error or event_type")
 	}
@@ -115,6 +118,7 @@ func (r *workReader) replay(p *sealanev1.Replay) {
 	r.selection(controlops.Replay, p.GetFilter(), p.GetMessageIds())
 	r.w.Rate = p.GetRatePerSecond()
 	r.w.AllowDuplicate = p.GetAllowDuplicate()
+	r.w.IgnoreExpireAt = p.GetIgnoreExpireAt()
 	r.w.DryRun = p.GetDryRun()
 	if v := p.GetVersion(); v != "" && v != "pinned" {
 		r.version(v, "must be pinned, latest or a number from 1")
@@ -257,6 +261,7 @@ func setWorkParameters(out *sealanev1.Operation, w *controlops.Work) {
 			Version:        versionText(w.Version),
 			RatePerSecond:  w.Rate,
 			AllowDuplicate: w.AllowDuplicate,
+			IgnoreExpireAt: w.IgnoreExpireAt,
 			DryRun:         w.DryRun,
 		}}
 	case controlops.Resolve:

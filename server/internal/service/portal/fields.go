@@ -97,7 +97,7 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 	"Attempt":        "number admitted_at outcome request_headers",
 	"Outcome":        "side_effect evidence",
 	"Evidence":       "status error_class response_body duration details",
-	"SubmitResponse": "message_id generation deduplicated",
+	"SubmitResponse": "message_id generation deduplicated state",
 
 	"CreateOperationResponse": "operation",
 	"GetOperationResponse":    "operation",
@@ -106,7 +106,7 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 	"OperationProgress": "matched applied skipped failed total recover missed_skipped",
 	"RecoverResult": "dead_lettered expired waiting uncertain delivered unrelayed left_out enabled paused " +
 		"switched_off",
-	"RecoverLeftOut": "uncertain payload_removed erased dropped other",
+	"RecoverLeftOut": "uncertain payload_removed erased dropped other past_expire_at",
 	"PauseLane":      "destination",
 	"ResumeLane":     "destination skip_missed",
 	"Replay":         "message_ids allow_duplicate",

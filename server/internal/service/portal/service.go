@@ -141,6 +141,7 @@ func denied(what string) error { return fmt.Errorf("%w: %s", apierr.ErrNotForPor
 var customerSafeReasons = map[string]bool{
 	"PORTAL_LIMIT": true, "QUOTA_EXCEEDED": true, "ROTATION_IN_PROGRESS": true, apierr.ReasonVersionMismatch: true,
 	"ALLOW_DUPLICATE_REQUIRED": true, "NOT_REPLAYABLE": true, "PAYLOAD_REMOVED": true, "SWITCHED_OFF": true,
+	"EXPIRE_AT_PASSED": true,
 }
 
 // forCustomer keeps an error's code and reason, and replaces a text that might name a node, an address or another

@@ -108,12 +108,11 @@ func (p *preflight) withinPolicy() (*sealanev1.PreflightAnswer, error) {
 	if err != nil {
 		return nil, err
 	}
-	until := time.Unix(0, int64(g.Deadline)).UTC().Format(time.RFC3339)
+	until := timeText(g.Deadline)
 	made := []uint64{g.CreatedIndex}
 	switch used := g.BudgetUsed(); {
 	case g.State.Terminal() && p.action == sealanev1.IntendedAction_replay:
-		return p.newAnswer(q, sealanev1.PreflightVerdict_NOT_APPLICABLE, []uint64{g.TerminalIndex},
-			"It has ended; a replay gets a fresh budget and a fresh lifetime."), nil
+		return p.replayWithinTimes(), nil
 	case g.State.Terminal():
 		return p.newAnswer(q, sealanev1.PreflightVerdict_NO, []uint64{g.TerminalIndex}, "Generation %d has ended %s.",
 			g.Number, g.State), nil
@@ -133,6 +132,39 @@ func (p *preflight) withinPolicy() (*sealanev1.PreflightAnswer, error) {
 			"%d of %d attempts are used, and attempts may begin until %s.", used, d.Retry.MaxAttempts, until), nil
 	}
 }
+
+// replayWithinTimes is withinPolicy for the replay of a generation that has ended. The policy starts afresh, so only
+// the sender's times can speak against it.
+func (p *preflight) replayWithinTimes() *sealanev1.PreflightAnswer {
+	const q = sealanev1.PreflightQuestion_WITHIN_POLICY
+	g := p.subject.Generation
+	ended := []uint64{g.TerminalIndex}
+	if p.refused != nil && p.refused.Is(shard.ErrExpireAtPassed) {
+		return p.newAnswer(q, verdictOf(false), ended, "It is past its expire_at; a replay needs ignore_expire_at.")
+	}
+	expireAt := g.ExpireAt
+	if repeated := query.GenerationNumber(p.before, g.Repeats); repeated != nil && g.State == shard.StateCancelled {
+		expireAt = cmp.Or(expireAt, repeated.Generation.ExpireAt)
+	}
+	if expireAt != 0 && expireAt <= p.v.Now {
+		return p.newAnswer(q, verdictOf(false), ended,
+			"Its expire_at passed at %s; a replay would be later than its sender allowed.", timeText(expireAt))
+	}
+	kept := ""
+	if p.after != nil {
+		next := p.after.Generations[len(p.after.Generations)-1].Generation
+		if next.DeliverAt > next.CreatedAt {
+			kept += fmt.Sprintf(" It waits for its deliver_at, %s.", timeText(next.DeliverAt))
+		}
+		if next.ExpireAt != 0 {
+			kept += fmt.Sprintf(" It keeps its expire_at, %s.", timeText(next.ExpireAt))
+		}
+	}
+	return p.newAnswer(q, sealanev1.PreflightVerdict_NOT_APPLICABLE, ended,
+		"It has ended; a replay gets a fresh budget and a fresh lifetime.%s", kept)
+}
+
+func timeText(at policy.Time) string { return time.Unix(0, int64(at)).UTC().Format(time.RFC3339) }
 
 // laneReady answers whether the message's lane can send now. It combines the lane's replicated gate (open, paused or
 // closed) and circuit with the leader's in-memory knowledge of the target.
@@ -164,6 +196,8 @@ func (p *preflight) laneReady() (*sealanev1.PreflightAnswer, error) {
 	case l.GetGate() != sealanev1.Gate_OPEN:
 		reason := cmp.Or(l.GetGateReason(), "no reason was given")
 		return p.newAnswer(q, no, nil, "The lane is %s: %s.", l.GetGate(), reason), nil
+	case l.GetHold() == sealanev1.SendHold_SWITCHED_OFF, p.v.Paused():
+		return p.newAnswer(q, no, nil, "Nothing is sent: %s.", l.GetHoldExplanation()), nil
 	case stream.IsSubscription(p.before.Message.Destination):
 		return p.newAnswer(q, sealanev1.PreflightVerdict_YES, nil, "The lane is open to the group's consumers."), nil
 	case t.GetBlocked() != nil:

@@ -32,6 +32,9 @@ func (s *service) applyVersion(ctx context.Context, given *sealanev1.Subscriptio
 	if given.RatePerSecond != nil || given.RatePerMinute != nil {
 		needed = rules.GroupRates
 	}
+	if export := given.GetDeadLetter().GetExport(); export != nil && export.IncludeExpired != nil {
+		needed = rules.ExpiredExports
+	}
 	status, err := s.upgrader.Await(ctx, needed)
 	if err != nil {
 		return 0, err

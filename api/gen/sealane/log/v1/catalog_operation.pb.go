@@ -547,6 +547,8 @@ type OperationWork struct {
 	Dropped uint64 `protobuf:"varint,23,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	// Erase: remove the bytes from the nodes' files at once. From apply version 10.
 	Urgent bool `protobuf:"varint,24,opt,name=urgent,proto3" json:"urgent,omitempty"`
+	// Replay, Recover: give the new generations no expire_at. From apply version 12.
+	IgnoreExpireAt bool `protobuf:"varint,30,opt,name=ignore_expire_at,json=ignoreExpireAt,proto3" json:"ignore_expire_at,omitempty"`
 	// ResumeLane: skip what was published while the destination was disabled.
 	SkipMissed bool `protobuf:"varint,40,opt,name=skip_missed,json=skipMissed,proto3" json:"skip_missed,omitempty"`
 	// Those entries, as found when the operation was requested.
@@ -742,6 +744,13 @@ func (x *OperationWork) GetDropped() uint64 {
 func (x *OperationWork) GetUrgent() bool {
 	if x != nil {
 		return x.Urgent
+	}
+	return false
+}
+
+func (x *OperationWork) GetIgnoreExpireAt() bool {
+	if x != nil {
+		return x.IgnoreExpireAt
 	}
 	return false
 }
@@ -1450,7 +1459,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\bExposure\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06maxlen\x18\x02 \x01(\x04R\x06maxlen\x12\x17\n" +
-	"\amax_age\x18\x03 \x01(\x03R\x06maxAge\"\x82\x06\n" +
+	"\amax_age\x18\x03 \x01(\x03R\x06maxAge\"\xac\x06\n" +
 	"\rOperationWork\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
@@ -1477,7 +1486,8 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x11include_delivered\x18\x15 \x01(\bR\x10includeDelivered\x12\x1c\n" +
 	"\tunrelayed\x18\x16 \x01(\x04R\tunrelayed\x12\x18\n" +
 	"\adropped\x18\x17 \x01(\x04R\adropped\x12\x16\n" +
-	"\x06urgent\x18\x18 \x01(\bR\x06urgent\x12\x1f\n" +
+	"\x06urgent\x18\x18 \x01(\bR\x06urgent\x12(\n" +
+	"\x10ignore_expire_at\x18\x1e \x01(\bR\x0eignoreExpireAt\x12\x1f\n" +
 	"\vskip_missed\x18( \x01(\bR\n" +
 	"skipMissed\x12.\n" +
 	"\x06missed\x18) \x03(\v2\x16.sealane.log.v1.MissedR\x06missed\"\xa4\x02\n" +

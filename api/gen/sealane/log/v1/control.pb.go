@@ -225,6 +225,8 @@ type ControlStep struct {
 	Erase *EntryToErase `protobuf:"bytes,23,opt,name=erase,proto3" json:"erase,omitempty"`
 	// Recover: also replay delivered messages. From apply version 9.
 	IncludeDelivered bool `protobuf:"varint,25,opt,name=include_delivered,json=includeDelivered,proto3" json:"include_delivered,omitempty"`
+	// Replay, Recover: give the new generations no expire_at. From apply version 12.
+	IgnoreExpireAt bool `protobuf:"varint,30,opt,name=ignore_expire_at,json=ignoreExpireAt,proto3" json:"ignore_expire_at,omitempty"`
 	// ResumeLane: what the destination's subscriptions skip. From apply version 9.
 	Missed        []*Missed `protobuf:"bytes,40,rep,name=missed,proto3" json:"missed,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -390,6 +392,13 @@ func (x *ControlStep) GetErase() *EntryToErase {
 func (x *ControlStep) GetIncludeDelivered() bool {
 	if x != nil {
 		return x.IncludeDelivered
+	}
+	return false
+}
+
+func (x *ControlStep) GetIgnoreExpireAt() bool {
+	if x != nil {
+		return x.IgnoreExpireAt
 	}
 	return false
 }
@@ -632,7 +641,7 @@ var File_sealane_log_v1_control_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/control.proto\x12\x0esealane.log.v1\x1a\x1bsealane/log/v1/health.proto\x1a\x1csealane/log/v1/message.proto\"\xfb\x05\n" +
+	"\x1csealane/log/v1/control.proto\x12\x0esealane.log.v1\x1a\x1bsealane/log/v1/health.proto\x1a\x1csealane/log/v1/message.proto\"\xa5\x06\n" +
 	"\vControlStep\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\x12\x14\n" +
@@ -652,7 +661,8 @@ const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\aseek_to\x18\x15 \x01(\tR\x06seekTo\x12\x14\n" +
 	"\x05epoch\x18\x16 \x01(\x04R\x05epoch\x122\n" +
 	"\x05erase\x18\x17 \x01(\v2\x1c.sealane.log.v1.EntryToEraseR\x05erase\x12+\n" +
-	"\x11include_delivered\x18\x19 \x01(\bR\x10includeDelivered\x12.\n" +
+	"\x11include_delivered\x18\x19 \x01(\bR\x10includeDelivered\x12(\n" +
+	"\x10ignore_expire_at\x18\x1e \x01(\bR\x0eignoreExpireAt\x12.\n" +
 	"\x06missed\x18( \x03(\v2\x16.sealane.log.v1.MissedR\x06missedJ\x04\b\a\x10\bJ\x04\b\b\x10\tJ\x04\b\t\x10\n" +
 	"J\x04\b\n" +
 	"\x10\vJ\x04\b\v\x10\fR\vdestinationR\x04slotR\x02idR\n" +

@@ -121,7 +121,9 @@ type Destination struct {
 	// From apply version 9: while this is the newest version, waiting messages and replays move to it.
 	FollowNewest bool `protobuf:"varint,20,opt,name=follow_newest,json=followNewest,proto3" json:"follow_newest,omitempty"`
 	// From apply version 11: while this is the newest version, nothing is accepted or sent.
-	SwitchedOff   bool `protobuf:"varint,21,opt,name=switched_off,json=switchedOff,proto3" json:"switched_off,omitempty"`
+	SwitchedOff bool `protobuf:"varint,21,opt,name=switched_off,json=switchedOff,proto3" json:"switched_off,omitempty"`
+	// From apply version 12: expired generations are exported too.
+	ExportExpired bool `protobuf:"varint,22,opt,name=export_expired,json=exportExpired,proto3" json:"export_expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -303,6 +305,13 @@ func (x *Destination) GetSwitchedOff() bool {
 	return false
 }
 
+func (x *Destination) GetExportExpired() bool {
+	if x != nil {
+		return x.ExportExpired
+	}
+	return false
+}
+
 // Limits of one lane.
 type LaneLimits struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -440,9 +449,11 @@ type DestinationSpec struct {
 	// From apply version 10: the platform's defaults that the endpoint has, as an encoded sealane.v1.Destination.
 	Defaults []byte `protobuf:"bytes,21,opt,name=defaults,proto3" json:"defaults,omitempty"`
 	// Nothing is accepted or sent.
-	SwitchedOff   bool `protobuf:"varint,22,opt,name=switched_off,json=switchedOff,proto3" json:"switched_off,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SwitchedOff bool `protobuf:"varint,22,opt,name=switched_off,json=switchedOff,proto3" json:"switched_off,omitempty"`
+	// From apply version 12: expired generations are exported too.
+	DeadLetterExportExpired bool `protobuf:"varint,23,opt,name=dead_letter_export_expired,json=deadLetterExportExpired,proto3" json:"dead_letter_export_expired,omitempty"`
+	unknownFields           protoimpl.UnknownFields
+	sizeCache               protoimpl.SizeCache
 }
 
 func (x *DestinationSpec) Reset() {
@@ -625,6 +636,13 @@ func (x *DestinationSpec) GetDefaults() []byte {
 func (x *DestinationSpec) GetSwitchedOff() bool {
 	if x != nil {
 		return x.SwitchedOff
+	}
+	return false
+}
+
+func (x *DestinationSpec) GetDeadLetterExportExpired() bool {
+	if x != nil {
+		return x.DeadLetterExportExpired
 	}
 	return false
 }
@@ -1275,7 +1293,7 @@ const file_sealane_log_v1_destination_proto_rawDesc = "" +
 	" sealane/log/v1/destination.proto\x12\x0esealane.log.v1\x1a\x1bsealane/log/v1/policy.proto\"i\n" +
 	"\x12InstallDestination\x12=\n" +
 	"\vdestination\x18\x01 \x01(\v2\x1b.sealane.log.v1.DestinationR\vdestination\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\x85\x06\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\xac\x06\n" +
 	"\vDestination\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1299,7 +1317,8 @@ const file_sealane_log_v1_destination_proto_rawDesc = "" +
 	"\x0fexport_attempts\x18\x12 \x01(\rR\x0eexportAttempts\x12+\n" +
 	"\x11payload_retention\x18\x13 \x01(\x03R\x10payloadRetention\x12#\n" +
 	"\rfollow_newest\x18\x14 \x01(\bR\ffollowNewest\x12!\n" +
-	"\fswitched_off\x18\x15 \x01(\bR\vswitchedOff\"\xfc\x01\n" +
+	"\fswitched_off\x18\x15 \x01(\bR\vswitchedOff\x12%\n" +
+	"\x0eexport_expired\x18\x16 \x01(\bR\rexportExpired\"\xfc\x01\n" +
 	"\n" +
 	"LaneLimits\x12\"\n" +
 	"\rmax_in_flight\x18\x01 \x01(\rR\vmaxInFlight\x12&\n" +
@@ -1308,7 +1327,7 @@ const file_sealane_log_v1_destination_proto_rawDesc = "" +
 	"maxPending\x12*\n" +
 	"\x11max_pending_bytes\x18\x04 \x01(\x04R\x0fmaxPendingBytes\x12-\n" +
 	"\x13max_bytes_in_flight\x18\x05 \x01(\x04R\x10maxBytesInFlight\x12&\n" +
-	"\x0frate_per_minute\x18\x06 \x01(\rR\rratePerMinute\"\xc1\a\n" +
+	"\x0frate_per_minute\x18\x06 \x01(\rR\rratePerMinute\"\xfe\a\n" +
 	"\x0fDestinationSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x04http\x18\x02 \x01(\v2\x1a.sealane.log.v1.HttpTargetR\x04http\x12+\n" +
@@ -1332,7 +1351,8 @@ const file_sealane_log_v1_destination_proto_rawDesc = "" +
 	"\x0eset_by_profile\x18\x13 \x03(\tR\fsetByProfile\x12#\n" +
 	"\rfollow_newest\x18\x14 \x01(\bR\ffollowNewest\x12\x1a\n" +
 	"\bdefaults\x18\x15 \x01(\fR\bdefaults\x12!\n" +
-	"\fswitched_off\x18\x16 \x01(\bR\vswitchedOff\"\x85\x01\n" +
+	"\fswitched_off\x18\x16 \x01(\bR\vswitchedOff\x12;\n" +
+	"\x1adead_letter_export_expired\x18\x17 \x01(\bR\x17deadLetterExportExpired\"\x85\x01\n" +
 	"\tSubscribe\x12\x16\n" +
 	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x1f\n" +
 	"\vevent_types\x18\x02 \x03(\tR\n" +

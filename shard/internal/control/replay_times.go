@@ -1,0 +1,86 @@
+package control
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/internal/message"
+	"github.com/sealane/sealane/shard/internal/record"
+)
+
+// A replay renews what the destination's policy grants: the attempts and the lifetime. deliver_at and expire_at belong
+// to the sender, for whom an early reminder or a late one-time code is worse than none, so a replay keeps both. They
+// come from the replayed generation and not from the message, because a reschedule may have changed them.
+
+// senderTimes are the deliver_at and expire_at of a replay's new generation. Zero means none.
+type senderTimes struct{ deliverAt, expireAt policy.Time }
+
+// timesOfReplay returns the times for the generation that follows g.
+func (t *Tx) timesOfReplay(p *Page, m *record.Message, g *record.Generation) (senderTimes, error) {
+	if !t.Follows(rules.ReplayKeepsTimes) {
+		return senderTimes{}, nil
+	}
+	times := senderTimes{deliverAt: message.RequestedAt(m, g), expireAt: g.ExpireAt}
+	state := g.State
+	if state == record.StateCancelled {
+		repeated, err := t.Generation(record.Ref{ID: m.ID, Generation: g.Repeats})
+		if err != nil {
+			return senderTimes{}, err
+		}
+		if repeated != nil {
+			state = repeated.State
+			// Cancelling a replay also takes back the operator's decision to lift expire_at.
+			times.expireAt = cmp.Or(g.ExpireAt, repeated.ExpireAt)
+		}
+	}
+	lifts := p.IgnoreExpireAt || times.tooLate(t.Now) && p.asksForExpired(state)
+	if lifts && !t.isCustomer(p.Actor) {
+		times.expireAt = 0
+	}
+	return times, nil
+}
+
+// asksForExpired reports whether the selection itself shows that the operator wants an expired message sent.
+func (p *Page) asksForExpired(state record.GenerationState) bool {
+	explicit := len(p.Selection.Messages) > 0 || p.Selection.Reason == record.ReasonExpireAt
+	return p.Action == record.ActionReplay && state == record.StateExpired && explicit
+}
+
+// tooLate reports whether no attempt could begin before expire_at.
+func (s senderTimes) tooLate(now policy.Time) bool {
+	return s.expireAt != 0 && s.expireAt <= max(now, s.deliverAt)
+}
+
+// checkTimes refuses a replay that would expire before its first attempt.
+func (t *Tx) checkTimes(p *Page, m *record.Message, g *record.Generation) (*record.Rejection, error) {
+	times, err := t.timesOfReplay(p, m, g)
+	if err != nil || !times.tooLate(t.Now) {
+		return nil, err
+	}
+	return record.ErrExpireAtPassed.With("expire_at", "%s would be sent too late", m.ID), nil
+}
+
+// skipsLate reports whether a refusal of checkTimes counts as skipped. It does for a filter, which would otherwise fail
+// at every run for as long as the message is kept. Whoever names the message must learn that it was not sent.
+func (p *Page) skipsLate(why *record.Rejection) bool {
+	return why.Is(record.ErrExpireAtPassed) && len(p.Selection.Messages) == 0
+}
+
+// setTimes gives a replay's new generation its times and its deadline.
+func (t *Tx) setTimes(next *record.Generation, times senderTimes, lifetime time.Duration) {
+	next.DeliverAt = max(times.deliverAt, t.Now)
+	if times.deliverAt > 0 && times.deliverAt <= t.Now {
+		next.Internal.RequestedAt = times.deliverAt // a reset of the clock may put it into the future again
+	}
+	next.ExpireAt = times.expireAt
+	next.Deadline, next.DeadlineByLifetime = policy.GenerationDeadline(t.Now, next.DeliverAt, next.ExpireAt, lifetime)
+}
+
+// postponed reports whether a generation is due at a future time other than that of its original place. At that place
+// it would hold up its ordering key until then.
+func (t *Tx) postponed(g *record.Generation, place string) bool {
+	return g.DeliverAt > t.Now && !strings.HasPrefix(place, string(record.KeyBuilder(nil).Time(g.DeliverAt)))
+}
