@@ -59,6 +59,7 @@ var adviceByReason = map[string]string{
 	"OPERATION_NOT_FOUND":      "check the id; `sealane operation list` shows the operations",
 	"OPERATION_DONE":           "nothing to cancel: `sealane operation get ID` shows how it ended",
 	"ALLOW_DUPLICATE_REQUIRED": "look at the receiver; --allow-duplicate sends it all the same",
+	"EXPIRE_AT_PASSED":         "its sender wanted no attempt this late; --ignore-expire-at sends it all the same",
 	"TOO_MANY_OPERATIONS": "wait until some of those under way are done, or cancel some; " +
 		"`sealane operation list` shows them as REGISTERED or APPLYING",
 	"NODE_NOT_FOUND": "`sealane cluster status` shows the nodes",

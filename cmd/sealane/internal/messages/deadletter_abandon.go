@@ -26,6 +26,7 @@ func deadLetterAbandon(a *cli.App) *cobra.Command {
 			}
 			return a.Confirm(yes, "Give up on the export of every dead letter that matches, for good?")
 		})
+	c.Flags().Lookup("state").Usage = "DEAD_LETTERED or EXPIRED; default: both"
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	return c
 }

@@ -61,6 +61,7 @@ func deadLetterList(a *cli.App) *cobra.Command {
 					t = wideDeadLetterTable(rows)
 				}
 				a.PrintRows(t, len(rows), "no dead letters", next)
+				operations.NoteExpired(ctx, a, c, filter, unreplayed)
 				return nil
 			})
 		},

@@ -9,11 +9,14 @@ import (
 )
 
 const replayHelp = `Delivers failed messages again. Each gets a new generation with a fresh retry budget and lifetime. Its
-history is kept.
+history is kept, and so are its deliver_at and expire_at.
 
 Give message IDs, or select dead letters by destination, consumer group, stream, error, event type,
 failure reason and time; --all selects all. Preview with --dry-run. A delivered message can also be sent
-again, by its ID.
+again, by its ID. A filter selects expired messages only with --state EXPIRED.
+
+Messages that are past their expire_at are left out without --ignore-expire-at. An EXPIRED message that
+you select by its ID, or with --state EXPIRED --failed-for EXPIRE_AT, is sent without that flag.
 
 Messages that the receiver may already have are refused without --allow-duplicate. The replay runs at
 --rate, continues after a crash or a change of leader, and never replays a message twice. Repeating the
@@ -87,7 +90,7 @@ func (d *deadLetterChoice) operationFilter(
 		return nil, cli.Usagef("name messages, or select dead letters with flags, not both")
 	case len(ids) > 0:
 		return nil, nil
-	case chosen && all:
+	case all && *d != deadLetterChoice{state: d.state}:
 		return nil, cli.Usagef("all means every dead letter; leave it out, or the flags that select some")
 	case !chosen && !all:
 		return nil, cli.Usagef("which? name messages, select dead letters with --destination, --subscription, " +
@@ -141,6 +144,7 @@ func deadLetterReplay(a *cli.App) *cobra.Command {
 			"or, with --destination or message IDs, a number")
 	f.Uint32Var(&p.RatePerSecond, "rate", 0, "messages per second across all shards, up to 100000; 0 means 100")
 	f.BoolVar(&p.AllowDuplicate, "allow-duplicate", false, "also replay messages that the receiver may already have")
+	f.BoolVar(&p.IgnoreExpireAt, "ignore-expire-at", false, operations.IgnoreExpireAtUsage)
 	return c
 }
 

@@ -330,6 +330,9 @@ func (s *historyPrinter) safe() {
 			s.line("Its destination was deleted. Nothing can be sent until you apply %s again.",
 				cli.Printable(s.m.GetDestination()))
 		}
+		if replay {
+			s.noteExpireAt()
+		}
 		switch risk := s.m.GetPossibleDuplicate() || s.mayHaveArrived(); {
 		case s.m.GetErasedAt() != nil:
 			s.line("Nothing can be done: its entry was erased.")
@@ -349,6 +352,17 @@ func (s *historyPrinter) safe() {
 		default:
 			s.line("Safe: submitting it again as a new message. Every attempt is known not to have been accepted.")
 		}
+	}
+}
+
+// noteExpireAt says what a replay by ID does with the message's expire_at, if it has one.
+func (s *historyPrinter) noteExpireAt() {
+	switch at := s.current().GetExpireAt(); {
+	case at == nil:
+	case s.m.GetState() == sealanev1.GenerationState_EXPIRED:
+		s.line("Its sender wanted no attempt after %s. A replay by its ID sends it even after that.", cli.Time(at))
+	default:
+		s.line("Its sender wanted no attempt after %s. A later replay needs --ignore-expire-at.", cli.Time(at))
 	}
 }
 

@@ -118,6 +118,7 @@ type lineResults struct {
 
 	mu      sync.Mutex
 	stop    context.CancelFunc
+	unsent  int // deduplicated lines whose messages will not be sent
 	errLine int // the lowest line that failed
 	err     error
 }
@@ -135,6 +136,9 @@ func (r *lineResults) record(line int, answer client.Accepted, err error) {
 		r.stop()
 	case answer.Deduplicated:
 		r.Deduplicated++
+		if repeatsUnsent(answer) {
+			r.unsent++
+		}
 	default:
 		r.Accepted++
 	}
@@ -190,6 +194,9 @@ func submitLines(a *cli.App, cmd *cobra.Command, m client.Message, s submission)
 		if results.Deduplicated > 0 {
 			fmt.Fprintln(a.Err,
 				"lines accepted before were skipped; to send all lines again, give a new --idempotency-key")
+		}
+		if results.unsent > 0 {
+			a.Warnf("%d of the skipped lines had been cancelled, had expired or had failed", results.unsent)
 		}
 		if err = cmp.Or(results.err, err); err != nil {
 			return keys.withRerunAdvice(name, err)

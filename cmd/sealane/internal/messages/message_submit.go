@@ -104,6 +104,10 @@ func newMessage(a *cli.App, destination string, s submission) (client.Message, e
 }
 
 func printAccepted(a *cli.App, s client.Accepted) error {
+	state := ""
+	if s.State != sealanev1.GenerationState_STATE_UNSPECIFIED {
+		state = s.State.String()
+	}
 	if a.JSON() {
 		return a.PrintRaw(struct {
 			MessageID      string `json:"message_id"`
@@ -111,14 +115,28 @@ func printAccepted(a *cli.App, s client.Accepted) error {
 			Position       string `json:"position"`
 			Deduplicated   bool   `json:"deduplicated"`
 			IdempotencyKey string `json:"idempotency_key"`
-		}{s.MessageID, s.Generation, s.Position, s.Deduplicated, s.IdempotencyKey})
+			State          string `json:"state,omitempty"`
+		}{s.MessageID, s.Generation, s.Position, s.Deduplicated, s.IdempotencyKey, state})
 	}
 	note := ""
 	if s.Deduplicated {
 		note = " (this key had been accepted before: no second message was made)"
 	}
 	_, err := fmt.Fprintf(a.Out, "%s accepted at %s%s\n", s.MessageID, s.Position, note)
+	if repeatsUnsent(s) {
+		a.Warnf("that message is %s, and this submit does not send it; for a new message, use a new key", state)
+	}
 	return err
+}
+
+// repeatsUnsent reports whether a submit has repeated the key of a message that will not be sent.
+func repeatsUnsent(s client.Accepted) bool {
+	switch s.State {
+	case sealanev1.GenerationState_CANCELLED, sealanev1.GenerationState_EXPIRED,
+		sealanev1.GenerationState_DEAD_LETTERED:
+		return true
+	}
+	return false
 }
 
 // writePayload writes a payload byte for byte.

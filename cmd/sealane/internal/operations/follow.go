@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -95,6 +96,9 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 		}
 		if p := req.GetReplay(); p != nil && p.GetVersion() == Pinned {
 			hintNewest(ctx, a, c, op.GetOperationId(), p)
+		}
+		if f := cmp.Or(req.GetReplay().GetFilter(), req.GetPurge().GetFilter()); f != nil {
+			NoteExpired(ctx, a, c, f, true)
 		}
 		if f := req.GetPurge().GetFilter(); f != nil {
 			noteReplayed(ctx, a, c, f)

@@ -108,22 +108,48 @@ func ListingOf(f *sealanev1.DeadLetterFilter) *sealanev1.ListDeadLettersRequest 
 	}
 }
 
-// noteReplayed says how many dead letters a filter matches that a purge leaves out, because they were replayed. It
-// reads one page of counts, and says nothing if that fails.
+// noteReplayed says how many dead letters a filter matches that a purge leaves out, because they were replayed.
 func noteReplayed(ctx context.Context, a *cli.App, c *client.Client, f *sealanev1.DeadLetterFilter) {
-	page, err := c.Query().CountDeadLetters(ctx, &sealanev1.CountDeadLettersRequest{Filter: f})
-	replayed := uint64(0)
-	for _, g := range page.GetGroups() {
-		replayed += g.GetReplayed()
+	if count := quickCount(ctx, c, f, (*sealanev1.DeadLetterGroup).GetReplayed); count != "" {
+		fmt.Fprintf(a.Err, "left out: %s that match but were replayed; purge such a message by its ID\n", count)
 	}
-	if err != nil || replayed == 0 {
+}
+
+// NoteExpired says how many expired messages a filter leaves out only because it names no state. After a long outage
+// those may be all that failed. With unreplayed, messages that were replayed are not counted.
+func NoteExpired(ctx context.Context, a *cli.App, c *client.Client, f *sealanev1.DeadLetterFilter, unreplayed bool) {
+	if f.GetState() != sealanev1.GenerationState_STATE_UNSPECIFIED {
 		return
 	}
-	count := cli.Number(replayed)
-	if page.GetNextPageToken() != "" {
-		count = "at least " + count
+	expired := proto.CloneOf(f)
+	expired.State = sealanev1.GenerationState_EXPIRED
+	count := quickCount(ctx, c, expired, func(g *sealanev1.DeadLetterGroup) uint64 {
+		if unreplayed {
+			return g.GetKept() - g.GetReplayed()
+		}
+		return g.GetKept()
+	})
+	if count != "" {
+		fmt.Fprintf(a.Err, "left out: %s that expired; select those with --state EXPIRED\n", count)
 	}
-	fmt.Fprintf(a.Err, "left out: %s that match but were replayed; purge such a message by its ID\n", count)
+}
+
+// quickCount adds up one page of a filter's counts, for a hint. It returns "" if the sum is 0 or the read fails.
+func quickCount(
+	ctx context.Context, c *client.Client, f *sealanev1.DeadLetterFilter, of func(*sealanev1.DeadLetterGroup) uint64,
+) string {
+	page, err := c.Query().CountDeadLetters(ctx, &sealanev1.CountDeadLettersRequest{Filter: f})
+	sum := uint64(0)
+	for _, g := range page.GetGroups() {
+		sum += of(g)
+	}
+	switch {
+	case err != nil || sum == 0:
+		return ""
+	case page.GetNextPageToken() != "":
+		return "at least " + cli.Number(sum)
+	}
+	return cli.Number(sum)
 }
 
 // noteUnrelayed says how many entries a cancellation leaves out, because they wait in an endpoint's stream and are not

@@ -3,22 +3,28 @@ package operations
 import (
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
 const recoverHelp = `Sends what a destination has missed, to its newest version. It enables the destination if it was
 disabled, resets its circuit, replays dead letters and expired messages, makes waiting retries due, and
 relays what was published while it was disabled. Messages with the same ordering key keep their order.
-It does not lift a pause by an operator. Preview with --dry-run.
+It does not lift a pause by an operator, and it keeps each message's deliver_at and expire_at. Preview
+with --dry-run.
 
 --since and --until select by the time at which a message was published or submitted. Messages that
 still wait to be sent are included whatever their age.
 
   sealane recover billing --since 2h --reason "the URL was wrong"`
+
+// IgnoreExpireAtUsage is the help of the flag --ignore-expire-at.
+const IgnoreExpireAtUsage = "lift the expire_at of the replayed messages, so that those past it are sent too"
 
 func recoverCommand(a *cli.App) *cobra.Command {
 	var p sealanev1.Recover
@@ -51,6 +57,7 @@ func recoverCommand(a *cli.App) *cobra.Command {
 	f.StringVar(&p.MessageId, "message", "",
 		"only the message with this ID, in place of --since; one that waits for a retry is sent now")
 	f.BoolVar(&p.AllowDuplicate, "allow-duplicate", false, "also send messages that the receiver may already have")
+	f.BoolVar(&p.IgnoreExpireAt, "ignore-expire-at", false, IgnoreExpireAtUsage)
 	f.BoolVar(&p.IncludeDelivered, "include-delivered", false, "also send the delivered messages again")
 	f.Uint32Var(&p.RatePerSecond, "rate", 0, "messages per second across all shards, up to 100000; 0 means 100")
 	f.BoolVar(&p.DryRun, "dry-run", false, "count, and change nothing")
@@ -77,12 +84,14 @@ func printRecovered(a *cli.App, w io.Writer, op *sealanev1.Operation) {
 	left := r.GetLeftOut()
 	groups := []group{
 		{left.GetUncertain(), "that the receiver may already have; --allow-duplicate sends them"},
+		{left.GetPastExpireAt(), "past their expire_at; --ignore-expire-at sends them"},
 		{left.GetPayloadRemoved(), "without a payload, which payload_retention removed"},
 		{left.GetErased(), "erased"},
 		{left.GetDropped(), "that the stream's retention removed before they were relayed"},
 	}
+	listed := []string{client.ReasonAllowDuplicateRequired, client.ReasonExpireAtPassed, client.ReasonPayloadRemoved}
 	for _, c := range counts(op, (*sealanev1.OperationTarget).GetRefusals) {
-		if c.GetReason() != "ALLOW_DUPLICATE_REQUIRED" && c.GetReason() != "PAYLOAD_REMOVED" {
+		if !slices.Contains(listed, c.GetReason()) {
 			groups = append(groups, group{c.GetCount(), c.GetReason()})
 		}
 	}
