@@ -77,7 +77,22 @@ func TestActionsOnADestination(t *testing.T) {
 	if got, state := n.last.Load(), n.message(expiring.MessageID).State; verifier.Verify(got.body, got.header) != nil || state.String() != "EXPIRED" {
 		t.Errorf("the retry has %v, and the expired message is %s", got.header, state)
 	}
+	u.open("dead-letters")
+	u.sees("No dead letters", "Not listed here")
+	u.checkLayout("expired-note")
+	u.click("1 expired message")
+	u.sees("By error")
+	u.click("Replay all")
+	u.sees("0 messages would be sent again", "past the expiry time")
+	u.click("Ignore the sender's expiry time")
+	u.sees("1 message would be sent again")
+	u.checkLayout("replay-late")
+	u.click("Cancel")
+
+	u.open("destinations/hook")
 	u.click("Recover")
+	u.sees("0 messages would be sent", "1 past the sender's expiry time")
+	u.click("Ignore the sender's expiry time")
 	u.sees("1 message would be sent", "1 that had expired")
 	u.checkLayout("recover")
 	u.confirm("Recover", "outage")

@@ -51,7 +51,7 @@ function RetryDialog({ name }: Props) {
 }
 
 function RecoverDialog({ name }: Props) {
-  const { order, ready, fields } = useRecover(name, "message");
+  const { order, ready, fields } = useRecover(name, "message", { byOperator: true });
   return (
     <OperationDialog title={`Recover ${name}`} label="Recover" disabled={!ready} order={order}>
       <p>Enables the destination, and sends what it has missed with its current settings.</p>

@@ -1,4 +1,5 @@
 import { useRef, useState } from "preact/hooks";
+import type { Operation } from "../api/schema";
 import { localTime, zoneName } from "../lib/format";
 import { CheckField, SelectField, TextField } from "../ui/controls";
 import { counting, DryRun, useDryRun } from "./DryRun";
@@ -44,15 +45,27 @@ export function usePeriod(initial: "24" | "all", { label = "Period", hint = "" }
   return { since: period === "all" ? undefined : start.toJSON(), fields };
 }
 
+/** An operator's choice to lift expire_at. Its field appears once a count has left something out for that reason. */
+export function useLateChoice() {
+  const [late, setLate] = useState(false);
+  const leftOut = (counted?: Operation) =>
+    counted?.targets.some(({ refusals }) => refusals.some(({ reason }) => reason === "EXPIRE_AT_PASSED"));
+  const field = (counted?: Operation) =>
+    (late || leftOut(counted)) && <CheckField label="Ignore the sender's expiry time" value={late} onValue={setLate} />;
+  // A node of an earlier release refuses the parameter, even if it is false.
+  return { parameters: late ? { ignore_expire_at: true } : {}, field };
+}
+
 /** The choices of a recover, with their fields and a count of what they would send. */
-export function useRecover(destination: string, noun: string) {
+export function useRecover(destination: string, noun: string, { byOperator = false } = {}) {
   const { since, fields: period } = usePeriod("all", {
     label: `Period of the ${noun}s that have ended`,
     hint: "Those that still wait are all sent, whatever their age.",
   });
   const [delivered, setDelivered] = useState(false);
   const [duplicates, setDuplicates] = useState(false);
-  const recover = { destination, since, include_delivered: delivered, allow_duplicate: duplicates };
+  const late = useLateChoice();
+  const recover = { destination, since, include_delivered: delivered, allow_duplicate: duplicates, ...late.parameters };
   const valid = since !== null;
   const dryRun = useDryRun(valid ? { recover: { ...recover, ...counting } } : undefined);
   const result = dryRun.operation && recoverResult(dryRun.operation);
@@ -73,6 +86,7 @@ export function useRecover(destination: string, noun: string) {
       {(duplicates || Number(result?.left_out?.uncertain) > 0) && (
         <CheckField label={`Include ${noun}s that may have arrived`} value={duplicates} onValue={setDuplicates} />
       )}
+      {byOperator && late.field(dryRun.operation)}
     </>
   );
   return { order: { recover }, ready: Boolean(result), fields };

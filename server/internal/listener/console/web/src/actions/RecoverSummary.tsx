@@ -22,6 +22,7 @@ export function RecoverSummary({ result, noun, verb }: { result: RecoverResult; 
   const total = Object.values(sent).reduce((sum, n) => sum + Number(n), 0);
   const leftOut = listed({
     "that may have arrived": result.left_out?.uncertain,
+    "past the sender's expiry time": result.left_out?.past_expire_at,
     "without a payload": result.left_out?.payload_removed,
     erased: result.left_out?.erased,
     "no longer kept": result.left_out?.dropped,

@@ -5,6 +5,7 @@ import { CheckField, SelectField, TextField } from "../ui/controls";
 import { Notice } from "../ui/states";
 import { counting, DryRun, useDryRun } from "./DryRun";
 import { OperationDialog } from "./OperationDialog";
+import { useLateChoice } from "./Recover";
 
 type Scope = { message_ids: string[] } | { filter: Partial<DeadLetterFilter> };
 type Props = { scope: Scope; onCreated?: () => void };
@@ -36,11 +37,12 @@ function describe(scope: Scope) {
 
 const versions = { latest: "The current settings", pinned: "The settings that each message had" };
 
-export function ReplayDialog({ scope, onCreated }: Props) {
+export function ReplayDialog({ scope, onCreated, expired }: Props & { expired: boolean }) {
   const [version, setVersion] = useState("latest");
   const [duplicates, setDuplicates] = useState(false);
   const [rate, setRate] = useState("100");
-  const options = { version, allow_duplicate: duplicates };
+  const late = useLateChoice();
+  const options = { version, allow_duplicate: duplicates, ...late.parameters };
   const dryRun = useDryRun({ replay: { ...scope, ...options, ...counting } });
   const validRate = /^[1-9]\d*$/.test(rate);
   return (
@@ -69,6 +71,10 @@ export function ReplayDialog({ scope, onCreated }: Props) {
         value={duplicates}
         onValue={setDuplicates}
       />
+      {late.field(dryRun.operation)}
+      {expired && "message_ids" in scope && (
+        <small>An expired message that you have selected is sent even after its sender's expiry time.</small>
+      )}
     </OperationDialog>
   );
 }

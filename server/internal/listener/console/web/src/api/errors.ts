@@ -4,6 +4,7 @@ import type { Status } from "./schema";
 /** Refusals whose own text names an API field that the console shows under another name. */
 const refusals: Record<string, string> = {
   ALLOW_DUPLICATE_REQUIRED: "the receiver may already have the message, and such messages were not included",
+  EXPIRE_AT_PASSED: "it is past the expiry time that its sender set",
   TOO_LATE: "it has ended, or the receiver may already have it",
 };
 

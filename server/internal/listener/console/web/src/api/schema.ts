@@ -345,6 +345,7 @@ export type DeadLetterExportPolicy = {
   destination: string;
   max_attempts: number;
   stream: string;
+  include_expired: boolean;
 };
 export type DeadLetterFilter = {
   destination: string;
@@ -1310,6 +1311,7 @@ export type Recover = {
   rate_per_second: number;
   dry_run: boolean;
   message_id: string;
+  ignore_expire_at: boolean;
 };
 export type RecoverLeftOut = {
   uncertain: string;
@@ -1317,6 +1319,7 @@ export type RecoverLeftOut = {
   erased: string;
   dropped: string;
   other: string;
+  past_expire_at: string;
 };
 export type RecoverResult = {
   dead_lettered: string;
@@ -1368,6 +1371,7 @@ export type Replay = {
   rate_per_second: number;
   allow_duplicate: boolean;
   dry_run: boolean;
+  ignore_expire_at: boolean;
 };
 export type Replica = {
   node_id: string;
@@ -1610,6 +1614,7 @@ export type SubmitResponse = {
   position: string;
   deduplicated: boolean;
   warnings: string[];
+  state: GenerationState;
 };
 export type SubmitResult = {
   submitted?: SubmitResponse;

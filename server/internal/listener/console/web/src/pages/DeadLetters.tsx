@@ -14,6 +14,7 @@ import { Empty } from "../ui/states";
 import { type Column, PagedTable } from "../ui/Table";
 import { LaneLink, MessageLink, Time } from "../ui/values";
 import { DeadLetterCounts } from "./DeadLetterCounts";
+import { ExpiredNote } from "./ExpiredNote";
 
 export const deadLetterReasons: TerminalReason[] = [
   "PERMANENT_FAILURE",
@@ -102,7 +103,11 @@ export function DeadLettersPage() {
           </Button>
         )}
         {may("replay") && (
-          <Button look="primary" disabled={none} onClick={() => openDialog(<ReplayDialog {...dialog} />)}>
+          <Button
+            look="primary"
+            disabled={none}
+            onClick={() => openDialog(<ReplayDialog {...dialog} expired={expired} />)}
+          >
             Replay {which}
           </Button>
         )}
@@ -121,6 +126,7 @@ export function DeadLettersPage() {
           onValue={(hide) => navigate(withParams({ hide_replayed: hide }))}
         />
       </div>
+      {!expired && <ExpiredNote filter={filter} />}
       <DeadLetterCounts filter={filter} />
       <Card>
         <PagedTable

@@ -92,7 +92,7 @@ function Actions({ message: { id, state } }: Props) {
         </Button>
       )}
       {ended && may("replay") && (
-        <Button look="primary" onClick={() => openDialog(<ReplayDialog scope={scope} />)}>
+        <Button look="primary" onClick={() => openDialog(<ReplayDialog scope={scope} expired={state === "EXPIRED"} />)}>
           Replay
         </Button>
       )}

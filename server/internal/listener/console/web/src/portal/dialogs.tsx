@@ -4,6 +4,7 @@ import { usePeriod, useRecover } from "../actions/Recover";
 import { RecoverSummary, recoverResult } from "../actions/RecoverSummary";
 import { SecretDialog } from "../actions/Secret";
 import { api, request } from "../api/client";
+import { refusalText } from "../api/errors";
 import { createOperation, follow, type Order } from "../api/operations";
 import type { Destination, Operation, RevealSecretResponse, SubmitResponse } from "../api/schema";
 import { indentJson } from "../lib/payload";
@@ -97,10 +98,17 @@ export const ResendDialog = ({ id }: { id: string }) => (
   </Confirm>
 );
 
+/** A recover completes even if it leaves out its one event. */
+function closeUnlessLate(operation: Operation) {
+  if (Number(recoverResult(operation)?.left_out?.past_expire_at)) throw new Error(refusalText("EXPIRE_AT_PASSED"));
+  closeDialog();
+}
+
 export const SendNowDialog = ({ name, id }: Props & { id: string }) => (
   <Confirm
     title="Send this event now"
     label="Send now"
+    onDone={closeUnlessLate}
     order={{ recover: { destination: name, message_id: id, allow_duplicate: true } }}
   >
     <p>
