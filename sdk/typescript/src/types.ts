@@ -866,7 +866,7 @@ export interface DeadLetterExport {
 export interface DeadLetterExportPolicy {
   /** Name of another destination in the same namespace; its newest version is used. */
   destination?: string;
-  /** Also export the messages that expire from now on. Needs apply version 12. */
+  /** Also export the messages that expire from now on. */
   include_expired?: boolean;
   /** Number of refusals by the target after which an export ends as FAILED_PERMANENT, up to 1,000,000. 0: retry until it succeeds. */
   max_attempts?: number;
@@ -878,7 +878,7 @@ export interface DeadLetterExportPolicy {
 export interface DeadLetterExportPolicyOutput {
   /** Name of another destination in the same namespace; its newest version is used. */
   destination: string;
-  /** Also export the messages that expire from now on. Needs apply version 12. */
+  /** Also export the messages that expire from now on. */
   include_expired?: boolean;
   /** Number of refusals by the target after which an export ends as FAILED_PERMANENT, up to 1,000,000. 0: retry until it succeeds. */
   max_attempts: number;

@@ -856,7 +856,7 @@ class DeadLetterExportPolicy(TypedDict):
     destination: NotRequired[str]
     """Name of another destination in the same namespace; its newest version is used."""
     include_expired: NotRequired[bool]
-    """Also export the messages that expire from now on. Needs apply version 12."""
+    """Also export the messages that expire from now on."""
     max_attempts: NotRequired[int]
     """Number of refusals by the target after which an export ends as FAILED_PERMANENT, up to 1,000,000. 0: retry until it succeeds."""
     stream: NotRequired[str]
@@ -868,7 +868,7 @@ class DeadLetterExportPolicyOutput(TypedDict):
     destination: str
     """Name of another destination in the same namespace; its newest version is used."""
     include_expired: NotRequired[bool]
-    """Also export the messages that expire from now on. Needs apply version 12."""
+    """Also export the messages that expire from now on."""
     max_attempts: int
     """Number of refusals by the target after which an export ends as FAILED_PERMANENT, up to 1,000,000. 0: retry until it succeeds."""
     stream: str
