@@ -21,6 +21,7 @@ func TestEveryFieldOfTheAPIIsCopied(t *testing.T) {
 	// These are refused, or mean something only with another field.
 	skipped := []protoreflect.FullName{
 		"sealane.v1.CircuitPolicy.disabled", "sealane.v1.DeadLetterExportPolicy.max_attempts",
+		"sealane.v1.DeadLetterExportPolicy.include_expired",
 		"sealane.v1.Subscribe.attributes", "sealane.v1.Subscribe.event_types", "sealane.v1.UncertaintyPolicy.probe",
 	}
 	fields := (&sealanev1.Destination{}).ProtoReflect().Descriptor().Fields()
