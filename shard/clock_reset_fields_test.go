@@ -48,6 +48,7 @@ var storedTimes = map[string][]string{
 		"Notification: Since", "ageListing: Since", "StreamEntryInternal: ErasedAt", "Version: CreatedAt",
 		"Namespace: CreatedAt", "Cluster: FoundedAt", "Restored: Began RestoredAt", "Operation: UpdatedAt",
 		"Node: RegisteredAt RemovedAt", "Audit: At", "Platform: CreatedAt", "Change: At", "Seed: At",
+		"MessageInternal: DeliveredAt",
 	},
 	"it is not stored": {
 		"ReportHealth: At Since", "EntryFilter: After Before", "Setback: Next", "Entry: Stamp", "RestoreCluster: Began",

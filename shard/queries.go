@@ -95,8 +95,14 @@ func ScanFailed(r Reader, f *DeadLetterFilter, s *FailedScan, fn func(*ListItem)
 	return query.ScanFailed(r, f, s, fn)
 }
 
-// ErrorOf returns the last error of a generation in one line, or "" if no attempt has failed.
+// ErrorOf returns the last error of a generation in one line, or "" if nothing has failed.
 func ErrorOf(g *Generation) string { return record.ErrorOf(g) }
+
+// LaneErrorOf returns the failure that holds a due generation of lane l back, or the zero value. newest is the newest
+// version of the lane's destination.
+func LaneErrorOf(l *LaneRecord, newest *Destination, g *Generation, now policy.Time) LaneError {
+	return record.LaneErrorOf(l, newest, g, now)
+}
 
 // ErrorGroup replaces each word of an error that looks like an ID with *, so that errors of one cause are equal.
 func ErrorGroup(text string) string { return record.ErrorGroup(text) }

@@ -34,6 +34,10 @@ type OpenCursor = record.OpenCursor
 // See [record.DeadLetter] for its fields.
 type DeadLetter = record.DeadLetter
 
+// LaneError is a failure that holds a generation back and is not among its attempts.
+// See [record.LaneError] for its fields.
+type LaneError = record.LaneError
+
 // LaneLimits limit a destination's rate, concurrency and backlog. See [record.LaneLimits] for its fields.
 type LaneLimits = record.LaneLimits
 

@@ -245,6 +245,11 @@ const (
 	ReplayKeepsTimes Rule = 12
 	// ExpiredExports lets a destination export its expired generations like its dead letters.
 	ExpiredExports Rule = 12
+	// ExpiryKeepsLaneError records in an expired generation the failure of its lane that kept it from being sent.
+	ExpiryKeepsLaneError Rule = 12
+	// DeliveryOutlivesGeneration keeps the time of a delivery in its message when retention removes the delivered
+	// generation before a resend.
+	DeliveryOutlivesGeneration Rule = 12
 )
 
 // Has reports whether a Raft group at this version follows the rule.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/command"
 	"github.com/sealane/sealane/shard/internal/message"
@@ -281,6 +282,9 @@ func (t *Tx) removeOne(m *record.Message, g *record.Generation) error {
 	m.Kept--
 	m.TrimmedUnknown += g.OpenUnknown
 	m.MayBeDelivered = m.MayBeDelivered || message.MayBeDelivered(g)
+	if g.State == record.StateDelivered && t.Follows(rules.DeliveryOutlivesGeneration) {
+		m.Internal.DeliveredAt = cmp.Or(m.Internal.DeliveredAt, g.TerminalAt)
+	}
 	if m.Kept > 0 {
 		return t.SaveMessage(m)
 	}

@@ -35,6 +35,9 @@ func (t *Tx) DisarmDeadline(id record.MessageID, g *record.Generation) error {
 // saves the generation.
 func (t *Tx) DeadlinePassed(ref record.Ref, g *record.Generation) error {
 	if g.OpenUnknown == 0 && g.OpenInFlight == 0 {
+		if err := t.keepLaneError(g); err != nil {
+			return err
+		}
 		return t.Terminate(ref.ID, g, record.StateExpired, ExpiryReason(g))
 	}
 	retrying := g.Work != record.WorkNone
@@ -53,6 +56,27 @@ func (t *Tx) DeadlinePassed(ref record.Ref, g *record.Generation) error {
 	}
 	if retrying {
 		return t.tallyHeld(ref.ID, g)
+	}
+	return nil
+}
+
+// keepLaneError copies into an expiring generation the failure that has held it back, because the lane forgets that
+// failure at its next delivery.
+func (t *Tx) keepLaneError(g *record.Generation) error {
+	if !t.Follows(rules.ExpiryKeepsLaneError) {
+		return nil
+	}
+	l, err := t.Lane(g.Lane)
+	if err != nil {
+		return err
+	}
+	newest, err := t.Newest(l.Namespace, l.Destination)
+	if err != nil || newest == nil {
+		return err
+	}
+	if e := record.LaneErrorOf(l, newest, g, t.Now); e.Class != "" {
+		g.Internal.LaneError = e
+		g.LastErrorClass = e.Class
 	}
 	return nil
 }

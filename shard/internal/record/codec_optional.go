@@ -143,6 +143,9 @@ const (
 	tagRedefined        fieldTag = 139 // Cursor
 	tagThrottled        fieldTag = 140 // Generation
 	tagExportExpired    fieldTag = 141 // Destination
+	tagLaneErrorClass   fieldTag = 150 // Generation
+	tagLaneErrorDetail  fieldTag = 151 // Generation
+	tagDeliveredAt      fieldTag = 152 // Message
 )
 
 // Optional adds a field at the current position, unless its value is empty.

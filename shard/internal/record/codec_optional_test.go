@@ -192,7 +192,15 @@ func version12Codecs() (codecs []recordCodec) {
 	for _, c := range version10Codecs() {
 		if v, ok := c.full.(*Generation); ok {
 			v.Internal.Throttled = 500
+			v.Internal.LaneError = LaneError{Class: "TLS", Detail: "expired"}
 			c.name = "version 12 generation"
+			codecs = append(codecs, c)
+		}
+	}
+	for _, c := range version9Codecs() {
+		if v, ok := c.full.(*Message); ok {
+			v.Internal.DeliveredAt = 510
+			c.name = "version 12 message"
 			codecs = append(codecs, c)
 		}
 	}

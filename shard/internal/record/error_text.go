@@ -9,8 +9,11 @@ import (
 // Operations select dead letters by the functions of this file, so their results are part of what apply computes. They
 // use no part of Unicode's tables that can change between releases of Go.
 
-// ErrorOf returns the last error of a generation in one line of up to MaxErrorBytes, or "" if no attempt has failed.
+// ErrorOf returns the last error of a generation in one line of up to MaxErrorBytes, or "" if nothing has failed.
 func ErrorOf(g *Generation) string {
+	if e := g.Internal.LaneError; e.Class != "" {
+		return cutError(oneLine(e.String()))
+	}
 	a := g.Newest
 	if a == nil || !a.Settled {
 		return g.LastErrorClass
@@ -25,13 +28,19 @@ func ErrorOf(g *Generation) string {
 	case a.Lease != nil && e.Body != "":
 		text = headline(e.Body)
 	}
-	text = strings.Join(strings.FieldsFunc(text, isSpace), " ")
+	text = oneLine(text)
 	switch {
 	case text == "":
 		return a.Cause()
 	case a.Lease == nil:
 		text = a.Cause() + ": " + text
 	}
+	return cutError(text)
+}
+
+func oneLine(text string) string { return strings.Join(strings.FieldsFunc(text, isSpace), " ") }
+
+func cutError(text string) string {
 	// A space at the end would be lost when a user copies the error into a filter.
 	return strings.TrimSuffix(cutText(text, MaxErrorBytes), " ")
 }

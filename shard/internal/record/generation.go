@@ -101,6 +101,8 @@ type GenerationInternal struct {
 	Lifetime time.Duration
 
 	Throttled uint32 // from apply version 12: the throttled attempts that are no longer stored
+
+	LaneError LaneError // from apply version 12: what held the generation back when it expired
 }
 
 // The values of Generation.Origin, and the Generation.NextReason of a first attempt.
@@ -181,6 +183,8 @@ func EncodeGeneration(space []byte, g *Generation) []byte {
 	e.optionalUint(tagRequestedAt, uint64(g.Internal.RequestedAt))
 	e.optionalUint(tagLifetime, uint64(g.Internal.Lifetime))
 	e.optionalUint(tagThrottled, uint64(g.Internal.Throttled))
+	e.Optional(tagLaneErrorClass, []byte(g.Internal.LaneError.Class))
+	e.Optional(tagLaneErrorDetail, []byte(g.Internal.LaneError.Detail))
 	e.Bool(g.Newest != nil)
 	if g.Newest != nil {
 		e.attempt(g.Newest)
@@ -247,6 +251,8 @@ func DecodeGenerationInto(g *Generation, b []byte, newAttempt func() *Attempt) e
 	g.Internal.RequestedAt = policy.Time(d.optionalUint(tagRequestedAt, uint64(policy.MaxTime)))
 	g.Internal.Lifetime = time.Duration(d.optionalUint(tagLifetime, uint64(policy.MaxTime)))
 	g.Internal.Throttled = uint32(d.optionalUint(tagThrottled, maxUint32))
+	g.Internal.LaneError.Class = string(d.Optional(tagLaneErrorClass))
+	g.Internal.LaneError.Detail = string(d.Optional(tagLaneErrorDetail))
 	if d.Bool() {
 		g.Newest = d.attempt(newAttempt())
 	}

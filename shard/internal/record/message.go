@@ -54,6 +54,9 @@ type MessageInternal struct {
 	KeyIndexed bool     // the message is in the index by idempotency key
 	SharedIn   uint32   // the ID of the partition whose entry or MovedPayload has the payload, or 0
 	KeyHash    [16]byte // the OrderHash of the ordering key, kept when an erasure removes the key itself
+
+	// DeliveredAt is when a generation was delivered that retention has removed since. From apply version 12.
+	DeliveredAt policy.Time
 }
 
 // Attribute is one name and value that the client gave with a message. The order of attributes is kept.
@@ -104,6 +107,7 @@ func EncodeMessage(space []byte, m *Message) []byte {
 	e.U32(m.Kept)
 	e.U32(m.TrimmedUnknown)
 	e.Bool(m.MayBeDelivered)
+	e.optionalUint(tagDeliveredAt, uint64(m.Internal.DeliveredAt))
 	e.Bytes(m.Small)
 	e.optionalUint(tagSharedIn, uint64(m.Internal.SharedIn))
 	e.optionalUint(tagPayloadRemoved, uint64(m.PayloadRemovedAt))
@@ -146,6 +150,7 @@ func DecodeMessage(b []byte) (*Message, error) {
 	m.Kept = d.U32()
 	m.TrimmedUnknown = d.U32()
 	m.MayBeDelivered = d.Bool()
+	m.Internal.DeliveredAt = policy.Time(d.optionalUint(tagDeliveredAt, uint64(policy.MaxTime)))
 	if n := d.Uint(); n > 0 {
 		m.Small = d.take(n)
 	}
