@@ -97,7 +97,7 @@ export class Api {
 
   /** Shows a webhook's signing secret again, if the platform allows that. Each call is audited. Role admin. */
   revealSecret(name: string, fields: types.RevealSecretBody = {}, options?: CallOptions): Promise<types.RevealSecretResponse> {
-    return this.transport.call({ method: "POST", path: "/v1/destinations/{name}:revealSecret", variables: [name], fields, shape: ["secret", "version"], idempotent: true }, options);
+    return this.transport.call({ method: "POST", path: "/v1/destinations/{name}:revealSecret", variables: [name], fields, shape: ["secret", "secrets", "version"], idempotent: true }, options);
   }
 
   /** Replaces a webhook's signing secret. Requests carry both signatures during the grace time. Role admin. */

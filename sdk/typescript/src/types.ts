@@ -782,7 +782,7 @@ export interface DeadLetter {
   destination_version: number;
   /** When its content was erased with that of its entry. Absent: it was not. */
   erased_at?: string;
-  /** The last error in one line of up to 160 bytes: that of the nack, or the error class with the beginning of the response. Empty if there was no attempt. The receiver wrote it: show it as text only. */
+  /** The last error in one line of up to 160 bytes: that of the nack, or the error class with the beginning of the response, or the LaneError with which it expired. Empty if nothing has failed. The receiver wrote it: show it as text only. */
   error: string;
   /** See Message.event_id. */
   event_id: string;
@@ -802,7 +802,7 @@ export interface DeadLetter {
   held: boolean;
   /** See Message.idempotency_key. */
   idempotency_key: string;
-  /** Error class of the last attempt that was not published; empty if there was none. */
+  /** Error class of the last attempt that was not published, or of the LaneError with which it expired; otherwise empty. */
   last_error_class: string;
   /** Message id. */
   message_id: string;
@@ -1347,7 +1347,7 @@ export interface EventFate {
   message?: MessageSummary;
   /** The subscription; empty for a message that was submitted. */
   subscription: string;
-  /** With WAITING and DISABLED: what it waits for. */
+  /** With WAITING and DISABLED: what it waits for. With DELIVERED: what a resend waits for. */
   waiting?: Waiting;
 }
 
@@ -1442,7 +1442,7 @@ export interface FailedCount {
   replayed: string;
 }
 
-/** The fates. - FATE_UNSPECIFIED: Not stated. - DELIVERED: The receiver has accepted it, or a consumer has acked it. - WAITING: It has not ended yet, or has not left the stream yet. - FAILED: It is a dead letter, or its group has discarded it. - EXPIRED: Its time ran out. - CANCELLED: Its message was cancelled. - ERASED: Its content was erased before it was delivered. - FILTERED_OUT: The filter did not select it. - SWITCHED_OFF: The endpoint was switched off. - DISABLED: It waits because the system has disabled the destination. - CREATED_LATER: The subscription begins after it. - SKIPPED: An operation has skipped it: a seek, a cancellation, or a resume with skip_missed. - NOT_KNOWN: There is no message, and what is still stored does not tell why. */
+/** The fates. - FATE_UNSPECIFIED: Not stated. - DELIVERED: The receiver has accepted it, or a consumer has acked it, whatever has become of a resend. - WAITING: It has not ended yet, or has not left the stream yet. - FAILED: It is a dead letter, or its group has discarded it. - EXPIRED: Its time ran out. - CANCELLED: Its message was cancelled. - ERASED: Its content was erased before it was delivered. - FILTERED_OUT: The filter did not select it. - SWITCHED_OFF: The endpoint was switched off. - DISABLED: It waits because the system has disabled the destination. - CREATED_LATER: The subscription begins after it. - SKIPPED: An operation has skipped it: a seek, a cancellation, or a resume with skip_missed. - NOT_KNOWN: There is no message, and what is still stored does not tell why. */
 export type Fate = "FATE_UNSPECIFIED" | "DELIVERED" | "WAITING" | "FAILED" | "EXPIRED" | "CANCELLED" | "ERASED" | "FILTERED_OUT" | "SWITCHED_OFF" | "DISABLED" | "CREATED_LATER" | "SKIPPED" | "NOT_KNOWN";
 
 /** One field that was refused. */
@@ -1532,7 +1532,9 @@ export interface Generation {
   first_error_class: string;
   /** The operator who gave up on it; empty otherwise. */
   given_up_by: string;
-  /** Error class of the last attempt that was not published; empty if there was none. */
+  /** With EXPIRED: what kept it from being sent when its time ran out, if anything did. */
+  lane_error?: LaneError;
+  /** Error class of the last attempt that was not published, or of the LaneError with which it expired; otherwise empty. */
   last_error_class: string;
   /** When the next attempt is due; absent if none is planned. */
   next_attempt_at?: string;
@@ -2233,6 +2235,14 @@ export interface LaneDisabled {
   paused_by_operator: boolean;
 }
 
+/** A failure that holds a message back and is not among its attempts: no connection could be made, or the attempts of other messages have opened the circuit breaker. */
+export interface LaneError {
+  /** Why no connection could be made to the destination's current target, up to 256 bytes; otherwise empty. */
+  detail: string;
+  /** As in Evidence, for example `DIAL_REFUSED`, `TLS` or `HTTP_503`. */
+  error_class: string;
+}
+
 /** Terminal generations of a lane that are still kept, by state. */
 export interface LaneKept {
   /** CANCELLED. */
@@ -2687,6 +2697,8 @@ export interface Message {
   destination: string;
   /** The destination version that the current generation is pinned to, from 1. */
   destination_version: number;
+  /** When an earlier generation was first delivered. If this is set, the receiver has the message, and `state` is that of a resend. */
+  earlier_delivery_at?: string;
   /** The ID of that entry. */
   entry_id: string;
   /** When its content was erased with that of its entry. Absent: it was not. */
@@ -2759,6 +2771,8 @@ export interface MessageSummary {
   destination: string;
   /** Pinned destination version of the current generation. */
   destination_version: number;
+  /** See Message.earlier_delivery_at. */
+  earlier_delivery_at?: string;
   /** When the current generation ended; absent while it has not. */
   ended_at?: string;
   /** See Message.event_id. */
@@ -2771,7 +2785,9 @@ export interface MessageSummary {
   id: string;
   /** See Message.idempotency_key. */
   idempotency_key: string;
-  /** Error class of the last attempt that was not published; empty if there was none. */
+  /** What keeps it from being sent although it is due, or did so when it expired. */
+  lane_error?: LaneError;
+  /** Error class of the last attempt that was not published, or of the LaneError with which it expired; otherwise empty. */
   last_error_class: string;
   /** The protocol's status of its last attempt; 0 if there was none. */
   last_status: number;
@@ -4109,8 +4125,20 @@ export interface RevealSecretBody {
 export interface RevealSecretResponse {
   /** The newest one. A secret that a rotation has replaced is never shown. */
   secret: string;
+  /** The secret of each selected kind of signature, beginning with `secret`. One from env or file is left out. */
+  secrets: RevealedSecret[];
   /** The destination's version that has it. */
   version: number;
+}
+
+/** The secret of one kind of signature. */
+export interface RevealedSecret {
+  /** The header that carries the signature. */
+  header: string;
+  /** `standard_webhooks` or `hmac`. */
+  scheme: string;
+  /** The newest secret. */
+  secret: string;
 }
 
 /** The key to revoke. */
@@ -5114,6 +5142,8 @@ export interface Waiting {
   cause: WaitCause;
   /** The same as a sentence, with what an operator can do. */
   explanation: string;
+  /** With CIRCUIT, BLOCKED, DISABLED and ORDERING_KEY: the failure behind the wait, unless the message's attempts show it. */
+  lane_error?: LaneError;
   /** When the wait ends by itself; absent if that is not known, or if it does not. */
   until?: string;
 }

@@ -2037,7 +2037,9 @@ type RevealSecretResponse struct {
 	// The newest one. A secret that a rotation has replaced is never shown.
 	Secret string `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
 	// The destination's version that has it.
-	Version       uint32 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	Version uint32 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	// The secret of each selected kind of signature, beginning with `secret`. One from env or file is left out.
+	Secrets       []*RevealedSecret `protobuf:"bytes,3,rep,name=secrets,proto3" json:"secrets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2084,6 +2086,77 @@ func (x *RevealSecretResponse) GetVersion() uint32 {
 		return x.Version
 	}
 	return 0
+}
+
+func (x *RevealSecretResponse) GetSecrets() []*RevealedSecret {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
+}
+
+// The secret of one kind of signature.
+type RevealedSecret struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// `standard_webhooks` or `hmac`.
+	Scheme string `protobuf:"bytes,1,opt,name=scheme,proto3" json:"scheme,omitempty"`
+	// The header that carries the signature.
+	Header string `protobuf:"bytes,2,opt,name=header,proto3" json:"header,omitempty"`
+	// The newest secret.
+	Secret        string `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevealedSecret) Reset() {
+	*x = RevealedSecret{}
+	mi := &file_sealane_v1_access_calls_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevealedSecret) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevealedSecret) ProtoMessage() {}
+
+func (x *RevealedSecret) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_access_calls_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevealedSecret.ProtoReflect.Descriptor instead.
+func (*RevealedSecret) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_access_calls_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *RevealedSecret) GetScheme() string {
+	if x != nil {
+		return x.Scheme
+	}
+	return ""
+}
+
+func (x *RevealedSecret) GetHeader() string {
+	if x != nil {
+		return x.Header
+	}
+	return ""
+}
+
+func (x *RevealedSecret) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
 }
 
 var File_sealane_v1_access_calls_proto protoreflect.FileDescriptor
@@ -2267,10 +2340,15 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\bwarnings\x18\x06 \x03(\tR\bwarnings\"A\n" +
 	"\x13RevealSecretRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06scheme\x18\x02 \x01(\tR\x06scheme\"H\n" +
+	"\x06scheme\x18\x02 \x01(\tR\x06scheme\"~\n" +
 	"\x14RevealSecretResponse\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\tR\x06secret\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\rR\aversionB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\aversion\x18\x02 \x01(\rR\aversion\x124\n" +
+	"\asecrets\x18\x03 \x03(\v2\x1a.sealane.v1.RevealedSecretR\asecrets\"X\n" +
+	"\x0eRevealedSecret\x12\x16\n" +
+	"\x06scheme\x18\x01 \x01(\tR\x06scheme\x12\x16\n" +
+	"\x06header\x18\x02 \x01(\tR\x06header\x12\x16\n" +
+	"\x06secret\x18\x03 \x01(\tR\x06secretB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_access_calls_proto_rawDescOnce sync.Once
@@ -2284,7 +2362,7 @@ func file_sealane_v1_access_calls_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_access_calls_proto_rawDescData
 }
 
-var file_sealane_v1_access_calls_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_sealane_v1_access_calls_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_sealane_v1_access_calls_proto_goTypes = []any{
 	(*AuditRecord)(nil),             // 0: sealane.v1.AuditRecord
 	(*Namespace)(nil),               // 1: sealane.v1.Namespace
@@ -2314,51 +2392,53 @@ var file_sealane_v1_access_calls_proto_goTypes = []any{
 	(*RotateSecretResponse)(nil),    // 25: sealane.v1.RotateSecretResponse
 	(*RevealSecretRequest)(nil),     // 26: sealane.v1.RevealSecretRequest
 	(*RevealSecretResponse)(nil),    // 27: sealane.v1.RevealSecretResponse
-	nil,                             // 28: sealane.v1.Namespace.LabelsEntry
-	nil,                             // 29: sealane.v1.CreateNamespaceRequest.LabelsEntry
-	nil,                             // 30: sealane.v1.NamespaceChange.LabelsEntry
-	(*timestamppb.Timestamp)(nil),   // 31: google.protobuf.Timestamp
-	(*EventType)(nil),               // 32: sealane.v1.EventType
-	(*fieldmaskpb.FieldMask)(nil),   // 33: google.protobuf.FieldMask
-	(*Operation)(nil),               // 34: sealane.v1.Operation
-	(*durationpb.Duration)(nil),     // 35: google.protobuf.Duration
+	(*RevealedSecret)(nil),          // 28: sealane.v1.RevealedSecret
+	nil,                             // 29: sealane.v1.Namespace.LabelsEntry
+	nil,                             // 30: sealane.v1.CreateNamespaceRequest.LabelsEntry
+	nil,                             // 31: sealane.v1.NamespaceChange.LabelsEntry
+	(*timestamppb.Timestamp)(nil),   // 32: google.protobuf.Timestamp
+	(*EventType)(nil),               // 33: sealane.v1.EventType
+	(*fieldmaskpb.FieldMask)(nil),   // 34: google.protobuf.FieldMask
+	(*Operation)(nil),               // 35: sealane.v1.Operation
+	(*durationpb.Duration)(nil),     // 36: google.protobuf.Duration
 }
 var file_sealane_v1_access_calls_proto_depIdxs = []int32{
-	31, // 0: sealane.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
+	32, // 0: sealane.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
 	0,  // 1: sealane.v1.Namespace.created:type_name -> sealane.v1.AuditRecord
 	0,  // 2: sealane.v1.Namespace.revoked:type_name -> sealane.v1.AuditRecord
 	0,  // 3: sealane.v1.Namespace.reopened:type_name -> sealane.v1.AuditRecord
-	28, // 4: sealane.v1.Namespace.labels:type_name -> sealane.v1.Namespace.LabelsEntry
+	29, // 4: sealane.v1.Namespace.labels:type_name -> sealane.v1.Namespace.LabelsEntry
 	2,  // 5: sealane.v1.Namespace.quota:type_name -> sealane.v1.Quota
 	3,  // 6: sealane.v1.Namespace.use:type_name -> sealane.v1.NamespaceUse
 	0,  // 7: sealane.v1.Namespace.updated:type_name -> sealane.v1.AuditRecord
-	31, // 8: sealane.v1.ApiKey.expires_at:type_name -> google.protobuf.Timestamp
+	32, // 8: sealane.v1.ApiKey.expires_at:type_name -> google.protobuf.Timestamp
 	0,  // 9: sealane.v1.ApiKey.created:type_name -> sealane.v1.AuditRecord
 	0,  // 10: sealane.v1.ApiKey.revoked:type_name -> sealane.v1.AuditRecord
-	29, // 11: sealane.v1.CreateNamespaceRequest.labels:type_name -> sealane.v1.CreateNamespaceRequest.LabelsEntry
+	30, // 11: sealane.v1.CreateNamespaceRequest.labels:type_name -> sealane.v1.CreateNamespaceRequest.LabelsEntry
 	2,  // 12: sealane.v1.CreateNamespaceRequest.quota:type_name -> sealane.v1.Quota
-	32, // 13: sealane.v1.CreateNamespaceRequest.event_types:type_name -> sealane.v1.EventType
+	33, // 13: sealane.v1.CreateNamespaceRequest.event_types:type_name -> sealane.v1.EventType
 	1,  // 14: sealane.v1.CreateNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
 	1,  // 15: sealane.v1.ListNamespacesResponse.namespaces:type_name -> sealane.v1.Namespace
 	1,  // 16: sealane.v1.GetNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
 	12, // 17: sealane.v1.UpdateNamespaceRequest.change:type_name -> sealane.v1.NamespaceChange
-	33, // 18: sealane.v1.UpdateNamespaceRequest.update_mask:type_name -> google.protobuf.FieldMask
-	30, // 19: sealane.v1.NamespaceChange.labels:type_name -> sealane.v1.NamespaceChange.LabelsEntry
+	34, // 18: sealane.v1.UpdateNamespaceRequest.update_mask:type_name -> google.protobuf.FieldMask
+	31, // 19: sealane.v1.NamespaceChange.labels:type_name -> sealane.v1.NamespaceChange.LabelsEntry
 	2,  // 20: sealane.v1.NamespaceChange.quota:type_name -> sealane.v1.Quota
 	1,  // 21: sealane.v1.UpdateNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
-	34, // 22: sealane.v1.DeleteNamespaceResponse.operation:type_name -> sealane.v1.Operation
+	35, // 22: sealane.v1.DeleteNamespaceResponse.operation:type_name -> sealane.v1.Operation
 	1,  // 23: sealane.v1.RevokeNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
-	31, // 24: sealane.v1.CreateApiKeyRequest.expires_at:type_name -> google.protobuf.Timestamp
+	32, // 24: sealane.v1.CreateApiKeyRequest.expires_at:type_name -> google.protobuf.Timestamp
 	4,  // 25: sealane.v1.CreateApiKeyResponse.api_key:type_name -> sealane.v1.ApiKey
 	4,  // 26: sealane.v1.ListApiKeysResponse.api_keys:type_name -> sealane.v1.ApiKey
 	4,  // 27: sealane.v1.RevokeApiKeyResponse.api_key:type_name -> sealane.v1.ApiKey
-	35, // 28: sealane.v1.RotateSecretRequest.grace:type_name -> google.protobuf.Duration
-	31, // 29: sealane.v1.RotateSecretResponse.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
-	30, // [30:30] is the sub-list for method output_type
-	30, // [30:30] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	36, // 28: sealane.v1.RotateSecretRequest.grace:type_name -> google.protobuf.Duration
+	32, // 29: sealane.v1.RotateSecretResponse.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
+	28, // 30: sealane.v1.RevealSecretResponse.secrets:type_name -> sealane.v1.RevealedSecret
+	31, // [31:31] is the sub-list for method output_type
+	31, // [31:31] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_access_calls_proto_init() }
@@ -2376,7 +2456,7 @@ func file_sealane_v1_access_calls_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_access_calls_proto_rawDesc), len(file_sealane_v1_access_calls_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   31,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -47,7 +47,7 @@ type DeadLetter struct {
 	Reason TerminalReason_Value `protobuf:"varint,9,opt,name=reason,proto3,enum=sealane.v1.TerminalReason_Value" json:"reason,omitempty"`
 	// Error class of the first attempt that was not published; empty if there was none.
 	FirstErrorClass string `protobuf:"bytes,10,opt,name=first_error_class,json=firstErrorClass,proto3" json:"first_error_class,omitempty"`
-	// Error class of the last attempt that was not published; empty if there was none.
+	// Error class of the last attempt that was not published, or of the LaneError with which it expired; otherwise empty.
 	LastErrorClass string `protobuf:"bytes,11,opt,name=last_error_class,json=lastErrorClass,proto3" json:"last_error_class,omitempty"`
 	// When it failed (not when the message was made, and not when this record was read).
 	FailedAt *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=failed_at,json=failedAt,proto3" json:"failed_at,omitempty"`
@@ -94,7 +94,8 @@ type DeadLetter struct {
 	// When its content was erased with that of its entry. Absent: it was not.
 	ErasedAt *timestamppb.Timestamp `protobuf:"bytes,33,opt,name=erased_at,json=erasedAt,proto3" json:"erased_at,omitempty"`
 	// The last error in one line of up to 160 bytes: that of the nack, or the error class with the beginning of the
-	// response. Empty if there was no attempt. The receiver wrote it: show it as text only.
+	// response, or the LaneError with which it expired. Empty if nothing has failed. The receiver wrote it: show it as
+	// text only.
 	Error         string `protobuf:"bytes,34,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

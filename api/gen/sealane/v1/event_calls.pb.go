@@ -28,7 +28,7 @@ type Fate_Value int32
 const (
 	// Not stated.
 	Fate_FATE_UNSPECIFIED Fate_Value = 0
-	// The receiver has accepted it, or a consumer has acked it.
+	// The receiver has accepted it, or a consumer has acked it, whatever has become of a resend.
 	Fate_DELIVERED Fate_Value = 1
 	// It has not ended yet, or has not left the stream yet.
 	Fate_WAITING Fate_Value = 2
@@ -366,7 +366,7 @@ type EventFate struct {
 	Explanation string `protobuf:"bytes,4,opt,name=explanation,proto3" json:"explanation,omitempty"`
 	// The message that was made of it; absent if there is none.
 	Message *MessageSummary `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
-	// With WAITING and DISABLED: what it waits for.
+	// With WAITING and DISABLED: what it waits for. With DELIVERED: what a resend waits for.
 	Waiting       *Waiting `protobuf:"bytes,6,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -113,7 +113,7 @@ func (x WaitCause_Value) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WaitCause_Value.Descriptor instead.
 func (WaitCause_Value) EnumDescriptor() ([]byte, []int) {
-	return file_sealane_v1_message_proto_rawDescGZIP(), []int{12, 0}
+	return file_sealane_v1_message_proto_rawDescGZIP(), []int{13, 0}
 }
 
 // Everything Sealane knows about one message: what was submitted, and each generation of its delivery. A submit creates
@@ -194,9 +194,12 @@ type Message struct {
 	// The event_id of the entry that it was made of. A message that was submitted directly has its own id here.
 	EventId string `protobuf:"bytes,35,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
 	// What it waits for. Only GetMessage and TraceEvent set it, and only while the message is pending.
-	Waiting       *Waiting `protobuf:"bytes,36,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Waiting *Waiting `protobuf:"bytes,36,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// When an earlier generation was first delivered. If this is set, the receiver has the message, and `state` is that
+	// of a resend.
+	EarlierDeliveryAt *timestamppb.Timestamp `protobuf:"bytes,37,opt,name=earlier_delivery_at,json=earlierDeliveryAt,proto3" json:"earlier_delivery_at,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Message) Reset() {
@@ -481,6 +484,13 @@ func (x *Message) GetWaiting() *Waiting {
 	return nil
 }
 
+func (x *Message) GetEarlierDeliveryAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EarlierDeliveryAt
+	}
+	return nil
+}
+
 // One line of a listing of messages.
 type MessageSummary struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -514,7 +524,7 @@ type MessageSummary struct {
 	PayloadSize uint32 `protobuf:"varint,14,opt,name=payload_size,json=payloadSize,proto3" json:"payload_size,omitempty"`
 	// As submitted; empty if none was given.
 	OrderingKey string `protobuf:"bytes,15,opt,name=ordering_key,json=orderingKey,proto3" json:"ordering_key,omitempty"`
-	// Error class of the last attempt that was not published; empty if there was none.
+	// Error class of the last attempt that was not published, or of the LaneError with which it expired; otherwise empty.
 	LastErrorClass string `protobuf:"bytes,16,opt,name=last_error_class,json=lastErrorClass,proto3" json:"last_error_class,omitempty"`
 	// See Message.idempotency_key.
 	IdempotencyKey string `protobuf:"bytes,17,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
@@ -527,7 +537,11 @@ type MessageSummary struct {
 	// The protocol's status of its last attempt; 0 if there was none.
 	LastStatus uint32 `protobuf:"varint,21,opt,name=last_status,json=lastStatus,proto3" json:"last_status,omitempty"`
 	// It is a test event, which has the attribute `test-event: true`.
-	Test          bool `protobuf:"varint,22,opt,name=test,proto3" json:"test,omitempty"`
+	Test bool `protobuf:"varint,22,opt,name=test,proto3" json:"test,omitempty"`
+	// See Message.earlier_delivery_at.
+	EarlierDeliveryAt *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=earlier_delivery_at,json=earlierDeliveryAt,proto3" json:"earlier_delivery_at,omitempty"`
+	// What keeps it from being sent although it is due, or did so when it expired.
+	LaneError     *LaneError `protobuf:"bytes,24,opt,name=lane_error,json=laneError,proto3" json:"lane_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -716,6 +730,20 @@ func (x *MessageSummary) GetTest() bool {
 	return false
 }
 
+func (x *MessageSummary) GetEarlierDeliveryAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EarlierDeliveryAt
+	}
+	return nil
+}
+
+func (x *MessageSummary) GetLaneError() *LaneError {
+	if x != nil {
+		return x.LaneError
+	}
+	return nil
+}
+
 // One delivery of a message.
 type Generation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -774,7 +802,7 @@ type Generation struct {
 	EndedPosition string `protobuf:"bytes,26,opt,name=ended_position,json=endedPosition,proto3" json:"ended_position,omitempty"`
 	// Error class of the first attempt that was not published; empty if there was none.
 	FirstErrorClass string `protobuf:"bytes,27,opt,name=first_error_class,json=firstErrorClass,proto3" json:"first_error_class,omitempty"`
-	// Error class of the last attempt that was not published; empty if there was none.
+	// Error class of the last attempt that was not published, or of the LaneError with which it expired; otherwise empty.
 	LastErrorClass string `protobuf:"bytes,28,opt,name=last_error_class,json=lastErrorClass,proto3" json:"last_error_class,omitempty"`
 	// The operator who gave up on it; empty otherwise.
 	GivenUpBy string `protobuf:"bytes,29,opt,name=given_up_by,json=givenUpBy,proto3" json:"given_up_by,omitempty"`
@@ -783,7 +811,9 @@ type Generation struct {
 	// The version that it was accepted under, if it has since followed its destination to a newer one; otherwise 0.
 	RepinnedFromVersion uint32 `protobuf:"varint,40,opt,name=repinned_from_version,json=repinnedFromVersion,proto3" json:"repinned_from_version,omitempty"`
 	// When it last did so.
-	RepinnedAt    *timestamppb.Timestamp `protobuf:"bytes,41,opt,name=repinned_at,json=repinnedAt,proto3" json:"repinned_at,omitempty"`
+	RepinnedAt *timestamppb.Timestamp `protobuf:"bytes,41,opt,name=repinned_at,json=repinnedAt,proto3" json:"repinned_at,omitempty"`
+	// With EXPIRED: what kept it from being sent when its time ran out, if anything did.
+	LaneError     *LaneError `protobuf:"bytes,42,opt,name=lane_error,json=laneError,proto3" json:"lane_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1042,6 +1072,69 @@ func (x *Generation) GetRepinnedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Generation) GetLaneError() *LaneError {
+	if x != nil {
+		return x.LaneError
+	}
+	return nil
+}
+
+// A failure that holds a message back and is not among its attempts: no connection could be made, or the attempts of
+// other messages have opened the circuit breaker.
+type LaneError struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in Evidence, for example `DIAL_REFUSED`, `TLS` or `HTTP_503`.
+	ErrorClass string `protobuf:"bytes,1,opt,name=error_class,json=errorClass,proto3" json:"error_class,omitempty"`
+	// Why no connection could be made to the destination's current target, up to 256 bytes; otherwise empty.
+	Detail        string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LaneError) Reset() {
+	*x = LaneError{}
+	mi := &file_sealane_v1_message_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LaneError) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LaneError) ProtoMessage() {}
+
+func (x *LaneError) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_message_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LaneError.ProtoReflect.Descriptor instead.
+func (*LaneError) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_message_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *LaneError) GetErrorClass() string {
+	if x != nil {
+		return x.ErrorClass
+	}
+	return ""
+}
+
+func (x *LaneError) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
 // One delivery attempt. It is recorded (admitted) before its request is sent, and accounts for at most one request.
 type Attempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1089,7 +1182,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_sealane_v1_message_proto_msgTypes[3]
+	mi := &file_sealane_v1_message_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1101,7 +1194,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_message_proto_msgTypes[3]
+	mi := &file_sealane_v1_message_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1114,7 +1207,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_message_proto_rawDescGZIP(), []int{3}
+	return file_sealane_v1_message_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Attempt) GetNumber() uint32 {
@@ -1258,7 +1351,7 @@ type OwnerEpoch struct {
 
 func (x *OwnerEpoch) Reset() {
 	*x = OwnerEpoch{}
-	mi := &file_sealane_v1_message_proto_msgTypes[4]
+	mi := &file_sealane_v1_message_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1270,7 +1363,7 @@ func (x *OwnerEpoch) String() string {
 func (*OwnerEpoch) ProtoMessage() {}
 
 func (x *OwnerEpoch) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_message_proto_msgTypes[4]
+	mi := &file_sealane_v1_message_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1283,7 +1376,7 @@ func (x *OwnerEpoch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnerEpoch.ProtoReflect.Descriptor instead.
 func (*OwnerEpoch) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_message_proto_rawDescGZIP(), []int{4}
+	return file_sealane_v1_message_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *OwnerEpoch) GetNode() string {
@@ -1328,7 +1421,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_sealane_v1_message_proto_msgTypes[5]
+	mi := &file_sealane_v1_message_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1340,7 +1433,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_message_proto_msgTypes[5]
+	mi := &file_sealane_v1_message_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1353,7 +1446,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_message_proto_rawDescGZIP(), []int{5}
+	return file_sealane_v1_message_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Outcome) GetSideEffect() SideEffect_Value {
@@ -1431,7 +1524,7 @@ type Evidence struct {
 
 func (x *Evidence) Reset() {
 	*x = Evidence{}
-	mi := &file_sealane_v1_message_proto_msgTypes[6]
+	mi := &file_sealane_v1_message_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1443,7 +1536,7 @@ func (x *Evidence) String() string {
 func (*Evidence) ProtoMessage() {}
 
 func (x *Evidence) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_message_proto_msgTypes[6]
+	mi := &file_sealane_v1_message_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1456,7 +1549,7 @@ func (x *Evidence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Evidence.ProtoReflect.Descriptor instead.
 func (*Evidence) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_message_proto_rawDescGZIP(), []int{6}
+	return file_sealane_v1_message_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Evidence) GetRule() string {
@@ -1563,7 +1656,7 @@ type Resolution struct {
 
 func (x *Resolution) Reset() {
 	*x = Resolution{}
-	mi := &file_sealane_v1_message_proto_msgTypes[7]
+	mi := &file_sealane_v1_message_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1575,7 +1668,7 @@ func (x *Resolution) String() string {
 func (*Resolution) ProtoMessage() {}
 
 func (x *Resolution) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_message_proto_msgTypes[7]
+	mi := &file_sealane_v1_message_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1588,7 +1681,7 @@ func (x *Resolution) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resolution.ProtoReflect.Descriptor instead.
 func (*Resolution) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_message_proto_rawDescGZIP(), []int{7}
+	return file_sealane_v1_message_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Resolution) GetSideEffect() SideEffect_Value {
@@ -1679,7 +1772,7 @@ type HistoryEntry struct {
 
 func (x *HistoryEntry) Reset() {
 	*x = HistoryEntry{}
-	mi := &file_sealane_v1_message_proto_msgTypes[8]
+	mi := &file_sealane_v1_message_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1691,7 +1784,7 @@ func (x *HistoryEntry) String() string {
 func (*HistoryEntry) ProtoMessage() {}
 
 func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_message_proto_msgTypes[8]
+	mi := &file_sealane_v1_message_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1704,7 +1797,7 @@ func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryEntry.ProtoReflect.Descriptor instead.
 func (*HistoryEntry) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_message_proto_rawDescGZIP(), []int{8}
+	return file_sealane_v1_message_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *HistoryEntry) GetAt() *timestamppb.Timestamp {
@@ -1780,7 +1873,7 @@ type Tombstone struct {
 
 func (x *Tombstone) Reset() {
 	*x = Tombstone{}
-	mi := &file_sealane_v1_message_proto_msgTypes[9]
+	mi := &file_sealane_v1_message_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1792,7 +1885,7 @@ func (x *Tombstone) String() string {
 func (*Tombstone) ProtoMessage() {}
 
 func (x *Tombstone) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_message_proto_msgTypes[9]
+	mi := &file_sealane_v1_message_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1805,7 +1898,7 @@ func (x *Tombstone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tombstone.ProtoReflect.Descriptor instead.
 func (*Tombstone) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_message_proto_rawDescGZIP(), []int{9}
+	return file_sealane_v1_message_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Tombstone) GetRemovedAt() *timestamppb.Timestamp {
@@ -1849,7 +1942,7 @@ type ReceiverKey struct {
 
 func (x *ReceiverKey) Reset() {
 	*x = ReceiverKey{}
-	mi := &file_sealane_v1_message_proto_msgTypes[10]
+	mi := &file_sealane_v1_message_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1861,7 +1954,7 @@ func (x *ReceiverKey) String() string {
 func (*ReceiverKey) ProtoMessage() {}
 
 func (x *ReceiverKey) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_message_proto_msgTypes[10]
+	mi := &file_sealane_v1_message_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1874,7 +1967,7 @@ func (x *ReceiverKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiverKey.ProtoReflect.Descriptor instead.
 func (*ReceiverKey) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_message_proto_rawDescGZIP(), []int{10}
+	return file_sealane_v1_message_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReceiverKey) GetName() string {
@@ -1902,13 +1995,15 @@ type Waiting struct {
 	Explanation string `protobuf:"bytes,3,opt,name=explanation,proto3" json:"explanation,omitempty"`
 	// With ORDERING_KEY: the message that must end first.
 	BehindMessageId string `protobuf:"bytes,4,opt,name=behind_message_id,json=behindMessageId,proto3" json:"behind_message_id,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// With CIRCUIT, BLOCKED, DISABLED and ORDERING_KEY: the failure behind the wait, unless the message's attempts show it.
+	LaneError     *LaneError `protobuf:"bytes,5,opt,name=lane_error,json=laneError,proto3" json:"lane_error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Waiting) Reset() {
 	*x = Waiting{}
-	mi := &file_sealane_v1_message_proto_msgTypes[11]
+	mi := &file_sealane_v1_message_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1920,7 +2015,7 @@ func (x *Waiting) String() string {
 func (*Waiting) ProtoMessage() {}
 
 func (x *Waiting) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_message_proto_msgTypes[11]
+	mi := &file_sealane_v1_message_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1933,7 +2028,7 @@ func (x *Waiting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waiting.ProtoReflect.Descriptor instead.
 func (*Waiting) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_message_proto_rawDescGZIP(), []int{11}
+	return file_sealane_v1_message_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Waiting) GetCause() WaitCause_Value {
@@ -1964,6 +2059,13 @@ func (x *Waiting) GetBehindMessageId() string {
 	return ""
 }
 
+func (x *Waiting) GetLaneError() *LaneError {
+	if x != nil {
+		return x.LaneError
+	}
+	return nil
+}
+
 // What a pending message waits for.
 type WaitCause struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1973,7 +2075,7 @@ type WaitCause struct {
 
 func (x *WaitCause) Reset() {
 	*x = WaitCause{}
-	mi := &file_sealane_v1_message_proto_msgTypes[12]
+	mi := &file_sealane_v1_message_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1985,7 +2087,7 @@ func (x *WaitCause) String() string {
 func (*WaitCause) ProtoMessage() {}
 
 func (x *WaitCause) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_message_proto_msgTypes[12]
+	mi := &file_sealane_v1_message_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1998,7 +2100,7 @@ func (x *WaitCause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitCause.ProtoReflect.Descriptor instead.
 func (*WaitCause) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_message_proto_rawDescGZIP(), []int{12}
+	return file_sealane_v1_message_proto_rawDescGZIP(), []int{13}
 }
 
 var File_sealane_v1_message_proto protoreflect.FileDescriptor
@@ -2006,7 +2108,7 @@ var File_sealane_v1_message_proto protoreflect.FileDescriptor
 const file_sealane_v1_message_proto_rawDesc = "" +
 	"\n" +
 	"\x18sealane/v1/message.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xab\r\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xf7\r\n" +
 	"\aMessage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12 \n" +
@@ -2053,13 +2155,14 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\x12payload_removed_at\x18! \x01(\v2\x1a.google.protobuf.TimestampR\x10payloadRemovedAt\x127\n" +
 	"\terased_at\x18\" \x01(\v2\x1a.google.protobuf.TimestampR\berasedAt\x12\x19\n" +
 	"\bevent_id\x18# \x01(\tR\aeventId\x12-\n" +
-	"\awaiting\x18$ \x01(\v2\x13.sealane.v1.WaitingR\awaiting\x1a=\n" +
+	"\awaiting\x18$ \x01(\v2\x13.sealane.v1.WaitingR\awaiting\x12J\n" +
+	"\x13earlier_delivery_at\x18% \x01(\v2\x1a.google.protobuf.TimestampR\x11earlierDeliveryAt\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x84\a\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x86\b\n" +
 	"\x0eMessageSummary\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
@@ -2089,7 +2192,10 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\fsubscription\x18\x14 \x01(\tR\fsubscription\x12\x1f\n" +
 	"\vlast_status\x18\x15 \x01(\rR\n" +
 	"lastStatus\x12\x12\n" +
-	"\x04test\x18\x16 \x01(\bR\x04test\"\xe6\f\n" +
+	"\x04test\x18\x16 \x01(\bR\x04test\x12J\n" +
+	"\x13earlier_delivery_at\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\x11earlierDeliveryAt\x124\n" +
+	"\n" +
+	"lane_error\x18\x18 \x01(\v2\x15.sealane.v1.LaneErrorR\tlaneError\"\x9c\r\n" +
 	"\n" +
 	"Generation\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x127\n" +
@@ -2128,7 +2234,13 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\battempts\x18\x1e \x03(\v2\x13.sealane.v1.AttemptR\battempts\x122\n" +
 	"\x15repinned_from_version\x18( \x01(\rR\x13repinnedFromVersion\x12;\n" +
 	"\vrepinned_at\x18) \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"repinnedAt\"\xb4\x06\n" +
+	"repinnedAt\x124\n" +
+	"\n" +
+	"lane_error\x18* \x01(\v2\x15.sealane.v1.LaneErrorR\tlaneError\"D\n" +
+	"\tLaneError\x12\x1f\n" +
+	"\verror_class\x18\x01 \x01(\tR\n" +
+	"errorClass\x12\x16\n" +
+	"\x06detail\x18\x02 \x01(\tR\x06detail\"\xb4\x06\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12;\n" +
 	"\vadmitted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -2216,12 +2328,14 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\x10attempts_unknown\x18\x04 \x01(\rR\x0fattemptsUnknown\"7\n" +
 	"\vReceiverKey\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xbc\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xf2\x01\n" +
 	"\aWaiting\x121\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x1b.sealane.v1.WaitCause.ValueR\x05cause\x120\n" +
 	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12 \n" +
 	"\vexplanation\x18\x03 \x01(\tR\vexplanation\x12*\n" +
-	"\x11behind_message_id\x18\x04 \x01(\tR\x0fbehindMessageId\"\xce\x01\n" +
+	"\x11behind_message_id\x18\x04 \x01(\tR\x0fbehindMessageId\x124\n" +
+	"\n" +
+	"lane_error\x18\x05 \x01(\v2\x15.sealane.v1.LaneErrorR\tlaneError\"\xce\x01\n" +
 	"\tWaitCause\"\xc0\x01\n" +
 	"\x05Value\x12\x14\n" +
 	"\x10WAIT_UNSPECIFIED\x10\x00\x12\n" +
@@ -2254,102 +2368,108 @@ func file_sealane_v1_message_proto_rawDescGZIP() []byte {
 }
 
 var file_sealane_v1_message_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_sealane_v1_message_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_sealane_v1_message_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_sealane_v1_message_proto_goTypes = []any{
 	(WaitCause_Value)(0),          // 0: sealane.v1.WaitCause.Value
 	(*Message)(nil),               // 1: sealane.v1.Message
 	(*MessageSummary)(nil),        // 2: sealane.v1.MessageSummary
 	(*Generation)(nil),            // 3: sealane.v1.Generation
-	(*Attempt)(nil),               // 4: sealane.v1.Attempt
-	(*OwnerEpoch)(nil),            // 5: sealane.v1.OwnerEpoch
-	(*Outcome)(nil),               // 6: sealane.v1.Outcome
-	(*Evidence)(nil),              // 7: sealane.v1.Evidence
-	(*Resolution)(nil),            // 8: sealane.v1.Resolution
-	(*HistoryEntry)(nil),          // 9: sealane.v1.HistoryEntry
-	(*Tombstone)(nil),             // 10: sealane.v1.Tombstone
-	(*ReceiverKey)(nil),           // 11: sealane.v1.ReceiverKey
-	(*Waiting)(nil),               // 12: sealane.v1.Waiting
-	(*WaitCause)(nil),             // 13: sealane.v1.WaitCause
-	nil,                           // 14: sealane.v1.Message.AttributesEntry
-	nil,                           // 15: sealane.v1.Message.HeadersEntry
-	nil,                           // 16: sealane.v1.Evidence.DetailsEntry
-	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
-	(GenerationState_Value)(0),    // 18: sealane.v1.GenerationState.Value
-	(TerminalReason_Value)(0),     // 19: sealane.v1.TerminalReason.Value
-	(GenerationOrigin_Value)(0),   // 20: sealane.v1.GenerationOrigin.Value
-	(DeadlineReason_Value)(0),     // 21: sealane.v1.DeadlineReason.Value
-	(NextAttemptReason_Value)(0),  // 22: sealane.v1.NextAttemptReason.Value
-	(Work_Value)(0),               // 23: sealane.v1.Work.Value
-	(SideEffect_Value)(0),         // 24: sealane.v1.SideEffect.Value
-	(Disposition_Value)(0),        // 25: sealane.v1.Disposition.Value
-	(*durationpb.Duration)(nil),   // 26: google.protobuf.Duration
-	(HistoryEvent_Value)(0),       // 27: sealane.v1.HistoryEvent.Value
+	(*LaneError)(nil),             // 4: sealane.v1.LaneError
+	(*Attempt)(nil),               // 5: sealane.v1.Attempt
+	(*OwnerEpoch)(nil),            // 6: sealane.v1.OwnerEpoch
+	(*Outcome)(nil),               // 7: sealane.v1.Outcome
+	(*Evidence)(nil),              // 8: sealane.v1.Evidence
+	(*Resolution)(nil),            // 9: sealane.v1.Resolution
+	(*HistoryEntry)(nil),          // 10: sealane.v1.HistoryEntry
+	(*Tombstone)(nil),             // 11: sealane.v1.Tombstone
+	(*ReceiverKey)(nil),           // 12: sealane.v1.ReceiverKey
+	(*Waiting)(nil),               // 13: sealane.v1.Waiting
+	(*WaitCause)(nil),             // 14: sealane.v1.WaitCause
+	nil,                           // 15: sealane.v1.Message.AttributesEntry
+	nil,                           // 16: sealane.v1.Message.HeadersEntry
+	nil,                           // 17: sealane.v1.Evidence.DetailsEntry
+	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
+	(GenerationState_Value)(0),    // 19: sealane.v1.GenerationState.Value
+	(TerminalReason_Value)(0),     // 20: sealane.v1.TerminalReason.Value
+	(GenerationOrigin_Value)(0),   // 21: sealane.v1.GenerationOrigin.Value
+	(DeadlineReason_Value)(0),     // 22: sealane.v1.DeadlineReason.Value
+	(NextAttemptReason_Value)(0),  // 23: sealane.v1.NextAttemptReason.Value
+	(Work_Value)(0),               // 24: sealane.v1.Work.Value
+	(SideEffect_Value)(0),         // 25: sealane.v1.SideEffect.Value
+	(Disposition_Value)(0),        // 26: sealane.v1.Disposition.Value
+	(*durationpb.Duration)(nil),   // 27: google.protobuf.Duration
+	(HistoryEvent_Value)(0),       // 28: sealane.v1.HistoryEvent.Value
 }
 var file_sealane_v1_message_proto_depIdxs = []int32{
-	14, // 0: sealane.v1.Message.attributes:type_name -> sealane.v1.Message.AttributesEntry
-	17, // 1: sealane.v1.Message.deliver_at:type_name -> google.protobuf.Timestamp
-	17, // 2: sealane.v1.Message.expire_at:type_name -> google.protobuf.Timestamp
-	17, // 3: sealane.v1.Message.accepted_at:type_name -> google.protobuf.Timestamp
-	18, // 4: sealane.v1.Message.state:type_name -> sealane.v1.GenerationState.Value
-	19, // 5: sealane.v1.Message.reason:type_name -> sealane.v1.TerminalReason.Value
+	15, // 0: sealane.v1.Message.attributes:type_name -> sealane.v1.Message.AttributesEntry
+	18, // 1: sealane.v1.Message.deliver_at:type_name -> google.protobuf.Timestamp
+	18, // 2: sealane.v1.Message.expire_at:type_name -> google.protobuf.Timestamp
+	18, // 3: sealane.v1.Message.accepted_at:type_name -> google.protobuf.Timestamp
+	19, // 4: sealane.v1.Message.state:type_name -> sealane.v1.GenerationState.Value
+	20, // 5: sealane.v1.Message.reason:type_name -> sealane.v1.TerminalReason.Value
 	3,  // 6: sealane.v1.Message.generations:type_name -> sealane.v1.Generation
-	9,  // 7: sealane.v1.Message.history:type_name -> sealane.v1.HistoryEntry
-	10, // 8: sealane.v1.Message.tombstone:type_name -> sealane.v1.Tombstone
-	11, // 9: sealane.v1.Message.receiver_key:type_name -> sealane.v1.ReceiverKey
-	15, // 10: sealane.v1.Message.headers:type_name -> sealane.v1.Message.HeadersEntry
-	17, // 11: sealane.v1.Message.payload_removed_at:type_name -> google.protobuf.Timestamp
-	17, // 12: sealane.v1.Message.erased_at:type_name -> google.protobuf.Timestamp
-	12, // 13: sealane.v1.Message.waiting:type_name -> sealane.v1.Waiting
-	18, // 14: sealane.v1.MessageSummary.state:type_name -> sealane.v1.GenerationState.Value
-	19, // 15: sealane.v1.MessageSummary.reason:type_name -> sealane.v1.TerminalReason.Value
-	17, // 16: sealane.v1.MessageSummary.accepted_at:type_name -> google.protobuf.Timestamp
-	17, // 17: sealane.v1.MessageSummary.deliver_at:type_name -> google.protobuf.Timestamp
-	17, // 18: sealane.v1.MessageSummary.next_attempt_at:type_name -> google.protobuf.Timestamp
-	17, // 19: sealane.v1.MessageSummary.ended_at:type_name -> google.protobuf.Timestamp
-	18, // 20: sealane.v1.Generation.state:type_name -> sealane.v1.GenerationState.Value
-	19, // 21: sealane.v1.Generation.reason:type_name -> sealane.v1.TerminalReason.Value
-	20, // 22: sealane.v1.Generation.origin:type_name -> sealane.v1.GenerationOrigin.Value
-	17, // 23: sealane.v1.Generation.created_at:type_name -> google.protobuf.Timestamp
-	17, // 24: sealane.v1.Generation.deliver_at:type_name -> google.protobuf.Timestamp
-	17, // 25: sealane.v1.Generation.expire_at:type_name -> google.protobuf.Timestamp
-	17, // 26: sealane.v1.Generation.deadline:type_name -> google.protobuf.Timestamp
-	21, // 27: sealane.v1.Generation.deadline_reason:type_name -> sealane.v1.DeadlineReason.Value
-	17, // 28: sealane.v1.Generation.next_attempt_at:type_name -> google.protobuf.Timestamp
-	22, // 29: sealane.v1.Generation.next_attempt_reason:type_name -> sealane.v1.NextAttemptReason.Value
-	23, // 30: sealane.v1.Generation.next_work:type_name -> sealane.v1.Work.Value
-	17, // 31: sealane.v1.Generation.first_admitted_at:type_name -> google.protobuf.Timestamp
-	17, // 32: sealane.v1.Generation.ended_at:type_name -> google.protobuf.Timestamp
-	4,  // 33: sealane.v1.Generation.attempts:type_name -> sealane.v1.Attempt
-	17, // 34: sealane.v1.Generation.repinned_at:type_name -> google.protobuf.Timestamp
-	17, // 35: sealane.v1.Attempt.admitted_at:type_name -> google.protobuf.Timestamp
-	5,  // 36: sealane.v1.Attempt.owner:type_name -> sealane.v1.OwnerEpoch
-	17, // 37: sealane.v1.Attempt.deadline:type_name -> google.protobuf.Timestamp
-	23, // 38: sealane.v1.Attempt.work:type_name -> sealane.v1.Work.Value
-	6,  // 39: sealane.v1.Attempt.outcome:type_name -> sealane.v1.Outcome
-	24, // 40: sealane.v1.Attempt.side_effect:type_name -> sealane.v1.SideEffect.Value
-	17, // 41: sealane.v1.Attempt.next_attempt_at:type_name -> google.protobuf.Timestamp
-	8,  // 42: sealane.v1.Attempt.resolutions:type_name -> sealane.v1.Resolution
-	24, // 43: sealane.v1.Outcome.side_effect:type_name -> sealane.v1.SideEffect.Value
-	25, // 44: sealane.v1.Outcome.disposition:type_name -> sealane.v1.Disposition.Value
-	26, // 45: sealane.v1.Outcome.retry_after:type_name -> google.protobuf.Duration
-	7,  // 46: sealane.v1.Outcome.evidence:type_name -> sealane.v1.Evidence
-	17, // 47: sealane.v1.Outcome.recorded_at:type_name -> google.protobuf.Timestamp
-	17, // 48: sealane.v1.Evidence.observed_at:type_name -> google.protobuf.Timestamp
-	16, // 49: sealane.v1.Evidence.details:type_name -> sealane.v1.Evidence.DetailsEntry
-	26, // 50: sealane.v1.Evidence.duration:type_name -> google.protobuf.Duration
-	24, // 51: sealane.v1.Resolution.side_effect:type_name -> sealane.v1.SideEffect.Value
-	7,  // 52: sealane.v1.Resolution.evidence:type_name -> sealane.v1.Evidence
-	17, // 53: sealane.v1.Resolution.recorded_at:type_name -> google.protobuf.Timestamp
-	17, // 54: sealane.v1.HistoryEntry.at:type_name -> google.protobuf.Timestamp
-	27, // 55: sealane.v1.HistoryEntry.event:type_name -> sealane.v1.HistoryEvent.Value
-	17, // 56: sealane.v1.Tombstone.removed_at:type_name -> google.protobuf.Timestamp
-	0,  // 57: sealane.v1.Waiting.cause:type_name -> sealane.v1.WaitCause.Value
-	17, // 58: sealane.v1.Waiting.until:type_name -> google.protobuf.Timestamp
-	59, // [59:59] is the sub-list for method output_type
-	59, // [59:59] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	10, // 7: sealane.v1.Message.history:type_name -> sealane.v1.HistoryEntry
+	11, // 8: sealane.v1.Message.tombstone:type_name -> sealane.v1.Tombstone
+	12, // 9: sealane.v1.Message.receiver_key:type_name -> sealane.v1.ReceiverKey
+	16, // 10: sealane.v1.Message.headers:type_name -> sealane.v1.Message.HeadersEntry
+	18, // 11: sealane.v1.Message.payload_removed_at:type_name -> google.protobuf.Timestamp
+	18, // 12: sealane.v1.Message.erased_at:type_name -> google.protobuf.Timestamp
+	13, // 13: sealane.v1.Message.waiting:type_name -> sealane.v1.Waiting
+	18, // 14: sealane.v1.Message.earlier_delivery_at:type_name -> google.protobuf.Timestamp
+	19, // 15: sealane.v1.MessageSummary.state:type_name -> sealane.v1.GenerationState.Value
+	20, // 16: sealane.v1.MessageSummary.reason:type_name -> sealane.v1.TerminalReason.Value
+	18, // 17: sealane.v1.MessageSummary.accepted_at:type_name -> google.protobuf.Timestamp
+	18, // 18: sealane.v1.MessageSummary.deliver_at:type_name -> google.protobuf.Timestamp
+	18, // 19: sealane.v1.MessageSummary.next_attempt_at:type_name -> google.protobuf.Timestamp
+	18, // 20: sealane.v1.MessageSummary.ended_at:type_name -> google.protobuf.Timestamp
+	18, // 21: sealane.v1.MessageSummary.earlier_delivery_at:type_name -> google.protobuf.Timestamp
+	4,  // 22: sealane.v1.MessageSummary.lane_error:type_name -> sealane.v1.LaneError
+	19, // 23: sealane.v1.Generation.state:type_name -> sealane.v1.GenerationState.Value
+	20, // 24: sealane.v1.Generation.reason:type_name -> sealane.v1.TerminalReason.Value
+	21, // 25: sealane.v1.Generation.origin:type_name -> sealane.v1.GenerationOrigin.Value
+	18, // 26: sealane.v1.Generation.created_at:type_name -> google.protobuf.Timestamp
+	18, // 27: sealane.v1.Generation.deliver_at:type_name -> google.protobuf.Timestamp
+	18, // 28: sealane.v1.Generation.expire_at:type_name -> google.protobuf.Timestamp
+	18, // 29: sealane.v1.Generation.deadline:type_name -> google.protobuf.Timestamp
+	22, // 30: sealane.v1.Generation.deadline_reason:type_name -> sealane.v1.DeadlineReason.Value
+	18, // 31: sealane.v1.Generation.next_attempt_at:type_name -> google.protobuf.Timestamp
+	23, // 32: sealane.v1.Generation.next_attempt_reason:type_name -> sealane.v1.NextAttemptReason.Value
+	24, // 33: sealane.v1.Generation.next_work:type_name -> sealane.v1.Work.Value
+	18, // 34: sealane.v1.Generation.first_admitted_at:type_name -> google.protobuf.Timestamp
+	18, // 35: sealane.v1.Generation.ended_at:type_name -> google.protobuf.Timestamp
+	5,  // 36: sealane.v1.Generation.attempts:type_name -> sealane.v1.Attempt
+	18, // 37: sealane.v1.Generation.repinned_at:type_name -> google.protobuf.Timestamp
+	4,  // 38: sealane.v1.Generation.lane_error:type_name -> sealane.v1.LaneError
+	18, // 39: sealane.v1.Attempt.admitted_at:type_name -> google.protobuf.Timestamp
+	6,  // 40: sealane.v1.Attempt.owner:type_name -> sealane.v1.OwnerEpoch
+	18, // 41: sealane.v1.Attempt.deadline:type_name -> google.protobuf.Timestamp
+	24, // 42: sealane.v1.Attempt.work:type_name -> sealane.v1.Work.Value
+	7,  // 43: sealane.v1.Attempt.outcome:type_name -> sealane.v1.Outcome
+	25, // 44: sealane.v1.Attempt.side_effect:type_name -> sealane.v1.SideEffect.Value
+	18, // 45: sealane.v1.Attempt.next_attempt_at:type_name -> google.protobuf.Timestamp
+	9,  // 46: sealane.v1.Attempt.resolutions:type_name -> sealane.v1.Resolution
+	25, // 47: sealane.v1.Outcome.side_effect:type_name -> sealane.v1.SideEffect.Value
+	26, // 48: sealane.v1.Outcome.disposition:type_name -> sealane.v1.Disposition.Value
+	27, // 49: sealane.v1.Outcome.retry_after:type_name -> google.protobuf.Duration
+	8,  // 50: sealane.v1.Outcome.evidence:type_name -> sealane.v1.Evidence
+	18, // 51: sealane.v1.Outcome.recorded_at:type_name -> google.protobuf.Timestamp
+	18, // 52: sealane.v1.Evidence.observed_at:type_name -> google.protobuf.Timestamp
+	17, // 53: sealane.v1.Evidence.details:type_name -> sealane.v1.Evidence.DetailsEntry
+	27, // 54: sealane.v1.Evidence.duration:type_name -> google.protobuf.Duration
+	25, // 55: sealane.v1.Resolution.side_effect:type_name -> sealane.v1.SideEffect.Value
+	8,  // 56: sealane.v1.Resolution.evidence:type_name -> sealane.v1.Evidence
+	18, // 57: sealane.v1.Resolution.recorded_at:type_name -> google.protobuf.Timestamp
+	18, // 58: sealane.v1.HistoryEntry.at:type_name -> google.protobuf.Timestamp
+	28, // 59: sealane.v1.HistoryEntry.event:type_name -> sealane.v1.HistoryEvent.Value
+	18, // 60: sealane.v1.Tombstone.removed_at:type_name -> google.protobuf.Timestamp
+	0,  // 61: sealane.v1.Waiting.cause:type_name -> sealane.v1.WaitCause.Value
+	18, // 62: sealane.v1.Waiting.until:type_name -> google.protobuf.Timestamp
+	4,  // 63: sealane.v1.Waiting.lane_error:type_name -> sealane.v1.LaneError
+	64, // [64:64] is the sub-list for method output_type
+	64, // [64:64] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_message_proto_init() }
@@ -2364,7 +2484,7 @@ func file_sealane_v1_message_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_message_proto_rawDesc), len(file_sealane_v1_message_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

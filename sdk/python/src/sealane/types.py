@@ -772,7 +772,7 @@ class DeadLetter(TypedDict):
     erased_at: NotRequired[str]
     """When its content was erased with that of its entry. Absent: it was not."""
     error: str
-    """The last error in one line of up to 160 bytes: that of the nack, or the error class with the beginning of the response. Empty if there was no attempt. The receiver wrote it: show it as text only."""
+    """The last error in one line of up to 160 bytes: that of the nack, or the error class with the beginning of the response, or the LaneError with which it expired. Empty if nothing has failed. The receiver wrote it: show it as text only."""
     event_id: str
     """See Message.event_id."""
     event_type: str
@@ -792,7 +792,7 @@ class DeadLetter(TypedDict):
     idempotency_key: str
     """See Message.idempotency_key."""
     last_error_class: str
-    """Error class of the last attempt that was not published; empty if there was none."""
+    """Error class of the last attempt that was not published, or of the LaneError with which it expired; otherwise empty."""
     message_id: str
     """Message id."""
     namespace: str
@@ -1334,7 +1334,7 @@ class EventFate(TypedDict):
     subscription: str
     """The subscription; empty for a message that was submitted."""
     waiting: NotRequired['Waiting']
-    """With WAITING and DISABLED: what it waits for."""
+    """With WAITING and DISABLED: what it waits for. With DELIVERED: what a resend waits for."""
 
 
 class EventTrace(TypedDict):
@@ -1518,8 +1518,10 @@ class Generation(TypedDict):
     """Error class of the first attempt that was not published; empty if there was none."""
     given_up_by: str
     """The operator who gave up on it; empty otherwise."""
+    lane_error: NotRequired['LaneError']
+    """With EXPIRED: what kept it from being sent when its time ran out, if anything did."""
     last_error_class: str
-    """Error class of the last attempt that was not published; empty if there was none."""
+    """Error class of the last attempt that was not published, or of the LaneError with which it expired; otherwise empty."""
     next_attempt_at: NotRequired[str]
     """When the next attempt is due; absent if none is planned."""
     next_attempt_reason: 'NextAttemptReason'
@@ -2219,6 +2221,14 @@ class LaneDisabled(TypedDict):
     """An operator has paused the lane as well; gate_actor and gate_reason are then the operator's."""
 
 
+class LaneError(TypedDict):
+    """A failure that holds a message back and is not among its attempts: no connection could be made, or the attempts of other messages have opened the circuit breaker."""
+    detail: str
+    """Why no connection could be made to the destination's current target, up to 256 bytes; otherwise empty."""
+    error_class: str
+    """As in Evidence, for example `DIAL_REFUSED`, `TLS` or `HTTP_503`."""
+
+
 class LaneKept(TypedDict):
     """Terminal generations of a lane that are still kept, by state."""
     cancelled: str
@@ -2673,6 +2683,8 @@ class Message(TypedDict):
     """Name of the destination."""
     destination_version: int
     """The destination version that the current generation is pinned to, from 1."""
+    earlier_delivery_at: NotRequired[str]
+    """When an earlier generation was first delivered. If this is set, the receiver has the message, and `state` is that of a resend."""
     entry_id: str
     """The ID of that entry."""
     erased_at: NotRequired[str]
@@ -2745,6 +2757,8 @@ class MessageSummary(TypedDict):
     """Name of the destination."""
     destination_version: int
     """Pinned destination version of the current generation."""
+    earlier_delivery_at: NotRequired[str]
+    """See Message.earlier_delivery_at."""
     ended_at: NotRequired[str]
     """When the current generation ended; absent while it has not."""
     event_id: str
@@ -2757,8 +2771,10 @@ class MessageSummary(TypedDict):
     """Message id."""
     idempotency_key: str
     """See Message.idempotency_key."""
+    lane_error: NotRequired['LaneError']
+    """What keeps it from being sent although it is due, or did so when it expired."""
     last_error_class: str
-    """Error class of the last attempt that was not published; empty if there was none."""
+    """Error class of the last attempt that was not published, or of the LaneError with which it expired; otherwise empty."""
     last_status: int
     """The protocol's status of its last attempt; 0 if there was none."""
     next_attempt_at: NotRequired[str]
@@ -4099,8 +4115,20 @@ class RevealSecretResponse(TypedDict):
     """A signing secret."""
     secret: str
     """The newest one. A secret that a rotation has replaced is never shown."""
+    secrets: 'list[RevealedSecret]'
+    """The secret of each selected kind of signature, beginning with `secret`. One from env or file is left out."""
     version: int
     """The destination's version that has it."""
+
+
+class RevealedSecret(TypedDict):
+    """The secret of one kind of signature."""
+    header: str
+    """The header that carries the signature."""
+    scheme: str
+    """`standard_webhooks` or `hmac`."""
+    secret: str
+    """The newest secret."""
 
 
 class RevokeApiKeyBody(TypedDict):
@@ -5104,6 +5132,8 @@ class Waiting(TypedDict):
     """What it waits for. Of several causes, this is the one that a person must deal with, or else the one that ends last."""
     explanation: str
     """The same as a sentence, with what an operator can do."""
+    lane_error: NotRequired['LaneError']
+    """With CIRCUIT, BLOCKED, DISABLED and ORDERING_KEY: the failure behind the wait, unless the message's attempts show it."""
     until: NotRequired[str]
     """When the wait ends by itself; absent if that is not known, or if it does not."""
 
