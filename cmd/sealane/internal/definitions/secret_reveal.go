@@ -3,6 +3,7 @@ package definitions
 import (
 	"context"
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -29,6 +30,7 @@ func secretReveal(a *cli.App) *cobra.Command {
 				if a.JSON() {
 					return a.PrintJSON(resp)
 				}
+				noteOtherSecrets(a.Err, resp)
 				_, err = fmt.Fprintln(a.Out, cli.Printable(resp.GetSecret()))
 				return err
 			})
@@ -37,4 +39,16 @@ func secretReveal(a *cli.App) *cobra.Command {
 	c.Flags().StringVar(&req.Scheme, "scheme", "", "standard_webhooks or hmac; default: the first of those that it has")
 	a.ClientFlags(c)
 	return a.ReasonFlag(c)
+}
+
+// noteOtherSecrets says which signature the printed secret is for, if another has a different one. Scripts take the
+// standard output for one secret, and the standard error ends up in logs, so the other secret is printed on neither.
+func noteOtherSecrets(w io.Writer, resp *sealanev1.RevealSecretResponse) {
+	for _, other := range resp.GetSecrets() {
+		if other.GetSecret() != resp.GetSecret() {
+			note := fmt.Sprintf("this secret signs the header %s; %s has another, which --scheme %s shows",
+				resp.GetSecrets()[0].GetHeader(), other.GetHeader(), other.GetScheme())
+			fmt.Fprintln(w, cli.Printable(note))
+		}
+	}
 }

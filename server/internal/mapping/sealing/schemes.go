@@ -37,6 +37,8 @@ func schemes(d *sealanev1.Destination, name string) (list []scheme) {
 
 // Secrets are the secrets of one kind of signature.
 type Secrets struct {
+	Scheme           string
+	Header           string // carries the signature
 	Secret, Previous *sealanev1.SecretReference
 	PreviousUntil    *timestamppb.Timestamp
 }
@@ -44,7 +46,17 @@ type Secrets struct {
 // SecretsOf returns the secrets of the named kind of signature, or of each kind that the destination has.
 func SecretsOf(d *sealanev1.Destination, name string) (list []Secrets) {
 	for _, s := range schemes(d, name) {
-		list = append(list, Secrets{*s.secret, *s.previous, *s.previousUntil})
+		header := "webhook-signature"
+		if s.name == hmacScheme {
+			header = d.GetHttp().GetSigning().GetHmac().GetHeader()
+		}
+		list = append(list, Secrets{
+			Scheme:        s.name,
+			Header:        header,
+			Secret:        *s.secret,
+			Previous:      *s.previous,
+			PreviousUntil: *s.previousUntil,
+		})
 	}
 	return list
 }
