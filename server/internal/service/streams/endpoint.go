@@ -86,26 +86,6 @@ func (s Endpoints) Plan(ctx context.Context, cmd *catalog.ApplyDestination, forc
 	return append(warnings, of.FilterWarnings("subscribe.event_types", to.EventTypes, true)...), err
 }
 
-// backlogWarning names the entries that wait in the stream for an endpoint which is being switched off. A later seek to
-// the time of the switch would miss them.
-func (s Endpoints) backlogWarning(ctx context.Context, subscription *definitions.Definition) []string {
-	ctx, cancel := context.WithTimeout(ctx, relayWait) // a shard without a leader must not hold up the switch
-	defer cancel()
-	survey := NewSurvey(ctx, s.reader, subscription)
-	defer survey.Close()
-	backlog := survey.tally(subscription, false)
-	if backlog.out.Status == StatusUnknown {
-		return []string{"switched_off also skips any events that still wait in the stream; " +
-			"they were not counted, because a shard did not answer"}
-	}
-	if backlog.lag == 0 {
-		return nil
-	}
-	oldest := convert.Timestamp(backlog.unreadSince).AsTime().Format(time.RFC3339Nano)
-	return []string{fmt.Sprintf("switched_off also skips the events that still wait in the stream (up to %d); "+
-		"to fetch them later, switch it on and seek its subscription to %s", backlog.lag, oldest)}
-}
-
 // mayOwn checks that an endpoint can own the subscription with its name. An existing subscription that already pushes
 // the same stream to this destination is taken over with its position. Any other subscription with the name is a
 // conflict.

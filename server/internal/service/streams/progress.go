@@ -36,7 +36,6 @@ type tally struct {
 	held               bool // a message waits for an operator
 	consumerCount      uint32
 	unread, unsettled  time.Duration // ages of the oldest unread entry and the oldest unsettled one
-	unreadSince        policy.Time   // when the oldest unread entry was published, by the clock of its shard
 	partial            bool          // there may be older entries and more leases than were counted
 	consumers          map[string]*sealanev1.SubscriptionConsumer
 
@@ -53,7 +52,7 @@ func (s *Survey) tally(d *definitions.Definition, estimate bool) *tally {
 		Stream:    d.Options.Stream,
 		Type:      d.Options.Type,
 	}
-	t := &tally{out: out, of: d, estimate: estimate, unreadSince: policy.MaxTime}
+	t := &tally{out: out, of: d, estimate: estimate}
 	known := true
 	if d.Subscription.Type == stream.Group {
 		out.Lane = d.Spec.Name
@@ -138,7 +137,6 @@ func (t *tally) addCursor(p *partition, name shard.Part) error {
 		}
 		t.lag += p.Count(at, p.Head)
 		t.unread = max(t.unread, p.age(oldest))
-		t.unreadSince = min(t.unreadSince, oldest)
 	}
 	out.HoldsRetention = out.HoldsRetention || p.plan.Holder() == name.Key
 	out.Blocked = cmp.Or(out.Blocked, c.Blocked)
