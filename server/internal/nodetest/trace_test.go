@@ -33,6 +33,9 @@ func TestTrace(t *testing.T) {
 		"push name used again": traceOfARecreatedSubscription, "seek after a restore": traceOfASeekAfterARestore,
 		"pauses": traceNamesAPause, "seeks": traceNamesTheSeekThatSkipped,
 		"cancellation and seeks": traceNamesACancellationBeforeSeeks,
+		"refused connection":     traceOfARefusedConnection,
+		"failed resend":          traceOfAFailedResend,
+		"off after a publish":    offJustAfterAPublish,
 	} {
 		scenarios[name] = func(s *streamer) { scenario(s, newReceiver(s.t)) }
 	}

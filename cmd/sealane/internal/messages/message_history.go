@@ -109,6 +109,9 @@ func (s *historyPrinter) generation(g *sealanev1.Generation) {
 		s.line("  a message ahead of it under the same key ended while one of its attempts was unknown")
 	}
 	s.ledger(g.GetAttempts())
+	if e := g.GetLaneError(); e != nil {
+		s.line("  held back  by %s", cli.Printable(e.GetErrorClass()+cli.Prefixed(": ", e.GetDetail())))
+	}
 	if e := g.GetEndedAt(); e != nil {
 		s.line("  ended      %s: %s (%s%s)", cli.Time(e), g.GetState(), g.GetReason(), cli.By(g.GetGivenUpBy()))
 	}
@@ -333,16 +336,20 @@ func (s *historyPrinter) safe() {
 		if replay {
 			s.noteExpireAt()
 		}
+		const replayDuplicate = `sealane deadletter replay %s --version latest --allow-duplicate --reason "..."%s`
 		switch risk := s.m.GetPossibleDuplicate() || s.mayHaveArrived(); {
 		case s.m.GetErasedAt() != nil:
 			s.line("Nothing can be done: its entry was erased.")
+		case s.m.GetEarlierDeliveryAt() != nil:
+			s.line("Safe: nothing needs to be done. The receiver has it from before the resend.")
+			if replay {
+				s.line("      To send it once more: "+replayDuplicate, id, addr)
+			}
 		case risk:
 			s.line("Not safe without looking: sending it again. The receiver may have it already; look for %s.",
 				receiverKey(id, s.m))
 			if replay {
-				s.line("      If it is not there: "+
-					"sealane deadletter replay %s --version latest --allow-duplicate --reason \"...\"%s",
-					id, addr)
+				s.line("      If it is not there: "+replayDuplicate, id, addr)
 			}
 		case replay:
 			s.line("Safe: sending it again once the cause is mended. Every attempt is known not to have been accepted.")

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
@@ -64,5 +66,21 @@ func TestHistoryCountsOmittedAttempts(t *testing.T) {
 	(&historyPrinter{w: &out}).ledger([]*sealanev1.Attempt{{Number: 7}, {Number: 8}, {Number: 927}})
 	if text := out.String(); strings.Count(text, "not kept") != 1 || !strings.Contains(text, "918 throttled attempts") {
 		t.Errorf("want one gap of 918 attempts:\n%s", text)
+	}
+}
+
+func TestHistoryOfAResendThatExpired(t *testing.T) {
+	var out strings.Builder
+	resend := &sealanev1.Generation{LaneError: &sealanev1.LaneError{ErrorClass: "TLS", Detail: "unknown authority"}}
+	m := &sealanev1.Message{
+		State:             sealanev1.GenerationState_EXPIRED,
+		EarlierDeliveryAt: timestamppb.Now(),
+		Generations:       []*sealanev1.Generation{resend},
+	}
+	(&historyPrinter{w: &out, m: m}).printHistory()
+	for _, want := range []string{"the message was delivered at", "TLS: unknown authority", "The receiver has it"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%q is missing from\n%s", want, out.String())
+		}
 	}
 }

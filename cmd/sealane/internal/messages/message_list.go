@@ -93,7 +93,14 @@ func messageTable(rows []*sealanev1.MessageSummary) *cli.Table {
 	for _, m := range rows {
 		t.Add(m.GetId(), m.GetDestination(), m.GetState().String(), reason(m.GetReason()),
 			cli.Number(m.GetGeneration()), cli.Number(m.GetAttempts()),
-			cli.Time(m.GetAcceptedAt()), cli.Time(m.GetNextAttemptAt()), cmp.Or(m.GetLastErrorClass(), "-"))
+			cli.Time(m.GetAcceptedAt()), cli.Time(m.GetNextAttemptAt()),
+			cmp.Or(m.GetLaneError().GetErrorClass(), m.GetLastErrorClass(), "-"))
+	}
+	if slices.ContainsFunc(rows, func(m *sealanev1.MessageSummary) bool { return m.GetEarlierDeliveryAt() != nil }) {
+		t.Extend(0, "DELIVERED EARLIER")
+		for i, m := range rows {
+			t.Extend(i+1, cli.Time(m.GetEarlierDeliveryAt()))
+		}
 	}
 	if slices.ContainsFunc(rows, func(m *sealanev1.MessageSummary) bool { return m.GetEventType() != "" }) {
 		t.Extend(0, "EVENT TYPE")

@@ -56,6 +56,9 @@ var doubtfulStateMeans = map[sealanev1.GenerationState_Value]string{
 }
 
 func stateText(m *sealanev1.Message) string {
+	if at := m.GetEarlierDeliveryAt(); at != nil && m.GetState() != sealanev1.GenerationState_DELIVERED {
+		return "this is the state of a resend; the message was delivered at " + cli.Time(at)
+	}
 	if m.GetReason() == sealanev1.TerminalReason_ERASED {
 		return "it is not sent any more; its attempts show whether the receiver may have it"
 	}

@@ -47,6 +47,7 @@ func MessageOf(v *shard.MessageView, number uint16, withPayload bool) *sealanev1
 		Tracestate:             m.TraceState,
 		EventId:                m.EventID(),
 		EventType:              m.EventType(),
+		EarlierDeliveryAt:      Timestamp(earlierDelivery(v)),
 	}
 	if s := v.Message.Source; s != nil {
 		out.Stream, out.EntryId, out.Subscription = sourceOf(s)
@@ -70,6 +71,25 @@ func MessageOf(v *shard.MessageView, number uint16, withPayload bool) *sealanev1
 	}
 	out.History = historyOf(v, number)
 	return out
+}
+
+// earlierDelivery returns when a generation before the current one was first delivered, or 0.
+func earlierDelivery(v *shard.MessageView) policy.Time {
+	at := v.Message.Internal.DeliveredAt
+	for i := range v.Generations {
+		if g := v.Generations[i].Generation; g.State == shard.StateDelivered && g.Number != v.Message.Current {
+			at = cmp.Or(at, g.TerminalAt)
+		}
+	}
+	return at
+}
+
+// LaneErrorOf converts a lane's error; the zero value stays absent.
+func LaneErrorOf(e shard.LaneError) *sealanev1.LaneError {
+	if e.Class == "" {
+		return nil
+	}
+	return &sealanev1.LaneError{ErrorClass: e.Class, Detail: e.Detail}
 }
 
 func generationOf(v *shard.GenerationView, number uint16) *sealanev1.Generation {
@@ -102,6 +122,7 @@ func generationOf(v *shard.GenerationView, number uint16) *sealanev1.Generation 
 		EndedPosition:       PositionText(number, g.TerminalIndex),
 		FirstErrorClass:     g.FirstErrorClass,
 		LastErrorClass:      g.LastErrorClass,
+		LaneError:           LaneErrorOf(g.Internal.LaneError),
 	}
 	if !g.HasDeadline() {
 		out.Deadline = nil
@@ -409,6 +430,7 @@ func SummaryOf(v *shard.MessageView) *sealanev1.MessageSummary {
 		EventType:      m.EventType(),
 		Test:           slices.Contains(m.Attributes, shard.Attribute{Name: shard.AttributeTest, Value: "true"}),
 	}
+	out.EarlierDeliveryAt = Timestamp(earlierDelivery(v))
 	if m.Source != nil {
 		_, _, out.Subscription = sourceOf(m.Source)
 	}
@@ -423,6 +445,7 @@ func SummaryOf(v *shard.MessageView) *sealanev1.MessageSummary {
 		out.DestinationVersion = uint32(g.DestinationVersion)
 		out.Attempts = g.Attempts
 		out.LastErrorClass = g.LastErrorClass
+		out.LaneError = LaneErrorOf(g.Internal.LaneError)
 		if g.Newest != nil {
 			out.LastStatus = g.Newest.Outcome.Evidence.Status
 		}

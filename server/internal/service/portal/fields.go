@@ -64,7 +64,8 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 	"UpdateDestinationResponse": "name version unchanged created_at warnings",
 	"DeleteDestinationResponse": "operation",
 	"RotateSecretResponse":      "name version unchanged generated_secret previous_secret_expires_at",
-	"RevealSecretResponse":      "secret version",
+	"RevealSecretResponse":      "secret version secrets",
+	"RevealedSecret":            "scheme header secret",
 	"Destination":               endpointFields,
 	"HttpTarget":                "url headers secret_headers",
 	"Subscribe":                 "stream event_types",
@@ -81,19 +82,22 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 
 	"ListMessagesResponse": "messages next_page_token",
 	"MessageSummary": "id destination generation state reason attempts accepted_at next_attempt_at " +
-		"ended_at last_error_class event_id event_type destination_version last_status test",
+		"ended_at last_error_class event_id event_type destination_version last_status test " +
+		"earlier_delivery_at lane_error",
 	// A trace's page token is left out, because it contains the name of a stream and the keys of another event.
 	"TraceEventResponse": "events",
 	"EventTrace":         "event_id event_type published_at erased_at entry_removed fates",
 	"EventFate":          "destination fate message waiting",
-	"Waiting":            "cause until behind_message_id",
+	"Waiting":            "cause until behind_message_id lane_error",
+	"LaneError":          "error_class",
 	"GetMessageResponse": "message read",
 	"ReadMetadata":       "status",
 	"Message": "id destination content_type payload_size payload accepted_at generation state reason " +
-		"possible_duplicate generations receiver_key event_id event_type payload_removed_at erased_at waiting",
+		"possible_duplicate generations receiver_key event_id event_type payload_removed_at erased_at waiting " +
+		"earlier_delivery_at",
 	"ReceiverKey": "name value",
 	"Generation": "number state reason destination_version origin created_at next_attempt_at ended_at attempts " +
-		"repinned_from_version repinned_at",
+		"repinned_from_version repinned_at lane_error",
 	"Attempt":        "number admitted_at outcome request_headers",
 	"Outcome":        "side_effect evidence",
 	"Evidence":       "status error_class response_body duration details",

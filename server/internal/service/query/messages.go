@@ -70,6 +70,7 @@ type messageLister struct {
 	limit       int
 	lanesLeft   int
 	scanLeft    int
+	lanes       laneCache
 	rows        []*sealanev1.MessageSummary
 	next        *messagesCursor
 }
@@ -231,6 +232,14 @@ func (l *messageLister) add(v *read.View, ref shard.Ref) error {
 	if ref.Generation != m.Current { // list a message only by its current generation
 		return nil
 	}
-	l.rows = append(l.rows, convert.SummaryOf(mv))
+	row := convert.SummaryOf(mv)
+	if current := GenerationNumber(mv, m.Current); current != nil && !current.Generation.State.Terminal() {
+		lane, err := l.lanes.get(v, current.Generation.Lane)
+		if err != nil {
+			return err
+		}
+		row.LaneError = lane.errorFor(v, current.Generation)
+	}
+	l.rows = append(l.rows, row)
 	return nil
 }

@@ -26,6 +26,7 @@ func (s *Service) messageLister(
 	ctx context.Context, m *sealanev1.ListMessagesRequest,
 ) (*messageLister, mergedPage, error) {
 	l := &messageLister{
+		lanes:       laneCache{},
 		req:         m,
 		namespace:   auth.NamespaceOf(ctx),
 		destination: m.GetDestination(),

@@ -171,6 +171,10 @@ func (t *tracer) messages(
 func (t *tracer) addMessages(
 	ctx context.Context, out *sealanev1.EventTrace, messages []*sealanev1.MessageSummary,
 ) error {
+	// A seek gives one receiver several messages of an event, which are easier to follow oldest first.
+	slices.SortStableFunc(messages, func(a, b *sealanev1.MessageSummary) int {
+		return a.GetAcceptedAt().AsTime().Compare(b.GetAcceptedAt().AsTime())
+	})
 	explained := 0
 	for _, m := range messages {
 		out.EventType = cmp.Or(out.EventType, m.GetEventType())
@@ -196,8 +200,12 @@ func (t *tracer) addMessages(
 		if fate.Waiting.GetCause() == sealanev1.WaitCause_DISABLED {
 			fate.Fate = sealanev1.Fate_DISABLED
 		}
+		if m.GetEarlierDeliveryAt() != nil {
+			noteResend(fate)
+		}
 		out.Fates = append(out.Fates, fate)
 	}
+	noteOtherDeliveries(out.Fates)
 	return nil
 }
 
@@ -213,13 +221,10 @@ func (t *tracer) waiting(ctx context.Context, m *sealanev1.MessageSummary) (w *s
 }
 
 func fateOfMessage(m *sealanev1.MessageSummary) (sealanev1.Fate_Value, string) {
-	failure := ""
-	if m.GetLastErrorClass() != "" {
-		failure = " The last attempt failed with " + m.GetLastErrorClass() + "."
-	}
+	failure := failureText(m.GetLaneError(), m.GetLastErrorClass())
 	doubt := ""
-	if m.GetPossibleDuplicate() {
-		doubt = " The receiver may have it all the same."
+	if m.GetPossibleDuplicate() && m.GetEarlierDeliveryAt() == nil {
+		doubt = doubtText
 	}
 	failure += doubt
 	switch state := m.GetState(); {
@@ -242,7 +247,10 @@ func fateOfMessage(m *sealanev1.MessageSummary) (sealanev1.Fate_Value, string) {
 	return sealanev1.Fate_WAITING, "It has not been delivered yet."
 }
 
-const erasedText = "Its content was erased, and it is not sent any more."
+const (
+	erasedText = "Its content was erased, and it is not sent any more."
+	doubtText  = " The receiver may have it all the same."
+)
 
 // describe returns what the stream knows of the event.
 func (e *tracedEvent) describe() *sealanev1.EventTrace {

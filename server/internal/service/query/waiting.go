@@ -3,6 +3,7 @@ package query
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/sealane/sealane/internal/stream"
@@ -43,12 +44,29 @@ func waitingOf(
 	if w := waitForAttempt(g); w != nil {
 		return w, nil
 	}
-	l, _, err := shard.GetLane(v.State, g.Lane)
+	l, err := readDefinedLane(v, g.Lane)
 	if err != nil {
 		return nil, err
 	}
-	if w, err := waitForPerson(v, &l); w != nil || err != nil {
-		return w, err
+	w, err := waitInLane(ctx, v, l, m, g)
+	switch w.GetCause() {
+	case sealanev1.WaitCause_CIRCUIT, sealanev1.WaitCause_BLOCKED, sealanev1.WaitCause_DISABLED,
+		sealanev1.WaitCause_ORDERING_KEY:
+		w.LaneError = l.errorFor(v, g)
+		// The explanation of a blocked lane may quote the error already.
+		if detail := w.LaneError.GetDetail(); detail == "" || !strings.Contains(w.Explanation, detail) {
+			w.Explanation += failureText(w.LaneError, g.LastErrorClass)
+		}
+	}
+	return w, err
+}
+
+// waitInLane says why the next attempt of a generation has not begun.
+func waitInLane(
+	ctx context.Context, v *read.View, l *definedLane, m *shard.Message, g *shard.Generation,
+) (*sealanev1.Waiting, error) {
+	if w := waitForPerson(v, l); w != nil {
+		return w, nil
 	}
 	if g.Ordered && !g.OrderHead {
 		head, err := shard.HeadOfKey(v.State, m)
@@ -56,10 +74,10 @@ func waitingOf(
 		w.BehindMessageId = head.ID.String()
 		return w, err
 	}
-	if w := waitForTime(v.Now, &l, g); w != nil {
+	if w := waitForTime(v.Now, &l.LaneRecord, g); w != nil {
 		return w, nil
 	}
-	return waitForLane(ctx, v, &l, g)
+	return waitForLane(ctx, v, &l.LaneRecord, g)
 }
 
 func currentOf(mv *shard.MessageView) uint32 {
@@ -83,23 +101,20 @@ func waitForAttempt(g *shard.Generation) *sealanev1.Waiting {
 }
 
 // waitForPerson returns a wait that lasts until somebody ends it, or nil.
-func waitForPerson(v *read.View, l *shard.LaneRecord) (*sealanev1.Waiting, error) {
-	d, _, err := shard.NewestDestination(v.State, l.Namespace, l.Destination)
+func waitForPerson(v *read.View, l *definedLane) *sealanev1.Waiting {
 	switch {
-	case err != nil:
-		return nil, err
 	case v.Paused():
-		return waitAfterRestore(), nil
+		return waitAfterRestore()
 	case l.PausedByOperator():
 		return waits(sealanev1.WaitCause_PAUSED, 0, "Its lane was paused by %s, and sends nothing until it is resumed.",
-			l.GateActor), nil
-	case d.SwitchedOff:
+			l.GateActor)
+	case l.newest.SwitchedOff:
 		return waits(sealanev1.WaitCause_SWITCHED_OFF, 0,
-			"Its destination is switched off. It is sent if the destination is switched on before it expires."), nil
+			"Its destination is switched off. It is sent if the destination is switched on before it expires.")
 	case l.Disabled():
-		return waitWhileDisabled(), nil
+		return waitWhileDisabled()
 	}
-	return nil, nil
+	return nil
 }
 
 func waitAfterRestore() *sealanev1.Waiting {
@@ -116,11 +131,11 @@ func pauseOf(v *read.View, c *shard.Cursor) (*sealanev1.Waiting, error) {
 	if c.Type == stream.Push || c.Type == stream.EventStore {
 		return nil, nil
 	}
-	l, found, err := shard.GetLane(v.State, c.Lane)
-	if err != nil || !found {
+	l, err := readDefinedLane(v, c.Lane)
+	if err != nil {
 		return nil, err
 	}
-	return waitForPerson(v, &l)
+	return waitForPerson(v, l), nil
 }
 
 func waitWhileDisabled() *sealanev1.Waiting {
@@ -144,7 +159,7 @@ func waitForTime(now policy.Time, l *shard.LaneRecord, g *shard.Generation) *sea
 			return waits(sealanev1.WaitCause_CIRCUIT, until, "The receiver has asked for a pause.")
 		}
 		return waits(sealanev1.WaitCause_CIRCUIT, until,
-			"Too many attempts have failed, so the circuit breaker holds the lane's messages until a trial succeeds.")
+			"The destination keeps failing, so the circuit breaker holds the lane's messages until a trial succeeds.")
 	case g.NextAt <= now:
 		return nil
 	case g.NextReason == shard.NextHeldByRecover:
