@@ -34,6 +34,17 @@ func (n *node) publishWithKey(key string) (eventID string) {
 	return published.EventID
 }
 
+// disabledEndpoint adds an endpoint, and lets one event fail until it is disabled. The name must begin with "busy".
+func (n *node) disabledEndpoint(name string) {
+	n.t.Helper()
+	n.endpoint(name, "", `, "circuit": {"disable_after": "1s", "failure_threshold": 1, "open_for": "0.1s"}`)
+	n.publishWithKey("earlier")
+	testwait.Until(n.t, "the endpoint is disabled", func() bool {
+		lanes := must(n.Query().ListLanes(n.t.Context(), &sealanev1.ListLanesRequest{Destination: name})).Lanes
+		return len(lanes) > 0 && lanes[0].Disabled != nil
+	})
+}
+
 // seesRow waits for a row of a table that has all the texts.
 func (u *tab) seesRow(texts ...string) {
 	u.t.Helper()
@@ -44,12 +55,7 @@ func (u *tab) seesRow(texts ...string) {
 func TestWeNeverGotIt(t *testing.T) {
 	n := startNode(t, inMemory)
 	n.declareEvents()
-	n.endpoint("busy-disabled", "", `, "circuit": {"disable_after": "1s", "failure_threshold": 1, "open_for": "0.1s"}`)
-	n.publishWithKey("earlier")
-	testwait.Until(t, "the endpoint is disabled", func() bool {
-		lanes := must(n.Query().ListLanes(t.Context(), &sealanev1.ListLanesRequest{Destination: "busy-disabled"})).Lanes
-		return len(lanes) > 0 && lanes[0].Disabled != nil
-	})
+	n.disabledEndpoint("busy-disabled")
 	n.endpoint("filtered", `, "event_types": ["user.*"]`, "")
 	n.endpoint("off", "", `, "switched_off": true`)
 	n.endpoint("paused", "", "")

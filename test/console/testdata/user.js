@@ -39,6 +39,10 @@ window.user = {
   // The rows of a summary above the list are not counted.
   rows: (count) => document.querySelectorAll("main tbody tr:not(.summary *)").length === Number(count),
 
+  seesSoon(...texts) {
+    return this.refresh() && this.sees(...texts);
+  },
+
   seesRow(...texts) {
     const has = (row) => texts.every((text) => row.innerText.includes(text));
     return this.refresh() && [...document.querySelectorAll("main tbody tr")].some(has);

@@ -10,7 +10,7 @@ import { Copyable, Time } from "../ui/values";
 
 type SecretProps = {
   title: string;
-  secret: string;
+  secret?: string;
   /** The reader can have the secret shown again later. */
   revealable?: boolean;
   children?: ComponentChildren;

@@ -1,8 +1,12 @@
+import { useState } from "preact/hooks";
 import { api, request } from "../api/client";
 import type { Destination } from "../api/schema";
+import { plural } from "../lib/format";
 import { Button } from "../ui/controls";
 import { closeDialog, Dialog, openDialog } from "../ui/Dialog";
 import { Form } from "../ui/Form";
+import { Notice } from "../ui/states";
+import { counting, useDryRun } from "./DryRun";
 
 type Props = { destination: Destination; noun: "destination" | "endpoint" };
 
@@ -39,7 +43,25 @@ function SwitchDialog({ destination: { name, switched_off, subscribe }, noun }: 
             expires.
           </p>
         )}
+        {!switched_off && subscribe && <HeldEvents name={name} />}
       </Form>
     </Dialog>
+  );
+}
+
+/** Counts the events that wait in the stream. A dry run of a recover leaves out those that were just relayed. */
+function HeldEvents({ name }: { name: string }) {
+  const [since] = useState(new Date().toJSON());
+  const { operation, error } = useDryRun({ recover: { destination: name, since, ...counting } });
+  const held = operation?.progress?.recover?.unrelayed;
+  if (held === undefined && error)
+    return <Notice tone="warn">The events that are held back could not be counted.</Notice>;
+  if (held === undefined) return <Notice tone="plain">Counting the events that are held back…</Notice>;
+  if (!Number(held)) return <Notice tone="plain">No events are held back.</Notice>;
+  return (
+    <Notice tone="warn">
+      <strong>Up to {plural(held, "held event")}</strong> will be skipped. Switching on or recovering does not send
+      skipped events.
+    </Notice>
   );
 }

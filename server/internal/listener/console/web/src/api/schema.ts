@@ -591,6 +591,7 @@ export type Generation = {
   attempts: Attempt[];
   repinned_from_version: number;
   repinned_at?: string;
+  lane_error?: LaneError;
 };
 export type GenerationOrigin = "ORIGIN_UNSPECIFIED" | "SUBMIT" | "RESCHEDULE" | "REPLAY";
 export type GenerationState = "STATE_UNSPECIFIED" | "SCHEDULED" | "IN_FLIGHT" | "RETRY_WAIT" | "UNCERTAIN" | "DELIVERED" | "DEAD_LETTERED" | "CANCELLED" | "EXPIRED" | "SUPERSEDED";
@@ -809,6 +810,10 @@ export type LaneDisabled = {
   detail: string;
   paused_by_operator: boolean;
 };
+export type LaneError = {
+  error_class: string;
+  detail: string;
+};
 export type LaneKept = {
   delivered: string;
   dead_lettered: string;
@@ -945,6 +950,7 @@ export type Message = {
   erased_at?: string;
   event_id: string;
   waiting?: Waiting;
+  earlier_delivery_at?: string;
 };
 export type MessageSummary = {
   id: string;
@@ -969,6 +975,8 @@ export type MessageSummary = {
   subscription: string;
   last_status: number;
   test: boolean;
+  earlier_delivery_at?: string;
+  lane_error?: LaneError;
 };
 export type MessageTotals = {
   pending: string;
@@ -1457,6 +1465,12 @@ export type RevealSecretBody = {
 export type RevealSecretResponse = {
   secret: string;
   version: number;
+  secrets: RevealedSecret[];
+};
+export type RevealedSecret = {
+  scheme: string;
+  header: string;
+  secret: string;
 };
 export type RevokeApiKeyBody = {
   reason: string;
@@ -1785,6 +1799,7 @@ export type Waiting = {
   until?: string;
   explanation: string;
   behind_message_id: string;
+  lane_error?: LaneError;
 };
 export type WatchMessageResponse = {
   message?: Message;

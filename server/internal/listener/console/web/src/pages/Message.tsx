@@ -26,6 +26,7 @@ type Props = { message: Message };
 
 function MessageView({ message }: Props) {
   const { id, state, tombstone } = message;
+  const resending = message.earlier_delivery_at && state !== "DELIVERED";
   return (
     <>
       <PageHeader
@@ -36,8 +37,13 @@ function MessageView({ message }: Props) {
       >
         {!tombstone && <Actions message={message} />}
       </PageHeader>
+      {resending && (
+        <Notice tone="good">
+          It was delivered on <Time at={message.earlier_delivery_at} exact />. The state above is that of a resend.
+        </Notice>
+      )}
       {message.waiting && <WaitingNotice waiting={message.waiting} />}
-      {message.possible_duplicate && (
+      {message.possible_duplicate && !resending && (
         <Notice tone="warn">
           Possible duplicate: an attempt without a definite outcome, or an earlier delivery, may have reached the
           receiver.

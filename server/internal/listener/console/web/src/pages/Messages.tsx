@@ -25,8 +25,20 @@ const messageColumns: Column<MessageSummary>[] = [
   { title: "Message", cell: (row) => <MessageLink id={row.id} note={row.idempotency_key} /> },
   { title: "Destination", minor: true, cell: (row) => <LaneLink name={row.destination} /> },
   { title: "Event type", minor: true, cell: (row) => row.event_type },
-  { title: "State", cell: (row) => <State of={row.state} /> },
-  { title: "Last error", minor: true, cell: (row) => <code>{row.last_error_class}</code> },
+  {
+    title: "State",
+    cell: (row) => (
+      <>
+        <State of={row.state} />
+        {row.earlier_delivery_at && <small>Resend of a delivered message</small>}
+      </>
+    ),
+  },
+  {
+    title: "Last error",
+    minor: true,
+    cell: (row) => <code>{row.lane_error?.error_class ?? row.last_error_class}</code>,
+  },
   { title: "Attempts", numeric: true, minor: true, cell: (row) => row.attempts },
   { title: "Accepted", numeric: true, cell: (row) => <Time at={row.accepted_at} /> },
 ];

@@ -23,7 +23,7 @@ export function Timeline({
   message: Message;
 }) {
   const targets = useTargets(destination, generation);
-  const { number, state, origin, origin_id, attempts, next_attempt_at, ended_at } = generation;
+  const { number, state, origin, origin_id, attempts, next_attempt_at, ended_at, lane_error } = generation;
   const [shown, setShown] = useState(attemptsShown);
   const ender = history.find((entry) => entry.generation === number && entry.event === "ENDED")?.actor;
   return (
@@ -58,6 +58,12 @@ export function Timeline({
             <small>
               Due <Time at={next_attempt_at} />, and sent when its lane is ready
             </small>
+          </Step>
+        )}
+        {lane_error && (
+          <Step tone="bad" title="Could not be sent">
+            <p>{lane_error.error_class}</p>
+            <small class="breakable">{lane_error.detail || "The destination was failing with this error."}</small>
           </Step>
         )}
         {ended_at && (

@@ -7,7 +7,7 @@ import { Notice } from "../ui/states";
 import { type Column, Table } from "../ui/Table";
 import { Time } from "../ui/values";
 import { useEndpoints } from "./Endpoints";
-import { absenceText, waitTexts } from "./words";
+import { absenceText, waitText } from "./words";
 
 /** The endpoints that have no delivery of an event, each with the reason. The list of events shows the others. */
 export function Absences({ idOrKey, endpoint }: { idOrKey: string; endpoint?: string }) {
@@ -25,7 +25,7 @@ export function Absences({ idOrKey, endpoint }: { idOrKey: string; endpoint?: st
     { title: "State", cell: ({ fate }) => <State of={fate} /> },
     {
       title: "Why",
-      cell: ({ fate, waiting }) => (waiting ? waitTexts[waiting.cause] : absenceText(fate, entryRemoved)),
+      cell: ({ fate, waiting }) => (waiting ? waitText(waiting) : absenceText(fate, entryRemoved)),
     },
   ];
   if (error) return <Notice tone="warn">The endpoints without this event could not be loaded. {error.message}</Notice>;

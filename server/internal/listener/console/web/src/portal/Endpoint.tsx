@@ -21,6 +21,7 @@ import {
 } from "./dialogs";
 import { eventTypesText, useSummary } from "./Endpoints";
 import { EndpointEvents } from "./Events";
+import { KeptEvents } from "./KeptEvents";
 import { Link, reason, useMay } from "./session";
 import { type Health, HealthBadge, healthOf } from "./words";
 
@@ -32,10 +33,8 @@ export function EndpointPage({ name }: { name: string }) {
   const recent = useQuery<ListMessagesResponse>(
     summary?.lane?.failing_since ? api(["messages"], { destination: name, newest_first: true, page_size: 20 }) : "",
   );
-  const lastError = recent.data?.messages.find(
-    (row) => row.state !== "DELIVERED" && row.last_error_class,
-  )?.last_error_class;
-  const health = summary && healthOf(summary, lastError);
+  const lastFailed = recent.data?.messages.find((row) => row.state !== "DELIVERED" && row.last_error_class);
+  const health = summary && healthOf(summary, lastFailed);
   return (
     <Loaded query={query}>
       {(endpoint) => (
@@ -49,6 +48,7 @@ export function EndpointPage({ name }: { name: string }) {
             {health && <SendingButtons endpoint={endpoint} health={health} />}
           </PageHeader>
           {health?.why && <Notice tone={health.tone}>{health.why}</Notice>}
+          {health?.state === "Disabled" && <KeptEvents endpoint={endpoint} disabledAt={summary?.lane?.disabled?.at} />}
           <div class="stats small">
             <Stat label="Deliveries" value={summary?.totals?.delivered} />
             <Stat label="Waiting" value={summary?.totals?.pending} />

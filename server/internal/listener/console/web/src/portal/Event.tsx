@@ -2,7 +2,7 @@ import { Fragment } from "preact";
 import { useState } from "preact/hooks";
 import { api } from "../api/client";
 import { useQuery } from "../api/query";
-import type { Attempt, Generation, GetMessageResponse, Message } from "../api/schema";
+import type { Attempt, Generation, GetMessageResponse, Message, Waiting } from "../api/schema";
 import { useTargets } from "../api/targets";
 import { duration, plural, words } from "../lib/format";
 import { indentJson } from "../lib/payload";
@@ -18,7 +18,7 @@ import { Loaded, Notice } from "../ui/states";
 import { Code, Copyable, Time } from "../ui/values";
 import { ResendDialog, SendNowDialog } from "./dialogs";
 import { useMay } from "./session";
-import { DeliveryBadge, failureText, waitTexts } from "./words";
+import { DeliveryBadge, failureText, laneErrorText, resendText, waitText } from "./words";
 
 export function EventPage({ id }: { id: string }) {
   return (
@@ -36,7 +36,7 @@ function EventView({ message }: { message: Message }) {
       <PageHeader
         title={message.event_type || "Event"}
         parent={{ href: link(["endpoints", destination]), text: "Endpoint" }}
-        badge={<DeliveryBadge state={state} />}
+        badge={<DeliveryBadge of={message} />}
       >
         {useMay("operate") && resendable && (
           <Button look="primary" onClick={() => openDialog(<ResendDialog id={id} />)}>
@@ -49,9 +49,14 @@ function EventView({ message }: { message: Message }) {
           </Button>
         )}
       </PageHeader>
-      {waiting && (
+      {resendText(message) && (
         <Notice tone="info">
-          {waitTexts[waiting.cause]}{" "}
+          Your server accepted this event on <Time at={message.earlier_delivery_at} exact />. {resendText(message)}.
+        </Notice>
+      )}
+      {waiting && (
+        <Notice tone={waiting.lane_error ? "warn" : "info"}>
+          {waitText(waiting)}{" "}
           {waiting.behind_message_id && <a href={link(["events", waiting.behind_message_id])}>Open that event</a>}
         </Notice>
       )}
@@ -59,7 +64,7 @@ function EventView({ message }: { message: Message }) {
         <Card title="Attempts" padded>
           <ol class="timeline">
             {message.generations.map((generation) => (
-              <Attempts key={generation.number} destination={destination} generation={generation} />
+              <Attempts key={generation.number} destination={destination} generation={generation} waiting={waiting} />
             ))}
           </ol>
         </Card>
@@ -86,8 +91,11 @@ function EventView({ message }: { message: Message }) {
 const attemptsShown = 20;
 const endings: Record<string, string> = { DEAD_LETTERED: "Given up", EXPIRED: "Expired", CANCELLED: "Cancelled" };
 
-function Attempts({ destination, generation }: { destination: string; generation: Generation }) {
+type AttemptsProps = { destination: string; generation: Generation; waiting?: Waiting };
+
+function Attempts({ destination, generation, waiting }: AttemptsProps) {
   const { origin, attempts, state, next_attempt_at } = generation;
+  const laneError = generation.ended_at ? generation.lane_error : waiting?.lane_error;
   const [shown, setShown] = useState(attemptsShown);
   const targets = useTargets(destination, generation);
   return (
@@ -104,6 +112,12 @@ function Attempts({ destination, generation }: { destination: string; generation
           <AttemptStep attempt={attempt} target={targets.of(attempt)} open={attempt === attempts.at(-1)} />
         </Fragment>
       ))}
+      {laneError && (
+        <Step tone="bad" title="Could not be sent">
+          {targets.current && <code class="muted">{targets.current}</code>}
+          <p>{laneErrorText(laneError)}.</p>
+        </Step>
+      )}
       {next_attempt_at && <NextAttempt at={next_attempt_at} />}
       {endings[state] && <Step tone={toneOf(state)} title={endings[state]} at={generation.ended_at} />}
     </>

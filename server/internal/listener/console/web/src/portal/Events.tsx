@@ -10,7 +10,7 @@ import { type Column, PagedTable } from "../ui/Table";
 import { Time } from "../ui/values";
 import { Absences } from "./Absences";
 import { useCatalog } from "./session";
-import { DeliveryBadge } from "./words";
+import { causeText, DeliveryBadge, resendText } from "./words";
 
 export const EventsPage = () => (
   <>
@@ -33,7 +33,15 @@ const columnsFor = (sentTo: (row: MessageSummary) => string | undefined): Column
       </>
     ),
   },
-  { title: "State", cell: (row) => <DeliveryBadge state={row.state} /> },
+  {
+    title: "State",
+    cell: (row) => (
+      <>
+        <DeliveryBadge of={row} />
+        <small>{resendText(row) || causeText(row)}</small>
+      </>
+    ),
+  },
   { title: "Status code", numeric: true, minor: true, cell: (row) => row.last_status || <span class="muted">–</span> },
   { title: "Attempts", numeric: true, minor: true, cell: (row) => row.attempts },
   { title: "Created", numeric: true, cell: (row) => <Time at={row.accepted_at} /> },

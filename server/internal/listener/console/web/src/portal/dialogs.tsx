@@ -6,14 +6,14 @@ import { SecretDialog } from "../actions/Secret";
 import { api, request } from "../api/client";
 import { refusalText } from "../api/errors";
 import { createOperation, follow, type Order } from "../api/operations";
-import type { Destination, Operation, RevealSecretResponse, SubmitResponse } from "../api/schema";
+import type { Destination, Operation, RevealedSecret, RevealSecretResponse, SubmitResponse } from "../api/schema";
 import { indentJson } from "../lib/payload";
 import { link, navigate } from "../lib/router";
 import { Button, CheckField, SelectField } from "../ui/controls";
 import { closeDialog, Dialog, openDialog, openLastingDialog } from "../ui/Dialog";
 import { Form, type IdFor } from "../ui/Form";
 import { Notice } from "../ui/states";
-import { Code } from "../ui/values";
+import { Code, Copyable } from "../ui/values";
 import { reason, useCatalog } from "./session";
 
 /** A longer operation goes on in the background. */
@@ -165,10 +165,35 @@ export function TestDialog({ endpoint: { name, subscribe } }: { endpoint: Destin
   );
 }
 
+const SecretsDialog = ({ secrets }: { secrets: RevealedSecret[] }) => (
+  <SecretDialog title="The signing secrets">
+    <p>Each signature has its own secret. Use the one for the header that your server checks.</p>
+    {secrets.map(({ scheme, header, secret }) => (
+      <Notice key={scheme} tone="info">
+        <p>
+          <strong>For the header {header}</strong> ({scheme === "hmac" ? "HMAC" : "Standard Webhooks"})
+        </p>
+        <Copyable text={secret} />
+      </Notice>
+    ))}
+  </SecretDialog>
+);
+
 export function RevealDialog({ name }: Props) {
   async function reveal() {
-    const { secret } = await request<RevealSecretResponse>("POST", `${api(["destinations", name])}:revealSecret`, {});
-    openLastingDialog(<SecretDialog title="The signing secret" secret={secret} revealable />);
+    const { secret, secrets = [] } = await request<RevealSecretResponse>(
+      "POST",
+      `${api(["destinations", name])}:revealSecret`,
+      {},
+    );
+    const differ = secrets.some((other) => other.secret !== secret);
+    openLastingDialog(
+      differ ? (
+        <SecretsDialog secrets={secrets} />
+      ) : (
+        <SecretDialog title="The signing secret" secret={secret} revealable />
+      ),
+    );
   }
   return (
     <Dialog title="Show the signing secret">

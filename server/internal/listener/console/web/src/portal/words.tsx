@@ -1,4 +1,12 @@
-import type { DestinationSummary, Fate, GenerationState, WaitCause } from "../api/schema";
+import type {
+  DestinationSummary,
+  Fate,
+  GenerationState,
+  LaneError,
+  MessageSummary,
+  WaitCause,
+  Waiting,
+} from "../api/schema";
 import { exactTime, words } from "../lib/format";
 import { failingTarget } from "../lib/lanes";
 import { Badge, type Tone } from "../ui/Badge";
@@ -32,8 +40,8 @@ export type Health = {
   why?: string;
 };
 
-/** `lastError` stands in for failures that do not count towards the circuit, which therefore does not name them. */
-export function healthOf(summary?: DestinationSummary, lastError = ""): Health {
+/** `lastFailed` stands in for failures that do not count towards the circuit, which therefore does not name them. */
+export function healthOf(summary?: DestinationSummary, lastFailed?: MessageSummary): Health {
   const lane = summary?.lane;
   if (lane?.gate_actor === "operator")
     return {
@@ -44,15 +52,18 @@ export function healthOf(summary?: DestinationSummary, lastError = ""): Health {
   if (summary?.switched_off)
     return { state: "Off", tone: "plain", why: "It is switched off. Nothing is sent, and new events are skipped." };
   if (!lane) return { state: "Active", tone: "good" };
-  const failure = failureText(lane.blocked?.class || failingTarget(lane)?.circuit?.last_error_class || lastError);
-  const last = failure && `Last attempt: ${failure}. `;
+  const laneClass = lane.blocked?.class || failingTarget(lane)?.circuit?.last_error_class;
+  const failure = failureText(laneClass || lastFailed?.last_error_class || "");
+  const resend =
+    !laneClass && lastFailed?.earlier_delivery_at ? "That was a resend of an event that it already has. " : "";
+  const last = failure && `Last attempt: ${failure}. ${resend}`;
   if (lane.disabled) {
     const cause = lane.disabled.cause === "GONE" ? "it kept answering with status 410 (Gone)" : "it kept failing";
     const at = lane.disabled.at ? ` on ${exactTime(lane.disabled.at)}` : "";
     return {
       state: "Disabled",
       tone: "bad",
-      why: `It was disabled${at} because ${cause}. ${lane.disabled.cause === "GONE" ? "" : last}Newer events are kept but not listed. When it works again, recover it to get them and what else it missed.`,
+      why: `It was disabled${at} because ${cause}. ${lane.disabled.cause === "GONE" ? "" : last}`,
     };
   }
   if (lane.gate === "PAUSED")
@@ -78,13 +89,38 @@ const deliveries: Partial<Record<GenerationState, [string, Tone]>> = {
   EXPIRED: ["Expired", "bad"],
 };
 
-export function DeliveryBadge({ state }: { state: GenerationState }) {
+type Delivery = Pick<MessageSummary, "state" | "earlier_delivery_at">;
+
+/** An event that has arrived once is delivered, whatever becomes of a resend. */
+export function DeliveryBadge({ of }: { of: Delivery }) {
+  const state = of.earlier_delivery_at ? "DELIVERED" : of.state;
   const [text, tone] = deliveries[state] ?? [words(state), "plain"];
   return <Badge tone={tone}>{text}</Badge>;
 }
 
-/** What a delivery waits for, in words for the owner of the receiver. */
-export const waitTexts: Partial<Record<WaitCause, string>> = {
+const resendTexts: Partial<Record<GenerationState, string>> = {
+  DELIVERED: "",
+  UNCERTAIN: "A resend was not confirmed",
+  DEAD_LETTERED: "A resend failed",
+  EXPIRED: "A resend expired",
+  CANCELLED: "A resend was cancelled",
+};
+
+/** What became of the resend of a delivered event. It is empty if there was none, or if it was delivered too. */
+export const resendText = ({ state, earlier_delivery_at }: Delivery) =>
+  earlier_delivery_at ? (resendTexts[state] ?? "A resend is pending") : "";
+
+/** Why a listed event has not arrived, unless its status code tells that. */
+export function causeText({ state, lane_error, last_status, last_error_class }: MessageSummary) {
+  if (lane_error) return laneErrorText(lane_error);
+  return state === "DELIVERED" || last_status ? "" : failureText(last_error_class);
+}
+
+/** Explains a failure that is not among an event's attempts. A status was the answer to another event. */
+export const laneErrorText = ({ error_class }: LaneError) =>
+  `${failureText(error_class)}${/^HTTP_\d+$/.test(error_class) ? " to another event" : ""}`;
+
+const waitTexts: Partial<Record<WaitCause, string>> = {
   ANSWER: "It is being sent, and waits for your server's answer.",
   DECISION: "Your server may have it, but did not confirm that. It is not sent again unless you ask for it.",
   SWITCHED_OFF: "It waits until the endpoint is switched on.",
@@ -93,10 +129,14 @@ export const waitTexts: Partial<Record<WaitCause, string>> = {
   ORDERING_KEY: "It waits for an earlier event that must arrive first.",
   SCHEDULE: "It is scheduled for a later time.",
   RETRY: "The last attempt was not confirmed by your server, and it waits for the next one.",
-  CIRCUIT: "Many requests to this endpoint have failed, so it waits until a trial request succeeds.",
-  BLOCKED: "It waits because the endpoint cannot be reached.",
+  CIRCUIT: "The endpoint is tried again from time to time, and the event waits until that succeeds.",
+  BLOCKED: "The event waits until the endpoint can be reached.",
   TURN: "It waits for its turn.",
 };
+
+/** What a delivery waits for, in words for the owner of the receiver. */
+export const waitText = ({ cause, lane_error }: Waiting) =>
+  `${lane_error ? `${laneErrorText(lane_error)}. ` : ""}${waitTexts[cause] ?? ""}`;
 
 const absenceTexts: Partial<Record<Fate, string>> = {
   FILTERED_OUT: "The endpoint's filter did not include this event.",

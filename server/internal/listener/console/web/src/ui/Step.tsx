@@ -10,9 +10,7 @@ export function Step({ tone, title, at, children }: Props) {
     <li class={tone}>
       <div class="spread">
         <strong>{title}</strong>
-        <small>
-          <Time at={at} exact />
-        </small>
+        <small>{at && <Time at={at} exact />}</small>
       </div>
       {children}
     </li>
