@@ -66,6 +66,9 @@ func workTargets(r Reader, m *meta, w *controlops.Work, removes bool) (targets [
 			return nil, fmt.Errorf("%w: message %s", ErrForeignState, id), nil
 		}
 	}
+	if verdict := checkPreviewRules(m, w); verdict != nil {
+		return nil, verdict, nil
+	}
 	var slots []uint16
 	if name := w.OnDestination(); name != "" {
 		last, ok, err := Newest(r, w.Namespace, name)
@@ -93,6 +96,9 @@ func workTargets(r Reader, m *meta, w *controlops.Work, removes bool) (targets [
 		for i := uint32(0); exports && i < cluster.Shards; i++ {
 			slots = append(slots, uint16(i))
 		}
+	}
+	if w.Confirms != "" {
+		return previewTargets(r, w.Confirms)
 	}
 	shards, err := limitToNamespace(r, m, w, w.Targets(slots, cluster.Shards))
 	if err != nil {

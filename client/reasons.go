@@ -74,6 +74,7 @@ const (
 	ReasonNotForPortal             = "NOT_FOR_PORTAL"
 	ReasonNotHeld                  = "NOT_HELD"
 	ReasonNotInBackup              = "NOT_IN_BACKUP"
+	ReasonNotInPreview             = "NOT_IN_PREVIEW"
 	ReasonNotInThisVersion         = "NOT_IN_THIS_VERSION"
 	ReasonNotOwner                 = "NOT_OWNER"
 	ReasonNotReplayable            = "NOT_REPLAYABLE"

@@ -63,6 +63,14 @@ func (w *Work) Hash(reason string) [32]byte {
 	if w.Kind == Erase {
 		number(w.Offset)
 	}
+	if w.IncludeHeld {
+		text("held")
+	}
+	if w.Filter.ErrorHash|w.Filter.CauseHash != 0 {
+		text("row")
+		number(w.Filter.ErrorHash)
+		number(w.Filter.CauseHash)
+	}
 	if w.Urgent {
 		text("urgent")
 	}

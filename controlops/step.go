@@ -36,6 +36,8 @@ func (o *Order) Step(number uint16, slots []uint32, executed, most uint32, end b
 		Version:        w.Version,
 		Verdict:        w.Verdict,
 		Evidence:       w.Evidence,
+		Confirms:       w.Confirms,
+		IncludeHeld:    w.IncludeHeld,
 		Selection: shard.Selection{
 			Generation:   w.Generation,
 			Attempt:      w.Attempt,
@@ -48,6 +50,8 @@ func (o *Order) Step(number uint16, slots []uint32, executed, most uint32, end b
 			FromVersion:  w.FromVersion,
 			Error:        w.Filter.Error,
 			EventType:    w.Filter.EventType,
+			ErrorHash:    w.Filter.ErrorHash,
+			CauseHash:    w.Filter.CauseHash,
 			DeliverAfter: w.Filter.DeliverAfter,
 		},
 	}
@@ -68,7 +72,7 @@ func (o *Order) Step(number uint16, slots []uint32, executed, most uint32, end b
 	// A circuit reset of all slots lists no slots in its command, so that it covers only the lanes that exist. A lane
 	// that has never had a message has no circuit to reset.
 	resetsAll := w.Kind == ResetCircuit && w.AllSlots
-	if w.Kind.OnLanes() && !resetsAll {
+	if w.Kind.OnLanes() && !resetsAll || w.IncludeHeld {
 		c.Selection.Slots = slots
 	}
 	for _, id := range w.Messages {
@@ -100,7 +104,7 @@ func Stage(r *shard.OperationRecord) (state TargetState, detail string, refused 
 		return TargetCompleted, stillPaused, ""
 	case r.Action == shard.ActionReplay && r.Failed == 0:
 		return TargetCompleted, "", "" // even if every message was skipped
-	case r.Applied == 0 && len(r.Refusals) > 0 && r.Action != shard.ActionRecover:
+	case r.Applied == 0 && len(r.Refusals) > 0 && r.Action != shard.ActionRecover && !onlyUnpreviewed(r):
 		// Every item was refused, so the operation had no effect here. A recover is an exception, because it also
 		// opens the lanes.
 		first := r.Refusals[0]
@@ -113,11 +117,16 @@ func Stage(r *shard.OperationRecord) (state TargetState, detail string, refused 
 	return TargetCompleted, "", ""
 }
 
+// onlyUnpreviewed reports whether an operation has refused only what its dry run did not count, as it was asked to.
+func onlyUnpreviewed(r *shard.OperationRecord) bool {
+	return len(r.Refusals) == 1 && r.Refusals[0].Reason == shard.ErrNotInPreview.Reason
+}
+
 // commonestRefusal describes the refusal that has occurred most often.
 func commonestRefusal(r *shard.OperationRecord) string {
 	var most shard.Refusal
 	for _, f := range r.Refusals {
-		if f.Count > most.Count {
+		if f.Count > most.Count && f.Reason != shard.ErrNotInPreview.Reason {
 			most = f
 		}
 	}

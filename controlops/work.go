@@ -26,10 +26,14 @@ type Filter struct {
 	// abandon_export both.
 	State shard.GenerationState `json:"state,omitempty"`
 
-	// The remaining fields need apply version 11, and mean the same as in shard.Selection.
+	// These fields need apply version 11, and mean the same as in shard.Selection.
 	Error        string      `json:"error,omitempty"`
 	EventType    string      `json:"event_type,omitempty"`
 	DeliverAfter policy.Time `json:"deliver_after,omitempty"`
+
+	// ErrorHash and CauseHash select one row of a count; see shard.DeadLetterFilter. They need apply version 12.
+	ErrorHash uint64 `json:"error_hash,omitempty"`
+	CauseHash uint64 `json:"cause_hash,omitempty"`
 }
 
 // Work is what an operation is to do: its kind and its parameters. The struct has the parameters of all kinds, and
@@ -80,6 +84,11 @@ type Work struct {
 	// as they were found at the time of the request; it is not part of the request itself.
 	SkipMissed bool           `json:"skip_missed,omitempty"`
 	Missed     []shard.Missed `json:"missed,omitempty"`
+	// IncludeHeld makes cancel_messages skip the entries in Missed too. Unrelayed counts those that it leaves.
+	IncludeHeld bool `json:"include_held,omitempty"`
+	// Confirms is the registered ID of the dry run that limits the operation. It is not hashed, because a command that
+	// is repeated makes a new dry run, and must still find its first operation.
+	Confirms string `json:"confirms,omitempty"`
 	// Offset is the offset of the entry to erase.
 	Offset uint64 `json:"offset,omitempty"`
 	// AsOf is a time at which the entry to erase existed, so that a later entry with the same ID is left alone; see
@@ -150,7 +159,10 @@ func (w *Work) Check() *Violation {
 		return violation("filter.event_type", "must be at most %d bytes of UTF-8", shard.MaxKeyBytes)
 	case w.SkipMissed && (w.Kind != ResumeLane || !w.AllSlots):
 		return violation("skip_missed", "cannot be given together with a slot")
-	case len(w.Missed) > shard.MaxMissed || len(w.Missed) > 0 && !w.SkipMissed:
+	case w.IncludeHeld && (w.Kind != CancelMessages || len(w.Missed) > shard.MaxMissed):
+		return violation("include_held", "covers %d partitions of subscriptions, the limit is %d; seek them instead",
+			len(w.Missed), shard.MaxMissed)
+	case len(w.Missed) > shard.MaxMissed || len(w.Missed) > 0 && !w.SkipMissed && !w.IncludeHeld:
 		return violation("skip_missed", "covers %d partitions of subscriptions, the limit is %d; seek them instead",
 			len(w.Missed), shard.MaxMissed)
 	case w.Kind == Erase && (w.Offset == 0 || w.AllSlots):

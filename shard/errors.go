@@ -39,6 +39,7 @@ var (
 	ErrExpireAtPassed       = record.ErrExpireAtPassed
 	ErrNotHeld              = record.ErrNotHeld
 	ErrHeld                 = record.ErrHeld
+	ErrNotInPreview         = record.ErrNotInPreview
 	ErrMessageRemoved       = record.ErrMessageRemoved
 	ErrNotSupported         = record.ErrNotSupported
 	ErrInvalidArgument      = record.ErrInvalidArgument

@@ -107,6 +107,9 @@ func LaneErrorOf(l *LaneRecord, newest *Destination, g *Generation, now policy.T
 // ErrorGroup replaces each word of an error that looks like an ID with *, so that errors of one cause are equal.
 func ErrorGroup(text string) string { return record.ErrorGroup(text) }
 
+// TextHash returns the hash by which a filter names an ErrorGroup or a cause.
+func TextHash(text string) uint64 { return record.TextHash(text) }
+
 // HeadOfKey returns the generation that holds the ordering key of a message, or a zero Ref.
 func HeadOfKey(r Reader, m *Message) (Ref, error) {
 	head, err := record.GetRecord(r, record.OrderHeadKey(m), record.DecodeOrderHead)

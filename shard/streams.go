@@ -326,3 +326,9 @@ type KeySearch = query.KeySearch
 
 // Cancelled reports whether a consumer group will pass an entry without reading it, because it was cancelled.
 func Cancelled(c *Cursor, e *StreamEntry) bool { return record.SkipsOf(c).Have(e) }
+
+// CancelledInLane returns a test for the entries of a push subscription that a lane drops because they were cancelled.
+// It returns nil if the lane remembers no cancellation.
+func CancelledInLane(r Reader, c *Cursor, destination string, slot uint32) (func(*StreamEntry) bool, error) {
+	return streams.CancelledInLane(r, c, destination, slot)
+}

@@ -235,6 +235,12 @@ const (
 	FramedStates Rule = 12
 	// ThrottledAttemptsCounted keeps only a count of the throttled attempts between a generation's first and newest.
 	ThrottledAttemptsCounted Rule = 12
+	// DeadLetterCauses lists each dead letter with its cause, and lets operations select one row of a count.
+	DeadLetterCauses Rule = 12
+	// ConfirmedPreviews lets an operation name a dry run, and then take no more than that has counted.
+	ConfirmedPreviews Rule = 12
+	// CancelHeld lets a cancellation include the entries that wait in a stream for its destination.
+	CancelHeld Rule = 12
 	// BoundedStreamSelections finds the dead letters of a stream with many groups in the index of its namespace, so
 	// that one page of an operation does not read a page for every group.
 	BoundedStreamSelections Rule = 12

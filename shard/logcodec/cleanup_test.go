@@ -56,6 +56,10 @@ func TestVersion9RoundTrips(t *testing.T) {
 		&shard.Relay{Offsets: []uint64{6, 7}}, &shard.SaveRelay{Local: []string{"s:d"}},
 		&shard.ControlStep{Action: shard.ActionRecover, IncludeDelivered: true, IgnoreExpireAt: true},
 		&shard.ControlStep{Action: shard.ActionCancel, Selection: shard.Selection{Error: "e", EventType: "t", DeliverAfter: 4}},
+		&shard.ControlStep{
+			Action: shard.ActionCancel, Confirms: "dry", IncludeHeld: true, Missed: []shard.Missed{{After: 5}},
+			Selection: shard.Selection{ErrorHash: 6, CauseHash: 7},
+		},
 		&shard.ControlStep{Action: shard.ActionErase, Erase: shard.EntryToErase{Partition: 1, Offset: 2, AsOf: 3}}) {
 		if got, err := logcodec.Decode(mustAppend(t, c)); err != nil || !reflect.DeepEqual(got, c) {
 			t.Errorf("%+v is read as %+v (%v)", c, got, err)
@@ -71,6 +75,13 @@ func TestVersion9RoundTrips(t *testing.T) {
 		&catalog.RegisterOperation{
 			Kind: catalog.OperationKind(controlops.CancelMessages),
 			Work: &controlops.Work{Kind: controlops.CancelMessages, Filter: controlops.Filter{Error: "e", EventType: "t", DeliverAfter: 4}},
+		},
+		&catalog.RegisterOperation{
+			Kind: catalog.OperationKind(controlops.Purge),
+			Work: &controlops.Work{
+				Kind: controlops.Purge, Confirms: "dry", IncludeHeld: true,
+				Filter: controlops.Filter{ErrorHash: 6, CauseHash: 7},
+			},
 		},
 		&catalog.ApplyDestination{AdoptedKey: "k", Home: "s:", Avoid: []uint16{0, 255}},
 		&catalog.RegisterOperation{Kind: catalog.RotateKeys, Params: catalog.OperationParams{Authority: true}},

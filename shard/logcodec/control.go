@@ -27,6 +27,8 @@ func controlToLog(c *shard.ControlStep) *logv1.ControlStep {
 		Evidence:         c.Evidence,
 		Missed:           missedToLog(c.Missed),
 		SeekTo:           c.SeekTo,
+		Confirms:         c.Confirms,
+		IncludeHeld:      c.IncludeHeld,
 		Epoch:            c.Epoch,
 		Erase:            eraseToLog(c.Erase),
 		IncludeDelivered: c.IncludeDelivered,
@@ -54,6 +56,8 @@ func selectionToLog(s *shard.Selection) *logv1.ControlSelection {
 		FromVersion:  s.FromVersion,
 		Error:        s.Error,
 		EventType:    s.EventType,
+		ErrorHash:    s.ErrorHash,
+		CauseHash:    s.CauseHash,
 		DeliverAfter: int64(s.DeliverAfter),
 	}
 	for i := range s.Messages {
@@ -101,6 +105,8 @@ func controlFromLog(m *logv1.ControlStep) (*shard.ControlStep, error) {
 		Verdict:          shard.ResolveVerdict(m.Verdict),
 		Evidence:         m.Evidence,
 		SeekTo:           m.SeekTo,
+		Confirms:         m.Confirms,
+		IncludeHeld:      m.IncludeHeld,
 		Epoch:            m.Epoch,
 		Erase:            erase,
 		IncludeDelivered: m.IncludeDelivered,
@@ -124,6 +130,8 @@ func selectionFromLog(m *logv1.ControlSelection) (shard.Selection, error) {
 		FromVersion:  m.FromVersion,
 		Error:        m.Error,
 		EventType:    m.EventType,
+		ErrorHash:    m.ErrorHash,
+		CauseHash:    m.CauseHash,
 		DeliverAfter: timeOf(m.DeliverAfter),
 	}
 	// Releases up to 0.10 proposed any reason that a caller sent. The state machine rejects a reason that it cannot

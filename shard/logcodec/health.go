@@ -89,6 +89,7 @@ func missedToLog(all []shard.Missed) (out []*logv1.Missed) {
 			Seeks:        m.Seeks,
 			Through:      m.Through,
 			Entries:      m.Entries,
+			After:        m.After,
 		})
 	}
 	return out
@@ -103,6 +104,7 @@ func missedFromLog(all []*logv1.Missed) (out []shard.Missed, err error) {
 			Seeks:        m.Seeks,
 			Through:      m.Through,
 			Entries:      m.Entries,
+			After:        m.After,
 		})
 	}
 	return out, err

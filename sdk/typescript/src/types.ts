@@ -312,6 +312,8 @@ export interface CancelMessages {
   dry_run?: boolean;
   /** Only of this event type, or of a prefix such as `invoice.*`. */
   event_type?: string;
+  /** Also cancel the held entries: those that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12. */
+  include_held?: boolean;
   /** Messages per second over all shards, up to 100,000. 0 means 1,000. */
   rate_per_second?: number;
   /** Name of the consumer group. */
@@ -332,6 +334,8 @@ export interface CancelMessagesOutput {
   dry_run: boolean;
   /** Only of this event type, or of a prefix such as `invoice.*`. */
   event_type: string;
+  /** Also cancel the held entries: those that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12. */
+  include_held: boolean;
   /** Messages per second over all shards, up to 100,000. 0 means 1,000. */
   rate_per_second: number;
   /** Name of the consumer group. */
@@ -544,6 +548,10 @@ export type Consistency = "CONSISTENCY_UNSPECIFIED" | "local" | "position" | "li
 
 /** The parameters of CountDeadLetters. */
 export interface CountDeadLettersQuery {
+  /** Group by DeadLetterGroup.cause in place of error. Before apply version 12, the cause is the error. */
+  by_cause?: boolean;
+  /** Count all destinations and reasons together. The groups then have neither. */
+  combined?: boolean;
   /** Name of the destination. */
   "filter.destination"?: string;
   /** Only with this text in DeadLetter.error, in upper or lower case. After a leading `=`, only those of exactly this DeadLetterGroup.error. Up to 255 bytes. */
@@ -558,6 +566,8 @@ export interface CountDeadLettersQuery {
   "filter.failed_before"?: Date | string;
   /** Reason of the failure. - REASON_UNSPECIFIED: The generation has not ended. - PUBLISHED: An attempt was published. - EVIDENCE: Later evidence showed that an unknown attempt had been published. - PERMANENT_FAILURE: The receiver refused the message for good. - EXHAUSTED: The attempts that the policy allows are used up. - UNCERTAINTY_GIVEN_UP: The policy gave up on an uncertainty (when_exhausted: dead_letter). - OPERATOR_GAVE_UP: A named operator gave up on an uncertainty. - LANE_CLOSED: The lane was closed before the generation was admitted. It cannot be replayed. - EXPIRE_AT: expire_at passed. - LIFETIME: The lifetime of the retry policy passed. - CANCELLED: A client cancelled it. - RESCHEDULED: A client rescheduled it. - REPLAYED: A replay made the next generation. - DISCARDED: CANCELLED without its payload: it failed for good in a consumer group that keeps no dead letters. - ERASED: CANCELLED because the entry that it was made of was erased. */
   "filter.reason"?: "REASON_UNSPECIFIED" | "PUBLISHED" | "EVIDENCE" | "PERMANENT_FAILURE" | "EXHAUSTED" | "UNCERTAINTY_GIVEN_UP" | "OPERATOR_GAVE_UP" | "LANE_CLOSED" | "EXPIRE_AT" | "LIFETIME" | "CANCELLED" | "RESCHEDULED" | "REPLAYED" | "DISCARDED" | "ERASED";
+  /** Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it. */
+  "filter.selector"?: string;
   /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED with evidence; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation. */
   "filter.state"?: "STATE_UNSPECIFIED" | "SCHEDULED" | "IN_FLIGHT" | "RETRY_WAIT" | "UNCERTAIN" | "DELIVERED" | "DEAD_LETTERED" | "CANCELLED" | "EXPIRED" | "SUPERSEDED";
   /** Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription. */
@@ -674,6 +684,8 @@ export interface CreateOperationRequest {
   cancel_operation?: CancelOperation;
   /** Closes lanes and dead-letters their unsent messages. */
   close_lane?: CloseLane;
+  /** The ID of a dry run that is Operation.confirmable and has the same parameters, apart from the rate. The operation then changes no more items than the dry run counted, and skips later ones with NOT_IN_PREVIEW. Needs apply version 12. */
+  confirms?: string;
   /** Deletes a namespace with all of its data. */
   delete_namespace?: DeleteNamespace;
   /** Deletes a stream. */
@@ -902,6 +914,8 @@ export interface DeadLetterFilter {
   failed_before?: Date | string;
   /** Reason of the failure. */
   reason?: TerminalReason;
+  /** Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it. */
+  selector?: string;
   /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both. */
   state?: GenerationState;
   /** Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription. */
@@ -926,6 +940,8 @@ export interface DeadLetterFilterOutput {
   failed_before?: string;
   /** Reason of the failure. */
   reason: TerminalReason;
+  /** Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it. */
+  selector: string;
   /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both. */
   state: GenerationState;
   /** Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription. */
@@ -936,9 +952,11 @@ export interface DeadLetterFilterOutput {
 
 /** The dead letters of one destination that have the same reason and error. */
 export interface DeadLetterGroup {
+  /** With by_cause: the error class with the message of a JSON error, the text of an HTML page, or else the whole error, with `*` for IDs and times. Up to 255 bytes. The receiver wrote it: show it as text only. */
+  cause: string;
   /** As in DeadLetter. */
   destination: string;
-  /** DeadLetter.error, with `*` for each word that has four digits or more, such as an ID. */
+  /** DeadLetter.error, with `*` for each word that has four digits or more, such as an ID. Empty with by_cause. */
   error: string;
   /** How many are kept. */
   kept: string;
@@ -948,6 +966,8 @@ export interface DeadLetterGroup {
   reason: TerminalReason;
   /** How many of those were replayed. */
   replayed: string;
+  /** Selects exactly this group in a list, count, replay, purge or abandon_export. It includes the count's filter. Empty for `(other)`. */
+  selector: string;
 }
 
 /** Retention and export of dead letters. */
@@ -2379,6 +2399,8 @@ export interface ListDeadLettersQuery {
   positions?: string[];
   /** Only with this reason. Unset: all. - REASON_UNSPECIFIED: The generation has not ended. - PUBLISHED: An attempt was published. - EVIDENCE: Later evidence showed that an unknown attempt had been published. - PERMANENT_FAILURE: The receiver refused the message for good. - EXHAUSTED: The attempts that the policy allows are used up. - UNCERTAINTY_GIVEN_UP: The policy gave up on an uncertainty (when_exhausted: dead_letter). - OPERATOR_GAVE_UP: A named operator gave up on an uncertainty. - LANE_CLOSED: The lane was closed before the generation was admitted. It cannot be replayed. - EXPIRE_AT: expire_at passed. - LIFETIME: The lifetime of the retry policy passed. - CANCELLED: A client cancelled it. - RESCHEDULED: A client rescheduled it. - REPLAYED: A replay made the next generation. - DISCARDED: CANCELLED without its payload: it failed for good in a consumer group that keeps no dead letters. - ERASED: CANCELLED because the entry that it was made of was erased. */
   reason?: "REASON_UNSPECIFIED" | "PUBLISHED" | "EVIDENCE" | "PERMANENT_FAILURE" | "EXHAUSTED" | "UNCERTAINTY_GIVEN_UP" | "OPERATOR_GAVE_UP" | "LANE_CLOSED" | "EXPIRE_AT" | "LIFETIME" | "CANCELLED" | "RESCHEDULED" | "REPLAYED" | "DISCARDED" | "ERASED";
+  /** Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it. */
+  selector?: string;
   /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED with evidence; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation. */
   state?: "STATE_UNSPECIFIED" | "SCHEDULED" | "IN_FLIGHT" | "RETRY_WAIT" | "UNCERTAIN" | "DELIVERED" | "DEAD_LETTERED" | "CANCELLED" | "EXPIRED" | "SUPERSEDED";
   /** Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription. */
@@ -3069,6 +3091,10 @@ export interface Operation {
   close_lane?: CloseLaneOutput;
   /** When it was done, in whatever way; absent before. */
   completed_at?: string;
+  /** It is a finished dry run that CreateOperationRequest.confirms can name: one of replay, resolve, purge, abandon_export, repin_messages or cancel_messages. */
+  confirmable: boolean;
+  /** The dry run that limits it, if any. */
+  confirms: string;
   /** Deletes a namespace with all of its data. */
   delete_namespace?: DeleteNamespaceOutput;
   /** Deletes a stream. */
@@ -3157,6 +3183,10 @@ export interface OperationProgress {
   applied: string;
   /** Refused individually, for example because allow_duplicate was not set. */
   failed: string;
+  /** cancel_messages with include_held: the held entries that the destination will not receive. They are not part of applied. With dry_run: would not. */
+  held_cancelled: string;
+  /** cancel_messages: at least so many held entries match and are not cancelled. */
+  held_left: string;
   /** Purge: how many of the applied messages were made of entries that their streams may still store. Erase removes those. */
   left_in_streams: string;
   /** Found so far. */

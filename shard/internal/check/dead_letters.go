@@ -68,6 +68,9 @@ func (c *checker) listedDeadLetter(k, v []byte) error {
 			errorText, eventType := query.ErrorAndType(m, g)
 			valueFits = valueFits && it.EventType == eventType && (it.Error == errorText || !g.Internal.Erased)
 		}
+		if it.HasCause && g.Internal.Erased {
+			valueFits = valueFits && it.Cause() == record.CauseOf(g)
+		}
 		return ok && m != nil && keyFits && valueFits
 	})
 }

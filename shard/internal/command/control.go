@@ -42,9 +42,12 @@ type ControlStep struct {
 
 	Erase EntryToErase // Erase. From apply version 9.
 
-	Missed []Missed // ResumeLane: the entries that the lanes drop. From apply version 9.
+	Missed []Missed // ResumeLane, Cancel: the entries that the lanes drop. From apply version 9.
 
 	IncludeDelivered bool // Recover: also replay delivered messages. From apply version 9.
+
+	Confirms    string // the ID of the dry run that limits the operation. From apply version 12.
+	IncludeHeld bool   // Cancel: the lanes drop the cancelled entries when they are relayed. From apply version 12.
 }
 
 func (*ControlStep) Kind() record.Kind { return record.KindControlStep }
@@ -89,6 +92,8 @@ type Selection struct {
 	Error        string      // see record.ErrorMatches
 	EventType    string      // exact, or a prefix followed by *
 	DeliverAfter policy.Time // Cancel: only what is scheduled for this time or a later one
+
+	ErrorHash, CauseHash uint64 // see query.DeadLetterFilter. From apply version 12.
 }
 
 // NewestVersion in a ControlStep's Version asks a Replay for the newest version of each message's destination.
@@ -119,4 +124,5 @@ type Missed struct {
 	Seeks        uint32 `json:"seeks,omitempty"` // Cursor.Seeks
 	Through      uint64 `json:"through"`         // the partition's head
 	Entries      uint64 `json:"entries"`         // those that the subscription selects
+	After        uint64 `json:"after,omitempty"` // Cancel: the last offset that was relayed
 }

@@ -88,7 +88,8 @@ func (t *Tx) abandonOne(p *Page, ref record.Ref, x *record.Export) error {
 		p.note(it, record.ErrNotHeld.With("export", "is %s", x.State))
 		return nil
 	}
-	if !p.DryRun {
+	rej := p.checkPreview(g.TerminalIndex)
+	if rej == nil && !p.DryRun {
 		if err := t.giveUpExport(p, x); err != nil {
 			return err
 		}
@@ -96,7 +97,7 @@ func (t *Tx) abandonOne(p *Page, ref record.Ref, x *record.Export) error {
 			return err
 		}
 	}
-	p.noteEnded(it, g.TerminalReason, nil)
+	p.noteEnded(it, g.TerminalReason, rej)
 	return nil
 }
 

@@ -67,7 +67,7 @@ var actions = [...]action{
 	},
 	record.ActionCancel: {
 		rule:  rules.CancelByFilter,
-		check: needsDestination,
+		check: checkMissed,
 		page:  (*Tx).cancelStep,
 		count: countScheduled,
 	},

@@ -32,6 +32,9 @@ func (t *Tx) cancelStep(p *Page) (*record.Rejection, error) {
 	}
 	sortLanes(lanes)
 	if len(p.op.Cursor) == 0 {
+		if rej, err := t.skipHeld(p); rej != nil || err != nil {
+			return rej, err
+		}
 		if rej, err := t.skipUnread(p, lanes); rej != nil || err != nil {
 			return rej, err
 		}
@@ -99,9 +102,9 @@ func (t *Tx) cancelWaiting(p *Page, ref record.Ref, ordered, countRefusal bool) 
 		return false, err
 	}
 	it := record.OperationItem{Ref: ref, Lane: g.Lane, State: g.State}
-	if g.Reached {
+	if rej := p.admitCancel(m, g); rej != nil {
 		if countRefusal {
-			p.note(it, record.ErrTooLate.With("state", "the cluster that this one was restored from may have sent it"))
+			p.note(it, rej)
 		}
 		return false, nil
 	}
@@ -111,9 +114,24 @@ func (t *Tx) cancelWaiting(p *Page, ref record.Ref, ordered, countRefusal bool) 
 			return false, err
 		}
 		it.State = r.State
+		if err := t.skipEntryOf(p, m, g); err != nil {
+			return false, err
+		}
 	}
 	p.note(it, nil)
 	return true, nil
+}
+
+// admitCancel returns why a waiting generation must stay, or nil.
+func (p *Page) admitCancel(m *record.Message, g *record.Generation) *record.Rejection {
+	if g.Reached {
+		return record.ErrTooLate.With("state", "the cluster that this one was restored from may have sent it")
+	}
+	if p.Confirms != "" && g.CreatedIndex > p.op.Internal.CutOff && p.wasHeld(m) {
+		p.op.Internal.Limit++ // the dry run has shown it as a held entry, which the limit does not include
+		return nil
+	}
+	return p.checkPreview(g.CreatedIndex)
 }
 
 // cancels reports whether a cancellation selects a generation.

@@ -3,6 +3,7 @@ package control
 import (
 	"slices"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/internal/record"
 )
@@ -35,10 +36,17 @@ func (t *Tx) skipUnread(p *Page, lanes []*record.LaneRecord) (*record.Rejection,
 		if err != nil {
 			return nil, err
 		}
-		if h == nil || h.Cursor.Position(partition) >= partition.Head {
+		if h == nil {
 			continue
 		}
-		own, skips := p.skipThrough(partition.Head), record.SkipsOf(h.Cursor)
+		unread, rej, err := p.previewedRange(unreadRange{uint64(l.Slot), h.Cursor.Position(partition), partition.Head})
+		if rej != nil || err != nil {
+			return rej, err
+		}
+		if unread.after >= unread.through {
+			continue
+		}
+		own, skips := p.skipThrough(unread.through), record.SkipsOf(h.Cursor)
 		if slices.Contains(skips, own) {
 			continue // an earlier cancellation has skipped the same entries
 		}
@@ -47,7 +55,7 @@ func (t *Tx) skipUnread(p *Page, lanes []*record.LaneRecord) (*record.Rejection,
 			return record.ErrInvalidArgument.With("subscription", "the group has %d cancellations whose entries it "+
 				"has not read past; let it read on, or cancel without a filter", record.MaxSkips), nil
 		}
-		ranges = append(ranges, unreadRange{uint64(l.Slot), h.Cursor.Position(partition), partition.Head})
+		ranges = append(ranges, unread)
 		cursors = append(cursors, h.Cursor)
 	}
 	for i, c := range cursors {
@@ -57,6 +65,9 @@ func (t *Tx) skipUnread(p *Page, lanes []*record.LaneRecord) (*record.Rejection,
 		}
 	}
 	p.op.Cursor = encodeUnread(ranges)
+	if p.DryRun && len(ranges) > 0 && t.Follows(rules.ConfirmedPreviews) {
+		p.op.Internal.Unread = string(p.op.Cursor)
+	}
 	return nil, nil
 }
 

@@ -126,6 +126,7 @@ func (t *Tx) skipMissed(l *record.LaneRecord, missed []command.Missed) error {
 				Highest:  min(mark.Highest, m.Through),
 				Seeks:    m.Seeks,
 				Restores: restores,
+				Skips:    mark.Skips,
 			}
 		case mark.Seeks < m.Seeks:
 			mark.Offset = m.Through
@@ -187,7 +188,7 @@ func gateRejection(err error, l *record.LaneRecord) *record.Rejection {
 
 // isCustomer reports whether an actor is a portal link. No other actor's name has a colon.
 func (t *Tx) isCustomer(actor string) bool {
-	return t.Follows(rules.Endpoints) && strings.HasPrefix(actor, "portal:")
+	return t.Follows(rules.Endpoints) && strings.HasPrefix(actor, record.CustomerPrefix)
 }
 
 // takesOverPause reports whether an actor's pause replaces the one that a lane has.

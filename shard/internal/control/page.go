@@ -35,7 +35,7 @@ func (p *Page) note(it record.OperationItem, why *record.Rejection) {
 	switch {
 	case why == nil:
 		p.op.Applied++
-	case nothingToDo(why), p.skipsLate(why):
+	case nothingToDo(why), p.skipsLate(why), why.Is(record.ErrNotInPreview):
 		p.op.Skipped++
 	default:
 		p.op.Failed++

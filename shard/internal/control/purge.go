@@ -28,6 +28,9 @@ func (t *Tx) purge(p *Page, id record.MessageID) (wait *record.Rejection, err er
 	if err != nil {
 		return nil, err
 	}
+	if rej == nil {
+		rej = p.checkPreview(g.TerminalIndex)
+	}
 	if rej == nil && t.Follows(rules.EntryErasure) {
 		left, err := t.leftInStream(m)
 		if err != nil {

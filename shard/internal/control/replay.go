@@ -83,6 +83,9 @@ func (t *Tx) mayReplay(
 				"%s may already have been delivered", m.ID), nil
 		}
 	}
+	if rej := p.checkPreview(g.TerminalIndex); rej != nil {
+		return nil, rej, nil
+	}
 	l, err := t.Lane(g.Lane)
 	if err != nil {
 		return nil, nil, err

@@ -163,6 +163,9 @@ func (t *Tx) resolveAttempt(p *Page, ref record.Ref, number uint32) error {
 			return err
 		}
 	}
+	if rej == nil {
+		rej = p.checkPreview(a.OutcomeIndex)
+	}
 	if rej == nil && !p.DryRun {
 		if err := t.resolveNow(p, ref, g, a); err != nil {
 			return err

@@ -67,6 +67,8 @@ func (t *Tx) filter(p *Page) *query.DeadLetterFilter {
 		ErrorClass:  s.ErrorClass,
 		Error:       s.Error,
 		EventType:   s.EventType,
+		ErrorHash:   s.ErrorHash,
+		CauseHash:   s.CauseHash,
 		After:       s.FailedAfter,
 		Before:      record.LatestTime(&t.Meta, p.op.FirstAt).Add(1),
 		Pending:     p.Action != record.ActionAbandonExport,

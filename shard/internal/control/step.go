@@ -41,6 +41,9 @@ func (t *Tx) ControlStep(c *command.ControlStep) (command.Result, error) {
 	}
 	p := &Page{ControlStep: c, op: op, room: record.MaxControlPage - t.ControlItems}
 	if op.FirstIndex == 0 {
+		if rej, err := t.readPreview(p); rej != nil || err != nil {
+			return command.Result{Rejected: rej}, err
+		}
 		op.FirstIndex = t.Entry.Index
 		op.FirstAt = t.Now
 		op.Total, op.Estimated, err = t.total(p)
@@ -67,12 +70,19 @@ func (t *Tx) ControlStep(c *command.ControlStep) (command.Result, error) {
 
 // knowsStep reports whether the shard's apply version has the step's action and every field that the step sets.
 func (t *Tx) knowsStep(c *command.ControlStep) bool {
+	takesMissed := c.Action == record.ActionResumeLane || c.IncludeHeld
 	switch {
 	case c.Action == 0 || int(c.Action) >= len(actions) || !t.Follows(actions[c.Action].rule):
 		return false
 	case c.SeekTo != "" && !t.Follows(rules.Streams):
 		return false
-	case len(c.Missed) > 0 && (c.Action != record.ActionResumeLane || !t.Follows(rules.DestinationHealth)):
+	case c.Confirms != "" && !t.Follows(rules.ConfirmedPreviews):
+		return false
+	case c.Selection.ErrorHash|c.Selection.CauseHash != 0 && !t.Follows(rules.DeadLetterCauses):
+		return false
+	case c.IncludeHeld && (c.Action != record.ActionCancel || !t.Follows(rules.CancelHeld)):
+		return false
+	case len(c.Missed) > 0 && (!takesMissed || !t.Follows(rules.DestinationHealth)):
 		return false
 	case c.Erase != (command.EntryToErase{}) && !t.Follows(rules.EntryErasure):
 		return false
@@ -96,6 +106,8 @@ func (t *Tx) validateStep(c *command.ControlStep) *record.Rejection {
 		return record.ErrInvalidArgument.With("operation_id", "must not be empty")
 	case len(c.OperationID) > record.MaxOperationIDBytes:
 		return command.TooLong("operation_id", record.MaxOperationIDBytes)
+	case len(c.Confirms) > record.MaxOperationIDBytes:
+		return command.TooLong("confirms", record.MaxOperationIDBytes)
 	case len(c.Namespace) > record.MaxDestinationName:
 		return command.TooLong("namespace", record.MaxDestinationName)
 	case len(s.Destination) > command.NameLimit(s.Destination):

@@ -18,7 +18,8 @@ func (t *Tx) total(p *Page) (n uint64, estimated bool, err error) {
 		return 0, false, nil
 	}
 	f := t.filter(p)
-	uncounted := f.After != 0 || p.Selection.FailedBefore != 0 || f.ErrorClass+f.Error+f.EventType != ""
+	uncounted := f.After != 0 || p.Selection.FailedBefore != 0 || f.ErrorClass+f.Error+f.EventType != "" ||
+		f.ErrorHash|f.CauseHash != 0
 	if t.coversExpired(p) && f.State != record.StateUnspecified {
 		uncounted = true // one counter has the held exports of both states
 	}

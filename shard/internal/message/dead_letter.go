@@ -75,6 +75,9 @@ func (t *Tx) listDeadLetter(l *record.LaneRecord, id record.MessageID, g *record
 		}
 		e.Texts(query.ErrorAndType(m, g))
 	}
+	if t.Follows(rules.DeadLetterCauses) {
+		e.Text(query.ListedCause(g))
+	}
 	for _, k := range DeadLetterPlaces(l, id, g) {
 		if err := t.State.Set(k, e.B); err != nil {
 			return err

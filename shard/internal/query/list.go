@@ -30,6 +30,9 @@ type ListItem struct {
 	// Described says that Error and EventType are set. An index entry from before apply version 11 lacks them.
 	Described        bool
 	Error, EventType string
+	// HasCause says that Cause is known. An index entry from before apply version 12 lacks it.
+	HasCause bool
+	cause    string // see ListedCause
 }
 
 // ScanDown walks the keys with a prefix that are below the cursor, in descending order.

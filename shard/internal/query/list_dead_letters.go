@@ -22,25 +22,46 @@ type DeadLetterFilter struct {
 	Pending     bool        // only what was not replayed
 	Error       string      // see record.ErrorMatches
 	EventType   string      // exact, or a prefix followed by *
+	// ErrorHash and CauseHash are the record.TextHash of the record.ErrorGroup and of the cause; 0: any.
+	ErrorHash, CauseHash uint64
 }
 
 // describeCost is how many index entries the reading of one entry's records counts as.
 const describeCost = 8
 
+// needed is what a walk must know of each selected entry, even if the index lacks it.
+type needed uint8
+
+const (
+	needNothing needed = iota
+	needError
+	needCause
+)
+
 // matches reports whether the filter selects an entry of its ranges, and what it has cost to find that out.
-func (f *DeadLetterFilter) matches(r record.Reader, it *ListItem, describe bool) (ok bool, cost int, err error) {
+func (f *DeadLetterFilter) matches(r record.Reader, it *ListItem, need needed) (ok bool, cost int, err error) {
 	if f.ErrorClass != "" && f.ErrorClass != it.ErrorClass || f.Pending && it.Replayed {
 		return false, 1, nil
 	}
 	cost = 1
-	if !it.Described && (describe || f.Error != "" || f.EventType != "") {
+	if !it.Described && (need >= needError || f.Error != "" || f.EventType != "" || f.ErrorHash != 0) {
 		cost = describeCost
 		if err := it.describe(r); err != nil {
 			return false, cost, err
 		}
 	}
 	typeMatches := f.EventType == "" || stream.TypeMatches(f.EventType, it.EventType)
-	return typeMatches && record.ErrorMatches(f.Error, it.Error), cost, nil
+	groupMatches := f.ErrorHash == 0 || f.ErrorHash == record.TextHash(record.ErrorGroup(it.Error))
+	if !typeMatches || !groupMatches || !record.ErrorMatches(f.Error, it.Error) {
+		return false, cost, nil
+	}
+	if !it.HasCause && (need == needCause || f.CauseHash != 0) {
+		cost += describeCost
+		if err := it.readCause(r); err != nil {
+			return false, cost, err
+		}
+	}
+	return f.CauseHash == 0 || f.CauseHash == record.TextHash(it.Cause()), cost, nil
 }
 
 func (it *ListItem) describe(r record.Reader) error {
@@ -53,8 +74,7 @@ func (it *ListItem) describe(r record.Reader) error {
 		return err
 	}
 	if m == nil || g == nil {
-		return fmt.Errorf("%w: %s-%d is listed as failed, and is missing",
-			record.ErrCorrupt, it.Ref.ID, it.Ref.Generation)
+		return it.missing()
 	}
 	it.Error, it.EventType = ErrorAndType(m, g)
 	it.Described = true
@@ -195,7 +215,7 @@ func (f *DeadLetterFilter) scan(
 		if err != nil {
 			return false, err
 		}
-		selected, cost, err := f.matches(r, &it, false)
+		selected, cost, err := f.matches(r, &it, needNothing)
 		if err != nil {
 			return false, err
 		}
@@ -259,6 +279,10 @@ func DeadLetterItem(place, v []byte, reason record.TerminalReason) (ListItem, er
 		it.Error = d.Text()
 		it.EventType = d.Text()
 	}
+	if len(d.B) > 0 {
+		it.HasCause = true
+		it.cause = d.Text()
+	}
 	if reason >= record.FirstExpiry {
 		it.State = record.StateExpired
 	}
@@ -270,6 +294,7 @@ type FailedScan struct {
 	Cursor   []byte // the index key after which the walk goes on; nil before its first page and after its last
 	Budget   int    // how many more index entries may be read
 	Examined uint64
+	Causes   bool // the items need their Cause
 }
 
 // ScanFailed calls fn with each selected generation, until the scan has used its budget or has reached its end.
@@ -279,6 +304,10 @@ func ScanFailed(r record.Reader, f *DeadLetterFilter, s *FailedScan, fn func(*Li
 		return err
 	}
 	slices.SortFunc(ranges, func(a, b failedRange) int { return bytes.Compare(a.prefix, b.prefix) })
+	need := needError
+	if s.Causes {
+		need = needCause
+	}
 	after := s.Cursor
 	s.Cursor = nil
 	for _, p := range ranges {
@@ -292,7 +321,7 @@ func ScanFailed(r record.Reader, f *DeadLetterFilter, s *FailedScan, fn func(*Li
 			if err != nil {
 				return false, err
 			}
-			selected, cost, err := f.matches(r, &it, true)
+			selected, cost, err := f.matches(r, &it, need)
 			if err == nil && selected {
 				err = fn(&it)
 			}

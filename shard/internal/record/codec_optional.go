@@ -146,6 +146,9 @@ const (
 	tagLaneErrorClass   fieldTag = 150 // Generation
 	tagLaneErrorDetail  fieldTag = 151 // Generation
 	tagDeliveredAt      fieldTag = 152 // Message
+	tagPreview          fieldTag = 160 // OperationRecord
+	tagUnread           fieldTag = 161 // OperationRecord
+	tagRelaySkips       fieldTag = 162 // RelayMark
 )
 
 // Optional adds a field at the current position, unless its value is empty.

@@ -189,6 +189,20 @@ func version12Codecs() (codecs []recordCodec) {
 			codecs = append(codecs, c)
 		}
 	}
+	mark := &RelayMark{Offset: 1, Highest: 2, Seeks: 3, Restores: 4, Skips: RelaySkips{
+		{Skip: Skip{Through: 9, EventType: "promo.*", After: 503, Before: 504}, From: 5, Seeks: 6, Operation: 7},
+	}}
+	noEmptyList := func(m *RelayMark) { m.Skips = append(RelaySkips(nil), m.Skips...) }
+	codecs = append(codecs, codecOf("version 12 relay mark", mark, noEmptyList, own(EncodeRelayMark), DecodeRelayMark))
+	for _, c := range version9Codecs() {
+		if v, ok := c.full.(*OperationRecord); ok {
+			v.Internal.CutOff = 520
+			v.Internal.Limit = 521
+			v.Internal.Unread = "ranges"
+			c.name = "version 12 operation"
+			codecs = append(codecs, c)
+		}
+	}
 	for _, c := range version10Codecs() {
 		if v, ok := c.full.(*Generation); ok {
 			v.Internal.Throttled = 500

@@ -11,15 +11,25 @@ import (
 
 // ErrorOf returns the last error of a generation in one line of up to MaxErrorBytes, or "" if nothing has failed.
 func ErrorOf(g *Generation) string {
+	prefix, text := errorParts(g)
+	if text == "" {
+		return prefix
+	}
+	// A space at the end would be lost when a user copies the error into a filter.
+	return strings.TrimSuffix(cutText(prefix+text, MaxErrorBytes), " ")
+}
+
+// errorParts splits a generation's last error into a prefix with its class, and one line of text. Either may be empty.
+func errorParts(g *Generation) (prefix, text string) {
 	if e := g.Internal.LaneError; e.Class != "" {
-		return cutError(oneLine(e.String()))
+		return "", oneLine(e.String())
 	}
 	a := g.Newest
 	if a == nil || !a.Settled {
-		return g.LastErrorClass
+		return g.LastErrorClass, ""
 	}
 	e := &a.Outcome.Evidence
-	text := e.Detail
+	text = e.Detail
 	switch {
 	case a.Lease == nil && text == "":
 		text = e.Body
@@ -31,19 +41,14 @@ func ErrorOf(g *Generation) string {
 	text = oneLine(text)
 	switch {
 	case text == "":
-		return a.Cause()
+		return a.Cause(), ""
 	case a.Lease == nil:
-		text = a.Cause() + ": " + text
+		return a.Cause() + ": ", text
 	}
-	return cutError(text)
+	return "", text
 }
 
 func oneLine(text string) string { return strings.Join(strings.FieldsFunc(text, isSpace), " ") }
-
-func cutError(text string) string {
-	// A space at the end would be lost when a user copies the error into a filter.
-	return strings.TrimSuffix(cutText(text, MaxErrorBytes), " ")
-}
 
 // StatementReceiver is the Evidence.Statement of a refusal that the receiver or consumer has stated itself.
 const StatementReceiver = "RECEIVER_STATEMENT"

@@ -51,6 +51,11 @@ type OperationRecord struct {
 type OperationRecordInternal struct {
 	Queued   uint64 // Replay, Recover: messages in its queue
 	Selected bool   // Replay, Recover: the whole selection was seen, and Cursor is a place in the queue
+
+	// CutOff and Limit are the FirstIndex and Applied of the dry run that the operation confirms. Unread encodes the
+	// ranges of a group's entries that the dry run of a Cancel has examined. From apply version 12.
+	CutOff, Limit uint64
+	Unread        string
 }
 
 // ReasonCount counts terminal reasons.
@@ -151,6 +156,8 @@ func EncodeOperation(o *OperationRecord) []byte {
 	c := &o.Recovered
 	e.optionalUints(tagRecovered,
 		c.DeadLettered, c.Expired, c.Waiting, c.Uncertain, c.Delivered, c.Erased, c.Enabled, c.Paused)
+	e.optionalUints(tagPreview, o.Internal.CutOff, o.Internal.Limit)
+	e.Optional(tagUnread, []byte(o.Internal.Unread))
 	return e.B
 }
 
@@ -203,5 +210,7 @@ func DecodeOperation(b []byte) (*OperationRecord, error) {
 	c := &o.Recovered
 	d.optionalUints(tagRecovered,
 		&c.DeadLettered, &c.Expired, &c.Waiting, &c.Uncertain, &c.Delivered, &c.Erased, &c.Enabled, &c.Paused)
+	d.optionalUints(tagPreview, &o.Internal.CutOff, &o.Internal.Limit)
+	o.Internal.Unread = string(d.Optional(tagUnread))
 	return o, d.Finish()
 }

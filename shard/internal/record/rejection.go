@@ -95,6 +95,8 @@ var (
 	ErrExpireAtPassed = &Rejection{Reason: "EXPIRE_AT_PASSED"}
 	// ErrNotHeld: there is no export to give up: none was configured, or it is settled. Detail says which.
 	ErrNotHeld = &Rejection{Reason: "NOT_HELD"}
+	// ErrNotInPreview: the dry run that the operation confirms did not count the item.
+	ErrNotInPreview = &Rejection{Reason: "NOT_IN_PREVIEW"}
 	// ErrHeld: the message cannot be removed: something still needs it. Detail says what.
 	ErrHeld = &Rejection{Reason: "MESSAGE_HELD"}
 	// ErrMessageRemoved: the message was purged; its tombstone says by whom and why.
@@ -149,6 +151,6 @@ func Rejections() []*Rejection {
 		ErrAlreadyOpen, ErrAlreadyPaused, ErrNotSupported, ErrInvalidArgument, ErrOutcomeIllegal, ErrNotReplayable,
 		ErrAllowDuplicate, ErrHeld, ErrNotHeld, ErrMessageRemoved, ErrStreamNotFound, ErrSubscriptionNotFound,
 		ErrStreamFull, ErrInvalidReceipt, ErrLeaseEnded, ErrAlreadyOwned, ErrNotOwner, ErrOffsetOutOfRange,
-		ErrPayloadRemoved, ErrLaneDisabled, ErrSwitchedOff, ErrExpireAtPassed,
+		ErrPayloadRemoved, ErrLaneDisabled, ErrSwitchedOff, ErrExpireAtPassed, ErrNotInPreview,
 	}
 }

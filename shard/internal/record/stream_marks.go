@@ -5,20 +5,23 @@ import "github.com/sealane/sealane/policy"
 // RelayMark is how far a lane has taken the entries of one push subscription and partition.
 type RelayMark struct {
 	Offset   uint64
-	Highest  uint64 // the highest Offset that was reached; a seek does not lower it
-	Seeks    uint32 // Cursor.Seeks when the mark was written
-	Restores uint32 // how often this shard had been restored when the mark was written
+	Highest  uint64     // the highest Offset that was reached; a seek does not lower it
+	Seeks    uint32     // Cursor.Seeks when the mark was written
+	Restores uint32     // how often this shard had been restored when the mark was written
+	Skips    RelaySkips // from apply version 12
 }
 
 func EncodeRelayMark(space []byte, m *RelayMark) []byte {
 	e := NewRecordIn(space, 0)
 	e.Uints(m.Offset, m.Highest, uint64(m.Seeks), uint64(m.Restores))
+	e.relaySkips(m.Skips)
 	return e.B
 }
 
 func DecodeRelayMark(b []byte) (*RelayMark, error) {
 	d := OpenRecord("relay mark", b)
 	m := &RelayMark{Offset: d.Uint(), Highest: d.Uint(), Seeks: d.U32(), Restores: d.U32()}
+	m.Skips = d.relaySkips()
 	return m, d.Finish()
 }
 

@@ -48,18 +48,26 @@ func SetSkips(c *Cursor, all Skips) {
 	var e Encoder
 	for _, s := range all {
 		if s.Through > c.Offset {
-			e.Uint(s.Through)
-			e.Text(s.EventType)
-			e.times(s.After, s.Before)
+			e.skip(s)
 		}
 	}
 	c.Internal.Skips = string(e.B)
 }
 
+func (e *Encoder) skip(s Skip) {
+	e.Uint(s.Through)
+	e.Text(s.EventType)
+	e.times(s.After, s.Before)
+}
+
+func (d *Decoder) skip() Skip {
+	return Skip{Through: d.Uint(), EventType: d.Text(), After: d.Time(), Before: d.Time()}
+}
+
 func decodeSkips(encoded string) (all Skips, err error) {
 	d := Decoder{B: []byte(encoded)}
 	for len(d.B) > 0 && d.err == nil {
-		all = append(all, Skip{Through: d.Uint(), EventType: d.Text(), After: d.Time(), Before: d.Time()})
+		all = append(all, d.skip())
 	}
 	return all, d.err
 }

@@ -34,7 +34,7 @@ func streamCodecs() []recordCodec {
 		TraceState: "a=b", PayloadHash: hashFrom(3), PayloadBytes: 5, Payload: []byte("small"),
 		Internal: StreamEntryInternal{KeyUntil: 4},
 	}
-	key, mark := &Published{1, 2, 3, [...]uint64{4, 5, 6, 7, 8}, 0}, &RelayMark{1, 2, 3, 4}
+	key, mark := &Published{1, 2, 3, [...]uint64{4, 5, 6, 7, 8}, 0}, &RelayMark{1, 2, 3, 4, nil}
 	const at = 1_700_000_000_000_000_000
 	timed := Published{1, 2, 3, [...]uint64{4, 5, 6, 7, 8}, at}
 	rec := &LeaseRecord{

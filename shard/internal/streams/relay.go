@@ -89,7 +89,7 @@ func (t *Tx) openRelay(c *command.Relay) (w relaying, rej *record.Rejection, err
 	if c.Seeks != w.mark.Seeks || c.After > w.mark.Offset {
 		return w, record.ErrStale.With("mark", "the batch does not continue offset %d", w.mark.Offset), nil
 	}
-	w.from = record.Cursor{Part: c.Part, SeekID: c.SeekID, Repeats: max(c.Repeats, w.mark.Highest)}
+	w.from = record.Cursor{Part: c.Part, Seeks: c.Seeks, SeekID: c.SeekID, Repeats: max(c.Repeats, w.mark.Highest)}
 	return w, nil, nil
 }
 
@@ -125,6 +125,10 @@ func (w *relaying) takeCopies(c *command.Relay) (*record.Rejection, error) {
 
 // take makes a message of one entry and moves the mark to it, unless the lane refuses. See messageOf for shared.
 func (w *relaying) take(e *record.StreamEntry, shared *message.SharedPayload) (*record.Rejection, error) {
+	if w.mark.Skips.Have(&w.from, e) {
+		w.mark.Offset = e.Offset
+		return nil, nil
+	}
 	size := uint64(len(e.Payload))
 	if shared != nil {
 		size = shared.Bytes
@@ -248,11 +252,7 @@ func (t *Tx) noteDropped(c *record.Cursor, p *record.Partition) {
 // RelayedThrough returns the offset through which a lane has taken the entries of a push subscription. The cursor is
 // saved only now and then, and may be behind it.
 func RelayedThrough(r record.Reader, c *record.Cursor, destination string, slot uint32) (uint64, error) {
-	l, ok, err := query.LaneByName(r, c.Namespace, destination, slot)
-	if err != nil || !ok {
-		return 0, err
-	}
-	mark, err := record.GetRecord(r, record.RelayMarkKey(l.ID, c.Part), record.DecodeRelayMark)
+	mark, err := markOf(r, c, destination, slot)
 	if err != nil || mark == nil || mark.Seeks != c.Seeks {
 		return 0, err
 	}

@@ -31,6 +31,10 @@ type CreateOperationRequest struct {
 	OperationId string `protobuf:"bytes,1,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
 	// Why, for the audit, 1 to 256 bytes.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The ID of a dry run that is Operation.confirmable and has the same parameters, apart from the rate. The operation
+	// then changes no more items than the dry run counted, and skips later ones with NOT_IN_PREVIEW. Needs apply
+	// version 12.
+	Confirms string `protobuf:"bytes,3,opt,name=confirms,proto3" json:"confirms,omitempty"`
 	// The kind of the operation and its parameters: exactly one.
 	//
 	// Types that are valid to be assigned to Parameters:
@@ -113,6 +117,13 @@ func (x *CreateOperationRequest) GetOperationId() string {
 func (x *CreateOperationRequest) GetReason() string {
 	if x != nil {
 		return x.Reason
+	}
+	return ""
+}
+
+func (x *CreateOperationRequest) GetConfirms() string {
+	if x != nil {
+		return x.Confirms
 	}
 	return ""
 }
@@ -1328,10 +1339,11 @@ var File_sealane_v1_control_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1esealane/v1/control_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\xea\x10\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\x86\x11\n" +
 	"\x16CreateOperationRequest\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\x12,\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1a\n" +
+	"\bconfirms\x18\x03 \x01(\tR\bconfirms\x12,\n" +
 	"\x06replay\x18\n" +
 	" \x01(\v2\x12.sealane.v1.ReplayH\x00R\x06replay\x12/\n" +
 	"\aresolve\x18\v \x01(\v2\x13.sealane.v1.ResolveH\x00R\aresolve\x12)\n" +

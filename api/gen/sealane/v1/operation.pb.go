@@ -92,7 +92,12 @@ type Operation struct {
 	Error *status.Status `protobuf:"bytes,57,opt,name=error,proto3" json:"error,omitempty"`
 	// Of an erasure that is done: which nodes have removed the bytes from their files too. Absent for a dry run, and for
 	// an erasure that ended before apply version 10.
-	FileErasure   *FileErasure `protobuf:"bytes,58,opt,name=file_erasure,json=fileErasure,proto3" json:"file_erasure,omitempty"`
+	FileErasure *FileErasure `protobuf:"bytes,58,opt,name=file_erasure,json=fileErasure,proto3" json:"file_erasure,omitempty"`
+	// It is a finished dry run that CreateOperationRequest.confirms can name: one of replay, resolve, purge,
+	// abandon_export, repin_messages or cancel_messages.
+	Confirmable bool `protobuf:"varint,59,opt,name=confirmable,proto3" json:"confirmable,omitempty"`
+	// The dry run that limits it, if any.
+	Confirms      string `protobuf:"bytes,60,opt,name=confirms,proto3" json:"confirms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -527,6 +532,20 @@ func (x *Operation) GetFileErasure() *FileErasure {
 		return x.FileErasure
 	}
 	return nil
+}
+
+func (x *Operation) GetConfirmable() bool {
+	if x != nil {
+		return x.Confirmable
+	}
+	return false
+}
+
+func (x *Operation) GetConfirms() string {
+	if x != nil {
+		return x.Confirms
+	}
+	return ""
 }
 
 type isOperation_Parameters interface {
@@ -1208,6 +1227,11 @@ type OperationProgress struct {
 	Recover *RecoverResult `protobuf:"bytes,8,opt,name=recover,proto3" json:"recover,omitempty"`
 	// resume_lane with skip_missed: how many entries the destination will not receive.
 	MissedSkipped uint64 `protobuf:"varint,9,opt,name=missed_skipped,json=missedSkipped,proto3" json:"missed_skipped,omitempty"`
+	// cancel_messages with include_held: the held entries that the destination will not receive. They are not part of
+	// applied. With dry_run: would not.
+	HeldCancelled uint64 `protobuf:"varint,10,opt,name=held_cancelled,json=heldCancelled,proto3" json:"held_cancelled,omitempty"`
+	// cancel_messages: at least so many held entries match and are not cancelled.
+	HeldLeft      uint64 `protobuf:"varint,11,opt,name=held_left,json=heldLeft,proto3" json:"held_left,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1305,6 +1329,20 @@ func (x *OperationProgress) GetMissedSkipped() uint64 {
 	return 0
 }
 
+func (x *OperationProgress) GetHeldCancelled() uint64 {
+	if x != nil {
+		return x.HeldCancelled
+	}
+	return 0
+}
+
+func (x *OperationProgress) GetHeldLeft() uint64 {
+	if x != nil {
+		return x.HeldLeft
+	}
+	return 0
+}
+
 // Selects failed generations. Fields that are set must all match; a filter without any matches every dead letter of the namespace.
 type DeadLetterFilter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1329,7 +1367,9 @@ type DeadLetterFilter struct {
 	// exactly this DeadLetterGroup.error. Up to 255 bytes.
 	Error string `protobuf:"bytes,9,opt,name=error,proto3" json:"error,omitempty"`
 	// Only of this event type, or of a prefix such as `invoice.*`.
-	EventType     string `protobuf:"bytes,10,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
+	EventType string `protobuf:"bytes,10,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
+	// Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it.
+	Selector      string `protobuf:"bytes,11,opt,name=selector,proto3" json:"selector,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1430,6 +1470,13 @@ func (x *DeadLetterFilter) GetError() string {
 func (x *DeadLetterFilter) GetEventType() string {
 	if x != nil {
 		return x.EventType
+	}
+	return ""
+}
+
+func (x *DeadLetterFilter) GetSelector() string {
+	if x != nil {
+		return x.Selector
 	}
 	return ""
 }
@@ -1812,7 +1859,10 @@ type CancelMessages struct {
 	// Messages per second over all shards, up to 100,000. 0 means 1,000.
 	RatePerSecond uint32 `protobuf:"varint,7,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
 	// Only count.
-	DryRun        bool `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Also cancel the held entries: those that wait in a stream because the destination is disabled or full. A seek
+	// through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12.
+	IncludeHeld   bool `protobuf:"varint,9,opt,name=include_held,json=includeHeld,proto3" json:"include_held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1899,6 +1949,13 @@ func (x *CancelMessages) GetRatePerSecond() uint32 {
 func (x *CancelMessages) GetDryRun() bool {
 	if x != nil {
 		return x.DryRun
+	}
+	return false
+}
+
+func (x *CancelMessages) GetIncludeHeld() bool {
+	if x != nil {
+		return x.IncludeHeld
 	}
 	return false
 }
@@ -3773,7 +3830,7 @@ var File_sealane_v1_operation_proto protoreflect.FileDescriptor
 const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"\x1asealane/v1/operation.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xb8\x15\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xf6\x15\n" +
 	"\tOperation\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
@@ -3831,7 +3888,9 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\atargets\x187 \x03(\v2\x1b.sealane.v1.OperationTargetR\atargets\x129\n" +
 	"\bprogress\x188 \x01(\v2\x1d.sealane.v1.OperationProgressR\bprogress\x12(\n" +
 	"\x05error\x189 \x01(\v2\x12.google.rpc.StatusR\x05error\x12:\n" +
-	"\ffile_erasure\x18: \x01(\v2\x17.sealane.v1.FileErasureR\vfileErasureB\f\n" +
+	"\ffile_erasure\x18: \x01(\v2\x17.sealane.v1.FileErasureR\vfileErasure\x12 \n" +
+	"\vconfirmable\x18; \x01(\bR\vconfirmable\x12\x1a\n" +
+	"\bconfirms\x18< \x01(\tR\bconfirmsB\f\n" +
 	"\n" +
 	"parametersJ\x04\b#\x10$R\x06backup\"\x89\x01\n" +
 	"\vFileErasure\x126\n" +
@@ -3869,7 +3928,7 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\tR\bposition\x12\x16\n" +
 	"\x06sha256\x18\x03 \x01(\tR\x06sha256\x12\x14\n" +
-	"\x05state\x18\x04 \x01(\tR\x05state\"\xbc\x02\n" +
+	"\x05state\x18\x04 \x01(\tR\x05state\"\x80\x03\n" +
 	"\x11OperationProgress\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x04R\amatched\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x04R\aapplied\x12\x18\n" +
@@ -3879,7 +3938,10 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x0ftotal_estimated\x18\x06 \x01(\bR\x0etotalEstimated\x12&\n" +
 	"\x0fleft_in_streams\x18\a \x01(\x04R\rleftInStreams\x123\n" +
 	"\arecover\x18\b \x01(\v2\x19.sealane.v1.RecoverResultR\arecover\x12%\n" +
-	"\x0emissed_skipped\x18\t \x01(\x04R\rmissedSkipped\"\xb9\x03\n" +
+	"\x0emissed_skipped\x18\t \x01(\x04R\rmissedSkipped\x12%\n" +
+	"\x0eheld_cancelled\x18\n" +
+	" \x01(\x04R\rheldCancelled\x12\x1b\n" +
+	"\theld_left\x18\v \x01(\x04R\bheldLeft\"\xd5\x03\n" +
 	"\x10DeadLetterFilter\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x128\n" +
 	"\x06reason\x18\x02 \x01(\x0e2 .sealane.v1.TerminalReason.ValueR\x06reason\x12\x1f\n" +
@@ -3893,7 +3955,8 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x05error\x18\t \x01(\tR\x05error\x12\x1d\n" +
 	"\n" +
 	"event_type\x18\n" +
-	" \x01(\tR\teventType\"\x8d\x02\n" +
+	" \x01(\tR\teventType\x12\x1a\n" +
+	"\bselector\x18\v \x01(\tR\bselector\"\x8d\x02\n" +
 	"\x06Replay\x124\n" +
 	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12\x1f\n" +
 	"\vmessage_ids\x18\x02 \x03(\tR\n" +
@@ -3927,7 +3990,7 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\vmessage_ids\x18\x02 \x03(\tR\n" +
 	"messageIds\x12&\n" +
 	"\x0frate_per_second\x18\x03 \x01(\rR\rratePerSecond\x12\x17\n" +
-	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"\xff\x02\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"\xa2\x03\n" +
 	"\x0eCancelMessages\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\"\n" +
 	"\fsubscription\x18\x02 \x01(\tR\fsubscription\x12\x1d\n" +
@@ -3937,7 +4000,8 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x0faccepted_before\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x0eacceptedBefore\x12?\n" +
 	"\rdeliver_after\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\fdeliverAfter\x12&\n" +
 	"\x0frate_per_second\x18\a \x01(\rR\rratePerSecond\x12\x17\n" +
-	"\adry_run\x18\b \x01(\bR\x06dryRun\"\x7f\n" +
+	"\adry_run\x18\b \x01(\bR\x06dryRun\x12!\n" +
+	"\finclude_held\x18\t \x01(\bR\vincludeHeld\"\x7f\n" +
 	"\rAbandonExport\x124\n" +
 	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12\x1f\n" +
 	"\vmessage_ids\x18\x02 \x03(\tR\n" +

@@ -536,7 +536,9 @@ type ListDeadLettersRequest struct {
 	// Only of this event type, or of a prefix such as `invoice.*`.
 	EventType string `protobuf:"bytes,15,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
 	// Leave out what was replayed, as a replay or purge by filter does.
-	Unreplayed    bool `protobuf:"varint,16,opt,name=unreplayed,proto3" json:"unreplayed,omitempty"`
+	Unreplayed bool `protobuf:"varint,16,opt,name=unreplayed,proto3" json:"unreplayed,omitempty"`
+	// Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it.
+	Selector      string `protobuf:"bytes,17,opt,name=selector,proto3" json:"selector,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -683,6 +685,13 @@ func (x *ListDeadLettersRequest) GetUnreplayed() bool {
 	return false
 }
 
+func (x *ListDeadLettersRequest) GetSelector() string {
+	if x != nil {
+		return x.Selector
+	}
+	return ""
+}
+
 // A page of dead letters.
 type ListDeadLettersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -753,7 +762,11 @@ type CountDeadLettersRequest struct {
 	// As for a replay or purge, but what was replayed is counted too. Absent: all of the namespace.
 	Filter *DeadLetterFilter `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
 	// next_page_token of the previous page, unchanged and with the same filter. Empty: the first page.
-	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Group by DeadLetterGroup.cause in place of error. Before apply version 12, the cause is the error.
+	ByCause bool `protobuf:"varint,3,opt,name=by_cause,json=byCause,proto3" json:"by_cause,omitempty"`
+	// Count all destinations and reasons together. The groups then have neither.
+	Combined      bool `protobuf:"varint,4,opt,name=combined,proto3" json:"combined,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -800,6 +813,20 @@ func (x *CountDeadLettersRequest) GetPageToken() string {
 		return x.PageToken
 	}
 	return ""
+}
+
+func (x *CountDeadLettersRequest) GetByCause() bool {
+	if x != nil {
+		return x.ByCause
+	}
+	return false
+}
+
+func (x *CountDeadLettersRequest) GetCombined() bool {
+	if x != nil {
+		return x.Combined
+	}
+	return false
 }
 
 // The counts of a part of the dead letters. Add up the pages for the whole.
@@ -874,14 +901,20 @@ type DeadLetterGroup struct {
 	Destination string `protobuf:"bytes,1,opt,name=destination,proto3" json:"destination,omitempty"`
 	// As in DeadLetter.
 	Reason TerminalReason_Value `protobuf:"varint,2,opt,name=reason,proto3,enum=sealane.v1.TerminalReason_Value" json:"reason,omitempty"`
-	// DeadLetter.error, with `*` for each word that has four digits or more, such as an ID.
+	// DeadLetter.error, with `*` for each word that has four digits or more, such as an ID. Empty with by_cause.
 	Error string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	// How many are kept.
 	Kept uint64 `protobuf:"varint,4,opt,name=kept,proto3" json:"kept,omitempty"`
 	// How many of those were replayed.
 	Replayed uint64 `protobuf:"varint,5,opt,name=replayed,proto3" json:"replayed,omitempty"`
 	// When the newest failed.
-	LastFailedAt  *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=last_failed_at,json=lastFailedAt,proto3" json:"last_failed_at,omitempty"`
+	LastFailedAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=last_failed_at,json=lastFailedAt,proto3" json:"last_failed_at,omitempty"`
+	// With by_cause: the error class with the message of a JSON error, the text of an HTML page, or else the whole error,
+	// with `*` for IDs and times. Up to 255 bytes. The receiver wrote it: show it as text only.
+	Cause string `protobuf:"bytes,7,opt,name=cause,proto3" json:"cause,omitempty"`
+	// Selects exactly this group in a list, count, replay, purge or abandon_export. It includes the count's filter.
+	// Empty for `(other)`.
+	Selector      string `protobuf:"bytes,8,opt,name=selector,proto3" json:"selector,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -956,6 +989,20 @@ func (x *DeadLetterGroup) GetLastFailedAt() *timestamppb.Timestamp {
 		return x.LastFailedAt
 	}
 	return nil
+}
+
+func (x *DeadLetterGroup) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *DeadLetterGroup) GetSelector() string {
+	if x != nil {
+		return x.Selector
+	}
+	return ""
 }
 
 // Which dead letter to read.
@@ -1890,7 +1937,7 @@ const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"\x14ListMessagesResponse\x126\n" +
 	"\bmessages\x18\x01 \x03(\v2\x1a.sealane.v1.MessageSummaryR\bmessages\x12.\n" +
 	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xa9\x05\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xc5\x05\n" +
 	"\x16ListDeadLettersRequest\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x127\n" +
 	"\x05state\x18\x02 \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x128\n" +
@@ -1913,26 +1960,31 @@ const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"event_type\x18\x0f \x01(\tR\teventType\x12\x1e\n" +
 	"\n" +
 	"unreplayed\x18\x10 \x01(\bR\n" +
-	"unreplayed\"\xac\x01\n" +
+	"unreplayed\x12\x1a\n" +
+	"\bselector\x18\x11 \x01(\tR\bselector\"\xac\x01\n" +
 	"\x17ListDeadLettersResponse\x129\n" +
 	"\fdead_letters\x18\x01 \x03(\v2\x16.sealane.v1.DeadLetterR\vdeadLetters\x12.\n" +
 	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"n\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xa5\x01\n" +
 	"\x17CountDeadLettersRequest\x124\n" +
 	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x02 \x01(\tR\tpageToken\"\x93\x01\n" +
+	"page_token\x18\x02 \x01(\tR\tpageToken\x12\x19\n" +
+	"\bby_cause\x18\x03 \x01(\bR\abyCause\x12\x1a\n" +
+	"\bcombined\x18\x04 \x01(\bR\bcombined\"\x93\x01\n" +
 	"\x18CountDeadLettersResponse\x123\n" +
 	"\x06groups\x18\x01 \x03(\v2\x1b.sealane.v1.DeadLetterGroupR\x06groups\x12\x1a\n" +
 	"\bexamined\x18\x02 \x01(\x04R\bexamined\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xf5\x01\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xa7\x02\n" +
 	"\x0fDeadLetterGroup\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x128\n" +
 	"\x06reason\x18\x02 \x01(\x0e2 .sealane.v1.TerminalReason.ValueR\x06reason\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x12\n" +
 	"\x04kept\x18\x04 \x01(\x04R\x04kept\x12\x1a\n" +
 	"\breplayed\x18\x05 \x01(\x04R\breplayed\x12@\n" +
-	"\x0elast_failed_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\flastFailedAt\"\xe1\x01\n" +
+	"\x0elast_failed_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\flastFailedAt\x12\x14\n" +
+	"\x05cause\x18\a \x01(\tR\x05cause\x12\x1a\n" +
+	"\bselector\x18\b \x01(\tR\bselector\"\xe1\x01\n" +
 	"\x14GetDeadLetterRequest\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1e\n" +

@@ -76,6 +76,7 @@ class Reason(StrEnum):
     NOT_FOR_PORTAL = "NOT_FOR_PORTAL"
     NOT_HELD = "NOT_HELD"
     NOT_IN_BACKUP = "NOT_IN_BACKUP"
+    NOT_IN_PREVIEW = "NOT_IN_PREVIEW"
     NOT_IN_THIS_VERSION = "NOT_IN_THIS_VERSION"
     NOT_OWNER = "NOT_OWNER"
     NOT_REPLAYABLE = "NOT_REPLAYABLE"
@@ -127,7 +128,7 @@ class Reason(StrEnum):
     WATCHER_TOO_SLOW = "WATCHER_TOO_SLOW"
 
 
-_COUNTS = frozenset({"acked", "applied", "attempts", "behind_uncertain", "bytes", "bytes_in_flight", "bytes_written", "cancelled", "count", "created", "dead_lettered", "dead_letters", "delivered", "discarded", "dlq_depth", "dropped", "dropped_unread", "erased", "examined", "expired", "failed", "free_bytes", "held", "in_flight", "kept", "lag", "leases_ended", "left_in_streams", "length", "matched", "max_bytes", "max_bytes_in_flight", "max_pending", "max_pending_bytes", "messages", "missed_skipped", "nacked", "not_published", "omitted_objects", "open_attempts", "other", "past_expire_at", "payload_removed", "pending", "pending_bytes", "published", "replayed", "reserve_bytes", "retention_maxlen", "scheduled", "skipped", "stored_bytes", "superseded", "total", "total_bytes", "uncertain", "uncertain_attempts", "unknown", "unrelayed", "waiting"})
+_COUNTS = frozenset({"acked", "applied", "attempts", "behind_uncertain", "bytes", "bytes_in_flight", "bytes_written", "cancelled", "count", "created", "dead_lettered", "dead_letters", "delivered", "discarded", "dlq_depth", "dropped", "dropped_unread", "erased", "examined", "expired", "failed", "free_bytes", "held", "held_cancelled", "held_left", "in_flight", "kept", "lag", "leases_ended", "left_in_streams", "length", "matched", "max_bytes", "max_bytes_in_flight", "max_pending", "max_pending_bytes", "messages", "missed_skipped", "nacked", "not_published", "omitted_objects", "open_attempts", "other", "past_expire_at", "payload_removed", "pending", "pending_bytes", "published", "replayed", "reserve_bytes", "retention_maxlen", "scheduled", "skipped", "stored_bytes", "superseded", "total", "total_bytes", "uncertain", "uncertain_attempts", "unknown", "unrelayed", "waiting"})
 _OPAQUE = frozenset({"attribute_values", "attributes", "details", "extensions", "headers", "labels", "metadata", "params", "sources"})
 
 

@@ -311,6 +311,8 @@ class CancelMessages(TypedDict):
     """Only count."""
     event_type: NotRequired[str]
     """Only of this event type, or of a prefix such as `invoice.*`."""
+    include_held: NotRequired[bool]
+    """Also cancel the held entries: those that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12."""
     rate_per_second: NotRequired[int]
     """Messages per second over all shards, up to 100,000. 0 means 1,000."""
     subscription: NotRequired[str]
@@ -331,6 +333,8 @@ class CancelMessagesOutput(TypedDict):
     """Only count."""
     event_type: str
     """Only of this event type, or of a prefix such as `invoice.*`."""
+    include_held: bool
+    """Also cancel the held entries: those that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12."""
     rate_per_second: int
     """Messages per second over all shards, up to 100,000. 0 means 1,000."""
     subscription: str
@@ -543,6 +547,8 @@ Consistency: TypeAlias = Literal["CONSISTENCY_UNSPECIFIED", "local", "position",
 
 
 CountDeadLettersQuery = TypedDict("CountDeadLettersQuery", {
+    "by_cause": NotRequired[bool],
+    "combined": NotRequired[bool],
     "filter.destination": NotRequired[str],
     "filter.error": NotRequired[str],
     "filter.error_class": NotRequired[str],
@@ -550,6 +556,7 @@ CountDeadLettersQuery = TypedDict("CountDeadLettersQuery", {
     "filter.failed_after": NotRequired[datetime | str],
     "filter.failed_before": NotRequired[datetime | str],
     "filter.reason": NotRequired['Literal["REASON_UNSPECIFIED", "PUBLISHED", "EVIDENCE", "PERMANENT_FAILURE", "EXHAUSTED", "UNCERTAINTY_GIVEN_UP", "OPERATOR_GAVE_UP", "LANE_CLOSED", "EXPIRE_AT", "LIFETIME", "CANCELLED", "RESCHEDULED", "REPLAYED", "DISCARDED", "ERASED"]'],
+    "filter.selector": NotRequired[str],
     "filter.state": NotRequired['Literal["STATE_UNSPECIFIED", "SCHEDULED", "IN_FLIGHT", "RETRY_WAIT", "UNCERTAIN", "DELIVERED", "DEAD_LETTERED", "CANCELLED", "EXPIRED", "SUPERSEDED"]'],
     "filter.stream": NotRequired[str],
     "filter.subscription": NotRequired[str],
@@ -663,6 +670,8 @@ class CreateOperationRequest(TypedDict):
     """Stops further pages of an operation."""
     close_lane: NotRequired['CloseLane']
     """Closes lanes and dead-letters their unsent messages."""
+    confirms: NotRequired[str]
+    """The ID of a dry run that is Operation.confirmable and has the same parameters, apart from the rate. The operation then changes no more items than the dry run counted, and skips later ones with NOT_IN_PREVIEW. Needs apply version 12."""
     delete_namespace: NotRequired['DeleteNamespace']
     """Deletes a namespace with all of its data."""
     delete_stream: NotRequired['DeleteStream']
@@ -891,6 +900,8 @@ class DeadLetterFilter(TypedDict):
     """Failed before this time."""
     reason: NotRequired['TerminalReason']
     """Reason of the failure."""
+    selector: NotRequired[str]
+    """Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it."""
     state: NotRequired['GenerationState']
     """DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both."""
     stream: NotRequired[str]
@@ -915,6 +926,8 @@ class DeadLetterFilterOutput(TypedDict):
     """Failed before this time."""
     reason: 'TerminalReason'
     """Reason of the failure."""
+    selector: str
+    """Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it."""
     state: 'GenerationState'
     """DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both."""
     stream: str
@@ -925,10 +938,12 @@ class DeadLetterFilterOutput(TypedDict):
 
 class DeadLetterGroup(TypedDict):
     """The dead letters of one destination that have the same reason and error."""
+    cause: str
+    """With by_cause: the error class with the message of a JSON error, the text of an HTML page, or else the whole error, with `*` for IDs and times. Up to 255 bytes. The receiver wrote it: show it as text only."""
     destination: str
     """As in DeadLetter."""
     error: str
-    """DeadLetter.error, with `*` for each word that has four digits or more, such as an ID."""
+    """DeadLetter.error, with `*` for each word that has four digits or more, such as an ID. Empty with by_cause."""
     kept: str
     """How many are kept."""
     last_failed_at: NotRequired[str]
@@ -937,6 +952,8 @@ class DeadLetterGroup(TypedDict):
     """As in DeadLetter."""
     replayed: str
     """How many of those were replayed."""
+    selector: str
+    """Selects exactly this group in a list, count, replay, purge or abandon_export. It includes the count's filter. Empty for `(other)`."""
 
 
 class DeadLetterPolicy(TypedDict):
@@ -2365,6 +2382,8 @@ class ListDeadLettersQuery(TypedDict):
     """`shard:index`, at most one per shard: for each of these shards the response must include this position."""
     reason: NotRequired['Literal["REASON_UNSPECIFIED", "PUBLISHED", "EVIDENCE", "PERMANENT_FAILURE", "EXHAUSTED", "UNCERTAINTY_GIVEN_UP", "OPERATOR_GAVE_UP", "LANE_CLOSED", "EXPIRE_AT", "LIFETIME", "CANCELLED", "RESCHEDULED", "REPLAYED", "DISCARDED", "ERASED"]']
     """Only with this reason. Unset: all. - REASON_UNSPECIFIED: The generation has not ended. - PUBLISHED: An attempt was published. - EVIDENCE: Later evidence showed that an unknown attempt had been published. - PERMANENT_FAILURE: The receiver refused the message for good. - EXHAUSTED: The attempts that the policy allows are used up. - UNCERTAINTY_GIVEN_UP: The policy gave up on an uncertainty (when_exhausted: dead_letter). - OPERATOR_GAVE_UP: A named operator gave up on an uncertainty. - LANE_CLOSED: The lane was closed before the generation was admitted. It cannot be replayed. - EXPIRE_AT: expire_at passed. - LIFETIME: The lifetime of the retry policy passed. - CANCELLED: A client cancelled it. - RESCHEDULED: A client rescheduled it. - REPLAYED: A replay made the next generation. - DISCARDED: CANCELLED without its payload: it failed for good in a consumer group that keeps no dead letters. - ERASED: CANCELLED because the entry that it was made of was erased."""
+    selector: NotRequired[str]
+    """Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it."""
     state: NotRequired['Literal["STATE_UNSPECIFIED", "SCHEDULED", "IN_FLIGHT", "RETRY_WAIT", "UNCERTAIN", "DELIVERED", "DEAD_LETTERED", "CANCELLED", "EXPIRED", "SUPERSEDED"]']
     """DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED with evidence; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation."""
     stream: NotRequired[str]
@@ -3056,6 +3075,10 @@ class Operation(TypedDict):
     """Closes lanes and dead-letters their unsent messages."""
     completed_at: NotRequired[str]
     """When it was done, in whatever way; absent before."""
+    confirmable: bool
+    """It is a finished dry run that CreateOperationRequest.confirms can name: one of replay, resolve, purge, abandon_export, repin_messages or cancel_messages."""
+    confirms: str
+    """The dry run that limits it, if any."""
     delete_namespace: NotRequired['DeleteNamespaceOutput']
     """Deletes a namespace with all of its data."""
     delete_stream: NotRequired['DeleteStreamOutput']
@@ -3144,6 +3167,10 @@ class OperationProgress(TypedDict):
     """Changed. With dry_run: would have been changed."""
     failed: str
     """Refused individually, for example because allow_duplicate was not set."""
+    held_cancelled: str
+    """cancel_messages with include_held: the held entries that the destination will not receive. They are not part of applied. With dry_run: would not."""
+    held_left: str
+    """cancel_messages: at least so many held entries match and are not cancelled."""
     left_in_streams: str
     """Purge: how many of the applied messages were made of entries that their streams may still store. Erase removes those."""
     matched: str

@@ -159,6 +159,7 @@ var rejectionTexts = map[shard.Reason]string{
 	shard.ErrExpireAtPassed.Reason:       "the message is past its expire_at",
 	shard.ErrHeld.Reason:                 "something still needs the message",
 	shard.ErrNotHeld.Reason:              "no export of it is open",
+	shard.ErrNotInPreview.Reason:         "the dry run did not count it",
 	shard.ErrMessageRemoved.Reason:       "the message was purged",
 	shard.ErrNotSupported.Reason:         "not in this version",
 	shard.ErrOutcomeIllegal.Reason:       "an outcome that cannot be",

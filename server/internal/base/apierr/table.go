@@ -98,6 +98,7 @@ var errorTable = []Row{
 	{err: shard.ErrExpireAtPassed, code: codes.FailedPrecondition},
 	{err: shard.ErrHeld, code: codes.FailedPrecondition},
 	{err: shard.ErrNotHeld, code: codes.FailedPrecondition},
+	{err: shard.ErrNotInPreview, code: codes.FailedPrecondition},
 	{err: shard.ErrMessageRemoved, code: codes.NotFound},
 	{err: shard.ErrNotSupported, code: codes.Unimplemented},
 	{err: shard.ErrOutcomeIllegal, code: codes.InvalidArgument},

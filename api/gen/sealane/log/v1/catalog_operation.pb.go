@@ -552,7 +552,11 @@ type OperationWork struct {
 	// ResumeLane: skip what was published while the destination was disabled.
 	SkipMissed bool `protobuf:"varint,40,opt,name=skip_missed,json=skipMissed,proto3" json:"skip_missed,omitempty"`
 	// Those entries, as found when the operation was requested.
-	Missed        []*Missed `protobuf:"bytes,41,rep,name=missed,proto3" json:"missed,omitempty"`
+	Missed []*Missed `protobuf:"bytes,41,rep,name=missed,proto3" json:"missed,omitempty"`
+	// The ID of the dry run that limits the operation. From apply version 12.
+	Confirms string `protobuf:"bytes,50,opt,name=confirms,proto3" json:"confirms,omitempty"`
+	// Cancel: also the entries in missed. From apply version 12.
+	IncludeHeld   bool `protobuf:"varint,51,opt,name=include_held,json=includeHeld,proto3" json:"include_held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -769,6 +773,20 @@ func (x *OperationWork) GetMissed() []*Missed {
 	return nil
 }
 
+func (x *OperationWork) GetConfirms() string {
+	if x != nil {
+		return x.Confirms
+	}
+	return ""
+}
+
+func (x *OperationWork) GetIncludeHeld() bool {
+	if x != nil {
+		return x.IncludeHeld
+	}
+	return false
+}
+
 // Selects failed generations or UNKNOWN attempts. Fields that are set must all match.
 type OperationFilter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -789,7 +807,11 @@ type OperationFilter struct {
 	// As in ControlSelection. From apply version 11.
 	EventType string `protobuf:"bytes,8,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
 	// As in ControlSelection. From apply version 11.
-	DeliverAfter  int64 `protobuf:"varint,9,opt,name=deliver_after,json=deliverAfter,proto3" json:"deliver_after,omitempty"`
+	DeliverAfter int64 `protobuf:"varint,9,opt,name=deliver_after,json=deliverAfter,proto3" json:"deliver_after,omitempty"`
+	// Only dead letters whose error, without its IDs, has this hash. From apply version 12.
+	ErrorHash uint64 `protobuf:"fixed64,20,opt,name=error_hash,json=errorHash,proto3" json:"error_hash,omitempty"`
+	// Only dead letters whose cause has this hash. From apply version 12.
+	CauseHash     uint64 `protobuf:"fixed64,21,opt,name=cause_hash,json=causeHash,proto3" json:"cause_hash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -883,6 +905,20 @@ func (x *OperationFilter) GetEventType() string {
 func (x *OperationFilter) GetDeliverAfter() int64 {
 	if x != nil {
 		return x.DeliverAfter
+	}
+	return 0
+}
+
+func (x *OperationFilter) GetErrorHash() uint64 {
+	if x != nil {
+		return x.ErrorHash
+	}
+	return 0
+}
+
+func (x *OperationFilter) GetCauseHash() uint64 {
+	if x != nil {
+		return x.CauseHash
 	}
 	return 0
 }
@@ -1459,7 +1495,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\bExposure\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06maxlen\x18\x02 \x01(\x04R\x06maxlen\x12\x17\n" +
-	"\amax_age\x18\x03 \x01(\x03R\x06maxAge\"\xac\x06\n" +
+	"\amax_age\x18\x03 \x01(\x03R\x06maxAge\"\xeb\x06\n" +
 	"\rOperationWork\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
@@ -1490,7 +1526,9 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x10ignore_expire_at\x18\x1e \x01(\bR\x0eignoreExpireAt\x12\x1f\n" +
 	"\vskip_missed\x18( \x01(\bR\n" +
 	"skipMissed\x12.\n" +
-	"\x06missed\x18) \x03(\v2\x16.sealane.log.v1.MissedR\x06missed\"\xa4\x02\n" +
+	"\x06missed\x18) \x03(\v2\x16.sealane.log.v1.MissedR\x06missed\x12\x1a\n" +
+	"\bconfirms\x182 \x01(\tR\bconfirms\x12!\n" +
+	"\finclude_held\x183 \x01(\bR\vincludeHeld\"\xe2\x02\n" +
 	"\x0fOperationFilter\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\rR\x06reason\x12\x1f\n" +
@@ -1502,7 +1540,11 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x05error\x18\a \x01(\tR\x05error\x12\x1d\n" +
 	"\n" +
 	"event_type\x18\b \x01(\tR\teventType\x12#\n" +
-	"\rdeliver_after\x18\t \x01(\x03R\fdeliverAfter\"\xbe\x02\n" +
+	"\rdeliver_after\x18\t \x01(\x03R\fdeliverAfter\x12\x1d\n" +
+	"\n" +
+	"error_hash\x18\x14 \x01(\x06R\terrorHash\x12\x1d\n" +
+	"\n" +
+	"cause_hash\x18\x15 \x01(\x06R\tcauseHash\"\xbe\x02\n" +
 	"\x0fOperationParams\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
 	"\fpeer_address\x18\x02 \x01(\tR\vpeerAddress\x12\x12\n" +

@@ -227,8 +227,12 @@ type ControlStep struct {
 	IncludeDelivered bool `protobuf:"varint,25,opt,name=include_delivered,json=includeDelivered,proto3" json:"include_delivered,omitempty"`
 	// Replay, Recover: give the new generations no expire_at. From apply version 12.
 	IgnoreExpireAt bool `protobuf:"varint,30,opt,name=ignore_expire_at,json=ignoreExpireAt,proto3" json:"ignore_expire_at,omitempty"`
-	// ResumeLane: what the destination's subscriptions skip. From apply version 9.
-	Missed        []*Missed `protobuf:"bytes,40,rep,name=missed,proto3" json:"missed,omitempty"`
+	// ResumeLane, Cancel: what the destination's subscriptions skip. From apply version 9.
+	Missed []*Missed `protobuf:"bytes,40,rep,name=missed,proto3" json:"missed,omitempty"`
+	// The ID of the dry run that limits the operation. From apply version 12.
+	Confirms string `protobuf:"bytes,50,opt,name=confirms,proto3" json:"confirms,omitempty"`
+	// Cancel: also the entries in missed. From apply version 12.
+	IncludeHeld   bool `protobuf:"varint,51,opt,name=include_held,json=includeHeld,proto3" json:"include_held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -410,6 +414,20 @@ func (x *ControlStep) GetMissed() []*Missed {
 	return nil
 }
 
+func (x *ControlStep) GetConfirms() string {
+	if x != nil {
+		return x.Confirms
+	}
+	return ""
+}
+
+func (x *ControlStep) GetIncludeHeld() bool {
+	if x != nil {
+		return x.IncludeHeld
+	}
+	return false
+}
+
 // An entry of the stream that the selection names.
 type EntryToErase struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -504,7 +522,11 @@ type ControlSelection struct {
 	// Only this event type, or a prefix that ends in `*`. From apply version 11.
 	EventType string `protobuf:"bytes,13,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
 	// Cancel: only what is scheduled for this time or a later one; 0: no bound. From apply version 11.
-	DeliverAfter  int64 `protobuf:"varint,14,opt,name=deliver_after,json=deliverAfter,proto3" json:"deliver_after,omitempty"`
+	DeliverAfter int64 `protobuf:"varint,14,opt,name=deliver_after,json=deliverAfter,proto3" json:"deliver_after,omitempty"`
+	// Only dead letters whose error, without its IDs, has this hash. From apply version 12.
+	ErrorHash uint64 `protobuf:"fixed64,20,opt,name=error_hash,json=errorHash,proto3" json:"error_hash,omitempty"`
+	// Only dead letters whose cause has this hash. From apply version 12.
+	CauseHash     uint64 `protobuf:"fixed64,21,opt,name=cause_hash,json=causeHash,proto3" json:"cause_hash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -637,11 +659,25 @@ func (x *ControlSelection) GetDeliverAfter() int64 {
 	return 0
 }
 
+func (x *ControlSelection) GetErrorHash() uint64 {
+	if x != nil {
+		return x.ErrorHash
+	}
+	return 0
+}
+
+func (x *ControlSelection) GetCauseHash() uint64 {
+	if x != nil {
+		return x.CauseHash
+	}
+	return 0
+}
+
 var File_sealane_log_v1_control_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/control.proto\x12\x0esealane.log.v1\x1a\x1bsealane/log/v1/health.proto\x1a\x1csealane/log/v1/message.proto\"\xa5\x06\n" +
+	"\x1csealane/log/v1/control.proto\x12\x0esealane.log.v1\x1a\x1bsealane/log/v1/health.proto\x1a\x1csealane/log/v1/message.proto\"\xe4\x06\n" +
 	"\vControlStep\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\x12\x14\n" +
@@ -663,14 +699,16 @@ const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\x05erase\x18\x17 \x01(\v2\x1c.sealane.log.v1.EntryToEraseR\x05erase\x12+\n" +
 	"\x11include_delivered\x18\x19 \x01(\bR\x10includeDelivered\x12(\n" +
 	"\x10ignore_expire_at\x18\x1e \x01(\bR\x0eignoreExpireAt\x12.\n" +
-	"\x06missed\x18( \x03(\v2\x16.sealane.log.v1.MissedR\x06missedJ\x04\b\a\x10\bJ\x04\b\b\x10\tJ\x04\b\t\x10\n" +
+	"\x06missed\x18( \x03(\v2\x16.sealane.log.v1.MissedR\x06missed\x12\x1a\n" +
+	"\bconfirms\x182 \x01(\tR\bconfirms\x12!\n" +
+	"\finclude_held\x183 \x01(\bR\vincludeHeldJ\x04\b\a\x10\bJ\x04\b\b\x10\tJ\x04\b\t\x10\n" +
 	"J\x04\b\n" +
 	"\x10\vJ\x04\b\v\x10\fR\vdestinationR\x04slotR\x02idR\n" +
 	"generationR\aattempt\"Y\n" +
 	"\fEntryToErase\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x13\n" +
-	"\x05as_of\x18\x03 \x01(\x03R\x04asOf\"\xd5\x03\n" +
+	"\x05as_of\x18\x03 \x01(\x03R\x04asOf\"\x93\x04\n" +
 	"\x10ControlSelection\x12\x1a\n" +
 	"\bmessages\x18\x01 \x03(\fR\bmessages\x12\x1e\n" +
 	"\n" +
@@ -690,7 +728,11 @@ const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\x05error\x18\f \x01(\tR\x05error\x12\x1d\n" +
 	"\n" +
 	"event_type\x18\r \x01(\tR\teventType\x12#\n" +
-	"\rdeliver_after\x18\x0e \x01(\x03R\fdeliverAfter*\xcc\x03\n" +
+	"\rdeliver_after\x18\x0e \x01(\x03R\fdeliverAfter\x12\x1d\n" +
+	"\n" +
+	"error_hash\x18\x14 \x01(\x06R\terrorHash\x12\x1d\n" +
+	"\n" +
+	"cause_hash\x18\x15 \x01(\x06R\tcauseHash*\xcc\x03\n" +
 	"\rControlAction\x12\x1e\n" +
 	"\x1aCONTROL_ACTION_UNSPECIFIED\x10\x00\x12\x1d\n" +
 	"\x19CONTROL_ACTION_PAUSE_LANE\x10\x01\x12\x1e\n" +

@@ -280,7 +280,9 @@ type Missed struct {
 	// The offset of the last entry to skip.
 	Through uint64 `protobuf:"varint,4,opt,name=through,proto3" json:"through,omitempty"`
 	// How many of them the subscription selects.
-	Entries       uint64 `protobuf:"varint,5,opt,name=entries,proto3" json:"entries,omitempty"`
+	Entries uint64 `protobuf:"varint,5,opt,name=entries,proto3" json:"entries,omitempty"`
+	// Cancel: the offset before the first entry to skip. From apply version 12.
+	After         uint64 `protobuf:"varint,6,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -350,6 +352,13 @@ func (x *Missed) GetEntries() uint64 {
 	return 0
 }
 
+func (x *Missed) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
 var File_sealane_log_v1_health_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_health_proto_rawDesc = "" +
@@ -374,13 +383,14 @@ const file_sealane_log_v1_health_proto_rawDesc = "" +
 	"\x06silent\x18\n" +
 	" \x01(\bR\x06silent\"5\n" +
 	"\tWakeRelay\x12(\n" +
-	"\x04part\x18\x01 \x01(\v2\x14.sealane.log.v1.PartR\x04part\"\x94\x01\n" +
+	"\x04part\x18\x01 \x01(\v2\x14.sealane.log.v1.PartR\x04part\"\xaa\x01\n" +
 	"\x06Missed\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x14\n" +
 	"\x05seeks\x18\x03 \x01(\rR\x05seeks\x12\x18\n" +
 	"\athrough\x18\x04 \x01(\x04R\athrough\x12\x18\n" +
-	"\aentries\x18\x05 \x01(\x04R\aentriesB9Z7github.com/sealane/sealane/api/gen/sealane/log/v1;logv1b\x06proto3"
+	"\aentries\x18\x05 \x01(\x04R\aentries\x12\x14\n" +
+	"\x05after\x18\x06 \x01(\x04R\x05afterB9Z7github.com/sealane/sealane/api/gen/sealane/log/v1;logv1b\x06proto3"
 
 var (
 	file_sealane_log_v1_health_proto_rawDescOnce sync.Once

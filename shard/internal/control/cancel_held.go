@@ -1,0 +1,98 @@
+package control
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+
+	"github.com/sealane/sealane/shard/internal/command"
+	"github.com/sealane/sealane/shard/internal/record"
+)
+
+// A held entry waits in its stream because its destination is disabled or full. The stream may be in another shard, so
+// the request lists the held ranges, and each lane notes them in its relay marks. That happens in the log entry that
+// fixes which messages are cancelled, so no batch that is on its way can slip between the two.
+
+// skipHeld makes the lanes drop the held entries that a cancellation selects.
+func (t *Tx) skipHeld(p *Page) (*record.Rejection, error) {
+	if len(p.Missed) == 0 {
+		return nil, nil
+	}
+	lanes, err := t.LanesOf(p.Namespace, p.Selection.Destination)
+	if err != nil {
+		return nil, err
+	}
+	// A refused step must change nothing, so a first pass only looks for a mark without room.
+	if rej, err := t.skipHeldIn(p, lanes, false); rej != nil || err != nil || p.DryRun {
+		return rej, err
+	}
+	lanes, err = t.selectedLanes(p) // creates the lanes that have had no message yet
+	if err != nil {
+		return nil, err
+	}
+	return t.skipHeldIn(p, lanes, true)
+}
+
+func (t *Tx) skipHeldIn(p *Page, lanes []*record.LaneRecord, save bool) (*record.Rejection, error) {
+	for _, l := range lanes {
+		for _, held := range p.Missed {
+			fits, err := t.addRelaySkip(p, l.ID, held, save)
+			if err != nil {
+				return nil, err
+			}
+			if !fits {
+				return record.ErrInvalidArgument.With("include_held", "the destination has %d cancellations whose "+
+					"entries are still held; resume it first, or seek past them", record.MaxSkips), nil
+			}
+		}
+	}
+	return nil, nil
+}
+
+// skipEntryOf keeps a customer's seek from making a new message of a cancelled message's entry.
+func (t *Tx) skipEntryOf(p *Page, m *record.Message, g *record.Generation) error {
+	if !p.IncludeHeld || m.Source == nil {
+		return nil
+	}
+	entry := command.Missed{
+		Subscription: m.Source.Subscription,
+		Partition:    m.Source.Entry.Partition,
+		After:        m.Source.Entry.Offset - 1,
+		Through:      m.Source.Entry.Offset,
+	}
+	// A mark without room is no reason to let the message be sent.
+	_, err := t.addRelaySkip(p, g.Lane, entry, true)
+	return err
+}
+
+func (t *Tx) addRelaySkip(p *Page, l record.LaneID, entries command.Missed, save bool) (fits bool, err error) {
+	key := record.RelayMarkKey(l, record.Part{Key: entries.Subscription, Partition: entries.Partition})
+	mark, err := record.GetRecord(t.State, key, record.DecodeRelayMark)
+	if err != nil {
+		return false, err
+	}
+	if mark == nil && !slices.Contains(p.Missed, entries) {
+		return true, nil // the message has outlived its subscription, whose name may be used again
+	}
+	mark = cmp.Or(mark, &record.RelayMark{})
+	fits = mark.AddSkip(record.RelaySkip{
+		Skip:  p.skipThrough(entries.Through),
+		From:  entries.After + 1,
+		Seeks: entries.Seeks,
+		// Two cancellations may begin in one log entry, and a later one may have the same parameters.
+		Operation: p.op.FirstIndex ^ binary.BigEndian.Uint64(p.Hash[:]),
+	})
+	if !fits || !save {
+		return fits, nil
+	}
+	return true, t.State.Set(key, record.EncodeRelayMark(t.RecordBuf(), mark))
+}
+
+// wasHeld reports whether a message was made of an entry in the cancellation's held ranges.
+func (p *Page) wasHeld(m *record.Message) bool {
+	return m.Source != nil && slices.ContainsFunc(p.Missed, func(held command.Missed) bool {
+		at := m.Source.Entry
+		inPartition := held.Subscription == m.Source.Subscription && held.Partition == at.Partition
+		return inPartition && at.Offset > held.After && at.Offset <= held.Through
+	})
+}

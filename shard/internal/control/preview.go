@@ -1,0 +1,65 @@
+package control
+
+import "github.com/sealane/sealane/shard/internal/record"
+
+// An operation that confirms a dry run must take no more than the dry run has shown. Its cut-off is the dry run's log
+// position, not a time: clocks differ between shards, and an old entry may become a message at any moment. An earlier
+// item may also have become eligible since, for example because its attempt or its export has ended, so the dry run's
+// count is a limit too.
+
+// readPreview copies the cut-off and the limit from the dry run that an operation confirms, before its first page.
+func (t *Tx) readPreview(p *Page) (*record.Rejection, error) {
+	if p.Confirms == "" || p.End {
+		return nil, nil
+	}
+	preview, err := record.LoadOperation(t.State, p.Namespace, p.Confirms)
+	if err != nil {
+		return nil, err
+	}
+	if preview == nil || !preview.DryRun || !preview.Done || preview.Action != p.Action {
+		return record.ErrNotInPreview.With("confirms", "names a dry run that is no longer kept; make a new one"), nil
+	}
+	p.op.Internal.CutOff = preview.FirstIndex
+	p.op.Internal.Limit = preview.Applied
+	p.op.Internal.Unread = preview.Internal.Unread
+	return nil, nil
+}
+
+// checkPreview refuses an item that the confirmed dry run has not counted. index is where the item came to be.
+func (p *Page) checkPreview(index uint64) *record.Rejection {
+	switch {
+	case p.Confirms == "":
+		return nil
+	case index > p.op.Internal.CutOff:
+		return record.ErrNotInPreview.With("confirms", "names a dry run that began before the item was there")
+	case p.op.Applied >= p.op.Internal.Limit:
+		return record.ErrNotInPreview.With("confirms", "names a dry run that counted fewer items")
+	}
+	return nil
+}
+
+// previewedRange limits a group's unread entries to those that the confirmed dry run has examined.
+func (p *Page) previewedRange(unread unreadRange) (unreadRange, *record.Rejection, error) {
+	if p.Confirms == "" {
+		return unread, nil, nil
+	}
+	if p.op.Internal.Unread == "" {
+		return unreadRange{}, nil, nil
+	}
+	examined, err := decodeUnread([]byte(p.op.Internal.Unread))
+	if err != nil {
+		return unread, nil, err
+	}
+	for _, r := range examined {
+		if r.partition != unread.partition {
+			continue
+		}
+		if unread.after < r.after { // a group's skip has no first offset
+			return unread, record.ErrNotInPreview.With("confirms",
+				"names a dry run from before a seek of the group; make a new one"), nil
+		}
+		unread.through = min(unread.through, r.through)
+		return unread, nil, nil
+	}
+	return unreadRange{}, nil, nil
+}

@@ -1,0 +1,97 @@
+package record
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
+
+// A cause is what the dead letters of one row of a count have in common. Operations select by it, so it is part of
+// what apply computes. Its parsers are our own for two reasons: a library's results may change between releases of Go,
+// and evidence often keeps only the beginning of a response.
+
+const (
+	// maxCauseBytes bounds a cause. A longer text keeps causeHead bytes of its beginning and causeTail of its end.
+	maxCauseBytes = 255
+	causeHead     = 150
+	causeTail     = 80
+)
+
+// CauseOf returns why a generation has failed, without markup and without what differs from request to request.
+func CauseOf(g *Generation) string {
+	prefix, text := errorParts(g)
+	var phrases phraseList
+	switch {
+	case strings.HasPrefix(text, "{"), strings.HasPrefix(text, "["):
+		phrases = jsonMessages(text)
+	case strings.HasPrefix(text, "<"):
+		phrases = pageText(text)
+	}
+	text = cmp.Or(strings.Join(phrases, "; "), text)
+	return shortenCause(ErrorGroup(prefix + maskTimes(text)))
+}
+
+// TextHash identifies a cause or an ErrorGroup. It is never 0.
+func TextHash(text string) uint64 {
+	sum := sha256.Sum256([]byte(text))
+	return max(binary.BigEndian.Uint64(sum[:]), 1)
+}
+
+// phraseList collects the distinct parts of a cause.
+type phraseList []string
+
+func (l *phraseList) add(text string) {
+	text = oneLine(text)
+	if text != "" && !slices.Contains(*l, text) {
+		*l = append(*l, text)
+	}
+}
+
+// shortenCause replaces the middle of a long cause with a hash, so that causes that differ only there stay apart.
+func shortenCause(text string) string {
+	if len(text) <= maxCauseBytes {
+		return text
+	}
+	tail := len(text) - causeTail
+	for tail < len(text) && !utf8.RuneStart(text[tail]) {
+		tail++
+	}
+	return fmt.Sprintf("%s [...%08x] %s", cutText(text, causeHead), uint32(TextHash(text)), text[tail:])
+}
+
+// maskTimes replaces each time of day with *, together with the date, fraction and zone that are attached to it.
+// ErrorGroup would keep the minutes and seconds, which are short words.
+func maskTimes(text string) string {
+	const attached = "0123456789:.+-/TZ"
+	var masked strings.Builder
+	for i := 0; i < len(text); i++ {
+		if beginsWithTime(text[i:]) {
+			masked.WriteString(strings.TrimRight(text[:i], attached))
+			masked.WriteByte('*')
+			text = strings.TrimLeft(text[i:], attached)
+			i = 0
+		}
+	}
+	return masked.String() + text
+}
+
+func beginsWithTime(text string) bool {
+	const shape = "0:00:00"
+	if len(text) < len(shape) {
+		return false
+	}
+	for i := range len(shape) {
+		b := text[i]
+		if b >= '0' && b <= '9' {
+			b = '0'
+		}
+		if b != shape[i] {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,77 @@
+package record
+
+import (
+	"slices"
+	"strings"
+)
+
+// RelaySkip selects cancelled entries of a push subscription, of which a lane makes no messages. It outlasts the
+// relay's passing, because a customer may seek back.
+type RelaySkip struct {
+	Skip
+	From      uint64 // the first offset
+	Seeks     uint32 // Cursor.Seeks when the entries were cancelled
+	Operation uint64 // identifies the cancellation
+}
+
+// RelaySkips are the skips of one RelayMark, oldest first.
+type RelaySkips []RelaySkip
+
+// CustomerPrefix begins the name of a portal link as an actor, and the IDs of its operations.
+const CustomerPrefix = "portal:"
+
+// Have reports whether a cursor passes an entry. An operator's later seek asks for all entries from its position on.
+func (all RelaySkips) Have(c *Cursor, e *StreamEntry) bool {
+	return slices.ContainsFunc(all, func(s RelaySkip) bool {
+		return e.Offset >= s.From && s.Has(e) && (c.Seeks <= s.Seeks || movedByCustomer(c))
+	})
+}
+
+func movedByCustomer(c *Cursor) bool {
+	return strings.HasPrefix(strings.TrimPrefix(c.SeekID, c.Namespace+"/"), CustomerPrefix)
+}
+
+// AddSkip adds a skip, or widens that of the same cancellation. At MaxSkips it replaces the oldest skip whose entries
+// the lane has passed, and reports false if there is none.
+func (m *RelayMark) AddSkip(s RelaySkip) bool {
+	for i := range m.Skips {
+		if own := &m.Skips[i]; own.Operation == s.Operation {
+			own.From = min(own.From, s.From)
+			own.Through = max(own.Through, s.Through)
+			return true
+		}
+	}
+	if len(m.Skips) >= MaxSkips {
+		passed := slices.IndexFunc(m.Skips, func(old RelaySkip) bool {
+			// The mark moves only when an entry reaches the lane, so the start of a held range counts too.
+			return old.Through <= m.Offset || old.Through < s.From
+		})
+		if passed < 0 {
+			return false
+		}
+		m.Skips = slices.Delete(m.Skips, passed, passed+1)
+	}
+	m.Skips = append(m.Skips, s)
+	return true
+}
+
+func (e *Encoder) relaySkips(all RelaySkips) {
+	var field Encoder
+	for _, s := range all {
+		field.skip(s.Skip)
+		field.Uints(s.From, uint64(s.Seeks), s.Operation)
+	}
+	e.Optional(tagRelaySkips, field.B)
+}
+
+func (d *Decoder) relaySkips() (all RelaySkips) {
+	field := Decoder{B: d.Optional(tagRelaySkips)}
+	for len(field.B) > 0 && field.err == nil {
+		s := RelaySkip{Skip: field.skip(), From: field.Uint(), Seeks: field.U32(), Operation: field.Uint()}
+		all = append(all, s)
+	}
+	if field.err != nil {
+		d.fail("malformed skips")
+	}
+	return all
+}
