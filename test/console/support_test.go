@@ -172,6 +172,8 @@ func TestDeadLettersByError(t *testing.T) {
 	u.sees("1 message would be sent again", "of the type user.*")
 	u.confirm("Replay", "fixed")
 	u.seesRow("order 99214", "Replayed")
+	u.click("Show all causes")
+	u.isNotOffered("Show all causes")
 }
 
 func TestCancelAndSwitchOff(t *testing.T) {
@@ -191,9 +193,11 @@ func TestCancelAndSwitchOff(t *testing.T) {
 	u.until(`window.lockedWhileTyping`)
 	u.sees("2 messages would be cancelled")
 	u.checkLayout("cancel")
+	late := client.Message{Destination: "mail", EventType: "promo.late", DeliverAt: time.Now().Add(time.Hour)}
+	ids = append(ids, must(n.Submit(t.Context(), late)).MessageID)
 	u.confirm("Cancel them", "wrong list")
 	n.await("CANCELLED", ids[:2]...)
-	n.await("SCHEDULED", ids[2])
+	n.await("SCHEDULED", ids[2:]...)
 
 	u.click("Switch off")
 	u.sees("Submits are refused")

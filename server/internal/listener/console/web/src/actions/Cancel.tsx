@@ -1,4 +1,5 @@
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
+import { hasReason } from "../api/client";
 import { useRights } from "../shell/session";
 import { Button, CheckField } from "../ui/controls";
 import { openDialog } from "../ui/Dialog";
@@ -20,16 +21,22 @@ function CancelDialog({ destination, subscription }: Props) {
   // The filter follows the field after a pause. Until then, it would cancel other messages than the field says.
   const [typed, setTyped] = useState("");
   const [scheduled, setScheduled] = useState(false);
+  const [held, setHeld] = useState(true);
   const { since, fields: period } = usePeriod("all", { label: "Accepted in" });
   const filter = {
     destination,
     subscription,
     event_type: type.trim(),
+    include_held: (destination && held) || undefined,
     accepted_after: since,
     deliver_after: scheduled ? opened : undefined,
   };
   const valid = since !== null;
   const dryRun = useDryRun(valid ? { cancel_messages: { ...filter, ...counting } } : undefined);
+  // A cluster that is not upgraded yet can still cancel its messages.
+  useEffect(() => {
+    if (hasReason(dryRun.error, "UPGRADE_REQUIRED")) setHeld(false);
+  }, [dryRun.error]);
   return (
     <OperationDialog
       title={`Cancel waiting messages of ${destination ?? subscription}`}
@@ -37,7 +44,7 @@ function CancelDialog({ destination, subscription }: Props) {
       dismiss="Keep them"
       danger
       disabled={!dryRun.total || typed !== type}
-      order={{ cancel_messages: { ...filter, accepted_before: dryRun.before } }}
+      order={{ confirms: dryRun.confirms, cancel_messages: { ...filter, accepted_before: dryRun.before } }}
     >
       {valid && <DryRun result={dryRun} noun="message" verb="cancelled" />}
       <label class="field" for="cancelled-type">
@@ -53,6 +60,7 @@ function CancelDialog({ destination, subscription }: Props) {
       </label>
       {period}
       {destination && <CheckField label="Only those scheduled for later" value={scheduled} onValue={setScheduled} />}
+      {destination && <CheckField label="Include events that are held in a stream" value={held} onValue={setHeld} />}
       <p>A message that may have been sent is left as it is. Cancelling cannot be undone.</p>
     </OperationDialog>
   );

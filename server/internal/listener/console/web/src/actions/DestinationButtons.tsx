@@ -83,7 +83,8 @@ function DeleteDialog({ name, pending }: Props & { pending: number }) {
       <Form label="Delete" danger submit={submit} cancel={closeDialog}>
         {pending > 0 && <Notice tone="warn">It has {plural(pending, "pending message")}.</Notice>}
         <p>
-          Nothing more is sent, and pending messages become dead letters. Its history stays until its retention ends.
+          Nothing more is sent, and pending messages become dead letters, also any that arrive before you confirm. Its
+          history stays until its retention ends.
         </p>
         <ReasonField focused value={reason} onValue={setReason} />
       </Form>

@@ -12,9 +12,11 @@ export const counting = { dry_run: true, rate_per_second: 100_000 };
 
 type Result = { operation?: Operation; error?: Error };
 
+const counted = ({ progress }: Operation) => Number(progress?.applied ?? 0) + Number(progress?.held_cancelled ?? 0);
+
 /**
- * Runs a dry run, and cancels it when it is no longer wanted. `total` is 0 until it is done. `before` is the time with
- * which the real operation leaves out whatever arrived after the count.
+ * Runs a dry run, and cancels it when it is no longer wanted. `total` is 0 until it is done. `confirms` limits the real
+ * operation to what was counted. Until a cluster is upgraded, the time `before` has to stand in for it.
  */
 export function useDryRun(order: Order | undefined) {
   const key = JSON.stringify(order);
@@ -41,8 +43,9 @@ export function useDryRun(order: Order | undefined) {
     };
   }, [key]);
   const { operation, error }: Result = state.key === key ? state : {};
-  const total = operation?.state.startsWith("COMPLETED") ? Number(operation.progress?.applied ?? 0) : 0;
-  return { operation, error, total, before: operation?.registered_at };
+  const total = operation?.state.startsWith("COMPLETED") ? counted(operation) : 0;
+  const confirms = operation?.confirmable ? operation.operation_id : undefined;
+  return { operation, error, total, confirms, before: confirms ? undefined : operation?.registered_at };
 }
 
 export function DryRun({ result: { operation, error }, noun, verb }: { result: Result; noun: string; verb: string }) {
@@ -55,7 +58,7 @@ export function DryRun({ result: { operation, error }, noun, verb }: { result: R
   }
   if (error) return <Notice tone="bad">{sentence(error.message)}</Notice>;
   if (operation?.state === "CANCELLED") return <Notice tone="warn">The count was cancelled.</Notice>;
-  const applied = operation?.progress?.applied ?? 0;
+  const applied = operation ? counted(operation) : 0;
   if (!operation || isOpen(operation))
     return (
       <Notice tone="plain">
@@ -65,6 +68,7 @@ export function DryRun({ result: { operation, error }, noun, verb }: { result: R
   return (
     <Notice tone="info">
       <strong>{plural(applied, noun)}</strong> would be {verb}.<Refusals operation={operation} />
+      {!operation.confirmable && <small>More may match by the time that you confirm.</small>}
     </Notice>
   );
 }

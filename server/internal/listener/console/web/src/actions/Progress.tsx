@@ -8,9 +8,10 @@ import { Time } from "../ui/values";
 import { RecoverSummary, recoverResult } from "./RecoverSummary";
 
 export function progressText(operation: Operation) {
-  const { applied, skipped, failed } = operation.progress ?? {};
+  const { applied, held_cancelled, skipped, failed } = operation.progress ?? {};
   const parts = {
     [kindOf(operation).parameters.dry_run ? "would change" : "applied"]: applied,
+    "held in a stream and included": held_cancelled,
     skipped,
     refused: failed,
   };
@@ -33,6 +34,7 @@ export function ProgressBar({ operation: { progress } }: { operation: Operation 
 export function Refusals({ operation }: { operation: Operation }) {
   const all = operation.targets.flatMap((target) => target.refusals);
   const reasons = [...new Set(all.map(({ reason }) => reason))];
+  const held = Number(operation.progress?.held_left);
   const total = (reason: string) => sum(all, (refusal) => (refusal.reason === reason ? refusal.count : 0));
   return (
     <>
@@ -41,6 +43,7 @@ export function Refusals({ operation }: { operation: Operation }) {
           {count(total(reason))} left out: {refusalText(reason)}
         </small>
       ))}
+      {held > 0 && <small>{count(held)} left out: held in a stream</small>}
     </>
   );
 }

@@ -81,6 +81,7 @@ export function useRecover(destination: string, noun: string, { byOperator = fal
         ) : (
           <DryRun result={dryRun} noun={noun} verb="sent" />
         ))}
+      {result && <small>Any {noun}s that match by the time that you confirm are sent too.</small>}
       {offersPeriod.current && period}
       <CheckField label={`Include ${noun}s that were delivered`} value={delivered} onValue={setDelivered} />
       {(duplicates || Number(result?.left_out?.uncertain) > 0) && (

@@ -33,7 +33,7 @@ function RepinDialog({ destination: { name, version, target_description } }: { d
       title={`Move pending messages of ${name}`}
       label="Move"
       disabled={!dryRun.total}
-      order={{ repin_messages: repin }}
+      order={{ confirms: dryRun.confirms, repin_messages: repin }}
     >
       <DryRun result={dryRun} noun="message" verb="moved" />
       <p>

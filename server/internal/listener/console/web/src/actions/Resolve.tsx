@@ -73,7 +73,10 @@ export function Resolve({ attempts, filter, onDone }: Props) {
       await resolveEach(attempts, verdict, reason, idFor, setDone).finally(() => setDone(0));
       return onDone(`Resolved ${plural(attempts.length, "attempt")}.`);
     }
-    const order = { resolve: { filter: { ...filter, since_before: dryRun.before }, verdict } };
+    const order = {
+      confirms: dryRun.confirms,
+      resolve: { filter: { ...filter, since_before: dryRun.before }, verdict },
+    };
     openDialog(
       <ProgressDialog title="Resolve all" created={await createOperation(idFor([order, reason]), reason, order)} />,
     );

@@ -19,9 +19,10 @@ function failedBefore(scope: Scope, time?: string) {
 
 function FilterNote({ scope }: Props) {
   if (!("filter" in scope)) return null;
-  const { error, event_type } = scope.filter;
+  const { error, event_type, selector } = scope.filter;
   return (
     <small>
+      {selector && "Only those of the chosen cause. "}
       {error && `Only those with the error “${error.replace(/^=/, "")}”. `}
       {event_type && `Only those of the type ${event_type}. `}
       Dead letters that were already replayed are left out. To include one, select it in the list.
@@ -51,7 +52,10 @@ export function ReplayDialog({ scope, onCreated, expired }: Props & { expired: b
       label="Replay"
       disabled={!dryRun.total || !validRate}
       onCreated={onCreated}
-      order={{ replay: { ...failedBefore(scope, dryRun.before), ...options, rate_per_second: Number(rate) } }}
+      order={{
+        confirms: dryRun.confirms,
+        replay: { ...failedBefore(scope, dryRun.before), ...options, rate_per_second: Number(rate) },
+      }}
     >
       <DryRun result={dryRun} noun="message" verb="sent again" />
       <FilterNote scope={scope} />
@@ -88,7 +92,7 @@ export function PurgeDialog({ scope, onCreated, replayed = 0 }: Props & { replay
       danger
       disabled={!dryRun.total}
       onCreated={onCreated}
-      order={{ purge: failedBefore(scope, dryRun.before) }}
+      order={{ confirms: dryRun.confirms, purge: failedBefore(scope, dryRun.before) }}
     >
       <DryRun result={dryRun} noun="message" verb="purged" />
       <FilterNote scope={scope} />

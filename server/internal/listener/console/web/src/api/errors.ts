@@ -5,6 +5,7 @@ import type { Status } from "./schema";
 const refusals: Record<string, string> = {
   ALLOW_DUPLICATE_REQUIRED: "the receiver may already have the message, and such messages were not included",
   EXPIRE_AT_PASSED: "it is past the expiry time that its sender set",
+  NOT_IN_PREVIEW: "it was not in the count that was confirmed",
   TOO_LATE: "it has ended, or the receiver may already have it",
 };
 

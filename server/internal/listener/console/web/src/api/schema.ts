@@ -120,6 +120,7 @@ export type CancelMessages = {
   deliver_after?: string;
   rate_per_second: number;
   dry_run: boolean;
+  include_held: boolean;
 };
 export type CancelOperation = {
   operation_id: string;
@@ -241,6 +242,7 @@ export type CreateNamespaceResponse = {
 export type CreateOperationRequest = {
   operation_id: string;
   reason: string;
+  confirms: string;
   replay?: Replay;
   resolve?: Resolve;
   purge?: Purge;
@@ -358,6 +360,7 @@ export type DeadLetterFilter = {
   stream: string;
   error: string;
   event_type: string;
+  selector: string;
 };
 export type DeadLetterGroup = {
   destination: string;
@@ -366,6 +369,8 @@ export type DeadLetterGroup = {
   kept: string;
   replayed: string;
   last_failed_at?: string;
+  cause: string;
+  selector: string;
 };
 export type DeadLetterPolicy = {
   retention: string;
@@ -1119,6 +1124,8 @@ export type Operation = {
   progress?: OperationProgress;
   error?: Status;
   file_erasure?: FileErasure;
+  confirmable: boolean;
+  confirms: string;
 };
 export type OperationCount = {
   reason: string;
@@ -1134,6 +1141,8 @@ export type OperationProgress = {
   left_in_streams: string;
   recover?: RecoverResult;
   missed_skipped: string;
+  held_cancelled: string;
+  held_left: string;
 };
 export type OperationSample = {
   message_id: string;

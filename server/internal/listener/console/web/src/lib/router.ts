@@ -28,9 +28,20 @@ export function navigate(to: string, { replace = false } = {}) {
   route.set(currentRoute());
 }
 
-/** Links to this view with other parameters. A page token fits only the filters that it came from, so it is dropped. */
-export const withParams = (params: Params) =>
-  link(route.value.path, { ...route.value.params, page: undefined, ...params });
+/**
+ * Links to this view with other parameters. A page token fits only the filters that it came from, so it is dropped.
+ * A selector includes its filters and a state: another filter narrows it, and a changed one ends it.
+ */
+export function withParams(params: Params) {
+  const { page, hide_replayed, selector, ...filters } = route.value.params;
+  const changed = Object.keys(params).some((name) => name === "state" || filters[name]);
+  return link(route.value.path, {
+    ...route.value.params,
+    page: undefined,
+    selector: changed ? undefined : selector,
+    ...params,
+  });
+}
 
 /** Links to the owner of a lane. A consumer group's lane is named `stream:group`, with `@n` if a name was reused. */
 export function laneLink(name: string) {

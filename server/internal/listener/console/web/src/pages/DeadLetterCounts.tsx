@@ -11,20 +11,18 @@ import { Loaded } from "../ui/states";
 import { type Column, Table } from "../ui/Table";
 import { Amount, Time } from "../ui/values";
 
-type Row = { error: string; kept: number; replayed: number; last: string };
+type Row = { cause: string; selector: string; kept: number; replayed: number; last: string };
 
-/** The server counts the rest under this name when there are too many errors. No filter selects it. */
-const otherErrors = "(other)";
 const fewRows = 5;
 /** A count of this many costs about as much as a page of the list, so it is kept fresh. */
 const fewDeadLetters = 1000;
 
-function add(rows: Map<string, Row>, { error, kept, replayed, last_failed_at = "" }: DeadLetterGroup) {
-  const row = rows.get(error) ?? { error, kept: 0, replayed: 0, last: last_failed_at };
+function add(rows: Map<string, Row>, { cause, selector, kept, replayed, last_failed_at = "" }: DeadLetterGroup) {
+  const row = rows.get(selector) ?? { cause, selector, kept: 0, replayed: 0, last: last_failed_at };
   row.kept += Number(kept);
   row.replayed += Number(replayed);
   if (Date.parse(last_failed_at) > Date.parse(row.last)) row.last = last_failed_at;
-  rows.set(error, row);
+  rows.set(selector, row);
 }
 
 /** Adds up the pages of a count, and stops when the view has gone on to another filter. */
@@ -37,7 +35,9 @@ function useCounts(filter: Params) {
     let page_token = "";
     let seen = 0;
     do {
-      const page = await get<CountDeadLettersResponse>(api(["deadLetterCounts"], { ...params, page_token }));
+      const page = await get<CountDeadLettersResponse>(
+        api(["deadLetterCounts"], { ...params, by_cause: true, combined: true, page_token }),
+      );
       for (const group of page.groups) add(rows, group);
       seen += Number(page.examined);
       page_token = page.next_page_token;
@@ -50,12 +50,13 @@ function useCounts(filter: Params) {
 const columns: Column<Row>[] = [
   {
     title: "Error",
-    cell: ({ error }) =>
-      error === otherErrors ? (
+    // The server counts the rest in a row without a selector when there are too many causes.
+    cell: ({ cause, selector }) =>
+      !selector ? (
         "Other errors"
       ) : (
-        <a class="breakable" href={withParams({ error: `=${error}` })}>
-          {error || "No attempt was made"}
+        <a class="breakable" href={withParams({ selector })}>
+          {cause || "No attempt was made"}
         </a>
       ),
   },
@@ -77,7 +78,7 @@ export function DeadLetterCounts({ filter }: { filter: Params }) {
       <Card title="By error" aside={more}>
         {query.data || query.error ? (
           <Loaded query={query}>
-            {({ rows }) => <Table rows={rows.slice(0, shown)} id={(row) => row.error} columns={columns} />}
+            {({ rows }) => <Table rows={rows.slice(0, shown)} id={(row) => row.selector} columns={columns} />}
           </Loaded>
         ) : (
           <p class="padded muted" role="status">

@@ -49,12 +49,14 @@ const columns: Column<DeadLetter>[] = [
 ];
 
 export function DeadLettersPage() {
-  const { destination, subscription, state, reason, error, type, after, before, hide_replayed, page } = useParams();
+  const { destination, subscription, state, reason, error, selector, type, after, before, hide_replayed, page } =
+    useParams();
   const expired = state === "EXPIRED";
   const filter = {
     destination,
     subscription,
     error,
+    selector,
     event_type: type,
     failed_after: after,
     failed_before: before,
@@ -84,7 +86,7 @@ export function DeadLettersPage() {
   const none = !query.data?.rows.length;
   const empty = (
     <Empty icon="check" title={expired ? "No expired messages" : "No dead letters"}>
-      {destination || subscription || reason || error || type || after || before || hide_replayed
+      {destination || subscription || reason || error || selector || type || after || before || hide_replayed
         ? "None match these filters."
         : "Messages that cannot be delivered appear here."}
     </Empty>
@@ -120,6 +122,7 @@ export function DeadLettersPage() {
         <TextFilter param="type" label="Event type" />
         {!expired && <SelectFilter param="reason" all="Any reason" values={deadLetterReasons} />}
         <PeriodFilter event="Failed" />
+        {selector && <Button onClick={() => navigate(withParams({ selector: undefined }))}>Show all causes</Button>}
         <CheckField
           label="Hide replayed"
           value={!!hide_replayed}
