@@ -34,6 +34,7 @@ func (r *run) try(d *draw) error {
 	}
 	r.reached.add(d.goal)
 	r.readNextPages(x)
+	r.followPreviews(x)
 	return nil
 }
 

@@ -15,6 +15,8 @@ var undrawn = []string{
 	"HttpTarget.tls", "SecretReference.env", "SecretReference.file", "SecretReference.encrypted",
 	// run.try follows the tokens that it gets.
 	"page_token",
+	// run.followPreviews takes these from the responses.
+	"confirms", "selector",
 }
 
 func isUndrawn(field protoreflect.FieldDescriptor) bool {

@@ -41,6 +41,13 @@ func (s *Service) cancelWork(ctx context.Context, m *sealanev1.CreateOperationRe
 	if err := s.findCancelled(ctx, p, w); err != nil {
 		return err
 	}
+	// A group always skips its unread entries, and no entry is scheduled for later.
+	w.IncludeHeld = p.GetIncludeHeld() && mayHold(w)
+	if w.IncludeHeld {
+		if err := s.upgrader.Require(ctx, rules.CancelHeld, r.field("include_held")); err != nil {
+			return err
+		}
+	}
 	if v := w.Check(); v != nil {
 		r.Fail(r.field(v.Field), "%s", v.Text)
 	}
@@ -80,6 +87,7 @@ func cancelOf(w *controlops.Work) *sealanev1.CancelMessages {
 		DeliverAfter:   convert.Timestamp(w.Filter.DeliverAfter),
 		RatePerSecond:  w.Rate,
 		DryRun:         w.DryRun,
+		IncludeHeld:    w.IncludeHeld,
 	}
 	if stream.IsKey(w.Destination) {
 		out.Destination = ""

@@ -281,6 +281,7 @@ func OperationOf(o *catalog.Operation) *sealanev1.Operation {
 	}
 	if o.Work != nil {
 		out.Namespace = o.Work.Namespace
+		out.Confirms = convert.PublicOperationID(o.Work.Confirms)
 		setWorkParameters(out, o.Work)
 	} else {
 		setClusterParameters(out, o)
@@ -293,7 +294,7 @@ func OperationOf(o *catalog.Operation) *sealanev1.Operation {
 		out.Targets = append(out.Targets, t)
 	}
 	sum(out)
-	out.Progress.MissedSkipped = missedSkipped(o.Work)
+	showSkipped(out.Progress, o)
 	if o.State == catalog.OperationRejected && o.Work != nil {
 		out.Error = out.Targets[0].Error
 	} else if o.State == catalog.OperationRejected || o.State == catalog.OperationOutstanding ||
@@ -306,7 +307,11 @@ func OperationOf(o *catalog.Operation) *sealanev1.Operation {
 // sum sets an operation's progress to the sum over its targets, the Raft groups that it acts on. The total
 // stays 0 until every target has one. A finished target's total is the number of messages that it matched.
 func sum(out *sealanev1.Operation) {
-	p := &sealanev1.OperationProgress{MissedSkipped: out.GetProgress().GetMissedSkipped()}
+	p := &sealanev1.OperationProgress{
+		MissedSkipped: out.GetProgress().GetMissedSkipped(),
+		HeldCancelled: out.GetProgress().GetHeldCancelled(),
+		HeldLeft:      out.GetProgress().GetHeldLeft(),
+	}
 	counted := true
 	for _, t := range out.Targets {
 		p.Matched += t.Progress.Matched

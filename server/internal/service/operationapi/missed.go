@@ -3,6 +3,7 @@ package operationapi
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
@@ -75,13 +76,25 @@ func (s *Service) addMissed(ctx context.Context, w *controlops.Work, subscriptio
 	return nil
 }
 
-// missedSkipped is how many entries an operation makes its destination skip.
-func missedSkipped(w *controlops.Work) (entries uint64) {
-	if w == nil {
-		return 0
+// showSkipped reports how many entries an operation makes its destination skip.
+func showSkipped(p *sealanev1.OperationProgress, o *catalog.Operation) {
+	if o.Work == nil {
+		return
 	}
-	for _, m := range w.Missed {
+	var entries uint64
+	for _, m := range o.Work.Missed {
 		entries += m.Entries
 	}
-	return entries
+	if o.Work.Kind != controlops.CancelMessages {
+		p.MissedSkipped = entries
+		return
+	}
+	p.HeldLeft = o.Work.Unrelayed
+	// A lane takes the held ranges with its first page. A cancelled operation may have ended without one.
+	lacksPage := func(t catalog.OperationTarget) bool {
+		return t.FirstIndex == 0 || t.State == catalog.TargetCancelled && t.FirstIndex == t.LastIndex
+	}
+	if !slices.ContainsFunc(o.Targets, lacksPage) {
+		p.HeldCancelled = entries
+	}
 }

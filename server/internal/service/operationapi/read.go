@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
@@ -70,6 +71,7 @@ func (s *Service) show(o *catalog.Operation) *sealanev1.Operation {
 		}
 	}
 	out := OperationOf(o)
+	out.Confirmable = confirmable(o) && s.upgrader.Available(rules.ConfirmedPreviews)
 	if o.Kind == catalog.RemoveNode && o.State == catalog.OperationCompleted && len(out.Targets) > 0 {
 		out.Targets[0].Note = cmp.Or(s.removalAdvice(o.Params.Node), out.Targets[0].Note)
 	}

@@ -2,7 +2,6 @@ package operationapi
 
 import (
 	"context"
-	"errors"
 	"math"
 	"strings"
 
@@ -11,7 +10,6 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
-	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
 
@@ -88,50 +86,19 @@ func (s *Service) checkMessageOf(ctx context.Context, w *controlops.Work, field 
 // countUnrelayed sets Work.Unrelayed and Work.Dropped for a recover operation. The entries must be counted here,
 // because they are in the shards of their streams, where the operation does not run.
 func (s *Service) countUnrelayed(ctx context.Context, w *controlops.Work) error {
-	control := s.groups.ControlState()
-	d, _, err := catalog.Newest(control, w.Namespace, w.Destination)
-	if err != nil {
-		return err
-	}
-	keys, err := catalog.PushesTo(control, w.Namespace, w.Destination)
-	if err != nil {
-		return err
-	}
-	for _, key := range keys {
-		subscription, _, err := catalog.Newest(control, w.Namespace, key)
-		for i := uint32(0); i < subscription.Spec.Lane.Spread && err == nil; i++ {
-			name := shard.Part{Namespace: w.Namespace, Key: key, Partition: i}
-			err = s.countPartition(ctx, w, &d, name, s.groups.ShardOfSlot(&subscription, i))
-		}
-		if _, gone := errors.AsType[*shard.Rejection](err); err != nil && !gone {
-			return err
-		}
-	}
-	return nil
-}
-
-func (s *Service) countPartition(
-	ctx context.Context, w *controlops.Work, d *catalog.Version, name shard.Part, sh *group.Shard,
-) error {
-	var unrelayed, dropped uint64
-	err := s.reader.Confirmed(ctx, sh, true, func(v *read.View) error {
-		c, p, err := shard.OpenSubscription(v.State, name)
+	return s.eachFeed(ctx, w, func(f *feed) error {
+		dropped, err := f.cursor.Dropped(f.state, f.partition, w.Filter.FailedAfter)
 		if err != nil {
 			return err
 		}
-		dropped, err = c.Dropped(v.State, p, w.Filter.FailedAfter)
-		if err != nil || c.Position(p) >= p.Head {
+		held, err := f.countHeld(ctx)
+		if err != nil {
 			return err
 		}
-		taken, err := s.relayedThrough(ctx, d, c)
-		if err == nil {
-			unrelayed, err = c.Unrelayed(v.State, p, taken)
-		}
-		return err
+		w.Unrelayed += held
+		w.Dropped += dropped
+		return nil
 	})
-	w.Unrelayed += unrelayed
-	w.Dropped += dropped
-	return err
 }
 
 // relayedThrough returns the highest offset up to which every lane of destination d has taken a push subscription's

@@ -91,6 +91,13 @@ func (s *Service) create(ctx context.Context, m *sealanev1.CreateOperationReques
 	if err != nil {
 		return nil, err
 	}
+	preview, err := s.findPreview(ctx, m, w)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.findHeld(ctx, w, preview); err != nil {
+		return nil, err
+	}
 	if w.RemovesDestination() {
 		const what = "deleting a destination with its backlog"
 		if err := s.upgrader.Require(ctx, rules.DestinationRemoval, what); err != nil {
@@ -116,6 +123,7 @@ func checkOperation(m *sealanev1.CreateOperationRequest) error {
 	if m.GetParameters() == nil {
 		c.Fail("parameters", "exactly one kind of operation is required, for example pause_lane")
 	}
+	checkConfirms(&c, m)
 	return c.Err()
 }
 

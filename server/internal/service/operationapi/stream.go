@@ -87,8 +87,8 @@ func (s *Service) checkSeek(ctx context.Context, r *workReader, d *definitions.D
 
 // findGroups resolves the stream or subscription that a dead-letter filter names, and validates an operation that
 // addresses the lanes of a consumer group.
-func (s *Service) findGroups(ctx context.Context, m *sealanev1.CreateOperationRequest, w *controlops.Work) (err error) {
-	if f := cmp.Or(m.GetReplay().GetFilter(), m.GetPurge().GetFilter(), m.GetAbandonExport().GetFilter()); f != nil {
+func (s *Service) findGroups(ctx context.Context, f *sealanev1.DeadLetterFilter, w *controlops.Work) (err error) {
+	if f != nil {
 		w.Filter.Destination, err = s.definitions.ScopeOf(ctx, w.Namespace, f)
 	}
 	if err == nil && stream.IsKey(w.OnDestination()) {

@@ -27,6 +27,7 @@ type workReader struct {
 	groups      *group.Set
 	definitions *definitions.Cache
 	w           *controlops.Work
+	selector    request.Selector // the filter of dead letters, if the operation has one
 }
 
 // workOf reads the parameters of an operation on lanes or messages.
@@ -36,17 +37,20 @@ func (s *Service) workOf(ctx context.Context, m *sealanev1.CreateOperationReques
 		definitions: s.definitions,
 		w:           &controlops.Work{Namespace: auth.NamespaceOf(ctx)},
 	}
+	if err := s.readSelector(ctx, m, r); err != nil {
+		return nil, err
+	}
 	switch p := m.GetParameters().(type) {
 	case *sealanev1.CreateOperationRequest_Replay:
 		r.replay(p.Replay)
 	case *sealanev1.CreateOperationRequest_Resolve:
 		r.resolve(p.Resolve)
 	case *sealanev1.CreateOperationRequest_Purge:
-		r.selection(controlops.Purge, p.Purge.GetFilter(), p.Purge.GetMessageIds())
+		r.selection(controlops.Purge, p.Purge.GetMessageIds())
 		r.w.Rate = p.Purge.GetRatePerSecond()
 		r.w.DryRun = p.Purge.GetDryRun()
 	case *sealanev1.CreateOperationRequest_AbandonExport:
-		r.selection(controlops.AbandonExport, p.AbandonExport.GetFilter(), p.AbandonExport.GetMessageIds())
+		r.selection(controlops.AbandonExport, p.AbandonExport.GetMessageIds())
 		r.w.DryRun = p.AbandonExport.GetDryRun()
 	case *sealanev1.CreateOperationRequest_PauseLane:
 		r.lanes(controlops.PauseLane, p.PauseLane.GetDestination(), p.PauseLane.Slot)
@@ -73,7 +77,7 @@ func (s *Service) workOf(ctx context.Context, m *sealanev1.CreateOperationReques
 			request.KindOf(m))
 	}
 	if len(r.Violations) == 0 {
-		if err := s.findGroups(ctx, m, r.w); err != nil {
+		if err := s.findGroups(ctx, r.selector.Filter, r.w); err != nil {
 			return nil, err
 		}
 		if err := s.findMissed(ctx, r.w); err != nil {
@@ -115,7 +119,7 @@ func (r *workReader) closeLane(p *sealanev1.CloseLane) {
 }
 
 func (r *workReader) replay(p *sealanev1.Replay) {
-	r.selection(controlops.Replay, p.GetFilter(), p.GetMessageIds())
+	r.selection(controlops.Replay, p.GetMessageIds())
 	r.w.Rate = p.GetRatePerSecond()
 	r.w.AllowDuplicate = p.GetAllowDuplicate()
 	r.w.IgnoreExpireAt = p.GetIgnoreExpireAt()
@@ -181,7 +185,8 @@ func (r *workReader) resolve(p *sealanev1.Resolve) {
 
 // selection reads which generations an operation applies to, given as a filter or as message IDs. One of the two is
 // required, so that nobody selects every dead letter merely by omitting a field.
-func (r *workReader) selection(kind controlops.Kind, f *sealanev1.DeadLetterFilter, ids []string) {
+func (r *workReader) selection(kind controlops.Kind, ids []string) {
+	f := r.selector.Filter
 	r.w.Kind = kind
 	r.w.AllSlots = true
 	if f == nil && len(ids) == 0 {
@@ -204,6 +209,8 @@ func (r *workReader) selection(kind controlops.Kind, f *sealanev1.DeadLetterFilt
 		Reason:      r.DeadLetterReason(r.field("filter.reason"), f.GetReason()),
 		ErrorClass:  f.GetErrorClass(),
 		Error:       f.GetError(),
+		ErrorHash:   r.selector.ErrorHash,
+		CauseHash:   r.selector.CauseHash,
 		EventType:   r.TypePattern(r.field("filter.event_type"), f.GetEventType()),
 		State:       shard.GenerationState(r.Enum(r.field("filter.state"), f.GetState())),
 	}
@@ -373,6 +380,9 @@ func filterOf(w *controlops.Work) *sealanev1.DeadLetterFilter {
 	} else if stream.IsKey(f.Destination) {
 		out.Destination = ""
 		out.Subscription = stream.Name(f.Destination)
+	}
+	if f.ErrorHash|f.CauseHash != 0 {
+		out.Selector = request.Selector{Filter: out, ErrorHash: f.ErrorHash, CauseHash: f.CauseHash}.Text(w.Namespace)
 	}
 	return out
 }

@@ -1,43 +1,41 @@
 package query
 
 import (
-	"cmp"
 	"context"
-	"encoding/binary"
-	"fmt"
-	"maps"
-	"slices"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
-	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
-	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// deadLetterCriteria are the fields that a listing shares with sealanev1.DeadLetterFilter.
-type deadLetterCriteria interface {
-	definitions.DeadLetterScope
-	GetState() sealanev1.GenerationState_Value
-	GetReason() sealanev1.TerminalReason_Value
-	GetErrorClass() string
-	GetError() string
-	GetEventType() string
-	GetFailedAfter() *timestamppb.Timestamp
-	GetFailedBefore() *timestamppb.Timestamp
+// filterOfListing returns the fields that a listing shares with a filter.
+func filterOfListing(m *sealanev1.ListDeadLettersRequest) *sealanev1.DeadLetterFilter {
+	return &sealanev1.DeadLetterFilter{
+		Destination:  m.GetDestination(),
+		Subscription: m.GetSubscription(),
+		Stream:       m.GetStream(),
+		State:        m.GetState(),
+		Reason:       m.GetReason(),
+		ErrorClass:   m.GetErrorClass(),
+		Error:        m.GetError(),
+		EventType:    m.GetEventType(),
+		FailedAfter:  m.GetFailedAfter(),
+		FailedBefore: m.GetFailedBefore(),
+		Selector:     m.GetSelector(),
+	}
 }
 
 // deadLetterFilter validates a request's criteria. prefix is put before the names of fields in errors.
 func (s *Service) deadLetterFilter(
-	ctx context.Context, prefix string, m deadLetterCriteria,
+	ctx context.Context, prefix string, criteria request.Selector,
 ) (f *shard.DeadLetterFilter, err error) {
+	m := criteria.Filter
 	var c request.Checker
 	if m.GetDestination() != "" {
 		c.Lanes(prefix+"destination", m.GetDestination())
@@ -47,6 +45,8 @@ func (s *Service) deadLetterFilter(
 		State:      shard.StateDeadLettered,
 		ErrorClass: m.GetErrorClass(),
 		Error:      m.GetError(),
+		ErrorHash:  criteria.ErrorHash,
+		CauseHash:  criteria.CauseHash,
 	}
 	switch m.GetState() {
 	case sealanev1.GenerationState_STATE_UNSPECIFIED, sealanev1.GenerationState_DEAD_LETTERED:
@@ -72,8 +72,15 @@ func (s *Service) deadLetterFilter(
 func (s *Service) ListDeadLetters(
 	ctx context.Context, m *sealanev1.ListDeadLettersRequest,
 ) (*sealanev1.ListDeadLettersResponse, error) {
-	ctx = read.Whole(ctx, auth.NamespaceOf(ctx), m)
-	selected, err := s.deadLetterFilter(ctx, "", m)
+	// The request may be passed on to another node, and one of an earlier release would ignore the selector.
+	if m.GetSelector() == "" || s.upgrader.Available(rules.DeadLetterCauses) {
+		ctx = read.Whole(ctx, auth.NamespaceOf(ctx), m)
+	}
+	criteria, err := request.ExpandSelector(auth.NamespaceOf(ctx), "", filterOfListing(m))
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
+	selected, err := s.deadLetterFilter(ctx, "", criteria)
 	if err != nil {
 		return nil, apierr.Response(err)
 	}
@@ -114,124 +121,4 @@ func (s *Service) ListDeadLetters(
 		return nil, apierr.Response(err)
 	}
 	return out, nil
-}
-
-const (
-	// countBudget bounds the dead letters that one page of counts examines, to a fraction of a second.
-	countBudget = 200_000
-	// maxGroups bounds the groups of a page with a destination of their own. As many more have only an error of their
-	// own, so the sums by error stay right with any number of destinations. others stands for what a group lacks.
-	maxGroups = 1000
-	others    = "(other)"
-)
-
-// CountDeadLetters counts a page of dead letters by their error. It goes through the shards one after another, so its
-// cursor is the number of a shard, followed by that shard's own cursor.
-func (s *Service) CountDeadLetters(
-	ctx context.Context, m *sealanev1.CountDeadLettersRequest,
-) (*sealanev1.CountDeadLettersResponse, error) {
-	return apierr.Respond(s.countDeadLetters(ctx, m))
-}
-
-func (s *Service) countDeadLetters(
-	ctx context.Context, m *sealanev1.CountDeadLettersRequest,
-) (*sealanev1.CountDeadLettersResponse, error) {
-	selected, err := s.deadLetterFilter(ctx, "filter.", m.GetFilter())
-	if err != nil {
-		return nil, err
-	}
-	filters := request.FiltersOf(m)
-	cursor, err := request.ParsePageToken(request.CountDeadLetters, filters, m.GetPageToken())
-	if err != nil {
-		return nil, err
-	}
-	if len(cursor) == 1 {
-		return nil, apierr.FieldError("page_token", fmt.Errorf("%w: it is damaged", apierr.ErrPageToken))
-	}
-	first, scan := uint16(0), shard.FailedScan{Budget: countBudget}
-	if len(cursor) > 0 {
-		first = binary.BigEndian.Uint16(cursor)
-		scan.Cursor = cursor[2:]
-	}
-	shards, err := s.groups.ShardsOf(selected.Namespace, selected.Destination)
-	if err != nil {
-		return nil, err
-	}
-	out := &sealanev1.CountDeadLettersResponse{}
-	counts := groupCounts{}
-	for _, sh := range shards {
-		if sh.Number < first {
-			continue
-		}
-		_, err := s.reader.Look(ctx, sh, defaultFreshness, func(v *read.View) error {
-			names := &laneNames{f: &filter{namespace: selected.Namespace}, r: v.State}
-			return shard.ScanFailed(v.State, selected, &scan, func(it *shard.ListItem) error {
-				counts.add(names.destination(it.Lane), it)
-				return names.err
-			})
-		})
-		if err != nil {
-			return nil, err
-		}
-		if scan.Cursor != nil {
-			next := append(binary.BigEndian.AppendUint16(nil, sh.Number), scan.Cursor...)
-			out.NextPageToken = request.PageToken(request.CountDeadLetters, filters, next)
-			break
-		}
-	}
-	out.Examined = scan.Examined
-	out.Groups = counts.largestFirst()
-	return out, nil
-}
-
-type (
-	groupKey struct {
-		destination, error string
-		reason             shard.TerminalReason
-	}
-	groupCount struct {
-		kept, replayed uint64
-		last           policy.Time
-	}
-	groupCounts map[groupKey]*groupCount
-)
-
-func (all groupCounts) add(destination string, it *shard.ListItem) {
-	key := groupKey{destination: destination, error: shard.ErrorGroup(it.Error), reason: it.Reason}
-	count := all[key]
-	if count == nil && len(all) >= maxGroups {
-		key.destination = others
-		count = all[key]
-	}
-	if count == nil && len(all) >= 2*maxGroups {
-		key.error = others
-		count = all[key]
-	}
-	if count == nil {
-		count = &groupCount{}
-		all[key] = count
-	}
-	count.kept++
-	if it.Replayed {
-		count.replayed++
-	}
-	count.last = max(count.last, it.At)
-}
-
-func (all groupCounts) largestFirst() (groups []*sealanev1.DeadLetterGroup) {
-	keys := slices.SortedFunc(maps.Keys(all), func(a, b groupKey) int {
-		return cmp.Or(cmp.Compare(all[b].kept, all[a].kept), cmp.Compare(a.destination, b.destination),
-			cmp.Compare(a.error, b.error), cmp.Compare(a.reason, b.reason))
-	})
-	for _, key := range keys {
-		groups = append(groups, &sealanev1.DeadLetterGroup{
-			Destination:  key.destination,
-			Reason:       sealanev1.TerminalReason_Value(key.reason),
-			Error:        key.error,
-			Kept:         all[key].kept,
-			Replayed:     all[key].replayed,
-			LastFailedAt: convert.Timestamp(all[key].last),
-		})
-	}
-	return groups
 }

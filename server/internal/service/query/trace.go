@@ -138,7 +138,7 @@ func (t *tracer) trace(ctx context.Context, id string) (*sealanev1.EventTrace, e
 		return nil, err
 	}
 	if e != nil && !more {
-		if err := t.addAbsences(out, e); err != nil {
+		if err := t.addAbsences(ctx, out, e); err != nil {
 			return nil, err
 		}
 	}

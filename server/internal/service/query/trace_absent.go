@@ -2,6 +2,7 @@ package query
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -46,7 +47,7 @@ type absence struct {
 type route struct{ subscription, destination string }
 
 // addAbsences adds a fate for each subscription of the event's stream that has no message, or is going to make another.
-func (t *tracer) addAbsences(out *sealanev1.EventTrace, e *tracedEvent) error {
+func (t *tracer) addAbsences(ctx context.Context, out *sealanev1.EventTrace, e *tracedEvent) error {
 	keys, err := catalog.SubscriptionsOf(t.groups.ControlState(), t.namespace, e.streamKey)
 	if err != nil {
 		return err
@@ -80,7 +81,7 @@ func (t *tracer) addAbsences(out *sealanev1.EventTrace, e *tracedEvent) error {
 			out.FatesCapped = true
 			return nil
 		}
-		if err := a.explain(); err != nil {
+		if err := a.explain(ctx); err != nil {
 			return err
 		}
 		if !served || a.fate.Waiting != nil {
@@ -128,7 +129,7 @@ func (a *absence) is(fate sealanev1.Fate_Value, format string, args ...any) {
 	a.fate.Explanation = fmt.Sprintf(format, args...)
 }
 
-func (a *absence) explain() error {
+func (a *absence) explain(ctx context.Context) error {
 	offset := a.id.Entry().Offset
 	oldest := a.versions[len(a.versions)-1]
 	startsLater := oldest.number == 1 && oldest.since > a.id.PublishedAt() && oldest.Start.At > a.id.PublishedAt()
@@ -142,6 +143,7 @@ func (a *absence) explain() error {
 			a.remedy("A seek sends earlier events."))
 	case offset > a.cursor.Position(a.partition):
 		a.explainUnread()
+		return a.noteCancelledWhileHeld(ctx)
 	default:
 		return a.explainPassed()
 	}
@@ -352,10 +354,16 @@ func (a *absence) maySkip(o *catalog.Operation) bool {
 		f := &w.Filter
 		inTime := published >= f.FailedAfter && (f.FailedBefore == 0 || published < f.FailedBefore)
 		ofType := f.EventType == "" || a.entry == nil || stream.TypeMatches(f.EventType, a.entry.EventType)
-		return w.Destination == a.cursor.Key && inTime && ofType
+		if !inTime || !ofType {
+			return false
+		}
+		if w.Destination == a.cursor.Key {
+			return true
+		}
 	}
 	return slices.ContainsFunc(w.Missed, func(m shard.Missed) bool {
-		return m.Subscription == a.cursor.Key && m.Partition == at.Partition && at.Offset <= m.Through
+		inRange := at.Offset > m.After && at.Offset <= m.Through
+		return m.Subscription == a.cursor.Key && m.Partition == at.Partition && inRange
 	})
 }
 
