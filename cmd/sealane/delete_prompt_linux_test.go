@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"fmt"
 	"io"
 	"os"
@@ -22,6 +23,14 @@ func terminalWith(t *testing.T, line string) *os.File {
 
 // typeOn types a line on the controlling side of a pseudo-terminal, and returns the side that a program gets.
 func typeOn(t *testing.T, keyboard *os.File, line string) *os.File {
+	terminal := terminalOf(t, keyboard)
+	if _, err := fmt.Fprintln(keyboard, line); err != nil {
+		t.Fatal(err)
+	}
+	return terminal
+}
+
+func terminalOf(t *testing.T, keyboard *os.File) *os.File {
 	if err := unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -29,11 +38,7 @@ func typeOn(t *testing.T, keyboard *os.File, line string) *os.File {
 	if err != nil {
 		t.Fatal(err)
 	}
-	terminal := openDevice(t, fmt.Sprint("/dev/pts/", number))
-	if _, err := fmt.Fprintln(keyboard, line); err != nil {
-		t.Fatal(err)
-	}
-	return terminal
+	return openDevice(t, fmt.Sprint("/dev/pts/", number))
 }
 
 func openDevice(t *testing.T, path string) *os.File {
@@ -85,11 +90,45 @@ func TestEraseAsksOnlyPeople(t *testing.T) {
 			a.In, a.Err = terminal, terminal
 		}
 		run(a, strings.Fields("stream erase orders 0-1 --reason test --addr "+n.Address))
-		acted := slices.ContainsFunc(n.TakeCalls(), func(call newernode.Call) bool { return call.Method.Name() == "CreateOperation" })
+		acted := slices.ContainsFunc(n.TakeCalls(), func(call newernode.Call) bool {
+			return call.Method.Name() == "CreateOperation" && !strings.Contains(call.Request, "count before confirming")
+		})
 		if acted != want {
 			t.Errorf("with the answer %q it acted: %t", answer, acted)
 		}
 	}
+}
+
+func TestPromptShowsAndLimitsTheNumber(t *testing.T) {
+	addr := startNode(t).GRPCAddr()
+	const submit = "message submit hook --payload x --deliver-at 1h"
+	mustRun(t, addr, idleHook, "destination apply -f -")
+	mustRun(t, addr, "", submit)
+	screen := openDevice(t, "/dev/ptmx")
+	terminal := terminalOf(t, screen)
+	var out strings.Builder
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		defer terminal.Close()
+		a := &cli.App{In: terminal, Out: &out, Err: io.Discard, Now: time.Now}
+		run(a, strings.Fields("message cancel --destination hook --reason test --wait --addr "+addr))
+	}()
+	question, _ := bufio.NewReader(screen).ReadString('?')
+	mustRun(t, addr, "", submit)
+	fmt.Fprintln(screen, "y")
+	<-done
+	if question != "Cancel 1 message of hook?" {
+		t.Errorf("it asked %q", question)
+	}
+	if !strings.Contains(out.String(), "1 of 2 messages cancelled") {
+		t.Errorf("it printed %q", out.String())
+	}
+
+	says := outputChecker(t, addr)
+	says("message cancel --destination hook --dry-run --operation-id look", "operation confirm look", true)
+	mustRun(t, addr, "", submit)
+	says("operation confirm look --reason test --wait", "1 of 2 messages cancelled", true)
 }
 
 func TestQuestionIsSeenWhileErrorsAreRedirected(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 // adviceByReason maps the reason of a refusal to the advice that is printed with the error.
 var adviceByReason = map[string]string{
+	"NOT_IN_PREVIEW": "a new dry run counts what has come since",
 	"DESTINATION_NOT_FOUND": "`sealane destination list` shows what there is; " +
 		"`sealane destination apply -f FILE` registers one",
 	"CREDENTIAL_REQUIRED": "say who calls: --api-key FILE or SEALANE_API_KEY, " +

@@ -34,7 +34,7 @@ func namespaceDelete(a *cli.App) *cobra.Command {
 		// either if the command will be refused anyway.
 		reason, _ := cmd.Flags().GetString("reason")
 		if a.CanAsk() && reason != "" && name != undeletable {
-			question := fmt.Sprintf("Delete the namespace %s with all of its data, for good?", name)
+			question := fmt.Sprintf("Delete the namespace %s with all the data that it has by then, for good?", name)
 			if err := a.Confirm(*yes, question); err != nil {
 				return err
 			}

@@ -5,6 +5,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/cmd/sealane/internal/operations"
 )
 
 const abandonHelp = `Stops trying to send dead letters to their export destination. The dead letters are kept, but retention
@@ -16,15 +17,16 @@ with --dry-run.`
 func deadLetterAbandon(a *cli.App) *cobra.Command {
 	var p sealanev1.AbandonExport
 	var yes bool
-	c := deadLetterOperation(a, "abandon-export", "Stop trying to export dead letters", abandonHelp, &p.DryRun,
+	var c *cobra.Command
+	c = deadLetterOperation(a, "abandon-export", "Stop trying to export dead letters", abandonHelp, &p.DryRun,
 		func(req *sealanev1.CreateOperationRequest, filter *sealanev1.DeadLetterFilter, ids []string) error {
 			p.Filter = filter
 			p.MessageIds = ids
 			req.Parameters = &sealanev1.CreateOperationRequest_AbandonExport{AbandonExport: &p}
-			if filter == nil || p.DryRun {
+			if filter == nil {
 				return nil
 			}
-			return a.Confirm(yes, "Give up on the export of every dead letter that matches, for good?")
+			return operations.Confirm(a, c, yes, req, "Give up on %s, for good?")
 		})
 	c.Flags().Lookup("state").Usage = "DEAD_LETTERED or EXPIRED; default: both"
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")

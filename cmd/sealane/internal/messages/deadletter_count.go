@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
@@ -21,18 +22,19 @@ type failedFor struct {
 	reason      sealanev1.TerminalReason_Value
 }
 
-const countHelp = `Counts dead letters and expired messages by destination and error. In an error, * stands for a
-word that looks like an ID. To select exactly the dead letters of one row, give list, replay or purge the flag
---error '=ERROR'.
+const countHelp = `Counts dead letters and expired messages by destination and cause. A cause is the message of a
+JSON error, the text of an HTML page, or else the whole error, with * for IDs and times. --by error groups
+by the first 160 bytes of the error instead. To select exactly the dead letters of one row, give its
+SELECTOR to list, replay or purge with --selector.
 
-Counting by error reads all dead letters. --by reason takes the same time however many there are, but cannot filter
+Counting reads all dead letters. --by reason takes the same time however many there are, but cannot filter
 by anything but --destination. A dead letter is still counted after it was replayed.`
 
 func deadLetterCount(a *cli.App) *cobra.Command {
 	var d deadLetterChoice
 	var by string
 	c := &cobra.Command{
-		Use: "count", Short: "Count dead letters and expired messages by their error", Long: countHelp,
+		Use: "count", Short: "Count dead letters and expired messages by their cause", Long: countHelp,
 		Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			filter, err := d.filter(a, cmd)
@@ -45,10 +47,10 @@ func deadLetterCount(a *cli.App) *cobra.Command {
 				return cli.Usagef("by reason goes with no other filter than --destination")
 			case by == "reason":
 				return countByReason(a, cmd, d.destination)
-			case by != "error":
-				return cli.Usagef("by is %q, want error or reason", by)
+			case by != "error" && by != "cause":
+				return cli.Usagef("by is %q, want cause, error or reason", by)
 			}
-			err = a.Dial(cmd, func(c *client.Client) error { return countByError(a, cmd, c, filter) })
+			err = a.Dial(cmd, func(c *client.Client) error { return countRows(a, cmd, c, filter, by == "cause") })
 			if e, ok := client.AsError(err); ok && e.Code == codes.Unimplemented && !filtered {
 				return countByReason(a, cmd, d.destination) // the node is of an earlier release
 			}
@@ -57,13 +59,49 @@ func deadLetterCount(a *cli.App) *cobra.Command {
 	}
 	d.flags(c)
 	c.Flags().Lookup("state").Usage = "DEAD_LETTERED or EXPIRED; default: both"
-	c.Flags().StringVar(&by, "by", "error", "error, or reason")
+	c.Flags().StringVar(&by, "by", "cause", "cause, error or reason")
 	return c
 }
 
-func countByError(a *cli.App, cmd *cobra.Command, c *client.Client, filter *sealanev1.DeadLetterFilter) error {
+// countRows prints the counts by cause or by error. JSON always has those by error, because programs give them to
+// --error.
+func countRows(a *cli.App, cmd *cobra.Command, c *client.Client, f *sealanev1.DeadLetterFilter, byCause bool) error {
+	rows, err := sumPages(a, cmd, c, f, byCause)
+	if e, ok := client.AsError(err); ok && byCause && e.Reason == client.ReasonUpgradeRequired {
+		return countRows(a, cmd, c, f, false) // the node is of an earlier release
+	}
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), a.Timeout)
+	defer cancel()
+	a.WarnOfUnknownDestination(ctx, c, cmd, len(rows))
+	if !a.JSON() {
+		a.PrintRows(countTable(rows), len(rows), "no dead letters", "")
+		return nil
+	}
+	out := map[string]any{}
+	if byCause {
+		out["causes"] = countsJSON(rows, "cause")
+		if rows, err = sumPages(a, cmd, c, f, false); err != nil {
+			return err
+		}
+	}
+	byReason := reasonCounts{}
+	for _, g := range rows {
+		byReason.add(failedFor{g.GetDestination(), g.GetReason()}, g.GetKept(), g.GetReplayed())
+	}
+	out["counts"] = byReason.rows()
+	out["errors"] = countsJSON(rows, "error")
+	return a.PrintRaw(out)
+}
+
+// sumPages returns the rows of a whole count, the largest first.
+func sumPages(
+	a *cli.App, cmd *cobra.Command, c *client.Client, filter *sealanev1.DeadLetterFilter, byCause bool,
+) ([]*sealanev1.DeadLetterGroup, error) {
 	states := []sealanev1.GenerationState_Value{filter.GetState()}
-	if filter.GetState() == sealanev1.GenerationState_STATE_UNSPECIFIED {
+	if filter.GetState() == sealanev1.GenerationState_STATE_UNSPECIFIED && filter.GetSelector() == "" {
 		states = []sealanev1.GenerationState_Value{
 			sealanev1.GenerationState_DEAD_LETTERED, sealanev1.GenerationState_EXPIRED,
 		}
@@ -71,26 +109,28 @@ func countByError(a *cli.App, cmd *cobra.Command, c *client.Client, filter *seal
 	defer a.StatusLine("")
 	show := a.Progress()
 	var sum errorCounts
-	for _, filter.State = range states {
-		req := &sealanev1.CountDeadLettersRequest{Filter: filter}
+	for _, state := range states {
+		req := &sealanev1.CountDeadLettersRequest{Filter: proto.CloneOf(filter), ByCause: byCause}
+		req.Filter.State = state
 		for more := true; more; more = req.PageToken != "" {
 			ctx, cancel := context.WithTimeout(cmd.Context(), a.Timeout)
 			page, err := c.Query().CountDeadLetters(ctx, req)
 			cancel()
 			if err != nil {
-				return err
+				return nil, err
 			}
 			sum.add(page)
 			req.PageToken = page.GetNextPageToken()
 			show(fmt.Sprintf("%d dead letters examined", sum.examined))
 		}
 	}
-	a.StatusLine("")
-	ctx, cancel := context.WithTimeout(cmd.Context(), a.Timeout)
-	defer cancel()
-	a.WarnOfUnknownDestination(ctx, c, cmd, len(sum.groups))
-	return sum.print(a)
+	return slices.SortedFunc(maps.Values(sum.groups), func(a, b *sealanev1.DeadLetterGroup) int {
+		return cmp.Or(cmp.Compare(b.GetKept(), a.GetKept()), cmp.Compare(a.GetDestination(), b.GetDestination()),
+			cmp.Compare(rowText(a), rowText(b)), cmp.Compare(a.GetReason(), b.GetReason()))
+	}), nil
 }
+
+func rowText(g *sealanev1.DeadLetterGroup) string { return cmp.Or(g.GetCause(), g.GetError()) }
 
 // errorCounts adds up the pages of counts by error.
 type errorCounts struct {
@@ -109,7 +149,7 @@ func (sum *errorCounts) add(page *sealanev1.CountDeadLettersResponse) {
 	}
 	sum.examined += page.GetExamined()
 	for _, g := range page.GetGroups() {
-		key := errorGroup{failedFor{g.GetDestination(), g.GetReason()}, g.GetError()}
+		key := errorGroup{failedFor{g.GetDestination(), g.GetReason()}, rowText(g)}
 		have := sum.groups[key]
 		if have == nil {
 			sum.groups[key] = g
@@ -123,31 +163,26 @@ func (sum *errorCounts) add(page *sealanev1.CountDeadLettersResponse) {
 	}
 }
 
-func (sum *errorCounts) print(a *cli.App) error {
-	groups := slices.SortedFunc(maps.Values(sum.groups), func(a, b *sealanev1.DeadLetterGroup) int {
-		return cmp.Or(cmp.Compare(b.GetKept(), a.GetKept()), cmp.Compare(a.GetDestination(), b.GetDestination()),
-			cmp.Compare(a.GetError(), b.GetError()), cmp.Compare(a.GetReason(), b.GetReason()))
-	})
-	if a.JSON() {
-		byReason := reasonCounts{}
-		rows := make([]map[string]any, len(groups))
-		for i, g := range groups {
-			byReason.add(failedFor{g.GetDestination(), g.GetReason()}, g.GetKept(), g.GetReplayed())
-			rows[i] = map[string]any{
-				"destination": g.GetDestination(), "reason": g.GetReason().String(), "error": g.GetError(),
-				"kept": g.GetKept(), "replayed": g.GetReplayed(), "last_failed_at": cli.Time(g.GetLastFailedAt()),
-			}
+func countsJSON(groups []*sealanev1.DeadLetterGroup, textKey string) []map[string]any {
+	rows := make([]map[string]any, len(groups))
+	for i, g := range groups {
+		rows[i] = map[string]any{
+			"destination": g.GetDestination(), "reason": g.GetReason().String(), textKey: rowText(g),
+			"kept": g.GetKept(), "replayed": g.GetReplayed(), "last_failed_at": cli.Time(g.GetLastFailedAt()),
+			"selector": g.GetSelector(),
 		}
-		return a.PrintRaw(map[string]any{"counts": byReason.rows(), "errors": rows})
 	}
+	return rows
+}
+
+func countTable(groups []*sealanev1.DeadLetterGroup) *cli.Table {
 	t := &cli.Table{}
-	t.Add("DESTINATION", "REASON", "KEPT", "REPLAYED", "ERROR")
+	t.Add("DESTINATION", "REASON", "KEPT", "REPLAYED", "SELECTOR", "ERROR")
 	for _, g := range groups {
 		t.Add(g.GetDestination(), g.GetReason().String(), cli.Number(g.GetKept()), cli.Number(g.GetReplayed()),
-			cmp.Or(g.GetError(), "-"))
+			cmp.Or(g.GetSelector(), "-"), cmp.Or(rowText(g), "-"))
 	}
-	a.PrintRows(t, len(groups), "no dead letters", "")
-	return nil
+	return t
 }
 
 // reasonCounts adds up counts by destination and reason.

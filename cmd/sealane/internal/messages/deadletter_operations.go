@@ -33,7 +33,7 @@ with --dry-run. A filter leaves out what was replayed: purge such a message by i
 type deadLetterChoice struct {
 	destination, subscription, stream string
 	state, failure, class             string
-	errorText, eventType              string
+	errorText, eventType, selector    string
 	failed                            cli.Period
 }
 
@@ -47,18 +47,19 @@ func (d *deadLetterChoice) flags(c *cobra.Command) {
 		"only those that failed for this reason, for example EXHAUSTED or PERMANENT_FAILURE")
 	f.StringVar(&d.class, "error-class", "", "only with this last error class, for example TIMEOUT")
 	f.StringVar(&d.errorText, "error", "",
-		"only with this text in the error, in any case; =TEXT: only exactly this error, as count shows it")
+		"only with this text in the error, in any case; =TEXT: only exactly this error, as count --by error shows it")
+	f.StringVar(&d.selector, "selector", "", "only those of the row of count that has this selector")
 	f.StringVar(&d.eventType, "event-type", "", "only of this event type, or of a prefix such as order.*")
 	d.failed.Register(c, "failed")
 }
 
 func (d *deadLetterChoice) filter(a *cli.App, cmd *cobra.Command) (f *sealanev1.DeadLetterFilter, err error) {
-	if err := cli.RefuseEmpty(cmd, "error", "event-type"); err != nil {
+	if err := cli.RefuseEmpty(cmd, "error", "event-type", "selector"); err != nil {
 		return nil, err
 	}
 	f = &sealanev1.DeadLetterFilter{
 		Destination: d.destination, Subscription: d.subscription, Stream: d.stream,
-		ErrorClass: d.class, Error: d.errorText, EventType: d.eventType,
+		ErrorClass: d.class, Error: d.errorText, EventType: d.eventType, Selector: d.selector,
 	}
 	f.State, err = cli.EnumFlag[sealanev1.GenerationState_Value]("state", d.state, "DEAD_LETTERED or EXPIRED")
 	if err != nil {
@@ -96,8 +97,8 @@ func (d *deadLetterChoice) operationFilter(
 		return nil, cli.Usagef("which? name messages, select dead letters with --destination, --subscription, " +
 			"--stream, --error, --event-type, --failed-for, --error-class, --state or --failed-after, or say --all")
 	}
-	// Programs for earlier releases may pass an empty value on purpose, but they use neither of the two newer filters.
-	if d.errorText == "" && d.eventType == "" {
+	// Programs for earlier releases may pass an empty value on purpose, but they use none of the newer filters.
+	if d.errorText == "" && d.eventType == "" && d.selector == "" {
 		a.WarnOfEmpty(cmd, scopeFlags...)
 	} else if err := cli.RefuseEmpty(cmd, scopeFlags...); err != nil {
 		return nil, err
@@ -151,15 +152,16 @@ func deadLetterReplay(a *cli.App) *cobra.Command {
 func deadLetterPurge(a *cli.App) *cobra.Command {
 	var p sealanev1.Purge
 	var yes bool
-	c := deadLetterOperation(a, "purge", "Delete dead letters permanently", purgeHelp, &p.DryRun,
+	var c *cobra.Command
+	c = deadLetterOperation(a, "purge", "Delete dead letters permanently", purgeHelp, &p.DryRun,
 		func(req *sealanev1.CreateOperationRequest, filter *sealanev1.DeadLetterFilter, ids []string) error {
 			p.Filter = filter
 			p.MessageIds = ids
 			req.Parameters = &sealanev1.CreateOperationRequest_Purge{Purge: &p}
-			if filter == nil || p.DryRun {
+			if filter == nil {
 				return nil
 			}
-			return a.Confirm(yes, "Remove every dead letter that matches, for good?")
+			return operations.Confirm(a, c, yes, req, "Remove %s, for good?")
 		})
 	f := c.Flags()
 	f.Uint32Var(&p.RatePerSecond, "rate", 0, "messages per second across all shards, up to 100000; 0 means 1000")

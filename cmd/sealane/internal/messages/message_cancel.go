@@ -14,7 +14,8 @@ import (
 )
 
 const cancelHelp = `Cancels one message by its ID, or the waiting messages of a destination or consumer group in one
-operation. A consumer group also skips the matching entries that it has not read yet.
+operation. A consumer group also skips the matching entries that it has not read yet. With --include-held, so does
+a destination whose events wait in a stream because it is disabled or full.
 
   sealane message cancel --destination mail --event-type reminder --since 10m --reason "sent by mistake" --dry-run
 
@@ -32,7 +33,7 @@ type cancelChoice struct {
 // filterFlags are the flags that go only with a cancellation by filter.
 var filterFlags = []string{
 	"destination", "subscription", "event-type", "accepted-after", "accepted-before", "since", "deliver-after", "rate",
-	"dry-run", "operation-id",
+	"dry-run", "operation-id", "include-held",
 }
 
 func messageCancel(a *cli.App) *cobra.Command {
@@ -69,6 +70,8 @@ func messageCancel(a *cli.App) *cobra.Command {
 	f.StringVar(&choice.deliverAfter, "deliver-after", "",
 		"only what is scheduled for this time or later, or for this long from now")
 	f.Uint32Var(&choice.RatePerSecond, "rate", 0, "messages per second across all shards, up to 100000; 0 means 1000")
+	f.BoolVar(&choice.IncludeHeld, "include-held", false,
+		"also cancel the events that wait in a stream, and keep a portal link from sending any of them again")
 	f.BoolVar(&choice.DryRun, "dry-run", false, "count, show a sample, and change nothing")
 	f.BoolVarP(&choice.yes, "yes", "y", false, "skip the confirmation prompt")
 	return c
@@ -91,13 +94,13 @@ func (p *cancelChoice) start(a *cli.App, cmd *cobra.Command, o operations.Flags)
 	if p.DeliverAfter, err = a.TimeFlag("deliver-after", p.deliverAfter); err != nil {
 		return err
 	}
-	question := "Cancel every waiting message of " + cli.Printable(p.Destination+p.Subscription) + " that matches?"
-	if err := a.Confirm(p.yes || p.DryRun, question); err != nil {
+	req := &sealanev1.CreateOperationRequest{
+		Parameters: &sealanev1.CreateOperationRequest_CancelMessages{CancelMessages: &p.CancelMessages},
+	}
+	if err := operations.Confirm(a, cmd, p.yes, req, "Cancel %s of "+p.Destination+p.Subscription+"?"); err != nil {
 		return err
 	}
-	return operations.Start(a, cmd, o, &sealanev1.CreateOperationRequest{
-		Parameters: &sealanev1.CreateOperationRequest_CancelMessages{CancelMessages: &p.CancelMessages},
-	})
+	return operations.Start(a, cmd, o, req)
 }
 
 func cancelOne(a *cli.App, cmd *cobra.Command, req *sealanev1.CancelRequest) error {

@@ -94,13 +94,16 @@ func printCounts(a *cli.App, op *sealanev1.Operation) {
 	if op.GetCancelMessages() != nil {
 		printUncancelled(w, op)
 	}
+	if n := p.GetHeldCancelled(); n > 0 {
+		fmt.Fprintf(w, "  %s %s\n", heldText(n), verb)
+	}
 	if closed := op.GetCloseLane(); closed.GetDeleteDestination() {
 		fmt.Fprintf(w, "  destination %s is deleted\n", closed.GetDestination())
 	} else if deleted := op.GetDeleteNamespace(); deleted != nil {
 		if op.GetState() == sealanev1.OperationState_COMPLETED {
 			fmt.Fprintf(w, "  namespace %s is deleted\n", deleted.GetNamespace())
 		}
-	} else if p.GetMatched() == 0 && !cancelled {
+	} else if p.GetMatched()+p.GetHeldCancelled() == 0 && !cancelled {
 		thing := kind.thing
 		if op.GetCancelMessages() != nil {
 			thing = "waiting " + thing

@@ -103,9 +103,7 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 		if f := req.GetPurge().GetFilter(); f != nil {
 			noteReplayed(ctx, a, c, f)
 		}
-		if name := req.GetCancelMessages().GetDestination(); name != "" {
-			noteUnrelayed(ctx, a, c, name)
-		}
+		noteHeldLeft(a, op)
 		if node := req.GetRemoveNode().GetNodeId(); node != "" {
 			warnOfFewerReplicas(ctx, a, c, node)
 		}
@@ -277,6 +275,7 @@ func finish(a *cli.App, op *sealanev1.Operation) error {
 	}
 	if _, ok := wordingOf(op); ok {
 		printCounts(a, op)
+		adviseConfirming(a, op)
 		if p := op.GetProgress(); op.GetState() == sealanev1.OperationState_REJECTED {
 			verb := "were"
 			if isDryRun(op) {

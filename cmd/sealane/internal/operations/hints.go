@@ -103,7 +103,7 @@ func ListingOf(f *sealanev1.DeadLetterFilter) *sealanev1.ListDeadLettersRequest 
 	return &sealanev1.ListDeadLettersRequest{
 		Destination: f.GetDestination(), Subscription: f.GetSubscription(), Stream: f.GetStream(),
 		State: f.GetState(), Reason: f.GetReason(), ErrorClass: f.GetErrorClass(),
-		Error: f.GetError(), EventType: f.GetEventType(),
+		Error: f.GetError(), EventType: f.GetEventType(), Selector: f.GetSelector(),
 		FailedAfter: f.GetFailedAfter(), FailedBefore: f.GetFailedBefore(),
 	}
 }
@@ -150,15 +150,6 @@ func quickCount(
 		return "at least " + cli.Number(sum)
 	}
 	return cli.Number(sum)
-}
-
-// noteUnrelayed says how many entries a cancellation leaves out, because they wait in an endpoint's stream and are not
-// messages yet. It says nothing if the destination is no endpoint, or if the read fails.
-func noteUnrelayed(ctx context.Context, a *cli.App, c *client.Client, destination string) {
-	found, _ := c.Subscriptions().GetSubscription(ctx, &sealanev1.GetSubscriptionRequest{Name: destination})
-	if s := found.GetSubscription(); s.GetDestination() == destination && s.GetLag() > 0 {
-		fmt.Fprintf(a.Err, "not examined: %d that still wait in the stream, and are not messages yet\n", s.GetLag())
-	}
 }
 
 // noteSwitchedOff says that a destination is switched off, which a resume does not change. It says nothing if the read

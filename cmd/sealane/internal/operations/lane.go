@@ -395,7 +395,10 @@ func laneClose(a *cli.App) *cobra.Command {
 		if dry, err := cmd.Flags().GetBool("dry-run"); err != nil || dry {
 			return err
 		}
-		return a.Confirm(yes, "Close "+args[0]+"? Its unsent messages become dead letters, and it takes no more.")
+		if yes || !cli.IsTerminal(a.In) {
+			return a.Confirm(yes, "")
+		}
+		return confirmClose(a, cmd, args[0])
 	}
 	return c
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/spf13/cobra"
+
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
@@ -35,8 +37,41 @@ func PlanGate(ctx context.Context, a *cli.App, c *client.Client, verb, destinati
 	case closed && (verb == "pause" || verb == "resume"):
 		fmt.Fprintf(a.Out, "Would be refused for a closed lane, which cannot %s (nothing was changed):\n", verb)
 	default:
+		if verb == "close" {
+			fmt.Fprintln(a.Err, "closing also dead-letters whatever arrives until then")
+		}
 		fmt.Fprintf(a.Out, "Would %s (nothing was changed):\n", verb)
 	}
 	a.PrintRows(laneTable(rows), len(rows), "", "")
 	return nil
+}
+
+// confirmClose asks before lanes are closed. A closed lane keeps no unsent message, so the count is not a limit.
+func confirmClose(a *cli.App, cmd *cobra.Command, destination string) error {
+	req := &sealanev1.ListLanesRequest{Destination: destination}
+	if cmd.Flags().Changed("slot") {
+		slot, err := cmd.Flags().GetUint32("slot")
+		if err != nil {
+			return err
+		}
+		req.Slot = &slot
+	}
+	var unsent uint64
+	err := a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+		for l, err := range c.Lanes(ctx, req) {
+			if err != nil {
+				return err
+			}
+			if !l.GetExports() {
+				unsent += l.GetScheduled()
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return a.Confirm(false, fmt.Sprintf(
+		"Close %s? Its %d unsent %s and any that arrive until then become dead letters, and it takes no more.",
+		cli.Printable(destination), unsent, cli.Plural(int(unsent), "message")))
 }

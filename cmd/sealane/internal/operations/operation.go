@@ -16,7 +16,9 @@ import (
 )
 
 func operationCommand(a *cli.App) *cobra.Command {
-	commands := []*cobra.Command{operationList(a), operationGet(a), operationWatch(a), operationCancel(a)}
+	commands := []*cobra.Command{
+		operationList(a), operationGet(a), operationWatch(a), operationConfirm(a), operationCancel(a),
+	}
 	a.ClientFlags(commands...)
 	return cli.Group("operation", "Inspect and cancel control operations", commands...)
 }

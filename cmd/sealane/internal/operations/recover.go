@@ -96,6 +96,9 @@ func printRecovered(a *cli.App, w io.Writer, op *sealanev1.Operation) {
 		}
 	}
 	printGroups(w, "left out", groups)
+	if isDryRun(op) && op.GetRecover().GetMessageId() == "" {
+		fmt.Fprintln(a.Err, "the recover itself also sends what has come to match by then")
+	}
 	if r.GetEnabled() && isDryRun(op) {
 		fmt.Fprintf(w, "  %s is disabled, and would be enabled\n", name)
 	} else if r.GetEnabled() {

@@ -37,8 +37,8 @@ func streamErase(a *cli.App) *cobra.Command {
 			if reason, _ := cmd.Flags().GetString("reason"); p.DryRun || reason == "" || !a.CanAsk() {
 				return nil
 			}
-			question := fmt.Sprintf("Erase entry %s of stream %s and its messages, for good?", p.EntryId, p.Stream)
-			return a.Confirm(yes, cli.Printable(question))
+			question := "Erase %s of entry " + p.EntryId + " of stream " + p.Stream + " and its messages, for good?"
+			return operations.Confirm(a, cmd, yes, req, question)
 		})
 	c.Flags().BoolVar(&p.DryRun, "dry-run", false, "count, show a sample, and change nothing")
 	c.Flags().BoolVar(&p.Urgent, "urgent", false, "have the nodes rewrite their files at once and at full speed")
