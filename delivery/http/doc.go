@@ -5,8 +5,9 @@
 // clear. The wire checks the send gate at the first byte of a request, and can stop any later byte. Send writes one
 // request, reads the response headers and classifies them by the table in rules.go (see docs/reference/webhooks.md).
 // The response body is read, within a size and a time limit, so that the connection can be reused. It changes the
-// classification only if it is the page with which nginx refuses a client certificate (evidence.go). A 2xx that arrives
-// while the request is still being written counts only once the whole request was written.
+// classification only if it is the page with which nginx refuses a client certificate (evidence.go), or a gateway's
+// 503 for a request that it may have forwarded (gateway.go). A 2xx that arrives while the request is still being
+// written counts only once the whole request was written.
 //
 // Over HTTP/1 the sending goroutine writes the request and reads the response itself (exchange.go); net/http only
 // parses. A connection has no goroutine, so nothing reads an idle one. Instead its socket is checked before it is

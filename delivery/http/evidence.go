@@ -76,13 +76,14 @@ func (rc *reservedConn) otherHeaders(resp *http.Response) (out []delivery.Attrib
 }
 
 // readsBody reports whether the response body is needed. The body of a failure or of a test event goes into the
-// evidence. A 400 is read even with OmitBody, because recordBody compares it with certificatePage.
+// evidence. A 400 or 503 is read even with OmitBody, because its body can change the outcome.
 func (rc *reservedConn) readsBody(resp *http.Response, o *delivery.Outcome) bool {
 	if rc.test && !rc.t.spec.OmitBody {
 		return resp.ContentLength != 0
 	}
+	decides := resp.StatusCode == http.StatusBadRequest || resp.StatusCode == http.StatusServiceUnavailable
 	return o.SideEffect != policy.Published && resp.StatusCode >= 300 && resp.ContentLength != 0 &&
-		(!rc.t.spec.OmitBody || resp.StatusCode == http.StatusBadRequest)
+		(!rc.t.spec.OmitBody || decides)
 }
 
 // certificatePage matches the page with which nginx refuses a client certificate: it completes the handshake and
@@ -91,19 +92,30 @@ func (rc *reservedConn) readsBody(resp *http.Response, o *delivery.Outcome) bool
 var certificatePage = regexp.MustCompile(
 	`^<html>\s*<head><title>400 (No required SSL certificate was sent|The SSL certificate error)</title>`)
 
-// recordBody stores the response body in the evidence, and turns nginx's refusal of a client certificate into a lane
-// failure. broken means that the body is incomplete.
-func (rc *reservedConn) recordBody(resp *http.Response, raw []byte, broken bool, o *delivery.Outcome) {
-	body := rc.bodyText(resp, raw, broken)
+// recordBody stores the response body in the evidence, and corrects the outcome if the body is a known gateway's page.
+// broken means that the body is incomplete.
+func (rc *reservedConn) recordBody(resp *http.Response, body []byte, broken bool, o *delivery.Outcome) {
 	if !rc.t.spec.OmitBody {
-		o.Evidence.Body = body
+		o.Evidence.Body = rc.bodyText(resp, body, broken)
 	}
-	_, overridden := rc.t.spec.StatusRules[http.StatusBadRequest]
-	if resp.StatusCode == http.StatusBadRequest && !overridden && certificatePage.MatchString(body) {
-		o.Disposition = ruleRejected.disposition
-		o.Evidence.Rule = ruleRejected.id
-		o.Evidence.ErrorClass = ClassClientCert
-		rc.discard() // only a new connection can present a renewed certificate
+	if _, overridden := rc.t.spec.StatusRules[resp.StatusCode]; overridden {
+		return
+	}
+	switch resp.StatusCode {
+	case http.StatusBadRequest:
+		if certificatePage.Match(body) {
+			o.Disposition = ruleRejected.disposition
+			o.Evidence.Rule = ruleRejected.id
+			o.Evidence.ErrorClass = ClassClientCert
+			rc.discard() // only a new connection can present a renewed certificate
+		}
+	case http.StatusServiceUnavailable:
+		if gateway := forwardingGateway(body); gateway != "" {
+			*o = delivery.Outcome{SideEffect: ruleGateway.side, Disposition: ruleGateway.disposition, Evidence: o.Evidence}
+			o.Evidence.Rule = ruleGateway.id
+			o.Evidence.Statement = delivery.StatementNone
+			o.Evidence.Detail = gateway + " answered for the receiver, which may have processed the request"
+		}
 	}
 }
 

@@ -40,6 +40,9 @@ type rule struct {
 	disposition policy.Disposition
 }
 
+// ruleGateway is for a 503 from a gateway that may have forwarded the request.
+var ruleGateway = rule{"HTTP_GATEWAY", policy.Unknown, policy.MessageRetriable}
+
 // The rules for outcomes that no response status decides. They include the send gate (ruleGate) and a caller that
 // breaks the contract of delivery.Conn (ruleMisuse).
 var (
@@ -100,6 +103,7 @@ func statusRule(status int, retryAfter, strict bool) rule {
 
 // serverRule classifies a 5xx. A complete 500, 501, 503, 505, 507 or 508 is the receiver's own statement that it did
 // not accept the message. 502, 504, 52x and any other status from 500 on may come from a gateway, which cannot know.
+// recordBody corrects the rule for a 503 whose body shows such a gateway.
 func serverRule(status int, retryAfter bool) rule {
 	switch status {
 	case 503:
