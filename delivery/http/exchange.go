@@ -29,7 +29,7 @@ type scratch struct {
 	in     *bufio.Reader // reads from wire through scratch.Read
 	wire   *wire
 	left   int // how many more response bytes Read accepts before it fails
-	// head is a copy of the response bytes that were read while inHead was set. reframe parses it again if net/http
+	// head is a copy of the response bytes that were read while inHead was set. lenientHead parses it again if net/http
 	// rejects the headers.
 	head   []byte
 	inHead bool

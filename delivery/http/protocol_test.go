@@ -48,6 +48,9 @@ var unusualFramings = []string{
 	"Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n",
 	"Transfer-Encoding: chunked\r\nTrailer: Content-Length\r\n\r\n2\r\nok\r\n0\r\n\r\n",
 	"Content-Length: 2, 2\r\n\r\nok",
+	"X-Time(ms): 3\r\nContent-Length: 2\r\n\r\nok",
+	" indented\r\nno colon\r\n: no name\r\nX: a\x00b\r\nContent-Length: 2\n\nok",
+	"Größe: 3\r\nX: " + strings.Repeat("x", 9000) + "\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n",
 	"X: " + strings.Repeat("x", 9000) + "\r\nContent-Length: 2,2\r\nContent-Length: 2\r\n\r\nok",
 }
 
@@ -68,20 +71,20 @@ func TestUnusualFraming(t *testing.T) {
 	}
 }
 
-// Only a complete head gives a status, and it is the one that net/http reads in the first line.
-func FuzzReframe(f *testing.F) {
+// Only a complete head gives a status, and a final status in the first line is the one that net/http reads there.
+func FuzzLenientHead(f *testing.F) {
 	for _, rest := range append(unusualFramings, "Content-Length: 2, 2\r\n", "") {
 		f.Add("HTTP/1.1 200 OK\r\n" + rest)
 	}
 	f.Fuzz(func(t *testing.T, head string) {
-		got := reframe([]byte(head), strings.NewReader(""))
+		got := lenientHead(bufio.NewReader(strings.NewReader(head)))
 		if got == nil {
 			return
 		}
 		line, _, _ := strings.Cut(head, "\n")
 		want, err := http.ReadResponse(bufio.NewReader(strings.NewReader(line+"\n\r\n")), nil)
 		complete := strings.Contains(head, "\n\r\n") || strings.Contains(head, "\n\n")
-		if err != nil || !complete || got.StatusCode != want.StatusCode || !got.Close {
+		if err != nil || !complete || !isFinal(got) || isFinal(want) && got.StatusCode != want.StatusCode || !got.Close {
 			t.Errorf("%+v, %v", got, err)
 		}
 	})

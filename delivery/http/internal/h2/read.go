@@ -23,9 +23,11 @@ var (
 
 // reader turns the frames of a connection into the state of its streams.
 type reader struct {
-	c      *Conn
-	framer *http2.Framer
-	lost   bool // the socket has failed
+	c       *Conn
+	framer  *http2.Framer
+	decoder *hpack.Decoder
+	block   headerBlock // the block that decoder fills
+	lost    bool        // the socket has failed
 }
 
 func newReader(c *Conn) *reader {
@@ -33,8 +35,8 @@ func newReader(c *Conn) *reader {
 	r.framer = http2.NewFramer(nil, r)
 	r.framer.SetReuseFrames()
 	r.framer.SetMaxReadFrameSize(frameBytes)
-	r.framer.MaxHeaderListSize = uint32(c.opt.MaxHead)
-	r.framer.ReadMetaHeaders = hpack.NewDecoder(defaultTable, nil)
+	r.decoder = hpack.NewDecoder(defaultTable, r.addField)
+	r.decoder.SetMaxStringLength(c.opt.MaxHead)
 	return r
 }
 
@@ -72,7 +74,7 @@ func (r *reader) run() {
 // readFrame handles the next frame, and reports whether the connection has ended.
 func (r *reader) readFrame() (closed bool) {
 	c := r.c
-	f, err := r.framer.ReadFrame()
+	f, err := r.nextFrame()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if broken, ok := errors.AsType[http2.StreamError](err); ok {
@@ -108,8 +110,9 @@ func (c *Conn) onFrame(frame http2.Frame) error {
 		s = nil
 	}
 	switch f := frame.(type) {
-	case *http2.MetaHeadersFrame:
+	case *headerBlock:
 		if s != nil {
+			c.retired = c.retired || f.repaired
 			s.onHeaders(f)
 		}
 	case *http2.DataFrame:
@@ -217,36 +220,32 @@ func (c *Conn) onGoAway(f *http2.GoAwayFrame) {
 	c.closeIfDone()
 }
 
-func (s *Stream) onHeaders(f *http2.MetaHeadersFrame) {
+func (s *Stream) onHeaders(f *headerBlock) {
 	if s.head != nil { // headers after the final response headers are trailers
-		s.ended = s.ended || f.StreamEnded()
+		s.ended = s.ended || f.endsStream()
 		s.signal()
 		return
 	}
-	for _, field := range f.Fields {
-		s.headBytes += int(field.Size())
-	}
-	text := f.PseudoValue("status")
-	status, err := strconv.Atoi(text)
+	s.headBytes += f.size
+	status, err := strconv.Atoi(f.status)
 	switch {
-	case f.Truncated || s.headBytes > s.c.opt.MaxHead:
+	case s.headBytes > s.c.opt.MaxHead:
 		s.fail(errHeadTooLong)
-	case err != nil || len(text) != 3 || status < 100 || status < 200 && f.StreamEnded():
+	case err != nil || len(f.status) != 3 || status < 100 || status < 200 && f.endsStream():
 		s.fail(errStatus)
 	case status >= 200:
 		s.head = response(status, f)
-		s.ended = f.StreamEnded()
+		s.ended = f.endsStream()
 		s.signal()
 	}
 }
 
-func response(status int, f *http2.MetaHeadersFrame) *http.Response {
-	fields := f.RegularFields()
-	r := &http.Response{StatusCode: status, Header: make(http.Header, len(fields)), ContentLength: -1}
-	for _, field := range fields {
+func response(status int, f *headerBlock) *http.Response {
+	r := &http.Response{StatusCode: status, Header: make(http.Header, len(f.fields)), ContentLength: -1}
+	for _, field := range f.fields {
 		r.Header.Add(field.Name, field.Value)
 	}
-	if f.StreamEnded() {
+	if f.endsStream() {
 		r.ContentLength = 0
 	}
 	return r
