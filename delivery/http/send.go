@@ -71,6 +71,11 @@ func (rc *reservedConn) send(ctx context.Context, r *delivery.Request, gate deli
 	} else {
 		out = rc.overHTTP1(ctx, b, r.Payload, s)
 	}
+	if out.Evidence.Status == http.StatusMisdirectedRequest {
+		// The connection leads to a server that does not serve the URL, and the idle ones probably lead there too.
+		rc.discard()
+		rc.t.dropIdle()
+	}
 	// A reused connection that closed without a response may have hit the receiver's idle timeout.
 	e := &out.Evidence
 	closedByPeer := e.ErrorClass == classIdleClosed || e.ErrorClass == classReset && e.Status == 0

@@ -358,6 +358,16 @@ func (t *Target) Close() {
 	if t.reaper != nil {
 		t.reaper.Stop()
 	}
+	t.dropIdleLocked()
+}
+
+func (t *Target) dropIdle() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.dropIdleLocked()
+}
+
+func (t *Target) dropIdleLocked() {
 	for _, c := range t.idle {
 		t.dropLocked(c)
 	}
