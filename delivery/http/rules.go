@@ -25,6 +25,7 @@ const (
 	classReset         = "CONNECTION_LOST"
 	classTimeout       = "TIMEOUT"
 	classGarbled       = "RESPONSE_GARBLED"
+	classRenegotiation = "TLS_RENEGOTIATION"
 	classRefusedStream = "HTTP2_REFUSED_STREAM"
 	classGoAway        = "HTTP2_GOAWAY"
 	classStreamReset   = "HTTP2_STREAM_RESET"
@@ -238,6 +239,9 @@ func classifyLost(ctx context.Context, err error, informational bool) delivery.O
 		if errors.Is(err, net.ErrClosed) { // this node closed the connection to end the wait
 			o.Evidence.Detail = "no response within the timeout"
 		}
+	case egress.IsRenegotiation(err):
+		o.Evidence.ErrorClass = classRenegotiation
+		o.Evidence.Detail = egress.RenegotiationDetail
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET),
 		errors.Is(err, syscall.EPIPE), errors.Is(err, errCutShort),
 		errors.Is(err, net.ErrClosed): // this node closed the connection after a read found it broken

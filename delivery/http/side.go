@@ -61,13 +61,15 @@ func (st *sideTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 }
 
 // unanswered returns the error for a probe, health check or token request that got no valid response. The error's class
-// gives the cause: a cancellation, a timeout, a rejected client certificate, or else a broken response.
+// gives the cause: a cancellation, a timeout, a renegotiation, a rejected client certificate, or a broken response.
 func (st *sideTransport) unanswered(ctx context.Context, l *egress.Link, err error) *delivery.ConnectError {
 	switch cause := ctx.Err(); {
 	case errors.Is(cause, context.Canceled):
 		return egress.Failure(ClassCancelled, cause.Error(), cause)
 	case cause != nil:
 		return egress.Failure(classTimeout, cause.Error(), cause)
+	case egress.IsRenegotiation(err):
+		return egress.Failure(classRenegotiation, egress.RenegotiationDetail, err)
 	}
 	if f := l.LateRejection(); f != nil {
 		return f

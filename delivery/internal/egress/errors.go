@@ -87,7 +87,7 @@ func DialError(err error) *delivery.ConnectError {
 // tlsError converts a failure of the TLS handshake into a ConnectError. A public key that is not the pinned one, a
 // cancellation and a timeout each get their own class.
 func tlsError(err error) *delivery.ConnectError {
-	out := Failure(ClassTLS, err.Error(), err)
+	out := Failure(ClassTLS, err.Error()+handshakeHint(err), err)
 	var pin *PinError
 	switch {
 	case errors.As(err, &pin):

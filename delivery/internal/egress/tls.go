@@ -4,9 +4,11 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"io"
 	"net"
 	"reflect"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/sealane/sealane/delivery"
@@ -60,14 +62,51 @@ func (d *Dialer) Secure(ctx context.Context, l *Link, config *tls.Config) (*Link
 // sends one of them has not read any request.
 var certificateAlerts = []uint64{40, 42, 43, 44, 45, 46, 48, 49, 51, 116}
 
-func certificateAlert(err error) bool {
+func certificateAlert(err error) bool { return isAlert(err, alertReceived, certificateAlerts...) }
+
+// The operations by which crypto/tls reports the direction of an alert.
+const (
+	alertReceived = "remote error"
+	alertSent     = "local error"
+)
+
+const (
+	alertHandshakeFailure     = 40
+	alertProtocolVersion      = 70
+	alertInsufficientSecurity = 71
+	alertNoRenegotiation      = 100
+)
+
+func isAlert(err error, direction string, codes ...uint64) bool {
 	op, ok := errors.AsType[*net.OpError](err)
-	if !ok || op.Op != "remote error" {
+	if !ok || op.Op != direction {
 		return false
 	}
-	code := reflect.ValueOf(op.Err) // crypto/tls does not export the type of a received alert
-	return code.Kind() == reflect.Uint8 && slices.Contains(certificateAlerts, code.Uint())
+	code := reflect.ValueOf(op.Err) // crypto/tls does not export the type of an alert
+	return code.Kind() == reflect.Uint8 && slices.Contains(codes, code.Uint())
 }
+
+// handshakeHint returns the likely cause of a failed handshake as a suffix for its error, or "". A server never says
+// which cipher suites it would accept, and some close the connection without an alert.
+func handshakeHint(err error) string {
+	const suites = "only old cipher suites (RSA or DHE key exchange, CBC); it needs ECDHE with AES-GCM or ChaCha20"
+	switch {
+	case isAlert(err, alertReceived, alertProtocolVersion):
+		return "; the server must offer TLS 1.2 or 1.3"
+	case isAlert(err, alertReceived, alertHandshakeFailure, alertInsufficientSecurity):
+		return "; the server may have no certificate for this host, or " + suites
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
+		return "; the server ended the TLS handshake: it may be down, or have " + suites
+	}
+	return ""
+}
+
+// RenegotiationDetail explains an error for which IsRenegotiation is true.
+const RenegotiationDetail = "the server asked for TLS renegotiation, which is not supported; " +
+	"it must choose its cipher suite and ask for any client certificate in the first handshake"
+
+// IsRenegotiation reports whether a read failed because the server asked for a second handshake.
+func IsRenegotiation(err error) bool { return isAlert(err, alertSent, alertNoRenegotiation) }
 
 func (l *Link) rejection(err error) *delivery.ConnectError {
 	cause := "the server requires a client certificate (tls.client_cert): "
