@@ -13,7 +13,7 @@ import (
 
 const (
 	redacted = "[redacted]"
-	// minPartBytes keeps short parts of a secret, such as "Bearer", from matching ordinary text.
+	// minPartBytes keeps short secrets, and short parts of a secret such as "Bearer", from matching ordinary text.
 	minPartBytes = 8
 	// blockBytes is the size of the blocks into which a long secret is split, so that a partial quote of it is found
 	// too. The blocks do not overlap: with a sliding window, a submitter whose payload is echoed could guess a secret
@@ -26,7 +26,37 @@ const (
 )
 
 // Patterns are the texts by which secrets are recognised in a response.
-type Patterns []string
+type Patterns []pattern
+
+type pattern struct {
+	text string
+	// wholeWord is set for a short text. Hiding "prod" inside "product" would garble the response, and would also show
+	// its reader what the secret is.
+	wholeWord bool
+}
+
+func (p *Patterns) add(next pattern) {
+	if next.text != "" && !slices.Contains(*p, next) {
+		*p = append(*p, next)
+	}
+}
+
+// addForms adds texts that each stand for a whole secret.
+func (p *Patterns) addForms(texts ...string) {
+	for _, text := range texts {
+		p.add(pattern{text: text, wholeWord: len(text) < minPartBytes})
+	}
+}
+
+// mayBorder reports whether a match of the pattern may begin or end at an offset of text.
+func (p pattern) mayBorder(text string, at int) bool {
+	return !p.wholeWord || at == 0 || at == len(text) || !isAlphanumeric(text[at-1]) || !isAlphanumeric(text[at])
+}
+
+// isAlphanumeric accepts only ASCII, because some other scripts put no spaces around a quoted secret.
+func isAlphanumeric(c byte) bool {
+	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
+}
 
 // Add adds patterns for a secret and for its common encodings, such as hex and base64.
 func (p *Patterns) Add(secret string) {
@@ -36,23 +66,21 @@ func (p *Patterns) Add(secret string) {
 	// Text unescapes a response, which also changes any part of a secret that merely looks like an escape.
 	unescaped, _ := unescape(secret, nil)
 	digits := hex.EncodeToString([]byte(secret))
-	*p = append(*p, secret, unescaped, strings.ReplaceAll(secret, " ", "+"), digits, strings.ToUpper(digits))
+	p.addForms(secret, unescaped, strings.ReplaceAll(secret, " ", "+"), digits, strings.ToUpper(digits))
 	for _, encoding := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
-		*p = append(*p, encoding.EncodeToString([]byte(secret)))
+		p.addForms(encoding.EncodeToString([]byte(secret)))
 		// In the base64 of a longer text, a secret has one of three alignments, and its outer characters depend on the
 		// neighbouring bytes.
 		for shift := range 3 {
 			text := encoding.EncodeToString(append(make([]byte, shift), secret...))
 			if from, to := (shift*8+5)/6, (shift+len(secret))*8/6; to-from >= minPartBytes/2 {
-				*p = append(*p, text[from:to])
+				p.add(pattern{text: text[from:to]})
 			}
 		}
 	}
 	for rest := secret; len(rest) >= blockBytes; rest = rest[blockBytes:] {
-		*p = append(*p, rest[:blockBytes])
+		p.add(pattern{text: rest[:blockBytes]})
 	}
-	slices.Sort(*p)
-	*p = slices.DeleteFunc(slices.Compact(*p), func(s string) bool { return s == "" })
 }
 
 // AddHeader adds patterns for a secret header value and for the parts that a receiver may parse out of it, such as a
@@ -80,7 +108,7 @@ func Text(text string, limit int, broken bool, sets ...Patterns) string {
 	longest := 0
 	for _, set := range sets {
 		for _, pattern := range set {
-			longest = max(longest, len(pattern))
+			longest = max(longest, len(pattern.text))
 		}
 	}
 	shown := text[:min(len(text), limit)]
@@ -116,13 +144,18 @@ func Text(text string, limit int, broken bool, sets ...Patterns) string {
 // of a pattern at the end of text.
 func (p Patterns) find(text string, broken bool, found func(from, to int)) {
 	for _, pattern := range p {
-		for end := 0; ; {
-			i := strings.Index(text[end:], pattern)
+		for next := 0; ; {
+			i := strings.Index(text[next:], pattern.text)
 			if i < 0 {
 				break
 			}
-			end += i + len(pattern)
-			found(end-len(pattern), end)
+			from := next + i
+			to := from + len(pattern.text)
+			next = from + 1
+			if pattern.mayBorder(text, from) && pattern.mayBorder(text, to) {
+				found(from, to)
+				next = to
+			}
 		}
 	}
 	if !broken {
@@ -130,8 +163,8 @@ func (p Patterns) find(text string, broken bool, found func(from, to int)) {
 	}
 	for _, head := range []string{text, unfinishedEscape.ReplaceAllString(text, "")} {
 		for _, pattern := range p {
-			for n := min(len(pattern), len(head)); n > 0; n-- {
-				if strings.HasSuffix(head, pattern[:n]) {
+			for n := min(len(pattern.text), len(head)); n > 0; n-- {
+				if strings.HasSuffix(head, pattern.text[:n]) && pattern.mayBorder(head, len(head)-n) {
 					found(len(head)-n, len(text))
 					break
 				}
