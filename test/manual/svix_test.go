@@ -42,7 +42,7 @@ sealane import svix --app app_2 --overwrite -o json | jq -c '[.problems[].what |
 curl -sSf -H "Sealane-Namespace: cus_2" localhost:7451/v1/destinations/ep_0 | jq '.labels["sealane.io/portal-headers"]'`
 	overwriteWithAnotherHost = `sealane destination update ep_0 --namespace cus_2 "http.url=${RECEIVER/127.0.0.1/localhost}/ok" \
   'http.secret_headers.Authorization={value: Bearer for localhost}' > /dev/null
-sealane import svix --app app_2 --overwrite -o json | jq '[.problems[].what | select(test("authorization"))] | length'
+sealane import svix --app app_2 --overwrite -o json | jq '[.problems[].what | select(test("Authorization. is dropped"))] | length'
 curl -sSf -H "Sealane-Namespace: cus_2" localhost:7451/v1/destinations/ep_0 | jq '.http.secret_headers | length'`
 	overwriteOurChanges = `sealane destination update ep_0 --namespace cus_2 switched_off=true 'http.secret_headers.X-Ours={value: a}' > /dev/null
 sealane import svix --app app_2 --overwrite | grep -oE 'switched_off changes to false|X-Ours was dropped'`

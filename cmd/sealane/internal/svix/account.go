@@ -63,7 +63,8 @@ type (
 		Transformation struct {
 			Enabled bool `json:"enabled"`
 		}
-		transformationHidden bool // Svix has refused to show it
+		settings []connectionSetting
+		unknown  losses // the parts that Svix has refused to show
 
 		supplied map[string]*sealanev1.SecretReference // the sensitive headers that have a value in Sealane
 	}
@@ -275,10 +276,12 @@ func (a *account) partsOf(ctx context.Context, app *application, e *endpoint) (*
 	if parts.Headers.Headers == nil && parts.Headers.Sensitive == nil {
 		return nil, fmt.Errorf("GET %s/headers: %w", path, errNotSvix)
 	}
-	err := a.get(ctx, path+"/transformation", nil, &parts.Transformation)
-	if r, refused := errors.AsType[*refusal](err); refused { // not every server and plan has transformations
-		parts.transformationHidden = r.status != http.StatusNotFound && r.status != http.StatusNotImplemented
-		err = nil
+	hidden, err := tolerate(a.get(ctx, path+"/transformation", nil, &parts.Transformation))
+	if err != nil {
+		return nil, err
 	}
-	return parts, err
+	if hidden != nil {
+		parts.unknown.add("Svix does not say whether it has a transformation, which would not be moved")
+	}
+	return parts, a.readSettings(ctx, path, parts)
 }

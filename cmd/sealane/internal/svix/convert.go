@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -103,9 +102,9 @@ func (e *endpoint) updated() string { return e.UpdatedAt.UTC().Format(time.RFC33
 func destinationOf(
 	e *endpoint, parts *endpointParts, streamName string, known []string, lost *losses,
 ) (*sealanev1.Destination, error) {
-	key := parts.Secret.Key
-	if key == "" || strings.HasPrefix(key, "whpk_") || strings.HasPrefix(key, "whsk_") {
-		return nil, errors.New("it has no symmetric secret, and Sealane makes no Ed25519 signatures")
+	target, err := targetOf(e, parts, lost)
+	if err != nil {
+		return nil, err
 	}
 	types, err := filterOf(slices.Concat(e.EventTypes, e.FilterTypes), known, lost)
 	if err != nil {
@@ -114,9 +113,7 @@ func destinationOf(
 	if parts.Transformation.Enabled {
 		lost.add("its transformation is not moved, so it gets the payload as it was published")
 	}
-	if parts.transformationHidden {
-		lost.add("Svix does not say whether it has a transformation, which would not be moved")
-	}
+	*lost = append(*lost, parts.unknown...)
 	d := &sealanev1.Destination{
 		Description: new(oneLine(e.Description, catalog.MaxDescriptionBytes, lost)),
 		Labels:      labelsOf(e.ID, e.Metadata, lost),
@@ -134,55 +131,8 @@ func destinationOf(
 		}
 		d.Subscribe.Attributes = map[string]*structpb.ListValue{"channel": channels}
 	}
-	target := &sealanev1.HttpTarget{Url: e.URL, Signing: signingOf("whsec_" + strings.TrimPrefix(key, "whsec_"))}
-	addHeaders(target, parts, lost)
 	d.Adapter = &sealanev1.Destination_Http{Http: target}
 	return d, nil
-}
-
-// signingOf returns the signature that receivers of Svix expect. An empty secret is left out.
-func signingOf(secret string) *sealanev1.HttpSigning {
-	w := &sealanev1.StandardWebhooks{HeaderPrefix: "svix"}
-	if secret != "" {
-		w.Secret = secretOf(secret)
-	}
-	return &sealanev1.HttpSigning{Scheme: &sealanev1.HttpSigning_StandardWebhooks{StandardWebhooks: w}}
-}
-
-func secretOf(value string) *sealanev1.SecretReference {
-	return &sealanev1.SecretReference{Source: &sealanev1.SecretReference_Value{Value: value}}
-}
-
-// addHeaders stores an endpoint's headers as secrets as far as the limit allows, because any of them may be one.
-func addHeaders(to *sealanev1.HttpTarget, parts *endpointParts, lost *losses) {
-	supplied := slices.Collect(maps.Keys(parts.supplied))
-	for _, name := range parts.Headers.Sensitive {
-		if hasHeader(supplied, name) {
-			continue
-		}
-		lost.add("Svix does not return the value of its header %.80q; the receiver may refuse requests until it is set",
-			name)
-	}
-	to.Headers = map[string]string{}
-	to.SecretHeaders = map[string]*sealanev1.SecretReference{}
-	maps.Copy(to.SecretHeaders, parts.supplied)
-	for _, name := range slices.Sorted(maps.Keys(parts.Headers.Headers)) {
-		value := parts.Headers.Headers[name]
-		switch {
-		case value == "":
-			to.Headers[name] = value
-		case len(to.SecretHeaders) == catalog.MaxSecretHeaders:
-			lost.add("its header %.80q is stored in plain text, because %d are secret already",
-				name, catalog.MaxSecretHeaders)
-			to.Headers[name] = value
-		default:
-			to.SecretHeaders[name] = secretOf(value)
-		}
-	}
-}
-
-func hasHeader(names []string, name string) bool {
-	return slices.ContainsFunc(names, func(other string) bool { return strings.EqualFold(other, name) })
 }
 
 // filterOf returns an endpoint's event types within the limit of a filter. If they are too many, each group of which

@@ -70,11 +70,7 @@ func (c *customer) ensureEndpoint(ctx context.Context, e *endpoint, lost *losses
 	if err != nil {
 		return 0, err
 	}
-	// The customer can change the URL in Svix, and a secret that was set for one server must not follow it to another.
-	if !c.overwrite || credential.SameOrigin(have.GetHttp().GetUrl(), e.URL) {
-		parts.supplied = suppliedHeaders(have, parts.Headers.Sensitive)
-	}
-	d, err := destinationOf(e, parts, c.stream, c.typeNames, lost)
+	d, err := c.convert(e, parts, have, lost)
 	if err != nil {
 		return 0, unfitError{err}
 	}
@@ -110,6 +106,29 @@ func (c *customer) ensureEndpoint(ctx context.Context, e *endpoint, lost *losses
 		return 0, err
 	}
 	return moved, c.markHeaders(ctx, stored, ofPlatform)
+}
+
+// convert returns the destination for an endpoint, or why there can be none. have is the result of an earlier import,
+// or nil.
+func (c *customer) convert(
+	e *endpoint, parts *endpointParts, have *sealanev1.Destination, lost *losses,
+) (*sealanev1.Destination, error) {
+	kept := have
+	if c.overwrite {
+		kept = nil
+	}
+	if err := checkSettings(parts.settings, kept); err != nil {
+		return nil, err
+	}
+	parts.supplied = suppliedHeaders(have, parts.Headers.Sensitive)
+	// The customer can change the URL in Svix, and a secret that was set for one server must not follow it to another.
+	if c.overwrite && !credential.SameOrigin(have.GetHttp().GetUrl(), e.URL) {
+		for _, name := range slices.Sorted(maps.Keys(parts.supplied)) {
+			lost.add("its header %.80q is dropped, because it was set for another scheme, host or port", name)
+		}
+		parts.supplied = nil
+	}
+	return destinationOf(e, parts, c.stream, c.typeNames, lost)
 }
 
 // suppliedHeaders returns the secret headers of an imported endpoint whose values Svix hides. Somebody has set them

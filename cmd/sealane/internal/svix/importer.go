@@ -210,7 +210,7 @@ func (im *importer) moveApplication(
 		}
 	}
 	into.reportDeleted(listed)
-	return nil
+	return into.reportOtherDestinations(ctx)
 }
 
 var errNameTaken = errors.New("its name is taken")

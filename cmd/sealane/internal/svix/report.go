@@ -73,6 +73,13 @@ func (r *report) add(k kind, result outcome, object string, lost losses) {
 	r.progress("")
 }
 
+// note lists a problem of an object that has been counted already.
+func (r *report) note(object, what string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.problems = append(r.problems, problem{Object: object, Moved: true, What: what})
+}
+
 func (r *report) fail(k kind, object string, why error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

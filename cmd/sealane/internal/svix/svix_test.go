@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -114,6 +115,29 @@ func TestFirstFailureIsShownAtOnce(t *testing.T) {
 	}
 }
 
+func TestLoginInAURLBecomesAHeader(t *testing.T) {
+	for _, c := range []struct {
+		login   string
+		headers map[string]string
+		want    string
+	}{
+		{login: "user:p%40ss", want: "Basic dXNlcjpwQHNz"},
+		{login: "key", want: "Basic a2V5Og=="},
+		{login: "a:b", headers: map[string]string{"Authorization": "Bearer c"}, want: "Bearer c"},
+	} {
+		parts := &endpointParts{}
+		parts.Secret.Key = "whsec_YQ=="
+		parts.Headers.Headers = c.headers
+		target, err := targetOf(&endpoint{URL: "https://" + c.login + "@example.com/a%2Fb?c#d"}, parts, &losses{})
+		if err != nil || target.Url != "https://example.com/a%2Fb?c" {
+			t.Fatalf("%s: %v, %v", c.login, target, err)
+		}
+		if got := target.SecretHeaders["Authorization"].GetValue(); got != c.want {
+			t.Errorf("%s: the header is %q, want %q", c.login, got, c.want)
+		}
+	}
+}
+
 func TestLongFilter(t *testing.T) {
 	var known []string
 	for i := range 100 {
@@ -145,6 +169,7 @@ func TestEventTypesThatDoNotFit(t *testing.T) {
 // FuzzConvert checks that whatever Svix answers becomes a definition within the limits, or is refused.
 func FuzzConvert(f *testing.F) {
 	f.Add(`{"id": "ep_1", "uid": "a b", "description": "x\n\u001b", "metadata": {"": "1", "sealane.io/x": "2"},
+		"url": "https://u:p%40@example.com/a#b",
 		"filterTypes": ["a.b"], "Secret": {"key": "whsec_YQ=="}, "schemas": {"2": {"examples": [1]}, "10": null}}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		var e endpoint
@@ -162,6 +187,9 @@ func FuzzConvert(f *testing.F) {
 		d, err := destinationOf(&e, &parts, "events", nil, &lost)
 		if err != nil {
 			return
+		}
+		if u, err := url.Parse(d.GetHttp().GetUrl()); err != nil || u.User != nil || u.Fragment != "" {
+			t.Errorf("the URL is not valid: %v", d)
 		}
 		if len(d.GetDescription()) > catalog.MaxDescriptionBytes || len(d.Labels) >= catalog.MaxLabels ||
 			len(d.Subscribe.EventTypes) > stream.MaxEventTypes || d.Labels[catalog.CustomerHeadersLabel] != "" {
