@@ -80,8 +80,11 @@ func TestOperatorIsTold(t *testing.T) {
 		b.submit(t, &sealanev1.SubmitRequest{Destination: "unset"})
 		logged("lane blocked", "unset")
 		gauge("blocked", "unset", true)
-		if log.has("hunter2") {
-			t.Error("the log shows the query of a URL")
+		if log.has("hunter2|/drop") {
+			t.Error("the log shows the path or the query of a URL")
+		}
+		if host := strings.TrimPrefix(recv.URL, "http://"); !log.has("circuit opened.* target=" + host + " ") {
+			t.Errorf("the log does not name the host %s", host)
 		}
 	})
 }

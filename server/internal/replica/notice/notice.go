@@ -50,9 +50,10 @@ func (l *Log) Circuit(rec *shard.LaneRecord, t *shard.TargetRecord) {
 	switch t.Circuit.Phase {
 	case lane.CircuitOpen:
 		l.write(slog.LevelWarn, key{circuitOpened, rec.Namespace, rec.Destination},
-			"target", kinds.Describe(t.Key), "reason", t.Circuit.Reason, "last_error", t.LastError)
+			"target", kinds.DescribeForLog(t.Key), "reason", t.Circuit.Reason, "last_error", t.LastError)
 	case lane.CircuitClosed:
-		l.write(slog.LevelInfo, key{circuitClosed, rec.Namespace, rec.Destination}, "target", kinds.Describe(t.Key))
+		l.write(slog.LevelInfo, key{circuitClosed, rec.Namespace, rec.Destination},
+			"target", kinds.DescribeForLog(t.Key))
 	}
 }
 

@@ -52,6 +52,15 @@ func (k Kind) Describe(key string) string {
 	return u.String()
 }
 
+// Host returns only the host and port of the URL in a target's key.
+func (k Kind) Host(key string) string {
+	u, err := url.Parse(k.Describe(key))
+	if err != nil {
+		return k.Name()
+	}
+	return u.Host
+}
+
 func (d *definition) Key() string { return d.URL + " " + d.TLSPin }
 
 func (d *definition) Secrets() (list []adapter.Secret) {

@@ -137,5 +137,15 @@ func Describe(laneKey string) string {
 	return k.Describe(key)
 }
 
+// DescribeForLog is Describe for readers who may not read the destination. It gives only the host of a webhook, because
+// the path can be a credential, as in Slack's URLs.
+func DescribeForLog(laneKey string) string {
+	var webhooks httpkind.Kind
+	if key, isWebhook := strings.CutPrefix(laneKey, webhooks.Name()+" "); isWebhook {
+		return webhooks.Host(key)
+	}
+	return Describe(laneKey)
+}
+
 // RefusesURL is httpkind.RefusesURL.
 func RefusesURL(cfg *config.Config, text string) bool { return httpkind.RefusesURL(cfg, text) }
