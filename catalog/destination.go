@@ -57,6 +57,8 @@ type HTTPTarget struct {
 	SigningSecrets []SecretRef `json:"signing_secrets,omitempty"`
 	// SecretHeaders are sorted by name.
 	SecretHeaders []SecretHeader `json:"secret_headers,omitempty"`
+	// HeadersAsTyped keeps header names from being made canonical. It needs apply version 12.
+	HeadersAsTyped bool `json:"headers_as_typed,omitempty"`
 }
 
 // Header is one fixed header of a target.

@@ -68,13 +68,12 @@ func (h *HMAC) sign(key []byte, head string, payload []byte) string {
 	return hmacEncodings[cmp.Or(h.Encoding, "hex")](mac.Sum(nil))
 }
 
-// fields appends the signature headers to out. keys holds the current secret, followed by the previous secret if that
-// was still valid when the secrets were read.
-func (h *HMAC) fields(out []Header, keys [][]byte, now time.Time, payload []byte) []Header {
+// fields appends the signature headers to out. name is h.Header as it is sent. keys holds the current secret, followed
+// by the previous secret if that was still valid when the secrets were read.
+func (h *HMAC) fields(out []Header, name string, keys [][]byte, now time.Time, payload []byte) []Header {
 	if !h.previousSigns(now) {
 		keys = keys[:1]
 	}
-	name := http.CanonicalHeaderKey(h.Header)
 	if h.Signed == SignedTimestampBody {
 		timestamp := strconv.FormatInt(now.Unix(), 10)
 		value := "t=" + timestamp
@@ -115,7 +114,7 @@ func (t *Target) resolveHMAC(s *secrets, now time.Time) error {
 	return nil
 }
 
-// prefixedHeaders returns the names under which HeaderPrefix repeats webhook-id, webhook-timestamp and
+// prefixedHeaders returns the canonical names under which HeaderPrefix repeats webhook-id, webhook-timestamp and
 // webhook-signature, in that order, or nil without a prefix.
 func (s *Spec) prefixedHeaders() []string {
 	if s.HeaderPrefix == "" {

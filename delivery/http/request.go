@@ -47,7 +47,7 @@ func (s *Spec) webhookIDOf(r *delivery.Request) string {
 
 // commonFields merges header sets into the list that every request of a target carries, sorted by name. If several sets
 // have the same name, the last set wins.
-func commonFields(sets ...http.Header) []Header {
+func (s *Spec) commonFields(sets ...http.Header) []Header {
 	all := http.Header{"User-Agent": {delivery.UserAgent}}
 	for _, set := range sets {
 		maps.Copy(all, set)
@@ -55,13 +55,13 @@ func commonFields(sets ...http.Header) []Header {
 	var out []Header
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		for _, value := range all[name] {
-			out = append(out, Header{name, value})
+			out = append(out, Header{s.respell(name), value})
 		}
 	}
 	return out
 }
 
-// fields appends the headers of an attempt to out, with canonical names. HTTP/1 and HTTP/2 use the same list. Every
+// fields appends the headers of an attempt to out, spelled for HTTP/1. HTTP/1 and HTTP/2 use the same list. Every
 // value has been validated, so none can inject a line break. The error wraps errUnbuildable.
 func (t *Target) fields(out []Header, r *delivery.Request, secrets *secrets, now time.Time) ([]Header, error) {
 	if err := checkFields(r); err != nil {
@@ -72,15 +72,15 @@ func (t *Target) fields(out []Header, r *delivery.Request, secrets *secrets, now
 		common = secrets.common
 	}
 	for _, f := range common {
-		if r.ContentType == "" || f.Name != "Content-Type" {
+		if r.ContentType == "" || !f.is("Content-Type") {
 			out = append(out, f)
 		}
 	}
 	id := t.spec.webhookIDOf(r)
 	out = append(out,
-		Header{"Webhook-Id", id},
+		Header{t.standard.id, id},
 		Header{"Idempotency-Key", id},
-		Header{"Webhook-Timestamp", strconv.FormatInt(now.Unix(), 10)},
+		Header{t.standard.timestamp, strconv.FormatInt(now.Unix(), 10)},
 		Header{"Sealane-Attempt", strconv.FormatUint(uint64(r.Attempt), 10)},
 	)
 	if r.ContentType != "" {
@@ -110,23 +110,23 @@ func (t *Target) fields(out []Header, r *delivery.Request, secrets *secrets, now
 		out = append(out, Header{name, r.Attributes[i].Value})
 	}
 	if signature := secrets.signature(id, now, r.Payload); signature != "" {
-		out = append(out, Header{"Webhook-Signature", signature})
+		out = append(out, Header{t.standard.signature, signature})
 		if p := t.prefixed; p != nil {
 			out = append(out,
-				Header{p[0], id},
-				Header{p[1], strconv.FormatInt(now.Unix(), 10)},
-				Header{p[2], signature},
+				Header{p.id, id},
+				Header{p.timestamp, strconv.FormatInt(now.Unix(), 10)},
+				Header{p.signature, signature},
 			)
 		}
 	}
 	if t.spec.HMAC != nil {
-		out = t.spec.HMAC.fields(out, secrets.hmacKeys, now, r.Payload)
+		out = t.spec.HMAC.fields(out, t.spec.spell(t.spec.HMAC.Header), secrets.hmacKeys, now, r.Payload)
 	}
 	return out, nil
 }
 
 func hasField(fields []Header, name string) bool {
-	return slices.ContainsFunc(fields, func(f Header) bool { return f.Name == name })
+	return slices.ContainsFunc(fields, func(f Header) bool { return f.is(name) })
 }
 
 // checkFields returns an error if a field of the message contains a character that is not valid in an HTTP header.
@@ -157,7 +157,7 @@ func firstLines(method string, u *url.URL) ([]byte, bool) {
 }
 
 // suppressed reports whether f is an empty User-Agent, by which a destination asks that the header be left out.
-func (f Header) suppressed() bool { return f.Value == "" && f.Name == "User-Agent" }
+func (f Header) suppressed() bool { return f.Value == "" && f.is("User-Agent") }
 
 // appendHead appends the request line and headers of an HTTP/1 request to b. Content-Length is always set, so a payload
 // is never chunked.

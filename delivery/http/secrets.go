@@ -52,7 +52,7 @@ func (t *Target) resolve(now time.Time) (*secrets, error) {
 			return nil, err
 		}
 	}
-	s.common = commonFields(t.fixed, s.headers)
+	s.common = t.spec.commonFields(t.fixed, s.headers)
 	t.secrets.Store(s)
 	return s, nil
 }

@@ -2,7 +2,6 @@ package webhook
 
 import (
 	"cmp"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -18,34 +17,36 @@ func (s *Spec) RequestHeaders(r *delivery.Request) []Header {
 	fixed, _ := fixedHeaders(s.Headers) // a destination with an invalid header never sends a request
 	unsigned := *s
 	unsigned.HMAC = nil
-	t := &Target{spec: unsigned, common: commonFields(fixed)}
+	t := &Target{spec: unsigned, common: s.commonFields(fixed), standard: s.signatureNamesOf(standardPrefix)}
 	out, err := t.fields(nil, r, noSecrets, time.Time{})
 	if err != nil {
 		return nil
 	}
-	hidden := []string{"Webhook-Timestamp"}
+	hidden := []string{t.standard.timestamp}
 	if len(s.Secrets) > 0 {
-		hidden = append(hidden, "Webhook-Signature")
+		hidden = append(hidden, t.standard.signature)
 	}
-	if p := s.prefixedHeaders(); p != nil {
-		out = append(out, Header{p[0], s.webhookIDOf(r)})
-		hidden = append(hidden, p[1:]...)
+	if s.HeaderPrefix != "" {
+		p := s.signatureNamesOf(s.HeaderPrefix)
+		out = append(out, Header{p.id, s.webhookIDOf(r)})
+		hidden = append(hidden, p.timestamp, p.signature)
 	}
 	if s.HMAC != nil {
-		hidden = append(hidden, http.CanonicalHeaderKey(s.HMAC.Header))
+		hidden = append(hidden, s.spell(s.HMAC.Header))
 	}
 	if s.BasicAuth != nil || s.OAuth2 != nil {
 		hidden = append(hidden, "Authorization")
 	}
 	for _, h := range s.SecretHeaders {
-		hidden = append(hidden, http.CanonicalHeaderKey(h.Name))
+		hidden = append(hidden, s.spell(h.Name))
 	}
-	out = slices.DeleteFunc(out, func(h Header) bool { return h.suppressed() || slices.Contains(hidden, h.Name) })
+	out = slices.DeleteFunc(out, func(h Header) bool { return h.suppressed() || slices.ContainsFunc(hidden, h.is) })
 	for _, name := range hidden {
 		out = append(out, Header{name, notShown})
 	}
 	slices.SortFunc(out, func(a, b Header) int {
-		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Value, b.Value))
+		byName := strings.Compare(strings.ToLower(a.Name), strings.ToLower(b.Name))
+		return cmp.Or(byName, strings.Compare(a.Value, b.Value))
 	})
 	return out
 }

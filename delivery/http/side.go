@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"maps"
 	"math"
 	"net/http"
 	"net/url"
@@ -105,8 +104,12 @@ func (t *Target) get(ctx context.Context, where string) (status int, remote stri
 	req := &http.Request{Method: http.MethodGet, URL: u, Header: http.Header{}}
 	var bearer *oauth.Token
 	if own {
-		maps.Copy(req.Header, t.fixed)
-		maps.Copy(req.Header, st.secrets.headers)
+		for _, f := range t.spec.commonFields(t.fixed, st.secrets.headers) {
+			if f.is("User-Agent") {
+				f.Name = "User-Agent" // beside any other spelling, net/http would add its own
+			}
+			req.Header[f.Name] = append(req.Header[f.Name], f.Value)
+		}
 		bearer, err = t.token(ctx, st.secrets)
 		if err != nil {
 			return 0, "", err

@@ -149,6 +149,9 @@ type Spec struct {
 	// also sent with that prefix in place of "webhook".
 	HeaderPrefix string
 	HMAC         *HMAC // nil: no such signature
+	// HeadersAsTyped sends the headers of Standard Webhooks in lower case, and the names in Headers, SecretHeaders and
+	// HMAC unchanged. Otherwise all names are canonical, as in Webhook-Id. HTTP/2 has only lower case.
+	HeadersAsTyped bool
 }
 
 // sendsSecrets reports whether requests hold a secret that a response could echo.
@@ -256,11 +259,14 @@ func (a *Adapter) Open(s Spec) (delivery.Target, error) {
 		address: egress.HTTPAddress(u),
 		fixed:   fixed,
 		first:   first,
-		common:  commonFields(fixed),
+		common:  s.commonFields(fixed),
 	}
 	t.path = u.RequestURI()
 	t.pin = pin
-	t.prefixed = s.prefixedHeaders()
+	t.standard = s.signatureNamesOf(standardPrefix)
+	if s.HeaderPrefix != "" {
+		t.prefixed = new(s.signatureNamesOf(s.HeaderPrefix))
+	}
 	t.http1Only.Store(s.HTTP1Only)
 	if s.Probe != nil {
 		t.spec.Probe = new(*s.Probe)

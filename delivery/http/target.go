@@ -28,7 +28,8 @@ type Target struct {
 	path     string   // HTTP/2: the path and query
 	common   []Header // the headers of every request, if there are no secret headers
 	pin      []byte   // SHA-256 of the pinned public key, or nil
-	prefixed []string // names of the three webhook-* headers under Spec.HeaderPrefix; nil without a prefix
+	standard signatureNames
+	prefixed *signatureNames // under Spec.HeaderPrefix; nil without a prefix
 	secrets  atomic.Pointer[secrets]
 
 	tokens        *oauth.Cache // nil without OAuth2

@@ -74,6 +74,7 @@ var added = map[string]rules.Version{
 	"HttpSigning.hmac":                               9,
 	"HttpTarget.basic_auth":                          8,
 	"HttpTarget.forward_headers":                     8,
+	"HttpTarget.header_case":                         12,
 	"HttpTarget.health_check":                        8,
 	"HttpTarget.method":                              8,
 	"HttpTarget.oauth2":                              8,

@@ -231,6 +231,8 @@ const (
 const (
 	// SetbacksDuringReset keeps the false time out of a lane's health when an attempt fails during a clock reset.
 	SetbacksDuringReset Rule = 12
+	// HeaderCase lets a webhook send its header names as they were typed, which becomes the default for new ones.
+	HeaderCase Rule = 12
 	// FramedStates sends a state to a replica or a backup in frames, for which it is read and compressed only once.
 	FramedStates Rule = 12
 	// ThrottledAttemptsCounted keeps only a count of the throttled attempts between a generation's first and newest.

@@ -194,6 +194,7 @@ func specToLog(s *catalog.Destination) *logv1.DestinationSpec {
 			Timeout:        int64(h.Timeout),
 			StatusVerdicts: h.StatusVerdicts,
 			TlsPin:         h.TLSPin,
+			HeadersAsTyped: h.HeadersAsTyped,
 		}
 		for _, kv := range h.Headers {
 			m.Http.Headers = append(m.Http.Headers, &logv1.Header{Name: kv.Name, Value: kv.Value})
@@ -287,6 +288,7 @@ func targetFromLog(m *logv1.HttpTarget) (*catalog.HTTPTarget, error) {
 		Timeout:        duration(m.Timeout),
 		StatusVerdicts: m.StatusVerdicts,
 		TLSPin:         m.TlsPin,
+		HeadersAsTyped: m.HeadersAsTyped,
 	}
 	for _, kv := range m.Headers {
 		if err := known(kv); err != nil {

@@ -1844,6 +1844,9 @@ export interface GrpcTargetOutput {
   token?: SecretReferenceOutput;
 }
 
+/** The choices. - HEADER_CASE_UNSPECIFIED: An existing destination keeps its spelling, and a new one gets as_typed. - as_typed: The headers of Standard Webhooks are in lower case, as in `webhook-id` and `svix-id`. The destination's own headers are spelled as in its definition. - canonical: Each word of a name begins with a capital, as in `Webhook-Id` and `Apikey`. */
+export type HeaderCase = "HEADER_CASE_UNSPECIFIED" | "as_typed" | "canonical";
+
 /** One line of a message's history. */
 export interface HistoryEntry {
   /** Who caused it; empty for the engine itself. */
@@ -2013,6 +2016,8 @@ export interface HttpTarget {
   basic_auth?: HttpBasicAuth;
   /** The headers that a message may set: up to 32 names, or prefixes followed by `*`, such as `ce-*`. Credentials, connection headers and headers that Sealane or the destination sets never match. */
   forward_headers?: string[];
+  /** How header names are spelled over HTTP/1.1. Unset: an existing destination keeps its spelling, and a new one gets as_typed. */
+  header_case?: HeaderCase;
   /** Headers sent with every request: up to 64, 8 KiB in total. Names that Sealane sets itself are refused. Values are stored and shown in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key, -Token, -Secret and the like) are refused too: use secret_headers. */
   headers?: Record<string, string>;
   /** Checked before an open circuit sends a real message as a trial. Absent: no check. */
@@ -2049,6 +2054,8 @@ export interface HttpTargetOutput {
   basic_auth?: HttpBasicAuthOutput;
   /** The headers that a message may set: up to 32 names, or prefixes followed by `*`, such as `ce-*`. Credentials, connection headers and headers that Sealane or the destination sets never match. */
   forward_headers: string[];
+  /** How header names are spelled over HTTP/1.1. Unset: an existing destination keeps its spelling, and a new one gets as_typed. */
+  header_case: HeaderCase;
   /** Headers sent with every request: up to 64, 8 KiB in total. Names that Sealane sets itself are refused. Values are stored and shown in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key, -Token, -Secret and the like) are refused too: use secret_headers. */
   headers: Record<string, string>;
   /** Checked before an open circuit sends a real message as a trial. Absent: no check. */

@@ -58,6 +58,7 @@ func TestPlatformDefinition(t *testing.T) {
 		"rollout": platformRollout, "hmac": platformHMAC, "namespaces": platformNamespaces, "types": platformTypes,
 		"notifications": platformNotifications, "origins": platformOrigins, "tests": platformTestEvents, "events": platformEvents,
 		"later changes": platformLaterChanges, "send now": platformSendNow, "paused": platformPaused, "earlier": platformEarlier, "links": platformLinks,
+		"header case": platformHeaderCase,
 		"round trips": platformRoundTrips, "preset": platformOwnPreset, "reveal": platformReveal, "support": platformSupport,
 	} {
 		t.Run(name, func(t *testing.T) {

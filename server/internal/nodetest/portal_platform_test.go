@@ -51,7 +51,12 @@ func platformTestEvents(c *platformCase) {
 		}
 	}
 	slices.Sort(want)
-	u.equal("the request's headers", a.RequestHeaders, want)
+	var shown []string
+	for _, line := range a.RequestHeaders {
+		name, value, _ := strings.Cut(line, ":")
+		shown = append(shown, http.CanonicalHeaderKey(name)+":"+value) // as the receiver's library does
+	}
+	u.equal("the request's headers", shown, want)
 
 	c.admin.publish("events", "{}")
 	synctest.Wait()

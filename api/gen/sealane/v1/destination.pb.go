@@ -509,8 +509,11 @@ type HttpTarget struct {
 	HealthCheck *HttpHealthCheck `protobuf:"bytes,15,opt,name=health_check,json=healthCheck,proto3" json:"health_check,omitempty"`
 	// Keeps response bodies out of the evidence. False: the first 2 KiB of a failure's body are kept, without secrets.
 	OmitResponseBody bool `protobuf:"varint,16,opt,name=omit_response_body,json=omitResponseBody,proto3" json:"omit_response_body,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// How header names are spelled over HTTP/1.1. Unset: an existing destination keeps its spelling, and a new one gets
+	// as_typed.
+	HeaderCase    HeaderCase_Value `protobuf:"varint,17,opt,name=header_case,json=headerCase,proto3,enum=sealane.v1.HeaderCase_Value" json:"header_case,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HttpTarget) Reset() {
@@ -653,6 +656,13 @@ func (x *HttpTarget) GetOmitResponseBody() bool {
 		return x.OmitResponseBody
 	}
 	return false
+}
+
+func (x *HttpTarget) GetHeaderCase() HeaderCase_Value {
+	if x != nil {
+		return x.HeaderCase
+	}
+	return HeaderCase_HEADER_CASE_UNSPECIFIED
 }
 
 // HTTP Basic authentication.
@@ -2767,7 +2777,7 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"attributes\x1aY\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
-	"\x05value\x18\x02 \x01(\v2\x1a.google.protobuf.ListValueR\x05value:\x028\x01\"\xbd\b\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.google.protobuf.ListValueR\x05value:\x028\x01\"\xfc\b\n" +
 	"\n" +
 	"HttpTarget\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x123\n" +
@@ -2788,7 +2798,9 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"webhook_id\x18\r \x01(\x0e2\x1b.sealane.v1.WebhookId.ValueR\twebhookId\x12J\n" +
 	"\fstatus_rules\x18\x0e \x03(\v2'.sealane.v1.HttpTarget.StatusRulesEntryR\vstatusRules\x12>\n" +
 	"\fhealth_check\x18\x0f \x01(\v2\x1b.sealane.v1.HttpHealthCheckR\vhealthCheck\x12,\n" +
-	"\x12omit_response_body\x18\x10 \x01(\bR\x10omitResponseBody\x1a:\n" +
+	"\x12omit_response_body\x18\x10 \x01(\bR\x10omitResponseBody\x12=\n" +
+	"\vheader_case\x18\x11 \x01(\x0e2\x1c.sealane.v1.HeaderCase.ValueR\n" +
+	"headerCase\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a]\n" +
@@ -3022,12 +3034,13 @@ var file_sealane_v1_destination_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),  // 35: google.protobuf.Timestamp
 	(StatusVerdicts_Value)(0),      // 36: sealane.v1.StatusVerdicts.Value
 	(WebhookId_Value)(0),           // 37: sealane.v1.WebhookId.Value
-	(Jitter_Value)(0),              // 38: sealane.v1.Jitter.Value
-	(RetryPreset_Value)(0),         // 39: sealane.v1.RetryPreset.Value
-	(OnUncertain_Value)(0),         // 40: sealane.v1.OnUncertain.Value
-	(WhenExhausted_Value)(0),       // 41: sealane.v1.WhenExhausted.Value
-	(*structpb.ListValue)(nil),     // 42: google.protobuf.ListValue
-	(StatusRule_Value)(0),          // 43: sealane.v1.StatusRule.Value
+	(HeaderCase_Value)(0),          // 38: sealane.v1.HeaderCase.Value
+	(Jitter_Value)(0),              // 39: sealane.v1.Jitter.Value
+	(RetryPreset_Value)(0),         // 40: sealane.v1.RetryPreset.Value
+	(OnUncertain_Value)(0),         // 41: sealane.v1.OnUncertain.Value
+	(WhenExhausted_Value)(0),       // 42: sealane.v1.WhenExhausted.Value
+	(*structpb.ListValue)(nil),     // 43: google.protobuf.ListValue
+	(StatusRule_Value)(0),          // 44: sealane.v1.StatusRule.Value
 }
 var file_sealane_v1_destination_proto_depIdxs = []int32{
 	2,  // 0: sealane.v1.Destination.http:type_name -> sealane.v1.HttpTarget
@@ -3060,72 +3073,73 @@ var file_sealane_v1_destination_proto_depIdxs = []int32{
 	37, // 27: sealane.v1.HttpTarget.webhook_id:type_name -> sealane.v1.WebhookId.Value
 	31, // 28: sealane.v1.HttpTarget.status_rules:type_name -> sealane.v1.HttpTarget.StatusRulesEntry
 	5,  // 29: sealane.v1.HttpTarget.health_check:type_name -> sealane.v1.HttpHealthCheck
-	19, // 30: sealane.v1.HttpBasicAuth.password:type_name -> sealane.v1.SecretReference
-	19, // 31: sealane.v1.HttpOAuth2.client_secret:type_name -> sealane.v1.SecretReference
-	32, // 32: sealane.v1.HttpOAuth2.params:type_name -> sealane.v1.HttpOAuth2.ParamsEntry
-	19, // 33: sealane.v1.HttpTls.ca:type_name -> sealane.v1.SecretReference
-	19, // 34: sealane.v1.HttpTls.client_cert:type_name -> sealane.v1.SecretReference
-	19, // 35: sealane.v1.HttpTls.client_key:type_name -> sealane.v1.SecretReference
-	9,  // 36: sealane.v1.HttpSigning.standard_webhooks:type_name -> sealane.v1.StandardWebhooks
-	8,  // 37: sealane.v1.HttpSigning.hmac:type_name -> sealane.v1.HmacSigning
-	19, // 38: sealane.v1.HmacSigning.secret:type_name -> sealane.v1.SecretReference
-	19, // 39: sealane.v1.HmacSigning.previous_secret:type_name -> sealane.v1.SecretReference
-	35, // 40: sealane.v1.HmacSigning.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
-	19, // 41: sealane.v1.StandardWebhooks.secret:type_name -> sealane.v1.SecretReference
-	19, // 42: sealane.v1.StandardWebhooks.previous_secret:type_name -> sealane.v1.SecretReference
-	35, // 43: sealane.v1.StandardWebhooks.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
-	34, // 44: sealane.v1.KafkaTarget.timeout:type_name -> google.protobuf.Duration
-	18, // 45: sealane.v1.KafkaTarget.tls:type_name -> sealane.v1.TargetTls
-	11, // 46: sealane.v1.KafkaTarget.sasl:type_name -> sealane.v1.KafkaSasl
-	19, // 47: sealane.v1.KafkaSasl.password:type_name -> sealane.v1.SecretReference
-	4,  // 48: sealane.v1.KafkaSasl.oauth2:type_name -> sealane.v1.HttpOAuth2
-	33, // 49: sealane.v1.KafkaSasl.extensions:type_name -> sealane.v1.KafkaSasl.ExtensionsEntry
-	34, // 50: sealane.v1.NatsTarget.timeout:type_name -> google.protobuf.Duration
-	18, // 51: sealane.v1.NatsTarget.tls:type_name -> sealane.v1.TargetTls
-	19, // 52: sealane.v1.NatsTarget.password:type_name -> sealane.v1.SecretReference
-	19, // 53: sealane.v1.NatsTarget.token:type_name -> sealane.v1.SecretReference
-	19, // 54: sealane.v1.NatsTarget.credentials:type_name -> sealane.v1.SecretReference
-	34, // 55: sealane.v1.RedisTarget.timeout:type_name -> google.protobuf.Duration
-	18, // 56: sealane.v1.RedisTarget.tls:type_name -> sealane.v1.TargetTls
-	19, // 57: sealane.v1.RedisTarget.password:type_name -> sealane.v1.SecretReference
-	34, // 58: sealane.v1.RedisTarget.receipt_ttl:type_name -> google.protobuf.Duration
-	14, // 59: sealane.v1.RedisTarget.sentinel:type_name -> sealane.v1.RedisSentinel
-	19, // 60: sealane.v1.RedisSentinel.password:type_name -> sealane.v1.SecretReference
-	34, // 61: sealane.v1.GrpcTarget.timeout:type_name -> google.protobuf.Duration
-	18, // 62: sealane.v1.GrpcTarget.tls:type_name -> sealane.v1.TargetTls
-	19, // 63: sealane.v1.GrpcTarget.token:type_name -> sealane.v1.SecretReference
-	16, // 64: sealane.v1.GrpcTarget.status:type_name -> sealane.v1.GrpcStatusMethod
-	34, // 65: sealane.v1.GrpcStatusMethod.in_flight_bound:type_name -> google.protobuf.Duration
-	19, // 66: sealane.v1.TargetTls.ca:type_name -> sealane.v1.SecretReference
-	19, // 67: sealane.v1.TargetTls.client_cert:type_name -> sealane.v1.SecretReference
-	19, // 68: sealane.v1.TargetTls.client_key:type_name -> sealane.v1.SecretReference
-	34, // 69: sealane.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	34, // 70: sealane.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
-	38, // 71: sealane.v1.RetryPolicy.jitter:type_name -> sealane.v1.Jitter.Value
-	34, // 72: sealane.v1.RetryPolicy.schedule:type_name -> google.protobuf.Duration
-	34, // 73: sealane.v1.RetryPolicy.lifetime:type_name -> google.protobuf.Duration
-	39, // 74: sealane.v1.RetryPolicy.preset:type_name -> sealane.v1.RetryPreset.Value
-	40, // 75: sealane.v1.UncertaintyPolicy.on_uncertain:type_name -> sealane.v1.OnUncertain.Value
-	34, // 76: sealane.v1.UncertaintyPolicy.receiver_dedup_window:type_name -> google.protobuf.Duration
-	41, // 77: sealane.v1.UncertaintyPolicy.when_exhausted:type_name -> sealane.v1.WhenExhausted.Value
-	22, // 78: sealane.v1.UncertaintyPolicy.probe:type_name -> sealane.v1.HttpProbe
-	34, // 79: sealane.v1.HttpProbe.in_flight_bound:type_name -> google.protobuf.Duration
-	34, // 80: sealane.v1.CircuitPolicy.open_for:type_name -> google.protobuf.Duration
-	34, // 81: sealane.v1.CircuitPolicy.max_open_for:type_name -> google.protobuf.Duration
-	34, // 82: sealane.v1.CircuitPolicy.trial_timeout:type_name -> google.protobuf.Duration
-	34, // 83: sealane.v1.CircuitPolicy.disable_after:type_name -> google.protobuf.Duration
-	34, // 84: sealane.v1.CircuitPolicy.disable_after_gone:type_name -> google.protobuf.Duration
-	34, // 85: sealane.v1.CircuitPolicy.notify_after:type_name -> google.protobuf.Duration
-	34, // 86: sealane.v1.DeadLetterPolicy.retention:type_name -> google.protobuf.Duration
-	26, // 87: sealane.v1.DeadLetterPolicy.export:type_name -> sealane.v1.DeadLetterExportPolicy
-	42, // 88: sealane.v1.Subscribe.AttributesEntry.value:type_name -> google.protobuf.ListValue
-	19, // 89: sealane.v1.HttpTarget.SecretHeadersEntry.value:type_name -> sealane.v1.SecretReference
-	43, // 90: sealane.v1.HttpTarget.StatusRulesEntry.value:type_name -> sealane.v1.StatusRule.Value
-	91, // [91:91] is the sub-list for method output_type
-	91, // [91:91] is the sub-list for method input_type
-	91, // [91:91] is the sub-list for extension type_name
-	91, // [91:91] is the sub-list for extension extendee
-	0,  // [0:91] is the sub-list for field type_name
+	38, // 30: sealane.v1.HttpTarget.header_case:type_name -> sealane.v1.HeaderCase.Value
+	19, // 31: sealane.v1.HttpBasicAuth.password:type_name -> sealane.v1.SecretReference
+	19, // 32: sealane.v1.HttpOAuth2.client_secret:type_name -> sealane.v1.SecretReference
+	32, // 33: sealane.v1.HttpOAuth2.params:type_name -> sealane.v1.HttpOAuth2.ParamsEntry
+	19, // 34: sealane.v1.HttpTls.ca:type_name -> sealane.v1.SecretReference
+	19, // 35: sealane.v1.HttpTls.client_cert:type_name -> sealane.v1.SecretReference
+	19, // 36: sealane.v1.HttpTls.client_key:type_name -> sealane.v1.SecretReference
+	9,  // 37: sealane.v1.HttpSigning.standard_webhooks:type_name -> sealane.v1.StandardWebhooks
+	8,  // 38: sealane.v1.HttpSigning.hmac:type_name -> sealane.v1.HmacSigning
+	19, // 39: sealane.v1.HmacSigning.secret:type_name -> sealane.v1.SecretReference
+	19, // 40: sealane.v1.HmacSigning.previous_secret:type_name -> sealane.v1.SecretReference
+	35, // 41: sealane.v1.HmacSigning.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
+	19, // 42: sealane.v1.StandardWebhooks.secret:type_name -> sealane.v1.SecretReference
+	19, // 43: sealane.v1.StandardWebhooks.previous_secret:type_name -> sealane.v1.SecretReference
+	35, // 44: sealane.v1.StandardWebhooks.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
+	34, // 45: sealane.v1.KafkaTarget.timeout:type_name -> google.protobuf.Duration
+	18, // 46: sealane.v1.KafkaTarget.tls:type_name -> sealane.v1.TargetTls
+	11, // 47: sealane.v1.KafkaTarget.sasl:type_name -> sealane.v1.KafkaSasl
+	19, // 48: sealane.v1.KafkaSasl.password:type_name -> sealane.v1.SecretReference
+	4,  // 49: sealane.v1.KafkaSasl.oauth2:type_name -> sealane.v1.HttpOAuth2
+	33, // 50: sealane.v1.KafkaSasl.extensions:type_name -> sealane.v1.KafkaSasl.ExtensionsEntry
+	34, // 51: sealane.v1.NatsTarget.timeout:type_name -> google.protobuf.Duration
+	18, // 52: sealane.v1.NatsTarget.tls:type_name -> sealane.v1.TargetTls
+	19, // 53: sealane.v1.NatsTarget.password:type_name -> sealane.v1.SecretReference
+	19, // 54: sealane.v1.NatsTarget.token:type_name -> sealane.v1.SecretReference
+	19, // 55: sealane.v1.NatsTarget.credentials:type_name -> sealane.v1.SecretReference
+	34, // 56: sealane.v1.RedisTarget.timeout:type_name -> google.protobuf.Duration
+	18, // 57: sealane.v1.RedisTarget.tls:type_name -> sealane.v1.TargetTls
+	19, // 58: sealane.v1.RedisTarget.password:type_name -> sealane.v1.SecretReference
+	34, // 59: sealane.v1.RedisTarget.receipt_ttl:type_name -> google.protobuf.Duration
+	14, // 60: sealane.v1.RedisTarget.sentinel:type_name -> sealane.v1.RedisSentinel
+	19, // 61: sealane.v1.RedisSentinel.password:type_name -> sealane.v1.SecretReference
+	34, // 62: sealane.v1.GrpcTarget.timeout:type_name -> google.protobuf.Duration
+	18, // 63: sealane.v1.GrpcTarget.tls:type_name -> sealane.v1.TargetTls
+	19, // 64: sealane.v1.GrpcTarget.token:type_name -> sealane.v1.SecretReference
+	16, // 65: sealane.v1.GrpcTarget.status:type_name -> sealane.v1.GrpcStatusMethod
+	34, // 66: sealane.v1.GrpcStatusMethod.in_flight_bound:type_name -> google.protobuf.Duration
+	19, // 67: sealane.v1.TargetTls.ca:type_name -> sealane.v1.SecretReference
+	19, // 68: sealane.v1.TargetTls.client_cert:type_name -> sealane.v1.SecretReference
+	19, // 69: sealane.v1.TargetTls.client_key:type_name -> sealane.v1.SecretReference
+	34, // 70: sealane.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	34, // 71: sealane.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	39, // 72: sealane.v1.RetryPolicy.jitter:type_name -> sealane.v1.Jitter.Value
+	34, // 73: sealane.v1.RetryPolicy.schedule:type_name -> google.protobuf.Duration
+	34, // 74: sealane.v1.RetryPolicy.lifetime:type_name -> google.protobuf.Duration
+	40, // 75: sealane.v1.RetryPolicy.preset:type_name -> sealane.v1.RetryPreset.Value
+	41, // 76: sealane.v1.UncertaintyPolicy.on_uncertain:type_name -> sealane.v1.OnUncertain.Value
+	34, // 77: sealane.v1.UncertaintyPolicy.receiver_dedup_window:type_name -> google.protobuf.Duration
+	42, // 78: sealane.v1.UncertaintyPolicy.when_exhausted:type_name -> sealane.v1.WhenExhausted.Value
+	22, // 79: sealane.v1.UncertaintyPolicy.probe:type_name -> sealane.v1.HttpProbe
+	34, // 80: sealane.v1.HttpProbe.in_flight_bound:type_name -> google.protobuf.Duration
+	34, // 81: sealane.v1.CircuitPolicy.open_for:type_name -> google.protobuf.Duration
+	34, // 82: sealane.v1.CircuitPolicy.max_open_for:type_name -> google.protobuf.Duration
+	34, // 83: sealane.v1.CircuitPolicy.trial_timeout:type_name -> google.protobuf.Duration
+	34, // 84: sealane.v1.CircuitPolicy.disable_after:type_name -> google.protobuf.Duration
+	34, // 85: sealane.v1.CircuitPolicy.disable_after_gone:type_name -> google.protobuf.Duration
+	34, // 86: sealane.v1.CircuitPolicy.notify_after:type_name -> google.protobuf.Duration
+	34, // 87: sealane.v1.DeadLetterPolicy.retention:type_name -> google.protobuf.Duration
+	26, // 88: sealane.v1.DeadLetterPolicy.export:type_name -> sealane.v1.DeadLetterExportPolicy
+	43, // 89: sealane.v1.Subscribe.AttributesEntry.value:type_name -> google.protobuf.ListValue
+	19, // 90: sealane.v1.HttpTarget.SecretHeadersEntry.value:type_name -> sealane.v1.SecretReference
+	44, // 91: sealane.v1.HttpTarget.StatusRulesEntry.value:type_name -> sealane.v1.StatusRule.Value
+	92, // [92:92] is the sub-list for method output_type
+	92, // [92:92] is the sub-list for method input_type
+	92, // [92:92] is the sub-list for extension type_name
+	92, // [92:92] is the sub-list for extension extendee
+	0,  // [0:92] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_destination_proto_init() }

@@ -528,6 +528,60 @@ func (RetryPreset_Value) EnumDescriptor() ([]byte, []int) {
 }
 
 // The choices.
+type HeaderCase_Value int32
+
+const (
+	// An existing destination keeps its spelling, and a new one gets as_typed.
+	HeaderCase_HEADER_CASE_UNSPECIFIED HeaderCase_Value = 0
+	// The headers of Standard Webhooks are in lower case, as in `webhook-id` and `svix-id`. The destination's own
+	// headers are spelled as in its definition.
+	HeaderCase_as_typed HeaderCase_Value = 1
+	// Each word of a name begins with a capital, as in `Webhook-Id` and `Apikey`.
+	HeaderCase_canonical HeaderCase_Value = 2
+)
+
+// Enum value maps for HeaderCase_Value.
+var (
+	HeaderCase_Value_name = map[int32]string{
+		0: "HEADER_CASE_UNSPECIFIED",
+		1: "as_typed",
+		2: "canonical",
+	}
+	HeaderCase_Value_value = map[string]int32{
+		"HEADER_CASE_UNSPECIFIED": 0,
+		"as_typed":                1,
+		"canonical":               2,
+	}
+)
+
+func (x HeaderCase_Value) Enum() *HeaderCase_Value {
+	p := new(HeaderCase_Value)
+	*p = x
+	return p
+}
+
+func (x HeaderCase_Value) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (HeaderCase_Value) Descriptor() protoreflect.EnumDescriptor {
+	return file_sealane_v1_words_proto_enumTypes[9].Descriptor()
+}
+
+func (HeaderCase_Value) Type() protoreflect.EnumType {
+	return &file_sealane_v1_words_proto_enumTypes[9]
+}
+
+func (x HeaderCase_Value) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use HeaderCase_Value.Descriptor instead.
+func (HeaderCase_Value) EnumDescriptor() ([]byte, []int) {
+	return file_sealane_v1_words_proto_rawDescGZIP(), []int{9, 0}
+}
+
+// The choices.
 type WebhookId_Value int32
 
 const (
@@ -569,11 +623,11 @@ func (x WebhookId_Value) String() string {
 }
 
 func (WebhookId_Value) Descriptor() protoreflect.EnumDescriptor {
-	return file_sealane_v1_words_proto_enumTypes[9].Descriptor()
+	return file_sealane_v1_words_proto_enumTypes[10].Descriptor()
 }
 
 func (WebhookId_Value) Type() protoreflect.EnumType {
-	return &file_sealane_v1_words_proto_enumTypes[9]
+	return &file_sealane_v1_words_proto_enumTypes[10]
 }
 
 func (x WebhookId_Value) Number() protoreflect.EnumNumber {
@@ -582,7 +636,7 @@ func (x WebhookId_Value) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WebhookId_Value.Descriptor instead.
 func (WebhookId_Value) EnumDescriptor() ([]byte, []int) {
-	return file_sealane_v1_words_proto_rawDescGZIP(), []int{9, 0}
+	return file_sealane_v1_words_proto_rawDescGZIP(), []int{10, 0}
 }
 
 // The choices.
@@ -638,11 +692,11 @@ func (x StatusRule_Value) String() string {
 }
 
 func (StatusRule_Value) Descriptor() protoreflect.EnumDescriptor {
-	return file_sealane_v1_words_proto_enumTypes[10].Descriptor()
+	return file_sealane_v1_words_proto_enumTypes[11].Descriptor()
 }
 
 func (StatusRule_Value) Type() protoreflect.EnumType {
-	return &file_sealane_v1_words_proto_enumTypes[10]
+	return &file_sealane_v1_words_proto_enumTypes[11]
 }
 
 func (x StatusRule_Value) Number() protoreflect.EnumNumber {
@@ -651,7 +705,7 @@ func (x StatusRule_Value) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use StatusRule_Value.Descriptor instead.
 func (StatusRule_Value) EnumDescriptor() ([]byte, []int) {
-	return file_sealane_v1_words_proto_rawDescGZIP(), []int{10, 0}
+	return file_sealane_v1_words_proto_rawDescGZIP(), []int{11, 0}
 }
 
 // How much of a backoff is random. The "randomness" is a hash of message, generation and attempt, so every replica gets the same delay.
@@ -987,6 +1041,43 @@ func (*RetryPreset) Descriptor() ([]byte, []int) {
 	return file_sealane_v1_words_proto_rawDescGZIP(), []int{8}
 }
 
+// How the names of a webhook's headers are spelled over HTTP/1.1. HTTP/2 has only lower case.
+type HeaderCase struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HeaderCase) Reset() {
+	*x = HeaderCase{}
+	mi := &file_sealane_v1_words_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HeaderCase) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HeaderCase) ProtoMessage() {}
+
+func (x *HeaderCase) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_words_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HeaderCase.ProtoReflect.Descriptor instead.
+func (*HeaderCase) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_words_proto_rawDescGZIP(), []int{9}
+}
+
 // What the id that an HTTP receiver sees identifies.
 type WebhookId struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -996,7 +1087,7 @@ type WebhookId struct {
 
 func (x *WebhookId) Reset() {
 	*x = WebhookId{}
-	mi := &file_sealane_v1_words_proto_msgTypes[9]
+	mi := &file_sealane_v1_words_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1008,7 +1099,7 @@ func (x *WebhookId) String() string {
 func (*WebhookId) ProtoMessage() {}
 
 func (x *WebhookId) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_words_proto_msgTypes[9]
+	mi := &file_sealane_v1_words_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1021,7 +1112,7 @@ func (x *WebhookId) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookId.ProtoReflect.Descriptor instead.
 func (*WebhookId) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_words_proto_rawDescGZIP(), []int{9}
+	return file_sealane_v1_words_proto_rawDescGZIP(), []int{10}
 }
 
 // What an HTTP status means for one destination.
@@ -1033,7 +1124,7 @@ type StatusRule struct {
 
 func (x *StatusRule) Reset() {
 	*x = StatusRule{}
-	mi := &file_sealane_v1_words_proto_msgTypes[10]
+	mi := &file_sealane_v1_words_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1045,7 +1136,7 @@ func (x *StatusRule) String() string {
 func (*StatusRule) ProtoMessage() {}
 
 func (x *StatusRule) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_words_proto_msgTypes[10]
+	mi := &file_sealane_v1_words_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1058,7 +1149,7 @@ func (x *StatusRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRule.ProtoReflect.Descriptor instead.
 func (*StatusRule) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_words_proto_rawDescGZIP(), []int{10}
+	return file_sealane_v1_words_proto_rawDescGZIP(), []int{11}
 }
 
 var File_sealane_v1_words_proto protoreflect.FileDescriptor
@@ -1123,7 +1214,13 @@ const file_sealane_v1_words_proto_rawDesc = "" +
 	"\vRetryPreset\"3\n" +
 	"\x05Value\x12\x1c\n" +
 	"\x18RETRY_PRESET_UNSPECIFIED\x10\x00\x12\f\n" +
-	"\bstandard\x10\x01\"X\n" +
+	"\bstandard\x10\x01\"O\n" +
+	"\n" +
+	"HeaderCase\"A\n" +
+	"\x05Value\x12\x1b\n" +
+	"\x17HEADER_CASE_UNSPECIFIED\x10\x00\x12\f\n" +
+	"\bas_typed\x10\x01\x12\r\n" +
+	"\tcanonical\x10\x02\"X\n" +
 	"\tWebhookId\"K\n" +
 	"\x05Value\x12\x1a\n" +
 	"\x16WEBHOOK_ID_UNSPECIFIED\x10\x00\x12\x0e\n" +
@@ -1154,8 +1251,8 @@ func file_sealane_v1_words_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_words_proto_rawDescData
 }
 
-var file_sealane_v1_words_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_sealane_v1_words_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_sealane_v1_words_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
+var file_sealane_v1_words_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_sealane_v1_words_proto_goTypes = []any{
 	(Jitter_Value)(0),         // 0: sealane.v1.Jitter.Value
 	(StatusVerdicts_Value)(0), // 1: sealane.v1.StatusVerdicts.Value
@@ -1166,19 +1263,21 @@ var file_sealane_v1_words_proto_goTypes = []any{
 	(Consistency_Value)(0),    // 6: sealane.v1.Consistency.Value
 	(IntendedAction_Value)(0), // 7: sealane.v1.IntendedAction.Value
 	(RetryPreset_Value)(0),    // 8: sealane.v1.RetryPreset.Value
-	(WebhookId_Value)(0),      // 9: sealane.v1.WebhookId.Value
-	(StatusRule_Value)(0),     // 10: sealane.v1.StatusRule.Value
-	(*Jitter)(nil),            // 11: sealane.v1.Jitter
-	(*StatusVerdicts)(nil),    // 12: sealane.v1.StatusVerdicts
-	(*OnUncertain)(nil),       // 13: sealane.v1.OnUncertain
-	(*WhenFull)(nil),          // 14: sealane.v1.WhenFull
-	(*Notifications)(nil),     // 15: sealane.v1.Notifications
-	(*WhenExhausted)(nil),     // 16: sealane.v1.WhenExhausted
-	(*Consistency)(nil),       // 17: sealane.v1.Consistency
-	(*IntendedAction)(nil),    // 18: sealane.v1.IntendedAction
-	(*RetryPreset)(nil),       // 19: sealane.v1.RetryPreset
-	(*WebhookId)(nil),         // 20: sealane.v1.WebhookId
-	(*StatusRule)(nil),        // 21: sealane.v1.StatusRule
+	(HeaderCase_Value)(0),     // 9: sealane.v1.HeaderCase.Value
+	(WebhookId_Value)(0),      // 10: sealane.v1.WebhookId.Value
+	(StatusRule_Value)(0),     // 11: sealane.v1.StatusRule.Value
+	(*Jitter)(nil),            // 12: sealane.v1.Jitter
+	(*StatusVerdicts)(nil),    // 13: sealane.v1.StatusVerdicts
+	(*OnUncertain)(nil),       // 14: sealane.v1.OnUncertain
+	(*WhenFull)(nil),          // 15: sealane.v1.WhenFull
+	(*Notifications)(nil),     // 16: sealane.v1.Notifications
+	(*WhenExhausted)(nil),     // 17: sealane.v1.WhenExhausted
+	(*Consistency)(nil),       // 18: sealane.v1.Consistency
+	(*IntendedAction)(nil),    // 19: sealane.v1.IntendedAction
+	(*RetryPreset)(nil),       // 20: sealane.v1.RetryPreset
+	(*HeaderCase)(nil),        // 21: sealane.v1.HeaderCase
+	(*WebhookId)(nil),         // 22: sealane.v1.WebhookId
+	(*StatusRule)(nil),        // 23: sealane.v1.StatusRule
 }
 var file_sealane_v1_words_proto_depIdxs = []int32{
 	0, // [0:0] is the sub-list for method output_type
@@ -1198,8 +1297,8 @@ func file_sealane_v1_words_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_words_proto_rawDesc), len(file_sealane_v1_words_proto_rawDesc)),
-			NumEnums:      11,
-			NumMessages:   11,
+			NumEnums:      12,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

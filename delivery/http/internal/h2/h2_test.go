@@ -79,6 +79,14 @@ func FuzzPeer(f *testing.F) {
 			_ = f.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: []byte{status500}, EndHeaders: true})
 			_, _ = f.WriteData(1, false, make([]byte, 90)), f.WriteData(1, true, make([]byte, 90))
 		},
+		func(f *http2.Framer) {
+			_ = f.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: []byte{status500, 0, 1}})
+			_ = f.WriteContinuation(1, true, []byte{'(', 1, '3'})
+		},
+		func(f *http2.Framer) {
+			_ = f.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: []byte{status500}})
+			_ = f.WriteData(1, true, nil)
+		},
 		func(f *http2.Framer) { _ = f.WriteData(1, true, nil) },
 		func(f *http2.Framer) { _, _ = f.WriteWindowUpdate(0, 1<<31-1), f.WriteWindowUpdate(1, 9) },
 		func(f *http2.Framer) { _, _ = f.WritePing(false, [8]byte{}), f.WriteGoAway(0, http2.ErrCodeNo, nil) },

@@ -1827,6 +1827,9 @@ class GrpcTargetOutput(TypedDict):
     """Sent as `authorization: Bearer`: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_."""
 
 
+HeaderCase: TypeAlias = Literal["HEADER_CASE_UNSPECIFIED", "as_typed", "canonical"]
+
+
 class HistoryEntry(TypedDict):
     """One line of a message's history."""
     actor: str
@@ -1996,6 +1999,8 @@ class HttpTarget(TypedDict):
     """HTTP Basic authentication. Excludes oauth2 and an Authorization header."""
     forward_headers: NotRequired[list[str]]
     """The headers that a message may set: up to 32 names, or prefixes followed by `*`, such as `ce-*`. Credentials, connection headers and headers that Sealane or the destination sets never match."""
+    header_case: NotRequired['HeaderCase']
+    """How header names are spelled over HTTP/1.1. Unset: an existing destination keeps its spelling, and a new one gets as_typed."""
     headers: NotRequired[dict[str, str]]
     """Headers sent with every request: up to 64, 8 KiB in total. Names that Sealane sets itself are refused. Values are stored and shown in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key, -Token, -Secret and the like) are refused too: use secret_headers."""
     health_check: NotRequired['HttpHealthCheck']
@@ -2032,6 +2037,8 @@ class HttpTargetOutput(TypedDict):
     """HTTP Basic authentication. Excludes oauth2 and an Authorization header."""
     forward_headers: list[str]
     """The headers that a message may set: up to 32 names, or prefixes followed by `*`, such as `ce-*`. Credentials, connection headers and headers that Sealane or the destination sets never match."""
+    header_case: 'HeaderCase'
+    """How header names are spelled over HTTP/1.1. Unset: an existing destination keeps its spelling, and a new one gets as_typed."""
     headers: dict[str, str]
     """Headers sent with every request: up to 64, 8 KiB in total. Names that Sealane sets itself are refused. Values are stored and shown in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key, -Token, -Secret and the like) are refused too: use secret_headers."""
     health_check: NotRequired['HttpHealthCheckOutput']

@@ -61,7 +61,7 @@ func (s *Service) AdoptDefaults(
 // defaultedFields are the fields that a stored definition has even if the request did not set them.
 var defaultedFields = pathsOf([]string{
 	"retry", "uncertainty", "circuit", "lane", "dead_letter", "retention", "idempotency_window", "http.timeout",
-	"http.status_verdicts",
+	"http.status_verdicts", "http.header_case",
 })
 
 // ownSettings returns the settings that an endpoint sets itself, as opposed to inheriting them. A stored definition
@@ -108,6 +108,7 @@ func resolved(own, current, defaults *sealanev1.Destination) *catalog.Destinatio
 	if _, err := applyProfile(d, nil, defaults); err != nil {
 		return nil
 	}
+	keepHeaderCase(d, current)
 	d.GetHttp().Signing = current.GetHttp().GetSigning()
 	spec, err := convert.DestinationSpec(d)
 	if err != nil {

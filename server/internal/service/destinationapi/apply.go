@@ -73,8 +73,8 @@ func (s *Service) requireNewFields(ctx context.Context, m *sealanev1.ApplyDestin
 	return nil
 }
 
-// withKeptFields returns a copy of the given definition in which an omitted description, subscribe, profile, labels or
-// switched_off keeps its value from the current version.
+// withKeptFields returns a copy of the given definition in which an omitted description, subscribe, profile, labels,
+// switched_off or http.header_case keeps its value from the current version.
 func withKeptFields(given, current *sealanev1.Destination) *sealanev1.Destination {
 	d := proto.CloneOf(given)
 	if current == nil {
@@ -84,6 +84,7 @@ func withKeptFields(given, current *sealanev1.Destination) *sealanev1.Destinatio
 	d.Subscribe = cmp.Or(d.Subscribe, current.Subscribe)
 	d.Profile = cmp.Or(d.Profile, current.Profile)
 	d.SwitchedOff = cmp.Or(d.SwitchedOff, current.SwitchedOff)
+	keepHeaderCase(d, current)
 	if len(d.Labels) == 0 {
 		d.Labels = maps.Clone(current.Labels)
 	}
@@ -227,6 +228,9 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 	if err != nil {
 		return nil, err
 	}
+	if err := s.settleHeaderCase(ctx, d, base.current); err != nil {
+		return nil, err
+	}
 	keepsURL := isEndpoint(base.current) && d.GetHttp().GetUrl() == base.current.GetHttp().GetUrl()
 	if base.httpsOnly && isEndpoint(d) && isPlainHTTP(d) && !keepsURL {
 		return nil, apierr.Invalid("http.url",
@@ -250,7 +254,9 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 	}
 	// Encrypted secrets, partial updates, if_version and kept fields all depend on the version that was read.
 	// Edit.Version makes the control group refuse such a change if another version is created first.
-	if seals || c.update || c.ifVersion != nil || cmd.Spec.HasKeptFields() || base.last.Spec.HasKeptFields() {
+	hasHeaderCase := d.GetHttp().GetHeaderCase() != sealanev1.HeaderCase_HEADER_CASE_UNSPECIFIED
+	hasKeptFields := hasHeaderCase || cmd.Spec.HasKeptFields() || base.last.Spec.HasKeptFields()
+	if seals || c.update || c.ifVersion != nil || hasKeptFields {
 		cmd.Edit.Version = base.last.Version + 1
 	}
 	warnings, err := s.endpoints.Plan(ctx, cmd, c.force)

@@ -180,6 +180,9 @@ func checkDefaultFields(c *request.Checker, d *sealanev1.Destination) {
 // checkSampleEndpoint validates the defaults by applying them to a sample endpoint that sets only a URL and a signing
 // secret.
 func (s *Service) checkSampleEndpoint(ctx context.Context, defaults *sealanev1.Destination) ([]string, error) {
+	if err := s.requireNewFields(ctx, &sealanev1.ApplyDestinationRequest{Destination: defaults}); err != nil {
+		return nil, err
+	}
 	secret := &sealanev1.SecretReference{Source: &sealanev1.SecretReference_Env{Env: "SEALANE_SECRET_SAMPLE"}}
 	d := &sealanev1.Destination{
 		Name:    "sample",

@@ -204,6 +204,7 @@ func (s *Service) show(v *catalog.Version) (*sealanev1.Destination, error) {
 	}
 	d.SetByPlatform = setByPlatform(d, defaults)
 	showOverrides(d, defaults)
+	s.showHeaderCase(d)
 	if d.Subscribe == nil {
 		return d, nil
 	}

@@ -847,8 +847,10 @@ type HttpTarget struct {
 	SigningSecrets []*SecretRef `protobuf:"bytes,6,rep,name=signing_secrets,json=signingSecrets,proto3" json:"signing_secrets,omitempty"`
 	// Headers whose values are secrets, sorted by name.
 	SecretHeaders []*SecretHeader `protobuf:"bytes,7,rep,name=secret_headers,json=secretHeaders,proto3" json:"secret_headers,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Header names are not made canonical. From apply version 12.
+	HeadersAsTyped bool `protobuf:"varint,8,opt,name=headers_as_typed,json=headersAsTyped,proto3" json:"headers_as_typed,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *HttpTarget) Reset() {
@@ -928,6 +930,13 @@ func (x *HttpTarget) GetSecretHeaders() []*SecretHeader {
 		return x.SecretHeaders
 	}
 	return nil
+}
+
+func (x *HttpTarget) GetHeadersAsTyped() bool {
+	if x != nil {
+		return x.HeadersAsTyped
+	}
+	return false
 }
 
 // A header whose value is a secret.
@@ -1366,7 +1375,7 @@ const file_sealane_log_v1_destination_proto_rawDesc = "" +
 	"\rAdapterTarget\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\fR\x04spec\x12\x18\n" +
-	"\atimeout\x18\x03 \x01(\x03R\atimeout\"\xb5\x02\n" +
+	"\atimeout\x18\x03 \x01(\x03R\atimeout\"\xdf\x02\n" +
 	"\n" +
 	"HttpTarget\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x18\n" +
@@ -1375,7 +1384,8 @@ const file_sealane_log_v1_destination_proto_rawDesc = "" +
 	"\x0fstatus_verdicts\x18\x04 \x01(\tR\x0estatusVerdicts\x12\x17\n" +
 	"\atls_pin\x18\x05 \x01(\tR\x06tlsPin\x12B\n" +
 	"\x0fsigning_secrets\x18\x06 \x03(\v2\x19.sealane.log.v1.SecretRefR\x0esigningSecrets\x12C\n" +
-	"\x0esecret_headers\x18\a \x03(\v2\x1c.sealane.log.v1.SecretHeaderR\rsecretHeaders\"S\n" +
+	"\x0esecret_headers\x18\a \x03(\v2\x1c.sealane.log.v1.SecretHeaderR\rsecretHeaders\x12(\n" +
+	"\x10headers_as_typed\x18\b \x01(\bR\x0eheadersAsTyped\"S\n" +
 	"\fSecretHeader\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x05value\x18\x02 \x01(\v2\x19.sealane.log.v1.SecretRefR\x05value\"2\n" +

@@ -57,6 +57,7 @@ func (d *definition) takeCredentials(newer *definition) {
 	d.SigningSecrets = newer.SigningSecrets
 	d.PreviousUntil = newer.PreviousUntil
 	d.SecretHeaders = newer.SecretHeaders
+	d.HeadersAsTyped = newer.HeadersAsTyped // a receiver may find a credential only under one spelling
 	d.BasicAuth = newer.BasicAuth
 	d.OAuth2 = newer.OAuth2
 	d.signatures = newer.signatures
@@ -69,6 +70,7 @@ func (d *definition) takeCredentials(newer *definition) {
 // the lane's current limit, which can change while messages stay pinned to this version.
 func (d *definition) spec(namespace string) webhook.Spec {
 	spec := webhook.Spec{URL: d.URL, Strict: d.StatusVerdicts == catalog.VerdictsStrict, TLSPin: d.TLSPin}
+	spec.HeadersAsTyped = d.HeadersAsTyped
 	for _, kv := range d.Headers {
 		spec.Headers = append(spec.Headers, webhook.Header{Name: kv.Name, Value: kv.Value})
 	}

@@ -59,6 +59,10 @@ func parseTarget(c *request.Checker, h *sealanev1.HttpTarget) *catalog.HTTPTarge
 	default:
 		c.Fail("http.status_verdicts", "is %d, want receiver or strict", int32(h.GetStatusVerdicts()))
 	}
+	out.HeadersAsTyped = h.GetHeaderCase() == sealanev1.HeaderCase_as_typed
+	if n := int32(h.GetHeaderCase()); sealanev1.HeaderCase_Value_name[n] == "" {
+		c.Fail("http.header_case", "is %d, want as_typed or canonical", n)
+	}
 	for _, name := range slices.Sorted(maps.Keys(h.GetHeaders())) {
 		out.Headers = append(out.Headers, catalog.Header{Name: name, Value: h.GetHeaders()[name]})
 	}
@@ -106,6 +110,9 @@ func showTarget(h *catalog.HTTPTarget) *sealanev1.HttpTarget {
 	}
 	if h.StatusVerdicts == catalog.VerdictsStrict {
 		out.StatusVerdicts = sealanev1.StatusVerdicts_strict
+	}
+	if h.HeadersAsTyped {
+		out.HeaderCase = sealanev1.HeaderCase_as_typed
 	}
 	if len(h.Headers) > 0 {
 		out.Headers = make(map[string]string, len(h.Headers))

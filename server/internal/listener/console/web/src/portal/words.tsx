@@ -24,7 +24,8 @@ const failures: Record<string, string> = {
   RECOVERY: "The request was interrupted on the sender's side",
   RESPONSE_GARBLED: "Your server's answer was not valid HTTP",
   TIMEOUT: "Your server did not answer in time",
-  TLS: "The TLS handshake failed; check your server's certificate",
+  TLS: "The TLS handshake failed; check your server's certificate, TLS version and cipher suites",
+  TLS_RENEGOTIATION: "Your server asked for TLS renegotiation, which is not supported",
 };
 
 /** Explains an error class to the owner of the receiver. */
