@@ -56,8 +56,8 @@ func TestManualTables(t *testing.T) {
 		"reused connection": ruleStaleConn, "new connection": ruleNotSent, "Cancelled": ruleCancelled,
 		"not fit": ruleUnbuilt, "lost connection": ruleLost, "1xx": ruleInformational, "408 before": ruleUnwritten,
 		"REFUSED_STREAM": ruleRefused, "HTTP_1_1": ruleResent, "orderly GOAWAY": ruleResent, "Another upload": ruleStaleConn,
-		"stream reset": ruleStreamLost,
-		"TLS 1.3":      ruleRejected, "right to send": ruleGate,
+		"stream reset": ruleStreamLost, "A 503 from": ruleGateway,
+		"TLS 1.3": ruleRejected, "right to send": ruleGate,
 	} {
 		check(outcome(r, ""), func(cell string) bool { return strings.Contains(cell, words) })
 	}

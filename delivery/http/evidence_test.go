@@ -105,6 +105,29 @@ func TestRedactEncodings(t *testing.T) {
 	}
 }
 
+func TestShortSecretIsHiddenAsAWholeWord(t *testing.T) {
+	var p redact.Patterns
+	for _, value := range []string{"prod", "1", "-x-", "eight888"} {
+		p.AddHeader(value)
+	}
+	for text, want := range map[string]string{
+		"product 12 of 310 is nonprod":   "product 12 of 310 is nonprod",
+		`{"env":"prod","n":1}`:           `{"env":"*","n":*}`,
+		`a%20prod\nprod env_prod 是prod了`: `a%20*\n* env_* 是*了`,
+		"a-x-b weight8889":               "a*b w*9",
+		"cHJvZA== and cHJvZDpwYXNz":      "*== and *DpwYXNz",
+	} {
+		if got := redact.Text(text, 999, false, p); got != strings.ReplaceAll(want, "*", "[redacted]") {
+			t.Errorf("%s: got %s, want %s", text, got, want)
+		}
+	}
+	for cutOff, want := range map[string]string{"in pro": "in [redacted]", "a repro": "a repro"} {
+		if got := redact.Text(cutOff, 999, true, p); got != want {
+			t.Errorf("%s: got %s, want %s", cutOff, got, want)
+		}
+	}
+}
+
 func FuzzRedact(f *testing.F) {
 	f.Add("a%4", `\ud83d\ude00&#x41;&`, uint16(9), false)
 	f.Add("\x00\\", "\xff%", uint16(3000), true)

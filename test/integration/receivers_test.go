@@ -29,7 +29,7 @@ import (
 )
 
 // startProgram runs a server on a free loopback port until the test ends, and returns its address. {port} and {dir}
-// are replaced in its configuration, whose file is its last argument.
+// are replaced in its arguments and its configuration, whose file is its last argument.
 func startProgram(t *testing.T, name, configuration string, args ...string) string {
 	t.Helper()
 	program, dir := programs.Find(t, name), t.TempDir()
@@ -39,7 +39,11 @@ func startProgram(t *testing.T, name, configuration string, args ...string) stri
 	}
 	_, port, _ := net.SplitHostPort(address)
 	file := filepath.Join(dir, "configuration")
-	if err := os.WriteFile(file, []byte(strings.NewReplacer("{port}", port, "{dir}", dir).Replace(configuration)), 0o600); err != nil {
+	fill := strings.NewReplacer("{port}", port, "{dir}", dir).Replace
+	for i := range args {
+		args[i] = fill(args[i])
+	}
+	if err := os.WriteFile(file, []byte(fill(configuration)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), program, append(args, file)...)
