@@ -104,7 +104,7 @@ func TestImportKeepsCredentialsToTheirServer(t *testing.T) {
 	s.answers.Store("endpoint", svixEndpoint("https://user:password@a.example/"))
 	s.answers.Store("headers", `{"headers": {}, "sensitive": ["X-Token"]}`)
 	s.expect(t, "", `the value of its header "X-Token"`)
-	mustRun(t, s.addr, "", `destination update hook --namespace acme http.secret_headers.X-Token.value=a`)
+	mustRun(t, s.addr, "", `destination update hook --namespace acme http.secret_headers.X-Token={"value":"a"}`)
 
 	s.answers.Store("endpoint", svixEndpoint("https://b.example/"))
 	s.expect(t, "--overwrite --dry-run", `"X-Token" is dropped`)

@@ -111,7 +111,10 @@ func (rc *reservedConn) recordBody(resp *http.Response, body []byte, broken bool
 		}
 	case http.StatusServiceUnavailable:
 		if gateway := forwardingGateway(body); gateway != "" {
-			*o = delivery.Outcome{SideEffect: ruleGateway.side, Disposition: ruleGateway.disposition, Evidence: o.Evidence}
+			o.SideEffect = ruleGateway.side
+			o.Disposition = ruleGateway.disposition
+			o.RetryAfter = 0
+			o.HasRetryAfter = false
 			o.Evidence.Rule = ruleGateway.id
 			o.Evidence.Statement = delivery.StatementNone
 			o.Evidence.Detail = gateway + " answered for the receiver, which may have processed the request"

@@ -34,7 +34,8 @@ func forwardingGateway(body []byte) string {
 		return ""
 	}
 	_, reason, _ := bytes.Cut(rest, []byte(envoyReason))
-	if slices.ContainsFunc(envoyUnprocessed, func(known string) bool { return bytes.HasPrefix(reason, []byte(known)) }) {
+	isReason := func(known string) bool { return bytes.HasPrefix(reason, []byte(known)) }
+	if slices.ContainsFunc(envoyUnprocessed, isReason) {
 		return ""
 	}
 	return "Envoy"

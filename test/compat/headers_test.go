@@ -45,9 +45,9 @@ func recordRequests(t *testing.T) (url string, requests <-chan string) {
 // changingValues matches the header values that depend on the message, the time or the build.
 var changingValues = regexp.MustCompile(`(?i)(-id: |-key: |-timestamp: |-signature: v1,|agent: Sealane/)\S+`)
 
-func TestDestinationKeepsItsHeaderBytes(t *testing.T) { forEach(t, lastRelease, testHeaderBytes) }
-
-func testHeaderBytes(t *testing.T, r release) {
+func TestDestinationKeepsItsHeaderBytes(t *testing.T) {
+	t.Parallel()
+	r := release{"0.11", 11} // the last one without header_case
 	released, current := r.binary(t), currentBinary(t)
 	url, requests := recordRequests(t)
 	key, err := secret.EnsureKeyFile(t.TempDir())
@@ -84,6 +84,11 @@ func testHeaderBytes(t *testing.T, r release) {
 	c.Use(string(current), "--cluster-key", key, "--hold-upgrade")
 	must(t, c.Start(step(t)))
 	apply("held", "")
+	_, err = current.output(step(t), "endpoint_defaults: {http: {header_case: as_typed}}",
+		"platform", "apply", "-f", "-", "--addr", m.Site.GRPC)
+	if err == nil || !strings.Contains(err.Error(), "UPGRADE_REQUIRED") {
+		t.Errorf("a default for header_case before the upgrade: %v", err)
+	}
 	current.call(t, m.Site.GRPC, "cluster", "upgrade", "--reason", "test")
 	awaitVersion(t, c, rules.Newest)
 	wantSame("after the upgrade", "old")

@@ -105,7 +105,8 @@ func (c *customer) reportOtherDestinations(ctx context.Context) error {
 		if err != nil {
 			hidden, fatal := tolerate(err)
 			if hidden != nil {
-				c.report.note(c.app.title(), "it may have FIFO or other endpoints, which are not moved: "+hidden.Error())
+				c.report.note(c.app.title(),
+					"it may have FIFO or other endpoints, which are not moved: "+hidden.Error())
 			}
 			return fatal
 		}

@@ -61,7 +61,8 @@ func addLogin(to *sealanev1.HttpTarget, login *url.Userinfo, parts *endpointPart
 		return
 	}
 	password, _ := login.Password()
-	to.SecretHeaders[name] = secretOf("Basic " + base64.StdEncoding.EncodeToString([]byte(login.Username()+":"+password)))
+	pair := login.Username() + ":" + password
+	to.SecretHeaders[name] = secretOf("Basic " + base64.StdEncoding.EncodeToString([]byte(pair)))
 }
 
 // signingOf returns the signature that receivers of Svix expect. An empty secret is left out.

@@ -684,6 +684,7 @@ export type GrpcTarget = {
   already_exists_is_delivered: boolean;
   max_request_bytes: number;
 };
+export type HeaderCase = "HEADER_CASE_UNSPECIFIED" | "as_typed" | "canonical";
 export type HistoryEntry = {
   at?: string;
   position: string;
@@ -747,6 +748,7 @@ export type HttpTarget = {
   status_rules: Record<string, StatusRule>;
   health_check?: HttpHealthCheck;
   omit_response_body: boolean;
+  header_case: HeaderCase;
 };
 export type HttpTls = {
   pin: string;
