@@ -25,6 +25,10 @@ func TestValidCalls(t *testing.T) {
 			testnode.SimulateSeeded(t, seed, func(t *testnode.T) {
 				r := newRun(t, seed, reached)
 				r.playRounds()
+				for _, namespace := range namespaces {
+					r.checkLedger(namespace)
+				}
+				r.playStories()
 				if i == len(seeds)-1 {
 					r.reachRemainingGoals(allGoals())
 				}

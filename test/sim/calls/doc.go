@@ -8,6 +8,10 @@
 // A seed decides each caller's choices. The runtime still schedules the goroutines, so repeat a failed seed several
 // times. The checks use only the API, the receiver's record and the files of the stopped nodes.
 //
+// After the random calls, ledger_test.go holds the receiver's record against the calls: no request is outside its
+// sender's times, no cancelled event arrives, and each traced fate is true. stories_test.go adds the orders of calls
+// that put these checks to the test in every seed.
+//
 // Start with run_test.go. A new field of a request needs a line in values_test.go unless it is a bool, an enum or a
 // message, and one in shapes_test.go if it is required or excludes another field. A new check goes into
 // checks_test.go, and reads the calls from the journal and the webhooks from the receiver.

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -13,7 +14,8 @@ import (
 
 // reactions are the first words of payloads. They tell the receiver and the workers what to do, and are also the
 // variables that name such a message. The second word is unique, and so ties a webhook to its call in the journal.
-var reactions = []string{"accepted", "accepted", "accepted", "rejected", "rejected", "failed", "unanswered", "gone"}
+// "once" is accepted the first time at each destination, and gets a 409 after that.
+var reactions = []string{"accepted", "accepted", "once", "rejected", "rejected", "failed", "unanswered", "gone"}
 
 func reactionTo(payload []byte) string {
 	word, _, _ := bytes.Cut(payload, []byte(" "))
@@ -22,10 +24,11 @@ func reactionTo(payload []byte) string {
 
 // webhook is a request that the receiver got.
 type webhook struct {
-	at      time.Time
-	path    string
-	header  http.Header
-	payload []byte
+	at                     time.Time
+	namespace, destination string // from the URL
+	id                     string // the webhook ID
+	payload                []byte
+	status                 int // of the answer; 0 if there was none
 }
 
 // receiver serves every URL of a run.
@@ -52,19 +55,36 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 		_, _ = io.WriteString(w, `{"access_token": "token", "token_type": "Bearer"}`) // the node retries a failure
 		return
 	}
+	got := webhook{at: time.Now(), id: request.Header.Get("Idempotency-Key"), payload: payload}
+	got.namespace, got.destination, _ = strings.Cut(strings.TrimPrefix(request.URL.Path, "/"), "/")
+	got.destination = strings.TrimSuffix(got.destination, "/moved")
 	r.mu.Lock()
-	r.seen = append(r.seen, webhook{at: time.Now(), path: request.URL.Path, header: request.Header, payload: payload})
+	got.status = r.statusFor(got)
+	r.seen = append(r.seen, got)
 	r.mu.Unlock()
-	switch reactionTo(payload) {
-	case "rejected":
-		w.WriteHeader(http.StatusBadRequest)
-	case "failed":
-		w.WriteHeader(http.StatusInternalServerError)
-	case "gone":
-		w.WriteHeader(http.StatusGone)
-	case "unanswered":
+	if got.status == 0 {
 		panic(http.ErrAbortHandler)
 	}
+	w.WriteHeader(got.status)
+}
+
+func (r *receiver) statusFor(got webhook) int {
+	switch reactionTo(got.payload) {
+	case "rejected":
+		return http.StatusBadRequest
+	case "failed":
+		return http.StatusInternalServerError
+	case "gone":
+		return http.StatusGone
+	case "unanswered":
+		return 0
+	case "once":
+		same := func(w webhook) bool { return w.destination == got.destination && bytes.Equal(w.payload, got.payload) }
+		if slices.ContainsFunc(r.seen, same) {
+			return http.StatusConflict
+		}
+	}
+	return http.StatusOK
 }
 
 func (r *receiver) webhooks() []webhook {

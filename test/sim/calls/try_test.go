@@ -3,6 +3,7 @@ package calls
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -61,16 +62,14 @@ func (r *run) outcome(x *exchange) error {
 
 // awaitOperation watches the operation that a call has begun, and returns an error unless it completes.
 func (r *run) awaitOperation(x *exchange, id string) (*sealanev1.Operation, error) {
-	by := caller{node: x.node, namespace: x.namespace}
-	if x.concernsCluster() {
-		by.namespace = "default"
+	follow := r.watchOperation
+	if x.link != "" {
+		follow = r.pollOperation
 	}
-	watch := r.send(by, "WatchOperation", &sealanev1.WatchOperationRequest{Id: id})
-	if watch.err != nil {
-		return nil, watch.err
+	operation, err := follow(x, id)
+	if err != nil {
+		return nil, err
 	}
-	response, _ := watch.last().(*sealanev1.WatchOperationResponse)
-	operation := response.GetOperation()
 	switch operation.GetState() {
 	case sealanev1.OperationState_COMPLETED, sealanev1.OperationState_COMPLETED_WITH_OUTSTANDING:
 		return operation, nil
@@ -80,6 +79,29 @@ func (r *run) awaitOperation(x *exchange, id string) (*sealanev1.Operation, erro
 		}
 	}
 	return nil, fmt.Errorf("the operation is %s", operation.GetState())
+}
+
+func (r *run) watchOperation(x *exchange, id string) (*sealanev1.Operation, error) {
+	by := x.caller
+	if x.concernsCluster() {
+		by.namespace = "default"
+	}
+	watch := r.send(by, "WatchOperation", &sealanev1.WatchOperationRequest{Id: id})
+	response, _ := watch.last().(*sealanev1.WatchOperationResponse)
+	return response.GetOperation(), watch.err
+}
+
+// pollOperation is for a portal link, which may not watch, and whose operation IDs no other caller shares.
+func (r *run) pollOperation(x *exchange, id string) (*sealanev1.Operation, error) {
+	for {
+		get := r.send(x.caller, "GetOperation", &sealanev1.GetOperationRequest{Id: id})
+		response, _ := get.last().(*sealanev1.GetOperationResponse)
+		ended := response.GetOperation().GetState() >= sealanev1.OperationState_COMPLETED
+		if get.err != nil || ended || time.Since(x.began) > r.patience {
+			return response.GetOperation(), get.err
+		}
+		r.t.Pause(500 * time.Millisecond)
+	}
 }
 
 // operate runs a fixed operation to its end.

@@ -129,7 +129,8 @@ var values = byKey(map[string]string{
 	"attribute_values Subscribe.attributes": `{"region": ["eu", "us"]}`,
 
 	// Destinations. Every URL leads to the run's own receiver.
-	"url return_url renew_url docs_url":      `"$receiver/$namespace/$destination" | "$receiver/moved"`,
+	"url return_url renew_url docs_url": `"$receiver/$namespace/$destination" |
+		"$receiver/$namespace/$destination/moved"`,
 	"HttpProbe.url":                          `"$receiver/probe/{webhook_id}"`,
 	"token_url":                              `"$receiver/token"`,
 	"HttpTarget.headers params":              `{"x-team": "a"}`,
