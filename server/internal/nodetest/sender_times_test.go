@@ -13,12 +13,13 @@ import (
 func TestSenderTimes(t *testing.T) {
 	t.Parallel()
 	runScenarios(t, 3, map[string]func(*streamer){
-		"a reminder":           reminderKeepsItsTime,
-		"a one-time code":      codeIsNotSentLate,
-		"preflight while off":  preflightWhileOff,
-		"an export":            expiredAreExported,
-		"a group's export":     expiredOfGroupAreExported,
-		"a repeated submit":    repeatedSubmitHasState,
+		"a reminder":          reminderKeepsItsTime,
+		"a one-time code":     codeIsNotSentLate,
+		"preflight while off": preflightWhileOff,
+		"an export":           expiredAreExported,
+		"no connection":       exportHasLaneError,
+		"a group's export":    expiredOfGroupAreExported,
+		"a repeated submit":   repeatedSubmitHasState,
 	})
 }
 
@@ -109,6 +110,21 @@ func expiredAreExported(s *streamer) {
 	s.equal("reason", exported.Reason, "LIFETIME")
 	s.equal("payload", string(exported.Payload), "missed")
 	s.equal("evidence", exported.Attempts[0].Outcome.Evidence.Status, http.StatusServiceUnavailable)
+}
+
+func exportHasLaneError(s *streamer) {
+	stopped := newReceiver(s.t)
+	stopped.Close()
+	s.put("streams/unsent", `{}`)
+	s.put("destinations/stopped", fmt.Sprintf(`{"http": {"url": %q}, "retry": {"lifetime": "2s"},
+		"dead_letter": {"export": {"stream": "unsent", "include_expired": true}}}`, stopped.URL))
+	s.submitTo("stopped", "missed")
+	s.awaitLength("unsent", 1)
+	var exported struct {
+		LaneError struct{ Detail string } `json:"lane_error"`
+	}
+	s.must(json.Unmarshal(s.browsed("unsent", "")[0].Payload, &exported))
+	s.contains("the lane's error", exported.LaneError.Detail, "refused")
 }
 
 func expiredOfGroupAreExported(s *streamer) {

@@ -75,6 +75,13 @@ func exportText(
 		w.text("consumer", g.Consumer())
 		w.text("event_type", s.EventType)
 	}
+	if e := g.Internal.LaneError; e.Class != "" { // a failure to connect is not among the attempts
+		w.name("lane_error")
+		w.open('{')
+		w.text("error_class", e.Class)
+		w.text("detail", e.Detail)
+		w.close('}')
+	}
 	omitted := uint32(0)
 	if attempts > ExportFirst+ExportLast {
 		omitted = attempts - ExportFirst - ExportLast
