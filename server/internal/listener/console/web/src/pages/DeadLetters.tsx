@@ -129,7 +129,7 @@ export function DeadLettersPage() {
           onValue={(hide) => navigate(withParams({ hide_replayed: hide }))}
         />
       </div>
-      {!expired && <ExpiredNote filter={filter} />}
+      {!expired && !selector && <ExpiredNote filter={filter} />}
       <DeadLetterCounts filter={filter} />
       <Card>
         <PagedTable
