@@ -45,6 +45,43 @@ func traceOfARefusedConnection(s *streamer, r *receiver) {
 	s.equal("the replay's error", s.firstFate(id).Message.GetLaneError().GetErrorClass(), "")
 }
 
+func traceOfAnExpiryWithoutAFailure(s *streamer, r *receiver) {
+	s.put("streams/events", `{}`)
+	s.putDestination("hook", endpointBody(r.URL, `"stream": "events"`, `, "retry": {"lifetime": "60s"}`))
+	s.operate(`"pause_lane": {"destination": "hook"}`)
+	paused := s.publish("events", "x").EventId
+	pass(70 * time.Second)
+	off := s.publish("events", "y").EventId
+	pass(time.Second)
+	s.setOff("hook", true)
+	s.operate(`"resume_lane": {"destination": "hook"}`)
+	pass(70 * time.Second)
+	s.setOff("hook", false)
+
+	s.contains("the pause", s.firstFate(paused).Explanation, "because its lane was paused")
+	s.contains("the switch", s.firstFate(off).Explanation, "because its destination was switched off")
+	s.equal("the rows of the count", len(s.counted("filter.state=EXPIRED")), 2)
+}
+
+func traceOfADuplicate(s *streamer, _ *receiver) {
+	var requests atomic.Int32
+	gateway := s.t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if requests.Add(1) != 2 {
+			w.WriteHeader(http.StatusBadGateway)
+		}
+	}))
+	s.put("streams/events", `{}`)
+	s.putDestination("hook", endpointBody(gateway.URL, `"stream": "events"`, `, "retry": {"max_attempts": 2}`))
+	id := s.publish("events", "x").EventId
+	pass(10 * time.Second)
+	fate := s.firstFate(id)
+	s.contains("the retry", fate.Explanation, "more than once. Another attempt ended with HTTP_502.")
+
+	s.operate(fmt.Sprintf(`"replay": {"message_ids": [%q], "allow_duplicate": true}`, fate.Message.Id))
+	pass(10 * time.Second)
+	s.contains("the resend", s.firstFate(id).Explanation, "The resend may have arrived")
+}
+
 func traceOfAFailedResend(s *streamer, _ *receiver) {
 	var has atomic.Bool
 	once := s.t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -32,10 +32,12 @@ func TestTrace(t *testing.T) {
 		"later changes": firstRefusalCounts, "name used again": traceOfARecreatedGroup,
 		"push name used again": traceOfARecreatedSubscription, "seek after a restore": traceOfASeekAfterARestore,
 		"pauses": traceNamesAPause, "seeks": traceNamesTheSeekThatSkipped,
-		"cancellation and seeks": traceNamesACancellationBeforeSeeks,
-		"refused connection":     traceOfARefusedConnection,
-		"failed resend":          traceOfAFailedResend,
-		"off after a publish":    offJustAfterAPublish,
+		"cancellation and seeks":      traceNamesACancellationBeforeSeeks,
+		"refused connection":          traceOfARefusedConnection,
+		"failed resend":               traceOfAFailedResend,
+		"an expiry without a failure": traceOfAnExpiryWithoutAFailure,
+		"a duplicate":                 traceOfADuplicate,
+		"off after a publish":         offJustAfterAPublish,
 	} {
 		scenarios[name] = func(s *streamer) { scenario(s, newReceiver(s.t)) }
 	}

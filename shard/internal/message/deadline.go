@@ -74,11 +74,30 @@ func (t *Tx) keepLaneError(g *record.Generation) error {
 	if err != nil || newest == nil {
 		return err
 	}
-	if e := record.LaneErrorOf(l, newest, g, t.Now); e.Class != "" {
+	e := record.LaneErrorOf(l, newest, g, t.Now)
+	// A hold never replaces a failure: an operator who pauses a failing lane later selects its messages by their error.
+	if e.Class == "" && g.Attempts == 0 && !l.Leased() {
+		e.Class = holdOf(l, newest, g)
+	}
+	if e.Class != "" {
 		g.Internal.LaneError = e
 		g.LastErrorClass = e.Class
 	}
 	return nil
+}
+
+// holdOf names what keeps a generation from being sent although nothing has failed, or returns "". The names are those
+// of the API's WaitCause.
+func holdOf(l *record.LaneRecord, newest *record.Destination, g *record.Generation) string {
+	switch {
+	case l.PausedByOperator():
+		return "PAUSED"
+	case newest.SwitchedOff:
+		return "SWITCHED_OFF"
+	case g.Ordered && !g.OrderHead:
+		return "ORDERING_KEY"
+	}
+	return ""
 }
 
 // ExpiryReason says whether the generation's deadline comes from its lifetime or from expire_at.

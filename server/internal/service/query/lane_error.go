@@ -46,10 +46,19 @@ func (c laneCache) get(v *read.View, id shard.LaneID) (l *definedLane, err error
 	return c[key], err
 }
 
+// holdTexts explains the classes of a lane's error that are not failures.
+var holdTexts = map[string]string{
+	"PAUSED":       " It was not sent, because its lane was paused.",
+	"SWITCHED_OFF": " It was not sent, because its destination was switched off.",
+	"ORDERING_KEY": " It was not sent, because it waited behind an earlier message with the same ordering key.",
+}
+
 // failureText returns a space and a sentence that names the lane's error, or else the error class of the message's last
 // attempt. It returns "" if nothing has failed.
 func failureText(e *sealanev1.LaneError, attemptClass string) string {
 	switch {
+	case holdTexts[e.GetErrorClass()] != "":
+		return holdTexts[e.GetErrorClass()]
 	case e.GetDetail() != "":
 		detail := strings.TrimSuffix(e.GetDetail(), ".")
 		return " The last try to connect failed with " + e.GetErrorClass() + ": " + detail + "."

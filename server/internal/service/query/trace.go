@@ -226,10 +226,14 @@ func fateOfMessage(m *sealanev1.MessageSummary) (sealanev1.Fate_Value, string) {
 	if m.GetPossibleDuplicate() && m.GetEarlierDeliveryAt() == nil {
 		doubt = doubtText
 	}
+	if m.GetEarlierDeliveryAt() != nil && m.GetReason() == sealanev1.TerminalReason_UNCERTAINTY_GIVEN_UP {
+		doubt = " The resend may have arrived all the same."
+	}
 	failure += doubt
 	switch state := m.GetState(); {
 	case state == sealanev1.GenerationState_DELIVERED:
-		return sealanev1.Fate_DELIVERED, "It was delivered at " + timeText(m.GetEndedAt().AsTime()) + "."
+		at := timeText(m.GetEndedAt().AsTime())
+		return sealanev1.Fate_DELIVERED, "It was delivered at " + at + "." + repeatText(m)
 	case m.GetReason() == sealanev1.TerminalReason_ERASED && m.GetAttempts() > 0:
 		// An erasure also ends an UNCERTAIN message, without marking it as a possible duplicate.
 		return sealanev1.Fate_ERASED, erasedText + " It was attempted before that, so the receiver may have seen it."
@@ -245,6 +249,23 @@ func fateOfMessage(m *sealanev1.MessageSummary) (sealanev1.Fate_Value, string) {
 		return sealanev1.Fate_CANCELLED, "It was cancelled at " + timeText(m.GetEndedAt().AsTime()) + "." + doubt
 	}
 	return sealanev1.Fate_WAITING, "It has not been delivered yet."
+}
+
+// repeatText says whether the receiver may have got a delivered message more than once, and which failure led to a
+// retry. Each sentence begins with a space.
+func repeatText(m *sealanev1.MessageSummary) string {
+	text := ""
+	if m.GetPossibleDuplicate() && m.GetEarlierDeliveryAt() == nil {
+		text = " The receiver may have got it more than once."
+	}
+	switch class := m.GetLastErrorClass(); {
+	case m.GetAttempts() < 2 || class == "":
+		return text
+	case class == "RECOVERY":
+		return text + " Another attempt was interrupted on Sealane's side, for example by a change of leader."
+	default:
+		return text + " Another attempt ended with " + class + "."
+	}
 }
 
 const (

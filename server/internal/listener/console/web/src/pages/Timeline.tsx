@@ -63,7 +63,7 @@ export function Timeline({
         {lane_error && (
           <Step tone="bad" title="Could not be sent">
             <p>{lane_error.error_class}</p>
-            <small class="breakable">{lane_error.detail || "The destination was failing with this error."}</small>
+            <small class="breakable">{lane_error.detail || "This held the message back until it expired."}</small>
           </Step>
         )}
         {ended_at && (

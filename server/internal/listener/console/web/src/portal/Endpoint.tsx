@@ -23,7 +23,7 @@ import { eventTypesText, useSummary } from "./Endpoints";
 import { EndpointEvents } from "./Events";
 import { KeptEvents } from "./KeptEvents";
 import { Link, reason, useMay } from "./session";
-import { type Health, HealthBadge, healthOf } from "./words";
+import { type Health, HealthBadge, hasFailed, healthOf } from "./words";
 
 export const toEndpoints = { href: link([]), text: "Endpoints" };
 
@@ -33,7 +33,7 @@ export function EndpointPage({ name }: { name: string }) {
   const recent = useQuery<ListMessagesResponse>(
     summary?.lane?.failing_since ? api(["messages"], { destination: name, newest_first: true, page_size: 20 }) : "",
   );
-  const lastFailed = recent.data?.messages.find((row) => row.state !== "DELIVERED" && row.last_error_class);
+  const lastFailed = recent.data?.messages.find(hasFailed);
   const health = summary && healthOf(summary, lastFailed);
   return (
     <Loaded query={query}>

@@ -21,8 +21,11 @@ const failures: Record<string, string> = {
   DIAL_UNREACHABLE: "Your server could not be reached",
   DNS: "The host name could not be resolved",
   HEALTH_CHECK: "Your server's health check failed",
+  ORDERING_KEY: "It waited for an earlier event that had to arrive first",
+  PAUSED: "The endpoint was paused",
   RECOVERY: "The request was interrupted on the sender's side",
   RESPONSE_GARBLED: "Your server's answer was not valid HTTP",
+  SWITCHED_OFF: "The endpoint was switched off",
   TIMEOUT: "Your server did not answer in time",
   TLS: "The TLS handshake failed; check your server's certificate, TLS version and cipher suites",
   TLS_RENEGOTIATION: "Your server asked for TLS renegotiation, which is not supported",
@@ -34,6 +37,12 @@ export function failureText(errorClass: string) {
   if (status) return `Your server answered with status ${status}`;
   return failures[errorClass] ?? (errorClass && `The request failed (${words(errorClass).toLowerCase()})`);
 }
+
+/** The classes of an event that expired although nothing had failed. */
+const holds = ["ORDERING_KEY", "PAUSED", "SWITCHED_OFF"];
+
+export const hasFailed = ({ state, last_error_class }: MessageSummary) =>
+  state !== "DELIVERED" && !!last_error_class && !holds.includes(last_error_class);
 
 export type Health = {
   state: "Active" | "Failing" | "Disabled" | "Paused" | "Off" | "On hold";
