@@ -256,7 +256,7 @@ func fateOfMessage(m *sealanev1.MessageSummary) (sealanev1.Fate_Value, string) {
 func repeatText(m *sealanev1.MessageSummary) string {
 	text := ""
 	if m.GetPossibleDuplicate() && m.GetEarlierDeliveryAt() == nil {
-		text = " The receiver may have got it more than once."
+		text = " It may have arrived more than once."
 	}
 	switch class := m.GetLastErrorClass(); {
 	case m.GetAttempts() < 2 || class == "":
