@@ -11,7 +11,8 @@ func TestCountsOfManyDestinationsKeepTheirErrors(t *testing.T) {
 	const destinations, causes = 5000, 20
 	counts := groupCounts{}
 	for i := range destinations * causes {
-		counts.add(fmt.Sprint("d", i/causes), &shard.ListItem{Error: fmt.Sprint("cause ", i%causes)})
+		key := groupKey{destination: fmt.Sprint("d", i/causes), error: fmt.Sprint("cause ", i%causes)}
+		counts.add(key, &shard.ListItem{})
 	}
 	byError := map[string]uint64{}
 	for _, g := range counts.largestFirst() {
@@ -21,7 +22,8 @@ func TestCountsOfManyDestinationsKeepTheirErrors(t *testing.T) {
 		t.Errorf("%d groups have the sums %v", len(counts), byError)
 	}
 	for i := range 3 * maxGroups {
-		counts.add("d", &shard.ListItem{Error: fmt.Sprintf("cause %d %d", i/100, i%100)})
+		key := groupKey{destination: "d", error: fmt.Sprintf("cause %d %d", i/100, i%100)}
+		counts.add(key, &shard.ListItem{})
 	}
 	if len(counts) != 2*maxGroups+1 {
 		t.Errorf("many errors make %d groups", len(counts))
