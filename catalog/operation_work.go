@@ -208,6 +208,11 @@ func (o *Operation) deriveState() {
 			t.Detail = ""
 			t.Reason = ""
 		}
+		// A cancellation takes its held events even if it comes too late for every message, as after a restore.
+		// REJECTED would claim that nothing has changed.
+		if t.State == TargetRejected && t.Failed+t.Skipped > 0 && o.Work.IncludeHeld {
+			t.State = TargetCompleted
+		}
 		states[i] = t.State
 		all[i] = controlops.TargetResult{Detail: t.Detail, Reason: t.Reason, Failed: t.Failed}
 		if firstDetail == "" && t.State.Done() {
