@@ -180,6 +180,7 @@ func TestCancelHeld(t *testing.T) {
 	t.Parallel()
 	for name, run := range map[string]func(*testnode.T){
 		"disabled": cancelWhileDisabled, "paused": cancelWhilePaused, "enabled meanwhile": confirmAfterEnabling,
+		"replays": cancelReplays,
 	} {
 		t.Run(name, func(t *testing.T) { testnode.Simulate(t, run) })
 	}
@@ -245,6 +246,23 @@ func cancelWhilePaused(t *testnode.T) {
 	e.customer.operate(seekAnHourBack())
 	expect(s, "the cancelled events", e.delivered("promo.spring"), 0)
 	expect(s, "an event that was not cancelled", e.delivered("promo.old"), 2)
+}
+
+func cancelReplays(t *testnode.T) {
+	const recoverAll = `"recover":{"destination":"hook"}`
+	e := newTroubled(t, http.StatusOK, 0)
+	s := e.admin
+	s.patchDestination("hook", `{"retry":{"lifetime":"20s"}}`)
+	s.operate(`"pause_lane":{"destination":"hook"}`)
+	e.publishMany("promo.spring", 3)
+	pass(30 * time.Second)
+	s.operate(`"replay":{"filter":{"destination":"hook","state":"EXPIRED"}}`)
+	expect(s, "cancelled", s.outcome(`"cancel_messages":{`+heldPromotions+`}`).Progress.Applied, 3)
+	s.operate(`"resume_lane":{"destination":"hook"}`)
+	expect(s, "left out", e.customer.outcome(recoverAll).Progress.Recover.LeftOut.GetOther(), 3)
+	expect(s, "after the customer's recover", e.delivered("promo.spring"), 0)
+	s.operate(recoverAll)
+	expect(s, "after an operator's recover", e.delivered("promo.spring"), 3)
 }
 
 func confirmAfterEnabling(t *testnode.T) {

@@ -15,6 +15,7 @@ func TestSenderTimes(t *testing.T) {
 	runScenarios(t, 3, map[string]func(*streamer){
 		"a reminder":          reminderKeepsItsTime,
 		"a one-time code":     codeIsNotSentLate,
+		"a selector":          selectorKeepsExpireAt,
 		"preflight while off": preflightWhileOff,
 		"an export":           expiredAreExported,
 		"no connection":       exportHasLaneError,
@@ -72,6 +73,18 @@ func codeIsNotSentLate(s *streamer) {
 
 	s.recover("", &sealanev1.Recover{Destination: "codes", IgnoreExpireAt: true})
 	s.arrives(r, "/ok", "1234")
+}
+
+func selectorKeepsExpireAt(s *streamer) {
+	s.echoing("logins", "")
+	s.operate(`"pause_lane": {"destination": "logins"}`)
+	s.submitTo("logins", "1234", "Sealane-Expire-At", timeIn(time.Second))
+	s.t.Pause(3 * time.Second)
+	for _, grouping := range []string{"", "&by_cause=true"} {
+		row := s.countRows("filter.destination=logins" + grouping)[0]
+		replay := s.outcome(fmt.Sprintf(`"replay": {"filter": {"selector": %q}}`, row.Selector))
+		s.equal("skipped", replay.Progress.Skipped, 1)
+	}
 }
 
 func preflightWhileOff(s *streamer) {

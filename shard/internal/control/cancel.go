@@ -114,6 +114,9 @@ func (t *Tx) cancelWaiting(p *Page, ref record.Ref, ordered, countRefusal bool) 
 			return false, err
 		}
 		it.State = r.State
+		if err := t.withdrawReplay(p, m); err != nil {
+			return false, err
+		}
 		if err := t.skipEntryOf(p, m, g); err != nil {
 			return false, err
 		}

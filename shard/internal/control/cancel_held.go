@@ -49,6 +49,20 @@ func (t *Tx) skipHeldIn(p *Page, lanes []*record.LaneRecord, save bool) (*record
 	return nil, nil
 }
 
+// withdrawReplay keeps a customer from resending a message whose replay was just cancelled. Such a message is a dead
+// letter again, which the customer's recover would otherwise take.
+func (t *Tx) withdrawReplay(p *Page, m *record.Message) error {
+	if !p.IncludeHeld {
+		return nil
+	}
+	g, err := t.Current(m)
+	if err != nil || g.Repeats == 0 {
+		return err
+	}
+	g.Internal.Withdrawn = true
+	return t.SaveGeneration(m.ID, g)
+}
+
 // skipEntryOf keeps a customer's seek from making a new message of a cancelled message's entry.
 func (t *Tx) skipEntryOf(p *Page, m *record.Message, g *record.Generation) error {
 	if !p.IncludeHeld || m.Source == nil {

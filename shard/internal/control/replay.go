@@ -70,6 +70,9 @@ func (t *Tx) mayReplay(
 	if rej := checkReplayable(m, g, ref); rej != nil {
 		return nil, rej, nil
 	}
+	if g.Internal.Withdrawn && t.isCustomer(p.Actor) {
+		return nil, record.ErrNotReplayable.With("state", "%s by its sender", g.State), nil
+	}
 	if rej, err := t.checkTimes(p, m, g); rej != nil || err != nil {
 		return nil, rej, err
 	}

@@ -45,7 +45,9 @@ func (t *Tx) timesOfReplay(p *Page, m *record.Message, g *record.Generation) (se
 
 // asksForExpired reports whether the selection itself shows that the operator wants an expired message sent.
 func (p *Page) asksForExpired(state record.GenerationState) bool {
-	explicit := len(p.Selection.Messages) > 0 || p.Selection.Reason == record.ReasonExpireAt
+	// The selector of a count's row sets the reason too, without the operator having named it.
+	bySelector := p.Selection.ErrorHash|p.Selection.CauseHash != 0
+	explicit := len(p.Selection.Messages) > 0 || p.Selection.Reason == record.ReasonExpireAt && !bySelector
 	return p.Action == record.ActionReplay && state == record.StateExpired && explicit
 }
 

@@ -32,7 +32,7 @@ func CauseOf(g *Generation) string {
 		phrases = pageText(text)
 	}
 	text = cmp.Or(strings.Join(phrases, "; "), text)
-	return shortenCause(ErrorGroup(prefix + maskTimes(text)))
+	return shortenCause(ErrorGroup(prefix + maskTimes(maskEmails(text))))
 }
 
 // TextHash identifies a cause or an ErrorGroup. It is never 0.
@@ -61,6 +61,28 @@ func shortenCause(text string) string {
 		tail++
 	}
 	return fmt.Sprintf("%s [...%08x] %s", cutText(text, causeHead), uint32(TextHash(text)), text[tail:])
+}
+
+// maskEmails replaces each email address with *, because a receiver often names the user whom it has refused.
+func maskEmails(text string) string {
+	const inAddress = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._+-"
+	var masked strings.Builder
+	for {
+		before, after, found := strings.Cut(text, "@")
+		if !found {
+			return masked.String() + text
+		}
+		head := strings.TrimRight(before, inAddress)
+		tail := strings.TrimLeft(after, inAddress)
+		domain := strings.TrimRight(strings.TrimSuffix(after, tail), ".")
+		if head == before || !strings.Contains(domain, ".") {
+			masked.WriteString(before + "@")
+			text = after
+			continue
+		}
+		masked.WriteString(head + "*")
+		text = after[len(domain):]
+	}
 }
 
 // maskTimes replaces each time of day with *, together with the date, fraction and zone that are attached to it.

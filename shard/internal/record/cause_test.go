@@ -26,6 +26,8 @@ var causeCases = []struct{ body, want string }{
 	{"late at 9:10:11, and at 23:59:59.120", "late at *, and at *"},
 	{"<html><title>502 Bad Gateway</title>\n<h1>502 Bad Gateway</h1><hr>nginx</html>", "502 Bad Gateway; nginx"},
 	{`<STYLE>a>b{}</STYLE><!-- > --><p>A <b>bad</b> &lt;id&gt;</p><script>x</script><p>cut o`, "A bad <id>"},
+	{"no user 'a.b+c@example.org', nor d@example.com.", "no user '*', nor *."},
+	{"@odata.type is wrong for a@b", "@odata.type is wrong for a@b"},
 	{"<nil> is no order", "<nil> is no order"},
 }
 

@@ -149,6 +149,7 @@ const (
 	tagPreview          fieldTag = 160 // OperationRecord
 	tagUnread           fieldTag = 161 // OperationRecord
 	tagRelaySkips       fieldTag = 162 // RelayMark
+	tagWithdrawn        fieldTag = 163 // Generation
 )
 
 // Optional adds a field at the current position, unless its value is empty.

@@ -206,6 +206,7 @@ func version12Codecs() (codecs []recordCodec) {
 	for _, c := range version10Codecs() {
 		if v, ok := c.full.(*Generation); ok {
 			v.Internal.Throttled = 500
+			v.Internal.Withdrawn = true
 			v.Internal.LaneError = LaneError{Class: "TLS", Detail: "expired"}
 			c.name = "version 12 generation"
 			codecs = append(codecs, c)

@@ -103,6 +103,8 @@ type GenerationInternal struct {
 	Throttled uint32 // from apply version 12: the throttled attempts that are no longer stored
 
 	LaneError LaneError // from apply version 12: what held the generation back when it expired
+
+	Withdrawn bool // from apply version 12: this replay was cancelled with include_held, which no portal link can undo
 }
 
 // The values of Generation.Origin, and the Generation.NextReason of a first attempt.
@@ -185,6 +187,7 @@ func EncodeGeneration(space []byte, g *Generation) []byte {
 	e.optionalUint(tagThrottled, uint64(g.Internal.Throttled))
 	e.Optional(tagLaneErrorClass, []byte(g.Internal.LaneError.Class))
 	e.Optional(tagLaneErrorDetail, []byte(g.Internal.LaneError.Detail))
+	e.optionalBool(tagWithdrawn, g.Internal.Withdrawn)
 	e.Bool(g.Newest != nil)
 	if g.Newest != nil {
 		e.attempt(g.Newest)
@@ -253,6 +256,7 @@ func DecodeGenerationInto(g *Generation, b []byte, newAttempt func() *Attempt) e
 	g.Internal.Throttled = uint32(d.optionalUint(tagThrottled, maxUint32))
 	g.Internal.LaneError.Class = string(d.Optional(tagLaneErrorClass))
 	g.Internal.LaneError.Detail = string(d.Optional(tagLaneErrorDetail))
+	g.Internal.Withdrawn = d.optionalBool(tagWithdrawn)
 	if d.Bool() {
 		g.Newest = d.attempt(newAttempt())
 	}
