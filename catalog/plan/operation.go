@@ -238,6 +238,8 @@ func (c *cluster) transferLeadership(o *catalog.Operation) {
 		c.advance(o, done(t), "its node leads")
 	case n != nil && g.quarantined(n.Replica):
 		c.advance(o, failed(t, "the replica on node "+t.Node+" is quarantined"), "its node may not lead")
+	case n != nil && g.hasLost(n):
+		c.advance(o, failed(t, "node "+t.Node+" no longer holds a replica of the shard"), "its node may not lead")
 	case late:
 		c.advance(o, failed(t, "node "+t.Node+" did not take over in time"), "it takes too long")
 	case n == nil || g.leader == nil || !c.canLead(g, n) || !c.ready(g):
@@ -247,6 +249,15 @@ func (c *cluster) transferLeadership(o *catalog.Operation) {
 	default:
 		c.transfer(g, n, "operation "+o.ID)
 	}
+}
+
+// hasLost reports whether a node's replica is known to have left the group, as after a move.
+func (g *group) hasLost(n *node) bool {
+	if g.leader == nil || g.State(n.Replica) == catalog.ReplicaVoter {
+		return false
+	}
+	in, _ := g.member(n.Replica)
+	return !in
 }
 
 // mostAdvanced returns the node that has applied the most entries among the followers that can lead the group, or nil

@@ -20,7 +20,7 @@ var failedSeeds = map[string][]uint64{
 	"TestSpace":     {3, 100}, // space returned late; the audit read a replica that had just restarted
 
 	"TestResetClockUnderTraffic": {135073616}, // a failure between two pages gave a lane the false time
-	"TestValidCalls":             {21},        // a listing took a record that was deleted meanwhile for corruption
+	"TestValidCalls":             {10, 21},    // a transfer outlived its replica; a deleted record seemed corrupt
 }
 
 // Chosen returns the seed in SEALANE_TEST_SEED, if that is set.

@@ -148,6 +148,24 @@ func TestTransferAndDrain(t *testing.T) {
 	})
 }
 
+func TestTransferEndsWhenItsReplicaHasMoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake(t, 1, "n1", "n2", "n3")
+		_, stop := f.drive(nil)
+		f.join("n4")
+		f.settle()
+		f.order("drain", catalog.DrainNode, catalog.OperationParams{Node: "n2"}) // so that the transfer must wait
+		f.settle()
+		f.order("transfer", catalog.TransferLeadership, catalog.OperationParams{Group: 1, To: "n2"})
+		f.order("move", catalog.MoveReplica, catalog.OperationParams{Group: 1, From: "n2", To: "n4"})
+		time.Sleep(45 * time.Second)
+		if o := f.operation("transfer"); !strings.Contains(o.Detail, "no longer holds a replica") {
+			t.Errorf("%s %q %+v", o.State, o.Detail, o.Targets)
+		}
+		_ = stop()
+	})
+}
+
 // TestRejected checks that an operation that turns out to be impossible is rejected and changes nothing.
 func TestRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
