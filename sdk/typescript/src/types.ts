@@ -2266,7 +2266,7 @@ export interface LaneDisabled {
 export interface LaneError {
   /** Why no connection could be made to the destination's current target, up to 256 bytes; otherwise empty. */
   detail: string;
-  /** As in Evidence, for example `DIAL_REFUSED`, `TLS` or `HTTP_503`. */
+  /** As in Evidence, for example `DIAL_REFUSED`, `TLS` or `HTTP_503`. A message that has expired without a failure may have `PAUSED`, `SWITCHED_OFF` or `ORDERING_KEY`. */
   error_class: string;
 }
 

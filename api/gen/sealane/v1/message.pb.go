@@ -1083,7 +1083,8 @@ func (x *Generation) GetLaneError() *LaneError {
 // other messages have opened the circuit breaker.
 type LaneError struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As in Evidence, for example `DIAL_REFUSED`, `TLS` or `HTTP_503`.
+	// As in Evidence, for example `DIAL_REFUSED`, `TLS` or `HTTP_503`. A message that has expired without a failure may
+	// have `PAUSED`, `SWITCHED_OFF` or `ORDERING_KEY`.
 	ErrorClass string `protobuf:"bytes,1,opt,name=error_class,json=errorClass,proto3" json:"error_class,omitempty"`
 	// Why no connection could be made to the destination's current target, up to 256 bytes; otherwise empty.
 	Detail        string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`

@@ -2250,7 +2250,7 @@ class LaneError(TypedDict):
     detail: str
     """Why no connection could be made to the destination's current target, up to 256 bytes; otherwise empty."""
     error_class: str
-    """As in Evidence, for example `DIAL_REFUSED`, `TLS` or `HTTP_503`."""
+    """As in Evidence, for example `DIAL_REFUSED`, `TLS` or `HTTP_503`. A message that has expired without a failure may have `PAUSED`, `SWITCHED_OFF` or `ORDERING_KEY`."""
 
 
 class LaneKept(TypedDict):
