@@ -62,20 +62,14 @@ func destinationDelete(a *cli.App) *cobra.Command {
 
 // warnOfBacklog says what a deletion would do about the work that waits for a destination.
 func warnOfBacklog(ctx context.Context, a *cli.App, c *client.Client, name string, force bool) error {
-	var pending, unrelayed uint64
+	var pending uint64
 	for l, err := range c.Lanes(ctx, &sealanev1.ListLanesRequest{Destination: name}) {
 		if err != nil {
 			return err
 		}
 		pending += l.GetPending()
 	}
-	found, err := c.Subscriptions().GetSubscription(ctx, &sealanev1.GetSubscriptionRequest{Name: name})
-	if err != nil && status.Code(err) != codes.NotFound { // an endpoint's subscription has the endpoint's name
-		a.Warnf("the entries that wait in its stream could not be counted: %v", err)
-	}
-	if s := found.GetSubscription(); s.GetDestination() == name {
-		unrelayed = s.GetLag()
-	}
+	unrelayed := countUnrelayed(ctx, a, c, name)
 	effect := "the deletion would be refused without --force"
 	if force {
 		effect = "the backlog would not be sent"
@@ -84,6 +78,18 @@ func warnOfBacklog(ctx context.Context, a *cli.App, c *client.Client, name strin
 		a.Warnf("%s: %d pending, and %d not yet relayed from the stream", effect, pending, unrelayed)
 	}
 	return nil
+}
+
+// countUnrelayed returns how many entries wait in the stream of an endpoint, or 0 for another destination.
+func countUnrelayed(ctx context.Context, a *cli.App, c *client.Client, name string) uint64 {
+	found, err := c.Subscriptions().GetSubscription(ctx, &sealanev1.GetSubscriptionRequest{Name: name})
+	if err != nil && status.Code(err) != codes.NotFound { // an endpoint's subscription has the endpoint's name
+		a.Warnf("the entries that wait in its stream could not be counted: %v", err)
+	}
+	if s := found.GetSubscription(); s.GetDestination() == name {
+		return s.GetLag()
+	}
+	return 0
 }
 
 // warnOfExports names a destination whose export would prevent a deletion, even with --force.

@@ -34,7 +34,7 @@ func destinationSwitch(a *cli.App, off bool) *cobra.Command {
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
 			if *dryRun {
-				return operations.PlanGate(ctx, a, c, "switch "+cmd.Name(), args[0], nil)
+				return planSwitch(ctx, a, c, args[0], off)
 			}
 			resp, err := c.Destinations().UpdateDestination(ctx, &sealanev1.UpdateDestinationRequest{
 				Name:        args[0],
@@ -48,6 +48,20 @@ func destinationSwitch(a *cli.App, off bool) *cobra.Command {
 		})
 	}
 	return a.ReasonFlag(c)
+}
+
+// planSwitch prints what switching a destination would affect, for --dry-run.
+func planSwitch(ctx context.Context, a *cli.App, c *client.Client, name string, off bool) error {
+	if !off {
+		return operations.PlanGate(ctx, a, c, "switch on", name, nil)
+	}
+	if err := operations.PlanGate(ctx, a, c, "switch off", name, nil); err != nil {
+		return err
+	}
+	if n := countUnrelayed(ctx, a, c, name); n > 0 {
+		a.Warnf("it would also skip the events that wait in its stream by then; there are up to %d now", n)
+	}
+	return nil
 }
 
 // addOffColumn adds a column to a table of destinations if any of them is switched off.

@@ -351,6 +351,9 @@ func (s *historyPrinter) safe() {
 			if replay {
 				s.line("      If it is not there: "+replayDuplicate, id, addr)
 			}
+		case replay && s.current().GetExpireAt() != nil:
+			s.line("Safe only before that time: sending it again. Every attempt is known not to have been accepted.")
+			s.line("      sealane deadletter replay %s --version latest --reason \"...\"%s", id, addr)
 		case replay:
 			s.line("Safe: sending it again once the cause is mended. Every attempt is known not to have been accepted.")
 			s.line("      sealane deadletter replay %s --version latest --reason \"...\"%s", id, addr)
@@ -369,7 +372,8 @@ func (s *historyPrinter) noteExpireAt() {
 	case s.m.GetState() == sealanev1.GenerationState_EXPIRED:
 		s.line("Its sender wanted no attempt after %s. A replay by its ID sends it even after that.", cli.Time(at))
 	default:
-		s.line("Its sender wanted no attempt after %s. A later replay needs --ignore-expire-at.", cli.Time(at))
+		s.line("Its sender wanted no attempt after %s.", cli.Time(at))
+		s.line("From apply version 12, a later replay needs --ignore-expire-at.")
 	}
 }
 
