@@ -79,9 +79,9 @@ func selectorKeepsExpireAt(s *streamer) {
 	s.echoing("logins", "")
 	s.operate(`"pause_lane": {"destination": "logins"}`)
 	s.submitTo("logins", "1234", "Sealane-Expire-At", timeIn(time.Second))
-	s.t.Pause(3 * time.Second)
+	s.newestMessage("logins", "EXPIRED")
 	for _, grouping := range []string{"", "&by_cause=true"} {
-		row := s.countRows("filter.destination=logins" + grouping)[0]
+		row := s.countRows("filter.state=EXPIRED" + grouping)[0]
 		replay := s.outcome(fmt.Sprintf(`"replay": {"filter": {"selector": %q}}`, row.Selector))
 		s.equal("skipped", replay.Progress.Skipped, 1)
 	}
