@@ -33,7 +33,7 @@ func flagChoices() choiceTable {
 		"--replicas":                     {"3", "5"},
 
 		"api-key --role":                access.RoleNames(),
-		"deadletter --by":               {"error", "reason"},
+		"deadletter --by":               {"cause", "error", "reason"},
 		"deadletter --failed-for":       failures,
 		"deadletter --state":            {"DEAD_LETTERED", "EXPIRED"},
 		"deadletter list --reason":      failures,

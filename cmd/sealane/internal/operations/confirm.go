@@ -12,8 +12,10 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/controlops"
 )
+
+// highestRate is the API's limit for rate_per_second.
+const highestRate uint32 = 100_000
 
 // Confirm counts what a request would take, asks the user, and limits the request to that count. question has one %s
 // for the count with its noun. A dry run needs no confirmation.
@@ -54,7 +56,7 @@ func countFirst(
 	dry.OperationId = client.NewKey()
 	dry.Reason = "count before confirming"
 	setParameter(dry, "dry_run", true)
-	setParameter(dry, "rate_per_second", uint32(controlops.MaxRate))
+	setParameter(dry, "rate_per_second", highestRate)
 	err = a.Call(cmd, func(ctx context.Context, c *client.Client) (err error) {
 		preview, err = create(ctx, c, dry)
 		if err != nil || ended(preview.GetState()) {
@@ -100,7 +102,7 @@ func operationConfirm(a *cli.App) *cobra.Command {
 				r.Set(r.Descriptor().Fields().ByName(kind.Name()), preview.ProtoReflect().Get(kind))
 				setParameter(req, "dry_run", false)
 				// The console and the prompts count at the highest rate, which is more than a receiver can take.
-				if cmd.Flags().Changed("rate") || req.GetReplay().GetRatePerSecond() == controlops.MaxRate {
+				if cmd.Flags().Changed("rate") || req.GetReplay().GetRatePerSecond() == highestRate {
 					setParameter(req, "rate_per_second", rate)
 				}
 				req.Confirms = preview.GetOperationId()
