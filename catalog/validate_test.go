@@ -302,7 +302,8 @@ func TestValidateReachesEveryField(t *testing.T) {
 			if slices.Contains([]string{"Description", "Labels", "Subscribe", "Profile", "SetByProfile", "Defaults"}, f.Name) {
 				continue // the API layer checks these as it converts them; see badEndpointInput in package server
 			}
-			if slices.Contains([]string{"FollowNewest", "SwitchedOff", "ExportExpired", "OnServerErrors", "Adaptive"}, f.Name) {
+			switches := []string{"FollowNewest", "SwitchedOff", "ExportExpired", "OnServerErrors", "Adaptive", "HeadersAsTyped"}
+			if slices.Contains(switches, f.Name) {
 				continue // both values are legal
 			}
 			name := short[f.Name]

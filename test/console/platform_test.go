@@ -194,7 +194,7 @@ func (c *company) addEndpoint(u *tab) {
 	u.checkPortal("test")
 	u.click("Send")
 	u.until(`user.refresh() && user.sees("Attempt 1: delivered")`)
-	u.sees("Svix-Signature: (not shown)", "Sealane-Attr-Test-Event: true", "Content-Type: application/json", `"thanks": true`)
+	u.sees("svix-signature: (not shown)", "Sealane-Attr-Test-Event: true", "Content-Type: application/json", `"thanks": true`)
 	u.checkPortal("tested")
 	if got := c.last.Load(); string(got.body) != examplePayload {
 		u.t.Errorf("the test event has the payload %s", got.body)

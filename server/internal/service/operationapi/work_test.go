@@ -18,6 +18,7 @@ func TestReplayParametersRoundTrip(t *testing.T) {
 			Filter: &sealanev1.DeadLetterFilter{Destination: "billing"}, Version: version, RatePerSecond: 5, DryRun: true,
 		}
 		r := &workReader{w: &controlops.Work{}}
+		r.selector.Filter = asked.Filter
 		r.replay(asked)
 		if err := r.Err(); err != nil {
 			t.Fatal(err)
