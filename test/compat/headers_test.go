@@ -84,10 +84,13 @@ func TestDestinationKeepsItsHeaderBytes(t *testing.T) {
 	c.Use(string(current), "--cluster-key", key, "--hold-upgrade")
 	must(t, c.Start(step(t)))
 	apply("held", "")
-	_, err = current.output(step(t), "endpoint_defaults: {http: {header_case: as_typed}}",
-		"platform", "apply", "-f", "-", "--addr", m.Site.GRPC)
-	if err == nil || !strings.Contains(err.Error(), "UPGRADE_REQUIRED") {
-		t.Errorf("a default for header_case before the upgrade: %v", err)
+	for _, newer := range []string{
+		"{http: {header_case: as_typed}}", "{dead_letter: {export: {stream: failed, include_expired: true}}}",
+	} {
+		_, err = current.output(step(t), "endpoint_defaults: "+newer, "platform", "apply", "-f", "-", "--addr", m.Site.GRPC)
+		if err == nil || !strings.Contains(err.Error(), "UPGRADE_REQUIRED") {
+			t.Errorf("the defaults %s before the upgrade: %v", newer, err)
+		}
 	}
 	current.call(t, m.Site.GRPC, "cluster", "upgrade", "--reason", "test")
 	awaitVersion(t, c, rules.Newest)

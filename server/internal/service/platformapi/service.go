@@ -69,11 +69,6 @@ func (s *Service) apply(
 			return nil, err
 		}
 	}
-	if export := next.GetEndpointDefaults().GetDeadLetter().GetExport(); export != nil && export.IncludeExpired != nil {
-		if err := s.upgrader.Require(ctx, rules.ExpiredExports, "dead_letter.export.include_expired"); err != nil {
-			return nil, err
-		}
-	}
 	if next.GetRevealSecrets() {
 		if err := s.upgrader.Require(ctx, rules.RevealedSecrets, "reveal_secrets"); err != nil {
 			return nil, err
