@@ -351,11 +351,12 @@ func (s *historyPrinter) safe() {
 			if replay {
 				s.line("      If it is not there: "+replayDuplicate, id, addr)
 			}
-		case replay && s.current().GetExpireAt() != nil:
-			s.line("Safe only before that time: sending it again. Every attempt is known not to have been accepted.")
-			s.line("      sealane deadletter replay %s --version latest --reason \"...\"%s", id, addr)
 		case replay:
-			s.line("Safe: sending it again once the cause is mended. Every attempt is known not to have been accepted.")
+			advice := "Safe: sending it again once the cause is mended."
+			if s.current().GetExpireAt() != nil {
+				advice = "Safe only before that time: sending it again."
+			}
+			s.line("%s Every attempt is known not to have been accepted.", advice)
 			s.line("      sealane deadletter replay %s --version latest --reason \"...\"%s", id, addr)
 		case s.m.GetStream() != "":
 			s.line("It cannot be replayed. Publishing the entry again would reach every subscription of the stream.")
