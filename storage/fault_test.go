@@ -37,6 +37,18 @@ func faultyStore(t *testing.T, inject func(op errorfs.Op) error, change func(*st
 	return storagetest.Open(t, opts), armed, fatal, opts
 }
 
+// hangingStore is a faultyStore with a short deadline, whose writes of the log wait for release while it is armed.
+func hangingStore(t *testing.T, release <-chan struct{}) (*storage.Store, *atomic.Bool, chan error) {
+	t.Helper()
+	s, armed, fatal, _ := faultyStore(t, func(op errorfs.Op) error {
+		if writesLog(op) {
+			<-release
+		}
+		return nil
+	}, func(o *storage.Options) { o.LogWriteDeadline = 20 * time.Millisecond })
+	return s, armed, fatal
+}
+
 func received(t *testing.T, fatal chan error) error {
 	t.Helper()
 	select {
@@ -127,12 +139,7 @@ func TestVoteIsNotHalfKeptAfterAFailure(t *testing.T) {
 // remedy: without the deadline OnFatal is never told.
 func TestLogWriteDeadline(t *testing.T) {
 	release := make(chan struct{})
-	s, armed, fatal, _ := faultyStore(t, func(op errorfs.Op) error {
-		if writesLog(op) {
-			<-release
-		}
-		return nil
-	}, func(o *storage.Options) { o.LogWriteDeadline = 20 * time.Millisecond })
+	s, armed, fatal := hangingStore(t, release)
 	l, err := s.RaftLog(1)
 	must(t, err)
 	armed.Store(true)

@@ -83,12 +83,7 @@ func TestFailedSyncOfStartedEntries(t *testing.T) {
 func TestHangingSyncOfStartedEntries(t *testing.T) {
 	release := make(chan struct{})
 	defer close(release)
-	s, armed, fatal, _ := faultyStore(t, func(op errorfs.Op) error {
-		if writesLog(op) {
-			<-release
-		}
-		return nil
-	}, func(o *storage.Options) { o.LogWriteDeadline = 20 * time.Millisecond })
+	s, armed, fatal := hangingStore(t, release)
 	l, err := s.RaftLog(1)
 	must(t, err)
 	armed.Store(true)
