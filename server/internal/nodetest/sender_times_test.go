@@ -16,6 +16,7 @@ func TestSenderTimes(t *testing.T) {
 		"a reminder":          reminderKeepsItsTime,
 		"a one-time code":     codeIsNotSentLate,
 		"a selector":          selectorKeepsExpireAt,
+		"behind a key":        expiryBehindAKey,
 		"preflight while off": preflightWhileOff,
 		"an export":           expiredAreExported,
 		"no connection":       exportHasLaneError,
@@ -85,6 +86,15 @@ func selectorKeepsExpireAt(s *streamer) {
 		replay := s.outcome(fmt.Sprintf(`"replay": {"filter": {"selector": %q}}`, row.Selector))
 		s.equal("skipped", replay.Progress.Skipped, 1)
 	}
+}
+
+func expiryBehindAKey(s *streamer) {
+	s.put("destinations/ordered", fmt.Sprintf(`{"http": {"url": %q}}`, newReceiver(s.t).URL+"/drop"))
+	s.submitTo("ordered", "first", "Sealane-Ordering-Key", "k")
+	s.newestMessage("ordered", "UNCERTAIN")
+	id := s.submitTo("ordered", "second", "Sealane-Ordering-Key", "k", "Sealane-Expire-At", timeIn(time.Second)).MessageId
+	s.newestMessage("ordered", "EXPIRED")
+	s.equal("cause", s.message(id).Generations[0].LaneError.GetErrorClass(), "ORDERING_KEY")
 }
 
 func preflightWhileOff(s *streamer) {
