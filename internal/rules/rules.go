@@ -258,6 +258,8 @@ const (
 	// DeliveryOutlivesGeneration keeps the time of a delivery in its message when retention removes the delivered
 	// generation before a resend.
 	DeliveryOutlivesGeneration Rule = 12
+	// PortalUsers lets a portal link name its user. An older node would accept the link and record no user.
+	PortalUsers Rule = 12
 )
 
 // Has reports whether a Raft group at this version follows the rule.

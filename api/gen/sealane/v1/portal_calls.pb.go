@@ -36,7 +36,9 @@ type CreatePortalLinkRequest struct {
 	// Where the page's link back leads: an http or https URL of up to 1,024 bytes, like renew_url.
 	ReturnUrl string `protobuf:"bytes,4,opt,name=return_url,json=returnUrl,proto3" json:"return_url,omitempty"`
 	// Where the page goes when the link has expired. It must redirect to a new link, which continues where this one ended.
-	RenewUrl      string `protobuf:"bytes,5,opt,name=renew_url,json=renewUrl,proto3" json:"renew_url,omitempty"`
+	RenewUrl string `protobuf:"bytes,5,opt,name=renew_url,json=renewUrl,proto3" json:"renew_url,omitempty"`
+	// Who gets the link, such as a user ID: one line of up to 100 bytes. The link's actor is then `portal:CREATOR:USER`.
+	User          string `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -102,6 +104,13 @@ func (x *CreatePortalLinkRequest) GetReturnUrl() string {
 func (x *CreatePortalLinkRequest) GetRenewUrl() string {
 	if x != nil {
 		return x.RenewUrl
+	}
+	return ""
+}
+
+func (x *CreatePortalLinkRequest) GetUser() string {
+	if x != nil {
+		return x.User
 	}
 	return ""
 }
@@ -367,14 +376,15 @@ var File_sealane_v1_portal_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_portal_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1dsealane/v1/portal_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19sealane/v1/platform.proto\x1a\x17sealane/v1/stream.proto\"\xb2\x01\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19sealane/v1/platform.proto\x1a\x17sealane/v1/stream.proto\"\xc6\x01\n" +
 	"\x17CreatePortalLinkRequest\x12+\n" +
 	"\x03ttl\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\x12\x18\n" +
 	"\astreams\x18\x02 \x03(\tR\astreams\x12\x14\n" +
 	"\x05theme\x18\x03 \x01(\tR\x05theme\x12\x1d\n" +
 	"\n" +
 	"return_url\x18\x04 \x01(\tR\treturnUrl\x12\x1b\n" +
-	"\trenew_url\x18\x05 \x01(\tR\brenewUrl\"\x99\x01\n" +
+	"\trenew_url\x18\x05 \x01(\tR\brenewUrl\x12\x12\n" +
+	"\x04user\x18\x06 \x01(\tR\x04user\"\x99\x01\n" +
 	"\x18CreatePortalLinkResponse\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x129\n" +

@@ -295,7 +295,14 @@ type ListMessagesRequest struct {
 	// may have up to 1,000 lanes.
 	NewestFirst bool `protobuf:"varint,14,opt,name=newest_first,json=newestFirst,proto3" json:"newest_first,omitempty"`
 	// Only those that are not finished: SCHEDULED, RETRY_WAIT, IN_FLIGHT or UNCERTAIN.
-	Pending       bool `protobuf:"varint,15,opt,name=pending,proto3" json:"pending,omitempty"`
+	Pending bool `protobuf:"varint,15,opt,name=pending,proto3" json:"pending,omitempty"`
+	// Only those with an attempt that ended at or after this time, in any generation that is kept. One attempt must match
+	// this field and the next two.
+	AttemptedAfter *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=attempted_after,json=attemptedAfter,proto3" json:"attempted_after,omitempty"`
+	// Only those with an attempt that ended before this time.
+	AttemptedBefore *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=attempted_before,json=attemptedBefore,proto3" json:"attempted_before,omitempty"`
+	// Only those with an attempt whose first outcome was not PUBLISHED, even if they were delivered later.
+	AttemptFailed bool `protobuf:"varint,18,opt,name=attempt_failed,json=attemptFailed,proto3" json:"attempt_failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -431,6 +438,27 @@ func (x *ListMessagesRequest) GetNewestFirst() bool {
 func (x *ListMessagesRequest) GetPending() bool {
 	if x != nil {
 		return x.Pending
+	}
+	return false
+}
+
+func (x *ListMessagesRequest) GetAttemptedAfter() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AttemptedAfter
+	}
+	return nil
+}
+
+func (x *ListMessagesRequest) GetAttemptedBefore() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AttemptedBefore
+	}
+	return nil
+}
+
+func (x *ListMessagesRequest) GetAttemptFailed() bool {
+	if x != nil {
+		return x.AttemptFailed
 	}
 	return false
 }
@@ -1914,7 +1942,7 @@ const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"\x17include_request_headers\x18\x06 \x01(\bR\x15includeRequestHeaders\"q\n" +
 	"\x12GetMessageResponse\x12-\n" +
 	"\amessage\x18\x01 \x01(\v2\x13.sealane.v1.MessageR\amessage\x12,\n" +
-	"\x04read\x18\x02 \x01(\v2\x18.sealane.v1.ReadMetadataR\x04read\"\x86\x05\n" +
+	"\x04read\x18\x02 \x01(\v2\x18.sealane.v1.ReadMetadataR\x04read\"\xb9\x06\n" +
 	"\x13ListMessagesRequest\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x127\n" +
 	"\x05state\x18\x02 \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x12A\n" +
@@ -1933,7 +1961,10 @@ const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"event_type\x18\f \x01(\tR\teventType\x12\"\n" +
 	"\fsubscription\x18\r \x01(\tR\fsubscription\x12!\n" +
 	"\fnewest_first\x18\x0e \x01(\bR\vnewestFirst\x12\x18\n" +
-	"\apending\x18\x0f \x01(\bR\apending\"\xa6\x01\n" +
+	"\apending\x18\x0f \x01(\bR\apending\x12C\n" +
+	"\x0fattempted_after\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\x0eattemptedAfter\x12E\n" +
+	"\x10attempted_before\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\x0fattemptedBefore\x12%\n" +
+	"\x0eattempt_failed\x18\x12 \x01(\bR\rattemptFailed\"\xa6\x01\n" +
 	"\x14ListMessagesResponse\x126\n" +
 	"\bmessages\x18\x01 \x03(\v2\x1a.sealane.v1.MessageSummaryR\bmessages\x12.\n" +
 	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12&\n" +
@@ -2120,48 +2151,50 @@ var file_sealane_v1_query_calls_proto_depIdxs = []int32{
 	23, // 9: sealane.v1.ListMessagesRequest.accepted_before:type_name -> google.protobuf.Timestamp
 	25, // 10: sealane.v1.ListMessagesRequest.consistency:type_name -> sealane.v1.Consistency.Value
 	24, // 11: sealane.v1.ListMessagesRequest.wait:type_name -> google.protobuf.Duration
-	28, // 12: sealane.v1.ListMessagesResponse.messages:type_name -> sealane.v1.MessageSummary
-	0,  // 13: sealane.v1.ListMessagesResponse.reads:type_name -> sealane.v1.ReadMetadata
-	27, // 14: sealane.v1.ListDeadLettersRequest.state:type_name -> sealane.v1.GenerationState.Value
-	29, // 15: sealane.v1.ListDeadLettersRequest.reason:type_name -> sealane.v1.TerminalReason.Value
-	23, // 16: sealane.v1.ListDeadLettersRequest.failed_after:type_name -> google.protobuf.Timestamp
-	23, // 17: sealane.v1.ListDeadLettersRequest.failed_before:type_name -> google.protobuf.Timestamp
-	25, // 18: sealane.v1.ListDeadLettersRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	24, // 19: sealane.v1.ListDeadLettersRequest.wait:type_name -> google.protobuf.Duration
-	30, // 20: sealane.v1.ListDeadLettersResponse.dead_letters:type_name -> sealane.v1.DeadLetter
-	0,  // 21: sealane.v1.ListDeadLettersResponse.reads:type_name -> sealane.v1.ReadMetadata
-	31, // 22: sealane.v1.CountDeadLettersRequest.filter:type_name -> sealane.v1.DeadLetterFilter
-	9,  // 23: sealane.v1.CountDeadLettersResponse.groups:type_name -> sealane.v1.DeadLetterGroup
-	29, // 24: sealane.v1.DeadLetterGroup.reason:type_name -> sealane.v1.TerminalReason.Value
-	23, // 25: sealane.v1.DeadLetterGroup.last_failed_at:type_name -> google.protobuf.Timestamp
-	25, // 26: sealane.v1.GetDeadLetterRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	24, // 27: sealane.v1.GetDeadLetterRequest.wait:type_name -> google.protobuf.Duration
-	30, // 28: sealane.v1.GetDeadLetterResponse.dead_letter:type_name -> sealane.v1.DeadLetter
-	0,  // 29: sealane.v1.GetDeadLetterResponse.read:type_name -> sealane.v1.ReadMetadata
-	24, // 30: sealane.v1.ListUncertainAttemptsRequest.min_age:type_name -> google.protobuf.Duration
-	25, // 31: sealane.v1.ListUncertainAttemptsRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	24, // 32: sealane.v1.ListUncertainAttemptsRequest.wait:type_name -> google.protobuf.Duration
-	32, // 33: sealane.v1.ListUncertainAttemptsResponse.uncertain_attempts:type_name -> sealane.v1.UncertainAttempt
-	0,  // 34: sealane.v1.ListUncertainAttemptsResponse.reads:type_name -> sealane.v1.ReadMetadata
-	33, // 35: sealane.v1.ListUncertainAttemptsResponse.counts:type_name -> sealane.v1.UncertainCount
-	34, // 36: sealane.v1.ListLanesRequest.gate:type_name -> sealane.v1.Gate.Value
-	25, // 37: sealane.v1.ListLanesRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	24, // 38: sealane.v1.ListLanesRequest.wait:type_name -> google.protobuf.Duration
-	35, // 39: sealane.v1.ListLanesResponse.lanes:type_name -> sealane.v1.Lane
-	0,  // 40: sealane.v1.ListLanesResponse.reads:type_name -> sealane.v1.ReadMetadata
-	25, // 41: sealane.v1.GetLaneRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	24, // 42: sealane.v1.GetLaneRequest.wait:type_name -> google.protobuf.Duration
-	35, // 43: sealane.v1.GetLaneResponse.lane:type_name -> sealane.v1.Lane
-	0,  // 44: sealane.v1.GetLaneResponse.read:type_name -> sealane.v1.ReadMetadata
-	26, // 45: sealane.v1.WatchMessageResponse.message:type_name -> sealane.v1.Message
-	0,  // 46: sealane.v1.WatchMessageResponse.read:type_name -> sealane.v1.ReadMetadata
-	24, // 47: sealane.v1.WaitPositionRequest.wait:type_name -> google.protobuf.Duration
-	0,  // 48: sealane.v1.WaitPositionResponse.read:type_name -> sealane.v1.ReadMetadata
-	49, // [49:49] is the sub-list for method output_type
-	49, // [49:49] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	23, // 12: sealane.v1.ListMessagesRequest.attempted_after:type_name -> google.protobuf.Timestamp
+	23, // 13: sealane.v1.ListMessagesRequest.attempted_before:type_name -> google.protobuf.Timestamp
+	28, // 14: sealane.v1.ListMessagesResponse.messages:type_name -> sealane.v1.MessageSummary
+	0,  // 15: sealane.v1.ListMessagesResponse.reads:type_name -> sealane.v1.ReadMetadata
+	27, // 16: sealane.v1.ListDeadLettersRequest.state:type_name -> sealane.v1.GenerationState.Value
+	29, // 17: sealane.v1.ListDeadLettersRequest.reason:type_name -> sealane.v1.TerminalReason.Value
+	23, // 18: sealane.v1.ListDeadLettersRequest.failed_after:type_name -> google.protobuf.Timestamp
+	23, // 19: sealane.v1.ListDeadLettersRequest.failed_before:type_name -> google.protobuf.Timestamp
+	25, // 20: sealane.v1.ListDeadLettersRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	24, // 21: sealane.v1.ListDeadLettersRequest.wait:type_name -> google.protobuf.Duration
+	30, // 22: sealane.v1.ListDeadLettersResponse.dead_letters:type_name -> sealane.v1.DeadLetter
+	0,  // 23: sealane.v1.ListDeadLettersResponse.reads:type_name -> sealane.v1.ReadMetadata
+	31, // 24: sealane.v1.CountDeadLettersRequest.filter:type_name -> sealane.v1.DeadLetterFilter
+	9,  // 25: sealane.v1.CountDeadLettersResponse.groups:type_name -> sealane.v1.DeadLetterGroup
+	29, // 26: sealane.v1.DeadLetterGroup.reason:type_name -> sealane.v1.TerminalReason.Value
+	23, // 27: sealane.v1.DeadLetterGroup.last_failed_at:type_name -> google.protobuf.Timestamp
+	25, // 28: sealane.v1.GetDeadLetterRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	24, // 29: sealane.v1.GetDeadLetterRequest.wait:type_name -> google.protobuf.Duration
+	30, // 30: sealane.v1.GetDeadLetterResponse.dead_letter:type_name -> sealane.v1.DeadLetter
+	0,  // 31: sealane.v1.GetDeadLetterResponse.read:type_name -> sealane.v1.ReadMetadata
+	24, // 32: sealane.v1.ListUncertainAttemptsRequest.min_age:type_name -> google.protobuf.Duration
+	25, // 33: sealane.v1.ListUncertainAttemptsRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	24, // 34: sealane.v1.ListUncertainAttemptsRequest.wait:type_name -> google.protobuf.Duration
+	32, // 35: sealane.v1.ListUncertainAttemptsResponse.uncertain_attempts:type_name -> sealane.v1.UncertainAttempt
+	0,  // 36: sealane.v1.ListUncertainAttemptsResponse.reads:type_name -> sealane.v1.ReadMetadata
+	33, // 37: sealane.v1.ListUncertainAttemptsResponse.counts:type_name -> sealane.v1.UncertainCount
+	34, // 38: sealane.v1.ListLanesRequest.gate:type_name -> sealane.v1.Gate.Value
+	25, // 39: sealane.v1.ListLanesRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	24, // 40: sealane.v1.ListLanesRequest.wait:type_name -> google.protobuf.Duration
+	35, // 41: sealane.v1.ListLanesResponse.lanes:type_name -> sealane.v1.Lane
+	0,  // 42: sealane.v1.ListLanesResponse.reads:type_name -> sealane.v1.ReadMetadata
+	25, // 43: sealane.v1.GetLaneRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	24, // 44: sealane.v1.GetLaneRequest.wait:type_name -> google.protobuf.Duration
+	35, // 45: sealane.v1.GetLaneResponse.lane:type_name -> sealane.v1.Lane
+	0,  // 46: sealane.v1.GetLaneResponse.read:type_name -> sealane.v1.ReadMetadata
+	26, // 47: sealane.v1.WatchMessageResponse.message:type_name -> sealane.v1.Message
+	0,  // 48: sealane.v1.WatchMessageResponse.read:type_name -> sealane.v1.ReadMetadata
+	24, // 49: sealane.v1.WaitPositionRequest.wait:type_name -> google.protobuf.Duration
+	0,  // 50: sealane.v1.WaitPositionResponse.read:type_name -> sealane.v1.ReadMetadata
+	51, // [51:51] is the sub-list for method output_type
+	51, // [51:51] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_query_calls_proto_init() }

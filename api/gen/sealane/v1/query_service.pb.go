@@ -26,7 +26,7 @@ var File_sealane_v1_query_service_proto protoreflect.FileDescriptor
 const file_sealane_v1_query_service_proto_rawDesc = "" +
 	"\n" +
 	"\x1esealane/v1/query_service.proto\x12\n" +
-	"sealane.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1csealane/v1/event_calls.proto\x1a\x1fsealane/v1/overview_calls.proto\x1a\x1csealane/v1/query_calls.proto2\x9d\r\n" +
+	"sealane.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1csealane/v1/event_calls.proto\x1a\x1esealane/v1/history_calls.proto\x1a\x1fsealane/v1/overview_calls.proto\x1a\x1csealane/v1/query_calls.proto2\x8d\x0e\n" +
 	"\fQueryService\x12i\n" +
 	"\n" +
 	"GetMessage\x12\x1d.sealane.v1.GetMessageRequest\x1a\x1e.sealane.v1.GetMessageResponse\"\x1c\x82\xd3\xe4\x93\x02\x13\x12\x11/v1/messages/{id}\x90\x02\x02\x12j\n" +
@@ -44,7 +44,8 @@ const file_sealane_v1_query_service_proto_rawDesc = "" +
 	"\tGetCaller\x12\x1c.sealane.v1.GetCallerRequest\x1a\x1d.sealane.v1.GetCallerResponse\"\x15\x82\xd3\xe4\x93\x02\f\x12\n" +
 	"/v1/caller\x90\x02\x02\x12g\n" +
 	"\vGetOverview\x12\x1e.sealane.v1.GetOverviewRequest\x1a\x1f.sealane.v1.GetOverviewResponse\"\x17\x82\xd3\xe4\x93\x02\x0e\x12\f/v1/overview\x90\x02\x02\x12\x9a\x01\n" +
-	"\x18ListDestinationSummaries\x12+.sealane.v1.ListDestinationSummariesRequest\x1a,.sealane.v1.ListDestinationSummariesResponse\"#\x82\xd3\xe4\x93\x02\x1a\x12\x18/v1/destinationSummaries\x90\x02\x02\x12d\n" +
+	"\x18ListDestinationSummaries\x12+.sealane.v1.ListDestinationSummariesRequest\x1a,.sealane.v1.ListDestinationSummariesResponse\"#\x82\xd3\xe4\x93\x02\x1a\x12\x18/v1/destinationSummaries\x90\x02\x02\x12n\n" +
+	"\rListHistories\x12 .sealane.v1.ListHistoriesRequest\x1a!.sealane.v1.ListHistoriesResponse\"\x18\x82\xd3\xe4\x93\x02\x0f\x12\r/v1/histories\x90\x02\x02\x12d\n" +
 	"\vSearchNames\x12\x1e.sealane.v1.SearchNamesRequest\x1a\x1f.sealane.v1.SearchNamesResponse\"\x14\x82\xd3\xe4\x93\x02\v\x12\t/v1/names\x90\x02\x02B9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var file_sealane_v1_query_service_proto_goTypes = []any{
@@ -62,22 +63,24 @@ var file_sealane_v1_query_service_proto_goTypes = []any{
 	(*GetCallerRequest)(nil),                 // 11: sealane.v1.GetCallerRequest
 	(*GetOverviewRequest)(nil),               // 12: sealane.v1.GetOverviewRequest
 	(*ListDestinationSummariesRequest)(nil),  // 13: sealane.v1.ListDestinationSummariesRequest
-	(*SearchNamesRequest)(nil),               // 14: sealane.v1.SearchNamesRequest
-	(*GetMessageResponse)(nil),               // 15: sealane.v1.GetMessageResponse
-	(*ListMessagesResponse)(nil),             // 16: sealane.v1.ListMessagesResponse
-	(*TraceEventResponse)(nil),               // 17: sealane.v1.TraceEventResponse
-	(*ListDeadLettersResponse)(nil),          // 18: sealane.v1.ListDeadLettersResponse
-	(*CountDeadLettersResponse)(nil),         // 19: sealane.v1.CountDeadLettersResponse
-	(*GetDeadLetterResponse)(nil),            // 20: sealane.v1.GetDeadLetterResponse
-	(*ListUncertainAttemptsResponse)(nil),    // 21: sealane.v1.ListUncertainAttemptsResponse
-	(*ListLanesResponse)(nil),                // 22: sealane.v1.ListLanesResponse
-	(*GetLaneResponse)(nil),                  // 23: sealane.v1.GetLaneResponse
-	(*WatchMessageResponse)(nil),             // 24: sealane.v1.WatchMessageResponse
-	(*WaitPositionResponse)(nil),             // 25: sealane.v1.WaitPositionResponse
-	(*GetCallerResponse)(nil),                // 26: sealane.v1.GetCallerResponse
-	(*GetOverviewResponse)(nil),              // 27: sealane.v1.GetOverviewResponse
-	(*ListDestinationSummariesResponse)(nil), // 28: sealane.v1.ListDestinationSummariesResponse
-	(*SearchNamesResponse)(nil),              // 29: sealane.v1.SearchNamesResponse
+	(*ListHistoriesRequest)(nil),             // 14: sealane.v1.ListHistoriesRequest
+	(*SearchNamesRequest)(nil),               // 15: sealane.v1.SearchNamesRequest
+	(*GetMessageResponse)(nil),               // 16: sealane.v1.GetMessageResponse
+	(*ListMessagesResponse)(nil),             // 17: sealane.v1.ListMessagesResponse
+	(*TraceEventResponse)(nil),               // 18: sealane.v1.TraceEventResponse
+	(*ListDeadLettersResponse)(nil),          // 19: sealane.v1.ListDeadLettersResponse
+	(*CountDeadLettersResponse)(nil),         // 20: sealane.v1.CountDeadLettersResponse
+	(*GetDeadLetterResponse)(nil),            // 21: sealane.v1.GetDeadLetterResponse
+	(*ListUncertainAttemptsResponse)(nil),    // 22: sealane.v1.ListUncertainAttemptsResponse
+	(*ListLanesResponse)(nil),                // 23: sealane.v1.ListLanesResponse
+	(*GetLaneResponse)(nil),                  // 24: sealane.v1.GetLaneResponse
+	(*WatchMessageResponse)(nil),             // 25: sealane.v1.WatchMessageResponse
+	(*WaitPositionResponse)(nil),             // 26: sealane.v1.WaitPositionResponse
+	(*GetCallerResponse)(nil),                // 27: sealane.v1.GetCallerResponse
+	(*GetOverviewResponse)(nil),              // 28: sealane.v1.GetOverviewResponse
+	(*ListDestinationSummariesResponse)(nil), // 29: sealane.v1.ListDestinationSummariesResponse
+	(*ListHistoriesResponse)(nil),            // 30: sealane.v1.ListHistoriesResponse
+	(*SearchNamesResponse)(nil),              // 31: sealane.v1.SearchNamesResponse
 }
 var file_sealane_v1_query_service_proto_depIdxs = []int32{
 	0,  // 0: sealane.v1.QueryService.GetMessage:input_type -> sealane.v1.GetMessageRequest
@@ -94,24 +97,26 @@ var file_sealane_v1_query_service_proto_depIdxs = []int32{
 	11, // 11: sealane.v1.QueryService.GetCaller:input_type -> sealane.v1.GetCallerRequest
 	12, // 12: sealane.v1.QueryService.GetOverview:input_type -> sealane.v1.GetOverviewRequest
 	13, // 13: sealane.v1.QueryService.ListDestinationSummaries:input_type -> sealane.v1.ListDestinationSummariesRequest
-	14, // 14: sealane.v1.QueryService.SearchNames:input_type -> sealane.v1.SearchNamesRequest
-	15, // 15: sealane.v1.QueryService.GetMessage:output_type -> sealane.v1.GetMessageResponse
-	16, // 16: sealane.v1.QueryService.ListMessages:output_type -> sealane.v1.ListMessagesResponse
-	17, // 17: sealane.v1.QueryService.TraceEvent:output_type -> sealane.v1.TraceEventResponse
-	18, // 18: sealane.v1.QueryService.ListDeadLetters:output_type -> sealane.v1.ListDeadLettersResponse
-	19, // 19: sealane.v1.QueryService.CountDeadLetters:output_type -> sealane.v1.CountDeadLettersResponse
-	20, // 20: sealane.v1.QueryService.GetDeadLetter:output_type -> sealane.v1.GetDeadLetterResponse
-	21, // 21: sealane.v1.QueryService.ListUncertainAttempts:output_type -> sealane.v1.ListUncertainAttemptsResponse
-	22, // 22: sealane.v1.QueryService.ListLanes:output_type -> sealane.v1.ListLanesResponse
-	23, // 23: sealane.v1.QueryService.GetLane:output_type -> sealane.v1.GetLaneResponse
-	24, // 24: sealane.v1.QueryService.WatchMessage:output_type -> sealane.v1.WatchMessageResponse
-	25, // 25: sealane.v1.QueryService.WaitPosition:output_type -> sealane.v1.WaitPositionResponse
-	26, // 26: sealane.v1.QueryService.GetCaller:output_type -> sealane.v1.GetCallerResponse
-	27, // 27: sealane.v1.QueryService.GetOverview:output_type -> sealane.v1.GetOverviewResponse
-	28, // 28: sealane.v1.QueryService.ListDestinationSummaries:output_type -> sealane.v1.ListDestinationSummariesResponse
-	29, // 29: sealane.v1.QueryService.SearchNames:output_type -> sealane.v1.SearchNamesResponse
-	15, // [15:30] is the sub-list for method output_type
-	0,  // [0:15] is the sub-list for method input_type
+	14, // 14: sealane.v1.QueryService.ListHistories:input_type -> sealane.v1.ListHistoriesRequest
+	15, // 15: sealane.v1.QueryService.SearchNames:input_type -> sealane.v1.SearchNamesRequest
+	16, // 16: sealane.v1.QueryService.GetMessage:output_type -> sealane.v1.GetMessageResponse
+	17, // 17: sealane.v1.QueryService.ListMessages:output_type -> sealane.v1.ListMessagesResponse
+	18, // 18: sealane.v1.QueryService.TraceEvent:output_type -> sealane.v1.TraceEventResponse
+	19, // 19: sealane.v1.QueryService.ListDeadLetters:output_type -> sealane.v1.ListDeadLettersResponse
+	20, // 20: sealane.v1.QueryService.CountDeadLetters:output_type -> sealane.v1.CountDeadLettersResponse
+	21, // 21: sealane.v1.QueryService.GetDeadLetter:output_type -> sealane.v1.GetDeadLetterResponse
+	22, // 22: sealane.v1.QueryService.ListUncertainAttempts:output_type -> sealane.v1.ListUncertainAttemptsResponse
+	23, // 23: sealane.v1.QueryService.ListLanes:output_type -> sealane.v1.ListLanesResponse
+	24, // 24: sealane.v1.QueryService.GetLane:output_type -> sealane.v1.GetLaneResponse
+	25, // 25: sealane.v1.QueryService.WatchMessage:output_type -> sealane.v1.WatchMessageResponse
+	26, // 26: sealane.v1.QueryService.WaitPosition:output_type -> sealane.v1.WaitPositionResponse
+	27, // 27: sealane.v1.QueryService.GetCaller:output_type -> sealane.v1.GetCallerResponse
+	28, // 28: sealane.v1.QueryService.GetOverview:output_type -> sealane.v1.GetOverviewResponse
+	29, // 29: sealane.v1.QueryService.ListDestinationSummaries:output_type -> sealane.v1.ListDestinationSummariesResponse
+	30, // 30: sealane.v1.QueryService.ListHistories:output_type -> sealane.v1.ListHistoriesResponse
+	31, // 31: sealane.v1.QueryService.SearchNames:output_type -> sealane.v1.SearchNamesResponse
+	16, // [16:32] is the sub-list for method output_type
+	0,  // [0:16] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -123,6 +128,7 @@ func file_sealane_v1_query_service_proto_init() {
 		return
 	}
 	file_sealane_v1_event_calls_proto_init()
+	file_sealane_v1_history_calls_proto_init()
 	file_sealane_v1_overview_calls_proto_init()
 	file_sealane_v1_query_calls_proto_init()
 	type x struct{}

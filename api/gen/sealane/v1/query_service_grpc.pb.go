@@ -33,6 +33,7 @@ const (
 	QueryService_GetCaller_FullMethodName                = "/sealane.v1.QueryService/GetCaller"
 	QueryService_GetOverview_FullMethodName              = "/sealane.v1.QueryService/GetOverview"
 	QueryService_ListDestinationSummaries_FullMethodName = "/sealane.v1.QueryService/ListDestinationSummaries"
+	QueryService_ListHistories_FullMethodName            = "/sealane.v1.QueryService/ListHistories"
 	QueryService_SearchNames_FullMethodName              = "/sealane.v1.QueryService/SearchNames"
 )
 
@@ -70,6 +71,8 @@ type QueryServiceClient interface {
 	GetOverview(ctx context.Context, in *GetOverviewRequest, opts ...grpc.CallOption) (*GetOverviewResponse, error)
 	// Destinations with their counts and the state of their lanes.
 	ListDestinationSummaries(ctx context.Context, in *ListDestinationSummariesRequest, opts ...grpc.CallOption) (*ListDestinationSummariesResponse, error)
+	// A destination's outcomes and response times by the hour, or the usage of namespaces by the day.
+	ListHistories(ctx context.Context, in *ListHistoriesRequest, opts ...grpc.CallOption) (*ListHistoriesResponse, error)
 	// Destinations, streams and subscriptions whose names begin with a prefix.
 	SearchNames(ctx context.Context, in *SearchNamesRequest, opts ...grpc.CallOption) (*SearchNamesResponse, error)
 }
@@ -231,6 +234,16 @@ func (c *queryServiceClient) ListDestinationSummaries(ctx context.Context, in *L
 	return out, nil
 }
 
+func (c *queryServiceClient) ListHistories(ctx context.Context, in *ListHistoriesRequest, opts ...grpc.CallOption) (*ListHistoriesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListHistoriesResponse)
+	err := c.cc.Invoke(ctx, QueryService_ListHistories_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *queryServiceClient) SearchNames(ctx context.Context, in *SearchNamesRequest, opts ...grpc.CallOption) (*SearchNamesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SearchNamesResponse)
@@ -275,6 +288,8 @@ type QueryServiceServer interface {
 	GetOverview(context.Context, *GetOverviewRequest) (*GetOverviewResponse, error)
 	// Destinations with their counts and the state of their lanes.
 	ListDestinationSummaries(context.Context, *ListDestinationSummariesRequest) (*ListDestinationSummariesResponse, error)
+	// A destination's outcomes and response times by the hour, or the usage of namespaces by the day.
+	ListHistories(context.Context, *ListHistoriesRequest) (*ListHistoriesResponse, error)
 	// Destinations, streams and subscriptions whose names begin with a prefix.
 	SearchNames(context.Context, *SearchNamesRequest) (*SearchNamesResponse, error)
 	mustEmbedUnimplementedQueryServiceServer()
@@ -328,6 +343,9 @@ func (UnimplementedQueryServiceServer) GetOverview(context.Context, *GetOverview
 }
 func (UnimplementedQueryServiceServer) ListDestinationSummaries(context.Context, *ListDestinationSummariesRequest) (*ListDestinationSummariesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListDestinationSummaries not implemented")
+}
+func (UnimplementedQueryServiceServer) ListHistories(context.Context, *ListHistoriesRequest) (*ListHistoriesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListHistories not implemented")
 }
 func (UnimplementedQueryServiceServer) SearchNames(context.Context, *SearchNamesRequest) (*SearchNamesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SearchNames not implemented")
@@ -598,6 +616,24 @@ func _QueryService_ListDestinationSummaries_Handler(srv interface{}, ctx context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _QueryService_ListHistories_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListHistoriesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueryServiceServer).ListHistories(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueryService_ListHistories_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueryServiceServer).ListHistories(ctx, req.(*ListHistoriesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _QueryService_SearchNames_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SearchNamesRequest)
 	if err := dec(in); err != nil {
@@ -674,6 +710,10 @@ var QueryService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListDestinationSummaries",
 			Handler:    _QueryService_ListDestinationSummaries_Handler,
+		},
+		{
+			MethodName: "ListHistories",
+			Handler:    _QueryService_ListHistories_Handler,
 		},
 		{
 			MethodName: "SearchNames",

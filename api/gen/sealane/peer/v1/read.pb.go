@@ -1023,6 +1023,88 @@ func (x *ProbesResponse) GetReports() [][]byte {
 	return nil
 }
 
+// One shard's part of a ListHistories call. It is sent in a ViewQuery.
+type HistoryQuery struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The shard's number.
+	Shard uint32 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	// The namespaces of the page that the shard may hold.
+	Namespaces []string `protobuf:"bytes,2,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
+	// Read this destination's hours. Empty: read the days of usage.
+	Destination string `protobuf:"bytes,3,opt,name=destination,proto3" json:"destination,omitempty"`
+	// The start of the first period, unix nanoseconds.
+	Since int64 `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`
+	// The end of the last period.
+	Until         int64 `protobuf:"varint,5,opt,name=until,proto3" json:"until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryQuery) Reset() {
+	*x = HistoryQuery{}
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryQuery) ProtoMessage() {}
+
+func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_peer_v1_read_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryQuery.ProtoReflect.Descriptor instead.
+func (*HistoryQuery) Descriptor() ([]byte, []int) {
+	return file_sealane_peer_v1_read_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *HistoryQuery) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *HistoryQuery) GetNamespaces() []string {
+	if x != nil {
+		return x.Namespaces
+	}
+	return nil
+}
+
+func (x *HistoryQuery) GetDestination() string {
+	if x != nil {
+		return x.Destination
+	}
+	return ""
+}
+
+func (x *HistoryQuery) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *HistoryQuery) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
 var File_sealane_peer_v1_read_proto protoreflect.FileDescriptor
 
 const file_sealane_peer_v1_read_proto_rawDesc = "" +
@@ -1090,7 +1172,15 @@ const file_sealane_peer_v1_read_proto_rawDesc = "" +
 	"generation\x18\x02 \x01(\rR\n" +
 	"generation\"*\n" +
 	"\x0eProbesResponse\x12\x18\n" +
-	"\areports\x18\x01 \x03(\fR\areportsB;Z9github.com/sealane/sealane/api/gen/sealane/peer/v1;peerv1b\x06proto3"
+	"\areports\x18\x01 \x03(\fR\areports\"\x92\x01\n" +
+	"\fHistoryQuery\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x1e\n" +
+	"\n" +
+	"namespaces\x18\x02 \x03(\tR\n" +
+	"namespaces\x12 \n" +
+	"\vdestination\x18\x03 \x01(\tR\vdestination\x12\x14\n" +
+	"\x05since\x18\x04 \x01(\x03R\x05since\x12\x14\n" +
+	"\x05until\x18\x05 \x01(\x03R\x05untilB;Z9github.com/sealane/sealane/api/gen/sealane/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_sealane_peer_v1_read_proto_rawDescOnce sync.Once
@@ -1104,7 +1194,7 @@ func file_sealane_peer_v1_read_proto_rawDescGZIP() []byte {
 	return file_sealane_peer_v1_read_proto_rawDescData
 }
 
-var file_sealane_peer_v1_read_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_sealane_peer_v1_read_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_sealane_peer_v1_read_proto_goTypes = []any{
 	(*ViewRequest)(nil),         // 0: sealane.peer.v1.ViewRequest
 	(*OpenView)(nil),            // 1: sealane.peer.v1.OpenView
@@ -1122,13 +1212,14 @@ var file_sealane_peer_v1_read_proto_goTypes = []any{
 	(*ProbesRequest)(nil),       // 13: sealane.peer.v1.ProbesRequest
 	(*GenerationRef)(nil),       // 14: sealane.peer.v1.GenerationRef
 	(*ProbesResponse)(nil),      // 15: sealane.peer.v1.ProbesResponse
-	(*durationpb.Duration)(nil), // 16: google.protobuf.Duration
+	(*HistoryQuery)(nil),        // 16: sealane.peer.v1.HistoryQuery
+	(*durationpb.Duration)(nil), // 17: google.protobuf.Duration
 }
 var file_sealane_peer_v1_read_proto_depIdxs = []int32{
 	1,  // 0: sealane.peer.v1.ViewRequest.open:type_name -> sealane.peer.v1.OpenView
 	4,  // 1: sealane.peer.v1.ViewRequest.get:type_name -> sealane.peer.v1.ViewGet
 	5,  // 2: sealane.peer.v1.ViewRequest.scan:type_name -> sealane.peer.v1.ViewScan
-	16, // 3: sealane.peer.v1.OpenView.wait:type_name -> google.protobuf.Duration
+	17, // 3: sealane.peer.v1.OpenView.wait:type_name -> google.protobuf.Duration
 	2,  // 4: sealane.peer.v1.OpenView.query:type_name -> sealane.peer.v1.ViewQuery
 	0,  // 5: sealane.peer.v1.ViewRead.step:type_name -> sealane.peer.v1.ViewRequest
 	6,  // 6: sealane.peer.v1.ViewRead.result:type_name -> sealane.peer.v1.ViewResponse
@@ -1159,7 +1250,7 @@ func file_sealane_peer_v1_read_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_peer_v1_read_proto_rawDesc), len(file_sealane_peer_v1_read_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

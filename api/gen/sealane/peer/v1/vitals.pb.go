@@ -299,7 +299,9 @@ func (x *Fault) GetGroups() []uint32 {
 type TryReceiversRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// host:port of each, at most four.
-	Addresses     []string `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	Addresses []string `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	// For each address, the namespace whose rules of allow-destinations apply. Empty or absent: no rule applies.
+	Namespaces    []string `protobuf:"bytes,2,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -341,15 +343,24 @@ func (x *TryReceiversRequest) GetAddresses() []string {
 	return nil
 }
 
+func (x *TryReceiversRequest) GetNamespaces() []string {
+	if x != nil {
+		return x.Namespaces
+	}
+	return nil
+}
+
 // What a node can connect to.
 type TryReceiversResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Those of the request that took a connection.
 	Connected []string `protobuf:"bytes,1,rep,name=connected,proto3" json:"connected,omitempty"`
 	// Other receivers that it has recently dialled, which the caller can try in turn.
-	Known         []string `protobuf:"bytes,2,rep,name=known,proto3" json:"known,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Known []string `protobuf:"bytes,2,rep,name=known,proto3" json:"known,omitempty"`
+	// For each known receiver, its namespace as in the request.
+	KnownNamespaces []string `protobuf:"bytes,3,rep,name=known_namespaces,json=knownNamespaces,proto3" json:"known_namespaces,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *TryReceiversResponse) Reset() {
@@ -396,6 +407,13 @@ func (x *TryReceiversResponse) GetKnown() []string {
 	return nil
 }
 
+func (x *TryReceiversResponse) GetKnownNamespaces() []string {
+	if x != nil {
+		return x.KnownNamespaces
+	}
+	return nil
+}
+
 var File_sealane_peer_v1_vitals_proto protoreflect.FileDescriptor
 
 const file_sealane_peer_v1_vitals_proto_rawDesc = "" +
@@ -425,12 +443,16 @@ const file_sealane_peer_v1_vitals_proto_rawDesc = "" +
 	"\x05Fault\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
-	"\x06groups\x18\x03 \x03(\rR\x06groups\"3\n" +
+	"\x06groups\x18\x03 \x03(\rR\x06groups\"S\n" +
 	"\x13TryReceiversRequest\x12\x1c\n" +
-	"\taddresses\x18\x01 \x03(\tR\taddresses\"J\n" +
+	"\taddresses\x18\x01 \x03(\tR\taddresses\x12\x1e\n" +
+	"\n" +
+	"namespaces\x18\x02 \x03(\tR\n" +
+	"namespaces\"u\n" +
 	"\x14TryReceiversResponse\x12\x1c\n" +
 	"\tconnected\x18\x01 \x03(\tR\tconnected\x12\x14\n" +
-	"\x05known\x18\x02 \x03(\tR\x05knownB;Z9github.com/sealane/sealane/api/gen/sealane/peer/v1;peerv1b\x06proto3"
+	"\x05known\x18\x02 \x03(\tR\x05known\x12)\n" +
+	"\x10known_namespaces\x18\x03 \x03(\tR\x0fknownNamespacesB;Z9github.com/sealane/sealane/api/gen/sealane/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_sealane_peer_v1_vitals_proto_rawDescOnce sync.Once
