@@ -41,6 +41,9 @@ var storedTimes = map[string][]string{
 	"it stays, and selections reach up to record.LatestTime": {
 		"OperationRecord: FirstAt", "DeadLetter: FailedAt", "Attempt: OutcomeAt",
 	},
+	"a period in the future becomes the present one": {
+		"OpenHour: Start Oldest", "OpenDay: Start", "Calendar: HoursFrom UsageFrom Days",
+	},
 	"it is ignored while it lies too far ahead": {"CursorInternal: NextLease"},
 	"it only tells what happened": {
 		"Message: AcceptedAt PayloadRemovedAt ErasedAt", "Generation: CreatedAt RepinnedAt", "Attempt: AdmittedAt NextAt",

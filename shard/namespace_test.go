@@ -69,9 +69,9 @@ func records(t fataler, s *shardtest.Shard) map[string]string {
 
 // wantOnlyOwnRecords fails if the shard has anything but what belongs to no namespace, and the record of the deletion.
 func wantOnlyOwnRecords(t fataler, s *shardtest.Shard) {
-	const meta, identity, backupHold = "\x01", "\x17", "\x27"
+	const meta, identity, backupHold, calendar = "\x01", "\x17", "\x27", "\x52"
 	for k, v := range records(t, s) {
-		if k != meta && k != identity && k != backupHold && !bytes.HasSuffix([]byte(k), []byte("/delete")) {
+		if k != meta && k != identity && k != backupHold && k != calendar && !bytes.HasSuffix([]byte(k), []byte("/delete")) {
 			t.Fatalf("left after the deletion: %q = %q", k, v)
 		}
 	}

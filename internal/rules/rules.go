@@ -229,6 +229,8 @@ const (
 
 // Rules of version 12, which is under development.
 const (
+	// History counts the outcomes of each lane by the hour, and the usage of each namespace by the day.
+	History Rule = 12
 	// SetbacksDuringReset keeps the false time out of a lane's health when an attempt fails during a clock reset.
 	SetbacksDuringReset Rule = 12
 	// HeaderCase lets a webhook send its header names as they were typed, which becomes the default for new ones.

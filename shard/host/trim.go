@@ -63,7 +63,7 @@ type trimProgress struct {
 }
 
 // trimWork is one part of a lane's history that is due for removal. With lane 0 it stands for the shard's operation
-// records and tombstones.
+// records, tombstones and usage. With a lane and nothing else it stands for the lane's hours.
 type trimWork struct {
 	trimKey
 	destination destinationName
@@ -80,6 +80,9 @@ type trimWork struct {
 // The range of terminal states. A sweep takes them in reverse order, because a superseded generation must be removed
 // before the generation that superseded it.
 const firstTrimState, lastTrimState = shard.StateDelivered, shard.StateSuperseded
+
+// hoursTrimmedEvery is how long a lane's old hours gather, so that one Trim removes many.
+const hoursTrimmedEvery = 24 * time.Hour
 
 // reset drops everything that the trimmer has learned in a term.
 func (tr *trimmer) reset() { *tr = trimmer{timerDeps: tr.timerDeps, scale: tr.scale} }
@@ -145,7 +148,7 @@ func (tr *trimmer) step() {
 }
 
 // scanNextLanes adds the removable history of the next page of lanes to the pending work. After the last page, it also
-// adds old operation records and tombstones.
+// adds old operation records, tombstones and usage.
 func (tr *trimmer) scanNextLanes() error {
 	if tr.lastLane == 0 {
 		// A new sweep begins.
@@ -188,16 +191,27 @@ func (tr *trimmer) scanNextLanes() error {
 	if err != nil {
 		return err
 	}
-	if found {
-		tr.consider(trimWork{trimKey: trimKey{keep: LeftoverRetention}}, trimProgress{oldest: at})
+	usageDue, err := shard.UsageDue(reader)
+	if err != nil {
+		return err
 	}
+	// One Trim serves both, so the usage counts as a leftover that is due at the same time.
+	oldest := usageDue.Add(-LeftoverRetention)
+	if found {
+		oldest = min(oldest, at)
+	}
+	tr.consider(trimWork{trimKey: trimKey{keep: LeftoverRetention}}, trimProgress{oldest: oldest})
 	return nil
 }
 
-// scanLane adds a lane's removable generations and payloads to the pending work.
+// scanLane adds a lane's removable hours, generations and payloads to the pending work.
 func (tr *trimmer) scanLane(reader shard.Reader, l *shard.LaneRecord) error {
 	tr.lastLane = l.ID
 	tr.lanesScanned++
+	if open := &l.Internal.Hour; !open.IsZero() {
+		hours := trimWork{trimKey: trimKey{lane: l.ID, keep: shard.HoursKept}}
+		tr.consider(hours, trimProgress{oldest: open.Oldest.Add(hoursTrimmedEvery)})
+	}
 	if l.Counts.Terminal == [5]uint64{} {
 		return nil
 	}
@@ -407,7 +421,7 @@ func (tr *trimmer) trimmed(sent []int, results []shard.Result, share uint32) err
 		}
 		if w.payloads {
 			tr.early = true // the next sweep finds when the following payload is due
-		} else if w.lane != 0 && !w.stale && !w.tally {
+		} else if w.state.Terminal() && !w.stale {
 			if err := tr.noteTrimmed(w); err != nil {
 				return err
 			}

@@ -300,3 +300,19 @@ func (r *rig) wantKeptForAMinute(name string, s shard.GenerationState) {
 		}
 	}
 }
+
+func TestHoursOfAnIdleLaneEnd(t *testing.T) {
+	inBubble(t, nil, func(r *rig) {
+		r.log.do(&shard.RaiseVersion{To: uint32(rules.Newest)})
+		r.destination("a", func(d *shard.Destination) { d.Retention = time.Minute })
+		r.submit("a", 1, nil)
+		elapse(2 * time.Hour)
+		r.submit("a", 1, nil)
+		elapse(2 * time.Hour)
+		trims := r.countTrims()
+		elapse(shard.HoursKept + hoursTrimmedEvery)
+		if open := r.lane("a").Internal.Hour; !open.IsZero() || trims.trims != 1 || trims.removed != 1 {
+			r.Errorf("the lane has %+v after %+v", open, *trims)
+		}
+	})
+}

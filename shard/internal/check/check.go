@@ -47,7 +47,7 @@ func run(r record.Reader, x *expectations) ([]string, error) {
 	steps := []func() error{
 		c.noteFreed, c.generations, c.messages, c.leaseRecords, c.openLeases, c.dueIndex, c.deadlineIndex, c.openIndex,
 		c.uncertainIndex, c.terminalIndex, c.deadLetters, c.exports, c.orderIndex, c.dedup, c.keyIndex, c.leftovers,
-		c.replayQueues, c.streams, c.health, c.compareLanes,
+		c.replayQueues, c.streams, c.health, c.history, c.compareLanes,
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {

@@ -29,6 +29,7 @@
 //	dead_letters.go, export.go    dead letters and their exports
 //	operations.go                 control operations, their queues, tombstones and erasure marks
 //	lanes.go                      each lane's counters, targets and health
+//	history.go                    saved hours and usage
 //	stream.go, stream_index.go    partitions, entries and cursors; the records that refer to them
 //	groups.go, rows.go            the queues of consumer groups; lease records
 //

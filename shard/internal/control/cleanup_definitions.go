@@ -68,7 +68,13 @@ func (w *definitionEraser) erase(e *command.Erasure) (erased bool, err error) {
 	}
 	// The idempotency keys that are left are those of purged messages, which only tombstones answer for.
 	purgedKeys := record.NewKey(record.KeyDedup).Text(e.Namespace).Text(e.Name)
-	for _, prefix := range append(left.Internal.Marks, purgedKeys) {
+	prefixes := append(left.Internal.Marks, purgedKeys)
+	for i := range left.Internal.Lanes {
+		if l := &left.Internal.Lanes[i]; !l.Internal.Hour.IsZero() {
+			prefixes = append(prefixes, record.HourPrefix(l.ID))
+		}
+	}
+	for _, prefix := range prefixes {
 		if err := w.eachKey(prefix, record.PrefixEnd(prefix), w.State.Delete); err != nil {
 			return false, err
 		}
@@ -132,6 +138,9 @@ func (w *definitionEraser) eachKey(lower, upper []byte, remove func(key []byte) 
 
 // eraseLane removes an empty lane. Its number is never used again.
 func (w *definitionEraser) eraseLane(l *record.LaneRecord) error {
+	if err := w.SaveUsage(l.Namespace, l.Internal.Hour.Start, &l.Internal.Hour.Usage); err != nil {
+		return err
+	}
 	delete(w.Workspace.Lanes, txn.LaneName{Namespace: l.Namespace, Destination: l.Destination, Slot: l.Slot})
 	delete(w.Lanes, l.ID)
 	w.LaneOrder = slices.DeleteFunc(w.LaneOrder, func(id record.LaneID) bool { return id == l.ID })
@@ -154,6 +163,13 @@ func (w *definitionEraser) eraseLane(l *record.LaneRecord) error {
 }
 
 func (w *definitionEraser) erasePartition(p record.Part) error {
+	stored, err := query.GetPartition(w.State, p)
+	if err != nil {
+		return err
+	}
+	if err := w.SaveUsage(p.Namespace, stored.Internal.Day.Start, stored.Internal.Day.Usage()); err != nil {
+		return err
+	}
 	if w.Streams != nil && w.Streams.Held[p] != nil {
 		w.Streams.Held[p].Partition = nil
 	}

@@ -20,7 +20,8 @@ import (
 //
 // Only times that something waits for are changed. A time that records when something happened stays as it was stamped:
 // IDs and the keys of indexes contain such times, and a later time can only lengthen a retention or an idempotency
-// window. TestEveryStoredTimeIsDecided in package shard lists what becomes of each.
+// window. TestEveryStoredTimeIsDecided in package shard lists what becomes of each. The periods of the history are an
+// exception: those in the future are added to the present one, so that no report misses them.
 
 // resetStage is the walk over the records of one kind.
 type resetStage struct {
@@ -42,6 +43,8 @@ var resetStages = []resetStage{
 	{record.KeyConsumers, (*Tx).forgetConsumers},
 	{record.KeyEntryHold, (*Tx).RewindHold},
 	{record.KeyRetainedRun, (*Tx).RewindRetainedRun},
+	{record.KeyUsage, (*Tx).foldUsage},
+	{record.KeyCalendar, (*Tx).rewindCalendar},
 }
 
 // ResetClock begins a reset, or applies its next page. The result is Deduplicated if there was nothing to do.
@@ -80,7 +83,7 @@ func (t *Tx) resetPage(r *record.ClockReset) error {
 	from := []byte(r.Cursor + "\x00")
 	for _, s := range resetStages[stage:] {
 		if from[0] != s.kind {
-			from = record.NewKey(s.kind)
+			from = t.firstToRewind(s.kind)
 		}
 		if err := t.resetRecords(r, s, from); err != nil {
 			return err
@@ -91,6 +94,14 @@ func (t *Tx) resetPage(r *record.ClockReset) error {
 	}
 	r.Cursor = ""
 	return nil
+}
+
+// firstToRewind returns the key at which the stage for a kind begins.
+func (t *Tx) firstToRewind(kind byte) []byte {
+	if kind == record.KeyUsage {
+		return record.UsagePrefix(t.Now) // earlier blocks have no day in the future
+	}
+	return record.NewKey(kind)
 }
 
 // resetRecords continues one stage. It reads a page before it changes any record, because some changes move keys.

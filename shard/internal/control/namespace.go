@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/shard/internal/command"
 	"github.com/sealane/sealane/shard/internal/message"
@@ -35,6 +36,7 @@ const (
 	clearOperations
 	clearErasureMarks
 	clearTombstones
+	clearUsage
 	clearStages // the number of stages
 )
 
@@ -62,7 +64,11 @@ func (t *Tx) namespaceStep(p *Page) error {
 	if err := t.WriteHeld(); err != nil {
 		return err
 	}
-	for w.stage < clearStages && p.queued == 0 && p.op.Waiting == "" {
+	stages := clearStages
+	if !t.Follows(rules.History) {
+		stages = clearUsage
+	}
+	for w.stage < stages && p.queued == 0 && p.op.Waiting == "" {
 		done, err := w.run()
 		if err != nil {
 			return err
@@ -74,7 +80,7 @@ func (t *Tx) namespaceStep(p *Page) error {
 		w.from = nil
 	}
 	p.op.Cursor = append([]byte{w.stage}, w.from...)
-	p.op.Done = w.stage >= clearStages
+	p.op.Done = w.stage >= stages
 	return nil
 }
 
@@ -100,6 +106,8 @@ func (w *namespaceDeleter) run() (done bool, err error) {
 		return w.each(own(record.KeyOperation), w.removeOperation)
 	case clearErasureMarks:
 		return w.each(own(record.KeyErasedEntry), w.removeErasureMark)
+	case clearUsage:
+		return w.removeUsage()
 	}
 	return w.each(record.NewKey(record.KeyTombstone), w.removeTombstone) // tombstones are not keyed by namespace
 }

@@ -22,6 +22,9 @@ func (t *Tx) Trim(c *command.Trim) (command.Result, error) {
 	if trimsLeftovers(c) {
 		return t.trimLeftovers(c)
 	}
+	if c.State == record.StateUnspecified && t.Follows(rules.History) {
+		return t.trimHours(c)
+	}
 	if rej := t.checkTrim(c); rej != nil {
 		return command.Result{Rejected: rej}, nil
 	}

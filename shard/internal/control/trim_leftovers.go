@@ -13,7 +13,7 @@ const leftoverKeyLead = 1 + 8
 
 func trimsLeftovers(c *command.Trim) bool { return c.Lane == 0 && c.State == record.StateUnspecified }
 
-// trimLeftovers removes the leftovers that nothing has needed since the leader's bound.
+// trimLeftovers removes the leftovers that nothing has needed since the leader's bound, and then old usage.
 func (t *Tx) trimLeftovers(c *command.Trim) (command.Result, error) {
 	var keys [][]byte
 	most := int(min(c.Max, record.MaxTrim))
@@ -41,7 +41,8 @@ func (t *Tx) trimLeftovers(c *command.Trim) (command.Result, error) {
 		}
 		removed++
 	}
-	return command.Result{Removed: uint32(removed)}, nil
+	days, err := t.trimUsage(most - removed)
+	return command.Result{Removed: uint32(removed + days)}, err
 }
 
 // removeLeftover removes the entry k of the leftover index, and the record that it names.

@@ -225,7 +225,7 @@ func (t *Tx) RewindExport(_, value []byte) error {
 	return t.SaveExport(x)
 }
 
-// RewindLane handles a lane's circuits, health and notifications.
+// RewindLane handles a lane's circuits, health, notifications and hours.
 func (t *Tx) RewindLane(key, _ []byte) error {
 	r := &t.Meta.Internal.Reset
 	l, err := t.Lane(record.LaneID(record.Uint32At(key[1:])))
@@ -262,7 +262,7 @@ func (t *Tx) RewindLane(key, _ []byte) error {
 	// Messages that are delivered from now on come before those of the false time in the terminal index.
 	l.Internal.PayloadsThrough = min(l.Internal.PayloadsThrough, string(query.TerminalPlace(r.To-1)))
 	t.changeHealth(l)
-	return nil
+	return t.FoldHours(l)
 }
 
 // NotAfterNow lowers the times from which something is measured, so that no age is negative.

@@ -167,6 +167,9 @@ func (t *Tx) firstExportOutcome(x *record.Export, o *record.Outcome) error {
 		return err
 	}
 	l.Counts.OpenAttempts--
+	if err := t.CountAttempt(l, o); err != nil {
+		return err
+	}
 	_, effect := policy.ExportEffectOf(o.SideEffect, o.Disposition)
 	if err := t.circuitOutcome(l, record.ExportTarget, &a.Attempt, o, effect, lane.FailureIndefinite); err != nil {
 		return err

@@ -142,6 +142,9 @@ func (t *Tx) Terminate(
 	}
 	CountIn(&l.Counts, to)
 	l.Counts.PendingBytes -= g.PayloadBytes
+	if err := t.CountEnd(l, to, g.PayloadBytes); err != nil {
+		return err
+	}
 	if err := t.UseTarget(l, g.Target, -1); err != nil {
 		return err
 	}

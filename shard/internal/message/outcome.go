@@ -48,6 +48,9 @@ func (t *Tx) FirstOutcome(
 		return command.Result{}, err
 	}
 	l.Counts.OpenAttempts--
+	if err := t.CountAttempt(l, &o); err != nil {
+		return command.Result{}, err
+	}
 	if err := t.UseTarget(l, g.Target, -1); err != nil {
 		return command.Result{}, err
 	}

@@ -106,6 +106,9 @@ func (t *Tx) accept(c *command.Submit, d *record.Destination, l *record.LaneReco
 	if err != nil {
 		return command.Result{}, err
 	}
+	if err := t.CountAccepted(l, m.PayloadBytes); err != nil {
+		return command.Result{}, err
+	}
 	if err := t.BeginGeneration(m, g, c); err != nil {
 		return command.Result{}, err
 	}

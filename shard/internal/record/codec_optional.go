@@ -150,6 +150,8 @@ const (
 	tagUnread           fieldTag = 161 // OperationRecord
 	tagRelaySkips       fieldTag = 162 // RelayMark
 	tagWithdrawn        fieldTag = 163 // Generation
+	tagOpenHour         fieldTag = 164 // LaneRecord
+	tagOpenDay          fieldTag = 165 // Partition
 )
 
 // Optional adds a field at the current position, unless its value is empty.

@@ -43,6 +43,7 @@
 //	tombstone.go                     what remains of a removed message
 //	destination.go, lane*.go         destinations, lanes and their targets
 //	health.go, notification.go       a lane's health, and the notifications about it
+//	history*.go                      counts by the hour and by the day
 //	operation.go, action.go          control operations; recover.go adds the records of a recover
 //	stream_*.go                      partitions and shared payloads, entries, cursors, lease rows, and reads of them
 //

@@ -37,7 +37,8 @@ type LaneRecordInternal struct {
 	Notices         *Notices    // nil if the lane has no notification to send or to remember
 	HealthDue       policy.Time // the lane's time in the index of health timers; 0 if it is not there
 
-	Tally Tally // from apply version 10
+	Tally Tally    // from apply version 10
+	Hour  OpenHour // from apply version 12
 }
 
 // LaneID is the number that a shard gave to a lane (destination, slot) when the lane's first message arrived. It is
@@ -151,6 +152,7 @@ func EncodeLane(space []byte, l *LaneRecord) []byte {
 	e.Optional(tagPayloadsThrough, []byte(l.Internal.PayloadsThrough))
 	e.health(l)
 	e.tally(&l.Internal.Tally)
+	e.openHour(&l.Internal.Hour)
 	c := &l.Counts
 	e.Uint(c.Scheduled)
 	e.Uint(c.InFlight)
@@ -199,6 +201,7 @@ func DecodeLaneInto(l *LaneRecord, b []byte) error {
 	l.Internal.PayloadsThrough = string(d.Optional(tagPayloadsThrough))
 	d.health(l)
 	d.tally(&l.Internal.Tally)
+	d.openHour(&l.Internal.Hour)
 	c := &l.Counts
 	c.Scheduled = d.Uint()
 	c.InFlight = d.Uint()

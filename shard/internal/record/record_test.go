@@ -91,7 +91,7 @@ func hashFrom(first byte) (h [32]byte) {
 }
 
 var recordCodecs = slices.Concat(plainCodecs, extendedCodecs(), version9Codecs(), version10Codecs(), version11Codecs(),
-	version12Codecs(), streamCodecs())
+	version12Codecs(), streamCodecs(), historyCodecs())
 
 var plainCodecs = []recordCodec{
 	codecOf("message", fullMessage(), fixMessage, own(EncodeMessage), DecodeMessage),
@@ -516,6 +516,7 @@ func goldenKeys() map[string][]byte {
 		"tombstone": TombstoneKey(id), "lane message": LaneMessageKey(nil, 3, id), "incarnation": IncarnationKey(),
 		"export": ExportKey(id, 5), "export body": ExportBodyKey(id, 5), "open export": OpenExportKey(id, 5, 6),
 		"replay queue": ReplayQueueKey(OperationKey("ns", "op-1"), "place", id, 5),
+		"hour":         HourKey(3, 7), "usage": UsageKey("ns", policy.Time(33*Day)),
 	}
 }
 

@@ -68,6 +68,9 @@ const (
 	KeyByAge            byte = 0x38 // lane, list, since, local id, generation -> nothing
 	KeyHealthDue        byte = 0x4a // time, lane -> nothing
 	KeyRecover          byte = 0x4e // namespace, destination -> RecoverMark
+	KeyHour             byte = 0x50 // lane, hour -> Outcomes
+	KeyUsage            byte = 0x51 // block of days, namespace, day -> Usage
+	KeyCalendar         byte = 0x52 // -> Calendar
 )
 
 // NewKinds are the first bytes of keys that are nearly always looked up before they are first written: unused

@@ -71,6 +71,8 @@ type PartitionInternal struct {
 	// publish of apply version 10, and 1 once publishes have counted all older entries.
 	LabelBytes, LabelsFrom uint64
 
+	Day OpenDay // from apply version 12
+
 	Departed []Departure  // oldest first
 	Resets   []entryReset // oldest first; see EntryTime
 	Gaps     []gap        // oldest first
@@ -116,6 +118,7 @@ func EncodePartition(space []byte, p *Partition) []byte {
 	e.Optional(tagEndpoints, endpoints.B)
 	e.optionalUints(tagLabelBytes, p.Internal.LabelBytes, p.Internal.LabelsFrom)
 	e.optionalUints(tagMoved, p.Internal.Moved, p.Internal.MovedBytes)
+	e.openDay(&p.Internal.Day)
 	return e.B
 }
 
@@ -146,6 +149,7 @@ func DecodePartition(b []byte) (*Partition, error) {
 	p.Internal.Endpoints = d.endpoints()
 	d.optionalUints(tagLabelBytes, &p.Internal.LabelBytes, &p.Internal.LabelsFrom)
 	d.optionalUints(tagMoved, &p.Internal.Moved, &p.Internal.MovedBytes)
+	d.openDay(&p.Internal.Day)
 	return p, d.Finish()
 }
 

@@ -54,7 +54,7 @@ func (t *Tx) RewindLease(id record.MessageID, g *record.Generation) error {
 	return t.moveLease(record.Ref{ID: id, Generation: g.Number}, g, end.Sub(t.Now))
 }
 
-// RewindPartition handles the times of a partition's entries, and the grace period of its deleted subscriptions.
+// RewindPartition handles a partition's entries, its open day, and the grace period of its deleted subscriptions.
 func (t *Tx) RewindPartition(_, value []byte) error {
 	stored, err := record.DecodePartition(value)
 	if err != nil {
@@ -71,6 +71,7 @@ func (t *Tx) RewindPartition(_, value []byte) error {
 		t.NotAfterNow(&d.Since)
 		d.Until = min(d.Until, t.Now.Add(query.RetentionGrace))
 	}
+	p.Internal.Day.Start = min(p.Internal.Day.Start, record.PeriodOf(t.Now, record.Day))
 	p.Revision++ // a plan to trim may have been made by the false time
 	h.Dirty = true
 	h.Redefined = true

@@ -180,6 +180,9 @@ func (t *Tx) ackRow(c *command.Settle, h *txn.HeldRecord, row *record.LeaseRow, 
 	message.CountIn(&l.Counts, record.StateDelivered)
 	l.Counts.OpenAttempts--
 	l.Counts.PendingBytes -= row.Bytes
+	if err := t.CountEnd(l, record.StateDelivered, row.Bytes); err != nil {
+		return err
+	}
 	if err := t.countAck(h, row, l); err != nil {
 		return err
 	}

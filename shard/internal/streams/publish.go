@@ -61,6 +61,9 @@ func (t *Tx) Publish(c *command.Publish) (command.Result, error) {
 	if err := t.appendEntry(h, &e, key, max(d.IdempotencyWindow, c.KeepKey)); err != nil {
 		return command.Result{}, err
 	}
+	if err := t.CountPublished(p, e.PayloadBytes); err != nil {
+		return command.Result{}, err
+	}
 	if caughtUp {
 		h.Relayed, err = t.fanOut(h, &e)
 	}

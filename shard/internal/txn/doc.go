@@ -38,6 +38,7 @@
 //	streams.go     partitions, cursors and their definitions
 //	lease_rows.go  lease records, and expanding one of their rows into a message
 //	ages.go        the index of a consumer group's messages by age
+//	history*.go    counting outcomes and usage, and saving their periods
 //
 // # Tests
 //

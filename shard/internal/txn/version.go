@@ -31,9 +31,13 @@ func (t *Tx) RaiseVersion(c *command.RaiseVersion) (command.Result, error) {
 	if rules.Version(c.To) <= record.VersionOf(&t.Meta) {
 		return command.Result{Deduplicated: true}, nil
 	}
+	counted := t.Follows(rules.History)
 	t.Meta.Internal.Version = c.To
 	if t.Follows(rules.LaneTallies) && t.Meta.NextLane > 1 {
 		t.Emit(command.Effect{Kind: command.EffectRaised})
+	}
+	if t.Follows(rules.History) && !counted {
+		return command.Result{}, t.beginHistory()
 	}
 	return command.Result{}, nil
 }

@@ -1,0 +1,143 @@
+package control
+
+import (
+	"time"
+
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/internal/command"
+	"github.com/sealane/sealane/shard/internal/query"
+	"github.com/sealane/sealane/shard/internal/record"
+)
+
+// What retention, a reset of the clock and the deletion of a namespace do to hours and usage.
+
+// trimHours removes the hours of a lane that ended by the leader's bound.
+func (t *Tx) trimHours(c *command.Trim) (command.Result, error) {
+	l, err := t.LaneIfKept(c.Lane)
+	if err != nil {
+		return command.Result{}, err
+	}
+	if l == nil {
+		return command.Result{Rejected: record.ErrLaneNotFound.With("lane", "%d", c.Lane)}, nil
+	}
+	open := &l.Internal.Hour
+	// The leader may have computed its bound before a reset of the clock.
+	keepFrom := record.PeriodOf(min(c.Before, t.Now.Add(-record.HoursKept)), time.Hour)
+	if open.IsZero() || open.Oldest >= keepFrom {
+		return command.Result{}, nil
+	}
+	if err := t.noteHoursFrom(keepFrom); err != nil {
+		return command.Result{}, err
+	}
+	most := int(min(c.Max, record.MaxTrim))
+	var old []policy.Time
+	oldest := policy.MaxTime // of the saved hours that stay
+	err = query.ScanHours(t.State, l.ID, open.Oldest, policy.MaxTime, func(hour policy.Time, _ *record.Outcomes) bool {
+		if hour >= keepFrom || len(old) == most {
+			oldest = hour
+			return false
+		}
+		old = append(old, hour)
+		return true
+	})
+	if err != nil {
+		return command.Result{}, err
+	}
+	open.Oldest = min(oldest, open.Start)
+	if oldest == policy.MaxTime && open.Start < keepFrom {
+		if err := t.SaveUsage(l.Namespace, open.Start, &open.Usage); err != nil {
+			return command.Result{}, err
+		}
+		*open = record.OpenHour{}
+	}
+	return command.Result{Removed: uint32(len(old))}, t.DeleteHours(l.ID, old)
+}
+
+// noteHoursFrom records that earlier hours are removed. If a false clock has removed them, they then read as unknown.
+func (t *Tx) noteHoursFrom(hour policy.Time) error {
+	c, err := record.ReadCalendar(t.State)
+	if err != nil || c.HoursFrom >= hour {
+		return err
+	}
+	c.HoursFrom = hour
+	return t.SaveCalendar(c)
+}
+
+// trimUsage removes up to most of the days that lie before the calendar's horizon.
+func (t *Tx) trimUsage(most int) (removed int, err error) {
+	due, err := query.UsageDue(t.State)
+	if err != nil || due > t.Now || most == 0 {
+		return 0, err
+	}
+	c, err := t.SeeToday()
+	if err != nil {
+		return 0, err
+	}
+	days, err := readRecords(t.State, record.NewKey(record.KeyUsage), record.UsagePrefix(c.Horizon()), false, most)
+	if err != nil || len(days) == 0 {
+		return 0, err
+	}
+	for _, day := range days {
+		if err := t.State.Delete(day.key); err != nil {
+			return 0, err
+		}
+	}
+	c.UsageFrom = max(c.UsageFrom, c.Horizon())
+	return len(days), t.SaveCalendar(c)
+}
+
+// foldUsage adds a saved day that lies in the future to the present one.
+func (t *Tx) foldUsage(key, value []byte) error {
+	namespace, day, err := record.ParseUsageKey(key)
+	if err != nil || day <= t.Now {
+		return err
+	}
+	u, err := record.DecodeUsage(value)
+	if err != nil {
+		return err
+	}
+	if err := t.State.Delete(key); err != nil {
+		return err
+	}
+	return t.SaveUsage(namespace, t.Now, u)
+}
+
+// rewindCalendar removes the false time from the calendar.
+func (t *Tx) rewindCalendar(_, _ []byte) error {
+	c, err := t.SeeToday()
+	if err != nil {
+		return err
+	}
+	t.NotAfterNow(&c.HoursFrom, &c.UsageFrom)
+	return t.SaveCalendar(c)
+}
+
+// removeUsage removes the namespace's days. Each page begins with the oldest block again, because a reset of the clock
+// may meanwhile move a day into a block that an earlier page has passed.
+func (w *namespaceDeleter) removeUsage() (done bool, err error) {
+	held, err := BackupHolds(w.State, w.Now)
+	if err != nil {
+		return false, err
+	}
+	for block := policy.Time(0); w.room() > 0; block = block.Add(record.UsageBlock) {
+		block, err = query.NextUsageBlock(w.State, block)
+		if err != nil || block == policy.MaxTime {
+			return true, err
+		}
+		prefix := record.UsagePrefix(block).Text(w.namespace)
+		days, err := readRecords(w.State, prefix, record.PrefixEnd(prefix), false, w.room())
+		if err != nil {
+			return false, err
+		}
+		if held && len(days) > 0 {
+			w.p.op.Waiting = waitsForBackup // otherwise a restore would give these days to the name's next owner
+			return false, nil
+		}
+		for _, day := range days {
+			if _, err := w.removeRecord(day.key, nil); err != nil {
+				return false, err
+			}
+		}
+	}
+	return false, nil
+}
