@@ -58,6 +58,7 @@ var restTable = []binding{
 	{"GET /v1/caller", "QueryService.GetCaller", "", ""},
 	{"GET /v1/overview", "QueryService.GetOverview", "", ""},
 	{"GET /v1/destinationSummaries", "QueryService.ListDestinationSummaries", "", ""},
+	{"GET /v1/histories", "QueryService.ListHistories", "", ""},
 	{"GET /v1/names", "QueryService.SearchNames", "", ""},
 	{"PUT /v1/streams/{name}", "StreamService.ApplyStream", "stream", ""},
 	{"GET /v1/streams/{name}", "StreamService.GetStream", "", "stream"},

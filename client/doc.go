@@ -3,8 +3,9 @@
 // A Client talks to a cluster through any reachable node. It starts with the addresses given to Dial and discovers the
 // others. Submit hands a message to Sealane and has exactly three results: an Accepted, a *NotAcceptedError or a
 // *MaybeAcceptedError. Stream does the same for many messages at once. Get, WaitPosition, Watch and WatchOperation read
-// state; Messages, DeadLetters, UncertainAttempts and Lanes iterate over paged listings. Everything else is available
-// through the generated clients (Query, Destinations, Control and so on), which choose a node in the same way.
+// state; Messages, DeadLetters, UncertainAttempts, Lanes and Histories iterate over paged listings. Everything else is
+// available through the generated clients (Query, Destinations, Control and so on), which choose a node in the same
+// way.
 //
 // A position in [ReadOptions] is a read barrier: the node answers only from a state that includes that write. Control
 // operations, such as resolving an UNCERTAIN message or replaying dead letters, start at [Client.Control]. The nodes

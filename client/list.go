@@ -54,6 +54,18 @@ func (c *Client) Lanes(ctx context.Context, req *sealanev1.ListLanesRequest) ite
 	})
 }
 
+// Histories iterates over the usage of namespaces, like Messages. With a destination it yields one history, which has
+// that destination's hours.
+func (c *Client) Histories(
+	ctx context.Context, req *sealanev1.ListHistoriesRequest,
+) iter.Seq2[*sealanev1.History, error] {
+	return pages(req, func(req *sealanev1.ListHistoriesRequest) ([]*sealanev1.History, string, error) {
+		resp, err := c.query.ListHistories(ctx, req)
+		req.PageToken = resp.GetNextPageToken()
+		return resp.GetHistories(), req.GetPageToken(), applied(req.GetPositions(), resp.GetReads(), err)
+	})
+}
+
 // Entries iterates over the entries of a stream that a request selects, without moving any subscription. It ends with
 // the newest entry, or with newest_first the oldest.
 func (c *Client) Entries(ctx context.Context, req *sealanev1.ListEntriesRequest) iter.Seq2[*sealanev1.Entry, error] {

@@ -135,6 +135,7 @@ func (n *Node) startServices() *frontend.Services {
 	destination := destinationapi.New(n.cfg, n.groups, n.definitions, n.installer, n.upgrader,
 		subscriptions.Endpoints(), control)
 	destination.Inspector = n.inspector
+	queries := query.New(n.groups, n.definitions, n.reader, n.upgrader, n.security.Callers, n.proc.Wall, n.refusing)
 	tenants := accessapi.New(n.log, n.security.Callers, n.groups, n.reader, n.upgrader, accessapi.Dependencies{
 		Streams:     logs,
 		Control:     control,
@@ -149,7 +150,7 @@ func (n *Node) startServices() *frontend.Services {
 	s := &frontend.Services{
 		Platform:     platform,
 		Delivery:     n.ingest,
-		Query:        query.New(n.groups, n.definitions, n.reader, n.upgrader, n.refusing),
+		Query:        queries,
 		Destination:  destination,
 		Access:       accessService{tenants, destination.Rotator(n.log)},
 		Control:      control,

@@ -83,6 +83,7 @@ var calls = map[string]Roles{
 	sealanev1.QueryService_GetCaller_FullMethodName:                allRoles,
 	sealanev1.QueryService_GetOverview_FullMethodName:              readRoles,
 	sealanev1.QueryService_ListDestinationSummaries_FullMethodName: readRoles,
+	sealanev1.QueryService_ListHistories_FullMethodName:            readRoles,
 	sealanev1.QueryService_SearchNames_FullMethodName:              readRoles,
 
 	sealanev1.DestinationService_ApplyDestination_FullMethodName:  Admin,

@@ -65,6 +65,11 @@ export class Api {
     return this.transport.call({ method: "GET", path: "/v1/deadLetters/{message_id}", variables: [message_id], fields, idempotent: true }, options);
   }
 
+  /** What applying these definitions in order would change. Changes nothing. Each definition needs the role of its own apply call. If one would be refused, the call fails with that error, and the metadata `definition` has its index. */
+  previewApply(fields: types.PreviewApplyRequest = {}, options?: CallOptions): Promise<types.PreviewApplyResponse> {
+    return this.transport.call({ method: "POST", path: "/v1/definitions:preview", variables: [], fields, shape: ["definitions", "unchanged"], idempotent: true }, options);
+  }
+
   /** Destinations with their counts and the state of their lanes. */
   listDestinationSummaries(fields: types.ListDestinationSummariesQuery = {}, options?: CallOptions): AsyncGenerator<types.DestinationSummary, void> {
     return this.transport.list({ method: "GET", path: "/v1/destinationSummaries", variables: [], fields, shape: ["destinations", "next_page_token"], idempotent: true }, "destinations", options);
@@ -113,6 +118,11 @@ export class Api {
   /** Finds the namespace of an event. */
   findEvent(id: string, fields: Record<string, never> = {}, options?: CallOptions): Promise<types.FindEventResponse> {
     return this.transport.call({ method: "GET", path: "/v1/events/{id}", variables: [id], fields, shape: ["namespace", "stream"], idempotent: true }, options);
+  }
+
+  /** A destination's outcomes and response times by the hour, or the usage of namespaces by the day. */
+  listHistories(fields: types.ListHistoriesQuery = {}, options?: CallOptions): AsyncGenerator<types.History, void> {
+    return this.transport.list({ method: "GET", path: "/v1/histories", variables: [], fields, shape: ["histories", "next_page_token", "reads"], idempotent: true }, "histories", options);
   }
 
   /** Lanes, by destination and slot. A destination has lanes once messages have arrived. */

@@ -132,6 +132,22 @@ export interface ApplyDestinationQuery {
   repin?: boolean;
 }
 
+/** What to register. */
+export interface ApplyDestinationRequest {
+  /** The definition. Required; its output-only fields are ignored. */
+  destination?: Destination;
+  /** Leave the stream of `subscribe` although entries are not relayed yet. */
+  force?: boolean;
+  /** Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it. */
+  if_version?: number;
+  /** The destination's name. Either this or destination.name may be empty; if both are set they must be equal. */
+  name?: string;
+  /** If the call creates the destination, it is paused before anything is sent. resume_lane sends what has waited. */
+  paused?: boolean;
+  /** Also moves the waiting messages to the newest version, by a repin_messages operation. */
+  repin?: boolean;
+}
+
 /** What was registered. */
 export interface ApplyDestinationResponse {
   /** When that version was made. */
@@ -178,6 +194,14 @@ export interface ApplyPlatformQuery {
   if_version?: number;
 }
 
+/** The definition to store. */
+export interface ApplyPlatformRequest {
+  /** Only if this is the newest version; 0: only if there is no definition. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it. */
+  if_version?: number;
+  /** Required; its output-only fields are ignored. */
+  platform?: Platform;
+}
+
 /** What was stored. */
 export interface ApplyPlatformResponse {
   /** When that version was made. */
@@ -196,6 +220,16 @@ export interface ApplyStreamQuery {
   force?: boolean;
 }
 
+/** The stream to create or change. */
+export interface ApplyStreamRequest {
+  /** Apply it although retention then removes entries that a subscription has not read. */
+  force?: boolean;
+  /** Its name. Either this or stream.name may be empty; if both are set they must be equal. */
+  name?: string;
+  /** The definition. Output-only fields are ignored. */
+  stream?: Stream;
+}
+
 /** The result of an apply. */
 export interface ApplyStreamResponse {
   /** The stream's name. */
@@ -206,6 +240,14 @@ export interface ApplyStreamResponse {
   version: number;
   /** Settings that are valid but probably unintended. Each warning begins with its field. */
   warnings: string[];
+}
+
+/** The subscription to create or change. */
+export interface ApplySubscriptionRequest {
+  /** Its name. Either this or subscription.name may be empty; if both are set they must be equal. */
+  name?: string;
+  /** The definition. Output-only fields are ignored. */
+  subscription?: Subscription;
 }
 
 /** The result of an apply. */
@@ -588,6 +630,9 @@ export interface CountDeadLettersResponse {
   next_page_token: string;
 }
 
+/** The values. - COVERAGE_UNSPECIFIED: Never returned. - COMPLETE: All of it so far. - PARTIAL: A part, so the counts may be too low. For example, the cluster began to count within the period. - UNKNOWN: None: the cluster did not count yet, or the counts are no longer kept. It does not mean zero. */
+export type Coverage = "COVERAGE_UNSPECIFIED" | "COMPLETE" | "PARTIAL" | "UNKNOWN";
+
 /** The key to create. */
 export interface CreateApiKeyRequest {
   /** Absent: never. If the caller's own key expires, this is required and cannot be later. */
@@ -760,6 +805,8 @@ export interface CreatePortalLinkRequest {
   theme?: string;
   /** How long it works, 1 s to 24 h. It never outlives the caller's own credential. Absent: 1 h. */
   ttl?: string;
+  /** Who gets the link, such as a user ID: one line of up to 100 bytes. The link's actor is then `portal:CREATOR:USER`. */
+  user?: string;
 }
 
 /** A link to the portal. */
@@ -988,6 +1035,36 @@ export interface DeadLetterPolicyOutput {
 
 /** The reasons. - DEADLINE_REASON_UNSPECIFIED: Not stated. - EXPIRE_AT: The client's expire_at. - LIFETIME: The retry policy's lifetime. */
 export type DeadlineReason = "DEADLINE_REASON_UNSPECIFIED" | "EXPIRE_AT" | "LIFETIME";
+
+/** What applying one definition would do. */
+export interface DefinitionPreview {
+  /** The fields that would change, by path. */
+  changes: FieldChange[];
+  /** Its newest version now; 0 if it would be created. */
+  current_version: number;
+  /** The fields that the request omits, and that keep their values in place of returning to their defaults. */
+  kept: FieldChange[];
+  /** `destination`, `stream`, `subscription` or `platform`. */
+  kind: string;
+  /** Empty for the platform. */
+  name: string;
+  /** The apply would change nothing. */
+  unchanged: boolean;
+  /** The warnings of the apply. */
+  warnings: string[];
+}
+
+/** The request of one apply call. */
+export interface DefinitionRequest {
+  /** As for ApplyDestination. */
+  apply_destination?: ApplyDestinationRequest;
+  /** As for ApplyPlatform. */
+  apply_platform?: ApplyPlatformRequest;
+  /** As for ApplyStream. */
+  apply_stream?: ApplyStreamRequest;
+  /** As for ApplySubscription. */
+  apply_subscription?: ApplySubscriptionRequest;
+}
 
 /** The parameters of DeleteDestination. */
 export interface DeleteDestinationQuery {
@@ -1465,6 +1542,18 @@ export interface FailedCount {
 /** The fates. - FATE_UNSPECIFIED: Not stated. - DELIVERED: The receiver has accepted it, or a consumer has acked it, whatever has become of a resend. - WAITING: It has not ended yet, or has not left the stream yet. - FAILED: It is a dead letter, or its group has discarded it. - EXPIRED: Its time ran out. - CANCELLED: Its message was cancelled. - ERASED: Its content was erased before it was delivered. - FILTERED_OUT: The filter did not select it. - SWITCHED_OFF: The endpoint was switched off. - DISABLED: It waits because the system has disabled the destination. - CREATED_LATER: The subscription begins after it. - SKIPPED: An operation has skipped it: a seek, a cancellation, or a resume with skip_missed. - NOT_KNOWN: There is no message, and what is still stored does not tell why. */
 export type Fate = "FATE_UNSPECIFIED" | "DELIVERED" | "WAITING" | "FAILED" | "EXPIRED" | "CANCELLED" | "ERASED" | "FILTERED_OUT" | "SWITCHED_OFF" | "DISABLED" | "CREATED_LATER" | "SKIPPED" | "NOT_KNOWN";
 
+/** One field of a definition, before and after an apply. The values are texts for display, cut at 1,024 bytes. They have `(hidden)` in place of whatever may be a secret, so two equal texts can stand for different values. */
+export interface FieldChange {
+  /** Empty if it would not be set. */
+  after: string;
+  /** Empty if it is not set. */
+  before: string;
+  /** Its path, such as `http.url`, `labels.team` or `event_types[invoice.paid].description`. */
+  field: string;
+  /** The request does not set the field. */
+  omitted: boolean;
+}
+
 /** One field that was refused. */
 export interface FieldViolation {
   /** What is wrong with it, with the limit. */
@@ -1847,6 +1936,28 @@ export interface GrpcTargetOutput {
 /** The choices. - HEADER_CASE_UNSPECIFIED: An existing destination keeps its spelling, and a new one gets as_typed. - as_typed: The headers of Standard Webhooks are in lower case, as in `webhook-id` and `svix-id`. The destination's own headers are spelled as in its definition. - canonical: Each word of a name begins with a capital, as in `Webhook-Id` and `Apikey`. */
 export type HeaderCase = "HEADER_CASE_UNSPECIFIED" | "as_typed" | "canonical";
 
+/** The counts of one destination or namespace. They outlive its messages. */
+export interface History {
+  /** The time from which the counts are complete. Absent if the whole range is, or if the cluster does not count yet. */
+  counted_since?: string;
+  /** Namespace.creation_id, which tells apart customers that had the same name. */
+  creation_id: string;
+  /** The reason with which the namespace was created, which may hold the platform's own ID for the customer. */
+  creation_reason: string;
+  /** Namespace.description. Like the fields below, it is set only in usage, and only for the role platform. */
+  description: string;
+  /** As in the request. */
+  destination: string;
+  /** Namespace.labels. */
+  labels: Record<string, string>;
+  /** The namespace. */
+  namespace: string;
+  /** Every hour or day of the range, oldest first, including those without traffic. */
+  periods: HistoryPeriod[];
+  /** The whole range as one period. */
+  total?: HistoryPeriod;
+}
+
 /** One line of a message's history. */
 export interface HistoryEntry {
   /** Who caused it; empty for the engine itself. */
@@ -1869,6 +1980,22 @@ export interface HistoryEntry {
 
 /** The events. - HISTORY_EVENT_UNSPECIFIED: Not stated. - ACCEPTED: A submit was accepted. - GENERATION_CREATED: A generation was made. - ADMITTED: An attempt was recorded and may be sent. From here on a cancel is too late. - OUTCOME: An attempt got its initial outcome; the detail names the decision taken on it. - EVIDENCE: Evidence arrived for an attempt that had its outcome; an override is marked as one. - ENDED: The generation ended. - REMOVED: Payload and listing were purged or trimmed; the tombstone stays. */
 export type HistoryEvent = "HISTORY_EVENT_UNSPECIFIED" | "ACCEPTED" | "GENERATION_CREATED" | "ADMITTED" | "OUTCOME" | "EVIDENCE" | "ENDED" | "REMOVED";
+
+/** The counts of an hour, a day or a whole range. To list the messages of an hour's attempts, give start and end to ListMessages as attempted_after and attempted_before. That list lacks the messages that retention has removed. ListDeadLetters with failed_after and failed_before selects by the time at which dead_lettered and expired count. */
+export interface HistoryPeriod {
+  /** How much of the period was counted. With UNKNOWN, outcomes and usage are absent. */
+  coverage: Coverage;
+  /** When the next period begins. */
+  end?: string;
+  /** The period has not ended, so its counts may still rise. */
+  open: boolean;
+  /** Of a destination. */
+  outcomes?: OutcomeCounts;
+  /** When it begins. */
+  start?: string;
+  /** Of a namespace. */
+  usage?: UsageCounts;
+}
 
 /** An HMAC in a header of your choice, as GitHub, Shopify and Stripe send it. */
 export interface HmacSigning {
@@ -2504,6 +2631,44 @@ export interface ListEntriesResponse {
   next_page_token: string;
 }
 
+/** The parameters of ListHistories. */
+export interface ListHistoriesQuery {
+  /** Read the usage of every namespace, except those that are being deleted. Excludes destination. Role: platform. */
+  all_namespaces?: boolean;
+  /** How fresh the response must be. Unset: position where any are given, else linearizable for usage and local for hours. - CONSISTENCY_UNSPECIFIED: `position` where the request names one. Otherwise like `local`, but including all that the responding node has acknowledged or reported as done, as long as a replica that has it can be reached. - local: What the responding replica has applied. May be old; the answer says how far it is. - position: At least as new as the position in the request. Any replica can answer. - linearizable: At least as new as the moment the request arrived; confirmed by the leader with a quorum. */
+  consistency?: "CONSISTENCY_UNSPECIFIED" | "local" | "position" | "linearizable";
+  /** Read this destination's hours, which are kept for 8 days. Empty: read days of usage, which are kept for 400 days. A portal link must name one of its endpoints, and may add only since, until and total_only. */
+  destination?: string;
+  /** With all_namespaces: only those with all of these labels, each written `key=value`, or `key` for any value. */
+  label?: string[];
+  /** With all_namespaces: only names that begin with this, up to 255 bytes. */
+  name_prefix?: string;
+  /** Most rows of a page, 1 to 1,000. 0 means 100. A page also covers at most 10,000 days, of all its rows together. */
+  page_size?: number;
+  /** next_page_token of the previous page, unchanged and with the same filters. Empty: the first page. */
+  page_token?: string;
+  /** `shard:index`, at most one per shard: for each of these shards the response must include this position. */
+  positions?: string[];
+  /** The start of the range, rounded down to a whole period. Absent: 24 hours or 30 days before the range's end. A range has up to 240 hours or 500 days. */
+  since?: Date | string;
+  /** Leave out History.periods. */
+  total_only?: boolean;
+  /** The exclusive end of the range, rounded up to a whole period. Absent: the end of the present period. */
+  until?: Date | string;
+  /** How long to wait for the positions, up to 60 s; then the status is PENDING. Absent: 5 s. */
+  wait?: string;
+}
+
+/** A page of histories. If a shard that may hold a part of it cannot be read, the call fails. */
+export interface ListHistoriesResponse {
+  /** One row, or with all_namespaces one for each namespace, by name. The rows of all pages have the same range. */
+  histories: History[];
+  /** Token of the next page; empty on the last one. */
+  next_page_token: string;
+  /** One per shard that was asked for this page, by shard. */
+  reads: ReadMetadata[];
+}
+
 /** All invitations; there are at most 64. */
 export interface ListInvitationsResponse {
   /** By node ID. One that was redeemed is listed after its expiry too, until it is withdrawn or the keys are rotated. */
@@ -2548,6 +2713,12 @@ export interface ListMessagesQuery {
   accepted_after?: Date | string;
   /** Only those accepted before this time. */
   accepted_before?: Date | string;
+  /** Only those with an attempt whose first outcome was not PUBLISHED, even if they were delivered later. */
+  attempt_failed?: boolean;
+  /** Only those with an attempt that ended at or after this time, in any generation that is kept. One attempt must match this field and the next two. */
+  attempted_after?: Date | string;
+  /** Only those with an attempt that ended before this time. */
+  attempted_before?: Date | string;
   /** How fresh the response must be. Unset: position where any are given, else local. - CONSISTENCY_UNSPECIFIED: `position` where the request names one. Otherwise like `local`, but including all that the responding node has acknowledged or reported as done, as long as a replica that has it can be reached. - local: What the responding replica has applied. May be old; the answer says how far it is. - position: At least as new as the position in the request. Any replica can answer. - linearizable: At least as new as the moment the request arrived; confirmed by the leader with a quorum. */
   consistency?: "CONSISTENCY_UNSPECIFIED" | "local" | "position" | "linearizable";
   /** Only of this destination. Empty: all of the namespace. */
@@ -3271,6 +3442,30 @@ export interface Outcome {
   side_effect: SideEffect;
 }
 
+/** How a destination's attempts and messages ended. The success rate is succeeded, divided by the sum of succeeded, failed, throttled and unknown. An attempt counts by its initial outcome, which later evidence does not change. */
+export interface OutcomeCounts {
+  /** Generations that became CANCELLED. */
+  cancelled: string;
+  /** Generations that became DEAD_LETTERED. */
+  dead_lettered: string;
+  /** Generations that became DELIVERED. Here and below, a replayed message counts again. */
+  delivered: string;
+  /** Generations that became EXPIRED. */
+  expired: string;
+  /** Attempts that failed, apart from the next two. */
+  failed: string;
+  /** The mean of those durations; absent if there are none. */
+  mean_response_time?: string;
+  /** The attempts with a measured duration, including timeouts. It has all buckets, the fastest first, or none if no attempt was measured. */
+  response_times: ResponseTimeBucket[];
+  /** Attempts that the receiver accepted. */
+  succeeded: string;
+  /** Attempts that the receiver throttled, for example with status 429. */
+  throttled: string;
+  /** Attempts whose outcome was UNKNOWN, for example after a timeout. */
+  unknown: string;
+}
+
 /** A process and the leadership under which it acted. */
 export interface OwnerEpoch {
   /** A random ID that is generated at every start of the process, 16 hexadecimal digits. */
@@ -3466,6 +3661,20 @@ export interface PreflightResponse {
 
 /** The answers. - PREFLIGHT_VERDICT_UNSPECIFIED: Not stated. - YES: Yes. - NO: No. - NOT_KNOWN: This node cannot tell now; the explanation says why. - NOT_APPLICABLE: The question does not arise for this action. */
 export type PreflightVerdict = "PREFLIGHT_VERDICT_UNSPECIFIED" | "YES" | "NO" | "NOT_KNOWN" | "NOT_APPLICABLE";
+
+/** The definitions of a dry run. */
+export interface PreviewApplyRequest {
+  /** 1 to 1,000, with up to 4 MiB together. Each sees the effects of those before it. */
+  definitions?: DefinitionRequest[];
+}
+
+/** The result of a dry run. */
+export interface PreviewApplyResponse {
+  /** One for each definition, in the order of the request. */
+  definitions: DefinitionPreview[];
+  /** No definition would change. */
+  unchanged: boolean;
+}
 
 /** The answers. - PROBE_ANSWER_UNSPECIFIED: Not stated. - NO_ANSWER: There was no response, or it could not be read. - FOUND: It has it. - ABSENT: It does not have it. - NO_STATEMENT: A response that the destination lists as neither found nor absent, such as a redirect or an error. */
 export type ProbeAnswer = "PROBE_ANSWER_UNSPECIFIED" | "NO_ANSWER" | "FOUND" | "ABSENT" | "NO_STATEMENT";
@@ -4063,6 +4272,14 @@ export interface ResolveOutput {
 
 /** The verdicts. - VERDICT_UNSPECIFIED: Not stated; refused. - PUBLISHED: The receiver has the message. - NOT_PUBLISHED: The receiver does not have it. - RETRY: Send once more and accept a duplicate. - DEAD_LETTER: Give up: dead-letter it, marked as a possible duplicate. */
 export type ResolveVerdict = "VERDICT_UNSPECIFIED" | "PUBLISHED" | "NOT_PUBLISHED" | "RETRY" | "DEAD_LETTER";
+
+/** The attempts that took longer than the previous bucket's bound, and no longer than this one's. */
+export interface ResponseTimeBucket {
+  /** How many. */
+  count: string;
+  /** 50, 100, 250 or 500 ms, or 1, 2.5 or 10 s. Absent in the last bucket. */
+  up_to?: string;
+}
 
 /** The backup that a cluster was restored from. */
 export interface RestoredBackup {
@@ -5155,6 +5372,22 @@ export type UpgradeCluster = unknown;
 
 /** Raises the cluster to the newest apply version, even if nodes run with --hold-upgrade. It cannot be undone. While a member runs an older binary or cannot be reached, it is refused with UPGRADE_REQUIRED. */
 export type UpgradeClusterOutput = unknown;
+
+/** A namespace's traffic. A call that was refused, or recognized as a repeat, counts nothing. */
+export interface UsageCounts {
+  /** Messages that were submitted. The messages that subscriptions make of entries are not among them. */
+  accepted: string;
+  /** Their payload bytes. */
+  accepted_bytes: string;
+  /** Generations that became DELIVERED: one for each endpoint or consumer group, and another after a replay. */
+  delivered: string;
+  /** Their payload bytes. */
+  delivered_bytes: string;
+  /** Entries that were appended to streams, including those that Sealane appends, such as notifications. */
+  published: string;
+  /** Their payload bytes. */
+  published_bytes: string;
+}
 
 /** Compares the digests of all replicas at one index. */
 export interface VerifyDigests {

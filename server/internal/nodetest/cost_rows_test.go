@@ -23,6 +23,9 @@ var readCosts = []costRow{
 	{onePage, byAdmin | byPortal, "ListDestinationSummaries", `{}`},
 	{onePage, byAdmin, "ListLanes", `{}`},
 	{onePage, byAdmin | byPortal, "ListLanes", `{"destination": "hook"}`},
+	{onePage, byAdmin, "ListHistories", `{}`},
+	{onePage, byOperator, "ListHistories", `{"all_namespaces": true}`},
+	{onePage, byAdmin | byPortal, "ListHistories", `{"destination": "hook"}`},
 	{onePage, byAdmin, "SearchNames", `{"prefix": "h"}`},
 
 	{constant, byAdmin | byPortal, "GetMessage", `{"id": "$behind"}`},

@@ -77,6 +77,7 @@ var isolationCalls = map[string][]string{
 	"QueryService/GetCaller":                {`{}`},
 	"QueryService/GetOverview":              {`{}`, `{"all_namespaces": true}`},
 	"QueryService/ListDestinationSummaries": {`{}`, `{"name_prefix": "$destination"}`},
+	"QueryService/ListHistories":            {`{}`, `{"destination": "$destination"}`, `{"all_namespaces": true}`},
 	"QueryService/SearchNames":              {`{}`, `{"prefix": "$stream"}`},
 
 	"StreamService/ApplyStream":   {`{"name": "everybody", "stream": {"notifications": "cluster"}}`},

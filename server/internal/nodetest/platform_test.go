@@ -89,6 +89,7 @@ func TestPlatform(t *testing.T) {
 		"counts":                         (*platformBench).countedQuotas,
 		"rate":                           (*platformBench).rateQuota,
 		"bytes":                          (*platformBench).bytesQuota,
+		"usage":                          (*platformBench).usageOfCustomers,
 		"deletion":                       (*platformBench).deletion,
 		"many deletions":                 (*platformBench).manyDeletions,
 		"refusals reach no log":          (*platformBench).refusalsReachNoLog,

@@ -95,7 +95,7 @@ func TestPortal(t *testing.T) {
 	for name, run := range map[string]func(*portalCase){
 		"calls": portalCalls, "job": portalJob, "fields": portalFields, "hidden": portalHidden, "credentials": portalCredentials,
 		"pauses": portalPauses, "limit": portalLimit, "links": portalLinks, "ends": portalEnds, "paths": portalPaths,
-		"flood": portalFlood, "mistakes": portalMistakes, "expire_at": portalKeepsExpireAt,
+		"flood": portalFlood, "mistakes": portalMistakes, "expire_at": portalKeepsExpireAt, "history": portalHistory,
 	} {
 		t.Run(name, func(t *testing.T) {
 			testnode.Simulate(t, func(t *testnode.T) { run(startTenancy(t).newPortalCase(t)) })
@@ -211,7 +211,7 @@ func portalHidden(c *portalCase) {
 			"GET destinations/NAME": "", "PATCH destinations/NAME": `{"description": "x"}`, "DELETE destinations/NAME": "",
 			"POST destinations/NAME:rotateSecret": withReason, "GET messages?destination=NAME": "", "GET lanes?destination=NAME": "",
 			"POST messages": `{"destination": "NAME"}`, "POST operations": operationBody(`"pause_lane": {"destination": "NAME"}`),
-			"POST operations?": operationBody(`"recover": {"destination": "NAME"}`),
+			"POST operations?": operationBody(`"recover": {"destination": "NAME"}`), "GET histories?destination=NAME": "",
 		} {
 			u.refused(strings.ReplaceAll(call, "NAME", name), strings.ReplaceAll(body, "NAME", name), "DESTINATION_NOT_FOUND", `not found: "`+name+`"`)
 		}

@@ -92,6 +92,7 @@ var shapes = byKey(map[string]string{
 	"ListDeadLettersRequest":       readShapes("positions", `destination? | subscription? | stream?`),
 	"ListUncertainAttemptsRequest": readShapes("positions", ``),
 	"ListLanesRequest":             readShapes("positions", `destination? | destination slot`),
+	"ListHistoriesRequest":         readShapes("positions", `destination? | all_namespaces=true label? name_prefix?`),
 	"ListEntriesRequest":           `partition? after? | all_partitions? newest_first?`,
 	"WaitPositionRequest":          `position`,
 	"TraceEventRequest":            `id_or_key`,

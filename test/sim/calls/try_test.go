@@ -15,7 +15,7 @@ import (
 var portalCalls = []string{
 	"ApplyDestination", "UpdateDestination", "GetDestination", "ListDestinations", "DeleteDestination", "RotateSecret",
 	"RevealSecret", "GetMessage", "ListMessages", "ListDestinationSummaries", "TraceEvent", "replay",
-	"recover", "pause_lane", "resume_lane",
+	"recover", "pause_lane", "resume_lane", "ListHistories",
 }
 
 // try draws a request and makes the call. If it returns nil, the goal is reached.

@@ -20,6 +20,7 @@ WITHDRAW_INVITATION = Route("POST", "/v1/cluster/invitations/{node_id}:withdraw"
 COUNT_DEAD_LETTERS = Route("GET", "/v1/deadLetterCounts", idempotent=True, shape=("examined", "groups", "next_page_token",))
 LIST_DEAD_LETTERS = Route("GET", "/v1/deadLetters", idempotent=True, shape=("dead_letters", "next_page_token", "reads",))
 GET_DEAD_LETTER = Route("GET", "/v1/deadLetters/{message_id}", idempotent=True)
+PREVIEW_APPLY = Route("POST", "/v1/definitions:preview", idempotent=True, shape=("definitions", "unchanged",))
 LIST_DESTINATION_SUMMARIES = Route("GET", "/v1/destinationSummaries", idempotent=True, shape=("destinations", "next_page_token",))
 LIST_DESTINATIONS = Route("GET", "/v1/destinations", idempotent=True, shape=("destinations", "next_page_token",))
 DELETE_DESTINATION = Route("DELETE", "/v1/destinations/{name}", id_field="operation_id")
@@ -30,6 +31,7 @@ REVEAL_SECRET = Route("POST", "/v1/destinations/{name}:revealSecret", idempotent
 ROTATE_SECRET = Route("POST", "/v1/destinations/{name}:rotateSecret", id_field="request_id", generate_id=True, shape=("generated_secret", "name", "previous_secret_expires_at", "unchanged", "version", "warnings",))
 TRACE_EVENT = Route("GET", "/v1/eventTraces", idempotent=True, shape=("events", "next_page_token",))
 FIND_EVENT = Route("GET", "/v1/events/{id}", idempotent=True, shape=("namespace", "stream",))
+LIST_HISTORIES = Route("GET", "/v1/histories", idempotent=True, shape=("histories", "next_page_token", "reads",))
 LIST_LANES = Route("GET", "/v1/lanes", idempotent=True, shape=("lanes", "next_page_token", "reads",))
 LIST_MESSAGES = Route("GET", "/v1/messages", idempotent=True, shape=("messages", "next_page_token", "reads",))
 GET_MESSAGE = Route("GET", "/v1/messages/{id}", idempotent=True)
@@ -120,6 +122,10 @@ class Api(BlockingBase):
         """One dead letter with all its attempts."""
         return cast("types.GetDeadLetterResponse", self._call(GET_DEAD_LETTER, [message_id], fields))
 
+    def preview_apply(self, **fields: Unpack[types.PreviewApplyRequest]) -> types.PreviewApplyResponse:
+        """What applying these definitions in order would change. Changes nothing. Each definition needs the role of its own apply call. If one would be refused, the call fails with that error, and the metadata `definition` has its index."""
+        return cast("types.PreviewApplyResponse", self._call(PREVIEW_APPLY, [], fields))
+
     def list_destination_summaries(self, **fields: Unpack[types.ListDestinationSummariesQuery]) -> Iterator[types.DestinationSummary]:
         """Destinations with their counts and the state of their lanes."""
         return cast("Iterator[types.DestinationSummary]", self._list(LIST_DESTINATION_SUMMARIES, [], fields, "destinations"))
@@ -159,6 +165,10 @@ class Api(BlockingBase):
     def find_event(self, id: str) -> types.FindEventResponse:
         """Finds the namespace of an event."""
         return cast("types.FindEventResponse", self._call(FIND_EVENT, [id], {}))
+
+    def list_histories(self, **fields: Unpack[types.ListHistoriesQuery]) -> Iterator[types.History]:
+        """A destination's outcomes and response times by the hour, or the usage of namespaces by the day."""
+        return cast("Iterator[types.History]", self._list(LIST_HISTORIES, [], fields, "histories"))
 
     def list_lanes(self, **fields: Unpack[types.ListLanesQuery]) -> Iterator[types.Lane]:
         """Lanes, by destination and slot. A destination has lanes once messages have arrived."""
@@ -366,6 +376,10 @@ class AsyncApi(AsyncBase):
         """One dead letter with all its attempts."""
         return cast("types.GetDeadLetterResponse", await self._call(GET_DEAD_LETTER, [message_id], fields))
 
+    async def preview_apply(self, **fields: Unpack[types.PreviewApplyRequest]) -> types.PreviewApplyResponse:
+        """What applying these definitions in order would change. Changes nothing. Each definition needs the role of its own apply call. If one would be refused, the call fails with that error, and the metadata `definition` has its index."""
+        return cast("types.PreviewApplyResponse", await self._call(PREVIEW_APPLY, [], fields))
+
     def list_destination_summaries(self, **fields: Unpack[types.ListDestinationSummariesQuery]) -> AsyncIterator[types.DestinationSummary]:
         """Destinations with their counts and the state of their lanes."""
         return cast("AsyncIterator[types.DestinationSummary]", self._list(LIST_DESTINATION_SUMMARIES, [], fields, "destinations"))
@@ -405,6 +419,10 @@ class AsyncApi(AsyncBase):
     async def find_event(self, id: str) -> types.FindEventResponse:
         """Finds the namespace of an event."""
         return cast("types.FindEventResponse", await self._call(FIND_EVENT, [id], {}))
+
+    def list_histories(self, **fields: Unpack[types.ListHistoriesQuery]) -> AsyncIterator[types.History]:
+        """A destination's outcomes and response times by the hour, or the usage of namespaces by the day."""
+        return cast("AsyncIterator[types.History]", self._list(LIST_HISTORIES, [], fields, "histories"))
 
     def list_lanes(self, **fields: Unpack[types.ListLanesQuery]) -> AsyncIterator[types.Lane]:
         """Lanes, by destination and slot. A destination has lanes once messages have arrived."""

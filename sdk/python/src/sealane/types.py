@@ -136,6 +136,22 @@ class ApplyDestinationQuery(TypedDict):
     """Also moves the waiting messages to the newest version, by a repin_messages operation."""
 
 
+class ApplyDestinationRequest(TypedDict):
+    """What to register."""
+    destination: NotRequired['Destination']
+    """The definition. Required; its output-only fields are ignored."""
+    force: NotRequired[bool]
+    """Leave the stream of `subscribe` although entries are not relayed yet."""
+    if_version: NotRequired[int]
+    """Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it."""
+    name: NotRequired[str]
+    """The destination's name. Either this or destination.name may be empty; if both are set they must be equal."""
+    paused: NotRequired[bool]
+    """If the call creates the destination, it is paused before anything is sent. resume_lane sends what has waited."""
+    repin: NotRequired[bool]
+    """Also moves the waiting messages to the newest version, by a repin_messages operation."""
+
+
 class ApplyDestinationResponse(TypedDict):
     """What was registered."""
     created_at: NotRequired[str]
@@ -182,6 +198,14 @@ class ApplyPlatformQuery(TypedDict):
     """Only if this is the newest version; 0: only if there is no definition. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it."""
 
 
+class ApplyPlatformRequest(TypedDict):
+    """The definition to store."""
+    if_version: NotRequired[int]
+    """Only if this is the newest version; 0: only if there is no definition. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it."""
+    platform: NotRequired['Platform']
+    """Required; its output-only fields are ignored."""
+
+
 class ApplyPlatformResponse(TypedDict):
     """What was stored."""
     created_at: NotRequired[str]
@@ -200,6 +224,16 @@ class ApplyStreamQuery(TypedDict):
     """Apply it although retention then removes entries that a subscription has not read."""
 
 
+class ApplyStreamRequest(TypedDict):
+    """The stream to create or change."""
+    force: NotRequired[bool]
+    """Apply it although retention then removes entries that a subscription has not read."""
+    name: NotRequired[str]
+    """Its name. Either this or stream.name may be empty; if both are set they must be equal."""
+    stream: NotRequired['Stream']
+    """The definition. Output-only fields are ignored."""
+
+
 class ApplyStreamResponse(TypedDict):
     """The result of an apply."""
     name: str
@@ -210,6 +244,14 @@ class ApplyStreamResponse(TypedDict):
     """Its newest version, from 1."""
     warnings: list[str]
     """Settings that are valid but probably unintended. Each warning begins with its field."""
+
+
+class ApplySubscriptionRequest(TypedDict):
+    """The subscription to create or change."""
+    name: NotRequired[str]
+    """Its name. Either this or subscription.name may be empty; if both are set they must be equal."""
+    subscription: NotRequired['Subscription']
+    """The definition. Output-only fields are ignored."""
 
 
 class ApplySubscriptionResponse(TypedDict):
@@ -574,6 +616,9 @@ class CountDeadLettersResponse(TypedDict):
     """Token of the next page; empty on the last one."""
 
 
+Coverage: TypeAlias = Literal["COVERAGE_UNSPECIFIED", "COMPLETE", "PARTIAL", "UNKNOWN"]
+
+
 class CreateApiKeyRequest(TypedDict):
     """The key to create."""
     expires_at: NotRequired[datetime | str]
@@ -746,6 +791,8 @@ class CreatePortalLinkRequest(TypedDict):
     """`light` or `dark`. Empty: as the browser prefers."""
     ttl: NotRequired[str]
     """How long it works, 1 s to 24 h. It never outlives the caller's own credential. Absent: 1 h."""
+    user: NotRequired[str]
+    """Who gets the link, such as a user ID: one line of up to 100 bytes. The link's actor is then `portal:CREATOR:USER`."""
 
 
 class CreatePortalLinkResponse(TypedDict):
@@ -973,6 +1020,36 @@ class DeadLetterPolicyOutput(TypedDict):
 
 
 DeadlineReason: TypeAlias = Literal["DEADLINE_REASON_UNSPECIFIED", "EXPIRE_AT", "LIFETIME"]
+
+
+class DefinitionPreview(TypedDict):
+    """What applying one definition would do."""
+    changes: 'list[FieldChange]'
+    """The fields that would change, by path."""
+    current_version: int
+    """Its newest version now; 0 if it would be created."""
+    kept: 'list[FieldChange]'
+    """The fields that the request omits, and that keep their values in place of returning to their defaults."""
+    kind: str
+    """`destination`, `stream`, `subscription` or `platform`."""
+    name: str
+    """Empty for the platform."""
+    unchanged: bool
+    """The apply would change nothing."""
+    warnings: list[str]
+    """The warnings of the apply."""
+
+
+class DefinitionRequest(TypedDict):
+    """The request of one apply call."""
+    apply_destination: NotRequired['ApplyDestinationRequest']
+    """As for ApplyDestination."""
+    apply_platform: NotRequired['ApplyPlatformRequest']
+    """As for ApplyPlatform."""
+    apply_stream: NotRequired['ApplyStreamRequest']
+    """As for ApplyStream."""
+    apply_subscription: NotRequired['ApplySubscriptionRequest']
+    """As for ApplySubscription."""
 
 
 class DeleteDestinationQuery(TypedDict):
@@ -1448,6 +1525,18 @@ class FailedCount(TypedDict):
 Fate: TypeAlias = Literal["FATE_UNSPECIFIED", "DELIVERED", "WAITING", "FAILED", "EXPIRED", "CANCELLED", "ERASED", "FILTERED_OUT", "SWITCHED_OFF", "DISABLED", "CREATED_LATER", "SKIPPED", "NOT_KNOWN"]
 
 
+class FieldChange(TypedDict):
+    """One field of a definition, before and after an apply. The values are texts for display, cut at 1,024 bytes. They have `(hidden)` in place of whatever may be a secret, so two equal texts can stand for different values."""
+    after: str
+    """Empty if it would not be set."""
+    before: str
+    """Empty if it is not set."""
+    field: str
+    """Its path, such as `http.url`, `labels.team` or `event_types[invoice.paid].description`."""
+    omitted: bool
+    """The request does not set the field."""
+
+
 class FieldViolation(TypedDict):
     """One field that was refused."""
     description: str
@@ -1830,6 +1919,28 @@ class GrpcTargetOutput(TypedDict):
 HeaderCase: TypeAlias = Literal["HEADER_CASE_UNSPECIFIED", "as_typed", "canonical"]
 
 
+class History(TypedDict):
+    """The counts of one destination or namespace. They outlive its messages."""
+    counted_since: NotRequired[str]
+    """The time from which the counts are complete. Absent if the whole range is, or if the cluster does not count yet."""
+    creation_id: str
+    """Namespace.creation_id, which tells apart customers that had the same name."""
+    creation_reason: str
+    """The reason with which the namespace was created, which may hold the platform's own ID for the customer."""
+    description: str
+    """Namespace.description. Like the fields below, it is set only in usage, and only for the role platform."""
+    destination: str
+    """As in the request."""
+    labels: dict[str, str]
+    """Namespace.labels."""
+    namespace: str
+    """The namespace."""
+    periods: 'list[HistoryPeriod]'
+    """Every hour or day of the range, oldest first, including those without traffic."""
+    total: NotRequired['HistoryPeriod']
+    """The whole range as one period."""
+
+
 class HistoryEntry(TypedDict):
     """One line of a message's history."""
     actor: str
@@ -1851,6 +1962,22 @@ class HistoryEntry(TypedDict):
 
 
 HistoryEvent: TypeAlias = Literal["HISTORY_EVENT_UNSPECIFIED", "ACCEPTED", "GENERATION_CREATED", "ADMITTED", "OUTCOME", "EVIDENCE", "ENDED", "REMOVED"]
+
+
+class HistoryPeriod(TypedDict):
+    """The counts of an hour, a day or a whole range. To list the messages of an hour's attempts, give start and end to ListMessages as attempted_after and attempted_before. That list lacks the messages that retention has removed. ListDeadLetters with failed_after and failed_before selects by the time at which dead_lettered and expired count."""
+    coverage: 'Coverage'
+    """How much of the period was counted. With UNKNOWN, outcomes and usage are absent."""
+    end: NotRequired[str]
+    """When the next period begins."""
+    open: bool
+    """The period has not ended, so its counts may still rise."""
+    outcomes: NotRequired['OutcomeCounts']
+    """Of a destination."""
+    start: NotRequired[str]
+    """When it begins."""
+    usage: NotRequired['UsageCounts']
+    """Of a namespace."""
 
 
 class HmacSigning(TypedDict):
@@ -2487,6 +2614,44 @@ class ListEntriesResponse(TypedDict):
     """Token of the next page; empty on the last one."""
 
 
+class ListHistoriesQuery(TypedDict):
+    """The parameters of ListHistories."""
+    all_namespaces: NotRequired[bool]
+    """Read the usage of every namespace, except those that are being deleted. Excludes destination. Role: platform."""
+    consistency: NotRequired['Literal["CONSISTENCY_UNSPECIFIED", "local", "position", "linearizable"]']
+    """How fresh the response must be. Unset: position where any are given, else linearizable for usage and local for hours. - CONSISTENCY_UNSPECIFIED: `position` where the request names one. Otherwise like `local`, but including all that the responding node has acknowledged or reported as done, as long as a replica that has it can be reached. - local: What the responding replica has applied. May be old; the answer says how far it is. - position: At least as new as the position in the request. Any replica can answer. - linearizable: At least as new as the moment the request arrived; confirmed by the leader with a quorum."""
+    destination: NotRequired[str]
+    """Read this destination's hours, which are kept for 8 days. Empty: read days of usage, which are kept for 400 days. A portal link must name one of its endpoints, and may add only since, until and total_only."""
+    label: NotRequired[list[str]]
+    """With all_namespaces: only those with all of these labels, each written `key=value`, or `key` for any value."""
+    name_prefix: NotRequired[str]
+    """With all_namespaces: only names that begin with this, up to 255 bytes."""
+    page_size: NotRequired[int]
+    """Most rows of a page, 1 to 1,000. 0 means 100. A page also covers at most 10,000 days, of all its rows together."""
+    page_token: NotRequired[str]
+    """next_page_token of the previous page, unchanged and with the same filters. Empty: the first page."""
+    positions: NotRequired[list[str]]
+    """`shard:index`, at most one per shard: for each of these shards the response must include this position."""
+    since: NotRequired[datetime | str]
+    """The start of the range, rounded down to a whole period. Absent: 24 hours or 30 days before the range's end. A range has up to 240 hours or 500 days."""
+    total_only: NotRequired[bool]
+    """Leave out History.periods."""
+    until: NotRequired[datetime | str]
+    """The exclusive end of the range, rounded up to a whole period. Absent: the end of the present period."""
+    wait: NotRequired[str]
+    """How long to wait for the positions, up to 60 s; then the status is PENDING. Absent: 5 s."""
+
+
+class ListHistoriesResponse(TypedDict):
+    """A page of histories. If a shard that may hold a part of it cannot be read, the call fails."""
+    histories: 'list[History]'
+    """One row, or with all_namespaces one for each namespace, by name. The rows of all pages have the same range."""
+    next_page_token: str
+    """Token of the next page; empty on the last one."""
+    reads: 'list[ReadMetadata]'
+    """One per shard that was asked for this page, by shard."""
+
+
 class ListInvitationsResponse(TypedDict):
     """All invitations; there are at most 64."""
     invitations: 'list[Invitation]'
@@ -2531,6 +2696,12 @@ class ListMessagesQuery(TypedDict):
     """Only those accepted at or after this time."""
     accepted_before: NotRequired[datetime | str]
     """Only those accepted before this time."""
+    attempt_failed: NotRequired[bool]
+    """Only those with an attempt whose first outcome was not PUBLISHED, even if they were delivered later."""
+    attempted_after: NotRequired[datetime | str]
+    """Only those with an attempt that ended at or after this time, in any generation that is kept. One attempt must match this field and the next two."""
+    attempted_before: NotRequired[datetime | str]
+    """Only those with an attempt that ended before this time."""
     consistency: NotRequired['Literal["CONSISTENCY_UNSPECIFIED", "local", "position", "linearizable"]']
     """How fresh the response must be. Unset: position where any are given, else local. - CONSISTENCY_UNSPECIFIED: `position` where the request names one. Otherwise like `local`, but including all that the responding node has acknowledged or reported as done, as long as a replica that has it can be reached. - local: What the responding replica has applied. May be old; the answer says how far it is. - position: At least as new as the position in the request. Any replica can answer. - linearizable: At least as new as the moment the request arrived; confirmed by the leader with a quorum."""
     destination: NotRequired[str]
@@ -3255,6 +3426,30 @@ class Outcome(TypedDict):
     """Whether the receiver has the message."""
 
 
+class OutcomeCounts(TypedDict):
+    """How a destination's attempts and messages ended. The success rate is succeeded, divided by the sum of succeeded, failed, throttled and unknown. An attempt counts by its initial outcome, which later evidence does not change."""
+    cancelled: str
+    """Generations that became CANCELLED."""
+    dead_lettered: str
+    """Generations that became DEAD_LETTERED."""
+    delivered: str
+    """Generations that became DELIVERED. Here and below, a replayed message counts again."""
+    expired: str
+    """Generations that became EXPIRED."""
+    failed: str
+    """Attempts that failed, apart from the next two."""
+    mean_response_time: NotRequired[str]
+    """The mean of those durations; absent if there are none."""
+    response_times: 'list[ResponseTimeBucket]'
+    """The attempts with a measured duration, including timeouts. It has all buckets, the fastest first, or none if no attempt was measured."""
+    succeeded: str
+    """Attempts that the receiver accepted."""
+    throttled: str
+    """Attempts that the receiver throttled, for example with status 429."""
+    unknown: str
+    """Attempts whose outcome was UNKNOWN, for example after a timeout."""
+
+
 class OwnerEpoch(TypedDict):
     """A process and the leadership under which it acted."""
     boot_id: str
@@ -3449,6 +3644,20 @@ class PreflightResponse(TypedDict):
 
 
 PreflightVerdict: TypeAlias = Literal["PREFLIGHT_VERDICT_UNSPECIFIED", "YES", "NO", "NOT_KNOWN", "NOT_APPLICABLE"]
+
+
+class PreviewApplyRequest(TypedDict):
+    """The definitions of a dry run."""
+    definitions: NotRequired['list[DefinitionRequest]']
+    """1 to 1,000, with up to 4 MiB together. Each sees the effects of those before it."""
+
+
+class PreviewApplyResponse(TypedDict):
+    """The result of a dry run."""
+    definitions: 'list[DefinitionPreview]'
+    """One for each definition, in the order of the request."""
+    unchanged: bool
+    """No definition would change."""
 
 
 ProbeAnswer: TypeAlias = Literal["PROBE_ANSWER_UNSPECIFIED", "NO_ANSWER", "FOUND", "ABSENT", "NO_STATEMENT"]
@@ -4048,6 +4257,14 @@ class ResolveOutput(TypedDict):
 
 
 ResolveVerdict: TypeAlias = Literal["VERDICT_UNSPECIFIED", "PUBLISHED", "NOT_PUBLISHED", "RETRY", "DEAD_LETTER"]
+
+
+class ResponseTimeBucket(TypedDict):
+    """The attempts that took longer than the previous bucket's bound, and no longer than this one's."""
+    count: str
+    """How many."""
+    up_to: NotRequired[str]
+    """50, 100, 250 or 500 ms, or 1, 2.5 or 10 s. Absent in the last bucket."""
 
 
 class RestoredBackup(TypedDict):
@@ -5141,6 +5358,22 @@ class UpgradeCluster(TypedDict):
 
 class UpgradeClusterOutput(TypedDict):
     """Raises the cluster to the newest apply version, even if nodes run with --hold-upgrade. It cannot be undone. While a member runs an older binary or cannot be reached, it is refused with UPGRADE_REQUIRED."""
+
+
+class UsageCounts(TypedDict):
+    """A namespace's traffic. A call that was refused, or recognized as a repeat, counts nothing."""
+    accepted: str
+    """Messages that were submitted. The messages that subscriptions make of entries are not among them."""
+    accepted_bytes: str
+    """Their payload bytes."""
+    delivered: str
+    """Generations that became DELIVERED: one for each endpoint or consumer group, and another after a replay."""
+    delivered_bytes: str
+    """Their payload bytes."""
+    published: str
+    """Entries that were appended to streams, including those that Sealane appends, such as notifications."""
+    published_bytes: str
+    """Their payload bytes."""
 
 
 class VerifyDigests(TypedDict):

@@ -74,6 +74,7 @@ var objects = map[string]string{
 	"QueryService/GetOverview":              notAudited,
 	"QueryService/ListDeadLetters":          notAudited,
 	"QueryService/ListDestinationSummaries": notAudited,
+	"QueryService/ListHistories":            notAudited,
 	"QueryService/ListLanes":                notAudited,
 	"QueryService/ListMessages":             notAudited,
 	"QueryService/ListUncertainAttempts":    notAudited,

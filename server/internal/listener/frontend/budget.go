@@ -16,6 +16,9 @@ import (
 // listItemBytes is the estimated memory for one item of a listing that has no payloads.
 const listItemBytes = 2 << 10
 
+// periodBytes is the same for one day of usage.
+const periodBytes = 512
+
 // isWriteMethod reports whether a gRPC method submits or publishes.
 func isWriteMethod(method string) bool {
 	switch method {
@@ -53,6 +56,10 @@ func (g *guard) decoded(ctx context.Context, req any) error {
 		bytes = max(convert.ResponseBytes, g.maxPayloadBytes)
 	case *sealanev1.GetEntryRequest:
 		bytes = g.maxPayloadBytes
+	case *sealanev1.ListHistoriesRequest:
+		if m.GetAllNamespaces() {
+			bytes = request.MaxPagePeriods * periodBytes
+		}
 	case interface{ GetIncludePayload() bool }:
 		if m.GetIncludePayload() {
 			bytes = g.maxPayloadBytes

@@ -38,6 +38,7 @@ const (
 	ListAPIKeys       Listing = 10
 	CountDeadLetters  Listing = 11
 	TraceEvent        Listing = 12
+	ListHistories     Listing = 13
 	ListEntries       Listing = 20
 )
 

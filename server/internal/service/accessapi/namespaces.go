@@ -196,8 +196,7 @@ func (s *Service) ListNamespaces(
 	ctx context.Context, m *sealanev1.ListNamespacesRequest,
 ) (*sealanev1.ListNamespacesResponse, error) {
 	var c request.Checker
-	c.Key("name_prefix", m.GetNamePrefix())
-	checkSelectors(&c, m.GetLabel())
+	filter := c.NamespaceFilter(m.GetNamePrefix(), m.GetLabel())
 	if c.Err() != nil {
 		return nil, apierr.Response(c.Err())
 	}
@@ -205,20 +204,7 @@ func (s *Service) ListNamespaces(
 	rows, next, err := request.PageOf(request.ListNamespaces, m, func(n *catalog.Namespace) string { return n.Name },
 		func(after string, limit int) ([]catalog.Namespace, error) {
 			s.groups.Control.CatchUp(ctx)
-			after = max(after, request.BeforePrefix(m.GetNamePrefix()))
-			rows, err := catalog.NamespacesWith(s.groups.ControlState(), m.GetLabel(), after, limit)
-			for _, name := range inFile {
-				if name > after && len(m.GetLabel()) == 0 {
-					rows = append(rows, catalog.Namespace{Name: name})
-				}
-			}
-			rows = slices.DeleteFunc(rows, func(n catalog.Namespace) bool {
-				return !strings.HasPrefix(n.Name, m.GetNamePrefix())
-			})
-			// A namespace may be both stored and in the file. The stable sort keeps the stored row first, so that
-			// CompactFunc drops the bare row from the file.
-			slices.SortStableFunc(rows, func(a, b catalog.Namespace) int { return strings.Compare(a.Name, b.Name) })
-			return slices.CompactFunc(rows, func(a, b catalog.Namespace) bool { return a.Name == b.Name }), err
+			return filter.List(s.groups.ControlState(), inFile, after, limit)
 		})
 	out := &sealanev1.ListNamespacesResponse{NextPageToken: next}
 	for i := range rows {

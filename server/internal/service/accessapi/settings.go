@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -168,17 +167,4 @@ func maskOf(path string) (mask catalog.SettingsMask, ok bool) {
 		}
 	}
 	return 0, false
-}
-
-// checkSelectors checks the label filters of a listing.
-func checkSelectors(c *request.Checker, selectors []string) {
-	if len(selectors) > catalog.MaxLabels {
-		c.Fail("label", "has %d entries, the limit is %d", len(selectors), catalog.MaxLabels)
-	}
-	for _, selector := range selectors {
-		if key, _, _ := strings.Cut(selector, "="); !catalog.ValidLabelKey(key) {
-			c.Fail("label", "is %q, want key=value or key, with a key that matches %s", request.Clipped(selector),
-				catalog.LabelKeyPattern)
-		}
-	}
 }

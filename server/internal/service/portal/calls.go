@@ -25,6 +25,7 @@ var allowed = map[string]handler{
 
 	sealanev1.QueryService_ListDestinationSummaries_FullMethodName: typed((*call).listSummaries),
 	sealanev1.QueryService_ListLanes_FullMethodName:                typed((*call).listLanes),
+	sealanev1.QueryService_ListHistories_FullMethodName:            typed((*call).listHours),
 	sealanev1.QueryService_ListMessages_FullMethodName:             typed((*call).listMessages),
 	sealanev1.QueryService_GetMessage_FullMethodName:               typed((*call).getMessage),
 	sealanev1.QueryService_TraceEvent_FullMethodName:               typed((*call).traceEvent),

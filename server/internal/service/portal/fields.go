@@ -30,6 +30,7 @@ var accepted = fieldsOf(map[protoreflect.Name]string{
 
 	"ListDestinationSummariesRequest": "name_prefix page_size page_token",
 	"ListLanesRequest":                "destination",
+	"ListHistoriesRequest":            "destination since until total_only",
 	"ListMessagesRequest": "destination state accepted_after accepted_before event_id event_type " +
 		"idempotency_key pending newest_first page_size page_token",
 	"GetMessageRequest": "id include_payload include_request_headers",
@@ -79,6 +80,13 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 	"BlockedReason":                    "class since",
 	"LaneTarget":                       "circuit current oldest_due_at in_flight",
 	"Circuit":                          "phase consecutive_failures open_until last_error_class",
+
+	"ListHistoriesResponse": "histories",
+	"History":               "destination total periods counted_since",
+	"HistoryPeriod":         "start end coverage open outcomes",
+	"ResponseTimeBucket":    "up_to count",
+	"OutcomeCounts": "succeeded failed throttled unknown delivered dead_lettered expired cancelled " +
+		"response_times mean_response_time",
 
 	"ListMessagesResponse": "messages next_page_token",
 	"MessageSummary": "id destination generation state reason attempts accepted_at next_attempt_at " +

@@ -102,6 +102,15 @@ func (c *call) traceEvent(m *sealanev1.TraceEventRequest) (*sealanev1.TraceEvent
 	return out, nil
 }
 
+// listHours returns the history of one of the link's endpoints. The namespace's usage also counts destinations and
+// streams that the link cannot see, so the call needs a name.
+func (c *call) listHours(m *sealanev1.ListHistoriesRequest) (*sealanev1.ListHistoriesResponse, error) {
+	if _, err := c.endpoint(m.GetDestination()); err != nil {
+		return nil, err
+	}
+	return c.inner.Query.ListHistories(c.ctx, m)
+}
+
 // listed returns the named endpoint, or all endpoints that the link can see if name is empty.
 func (c *call) listed(name string) ([]*sealanev1.Destination, error) {
 	if name == "" {

@@ -1,3 +1,3 @@
-// Package query implements the QueryService, which reads messages, lanes and dead letters and changes nothing. Another
-// namespace's message gives the same error as an unknown message.
+// Package query implements the QueryService, which reads messages, lanes, dead letters and histories, and changes
+// nothing. Another namespace's message gives the same error as an unknown message.
 package query

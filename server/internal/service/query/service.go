@@ -8,6 +8,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/base/wait"
@@ -29,15 +31,20 @@ type Service struct {
 	definitions *definitions.Cache
 	reader      *read.Reader
 	upgrader    *upgrade.Upgrader
-	draining    <-chan struct{} // closed when the node begins to stop
+	callers     *access.Callers
+	now         func() policy.Time // the wall clock
+	draining    <-chan struct{}    // closed when the node begins to stop
 }
 
 // New returns the service.
 func New(
 	groups *group.Set, defs *definitions.Cache, reader *read.Reader, upgrader *upgrade.Upgrader,
-	draining <-chan struct{},
+	callers *access.Callers, now func() policy.Time, draining <-chan struct{},
 ) *Service {
-	s := &Service{groups: groups, definitions: defs, reader: reader, upgrader: upgrader, draining: draining}
+	s := &Service{
+		groups: groups, definitions: defs, reader: reader, upgrader: upgrader,
+		callers: callers, now: now, draining: draining,
+	}
 	read.Serve(reader, s.GetMessage)
 	read.Serve(reader, s.GetDeadLetter)
 	read.Serve(reader, s.GetLane)
@@ -47,6 +54,7 @@ func New(
 	read.Serve(reader, s.ListUncertainAttempts)
 	read.Serve(reader, s.ListLanes)
 	read.Serve(reader, s.ListDestinationSummaries)
+	read.Serve(reader, s.rehearseHistory)
 	return s
 }
 
