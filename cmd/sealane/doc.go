@@ -1,7 +1,7 @@
 // Command sealane is Sealane's only binary. It contains the node, the operator's tools, a demo and a test receiver.
 //
-// main.go builds the command tree from the packages under internal: nodes, operations, definitions, messages and
-// streams. internal/cli holds what they share. The tests here run whole command lines against real nodes.
+// main.go builds the command tree from the packages under internal: nodes, operations, definitions, messages, streams
+// and history. internal/cli holds what they share. The tests here run whole command lines against real nodes.
 //
 // The commands make no decisions about deliveries, and --output json prints the API's response field for field. They
 // retry only calls that an idempotency key or ID makes safe, and never report a write as refused unless the node said

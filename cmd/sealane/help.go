@@ -21,7 +21,10 @@ var jobs = []struct {
 		"inspect and repair deliveries",
 		[]string{"deadletter", "lane", "operation", "overview", "recover", "trace", "uncertain"},
 	},
-	{"manage customers and access", []string{"api-key", "import", "namespace", "platform", "portal", "secret"}},
+	{
+		"manage customers and access",
+		[]string{"api-key", "import", "namespace", "platform", "portal", "secret", "usage"},
+	},
 	{"run a cluster", []string{"backup", "cluster", "init", "kubernetes", "serve", "verify"}},
 	{jobShell, []string{"context", "version"}},
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/cmd/sealane/internal/definitions"
+	"github.com/sealane/sealane/cmd/sealane/internal/history"
 	"github.com/sealane/sealane/cmd/sealane/internal/kubernetes"
 	"github.com/sealane/sealane/cmd/sealane/internal/messages"
 	"github.com/sealane/sealane/cmd/sealane/internal/nodes"
@@ -58,6 +59,7 @@ func rootCommand(a *cli.App) *cobra.Command {
 	root.AddCommand(definitions.Commands(a)...)
 	root.AddCommand(messages.Commands(a)...)
 	root.AddCommand(streams.Commands(a)...)
+	root.AddCommand(history.UsageCommand(a))
 	groupByJob(root)
 	return root
 }

@@ -82,7 +82,7 @@ func (a *App) ConfigureRoot(root *cobra.Command) {
 	root.PersistentFlags().StringVarP(&a.Output, "output", "o", OutputTable,
 		"output format: table, or json for the API's response (SEALANE_OUTPUT)")
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
-		if err := a.resolveOutput(root); err != nil {
+		if err := a.resolveOutput(cmd); err != nil {
 			return err
 		}
 		return defaultReasonOfDryRun(cmd)
@@ -100,16 +100,20 @@ func (a *App) Execute(root *cobra.Command, args []string) int {
 }
 
 // resolveOutput takes --output from SEALANE_OUTPUT unless the flag was given, and validates it.
-func (a *App) resolveOutput(root *cobra.Command) error {
-	if v, ok := a.LookupEnv("SEALANE_OUTPUT"); ok && !root.PersistentFlags().Changed("output") {
+func (a *App) resolveOutput(cmd *cobra.Command) error {
+	if v, ok := a.LookupEnv("SEALANE_OUTPUT"); ok && !cmd.Root().PersistentFlags().Changed("output") {
 		a.Output = outputWord(v)
 	}
-	if a.Output != OutputTable && a.Output != OutputJSON {
-		bad := a.Output
-		a.Output = OutputTable
-		return Usagef("output is %q, want table or json", bad)
+	csv := cmd.Annotations[offersCSV] != ""
+	if a.Output == OutputTable || a.Output == OutputJSON || csv && a.Output == OutputCSV {
+		return nil
 	}
-	return nil
+	bad := a.Output
+	a.Output = OutputTable
+	if csv {
+		return Usagef("output is %q, want table, json or csv", bad)
+	}
+	return Usagef("output is %q, want table or json", bad)
 }
 
 // LookupEnv is os.LookupEnv for the App's environment. The last of several definitions counts.

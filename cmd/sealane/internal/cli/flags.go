@@ -60,7 +60,7 @@ var wordFlags = map[string]func(string) string{
 	"kind":                         input.OperationKind,
 }
 
-func outputWord(text string) string { return input.Word(text, OutputTable, OutputJSON) }
+func outputWord(text string) string { return input.Word(text, OutputTable, OutputJSON, OutputCSV) }
 
 // looksRepeatable lists single-value flags that users tend to repeat in order to name several things. Repeating one
 // prints a warning.

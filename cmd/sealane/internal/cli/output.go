@@ -17,6 +17,7 @@ import (
 const (
 	OutputTable = "table"
 	OutputJSON  = "json"
+	OutputCSV   = "csv" // only for commands that call OfferCSV
 )
 
 // JSON reports whether --output json is in effect.

@@ -10,12 +10,14 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/cmd/sealane/internal/history"
 )
 
 func destinationCommand(a *cli.App) *cobra.Command {
 	commands := []*cobra.Command{
 		destinationApply(a), destinationUpdate(a), destinationList(a), destinationGet(a), destinationStatus(a),
 		destinationDelete(a), destinationRepin(a), destinationSwitch(a, true), destinationSwitch(a, false),
+		history.HoursCommand(a),
 	}
 	a.ClientFlags(commands...)
 	return cli.Group("destination", "Manage destinations, the targets that messages are delivered to", commands...)

@@ -1,0 +1,87 @@
+// Package history holds the commands that print the counts which outlive messages: `usage` and `destination history`.
+//
+// A report is printed only after its last page was read. A failure or an interruption therefore leaves no output that
+// could be taken for a whole report. Start with usage.go.
+package history
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+// query holds the flags that both commands have, and the request that they make.
+type query struct {
+	since, until string
+	reads        cli.ReadFlags
+	request      sealanev1.ListHistoriesRequest
+}
+
+// register adds the flags. unit is the name of a period, and usual the default length of the range.
+func (q *query) register(c *cobra.Command, unit, usual string) {
+	c.Flags().StringVar(&q.since, "since", "",
+		"begin with the "+unit+" of this time or date, or of this long ago; default: the last "+usual)
+	c.Flags().StringVar(&q.until, "until", "",
+		"end before this time or date, or this long ago; default: include the present "+unit)
+	q.reads.Register(c)
+	cli.OfferCSV(c)
+}
+
+func (q *query) parse(a *cli.App) (err error) {
+	if q.request.Since, err = a.AgoFlag("since", q.since); err != nil {
+		return err
+	}
+	if q.request.Until, err = a.AgoFlag("until", q.until); err != nil {
+		return err
+	}
+	if q.request.Consistency, err = q.reads.Level(); err != nil {
+		return err
+	}
+	q.request.Positions = q.reads.Positions()
+	q.request.Wait = durationpb.New(q.reads.Wait)
+	return a.CheckTimeout()
+}
+
+// run reads all pages, and then prints them with the columns.
+func (q *query) run(a *cli.App, cmd *cobra.Command, columns []column) error {
+	if err := q.parse(a); err != nil {
+		return err
+	}
+	return a.Dial(cmd, func(c *client.Client) error {
+		r := newReport(a, columns)
+		if err := q.readPages(cmd.Context(), a, c, r); err != nil {
+			return err
+		}
+		return r.print()
+	})
+}
+
+func (q *query) readPages(ctx context.Context, a *cli.App, c *client.Client, r *report) error {
+	defer a.StatusLine("")
+	show := a.Progress()
+	for {
+		bounded, cancel := context.WithTimeout(ctx, a.Timeout)
+		page, err := c.Query().ListHistories(bounded, &q.request)
+		cancel()
+		if err != nil {
+			return err
+		}
+		if err := cli.CheckReads(q.reads.Position, page.GetReads()...); err != nil {
+			return err
+		}
+		for _, h := range page.GetHistories() {
+			r.add(h)
+		}
+		q.request.PageToken = page.GetNextPageToken()
+		if q.request.PageToken == "" {
+			return nil
+		}
+		show(fmt.Sprintf("%d namespaces read", r.count))
+	}
+}

@@ -1,0 +1,127 @@
+package history
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+// row is one period of a history.
+type row struct {
+	*sealanev1.History
+	*sealanev1.HistoryPeriod
+}
+
+// column is one column of a table or of CSV. An empty cell means that the value is unknown or absent.
+type column struct {
+	name    string
+	cell    func(row) string
+	csvOnly bool
+}
+
+func shown(name string, cell func(row) string) column { return column{name: name, cell: cell} }
+
+func inCSV(c column) column {
+	c.csvOnly = true
+	return c
+}
+
+// counted returns the column of a number in a part of the period. The cell is empty if that part is absent.
+func counted[Part any](name string, part func(row) *Part, number func(*Part) uint64) column {
+	return shown(name, func(r row) string {
+		if part(r) == nil {
+			return ""
+		}
+		return strconv.FormatUint(number(part(r)), 10)
+	})
+}
+
+var (
+	coverageColumn = shown("coverage", func(r row) string { return r.GetCoverage().String() })
+	openColumn     = shown("open", func(r row) string { return cli.YesNo(r.GetOpen()) })
+)
+
+// report collects histories in the form that --output selects.
+type report struct {
+	app     *cli.App
+	columns []column
+
+	json  []*sealanev1.History
+	csv   cli.CSV
+	table cli.Table
+
+	count      int
+	incomplete *sealanev1.History // of those with missing counts, the one that was counted from the latest time
+}
+
+func newReport(a *cli.App, columns []column) *report {
+	r := &report{app: a}
+	var names []string
+	for _, c := range columns {
+		switch {
+		case a.Output == cli.OutputCSV:
+			names = append(names, c.name)
+		case c.csvOnly:
+			continue
+		default:
+			names = append(names, strings.ToUpper(strings.ReplaceAll(c.name, "_", " ")))
+		}
+		r.columns = append(r.columns, c)
+	}
+	r.addCells(names)
+	return r
+}
+
+func (r *report) add(h *sealanev1.History) {
+	r.count++
+	if h.GetTotal().GetCoverage() != sealanev1.Coverage_COMPLETE &&
+		!h.GetCountedSince().AsTime().Before(r.incomplete.GetCountedSince().AsTime()) {
+		r.incomplete = h
+	}
+	if r.app.JSON() {
+		r.json = append(r.json, h)
+		return
+	}
+	periods := h.GetPeriods()
+	if len(periods) == 0 {
+		periods = append(periods, h.GetTotal())
+	}
+	for _, p := range periods {
+		cells := make([]string, len(r.columns))
+		for i, c := range r.columns {
+			cells[i] = c.cell(row{h, p})
+		}
+		r.addCells(cells)
+	}
+}
+
+func (r *report) addCells(cells []string) {
+	if r.app.Output == cli.OutputCSV {
+		r.csv.Add(cells...)
+		return
+	}
+	for i := range cells {
+		cells[i] = cmp.Or(cells[i], "-")
+	}
+	r.table.Add(cells...)
+}
+
+func (r *report) print() (err error) {
+	switch r.app.Output {
+	case cli.OutputJSON:
+		err = cli.PrintRowsJSON(r.app, "histories", r.json, "")
+	case cli.OutputCSV:
+		err = r.csv.Print(r.app.Out)
+	default:
+		r.app.PrintRows(&r.table, r.count, "no namespaces", "")
+	}
+	if since := r.incomplete.GetCountedSince(); since != nil {
+		r.app.Warnf("counts from before %s are missing: they were never taken, or were removed", cli.Time(since))
+	} else if r.incomplete != nil {
+		r.app.Warnf("the cluster counts only after its upgrade; `sealane cluster status` shows what that waits for")
+	}
+	return err
+}
