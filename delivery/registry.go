@@ -10,7 +10,8 @@ type Opener func(encoded []byte) (Target, error)
 
 // Source is what a target is opened from.
 type Source struct {
-	// Namespace owns the destination. It decides which secrets the specification may refer to.
+	// Namespace owns the destination. It decides which secrets the specification may refer to, and which egress
+	// rules apply.
 	Namespace string
 	// Spec is the adapter's own encoding of the target.
 	Spec []byte

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"sync/atomic"
 
+	"github.com/sealane/sealane/internal/egressrule"
 	"github.com/sealane/sealane/policy"
 )
 
@@ -23,15 +24,32 @@ type Network struct {
 	Proxy *url.URL
 	// MaxConns bounds the TCP connections of all targets together; 0 is DefaultMaxConns.
 	MaxConns int
+	// Egress has the egress rules of one namespace. The server sets it through For.
+	Egress egressrule.Scope
 
-	open atomic.Int64
+	open   atomic.Int64
+	parent *Network // if set, it counts the connections
 }
+
+// For returns a Network with the egress rules of one namespace, which shares the connection limit of n.
+func (n *Network) For(scope egressrule.Scope) *Network {
+	return &Network{
+		AllowPrivate:  n.AllowPrivate,
+		AllowLoopback: n.AllowLoopback,
+		Proxy:         n.Proxy,
+		MaxConns:      n.MaxConns,
+		Egress:        scope,
+		parent:        n.root(),
+	}
+}
+
+func (n *Network) root() *Network { return cmp.Or(n.parent, n) }
 
 // Reserve counts one more connection against the node's limit. own is the number of connections that the calling target
 // already holds. Reserve refuses if the remaining capacity is needed for other targets.
 func (n *Network) Reserve(own int) bool {
 	most := cmp.Or(n.MaxConns, DefaultMaxConns)
-	if before := int(n.open.Add(1)) - 1; before < most && policy.HasRoom(most, before, own) {
+	if before := int(n.root().open.Add(1)) - 1; before < most && policy.HasRoom(most, before, own) {
 		return true
 	}
 	n.Release()
@@ -39,7 +57,7 @@ func (n *Network) Reserve(own int) bool {
 }
 
 // Release undoes Reserve.
-func (n *Network) Release() { n.open.Add(-1) }
+func (n *Network) Release() { n.root().open.Add(-1) }
 
 // Secret is a credential that is read again whenever a target connects. The zero value means that there is no secret.
 type Secret struct {

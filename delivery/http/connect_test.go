@@ -219,17 +219,3 @@ func TestEgressProxy(t *testing.T) {
 		}
 	}
 }
-
-func TestGuardBehindProxy(t *testing.T) {
-	for hosts, want := range map[string]bool{ // a host, then its addresses
-		"8.8.8.8": true, "unresolved.example": true, "a.example 8.8.8.8": true, "a.example 8.8.8.8 10.0.0.1": false,
-		"10.0.0.1": false, "::1": false, "LOCALHOST.": false, "a.localhost": false, "127.1": false, "0x7f000001": false,
-		"2130706433": false, "10.0.0.1.": false,
-	} {
-		a, list := New(Options{}), strings.Fields(hosts)
-		resolveTo(a, list[1:]...)
-		if err := a.dialer().GuardProxied(t.Context(), list[0]); (err == nil) != want {
-			t.Errorf("%s: %v", hosts, err)
-		}
-	}
-}

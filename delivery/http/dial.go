@@ -32,8 +32,10 @@ const (
 	ClassHealth      = egress.ClassHealth
 )
 
-func (a *Adapter) dialer() *egress.Dialer {
+func (t *Target) dialer() *egress.Dialer {
+	a := t.a
 	return &egress.Dialer{
+		Scope:        t.spec.Egress,
 		AllowPrivate: a.opt.AllowPrivate, AllowLoopback: a.opt.AllowLoopback, Proxy: a.opt.Proxy, Roots: a.opt.Roots,
 		Lookup: a.lookup, Dial: a.dial, BelowTLS: func(c net.Conn) net.Conn { return &socket{Conn: c} },
 	}
@@ -48,7 +50,7 @@ func (t *Target) dial(ctx context.Context, s *secrets) (*conn, error) {
 			config.NextProtos = []string{"http/1.1"}
 		}
 	}
-	l, f := t.a.dialer().Connect(ctx, t.address, config)
+	l, f := t.dialer().Connect(ctx, t.address, config)
 	if f != nil {
 		return nil, f
 	}

@@ -411,7 +411,7 @@ func TestPermittedAddresses(t *testing.T) {
 	check := func(o Options, list []string, want bool) {
 		t.Helper()
 		for _, s := range list {
-			err := New(o).dialer().Control(t.Context(), "tcp", net.JoinHostPort(s, "80"), nil)
+			err := (&Target{a: New(o)}).dialer().Control(t.Context(), "tcp", net.JoinHostPort(s, "80"), nil)
 			if (err == nil) != want {
 				t.Errorf("%+v: %s: %v", o, s, err)
 			}

@@ -33,7 +33,7 @@ type sideTransport struct {
 func (st *sideTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	ctx := req.Context()
 	config := st.t.tlsFor(req.URL, st.secrets, st.alwaysSendCert)
-	l, f := st.t.a.dialer().Connect(ctx, egress.HTTPAddress(req.URL), config)
+	l, f := st.t.dialer().Connect(ctx, egress.HTTPAddress(req.URL), config)
 	if f != nil {
 		return nil, f
 	}

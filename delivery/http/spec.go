@@ -24,6 +24,7 @@ import (
 
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/internal/egress"
+	"github.com/sealane/sealane/internal/egressrule"
 )
 
 // Kind is the adapter's name in destinations.
@@ -152,6 +153,9 @@ type Spec struct {
 	// HeadersAsTyped sends the headers of Standard Webhooks in lower case, and the names in Headers, SecretHeaders and
 	// HMAC unchanged. Otherwise all names are canonical, as in Webhook-Id. HTTP/2 has only lower case.
 	HeadersAsTyped bool
+	// Egress is set by the server to the egress rules of the destination's namespace. A target shares no connection
+	// with another, so what the rules grant stays with this target.
+	Egress egressrule.Scope
 }
 
 // sendsSecrets reports whether requests hold a secret that a response could echo.

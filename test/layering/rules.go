@@ -40,7 +40,10 @@ var rules = []rule{
 	{path: "internal/bug"},
 	{path: "storage/...", may: []string{"internal/bug", "internal/rules", "storage", "storage/internal/..."}},
 	{path: "internal/dialtrace"},
-	{path: "delivery/...", may: []string{"internal/bug", "internal/dialtrace", "policy", "delivery/..."}},
+	{path: "internal/egressrule"},
+	{path: "delivery/...", may: []string{
+		"internal/bug", "internal/dialtrace", "internal/egressrule", "policy", "delivery/...",
+	}},
 	{path: "replication/peer/peertest"},
 	{path: "internal/cause"},
 	{path: "internal/durable"},

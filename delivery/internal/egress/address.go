@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/netip"
 	"syscall"
+
+	"github.com/sealane/sealane/internal/egressrule"
 )
 
 // notPublic lists the networks that are private, unroutable or embed another address, and that netip has no predicate
@@ -33,12 +35,12 @@ var (
 	nat64 = netip.MustParsePrefix("64:ff9b::/96")
 )
 
-// Permitted reports whether a resolved address may be dialled.
+// Permitted reports whether a resolved address may be dialled by every namespace.
 func (d *Dialer) Permitted(a netip.Addr) bool {
 	a = a.Unmap().WithZone("")
 	switch {
-	case a.IsUnspecified() || a.IsMulticast() || !a.IsValid():
-		return false // such an address is never a receiver, whatever the options allow
+	case !egressrule.CanReceive(a):
+		return false
 	case d.AllowPrivate:
 		return true
 	case a.IsLoopback():
@@ -62,8 +64,16 @@ func (d *Dialer) Control(_ context.Context, _, address string, _ syscall.RawConn
 	if err != nil {
 		return fmt.Errorf("%w: %q", errPrivate, address)
 	}
-	if d.Permitted(ap.Addr()) {
+	if d.Permitted(ap.Addr()) || d.Scope.Grants(ap) {
 		return nil
 	}
-	return fmt.Errorf("%w: %s", errPrivate, ap.Addr())
+	return d.refusal(ap, false)
+}
+
+// refusal returns the error for an address that is not permitted, with the flags that would permit it.
+func (d *Dialer) refusal(to netip.AddrPort, proxied bool) error {
+	if flags := d.Scope.Remedy(to, proxied); flags != "" {
+		return fmt.Errorf("%w: %s; the nodes would need %s", errPrivate, to.Addr(), flags)
+	}
+	return fmt.Errorf("%w: %s", errPrivate, to.Addr())
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/dialtrace"
+	"github.com/sealane/sealane/internal/egressrule"
 )
 
 const (
@@ -32,8 +33,9 @@ const (
 // Dialer holds a node's rules for outgoing connections.
 type Dialer struct {
 	AllowPrivate, AllowLoopback bool
-	Proxy                       *url.URL       // nil: destinations are dialled directly
-	Roots                       *x509.CertPool // for an https proxy; nil is the system's
+	Scope                       egressrule.Scope // what one namespace may reach besides, and what bypasses Proxy
+	Proxy                       *url.URL         // nil: destinations are dialled directly
+	Roots                       *x509.CertPool   // for an https proxy; nil is the system's
 	Lookup                      func(ctx context.Context, network, host string) ([]netip.Addr, error)
 	// Dial, if set, replaces TCP. The address guard still applies.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
@@ -79,15 +81,12 @@ func (d *Dialer) connect(ctx context.Context, hostPort string, config *tls.Confi
 	if err != nil {
 		return nil, DialError(err)
 	}
-	if d.Proxy != nil {
-		if err := d.GuardProxied(ctx, host); err != nil {
-			return nil, DialError(err)
-		}
-		return d.tunnel(ctx, hostPort, config)
-	}
-	addrs, err := d.addresses(ctx, host)
+	addrs, proxied, err := d.route(ctx, host, port)
 	if err != nil {
 		return nil, DialError(err)
+	}
+	if proxied {
+		return d.tunnel(ctx, hostPort, config)
 	}
 	return firstLink(ctx, addrs, func(ctx context.Context, addr netip.Addr) (*Link, *delivery.ConnectError) {
 		raw, err := d.dial(ctx, net.JoinHostPort(addr.String(), port))

@@ -68,6 +68,9 @@ func DialError(err error) *delivery.ConnectError {
 	case errors.Is(err, errPrivate):
 		out.Class = ClassPrivate
 		out.Blocked = true
+		if op, ok := errors.AsType[*net.OpError](err); ok {
+			out.Detail = delivery.Clean(op.Err.Error()) // without the repeated address, to leave room for the advice
+		}
 	case errors.Is(err, context.Canceled):
 		out.Class = ClassCancelled
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE): // a DNS lookup needs a descriptor too

@@ -10,48 +10,14 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
 	"net/url"
-	"strings"
 	"time"
 
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/internal/bug"
 )
 
-// proxiedLookupTimeout limits the DNS lookup in GuardProxied. It is short because a node behind a proxy may have no
-// working DNS.
-const proxiedLookupTimeout = 2 * time.Second
-
 const maxProxyResponse = 64 << 10
-
-// GuardProxied applies the address guard as far as possible when the proxy, and not this node, resolves the receiver's
-// host name. It checks a literal address, and every address that this node's DNS returns for a name. A name that does
-// not resolve here is left to the proxy.
-func (d *Dialer) GuardProxied(ctx context.Context, host string) error {
-	if _, err := netip.ParseAddr(host); err != nil {
-		name := strings.ToLower(strings.TrimSuffix(host, "."))
-		switch last := name[strings.LastIndexByte(name, '.')+1:]; {
-		case d.AllowPrivate:
-			return nil
-		case last == "localhost":
-			host = "127.0.0.1"
-		case strings.Trim(last, "0123456789") == "" || strings.HasPrefix(last, "0x"):
-			// The proxy's C resolver would read 127.1 and 0x7f000001 as IP addresses, although Go's resolver does not.
-			// Such a name would get past the address guard, so it is refused.
-			return fmt.Errorf("%w: %s", errPrivate, host)
-		}
-	}
-	ctx, cancel := context.WithTimeout(ctx, proxiedLookupTimeout)
-	defer cancel()
-	addrs, _ := d.addresses(ctx, host)
-	for _, addr := range addrs {
-		if !d.Permitted(addr) {
-			return fmt.Errorf("%w: %s", errPrivate, addr)
-		}
-	}
-	return nil
-}
 
 // tunnel connects through the proxy with CONNECT. The operator chose the proxy's address, so the address guard does not
 // check it. Plain HTTP is tunnelled too, because a proxy that relays requests may repeat one, or respond in the

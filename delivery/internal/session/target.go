@@ -145,6 +145,7 @@ func (t *Target) newLink(ctx context.Context, inspecting bool) (*Link, error) {
 		dialer: egress.Dialer{
 			AllowPrivate:  n.AllowPrivate,
 			AllowLoopback: n.AllowLoopback,
+			Scope:         n.Egress,
 			Proxy:         n.Proxy,
 			Lookup:        net.DefaultResolver.LookupNetIP,
 			ServerFirst:   true,
