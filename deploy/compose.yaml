@@ -20,7 +20,8 @@ x-settings: &settings
   SEALANE_TLS_CA: /etc/sealane/ca.pem
   SEALANE_AUTH_CONFIG: /etc/sealane/auth.yaml
   SEALANE_CLUSTER_KEY: /etc/sealane/cluster.keys
-  # Receivers in other containers have private addresses.
+  # Receivers in other containers have private addresses. This opens them to every namespace, so before you serve
+  # customers, replace it with a rule such as SEALANE_ALLOW_DESTINATIONS: default=172.16.0.0/12.
   SEALANE_ALLOW_PRIVATE_DESTINATIONS: "true"
 
 services:

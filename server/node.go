@@ -166,6 +166,9 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	n.noteStarted()
+	if exposure := config.PortalExposure(n.proc.Config); exposure != "" && n.cfg.PortalURL != "" {
+		n.log.Warn(exposure)
+	}
 	n.proc.Background.Go(func() {
 		n.peers.RunHellos(n.proc.Running, peers.Observer{Leads: n.groups.NoteLeader, RoundDone: n.afterGreetings})
 	})

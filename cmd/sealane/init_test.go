@@ -85,6 +85,19 @@ func TestInitAndContexts(t *testing.T) {
 }
 
 // The cluster may have taken the first try, and then accepts only its member key.
+func TestInitKeepsEveryEgressRule(t *testing.T) {
+	home := t.TempDir()
+	code, _, errOut := runWithEnv(t, []string{"HOME=" + home}, "", "init", "--dir", home, "--advertise", "127.0.0.1",
+		"--set", "allow-destinations=a=10.0.0.1", "--set", "allow-destinations=b=::1")
+	if code != cli.ExitDone {
+		t.Fatal(errOut)
+	}
+	text, err := os.ReadFile(filepath.Join(home, "sealane.yaml"))
+	if err != nil || !strings.Contains(string(text), "allow-destinations: a=10.0.0.1,b=::1\n") {
+		t.Errorf("the settings are %s, error %v", text, err)
+	}
+}
+
 func TestInitIsRepeatedWithTheSameKey(t *testing.T) {
 	home := t.TempDir()
 	token := trust.Token{Node: "n2", Seed: make([]byte, 32), Authority: make([]byte, 32), Members: []string{"127.0.0.1:3"}}.Text()

@@ -44,6 +44,7 @@ func startNode(t testing.TB, p *proxy, flags ...string) *node {
 	process.Env = []string{
 		"SEALANE_SECRET_CERT=" + string(cert), "SEALANE_SECRET_KEY=" + string(key),
 		"SEALANE_SECRET_RIGHT=" + password, "SEALANE_SECRET_WRONG=" + wrongPassword,
+		"SEALANE_SECRET_ACME__RIGHT=" + password,
 	}
 	n := &node{t: t, process: process}
 	n.start()

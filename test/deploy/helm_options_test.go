@@ -41,6 +41,9 @@ func TestHelmChartOptions(t *testing.T) {
 		"join=true,tls=null,monitor=null,networkPolicy=null,zones=null,backup=null,replicationFactor=null": {
 			"StatefulSet/sealane": {"--tls-cert=/etc/sealane/node.pem", "!--api-", "!--monitor-", "!ZONE"},
 		},
+		"settings.allow-destinations={a=10.0.0.0/8:443,b=::1},settings.egress-proxy-bypass=corp": {
+			"StatefulSet/sealane": {`"--allow-destinations=a=10.0.0.0/8:443,b=::1"`, `"--egress-proxy-bypass=corp"`},
+		},
 		"join=true,settings.config=/etc/sealane/more.yaml": {
 			"Service/sealane":     {"7452"},
 			"StatefulSet/sealane": {"--join=sealane.apps.svc:7452", "!sealane-join"},

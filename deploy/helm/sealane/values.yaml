@@ -27,7 +27,7 @@ replicationFactor: 3
 # Set it once the cluster exists, never at the first install. A pod with an empty volume then joins the cluster.
 join: false
 
-# Further flags of `sealane serve`, such as {allow-private-destinations: true}.
+# Further flags of `sealane serve`, such as {allow-destinations: [default=10.96.0.0/12]}.
 settings: {}
 # Variables and their sources, as in a container, such as the secrets of destinations.
 env: []

@@ -214,7 +214,7 @@ func TestKeysOverPlaintext(t *testing.T) {
 		if !strings.HasPrefix(link.GetUrl(), "http://"+n.HTTPAddr()) {
 			t.Errorf("the link is %s", link.GetUrl())
 		}
-		plain.warns(link.GetWarnings(), "set portal-url")
+		plain.warns(link.GetWarnings(), "set portal-url", "--allow-loopback-destinations lets every portal link")
 	})
 }
 

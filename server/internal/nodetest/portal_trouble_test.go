@@ -140,7 +140,7 @@ func portalMistakes(c *portalCase) {
 	apply(u, c.endpoint("events", "/hook\u200b", `, "headers": {"X-Tenant": "a", "X-Kept": "b"}`))
 	u.equal("the URL", rest(u, &sealanev1.Destination{}, "GET destinations/hook", "").GetHttp().GetUrl(), c.receiver.URL+"/hook")
 	again := apply(c.admin, `{"http": {"url": "https://192.168.1.1", "headers": {"x-kept": "c"}}}`)
-	u.warns(again, "http.headers.X-Tenant was dropped", "--allow-private-destinations")
+	u.warns(again, "http.headers.X-Tenant was dropped", "--allow-destinations "+c.namespace+"=192.168.1.1/32:443")
 
 	signUp := `{"name": "` + c.namespace + `", "reason": "signed up again", "streams": ["more"]`
 	platform := c.with(c.t, "all")

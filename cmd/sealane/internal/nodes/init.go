@@ -253,10 +253,14 @@ func enroll(
 	if e, settings["join"], err = redeem(ctx, a, token, member); err != nil {
 		return e, err
 	}
+	offered := map[string][]string{} // a list comes as one pair for each item
 	for _, pair := range e.Settings {
 		key, value, _ := strings.Cut(pair, "=")
+		offered[key] = append(offered[key], value)
+	}
+	for key, values := range offered {
 		if _, given := settings[key]; !given {
-			settings[key] = value
+			settings[key] = strings.Join(values, ",")
 		}
 	}
 	return e, nil

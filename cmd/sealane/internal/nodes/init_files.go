@@ -125,6 +125,7 @@ func (o *initOptions) settings(a *cli.App, p nodePaths, token *trust.Token) (map
 	cfg := server.DefaultConfig()
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	serveFlags(flags, &cfg)
+	lists := map[string][]string{}
 	for _, pair := range o.set {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok || flags.Lookup(key) == nil {
@@ -137,6 +138,10 @@ func (o *initOptions) settings(a *cli.App, p nodePaths, token *trust.Token) (map
 		if key == "cluster-key" && o.adopt {
 			o.oldKeyFile = value // its keys move into credentials-dir, which replaces this setting
 			continue
+		}
+		if isList(flags.Lookup(key)) {
+			lists[key] = append(lists[key], value)
+			value = strings.Join(lists[key], ",")
 		}
 		settings[key] = value
 	}

@@ -31,9 +31,9 @@ func serveFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.StringVar(&cfg.Zone, "zone", "",
 		"failure domain of this node, over which replicas are spread; up to 63 letters, digits, '.', '_' and '-'")
 	f.BoolVar(&cfg.AllowPrivateDestinations, "allow-private-destinations", false,
-		"permit destinations on private, loopback and link-local addresses")
+		"permit destinations on private, loopback and link-local addresses, in every namespace")
 	f.BoolVar(&cfg.AllowLoopbackDestinations, "allow-loopback-destinations", false,
-		"permit destinations on loopback addresses")
+		"permit destinations on loopback addresses, in every namespace")
 	f.Int64Var(&cfg.MinFreeBytes, "min-free-bytes", cfg.MinFreeBytes,
 		"free bytes to keep for delivering what was accepted; new messages are refused first; 0, or at least 201326592")
 	f.Int64Var(&cfg.CacheBytes, "cache-bytes", cfg.CacheBytes, "bytes of the block cache, at least 1048576")
@@ -80,6 +80,10 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 		"how long to wait for a silent leader, 1s to 30s, the same on every node; raise it for a slow network")
 	f.DurationVar(&cfg.VerifyInterval, "verify-interval", cfg.VerifyInterval,
 		"time between two comparisons of each group's replicas, at least 1s; 0s turns the schedule off")
+	f.StringArrayVar(&cfg.AllowDestinations, "allow-destinations", nil,
+		"let one namespace connect directly to private addresses: NAMESPACE=CIDR[:PORT]; may be repeated, up to 256")
+	f.StringArrayVar(&cfg.EgressProxyBypass, "egress-proxy-bypass", nil,
+		"dial this DOMAIN[:PORT] or CIDR[:PORT] without egress-proxy, if it is permitted; may be repeated, up to 256")
 	f.StringVar(&cfg.EgressProxy, "egress-proxy", cfg.EgressProxy,
 		"reach destinations through this proxy by CONNECT: http(s)://[user:password@]host[:port]")
 	f.StringVar(&cfg.DefaultSubscriptionType, "default-subscription-type", "",

@@ -193,12 +193,14 @@ func (s setting) applyTo(f *pflag.Flag) error {
 // texts returns the values to pass to a flag's Set method: one, or one for each item of a list.
 func (s setting) texts(f *pflag.Flag) (texts []string, err error) {
 	items := []*yaml.Node{s.value}
-	if _, isList := f.Value.(pflag.SliceValue); isList {
+	want := "one value, not a list, a map or nothing"
+	if isList(f) {
 		items = input.Items(s.value)
+		want = "one value or a list of values, written as for the flag, not a map or nothing"
 	}
 	for _, item := range items {
 		if item.Kind != yaml.ScalarNode || input.IsNull(item) {
-			return nil, fmt.Errorf("%s: %s wants one value, not a list, a map or nothing", s.source, f.Name)
+			return nil, fmt.Errorf("%s: %s wants %s", s.source, f.Name, want)
 		}
 		// Let YAML interpret a scalar first, even for a string flag. `node-id: 01` means node 1, and must keep doing so
 		// because a node's ID is permanent.
@@ -209,6 +211,11 @@ func (s setting) texts(f *pflag.Flag) (texts []string, err error) {
 		texts = append(texts, fmt.Sprint(value))
 	}
 	return texts, nil
+}
+
+func isList(f *pflag.Flag) bool {
+	_, ok := f.Value.(pflag.SliceValue)
+	return ok
 }
 
 // isKey reports whether a flag can be set by file and environment; --config, --help and --output cannot.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/egressrule"
 	"github.com/sealane/sealane/server"
 )
 
@@ -22,6 +24,31 @@ func testFlags(cfg *server.Config) *pflag.FlagSet {
 	nodeFlags(f, cfg)
 	(&cli.App{}).WrapFlags(f)
 	return f
+}
+
+func TestEgressRulesFromEverySource(t *testing.T) {
+	for name, c := range map[string]struct{ flags, variable, file string }{
+		"flags":    {flags: "--allow-destinations a=::1 --allow-destinations b=::2", file: "allow-destinations: c=::3"},
+		"variable": {variable: "SEALANE_ALLOW_DESTINATIONS=a=::1,b=::2", file: "allow-destinations: c=::3"},
+		"list":     {file: "allow-destinations:\n- a=::1\n- b=::2"},
+		"lines":    {file: "allow-destinations: |\n  a=::1\n  b=::2"},
+	} {
+		path := filepath.Join(t.TempDir(), settingsFile)
+		if err := os.WriteFile(path, []byte(c.file), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var cfg server.Config
+		flags := testFlags(&cfg)
+		if err := flags.Parse(strings.Fields(c.flags)); err != nil {
+			t.Fatal(err)
+		}
+		if err := fillFlags(flags, path, []string{c.variable}); err != nil {
+			t.Fatal(err)
+		}
+		if got := egressrule.Split(cfg.AllowDestinations); !slices.Equal(got, []string{"a=::1", "b=::2"}) {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
 }
 
 // Flags come before the environment, the environment before the file, the file before the defaults.

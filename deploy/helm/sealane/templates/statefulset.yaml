@@ -119,6 +119,7 @@ spec:
             {{- end }}
             {{- /* Printed as JSON, a large number does not get an exponent. */}}
             {{- range $key, $value := .Values.settings }}
+            {{- if kindIs "slice" $value }}{{ $value = join "," $value }}{{ end }}
             - {{ printf "--%s=%s" $key (ternary $value (toJson $value) (kindIs "string" $value)) | quote }}
             {{- end }}
           env:

@@ -120,14 +120,20 @@ type Config struct {
 	// Replicas is the number of voters of each shard, 3 or 5, in a cluster in which that has never been set. 0 leaves
 	// the number as it is, which is 3 in a new cluster. Key replicas.
 	Replicas uint32 `koanf:"replicas"`
-	// AllowPrivateDestinations permits HTTP destinations on private, loopback and link-local addresses. Key
-	// allow-private-destinations.
+	// AllowDestinations are up to 256 rules of the form NAMESPACE=CIDR[:PORT]. Each lets the destinations of one
+	// namespace connect directly to private addresses. Key allow-destinations.
+	AllowDestinations []string `koanf:"allow-destinations"`
+	// AllowPrivateDestinations permits private, loopback and link-local addresses to the destinations of every
+	// namespace. Key allow-private-destinations.
 	AllowPrivateDestinations bool `koanf:"allow-private-destinations"`
 	// AllowLoopbackDestinations permits only loopback ones; `dev` sets it. Key allow-loopback-destinations.
 	AllowLoopbackDestinations bool `koanf:"allow-loopback-destinations"`
 	// EgressProxy is an HTTP proxy through which destinations are reached by CONNECT:
 	// http(s)://[user:password@]host[:port]. Empty: they are dialled directly. Key egress-proxy.
 	EgressProxy string `koanf:"egress-proxy"`
+	// EgressProxyBypass are up to 256 domains or CIDR ranges, each with an optional port, that are dialled without
+	// EgressProxy. It permits no private address. Key egress-proxy-bypass.
+	EgressProxyBypass []string `koanf:"egress-proxy-bypass"`
 	// DefaultSubscriptionType (stream or event_store) and DefaultSubscriptionProfile (production, fast, batch, debug or
 	// projection) apply to a subscription that names neither. Empty: the built-in default. Keys
 	// default-subscription-type, default-subscription-profile.

@@ -7,7 +7,8 @@ import (
 )
 
 // SharedSettings returns the settings that should be the same on all nodes, since any node may serve a call or lead a
-// shard. Each is written as key=value. Settings with their default values are left out.
+// shard. Each is written as key=value. Settings with their default values are left out. A list has one entry for
+// each item, so that nodes compare lists regardless of their order and can name the item that differs.
 func SharedSettings(c *Config) []string {
 	of := func(c *Config) []string {
 		return []string{
@@ -23,5 +24,13 @@ func SharedSettings(c *Config) []string {
 		}
 	}
 	defaults := of(new(DefaultConfig()))
-	return slices.DeleteFunc(of(c), func(setting string) bool { return slices.Contains(defaults, setting) })
+	settings := slices.DeleteFunc(of(c), func(setting string) bool { return slices.Contains(defaults, setting) })
+	egress := Egress(c)
+	for _, rule := range egress.Rules {
+		settings = append(settings, "allow-destinations="+rule.String())
+	}
+	for _, bypass := range egress.Bypasses {
+		settings = append(settings, "egress-proxy-bypass="+bypass.String())
+	}
+	return settings
 }

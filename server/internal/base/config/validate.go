@@ -60,6 +60,7 @@ func (c Config) Validate() error {
 		"outbox-namespace", "must match "+catalog.ObjectNamePattern)
 	v.check(c.OutboxRetention == 0 || c.OutboxRetention >= time.Second,
 		"outbox-retention", "must be at least 1s, or 0s for the default")
+	parseEgress(&c, &v)
 	// The URL is not quoted, since it may hold a password.
 	v.check(c.EgressProxy == "" || validProxy(c.EgressProxy), "egress-proxy",
 		"must be http:// or https://, then [user:password@]host[:port]; "+

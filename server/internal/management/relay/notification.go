@@ -13,6 +13,8 @@ import (
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
+
+	webhook "github.com/sealane/sealane/delivery/http"
 )
 
 // notification is the JSON payload of an entry in a notification stream. Its format is public: see
@@ -50,6 +52,10 @@ func laneNotification(l *shard.LaneRecord, owed *shard.Notification) notificatio
 	n := notification{
 		ID: fmt.Sprintf("ntf_%x", sum[:16]), Time: utc(owed.At), Namespace: l.Namespace, Destination: l.Destination,
 		Since: utc(owed.Since), ErrorClass: owed.ErrorClass, Detail: owed.Detail, Merged: owed.Merged,
+	}
+	if n.ErrorClass == webhook.ClassPrivate {
+		// A portal user may receive this notification, and must not learn what a private name resolves to.
+		n.Detail = "address is not permitted"
 	}
 	n.describe(owed)
 	return n

@@ -14,6 +14,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/endpoint"
+	"github.com/sealane/sealane/internal/egressrule"
 	"github.com/sealane/sealane/server/internal/base/config"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/shard"
@@ -86,6 +87,8 @@ type Node struct {
 	Secret func(namespace string, ref catalog.SecretRef) (string, error)
 	// MaxConns bounds the connections to all webhooks, and MaxBrokerConns all others; 0 leaves it to the adapters.
 	MaxConns, MaxBrokerConns int
+	// Egress has the rules by namespace and the bypasses of the proxy. It may be nil.
+	Egress *egressrule.Set
 	// Network is how brokers and gRPC servers are reached. kinds.Registry sets it.
 	Network *endpoint.Network
 	// Log receives warnings about problems that only the sending node can detect. It may be nil.

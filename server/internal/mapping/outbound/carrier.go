@@ -11,10 +11,12 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/internal/bug"
+	"github.com/sealane/sealane/internal/egressrule"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/fault"
 	"github.com/sealane/sealane/server/files"
 	"github.com/sealane/sealane/server/internal/base/auth"
+	"github.com/sealane/sealane/server/internal/base/config"
 	"github.com/sealane/sealane/server/internal/base/process"
 	"github.com/sealane/sealane/server/internal/mapping/adapter"
 	"github.com/sealane/sealane/server/internal/mapping/adapter/kinds"
@@ -33,6 +35,7 @@ type Carrier struct {
 	bugs     bug.Handler
 	planted  bug.Planted
 
+	egress      *egressrule.Set
 	dialHistory *dialHistory
 	egressFault atomic.Pointer[peerv1.Fault]
 	lastPeerTry atomic.Pointer[time.Time] // when this node last tested connections for another node
@@ -42,6 +45,7 @@ type Carrier struct {
 func New(proc *process.Process, t *tracing.Tracer, publish adapter.Append) *Carrier {
 	node := adapter.Node{
 		Config:         proc.Config,
+		Egress:         config.Egress(proc.Config),
 		Log:            proc.Log,
 		Append:         publish,
 		Secret:         SecretsOf(auth.ClusterKeyFile(proc.Config)),
@@ -53,6 +57,7 @@ func New(proc *process.Process, t *tracing.Tracer, publish adapter.Append) *Carr
 		tracer:      t,
 		bugs:        proc.Bugs,
 		planted:     proc.Planted,
+		egress:      node.Egress,
 		dialHistory: newDialHistory(),
 	}
 }
@@ -109,16 +114,21 @@ func (c *Carrier) open(d *shard.Destination, credentials []byte) (host.Target, e
 	if err != nil {
 		return nil, err
 	}
-	if c.tracer != nil {
-		return newTracedTarget(hostTarget{t, c}, c.tracer, d), nil
+	target := hostTarget{target: t, carrier: c}
+	if c.egress.For(d.Namespace).HasRules() {
+		target.ruleNamespace = d.Namespace
 	}
-	return hostTarget{t, c}, nil
+	if c.tracer != nil {
+		return newTracedTarget(target, c.tracer, d), nil
+	}
+	return target, nil
 }
 
 // hostTarget adapts a delivery.Target to the host.Target interface.
 type hostTarget struct {
-	target  delivery.Target
-	carrier *Carrier
+	target        delivery.Target
+	carrier       *Carrier
+	ruleNamespace string // see receiver.namespace
 }
 
 func (c hostTarget) TryConn() (host.Conn, bool) {
@@ -130,7 +140,7 @@ func (c hostTarget) TryConn() (host.Conn, bool) {
 }
 
 func (c hostTarget) Connect(ctx context.Context) (host.Conn, error) {
-	ctx, elsewhere := c.carrier.dialHistory.traced(ctx)
+	ctx, elsewhere := c.carrier.dialHistory.traced(ctx, c.ruleNamespace)
 	conn, err := c.target.Connect(ctx)
 	if err == nil {
 		return hostConn{conn, c.carrier}, nil

@@ -24,7 +24,7 @@ const (
 
 // AskPeer asks another node to test whether it can connect to these receiver addresses. It returns nil if no node ran
 // the test.
-type AskPeer func(ctx context.Context, addresses []string) *peerv1.TryReceiversResponse
+type AskPeer func(context.Context, *peerv1.TryReceiversRequest) *peerv1.TryReceiversResponse
 
 // egressWatch finds out whether this node's own network is the reason why its receivers cannot be reached.
 //
@@ -32,6 +32,9 @@ type AskPeer func(ctx context.Context, addresses []string) *peerv1.TryReceiversR
 // leaderships. So the node is at fault only if all of the following hold. None of its connections succeeds. Another
 // node can connect to the same receivers. This node also fails to reach the receivers that the other node knows. The
 // failures span at least two receiver host names, or come from this node's proxy.
+//
+// Connections that bypass the proxy succeed while the proxy is down. On a node that has bypasses, successes therefore
+// do not excuse a failure of the proxy.
 //
 // A node that is at fault loses its leaderships and would never connect again by itself, so the watch keeps trying in
 // order to notice a recovery.
@@ -69,34 +72,40 @@ func (c *Carrier) EgressFault() *peerv1.Fault { return c.egressFault.Load() }
 // examine checks whether this node is at fault for its failed connections. again says whether to examine once more even
 // if no new connection fails.
 func (w *egressWatch) examine(ctx context.Context, successes uint64, urgent bool) (fault *peerv1.Fault, again bool) {
-	reached, unreached, _ := w.dialHistory.recent()
+	reached, unreached := w.dialHistory.recent()
 	if len(unreached) == 0 || !urgent && time.Since(w.askedAt) < askEvery {
 		return nil, false
 	}
 	w.askedAt = time.Now()
 	asked := oneForEachHost(unreached, maxTried)
-	answer := w.ask(ctx, asked)
+	addresses, namespaces := splitReceivers(asked)
+	answer := w.ask(ctx, &peerv1.TryReceiversRequest{Addresses: addresses, Namespaces: namespaces})
 	if answer == nil {
 		return w.EgressFault(), urgent
 	}
 	w.dialHistory.noteElsewhere(asked, answer.GetConnected())
-	if len(answer.GetConnected()) == 0 || w.dialHistory.successes.Load() != successes {
+	succeeded := func() bool { return w.dialHistory.successes.Load() != successes }
+	hasBypasses := len(w.egress.Bypasses) > 0
+	if len(answer.GetConnected()) == 0 || succeeded() && !hasBypasses {
 		return nil, false
 	}
 	// The other node can connect where this node cannot, but those receivers may just block this node. Try a wider
 	// sample, in which one success shows that this node's egress works.
-	samples := slices.Concat(asked, reached[:min(len(reached), maxTried)], answer.GetKnown())
-	slices.Sort(samples)
-	for address, outcome := range w.try(ctx, slices.Compact(samples)) {
-		w.dialHistory.note(address, outcome)
+	samples := slices.Concat(asked, firstFew(reached), receiversOf(answer.GetKnown(), answer.GetKnownNamespaces()))
+	proxyDown := false
+	for r, outcome := range w.try(ctx, samples) {
+		w.dialHistory.note(r, outcome)
+		if outcome == dialtrace.ProxyDown && slices.Contains(answer.GetConnected(), r.address) {
+			proxyDown = true
+		}
 	}
-	_, unreached, proxyDown := w.dialHistory.recent()
+	_, unreached = w.dialHistory.recent()
 	switch {
-	case w.dialHistory.successes.Load() != successes:
-		return nil, false
-	case proxyDown:
+	case proxyDown && (hasBypasses || !succeeded()):
 		return finding.Fault(finding.EgressDown,
 			"node %s cannot use its egress proxy, while another node reaches the receivers", w.node), true
+	case succeeded():
+		return nil, false
 	case len(answer.GetConnected()) >= 2:
 		return finding.Fault(finding.EgressDown, "node %s connects to no receiver, while another node does", w.node),
 			true
@@ -104,14 +113,14 @@ func (w *egressWatch) examine(ctx context.Context, successes uint64, urgent bool
 	return nil, len(oneForEachHost(unreached, maxTried)) > len(asked) // the sample found a new host name to ask about
 }
 
-// oneForEachHost returns the first host:port address for each host name. most limits the number of addresses.
-func oneForEachHost(addresses []string, most int) (out []string) {
+// oneForEachHost returns the first receiver for each host name. most limits their number.
+func oneForEachHost(receivers []receiver, most int) (out []receiver) {
 	seen := map[string]bool{}
-	for _, address := range addresses {
-		host, _, _ := net.SplitHostPort(address) // a dialled address always has a port
+	for _, r := range receivers {
+		host, _, _ := net.SplitHostPort(r.address) // a dialled address always has a port
 		if !seen[host] && len(out) < most {
 			seen[host] = true
-			out = append(out, address)
+			out = append(out, r)
 		}
 	}
 	return out
@@ -119,9 +128,9 @@ func oneForEachHost(addresses []string, most int) (out []string) {
 
 // traced returns a context whose connection attempts are recorded in the dial history. After a failure, elsewhere
 // reports whether another node is known to reach the same address.
-func (d *dialHistory) traced(ctx context.Context) (_ context.Context, elsewhere func() bool) {
+func (d *dialHistory) traced(ctx context.Context, namespace string) (_ context.Context, elsewhere func() bool) {
 	var hint atomic.Bool
 	return dialtrace.With(ctx, func(address string, outcome dialtrace.Outcome) {
-		hint.Store(d.note(address, outcome))
+		hint.Store(d.note(receiver{address, namespace}, outcome))
 	}), hint.Load
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/sealane/sealane/internal/dialtrace"
 	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/mapping/adapter/httpkind"
+
+	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
 
 const (
@@ -29,91 +31,123 @@ const (
 	peerTryInterval = time.Second
 )
 
+// receiver is an address as one namespace dials it.
+type receiver struct {
+	address string // host:port
+	// namespace decides which egress rules apply. It is empty for all namespaces without a rule, which reach the same
+	// addresses and therefore share their history.
+	namespace string
+}
+
+// receiversOf pairs the addresses and namespaces of a peer's message. A node of release 0.11 sends no namespaces.
+func receiversOf(addresses, namespaces []string) []receiver {
+	list := make([]receiver, len(addresses))
+	for i, address := range addresses {
+		list[i].address = address
+		if i < len(namespaces) {
+			list[i].namespace = namespaces[i]
+		}
+	}
+	return list
+}
+
+// splitReceivers is the reverse of receiversOf.
+func splitReceivers(list []receiver) (addresses, namespaces []string) {
+	for _, r := range list {
+		addresses = append(addresses, r.address)
+		namespaces = append(namespaces, r.namespace)
+	}
+	return addresses, namespaces
+}
+
+// firstFew returns as many of the receivers as are tried at a time.
+func firstFew(list []receiver) []receiver { return list[:min(len(list), maxTried)] }
+
 // dialHistory is what a node remembers of its recent connections to receivers. Its methods are safe for concurrent use.
 type dialHistory struct {
 	successes atomic.Uint64 // connections that were made, and requests that ended PUBLISHED
 	failed    chan struct{} // wakes WatchEgress when a receiver could not be reached; capacity 1
 
 	mu        sync.Mutex
-	reached   map[string]time.Time
-	unreached map[string]time.Time
-	proxyDown bool            // the egress proxy was down at the last connection attempt
-	elsewhere map[string]bool // addresses that this node cannot reach but another node can
+	reached   map[receiver]time.Time
+	unreached map[receiver]time.Time
+	elsewhere map[receiver]bool // addresses that this node cannot reach but another node can
 }
 
 func newDialHistory() *dialHistory {
 	return &dialHistory{
 		failed:    make(chan struct{}, 1),
-		reached:   map[string]time.Time{},
-		unreached: map[string]time.Time{},
-		elsewhere: map[string]bool{},
+		reached:   map[receiver]time.Time{},
+		unreached: map[receiver]time.Time{},
+		elsewhere: map[receiver]bool{},
 	}
 }
 
 // note records the outcome of a connection attempt. After a failure it reports whether another node is known to reach
 // the address.
-func (d *dialHistory) note(address string, outcome dialtrace.Outcome) (elsewhere bool) {
+func (d *dialHistory) note(r receiver, outcome dialtrace.Outcome) (elsewhere bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.proxyDown = outcome == dialtrace.ProxyDown
 	if outcome == dialtrace.Reached {
 		d.successes.Add(1)
-		delete(d.unreached, address)
-		remember(d.reached, address)
+		delete(d.unreached, r)
+		remember(d.reached, r)
 		return false
 	}
-	remember(d.unreached, address)
+	remember(d.unreached, r)
 	wait.Signal(d.failed)
-	return d.elsewhere[address]
+	return d.elsewhere[r]
 }
 
-func remember(recent map[string]time.Time, address string) {
-	recent[address] = time.Now()
+func remember(recent map[receiver]time.Time, r receiver) {
+	recent[r] = time.Now()
 	if len(recent) > maxRememberedDials {
 		delete(recent, newestFirst(recent)[maxRememberedDials])
 	}
 }
 
-func newestFirst(recent map[string]time.Time) []string {
-	return slices.SortedFunc(maps.Keys(recent), func(a, b string) int { return recent[b].Compare(recent[a]) })
+func newestFirst(recent map[receiver]time.Time) []receiver {
+	return slices.SortedFunc(maps.Keys(recent), func(a, b receiver) int { return recent[b].Compare(recent[a]) })
 }
 
-// recent returns the addresses that were recently reached and those that were not, newest first, and whether the proxy
-// was down at the last attempt.
-func (d *dialHistory) recent() (reached, unreached []string, proxyDown bool) {
+// recent returns the addresses that were recently reached and those that were not, newest first.
+func (d *dialHistory) recent() (reached, unreached []receiver) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	old := func(_ string, at time.Time) bool { return time.Since(at) > dialMemory }
+	old := func(_ receiver, at time.Time) bool { return time.Since(at) > dialMemory }
 	maps.DeleteFunc(d.reached, old)
 	maps.DeleteFunc(d.unreached, old)
-	return newestFirst(d.reached), newestFirst(d.unreached), d.proxyDown
+	return newestFirst(d.reached), newestFirst(d.unreached)
 }
 
 // noteElsewhere records which of the tried addresses another node could connect to.
-func (d *dialHistory) noteElsewhere(tried, connected []string) {
+func (d *dialHistory) noteElsewhere(tried []receiver, connected []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, address := range tried {
-		d.elsewhere[address] = slices.Contains(connected, address)
+	for _, r := range tried {
+		d.elsewhere[r] = slices.Contains(connected, r.address)
 	}
-	maps.DeleteFunc(d.elsewhere, func(address string, _ bool) bool { return d.unreached[address].IsZero() })
+	maps.DeleteFunc(d.elsewhere, func(r receiver, _ bool) bool { return d.unreached[r].IsZero() })
 }
 
 // try connects to receivers concurrently, through this node's address guard and proxy, and sends them nothing. It
 // returns the outcome for each address, except addresses that the guard refused.
-func (c *Carrier) try(ctx context.Context, addresses []string) map[string]dialtrace.Outcome {
+func (c *Carrier) try(ctx context.Context, receivers []receiver) map[receiver]dialtrace.Outcome {
 	ctx, cancel := context.WithTimeout(bug.WithHandler(ctx, c.bugs), tryWithin)
 	defer cancel()
-	outcomes := map[string]dialtrace.Outcome{}
+	outcomes := map[receiver]dialtrace.Outcome{}
 	var mu sync.Mutex
 	var trying bug.Group
-	for _, address := range addresses {
+	for i, r := range receivers {
+		if slices.Contains(receivers[:i], r) {
+			continue
+		}
 		trying.Go(func() {
 			c.connectOnce(dialtrace.With(ctx, func(_ string, outcome dialtrace.Outcome) {
 				mu.Lock()
 				defer mu.Unlock()
-				outcomes[address] = outcome
-			}), address)
+				outcomes[r] = outcome
+			}), r)
 		})
 	}
 	c.bugs.Run(bug.Send, trying.Wait)
@@ -123,12 +157,12 @@ func (c *Carrier) try(ctx context.Context, addresses []string) map[string]dialtr
 }
 
 // connectOnce opens and closes a plain connection. The trace in ctx learns the result.
-func (c *Carrier) connectOnce(ctx context.Context, address string) {
-	spec, err := json.Marshal(map[string]string{"url": "http://" + address + "/"})
+func (c *Carrier) connectOnce(ctx context.Context, r receiver) {
+	spec, err := json.Marshal(map[string]string{"url": "http://" + r.address + "/"})
 	if err != nil {
 		return
 	}
-	t, err := c.adapters.OpenSource(httpkind.Kind{}.Name(), delivery.Source{Spec: spec})
+	t, err := c.adapters.OpenSource(httpkind.Kind{}.Name(), delivery.Source{Namespace: r.namespace, Spec: spec})
 	if err != nil {
 		return
 	}
@@ -141,18 +175,21 @@ func (c *Carrier) connectOnce(ctx context.Context, address string) {
 // TryFor tests connections to receivers on behalf of another node. It returns the addresses that accepted a connection,
 // and other addresses that this node has dialled recently. ok is false if the previous test was less than
 // peerTryInterval ago.
-func (c *Carrier) TryFor(ctx context.Context, addresses []string) (connected, known []string, ok bool) {
+func (c *Carrier) TryFor(
+	ctx context.Context, m *peerv1.TryReceiversRequest,
+) (answer *peerv1.TryReceiversResponse, ok bool) {
 	last := c.lastPeerTry.Load()
 	now := time.Now()
 	if last != nil && now.Sub(*last) < peerTryInterval || !c.lastPeerTry.CompareAndSwap(last, &now) {
-		return nil, nil, false
+		return nil, false
 	}
-	for address, outcome := range c.try(ctx, addresses[:min(len(addresses), maxTried)]) {
+	var connected []string
+	for r, outcome := range c.try(ctx, firstFew(receiversOf(m.GetAddresses(), m.GetNamespaces()))) {
 		if outcome == dialtrace.Reached {
-			connected = append(connected, address)
+			connected = append(connected, r.address)
 		}
 	}
-	reached, unreached, _ := c.dialHistory.recent()
-	return connected, slices.Concat(reached[:min(len(reached), maxTried)], unreached[:min(len(unreached), maxTried)]),
-		true
+	reached, unreached := c.dialHistory.recent()
+	known, namespaces := splitReceivers(slices.Concat(firstFew(reached), firstFew(unreached)))
+	return &peerv1.TryReceiversResponse{Connected: connected, Known: known, KnownNamespaces: namespaces}, true
 }

@@ -15,7 +15,9 @@ const tryAnswerWithin = 6 * time.Second
 
 // TryReceivers asks up to two other nodes to connect to the given receivers. It returns the first response that reports
 // a successful connection, or else the last response. It returns nil if no node has responded.
-func (p *Peers) TryReceivers(ctx context.Context, addresses []string) (answer *peerv1.TryReceiversResponse) {
+func (p *Peers) TryReceivers(
+	ctx context.Context, m *peerv1.TryReceiversRequest,
+) (answer *peerv1.TryReceiversResponse) {
 	nodes, hellos, answers := p.Others(), p.LastHellos(), 0
 	rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	for _, node := range nodes {
@@ -25,7 +27,7 @@ func (p *Peers) TryReceivers(ctx context.Context, addresses []string) (answer *p
 			continue
 		}
 		bounded, cancel := context.WithTimeout(ctx, config.ScaleTimeout(p.cfg, tryAnswerWithin))
-		got, err := l.Peer().TryReceivers(bounded, &peerv1.TryReceiversRequest{Addresses: addresses})
+		got, err := l.Peer().TryReceivers(bounded, m)
 		cancel()
 		if err != nil {
 			continue

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/input"
+	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/mapping/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/sealing"
@@ -30,9 +31,12 @@ func (s *Service) changeWarnings(
 	// A partial update can drop fields by accident too: some JSON libraries write every unset field as null.
 	list = append(droppedWarnings(base.current, next.Destination),
 		droppedSettings(base.current, next.Destination, spec)...)
-	if kinds.RefusesURL(s.cfg, next.Destination.GetHttp().GetUrl()) {
-		list = append(list, "http.url leads to a private address, "+
-			"so nothing is sent unless the nodes have --allow-private-destinations")
+	if remedy, refused := kinds.RefusesURL(s.cfg, auth.NamespaceOf(ctx), next.Destination.GetHttp().GetUrl()); refused {
+		warning := "http.url leads to a private address, so nothing is sent"
+		if remedy != "" {
+			warning += " unless the nodes have " + remedy
+		}
+		list = append(list, warning)
 	}
 	if base.current == nil {
 		return list

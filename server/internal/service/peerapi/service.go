@@ -275,9 +275,9 @@ func (s *Service) TryReceivers(
 	if from, _ := peer.From(ctx); from.Incarnation == 0 || s.Outbound == nil {
 		return nil, status.Error(codes.PermissionDenied, "only a member of the cluster can have receivers tried")
 	}
-	connected, known, ok := s.Outbound.TryFor(ctx, m.GetAddresses())
+	answer, ok := s.Outbound.TryFor(ctx, m)
 	if !ok {
 		return nil, status.Error(codes.ResourceExhausted, "this node has just tried receivers for another")
 	}
-	return &peerv1.TryReceiversResponse{Connected: connected, Known: known}, nil
+	return answer, nil
 }

@@ -145,7 +145,8 @@ func (c *call) settings(current, want *sealanev1.Destination) (*sealanev1.Destin
 		return nil, apierr.Violated(apierr.ErrNotForPortal, "http.url",
 			"must keep its scheme, host and port, because the provider has given this endpoint credentials")
 	}
-	if to := want.GetHttp().GetUrl(); to != current.GetHttp().GetUrl() && kinds.RefusesURL(c.cfg, to) {
+	to := want.GetHttp().GetUrl()
+	if _, refused := kinds.RefusesURL(c.cfg, c.link.Namespace, to); refused && to != current.GetHttp().GetUrl() {
 		return nil, apierr.Invalid("http.url",
 			"leads to a private address; use one that can be reached from the internet")
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
+	"github.com/sealane/sealane/server/internal/base/config"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/secret"
 
@@ -70,7 +71,7 @@ func (s *Service) createLink(
 		return nil, fmt.Errorf("%w: %q", catalog.ErrNamespaceRevoked, caller.Namespace)
 	}
 	maker, end := caller.Maker()
-	out := &sealanev1.CreatePortalLinkResponse{Warnings: s.warnings(maker)}
+	out := &sealanev1.CreatePortalLinkResponse{Warnings: s.warnings(caller.Namespace, maker)}
 	expires := time.Now().Add(ttl + time.Second - 1)
 	if !end.IsZero() && end.Before(expires) {
 		expires = end
@@ -143,7 +144,7 @@ func readLinkRequest(
 	return ttl, &access.Link{Streams: slices.Compact(slices.Sorted(slices.Values(streams))), Page: page}, c.Err()
 }
 
-func (s *Service) warnings(maker access.Maker) (warnings []string) {
+func (s *Service) warnings(namespace string, maker access.Maker) (warnings []string) {
 	if s.security.Callers == nil {
 		warnings = append(warnings,
 			"authentication is off, so the link confines only those who reach nothing but the path /portal/")
@@ -151,6 +152,13 @@ func (s *Service) warnings(maker access.Maker) (warnings []string) {
 	if s.cfg.APIPlaintext && s.cfg.PortalURL == "" {
 		warnings = append(warnings,
 			"the link leads to this node without TLS; set portal-url to the address of the proxy")
+	}
+	if exposure := config.PortalExposure(s.cfg); exposure != "" {
+		warnings = append(warnings, exposure)
+	}
+	if config.Egress(s.cfg).For(namespace).HasRules() {
+		warnings = append(warnings,
+			"the link can send requests to the private addresses that --allow-destinations grants to this namespace")
 	}
 	if maker.Roles&access.Admin != 0 && maker.Roles&access.Submitter == 0 {
 		warnings = append(warnings, "the link cannot send test events, because the caller lacks the role submitter")

@@ -136,7 +136,9 @@ func (k Kind) Opener(n adapter.Node) delivery.SourceOpener {
 				d.takeCredentials(newer.stored)
 			}
 		}
-		return d.open(&opening{n, s.Namespace, d}), nil
+		o := &opening{n, s.Namespace, d}
+		o.Network = n.Network.For(n.Egress.For(s.Namespace))
+		return d.open(o), nil
 	}
 }
 

@@ -1,13 +1,9 @@
 package httpkind
 
 import (
-	"net/url"
-	"strings"
-
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/server/internal/base/config"
 	"github.com/sealane/sealane/server/internal/mapping/adapter"
 
 	webhook "github.com/sealane/sealane/delivery/http"
@@ -44,6 +40,7 @@ func (Kind) Opener(n adapter.Node) delivery.SourceOpener {
 		}
 		spec := d.spec(s.Namespace)
 		spec.ShareConns = s.RetriesUnknown
+		spec.Egress = n.Egress.For(s.Namespace)
 		return shared.Open(spec)
 	}
 }
@@ -105,11 +102,4 @@ func statuses(list []uint32) []int {
 		out[i] = int(s)
 	}
 	return out
-}
-
-// RefusesURL reports whether a node would refuse to connect to a webhook's URL, as far as that shows without DNS.
-func RefusesURL(cfg *config.Config, text string) bool {
-	u, err := url.Parse(strings.TrimSpace(text))
-	options := webhook.Options{AllowPrivate: cfg.AllowPrivateDestinations, AllowLoopback: cfg.AllowLoopbackDestinations}
-	return err == nil && options.Refuses(u.Hostname())
 }

@@ -148,4 +148,6 @@ func DescribeForLog(laneKey string) string {
 }
 
 // RefusesURL is httpkind.RefusesURL.
-func RefusesURL(cfg *config.Config, text string) bool { return httpkind.RefusesURL(cfg, text) }
+func RefusesURL(cfg *config.Config, namespace, text string) (remedy string, refused bool) {
+	return httpkind.RefusesURL(cfg, namespace, text)
+}
