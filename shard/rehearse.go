@@ -1,9 +1,7 @@
 package shard
 
 import (
-	"bytes"
-	"slices"
-
+	"github.com/sealane/sealane/internal/overlay"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/control"
 	"github.com/sealane/sealane/shard/internal/record"
@@ -14,7 +12,7 @@ import (
 // those that the entry would get if it came next in the log. Preflight checks use it. after is the resulting state, and
 // is valid as long as r does not change.
 func Rehearse(r Reader, number uint16, incarnation uint64, e *Entry) (results []Result, after Reader, err error) {
-	c := &rehearsal{base: r}
+	c := overlay.New(r)
 	results, _, err = NewMachine(number, incarnation).ApplyEntry(c, e)
 	return results, c, err
 }
@@ -37,107 +35,11 @@ func CostOfFree(r Reader, p *Partition, plan *TrimPlan, now policy.Time) (*FreeC
 	if err != nil {
 		return nil, err
 	}
-	t, err := NewMachine(self.Shard, self.Incarnation).begin(&rehearsal{base: r}, &Entry{Stamp: now})
+	t, err := NewMachine(self.Shard, self.Incarnation).begin(overlay.New(r), &Entry{Stamp: now})
 	if err != nil {
 		return nil, err
 	}
 	return t.CostOfFree(p, plan)
-}
-
-// rehearsal is a State that buffers its writes over a Reader.
-type rehearsal struct {
-	base    Reader
-	written []writtenKey // sorted by key
-}
-
-type writtenKey struct {
-	key, value []byte
-	deleted    bool
-}
-
-func (c *rehearsal) find(key []byte) (int, bool) {
-	return slices.BinarySearchFunc(c.written, key, func(w writtenKey, k []byte) int { return bytes.Compare(w.key, k) })
-}
-
-func (c *rehearsal) put(w writtenKey) {
-	i, known := c.find(w.key)
-	if known {
-		c.written[i] = w
-		return
-	}
-	c.written = slices.Insert(c.written, i, w)
-}
-
-// Set buffers a value.
-func (c *rehearsal) Set(key, value []byte) error {
-	c.put(writtenKey{key: bytes.Clone(key), value: bytes.Clone(value)})
-	return nil
-}
-
-// Delete buffers a deletion, which hides the key's underlying value.
-func (c *rehearsal) Delete(key []byte) error {
-	c.put(writtenKey{key: bytes.Clone(key), deleted: true})
-	return nil
-}
-
-// Get returns the buffered value of a key if there is one, and otherwise the underlying value.
-func (c *rehearsal) Get(key []byte) ([]byte, bool, error) {
-	if i, known := c.find(key); known {
-		return c.written[i].value, !c.written[i].deleted, nil
-	}
-	return c.base.Get(key)
-}
-
-// Fetch does nothing, because a rehearsal reads too few keys to gain from prefetching.
-func (c *rehearsal) Fetch([][]byte) error { return nil }
-
-// Scan merges the buffered and the underlying keys in order. Writes that fn makes are seen only by later scans.
-func (c *rehearsal) Scan(lower, upper []byte, reverse bool, fn func(key, value []byte) (bool, error)) error {
-	from, _ := c.find(lower)
-	to := len(c.written)
-	if upper != nil {
-		to, _ = c.find(upper)
-	}
-	buffered := slices.Clone(c.written[from:max(from, to)])
-	if reverse {
-		slices.Reverse(buffered)
-	}
-	more := true
-	visit := func(w writtenKey) (err error) {
-		if !w.deleted {
-			more, err = fn(w.key, w.value)
-		}
-		return err
-	}
-	err := c.base.Scan(lower, upper, reverse, func(k, v []byte) (bool, error) {
-		// Visit the buffered keys that come before the underlying key k, or equal it.
-		for more && len(buffered) > 0 {
-			order := bytes.Compare(buffered[0].key, k)
-			if order != 0 && (order < 0) == reverse {
-				break // the next buffered key comes after k
-			}
-			next := buffered[0]
-			buffered = buffered[1:]
-			if err := visit(next); err != nil {
-				return more, err
-			}
-			if order == 0 {
-				return more, nil // the buffered write replaces the underlying value of k
-			}
-		}
-		if !more {
-			return false, nil
-		}
-		var err error
-		more, err = fn(k, v)
-		return more, err
-	})
-	for err == nil && more && len(buffered) > 0 {
-		next := buffered[0]
-		buffered = buffered[1:]
-		err = visit(next)
-	}
-	return err
 }
 
 // Judge predicts whether an operator's verdicts on UNKNOWN attempts would be accepted. It runs the same checks as
@@ -146,7 +48,7 @@ type Judge struct{ t *tx }
 
 // NewJudge returns a Judge for the state r, with now as the time on the shard clock.
 func NewJudge(r Reader, number uint16, incarnation uint64, now policy.Time) (*Judge, error) {
-	t, err := NewMachine(number, incarnation).begin(&rehearsal{base: r}, &Entry{Stamp: now})
+	t, err := NewMachine(number, incarnation).begin(overlay.New(r), &Entry{Stamp: now})
 	return &Judge{t}, err
 }
 

@@ -14,6 +14,7 @@ type rule struct {
 // before that of its subtree. A package that no rule covers fails the test.
 var rules = []rule{
 	{path: "internal/rules", pure: true},
+	{path: "internal/overlay", pure: true},
 	{path: "internal/fair", pure: true},
 	{path: "internal/backoff", pure: true},
 	{path: "internal/bootid", pure: true},
@@ -31,7 +32,7 @@ var rules = []rule{
 	{path: "shard/internal/streams", may: shardParts("record", "command", "query", "txn", "message"), pure: true},
 	{path: "shard/internal/control", may: shardParts("record", "command", "query", "txn", "message", "streams"), pure: true},
 	{path: "shard/internal/check", may: shardParts("record", "command", "query", "txn", "message", "streams", "control"), pure: true},
-	{path: "shard", may: shardParts("..."), pure: true},
+	{path: "shard", may: append(shardParts("..."), "internal/overlay"), pure: true},
 	{path: "controlops/coordinator", may: []string{"internal/bug", "internal/fair", "internal/rules", "catalog", "controlops", "shard", "policy"}},
 	{path: "controlops", may: []string{"internal/rules", "shard", "policy"}, pure: true},
 	{path: "catalog/plan", may: []string{"internal/rules", "catalog", "policy"}, pure: true},
