@@ -80,6 +80,7 @@ var restTable = []binding{
 	{"POST /v1/subscriptions/{name}:commit", "SubscriptionService.Commit", "*", ""},
 	{"POST /v1/portalLinks", "PortalService.CreatePortalLink", "*", ""},
 	{"GET /v1/portal", "PortalService.GetPortal", "", ""},
+	{"POST /v1/definitions:preview", "DefinitionService.PreviewApply", "*", ""},
 	{"PUT /v1/platform", "PlatformService.ApplyPlatform", "platform", ""},
 	{"GET /v1/platform", "PlatformService.GetPlatform", "", "platform"},
 	{"DELETE /v1/platform", "PlatformService.DeletePlatform", "", ""},

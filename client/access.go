@@ -26,6 +26,11 @@ func (c *Client) Platform() sealanev1.PlatformServiceClient {
 	return sealanev1.NewPlatformServiceClient(&router{c: c})
 }
 
+// Definitions returns the generated client for dry runs of the apply calls. Its calls are retried on other nodes.
+func (c *Client) Definitions() sealanev1.DefinitionServiceClient {
+	return sealanev1.NewDefinitionServiceClient(&router{c: c})
+}
+
 // Portal returns the generated client for the links to customers' portals. Its calls are retried on other nodes.
 func (c *Client) Portal() sealanev1.PortalServiceClient {
 	return sealanev1.NewPortalServiceClient(&router{c: c})

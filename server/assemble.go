@@ -33,6 +33,7 @@ import (
 	"github.com/sealane/sealane/server/internal/service/operationapi"
 	"github.com/sealane/sealane/server/internal/service/platformapi"
 	"github.com/sealane/sealane/server/internal/service/portal"
+	"github.com/sealane/sealane/server/internal/service/preview"
 	"github.com/sealane/sealane/server/internal/service/query"
 	"github.com/sealane/sealane/server/internal/service/streams"
 	"github.com/sealane/sealane/server/tracing"
@@ -161,6 +162,13 @@ func (n *Node) startServices() *frontend.Services {
 		Failures:     n.failures,
 		Unready:      n.unready,
 		CatchingUp:   n.surveyor.CatchingUp,
+	}
+	s.Definition = &preview.Service{
+		Config:    n.cfg,
+		Groups:    n.groups,
+		Reader:    n.reader,
+		Installer: n.installer,
+		Upgrader:  n.upgrader,
 	}
 	s.Portal = portal.New(n.cfg, n.security, n.groups, n.definitions, n.upgrader, n.httpAddress(), portal.Inner{
 		Ring:        n.installer.Ring,

@@ -16,7 +16,8 @@ type scheduledBackups struct {
 func (s scheduledBackups) Backup(m *sealanev1.BackupRequest, stream sealanev1.ClusterService_BackupServer) error {
 	err := s.ClusterServiceServer.Backup(m, stream)
 	// The actor has a colon, so it cannot be mistaken for a principal.
-	s.log.Call(audit.Caller{Actor: "node:backup-schedule"}, sealanev1.ClusterService_Backup_FullMethodName, m, nil, err)
+	by := audit.Caller{Actor: "node:backup-schedule"}
+	s.log.Call(by, sealanev1.ClusterService_Backup_FullMethodName, m, nil, audit.Changes{}, err)
 	return err
 }
 

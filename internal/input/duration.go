@@ -83,3 +83,15 @@ func sumTerms(text string) (time.Duration, error) {
 	}
 	return time.Duration(nanos.Int64()), nil
 }
+
+// FormatDuration formats a duration for a definition file: 1h30m, not 1h30m0s.
+func FormatDuration(d time.Duration) string {
+	s := d.String()
+	if d != 0 && d%time.Minute == 0 {
+		s = strings.TrimSuffix(s, "0s")
+	}
+	if d != 0 && d%time.Hour == 0 {
+		s = strings.TrimSuffix(s, "0m")
+	}
+	return s
+}

@@ -47,6 +47,7 @@ var added = map[string]rules.Version{
 	"CreatePortalLinkRequest.renew_url":              10,
 	"CreatePortalLinkRequest.return_url":             10,
 	"CreatePortalLinkRequest.theme":                  10,
+	"CreatePortalLinkRequest.user":                   12,
 	"DeadLetterExportPolicy.include_expired":         12,
 	"DeadLetterExportPolicy.stream":                  8,
 	"DeadLetterFilter.error":                         11,

@@ -23,6 +23,8 @@ type Link struct {
 	Expires int64 `json:"e"`
 	Maker   Maker `json:"m"`
 	Page    Page  `json:"p,omitzero"`
+	// User is whom the maker gave the link to, or empty.
+	User string `json:"u,omitempty"`
 }
 
 // Page holds a link's settings for the portal's web page.

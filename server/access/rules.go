@@ -109,6 +109,9 @@ var calls = map[string]Roles{
 	sealanev1.PlatformService_DeletePlatform_FullMethodName: Platform,
 	sealanev1.PlatformService_FindEvent_FullMethodName:      Platform,
 
+	// Each definition also needs the role of its own apply call.
+	sealanev1.DefinitionService_PreviewApply_FullMethodName: Admin | Platform,
+
 	sealanev1.PortalService_CreatePortalLink_FullMethodName: readRoles,
 	sealanev1.PortalService_GetPortal_FullMethodName:        Portal, // package portal lists a link's other calls
 

@@ -99,6 +99,8 @@ var writeCosts = []costRow{
 	{constant, byAdmin, "Ack", `{"name": "done", "receipts": ["$leased"]}`},
 	{constant, byAdmin, "Commit", `{"name": "projection", "owner_token": "$owner", "entry_ids": ["0-1"]}`},
 
+	{constant, byAdmin, "PreviewApply", `{"definitions": [{"apply_stream": {"name": "events"}},
+		{"apply_destination": {"name": "added", "destination": $endpoint}}]}`},
 	{constant, byAdmin, "ApplyStream", `{"name": "events", "stream": {"partitions": 1, "event_types": [{"name": "rare"}]}}`},
 	{constant, byAdmin, "ApplySubscription", `{"name": "new", "subscription": {"stream": "events"}}`},
 	{constant, byAdmin | byPortal, "ApplyDestination", `{"name": "added", "destination": $endpoint}`},

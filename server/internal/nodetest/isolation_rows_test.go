@@ -29,6 +29,12 @@ var isolationCalls = map[string][]string{
 	"ControlService/WatchOperation":  {`{"id": "$operation"}`},
 	"ControlService/Preflight":       {`{"id": "$dead", "action": "replay"}`},
 
+	"DefinitionService/PreviewApply": {
+		`{"definitions": [{"apply_subscription": {"name": "copy", "subscription": {"stream": "$stream"}}}]}`,
+		`{"definitions": [{"apply_destination": {"name": "hook", "destination": {"http": {"url": "$receiver"}}}}]}`,
+		`{"definitions": [{"apply_platform": {"platform": {}}}]}`,
+	},
+
 	"DeliveryService/Submit":       {`{"destination": "$destination"}`},
 	"DeliveryService/SubmitBatch":  {`{"messages": [{"destination": "$destination"}]}`},
 	"DeliveryService/SubmitStream": {`{"items": [{"message": {"destination": "$destination"}}]}`},

@@ -12,6 +12,8 @@
 // sender's times, no cancelled event arrives, and each traced fate is true. stories_test.go adds the orders of calls
 // that put these checks to the test in every seed.
 //
+// dry_run_test.go previews random definitions before it applies them, and compares the answers.
+//
 // Start with run_test.go. A new field of a request needs a line in values_test.go unless it is a bool, an enum or a
 // message, and one in shapes_test.go if it is required or excludes another field. A new check goes into
 // checks_test.go, and reads the calls from the journal and the webhooks from the receiver.

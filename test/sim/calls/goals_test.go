@@ -83,6 +83,9 @@ func allGoals() (goals []goal) {
 		if method != "CreateOperation" {
 			goals = append(goals, goal{method: method})
 		}
+		if method == "PreviewApply" {
+			continue // its enums are those of the apply calls, whose goals TestDryRunsAgreeWithApplies previews
+		}
 		walkFields(methods[method].Input(), nil, func(fields []protoreflect.FieldDescriptor) {
 			var names []string
 			for _, field := range fields {

@@ -30,6 +30,10 @@ var shapes = byKey(map[string]string{
 	"Platform.endpoint_defaults":      `http? -name -profile -subscribe -switched_off -dead_letter`,
 	"platform.endpoint_defaults.http": `-url -signing -secret_headers -basic_auth -oauth2`,
 
+	// Dry runs. TestDryRunsAgreeWithApplies also previews the platform.
+	"PreviewApplyRequest": `definitions`,
+	"DefinitionRequest":   `apply_stream | apply_destination | apply_subscription`,
+
 	// Destinations.
 	"ApplyDestinationRequest UpdateDestinationRequest": `destination`,
 

@@ -203,6 +203,7 @@ var values = byKey(map[string]string{
 	"sha256":                                               `"${newKey.of}"`,
 	"RevokeApiKeyRequest.id":                               `"$key"`,
 	"roles":                                                `["reader"] | ["admin", "submitter", "consumer"]`,
+	"user":                                                 `"u-17" | "Zoë <zoe@example.com>"`,
 	"theme":                                                `"dark" | "light"`,
 	"example schema":                                       `"{}"`,
 	"PortalSettings.name":                                  `"Shop"`,

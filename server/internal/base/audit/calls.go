@@ -5,6 +5,8 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"regexp"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -45,6 +47,8 @@ var objects = map[string]string{
 	"ControlService/ListOperations":  notAudited,
 	"ControlService/Preflight":       notAudited,
 	"ControlService/WatchOperation":  notAudited,
+
+	"DefinitionService/PreviewApply": "dry_run", // audited because it can confirm a guessed secret
 
 	"DeliveryService/Cancel":       "message",
 	"DeliveryService/Reschedule":   "message",
@@ -136,6 +140,31 @@ type Caller struct {
 	Reason string `json:"reason,omitempty"`
 }
 
+// Changes says what a call has done to a definition.
+type Changes struct {
+	Created bool     `json:"created,omitempty"`
+	Fields  []string `json:"changed,omitempty"`
+}
+
+// mapEntry matches the path of a label, a header or the like. Its first group is the path of the whole map or list.
+var mapEntry = regexp.MustCompile(
+	`(?s)^(.*?(?:labels|headers|params|extensions|attributes|attribute_values|status_rules|event_types))[.\[].*`)
+
+// bounded returns a copy that fits into a line. Cutting a long list would let a caller hide a change of http.url behind
+// many headers, so the entries of each map are folded into its name.
+func (c Changes) bounded() Changes {
+	out := Changes{Created: c.Created}
+	for _, path := range c.Fields {
+		if len(c.Fields) > maxChangedFields {
+			path = mapEntry.ReplaceAllString(path, "$1")
+		}
+		if path = text(path); !slices.Contains(out.Fields, path) {
+			out.Fields = append(out.Fields, path)
+		}
+	}
+	return out
+}
+
 // Covers reports whether calls of a gRPC method may be recorded even if the caller is not refused.
 func (l *Log) Covers(method string) bool { return l != nil && objects[callName(method)] != notAudited }
 
@@ -150,12 +179,13 @@ func (l *Log) Refuses(err error) bool {
 
 // Call records a finished API call if its method is audited or its caller was refused. The request and the response may
 // be nil.
-func (l *Log) Call(by Caller, method string, request, response proto.Message, err error) {
+func (l *Log) Call(by Caller, method string, request, response proto.Message, made Changes, err error) {
 	refused := l.Refuses(err)
 	if !refused && (!l.Covers(method) || withoutPayload(request)) {
 		return
 	}
-	r := record{Caller: by, Call: callName(method), Result: resultOK}
+	r := record{Caller: by, Call: callName(method), Changes: made.bounded(), Result: resultOK}
+	r.Actor = text(by.Actor) // the user of a portal link is a caller's text
 	r.ForwardedFor = lastHops(by.ForwardedFor)
 	r.Reason = text(by.Reason)
 	if refused { // refusals that differ only in their reasons must be summarized as repeats

@@ -2,6 +2,8 @@ package audit
 
 import (
 	"encoding/json"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -85,4 +87,15 @@ func FuzzText(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestManyEntriesHideNoChangedField(t *testing.T) {
+	var fields []string
+	for i := range maxChangedFields {
+		fields = append(fields, fmt.Sprintf("event_types[a.%d].name", i), fmt.Sprint("http.headers.labels.", i))
+	}
+	got := Changes{Fields: append(fields, "http.url")}.bounded().Fields
+	if want := []string{"event_types", "http.headers", "http.url"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }

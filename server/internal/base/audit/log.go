@@ -34,10 +34,11 @@ type record struct {
 	Call    string          `json:"call"`
 	Object  string          `json:"object,omitempty"`
 	Request json.RawMessage `json:"request,omitempty"`
-	Result  string          `json:"result"`
-	Error   string          `json:"error,omitempty"`
-	Count   uint64          `json:"count,omitempty"`
-	Lost    uint64          `json:"lost,omitempty"`
+	Changes
+	Result string `json:"result"`
+	Error  string `json:"error,omitempty"`
+	Count  uint64 `json:"count,omitempty"`
+	Lost   uint64 `json:"lost,omitempty"`
 }
 
 // Log is a node's audit log. Callers put lines into a bounded queue, and one goroutine writes them, so a file that is

@@ -68,7 +68,7 @@ func TestNoLog(t *testing.T) {
 	l, err := Open("", "n1")
 	must(t, err)
 	l.Event("Join", "node/n2", "", errors.New("no"))
-	l.Call(Caller{}, sealanev1.ClusterService_Backup_FullMethodName, nil, nil, errRole)
+	l.Call(Caller{}, sealanev1.ClusterService_Backup_FullMethodName, nil, nil, Changes{}, errRole)
 	l.Reopen()
 	if l != nil || l.Problem() != nil || l.Close() != 0 {
 		t.Error("there is a log")
@@ -177,9 +177,9 @@ func TestRefusalsAreCounted(t *testing.T) {
 			l.Event("Join", "node/n9", fmt.Sprintf("10.0.0.1:%d", port), errors.New("no proof"))
 		}
 		for host := range hosts {
-			l.Call(Caller{Source: fmt.Sprintf("[::%x]:1", host)}, submit, nil, nil, errCredential)
+			l.Call(Caller{Source: fmt.Sprintf("[::%x]:1", host)}, submit, nil, nil, Changes{}, errCredential)
 		}
-		l.Call(Caller{Actor: "alice"}, submit, nil, nil, errRole)
+		l.Call(Caller{Actor: "alice"}, submit, nil, nil, Changes{}, errRole)
 		lines := written(t, path)
 		if len(lines) != maxRefusals+1 || lines[0].Error != "no proof" || lines[maxRefusals].Actor != "alice" {
 			t.Fatalf("%d lines at once, from %v to %v", len(lines), lines[0], lines[len(lines)-1])

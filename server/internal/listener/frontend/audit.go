@@ -17,6 +17,7 @@ import (
 
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/audit"
+	"github.com/sealane/sealane/server/internal/mapping/changes"
 )
 
 const (
@@ -72,7 +73,7 @@ func auditCaller(ctx context.Context, caller *access.Caller) (by audit.Caller) {
 // may not have been read.
 func (g *guard) auditRefusal(ctx context.Context, caller *access.Caller, method string, err error) {
 	if log := g.security.Audit; log.Refuses(err) {
-		log.Call(auditCaller(ctx, caller), method, nil, nil, err)
+		log.Call(auditCaller(ctx, caller), method, nil, nil, audit.Changes{}, err)
 	}
 }
 
@@ -90,9 +91,11 @@ func (g *guard) request(
 	// Collect the caller's details for the audit record first, because the handler may change the namespace in which
 	// the caller acts.
 	by := auditCaller(ctx, access.From(ctx))
+	ctx, change := changes.Watch(ctx)
 	out, err := g.authorized(ctx, req, info, handler)
 	response, _ := out.(proto.Message)
-	log.Call(by, info.FullMethod, req.(proto.Message), response, err)
+	made := audit.Changes{Created: change.Created(), Fields: change.Fields()}
+	log.Call(by, info.FullMethod, req.(proto.Message), response, made, err)
 	if err == nil && by.Reason != "" && ctx.Value(httpRequestKey{}) == nil {
 		_ = grpc.SetHeader(ctx, metadata.Pairs(headerReasonRecorded, "true")) // fails only if the caller has left
 	}
@@ -125,7 +128,7 @@ func (c *auditedCall) ended(err error) {
 
 func (c *auditedCall) record(err error) {
 	if log := c.guard.security.Audit; log != nil {
-		log.Call(auditCaller(c.ctx, c.caller), c.method, c.request, nil, err)
+		log.Call(auditCaller(c.ctx, c.caller), c.method, c.request, nil, audit.Changes{}, err)
 	}
 }
 

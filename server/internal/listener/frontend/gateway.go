@@ -24,6 +24,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/config"
 	"github.com/sealane/sealane/server/internal/listener/console"
 	"github.com/sealane/sealane/server/internal/mapping/request"
+	"github.com/sealane/sealane/server/internal/service/preview"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -66,6 +67,7 @@ func newGateway(cfg *config.Config, s *Services, guard *guard) (http.Handler, er
 		sealanev1.RegisterDestinationServiceHandlerClient(ctx, g.rest, sealanev1.NewDestinationServiceClient(calls)),
 		sealanev1.RegisterAccessServiceHandlerClient(ctx, g.rest, sealanev1.NewAccessServiceClient(calls)),
 		sealanev1.RegisterPortalServiceHandlerClient(ctx, g.rest, sealanev1.NewPortalServiceClient(calls)),
+		sealanev1.RegisterDefinitionServiceHandlerClient(ctx, g.rest, sealanev1.NewDefinitionServiceClient(calls)),
 		sealanev1.RegisterPlatformServiceHandlerClient(ctx, g.rest, sealanev1.NewPlatformServiceClient(calls)),
 		sealanev1.RegisterControlServiceHandlerClient(ctx, g.rest, sealanev1.NewControlServiceClient(calls)),
 		sealanev1.RegisterClusterServiceHandlerClient(ctx, g.rest, sealanev1.NewClusterServiceClient(calls)),
@@ -200,6 +202,8 @@ func (g *gateway) bodyLimit(r *http.Request) int64 {
 		return int64(g.cfg.MaxPayloadBytes)/3*4 + envelopeBytes
 	case r.URL.Path == platformPath: // the example objects in the platform's definition may be indented
 		return 4 * request.MaxPlatformBytes
+	case r.URL.Path == "/v1/definitions:preview":
+		return preview.MaxRequestBytes
 	}
 	return envelopeBytes
 }

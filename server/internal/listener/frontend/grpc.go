@@ -55,6 +55,7 @@ type Services struct {
 	Subscription sealanev1.SubscriptionServiceServer
 	Access       sealanev1.AccessServiceServer
 	Platform     sealanev1.PlatformServiceServer
+	Definition   sealanev1.DefinitionServiceServer
 	Portal       *portal.Service
 
 	// OverQuota returns the error with which any submit or publish in a namespace would be refused now, or nil.
@@ -86,6 +87,7 @@ func (s *Services) all() []served {
 		{&sealanev1.ClusterService_ServiceDesc, s.Cluster}, {&sealanev1.StreamService_ServiceDesc, s.Stream},
 		{&sealanev1.SubscriptionService_ServiceDesc, s.Subscription}, {&sealanev1.AccessService_ServiceDesc, s.Access},
 		{&sealanev1.PortalService_ServiceDesc, s.Portal}, {&sealanev1.PlatformService_ServiceDesc, s.Platform},
+		{&sealanev1.DefinitionService_ServiceDesc, s.Definition},
 	}
 }
 

@@ -32,12 +32,20 @@ func (ins *Installer) Ring(ctx context.Context, what string) (*secret.Ring, erro
 	return ring.Using(shared[0]), nil
 }
 
+// Keys returns the cluster keys that this node has now.
+func (ins *Installer) Keys() (*secret.Ring, error) {
+	if ins.rehearsedKey != nil {
+		return ins.rehearsedKey, nil
+	}
+	return auth.ClusterKeys(auth.ClusterKeyFile(ins.cfg))
+}
+
 // ownKeys reads this node's cluster key file. A single-node cluster that has no key generates one in its data
 // directory.
 func (ins *Installer) ownKeys(ctx context.Context, what string) (*secret.Ring, error) {
 	cfg := ins.cfg
 	path := auth.ClusterKeyFile(cfg)
-	if ring, err := auth.ClusterKeys(path); err == nil {
+	if ring, err := ins.Keys(); err == nil {
 		return ring, nil
 	}
 	ins.makingKey.Lock()
@@ -58,6 +66,9 @@ func (ins *Installer) ownKeys(ctx context.Context, what string) (*secret.Ring, e
 	case ins.keyInUse(ctx):
 		advice = "there are secrets under a key that this node lacks, so start it with --cluster-key and that file; " +
 			own
+	case ins.groups.Rehearsing():
+		ins.rehearsedKey, err = secret.Parse([]byte(secret.NewKey()))
+		return ins.rehearsedKey, err
 	default:
 		if _, err := secret.EnsureKeyFile(cfg.DataDir); err != nil {
 			return nil, fmt.Errorf("make a cluster key: %w", err)

@@ -25,6 +25,7 @@ import (
 	"github.com/sealane/sealane/server/internal/replica/peers"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/server/internal/replica/upgrade"
+	"github.com/sealane/sealane/server/secret"
 	"github.com/sealane/sealane/shard"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -47,6 +48,8 @@ type Installer struct {
 	installs  installs
 	secrets   secretUses
 	makingKey sync.Mutex // keeps a call from mistaking a half-written key file for a damaged one
+	// rehearsedKey stands in for the cluster key that a dry run would have had to generate.
+	rehearsedKey *secret.Ring
 }
 
 // New returns an installer. Its background work begins with Run.
@@ -75,15 +78,8 @@ func (ins *Installer) Apply(
 	return ins.ApplyCommand(ctx, &catalog.ApplyDestination{Namespace: namespace, Spec: spec})
 }
 
-// ApplyExposing is Apply for a change to a stream that may let retention remove unread entries. accepted is the risk of
-// loss that the caller has agreed to.
-func (ins *Installer) ApplyExposing(
-	ctx context.Context, namespace string, spec catalog.Destination, accepted catalog.Exposure,
-) (catalog.Version, bool, error) {
-	return ins.ApplyCommand(ctx, &catalog.ApplyDestination{Namespace: namespace, Spec: spec, Accepted: accepted})
-}
-
-// ApplyCommand is Apply for a caller that builds the command itself. It sets the command's actor from ctx.
+// ApplyCommand is Apply for a caller that builds the command itself. It sets the command's actor from ctx. If the
+// version was recorded but not installed, it returns the version with the error.
 func (ins *Installer) ApplyCommand(ctx context.Context, c *catalog.ApplyDestination) (catalog.Version, bool, error) {
 	if err := ins.requireCapitals(ctx, c.Spec.Name); err != nil {
 		return catalog.Version{}, false, err
@@ -102,12 +98,9 @@ func (ins *Installer) ApplyCommand(ctx context.Context, c *catalog.ApplyDestinat
 		return catalog.Version{}, false, err
 	}
 	if err := ins.installExportTarget(ctx, &r.Version); err != nil {
-		return catalog.Version{}, false, err
+		return r.Version, r.Changed, err
 	}
-	if err := ins.installAll(ctx, append([]catalog.Version{r.Version}, r.Subscriptions...)); err != nil {
-		return catalog.Version{}, false, err
-	}
-	return r.Version, r.Changed, nil
+	return r.Version, r.Changed, ins.installAll(ctx, append([]catalog.Version{r.Version}, r.Subscriptions...))
 }
 
 // refuseFailedShards refuses a definition that has a lane in a failed shard, or reads a stream that has a partition
@@ -261,6 +254,9 @@ func (ins *Installer) installTo(ctx context.Context, sh *group.Shard, v catalog.
 }
 
 func (ins *Installer) installIn(ctx context.Context, holders []*group.Shard, v catalog.Version) error {
+	if ins.groups.Rehearsing() {
+		return nil
+	}
 	return wait.Each(holders, func(_ int, sh *group.Shard) error {
 		if err := ins.propose(ctx, sh, v, read.Linearizable); err != nil {
 			return fmt.Errorf("install %q version %d in shard %d: %w", v.Spec.Name, v.Version, sh.Number, err)

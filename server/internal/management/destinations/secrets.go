@@ -43,6 +43,13 @@ type secretUses struct {
 	missing  []vitals.MissingSecret
 }
 
+// clone returns a copy that can record the secrets of other definitions.
+func (s *secretUses) clone() secretUses {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return secretUses{complete: s.complete, uses: maps.Clone(s.uses), noted: slices.Clone(s.noted)}
+}
+
 // secretUse is one definition's use of a secret.
 type secretUse struct {
 	ref     catalog.SecretRef

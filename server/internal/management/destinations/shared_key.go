@@ -9,7 +9,6 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/internal/base/apierr"
-	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/management/vitals"
 	"github.com/sealane/sealane/server/internal/mapping/adapter/kinds"
 	"github.com/sealane/sealane/server/secret"
@@ -104,7 +103,7 @@ func (ins *Installer) useSharedKeys(c *catalog.ApplyDestination, rotation *catal
 }
 
 func (ins *Installer) reseal(c *catalog.ApplyDestination, texts []string, rotation *catalog.KeyRotation) error {
-	ring, err := auth.ClusterKeys(auth.ClusterKeyFile(ins.cfg))
+	ring, err := ins.Keys()
 	if err != nil {
 		return fmt.Errorf("%w: node %s has no usable --cluster-key file", apierr.ErrNoClusterKey, ins.cfg.NodeID)
 	}

@@ -72,7 +72,7 @@ func (c *Cache) audienceOf(namespace, streamKey string) (a audience) {
 	a.allFilter = len(keys) > 0
 	for _, key := range keys {
 		v, _, errRead := catalog.Newest(state, namespace, key)
-		d, err := c.decodeDefinition(v)
+		d, err := c.Decode(v)
 		if cmp.Or(errRead, err) != nil || d.Subscription == nil {
 			return audience{}
 		}

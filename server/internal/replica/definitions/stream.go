@@ -27,7 +27,7 @@ func (l *Lookup) readDefinition(ctx context.Context, key objectName) (*Definitio
 	if err != nil || !ok || v.Deleted {
 		return nil, cmp.Or(err, key.notFound())
 	}
-	return l.cache.decodeDefinition(v)
+	return l.cache.Decode(v)
 }
 
 func (l *Lookup) named(ctx context.Context, k objectName) (catalog.Named, error) {
@@ -63,7 +63,8 @@ func (k objectName) notFound() error {
 	return shard.Part{Key: key}.NotFound()
 }
 
-func (c *Cache) decodeDefinition(v catalog.Version) (d *Definition, err error) {
+// Decode returns any stored version of a stream or subscription as a Definition, without caching it.
+func (c *Cache) Decode(v catalog.Version) (d *Definition, err error) {
 	d = &Definition{Version: v}
 	target, err := v.Spec.AdapterTarget()
 	if err != nil {

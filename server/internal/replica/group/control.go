@@ -46,6 +46,7 @@ type Control struct {
 	platformSet  bool              // a command sets the platform's definition
 	resetApplied bool              // a command sets the control group's clock back
 
+	rehearsal  *rehearsal // set only in a dry run, which has no leader to wait for
 	planted    bug.Planted
 	wakeResets func()
 	// seen is the log index that reads must include when they go to another node because this replica is quarantined.
@@ -192,6 +193,9 @@ func (c *Control) Do(ctx context.Context, cmd catalog.Command) (catalog.Result, 
 	if err != nil {
 		return catalog.Result{}, err
 	}
+	if c.rehearsal != nil {
+		return c.rehearsal.do(b)
+	}
 	v, index, err := c.Ref.Do(ctx, replication.Engine, b)
 	if err != nil {
 		return catalog.Result{}, err
@@ -222,6 +226,9 @@ const RefreshWait = 5 * time.Second
 
 // Refresh returns once this node's state holds everything that was acknowledged anywhere before the call.
 func (c *Control) Refresh(ctx context.Context) error {
+	if c.rehearsal != nil {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, RefreshWait)
 	defer cancel()
 	index, err := c.Ref.ReadIndex(ctx)
@@ -249,7 +256,7 @@ func BarrierError(ctx context.Context, err error, detail string) error {
 
 // AwaitLeader returns once the control group's leader has answered a request, which may take an election.
 func (c *Control) AwaitLeader(ctx context.Context) error {
-	if c.Ref.Leads() {
+	if c.rehearsal != nil || c.Ref.Leads() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, RefreshWait)
@@ -273,7 +280,7 @@ func WithoutCatchUp(ctx context.Context) context.Context {
 }
 
 func (c *Control) needsCatchUp(ctx context.Context) bool {
-	return !c.Ref.Leads() && ctx.Value(noCatchUpKey{}) == nil
+	return c.rehearsal == nil && !c.Ref.Leads() && ctx.Value(noCatchUpKey{}) == nil
 }
 
 // CatchUp tries to bring this node's state up to date before a read, so that a change made through another node is

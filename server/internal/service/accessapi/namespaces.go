@@ -14,6 +14,7 @@ import (
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
+	"github.com/sealane/sealane/server/internal/mapping/changes"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 
@@ -76,6 +77,12 @@ func (s *Service) CreateNamespace(
 	r, err := s.create(ctx, create, given, m.GetAllowExisting())
 	if err != nil {
 		return nil, apierr.Response(err)
+	}
+	stored := maskedSettings(*r.Namespace, allSettings)
+	if r.Changed && r.Namespace.Reopened.IsZero() {
+		changes.Note(ctx, nil, stored)
+	} else {
+		changes.Note(ctx, stored, stored) // keeps the streams below from counting as the subject of this call
 	}
 	if r.Changed {
 		s.logChange(ctx, "a namespace was created", m.GetReason(), "namespace", m.GetName(),

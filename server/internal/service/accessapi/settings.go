@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
+	"github.com/sealane/sealane/server/internal/mapping/changes"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -36,6 +37,10 @@ func (s *Service) UpdateNamespace(
 	if err := s.beginWithRule(ctx, &c, rules.Platform, "changing a namespace"); err != nil {
 		return nil, apierr.Response(err)
 	}
+	before, _, err := catalog.GetNamespace(s.groups.ControlState(), update.Name)
+	if err != nil {
+		return nil, apierr.Response(err)
+	}
 	r, err := s.doInNamespace(ctx, update, &catalog.CreateNamespace{
 		Name:   update.Name,
 		Actor:  update.Actor,
@@ -45,9 +50,31 @@ func (s *Service) UpdateNamespace(
 		return nil, apierr.Response(err)
 	}
 	if r.Changed {
+		changes.Note(ctx, maskedSettings(before, update.Mask), maskedSettings(*r.Namespace, update.Mask))
 		s.logChange(ctx, "a namespace was changed", update.Reason, "namespace", m.GetName())
 	}
 	return &sealanev1.UpdateNamespaceResponse{Namespace: namespaceOf(r.Namespace, s.callers.FileNamespaces())}, nil
+}
+
+// allSettings selects every setting of a namespace.
+const allSettings = catalog.MaskDescription | catalog.MaskLabels | catalog.MaskQuota
+
+// maskedSettings returns the settings of a namespace that a mask selects. A difference in any other setting comes from
+// a concurrent update, and must not appear in this caller's audit line.
+func maskedSettings(n catalog.Namespace, mask catalog.SettingsMask) *sealanev1.NamespaceChange {
+	for r := range catalog.NumResources {
+		if mask&r.Mask() == 0 {
+			*n.Quota.Of(r) = catalog.Limit{}
+		}
+	}
+	out := &sealanev1.NamespaceChange{Quota: quotaOf(&n.Quota)}
+	if mask&catalog.MaskDescription != 0 {
+		out.Description = n.Description
+	}
+	if mask&catalog.MaskLabels != 0 {
+		out.Labels = n.Labels.Map()
+	}
+	return out
 }
 
 // doInNamespace proposes a command that needs a namespace's record in the control group. If the namespace exists only

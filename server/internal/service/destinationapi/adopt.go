@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"context"
 	"reflect"
-	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/input"
+	"github.com/sealane/sealane/server/internal/mapping/changes"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -118,23 +118,14 @@ func resolved(own, current, defaults *sealanev1.Destination) *catalog.Destinatio
 }
 
 // changedFields names the settings in which two definitions differ.
-func changedFields(a, b *catalog.Destination) (fields []string, err error) {
-	var shown [2]*sealanev1.Destination
-	for i, spec := range []*catalog.Destination{a, b} {
-		if shown[i], err = convert.DestinationOf(&catalog.Version{Spec: *spec}); err != nil {
-			return nil, err
-		}
-		fields = append(fields, input.SetPaths(shown[i].ProtoReflect())...)
+func changedFields(a, b *catalog.Destination) ([]string, error) {
+	before, err := convert.DestinationOf(&catalog.Version{Spec: *a})
+	if err != nil {
+		return nil, err
 	}
-	slices.Sort(fields)
-	all := pathsOf(slices.Compact(fields))
-	fields = nil
-	for _, p := range all {
-		was, had := p.Get(shown[0].ProtoReflect())
-		is, has := p.Get(shown[1].ProtoReflect())
-		if (had != has || !was.Equal(is)) && !input.IsOutputOnly(p.Field()) {
-			fields = append(fields, p.String())
-		}
+	after, err := convert.DestinationOf(&catalog.Version{Spec: *b})
+	if err != nil {
+		return nil, err
 	}
-	return fields, nil
+	return changes.Change{Before: before, After: after}.Settings(), nil
 }

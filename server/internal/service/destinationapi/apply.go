@@ -74,7 +74,7 @@ func (s *Service) requireNewFields(ctx context.Context, m *sealanev1.ApplyDestin
 }
 
 // withKeptFields returns a copy of the given definition in which an omitted description, subscribe, profile, labels,
-// switched_off or http.header_case keeps its value from the current version.
+// switched_off or http.header_case keeps its value from the current version. Package preview names these fields.
 func withKeptFields(given, current *sealanev1.Destination) *sealanev1.Destination {
 	d := proto.CloneOf(given)
 	if current == nil {
@@ -164,7 +164,7 @@ func (s *Service) applyChange(ctx context.Context, c change) (out *sealanev1.App
 		out, err = s.applyOnce(ctx, &c, base)
 		return err
 	})
-	if err == nil && c.repin {
+	if err == nil && c.repin && !s.groups.Rehearsing() {
 		s.startRepin(ctx, out)
 	}
 	return out, err
@@ -311,7 +311,7 @@ func (s *Service) propose(
 	if err != nil {
 		return nil, err
 	}
-	v, changed, err := s.installer.ApplyCommand(ctx, cmd)
+	v, changed, err := s.store(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}

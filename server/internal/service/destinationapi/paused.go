@@ -45,6 +45,9 @@ func (s *Service) createPaused(
 // pause pauses a destination's lanes and waits for the operation to end. It uses at most half of pauseWithin, leaving
 // the rest for the later steps of createPaused.
 func (s *Service) pause(ctx context.Context, name string) error {
+	if s.groups.Rehearsing() {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, pauseWithin/2)
 	defer cancel()
 	m := &sealanev1.CreateOperationRequest{

@@ -122,7 +122,7 @@ func (s *Service) warnings(namespace string, d *catalog.Destination) ([]string, 
 }
 
 func (s *Service) decrypt(namespace string, ref catalog.SecretRef) (string, error) {
-	ring, err := auth.ClusterKeys(auth.ClusterKeyFile(s.cfg))
+	ring, err := s.installer.Keys()
 	if err != nil {
 		return "", err
 	}

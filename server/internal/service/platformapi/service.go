@@ -16,6 +16,7 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
+	"github.com/sealane/sealane/server/internal/mapping/changes"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/server/internal/replica/group"
@@ -79,7 +80,9 @@ func (s *Service) apply(
 		return nil, err
 	}
 	out := &sealanev1.ApplyPlatformResponse{}
+	var replaced *definitions.Platform
 	newest, err := s.change(ctx, func(last *definitions.Platform) (*catalog.SetPlatform, error) {
+		replaced = last
 		if m.IfVersion != nil && uint64(m.GetIfVersion()) != last.Version {
 			text := fmt.Sprintf("is %d, and the definition is at version %d", m.GetIfVersion(), last.Version)
 			return nil, apierr.Violated(apierr.ErrVersionMismatch, "if_version", text)
@@ -91,9 +94,17 @@ func (s *Service) apply(
 		}
 		return &catalog.SetPlatform{Spec: spec}, nil
 	})
+	if err != nil {
+		return nil, err
+	}
+	if replaced.Version == 0 {
+		changes.Note(ctx, nil, next)
+	} else {
+		changes.Note(ctx, show(replaced), next)
+	}
 	out.Version = uint32(newest.Version)
 	out.CreatedAt = convert.Timestamp(newest.CreatedAt)
-	return out, err
+	return out, nil
 }
 
 // DeletePlatform removes the platform's definition with all its versions.
@@ -165,9 +176,14 @@ func (s *Service) GetPlatform(
 	if err != nil {
 		return nil, apierr.Response(err)
 	}
+	return &sealanev1.GetPlatformResponse{Platform: show(p)}, nil
+}
+
+// show adds the output-only fields to the settings of a version that read has returned.
+func show(p *definitions.Platform) *sealanev1.Platform {
 	out := p.Settings
 	out.Version = uint32(p.Version)
 	out.CreatedAt = convert.Timestamp(p.CreatedAt)
 	out.CreatedBy = p.CreatedBy
-	return &sealanev1.GetPlatformResponse{Platform: out}, nil
+	return out
 }

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -27,6 +29,8 @@ const (
 	maxTTL        = 24 * time.Hour
 	defaultStream = "events"
 	maxStreams    = 16
+	// maxUserBytes keeps a link's actor within catalog.MaxActorBytes, even with the longest name of an API key.
+	maxUserBytes = 100
 	// actorPrefix begins a link's actor name in audit records, followed by the name of the link's creator. Package
 	// shard uses the prefix to tell a customer's pause from an operator's.
 	actorPrefix = catalog.PortalActor
@@ -52,6 +56,11 @@ func (s *Service) createLink(
 	}
 	if err := s.upgrader.Require(ctx, rules.Endpoints, "a portal link"); err != nil {
 		return nil, err
+	}
+	if link.User != "" {
+		if err := s.upgrader.Require(ctx, rules.PortalUsers, "user"); err != nil {
+			return nil, err
+		}
 	}
 	ring, err := s.inner.Ring(ctx, "a portal link")
 	if err != nil {
@@ -141,7 +150,33 @@ func readLinkRequest(
 	if !slices.Contains([]string{"", "light", "dark"}, page.Theme) {
 		c.Fail("theme", "is %q, want light or dark", request.Clipped(m.GetTheme()))
 	}
-	return ttl, &access.Link{Streams: slices.Compact(slices.Sorted(slices.Values(streams))), Page: page}, c.Err()
+	link = &access.Link{
+		Streams: slices.Compact(slices.Sorted(slices.Values(streams))),
+		Page:    page,
+		User:    readUser(&c, m.GetUser()),
+	}
+	return ttl, link, c.Err()
+}
+
+// readUser validates the user of a link. It refuses the characters with which one actor could be displayed as another.
+func readUser(c *request.Checker, user string) string {
+	misleads := func(r rune) bool { return unicode.In(r, unicode.Cc, unicode.Zl, unicode.Zp, unicode.Bidi_Control) }
+	user = strings.TrimSpace(user)
+	if len(user) > maxUserBytes {
+		c.Fail("user", "has %d bytes, the limit is %d", len(user), maxUserBytes)
+	} else if !utf8.ValidString(user) || strings.ContainsFunc(user, misleads) {
+		c.Fail("user", "must be one line of UTF-8 without control characters")
+	}
+	return user
+}
+
+// actorOf returns the name under which a link's calls are recorded. No maker's name has a colon, so the user is all
+// that follows the second colon.
+func actorOf(link *access.Link) string {
+	if link.User == "" {
+		return actorPrefix + link.Maker.Name
+	}
+	return actorPrefix + link.Maker.Name + ":" + link.User
 }
 
 func (s *Service) warnings(namespace string, maker access.Maker) (warnings []string) {
@@ -220,7 +255,7 @@ func (s *Service) Caller(authorization []string) (*access.Caller, bool, error) {
 	if _, _, err := s.check(link); err != nil {
 		return nil, true, forCustomer(err)
 	}
-	who := access.Principal{Name: actorPrefix + link.Maker.Name, Namespace: link.Namespace, Roles: access.Portal}
+	who := access.Principal{Name: actorOf(link), Namespace: link.Namespace, Roles: access.Portal}
 	return &access.Caller{Principal: who, Link: link}, true, nil
 }
 

@@ -72,6 +72,11 @@ func TestTokenFollowsTheClusterKeys(t *testing.T) {
 func TestLargestLinkFits(t *testing.T) {
 	link := *sample
 	link.Namespace, link.Maker.Name, link.Maker.Certificate = strings.Repeat("n", 63), strings.Repeat("m", 128), strings.Repeat("c", 1024)
+	link.Maker.Name += "#0123456789"
+	link.User = strings.Repeat(`"`, maxUserBytes)
+	if n := len(actorOf(&link)); n > catalog.MaxActorBytes {
+		t.Errorf("its actor has %d bytes, with which it could start no operation", n)
+	}
 	for range maxStreams {
 		link.Streams = append(link.Streams, strings.Repeat("s", 63))
 	}

@@ -123,7 +123,7 @@ func (s Endpoints) Leave(ctx context.Context, namespace, destination string, for
 	if err != nil || !has {
 		return catalog.Exposure{}, err
 	}
-	if force {
+	if force || s.groups.OnlyRehearsed(&v) {
 		return catalog.ExposureOfDelete(s.groups.ControlState(), namespace, v.Spec.Name)
 	}
 	deletions := Deletions{Groups: s.groups, Definitions: s.definitions, Reader: s.reader}

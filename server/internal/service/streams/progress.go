@@ -20,9 +20,15 @@ import (
 // Subscription returns a subscription with its status.
 func (s *Survey) Subscription(d *definitions.Definition) *sealanev1.Subscription {
 	out := s.tally(d, false).out
+	proto.Merge(out, showSubscription(d))
+	return out
+}
+
+// showSubscription returns a subscription without its status.
+func showSubscription(d *definitions.Definition) *sealanev1.Subscription {
+	out := proto.CloneOf(d.Options)
 	out.Version = uint32(d.Version.Version)
 	out.CreatedAt = convert.Timestamp(d.CreatedAt)
-	proto.Merge(out, d.Options)
 	return out
 }
 

@@ -86,19 +86,26 @@ func (s *service) retentionWarnings(ctx context.Context, name, subscription stri
 }
 
 // lossWarning warns that retention_maxlen removes unread entries, which it does in a stream with at most one consumer
-// group.
+// group. It takes the limit from the definitions, which in a dry run have not reached the shards.
 func (s *service) lossWarning(ctx context.Context, of *definitions.Definition) []string {
-	survey := NewSurvey(ctx, s.reader, of)
-	p := survey.partition(of, 0)
-	survey.Close()
-	if p == nil || p.plan.Rule != stream.KeepNewest {
+	keys, _ := catalog.SubscriptionsOf(s.groups.ControlState(), of.Namespace, of.Spec.Name)
+	var readers stream.Readers
+	for _, key := range keys {
+		d, err := s.definitions.Definition(ctx, catalog.Subscriptions, of.Namespace, stream.Name(key))
+		if err != nil {
+			return nil
+		}
+		readers.Add(d.Subscription.Type, d.Subscription.Maxlen)
+	}
+	rule, maxlen := readers.Retention(of.Stream)
+	if rule != stream.KeepNewest {
 		return nil
 	}
 	text := fmt.Sprintf("retention_maxlen is %d: with at most one consumer group, "+
 		"stream %q keeps only that many entries per partition and removes older ones even if they are unread",
-		p.plan.Maxlen, of.Stream.Name)
-	if keys, _ := catalog.SubscriptionsOf(s.groups.ControlState(), of.Namespace, of.Spec.Name); len(keys) == 1 {
-		if lost, _ := Losses(ctx, s.reader, of, catalog.Exposure{Group: keys[0], Maxlen: p.plan.Maxlen}); lost != "" {
+		maxlen, of.Stream.Name)
+	if len(keys) == 1 {
+		if lost, _ := Losses(ctx, s.reader, of, catalog.Exposure{Group: keys[0], Maxlen: maxlen}); lost != "" {
 			text += "; as it stands, " + lost
 		}
 	}

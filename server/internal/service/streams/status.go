@@ -145,8 +145,8 @@ func (s *Survey) partition(d *definitions.Definition, number uint32) *partition 
 	return s.partitions[name]
 }
 
-// Stream returns a stream with its status.
-func (s *Survey) Stream(d *definitions.Definition) *sealanev1.Stream {
+// showStream returns a stream without its status.
+func showStream(d *definitions.Definition) *sealanev1.Stream {
 	out := &sealanev1.Stream{
 		Name:              d.Stream.Name,
 		Partitions:        uint32(len(d.Shards)),
@@ -162,6 +162,12 @@ func (s *Survey) Stream(d *definitions.Definition) *sealanev1.Stream {
 		out.EventTypes = append(out.EventTypes, &sealanev1.EventType{Name: t.Name, Description: t.Description})
 	}
 	out.Notifications = showNotifications(d.Stream)
+	return out
+}
+
+// Stream returns a stream with its status.
+func (s *Survey) Stream(d *definitions.Definition) *sealanev1.Stream {
+	out := showStream(d)
 	var length, size, dropped uint64
 	for number := range out.Partitions {
 		if p := s.partition(d, number); p != nil {

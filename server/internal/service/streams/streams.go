@@ -52,7 +52,8 @@ func (s *Streams) apply(ctx context.Context, m *sealanev1.ApplyStreamRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	v, changed, err := s.installer.ApplyExposing(ctx, namespace, spec, accepted)
+	cmd := &catalog.ApplyDestination{Namespace: namespace, Spec: spec, Accepted: accepted}
+	v, changed, err := store(ctx, s.service, cmd, showStream)
 	if err != nil {
 		return nil, err
 	}

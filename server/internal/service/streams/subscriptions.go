@@ -54,7 +54,8 @@ func (s *Subscriptions) apply(
 	if err != nil {
 		return nil, err
 	}
-	v, changed, err := s.installer.Apply(ctx, auth.NamespaceOf(ctx), spec)
+	cmd := &catalog.ApplyDestination{Namespace: auth.NamespaceOf(ctx), Spec: spec}
+	v, changed, err := store(ctx, s.service, cmd, showSubscription)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,147 @@
+package changes
+
+import (
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/structpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/sealane/sealane/internal/input"
+	"github.com/sealane/sealane/policy"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+const (
+	hidden       = "(hidden)"
+	maxTextBytes = 1024
+)
+
+// hiddenFields are stored in clear, but users put tokens there. The output of a dry run ends up in the logs of
+// pipelines, which more people can read than the API.
+var hiddenFields = []protoreflect.Name{"headers", "params", "extensions", "username"}
+
+// Show returns the changed fields with their values. given is the definition in the request.
+func (c Change) Show(given proto.Message) (list []*sealanev1.FieldChange) {
+	paths, before, after := c.compare()
+	set := settingsOf(given)
+	isSetting := len(c.Settings()) > 0
+	for _, path := range paths {
+		list = append(list, &sealanev1.FieldChange{
+			Field:   path,
+			Before:  before[path].text(),
+			After:   after[path].text(),
+			Omitted: isSetting && !set[path].IsValid(),
+		})
+	}
+	return list
+}
+
+// Untouched returns the settings that keep their values although the definition in the request omits them.
+func (c Change) Untouched(given proto.Message) (list []*sealanev1.FieldChange) {
+	before, after, set := settingsOf(c.Before), settingsOf(c.After), settingsOf(given)
+	for _, path := range slices.Sorted(maps.Keys(before)) {
+		if !set[path].IsValid() && before[path].Equal(after[path].Value) {
+			text := before[path].text()
+			list = append(list, &sealanev1.FieldChange{Field: path, Before: text, After: text, Omitted: true})
+		}
+	}
+	return list
+}
+
+func (v value) text() string {
+	if !v.IsValid() {
+		return ""
+	}
+	text := textOf(v.field, v.Value)
+	if len(text) > maxTextBytes {
+		return strings.ToValidUTF8(text[:maxTextBytes-len("…")], "") + "…"
+	}
+	return text
+}
+
+func textOf(field protoreflect.FieldDescriptor, v protoreflect.Value) string {
+	if slices.Contains(hiddenFields, field.Name()) {
+		return hidden
+	}
+	if field.IsMap() {
+		field = field.MapValue()
+	}
+	switch x := v.Interface().(type) {
+	case protoreflect.List:
+		items := make([]string, x.Len())
+		for i := range items {
+			items[i] = textOf(field, x.Get(i))
+		}
+		return "[" + strings.Join(items, ", ") + "]"
+	case protoreflect.Message:
+		return messageText(x.Interface())
+	case protoreflect.EnumNumber:
+		if known := field.Enum().Values().ByNumber(x); known != nil {
+			return string(known.Name())
+		}
+	case []byte:
+		return fmt.Sprintf("(%d bytes)", len(x))
+	case uint32:
+		if input.TakesUnlimited(field) && x == policy.Unlimited {
+			return input.Unlimited
+		}
+	case string:
+		if x == "" {
+			return `""`
+		}
+		if strings.HasSuffix(string(field.Name()), "url") {
+			return urlText(field, x)
+		}
+	}
+	return v.String()
+}
+
+func messageText(m proto.Message) string {
+	switch m := m.(type) {
+	case *durationpb.Duration:
+		return input.FormatDuration(m.AsDuration())
+	case *timestamppb.Timestamp:
+		return m.AsTime().Format(time.RFC3339Nano)
+	case *structpb.ListValue:
+		field := m.ProtoReflect().Descriptor().Fields().ByName("values")
+		return textOf(field, m.ProtoReflect().Get(field))
+	case *structpb.Value:
+		return m.GetStringValue()
+	case eventType:
+		return m.GetName()
+	case *sealanev1.SecretReference:
+		if m.GetEnv() != "" {
+			return "{env: " + m.GetEnv() + "}"
+		}
+		if m.GetFile() != "" {
+			return "{file: " + m.GetFile() + "}"
+		}
+	}
+	return hidden
+}
+
+// urlText keeps only the scheme and host of an HTTP URL, since a webhook's token can be in its path as well as in its
+// query. Validation allows no credentials in the URL of a broker.
+func urlText(field protoreflect.FieldDescriptor, text string) string {
+	if owner := field.ContainingMessage().Name(); owner == "NatsTarget" || owner == "RedisTarget" {
+		return text
+	}
+	u, err := url.Parse(text)
+	if err != nil {
+		return hidden
+	}
+	origin := u.Scheme + "://" + u.Host
+	if strings.TrimSuffix(text, "/") == origin {
+		return text
+	}
+	return origin + "/" + hidden
+}
