@@ -16,7 +16,7 @@ var jobs = []struct {
 	commands []string
 }{
 	{"try Sealane", []string{"certs", "demo", "dev", "sink"}},
-	{"send and consume messages", []string{"destination", "message", "outbox", "stream", "subscription"}},
+	{"send and consume messages", []string{"apply", "destination", "message", "outbox", "stream", "subscription"}},
 	{
 		"inspect and repair deliveries",
 		[]string{"deadletter", "lane", "operation", "overview", "recover", "trace", "uncertain"},

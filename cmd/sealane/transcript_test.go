@@ -24,6 +24,8 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/internal/version"
+	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/server/secret"
 	"github.com/sealane/sealane/sink"
 )
 
@@ -37,6 +39,7 @@ import (
 //	await exports=NAME   waits until a dead letter is on its way to that destination
 //	receiver path=P as=Q lets the receiver answer P as it would Q
 //	answer code=… …      from now on a node answers every call with that error; without arguments the real node is back
+//	cluster-key          from now on a new node answers, which can encrypt secrets
 //	offline              from now on nobody listens
 //	cluster              from now on a node answers that sees the cluster of the input (prototext), and nothing else
 //	operation            what the next operation on it goes through (prototext, stages separated by --)
@@ -69,10 +72,15 @@ func newScene(t *testing.T) *scene {
 	t.Helper()
 	s := &scene{dir: t.TempDir()}
 	s.receiver, s.sinkAddr = startSink(t)
-	s.node = startNode(t).GRPCAddr()
+	s.start(t)
+	return s
+}
+
+func (s *scene) start(t *testing.T, change ...func(*server.Config)) {
+	t.Helper()
+	s.node = startNode(t, change...).GRPCAddr()
 	s.addr = s.node
 	s.client = dialTest(t, s.node)
-	return s
 }
 
 func (s *scene) play(t *testing.T, d *datadriven.TestData) string {
@@ -101,6 +109,12 @@ func (s *scene) play(t *testing.T, d *datadriven.TestData) string {
 		s.pretend(t, d)
 	case "operation":
 		s.tell(t, d)
+	case "cluster-key":
+		key, err := secret.EnsureKeyFile(t.TempDir())
+		if err != nil {
+			d.Fatalf(t, "%v", err)
+		}
+		s.start(t, func(cfg *server.Config) { cfg.ClusterKey = key })
 	case "offline":
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {

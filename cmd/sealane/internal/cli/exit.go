@@ -27,6 +27,7 @@ const (
 	ExitUnreachable = 4 // no answer from the node; nothing is known to have changed
 	ExitMaybe       = 5 // a submit may have been accepted; repeat it with the same idempotency key
 	ExitPending     = 6 // a read did not reach its position in time; ask again
+	ExitChanges     = 7 // a dry run with --exit-code has found changes
 	// ExitSignal means that a signal ended the wait for an operation or a message, which continues, or that a second
 	// signal cut a node's shutdown short.
 	ExitSignal = 130
@@ -40,8 +41,12 @@ const exitHelp = `Exit codes:
   4    no response from the node
   5    the result of a submit is unknown: the message may have been accepted; submit it again with the same idempotency key
   6    the node did not reach the requested position in time; try again
+  7    no error: apply --dry-run --exit-code has found something that would change
   130  a signal ended the wait for an operation or a message, which continues; or a second signal cut a shutdown short
 `
+
+// ErrChanges ends a command with ExitChanges, and is not printed.
+var ErrChanges = errors.New("something would change")
 
 // UsageError is a mistake on the command line or in a file. Its text should name the flag, setting or field, and the
 // limit.
@@ -98,6 +103,9 @@ type Failure struct {
 func (a *App) report(err error) int {
 	if err == nil {
 		return ExitDone
+	}
+	if errors.Is(err, ErrChanges) {
+		return ExitChanges
 	}
 	f := a.Explain(err)
 	if a.JSON() {

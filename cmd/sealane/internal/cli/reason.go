@@ -57,13 +57,15 @@ func (r *auditReason) intercept(
 	ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
 	options ...grpc.CallOption,
 ) error {
-	if name := path.Base(method); strings.HasPrefix(name, "Get") || strings.HasPrefix(name, "List") {
+	name := path.Base(method)
+	if strings.HasPrefix(name, "Get") || strings.HasPrefix(name, "List") {
 		return invoke(ctx, method, req, reply, conn, options...)
 	}
 	var header metadata.MD
 	ctx = metadata.AppendToOutgoingContext(ctx, reasonHeader, url.PathEscape(r.text)) // metadata must be ASCII
 	err := invoke(ctx, method, req, reply, conn, append(options, grpc.Header(&header))...)
-	if err == nil && len(header.Get(recordedHeader)) == 0 {
+	changes := !strings.HasPrefix(name, "Preview")
+	if err == nil && changes && len(header.Get(recordedHeader)) == 0 {
 		r.dropped.Store(true)
 	}
 	return err

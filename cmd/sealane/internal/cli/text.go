@@ -46,18 +46,6 @@ func Duration(d time.Duration) string {
 	return d.Round(time.Millisecond).String()
 }
 
-// FileDuration formats a duration for a definition file: 1h30m, not 1h30m0s.
-func FileDuration(d time.Duration) string {
-	s := d.String()
-	if d != 0 && d%time.Minute == 0 {
-		s = strings.TrimSuffix(s, "0s")
-	}
-	if d != 0 && d%time.Hour == 0 {
-		s = strings.TrimSuffix(s, "0m")
-	}
-	return s
-}
-
 func Number[N ~int | ~int32 | ~uint32 | ~uint64](n N) string { return fmt.Sprint(n) }
 
 // Optional formats a number, or a dash for nil, which means unknown rather than zero.

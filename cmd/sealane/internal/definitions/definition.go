@@ -1,8 +1,6 @@
 package definitions
 
 import (
-	"context"
-	"fmt"
 	"io"
 	"strings"
 
@@ -12,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/sealane/sealane/client"
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/input"
 )
@@ -21,11 +19,6 @@ import (
 type definition interface {
 	proto.Message
 	GetName() string
-}
-
-// nounOf returns the word for a definition's kind, such as "destination".
-func nounOf(d definition) string {
-	return strings.ToLower(string(d.ProtoReflect().Descriptor().Name()))
 }
 
 // Applied is the response to an apply.
@@ -86,37 +79,33 @@ func (f FieldFlag) set(m protoreflect.Message, value pflag.Value) error {
 }
 
 // ApplyCommand builds the apply command for one kind of definition, which is given as a name with flags or in a file.
-func ApplyCommand[D definition](
-	a *cli.App, empty D, help string, fields []FieldFlag,
-	apply func(context.Context, *client.Client, D) (Applied, error),
-) *cobra.Command {
-	noun := nounOf(empty)
+func ApplyCommand(a *cli.App, empty definition, help string, fields []FieldFlag) *cobra.Command {
+	var flags applyFlags
 	c := &cobra.Command{
-		Use: "apply (NAME [flags] | -f FILE)", Short: "Create or change " + noun + "s", Long: help,
+		Use: "apply (NAME [flags] | -f FILE)", Short: "Create or change " + nounOf(empty) + "s", Long: help,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			all, err := givenDefinitions(a, cmd, names, empty, fields)
 			if err != nil {
 				return err
 			}
-			return applyEach(a, cmd, all, func(ctx context.Context, c *client.Client, d D) error {
-				resp, err := apply(ctx, c, d)
-				if err != nil {
-					return err
-				}
-				return printApplied(a, noun, resp)
-			})
+			return flags.run(a, cmd, all)
 		},
 	}
 	c.Flags().StringArrayP("file", "f", nil, definitionFileUsage)
 	for _, f := range fields {
 		f.register(c.Flags(), empty.ProtoReflect())
 	}
+	if _, isStream := empty.(*sealanev1.Stream); isStream {
+		c.Flags().BoolVar(&flags.force, "force", false,
+			"apply it even if retention then removes entries that a subscription has not read")
+	}
+	flags.registerDryRun(c)
 	return a.ReasonFlag(c)
 }
 
-func givenDefinitions[D definition](
-	a *cli.App, cmd *cobra.Command, names []string, d D, fields []FieldFlag,
-) ([]D, error) {
+func givenDefinitions(
+	a *cli.App, cmd *cobra.Command, names []string, d definition, fields []FieldFlag,
+) ([]proto.Message, error) {
 	file, m := cmd.Flags().Lookup("file"), d.ProtoReflect()
 	for _, f := range fields {
 		if flag := cmd.Flags().Lookup(f.name()); flag.Changed && file.Changed {
@@ -140,49 +129,7 @@ func givenDefinitions[D definition](
 		return nil, err
 	}
 	m.Set(m.Descriptor().Fields().ByName("name"), protoreflect.ValueOfString(names[0]))
-	return []D{d}, nil
-}
-
-// applyEach applies definitions in order, each with a timeout of its own, and stops at the first refusal.
-func applyEach[D definition](
-	a *cli.App, cmd *cobra.Command, all []D, apply func(context.Context, *client.Client, D) error,
-) error {
-	return a.Call(cmd, func(_ context.Context, c *client.Client) error {
-		for _, d := range all {
-			ctx, cancel := context.WithTimeout(cmd.Context(), a.Timeout)
-			err := apply(ctx, c, d)
-			cancel()
-			if err != nil {
-				return &cli.AboutError{What: nounOf(d) + " " + d.GetName(), Err: err}
-			}
-		}
-		return nil
-	})
-}
-
-func appliedOr(unchanged bool) string {
-	if unchanged {
-		return "unchanged"
-	}
-	return "applied"
-}
-
-func printApplied(a *cli.App, noun string, resp Applied, notes ...string) error {
-	if a.JSON() {
-		return a.PrintJSON(resp)
-	}
-	_, err := fmt.Fprintf(a.Out, "%s %s: version %d %s\n", noun, resp.GetName(), resp.GetVersion(),
-		appliedOr(resp.GetUnchanged()))
-	if err == nil {
-		err = printGeneratedSecret(a, resp.GetName(), resp)
-	}
-	for _, w := range resp.GetWarnings() {
-		notes = append(notes, "warning: "+cli.Printable(a.Advice(w)))
-	}
-	for _, note := range notes {
-		fmt.Fprintf(a.Err, "%s %s: %s\n", noun, resp.GetName(), note)
-	}
-	return err
+	return []proto.Message{d}, nil
 }
 
 // WriteDefinition prints a definition as YAML that can be applied again. comments has the line comments, by top-level

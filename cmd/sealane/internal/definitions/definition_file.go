@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v3"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/input"
@@ -34,13 +36,16 @@ func noFileArguments(_ *cobra.Command, got []string) error {
 }
 
 // openDefinitions reads the definitions of all files, so that a mistake in any file is found before anything is
-// applied.
-func openDefinitions[D definition](a *cli.App, paths []string, empty D) ([]D, error) {
+// applied. They must be of the type of empty, unless that is nil.
+func openDefinitions(a *cli.App, paths []string, empty proto.Message) ([]proto.Message, error) {
+	if len(paths) == 0 {
+		return nil, errNoFile
+	}
 	files, err := definitionFiles(paths)
 	if err != nil {
 		return nil, err
 	}
-	var all []D
+	var all []proto.Message
 	origin := map[string]string{}
 	for _, path := range files {
 		name, r, err := a.Open("file", path)
@@ -57,10 +62,10 @@ func openDefinitions[D definition](a *cli.App, paths []string, empty D) ([]D, er
 			return nil, cli.Usagef("the files hold more than %d %ss", maxDefinitions, nounOf(empty))
 		}
 		for _, d := range some {
-			if earlier, ok := origin[d.GetName()]; ok {
-				a.Warnf("%s %s is in %s and again in %s; the later one wins", nounOf(d), d.GetName(), earlier, name)
+			if earlier, ok := origin[titleOf(d)]; ok {
+				a.Warnf("%s is in %s and again in %s; the later one wins", titleOf(d), earlier, name)
 			}
-			origin[d.GetName()] = name
+			origin[titleOf(d)] = name
 		}
 	}
 	return all, nil
@@ -92,8 +97,8 @@ func definitionFiles(paths []string) (files []string, err error) {
 	return files, nil
 }
 
-// readDefinitions reads a file whose documents are messages of the type of empty, or lists of them.
-func readDefinitions[D definition](name string, r io.Reader, empty D) ([]D, error) {
+// readDefinitions reads a file whose documents are definitions, or lists of them.
+func readDefinitions[D proto.Message](name string, r io.Reader, empty D) ([]D, error) {
 	var all []D
 	for doc, err := range input.Documents(r, cli.MaxFileItems) {
 		if err != nil {
@@ -106,20 +111,37 @@ func readDefinitions[D definition](name string, r io.Reader, empty D) ([]D, erro
 			if len(all) == maxDefinitions {
 				return nil, cli.Usagef("%s: holds more than %d %ss", name, maxDefinitions, nounOf(empty))
 			}
-			d := empty.ProtoReflect().New().Interface().(D)
-			err = input.Message(item, d, input.IsOutputOnly)
-			if err == nil && d.GetName() == "" {
-				err = fmt.Errorf("line %d: name is required", item.Line)
-			}
+			d, err := readDefinition(item, filepath.Dir(name), empty)
 			if err != nil {
 				return nil, &cli.UsageError{Err: fmt.Errorf("%s: %w", name, err),
 					Try: "nothing was applied; correct the file"}
 			}
-			all = append(all, d)
+			all = append(all, d.(D))
 		}
 	}
 	if len(all) == 0 {
 		return nil, cli.Usagef("%s: holds no %s", name, nounOf(empty))
 	}
 	return all, nil
+}
+
+// readDefinition reads one document of a file in the directory dir. only is as for takeKind.
+func readDefinition(doc *yaml.Node, dir string, only proto.Message) (proto.Message, error) {
+	d, doc, err := takeKind(doc, only)
+	if err != nil {
+		return nil, err
+	}
+	named, hasName := d.(definition)
+	if !hasName { // the platform
+		if err := loadLogo(member(member(doc, "portal"), "logo"), dir); err != nil {
+			return nil, err
+		}
+	}
+	if err := input.Message(doc, d, input.IsOutputOnly); err != nil {
+		return nil, err
+	}
+	if hasName && named.GetName() == "" {
+		return nil, fmt.Errorf("line %d: name is required", doc.Line)
+	}
+	return d, nil
 }

@@ -1,6 +1,6 @@
-// Package definitions holds the destination, namespace, api-key, secret, platform and portal commands. It also reads
-// and prints the definition files of destinations, streams and subscriptions. Both follow the proto descriptors, so a
-// new field needs no code here.
+// Package definitions holds the apply, destination, namespace, api-key, secret, platform and portal commands. It also
+// reads and prints the definition files of destinations, streams and subscriptions. Both follow the proto descriptors,
+// so a new field needs no code here.
 package definitions
 
 import (
@@ -13,6 +13,6 @@ import (
 func Commands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
 		destinationCommand(a), namespaceCommand(a), apiKeyCommand(a), secretCommand(a), platformCommand(a),
-		portalCommand(a),
+		portalCommand(a), applyAllCommand(a),
 	}
 }

@@ -3,7 +3,6 @@ package definitions
 import (
 	"cmp"
 	"context"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -47,16 +46,11 @@ values. Retry fields without the preset start from 8 attempts within about two m
 
 func destinationApply(a *cli.App) *cobra.Command {
 	var paths []string
-	var flags changeFlags
-	var paused bool
+	var flags applyFlags
 	c := &cobra.Command{
 		Use: "apply -f FILE", Short: "Register destinations, or new versions of them", Long: applyHelp,
 		Args: cobra.MatchAll(noFileArguments, cli.Args()),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if len(paths) == 0 {
-				return &cli.UsageError{Err: fmt.Errorf("file is missing"),
-					Try: "name one with -f FILE, or -f - for standard input"}
-			}
 			all, err := openDefinitions(a, paths, &sealanev1.Destination{})
 			if err != nil {
 				return err
@@ -64,26 +58,14 @@ func destinationApply(a *cli.App) *cobra.Command {
 			if flags.ifVersion != 0 && len(all) > 1 {
 				return cli.Usagef("if-version is about one destination, and the files hold %d", len(all))
 			}
-			return applyEach(a, cmd, all, func(ctx context.Context, c *client.Client, d *sealanev1.Destination) error {
-				resp, err := c.Destinations().ApplyDestination(ctx, &sealanev1.ApplyDestinationRequest{
-					Name:        d.GetName(),
-					Destination: d,
-					IfVersion:   flags.condition(cmd),
-					Repin:       flags.repin,
-					Force:       flags.force,
-					Paused:      paused,
-				})
-				if err != nil {
-					return err
-				}
-				return printChanged(a, resp)
-			})
+			return flags.run(a, cmd, all)
 		},
 	}
 	c.Flags().StringArrayVarP(&paths, "file", "f", nil, definitionFileUsage)
-	c.Flags().BoolVar(&paused, "paused", false,
+	c.Flags().BoolVar(&flags.paused, "paused", false,
 		"create new destinations paused; lane resume then sends what has waited")
 	flags.register(c)
+	flags.registerDryRun(c)
 	return a.ReasonFlag(c)
 }
 

@@ -86,7 +86,7 @@ func noteShortRetries(w io.Writer, rows []*sealanev1.Destination) {
 		}
 	}
 	if len(short) > 0 {
-		fmt.Fprintf(w, "retries last less than %s: %s\n", cli.FileDuration(shortRetries), strings.Join(short, ", "))
+		fmt.Fprintf(w, "retries last less than %s: %s\n", input.FormatDuration(shortRetries), strings.Join(short, ", "))
 		fmt.Fprintln(w, "to retry for two days, apply each again without `retry` and `circuit.open_for`; "+
 			"remove both from what `sealane destination get` prints")
 	}
@@ -97,5 +97,5 @@ func spanText(span *durationpb.Duration) string {
 	if d >= time.Hour {
 		d = d.Round(time.Minute)
 	}
-	return cli.FileDuration(d)
+	return input.FormatDuration(d)
 }

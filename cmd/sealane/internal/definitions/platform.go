@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
@@ -36,33 +37,16 @@ func platformCommand(a *cli.App) *cobra.Command {
 
 func platformApply(a *cli.App) *cobra.Command {
 	var path string
-	var flags changeFlags
+	var flags applyFlags
 	run := func(cmd *cobra.Command, _ []string) error {
 		if path == "" {
-			return &cli.UsageError{
-				Err: fmt.Errorf("file is missing"),
-				Try: "name one with -f FILE, or -f - for standard input",
-			}
+			return errNoFile
 		}
 		p, err := openPlatform(a, path)
 		if err != nil {
 			return err
 		}
-		return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-			resp, err := c.Platform().ApplyPlatform(ctx, &sealanev1.ApplyPlatformRequest{
-				Platform:  p,
-				IfVersion: flags.condition(cmd),
-			})
-			if err != nil {
-				return err
-			}
-			if a.JSON() {
-				return a.PrintJSON(resp)
-			}
-			_, err = fmt.Fprintf(a.Out, "platform: version %d %s\n", resp.GetVersion(), appliedOr(resp.GetUnchanged()))
-			a.PrintWarnings("platform", resp.GetWarnings())
-			return err
-		})
+		return flags.run(a, cmd, []proto.Message{p})
 	}
 	c := &cobra.Command{
 		Use: "apply -f FILE", Short: "Replace the platform's definition", Long: platformApplyHelp,
@@ -71,6 +55,7 @@ func platformApply(a *cli.App) *cobra.Command {
 	c.Flags().StringVarP(&path, "file", "f", "", "YAML or JSON file; - is standard input")
 	c.Flags().Uint32Var(&flags.ifVersion, "if-version", 0,
 		"only if this is the newest version; given as 0: only if there is no definition")
+	flags.registerDryRun(c)
 	return a.ReasonFlag(c)
 }
 

@@ -46,13 +46,11 @@ func readPlatform(r io.Reader, dir string) (p *sealanev1.Platform, err error) {
 		case p != nil:
 			return nil, fmt.Errorf("line %d: a second document begins, and the platform has one definition", doc.Line)
 		}
-		if err := loadLogo(member(member(doc, "portal"), "logo"), dir); err != nil {
+		d, err := readDefinition(doc, dir, &sealanev1.Platform{})
+		if err != nil {
 			return nil, err
 		}
-		p = &sealanev1.Platform{}
-		if err := input.Message(doc, p, input.IsOutputOnly); err != nil {
-			return nil, err
-		}
+		p = d.(*sealanev1.Platform)
 	}
 	if p == nil {
 		return nil, errors.New("holds no definition")

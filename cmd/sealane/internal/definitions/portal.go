@@ -48,6 +48,7 @@ func portalLink(a *cli.App) *cobra.Command {
 	c.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long the link works, 1s to 24h")
 	c.Flags().StringSliceVar(&req.Streams, "stream", nil,
 		"streams whose endpoints it manages; default: the platform's, or else events")
+	c.Flags().StringVar(&req.User, "user", "", "who gets the link, for the audit trail; up to 100 bytes")
 	c.Flags().StringVar(&req.Theme, "theme", "", "light or dark; default: as the browser prefers")
 	c.Flags().StringVar(&req.ReturnUrl, "return-url", "", "where the page's link back leads")
 	c.Flags().StringVar(&req.RenewUrl, "renew-url", "",

@@ -13,7 +13,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/input"
 )
 
@@ -64,7 +63,7 @@ func yamlValue(v protoreflect.Value, fd protoreflect.FieldDescriptor) *yaml.Node
 	switch fd.Kind() {
 	case protoreflect.MessageKind:
 		if d, ok := v.Message().Interface().(*durationpb.Duration); ok {
-			return &yaml.Node{Kind: yaml.ScalarNode, Value: cli.FileDuration(d.AsDuration())}
+			return &yaml.Node{Kind: yaml.ScalarNode, Value: input.FormatDuration(d.AsDuration())}
 		}
 		if t, ok := v.Message().Interface().(*timestamppb.Timestamp); ok {
 			return yamlText(t.AsTime().Format(time.RFC3339Nano))

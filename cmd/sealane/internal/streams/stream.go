@@ -15,6 +15,7 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/cmd/sealane/internal/definitions"
 	"github.com/sealane/sealane/cmd/sealane/internal/operations"
+	"github.com/sealane/sealane/internal/input"
 )
 
 func streamCommand(a *cli.App) *cobra.Command {
@@ -36,8 +37,7 @@ stream per YAML document, or one in JSON.
     - {name: order.paid, description: An order was paid in full.}`
 
 func streamApply(a *cli.App) *cobra.Command {
-	var force bool
-	c := definitions.ApplyCommand(a, &sealanev1.Stream{}, streamApplyHelp, []definitions.FieldFlag{
+	return definitions.ApplyCommand(a, &sealanev1.Stream{}, streamApplyHelp, []definitions.FieldFlag{
 		{Field: "partitions", Usage: "`number` of partitions, 1 to 64, fixed at creation (default 1)"},
 		{
 			Field: "retention_maxlen",
@@ -57,12 +57,7 @@ func streamApply(a *cli.App) *cobra.Command {
 			Usage: "receive notifications about the destinations of this `scope`: namespace or cluster (default: none)",
 		},
 		{Field: "idempotency_window", Usage: "`duration` for which idempotency keys are remembered (default 24h)"},
-	}, func(ctx context.Context, c *client.Client, s *sealanev1.Stream) (definitions.Applied, error) {
-		return c.Streams().ApplyStream(ctx, &sealanev1.ApplyStreamRequest{Stream: s, Force: force})
 	})
-	c.Flags().BoolVar(&force, "force", false,
-		"apply it even if retention then removes entries that a subscription has not read")
-	return c
 }
 
 func streamList(a *cli.App) *cobra.Command {
@@ -125,7 +120,7 @@ func keeps(entries uint64, age time.Duration) string {
 		limits = append(limits, cli.Number(entries))
 	}
 	if age > 0 {
-		limits = append(limits, cli.FileDuration(age))
+		limits = append(limits, input.FormatDuration(age))
 	}
 	return cmp.Or(strings.Join(limits, ","), "all")
 }

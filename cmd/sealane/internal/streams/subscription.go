@@ -84,10 +84,7 @@ var subscriptionFlags = []definitions.FieldFlag{
 }
 
 func subscriptionApply(a *cli.App) *cobra.Command {
-	return definitions.ApplyCommand(a, &sealanev1.Subscription{}, subscriptionApplyHelp, subscriptionFlags,
-		func(ctx context.Context, c *client.Client, s *sealanev1.Subscription) (definitions.Applied, error) {
-			return c.Subscriptions().ApplySubscription(ctx, &sealanev1.ApplySubscriptionRequest{Subscription: s})
-		})
+	return definitions.ApplyCommand(a, &sealanev1.Subscription{}, subscriptionApplyHelp, subscriptionFlags)
 }
 
 func getSubscription(ctx context.Context, c *client.Client, name string) (*sealanev1.Subscription, error) {

@@ -1,0 +1,186 @@
+package definitions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+const applyAllHelp = `Applies files that hold any kinds of definitions. Each document has a "kind":
+platform, stream, destination or subscription. Its other fields are those of that kind's own apply command.
+
+  kind: stream
+  name: orders
+  ---
+  kind: destination
+  name: billing
+  http: {url: https://billing.example.com/hooks}
+  subscribe: {stream: orders}
+
+A definition is applied after those that it refers to, in whatever order the files have them. The command stops at the
+first refusal, and deletes nothing. Preview with --dry-run.`
+
+var errNoFile = &cli.UsageError{
+	Err: errors.New("file is missing"),
+	Try: "name one with -f FILE, or -f - for standard input",
+}
+
+func applyAllCommand(a *cli.App) *cobra.Command {
+	var paths []string
+	var flags applyFlags
+	c := &cobra.Command{
+		Use: "apply -f FILE", Short: "Apply files with streams, destinations, subscriptions and the platform",
+		Long: applyAllHelp, Args: cobra.MatchAll(noFileArguments, cli.Args()),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			all, err := openDefinitions(a, paths, nil)
+			if err != nil {
+				return err
+			}
+			return flags.run(a, cmd, inDependencyOrder(all))
+		},
+	}
+	c.Flags().StringArrayVarP(&paths, "file", "f", nil, definitionFileUsage)
+	c.Flags().BoolVar(&flags.repin, "repin", false,
+		"also move the waiting messages of destinations to the new versions")
+	c.Flags().BoolVar(&flags.force, "force", false, "apply it even if entries that were not read or relayed are lost")
+	flags.registerDryRun(c)
+	a.ClientFlags(c)
+	return a.ReasonFlag(c)
+}
+
+// applyFlags are the options of all apply commands. Each command registers those that fit its kind of definition.
+type applyFlags struct {
+	changeFlags
+	paused, dryRun, exitCode bool
+}
+
+func (f *applyFlags) registerDryRun(c *cobra.Command) {
+	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what would change, and change nothing")
+	c.Flags().BoolVar(&f.exitCode, "exit-code", false,
+		fmt.Sprintf("with --dry-run: exit with code %d if something would change", cli.ExitChanges))
+}
+
+// run applies or previews definitions in order.
+func (f *applyFlags) run(a *cli.App, cmd *cobra.Command, all []proto.Message) error {
+	if f.dryRun {
+		return f.preview(a, cmd, all)
+	}
+	if f.exitCode {
+		return cli.Usagef("exit-code needs --dry-run")
+	}
+	return applyEach(a, cmd, all, func(ctx context.Context, c *client.Client, d proto.Message) error {
+		return send(ctx, a, c, f.request(cmd, d))
+	})
+}
+
+// request returns the request that applies a definition, which is the same in a dry run.
+func (f *applyFlags) request(cmd *cobra.Command, d proto.Message) *sealanev1.DefinitionRequest {
+	r := &sealanev1.DefinitionRequest{}
+	switch d := d.(type) {
+	case *sealanev1.Destination:
+		r.Request = &sealanev1.DefinitionRequest_ApplyDestination{ApplyDestination: &sealanev1.ApplyDestinationRequest{
+			Name:        d.GetName(),
+			Destination: d,
+			IfVersion:   f.condition(cmd),
+			Repin:       f.repin,
+			Force:       f.force,
+			Paused:      f.paused,
+		}}
+	case *sealanev1.Stream:
+		r.Request = &sealanev1.DefinitionRequest_ApplyStream{
+			ApplyStream: &sealanev1.ApplyStreamRequest{Stream: d, Force: f.force},
+		}
+	case *sealanev1.Subscription:
+		r.Request = &sealanev1.DefinitionRequest_ApplySubscription{
+			ApplySubscription: &sealanev1.ApplySubscriptionRequest{Subscription: d},
+		}
+	case *sealanev1.Platform:
+		r.Request = &sealanev1.DefinitionRequest_ApplyPlatform{
+			ApplyPlatform: &sealanev1.ApplyPlatformRequest{Platform: d, IfVersion: f.condition(cmd)},
+		}
+	}
+	return r
+}
+
+// send makes one apply call, and prints its response.
+func send(ctx context.Context, a *cli.App, c *client.Client, r *sealanev1.DefinitionRequest) error {
+	switch {
+	case r.GetApplyDestination() != nil:
+		resp, err := c.Destinations().ApplyDestination(ctx, r.GetApplyDestination())
+		if err != nil {
+			return err
+		}
+		return printChanged(a, resp)
+	case r.GetApplyStream() != nil:
+		resp, err := c.Streams().ApplyStream(ctx, r.GetApplyStream())
+		if err != nil {
+			return err
+		}
+		return printApplied(a, "stream", resp)
+	case r.GetApplySubscription() != nil:
+		resp, err := c.Subscriptions().ApplySubscription(ctx, r.GetApplySubscription())
+		if err != nil {
+			return err
+		}
+		return printApplied(a, "subscription", resp)
+	}
+	resp, err := c.Platform().ApplyPlatform(ctx, r.GetApplyPlatform())
+	if err != nil {
+		return err
+	}
+	if a.JSON() {
+		return a.PrintJSON(resp)
+	}
+	_, err = fmt.Fprintf(a.Out, "platform: version %d %s\n", resp.GetVersion(), appliedOr(resp.GetUnchanged()))
+	a.PrintWarnings("platform", resp.GetWarnings())
+	return err
+}
+
+// applyEach applies definitions in order, each with a timeout of its own, and stops at the first refusal.
+func applyEach[D proto.Message](
+	a *cli.App, cmd *cobra.Command, all []D, apply func(context.Context, *client.Client, D) error,
+) error {
+	return a.Call(cmd, func(_ context.Context, c *client.Client) error {
+		for _, d := range all {
+			ctx, cancel := context.WithTimeout(cmd.Context(), a.Timeout)
+			err := apply(ctx, c, d)
+			cancel()
+			if err != nil {
+				return &cli.AboutError{What: titleOf(d), Err: err}
+			}
+		}
+		return nil
+	})
+}
+
+func appliedOr(unchanged bool) string {
+	if unchanged {
+		return "unchanged"
+	}
+	return "applied"
+}
+
+func printApplied(a *cli.App, noun string, resp Applied, notes ...string) error {
+	if a.JSON() {
+		return a.PrintJSON(resp)
+	}
+	_, err := fmt.Fprintf(a.Out, "%s %s: version %d %s\n", noun, resp.GetName(), resp.GetVersion(),
+		appliedOr(resp.GetUnchanged()))
+	if err == nil {
+		err = printGeneratedSecret(a, resp.GetName(), resp)
+	}
+	for _, w := range resp.GetWarnings() {
+		notes = append(notes, "warning: "+cli.Printable(a.Advice(w)))
+	}
+	for _, note := range notes {
+		fmt.Fprintf(a.Err, "%s %s: %s\n", noun, resp.GetName(), note)
+	}
+	return err
+}

@@ -1,0 +1,109 @@
+package definitions
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/input"
+)
+
+// preview prints what applying definitions would change. They go in one call, since each may need those before it.
+func (f *applyFlags) preview(a *cli.App, cmd *cobra.Command, all []proto.Message) error {
+	if len(all) > input.MaxEntries {
+		return cli.Usagef("the files hold %d definitions, and the limit of a dry run is %d", len(all), input.MaxEntries)
+	}
+	req := &sealanev1.PreviewApplyRequest{}
+	for _, d := range all {
+		req.Definitions = append(req.Definitions, f.request(cmd, d))
+	}
+	return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+		resp, err := c.Definitions().PreviewApply(ctx, req)
+		if err != nil {
+			return previewError(err, all)
+		}
+		if err := printPreview(a, resp); err != nil {
+			return err
+		}
+		if f.exitCode && !resp.GetUnchanged() {
+			return cli.ErrChanges
+		}
+		return nil
+	})
+}
+
+// previewError names the definition that a dry run has refused, as an apply would.
+func previewError(err error, all []proto.Message) error {
+	e, ok := client.AsError(err)
+	if !ok {
+		return err
+	}
+	if e.Code == codes.Unimplemented {
+		const what = "nothing was applied, and --dry-run needs a node of release 0.12 or later"
+		return &cli.AboutError{What: what, Err: err}
+	}
+	i, errIndex := strconv.ParseUint(e.Metadata["definition"], 10, 16)
+	if errIndex != nil || int(i) >= len(all) {
+		return err
+	}
+	delete(e.Metadata, "definition")
+	return &cli.AboutError{What: titleOf(all[i]), Err: e}
+}
+
+func printPreview(a *cli.App, resp *sealanev1.PreviewApplyResponse) error {
+	if a.JSON() {
+		return a.PrintJSON(resp)
+	}
+	var created, changed, unchanged int
+	for _, d := range resp.GetDefinitions() {
+		title := strings.TrimSpace(d.GetKind() + " " + d.GetName())
+		switch {
+		case d.GetUnchanged():
+			unchanged++
+			fmt.Fprintf(a.Out, "%s: version %d unchanged\n", title, d.GetCurrentVersion())
+		case d.GetCurrentVersion() == 0:
+			created++
+			fmt.Fprintf(a.Out, "%s: would be created\n", title)
+		default:
+			changed++
+			fmt.Fprintf(a.Out, "%s: version %d would change\n", title, d.GetCurrentVersion())
+		}
+		printFields(a.Out, d)
+		a.PrintWarnings(title, d.GetWarnings())
+	}
+	_, err := fmt.Fprintf(a.Out, "dry run: %d to create, %d to change, %d unchanged\n", created, changed, unchanged)
+	return err
+}
+
+func printFields(w io.Writer, d *sealanev1.DefinitionPreview) {
+	line := func(mark string, f *sealanev1.FieldChange, value string) {
+		fmt.Fprintf(w, "  %s %s\n", mark, cli.Printable(f.GetField()+": "+value))
+	}
+	for _, f := range d.GetChanges() {
+		after := f.GetAfter()
+		if f.GetOmitted() {
+			after += " (default)"
+		}
+		switch {
+		case f.GetOmitted() && d.GetCurrentVersion() == 0: // dozens of defaults would bury what the file says
+		case f.GetAfter() == "":
+			line("-", f, f.GetBefore())
+		case f.GetBefore() == "":
+			line("+", f, after)
+		default:
+			line("~", f, f.GetBefore()+" -> "+after)
+		}
+	}
+	for _, f := range d.GetKept() {
+		line("=", f, f.GetAfter()+" (not given, and kept)")
+	}
+}
