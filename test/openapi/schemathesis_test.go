@@ -94,6 +94,7 @@ func addExamples(doc *openapi3.T, node *isolatedNode) {
 		"POST /v1/operations":                  `{"operation_id": "example", "reason": "test", "pause_lane": {"destination": "known"}}`,
 		"POST /v1/subscriptions/{name}:commit": fmt.Sprintf(`{"owner_token": %q}`, owner("owner_token")),
 		"POST /v1/messages/{id}:reschedule":    tomorrow(""),
+		"POST /v1/definitions:preview":         `{"definitions": [{"apply_stream": {"name": "previewed"}}]}`,
 	} {
 		method, path, _ := strings.Cut(call, " ")
 		op := doc.Paths.Value(path).GetOperation(method)
