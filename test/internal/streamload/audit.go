@@ -83,6 +83,9 @@ func (a *Audit) problem(format string, args ...any) {
 	}
 }
 
+// Entries returns the entries of the load's stream.
+func (a *Audit) Entries() []*sealanev1.Entry { return a.entries }
+
 // Report ends the audit.
 func (a *Audit) Report() Report {
 	a.checkPublishes()

@@ -159,6 +159,9 @@ const (
 
 // execute performs the whole run, and returns when everything that it started has ended.
 func (r *Run) execute() {
+	// An hour and a day of the history end in the middle of the faults.
+	midnight := time.Now().Truncate(day).Add(day)
+	time.Sleep(time.Until(midnight) - r.plan.lasts/2)
 	r.cluster.found(r.plan.nodes)
 	for _, id := range r.cluster.all() {
 		r.cluster.start(id)
@@ -209,4 +212,7 @@ func (r *Run) perform() {
 	desk.audit()
 	r.compareDigests()
 	r.audit()
+	if r.plan.clocks {
+		r.visitFalseDate()
+	}
 }

@@ -41,7 +41,8 @@ func (r *Run) awaitSubscribers() bool {
 	return err == nil
 }
 
-// subscriptions audits the stream. It removes the group's messages, which no receiver sees, from the other checks.
+// subscriptions audits the stream and the history. It then removes the group's messages, which no receiver sees, from
+// the other checks.
 func (a *audit) subscriptions() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -50,6 +51,7 @@ func (a *audit) subscriptions() {
 		a.r.problem("%v", err)
 		return
 	}
+	a.history(entries.Entries())
 	for id, m := range a.messages {
 		if m.GetSubscription() != "" && !entries.Message(m) {
 			delete(a.messages, id)
