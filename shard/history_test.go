@@ -53,7 +53,7 @@ func (s historyShard) usage() usageByDay {
 }
 
 // send delivers one message of one byte to "d".
-func (s historyShard) send() { s.end(s.Submit("d", "x"), policy.OK) }
+func (s historyShard) send() { s.attempt(s.submit("d", "", 0), 1, policy.Published, policy.OK) }
 
 // usageOfSends is the usage of n calls of send.
 func usageOfSends(n uint64) shard.Usage {
@@ -246,4 +246,17 @@ func TestUsageOfARangeOfNamespaces(t *testing.T) {
 		found = append(found, namespace)
 	}))
 	s.want("one saved and one open day of each", strings.Join(found, " "), "b z aa b aa z")
+}
+
+func TestExportsCountAtTheirTarget(t *testing.T) {
+	source := shardtest.Destination("source")
+	source.ExportTo = "d"
+	s := newHistoryShard(t, source)
+	id := s.submit("source", "", 0)
+	s.attempt(id, 1, policy.NotPublished, policy.MessagePermanent)
+	accepted := shard.Outcome{SideEffect: policy.Published, Disposition: policy.OK}
+	s.must(&shard.ExportAdmit{ID: id, Generation: 1, Attempt: 1, Version: 1},
+		&shard.ExportOutcome{ID: id, Generation: 1, Attempt: 1, Outcome: accepted})
+	s.want("the target's hours", s.hours("d"), outcomesByHour{s.Now: {Succeeded: 1}})
+	s.want("the usage", s.usage(), usageByDay{s.Now: {Accepted: 1, AcceptedBytes: 1}})
 }

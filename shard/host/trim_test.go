@@ -1,6 +1,7 @@
 package host
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/internal/record"
 	"github.com/sealane/sealane/shard/shardtest"
 )
 
@@ -313,6 +315,30 @@ func TestHoursOfAnIdleLaneEnd(t *testing.T) {
 		elapse(shard.HoursKept + hoursTrimmedEvery)
 		if open := r.lane("a").Internal.Hour; !open.IsZero() || trims.trims != 1 || trims.removed != 1 {
 			r.Errorf("the lane has %+v after %+v", open, *trims)
+		}
+	})
+}
+
+func TestOldUsageEndsWithoutTraffic(t *testing.T) {
+	inBubble(t, nil, func(r *rig) {
+		now := r.log.do(&shard.RaiseVersion{To: uint32(rules.Newest)})[0].At
+		var calendar record.Calendar
+		for days := time.Duration(407); days > 0; days-- { // three days are missing from a full calendar
+			calendar.See(now.Add(-days * record.Day))
+		}
+		r.log.store.mu.Lock()
+		state := raw{r.log.store}
+		err := errors.Join(
+			state.Set(record.NewKey(record.KeyCalendar), record.EncodeCalendar(nil, &calendar)),
+			state.Set(record.UsageKey("default", 0), record.EncodeUsage(nil, &shard.Usage{Accepted: 1})))
+		r.log.store.mu.Unlock()
+		if err != nil {
+			r.Fatal(err)
+		}
+		trims := r.countTrims()
+		elapse(4 * record.Day)
+		if trims.trims != 3 || trims.removed != 1 {
+			r.Errorf("%+v, want one Trim a day until the third removes the usage", *trims)
 		}
 	})
 }
