@@ -35,13 +35,10 @@ func ReadHours(
 	return query.ReadHours(r, namespace, destination, from, to, fn)
 }
 
-// ReadUsage is like ReadHours for the UTC days of the namespaces from first through last. Namespaces are ordered by
-// length, and then by bytes. It needs one scan for every 32 days of the range, which the caller must bound. A namespace
-// may have usage in a shard in which it has no definition any more.
-func ReadUsage(
-	r Reader, first, last string, from, to policy.Time, fn func(namespace string, day policy.Time, u *Usage),
-) error {
-	return query.ReadUsage(r, first, last, from, to, fn)
+// ReadUsage is like ReadHours for the UTC days of a namespace. It needs one scan for every 32 days of the range, which
+// the caller must bound. A namespace may have usage in a shard in which it has no definition any more.
+func ReadUsage(r Reader, namespace string, from, to policy.Time, fn func(day policy.Time, u *Usage)) error {
+	return query.ReadUsage(r, namespace, from, to, fn)
 }
 
 // CountedSince returns the times from which the shard's hours and days are complete. Earlier counts were never taken,

@@ -1,7 +1,6 @@
 package shard_test
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -42,13 +41,13 @@ func (s historyShard) hours(destination string) outcomesByHour {
 
 func (s historyShard) usage() usageByDay {
 	all := usageByDay{}
-	add := func(_ string, day policy.Time, u *shard.Usage) {
+	add := func(day policy.Time, u *shard.Usage) {
 		sum := all[day]
 		sum.Add(u)
 		all[day] = sum
 	}
 	from, to := shardtest.Start.Add(-record.Day), shardtest.Start.Add(5000*record.Day)
-	noError(s.t, shard.ReadUsage(s.State, "default", "default", from, to, add))
+	noError(s.t, shard.ReadUsage(s.State, "default", from, to, add))
 	return all
 }
 
@@ -229,11 +228,11 @@ func TestUsageOutlivesDefinitionsButNotItsNamespace(t *testing.T) {
 	s.want("the usage after the deletion", s.usage(), usageByDay{})
 }
 
-func TestUsageOfARangeOfNamespaces(t *testing.T) {
+func TestUsageOfOneNamespaceAndRange(t *testing.T) {
 	s := newHistoryShard(t)
 	from := s.Now.Add(fortyDays)
 	for range 3 {
-		for _, namespace := range []string{"b", "a", "ab", "aa", "z"} {
+		for _, namespace := range []string{"a", "ab", "b"} {
 			d := shardtest.Destination("d")
 			c := s.Submit("d", "x")
 			d.Namespace, c.Namespace = namespace, namespace
@@ -241,11 +240,11 @@ func TestUsageOfARangeOfNamespaces(t *testing.T) {
 		}
 		s.Advance(fortyDays)
 	}
-	var found []string
-	noError(t, shard.ReadUsage(s.State, "b", "aa", from, s.Now, func(namespace string, _ policy.Time, _ *shard.Usage) {
-		found = append(found, namespace)
+	var found []policy.Time
+	noError(t, shard.ReadUsage(s.State, "a", from, s.Now, func(day policy.Time, _ *shard.Usage) {
+		found = append(found, day)
 	}))
-	s.want("one saved and one open day of each", strings.Join(found, " "), "b z aa b aa z")
+	s.want("one saved and one open day", found, []policy.Time{from, from.Add(fortyDays)})
 }
 
 func TestExportsCountAtTheirTarget(t *testing.T) {

@@ -53,18 +53,15 @@ func ScanHours(
 	})
 }
 
-// ReadUsage calls fn with the open and the saved days that begin in [from, to), of the namespaces from first through
-// last.
-func ReadUsage(
-	r record.Reader, first, last string, from, to policy.Time, fn func(string, policy.Time, *record.Usage),
-) error {
-	add := func(namespace string, day policy.Time, u *record.Usage) {
+// ReadUsage calls fn with the open and the saved days of a namespace that begin in [from, to).
+func ReadUsage(r record.Reader, namespace string, from, to policy.Time, fn func(policy.Time, *record.Usage)) error {
+	add := func(day policy.Time, u *record.Usage) {
 		if from <= day && day < to && *u != (record.Usage{}) {
-			fn(namespace, day, u)
+			fn(day, u)
 		}
 	}
 	addSaved := func(k, v []byte) (bool, error) {
-		namespace, day, err := record.ParseUsageKey(k)
+		_, day, err := record.ParseUsageKey(k)
 		if err != nil {
 			return false, err
 		}
@@ -72,32 +69,30 @@ func ReadUsage(
 		if err != nil {
 			return false, err
 		}
-		add(namespace, day, u)
+		add(day, u)
 		return true, nil
 	}
 	for block := record.PeriodOf(max(from, 0), record.UsageBlock); block < to; block = block.Add(record.UsageBlock) {
-		lower := record.UsagePrefix(block).Text(first)
-		upper := record.PrefixEnd(record.UsagePrefix(block).Text(last))
-		if err := r.Scan(lower, upper, false, addSaved); err != nil {
+		prefix := record.UsagePrefix(block).Text(namespace)
+		if err := r.Scan(prefix, record.PrefixEnd(prefix), false, addSaved); err != nil {
 			return err
 		}
 	}
-	return readOpenUsage(r, first, last, add)
+	return readOpenUsage(r, namespace, add)
 }
 
-func readOpenUsage(r record.Reader, first, last string, add func(string, policy.Time, *record.Usage)) error {
-	err := walkNamespaces(r, first, last, 0, func(l *record.LaneRecord) (bool, error) {
+func readOpenUsage(r record.Reader, namespace string, add func(policy.Time, *record.Usage)) error {
+	err := EachLane(r, namespace, func(l *record.LaneRecord) {
 		open := &l.Internal.Hour
-		add(l.Namespace, record.PeriodOf(open.Start, record.Day), &open.Usage)
-		return true, nil
+		add(record.PeriodOf(open.Start, record.Day), &open.Usage)
 	})
 	if err != nil {
 		return err
 	}
-	lower := record.NewKey(record.KeyPartition).Text(first)
-	upper := record.PrefixEnd(record.NewKey(record.KeyPartition).Text(last))
+	lower := record.NewKey(record.KeyPartition).Text(namespace)
+	upper := record.PrefixEnd(lower)
 	return record.ScanRecords(r, lower, upper, record.DecodePartition, func(p *record.Partition) (bool, error) {
-		add(p.Namespace, p.Internal.Day.Start, p.Internal.Day.Usage())
+		add(p.Internal.Day.Start, p.Internal.Day.Usage())
 		return true, nil
 	})
 }

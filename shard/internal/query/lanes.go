@@ -119,17 +119,9 @@ func EachLane(r record.Reader, namespace string, fn func(*record.LaneRecord)) er
 func WalkLanes(
 	r record.Reader, namespace string, first record.LaneID, fn func(*record.LaneRecord) (bool, error),
 ) error {
-	return walkNamespaces(r, namespace, namespace, first, fn)
-}
-
-// walkNamespaces is WalkLanes for a range of namespaces, which includes both ends.
-func walkNamespaces(
-	r record.Reader, from, through string, first record.LaneID, fn func(*record.LaneRecord) (bool, error),
-) error {
 	var ids []record.LaneID
-	start := record.NewKey(record.KeyLaneByName).Text(from)
-	end := record.PrefixEnd(record.NewKey(record.KeyLaneByName).Text(through))
-	err := r.Scan(start, end, false, func(_, v []byte) (bool, error) {
+	prefix := record.NewKey(record.KeyLaneByName).Text(namespace)
+	err := r.Scan(prefix, record.PrefixEnd(prefix), false, func(_, v []byte) (bool, error) {
 		d := record.OpenRecord("lane name", v)
 		if id := record.LaneID(d.U32()); id >= first {
 			ids = append(ids, id)
@@ -146,13 +138,10 @@ func walkNamespaces(
 			n++
 		}
 		lower, upper := record.LaneKey(nil, ids[0]), append(record.LaneKey(nil, ids[n-1]), 0)
-		err := r.Scan(lower, upper, false, func(k, v []byte) (bool, error) {
-			if _, wanted := slices.BinarySearch(ids, record.LaneID(record.Uint32At(k[1:]))); !wanted {
-				return true, nil
-			}
+		err := r.Scan(lower, upper, false, func(_, v []byte) (bool, error) {
 			l, err := record.DecodeLane(v)
-			if err != nil {
-				return false, err
+			if err != nil || l.Namespace != namespace {
+				return true, err
 			}
 			more, err = fn(l)
 			return more, err

@@ -115,7 +115,7 @@ func readParts(v *read.View, q *peerv1.HistoryQuery) (parts []historyPart, err e
 			err = shard.ReadHours(v.State, namespace, q.GetDestination(), since, until, p.addHour)
 		} else {
 			p.countedSince = daysSince
-			err = shard.ReadUsage(v.State, namespace, namespace, since, until, p.addDay)
+			err = shard.ReadUsage(v.State, namespace, since, until, p.addDay)
 		}
 		if err != nil {
 			return nil, err
@@ -129,6 +129,6 @@ func (p *historyPart) addHour(hour policy.Time, o *shard.Outcomes) {
 	p.counts = append(p.counts, periodCounts{start: hour, outcomes: *o})
 }
 
-func (p *historyPart) addDay(_ string, day policy.Time, u *shard.Usage) {
+func (p *historyPart) addDay(day policy.Time, u *shard.Usage) {
 	p.counts = append(p.counts, periodCounts{start: day, usage: *u})
 }
