@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -376,7 +377,7 @@ func TestConnectFailures(t *testing.T) {
 		{"refused", "http://" + refused, "", ClassRefused, false},
 		{"no such name", "http://does-not-exist.invalid", "", ClassDNS, false},
 		{"private address", "http://10.0.0.1", "", ClassPrivate, true},
-		{"link-local metadata", "http://169.254.169.254/latest", "", ClassPrivate, true},
+		{"link-local", "http://169.254.1.1", "", ClassPrivate, true},
 		{"mapped loopback is loopback", "http://[::ffff:10.0.0.1]", "", ClassPrivate, true},
 		{"unspecified", "http://0.0.0.0", "", ClassPrivate, true},
 		{"unknown authority", tlsServer.URL, "", ClassTLS, false},
@@ -387,6 +388,15 @@ func TestConnectFailures(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
 			target := open(t, Spec{URL: c.url, TLSPin: c.pin})
+			// Nothing may leave the machine, even if the address guard is broken.
+			target.a.lookup = func(_ context.Context, _, host string) ([]netip.Addr, error) {
+				return nil, &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
+			}
+			if c.blocked {
+				target.a.dial = func(context.Context, string) (net.Conn, error) {
+					return nil, errors.New("the address guard has permitted it")
+				}
+			}
 			_, err := target.Connect(ctx)
 			var failed *delivery.ConnectError
 			if !errors.As(err, &failed) || failed.Class != c.class || failed.Blocked != c.blocked {
