@@ -54,6 +54,18 @@ func TestLinesOfAnotherSourceAreNotSkipped(t *testing.T) {
 	s.prints(t, "", submit+os.DevNull, "add --idempotency-key")
 }
 
+func TestListByAttempts(t *testing.T) {
+	s := newScene(t)
+	s.prints(t, "{name: d, http: {url: 'http://SINK/ok'}}", "destination apply -f -", "applied")
+	s.prints(t, "", "message submit d --payload x", "msg_1")
+	testwait.Until(t, "the attempt has ended", func() bool {
+		return strings.Contains(s.run(t, "message list --attempted-after -1h"), "DELIVERED")
+	})
+	for _, filter := range []string{"--attempted-after 1h", "--attempted-before -1h", "--attempt-failed"} {
+		s.prints(t, "", "message list "+filter, "no messages")
+	}
+}
+
 func TestHints(t *testing.T) {
 	s := newScene(t)
 	for _, list := range []string{"message list", "lane list", "deadletter list -o json", "deadletter count", "uncertain list"} {

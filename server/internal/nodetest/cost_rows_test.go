@@ -52,6 +52,7 @@ var readCosts = []costRow{
 	{onePage, byAdmin | byPortal, "ListMessages event_id", `{"event_id": "$event"}`},
 	{onePage, byAdmin | byPortal, "ListMessages accepted_before", `{"accepted_before": "$early", "destination": "hook"}`},
 	{wholePass, byAdmin | byPortal, "ListMessages event_type", `{"event_type": "rare"}`},
+	{wholePass, byAdmin | byPortal, "ListMessages attempted_after", `{"attempted_after": "2100-01-01T00:00:00Z"}`},
 	{wholePass, byAdmin | byPortal, "ListMessages state", `{"state": "DELIVERED", "accepted_before": "$early"}`},
 
 	{onePage, byAdmin, "ListDeadLetters", `{}`},

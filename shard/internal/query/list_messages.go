@@ -30,6 +30,11 @@ type MessageFilter struct {
 	Destination    string
 	Subscription   string // the key of the subscription that made the message
 	Pending        bool   // the current generation is not terminal
+
+	// One attempt, of any generation that is kept, must match all of these.
+	AttemptedAfter  policy.Time // it got its first outcome at or after
+	AttemptedBefore policy.Time // it got its first outcome before
+	AttemptFailed   bool        // that outcome was not PUBLISHED
 }
 
 // byEnd reports whether a lane is listed from the index of its terminal generations.
@@ -39,7 +44,7 @@ func (f *MessageFilter) byEnd() bool { return f.State.Terminal() && f.Idempotenc
 type MessagePage struct {
 	Items  []ListItem
 	More   []byte // the cursor to go on from; nil at the end
-	Looked int    // messages that were read for it, at most MaxListScan
+	Looked int    // messages and earlier attempts that were read for it; it ends at MaxListScan
 }
 
 // ListMessages returns up to limit messages of a lane, newest first, with the state of their current generation; only
@@ -117,6 +122,9 @@ func (f *finder) ranges() (covered, old idRange) {
 	}
 	if f.Before != 0 {
 		covered.to = min(covered.to, Millis(f.Before)+int64(l.Skew))
+	}
+	if f.AttemptedBefore != 0 { // no message is attempted before it is accepted
+		covered.to = min(covered.to, Millis(f.AttemptedBefore)+int64(l.Skew))
 	}
 	return covered, idRange{0, int64(l.From)}
 }
@@ -234,8 +242,8 @@ func (f *finder) consider(m *record.Message, place []byte) error {
 }
 
 func (f *finder) addIfMatching(m *record.Message, place []byte) error {
-	if !f.matches(m) {
-		return nil
+	if selected, err := f.selects(m); err != nil || !selected {
+		return err
 	}
 	g, err := LoadGeneration(f.r, nil, m.ID.Local(), m.Current)
 	if err != nil {
@@ -300,13 +308,17 @@ func (f *finder) ended() error {
 			}
 			return f.More == nil, nil
 		}
-		var m *record.Message
+		selected := true
 		if filtered {
-			if m, err = f.listed(ref.ID); err != nil {
+			m, err := f.listed(ref.ID)
+			if err != nil {
+				return false, err
+			}
+			if selected, err = f.selects(m); err != nil {
 				return false, err
 			}
 		}
-		if !filtered || f.matches(m) {
+		if selected {
 			item := ListItem{Ref: ref, Lane: f.lane.ID, At: at, State: f.State, Cursor: bytes.Clone(k)}
 			f.Items = append(f.Items, item)
 		}

@@ -100,6 +100,8 @@ var values = byKey(map[string]string{
 	"wait min_age": `"1s" | "0s"`,
 	"accepted_after failed_after published_after since since_after":     `"${-1h}" | "${-3s}"`,
 	"accepted_before failed_before published_before until since_before": `"${+1h}" | "${-1s}"`,
+	"attempted_after":            `"${-1h}" | "${-3s}"`,
+	"attempted_before":           `"${+1h}" | "${-1s}"`,
 	"deliver_after":              `"${+1s}"`,
 	"error_class cause":          `"HTTP_400" | "TIMEOUT"`,
 	"error":                      `"400" | "=failed"`,

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -77,11 +78,17 @@ func RepeatableTimes(cmd *cobra.Command, with string, names ...string) error {
 type Period struct{ after, before, since string }
 
 func (p *Period) Register(c *cobra.Command, event string) {
+	p.RegisterBounds(c, event)
+	c.Flags().StringVar(&p.since, "since", "",
+		"only "+event+" within this long before now, for example 1h, or since this time")
+}
+
+// RegisterBounds is Register without --since, for a command's second period.
+func (p *Period) RegisterBounds(c *cobra.Command, event string) {
 	f := c.Flags()
 	f.StringVar(&p.after, event+"-after", "",
 		"only "+event+" at or after this time, or this long from now, for example -1h")
 	f.StringVar(&p.before, event+"-before", "", "only "+event+" before this time")
-	f.StringVar(&p.since, "since", "", "only "+event+" within this long before now, for example 1h, or since this time")
 }
 
 // PeriodBounds parses the flags of a Period. A bound that was not given is nil.
@@ -90,7 +97,8 @@ func (a *App) PeriodBounds(p Period, event string) (after, before *timestamppb.T
 		return nil, nil, Usagef("since and %s-after exclude each other", event)
 	}
 	if d, err := input.Relative(p.after); err == nil && d > 0 {
-		a.Warnf("--%s-after %s is in the future, so nothing matches; for the past use --since %[2]s", event, p.after)
+		a.Warnf("--%s-after %s is in the future, so nothing matches; for the past use --%[1]s-after -%[2]s",
+			event, strings.TrimPrefix(p.after, "+"))
 	}
 	if d, err := input.Relative(p.before); err == nil && d > 0 {
 		a.Warnf("--%s-before %s is in the future, so it excludes nothing; a past time has a minus sign, as in -1h",

@@ -32,7 +32,7 @@ var accepted = fieldsOf(map[protoreflect.Name]string{
 	"ListLanesRequest":                "destination",
 	"ListHistoriesRequest":            "destination since until total_only",
 	"ListMessagesRequest": "destination state accepted_after accepted_before event_id event_type " +
-		"idempotency_key pending newest_first page_size page_token",
+		"attempted_after attempted_before attempt_failed idempotency_key pending newest_first page_size page_token",
 	"GetMessageRequest": "id include_payload include_request_headers",
 	"TraceEventRequest": "id_or_key destination",
 	"SubmitRequest":     "destination idempotency_key event_type",

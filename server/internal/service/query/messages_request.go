@@ -53,6 +53,7 @@ func (l *messageLister) readFilters() error {
 		IdempotencyKey: m.GetIdempotencyKey(),
 		EventType:      c.TypePattern("event_type", m.GetEventType()),
 		Pending:        m.GetPending(),
+		AttemptFailed:  m.GetAttemptFailed(),
 	}
 	if m.GetDestination() != "" {
 		c.Lanes("destination", m.GetDestination())
@@ -70,6 +71,8 @@ func (l *messageLister) readFilters() error {
 	}
 	l.filter.After = c.Time("accepted_after", m.GetAcceptedAfter(), false)
 	l.filter.Before = c.Time("accepted_before", m.GetAcceptedBefore(), false)
+	l.filter.AttemptedAfter = c.Time("attempted_after", m.GetAttemptedAfter(), false)
+	l.filter.AttemptedBefore = c.Time("attempted_before", m.GetAttemptedBefore(), false)
 	var err error
 	if id := strings.TrimSpace(m.GetEventId()); strings.HasPrefix(id, shard.IDPrefix) {
 		l.submitted, err = request.MessageID("event_id", id)
