@@ -106,7 +106,7 @@ func waitForPerson(v *read.View, l *definedLane) *sealanev1.Waiting {
 	case v.Paused():
 		return waitAfterRestore()
 	case l.PausedByOperator():
-		return waits(sealanev1.WaitCause_PAUSED, 0, "Its lane was paused by %s, and sends nothing until it is resumed.",
+		return waits(sealanev1.WaitCause_PAUSED, 0, "Delivery was paused by %s. Nothing is sent until it is resumed.",
 			l.GateActor)
 	case l.newest.SwitchedOff:
 		return waits(sealanev1.WaitCause_SWITCHED_OFF, 0,
@@ -159,7 +159,7 @@ func waitForTime(now policy.Time, l *shard.LaneRecord, g *shard.Generation) *sea
 			return waits(sealanev1.WaitCause_CIRCUIT, until, "The receiver has asked for a pause.")
 		}
 		return waits(sealanev1.WaitCause_CIRCUIT, until,
-			"The destination keeps failing, so the circuit breaker holds the lane's messages until a trial succeeds.")
+			"The destination keeps failing, so the circuit breaker holds its messages until a trial succeeds.")
 	case g.NextAt <= now:
 		return nil
 	case g.NextReason == shard.NextHeldByRecover:
@@ -181,7 +181,7 @@ func waitForLane(
 	if l.Leased() {
 		return waitForConsumer(), nil
 	}
-	turn := waits(sealanev1.WaitCause_TURN, 0, "It is due, and waits for its turn in the lane.")
+	turn := waits(sealanev1.WaitCause_TURN, 0, "It is due, and waits for its turn.")
 	if v.Now.Sub(g.NextAt) < overdueAfter {
 		return turn, nil
 	}
@@ -193,13 +193,13 @@ func waitForLane(
 		switch {
 		case t.Target != g.Target:
 		case t.BlockedReason != "":
-			return waits(sealanev1.WaitCause_BLOCKED, 0, "The lane is blocked: %s.", t.BlockedReason), nil
+			return waits(sealanev1.WaitCause_BLOCKED, 0, "Delivery is blocked: %s.", t.BlockedReason), nil
 		case t.Why == host.WhyConnecting:
-			return waits(sealanev1.WaitCause_BLOCKED, 0, "The lane has no connection to the receiver yet."), nil
+			return waits(sealanev1.WaitCause_BLOCKED, 0, "There is no connection to the receiver yet."), nil
 		case t.Why == host.WhyRate:
-			turn.Explanation = "It is due, and waits for its turn under the lane's rate limit."
+			turn.Explanation = "It is due, and waits for its turn under the rate limit."
 		case t.Why == host.WhyMaxInFlight:
-			turn.Explanation = "It is due, and waits until fewer of the lane's requests are in flight."
+			turn.Explanation = "It is due, and waits until fewer requests are in flight."
 		}
 	}
 	return turn, err
