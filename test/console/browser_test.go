@@ -166,7 +166,7 @@ func (u *tab) until(condition string) {
 
 func (u *tab) step(name string, args ...string) {
 	u.t.Helper()
-	u.until(fmt.Sprintf("user.%s(...%s)", name, must(json.Marshal(args))))
+	u.until(fmt.Sprintf("user.%s(...%s)", name, must(json.Marshal(append([]string{}, args...)))))
 }
 
 func (u *tab) open(path string)         { u.t.Helper(); u.step("open", path) }

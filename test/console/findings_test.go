@@ -74,4 +74,14 @@ func TestFindingsAreShownAsReported(t *testing.T) {
 			u.checkLayout(c.name + "-cluster")
 		})
 	}
+
+	t.Run("advised-action", func(t *testing.T) {
+		report.Store(`"findings": [{"kind": "log_time_ahead", "shards": [], "cause": "ahead", "next_step": "reset it"}],`)
+		u := browse(t, proxy.URL+"/#/cluster")
+		u.click("Reset the clock")
+		u.fill("Reason", "as advised")
+		u.click("Reset the clock")
+		u.click("View the operation")
+		u.seesSoon("Reset clock", "not ahead")
+	})
 }

@@ -57,8 +57,17 @@ func TestTimeFilters(t *testing.T) {
 	later := n.send("refusing-later", 1, "DEAD_LETTERED")[0]
 	failed := n.message(later).Generations[0].EndedAt.AsTime()
 	u := n.signIn("admin", "")
-	for path, label := range map[string]string{"messages": "Accepted from", "dead-letters": "Failed from"} {
+	for path, event := range map[string]string{"messages": "Accepted", "dead-letters": "Failed"} {
+		label := event + " from"
 		u.open(path)
+		evaluate[int](u, `sessionStorage.ahead = 2 * 3600 * 1000`)
+		u.fill(event+" in", "1")
+		u.sees("None match these filters")
+		u.fill(event+" in", "24")
+		u.rows(2)
+		u.isNotOffered(label)
+		evaluate[int](u, `sessionStorage.ahead = 0`)
+		u.fill(event+" in", "custom")
 		u.fill(label, failed.AddDate(0, 0, 2).Format("2006-01-02T15:04"))
 		u.sees("None match these filters")
 		u.fill(label, "")

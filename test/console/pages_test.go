@@ -24,7 +24,7 @@ func views(message string) []view {
 	return []view{
 		{"overview", "", "No messages yet", "2 uncertain messages"},
 		{"destinations", "destinations", "No destinations", "/paused"},
-		{"troubled-lanes", "destinations?show=troubled", "No troubled lanes", "maintenance"},
+		{"troubled-lanes", "destinations?show=troubled", "Nothing is in trouble", "maintenance"},
 		{"destination", "destinations/refusing", "Not found", "refusing-1"},
 		{"edit-destination", "destinations/refusing/edit", "Not found", "Requests in flight"},
 		{"new-destination", "new-destination", "Requests in flight", "Signing"},
@@ -112,18 +112,36 @@ func (u *tab) checkLayout(name string) {
 			u.prefer("light")
 			u.checkAccessible(name, "")
 		}
-		dir := *screenshots
-		if dir == "" {
-			continue
-		}
-		for _, theme := range []string{"dark", "light"} {
-			u.prefer(theme)
-			png := result(u, chromedp.FullScreenshot(100))
-			if err := os.WriteFile(filepath.Join(dir, fmt.Sprintf("%s-%d-%s.png", name, width, theme)), png, 0o644); err != nil {
-				u.t.Fatal(err)
-			}
+		u.savePictures(fmt.Sprint(name, "-", width), chromedp.FullScreenshot(100))
+	}
+}
+
+// savePictures takes a picture in each theme, if -screenshots asks for that.
+func (u *tab) savePictures(name string, take chromedp.Action[[]byte]) {
+	if *screenshots == "" {
+		return
+	}
+	for _, theme := range []string{"dark", "light"} {
+		u.prefer(theme)
+		if err := os.WriteFile(filepath.Join(*screenshots, name+"-"+theme+".png"), result(u, take), 0o644); err != nil {
+			u.t.Fatal(err)
 		}
 	}
+}
+
+// seesAnEventOnAPhone fails unless a small phone shows the charts and the first event's name without scrolling. The
+// height is what the browser's own bars leave of 844 pixels.
+func (u *tab) seesAnEventOnAPhone(name string) {
+	u.t.Helper()
+	const width, height = 390, 664
+	u.run(chromedp.EmulateViewport(width, height))
+	u.until(fmt.Sprintf(`innerWidth === %d && document.querySelector(".bars") && document.querySelector("td a")`, width))
+	bottom := evaluate[float64](u, `scrollTo(0, 0); document.querySelector("td a").getBoundingClientRect().bottom`)
+	if bottom > height {
+		u.t.Errorf("%s: the first event ends at %.0f pixels, below a screen of %d", name, bottom, height)
+	}
+	u.savePictures("first-screen-"+name, chromedp.CaptureScreenshot())
+	u.run(chromedp.EmulateViewport(1440, 900))
 }
 
 func (u *tab) prefer(theme string) {

@@ -63,6 +63,8 @@ func platformOf(origin string) *sealanev1.ApplyPlatformRequest {
 type company struct {
 	*simulation
 	site     *httptest.Server
+	console  string // its URL
+	machine  *testnode.Machine
 	customer *client.Client // for use inside the simulation
 	receiver string         // answers 404 except at /webhooks, and redirects /old
 	last     atomic.Pointer[received]
@@ -70,20 +72,34 @@ type company struct {
 }
 
 func startCompany(t *testing.T) *company {
+	c := startBareCompany(t, func(cfg *server.Config) { cfg.Shards = 2 })
+	c.do(func(t *testnode.T) {
+		must(c.customer.Platform().ApplyPlatform(t.Context(), platformOf(c.site.URL)))
+		must(c.customer.Access().CreateNamespace(t.Context(), &sealanev1.CreateNamespaceRequest{Name: "acme", Reason: "signed up"}))
+		c.customer = c.customer.In("acme")
+	})
+	return c
+}
+
+// startBareCompany defines nothing. Its customer has the default namespace.
+func startBareCompany(t *testing.T, configure func(*server.Config)) *company {
 	browser(t)
 	c := &company{simulation: simulate(t)}
 	var nodeURL string
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { c.forward(w, r, nodeURL+r.RequestURI) }))
 	t.Cleanup(proxy.Close)
+	c.console = proxy.URL
 	c.site = httptest.NewServer(http.HandlerFunc(c.serveSite))
 	t.Cleanup(c.site.Close)
 	keys := must(secret.EnsureKeyFile(t.TempDir()))
 	c.do(func(t *testnode.T) {
-		n := t.StartNode(func(cfg *server.Config) { cfg.Shards, cfg.ClusterKey, cfg.PortalURL = 2, keys, proxy.URL+"/portal/" })
-		backend := t.Client(n.GRPCAddr(), client.Options{})
-		nodeURL, c.customer, c.receiver = "http://"+n.HTTPAddr(), backend.In("acme"), t.NewServer(http.HandlerFunc(c.receive)).URL
-		must(backend.Platform().ApplyPlatform(t.Context(), platformOf(c.site.URL)))
-		must(backend.Access().CreateNamespace(t.Context(), &sealanev1.CreateNamespaceRequest{Name: "acme", Reason: "signed up"}))
+		c.machine = t.NewMachine(server.DefaultConfig().NodeID, configure)
+		c.machine.Config.ClusterKey = keys
+		c.machine.Config.PortalURL = proxy.URL + "/portal/"
+		n := c.machine.Start()
+		nodeURL = "http://" + n.HTTPAddr()
+		c.customer = t.Client(n.GRPCAddr(), client.Options{})
+		c.receiver = t.NewServer(http.HandlerFunc(c.receive)).URL
 	})
 	return c
 }
@@ -208,7 +224,7 @@ func (u *tab) changeURL(url string) {
 	u.click("Edit")
 	u.fill("URL", url)
 	u.click("Save")
-	u.sees(url, "Rotate secret")
+	u.sees(url, "Success rate")
 }
 
 func (c *company) failAndCorrect(u *tab) {
@@ -222,6 +238,7 @@ func (c *company) failAndCorrect(u *tab) {
 	u.click("Waiting")
 	u.rows(backlog)
 	u.checkPortal("failing-404")
+	u.seesAnEventOnAPhone("failing")
 	u.until(`user.refresh() && document.querySelector("td .info")?.closest("tr").querySelector("a").click() === undefined`)
 	u.sees("no route for /hooks", "Send now")
 	u.checkPortal("attempts")
@@ -235,7 +252,7 @@ func (c *company) failAndCorrect(u *tab) {
 	u.click("Send earlier events")
 	u.checkPortal("earlier")
 	u.click("Send")
-	u.until(fmt.Sprintf(`user.refresh() && document.querySelectorAll("td .good").length === %d`, 2+2*backlog))
+	u.seesSoon(fmt.Sprint("Succeeded ", 2+2*backlog))
 }
 
 func (c *company) findEvents(u *tab) {
@@ -307,4 +324,17 @@ func TestConsoleOfAPlatform(t *testing.T) {
 	u.sees("Lemon webhooks", strings.TrimPrefix(n.receiver.URL, "http://")+"/billing")
 	u.click("Back to Lemon")
 	u.sees("Quota and use")
+
+	u.click("Create a portal link")
+	u.fill("User", "ada@example.com")
+	u.click("Create")
+	u.sees("Whoever has it")
+	u.checkLayout("created-link")
+	u = n.browse(evaluate[string](u, `document.querySelector("dialog code").innerText`))
+	u.click(n.receiver.URL + "/billing")
+	u.changeURL(n.receiver.URL + "/moved")
+	changed := must(customer.Destinations().GetDestination(t.Context(), &sealanev1.GetDestinationRequest{Name: "billing"}))
+	if got := changed.Destination.CreatedBy; got != "portal:admin:ada@example.com" {
+		t.Errorf("the change was made by %q", got)
+	}
 }

@@ -1,15 +1,21 @@
 // Runs before the console in every tab of the tests. Each step finds its control by the name that a user sees and acts
 // in the same task, so a refresh cannot move the control in between. A step returns false if it cannot be done yet.
 window.user = {
+  // The items of a closed menu are found too.
   control(name, selector = "a, button, label, input") {
     const scope = document.querySelector("dialog[open]") ?? document;
     const nameOf = (element) => element.ariaLabel ?? element.innerText.trim().split("\n")[0];
-    return [...scope.querySelectorAll(selector)].find((element) => element.checkVisibility() && nameOf(element) === name);
+    const offered = (element) => (element.closest(".menu") ?? element).checkVisibility();
+    return [...scope.querySelectorAll(selector)].find((element) => offered(element) && nameOf(element) === name);
   },
 
   click(name) {
     const element = this.control(name);
     if (!element || element.disabled) return false;
+    if (!element.checkVisibility()) {
+      this.click(element.closest("[role=menu]").ariaLabel);
+      return false;
+    }
     element.scrollIntoView({ block: "center" });
     const { x, y, width, height } = element.getClientRects()[0];
     if (!element.contains(document.elementFromPoint(x + width / 2, y + height / 2))) return false;
@@ -23,7 +29,7 @@ window.user = {
   },
 
   fill(label, value) {
-    const element = this.control(label, "label, input");
+    const element = this.control(label, "label, input, select");
     if (!element) return false;
     const input = element.control ?? element;
     input.value = value;
@@ -38,6 +44,12 @@ window.user = {
   sees: (...texts) => texts.every((text) => document.body?.innerText.includes(text)),
   // The rows of a summary above the list are not counted.
   rows: (count) => document.querySelectorAll("main tbody tr:not(.summary *)").length === Number(count),
+
+  // The page's header has exactly these buttons outside its menu.
+  leadsWith(...names) {
+    const shown = [...document.querySelectorAll(".page-header .button")].map((button) => button.innerText.trim());
+    return this.refresh() && String(shown) === String(names);
+  },
 
   seesSoon(...texts) {
     return this.refresh() && this.sees(...texts);

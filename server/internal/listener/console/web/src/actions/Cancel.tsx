@@ -1,8 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { hasReason } from "../api/client";
-import { useRights } from "../shell/session";
-import { Button, CheckField } from "../ui/controls";
-import { openDialog } from "../ui/Dialog";
+import type { Action } from "../ui/Actions";
+import { CheckField } from "../ui/controls";
 import { LiveInput } from "../ui/filters";
 import { counting, DryRun, useDryRun } from "./DryRun";
 import { OperationDialog } from "./OperationDialog";
@@ -10,10 +9,10 @@ import { usePeriod } from "./Recover";
 
 type Props = { destination?: string; subscription?: string };
 
-export function CancelButton(props: Props) {
-  if (!useRights().may("cancel_messages")) return null;
-  return <Button onClick={() => openDialog(<CancelDialog {...props} />)}>Cancel messages</Button>;
-}
+export const cancelAction = (props: Props): Action => ({
+  label: "Cancel messages",
+  opens: <CancelDialog {...props} />,
+});
 
 function CancelDialog({ destination, subscription }: Props) {
   const [opened] = useState(new Date().toJSON());

@@ -5,6 +5,7 @@ import { createOperation, follow, isOpen, type Order } from "../api/operations";
 import { refreshAll } from "../api/query";
 import type { Operation } from "../api/schema";
 import { link } from "../lib/router";
+import type { Action } from "../ui/Actions";
 import { Button, TextField } from "../ui/controls";
 import { closeDialog, Dialog, openDialog } from "../ui/Dialog";
 import { Form, type IdFor } from "../ui/Form";
@@ -43,6 +44,18 @@ export function OperationDialog({ title, order, onCreated, children, ...form }: 
     </Dialog>
   );
 }
+
+type PlainOperation = { label: string; subject?: string; effect: string; order: Order };
+
+/** The action for an operation that needs no input but its reason. */
+export const operationAction = ({ label, subject, effect, order }: PlainOperation): Action => ({
+  label,
+  opens: (
+    <OperationDialog title={subject ? `${label}: ${subject}` : label} label={label} order={order}>
+      <p>{effect}</p>
+    </OperationDialog>
+  ),
+});
 
 export function ProgressDialog({ title, created }: { title: string; created: Operation }) {
   const [operation, setOperation] = useState(created);

@@ -19,7 +19,7 @@ type Question = { id: PreflightQuestion; text: string; risky?: "YES" | "NO" };
 const questions: Question[][] = [
   [{ id: "PRIOR_OUTCOME_DEFINITE", text: "Is the earlier outcome definite?", risky: "NO" }],
   [{ id: "WITHIN_POLICY", text: "Is it within its policy and lifetime?", risky: "NO" }],
-  [{ id: "LANE_READY", text: "Is the lane ready?", risky: "NO" }],
+  [{ id: "LANE_READY", text: "Is the destination ready?", risky: "NO" }],
   [
     { id: "MAKES_NEW_GENERATION", text: "Does it make a new generation?" },
     { id: "DUPLICATE_POSSIBLE", text: "Can a duplicate result?", risky: "YES" },

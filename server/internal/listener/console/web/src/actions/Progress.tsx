@@ -64,7 +64,7 @@ export function Progress({ operation }: { operation: Operation }) {
           </small>
         </li>
         <li class={state === "REGISTERED" ? "" : toneOf(state)}>
-          Applying<small>{targets.length > 0 && `${finished} of ${targets.length} shards done`}</small>
+          Applying<small>{targets.length > 1 && `${finished} of ${targets.length} shards done`}</small>
         </li>
         <li class={open ? "" : toneOf(state)}>
           {open ? "Completion" : words(state)}

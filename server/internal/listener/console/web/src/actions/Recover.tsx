@@ -1,15 +1,13 @@
 import { useRef, useState } from "preact/hooks";
 import type { Operation } from "../api/schema";
 import { localTime, zoneName } from "../lib/format";
+import { hourMs, presets } from "../lib/periods";
 import { CheckField, SelectField, TextField } from "../ui/controls";
 import { counting, DryRun, useDryRun } from "./DryRun";
 import { RecoverSummary, recoverResult } from "./RecoverSummary";
 
-const hourMs = 3_600_000;
 const periods = {
-  1: "The last hour",
-  24: "The last 24 hours",
-  168: "The last 7 days",
+  ...presets,
   all: "Everything that is kept",
   custom: "Since a time…",
 };

@@ -1,49 +1,45 @@
 import { useState } from "preact/hooks";
 import { api, request } from "../api/client";
-import type { Destination } from "../api/schema";
 import { plural } from "../lib/format";
-import { Button } from "../ui/controls";
-import { closeDialog, Dialog, openDialog } from "../ui/Dialog";
+import type { Action } from "../ui/Actions";
+import { closeDialog, Dialog } from "../ui/Dialog";
 import { Form } from "../ui/Form";
 import { Notice } from "../ui/states";
 import { counting, useDryRun } from "./DryRun";
 
-type Props = { destination: Destination; noun: "destination" | "endpoint" };
+type Props = { name: string; off: boolean; subscribes: boolean; noun: "destination" | "endpoint" };
 
-export function SwitchButton(props: Props) {
-  const off = props.destination.switched_off;
-  return (
-    <Button look={off ? "primary" : undefined} onClick={() => openDialog(<SwitchDialog {...props} />)}>
-      {off ? "Switch on" : "Switch off"}
-    </Button>
-  );
-}
+export const switchAction = (props: Props): Action => ({
+  label: props.off ? "Switch on" : "Switch off",
+  opens: <SwitchDialog {...props} />,
+  fits: props.off,
+});
 
-function SwitchDialog({ destination: { name, switched_off, subscribe }, noun }: Props) {
-  const to = switched_off ? "on" : "off";
+function SwitchDialog({ name, off, subscribes, noun }: Props) {
+  const to = off ? "on" : "off";
   async function submit() {
     const url = api(["destinations", name], { update_mask: "switched_off" });
-    await request("PATCH", url, { switched_off: !switched_off });
+    await request("PATCH", url, { switched_off: !off });
     closeDialog();
   }
   return (
     <Dialog title={`Switch this ${noun} ${to}`}>
       <Form label={`Switch ${to}`} submit={submit} cancel={closeDialog}>
-        {switched_off ? (
+        {off ? (
           <p>
             It receives what comes from now on, and what was already waiting when it was switched off.
-            {subscribe && " The events from while it was off are not sent unless you ask for them."}
+            {subscribes && " The events from while it was off are not sent unless you ask for them."}
           </p>
         ) : (
           <p>
             Nothing is sent until it is switched on again.
-            {subscribe &&
+            {subscribes &&
               " New events are skipped, and so are those held back while it was disabled or full; to have them wait instead, pause it."}
             {noun === "destination" && " Submits are refused."} What is already waiting keeps waiting, unless it
             expires.
           </p>
         )}
-        {!switched_off && subscribe && <HeldEvents name={name} />}
+        {!off && subscribes && <HeldEvents name={name} />}
       </Form>
     </Dialog>
   );

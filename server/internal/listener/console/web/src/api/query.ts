@@ -22,13 +22,15 @@ type Options<T> = {
   searched?: (data?: T) => boolean;
   /** The longer it takes to load, the less often it is refreshed. */
   costly?: boolean;
+  everyMs?: number;
 };
 
 /** A costly query rests this many times as long as it took. */
 const restFactor = 30;
 
 /** Loads a URL and, unless `live` is false, keeps it fresh while the tab is visible. An empty key loads nothing. */
-export function useQuery<T>(key: string, { load = get, live = true, costly, searched }: Options<T> = {}): Query<T> {
+export function useQuery<T>(key: string, options: Options<T> = {}): Query<T> {
+  const { load = get, live = true, costly, searched, everyMs = refreshMs } = options;
   const [state, setState] = useState<Query<T> & { key?: string }>({});
   const loader = useRef({ load, searched });
   loader.current = { load, searched };
@@ -51,7 +53,7 @@ export function useQuery<T>(key: string, { load = get, live = true, costly, sear
       const wasSearch = loader.current.searched?.(data);
       setState({ key, ...result, searched: wasSearch });
       const restMs = costly ? (performance.now() - began) * restFactor : 0;
-      if (live && !wasSearch && !document.hidden) timer = setTimeout(refresh, Math.max(refreshMs, restMs));
+      if (live && !wasSearch && !document.hidden) timer = setTimeout(refresh, Math.max(everyMs, restMs));
     }
     void refresh();
     const unsubscribe = refreshes.subscribe(() => (live || !data) && refresh());
@@ -60,7 +62,7 @@ export function useQuery<T>(key: string, { load = get, live = true, costly, sear
       clearTimeout(timer);
       unsubscribe();
     };
-  }, [key, live, costly]);
+  }, [key, live, costly, everyMs]);
 
   return state.key === key ? state : {};
 }
@@ -94,8 +96,9 @@ export function usePage<Response extends { next_page_token: string }, Row>(
       if (rows.length || !next || skipped === maxEmptyPages || !advance(skipped + 1)) return { rows, next, cut };
     }
   }
-  // No index has the event type or the error.
-  const searched = (data?: Page<Row>) => Boolean(filters.event_type || filters.error || data?.cut);
+  // No index has the event type, the error or the times of attempts.
+  const searched = (data?: Page<Row>) =>
+    Boolean(filters.event_type || filters.error || filters.attempted_after || data?.cut);
   const costly = Boolean(filters.pending || filters.state);
   return { ...useQuery(key, { load, searched, costly }), emptyPages: progress };
 }

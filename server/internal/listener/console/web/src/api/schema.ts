@@ -42,6 +42,14 @@ export type ApiKey = {
   revoked?: AuditRecord;
   in_file: boolean;
 };
+export type ApplyDestinationRequest = {
+  name: string;
+  destination?: Destination;
+  if_version: number;
+  repin: boolean;
+  force: boolean;
+  paused: boolean;
+};
 export type ApplyDestinationResponse = {
   name: string;
   version: number;
@@ -57,17 +65,30 @@ export type ApplyEndpointDefaults = {
   dry_run: boolean;
   all_namespaces: boolean;
 };
+export type ApplyPlatformRequest = {
+  platform?: Platform;
+  if_version: number;
+};
 export type ApplyPlatformResponse = {
   version: number;
   unchanged: boolean;
   created_at?: string;
   warnings: string[];
 };
+export type ApplyStreamRequest = {
+  name: string;
+  stream?: Stream;
+  force: boolean;
+};
 export type ApplyStreamResponse = {
   name: string;
   version: number;
   unchanged: boolean;
   warnings: string[];
+};
+export type ApplySubscriptionRequest = {
+  name: string;
+  subscription?: Subscription;
 };
 export type ApplySubscriptionResponse = {
   name: string;
@@ -200,6 +221,7 @@ export type CountDeadLettersResponse = {
   examined: string;
   next_page_token: string;
 };
+export type Coverage = "COVERAGE_UNSPECIFIED" | "COMPLETE" | "PARTIAL" | "UNKNOWN";
 export type CreateApiKeyRequest = {
   name: string;
   namespace: string;
@@ -286,6 +308,7 @@ export type CreatePortalLinkRequest = {
   theme: string;
   return_url: string;
   renew_url: string;
+  user: string;
 };
 export type CreatePortalLinkResponse = {
   url: string;
@@ -377,6 +400,21 @@ export type DeadLetterPolicy = {
   export?: DeadLetterExportPolicy;
 };
 export type DeadlineReason = "DEADLINE_REASON_UNSPECIFIED" | "EXPIRE_AT" | "LIFETIME";
+export type DefinitionPreview = {
+  kind: string;
+  name: string;
+  current_version: number;
+  unchanged: boolean;
+  changes: FieldChange[];
+  kept: FieldChange[];
+  warnings: string[];
+};
+export type DefinitionRequest = {
+  apply_destination?: ApplyDestinationRequest;
+  apply_stream?: ApplyStreamRequest;
+  apply_subscription?: ApplySubscriptionRequest;
+  apply_platform?: ApplyPlatformRequest;
+};
 export type DeleteDestinationResponse = {
   operation?: Operation;
 };
@@ -543,6 +581,12 @@ export type FailedCount = {
   replayed: string;
 };
 export type Fate = "FATE_UNSPECIFIED" | "DELIVERED" | "WAITING" | "FAILED" | "EXPIRED" | "CANCELLED" | "ERASED" | "FILTERED_OUT" | "SWITCHED_OFF" | "DISABLED" | "CREATED_LATER" | "SKIPPED" | "NOT_KNOWN";
+export type FieldChange = {
+  field: string;
+  before: string;
+  after: string;
+  omitted: boolean;
+};
 export type FileErasure = {
   deadline?: string;
   done_nodes: string[];
@@ -685,6 +729,17 @@ export type GrpcTarget = {
   max_request_bytes: number;
 };
 export type HeaderCase = "HEADER_CASE_UNSPECIFIED" | "as_typed" | "canonical";
+export type History = {
+  namespace: string;
+  destination: string;
+  total?: HistoryPeriod;
+  periods: HistoryPeriod[];
+  counted_since?: string;
+  description: string;
+  labels: Record<string, string>;
+  creation_reason: string;
+  creation_id: string;
+};
 export type HistoryEntry = {
   at?: string;
   position: string;
@@ -696,6 +751,14 @@ export type HistoryEntry = {
   operation_id: string;
 };
 export type HistoryEvent = "HISTORY_EVENT_UNSPECIFIED" | "ACCEPTED" | "GENERATION_CREATED" | "ADMITTED" | "OUTCOME" | "EVIDENCE" | "ENDED" | "REMOVED";
+export type HistoryPeriod = {
+  start?: string;
+  end?: string;
+  coverage: Coverage;
+  open: boolean;
+  outcomes?: OutcomeCounts;
+  usage?: UsageCounts;
+};
 export type HmacSigning = {
   secret?: SecretReference;
   header: string;
@@ -879,6 +942,11 @@ export type ListEntriesResponse = {
   entries: Entry[];
   next_after: string;
   head: string;
+  next_page_token: string;
+};
+export type ListHistoriesResponse = {
+  histories: History[];
+  reads: ReadMetadata[];
   next_page_token: string;
 };
 export type ListInvitationsResponse = {
@@ -1176,6 +1244,18 @@ export type Outcome = {
   recorded_at?: string;
   position: string;
 };
+export type OutcomeCounts = {
+  succeeded: string;
+  failed: string;
+  throttled: string;
+  unknown: string;
+  delivered: string;
+  dead_lettered: string;
+  expired: string;
+  cancelled: string;
+  response_times: ResponseTimeBucket[];
+  mean_response_time: string;
+};
 export type OwnerEpoch = {
   node: string;
   boot_id: string;
@@ -1232,6 +1312,13 @@ export type PreflightResponse = {
   read?: ReadMetadata;
 };
 export type PreflightVerdict = "PREFLIGHT_VERDICT_UNSPECIFIED" | "YES" | "NO" | "NOT_KNOWN" | "NOT_APPLICABLE";
+export type PreviewApplyRequest = {
+  definitions: DefinitionRequest[];
+};
+export type PreviewApplyResponse = {
+  definitions: DefinitionPreview[];
+  unchanged: boolean;
+};
 export type ProbeAnswer = "PROBE_ANSWER_UNSPECIFIED" | "NO_ANSWER" | "FOUND" | "ABSENT" | "NO_STATEMENT";
 export type ProbeReport = {
   asked_at?: string;
@@ -1447,6 +1534,10 @@ export type Resolve = {
   dry_run: boolean;
 };
 export type ResolveVerdict = "VERDICT_UNSPECIFIED" | "PUBLISHED" | "NOT_PUBLISHED" | "RETRY" | "DEAD_LETTER";
+export type ResponseTimeBucket = {
+  up_to: string;
+  count: string;
+};
 export type RestoredBackup = {
   backup_id: string;
   incarnation: string;
@@ -1801,6 +1892,14 @@ export type UpdateNamespaceResponse = {
   namespace?: Namespace;
 };
 export type UpgradeCluster = Record<string, unknown>;
+export type UsageCounts = {
+  accepted: string;
+  accepted_bytes: string;
+  published: string;
+  published_bytes: string;
+  delivered: string;
+  delivered_bytes: string;
+};
 export type VerifyDigests = {
   shard: number;
 };

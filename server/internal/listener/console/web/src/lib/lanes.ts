@@ -10,3 +10,7 @@ export const failingTarget = (lane: Lane) =>
 /** When an open circuit permits a trial, unless it already does. It stays open until a message is due. */
 export const trialTime = ({ circuit }: LaneTarget) =>
   circuit?.phase === "OPEN" && Date.parse(circuit.open_until ?? "") > Date.now() ? circuit.open_until : undefined;
+
+export const isFailing = (lane: Lane) => Boolean(lane.blocked || lane.failing_since || failingTarget(lane));
+
+export const isTroubled = (lane: Lane) => lane.gate !== "OPEN" || isFailing(lane) || Number(lane.behind_uncertain) > 0;

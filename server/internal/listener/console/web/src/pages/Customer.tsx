@@ -1,4 +1,5 @@
 import { useContext, useState } from "preact/hooks";
+import { PortalLinkDialog } from "../actions/PortalLink";
 import { api, asError, request } from "../api/client";
 import { useQuery } from "../api/query";
 import type { CreatePortalLinkResponse, Namespace, Quota } from "../api/schema";
@@ -7,6 +8,7 @@ import { link } from "../lib/router";
 import { Caller } from "../shell/session";
 import { Badge } from "../ui/Badge";
 import { Button } from "../ui/controls";
+import { openDialog } from "../ui/Dialog";
 import { Card, Facts, PageHeader } from "../ui/layout";
 import { Loaded, Notice } from "../ui/states";
 import { type Column, Table } from "../ui/Table";
@@ -32,6 +34,7 @@ export function CustomerPage() {
             badge={<NamespaceState namespace={customer} />}
             about={customer.description}
           >
+            <Button onClick={() => openDialog(<PortalLinkDialog />)}>Create a portal link</Button>
             <Button look="primary" onClick={openPortal}>
               Open its portal
             </Button>

@@ -1,27 +1,28 @@
-import { DestinationButtons } from "../actions/DestinationButtons";
-import { LaneButtons } from "../actions/LaneButtons";
+import { DestinationActions } from "../actions/DestinationActions";
 import { RepinNotice } from "../actions/Repin";
-import { TestMessageDialog } from "../actions/TestMessage";
 import { api } from "../api/client";
 import { useQuery } from "../api/query";
 import type { Destination, Lane, TerminalReason } from "../api/schema";
+import { useChosenPeriod } from "../history/ChosenBar";
+import { History } from "../history/History";
 import { duration, plural, rate, sum } from "../lib/format";
+import { isTroubled } from "../lib/lanes";
 import { link } from "../lib/router";
-import { useRights } from "../shell/session";
-import { State } from "../ui/Badge";
-import { Button } from "../ui/controls";
-import { openDialog } from "../ui/Dialog";
+import { LaneState } from "../ui/Badge";
 import { Card, Facts, PageHeader, Stat } from "../ui/layout";
-import { Empty, Loaded } from "../ui/states";
+import { Loaded, Notice } from "../ui/states";
 import { Code, Time } from "../ui/values";
 import { deadLetterReasons } from "./DeadLetters";
-import { LaneCard, useLanes } from "./Lanes";
+import { LaneCard, useLanes, whyWaiting } from "./Lanes";
 import { RecentMessages } from "./Messages";
 
 export function DestinationPage({ name }: { name: string }) {
   const query = useQuery<Destination>(api(["destinations", name]));
   const state = useLanes(name);
-  const { hasRole } = useRights();
+  const chosenPeriod = useChosenPeriod();
+  const lanes = state.data?.lanes ?? [];
+  const own = lanes.filter((lane) => !lane.exports);
+  const troubled = own.find(isTroubled) ?? lanes.find(isTroubled);
   return (
     <Loaded query={query}>
       {(destination) => (
@@ -29,46 +30,26 @@ export function DestinationPage({ name }: { name: string }) {
           <PageHeader
             title={name}
             parent="destinations"
-            badge={destination.switched_off && <State of="SWITCHED_OFF" />}
+            badge={state.data && <LaneState lane={troubled ?? lanes[0]} off={destination.switched_off} />}
             about={<code>{destination.target_description}</code>}
           >
-            {state.data && <LaneButtons destination={name} lanes={state.data.lanes} />}
-            {state.data && <DestinationButtons destination={destination} lanes={state.data.lanes} />}
-            {hasRole("admin") && (
-              <a class="button" href={link(["destinations", name, "edit"])}>
-                Edit
-              </a>
-            )}
-            {hasRole("submitter") && !destination.switched_off && (
-              <Button look="primary" onClick={() => openDialog(<TestMessageDialog destination={name} />)}>
-                Send a test message
-              </Button>
-            )}
+            {(state.data || state.error) && <DestinationActions destination={destination} lanes={lanes} />}
           </PageHeader>
-          <Loaded query={state}>
-            {({ lanes }) => (
-              <>
-                <RepinNotice destination={destination} lanes={lanes} />
-                <Totals destination={name} lanes={lanes.filter((lane) => !lane.exports)} />
-                <div class="halves">
-                  <div class="stack">
-                    {lanes.map((lane) => (
-                      <LaneCard key={lane.slot} lane={lane} />
-                    ))}
-                    {!lanes.length && (
-                      <Card>
-                        <Empty icon="waves" title="No lanes yet">
-                          The first message opens one.
-                        </Empty>
-                      </Card>
-                    )}
-                  </div>
-                  <Settings destination={destination} />
-                </div>
-              </>
-            )}
-          </Loaded>
+          {troubled && <Notice tone="warn">{whyWaiting(troubled)}</Notice>}
+          <RepinNotice destination={destination} lanes={lanes} />
+          <History destination={name} noun="message" />
+          {!chosenPeriod && <Loaded query={state}>{() => <Totals destination={name} lanes={own} />}</Loaded>}
           <RecentMessages destination={name} />
+          <div class="halves">
+            {lanes.length > 0 && (
+              <div class="stack">
+                {lanes.map((lane) => (
+                  <LaneCard key={lane.slot} lane={lane} among={lanes} />
+                ))}
+              </div>
+            )}
+            <Settings destination={destination} />
+          </div>
         </>
       )}
     </Loaded>
@@ -82,7 +63,7 @@ function Totals({ destination, lanes }: { destination: string; lanes: Lane[] }) 
   const notReplayed = (reasons: TerminalReason[]) =>
     sum(failed, ({ reason, kept, replayed }) => (reasons.includes(reason) ? Number(kept) - Number(replayed) : 0));
   return (
-    <div class="stats">
+    <div class="stats small">
       <Stat
         label="Delivered"
         value={sum(lanes, (lane) => lane.kept?.delivered)}

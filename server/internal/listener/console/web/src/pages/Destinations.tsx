@@ -9,7 +9,7 @@ import { Card, PageHeader } from "../ui/layout";
 import { Empty, Loaded, Notice } from "../ui/states";
 import { type Column, PagedTable, Table } from "../ui/Table";
 import { Amount, LaneLink } from "../ui/values";
-import { whyWaiting } from "./Lanes";
+import { laneSuffix, whyWaiting } from "./Lanes";
 
 export function DestinationsPage() {
   const troubled = useParams().show === "troubled";
@@ -23,7 +23,7 @@ export function DestinationsPage() {
         )}
       </PageHeader>
       <div class="filters">
-        <Tabs param="show" options={{ "": "All", troubled: "Troubled lanes" }} />
+        <Tabs param="show" options={{ "": "All", troubled: "In trouble" }} />
         {!troubled && <TextFilter param="prefix" label="Name begins with" />}
       </div>
       <Card>{troubled ? <TroubledLanes /> : <AllDestinations />}</Card>
@@ -65,12 +65,13 @@ export function AllDestinations() {
   return <PagedTable query={query} id={(row) => row.name} columns={columns} empty={empty} />;
 }
 
-const laneColumns: Column<Lane>[] = [
+const laneColumns = (lanes: Lane[]): Column<Lane>[] => [
   {
-    title: "Lane",
+    title: "Destination",
     cell: (lane) => (
       <>
         <LaneLink name={lane.destination} />
+        {laneSuffix(lane, lanes)}
         <small>{whyWaiting(lane)}</small>
       </>
     ),
@@ -81,8 +82,8 @@ const laneColumns: Column<Lane>[] = [
 
 function TroubledLanes() {
   const empty = (
-    <Empty icon="check" title="No troubled lanes">
-      Lanes that are paused, blocked or failing appear here.
+    <Empty icon="check" title="Nothing is in trouble">
+      Destinations that are paused, blocked or failing appear here.
     </Empty>
   );
   return (
@@ -92,12 +93,12 @@ function TroubledLanes() {
           <Table
             rows={overview.troubled_lanes}
             id={(lane) => `${lane.destination}/${lane.slot}`}
-            columns={laneColumns}
+            columns={laneColumns(overview.troubled_lanes)}
             empty={empty}
           />
           {overview.troubled_lanes_capped && (
             <Notice tone="plain">
-              There may be more. <code>sealane lane list --troubled</code> examines every lane.
+              There may be more. <code>sealane lane list --troubled</code> examines them all.
             </Notice>
           )}
         </>

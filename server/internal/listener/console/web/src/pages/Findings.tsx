@@ -1,5 +1,7 @@
+import { useFindingRemedy } from "../actions/remedies";
 import type { Cluster, Finding } from "../api/schema";
 import { plural, sentence, words } from "../lib/format";
+import { ActionButton } from "../ui/Actions";
 import { Badge, type Tone } from "../ui/Badge";
 import { Card } from "../ui/layout";
 import { Notice } from "../ui/states";
@@ -43,6 +45,7 @@ export const missingReports = ({ missing_reports = [] }: Report) =>
 
 export function Findings({ cluster }: { cluster: Report }) {
   const { findings = [] } = cluster;
+  const remedy = useFindingRemedy();
   return (
     <>
       {missingReports(cluster) && <Notice tone="warn">{missingReports(cluster)}</Notice>}
@@ -61,7 +64,10 @@ export function Findings({ cluster }: { cluster: Report }) {
                 </small>
               </div>
               <p>{prose(finding.cause)}</p>
-              <p class="muted">{prose(finding.next_step)}</p>
+              <div class="spread">
+                <p class="muted">{prose(finding.next_step)}</p>
+                <ActionButton action={remedy(finding)} />
+              </div>
             </div>
           ))}
         </Card>

@@ -22,14 +22,25 @@ export function whyWaiting(lane: Lane) {
   return `${target.current ? "The" : "An earlier"} target is failing: ${circuit.last_error_detail || circuit.last_error_class || circuit.reason}.${trial}`;
 }
 
-export function LaneCard({ lane }: { lane: Lane }) {
+/** Names the lane and its shard only where that tells it from the destination's other lanes. */
+function laneTitle(lane: Lane, among: Lane[]) {
+  const alike = among.filter(({ exports }) => exports === lane.exports);
+  if (alike.length === 1) return lane.exports ? "Export of dead letters" : "Delivery";
+  const name = lane.exports ? "Export lane" : `Lane ${lane.slot}`;
+  return alike.some(({ shard }) => shard !== lane.shard) ? `${name} on shard ${lane.shard}` : name;
+}
+
+/** Tells the rows of a list apart where several are lanes of one destination. */
+export function laneSuffix(lane: Lane, among: Lane[]) {
+  if (lane.exports) return ", export of dead letters";
+  const isSibling = (other: Lane) => other.namespace === lane.namespace && other.destination === lane.destination;
+  return among.some((other) => isSibling(other) && !other.exports && other.slot > 0) ? `, lane ${lane.slot}` : "";
+}
+
+export function LaneCard({ lane, among }: { lane: Lane; among: Lane[] }) {
   const { limits } = lane;
   return (
-    <Card
-      title={`${lane.exports ? "Export lane" : `Lane ${lane.slot}`} on shard ${lane.shard}`}
-      aside={<LaneState lane={lane} />}
-      padded
-    >
+    <Card title={laneTitle(lane, among)} aside={<LaneState lane={lane} />} padded>
       <strong>{whyWaiting(lane)}</strong>
       <Facts
         of={{

@@ -1,9 +1,11 @@
 import { PurgeDialog, ReplayDialog } from "../actions/deadLetters";
+import { useWaitRemedy } from "../actions/remedies";
 import { api } from "../api/client";
 import { useQuery } from "../api/query";
 import type { GetMessageResponse, Message, Waiting } from "../api/schema";
 import { link } from "../lib/router";
 import { useRights } from "../shell/session";
+import { ActionButton } from "../ui/Actions";
 import { State } from "../ui/Badge";
 import { Button } from "../ui/controls";
 import { openDialog } from "../ui/Dialog";
@@ -42,7 +44,7 @@ function MessageView({ message }: Props) {
           It was delivered on <Time at={message.earlier_delivery_at} exact />. The state above is that of a resend.
         </Notice>
       )}
-      {message.waiting && <WaitingNotice waiting={message.waiting} />}
+      {message.waiting && <WaitingNotice message={message} waiting={message.waiting} />}
       {message.possible_duplicate && !resending && (
         <Notice tone="warn">
           Possible duplicate: an attempt without a definite outcome, or an earlier delivery, may have reached the
@@ -72,16 +74,23 @@ function MessageView({ message }: Props) {
   );
 }
 
-function WaitingNotice({ waiting: { explanation, until, behind_message_id } }: { waiting: Waiting }) {
+function WaitingNotice({ message, waiting }: Props & { waiting: Waiting }) {
+  const { explanation, until, behind_message_id } = waiting;
+  const remedy = useWaitRemedy();
   return (
     <Notice tone="info">
-      <span class="breakable">{explanation}</span>{" "}
-      {behind_message_id && <a href={link(["messages", behind_message_id])}>Open that message</a>}
-      {until && (
-        <small>
-          Until <Time at={until} exact />
-        </small>
-      )}
+      <div class="spread">
+        <div>
+          <span class="breakable">{explanation}</span>{" "}
+          {behind_message_id && <a href={link(["messages", behind_message_id])}>Open that message</a>}
+          {until && (
+            <small>
+              Until <Time at={until} exact />
+            </small>
+          )}
+        </div>
+        <ActionButton action={remedy(message)} />
+      </div>
     </Notice>
   );
 }

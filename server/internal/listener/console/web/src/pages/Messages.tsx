@@ -1,5 +1,6 @@
 import { usePage } from "../api/query";
 import type { GenerationState, ListMessagesResponse, MessageSummary } from "../api/schema";
+import { ChosenBar, NoneKept, useBarFilters } from "../history/ChosenBar";
 import { link, useParams } from "../lib/router";
 import type { Params } from "../lib/url";
 import { State } from "../ui/Badge";
@@ -59,7 +60,7 @@ export function MessagesPage() {
     <>
       <PageHeader
         title="Messages"
-        about={destination ? "Newest first." : "Listed lane by lane, with the newest of each lane first."}
+        about={destination ? "Newest first." : "Grouped by destination, with the newest of each group first."}
       >
         <a class="button" href={traceLink(event || key || "")}>
           Trace an event
@@ -96,9 +97,18 @@ export function MessagesPage() {
 
 export function RecentMessages({ destination }: { destination: string }) {
   const columns = messageColumns.filter(({ title }) => title !== "Destination");
+  const bar = useBarFilters();
+  const query = useMessages({ destination, newest_first: true, ...(bar ?? { page_size: 10 }) });
+  if (bar)
+    return (
+      <Card>
+        <ChosenBar noun="message" />
+        <PagedTable query={query} id={(row) => row.id} columns={columns} empty={<NoneKept noun="message" />} />
+      </Card>
+    );
   return (
     <Card title="Recent messages" aside={<a href={link(["messages"], { destination })}>View all</a>}>
-      <Loaded query={useMessages({ destination, newest_first: true, page_size: 10 })}>
+      <Loaded query={query}>
         {({ rows }) => (
           <Table
             rows={rows}

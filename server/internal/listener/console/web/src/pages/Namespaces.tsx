@@ -13,7 +13,7 @@ import { Card, PageHeader } from "../ui/layout";
 import { Empty, Loaded, Notice } from "../ui/states";
 import { type Column, PagedTable, Table } from "../ui/Table";
 import { Amount, Time } from "../ui/values";
-import { whyWaiting } from "./Lanes";
+import { laneSuffix, whyWaiting } from "./Lanes";
 import { ClusterAttention } from "./Overview";
 
 const searchLabel = "Name begins with, or label=value";
@@ -75,14 +75,15 @@ export function NamespacesPage() {
   );
 }
 
-const laneColumns: Column<Lane>[] = [
+const laneColumns = (lanes: Lane[]): Column<Lane>[] => [
   {
-    title: "Lane",
+    title: "Destination",
     cell: (lane) => (
       <>
         <a href={namespaceLink(lane.namespace, laneLink(lane.destination))}>
           {lane.namespace} / {lane.destination}
         </a>
+        {laneSuffix(lane, lanes)}
         <small>{whyWaiting(lane)}</small>
       </>
     ),
@@ -94,15 +95,15 @@ const laneColumns: Column<Lane>[] = [
 function Troubled() {
   const query = useQuery<GetOverviewResponse>(api(["overview"], { all_namespaces: true, max_troubled_lanes: 50 }));
   return (
-    <Card title="Troubled lanes">
+    <Card title="In trouble">
       <Loaded query={query}>
         {({ troubled_lanes, troubled_lanes_capped, unreadable_shards }) => (
           <>
             <Table
               rows={troubled_lanes}
               id={(lane) => `${lane.namespace}/${lane.destination}/${lane.slot}`}
-              columns={laneColumns}
-              empty={<p class="padded muted">No lane is paused, blocked or failing.</p>}
+              columns={laneColumns(troubled_lanes)}
+              empty={<p class="padded muted">No destination is paused, blocked or failing.</p>}
             />
             {troubled_lanes_capped && <Notice tone="plain">There may be more. These have the largest backlogs.</Notice>}
             {unreadable_shards.length > 0 && (

@@ -171,8 +171,8 @@ function OperationView({ operation }: { operation: Operation }) {
           />
         </Card>
       </div>
-      {targets.length > 0 && (
-        <Card title="Shards">
+      {(targets.length > 1 || targets.some(({ error, note }) => error || note)) && (
+        <Card title={targets.length > 1 ? "Shards" : "Details"}>
           <Table rows={targets} id={groupName} columns={targetColumns} />
         </Card>
       )}

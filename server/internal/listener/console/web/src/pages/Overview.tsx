@@ -15,7 +15,7 @@ import { Empty, Loaded } from "../ui/states";
 import { Table } from "../ui/Table";
 import { Nodes, useCluster } from "./Cluster";
 import { findingTitle, findingTone, Health, isImpaired, missingReports, prose, type Report } from "./Findings";
-import { whyWaiting } from "./Lanes";
+import { laneSuffix, whyWaiting } from "./Lanes";
 
 export function OverviewPage() {
   const cluster = useCluster();
@@ -94,12 +94,12 @@ function* clusterItems(cluster: Report): Generator<Item> {
   if (more > 0) yield { ...common, tone: "plain", title: plural(more, "more finding"), detail: "" };
 }
 
-function laneItem(lane: Lane): Item {
+function laneItem(lane: Lane, among: Lane[]): Item {
   const paused = lane.gate === "PAUSED" && !lane.disabled;
   return {
     icon: paused ? "pause" : "warning",
     tone: paused ? "warn" : "bad",
-    title: lane.destination,
+    title: lane.destination + laneSuffix(lane, among),
     detail: `${count(lane.pending)} pending. ${sentence(whyWaiting(lane))}`,
     href: laneLink(lane.destination),
     badge: <LaneState lane={lane} />,
@@ -123,7 +123,7 @@ function* attentionItems({ totals, troubled_lanes, unreadable_shards }: GetOverv
       detail: "Sent without a definite answer. The receiver may or may not have them.",
       href: link(["uncertain"]),
     };
-  yield* troubled_lanes.map(laneItem);
+  yield* troubled_lanes.map((lane) => laneItem(lane, troubled_lanes));
   if (Number(totals?.dead_letters))
     yield {
       icon: "failed",
@@ -149,12 +149,12 @@ const shownCustomers = 10;
 function* customerItems(lanes: Lane[]): Generator<Item> {
   for (const lane of lanes.slice(0, shownCustomers))
     yield {
-      ...laneItem(lane),
-      title: `${lane.namespace} / ${lane.destination}`,
+      ...laneItem(lane, lanes),
+      title: `${lane.namespace} / ${lane.destination}${laneSuffix(lane, lanes)}`,
       href: namespaceLink(lane.namespace, laneLink(lane.destination)),
     };
   if (lanes.length > shownCustomers)
-    yield { icon: "tenants", tone: "plain", title: "More lanes of other namespaces", detail: "", href: toAll };
+    yield { icon: "tenants", tone: "plain", title: "More in other namespaces", detail: "", href: toAll };
 }
 
 function Attention({ overview, cluster }: Props & { cluster?: Cluster }) {
@@ -185,14 +185,14 @@ function Attention({ overview, cluster }: Props & { cluster?: Cluster }) {
   }
   if (!items.length) {
     const detail = overview.troubled_lanes_capped
-      ? "The 500 lanes with the largest backlogs were examined."
-      : "No lane is in trouble, and no message needs a decision.";
+      ? "The 500 largest backlogs were examined."
+      : "No destination is in trouble, and no message needs a decision.";
     items.push({ icon: "check", tone: "good", title: "All clear", detail, href: link(["destinations"]) });
   }
   return (
     <Card
       title="Needs attention"
-      aside={overview.troubled_lanes_capped && <a href={link(["destinations"], { show: "troubled" })}>More lanes</a>}
+      aside={overview.troubled_lanes_capped && <a href={link(["destinations"], { show: "troubled" })}>View more</a>}
     >
       {items.map(itemLink)}
     </Card>

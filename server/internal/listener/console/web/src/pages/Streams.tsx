@@ -54,6 +54,7 @@ export function StreamPage({ name }: { name: string }) {
   return (
     <Loaded query={useQuery<Stream>(api(["streams", name]))}>
       {(stream) => {
+        const shards = new Set(stream.partition_status.map(({ shard }) => shard));
         const shown = stream.partition_status.filter(({ partition }) => partition === number);
         return (
           <>
@@ -71,7 +72,7 @@ export function StreamPage({ name }: { name: string }) {
                   rows={stream.partition_status}
                   selected={shown}
                   id={(row) => row.partition}
-                  columns={partitionColumns}
+                  columns={partitionColumns.filter(({ title }) => title !== "Shard" || shards.size > 1)}
                 />
               </Card>
               {shown[0] && <Entries stream={name} status={shown[0]} />}

@@ -1,5 +1,5 @@
-import { CancelButton } from "../actions/Cancel";
-import { LaneButtons } from "../actions/LaneButtons";
+import { cancelAction } from "../actions/Cancel";
+import { useLaneActions } from "../actions/laneActions";
 import { api } from "../api/client";
 import { pageSize, usePage, useQuery } from "../api/query";
 import type {
@@ -10,6 +10,8 @@ import type {
 } from "../api/schema";
 import { count, duration, rate, sentence } from "../lib/format";
 import { link, useParams } from "../lib/router";
+import { useRights } from "../shell/session";
+import { Actions } from "../ui/Actions";
 import { Badge, State } from "../ui/Badge";
 import { Tabs, TextFilter } from "../ui/filters";
 import { Card, Facts, PageHeader, Stat } from "../ui/layout";
@@ -135,6 +137,14 @@ const consumerColumns: Column<SubscriptionConsumer>[] = [
 function SubscriptionView({ subscription }: { subscription: Subscription }) {
   const { name, stream, type, lane, destination, totals, blocked, status_reason, consumers } = subscription;
   const lanes = useLanes(lane).data?.lanes;
+  const { may } = useRights();
+  const uncertain = lanes?.some((one) => Number(one.uncertain));
+  const backlog = type === "stream" && [subscription.lag, subscription.pending].some(Number);
+  const offers = [
+    ...useLaneActions(lane, lanes),
+    may("resolve") && uncertain && { label: "Resolve", opens: link(["uncertain"], { destination: lane }), fits: true },
+    may("cancel_messages") && backlog && cancelAction({ subscription: name }),
+  ];
   return (
     <>
       <PageHeader
@@ -147,10 +157,7 @@ function SubscriptionView({ subscription }: { subscription: Subscription }) {
           </>
         }
       >
-        {lanes && <LaneButtons destination={lane} lanes={lanes} />}
-        {type === "stream" && [subscription.lag, subscription.pending].some(Number) && (
-          <CancelButton subscription={name} />
-        )}
+        <Actions offers={offers} />
       </PageHeader>
       {blocked && <Notice tone="warn">{sentence(blocked)}</Notice>}
       {status_reason && <Notice tone="plain">{sentence(status_reason)}</Notice>}

@@ -56,7 +56,7 @@ export function Timeline({
         {next_attempt_at && (
           <Step tone="info" title="Next attempt" at={next_attempt_at}>
             <small>
-              Due <Time at={next_attempt_at} />, and sent when its lane is ready
+              Due <Time at={next_attempt_at} />, and sent when its destination is ready
             </small>
           </Step>
         )}

@@ -1,6 +1,8 @@
+import { useFateRemedy } from "../actions/remedies";
 import type { EventFate, EventTrace } from "../api/schema";
 import { useTraces } from "../api/traces";
 import { link, useParams } from "../lib/router";
+import { ActionButton, type Offer } from "../ui/Actions";
 import { State } from "../ui/Badge";
 import { TextFilter } from "../ui/filters";
 import { Card, Facts, PageHeader } from "../ui/layout";
@@ -24,21 +26,24 @@ function receiverOf({ destination, subscription }: EventFate) {
   );
 }
 
-const columns: Column<EventFate>[] = [
+const columnsWith = (remedy: (row: EventFate) => Offer): Column<EventFate>[] => [
   { title: "Receiver", cell: receiverOf },
   { title: "Fate", cell: ({ fate }) => <State of={fate} /> },
   {
     title: "Why",
-    cell: ({ explanation, waiting, message }) => (
-      <>
-        <div class="breakable">{explanation}</div>
-        {waiting?.until && (
-          <small>
-            Until <Time at={waiting.until} exact />
-          </small>
-        )}
-        {message && <MessageLink id={message.id} />}
-      </>
+    cell: (row) => (
+      <div class="spread">
+        <div>
+          <div class="breakable">{row.explanation}</div>
+          {row.waiting?.until && (
+            <small>
+              Until <Time at={row.waiting.until} exact />
+            </small>
+          )}
+          {row.message && <MessageLink id={row.message.id} />}
+        </div>
+        <ActionButton action={remedy(row)} />
+      </div>
     ),
   },
 ];
@@ -74,6 +79,7 @@ export function TracePage() {
 
 function Trace({ trace }: { trace: EventTrace }) {
   const { event_id, stream, idempotency_key, erased_at } = trace;
+  const columns = columnsWith(useFateRemedy(trace));
   const entry = trace.entry_removed ? (
     `Retention has removed it from ${stream}`
   ) : (

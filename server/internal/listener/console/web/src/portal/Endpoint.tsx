@@ -1,13 +1,13 @@
 import { useContext } from "preact/hooks";
 import { RotateDialog } from "../actions/Secret";
-import { SwitchButton } from "../actions/Switch";
+import { switchAction } from "../actions/Switch";
 import { api } from "../api/client";
 import { useQuery } from "../api/query";
 import type { Destination, DestinationSummary, ListMessagesResponse } from "../api/schema";
+import { History } from "../history/History";
 import { link } from "../lib/router";
-import { Button } from "../ui/controls";
-import { openDialog } from "../ui/Dialog";
-import { Card, Facts, PageHeader, Stat } from "../ui/layout";
+import { Actions } from "../ui/Actions";
+import { Card, Facts, PageHeader } from "../ui/layout";
 import { Loaded, Notice } from "../ui/states";
 import { Time } from "../ui/values";
 import {
@@ -20,7 +20,7 @@ import {
   TestDialog,
 } from "./dialogs";
 import { eventTypesText, useSummary } from "./Endpoints";
-import { EndpointEvents } from "./Events";
+import { Events } from "./Events";
 import { KeptEvents } from "./KeptEvents";
 import { Link, reason, useMay } from "./session";
 import { type Health, HealthBadge, hasFailed, healthOf } from "./words";
@@ -45,18 +45,13 @@ export function EndpointPage({ name }: { name: string }) {
             badge={health && <HealthBadge health={health} />}
             about={endpoint.description}
           >
-            {health && <SendingButtons endpoint={endpoint} health={health} />}
+            {health && <EndpointActions endpoint={endpoint} health={health} />}
           </PageHeader>
           {health?.why && <Notice tone={health.tone}>{health.why}</Notice>}
           {health?.state === "Disabled" && <KeptEvents endpoint={endpoint} disabledAt={summary?.lane?.disabled?.at} />}
-          <div class="stats small">
-            <Stat label="Deliveries" value={summary?.totals?.delivered} />
-            <Stat label="Waiting" value={summary?.totals?.pending} />
-            <Stat label="Failed" value={summary?.totals?.dead_letters} />
-            <Stat label="Expired" value={summary?.totals?.expired} />
-          </div>
+          <History destination={name} noun="event" />
+          <Events endpoint={endpoint} totals={summary?.totals} />
           <Settings endpoint={endpoint} summary={summary} />
-          <EndpointEvents endpoint={endpoint} />
         </>
       )}
     </Loaded>
@@ -65,63 +60,41 @@ export function EndpointPage({ name }: { name: string }) {
 
 type Props = { endpoint: Destination };
 
-function SendingButtons({ endpoint, health: { state } }: Props & { health: Health }) {
-  const { name } = endpoint;
+function EndpointActions({ endpoint, health: { state } }: Props & { health: Health }) {
+  const { name, switched_off: off } = endpoint;
+  const { reveal_secrets } = useContext(Link);
+  const edits = useMay("edit");
+  const tests = useMay("test");
   const operates = useMay("operate") && state !== "On hold" && state !== "Off";
   const sends = state === "Active" || state === "Failing";
-  return (
-    <>
-      {useMay("edit") && <SwitchButton destination={endpoint} noun="endpoint" />}
-      {operates && sends && <Button onClick={() => openDialog(<PauseDialog name={name} />)}>Pause</Button>}
-      {operates && !sends && (
-        <Button
-          look={state === "Paused" ? "primary" : undefined}
-          onClick={() => openDialog(<ResumeDialog name={name} disabled={state === "Disabled"} />)}
-        >
-          {state === "Disabled" ? "Enable" : "Resume"}
-        </Button>
-      )}
-      {operates && (
-        <Button
-          look={state === "Disabled" ? "primary" : undefined}
-          onClick={() => openDialog(<RecoverDialog name={name} />)}
-        >
-          Recover
-        </Button>
-      )}
-      {operates && state !== "Disabled" && (
-        <Button onClick={() => openDialog(<EarlierDialog name={name} />)}>Send earlier events</Button>
-      )}
-      {useMay("test") && sends && (
-        <Button look="primary" onClick={() => openDialog(<TestDialog endpoint={endpoint} />)}>
-          Send a test event
-        </Button>
-      )}
-    </>
-  );
+  const disabled = state === "Disabled";
+  const offers = [
+    tests && sends && { label: "Send a test event", opens: <TestDialog endpoint={endpoint} />, fits: true },
+    operates && { label: "Recover", opens: <RecoverDialog name={name} />, fits: disabled || state === "Failing" },
+    operates && !disabled && { label: "Send earlier events", opens: <EarlierDialog name={name} /> },
+    operates && sends && { label: "Pause", opens: <PauseDialog name={name} /> },
+    operates &&
+      !sends && {
+        label: disabled ? "Enable" : "Resume",
+        opens: <ResumeDialog name={name} disabled={disabled} />,
+        fits: true,
+      },
+    edits && switchAction({ name, off, subscribes: true, noun: "endpoint" }),
+    edits && { label: "Edit", opens: link(["endpoints", name, "edit"]) },
+    edits && reveal_secrets && { label: "Show secret", opens: <RevealDialog name={name} /> },
+    edits && {
+      label: "Rotate secret",
+      opens: <RotateDialog destination={name} reason={reason} revealable={reveal_secrets} />,
+    },
+    edits && { label: "Delete", opens: <DeleteDialog name={name} />, danger: true },
+  ];
+  return <Actions offers={offers} />;
 }
 
 function Settings({ endpoint, summary }: Props & { summary?: DestinationSummary }) {
-  const { name, http } = endpoint;
-  const { reveal_secrets } = useContext(Link);
-  const buttons = useMay("edit") && (
-    <div class="inline">
-      <a class="button" href={link(["endpoints", name, "edit"])}>
-        Edit
-      </a>
-      {reveal_secrets && <Button onClick={() => openDialog(<RevealDialog name={name} />)}>Show secret</Button>}
-      <Button
-        onClick={() => openDialog(<RotateDialog destination={name} reason={reason} revealable={reveal_secrets} />)}
-      >
-        Rotate secret
-      </Button>
-      <Button look="danger" onClick={() => openDialog(<DeleteDialog name={name} />)}>
-        Delete
-      </Button>
-    </div>
-  );
+  const { http } = endpoint;
   return (
-    <Card title="Settings" aside={buttons} padded>
+    <Card title="Settings" padded>
       <Facts
         of={{
           Receives: eventTypesText(endpoint, summary),

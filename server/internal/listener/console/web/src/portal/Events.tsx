@@ -1,9 +1,12 @@
+import { useState } from "preact/hooks";
 import { usePage } from "../api/query";
-import type { Destination, ListMessagesResponse, MessageSummary } from "../api/schema";
+import type { Destination, DestinationSummary, ListMessagesResponse, MessageSummary } from "../api/schema";
 import { useRowTargets } from "../api/targets";
+import { ChosenBar, NoneKept, useBarFilters } from "../history/ChosenBar";
 import { link, useParams } from "../lib/router";
 import { Badge } from "../ui/Badge";
 import { PeriodFilter, Tabs, TextFilter } from "../ui/filters";
+import { Icon } from "../ui/Icon";
 import { Card, PageHeader } from "../ui/layout";
 import { Empty } from "../ui/states";
 import { type Column, PagedTable } from "../ui/Table";
@@ -19,8 +22,6 @@ export const EventsPage = () => (
   </>
 );
 
-export const EndpointEvents = ({ endpoint }: { endpoint: Destination }) => <Events endpoint={endpoint} />;
-
 /** `sentTo` gives a row's URL, unless the page names it already. */
 const columnsFor = (sentTo: (row: MessageSummary) => string | undefined): Column<MessageSummary>[] => [
   {
@@ -28,7 +29,7 @@ const columnsFor = (sentTo: (row: MessageSummary) => string | undefined): Column
     cell: (row) => (
       <>
         <a href={link(["events", row.id])}>{row.event_type || "Event"}</a> {row.test && <Badge tone="info">Test</Badge>}
-        <small class="mono">{row.event_id || row.id}</small>
+        <small class="mono minor">{row.event_id || row.id}</small>
         {sentTo(row) && <small class="breakable">To {sentTo(row)}</small>}
       </>
     ),
@@ -57,8 +58,14 @@ const states = {
 
 const isId = (text: string) => /^(evt_\w{40}|msg_\w{48}(-\d+)?)$/.test(text);
 
-function Events({ endpoint }: { endpoint?: Destination }) {
+/** An endpoint's list is short, so that its settings stay within reach below it. */
+const endpointPageSize = 20;
+
+export function Events({ endpoint, totals }: { endpoint?: Destination; totals?: DestinationSummary["totals"] }) {
   const { state, type = "", find = "", after, before } = useParams();
+  const bar = useBarFilters();
+  const searching = Boolean(type || find || after || before);
+  const [unfolded, setUnfolded] = useState(searching || !endpoint);
   const types = useCatalog().map(({ name }) => name);
   const filters = {
     ...(state === "pending" ? { pending: true } : { state }),
@@ -69,28 +76,48 @@ function Events({ endpoint }: { endpoint?: Destination }) {
   };
   const query = usePage(
     "messages",
-    { destination: endpoint?.name, newest_first: true, ...filters },
+    {
+      ...(endpoint && { destination: endpoint.name, page_size: endpointPageSize }),
+      newest_first: true,
+      ...filters,
+      ...bar,
+    },
     (page: ListMessagesResponse) => page.messages,
   );
   const targetOf = useRowTargets(query.data?.rows);
   const columns = columnsFor((row) => (targetOf(row) === endpoint?.http?.url ? undefined : targetOf(row)));
-  const empty = (
-    <Empty icon="mail" title="No events">
-      {Object.values(filters).some(Boolean)
-        ? "None match these filters."
-        : "Events appear here as soon as they are sent."}
-    </Empty>
-  );
+  // The totals know no filter, so beside one they would contradict the list.
+  const counts =
+    searching || bar ? {} : { pending: totals?.pending, DEAD_LETTERED: totals?.dead_letters, EXPIRED: totals?.expired };
+  const filtered = searching || Boolean(state);
+  const empty =
+    bar && !filtered ? (
+      <NoneKept noun="event" />
+    ) : (
+      <Empty icon="mail" title="No events">
+        {filtered ? "None match these filters." : "Events appear here as soon as they are sent."}
+      </Empty>
+    );
   return (
     <>
-      <div class="filters">
-        <Tabs param="state" options={states} />
+      <div class={unfolded ? "filters" : "filters folded"}>
+        <Tabs param="state" options={states} counts={counts} />
+        <button
+          type="button"
+          class="icon-button unfold"
+          aria-label="Filters"
+          aria-expanded={unfolded}
+          onClick={() => setUnfolded(!unfolded)}
+        >
+          <Icon name="search" />
+        </button>
         <TextFilter param="type" label="Event type" suggestions={types} />
         <TextFilter param="find" label="Event ID or key" />
-        <PeriodFilter event="Created" />
+        {!bar && <PeriodFilter event="Created" />}
       </div>
       {find && <Absences idOrKey={find} endpoint={endpoint?.name} />}
-      <Card title={endpoint && "Events"}>
+      <Card>
+        {bar && <ChosenBar noun="event" />}
         <PagedTable query={query} id={(row) => row.id} columns={columns} empty={empty} />
       </Card>
     </>

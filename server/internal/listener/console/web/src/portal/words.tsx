@@ -8,7 +8,7 @@ import type {
   Waiting,
 } from "../api/schema";
 import { exactTime, words } from "../lib/format";
-import { failingTarget } from "../lib/lanes";
+import { failingTarget, isFailing } from "../lib/lanes";
 import { Badge, type Tone } from "../ui/Badge";
 
 const failures: Record<string, string> = {
@@ -78,7 +78,7 @@ export function healthOf(summary?: DestinationSummary, lastFailed?: MessageSumma
   }
   if (lane.gate === "PAUSED")
     return { state: "Paused", tone: "warn", why: "Events wait until you resume it, unless they expire first." };
-  if (!lane.blocked && !lane.failing_since && !failingTarget(lane)) return { state: "Active", tone: "good" };
+  if (!isFailing(lane)) return { state: "Active", tone: "good" };
   const since = lane.failing_since ?? lane.blocked?.since;
   return {
     state: "Failing",

@@ -6,10 +6,32 @@ import { Card } from "./layout";
 type Props = { title: string; unit: string; times: string[]; series: { name: string; tone: Tone; values: number[] }[] };
 
 /** Returns a round number, whose half is round too, that is at least `value`. */
-function axisTop(value: number) {
+export function axisTop(value: number) {
   const magnitude = 10 ** Math.floor(Math.log10(value));
   return magnitude * ([1, 2, 4, 6, 8].find((factor) => factor * magnitude >= value) ?? 10);
 }
+
+export const YAxis = ({ top, format }: { top: number; format: (value: number) => string }) => (
+  <div class="y-axis" aria-hidden="true">
+    <span>{format(top)}</span>
+    <span>{format(top / 2)}</span>
+    <span>0</span>
+  </div>
+);
+
+/** `look` is the class of the item's colour sample. An item without one has no sample. */
+export type LegendItem = { name: string; look?: string; value?: string };
+
+export const Legend = ({ items }: { items: LegendItem[] }) => (
+  <ul class="legend">
+    {items.map(({ name, look, value }) => (
+      <li key={name}>
+        {look && <i class={look} />}
+        {name} <strong>{value}</strong>
+      </li>
+    ))}
+  </ul>
+);
 
 const clock = (time?: string) => time && `${new Date(time).toTimeString().slice(0, 8)} ${zoneName()}`;
 
@@ -23,11 +45,7 @@ export function Chart({ title, unit, times, series }: Props) {
   return (
     <Card title={title} aside={<small>{hovered === undefined ? unit : clock(times[hovered])}</small>}>
       <div class="chart">
-        <div class="y-axis">
-          <span>{count(top)}</span>
-          <span>{count(top / 2)}</span>
-          <span>0</span>
-        </div>
+        <YAxis top={top} format={count} />
         <svg
           viewBox="0 0 100 100"
           preserveAspectRatio="none"
@@ -52,13 +70,9 @@ export function Chart({ title, unit, times, series }: Props) {
           <span>{clock(times[0]) ?? "No history yet"}</span>
           <span>{clock(times.at(-1))}</span>
         </div>
-        <ul class="legend">
-          {series.map(({ name, tone, values }) => (
-            <li key={name} class={tone}>
-              {name} <strong>{count(values.at(hovered ?? -1))}</strong>
-            </li>
-          ))}
-        </ul>
+        <Legend
+          items={series.map(({ name, tone, values }) => ({ name, look: tone, value: count(values.at(hovered ?? -1)) }))}
+        />
       </div>
     </Card>
   );

@@ -6,6 +6,7 @@ const paths = {
   clock: `${ring}M12 7v5l3 2`,
   close: "M6 6l12 12M18 6L6 18",
   copy: "M9 9h11v11H9zM5 15H4V4h11v1",
+  down: "M7 10l5 5 5-5",
   failed: `${ring}M9 9l6 6M15 9l-6 6`,
   fork: "M3 12h6l5-6h7M9 12l5 6h7M18 3l3 3-3 3M18 15l3 3-3 3",
   keyboard: "M2 6h20v12H2zM6 10h1M11.5 10h1M17 10h1M8 14h8",

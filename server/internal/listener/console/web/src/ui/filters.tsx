@@ -2,7 +2,8 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { api } from "../api/client";
 import { useQuery } from "../api/query";
 import type { SearchNamesResponse } from "../api/schema";
-import { localTime, words, zoneName } from "../lib/format";
+import { type Count, count, localTime, words, zoneName } from "../lib/format";
+import { hourMs, presets } from "../lib/periods";
 import { navigate, route, useParams, withParams } from "../lib/router";
 import { focus } from "./controls";
 
@@ -99,27 +100,64 @@ export function SelectFilter({ param, all, values }: { param: string; all: strin
   );
 }
 
-export function Tabs({ param, options }: { param: string; options: Record<string, string> }) {
+type TabsProps = { param: string; options: Record<string, string>; counts?: Record<string, Count> };
+
+export function Tabs({ param, options, counts = {} }: TabsProps) {
   const current = useParams()[param] ?? "";
   return (
     <div class="tabs">
       {Object.entries(options).map(([value, text]) => (
         <a key={value} href={withParams({ [param]: value })} aria-current={value === current}>
           {text}
+          {Number(counts[value]) > 0 && <strong>{count(counts[value])}</strong>}
         </a>
       ))}
     </div>
   );
 }
 
-/** Sets the parameters `after` and `before`. They are edited in local time, and kept in UTC so that links can be shared. */
-export const PeriodFilter = ({ event }: { event: string }) => (
-  <div class="inline">
-    <TimeFilter param="after" label={`${event} from`} />
-    <TimeFilter param="before" label="until" />
-    <small>{zoneName()}</small>
-  </div>
-);
+/** A preset sets a fixed time. After this long its name is no longer true, and the time is shown instead. */
+const presetLastsMs = 5 * 60_000;
+
+function presetOf(after?: string, before?: string) {
+  if (before) return "custom";
+  if (!after) return "";
+  const age = Date.now() - Date.parse(after);
+  return Object.keys(presets).find((hours) => Math.abs(age - Number(hours) * hourMs) < presetLastsMs) ?? "custom";
+}
+
+/** Sets the parameters `after` and `before`. They are edited in local time, and kept in UTC for shared links. */
+export function PeriodFilter({ event }: { event: string }) {
+  const { after, before } = useParams();
+  const [editing, setEditing] = useState(false);
+  const chosen = editing ? "custom" : presetOf(after, before);
+  function choose(value: string) {
+    setEditing(value === "custom");
+    if (value === "custom") return;
+    const start = value && new Date(Date.now() - Number(value) * hourMs).toJSON();
+    navigate(withParams({ after: start, before: undefined }));
+  }
+  return (
+    <>
+      <select aria-label={`${event} in`} value={chosen} onChange={({ currentTarget }) => choose(currentTarget.value)}>
+        <option value="">Any time</option>
+        {Object.entries(presets).map(([hours, text]) => (
+          <option key={hours} value={hours}>
+            {text}
+          </option>
+        ))}
+        <option value="custom">Between…</option>
+      </select>
+      {chosen === "custom" && (
+        <div class="inline" onInputCapture={() => setEditing(true)}>
+          <TimeFilter param="after" label={`${event} from`} />
+          <TimeFilter param="before" label="until" />
+          <small>{zoneName()}</small>
+        </div>
+      )}
+    </>
+  );
+}
 
 function TimeFilter({ param, label }: { param: string; label: string }) {
   const apply = (text: string) => navigate(withParams({ [param]: new Date(text).toJSON() }), { replace: true });

@@ -2,40 +2,50 @@ import { useState } from "preact/hooks";
 import { api, request } from "../api/client";
 import type { DeleteDestinationResponse, Destination, Lane } from "../api/schema";
 import { plural, sum } from "../lib/format";
+import { isFailing } from "../lib/lanes";
 import { link, navigate } from "../lib/router";
 import { useRights } from "../shell/session";
-import { Button } from "../ui/controls";
+import { type Action, Actions } from "../ui/Actions";
 import { closeDialog, Dialog, openDialog } from "../ui/Dialog";
 import { Form, type IdFor } from "../ui/Form";
 import { Notice } from "../ui/states";
-import { CancelButton } from "./Cancel";
+import { cancelAction } from "./Cancel";
+import { useLaneActions } from "./laneActions";
 import { OperationDialog, ProgressDialog, ReasonField } from "./OperationDialog";
 import { useRecover } from "./Recover";
 import { RotateDialog } from "./Secret";
-import { SwitchButton } from "./Switch";
+import { switchAction } from "./Switch";
+import { TestMessageDialog } from "./TestMessage";
 
-export function DestinationButtons({ destination, lanes }: { destination: Destination; lanes: Lane[] }) {
-  const { name, http } = destination;
+export const recoverAction = (name: string): Action => ({ label: "Recover", opens: <RecoverDialog name={name} /> });
+
+export function DestinationActions({ destination, lanes }: { destination: Destination; lanes: Lane[] }) {
+  const { name, http, switched_off: off, subscribe } = destination;
   const { may, hasRole } = useRights();
+  const admin = hasRole("admin");
   const pending = sum(lanes, (lane) => lane.pending);
-  return (
-    <>
-      {may("recover") && lanes.some((lane) => Number(lane.scheduled) && lane.gate === "OPEN") && (
-        <Button onClick={() => openDialog(<RetryDialog name={name} />)}>Retry now</Button>
-      )}
-      {may("recover") && <Button onClick={() => openDialog(<RecoverDialog name={name} />)}>Recover</Button>}
-      {pending > 0 && <CancelButton destination={name} />}
-      {hasRole("admin") && <SwitchButton destination={destination} noun="destination" />}
-      {hasRole("admin") && http?.signing && (
-        <Button onClick={() => openDialog(<AuditedRotation name={name} />)}>Rotate secret</Button>
-      )}
-      {hasRole("admin") && (
-        <Button look="danger" onClick={() => openDialog(<DeleteDialog name={name} pending={pending} />)}>
-          Delete
-        </Button>
-      )}
-    </>
-  );
+  const disabled = lanes.some((lane) => lane.disabled);
+  const waiting = lanes.filter((lane) => Number(lane.scheduled) && lane.gate === "OPEN");
+  const heldUp = lanes.some((lane) => Number(lane.behind_uncertain));
+  const offers = [
+    ...useLaneActions(name, lanes),
+    admin && switchAction({ name, off, subscribes: !!subscribe, noun: "destination" }),
+    may("recover") && { ...recoverAction(name), fits: disabled && !off },
+    may("resolve") && heldUp && { label: "Resolve", opens: link(["uncertain"], { destination: name }), fits: true },
+    may("recover") &&
+      waiting.length > 0 && {
+        label: "Retry now",
+        opens: <RetryDialog name={name} />,
+        fits: waiting.some(isFailing) && !off,
+      },
+    hasRole("submitter") &&
+      !off && { label: "Send a test message", opens: <TestMessageDialog destination={name} />, fits: true },
+    may("cancel_messages") && pending > 0 && cancelAction({ destination: name }),
+    admin && { label: "Edit", opens: link(["destinations", name, "edit"]) },
+    admin && http?.signing && { label: "Rotate secret", opens: <AuditedRotation name={name} /> },
+    admin && { label: "Delete", opens: <DeleteDialog name={name} pending={pending} />, danger: true },
+  ];
+  return <Actions offers={offers} />;
 }
 
 type Props = { name: string };

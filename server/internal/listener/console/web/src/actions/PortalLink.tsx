@@ -1,0 +1,57 @@
+import { useState } from "preact/hooks";
+import { api, request } from "../api/client";
+import type { CreatePortalLinkResponse } from "../api/schema";
+import { sentence } from "../lib/format";
+import { Button, SelectField, TextField } from "../ui/controls";
+import { closeDialog, Dialog, openDialog } from "../ui/Dialog";
+import { Form } from "../ui/Form";
+import { Notice } from "../ui/states";
+import { Copyable, Time } from "../ui/values";
+
+const lifetimes = { "3600s": "1 hour", "28800s": "8 hours", "86400s": "24 hours" };
+
+/** Creates a link for somebody else. */
+export function PortalLinkDialog() {
+  const [user, setUser] = useState("");
+  const [ttl, setTtl] = useState("3600s");
+  async function submit() {
+    // A node of an earlier release refuses the field, even if it is empty.
+    const body = { ttl, user: user.trim() || undefined };
+    const created = await request<CreatePortalLinkResponse>("POST", api(["portalLinks"]), body);
+    openDialog(<CreatedDialog {...created} />);
+  }
+  return (
+    <Dialog title="Create a portal link">
+      <Form label="Create" submit={submit} cancel={closeDialog}>
+        <TextField
+          label="User"
+          hint="Optional. Who gets the link, such as an email address. The audit log names them beside you."
+          focused
+          maxLength={128}
+          value={user}
+          onValue={setUser}
+        />
+        <SelectField label="Valid for" options={lifetimes} value={ttl} onValue={setTtl} />
+      </Form>
+    </Dialog>
+  );
+}
+
+const CreatedDialog = ({ url, expires_at, warnings }: CreatePortalLinkResponse) => (
+  <Dialog title="The portal link">
+    <p>
+      Whoever has it can use this customer's portal with your rights until <Time at={expires_at} exact />.
+    </p>
+    <Copyable text={url} />
+    {warnings.map((warning) => (
+      <Notice key={warning} tone="warn">
+        {sentence(warning)}
+      </Notice>
+    ))}
+    <div class="buttons">
+      <Button look="primary" onClick={closeDialog}>
+        Done
+      </Button>
+    </div>
+  </Dialog>
+);

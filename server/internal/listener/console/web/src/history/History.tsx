@@ -1,0 +1,148 @@
+import { useState } from "preact/hooks";
+import { api, get, hasStatus } from "../api/client";
+import { useQuery } from "../api/query";
+import type { HistoryPeriod, ListHistoriesResponse } from "../api/schema";
+import { count, duration, sentence } from "../lib/format";
+import { clockText, hourMs, periodText, weekdayText } from "../lib/periods";
+import { useParams } from "../lib/router";
+import type { Params } from "../lib/url";
+import { type Bar, BarChart } from "../ui/BarChart";
+import { axisTop, type LegendItem } from "../ui/Chart";
+import { Tabs } from "../ui/filters";
+import { Loaded, Notice } from "../ui/states";
+import { choosePeriod, useChosenPeriod } from "./ChosenBar";
+import { quartersOfDays, type Summary, successRate, summarize } from "./summary";
+
+const refreshMs = 15_000;
+
+async function loadHours(destination: string, week: boolean) {
+  const read = async (params: Params) =>
+    (await get<ListHistoriesResponse>(api(["histories"], { destination, ...params }))).histories[0];
+  const day = await read({ total_only: week });
+  if (!week) return day?.periods ?? [];
+  // The week is counted back from the server's present, because the browser's clock may be wrong.
+  const since = new Date(Date.parse(day?.total?.end ?? "") - 7 * 24 * hourMs).toJSON();
+  return (await read({ since }))?.periods ?? [];
+}
+
+/** A destination's success rate and response time over a day or a week. */
+export function History({ destination, noun }: { destination: string; noun: "message" | "event" }) {
+  const week = useParams().span === "week";
+  const query = useQuery(`${destination} ${week}`, { load: () => loadHours(destination, week), everyMs: refreshMs });
+  // A node of an earlier release does not have the call.
+  if (hasStatus(query.error, 404, 501)) return <Notice tone="plain">Charts are not available yet.</Notice>;
+  if (query.error && !query.data)
+    return <Notice tone="plain">The charts could not be loaded. {sentence(query.error.message)}</Notice>;
+  return (
+    <section class="card history" aria-label="History">
+      <Tabs param="span" options={{ "": "Day", week: "Week" }} />
+      <Loaded query={query}>{(hours) => hours.length > 0 && <Charts hours={hours} week={week} noun={noun} />}</Loaded>
+    </section>
+  );
+}
+
+const outcomes = [
+  { field: "succeeded", name: "Succeeded", tone: "good" },
+  { field: "throttled", name: "Throttled", tone: "plain" },
+  { field: "unconfirmed", name: "Unconfirmed", tone: "warn" },
+  { field: "failed", name: "Failed", tone: "bad" },
+] as const;
+
+/** What one of the two charts shows of a period. */
+type Measure = {
+  figure: (period: Summary) => string;
+  parts: (period: Summary) => Bar["parts"];
+  details: (period: Summary) => LegendItem[];
+};
+
+const success: Measure = {
+  figure: successRate,
+  parts: (period) => outcomes.map(({ field, tone }) => ({ tone, value: (100 * period[field]) / period.attempts })),
+  details: (period) => [
+    ...outcomes
+      .filter(({ field }) => period[field])
+      .map(({ field, name, tone }) => ({ name, look: tone, value: count(period[field]) })),
+    ...(period.expired ? [{ name: "Expiries", value: count(period.expired) }] : []),
+  ],
+};
+
+const responseTime: Measure = {
+  figure: ({ meanSeconds }) => (meanSeconds ? duration(meanSeconds) : "Not measured"),
+  parts: ({ meanSeconds }) => [{ tone: "info", value: meanSeconds }],
+  details: ({ median, p95 }) =>
+    [
+      { name: "Median", value: median },
+      { name: "95th percentile", value: p95 },
+    ].filter(({ value }) => value),
+};
+
+function figureOf(measure: Measure, period: Summary) {
+  if (!period.recorded) return "Not recorded";
+  return period.attempts ? measure.figure(period) : "No attempts";
+}
+
+function labelOf(measure: Measure, period: Summary) {
+  const facts = [figureOf(measure, period), ...measure.details(period).map(({ name, value }) => `${name} ${value}`)];
+  if (period.recorded && !period.complete) facts.push("Partly recorded");
+  return `${periodText(period.start, period.end)}: ${facts.join(", ")}`;
+}
+
+/** A receiver that cannot be reached gets no attempts, so expiries are all that tells such a period from an idle one. */
+const lookOf = ({ complete, expired }: Summary) => `${complete ? "" : "unrecorded"} ${expired ? "bad" : ""}`;
+
+function tickOf({ start }: Summary, week: boolean, barsLeft: number) {
+  const hour = new Date(start).getHours();
+  // A text is wider than its bar, so the last bars have no room for one.
+  if (week) return hour < 6 && barsLeft > 1 ? weekdayText(start) : "";
+  return hour % 6 === 0 && barsLeft > 3 ? clockText(start) : "";
+}
+
+function Charts({ hours, week, noun }: { hours: HistoryPeriod[]; week: boolean; noun: string }) {
+  const [pointedAt, setPointedAt] = useState<number>();
+  const chosen = useChosenPeriod();
+  const periods = (week ? quartersOfDays(hours) : hours.map((hour) => [hour])).map(summarize);
+  const whole = summarize(hours);
+  // The newest bar of a week grows with each hour, and then no longer equals the period that was chosen.
+  const chosenBar = periods.find(({ start, end }) => start === chosen?.start && end === chosen.end);
+  const shown = periods.find(({ start }) => start === pointedAt) ?? chosenBar ?? whole;
+  const chartOf = (measure: Measure) => ({
+    figure: figureOf(measure, shown),
+    onPoint: setPointedAt,
+    bars: periods.map((period, i) => ({
+      key: period.start,
+      label: labelOf(measure, period),
+      tick: tickOf(period, week, periods.length - i),
+      parts: measure.parts(period),
+      look: lookOf(period),
+      chosen: period === chosenBar,
+      onChoose: period.attempts ? () => choosePeriod(period === chosenBar ? undefined : period) : undefined,
+    })),
+  });
+  const unit = shown.attempts ? [{ name: "Attempts:" }] : [];
+  const gaps = shown.complete ? [] : [{ name: "Not recorded", look: "unrecorded" }];
+  const slowest = Math.max(0.1, ...periods.map(({ meanSeconds }) => meanSeconds));
+  return (
+    <>
+      <small>
+        {shown === whole ? `Attempts of the last ${week ? "7 days" : "24 hours"}.` : periodText(shown.start, shown.end)}
+        {shown === whole && whole.attempts > 0 && ` Choose a bar to list its ${noun}s.`}
+      </small>
+      <div class="charts">
+        <BarChart
+          title="Success rate"
+          top={100}
+          format={(percent) => `${percent}%`}
+          legend={[...unit, ...success.details(shown), ...gaps]}
+          {...chartOf(success)}
+        />
+        <BarChart
+          title="Mean response time"
+          top={axisTop(slowest)}
+          format={duration}
+          legend={responseTime.details(shown)}
+          {...chartOf(responseTime)}
+        />
+      </div>
+    </>
+  );
+}

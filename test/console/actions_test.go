@@ -1,0 +1,109 @@
+package console
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/chromedp/chromedp/kb"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testnode"
+)
+
+func (u *tab) hasFocusOn(name string) {
+	u.t.Helper()
+	u.until(fmt.Sprintf(`document.activeElement === user.control(%q)`, name))
+}
+
+func TestMenuByKeyboard(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.declareEvents()
+	n.endpoint("billing", "", "")
+	u := n.browse(n.link("3600s").Url)
+	u.click(n.receiver.URL + "/billing")
+	u.click("More")
+	u.hasFocusOn("Recover")
+	u.checkPortal("menu")
+	u.press(kb.Escape)
+	u.hasFocusOn("More")
+	u.press(kb.Enter)
+	u.hasFocusOn("Recover")
+	u.press(kb.ArrowUp + kb.Enter)
+	u.sees("Delete this endpoint")
+	u.press(kb.Escape)
+	u.hasFocusOn("More")
+	u.press(kb.Enter)
+	u.sees("Rotate secret")
+	u.press(kb.Tab)
+	u.until(`!user.sees("Rotate secret")`)
+}
+
+func TestReadOnlyLinkHasChartsAndNoActions(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.declareEvents()
+	n.endpoint("billing", "", "")
+	n.publish("invoice.paid")
+	options := client.Options{TLS: trusting(), APIKey: n.keys["reader"].Text, Static: true}
+	reader := testnode.OnSockets(t).Client(n.server.GRPCAddr(), options)
+	u := n.browse(must(reader.Portal().CreatePortalLink(t.Context(), &sealanev1.CreatePortalLinkRequest{})).Url)
+	u.click(n.receiver.URL + "/billing")
+	u.seesSoon("Active", "Success rate 100%")
+	u.step("leadsWith")
+}
+
+func TestConsoleOffersWhatItAdvises(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.declareEvents()
+	n.disabledEndpoint("busy")
+	n.endpoint("paused", "", "")
+	n.operate("pause", `"pause_lane": {"destination": "paused"}`)
+	event := n.publishWithKey("invoice-1")
+	n.endpoint("later", "", "")
+	n.repaired.Store(true)
+
+	u := n.signIn("admin", "")
+	for _, c := range []struct{ destination, leading, advised string }{
+		{"busy", "Recover", "Recover"},
+		{"paused", "Resume", "Resume"},
+		{"later", "Send a test message", "Seek to this event"},
+	} {
+		u.open("destinations/" + c.destination)
+		u.step("leadsWith", c.leading, "More")
+		u.open("trace?event=" + event + "&destination=" + c.destination)
+		u.seesRow(c.destination, c.advised)
+		u.checkLayout("advice-" + c.destination)
+		u.click(c.advised)
+		u.confirm(c.advised, "as advised")
+		u.seesRow(c.destination, "Delivered")
+	}
+
+	n.operate("pause-again", `"pause_lane": {"destination": "paused"}`)
+	u.open("destinations/paused")
+	u.step("leadsWith", "Resume", "More")
+	id := n.submit("paused", "direct", "{}")
+	n.update("paused", `{"switched_off": true}`)
+	u.open("messages/" + id)
+	u.click("Resume")
+	u.confirm("Resume", "as advised")
+	u.click("Switch on")
+	u.sees("Switch this destination on")
+	u.click("Switch on")
+	n.await("DELIVERED", id)
+}
+
+func TestLanesAreNamedOnlyWhereThereAreSeveral(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.send("single", 1, "DELIVERED")
+	wide := n.webhook("wide")
+	wide.Destination.Lane = parse(wide.Destination.Lane, `{"spread": 2}`)
+	n.ok(n.Destinations().ApplyDestination(t.Context(), wide))
+	for i := range 20 {
+		n.submit("wide", fmt.Sprint(i), "{}")
+	}
+	u := n.signIn("reader", "destinations/single")
+	u.sees("In flight")
+	u.until(`!/\blane|shard/i.test(document.body.innerText)`)
+	u.open("destinations/wide")
+	u.sees("Lane 0 on shard", "Lane 1 on shard")
+}
