@@ -102,10 +102,13 @@ func checkOpens(t *testing.T, f *fixture, version rules.Version, cli, current pr
 	}
 }
 
-// releasedExplanations maps the corrected explanations of waiting messages to those of 0.11, which named no error.
+// releasedExplanations maps the explanations of waiting messages to those of 0.11, which named the lane and no error.
 var releasedExplanations = strings.NewReplacer(
 	"The destination keeps failing, so", "Too many attempts have failed, so",
 	" The last attempt failed with HTTP_401.", "",
+	"holds its messages", "holds the lane's messages",
+	"Delivery was paused by", "Its lane was paused by",
+	". Nothing is sent until it is resumed.", ", and sends nothing until it is resumed.",
 )
 
 // undoCorrection gives a decoded message the explanation that the release gave for the same wait.
