@@ -24,7 +24,7 @@ func TestUsageAndHours(t *testing.T) {
 	mustRun(t, addr, "", "message submit hook --payload 12345 --namespace acme")
 	testwait.Until(t, "the delivery is counted", func() bool {
 		hours := mustRun(t, addr, "", "destination history hook --namespace acme --since 7d --total -o csv")
-		return strings.Contains(hours, ",100.0%,1,0,0,0,1,0,0,0,")
+		return strings.Contains(hours, ",100.0%,1,0,0,0,0,1,0,0,0,")
 	})
 
 	says("usage --since 30d --namespace acme -o CSV", ",1,5,0,0,1,5,COMPLETE,yes,'=1+1,cus-17,", true)

@@ -3442,7 +3442,7 @@ export interface Outcome {
   side_effect: SideEffect;
 }
 
-/** How a destination's attempts and messages ended. The success rate is succeeded, divided by the sum of succeeded, failed, throttled and unknown. An attempt counts by its initial outcome, which later evidence does not change. */
+/** How a destination's attempts and messages ended. The success rate is succeeded, divided by the sum of succeeded, failed, throttled, unknown and failed_connections. An attempt counts by its initial outcome, which later evidence does not change. */
 export interface OutcomeCounts {
   /** Generations that became CANCELLED. */
   cancelled: string;
@@ -3454,6 +3454,8 @@ export interface OutcomeCounts {
   expired: string;
   /** Attempts that failed, apart from the next two. */
   failed: string;
+  /** Tries that led to no attempt: no connection could be made, the lane was blocked, or a health check failed. They belong to no message. One try stands for all waiting messages, and in a long outage the tries are minutes apart. */
+  failed_connections: string;
   /** The mean of those durations; absent if there are none. */
   mean_response_time?: string;
   /** The attempts with a measured duration, including timeouts. It has all buckets, the fastest first, or none if no attempt was measured. */

@@ -289,3 +289,17 @@ func portalHistory(c *portalCase) {
 	u.refused("GET histories", "", "INVALID_REQUEST", "destination is required")
 	u.refused("GET histories?all_namespaces=true", "", "NOT_FOR_PORTAL", "all_namespaces")
 }
+
+func TestHistoryShowsAnOutageWithoutAttempts(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		s := startCluster(t, 1, func(cfg *server.Config) { cfg.Shards = 1 }).through()
+		for name, url := range map[string]string{"refused": "http://127.0.0.1:9", "blocked": "http://192.0.2.1"} {
+			s.put("destinations/"+name, `{"http": {"url": "`+url+`"}}`)
+			rest(s, &sealanev1.SubmitResponse{}, "POST destinations/"+name+"/messages", "x", "Idempotency-Key", name)
+			s.until("a failed connection of "+name, func() bool {
+				return s.history("destination="+name).Total.Outcomes.FailedConnections > 0
+			})
+			expect(s, "the failed attempts of "+name, s.history("destination="+name).Total.Outcomes.Failed, 0)
+		}
+	})
+}

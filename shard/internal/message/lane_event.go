@@ -23,6 +23,11 @@ func (t *Tx) LaneEvent(c *command.LaneEvent) (command.Result, error) {
 	if rec == nil {
 		return command.Result{Rejected: record.ErrLaneNotFound.With("target", "%d of lane %d", c.Target, c.Lane)}, nil
 	}
+	if c.Event == command.LaneConnectFailed || c.Event == command.LaneBlocked {
+		if err := t.CountFailedConnection(l); err != nil {
+			return command.Result{}, err
+		}
+	}
 	switch c.Event {
 	case command.LaneConnectFailed:
 		rec.LastError = record.CutDetail(c.ErrorClass)

@@ -15,10 +15,8 @@ func (f *MessageFilter) byAttempt() bool {
 }
 
 func (f *MessageFilter) matchesAttempt(a *record.Attempt) bool {
-	// The hourly counts also leave out an attempt that the sender gave up before it sent anything.
-	unsent := a.Outcome.SideEffect == policy.NotPublished && a.Outcome.Disposition == policy.Fenced
 	switch {
-	case !a.Settled, unsent,
+	case !a.Settled, record.Unsent(&a.Outcome), // as in the hourly counts
 		f.AttemptedAfter != 0 && a.OutcomeAt < f.AttemptedAfter,
 		f.AttemptedBefore != 0 && a.OutcomeAt >= f.AttemptedBefore,
 		f.AttemptFailed && a.Outcome.SideEffect == policy.Published:

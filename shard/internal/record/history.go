@@ -34,8 +34,11 @@ var ResponseBounds = [...]time.Duration{
 // Outcomes counts how a destination's attempts and messages have ended. A consumer group has none.
 type Outcomes struct {
 	// Attempts by their initial outcome, including those that export dead letters to the destination. Later evidence
-	// changes none of these. An attempt that the sender gave up before it sent anything is not counted.
+	// changes none of these. An attempt that is Unsent is not counted.
 	Succeeded, Failed, Throttled, Unknown uint64
+
+	// FailedConnections counts the tries that led to no attempt, because the target was unreachable or blocked.
+	FailedConnections uint64
 
 	// Generations by their terminal state, so a replayed message counts again.
 	Delivered, DeadLettered, Expired, Cancelled uint64
@@ -46,10 +49,10 @@ type Outcomes struct {
 }
 
 // numbers lists the fields in their stored order.
-func (o *Outcomes) numbers() [17]*uint64 {
+func (o *Outcomes) numbers() [18]*uint64 {
 	r := &o.Responses
 	return [...]*uint64{
-		&o.Succeeded, &o.Failed, &o.Throttled, &o.Unknown,
+		&o.Succeeded, &o.Failed, &o.Throttled, &o.Unknown, &o.FailedConnections,
 		&o.Delivered, &o.DeadLettered, &o.Expired, &o.Cancelled,
 		&r[0], &r[1], &r[2], &r[3], &r[4], &r[5], &r[6], &r[7], &o.ResponseMicros,
 	}
@@ -61,6 +64,11 @@ func (o *Outcomes) Add(other *Outcomes) {
 	for i, n := range other.numbers() {
 		*sums[i] += *n
 	}
+}
+
+// Unsent reports whether the sender gave an attempt up before it sent anything, which says nothing about the receiver.
+func Unsent(o *Outcome) bool {
+	return o.SideEffect == policy.NotPublished && o.Disposition == policy.Fenced
 }
 
 // Usage counts a namespace's traffic and its payload bytes. A deduplicated or rejected call counts nothing.

@@ -5,7 +5,7 @@ import "github.com/sealane/sealane/policy"
 func historyCodecs() []recordCodec {
 	outcomes := Outcomes{
 		Succeeded: 300, Failed: 2, Throttled: 3, Unknown: 4, Delivered: 5, DeadLettered: 6, Expired: 7, Cancelled: 8,
-		Responses: [8]uint64{9, 10, 11, 12, 13, 14, 15, 16}, ResponseMicros: 17,
+		Responses: [8]uint64{9, 10, 11, 12, 13, 14, 15, 16}, ResponseMicros: 17, FailedConnections: 1,
 	}
 	usage := Usage{Accepted: 18, AcceptedBytes: 19, Published: 20, PublishedBytes: 21, Delivered: 22, DeliveredBytes: 23}
 	l := fullLane()

@@ -24,8 +24,7 @@ func (t *Tx) CountAccepted(l *record.LaneRecord, payloadBytes uint64) error {
 
 // CountAttempt counts the initial outcome of an attempt.
 func (t *Tx) CountAttempt(l *record.LaneRecord, o *record.Outcome) error {
-	unsent := o.SideEffect == policy.NotPublished && o.Disposition == policy.Fenced
-	if unsent || l.Leased() {
+	if record.Unsent(o) || l.Leased() {
 		return nil
 	}
 	h, err := t.presentHour(l)
@@ -57,6 +56,15 @@ func responseBucket(micros uint64) int {
 		}
 	}
 	return len(record.ResponseBounds)
+}
+
+// CountFailedConnection counts a try that led to no attempt. Without it, an outage would look like an idle time.
+func (t *Tx) CountFailedConnection(l *record.LaneRecord) error {
+	h, err := t.presentHour(l)
+	if h != nil {
+		h.Outcomes.FailedConnections++
+	}
+	return err
 }
 
 // CountEnd counts a generation that has reached a terminal state.

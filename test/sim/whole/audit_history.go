@@ -81,12 +81,12 @@ func (c counts) addOutcome(destination string, o *sealanev1.Outcome) {
 	}
 }
 
-// addHistory adds what the cluster has counted.
+// addHistory adds what the cluster has counted of messages and attempts.
 func (c counts) addHistory(h *sealanev1.History) {
 	for _, period := range h.GetPeriods() {
 		for _, part := range []proto.Message{period.GetOutcomes(), period.GetUsage()} {
 			for field, value := range part.ProtoReflect().Range {
-				if field.Kind() == protoreflect.Uint64Kind {
+				if field.Kind() == protoreflect.Uint64Kind && field.Name() != "failed_connections" {
 					c.add(h.GetDestination(), period.GetStart(), string(field.Name()), value.Uint())
 				}
 			}
@@ -131,6 +131,7 @@ func (a *audit) history(entries []*sealanev1.Entry) {
 			a.r.problem("the history of %q is %s, although the cluster has always counted", destination, coverage)
 		}
 		got.addHistory(h)
+		a.failedConnections(h)
 	}
 	both := maps.Clone(want)
 	maps.Copy(both, got)
@@ -138,5 +139,16 @@ func (a *audit) history(entries []*sealanev1.Entry) {
 		if got[key] != want[key] {
 			a.r.problem("MISCOUNTED: %s is %d in the history, and %d in the ledger", key, got[key], want[key])
 		}
+	}
+}
+
+// failedConnections checks the one count that no ledger has. It can only bound that count from above, because dials
+// that fail together count once.
+func (a *audit) failedConnections(h *sealanev1.History) {
+	a.r.receivers.mu.Lock()
+	failed := a.r.receivers.failedConnects[h.GetDestination()]
+	a.r.receivers.mu.Unlock()
+	if counted := h.GetTotal().GetOutcomes().GetFailedConnections(); counted > failed {
+		a.r.problem("MISCOUNTED: %s has %d failed connections, but only %d failed", h.GetDestination(), counted, failed)
 	}
 }

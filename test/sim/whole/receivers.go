@@ -80,6 +80,8 @@ type receivers struct {
 	stalls time.Duration // how long a send may stall before its gate
 	run    *Run
 
+	failedConnects map[string]uint64 // by destination
+
 	throttleThrough uint32 // the first message that a good receiver sees is throttled through this attempt
 	throttled       string // that message
 
@@ -87,7 +89,7 @@ type receivers struct {
 }
 
 func newReceivers(run *Run, seed uint64) *receivers {
-	return &receivers{random: rand.New(rand.NewPCG(seed, 0xde57)), run: run}
+	return &receivers{random: rand.New(rand.NewPCG(seed, 0xde57)), run: run, failedConnects: map[string]uint64{}}
 }
 
 // settle makes every receiver healthy from now on.
@@ -186,6 +188,16 @@ func requestHash(dest string, d *host.Delivery) [32]byte {
 
 // Connect takes a moment, and fails where the receiver is down.
 func (t *target) Connect(ctx context.Context) (host.Conn, error) {
+	conn, err := t.connect(ctx)
+	if err != nil {
+		t.c.r.mu.Lock()
+		defer t.c.r.mu.Unlock()
+		t.c.r.failedConnects[t.dest]++
+	}
+	return conn, err
+}
+
+func (t *target) connect(ctx context.Context) (host.Conn, error) {
 	r := t.c.r
 	r.mu.Lock()
 	wait := time.Duration(r.random.IntN(5_000)) * time.Microsecond

@@ -542,7 +542,8 @@ func (*Coverage) Descriptor() ([]byte, []int) {
 }
 
 // How a destination's attempts and messages ended. The success rate is succeeded, divided by the sum of succeeded,
-// failed, throttled and unknown. An attempt counts by its initial outcome, which later evidence does not change.
+// failed, throttled, unknown and failed_connections. An attempt counts by its initial outcome, which later evidence does
+// not change.
 type OutcomeCounts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Attempts that the receiver accepted.
@@ -566,8 +567,11 @@ type OutcomeCounts struct {
 	ResponseTimes []*ResponseTimeBucket `protobuf:"bytes,9,rep,name=response_times,json=responseTimes,proto3" json:"response_times,omitempty"`
 	// The mean of those durations; absent if there are none.
 	MeanResponseTime *durationpb.Duration `protobuf:"bytes,10,opt,name=mean_response_time,json=meanResponseTime,proto3" json:"mean_response_time,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Tries that led to no attempt: no connection could be made, the lane was blocked, or a health check failed. They
+	// belong to no message. One try stands for all waiting messages, and in a long outage the tries are minutes apart.
+	FailedConnections uint64 `protobuf:"varint,11,opt,name=failed_connections,json=failedConnections,proto3" json:"failed_connections,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *OutcomeCounts) Reset() {
@@ -668,6 +672,13 @@ func (x *OutcomeCounts) GetMeanResponseTime() *durationpb.Duration {
 		return x.MeanResponseTime
 	}
 	return nil
+}
+
+func (x *OutcomeCounts) GetFailedConnections() uint64 {
+	if x != nil {
+		return x.FailedConnections
+	}
+	return 0
 }
 
 // The attempts that took longer than the previous bucket's bound, and no longer than this one's.
@@ -869,7 +880,7 @@ const file_sealane_v1_history_calls_proto_rawDesc = "" +
 	"\x14COVERAGE_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bCOMPLETE\x10\x01\x12\v\n" +
 	"\aPARTIAL\x10\x02\x12\v\n" +
-	"\aUNKNOWN\x10\x03\"\x88\x03\n" +
+	"\aUNKNOWN\x10\x03\"\xb7\x03\n" +
 	"\rOutcomeCounts\x12\x1c\n" +
 	"\tsucceeded\x18\x01 \x01(\x04R\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\x02 \x01(\x04R\x06failed\x12\x1c\n" +
@@ -881,7 +892,8 @@ const file_sealane_v1_history_calls_proto_rawDesc = "" +
 	"\tcancelled\x18\b \x01(\x04R\tcancelled\x12E\n" +
 	"\x0eresponse_times\x18\t \x03(\v2\x1e.sealane.v1.ResponseTimeBucketR\rresponseTimes\x12G\n" +
 	"\x12mean_response_time\x18\n" +
-	" \x01(\v2\x19.google.protobuf.DurationR\x10meanResponseTime\"Z\n" +
+	" \x01(\v2\x19.google.protobuf.DurationR\x10meanResponseTime\x12-\n" +
+	"\x12failed_connections\x18\v \x01(\x04R\x11failedConnections\"Z\n" +
 	"\x12ResponseTimeBucket\x12.\n" +
 	"\x05up_to\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x04upTo\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\"\xde\x01\n" +

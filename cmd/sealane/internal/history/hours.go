@@ -45,6 +45,7 @@ func hourColumns() []column {
 		counted("failed", row.GetOutcomes, (*counts).GetFailed),
 		counted("throttled", row.GetOutcomes, (*counts).GetThrottled),
 		counted("unknown", row.GetOutcomes, (*counts).GetUnknown),
+		counted("failed_connections", row.GetOutcomes, (*counts).GetFailedConnections),
 		counted("delivered", row.GetOutcomes, (*counts).GetDelivered),
 		counted("dead_lettered", row.GetOutcomes, (*counts).GetDeadLettered),
 		counted("expired", row.GetOutcomes, (*counts).GetExpired),
@@ -56,13 +57,13 @@ func hourColumns() []column {
 	}
 }
 
-// successRate rounds down, so that 100% means that no attempt failed.
+// successRate rounds down, so that 100% means that nothing failed.
 func successRate(o *sealanev1.OutcomeCounts) string {
-	attempts := o.GetSucceeded() + o.GetFailed() + o.GetThrottled() + o.GetUnknown()
-	if attempts == 0 {
+	tries := o.GetSucceeded() + o.GetFailed() + o.GetThrottled() + o.GetUnknown() + o.GetFailedConnections()
+	if tries == 0 {
 		return ""
 	}
-	perMille := o.GetSucceeded() * 1000 / attempts
+	perMille := o.GetSucceeded() * 1000 / tries
 	return fmt.Sprintf("%d.%d%%", perMille/10, perMille%10)
 }
 

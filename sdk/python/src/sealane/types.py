@@ -3427,7 +3427,7 @@ class Outcome(TypedDict):
 
 
 class OutcomeCounts(TypedDict):
-    """How a destination's attempts and messages ended. The success rate is succeeded, divided by the sum of succeeded, failed, throttled and unknown. An attempt counts by its initial outcome, which later evidence does not change."""
+    """How a destination's attempts and messages ended. The success rate is succeeded, divided by the sum of succeeded, failed, throttled, unknown and failed_connections. An attempt counts by its initial outcome, which later evidence does not change."""
     cancelled: str
     """Generations that became CANCELLED."""
     dead_lettered: str
@@ -3438,6 +3438,8 @@ class OutcomeCounts(TypedDict):
     """Generations that became EXPIRED."""
     failed: str
     """Attempts that failed, apart from the next two."""
+    failed_connections: str
+    """Tries that led to no attempt: no connection could be made, the lane was blocked, or a health check failed. They belong to no message. One try stands for all waiting messages, and in a long outage the tries are minutes apart."""
     mean_response_time: NotRequired[str]
     """The mean of those durations; absent if there are none."""
     response_times: 'list[ResponseTimeBucket]'

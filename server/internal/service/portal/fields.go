@@ -85,7 +85,7 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 	"History":               "destination total periods counted_since",
 	"HistoryPeriod":         "start end coverage open outcomes",
 	"ResponseTimeBucket":    "up_to count",
-	"OutcomeCounts": "succeeded failed throttled unknown delivered dead_lettered expired cancelled " +
+	"OutcomeCounts": "succeeded failed throttled unknown failed_connections delivered dead_lettered expired cancelled " +
 		"response_times mean_response_time",
 
 	"ListMessagesResponse": "messages next_page_token",

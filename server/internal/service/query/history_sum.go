@@ -113,14 +113,15 @@ func usageCountsOf(u *shard.Usage) *sealanev1.UsageCounts {
 
 func outcomeCountsOf(o *shard.Outcomes) *sealanev1.OutcomeCounts {
 	out := &sealanev1.OutcomeCounts{
-		Succeeded:    o.Succeeded,
-		Failed:       o.Failed,
-		Throttled:    o.Throttled,
-		Unknown:      o.Unknown,
-		Delivered:    o.Delivered,
-		DeadLettered: o.DeadLettered,
-		Expired:      o.Expired,
-		Cancelled:    o.Cancelled,
+		Succeeded:         o.Succeeded,
+		Failed:            o.Failed,
+		Throttled:         o.Throttled,
+		Unknown:           o.Unknown,
+		FailedConnections: o.FailedConnections,
+		Delivered:         o.Delivered,
+		DeadLettered:      o.DeadLettered,
+		Expired:           o.Expired,
+		Cancelled:         o.Cancelled,
 	}
 	var measured uint64
 	for _, count := range o.Responses {

@@ -1255,6 +1255,7 @@ export type OutcomeCounts = {
   cancelled: string;
   response_times: ResponseTimeBucket[];
   mean_response_time: string;
+  failed_connections: string;
 };
 export type OwnerEpoch = {
   node: string;
