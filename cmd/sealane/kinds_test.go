@@ -98,6 +98,7 @@ func TestReasonsReachTheAuditLog(t *testing.T) {
 	change("message cancel "+id, "")
 	change("destination delete hook", "")
 	change("platform delete", "")
+	change("stream apply events --addr "+addr+","+deadAddr, "") // with a second node, the client pings first
 }
 
 func TestDroppedReasonIsReported(t *testing.T) {

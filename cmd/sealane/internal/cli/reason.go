@@ -52,13 +52,15 @@ func (a *App) WithReason(reason string, f func() error) error {
 	return err
 }
 
-// intercept adds the reason to each call that is not a read.
+// intercept adds the reason to each API call that is not a read.
 func (r *auditReason) intercept(
 	ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
 	options ...grpc.CallOption,
 ) error {
 	name := path.Base(method)
-	if strings.HasPrefix(name, "Get") || strings.HasPrefix(name, "List") {
+	// A client that knows several nodes sends a health check before a change.
+	inAPI := strings.HasPrefix(method, "/sealane.")
+	if !inAPI || strings.HasPrefix(name, "Get") || strings.HasPrefix(name, "List") {
 		return invoke(ctx, method, req, reply, conn, options...)
 	}
 	var header metadata.MD
