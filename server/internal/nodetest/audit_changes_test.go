@@ -17,6 +17,7 @@ type auditLine struct {
 	Actor   string
 	Created bool
 	Changed []string
+	Version uint32
 	Request struct{ User string }
 }
 
@@ -36,6 +37,7 @@ func TestAuditNamesChangedFields(t *testing.T) {
 		expect(all, "created in two versions", c.lastLine().Created, true)
 		expect(all, "names the second", slices.Contains(c.lastLine().Changed, "subscribe.stream"), true)
 
+		var versions []uint32
 		const signing = " http.signing.standard_webhooks."
 		const signUp = `{"name": "acme", "reason": "r", "description": "private", "streams": ["events"]}`
 		for _, step := range []struct {
@@ -58,10 +60,12 @@ func TestAuditNamesChangedFields(t *testing.T) {
 			{call: "PATCH namespaces/acme", body: `{"description": "private", "labels": {"a": "private"}}`, changed: "labels.a"},
 		} {
 			rest(all, &emptypb.Empty{}, step.call, step.body)
+			versions = append(versions, c.lastLine().Version)
 			if line := c.lastLine(); !slices.Equal(line.Changed, strings.Fields(step.changed)) || line.Created != step.created {
 				t.Errorf("%+v has the line %+v", step, line)
 			}
 		}
+		expect(all, "the versions", versions, []uint32{3, 3, 4, 5, 0, 2, 2, 1, 2, 0, 0})
 		c.lacks("private", "sealed:")
 	})
 }
@@ -82,7 +86,7 @@ func TestPortalLinkNamesItsUser(t *testing.T) {
 		customer := c.with(t, link.Token)
 		customer.put("destinations/hook", `{"http": {"url": "`+newReceiver(t).URL+`"}, "subscribe": {"stream": "events"}}`)
 		rest(customer, &emptypb.Empty{}, "PATCH destinations/hook", `{"http": {"headers": {"X-Team": "a"}}}`)
-		expect(all, "the line", c.lastLine(), auditLine{Actor: actor, Changed: []string{"http.headers.X-Team"}})
+		expect(all, "the line", c.lastLine(), auditLine{Actor: actor, Version: 2, Changed: []string{"http.headers.X-Team"}})
 		expect(all, "created_by", rest(all, &sealanev1.Destination{}, "GET destinations/hook", "").CreatedBy, actor)
 
 		customer.complete("POST operations", operationBody(`"pause_lane": {"destination": "hook"}`))

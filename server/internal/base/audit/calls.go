@@ -144,6 +144,14 @@ type Caller struct {
 type Changes struct {
 	Created bool     `json:"created,omitempty"`
 	Fields  []string `json:"changed,omitempty"`
+	// Version is the definition's version after the call. Log.Call takes it from the response.
+	Version uint32 `json:"version,omitempty"`
+}
+
+// applyResponse is the response of any call that stores a version of a definition.
+type applyResponse interface {
+	GetVersion() uint32
+	GetUnchanged() bool
 }
 
 // mapEntry matches the path of a label, a header or the like. Its first group is the path of the whole map or list.
@@ -194,6 +202,9 @@ func (l *Log) Call(by Caller, method string, request, response proto.Message, ma
 	if kind := objects[r.Call]; kind != notAudited && request != nil {
 		r.Object = objectOf(kind, request, response)
 		r.Request = describe(request)
+	}
+	if applied, ok := response.(applyResponse); ok {
+		r.Version = applied.GetVersion()
 	}
 	if err != nil { // the error's text is left out, since it may quote the request
 		st := apierr.StatusOf(err)
