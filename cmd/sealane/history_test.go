@@ -36,8 +36,21 @@ func TestUsageAndHours(t *testing.T) {
 	says("usage --since 2024-12-30 --until 2025-01-01 --by-day", "2024-12-31", true)
 	says("usage --since 2024-12-30 --until 2025-01-01 --by-day", "2025-01-01", false)
 
+	says("usage --since 2025-01-01T00:00:00+02:00 --until 2025-02-01", "all of 2024-12-31 is counted", true)
+	says("usage --since 2025-01-01 --until 2025-02-01T00:00:00-05:00", "all of 2025-02-01 is counted", true)
+	says("usage --since 1m", "kept by the UTC day", true) // a minute, not a month
+	says("usage --since 30d", "warning", false)
+	says("usage --month 2024-02", "warning", false)
+	says("usage --all-namespaces --label-column acount", `no row has the label "acount"`, true)
+	says("usage --all-namespaces --label-column account", "warning", false)
+	says("usage --all-namespaces --label-column account -o json", "warning", false)
+	says("namespace delete acme --dry-run", "its usage for billing", true)
+
 	for line, want := range map[string]string{
 		"usage --month 2024-13":                   "like 2026-09",
+		"usage --since=":                          "since is empty",
+		"usage --name-prefix=":                    "name-prefix is empty",
+		"destination history hook --until=":       "until is empty",
 		"usage --month=":                          "like 2026-09",
 		"usage --month 2024-02 --since 1d":        "month excludes",
 		"usage --all-namespaces --namespace acme": "namespace excludes",

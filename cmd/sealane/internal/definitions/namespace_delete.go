@@ -12,7 +12,7 @@ import (
 
 const namespaceDeleteHelp = `Deletes a namespace for good: its API keys, destinations, streams, subscriptions, messages, dead letters and
 operations. Pending messages are not delivered. The deletion cannot be cancelled. When it is done, the name can be
-created again, and starts empty.
+created again, and starts empty. Its usage is removed too, so run "sealane usage" for its last bill first.
 
 At a terminal it asks first. --dry-run shows the namespace as "namespace get" does. The deletion itself can still be
 refused: for your roles, for your own namespace, or for one that has callers in the file of principals.`
@@ -34,7 +34,8 @@ func namespaceDelete(a *cli.App) *cobra.Command {
 		// either if the command will be refused anyway.
 		reason, _ := cmd.Flags().GetString("reason")
 		if a.CanAsk() && reason != "" && name != undeletable {
-			question := fmt.Sprintf("Delete the namespace %s with all the data that it has by then, for good?", name)
+			question := fmt.Sprintf("Delete the namespace %s with its usage and all the data that it has by then, "+
+				"for good?", name)
 			if err := a.Confirm(*yes, question); err != nil {
 				return err
 			}
@@ -45,7 +46,7 @@ func namespaceDelete(a *cli.App) *cobra.Command {
 		if args[0] == undeletable {
 			return cli.Usagef("the default namespace cannot be deleted")
 		}
-		effect := "Deleting " + args[0] + " removes all of this and its pending messages."
+		effect := "Deleting " + args[0] + " removes all of this, its pending messages, and its usage for billing."
 		return a.PreviewDeletion(cmd, namespaceGet(a), args, effect)
 	})
 }

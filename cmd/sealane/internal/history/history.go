@@ -7,6 +7,7 @@ package history
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -33,7 +34,13 @@ func (q *query) register(c *cobra.Command, unit, usual string) {
 	cli.OfferCSV(c)
 }
 
-func (q *query) parse(a *cli.App) (err error) {
+func (q *query) parse(a *cli.App, cmd *cobra.Command) (err error) {
+	// With an unset shell variable, the report would cover other periods or namespaces than the script means.
+	for _, name := range []string{"since", "until", "name-prefix"} {
+		if cmd.Flags().Changed(name) && strings.TrimSpace(cmd.Flag(name).Value.String()) == "" {
+			return cli.Usagef("%s is empty; give a value, or leave the flag out", name)
+		}
+	}
 	if q.request.Since, err = a.AgoFlag("since", q.since); err != nil {
 		return err
 	}
@@ -50,7 +57,7 @@ func (q *query) parse(a *cli.App) (err error) {
 
 // run reads all pages, and then prints them with the columns.
 func (q *query) run(a *cli.App, cmd *cobra.Command, columns []column) error {
-	if err := q.parse(a); err != nil {
+	if err := q.parse(a, cmd); err != nil {
 		return err
 	}
 	return a.Dial(cmd, func(c *client.Client) error {

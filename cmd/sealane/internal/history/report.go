@@ -20,6 +20,8 @@ type column struct {
 	name    string
 	cell    func(row) string
 	csvOnly bool
+	// emptyWarning is printed if the column is empty in every row. A report clears it at the first value.
+	emptyWarning string
 }
 
 func shown(name string, cell func(row) string) column { return column{name: name, cell: cell} }
@@ -93,6 +95,9 @@ func (r *report) add(h *sealanev1.History) {
 		cells := make([]string, len(r.columns))
 		for i, c := range r.columns {
 			cells[i] = c.cell(row{h, p})
+			if cells[i] != "" {
+				r.columns[i].emptyWarning = ""
+			}
 		}
 		r.addCells(cells)
 	}
@@ -117,6 +122,11 @@ func (r *report) print() (err error) {
 		err = r.csv.Print(r.app.Out)
 	default:
 		r.app.PrintRows(&r.table, r.count, "no namespaces", "")
+	}
+	for _, c := range r.columns {
+		if c.emptyWarning != "" && r.count > 0 && !r.app.JSON() {
+			r.app.Warnf("%s", c.emptyWarning)
+		}
 	}
 	if since := r.incomplete.GetCountedSince(); since != nil {
 		r.app.Warnf("counts from before %s are missing: they were never taken, or were removed", cli.Time(since))

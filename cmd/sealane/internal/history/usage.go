@@ -1,12 +1,14 @@
 package history
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/input"
 )
 
 const usageHelp = `Counts the messages that were accepted, the entries that were published and the deliveries, each
@@ -37,7 +39,11 @@ func UsageCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			q.request.TotalOnly = !byDay
-			return q.run(a, cmd, usageColumns(byDay, labelColumns))
+			if err := q.run(a, cmd, usageColumns(byDay, labelColumns)); err != nil {
+				return err
+			}
+			q.warnOfRounding(a)
+			return nil
 		},
 	}
 	q.register(c, "day", "30 days")
@@ -71,6 +77,26 @@ func (q *query) selectMonth(cmd *cobra.Command, month string) error {
 	q.since = first.Format(time.DateOnly)
 	q.until = first.AddDate(0, 1, 0).Format(time.DateOnly)
 	return nil
+}
+
+// warnOfRounding reports a bound that lies within a UTC day, such as a local midnight. Two bills that meet at such a
+// bound would both count that day.
+func (q *query) warnOfRounding(a *cli.App) {
+	const day = 24 * time.Hour
+	check := func(flag string, bound time.Time) {
+		if !bound.Truncate(day).Equal(bound) {
+			a.Warnf("--%s is %s, but usage is kept by the UTC day, so all of %s is counted", flag,
+				bound.Format(time.RFC3339), bound.Format(time.DateOnly))
+		}
+	}
+	ago, err := input.Relative(q.since)
+	wholeDays := err == nil && ago%day == 0 // such as 30d, which names no time of day
+	if q.request.Since != nil && !wholeDays {
+		check("since", q.request.Since.AsTime())
+	}
+	if q.request.Until != nil {
+		check("until", q.request.Until.AsTime())
+	}
 }
 
 func (q *query) selectNamespaces(cmd *cobra.Command) error {
@@ -109,7 +135,9 @@ func usageColumns(byDay bool, labels []string) []column {
 		inCSV(shown("creation_id", row.GetCreationId)),
 	)
 	for _, key := range labels {
-		columns = append(columns, shown("label:"+key, func(r row) string { return r.GetLabels()[key] }))
+		label := shown("label:"+key, func(r row) string { return r.GetLabels()[key] })
+		label.emptyWarning = fmt.Sprintf("no row has the label %q; only the role platform sees labels", key)
+		columns = append(columns, label)
 	}
 	return columns
 }
