@@ -6,8 +6,10 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/text/unicode/norm"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
@@ -99,6 +101,8 @@ func printFields(w io.Writer, d *sealanev1.DefinitionPreview) {
 			line("-", f, f.GetBefore())
 		case f.GetBefore() == "":
 			line("+", f, after)
+		case f.GetBefore() != after && appearance(f.GetBefore()) == appearance(after):
+			line("~", f, fmt.Sprintf("%+q -> %+q", f.GetBefore(), after))
 		default:
 			line("~", f, f.GetBefore()+" -> "+after)
 		}
@@ -106,4 +110,16 @@ func printFields(w io.Writer, d *sealanev1.DefinitionPreview) {
 	for _, f := range d.GetKept() {
 		line("=", f, f.GetAfter()+" (not given, and kept)")
 	}
+}
+
+// appearance removes the differences that a reader cannot see in a terminal: the kind and amount of white space,
+// invisible characters, and the encoding of accents.
+func appearance(text string) string {
+	visible := strings.Map(func(r rune) rune {
+		if unicode.Is(unicode.Cf, r) {
+			return -1
+		}
+		return r
+	}, text)
+	return strings.Join(strings.Fields(norm.NFC.String(visible)), " ")
 }

@@ -45,6 +45,15 @@ func openDefinitions(a *cli.App, paths []string, empty proto.Message) ([]proto.M
 	if err != nil {
 		return nil, err
 	}
+	read := map[string]bool{}
+	for _, path := range files {
+		read[filepath.Clean(path)] = true
+	}
+	for _, path := range paths {
+		if skipped := firstSkippedFile(path, read); skipped != "" {
+			a.Warnf("%q is left out, because subdirectories are not read; name each with -f", skipped)
+		}
+	}
 	var all []proto.Message
 	origin := map[string]string{}
 	for _, path := range files {
@@ -85,8 +94,7 @@ func definitionFiles(paths []string) (files []string, err error) {
 		}
 		before := len(files)
 		for _, e := range entries {
-			known := slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(e.Name())))
-			if known && !e.IsDir() && !strings.HasPrefix(e.Name(), ".") {
+			if isDefinitionFile(e) {
 				files = append(files, filepath.Join(path, e.Name()))
 			}
 		}
@@ -95,6 +103,32 @@ func definitionFiles(paths []string) (files []string, err error) {
 		}
 	}
 	return files, nil
+}
+
+func isHidden(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), ".") }
+
+func isDefinitionFile(e os.DirEntry) bool {
+	known := slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(e.Name())))
+	return known && !e.IsDir() && !isHidden(e)
+}
+
+// firstSkippedFile returns a definition file below dir that is not among the files read, or "". Without a warning, a
+// pipeline would report no change for such a file.
+func firstSkippedFile(dir string, read map[string]bool) string {
+	entries, _ := os.ReadDir(dir) // a file or an unreadable directory has nothing to warn of
+	for _, e := range entries {
+		path := filepath.Join(dir, e.Name())
+		if isDefinitionFile(e) && !read[path] {
+			return path
+		}
+		if !e.IsDir() || isHidden(e) {
+			continue
+		}
+		if skipped := firstSkippedFile(path, read); skipped != "" {
+			return skipped
+		}
+	}
+	return ""
 }
 
 // readDefinitions reads a file whose documents are definitions, or lists of them.

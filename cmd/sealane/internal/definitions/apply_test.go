@@ -1,0 +1,51 @@
+package definitions
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+)
+
+func TestDiffShowsInvisibleChanges(t *testing.T) {
+	for _, c := range []struct{ before, after, want string }{
+		{"a b", "a\u00a0b", `"a b" -> "a\u00a0b"`},
+		{"é", "e\u0301", `"\u00e9" -> "e\u0301"`},
+		{"a", "a\n", `"a" -> "a\n"`},
+		{"a", "a\u200b", `"a" -> "a\u200b"`},
+		{"e", "é", "e -> é"},
+		{"(hidden)", "(hidden)", "(hidden) -> (hidden)"},
+	} {
+		var out strings.Builder
+		change := &sealanev1.FieldChange{Field: "description", Before: c.before, After: c.after}
+		printFields(&out, &sealanev1.DefinitionPreview{Changes: []*sealanev1.FieldChange{change}})
+		if want := "  ~ description: " + c.want + "\n"; out.String() != want {
+			t.Errorf("got %q, want %q", out.String(), want)
+		}
+	}
+}
+
+func TestFilesInSubdirectoriesAreReported(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, path := range []string{"a.yaml", "teams/pay/b.yaml", "..data/a.yaml", "images/logo.png"} {
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte("name: "+filepath.Base(path)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const warning = `warning: "teams/pay/b.yaml" is left out, because subdirectories are not read; name each with -f`
+	for paths, want := range map[string]string{".": warning, ". teams/pay": "", ". ./teams/pay/b.yaml": "", "a.yaml": ""} {
+		var warnings strings.Builder
+		if _, err := openDefinitions(&cli.App{Err: &warnings}, strings.Fields(paths), &sealanev1.Stream{}); err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.TrimSpace(warnings.String()); got != want {
+			t.Errorf("%s: got %q, want %q", paths, got, want)
+		}
+	}
+}
