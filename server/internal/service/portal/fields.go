@@ -85,8 +85,8 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 	"History":               "destination total periods counted_since",
 	"HistoryPeriod":         "start end coverage open outcomes",
 	"ResponseTimeBucket":    "up_to count",
-	"OutcomeCounts": "succeeded failed throttled unknown failed_connections delivered dead_lettered expired cancelled " +
-		"response_times mean_response_time",
+	"OutcomeCounts": "succeeded failed throttled unknown failed_connections delivered dead_lettered expired " +
+		"cancelled response_times mean_response_time",
 
 	"ListMessagesResponse": "messages next_page_token",
 	"MessageSummary": "id destination generation state reason attempts accepted_at next_attempt_at " +
