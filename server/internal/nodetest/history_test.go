@@ -303,3 +303,20 @@ func TestHistoryShowsAnOutageWithoutAttempts(t *testing.T) {
 		}
 	})
 }
+
+func TestUsageAtALeaderThatLosesItsMajority(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := startCluster(t, 3, func(cfg *server.Config) { cfg.Shards = 1 })
+		c.until(t.Context(), "n1", "all voters", replicated(3))
+		leader := partsOf(c.Node("n1")).Groups.Control.Ref.Leader()
+		s := c.through(leader)
+		for id := range c.Machines {
+			t.Network.Hold(leader, id)
+		}
+		_, body := s.node().raw(t, "GET", "/v1/histories", nil)
+		for _, want := range []string{"READ_NOT_CONFIRMED", "stepped down"} {
+			expect(s, string(body), strings.Contains(string(body), want), true)
+		}
+		t.Network.Heal()
+	})
+}

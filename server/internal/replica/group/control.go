@@ -246,8 +246,12 @@ func (c *Control) Confirm(ctx context.Context) error {
 }
 
 // BarrierError converts the timeout of a linearizable read into replication.ErrBarrier with the given detail, unless
-// the caller's own context has ended.
+// the caller's own context has ended. It does the same for a barrier whose leader stepped down.
 func BarrierError(ctx context.Context, err error, detail string) error {
+	if errors.Is(err, replication.ErrMaybeAccepted) {
+		// That is the fate of the barrier's log entry. It would tell a reader that something may have been written.
+		return fmt.Errorf("%w: the leader has stepped down", replication.ErrBarrier)
+	}
 	if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("%w: %s", replication.ErrBarrier, detail)
 	}
