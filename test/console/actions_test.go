@@ -2,13 +2,17 @@ package console
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
+	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/server/backup"
 )
 
 func (u *tab) hasFocusOn(name string) {
@@ -89,6 +93,55 @@ func TestConsoleOffersWhatItAdvises(t *testing.T) {
 	u.click("Switch on")
 	u.sees("Switch this destination on")
 	u.click("Switch on")
+	n.await("DELIVERED", id)
+}
+
+func TestResolveFromItsAdvice(t *testing.T) {
+	n := startNode(t, inMemory)
+	ids := n.send("dropping", 2, "UNCERTAIN")
+	u := n.signIn("admin", "destinations/dropping")
+	u.run(chromedp.EmulateViewport(1200, 800))
+	u.step("leadsWith", "Resolve", "More")
+	u.click("Resolve")
+	u.sees("Inbox", "dropping-0", "dropping-1")
+
+	u.open("messages/" + ids[0])
+	u.click("Resolve")
+	u.sees("Can a duplicate result?")
+	u.until(`user.control("It arrived").getBoundingClientRect().bottom <= innerHeight`)
+	u.click("It arrived")
+	u.fill("Reason", strings.Repeat("é", 129))
+	u.step("refuses", "Reason", "Reason is too long: 258 bytes, of at most 256.")
+	u.fill("Reason", strings.Repeat("é", 128))
+	u.click("Resolve")
+	u.sees("Resolved 1 attempt.", "No matches")
+	n.await("DELIVERED", ids[0])
+}
+
+func TestResumeAfterARestore(t *testing.T) {
+	browser(t)
+	sockets := testnode.OnSockets(t)
+	original := sockets.Client(sockets.StartNode(inMemory).GRPCAddr(), client.Options{})
+	dir, data := t.TempDir(), t.TempDir()
+	must(backup.Take(t.Context(), original.Cluster(), dir, backup.TakeOptions{}))
+	must(backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: data, NodeID: "new", Logger: sockets.Logger("new")}))
+	restored := sockets.StartNode(inMemory, func(cfg *server.Config) {
+		cfg.InMemory = false
+		cfg.DataDir = data
+		cfg.NodeID = "new"
+	})
+	n := &node{t: t, Client: sockets.Client(restored.GRPCAddr(), client.Options{})}
+	n.receiver = sockets.NewServer(n)
+	id := n.send("billing", 1, "SCHEDULED")[0]
+
+	u := browse(t, "http://"+restored.HTTPAddr()+"/#/destinations/billing")
+	u.step("leadsWith", "Open the cluster", "More")
+	u.until(`document.querySelector(".notice")?.innerText.includes("restored from a backup")`)
+	u.open("messages/" + id)
+	u.sees("Message to billing")
+	u.click("Open the cluster")
+	u.click("Resume the cluster")
+	u.confirm("Resume the cluster", "as advised")
 	n.await("DELIVERED", id)
 }
 

@@ -84,4 +84,16 @@ func TestFindingsAreShownAsReported(t *testing.T) {
 		u.click("View the operation")
 		u.seesSoon("Reset clock", "not ahead")
 	})
+
+	for _, kind := range []string{"replica_quarantined", "replica_stopped"} {
+		t.Run(kind, func(t *testing.T) {
+			report.Store(fmt.Sprintf(`"findings": [{"kind": %q, "shards": [], "cause": "a bug",
+				"next_step": "run sealane cluster repair"}],`, kind))
+			u := browse(t, proxy.URL+"/#/cluster")
+			u.click("Repair replicas")
+			u.fill("Reason", "as advised")
+			u.click("Repair replicas")
+			u.sees("Completed", "replicas agree")
+		})
+	}
 }

@@ -180,6 +180,67 @@ func chooseBars(u *tab, page string) {
 	u.sees("Success rate 83.3%")
 }
 
+// moveTo changes the URL of billing.
+func (c *chartedCompany) moveTo(url string) {
+	c.do(func(t *testnode.T) {
+		must(c.customer.Destinations().ApplyDestination(t.Context(), parse(&sealanev1.ApplyDestinationRequest{},
+			`{"destination": {"name": "billing", "subscribe": {"stream": "events"}, "http": {"url": %q}}}`, url)))
+	})
+}
+
+func TestChartsOfRefusedConnections(t *testing.T) {
+	c := startChartedCompany(t)
+	c.upgrade(24 * time.Hour)
+	c.skipHours(1)
+	c.send("slow.before", http.StatusOK, 11*time.Second)
+	c.skipHours(1)
+	c.send("prompt.before", http.StatusOK, 0)
+	var closed string
+	c.do(func(t *testnode.T) { closed = "http://" + t.FreeAddress() })
+	c.moveTo(closed)
+	c.send("invoice.overdue", http.StatusOK, 0)
+	c.skipHours(1) // this hour has neither an attempt nor a new event
+	c.skip(time.Minute)
+	c.skipHours(1)
+	c.send("user.created", http.StatusOK, 0)
+
+	t.Run("during the outage", func(t *testing.T) {
+		u := c.openPage(t, "portal", "UTC")
+		u.until(bar(1))
+		u.click(evaluate[string](u, bar(1)+".ariaLabel"))
+		u.rows(1)
+		u.seesRow("invoice.overdue", "Waiting", "refused the connection")
+		u.run(chromedp.EmulateViewport(390, 664))
+		u.until(`innerWidth === 390 && document.querySelector("td a").getClientRects().length === 1`)
+	})
+	c.moveTo(c.receiver)
+	c.operate("recover", `"recover": {"destination": "billing"}`)
+	c.skip(time.Minute)
+
+	for _, page := range []string{"console", "portal"} {
+		t.Run(page, func(t *testing.T) {
+			u := c.openPage(t, page, "UTC")
+			u.until(`/: 0%, Failed connections \d+$/.test(` + bar(1) + `?.ariaLabel)`)
+			u.until(bar(1) + `.querySelector(".unreached").style.height === "100%"`)
+			u.click(evaluate[string](u, bar(1)+".ariaLabel"))
+			u.sees("Success rate 0%", "waited without an attempt")
+			u.rows(1)
+			u.seesRow("invoice.overdue", "Delivered")
+			u.checkLayout("refused-" + page)
+
+			// The outage began in this hour, after one success.
+			u.click(evaluate[string](u, bar(2)+".ariaLabel"))
+			failures := evaluate[int](u, `Number(`+bar(2)+`.ariaLabel.match(/Failed connections (\d+)/)[1])`)
+			u.sees(fmt.Sprintf("Success rate %g%%", float64(1000/(1+failures))/10), "prompt.before")
+			u.click("Only unsuccessful attempts")
+			u.sees("There were none in this period", "waited without an attempt")
+			u.click("Waited")
+			u.rows(1)
+			u.seesRow("invoice.overdue")
+		})
+	}
+}
+
 // TestChartsOfAWeek makes the manual's pictures. The week has an upgrade, idle hours, an outage and a slow receiver.
 func TestChartsOfAWeek(t *testing.T) {
 	if *screenshots == "" {

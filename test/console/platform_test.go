@@ -326,7 +326,10 @@ func TestConsoleOfAPlatform(t *testing.T) {
 	u.sees("Quota and use")
 
 	u.click("Create a portal link")
-	u.fill("User", "ada@example.com")
+	user := strings.Repeat("é", 50)
+	u.fill("User", user+"x")
+	u.step("refuses", "User", "User is too long: 101 bytes, of at most 100.")
+	u.fill("User", user)
 	u.click("Create")
 	u.sees("Whoever has it")
 	u.checkLayout("created-link")
@@ -334,7 +337,7 @@ func TestConsoleOfAPlatform(t *testing.T) {
 	u.click(n.receiver.URL + "/billing")
 	u.changeURL(n.receiver.URL + "/moved")
 	changed := must(customer.Destinations().GetDestination(t.Context(), &sealanev1.GetDestinationRequest{Name: "billing"}))
-	if got := changed.Destination.CreatedBy; got != "portal:admin:ada@example.com" {
+	if got := changed.Destination.CreatedBy; got != "portal:admin:"+user {
 		t.Errorf("the change was made by %q", got)
 	}
 }

@@ -36,6 +36,11 @@ window.user = {
     return input.dispatchEvent(new Event(input.matches("select") ? "change" : "input", { bubbles: true }));
   },
 
+  // The browser keeps the field's form from being submitted, and shows this message.
+  refuses(label, message) {
+    return this.control(label, "label")?.control.validationMessage === message;
+  },
+
   open(path) {
     history.pushState(null, "", `#/${path}`);
     return dispatchEvent(new HashChangeEvent("hashchange"));

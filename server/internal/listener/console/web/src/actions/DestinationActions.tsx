@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { api, request } from "../api/client";
 import type { DeleteDestinationResponse, Destination, Lane } from "../api/schema";
 import { plural, sum } from "../lib/format";
-import { isFailing } from "../lib/lanes";
+import { isClusterPaused, isFailing } from "../lib/lanes";
 import { link, navigate } from "../lib/router";
 import { useRights } from "../shell/session";
 import { type Action, Actions } from "../ui/Actions";
@@ -19,19 +19,29 @@ import { TestMessageDialog } from "./TestMessage";
 
 export const recoverAction = (name: string): Action => ({ label: "Recover", opens: <RecoverDialog name={name} /> });
 
+export const openClusterAction: Action = { label: "Open the cluster", opens: link(["cluster"]), fits: true };
+
 export function DestinationActions({ destination, lanes }: { destination: Destination; lanes: Lane[] }) {
-  const { name, http, switched_off: off, subscribe } = destination;
+  const { name, http, switched_off: off, subscribe, uncertainty } = destination;
   const { may, hasRole } = useRights();
   const admin = hasRole("admin");
   const pending = sum(lanes, (lane) => lane.pending);
   const disabled = lanes.some((lane) => lane.disabled);
   const waiting = lanes.filter((lane) => Number(lane.scheduled) && lane.gate === "OPEN");
   const heldUp = lanes.some((lane) => Number(lane.behind_uncertain));
+  const uncertain = lanes.some((lane) => Number(lane.uncertain));
+  const settlesItself = uncertainty?.on_uncertain === "retry" || uncertainty?.probe;
   const offers = [
+    lanes.some(isClusterPaused) && openClusterAction,
     ...useLaneActions(name, lanes),
     admin && switchAction({ name, off, subscribes: !!subscribe, noun: "destination" }),
     may("recover") && { ...recoverAction(name), fits: disabled && !off },
-    may("resolve") && heldUp && { label: "Resolve", opens: link(["uncertain"], { destination: name }), fits: true },
+    may("resolve") &&
+      uncertain && {
+        label: "Resolve",
+        opens: link(["uncertain"], { destination: name }),
+        fits: heldUp || !settlesItself,
+      },
     may("recover") &&
       waiting.length > 0 && {
         label: "Retry now",

@@ -13,7 +13,7 @@ import { Notice } from "../ui/states";
 import { Progress } from "./Progress";
 
 export function ReasonField(props: { value: string; onValue: (value: string) => void; focused?: boolean }) {
-  return <TextField label="Reason" placeholder="Recorded with your name" required maxLength={256} {...props} />;
+  return <TextField label="Reason" placeholder="Recorded with your name" required maxBytes={256} {...props} />;
 }
 
 type Props = {

@@ -25,9 +25,9 @@ export function PortalLinkDialog() {
       <Form label="Create" submit={submit} cancel={closeDialog}>
         <TextField
           label="User"
-          hint="Optional. Who gets the link, such as an email address. The audit log names them beside you."
+          hint="Optional. Who gets the link, such as their ID in your application. The audit log names them beside you."
           focused
-          maxLength={128}
+          maxBytes={100}
           value={user}
           onValue={setUser}
         />

@@ -1,16 +1,25 @@
 import { errorText, refusalText } from "../api/errors";
 import { isOpen, kindOf } from "../api/operations";
-import type { FileErasure, Operation } from "../api/schema";
+import type { FileErasure, Operation, OperationTarget } from "../api/schema";
 import { count, sentence, sum, words } from "../lib/format";
 import { toneOf } from "../ui/Badge";
 import { Notice } from "../ui/states";
 import { Time } from "../ui/values";
 import { RecoverSummary, recoverResult } from "./RecoverSummary";
 
+export const groupName = (target: OperationTarget) =>
+  target.control_group ? "Control group" : `Shard ${target.shard}`;
+
+function appliedLabel(operation: Operation) {
+  // These operations count every replica that they compared and found sound, and not what they changed.
+  if (operation.repair_replicas || operation.verify_digests) return "replicas agree";
+  return kindOf(operation).parameters.dry_run ? "would change" : "applied";
+}
+
 export function progressText(operation: Operation) {
   const { applied, held_cancelled, skipped, failed } = operation.progress ?? {};
   const parts = {
-    [kindOf(operation).parameters.dry_run ? "would change" : "applied"]: applied,
+    [appliedLabel(operation)]: applied,
     "held in a stream and included": held_cancelled,
     skipped,
     refused: failed,
@@ -53,6 +62,7 @@ export function Progress({ operation }: { operation: Operation }) {
   const { state, targets, error } = operation;
   const open = isOpen(operation);
   const recovered = recoverResult(operation);
+  const repairs = operation.repair_replicas ? targets.filter(({ note }) => note) : [];
   const finished = targets.filter((target) => target.state === "COMPLETED").length;
   return (
     <>
@@ -84,6 +94,11 @@ export function Progress({ operation }: { operation: Operation }) {
       ) : (
         <div role="status">
           <strong>{progressText(operation)}</strong>
+          {repairs.map((target) => (
+            <small key={groupName(target)}>
+              {groupName(target)}: {target.note}
+            </small>
+          ))}
           <Refusals operation={operation} />
         </div>
       )}

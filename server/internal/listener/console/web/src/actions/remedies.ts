@@ -4,7 +4,7 @@ import type { Cluster, EventFate, EventTrace, Finding, Waiting } from "../api/sc
 import { link } from "../lib/router";
 import { useRights } from "../shell/session";
 import type { Offer } from "../ui/Actions";
-import { recoverAction } from "./DestinationActions";
+import { openClusterAction, recoverAction } from "./DestinationActions";
 import { laneAction } from "./laneActions";
 import { operationAction } from "./OperationDialog";
 import { switchAction } from "./Switch";
@@ -36,7 +36,9 @@ const findingOperations: Record<string, keyof typeof clusterTexts> = {
 export function useFindingRemedy() {
   const { may } = useRights();
   return (finding: Finding): Offer => {
-    const kind = findingOperations[finding.kind];
+    // A replica can stop for several reasons, and the node advises a repair for only one of them.
+    const refillable = finding.kind === "replica_stopped" && finding.next_step.includes("sealane cluster repair");
+    const kind = refillable ? "repair_replicas" : findingOperations[finding.kind];
     return kind && may(kind) && operationAction({ ...clusterTexts[kind], order: { [kind]: {} } });
   };
 }
@@ -50,7 +52,7 @@ export function useWaitRemedy() {
     switch (destination && waiting?.cause) {
       case "PAUSED":
         // The pause of a restored cluster has the same cause, but resuming a lane does not end it.
-        if (cluster?.health === "PAUSED") return { label: "Open the cluster", opens: link(["cluster"]) };
+        if (cluster?.paused) return openClusterAction;
         return may("resume_lane") && laneAction("resume_lane", destination);
       case "DISABLED":
         return may("recover") && recoverAction(destination);

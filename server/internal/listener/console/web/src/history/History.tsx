@@ -46,6 +46,7 @@ const outcomes = [
   { field: "throttled", name: "Throttled", tone: "plain" },
   { field: "unconfirmed", name: "Unconfirmed", tone: "warn" },
   { field: "failed", name: "Failed", tone: "bad" },
+  { field: "failedConnections", name: "Failed connections", tone: "unreached" },
 ] as const;
 
 /** What one of the two charts shows of a period. */
@@ -57,7 +58,7 @@ type Measure = {
 
 const success: Measure = {
   figure: successRate,
-  parts: (period) => outcomes.map(({ field, tone }) => ({ tone, value: (100 * period[field]) / period.attempts })),
+  parts: (period) => outcomes.map(({ field, tone }) => ({ tone, value: (100 * period[field]) / period.tries })),
   details: (period) => [
     ...outcomes
       .filter(({ field }) => period[field])
@@ -78,7 +79,7 @@ const responseTime: Measure = {
 
 function figureOf(measure: Measure, period: Summary) {
   if (!period.recorded) return "Not recorded";
-  return period.attempts ? measure.figure(period) : "No attempts";
+  return period.tries ? measure.figure(period) : "No attempts";
 }
 
 function labelOf(measure: Measure, period: Summary) {
@@ -87,7 +88,7 @@ function labelOf(measure: Measure, period: Summary) {
   return `${periodText(period.start, period.end)}: ${facts.join(", ")}`;
 }
 
-/** A receiver that cannot be reached gets no attempts, so expiries are all that tells such a period from an idle one. */
+/** Messages also expire while nothing is tried, as in a pause. Such a period must not look idle. */
 const lookOf = ({ complete, expired }: Summary) => `${complete ? "" : "unrecorded"} ${expired ? "bad" : ""}`;
 
 function tickOf({ start }: Summary, week: boolean, barsLeft: number) {
@@ -115,7 +116,8 @@ function Charts({ hours, week, noun }: { hours: HistoryPeriod[]; week: boolean; 
       parts: measure.parts(period),
       look: lookOf(period),
       chosen: period === chosenBar,
-      onChoose: period.attempts ? () => choosePeriod(period === chosenBar ? undefined : period) : undefined,
+      onChoose:
+        period.tries || period.expired ? () => choosePeriod(period === chosenBar ? undefined : period) : undefined,
     })),
   });
   const unit = shown.attempts ? [{ name: "Attempts:" }] : [];
@@ -125,7 +127,7 @@ function Charts({ hours, week, noun }: { hours: HistoryPeriod[]; week: boolean; 
     <>
       <small>
         {shown === whole ? `Attempts of the last ${week ? "7 days" : "24 hours"}.` : periodText(shown.start, shown.end)}
-        {shown === whole && whole.attempts > 0 && ` Choose a bar to list its ${noun}s.`}
+        {shown === whole && whole.tries > 0 && ` Choose a bar to list its ${noun}s.`}
       </small>
       <div class="charts">
         <BarChart

@@ -16,13 +16,17 @@ export function summarize(hours: HistoryPeriod[]) {
     throttled: sum(counted, (hour) => hour.throttled),
     unconfirmed: sum(counted, (hour) => hour.unknown),
   };
+  const attempted = sum(Object.values(attempts), Number);
+  const failedConnections = sum(counted, (hour) => hour.failed_connections);
   return {
     start: Date.parse(hours[0]?.start ?? ""),
     end: Date.parse(hours.at(-1)?.end ?? ""),
     recorded: counted.length > 0,
     complete: hours.every(({ coverage }) => coverage === "COMPLETE"),
     ...attempts,
-    attempts: sum(Object.values(attempts), Number),
+    attempts: attempted,
+    failedConnections,
+    tries: attempted + failedConnections,
     expired: sum(counted, (hour) => hour.expired),
     meanSeconds: responses && sum(counted, totalSeconds) / responses,
     median: quantile(counted, 0.5),
@@ -42,8 +46,8 @@ function quantile(hours: OutcomeCounts[], share: number) {
 }
 
 /** Rounds so that only a period without a failure shows 100%, and only one without a success 0%. */
-export function successRate({ succeeded, attempts }: Summary) {
-  const tenths = Math.floor((1000 * succeeded) / attempts);
+export function successRate({ succeeded, tries }: Summary) {
+  const tenths = Math.floor((1000 * succeeded) / tries);
   return succeeded && !tenths ? "under 0.1%" : `${tenths / 10}%`;
 }
 

@@ -13,4 +13,8 @@ export const trialTime = ({ circuit }: LaneTarget) =>
 
 export const isFailing = (lane: Lane) => Boolean(lane.blocked || lane.failing_since || failingTarget(lane));
 
-export const isTroubled = (lane: Lane) => lane.gate !== "OPEN" || isFailing(lane) || Number(lane.behind_uncertain) > 0;
+/** A restored cluster holds its lanes back without pausing each one. */
+export const isClusterPaused = (lane: Lane) => lane.gate === "OPEN" && lane.hold === "PAUSED";
+
+export const isTroubled = (lane: Lane) =>
+  lane.gate !== "OPEN" || isClusterPaused(lane) || isFailing(lane) || Number(lane.behind_uncertain) > 0;

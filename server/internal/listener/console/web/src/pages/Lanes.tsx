@@ -2,7 +2,7 @@ import { api } from "../api/client";
 import { useQuery } from "../api/query";
 import type { Lane, LaneTarget, ListLanesResponse } from "../api/schema";
 import { bytes, count, plural, relativeTime, sentence, words } from "../lib/format";
-import { failingTarget, targetsInUse, trialTime } from "../lib/lanes";
+import { failingTarget, isClusterPaused, targetsInUse, trialTime } from "../lib/lanes";
 import { link } from "../lib/router";
 import { LaneState } from "../ui/Badge";
 import { Card, Facts } from "../ui/layout";
@@ -15,7 +15,7 @@ export const useLanes = (destination = "") =>
 export function whyWaiting(lane: Lane) {
   const target = failingTarget(lane);
   const circuit = target?.circuit;
-  if (!circuit || lane.gate !== "OPEN" || lane.blocked || lane.hold === "SWITCHED_OFF")
+  if (!circuit || lane.gate !== "OPEN" || lane.blocked || lane.hold === "SWITCHED_OFF" || isClusterPaused(lane))
     return sentence(lane.hold_explanation);
   const at = trialTime(target);
   const trial = at ? ` Next trial ${relativeTime(at)}.` : "";

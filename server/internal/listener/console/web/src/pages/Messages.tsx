@@ -1,6 +1,6 @@
 import { usePage } from "../api/query";
 import type { GenerationState, ListMessagesResponse, MessageSummary } from "../api/schema";
-import { ChosenBar, NoneKept, useBarFilters } from "../history/ChosenBar";
+import { ChosenBar, NoneKept, useBarList } from "../history/ChosenBar";
 import { link, useParams } from "../lib/router";
 import type { Params } from "../lib/url";
 import { State } from "../ui/Badge";
@@ -97,8 +97,8 @@ export function MessagesPage() {
 
 export function RecentMessages({ destination }: { destination: string }) {
   const columns = messageColumns.filter(({ title }) => title !== "Destination");
-  const bar = useBarFilters();
-  const query = useMessages({ destination, newest_first: true, ...(bar ?? { page_size: 10 }) });
+  const { bar, rowsOf } = useBarList();
+  const query = usePage("messages", { destination, newest_first: true, ...(bar ?? { page_size: 10 }) }, rowsOf);
   if (bar)
     return (
       <Card>

@@ -1,5 +1,5 @@
 import { OperationDialog } from "../actions/OperationDialog";
-import { Progress, ProgressBar, progressText } from "../actions/Progress";
+import { groupName, Progress, ProgressBar, progressText } from "../actions/Progress";
 import { api } from "../api/client";
 import { errorText, refusalText } from "../api/errors";
 import { isOpen, kindOf } from "../api/operations";
@@ -97,8 +97,6 @@ export function OperationsPage() {
     </>
   );
 }
-
-const groupName = (target: OperationTarget) => (target.control_group ? "Control group" : `Shard ${target.shard}`);
 
 const targetColumns: Column<OperationTarget>[] = [
   {

@@ -82,11 +82,10 @@ function Inbox() {
     setSummary(result);
   }
 
+  const filtered = destination || cause || message;
   const empty = (
-    <Empty icon="check" title="Nothing is uncertain">
-      {destination || cause || message
-        ? "No attempt matches these filters."
-        : "No attempt waits for evidence or a decision."}
+    <Empty icon="check" title={filtered ? "No matches" : "Nothing is uncertain"}>
+      {filtered ? "No attempt matches these filters." : "No attempt waits for evidence or a decision."}
     </Empty>
   );
   return (

@@ -1,8 +1,8 @@
 import { useState } from "preact/hooks";
 import { usePage } from "../api/query";
-import type { Destination, DestinationSummary, ListMessagesResponse, MessageSummary } from "../api/schema";
+import type { Destination, DestinationSummary, MessageSummary } from "../api/schema";
 import { useRowTargets } from "../api/targets";
-import { ChosenBar, NoneKept, useBarFilters } from "../history/ChosenBar";
+import { ChosenBar, NoneKept, useBarList } from "../history/ChosenBar";
 import { link, useParams } from "../lib/router";
 import { Badge } from "../ui/Badge";
 import { PeriodFilter, Tabs, TextFilter } from "../ui/filters";
@@ -63,7 +63,7 @@ const endpointPageSize = 20;
 
 export function Events({ endpoint, totals }: { endpoint?: Destination; totals?: DestinationSummary["totals"] }) {
   const { state, type = "", find = "", after, before } = useParams();
-  const bar = useBarFilters();
+  const { bar, rowsOf } = useBarList();
   const searching = Boolean(type || find || after || before);
   const [unfolded, setUnfolded] = useState(searching || !endpoint);
   const types = useCatalog().map(({ name }) => name);
@@ -82,7 +82,7 @@ export function Events({ endpoint, totals }: { endpoint?: Destination; totals?: 
       ...filters,
       ...bar,
     },
-    (page: ListMessagesResponse) => page.messages,
+    rowsOf,
   );
   const targetOf = useRowTargets(query.data?.rows);
   const columns = columnsFor((row) => (targetOf(row) === endpoint?.http?.url ? undefined : targetOf(row)));

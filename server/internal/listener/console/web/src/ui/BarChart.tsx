@@ -10,7 +10,7 @@ export type Bar = {
   /** Its text on the x-axis, if it has one. */
   tick: string;
   /** From the bottom up. */
-  parts: { tone: Tone; value: number }[];
+  parts: { tone: Tone | "unreached"; value: number }[];
   look: string;
   chosen: boolean;
   onChoose?: () => void;

@@ -26,12 +26,18 @@ type TextProps = FieldProps<string> & {
   placeholder?: string;
   required?: boolean;
   focused?: boolean;
-  maxLength?: number;
+  /** The API counts bytes of UTF-8. The attribute `maxlength` would count characters, and silently cut pasted text. */
+  maxBytes?: number;
 };
 
 export const focus = (input: HTMLElement | null) => queueMicrotask(() => input?.focus());
 
-export function TextField({ label, hint, onValue, focused, ...props }: TextProps) {
+export function TextField({ label, hint, onValue, focused, maxBytes = Infinity, ...props }: TextProps) {
+  function onInput(input: HTMLInputElement) {
+    const { length } = new TextEncoder().encode(input.value);
+    input.setCustomValidity(length > maxBytes ? `${label} is too long: ${length} bytes, of at most ${maxBytes}.` : "");
+    onValue(input.value);
+  }
   return (
     <label class="field">
       <span>{label}</span>
@@ -39,7 +45,7 @@ export function TextField({ label, hint, onValue, focused, ...props }: TextProps
         {...props}
         autocomplete="off"
         ref={focused ? focus : undefined}
-        onInput={(event) => onValue(event.currentTarget.value)}
+        onInput={(event) => onInput(event.currentTarget)}
       />
       {hint && <small>{hint}</small>}
     </label>
