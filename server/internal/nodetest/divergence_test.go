@@ -339,3 +339,19 @@ func TestRepairParameters(t *testing.T) {
 		}
 	})
 }
+
+func TestStatusNamesAnUnreadableRecord(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		d := startDivergence(t, func(*server.Config) {})
+		d.apply(d.ctx, "n1", soundText, d.url) // the lane's record has the name
+		d.deliver("n1", soundText)
+		d.alter("n2", "shorter", onlyShard)
+		d.until(d.ctx, "n2", "the finding", func(c *sealanev1.Cluster) bool {
+			return slices.ContainsFunc(c.GetFindings(), func(f *sealanev1.Finding) bool {
+				return f.GetCause() == "node n2 cannot read a record of its replica"
+			})
+		})
+		d.run("n1", repairRequest("repair", &sealanev1.RepairReplicas{}), sealanev1.OperationState_COMPLETED)
+		d.wantSound()
+	})
+}

@@ -121,7 +121,8 @@ const EntryAdvice = `see "An entry cannot be applied" in docs/operating/troubles
 // AfterFailure replaces the remedy of NoLeader if all its groups have failed.
 const AfterFailure = "see the finding about the entry that cannot be applied"
 
-// RefillStopped replaces the remedy of ReplicaStopped if the other replicas have applied the entry.
+// RefillStopped replaces the remedy of ReplicaStopped if the other replicas have applied the entry, and that of
+// InternalError for a record that cannot be read.
 const RefillStopped = "give it the binary of the others; if it has that, run `sealane cluster repair --reason TEXT`"
 
 // Rules maps every kind of finding to its Rule.

@@ -3,6 +3,7 @@ package survey
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -82,7 +83,11 @@ func (sv *Surveyor) describe(ctx context.Context, withState bool) (*sealanev1.Cl
 			continue
 		}
 		if r, err := sv.groups.ReplicaOfGroup(p.Group); err == nil && withState {
-			if err := describeState(sh, r); err != nil {
+			err := describeState(sh, r)
+			if errors.Is(err, shard.ErrCorrupt) { // the operator needs the status most in this case
+				cause := fmt.Sprintf("node %s cannot read a record of its replica", sv.cfg.NodeID)
+				c.add(finding.InternalError, sv.cfg.NodeID, cause, p.Group).NextStep = finding.RefillStopped
+			} else if err != nil {
 				return nil, err
 			}
 		}
