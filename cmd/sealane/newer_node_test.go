@@ -32,6 +32,7 @@ var sampleArguments = map[string]string{
 	"import svix":               "-",
 	"message cancel":            "--destination x --yes --reason x",
 	"cluster lock-out":          "x --new-key x --reason x --dry-run",
+	"apply":                     "-f -",
 	"api-key create":            "x --role reader --reason x",
 	"cluster add":               "x --peer-addr x:1 --reason x",
 	"cluster add-shards":        "--to 2 --reason x",
@@ -82,8 +83,11 @@ func TestUnknownEnumValues(t *testing.T) {
 	for _, args := range clientCommands(rootCommand(&cli.App{})) {
 		for _, form := range []string{cli.OutputTable, cli.OutputJSON} {
 			file := "name: x"
-			if args[0] == "platform" {
+			switch args[0] {
+			case "platform":
 				file = "https_only: true"
+			case "apply":
+				file = "{kind: destination, name: x}"
 			}
 			ask := func() (string, int) { return askNewer(n, strings.NewReader(file), append(args, "-o", form)...) }
 			n.Only("")

@@ -1,7 +1,6 @@
 package host
 
 import (
-	"errors"
 	"fmt"
 	"strconv"
 	"testing"
@@ -11,7 +10,6 @@ import (
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
-	"github.com/sealane/sealane/shard/internal/record"
 	"github.com/sealane/sealane/shard/shardtest"
 )
 
@@ -321,22 +319,24 @@ func TestHoursOfAnIdleLaneEnd(t *testing.T) {
 
 func TestOldUsageEndsWithoutTraffic(t *testing.T) {
 	inBubble(t, nil, func(r *rig) {
-		now := r.log.do(&shard.RaiseVersion{To: uint32(rules.Newest)})[0].At
-		var calendar record.Calendar
-		for days := time.Duration(407); days > 0; days-- { // three days are missing from a full calendar
-			calendar.See(now.Add(-days * record.Day))
+		const day = 24 * time.Hour
+		applyAgo := func(age time.Duration, commands ...shard.Command) {
+			r.log.store.mu.Lock()
+			defer r.log.store.mu.Unlock()
+			e := &shard.Entry{Stamp: policy.Time(time.Now().Add(-age).UnixNano()), Commands: commands}
+			if _, _, err := r.log.machine.ApplyEntry(raw{r.log.store}, e); err != nil {
+				r.Fatal(err)
+			}
 		}
-		r.log.store.mu.Lock()
-		state := raw{r.log.store}
-		err := errors.Join(
-			state.Set(record.NewKey(record.KeyCalendar), record.EncodeCalendar(nil, &calendar)),
-			state.Set(record.UsageKey("default", 0), record.EncodeUsage(nil, &shard.Usage{Accepted: 1})))
-		r.log.store.mu.Unlock()
-		if err != nil {
-			r.Fatal(err)
+		stream, _ := shardtest.StreamWithGroup("s:", "s:g", 1)
+		publish := shardtest.Publish(shardtest.Part("s:", 0), "x")
+		raise := &shard.RaiseVersion{To: uint32(rules.Newest)}
+		applyAgo(1000*day, raise, &shard.InstallDestination{Destination: stream}, publish)
+		for age := 407 * day; age > 0; age -= day { // the shard must see three more days before it removes any
+			applyAgo(age, publish)
 		}
 		trims := r.countTrims()
-		elapse(4 * record.Day)
+		elapse(2*day + day/2)
 		if trims.trims != 3 || trims.removed != 1 {
 			r.Errorf("%+v, want one Trim a day until the third removes the usage", *trims)
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/internal/egressrule"
 	"github.com/sealane/sealane/server"
 )
 
@@ -45,7 +44,8 @@ func TestEgressRulesFromEverySource(t *testing.T) {
 		if err := fillFlags(flags, path, []string{c.variable}); err != nil {
 			t.Fatal(err)
 		}
-		if got := egressrule.Split(cfg.AllowDestinations); !slices.Equal(got, []string{"a=::1", "b=::2"}) {
+		items := strings.ReplaceAll(strings.Join(cfg.AllowDestinations, " "), ",", " ")
+		if got := strings.Fields(items); !slices.Equal(got, []string{"a=::1", "b=::2"}) {
 			t.Errorf("%s: %q", name, got)
 		}
 	}
