@@ -132,7 +132,7 @@ final class Job {
 
     private void awaitDelivery(String customer, String subject, String id) throws Exception {
         until(() -> !retry(() -> new QueryServiceApi(node()).queryServiceListMessages(null, "DELIVERED", null, null, null,
-                null, null, null, null, null, id, null, null, null, null, customer)).getMessages().isEmpty());
+                null, null, null, null, null, id, null, null, null, null, null, null, null, customer)).getMessages().isEmpty());
         System.out.println(customer + " " + subject + ": " + id);
     }
 
