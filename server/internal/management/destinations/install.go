@@ -70,16 +70,9 @@ func New(
 	}
 }
 
-// Apply records a definition in the control group. Before it returns, it installs the new version in every shard that
-// can hold its lanes, so the caller can submit at once.
-func (ins *Installer) Apply(
-	ctx context.Context, namespace string, spec catalog.Destination,
-) (catalog.Version, bool, error) {
-	return ins.ApplyCommand(ctx, &catalog.ApplyDestination{Namespace: namespace, Spec: spec})
-}
-
-// ApplyCommand is Apply for a caller that builds the command itself. It sets the command's actor from ctx. If the
-// version was recorded but not installed, it returns the version with the error.
+// ApplyCommand records a definition in the control group, with the actor of ctx. Before it returns, it installs the new
+// version in every shard that can hold its lanes, so the caller can submit at once. If the version was recorded but not
+// installed, it returns the version with the error.
 func (ins *Installer) ApplyCommand(ctx context.Context, c *catalog.ApplyDestination) (catalog.Version, bool, error) {
 	if err := ins.requireCapitals(ctx, c.Spec.Name); err != nil {
 		return catalog.Version{}, false, err
@@ -208,7 +201,8 @@ func (ins *Installer) Delete(ctx context.Context, namespace, name string, accept
 		return err
 	}
 	if now.Version == r.Version.Version { // otherwise it was applied again meanwhile, and that version wins
-		if _, _, err := ins.Apply(ctx, namespace, last.Spec); err != nil {
+		again := &catalog.ApplyDestination{Namespace: namespace, Spec: last.Spec}
+		if _, _, err := ins.ApplyCommand(ctx, again); err != nil {
 			return err
 		}
 	}
