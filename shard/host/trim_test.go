@@ -331,6 +331,8 @@ func TestOldUsageEndsWithoutTraffic(t *testing.T) {
 		stream, _ := shardtest.StreamWithGroup("s:", "s:g", 1)
 		publish := shardtest.Publish(shardtest.Part("s:", 0), "x")
 		raise := &shard.RaiseVersion{To: uint32(rules.Newest)}
+		// The first sweep must be over. Its Trim would move the shard's clock to the present amid the old entries.
+		elapse(0)
 		applyAgo(1000*day, raise, &shard.InstallDestination{Destination: stream}, publish)
 		for age := 407 * day; age > 0; age -= day { // the shard must see three more days before it removes any
 			applyAgo(age, publish)
