@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/server/backup"
 	"github.com/sealane/sealane/shard"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -117,7 +118,30 @@ func TestHistoryIsExactInACluster(t *testing.T) {
 
 		restored := s.backUpAndRestore()
 		s.sendPairs(1)
-		restored.wantPairs("after a restore", 11)
+		expect(s, "the usage after a restore", usageIn(restored.history("").Total), usageOfPairs(11))
+		expect(s, "the deliveries after a restore", restored.history("destination=hook").Total.Outcomes.Delivered, 22)
+	})
+}
+
+func TestHistoryMarksWhatARestoreHasLost(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := startCluster(t, 1, func(cfg *server.Config) { cfg.Shards = 1 })
+		s := c.through()
+		acme := s.signUp("acme", newReceiver(t).URL, "")
+		s.sendPairs(2, acme...)
+		dir := t.TempDir()
+		_, err := backup.Take(t.Context(), s.node().cluster, dir, backup.TakeOptions{})
+		t.Must(err)
+		c.StopAll()
+		pass(2 * oneDay)
+
+		s, _ = restoreAlone(t, dir)
+		days := s.history("", acme...).Periods[26:]
+		for i, want := range []string{"COMPLETE", "PARTIAL", "UNKNOWN", "PARTIAL"} {
+			expect(s, fmt.Sprint("the coverage of day ", i), days[i].Coverage.String(), want)
+		}
+		expect(s, "the day of the backup", usageIn(days[1]), usageOfPairs(2))
+		expect(s, "a lost hour", s.history("destination=hook", acme...).Periods[0].Coverage, sealanev1.Coverage_UNKNOWN)
 	})
 }
 

@@ -129,7 +129,8 @@ func (r *report) print() (err error) {
 		}
 	}
 	if since := r.incomplete.GetCountedSince(); since != nil {
-		r.app.Warnf("counts from before %s are missing: they were never taken, or were removed", cli.Time(since))
+		r.app.Warnf("some counts from before %s are missing: they were never taken, were removed, "+
+			"or were lost in a restore", cli.Time(since))
 	} else if r.incomplete != nil {
 		r.app.Warnf("the cluster counts only after its upgrade; `sealane cluster status` shows what that waits for")
 	}

@@ -33,7 +33,8 @@ func (s *Service) sumHistories(
 		for _, sh := range shards {
 			held[sh.Number] = append(held[sh.Number], n.Name)
 		}
-		sums[n.Name] = newHistorySum(r.destination, r.periods, now)
+		gaps := restoreGaps(s.groups.Cluster.Restores, &n, now)
+		sums[n.Name] = newHistorySum(r.destination, r.periods, gaps, now)
 	}
 	reads := make([]*sealanev1.ReadMetadata, len(held))
 	err := wait.Each(slices.Sorted(maps.Keys(held)), func(i int, number uint16) error {

@@ -29,10 +29,34 @@ func (c *periodCounts) add(other *periodCounts) {
 
 func (c *periodCounts) isZero() bool { return *c == periodCounts{start: c.start} }
 
+// historyGap is a time whose counts are missing. Its end is exclusive.
+type historyGap struct{ start, end policy.Time }
+
+// restoreGaps returns the times between each backup and its restore, in which a namespace may have had traffic.
+func restoreGaps(restores []catalog.Restored, n *catalog.Namespace, now policy.Time) (gaps []historyGap) {
+	for _, r := range restores {
+		switch {
+		case r.RestoredAt > now:
+			// A wrong clock has stamped the restore, so only the start of the gap is known.
+			gaps = append(gaps, historyGap{r.Began, r.Began + 1})
+		case !createdAfter(n, r.RestoredAt, now):
+			gaps = append(gaps, historyGap{r.Began, r.RestoredAt})
+		}
+	}
+	return gaps
+}
+
+// createdAfter reports whether a namespace is sure to have had no traffic until a time. A creation in the future was
+// stamped by a wrong clock, and proves nothing.
+func createdAfter(n *catalog.Namespace, at, now policy.Time) bool {
+	return at < n.CreatedAt && n.CreatedAt <= now
+}
+
 // historySum adds up the parts of one history, which its shards deliver concurrently.
 type historySum struct {
 	destination string // empty for usage
 	periods     request.Periods
+	gaps        []historyGap
 
 	mu           sync.Mutex
 	counts       []periodCounts // one for each period
@@ -40,12 +64,12 @@ type historySum struct {
 	now          policy.Time    // the earliest clock, because a period is open while any shard may count in it
 }
 
-func newHistorySum(destination string, periods request.Periods, now policy.Time) *historySum {
+func newHistorySum(destination string, periods request.Periods, gaps []historyGap, now policy.Time) *historySum {
 	counts := make([]periodCounts, periods.Len())
 	for i := range counts {
 		counts[i].start = periods.Start(i)
 	}
-	return &historySum{destination: destination, periods: periods, counts: counts, now: now}
+	return &historySum{destination: destination, periods: periods, gaps: gaps, counts: counts, now: now}
 }
 
 func (s *historySum) add(part *historyPart) {
@@ -61,14 +85,12 @@ func (s *historySum) add(part *historyPart) {
 
 // history returns the sum once all parts are added.
 func (s *historySum) history(n *catalog.Namespace, totalOnly bool) *sealanev1.History {
-	// Whatever the shards missed before the namespace existed was not its traffic. A creation in the future was stamped
-	// by a wrong clock, and proves nothing.
-	if s.countedSince < n.CreatedAt && n.CreatedAt <= s.now {
-		s.countedSince = 0
+	if s.countedSince > 0 && !createdAfter(n, s.countedSince, s.now) {
+		s.gaps = append(s.gaps, historyGap{0, s.countedSince})
 	}
 	h := &sealanev1.History{Namespace: n.Name, Destination: s.destination}
-	if s.periods.Since < s.countedSince && s.countedSince != policy.MaxTime {
-		h.CountedSince = convert.Timestamp(s.countedSince)
+	if until, _ := s.missing(s.periods.Since, s.periods.Until); until != 0 && until != policy.MaxTime {
+		h.CountedSince = convert.Timestamp(until)
 	}
 	total := &periodCounts{start: s.periods.Since}
 	for i := range s.counts {
@@ -81,12 +103,25 @@ func (s *historySum) history(n *catalog.Namespace, totalOnly bool) *sealanev1.Hi
 	return h
 }
 
+// missing returns the end of the last gap that overlaps a period, or 0, and whether a gap covers the whole period.
+func (s *historySum) missing(start, end policy.Time) (until policy.Time, whole bool) {
+	for _, gap := range s.gaps {
+		if gap.start < end && start < gap.end {
+			until = max(until, gap.end)
+		}
+		if gap.start <= start && end <= gap.end {
+			whole = true
+		}
+	}
+	return until, whole
+}
+
 func (s *historySum) period(c *periodCounts, end policy.Time) *sealanev1.HistoryPeriod {
 	p := &sealanev1.HistoryPeriod{Start: convert.Timestamp(c.start), End: convert.Timestamp(end), Open: s.now < end}
-	switch {
-	case s.countedSince <= c.start:
+	switch until, whole := s.missing(c.start, end); {
+	case until == 0:
 		p.Coverage = sealanev1.Coverage_COMPLETE
-	case s.countedSince < end || !c.isZero(): // one shard may have begun to count before another
+	case !whole || !c.isZero(): // shards begin to count, and are backed up, at different times
 		p.Coverage = sealanev1.Coverage_PARTIAL
 	default:
 		p.Coverage = sealanev1.Coverage_UNKNOWN

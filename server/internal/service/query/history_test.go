@@ -17,22 +17,41 @@ import (
 const day = policy.Time(24 * time.Hour)
 
 // sumOfDays returns the history of the days 1 to 3, read at noon on the last.
-func sumOfDays(createdAt policy.Time, parts ...historyPart) *sealanev1.History {
+func sumOfDays(createdAt policy.Time, restores []catalog.Restored, parts ...historyPart) *sealanev1.History {
 	const now = 3*day + day/2
-	sum := newHistorySum("", new(request.Checker).Periods(request.Days, convert.Timestamp(day), nil, now), now)
+	n := &catalog.Namespace{CreatedAt: createdAt}
+	periods := new(request.Checker).Periods(request.Days, convert.Timestamp(day), nil, now)
+	sum := newHistorySum("", periods, restoreGaps(restores, n, now), now)
 	for _, part := range parts {
 		sum.add(&part)
 	}
-	return sum.history(&catalog.Namespace{CreatedAt: createdAt}, false)
+	return sum.history(n, false)
+}
+
+const (
+	complete = sealanev1.Coverage_COMPLETE
+	partial  = sealanev1.Coverage_PARTIAL
+	unknown  = sealanev1.Coverage_UNKNOWN
+)
+
+type coverages = []sealanev1.Coverage_Value
+
+// wantCoverages checks each period and then the total.
+func wantCoverages(t *testing.T, name string, h *sealanev1.History, want coverages) {
+	t.Helper()
+	var got coverages
+	for _, p := range append(h.Periods, h.Total) {
+		got = append(got, p.Coverage)
+		if (p.Usage == nil) != (p.Coverage == unknown) {
+			t.Errorf("%s: %v", name, p)
+		}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("%s: %v, want %v", name, got, want)
+	}
 }
 
 func TestCoverage(t *testing.T) {
-	const (
-		complete = sealanev1.Coverage_COMPLETE
-		partial  = sealanev1.Coverage_PARTIAL
-		unknown  = sealanev1.Coverage_UNKNOWN
-	)
-	type coverages = []sealanev1.Coverage_Value
 	counted := []periodCounts{{start: day, usage: shard.Usage{Accepted: 1}}}
 	for name, row := range map[string]struct {
 		countedSince, createdAt policy.Time
@@ -48,23 +67,34 @@ func TestCoverage(t *testing.T) {
 		"created in the future": {2 * day, 9 * day, nil, coverages{unknown, complete, complete, partial}},
 	} {
 		upgraded := historyPart{countedSince: row.countedSince, now: 3 * day}
-		h := sumOfDays(row.createdAt, upgraded, historyPart{now: 3 * day, counts: row.elsewhere})
-		var got coverages
-		for _, p := range append(h.Periods, h.Total) {
-			got = append(got, p.Coverage)
-			if (p.Usage == nil) != (p.Coverage == unknown) {
-				t.Errorf("%s: %v", name, p)
-			}
-		}
-		if !slices.Equal(got, row.want) {
-			t.Errorf("%s: %v, want %v", name, got, row.want)
+		h := sumOfDays(row.createdAt, nil, upgraded, historyPart{now: 3 * day, counts: row.elsewhere})
+		wantCoverages(t, name, h, row.want)
+	}
+}
+
+func TestCoverageAfterARestore(t *testing.T) {
+	for name, row := range map[string]struct {
+		began, restoredAt, createdAt policy.Time
+		want                         coverages
+	}{
+		"within a day":          {2*day + 1, 2*day + 2, 0, coverages{complete, partial, complete, partial}},
+		"two days later":        {day + 1, 3*day + 1, 0, coverages{partial, unknown, partial, partial}},
+		"before the range":      {1, day, 0, coverages{complete, complete, complete, complete}},
+		"a later customer":      {day + 1, 2*day + 1, 2*day + 2, coverages{complete, complete, complete, complete}},
+		"stamped in the future": {day + 1, 800 * day, 0, coverages{partial, complete, complete, partial}},
+	} {
+		restores := []catalog.Restored{{Began: row.began, RestoredAt: row.restoredAt}}
+		h := sumOfDays(row.createdAt, restores, historyPart{now: 3 * day})
+		wantCoverages(t, name, h, row.want)
+		if (h.CountedSince == nil) != (h.Total.Coverage == complete) {
+			t.Errorf("%s: counted since %v", name, h.CountedSince)
 		}
 	}
 }
 
 func TestDayIsOpenWhileOneShardIsInIt(t *testing.T) {
 	var open []bool
-	for _, p := range sumOfDays(0, historyPart{now: 3*day - 1}, historyPart{now: 3 * day}).Periods {
+	for _, p := range sumOfDays(0, nil, historyPart{now: 3*day - 1}, historyPart{now: 3 * day}).Periods {
 		open = append(open, p.Open)
 	}
 	if want := []bool{false, true, true}; !slices.Equal(open, want) {
