@@ -11,6 +11,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
+	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/server/backup"
 )
 
 // troubled is an endpoint whose receiver answers every request with one status, until the test changes that.
@@ -149,4 +151,29 @@ func portalMistakes(c *portalCase) {
 	rest(c.admin, &sealanev1.Stream{}, "GET streams/more", "")
 	c.admin.refused("POST portalLinks", `{"streams": "events"}`, "INVALID_JSON", "a list in brackets")
 	u.refused("POST operations", operationBody(`"recover": {"destination": "hook", "since": "2h"}`), "INVALID_JSON", "like 2030-01-02T")
+}
+
+func TestPortalShowsThePauseOfARestore(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		s := startTenancy(t)
+		c := s.newPortalCase(t)
+		c.customer.putDestination("hook", c.endpoint("events", "/", ""))
+		dir, data := t.TempDir(), t.TempDir()
+		_, err := backup.Take(t.Context(), s.with(t, "all").node().cluster, dir, backup.TakeOptions{})
+		t.Must(err)
+		_, err = backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: data, NodeID: "node-1", Logger: t.Logger("")})
+		t.Must(err)
+		s.nodes[0] = openNode(t, t.Logger("restored"), s.configure, func(cfg *server.Config) {
+			cfg.InMemory, cfg.DataDir = false, data
+		})
+		all := s.with(t, "all")
+		customer := c.linkOf(all, "{}", "Sealane-Namespace", c.namespace)
+		pausedBy := func() string {
+			list := rest(customer, &sealanev1.ListDestinationSummariesResponse{}, "GET destinationSummaries", "")
+			return list.Destinations[0].Lane.GetGateActor()
+		}
+		expect(all, "who has paused the endpoint", pausedBy(), "operator")
+		all.operate(`"resume_cluster": {}`)
+		all.until("the pause ends", func() bool { return pausedBy() == "" })
+	})
 }

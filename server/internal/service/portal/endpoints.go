@@ -141,7 +141,10 @@ func (c *call) listSummaries(
 		}
 		for _, summary := range one.GetDestinations() {
 			if summary.GetName() == d.GetName() { // it may have been deleted since
-				nameWhoPaused(summary.GetLane())
+				if summary.Lane == nil && c.groups.Paused.Load() { // the pause also holds an endpoint's first event
+					summary.Lane = &sealanev1.Lane{Destination: d.GetName(), Gate: sealanev1.Gate_OPEN}
+				}
+				c.nameWhoPaused(summary.GetLane())
 				out.Destinations = append(out.Destinations, summary)
 			}
 		}

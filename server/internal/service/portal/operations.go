@@ -133,7 +133,7 @@ func (c *call) lanes(name string, consistency sealanev1.Consistency_Value) ([]*s
 func (c *call) listLanes(m *sealanev1.ListLanesRequest) (*sealanev1.ListLanesResponse, error) {
 	lanes, err := c.lanes(m.GetDestination(), sealanev1.Consistency_CONSISTENCY_UNSPECIFIED)
 	for _, l := range lanes {
-		nameWhoPaused(l)
+		c.nameWhoPaused(l)
 	}
 	return &sealanev1.ListLanesResponse{Lanes: lanes}, err
 }
@@ -166,8 +166,12 @@ func whoPaused(l *sealanev1.Lane) string {
 	return byOperator
 }
 
-func nameWhoPaused(l *sealanev1.Lane) {
-	if l != nil {
+func (c *call) nameWhoPaused(l *sealanev1.Lane) {
+	switch {
+	case l == nil:
+	case c.groups.Paused.Load(): // a restored cluster sends nothing until its operator resumes it
+		l.GateActor = byOperator
+	default:
 		l.GateActor = whoPaused(l)
 	}
 }
