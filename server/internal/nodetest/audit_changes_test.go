@@ -2,6 +2,7 @@ package nodetest
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +16,7 @@ import (
 
 type auditLine struct {
 	Actor   string
+	Objects []string
 	Created bool
 	Changed []string
 	Version uint32
@@ -67,6 +69,22 @@ func TestAuditNamesChangedFields(t *testing.T) {
 		}
 		expect(all, "the versions", versions, []uint32{3, 3, 4, 5, 0, 2, 2, 1, 2, 0, 0})
 		c.lacks("private", "sealed:")
+	})
+}
+
+func TestAuditNamesTheDefinitionsOfADryRun(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := startAudited(t)
+		all := c.with(t, "all")
+		definitions := []string{`{"apply_platform": {"platform": {}}}`, `{"apply_stream": {"name": "s00"}}`}
+		rest(all, &emptypb.Empty{}, previewCall, previewBody(definitions...))
+		expect(all, "the objects", c.lastLine().Objects, []string{"platform", "stream/s00"})
+
+		for i := range 66 {
+			definitions = append(definitions, fmt.Sprintf(`{"apply_stream": {"name": "s%02d"}}`, i))
+		}
+		rest(all, &emptypb.Empty{}, previewCall, previewBody(definitions...))
+		expect(all, "the end of a long list", c.lastLine().Objects[63:], []string{"stream/s62", "and 3 more"})
 	})
 }
 

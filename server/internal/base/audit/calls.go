@@ -203,6 +203,9 @@ func (l *Log) Call(by Caller, method string, request, response proto.Message, ma
 		r.Object = objectOf(kind, request, response)
 		r.Request = describe(request)
 	}
+	if dryRun, ok := response.(*sealanev1.PreviewApplyResponse); ok {
+		r.Objects = objectsOf(dryRun)
+	}
 	if applied, ok := response.(applyResponse); ok {
 		r.Version = applied.GetVersion()
 	}

@@ -33,6 +33,7 @@ type record struct {
 	Caller
 	Call    string          `json:"call"`
 	Object  string          `json:"object,omitempty"`
+	Objects []string        `json:"objects,omitempty"`
 	Request json.RawMessage `json:"request,omitempty"`
 	Changes
 	Result string `json:"result"`

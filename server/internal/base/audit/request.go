@@ -3,6 +3,7 @@ package audit
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,6 +20,7 @@ const (
 	maxTextBytes     = 256
 	maxItems         = 16
 	maxChangedFields = 64
+	maxObjects       = 64
 )
 
 // shownTexts are the text fields that a line may hold, at any depth. Numbers, flags, enums and times are always shown.
@@ -84,10 +86,27 @@ func objectOf(kind string, request, response proto.Message) string {
 		created, _ := response.(*sealanev1.CreateApiKeyResponse)
 		name = created.GetApiKey().GetId()
 	}
+	return objectName(kind, name)
+}
+
+func objectName(kind, name string) string {
 	if name == "" {
 		return kind
 	}
 	return kind + "/" + text(name)
+}
+
+// objectsOf names the definitions of a dry run, each once.
+func objectsOf(dryRun *sealanev1.PreviewApplyResponse) (names []string) {
+	for _, d := range dryRun.GetDefinitions() {
+		names = append(names, objectName(d.GetKind(), d.GetName()))
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	if more := len(names) - maxObjects; more > 0 {
+		return slices.Concat(names[:maxObjects], []string{fmt.Sprintf("and %d more", more)})
+	}
+	return names
 }
 
 func textField(m protoreflect.Message, name protoreflect.Name) string {
