@@ -90,6 +90,7 @@ func (n *Node) assemble() {
 	n.installer = destinations.New(n.proc, n.peers, n.groups, n.definitions, n.reader, n.upgrader)
 	n.controller = controller.New(n.proc, n.metrics, n.peers, n.groups, n.installer, n.upgrader, n.reader)
 	n.member = cluster.NewMember(n.proc, n.store, n.peers, n.groups, n.installer, n.controller, addresses)
+	n.member.FileNamespaces = n.security.Callers.FileNamespaces
 	n.assembleAdmission()
 	n.monitor = vitals.New(n.proc, n.store, n.peers, n.groups, vitals.Sources{
 		Faults:  n.faults,

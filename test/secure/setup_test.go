@@ -197,16 +197,16 @@ func TestEgressRulesAreComparedByMeaning(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := initCluster(t, 3, 0)
 		for node, rules := range map[string][]string{
-			"n1": {"a=10.0.0.1", "b=fd12::/64:443"},
-			"n2": {"b=[FD12::/64]:443, a=10.0.0.1/32"},
-			"n3": {"a=10.0.0.1"},
+			"n1": {"default=10.0.0.1", "default=fd12::/64:443"},
+			"n2": {"default=[FD12::/64]:443, default=10.0.0.1/32"},
+			"n3": {"default=10.0.0.1"},
 		} {
 			c.Stop(node)
 			c.Machines[node].Config.AllowDestinations = rules
 			c.Start(node)
 		}
 		causes := c.awaitFindings("n3", "settings_differ n3")
-		if !strings.Contains(causes, "lacks the setting allow-destinations=b=fd12::/64:443") {
+		if !strings.Contains(causes, "lacks the setting allow-destinations=default=fd12::/64:443") {
 			t.Error(causes)
 		}
 	})

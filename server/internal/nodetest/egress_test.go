@@ -115,3 +115,17 @@ func egressNotifications(c *egressCase) {
 	c.admin.contains("the refusal", c.admin.refusalOf("pager"), c.remedy)
 	expect(c.own, "requests", len(c.inner.requests()), 1)
 }
+
+func TestEgressRuleWithoutItsNamespaceIsAFinding(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		s := startTenancy(t, func(cfg *server.Config) {
+			// Only the file of principals has the namespace elsewhere.
+			cfg.AllowDestinations = []string{"default=::1,elsewhere=::1,acme=::1,acme=127.0.0.1"}
+		}).with(t, "all")
+		awaitCause(t, s.node(), "setting_ignored", "do not exist: acme;")
+		s.newNamespace("acme")
+		awaitCause(t, s.node(), "setting_ignored", "")
+		s.deleted(rest(s, &sealanev1.Operation{}, "DELETE namespaces/acme?reason=left", ""))
+		awaitCause(t, s.node(), "setting_ignored", "do not exist: acme;")
+	})
+}

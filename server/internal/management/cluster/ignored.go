@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/egressrule"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/base/config"
 	"github.com/sealane/sealane/server/internal/base/wait"
@@ -34,6 +35,7 @@ func (mb *Member) IgnoredSettings() string {
 
 // watchSettings keeps IgnoredSettings up to date, and logs each change.
 func (mb *Member) watchSettings(ctx context.Context) {
+	egress := config.Egress(mb.cfg).Rules
 	join := ""
 	joinKnown := !mb.proc.HadState || mb.cfg.Join == "" || config.JoinsItself(mb.cfg) != ""
 	for {
@@ -42,6 +44,7 @@ func (mb *Member) watchSettings(ctx context.Context) {
 		}
 		sentences := []string{
 			mb.ignoredFounders(ctx), join, mb.ignoredZone(), mb.ignoredReplicas(), mb.ignoredShards(ctx),
+			mb.ignoredEgressRules(ctx, egress),
 		}
 		text := strings.Join(slices.DeleteFunc(sentences, func(s string) bool { return s == "" }), "; ")
 		if text != "" && text != mb.IgnoredSettings() {
@@ -68,16 +71,8 @@ func (mb *Member) ignoredJoin(ctx context.Context) (sentence string, known bool)
 // ignoredFounders returns a warning if initial-cluster names nodes that were never members of this cluster. A restored
 // cluster never warns, because a restore drops the records of all nodes.
 func (mb *Member) ignoredFounders(ctx context.Context) string {
-	if len(mb.groups.Cluster.Restores) > 0 || len(mb.unknownFounders()) == 0 {
+	if len(mb.groups.Cluster.Restores) > 0 || len(mb.unknownFounders()) == 0 || !mb.readyToWarn(ctx) {
 		return ""
-	}
-	if mb.IgnoredSettings() == "" {
-		// The local state may not have reached the nodes' registrations yet.
-		ctx, cancel := context.WithTimeout(ctx, group.RefreshWait)
-		defer cancel()
-		if err := mb.groups.Control.Refresh(ctx); err != nil {
-			return ""
-		}
 	}
 	unknownFounders := mb.unknownFounders()
 	if len(unknownFounders) == 0 {
@@ -89,12 +84,51 @@ func (mb *Member) ignoredFounders(ctx context.Context) string {
 		strings.Join(unknownFounders, ", "), mb.peers.Address())
 }
 
+// readyToWarn refreshes the control state before a first warning, since the missing record may only be late.
+func (mb *Member) readyToWarn(ctx context.Context) bool {
+	if mb.IgnoredSettings() != "" {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, group.RefreshWait)
+	defer cancel()
+	return mb.groups.Control.Refresh(ctx) == nil
+}
+
 // unknownFounders returns the nodes of initial-cluster that are known never to have been members.
 func (mb *Member) unknownFounders() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(config.Founders(mb.cfg))), func(node string) bool {
 		member, err := catalog.WasMember(mb.groups.Control.State, node)
 		return member || err != nil // keepRegistered deals with a state that cannot be read
 	})
+}
+
+// ignoredEgressRules returns a warning if allow-destinations names a misspelt or deleted namespace.
+func (mb *Member) ignoredEgressRules(ctx context.Context, egress []egressrule.Rule) string {
+	const maxNames = 5
+	if len(mb.unknownNamespaces(egress)) == 0 || !mb.readyToWarn(ctx) {
+		return ""
+	}
+	names := mb.unknownNamespaces(egress)
+	if len(names) == 0 {
+		return ""
+	}
+	if more := len(names) - maxNames; more > 0 {
+		names = append(names[:maxNames], fmt.Sprintf("and %d more", more))
+	}
+	return "allow-destinations has rules for namespaces that do not exist: " + strings.Join(names, ", ") +
+		"; create those namespaces, or correct or remove the rules, because whoever gets such a name gets its rules"
+}
+
+// unknownNamespaces returns the namespaces of the rules that are known not to exist, or are being deleted.
+func (mb *Member) unknownNamespaces(egress []egressrule.Rule) (names []string) {
+	for _, rule := range egress {
+		n, stored, err := catalog.GetNamespace(mb.groups.Control.State, rule.Namespace)
+		if err == nil && (!stored || n.Deletion != "") && !slices.Contains(mb.FileNamespaces(), rule.Namespace) {
+			names = append(names, rule.Namespace)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 func (mb *Member) ignoredZone() string {

@@ -39,6 +39,8 @@ type Member struct {
 	// certificate. Both are set before OpenControl.
 	Key              string
 	CheckCertificate func() error
+	// FileNamespaces returns the namespaces of the file of principals. It is set before OpenControl too.
+	FileNamespaces func() []string
 
 	founding     []string          // founders' replica IDs; nil unless this start founds a cluster from initial-cluster
 	founderBoots map[string]uint64 // boot ids of the other founders, by node
