@@ -39,6 +39,9 @@ type customer struct {
 	erasable  int                      // the events from this index on belong to the present stream
 	serial    int                      // of keys and operations
 
+	delivered  map[string]bool // the IDs that were listed as delivered, including those that were purged
+	unanswered int             // publishes without a result, which may be stored
+
 	publishedBytes int
 	lowestExcess   int // the least that the use less publishedBytes has been
 	useReads       int // the nodes take turns to answer them
@@ -62,6 +65,7 @@ func newCustomer(r *Run, number int) *customer {
 		briefest:     map[string]time.Duration{},
 		events:       map[string]*event{},
 		messages:     map[string]bool{},
+		delivered:    map[string]bool{},
 		lowestExcess: math.MaxInt,
 	}
 }
@@ -179,6 +183,7 @@ func (c *customer) publish() {
 	if err != nil {
 		// The event may be stored, now or later. Counting it can only lower the excess, so the lowest one starts anew.
 		c.count("publish without a result")
+		c.unanswered++
 		time.Sleep(submitWait)
 		c.lowestExcess = math.MaxInt
 		return
@@ -286,4 +291,5 @@ func (c *customer) leave() {
 		return !retentionRemovesIt
 	})
 	c.awaitEmpty()
+	c.checkUsage()
 }

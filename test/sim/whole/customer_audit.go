@@ -82,6 +82,9 @@ func (c *customer) list() (all []*sealanev1.MessageSummary) {
 	for _, m := range all {
 		delete(missing, m.GetId())
 		c.messages[m.GetId()] = true
+		if m.GetState() == sealanev1.GenerationState_DELIVERED {
+			c.delivered[m.GetId()] = true
+		}
 	}
 	if len(missing) > 0 && !c.bad() {
 		c.problem("%s has lost the messages %v", c.name, slices.Sorted(maps.Keys(missing)))
@@ -154,6 +157,28 @@ func (c *customer) awaitDeliveries() {
 		if e != nil && slices.ContainsFunc(requests, func(q request) bool { return q.payload != e.hash }) {
 			c.problem("%s of %s was sent with another payload", m.GetId(), c.name)
 		}
+	}
+}
+
+// checkUsage compares the usage with what the customer has seen. A publish that a full disk or quota has refused must
+// not count, and no removal may lower a count.
+func (c *customer) checkUsage() {
+	var usage *sealanev1.UsageCounts
+	c.call("read the usage", func(ctx context.Context) error {
+		page, err := c.client.Query().ListHistories(ctx, &sealanev1.ListHistoriesRequest{TotalOnly: true})
+		if err == nil {
+			usage = page.GetHistories()[0].GetTotal().GetUsage()
+		}
+		return err
+	})
+	unacknowledged := int(usage.GetPublished()) - len(c.events)
+	switch {
+	case c.bad():
+	case unacknowledged < 0 || unacknowledged > c.unanswered,
+		unacknowledged == 0 && int(usage.GetPublishedBytes()) != c.publishedBytes,
+		int(usage.GetDelivered()) != len(c.delivered):
+		c.problem("MISCOUNTED: %s has %v after %d events of %d bytes, %d publishes without a result and %d deliveries",
+			c.name, usage, len(c.events), c.publishedBytes, c.unanswered, len(c.delivered))
 	}
 }
 

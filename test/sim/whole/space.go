@@ -80,6 +80,7 @@ func (r *Run) performCustomers() {
 	sideBySide((*customer).checkPayloads)
 	r.receivers.setBroken(false)
 	sideBySide((*customer).awaitDeliveries)
+	sideBySide((*customer).checkUsage)
 	began := time.Now()
 	sideBySide((*customer).leave)
 	r.awaitSpace()
