@@ -21,7 +21,7 @@ import (
 // stayFor is long enough for a page to refresh itself once.
 const stayFor = 4 * time.Second
 
-// pageLists has the routes under each address. The capitals stand for IDs.
+// pageLists has the routes under each address. The capitals stand for IDs, and for the period of a chart's bar.
 var pageLists = []struct{ address, routes string }{
 	{"/", `/ /destinations /destinations?show=troubled /destinations/payments /new-destination /messages /dead-letters
 		/uncertain /cluster /namespaces /search?q=missing`},
@@ -29,7 +29,8 @@ var pageLists = []struct{ address, routes string }{
 		/dead-letters /streams /streams/events /streams/events/0-2 /subscriptions /subscriptions/hook /operations
 		/operations/reset /customer /search?q=EVENT`},
 	{"/portal/", `/ /endpoints/hook /endpoints/hook/edit /endpoints/hook?state=pending /endpoints/hook?state=DEAD_LETTERED
-		/endpoints/hook?type=rare /events /events/MESSAGE /types /new`},
+		/endpoints/hook?type=rare /endpoints/hook?span=week /endpoints/hook?BAR /endpoints/hook?BAR&failed=true
+		/endpoints/hook?BAR&list=waiting /events /events/MESSAGE /types /new`},
 }
 
 // pages opens each page of the console and the portal in a browser, and prints what its API calls cost.
@@ -68,7 +69,9 @@ func (c *cluster) preparePages(browser context.Context, origin string) *strings.
 	must(c.b, chromedp.Do(browser, chromedp.Navigate(origin+"/portal/#"+token)))
 	list, err := in.Query().ListMessages(c.ctx, &sealanev1.ListMessagesRequest{Destination: "hook", PageSize: 1})
 	must(c.b, err)
-	return strings.NewReplacer("MESSAGE", list.Messages[0].Id, "EVENT", list.Messages[0].EventId)
+	hour := list.Messages[0].AcceptedAt.AsTime().Truncate(time.Hour)
+	bar := "from=" + hour.Format(time.RFC3339) + "&to=" + hour.Add(time.Hour).Format(time.RFC3339)
+	return strings.NewReplacer("MESSAGE", list.Messages[0].Id, "EVENT", list.Messages[0].EventId, "BAR", bar)
 }
 
 // callTimer is a proxy that times the API calls of a page.
