@@ -110,7 +110,7 @@ func operationConfirm(a *cli.App) *cobra.Command {
 			})
 		})
 	c.Flags().Uint32Var(&rate, "rate", 0,
-		"items per second; default: as in the dry run, but 100 for a replay that was counted at 100000")
+		"items per second; default: the dry run's rate, or 100 if a replay's dry run had the highest rate")
 	return c
 }
 
