@@ -36,6 +36,7 @@ type simNode struct {
 	id, replica string
 	zone        string
 	alive       bool
+	removed     bool // the other nodes refuse its connections, even if it is alive
 	since       policy.Time
 	open        map[uint32]uint64 // applied index of each open replica
 }
@@ -139,10 +140,10 @@ func (w *world) holder(replica string) *simNode {
 	return nil
 }
 
-// works reports whether a replica is open on a living node.
+// works reports whether a replica is open on a living member.
 func (w *world) works(r *simRaft, replica string) bool {
 	n := w.holder(replica)
-	if n == nil || !n.alive {
+	if n == nil || !n.alive || n.removed {
 		return false
 	}
 	_, open := n.open[r.number]
@@ -195,6 +196,9 @@ func (w *world) propose(c catalog.Command) error {
 	r, err := catalog.Apply(w.st, &catalog.Entry{Index: control.commit, Stamp: w.now, Commands: []catalog.Command{c}})
 	if err != nil {
 		w.t.Fatal(err)
+	}
+	if set, ok := c.(*catalog.SetNodeState); ok && r[0].Err == nil && set.State == catalog.NodeRemoved {
+		w.node(set.Node).removed = true
 	}
 	return r[0].Err
 }

@@ -20,6 +20,7 @@ var failedSeeds = map[string][]uint64{
 	"TestSpace":     {3, 100}, // space returned late; the audit read a replica that had just restarted
 
 	"TestResetClockUnderTraffic": {135073616}, // a failure between two pages gave a lane the false time
+	"TestSimulationWithZones":    {298750536}, // the model counted the vote of a removed node that had restarted
 	"TestValidCalls":             {10, 21},    // a transfer outlived its replica; a deleted record seemed corrupt
 }
 
