@@ -1,9 +1,11 @@
 package vitals
 
 import (
+	"fmt"
 	"hash/fnv"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sealane/sealane/server/internal/base/finding"
@@ -100,16 +102,26 @@ func secretFault(self string, missing []MissingSecret, others map[string]peerRep
 	return fault
 }
 
-// settingsFault returns a fault that names a setting which another node has and this node lacks. It is only a warning,
-// since the nodes differ during every rolling change of a setting.
+// settingsFault returns a fault that names the settings which another node has and this node lacks. It is only a
+// warning, since the nodes differ during every rolling change of a setting.
 func settingsFault(self string, own []string, others map[string]peerReport) *peerv1.Fault {
+	const maxNamed = 3
+	isOwn := func(setting string) bool { return slices.Contains(own, setting) }
 	for _, node := range slices.Sorted(maps.Keys(others)) {
-		for _, setting := range others[node].GetSettings() {
-			if !slices.Contains(own, setting) {
-				return finding.Fault(finding.SettingsDiffer, "node %s lacks the setting %s, which node %s has", self,
-					setting, node)
-			}
+		lacking := slices.DeleteFunc(slices.Clone(others[node].GetSettings()), isOwn)
+		if len(lacking) == 0 {
+			continue
 		}
+		noun := "settings"
+		if len(lacking) == 1 {
+			noun = "setting"
+		}
+		list := strings.Join(lacking[:min(len(lacking), maxNamed)], ", ")
+		if more := len(lacking) - maxNamed; more > 0 {
+			list += fmt.Sprintf(" and %d more", more)
+		}
+		return finding.Fault(finding.SettingsDiffer, "node %s lacks the %s %s, which node %s has",
+			self, noun, list, node)
 	}
 	return nil
 }

@@ -98,3 +98,17 @@ func TestRestGrowsWithRelapses(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestSettingsFaultAccountsForEveryMissingSetting(t *testing.T) {
+	others := map[string]peerReport{"b": {Vitals: &peerv1.Vitals{Settings: strings.Fields("s1 s2 s3 s4 s5")}}}
+	for own, want := range map[string]string{
+		"s1 s2 s3 s4 s5 s6": "",
+		"s1 s2 s3 s5":       "node a lacks the setting s4, which node b has",
+		"s2 s4":             "node a lacks the settings s1, s3, s5, which node b has",
+		"":                  "node a lacks the settings s1, s2, s3 and 2 more, which node b has",
+	} {
+		if got := settingsFault("a", strings.Fields(own), others).GetCause(); got != want {
+			t.Errorf("with %q: %q, want %q", own, got, want)
+		}
+	}
+}
