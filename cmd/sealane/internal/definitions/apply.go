@@ -34,7 +34,7 @@ var errNoFile = &cli.UsageError{
 
 func applyAllCommand(a *cli.App) *cobra.Command {
 	var paths []string
-	var flags applyFlags
+	flags := applyFlags{refuseOtherNamespaces: true}
 	c := &cobra.Command{
 		Use: "apply -f FILE", Short: "Apply files with streams, destinations, subscriptions and the platform",
 		Long: applyAllHelp, Args: cobra.MatchAll(noFileArguments, cli.Args()),
@@ -59,6 +59,8 @@ func applyAllCommand(a *cli.App) *cobra.Command {
 type applyFlags struct {
 	changeFlags
 	paused, dryRun, exitCode bool
+	// The commands for one kind only warn, because scripts use them to copy definitions between namespaces.
+	refuseOtherNamespaces bool
 }
 
 func (f *applyFlags) registerDryRun(c *cobra.Command) {
@@ -69,11 +71,14 @@ func (f *applyFlags) registerDryRun(c *cobra.Command) {
 
 // run applies or previews definitions in order.
 func (f *applyFlags) run(a *cli.App, cmd *cobra.Command, all []proto.Message) error {
+	if f.exitCode && !f.dryRun {
+		return cli.Usagef("exit-code needs --dry-run")
+	}
+	if err := f.checkNamespaces(a, cmd, all); err != nil {
+		return err
+	}
 	if f.dryRun {
 		return f.preview(a, cmd, all)
-	}
-	if f.exitCode {
-		return cli.Usagef("exit-code needs --dry-run")
 	}
 	return applyEach(a, cmd, all, func(ctx context.Context, c *client.Client, d proto.Message) error {
 		return send(ctx, a, c, f.request(cmd, d))

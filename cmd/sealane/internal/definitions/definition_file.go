@@ -177,5 +177,8 @@ func readDefinition(doc *yaml.Node, dir string, only proto.Message) (proto.Messa
 	if hasName && named.GetName() == "" {
 		return nil, fmt.Errorf("line %d: name is required", doc.Line)
 	}
+	if given := member(doc, "namespace"); hasName && given != nil && !input.IsNull(given) {
+		setNamespace(named, given.Value)
+	}
 	return d, nil
 }
