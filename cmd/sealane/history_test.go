@@ -31,6 +31,7 @@ func TestUsageAndHours(t *testing.T) {
 	says("usage --all-namespaces --label-column account -o csv", ",'@home\ndefault,", true)
 	says("usage --label account -o json", `"description": "=1+1"`, true)
 	says("usage --name-prefix ac", "default", false)
+	says("usage --label plan=none", "was searched", false)
 	says("usage", "acme", false)
 	says("usage --month 2024-02 -o csv", "default,2024-02-01,2024-02-29,0,0,0,0,0,0,COMPLETE,no", true)
 	says("usage --since 2024-12-30 --until 2025-01-01 --by-day", "2024-12-31", true)
@@ -57,6 +58,7 @@ func TestUsageAndHours(t *testing.T) {
 		"usage --since 600d":                      "the limit is 500",
 		"usage -o yaml":                           "table, json or csv",
 		"overview -o csv":                         "table or json",
+		"destination history orders:workers":      "names a consumer group",
 		"destination history nothing":             "not found",
 	} {
 		_, errOut, code := command(t, addr, "", strings.Fields(line)...)

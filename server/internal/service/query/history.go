@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
@@ -101,6 +102,9 @@ func (s *Service) historyRequest(m *sealanev1.ListHistoriesRequest) (*historyReq
 	unit := request.Days
 	if r.destination != "" {
 		unit = request.Hours
+		if stream.IsSubscription(r.destination) {
+			c.Fail("destination", "names a consumer group, and only destinations have an hourly history")
+		}
 		c.Destination("destination", r.destination)
 	} else if r.fresh.Confirm {
 		// The default of other reads accepts a replica that is cut off, whose usage would be too low.
