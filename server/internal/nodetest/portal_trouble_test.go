@@ -3,6 +3,7 @@ package nodetest
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -153,27 +154,71 @@ func portalMistakes(c *portalCase) {
 	u.refused("POST operations", operationBody(`"recover": {"destination": "hook", "since": "2h"}`), "INVALID_JSON", "like 2030-01-02T")
 }
 
+// restorePortal returns the platform and a customer of a restored cluster that is still paused. The customer's endpoint
+// hook selects the type wanted, and has skipped an event of the type other.
+func restorePortal(t *testnode.T) (c *portalCase, all, customer *streamer) {
+	s := startTenancy(t)
+	c = s.newPortalCase(t)
+	c.customer.put("destinations/hook", endpointBody(c.receiver.URL, `"stream": "events", "event_types": ["wanted"]`))
+	c.admin.publish("events", "{}", "Sealane-Event-Type", "other")
+	dir, data := t.TempDir(), t.TempDir()
+	_, err := backup.Take(t.Context(), s.with(t, "all").node().cluster, dir, backup.TakeOptions{})
+	t.Must(err)
+	_, err = backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: data, NodeID: "node-1", Logger: t.Logger("")})
+	t.Must(err)
+	s.nodes[0] = openNode(t, t.Logger("restored"), s.configure, func(cfg *server.Config) {
+		cfg.InMemory, cfg.DataDir = false, data
+	})
+	all = s.with(t, "all")
+	return c, all, c.linkOf(all, "{}", "Sealane-Namespace", c.namespace)
+}
+
 func TestPortalShowsThePauseOfARestore(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		s := startTenancy(t)
-		c := s.newPortalCase(t)
-		c.customer.putDestination("hook", c.endpoint("events", "/", ""))
-		dir, data := t.TempDir(), t.TempDir()
-		_, err := backup.Take(t.Context(), s.with(t, "all").node().cluster, dir, backup.TakeOptions{})
-		t.Must(err)
-		_, err = backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: data, NodeID: "node-1", Logger: t.Logger("")})
-		t.Must(err)
-		s.nodes[0] = openNode(t, t.Logger("restored"), s.configure, func(cfg *server.Config) {
-			cfg.InMemory, cfg.DataDir = false, data
-		})
-		all := s.with(t, "all")
-		customer := c.linkOf(all, "{}", "Sealane-Namespace", c.namespace)
+		_, all, customer := restorePortal(t)
 		pausedBy := func() string {
 			list := rest(customer, &sealanev1.ListDestinationSummariesResponse{}, "GET destinationSummaries", "")
 			return list.Destinations[0].Lane.GetGateActor()
 		}
 		expect(all, "who has paused the endpoint", pausedBy(), "operator")
+		const paused = "the provider has paused"
+		resume := operationBody(`"resume_lane": {"destination": "hook"}`)
+		customer.refused("POST operations", resume, "NOT_FOR_PORTAL", paused)
+		customer.refused("DELETE destinations/hook", "", "NOT_FOR_PORTAL", paused)
 		all.operate(`"resume_cluster": {}`)
 		all.until("the pause ends", func() bool { return pausedBy() == "" })
+	})
+}
+
+func TestFilterChangesInTheRestorePause(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c, all, customer := restorePortal(t)
+		in := []string{"Sealane-Namespace", c.namespace}
+		const update, wider = "PATCH destinations/hook", `{"subscribe": {"event_types": ["wanted", "other"]}}`
+		warningsOf := func(eventType string) string {
+			body := endpointBody(c.receiver.URL, `"stream": "events", "event_types": ["`+eventType+`"]`)
+			preview := previewBody(`{"apply_destination": {"name": "hook", "destination": ` + body + `}}`)
+			out := rest(all, &sealanev1.PreviewApplyResponse{}, previewCall, preview, in...)
+			return strings.Join(out.Definitions[0].Warnings, "\n")
+		}
+		const warning = "also selects entries that the old one had skipped"
+		all.contains("the warnings of a new filter", warningsOf("other"), warning)
+		expect(all, "a warning of the same filter", strings.Contains(warningsOf("wanted"), warning), false)
+		all.refused("DELETE destinations/hook", "", "SUBSCRIPTION_IN_USE", "resume the restored cluster first", in...)
+
+		customer.refused(update, wider, "NOT_FOR_PORTAL", "until the provider resumes")
+		rest(customer, &sealanev1.UpdateDestinationResponse{}, update, `{"description": "new"}`)
+		all.operate(`"resume_cluster": {}`)
+		all.until("the lag is 0", func() bool {
+			return rest(all, &sealanev1.Subscription{}, "GET subscriptions/hook", "", in...).GetLag() == 0
+		})
+		expect(all, "a warning after the resume", strings.Contains(warningsOf("other"), warning), false)
+		rest(customer, &sealanev1.UpdateDestinationResponse{}, update, wider)
+
+		all.publish("events", "12345", append(in, "Sealane-Event-Type", "other")...)
+		all.until("the new event arrives", func() bool { return len(c.receiver.requests()) > 0 })
+		events := rest(customer, &sealanev1.ListMessagesResponse{}, "GET messages?destination=hook", "").Messages
+		expect(all, "the events", len(events), 1)
+		expect(all, "the size of the event", events[0].PayloadSize, 5)
 	})
 }

@@ -174,6 +174,13 @@ func (c *call) change(
 	if err != nil {
 		return nil, err
 	}
+	// A restored cluster puts earlier events through the filter again when it is resumed. A wider filter would send the
+	// customer events that the endpoint had skipped.
+	sameTypes := slices.Equal(d.Subscribe.EventTypes, current.GetSubscribe().GetEventTypes())
+	if !sameTypes && c.groups.Paused.Load() {
+		return nil, apierr.Violated(apierr.ErrNotForPortal, "subscribe.event_types",
+			"cannot be changed until the provider resumes deliveries")
+	}
 	return c.inner.Destination.UpdateDestination(c.ctx, &sealanev1.UpdateDestinationRequest{
 		Name:        current.GetName(),
 		Destination: d,

@@ -91,7 +91,7 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 	"ListMessagesResponse": "messages next_page_token",
 	"MessageSummary": "id destination generation state reason attempts accepted_at next_attempt_at " +
 		"ended_at last_error_class event_id event_type destination_version last_status test " +
-		"earlier_delivery_at lane_error",
+		"earlier_delivery_at lane_error payload_size",
 	// A trace's page token is left out, because it contains the name of a stream and the keys of another event.
 	"TraceEventResponse": "events",
 	"EventTrace":         "event_id event_type published_at erased_at entry_removed fates",

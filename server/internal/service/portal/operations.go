@@ -138,11 +138,12 @@ func (c *call) listLanes(m *sealanev1.ListLanesRequest) (*sealanev1.ListLanesRes
 	return &sealanev1.ListLanesResponse{Lanes: lanes}, err
 }
 
-// mayLiftPause returns an error if an operator has paused the endpoint. The check gives the customer a clear message.
-// The shards enforce the rule too, which covers a pause that arrives after the check.
+// mayLiftPause returns an error if an operator or a restore has paused the endpoint. The check gives the customer a
+// clear message. The shards enforce an operator's pause too, which covers one that arrives after the check.
 func (c *call) mayLiftPause(name string) error {
 	lanes, err := c.lanes(name, sealanev1.Consistency_linearizable)
-	if err == nil && slices.ContainsFunc(lanes, func(l *sealanev1.Lane) bool { return whoPaused(l) == byOperator }) {
+	pausedByOperator := func(l *sealanev1.Lane) bool { return whoPaused(l) == byOperator }
+	if err == nil && (c.groups.Paused.Load() || slices.ContainsFunc(lanes, pausedByOperator)) {
 		err = denied("the provider has paused this endpoint")
 	}
 	return err

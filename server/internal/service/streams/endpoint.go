@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -67,7 +68,7 @@ func (s Endpoints) Plan(ctx context.Context, cmd *catalog.ApplyDestination, forc
 	case t.last == nil:
 	case stream.Of(t.named.Key) == of.Spec.Name:
 		o.Start = t.last.Options.Start
-		warnings = droppedFilters(t.last.Options, o, "subscribe.")
+		warnings = append(droppedFilters(t.last.Options, o, "subscribe."), s.refilterWarning(t.last.Options, o)...)
 		if o.SwitchedOff && !t.last.Options.SwitchedOff {
 			warnings = append(warnings, s.backlogWarning(ctx, t.last)...)
 		}
@@ -184,6 +185,20 @@ func droppedFilters(was, next *sealanev1.Subscription, prefix string) (warnings 
 		}
 	}
 	return warnings
+}
+
+// refilterWarning warns if a push subscription's filter changes in a restored cluster that is still paused. At the
+// resume, the subscription reads earlier entries again, and selects them by its newest filter.
+func (s *service) refilterWarning(was, next *sealanev1.Subscription) []string {
+	if !s.groups.Paused.Load() || next.Destination == "" || was.SwitchedOff || next.SwitchedOff {
+		return nil
+	}
+	var c request.Checker // ignored: the callers validate the filters
+	if reflect.DeepEqual(c.Filter(was), c.Filter(next)) {
+		return nil
+	}
+	return []string{"the restored cluster is still paused, so the new filter also selects entries that the old one " +
+		"had skipped; to avoid that, keep the old filter until the cluster is resumed and the lag is 0"}
 }
 
 // historyWarning warns that a new push subscription without a start option will send all entries that the stream
