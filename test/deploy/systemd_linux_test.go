@@ -70,8 +70,8 @@ func (h *hosts) restartsAfterCrash() {
 }
 
 func (h *hosts) reportsFailures() {
-	h.expect("n1", "echo SEALANE_SHARDS=65 >/etc/sealane/environment; "+mustFail+"systemctl show sealane", "SubState=failed")
-	h.await("n1", "("+status+") | grep 'shards must be from 1 to 64'")
+	h.expect("n1", "echo SEALANE_SHARDS=257 >/etc/sealane/environment; "+mustFail+"systemctl show sealane", "SubState=failed")
+	h.await("n1", "("+status+") | grep 'shards must be from 1 to 256'")
 	h.run("n1", "echo SEALANE_NODE_ID=other >/etc/sealane/environment; "+mustFail)
 	h.await("n1", "("+status+") | grep 'Status: .*bound to node-id'")
 }
