@@ -50,7 +50,8 @@ func (f *applyFlags) checkNamespaces(a *cli.App, cmd *cobra.Command, all []proto
 		if given == "" || given == actual {
 			continue
 		}
-		mismatch := fmt.Errorf("%s: namespace is %.80q in the file, but the command acts in %q", titleOf(d), given, actual)
+		mismatch := fmt.Errorf("%s: namespace is %.80q in the file, but the command acts in %q",
+			titleOf(d), given, actual)
 		if f.refuseOtherNamespaces {
 			const try = "nothing was applied; choose the namespace with --namespace, or remove the field"
 			return &cli.UsageError{Err: mismatch, Try: try}
