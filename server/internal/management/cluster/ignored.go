@@ -13,6 +13,7 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/base/config"
 	"github.com/sealane/sealane/server/internal/base/wait"
+	"github.com/sealane/sealane/server/internal/base/wording"
 	"github.com/sealane/sealane/server/internal/replica/group"
 )
 
@@ -112,10 +113,7 @@ func (mb *Member) ignoredEgressRules(ctx context.Context, egress []egressrule.Ru
 	if len(names) == 0 {
 		return ""
 	}
-	if more := len(names) - maxNames; more > 0 {
-		names = append(names[:maxNames], fmt.Sprintf("and %d more", more))
-	}
-	return "allow-destinations has rules for namespaces that do not exist: " + strings.Join(names, ", ") +
+	return "allow-destinations has rules for namespaces that do not exist: " + wording.List(names, maxNames) +
 		"; create those namespaces, or correct or remove the rules, because whoever gets such a name gets its rules"
 }
 

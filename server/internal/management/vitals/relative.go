@@ -1,14 +1,13 @@
 package vitals
 
 import (
-	"fmt"
 	"hash/fnv"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/sealane/sealane/server/internal/base/finding"
+	"github.com/sealane/sealane/server/internal/base/wording"
 
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
@@ -116,12 +115,8 @@ func settingsFault(self string, own []string, others map[string]peerReport) *pee
 		if len(lacking) == 1 {
 			noun = "setting"
 		}
-		list := strings.Join(lacking[:min(len(lacking), maxNamed)], ", ")
-		if more := len(lacking) - maxNamed; more > 0 {
-			list += fmt.Sprintf(" and %d more", more)
-		}
 		return finding.Fault(finding.SettingsDiffer, "node %s lacks the %s %s, which node %s has",
-			self, noun, list, node)
+			self, noun, wording.List(lacking, maxNamed), node)
 	}
 	return nil
 }

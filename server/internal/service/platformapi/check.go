@@ -16,6 +16,7 @@ import (
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/config"
+	"github.com/sealane/sealane/server/internal/base/wording"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/server/internal/service/accessapi"
@@ -146,10 +147,7 @@ func changeWarnings(last *definitions.Platform, next *sealanev1.Platform) (list 
 		}
 	}
 	if gone := droppedTypes(was, next); len(gone) > 0 {
-		names := strings.Join(gone[:min(len(gone), maxTypesInWarning)], ", ")
-		if len(gone) > maxTypesInWarning {
-			names += fmt.Sprintf(" and %d more", len(gone)-maxTypesInWarning)
-		}
+		names := wording.List(gone, maxTypesInWarning)
 		list = append(list, fmt.Sprintf(
 			"event_types no longer has %s, which endpoints may have chosen; deprecated keeps a type listed", names))
 	}

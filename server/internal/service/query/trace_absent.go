@@ -5,13 +5,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/server/internal/base/wording"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/shard"
 
@@ -178,10 +178,7 @@ func (a *absence) refusedBy(v pastVersion, tense string) {
 		return
 	}
 	const named = 5
-	types := strings.Join(v.Filter.EventTypes[:min(len(v.Filter.EventTypes), named)], ", ")
-	if more := len(v.Filter.EventTypes) - named; more > 0 {
-		types += fmt.Sprintf(" and %d more", more)
-	}
+	types := wording.List(v.Filter.EventTypes, named)
 	a.is(sealanev1.Fate_FILTERED_OUT, "Its type %s left out by the filter: %s.", tense, types)
 }
 

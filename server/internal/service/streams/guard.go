@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/server/internal/base/wording"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
@@ -129,7 +130,7 @@ func unreadOf(
 	}) {
 		texts = append(texts, sum.String())
 	}
-	return joinTruncated(texts, ", "), nil
+	return wording.List(texts, maxNamed), nil
 }
 
 // lossSum counts the unread entries that one subscription would lose, over all partitions.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/internal/base/auth"
+	"github.com/sealane/sealane/server/internal/base/wording"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
 
@@ -143,15 +143,8 @@ func (s *service) payloadWarning(ctx context.Context, of *definitions.Definition
 	}
 	const format = "payload_retention is not set for %s: acknowledged entries outlive their removal from stream %q " +
 		"by the group's retention; with payload_retention 0s the cap bounds the disk"
-	return []string{fmt.Sprintf(format, joinTruncated(groups, ", "), of.Stream.Name)}
+	return []string{fmt.Sprintf(format, wording.List(groups, maxNamed), of.Stream.Name)}
 }
 
 // maxNamed bounds how many subscriptions one warning or error lists by name.
 const maxNamed = 10
-
-func joinTruncated(items []string, separator string) string {
-	if len(items) <= maxNamed {
-		return strings.Join(items, separator)
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(items[:maxNamed], separator), len(items)-maxNamed)
-}
