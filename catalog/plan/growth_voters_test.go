@@ -50,6 +50,12 @@ func (c *chaos) orderFor(kind catalog.OperationKind, node string) {
 
 // provideNodes gives new shards the nodes that they may wait for: the drained ones, and a third one.
 func (c *chaos) provideNodes() {
+	// The states are read again for each node, because an activation can let the removal of another node finish.
+	for i := range c.view().Nodes {
+		if n := c.view().Nodes[i]; n.State == catalog.NodeDraining {
+			c.orderFor(catalog.ActivateNode, n.ID)
+		}
+	}
 	members := 0
 	for _, n := range c.view().Nodes {
 		if n.State == catalog.NodeRemoved {
@@ -57,9 +63,6 @@ func (c *chaos) provideNodes() {
 			continue
 		}
 		members++
-		if n.State == catalog.NodeDraining {
-			c.orderFor(catalog.ActivateNode, n.ID)
-		}
 	}
 	if members == 2 && len(c.view().Operations) > 0 {
 		c.join()

@@ -19,6 +19,7 @@ var failedSeeds = map[string][]uint64{
 	"TestRestarts":  {34},     // a probe released a retry during the final audit
 	"TestSpace":     {3, 100}, // space returned late; the audit read a replica that had just restarted
 
+	"TestGrowthSimulation":       {612519067}, // the test activated a node whose removal had just finished
 	"TestResetClockUnderTraffic": {135073616}, // a failure between two pages gave a lane the false time
 	"TestSimulationWithZones":    {298750536}, // the model counted the vote of a removed node that had restarted
 	"TestValidCalls":             {10, 21},    // a transfer outlived its replica; a deleted record seemed corrupt
