@@ -61,7 +61,11 @@ type fataler interface {
 
 // TestModel runs random histories. After every step the model checks the result and the state is recounted.
 func TestModel(t *testing.T) {
-	histories(t, 750, func(t fataler, src shardtest.Source) {
+	seeds := uint64(250)
+	if testscale.InCheck() {
+		seeds = 750
+	}
+	histories(t, seeds, func(t fataler, src shardtest.Source) {
 		traffic, model, s := anyVersion(src), shardtest.NewModel(), shardtest.NewShard()
 		for range 1 + src.IntN(60) {
 			e, results, _ := step(t, traffic, s)

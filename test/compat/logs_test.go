@@ -13,6 +13,7 @@ import (
 // entry, state and verdicts must be what that release computed.
 func TestRecordedLogs(t *testing.T) {
 	forEach(t, releases, func(t *testing.T, r release) {
+		leaveOlderToCheck(t, r)
 		files, err := filepath.Glob(r.testdata("logs/*" + applylog.Extension))
 		if err != nil || len(files) == 0 {
 			t.Fatalf("no recorded logs: %v", err)

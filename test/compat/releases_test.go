@@ -41,6 +41,14 @@ func builtReleases() []release { return testscale.Pick(lastRelease, releases) }
 // testdata returns the path of a file that was recorded with the release.
 func (r release) testdata(name string) string { return fmt.Sprintf("testdata/%d/%s", r.version, name) }
 
+// leaveOlderToCheck skips every release but the last in make test, which would otherwise grow with each release.
+func leaveOlderToCheck(t *testing.T, r release) {
+	t.Helper()
+	if r != lastRelease[0] {
+		testscale.Check(t)
+	}
+}
+
 // forEach runs a parallel subtest for each release, so that -run selects a release by its name.
 func forEach(t *testing.T, list []release, test func(*testing.T, release)) {
 	t.Parallel()

@@ -52,6 +52,7 @@ func TestFreshCluster(t *testing.T) {
 
 func testClusters(t *testing.T, source func(t *testing.T, r release, form string) (clusterFixture, string)) {
 	forEach(t, withInit(releases), func(t *testing.T, r release) {
+		leaveOlderToCheck(t, r)
 		for _, form := range []string{stopped, killed} {
 			t.Run(form, func(t *testing.T) {
 				f, dir := source(t, r, form)
