@@ -30,8 +30,11 @@ func testData(t *testing.T, source func(t *testing.T, r release, form string) *f
 		for _, form := range []string{stopped, killed, backedUp} {
 			t.Run(form, func(t *testing.T) {
 				// make test upgrades the killed directory of each release, and the backup of the last.
-				if form == stopped || form == backedUp && r != lastRelease[0] {
+				switch form {
+				case stopped:
 					testscale.Check(t)
+				case backedUp:
+					leaveOlderToCheck(t, r)
 				}
 				t.Parallel()
 				current := currentBinary(t)
