@@ -12,7 +12,7 @@ const (
 	// Oldest is the version of the first release, and of every group that was never raised.
 	Oldest Version = 7
 	// Newest is the highest version that this build can apply.
-	Newest Version = 12
+	Newest Version = 13
 )
 
 // Rule is one difference in what apply computes. Its value is the first version that has it.
@@ -227,7 +227,7 @@ const (
 	GroupRates Rule = 11
 )
 
-// Rules of version 12, which is under development.
+// Rules of version 12, which is release 0.12.
 const (
 	// History counts the outcomes of each lane by the hour, and the usage of each namespace by the day.
 	History Rule = 12
@@ -262,6 +262,13 @@ const (
 	DeliveryOutlivesGeneration Rule = 12
 	// PortalUsers lets a portal link name its user. An older node would accept the link and record no user.
 	PortalUsers Rule = 12
+)
+
+// Rules of version 13, which is under development.
+const (
+	// UnreadEntriesExpire counts the lifetime of a consumer group's message from the time at which its entry became
+	// available to the group, where earlier versions count it from the first read.
+	UnreadEntriesExpire Rule = 13
 )
 
 // Has reports whether a Raft group at this version follows the rule.

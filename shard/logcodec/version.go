@@ -13,7 +13,8 @@ package logcodec
 //	6  reads apply version 10
 //	7  reads apply version 11
 //	8  reads apply version 12
-const Version = 8
+//	9  reads apply version 13
+const Version = 9
 
 // VersionSecrets is the first Version that reads destinations with encrypted secrets, secret headers and their actor.
 //

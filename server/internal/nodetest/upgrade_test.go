@@ -184,11 +184,12 @@ func TestRestoreResumesAnUpgrade(t *testing.T) {
 		{"one shard at version 9", raiseShard(9), 5, 9},
 		{"one shard at version 10", raiseShard(10), 6, 10},
 		{"one shard at version 11", raiseShard(11), 7, 11},
-		{"one shard", raiseShard(newestVersion), 8, newestVersion},
+		{"one shard at version 12", raiseShard(12), 8, 12},
+		{"one shard", raiseShard(newestVersion), 9, newestVersion},
 		{"control group", func(ctx context.Context, n *server.Node) error {
 			partsOf(n).Controller.Stop()
 			return partsOf(n).Upgrader.Begin(ctx, "test", "test")
-		}, 8, newestVersion},
+		}, 9, newestVersion},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			testnode.Simulate(t, func(t *testnode.T) {
