@@ -58,6 +58,7 @@ var rules = []rule{
 	{path: "internal/testbuild"},
 	{path: "internal/testscale"},
 	{path: "internal/testwait"},
+	{path: "internal/testreceiver", may: []string{"internal/testwait"}},
 	{path: "internal/testnode/simnet"},
 	{path: "internal/testnode", may: []string{"internal/bug", "internal/testnode/simnet", "internal/testscale", "internal/testwait", "client", "policy", "replication/peer/peertest", "server"}},
 	{path: "internal/idempotent", may: []string{"api/gen/sealane/v1"}},
@@ -97,6 +98,7 @@ var otherModules = []string{"test/bench"}
 
 // testsMayImport is what test files may import in addition to their package's rule.
 var testsMayImport = []string{"internal/bug", "internal/doctest", "internal/testnode/...", "internal/testscale", "internal/testwait",
+	"internal/testreceiver",
 	"shard/shardtest", "storage/storagetest", "delivery/deliverytest", "replication/peer/peertest", "replication",
 	"server/internal/base/metrics/metricstest", "shard/host", "shard/logcodec", "delivery/http", "server", "internal/outboxrelay",
 	"server/internal/management/autobackup", "server/internal/service/streams", "server/internal/management/usage",
