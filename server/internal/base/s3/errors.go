@@ -34,7 +34,8 @@ var advice = map[string]string{
 }
 
 // describe converts a failed request's error into an error without secrets and with advice. A missing object matches
-// fs.ErrNotExist, and a failed conditional write matches fs.ErrExist.
+// fs.ErrNotExist, a failed conditional write fs.ErrExist, and a request that the server does not implement
+// errors.ErrUnsupported.
 func (c *Client) describe(verb string, at Address, err error) error {
 	if wrapper, ok := err.(*url.Error); ok {
 		err = wrapper.Err // the URL has minio-go's choice of host, which pinnedHost may have replaced
@@ -50,7 +51,7 @@ func (c *Client) describe(verb string, at Address, err error) error {
 		e.kind = fs.ErrNotExist
 	case response.StatusCode == http.StatusPreconditionFailed:
 		e.kind = fs.ErrExist
-	case response.StatusCode == http.StatusNotImplemented:
+	case response.Code == minio.NotImplemented || response.StatusCode == http.StatusNotImplemented:
 		e.kind = errors.ErrUnsupported
 	case advice[response.Code] != "":
 		why += "; " + advice[response.Code]

@@ -183,3 +183,39 @@ func TestPatience(t *testing.T) {
 		})
 	}
 }
+
+// Servers differ in the status with which they refuse what they do not implement.
+func TestUnimplementedRequestsAreLeftOut(t *testing.T) {
+	for _, c := range []struct {
+		status    int
+		code      string
+		tolerated bool
+	}{
+		{http.StatusNotImplemented, "NotImplemented", true},
+		{http.StatusNotImplemented, "Other", true},
+		{http.StatusBadRequest, "NotImplemented", true},
+		{http.StatusInternalServerError, "NotImplemented", true},
+		{http.StatusBadRequest, "InvalidArgument", false},
+	} {
+		startMock(t, envKeys, "")
+		refusals, written := 0, false
+		client := connectTo(t, func(r *http.Request) (*http.Response, error) {
+			if r.Header.Get("If-None-Match") != "" || r.URL.Query().Has("uploads") {
+				refusals++
+				return refuse(c.status, c.code)(r)
+			}
+			written = true
+			return respond(http.StatusOK, "")
+		})
+		at := Address{"bucket", "key"}
+		if err := client.PutNew(t.Context(), at, []byte("x")); (err == nil) != c.tolerated || written != c.tolerated {
+			t.Errorf("%d %s: the object was written: %t: %v", c.status, c.code, written, err)
+		}
+		if err := client.AbortUploads(t.Context(), at); (err == nil) != c.tolerated {
+			t.Errorf("%d %s: aborting uploads: %v", c.status, c.code, err)
+		}
+		if refusals != 2 {
+			t.Errorf("%d %s: %d requests were refused, want 2", c.status, c.code, refusals)
+		}
+	}
+}

@@ -87,7 +87,8 @@ func (c *Client) try(ctx context.Context, request func() error, first bool) (tra
 		return transientForConnection(err), err
 	}
 	c.answered.Store(true)
-	if transientStatus(response.StatusCode) || slices.Contains(transientCodes, response.Code) {
+	busy := transientStatus(response.StatusCode) && response.Code != minio.NotImplemented
+	if busy || slices.Contains(transientCodes, response.Code) {
 		return true, err
 	}
 	c.exhausted.Store(false)
