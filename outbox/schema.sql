@@ -16,7 +16,11 @@ DECLARE
 BEGIN
   -- Several instances of an application may start at once.
   PERFORM pg_advisory_xact_lock(hashtext('sealane_outbox'));
-  IF EXISTS (SELECT FROM pg_tables WHERE schemaname = current_schema() AND tablename = 'sealane_outbox') THEN
+  -- Above READ COMMITTED, a query of pg_tables would miss a table that was created during the wait for that lock.
+  IF EXISTS (
+    SELECT FROM pg_namespace
+    WHERE nspname = current_schema() AND to_regclass(quote_ident(current_schema()) || '.sealane_outbox') IS NOT NULL
+  ) THEN
     -- A function that somebody has edited stays as it is.
     IF EXISTS (
       SELECT FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace

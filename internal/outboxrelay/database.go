@@ -109,6 +109,14 @@ func (d *Database) Init(ctx context.Context) error {
 	return err
 }
 
+// readCommitted overrides the default isolation of the database or role for one transaction. At SERIALIZABLE, the
+// relay's scans would abort the application's transactions. At REPEATABLE READ too, a statement fails if another relay
+// has just changed one of its rows.
+//
+// A setting of the session would not hold behind a connection pooler. SET TRANSACTION means the same as this statement,
+// but without BEGIN it makes PostgreSQL log a warning each time.
+const readCommitted = `SET transaction_isolation = 'read committed'`
+
 // useIndexes makes the planner walk indexes for the rest of a transaction. A queue's statistics are wrong whenever a
 // backlog is new, and the planner would then read or sort all of it for each batch.
 const useIndexes = `SELECT set_config(name, 'off', true)
@@ -119,6 +127,7 @@ func (d *Database) run(ctx context.Context, read func(pgx.Rows) error, sql strin
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	var b pgx.Batch
+	b.Queue(readCommitted) // PostgreSQL accepts it only before the first query of a transaction
 	b.Queue(useIndexes)
 	b.Queue(sql, args...).Query(read)
 	err := d.pool.SendBatch(ctx, &b).Close()

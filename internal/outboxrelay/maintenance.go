@@ -33,6 +33,8 @@ type Failure struct {
 type Status struct {
 	Lag
 	Failures []Failure `json:"failures"`
+	// MayHideRows means that PolicyWarning applies, so the numbers may be too low.
+	MayHideRows bool `json:"-"`
 }
 
 // reading is one measurement of the lag.
@@ -65,6 +67,10 @@ FROM (
 
 // Status reads the lag and up to limit failures: parked rows first, and the oldest first.
 func (d *Database) Status(ctx context.Context, limit int) (Status, error) {
+	conditional, err := d.checkPolicies(ctx, "SELECT")
+	if err != nil {
+		return Status{}, err
+	}
 	lag, err := d.lag(ctx)
 	if err != nil {
 		return Status{}, err
@@ -73,7 +79,7 @@ func (d *Database) Status(ctx context.Context, limit int) (Status, error) {
 	if undecodable(err) {
 		failures, err = d.failures(ctx, escapedKey, limit)
 	}
-	return Status{lag.Lag, failures}, err
+	return Status{Lag: lag.Lag, Failures: failures, MayHideRows: conditional}, err
 }
 
 // failures lists up to limit unpublished rows whose last try failed. key is the SQL expression for a row's ordering
@@ -91,6 +97,9 @@ WHERE last_error IS NOT NULL ORDER BY parked_at IS NULL, seq LIMIT $1`, limit)
 // Retry releases the parked rows with the given IDs, or all parked rows if ids is empty, and returns their number. A
 // row keeps the time of its first try. progress is called with the running total between chunks.
 func (d *Database) Retry(ctx context.Context, ids []string, progress func(int)) (total int, err error) {
+	if _, err := d.checkPolicies(ctx, "SELECT", "UPDATE"); err != nil {
+		return 0, err
+	}
 	// Each chunk starts behind the last released row. Otherwise rows that a relay parks again in the meantime would be
 	// released again, and the loop might never end.
 	for after := int64(0); ; progress(total) {

@@ -133,8 +133,15 @@ func (r *Relay) wakeWorkers(ctx context.Context, target string) {
 func (r *Relay) measureLag(ctx context.Context) {
 	var reported time.Time
 	var before reading
+	warnOfPolicies := sync.OnceFunc(func() { r.log.Warn(PolicyWarning) })
 	for ctx.Err() == nil {
-		err := r.db.checkWritable(ctx)
+		conditional, err := r.db.checkPolicies(ctx, "SELECT", "UPDATE", "DELETE")
+		if conditional {
+			warnOfPolicies()
+		}
+		if err == nil {
+			err = r.db.checkWritable(ctx)
+		}
 		start := time.Now()
 		var now reading
 		if err == nil {

@@ -90,6 +90,9 @@ func outboxStatusCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if s.MayHideRows {
+					a.Warnf("%s", outboxrelay.PolicyWarning)
+				}
 				return printOutboxStatus(a, s)
 			})
 		},
