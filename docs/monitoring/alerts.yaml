@@ -33,6 +33,34 @@ groups:
       # What each target finds wrong with itself.
       - record: sealane:own_finding
         expr: sealane_finding and on (job, instance, node, exported_node) sealane_build_info
+      # A node's counters begin at 0, and increase() misses what they count before the first scrape, such as the attempts
+      # that a node recovers at its start. So the rules also take the whole value while the node is younger than their
+      # range. A series that is merely new would not do: it is also new after a gap in the scrapes.
+      - record: sealane:uptime_seconds
+        expr: time() - sealane_start_time_seconds
+      - alert: SealaneClusterGone
+        # A pod that is deleted or pending is no target, so it has no series `up` for SealaneDown. A cluster is not gone
+        # if it answers under another job, or if its pods now have the new cluster that a restore has made of it.
+        expr: |
+          group by (job, cluster_id) (
+            last_over_time(sealane_cluster_info[1d])
+            and on (job, instance, cluster_id) sealane:cluster
+            unless ignoring (instance, cluster_id) sealane_cluster_info{pod!=""}
+          )
+          unless on (cluster_id) (sealane_cluster_info or (sealane:cluster and on (job, instance) up == 0))
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "Cluster {{ $labels.cluster_id }}: none of its nodes is a target of Prometheus any more."
+          description: "In Kubernetes its pods are deleted or pending; `kubectl describe pod` says why. If you removed the cluster on purpose, silence this alert for a day."
+      - alert: SealaneNoNodes
+        # This takes over when SealaneClusterGone has forgotten the last cluster, and covers one that never started.
+        expr: absent(sealane:cluster)
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: "Prometheus has scraped no Sealane node within the last day."
+          description: "No other alert about a cluster can fire. Check that the nodes run, and that a job scrapes them, as docs/operating/monitoring.md says."
       - alert: SealaneShardWithoutLeader
         # A node without a majority reports only that. It means an outage if no other node of its cluster has one.
         expr: |
@@ -127,7 +155,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}: at this rate the disk of node {{ $labels.node }} is full within a day."
-          description: "`sealane cluster disk` shows what uses it. Enlarge the volume or shorten a retention, as docs/operating/disk.md says."
+          description: "`sealane cluster disk` shows what uses it. Shorten a retention or enlarge the volume, as docs/operating/disk.md says. With the Helm chart, raising storage.size is not enough: see \"Enlarging the volumes\" in docs/operating/deploy.md."
       - alert: SealaneCertificateEnds
         # The finding begins three weeks before the end, or in the last quarter of a shorter life.
         expr: max by (job, cluster_id, node) (sealane:finding{kind="certificate_ending"})
@@ -194,7 +222,8 @@ groups:
           summary: "Cluster {{ $labels.cluster_id }}: {{ $labels.instance }} exports no findings."
           description: "Alerts about its disk, clock and cluster may stay silent. Upgrade it, or keep the alert rules of its release until then."
       - alert: SealaneLeadershipsFlap
-        # Planned transfers do not count, and one election of every group is allowed for.
+        # Planned transfers do not count, and one election of every group is allowed for. Elections before a node's first
+        # scrape do not count either, because every node of a cluster that starts stands for election.
         expr: |
           sum by (job, cluster_id) (
             increase(sealane_unplanned_elections_total[30m])
@@ -222,7 +251,11 @@ groups:
       - alert: SealaneTransfersHang
         expr: |
           sum by (job, cluster_id) (
-            increase(sealane_raft_restarts_total[1h]) * on (job, instance) group_left (cluster_id) sealane:cluster
+            (
+              sealane_raft_restarts_total > 0 and on (job, instance) sealane:uptime_seconds < 3600
+              or increase(sealane_raft_restarts_total[1h])
+            )
+            * on (job, instance) group_left (cluster_id) sealane:cluster
           ) > 0
         labels: {severity: ticket}
         annotations:
@@ -231,7 +264,11 @@ groups:
       - alert: SealaneUnknownAfterFailover
         expr: |
           sum by (job, cluster_id) (
-            increase(sealane_recovered_unknown_total[15m]) * on (job, instance) group_left (cluster_id) sealane:cluster
+            (
+              sealane_recovered_unknown_total > 0 and on (job, instance) sealane:uptime_seconds < 900
+              or increase(sealane_recovered_unknown_total[15m])
+            )
+            * on (job, instance) group_left (cluster_id) sealane:cluster
           ) > 0
         labels: {severity: ticket}
         annotations:
@@ -257,7 +294,12 @@ groups:
           description: The other nodes refill it. Its log names the files. Check its disk, as docs/operating/damage.md says.
       - alert: SealaneDiskFails
         expr: |
-          (increase(sealane_storage_background_errors_total[15m]) + increase(sealane_storage_slow_disk_total[15m]) > 0)
+          (
+            increase(sealane_storage_background_errors_total[15m]) > 0
+            or increase(sealane_storage_slow_disk_total[15m]) > 0
+            or (sealane_storage_background_errors_total > 0 or sealane_storage_slow_disk_total > 0)
+            and on (job, instance) sealane:uptime_seconds < 900
+          )
           * on (job, instance) group_left (cluster_id) sealane:cluster
         labels: {severity: page}
         annotations:
@@ -334,7 +376,11 @@ groups:
       - alert: SealaneDeadLetters
         expr: |
           sum by (job, cluster_id) (
-            increase(sealane_generations_ended_total{state=~"dead_lettered|expired"}[15m])
+            (
+              sealane_generations_ended_total{state=~"dead_lettered|expired"} > 0
+              and on (job, instance) sealane:uptime_seconds < 900
+              or increase(sealane_generations_ended_total{state=~"dead_lettered|expired"}[15m])
+            )
             * on (job, instance) group_left (cluster_id) sealane:cluster
           ) > 0
         labels: {severity: ticket}
@@ -354,7 +400,10 @@ groups:
       - alert: SealaneEvidenceContradicts
         expr: |
           sum by (job, cluster_id) (
-            increase(sealane_evidence_contradictions_total[1h])
+            (
+              sealane_evidence_contradictions_total > 0 and on (job, instance) sealane:uptime_seconds < 3600
+              or increase(sealane_evidence_contradictions_total[1h])
+            )
             * on (job, instance) group_left (cluster_id) sealane:cluster
           ) > 0
         labels: {severity: ticket}
@@ -398,9 +447,9 @@ groups:
           max by (job, cluster_id, namespace, exported_namespace, stream, subscription) (
             sealane_subscription_pending * on (job, instance) group_left (cluster_id) sealane:cluster
           ) > 0
-          and max by (job, cluster_id, namespace, exported_namespace, stream, subscription) (
+          unless max by (job, cluster_id, namespace, exported_namespace, stream, subscription) (
             sealane_subscription_consumers * on (job, instance) group_left (cluster_id) sealane:cluster
-          ) == 0
+          ) > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
@@ -429,12 +478,25 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}, namespace {{ or $labels.exported_namespace $labels.namespace }}: no node can read the lag of subscription {{ $labels.subscription }}."
           description: "Its other alerts cannot fire. `sealane cluster status` shows which shard is unavailable."
+      # The next two counters are stored in the cluster, so a new pod exports old losses, while a new stream or group may
+      # have losses at its first scrape. The second half of each rule therefore compares the cluster's value with the one
+      # of 15 minutes ago, if any. It waits until Prometheus has known the cluster for longer than that.
       - alert: SealaneGroupGivesUp
         expr: |
           max by (job, cluster_id, namespace, exported_namespace, stream, subscription, result) (
             increase(sealane_subscription_failed_total[15m])
             * on (job, instance) group_left (cluster_id) sealane:cluster
           ) > 0
+          or max by (job, cluster_id, namespace, exported_namespace, stream, subscription, result) (
+            sealane_subscription_failed_total * on (job, instance) group_left (cluster_id) sealane:cluster
+          ) > 0
+          and on (job, cluster_id) sealane_cluster_info offset 20m
+          unless max by (job, cluster_id, namespace, exported_namespace, stream, subscription, result) (
+            sealane_subscription_failed_total * on (job, instance) group_left (cluster_id) sealane:cluster
+          ) <= max by (job, cluster_id, namespace, exported_namespace, stream, subscription, result) (
+            last_over_time(sealane_subscription_failed_total[1h] offset 15m)
+            * on (job, instance) group_left (cluster_id) sealane:cluster
+          )
         labels: {severity: ticket}
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}, namespace {{ or $labels.exported_namespace $labels.namespace }}: group {{ $labels.subscription }} gave up on entries: {{ $labels.result }}."
@@ -445,6 +507,16 @@ groups:
             increase(sealane_stream_dropped_unread_total[15m])
             * on (job, instance) group_left (cluster_id) sealane:cluster
           ) > 0
+          or max by (job, cluster_id, namespace, exported_namespace, stream) (
+            sealane_stream_dropped_unread_total * on (job, instance) group_left (cluster_id) sealane:cluster
+          ) > 0
+          and on (job, cluster_id) sealane_cluster_info offset 20m
+          unless max by (job, cluster_id, namespace, exported_namespace, stream) (
+            sealane_stream_dropped_unread_total * on (job, instance) group_left (cluster_id) sealane:cluster
+          ) <= max by (job, cluster_id, namespace, exported_namespace, stream) (
+            last_over_time(sealane_stream_dropped_unread_total[1h] offset 15m)
+            * on (job, instance) group_left (cluster_id) sealane:cluster
+          )
         labels: {severity: page}
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}, namespace {{ or $labels.exported_namespace $labels.namespace }}: retention removed unread entries of stream {{ $labels.stream }}."
@@ -459,6 +531,16 @@ groups:
         annotations:
           summary: "The relay on {{ $labels.instance }} cannot read or update its outbox table."
           description: "Its log says why. Committed rows wait in PostgreSQL."
+      - alert: SealaneOutboxRelaysGone
+        # Without a relay, nothing reports the lag. A pod's successor has another address, so this looks at whole jobs.
+        expr: |
+          group by (job, namespace) (last_over_time(sealane_outbox_up[1d]))
+          unless on (job, namespace) sealane_outbox_up
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Job {{ $labels.job }}{{ with $labels.namespace }} in {{ . }}{{ end }}: no outbox relay answers any more."
+          description: "Committed rows wait in PostgreSQL. Start a relay. If you removed the relays on purpose, silence this alert for a day."
       - alert: SealaneOutboxLagging
         expr: sealane_outbox_lag_seconds > 300
         for: 5m
@@ -477,7 +559,8 @@ groups:
         # A relay that returns from a long stop flags rows before its first scrape, which increase() does not see.
         expr: |
           increase(sealane_outbox_possible_duplicates_total[1h]) > 0
-          or (sealane_outbox_possible_duplicates_total unless sealane_outbox_possible_duplicates_total offset 1h) > 0
+          or sealane_outbox_possible_duplicates_total > 0
+          unless last_over_time(sealane_outbox_possible_duplicates_total[1h] offset 1h)
         labels: {severity: ticket}
         annotations:
           summary: "Relay {{ $labels.instance }}: outbox rows were retried past the idempotency window."

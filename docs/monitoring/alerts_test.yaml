@@ -211,6 +211,7 @@ tests:
   - name: an outbox with a parked row, whose database then goes away
     interval: 1m
     input_series:
+      - {series: 'sealane_cluster_info{cluster_id="c1",instance="n1"}', values: '1x30'}
       - {series: 'sealane_outbox_up{job="shop"}', values: '1x19 0x10'}
       - {series: 'sealane_outbox_parked{job="shop"}', values: '0x4 1x14 stale'}
       - {series: 'sealane_outbox_lag_seconds{job="shop"}', values: '0x4 0+60x14 stale'}
@@ -231,6 +232,7 @@ tests:
   - name: possible duplicates fire, also if they precede the first scrape
     interval: 1m
     input_series:
+      - {series: 'sealane_cluster_info{cluster_id="c1",instance="n1"}', values: '1x80'}
       - {series: 'sealane_outbox_possible_duplicates_total{job="shop"}', values: '2x70 3x10'}
       - {series: 'sealane_outbox_possible_duplicates_total{job="other"}', values: '0x80'}
     promql_expr_test:
@@ -480,3 +482,182 @@ tests:
         expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
         exp_samples:
           - {labels: '{alertname="SealaneExportsHeld",cluster_id="a",destination="d"}', value: 1}
+
+  # From here on, each pod that starts has a new address, and most jobs do not have sealane in their name.
+  - name: all pods of one cluster are deleted, beside a cluster whose pods have the same names
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{instance="a1",job="pods",namespace="apps",pod="s-0",cluster_id="a"}', values: '1x4 stale'}
+      - {series: 'up{instance="a1",job="pods",namespace="apps",pod="s-0"}', values: '1x4 stale'}
+      - {series: 'sealane_cluster_info{instance="a2",job="pods",namespace="apps",pod="s-1",cluster_id="a"}', values: '1x4 stale'}
+      - {series: 'up{instance="a2",job="pods",namespace="apps",pod="s-1"}', values: '1x4 stale'}
+      - {series: 'sealane_cluster_info{instance="a3",job="pods",namespace="apps",pod="s-0",cluster_id="a"}', values: '_x20 1x10'}
+      - {series: 'up{instance="a3",job="pods",namespace="apps",pod="s-0"}', values: '_x20 1x10'}
+      - {series: 'sealane_cluster_info{instance="b1",job="pods",namespace="other",pod="s-0",cluster_id="b"}', values: '1x30'}
+      - {series: 'up{instance="b1",job="pods",namespace="other",pod="s-0"}', values: '1x30'}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 8m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneClusterGone",cluster_id="a",job="pods"}', value: 1}
+      - eval_time: 19m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneClusterGone",cluster_id="a",job="pods"}', value: 1}
+      - eval_time: 21m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+
+  - name: the successors of deleted pods never answer
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{instance="a1",job="pods",namespace="apps",pod="s-0",cluster_id="a"}', values: '1x4 stale'}
+      - {series: 'up{instance="a1",job="pods",namespace="apps",pod="s-0"}', values: '1x4 stale'}
+      - {series: 'up{instance="a2",job="pods",namespace="apps",pod="s-0"}', values: '_x6 0x10'}
+    promql_expr_test:
+      - eval_time: 10m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneClusterGone",cluster_id="a",job="pods"}', value: 1}
+
+  - name: a roll with slow starts fires nothing, and neither does the quick restart of a single pod
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{instance="a1",job="pods",namespace="apps",pod="s-0",cluster_id="a"}', values: '1x2 stale'}
+      - {series: 'up{instance="a1",job="pods",namespace="apps",pod="s-0"}', values: '1x2 stale'}
+      - {series: 'sealane_cluster_info{instance="a2",job="pods",namespace="apps",pod="s-1",cluster_id="a"}', values: '1x8 stale'}
+      - {series: 'up{instance="a2",job="pods",namespace="apps",pod="s-1"}', values: '1x8 stale'}
+      - {series: 'sealane_cluster_info{instance="a3",job="pods",namespace="apps",pod="s-0",cluster_id="a"}', values: '_x7 1x13'}
+      - {series: 'up{instance="a3",job="pods",namespace="apps",pod="s-0"}', values: '_x7 1x13'}
+      - {series: 'sealane_cluster_info{instance="a4",job="pods",namespace="apps",pod="s-1",cluster_id="a"}', values: '_x13 1x7'}
+      - {series: 'up{instance="a4",job="pods",namespace="apps",pod="s-1"}', values: '_x13 1x7'}
+      - {series: 'sealane_cluster_info{instance="b1",job="pods",namespace="single",pod="s-0",cluster_id="b"}', values: '1x4 stale'}
+      - {series: 'up{instance="b1",job="pods",namespace="single",pod="s-0"}', values: '1x4 stale'}
+      - {series: 'sealane_cluster_info{instance="b2",job="pods",namespace="single",pod="s-0",cluster_id="b"}', values: '_x6 1x14'}
+      - {series: 'up{instance="b2",job="pods",namespace="single",pod="s-0"}', values: '_x6 1x14'}
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count_over_time(ALERTS{alertstate="firing"}[20m])
+        exp_samples: []
+
+  - name: a cluster is not gone after a restore into its pods, or when its job is renamed
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{instance="a1",job="pods",namespace="apps",pod="s-0",cluster_id="before"}', values: '1x4 stale'}
+      - {series: 'up{instance="a1",job="pods",namespace="apps",pod="s-0"}', values: '1x4 stale'}
+      - {series: 'sealane_cluster_info{instance="a2",job="pods",namespace="apps",pod="s-0",cluster_id="a"}', values: '_x15 1x10'}
+      - {series: 'up{instance="a2",job="pods",namespace="apps",pod="s-0"}', values: '_x15 1x10'}
+      - {series: 'sealane_cluster_info{instance="b1",job="old",namespace="other",pod="s-0",cluster_id="b"}', values: '1x4 stale'}
+      - {series: 'up{instance="b1",job="old",namespace="other",pod="s-0"}', values: '1x4 stale'}
+      - {series: 'sealane_cluster_info{instance="b1",job="new",namespace="other",pod="s-0",cluster_id="b"}', values: '_x5 1x20'}
+      - {series: 'up{instance="b1",job="new",namespace="other",pod="s-0"}', values: '_x5 1x20'}
+    promql_expr_test:
+      - eval_time: 10m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneClusterGone",cluster_id="before",job="pods"}', value: 1}
+      - eval_time: 20m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+
+  - name: no pod has ever started
+    interval: 1m
+    input_series:
+      - {series: 'up{instance="x",job="another-program"}', values: '1x15'}
+    promql_expr_test:
+      - eval_time: 5m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 12m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneNoNodes"}', value: 1}
+
+  - name: the relays of one namespace are deleted, while those of another roll
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{instance="a1",job="pods",namespace="apps",pod="s-0",cluster_id="a"}', values: '1x20'}
+      - {series: 'up{instance="a1",job="pods",namespace="apps",pod="s-0"}', values: '1x20'}
+      - {series: 'sealane_outbox_up{instance="r1",job="relays",namespace="shop"}', values: '1x4 stale'}
+      - {series: 'sealane_outbox_up{instance="r2",job="relays",namespace="blog"}', values: '1x4 stale'}
+      - {series: 'sealane_outbox_up{instance="r3",job="relays",namespace="blog"}', values: '_x8 1x12'}
+    promql_expr_test:
+      - eval_time: 12m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 20m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneOutboxRelaysGone",job="relays",namespace="shop"}', value: 1}
+
+  - name: a node that crashes twice reports the same count twice
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{instance="a1",cluster_id="a"}', values: '1x50'}
+      - {series: 'sealane_start_time_seconds{instance="a1"}', values: '0x29 1790x20'}
+      - {series: 'sealane_recovered_unknown_total{instance="a1"}', values: '3x50'}
+    promql_expr_test:
+      - eval_time: 25m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 35m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneUnknownAfterFailover",cluster_id="a"}', value: 1}
+      - eval_time: 50m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+
+  - name: old counts fire nothing after a gap in the scrapes, nor in a Prometheus that is new
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{instance="a1",cluster_id="a"}', values: '1x29 stale _x19 1x50'}
+      - {series: 'sealane_cluster_info{instance="a2",cluster_id="a"}', values: '1x100'}
+      - {series: 'sealane_start_time_seconds{instance="a1"}', values: '-9000x29 stale _x19 -9000x50'}
+      - {series: 'sealane_storage_slow_disk_total{instance="a1"}', values: '4x29 stale _x19 4x50'}
+      - {series: 'sealane_recovered_unknown_total{instance="a1"}', values: '4x29 stale _x19 4x50'}
+      - {series: 'sealane_raft_restarts_total{instance="a1"}', values: '4x29 stale _x19 4x50'}
+      - {series: 'sealane_evidence_contradictions_total{instance="a1"}', values: '4x29 stale _x19 4x50'}
+      - {series: 'sealane_generations_ended_total{instance="a1",state="expired"}', values: '4x29 stale _x19 4x50'}
+      - {series: 'sealane_stream_dropped_unread_total{instance="a1",stream="s"}', values: '4x29 stale _x19 4x50'}
+      - {series: 'sealane_subscription_failed_total{instance="a1",subscription="g"}', values: '4x29 stale _x19 4x50'}
+    promql_expr_test:
+      - eval_time: 100m
+        expr: count_over_time(ALERTS{alertstate="firing"}[100m])
+        exp_samples: []
+
+  - name: a relay's old duplicates do not fire again after a gap in the scrapes
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{instance="a1",cluster_id="a"}', values: '1x80'}
+      - {series: 'sealane_outbox_possible_duplicates_total{job="shop"}', values: '2x9 stale _x4 2x65'}
+    promql_expr_test:
+      - eval_time: 72m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+
+  - name: a new pod's old losses fire nothing, and those since its predecessor's last scrape do
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{instance="a1",cluster_id="a"}', values: '1x29 stale'}
+      - {series: 'sealane_cluster_info{instance="a2",cluster_id="a"}', values: '_x31 1x20'}
+      - {series: 'sealane_stream_dropped_unread_total{instance="a1",stream="old"}', values: '5x29 stale'}
+      - {series: 'sealane_stream_dropped_unread_total{instance="a2",stream="old"}', values: '_x31 5x20'}
+      - {series: 'sealane_stream_dropped_unread_total{instance="a1",stream="more"}', values: '5x29 stale'}
+      - {series: 'sealane_stream_dropped_unread_total{instance="a2",stream="more"}', values: '_x31 6x20'}
+      - {series: 'sealane_subscription_failed_total{instance="a1",subscription="old"}', values: '5x29 stale'}
+      - {series: 'sealane_subscription_failed_total{instance="a2",subscription="old"}', values: '_x31 5x20'}
+      - {series: 'sealane_subscription_failed_total{instance="a1",subscription="more"}', values: '5x29 stale'}
+      - {series: 'sealane_subscription_failed_total{instance="a2",subscription="more"}', values: '_x31 6x20'}
+    promql_expr_test:
+      - eval_time: 35m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneStreamDropsUnread",cluster_id="a",stream="more"}', value: 1}
+          - {labels: '{alertname="SealaneGroupGivesUp",cluster_id="a",subscription="more"}', value: 1}
+      - eval_time: 50m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []

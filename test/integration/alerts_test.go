@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -46,32 +47,51 @@ var (
 	namesCluster  = regexp.MustCompile(`^(Cluster \{\{ \$labels.cluster_id|(Relay|The relay on) \{\{ \$labels.instance) `)
 )
 
-// Each rule keeps the cluster or the target wherever it combines series. Each alert says where it is, and has a case in
-// alerts_test.yaml, which checks its labels.
-func TestAlertRulesKeepClustersApart(t *testing.T) {
-	var file struct {
-		Groups []struct {
-			Rules []struct {
-				Alert, Record, Expr string
-				Annotations         struct{ Summary string }
-			}
-		}
+// withoutCluster has the alerts about targets that are missing, and how each may combine series although that drops the
+// cluster or the target.
+var withoutCluster = map[string]struct {
+	operators []string
+	summary   string // its beginning, if it can name no cluster or relay
+}{
+	"SealaneClusterGone":      {operators: []string{"ignoring (instance, cluster_id)"}},
+	"SealaneNoNodes":          {[]string{"absent"}, "Prometheus "},
+	"SealaneOutboxRelaysGone": {[]string{"group by (job, namespace)", "on (job, namespace)"}, "Job {{ $labels.job }}"},
+}
+
+type ruleGroup struct {
+	Name  string
+	Rules []struct {
+		Alert, Record, Expr string
+		For                 time.Duration
+		Annotations         struct{ Summary string }
 	}
+}
+
+func ruleGroups(t *testing.T) []ruleGroup {
+	var file struct{ Groups []ruleGroup }
 	if err := yaml.Unmarshal(readMonitoring(t, "alerts.yaml"), &file); err != nil {
 		t.Fatal(err)
 	}
+	return file.Groups
+}
+
+// Each rule keeps the cluster or the target wherever it combines series. Each alert says where it is, and has a case in
+// alerts_test.yaml, which checks its labels.
+func TestAlertRulesKeepClustersApart(t *testing.T) {
 	cases := string(readMonitoring(t, "alerts_test.yaml"))
-	for _, group := range file.Groups {
+	for _, group := range ruleGroups(t) {
 		for _, rule := range group.Rules {
+			exception := withoutCluster[rule.Alert]
 			for _, operator := range combining.FindAllString(rule.Expr, -1) {
-				if !keepsClusters.MatchString(operator) {
+				if !keepsClusters.MatchString(operator) && !slices.Contains(exception.operators, operator) {
 					t.Errorf("%s%s: %q mixes clusters", rule.Alert, rule.Record, operator)
 				}
 			}
 			if rule.Alert == "" {
 				continue
 			}
-			if !namesCluster.MatchString(rule.Annotations.Summary) {
+			excepted := exception.summary != "" && strings.HasPrefix(rule.Annotations.Summary, exception.summary)
+			if !namesCluster.MatchString(rule.Annotations.Summary) && !excepted {
 				t.Errorf("%s: the summary names no cluster or relay", rule.Alert)
 			}
 			if !strings.Contains(cases, `alertname="`+rule.Alert+`"`) {
