@@ -30,6 +30,7 @@ import (
 // controlPlane is a real etcd, API server and controller manager on loopback. The test plays the kubelet.
 type controlPlane struct {
 	t            *testing.T
+	bin          string // has the programs of Kubernetes
 	dir, address string
 	token        string
 	client       *http.Client
@@ -55,7 +56,7 @@ func (k *controlPlane) start(program string, args ...string) {
 func startControlPlane(t *testing.T, version string) *controlPlane {
 	bin := filepath.Dir(must(filepath.EvalSymlinks(programs.Find(t, "kubernetes-"+version))))
 	k := &controlPlane{
-		t: t, dir: t.TempDir(), address: realnode.FreeAddress(t), token: rand.Text(), broken: map[string]bool{},
+		t: t, bin: bin, dir: t.TempDir(), address: realnode.FreeAddress(t), token: rand.Text(), broken: map[string]bool{},
 		started: map[string]context.CancelFunc{},
 	}
 	etcd, peer := "http://"+realnode.FreeAddress(t), "http://"+realnode.FreeAddress(t)

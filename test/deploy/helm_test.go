@@ -42,6 +42,9 @@ type container struct {
 	Startup   probe `yaml:"startupProbe"`
 	Liveness  probe `yaml:"livenessProbe"`
 	Readiness probe `yaml:"readinessProbe"`
+	Lifecycle struct {
+		PreStop hook `yaml:"preStop"`
+	}
 }
 
 // manifest renders a template.
@@ -223,6 +226,7 @@ func TestHelmChartRefusesWrongValues(t *testing.T) {
 		"image=x,env[0].name=A,env[0].value=1": "env/0/value", "image=x,monitor.serviceMonitor=true": "monitor.enabled",
 		"image=x,tls.issuerRef.kind=Issuer": "name", "image=x,networkPolicy.enable=true": "enable",
 		"image=x,replicationFactor=4": "replicationFactor", "image=x,replicationFactor=5": "5 or more",
+		"image=x,stopDelaySeconds=-1": "stopDelaySeconds",
 	} {
 		out, err := exec.Command(programs.Find(t, "helm"), "template", chart, "--kube-version", "1.33.0", "--set", values).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) {

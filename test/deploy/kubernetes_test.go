@@ -44,6 +44,7 @@ func TestChartInKubernetes(t *testing.T) {
 				t.Errorf("the install returned with %s", got)
 			}
 		})
+		t.Run(version+" volumes", func(t *testing.T) { startControlPlane(t, version).enlargesTheVolumes() })
 	}
 }
 

@@ -1,9 +1,10 @@
-// Package kubernetes is the command with which the Helm chart replaces its pods.
+// Package kubernetes has the commands with which the Helm chart stops and replaces its pods.
 //
-// The StatefulSet controller cannot do that safely. With the Parallel policy it stops a pod although another is down,
-// and with OrderedReady it does not start a pod while an earlier one is down.
+// The StatefulSet controller cannot replace them safely. With the Parallel policy it stops a pod although another is
+// down, and with OrderedReady it does not start a pod while an earlier one is down.
 //
-// plan.go chooses the next step, and api.go makes the four Kubernetes API calls that the steps need.
+// plan.go chooses the next step, and api.go makes the four Kubernetes API calls that the steps need. sleep.go is
+// the pods' preStop hook.
 package kubernetes
 
 import (
@@ -42,7 +43,7 @@ func Command(a *cli.App) *cobra.Command {
 	}
 	c.Flags().StringVar(&account, "service-account", "/var/run/secrets/kubernetes.io/serviceaccount",
 		"the directory with the pod's token, ca.crt and namespace")
-	return cli.Group("kubernetes", "Commands that the Helm chart runs", c)
+	return cli.Group("kubernetes", "Commands that the Helm chart runs", c, sleepCommand())
 }
 
 // roll replaces the outdated pods of a StatefulSet. It reads the pods again before every step, so it has no state that

@@ -25,6 +25,11 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- if $live }}
+{{- include "sealane.checkStorage" (list . $live) }}
+{{- end }}
+{{- /* With --reuse-values from an older chart, the value is missing. */}}
+{{- $stopDelay := ternary .Values.stopDelaySeconds 10 (hasKey .Values "stopDelaySeconds") | int }}
 {{- $tls := include "sealane.tlsSecret" . }}
 {{- $scheme := ternary "HTTPS" "HTTP" (empty (include "sealane.plaintext" .)) }}
 apiVersion: apps/v1
@@ -53,7 +58,8 @@ spec:
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
       {{- include "sealane.pod" . | nindent 6 }}
-      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
+      # The grace period includes the preStop hook, which must not shorten the node's time to drain.
+      terminationGracePeriodSeconds: {{ add .Values.terminationGracePeriodSeconds $stopDelay }}
       {{- with .Values.spreadBy }}
       affinity:
         podAntiAffinity:
@@ -142,6 +148,17 @@ spec:
             {{- if (.Values.monitor).enabled }}
             - {name: monitor, containerPort: 7453}
             {{- end }}
+          {{- if $stopDelay }}
+          # Services and load balancers send connections to a terminating pod until they learn of it, so SIGTERM waits.
+          lifecycle:
+            preStop:
+              {{- if semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version }}
+              sleep: {seconds: {{ $stopDelay }}}
+              {{- else }}
+              {{- /* The image has no shell. With an image that lacks this command, the pod stops at once. */}}
+              exec: {command: [sealane, kubernetes, sleep, {{ $stopDelay }}s]}
+              {{- end }}
+          {{- end }}
           startupProbe:
             httpGet: {path: /healthz, port: 7451, scheme: {{ $scheme }}}
             periodSeconds: 2
