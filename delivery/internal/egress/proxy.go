@@ -113,7 +113,12 @@ func (d *Dialer) requestTunnel(l *Link, hostPort string, user *url.Userinfo) err
 		return err
 	}
 	in := bufio.NewReader(io.LimitReader(l.Top, maxProxyResponse))
-	switch resp, err := http.ReadResponse(in, req); {
+	resp, err := http.ReadResponse(in, req)
+	// Skip interim responses, which all count towards maxProxyResponse. After 101 the connection is no longer HTTP.
+	for err == nil && resp.StatusCode/100 == 1 && resp.StatusCode != http.StatusSwitchingProtocols {
+		resp, err = http.ReadResponse(in, req)
+	}
+	switch {
 	case err != nil:
 		return errors.New("no HTTP response to CONNECT")
 	case resp.StatusCode == http.StatusProxyAuthRequired:
