@@ -209,9 +209,6 @@ type (
 
 // openTracer creates the node's tracer, if a collector is configured.
 func (n *Node) openTracer(ctx context.Context) (err error) {
-	if n.cfg.TraceEndpoint == "" {
-		return nil
-	}
 	n.tracer, err = tracing.Open(ctx, tracing.Options{
 		Endpoint: n.cfg.TraceEndpoint,
 		Ratio:    n.cfg.TraceRatio,

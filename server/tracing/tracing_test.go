@@ -156,3 +156,22 @@ func TestStandardVariables(t *testing.T) {
 		t.Errorf("disabled: %v, %v", tracer, err)
 	}
 }
+
+func TestEndpointVariableAloneNamesTheFlag(t *testing.T) {
+	for _, name := range []string{"OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_SERVICE_NAME"} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv(name, "http://user:hunter2@127.0.0.1:4317")
+			var log strings.Builder
+			tracer, err := Open(t.Context(), Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+			if tracer != nil || err != nil {
+				t.Fatalf("got %v, %v, want no tracer", tracer, err)
+			}
+			if want := strings.HasSuffix(name, "_ENDPOINT"); strings.Contains(log.String(), "--trace-endpoint") != want {
+				t.Errorf("the log is %q, want the flag in it: %t", log.String(), want)
+			}
+			if strings.Contains(log.String(), "hunter2") {
+				t.Errorf("the log has the variable's value: %s", log.String())
+			}
+		})
+	}
+}
