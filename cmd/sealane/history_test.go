@@ -29,6 +29,9 @@ func TestUsageAndHours(t *testing.T) {
 
 	says("usage --since 30d --namespace acme -o CSV", ",1,5,0,0,1,5,COMPLETE,yes,'=1+1,cus-17,", true)
 	says("usage --all-namespaces --label-column account -o csv", ",'@home\ndefault,", true)
+	says("usage -o csv", "\ufeff", false)
+	says("usage -o csv --bom", "\ufeffnamespace,", true)
+	says("destination history hook --namespace acme -o csv --bom", "\ufeffstart,", true)
 	says("usage --label account -o json", `"description": "=1+1"`, true)
 	says("usage --name-prefix ac", "default", false)
 	says("usage --label plan=none", "was searched", false)
@@ -56,6 +59,7 @@ func TestUsageAndHours(t *testing.T) {
 		"usage --month 2024-02 --since 1d":        "month excludes",
 		"usage --all-namespaces --namespace acme": "namespace excludes",
 		"usage --since 600d":                      "the limit is 500",
+		"usage --bom":                             "bom needs --output csv",
 		"usage -o yaml":                           "table, json or csv",
 		"overview -o csv":                         "table or json",
 		"destination history orders:workers":      "names a consumer group",

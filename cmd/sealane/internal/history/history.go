@@ -20,6 +20,7 @@ import (
 // query holds the flags that both commands have, and the request that they make.
 type query struct {
 	since, until string
+	bom          bool
 	reads        cli.ReadFlags
 	request      sealanev1.ListHistoriesRequest
 }
@@ -30,6 +31,8 @@ func (q *query) register(c *cobra.Command, unit, usual string) {
 		"begin with the "+unit+" of this time or date, or of this long ago; default: the last "+usual)
 	c.Flags().StringVar(&q.until, "until", "",
 		"end before this time or date, or this long ago; default: include the present "+unit)
+	c.Flags().BoolVar(&q.bom, "bom", false,
+		"with --output csv: begin with a byte order mark, which Excel needs to read the file as UTF-8")
 	q.reads.Register(c)
 	cli.OfferCSV(c)
 }
@@ -40,6 +43,9 @@ func (q *query) parse(a *cli.App, cmd *cobra.Command) (err error) {
 		if cmd.Flags().Changed(name) && strings.TrimSpace(cmd.Flag(name).Value.String()) == "" {
 			return cli.Usagef("%s is empty; give a value, or leave the flag out", name)
 		}
+	}
+	if q.bom && a.Output != cli.OutputCSV {
+		return cli.Usagef("bom needs --output csv")
 	}
 	if q.request.Since, err = a.AgoFlag("since", q.since); err != nil {
 		return err
@@ -62,6 +68,7 @@ func (q *query) run(a *cli.App, cmd *cobra.Command, columns []column) error {
 	}
 	return a.Dial(cmd, func(c *client.Client) error {
 		r := newReport(a, columns)
+		r.csv.ByteOrderMark = q.bom
 		if err := q.readPages(cmd.Context(), a, c, r); err != nil {
 			return err
 		}
