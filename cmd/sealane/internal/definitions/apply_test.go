@@ -49,3 +49,55 @@ func TestFilesInSubdirectoriesAreReported(t *testing.T) {
 		}
 	}
 }
+
+func writeFiles(t *testing.T, files map[string]string) {
+	t.Helper()
+	for path, text := range files {
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestLinkedSubdirectoriesAreReported(t *testing.T) {
+	t.Chdir(t.TempDir())
+	writeFiles(t, map[string]string{"all/a.yaml": "name: a", "shared/b.yaml": "name: b"})
+	for link, target := range map[string]string{"all/cycle": ".", "all/gone": "nothing", "all/team.yaml": "../shared"} {
+		if err := os.Symlink(target, link); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const warning = `warning: "all/team.yaml/b.yaml" is left out, because subdirectories are not read; name each with -f`
+	for paths, want := range map[string]string{"all": warning, "all shared": "", "all all/team.yaml": ""} {
+		var warnings strings.Builder
+		if _, err := openDefinitions(&cli.App{Err: &warnings}, strings.Fields(paths), &sealanev1.Stream{}); err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.TrimSpace(warnings.String()); got != want {
+			t.Errorf("%s: got %q, want %q", paths, got, want)
+		}
+	}
+}
+
+func TestEmptyFilesOfADirectoryAreSkipped(t *testing.T) {
+	t.Chdir(t.TempDir())
+	writeFiles(t, map[string]string{
+		"all/a.yaml": "# name: a\n", "all/b.json": "", "all/c.yaml": "---\n", "all/d.yaml": "name: d", "none/a.yaml": "",
+	})
+	all, err := openDefinitions(&cli.App{}, []string{"all", "none"}, &sealanev1.Stream{})
+	if err != nil || len(all) != 1 {
+		t.Errorf("got %v, %v, want one stream", all, err)
+	}
+	// A pipeline whose generator has failed must not report success.
+	for paths, want := range map[string]string{
+		"none": "none: holds no stream", "all/d.yaml all/a.yaml": "all/a.yaml: holds no stream",
+	} {
+		_, err := openDefinitions(&cli.App{}, strings.Fields(paths), &sealanev1.Stream{})
+		if err == nil || err.Error() != want {
+			t.Errorf("%s: got %v, want %q", paths, err, want)
+		}
+	}
+}

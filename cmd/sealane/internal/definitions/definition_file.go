@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -22,6 +23,9 @@ const (
 
 	definitionFileUsage = "YAML or JSON file, or a directory of them; may be repeated; - is standard input"
 )
+
+// errHoldsNone is for a file without any definition. The kind of definition follows its text.
+var errHoldsNone = errors.New("holds no")
 
 // noFileArguments refuses arguments that are files. A shell pattern such as -f d/*.yml passes only its first match to
 // -f, and the rest as arguments.
@@ -47,7 +51,7 @@ func openDefinitions(a *cli.App, paths []string, empty proto.Message) ([]proto.M
 	}
 	read := map[string]bool{}
 	for _, path := range files {
-		read[filepath.Clean(path)] = true
+		read[realPath(path)] = true
 	}
 	for _, path := range paths {
 		if skipped := firstSkippedFile(path, read); skipped != "" {
@@ -63,6 +67,9 @@ func openDefinitions(a *cli.App, paths []string, empty proto.Message) ([]proto.M
 		}
 		some, err := readDefinitions(name, r, empty)
 		r.Close()
+		if errors.Is(err, errHoldsNone) && !slices.Contains(paths, path) {
+			continue // a directory may have a file in which all is commented out, or that a template has left empty
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -77,6 +84,9 @@ func openDefinitions(a *cli.App, paths []string, empty proto.Message) ([]proto.M
 			origin[titleOf(d)] = name
 		}
 	}
+	if len(all) == 0 {
+		return nil, cli.Usagef("%s: %w %s", strings.Join(paths, ", "), errHoldsNone, nounOf(empty))
+	}
 	return all, nil
 }
 
@@ -84,7 +94,7 @@ func openDefinitions(a *cli.App, paths []string, empty proto.Message) ([]proto.M
 // files, which are skipped.
 func definitionFiles(paths []string) (files []string, err error) {
 	for _, path := range paths {
-		if info, err := os.Stat(path); path == "-" || err != nil || !info.IsDir() {
+		if path == "-" || !isDir(path) {
 			files = append(files, path)
 			continue
 		}
@@ -94,7 +104,7 @@ func definitionFiles(paths []string) (files []string, err error) {
 		}
 		before := len(files)
 		for _, e := range entries {
-			if isDefinitionFile(e) {
+			if isDefinitionFile(path, e) {
 				files = append(files, filepath.Join(path, e.Name()))
 			}
 		}
@@ -107,24 +117,45 @@ func definitionFiles(paths []string) (files []string, err error) {
 
 func isHidden(e os.DirEntry) bool { return strings.HasPrefix(e.Name(), ".") }
 
-func isDefinitionFile(e os.DirEntry) bool {
+func isDefinitionFile(dir string, e os.DirEntry) bool {
 	known := slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(e.Name())))
-	return known && !e.IsDir() && !isHidden(e)
+	return known && !isHidden(e) && !isDir(filepath.Join(dir, e.Name()))
 }
 
-// firstSkippedFile returns a definition file below dir that is not among the files read, or "". Without a warning, a
-// pipeline would report no change for such a file.
-func firstSkippedFile(dir string, read map[string]bool) string {
-	entries, _ := os.ReadDir(dir) // a file or an unreadable directory has nothing to warn of
+// isDir reports whether a path is a directory, or a symbolic link to one.
+func isDir(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
+}
+
+// realPath returns the same path for all ways to reach a file, as far as the file exists.
+func realPath(path string) string {
+	if absolute, err := filepath.Abs(path); err == nil {
+		path = absolute
+	}
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		return resolved
+	}
+	return path
+}
+
+// firstSkippedFile returns a definition file below dir whose real path is not in seen, or "". Without a warning, a
+// pipeline would report no change for such a file. It adds the directories to seen, because links can form a cycle.
+func firstSkippedFile(dir string, seen map[string]bool) string {
+	if !isDir(dir) || seen[realPath(dir)] {
+		return ""
+	}
+	seen[realPath(dir)] = true
+	entries, _ := os.ReadDir(dir) // an unreadable directory has nothing to warn of
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
-		if isDefinitionFile(e) && !read[path] {
+		if isDefinitionFile(dir, e) && !seen[realPath(path)] {
 			return path
 		}
-		if !e.IsDir() || isHidden(e) {
+		if isHidden(e) {
 			continue
 		}
-		if skipped := firstSkippedFile(path, read); skipped != "" {
+		if skipped := firstSkippedFile(path, seen); skipped != "" {
 			return skipped
 		}
 	}
@@ -154,7 +185,7 @@ func readDefinitions[D proto.Message](name string, r io.Reader, empty D) ([]D, e
 		}
 	}
 	if len(all) == 0 {
-		return nil, cli.Usagef("%s: holds no %s", name, nounOf(empty))
+		return nil, cli.Usagef("%s: %w %s", name, errHoldsNone, nounOf(empty))
 	}
 	return all, nil
 }
