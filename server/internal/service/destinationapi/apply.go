@@ -19,6 +19,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/base/process"
+	"github.com/sealane/sealane/server/internal/mapping/changes"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/internal/mapping/sealing"
@@ -189,7 +190,9 @@ func (c *change) check(current *sealanev1.Destination) error {
 func (s *Service) applyOnce(
 	ctx context.Context, c *change, base *editBase,
 ) (out *sealanev1.ApplyDestinationResponse, err error) {
-	p, err := s.plan(ctx, c, base, c.next(base.current))
+	next := c.next(base.current)
+	changes.KeepOrder(next, base.current)
+	p, err := s.plan(ctx, c, base, next)
 	if err != nil {
 		return nil, err
 	}

@@ -75,10 +75,6 @@ func (s *Service) apply(
 			return nil, err
 		}
 	}
-	spec, err := proto.Marshal(next)
-	if err != nil {
-		return nil, err
-	}
 	out := &sealanev1.ApplyPlatformResponse{}
 	var replaced *definitions.Platform
 	newest, err := s.change(ctx, func(last *definitions.Platform) (*catalog.SetPlatform, error) {
@@ -87,12 +83,14 @@ func (s *Service) apply(
 			text := fmt.Sprintf("is %d, and the definition is at version %d", m.GetIfVersion(), last.Version)
 			return nil, apierr.Violated(apierr.ErrVersionMismatch, "if_version", text)
 		}
+		changes.KeepOrder(next, last.Settings)
 		out.Warnings = append(changeWarnings(last, next), warnings...)
 		out.Unchanged = last.Version > 0 && proto.Equal(last.Settings, next)
 		if out.Unchanged {
 			return nil, nil
 		}
-		return &catalog.SetPlatform{Spec: spec}, nil
+		spec, err := proto.Marshal(next)
+		return &catalog.SetPlatform{Spec: spec}, err
 	})
 	if err != nil {
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/mapping/adapter/kinds"
+	"github.com/sealane/sealane/server/internal/mapping/changes"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 
@@ -176,6 +177,7 @@ func (c *call) change(
 	}
 	// A restored cluster puts earlier events through the filter again when it is resumed. A wider filter would send the
 	// customer events that the endpoint had skipped.
+	changes.KeepOrder(d.Subscribe, current.GetSubscribe())
 	sameTypes := slices.Equal(d.Subscribe.EventTypes, current.GetSubscribe().GetEventTypes())
 	if !sameTypes && c.groups.Paused.Load() {
 		return nil, apierr.Violated(apierr.ErrNotForPortal, "subscribe.event_types",

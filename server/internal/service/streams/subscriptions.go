@@ -13,6 +13,7 @@ import (
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
+	"github.com/sealane/sealane/server/internal/mapping/changes"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/internal/replica/read"
 
@@ -78,9 +79,12 @@ func (s *Subscriptions) spec(
 	if t.name == stream.DeadLetterView {
 		c.Fail("name", "is reserved: <stream>:%s names the dead letters of a stream", t.name)
 	}
-	if t.last != nil && given.Type == "" && t.last.Options.Sources["type"] == sourceExplicit {
+	if t.last != nil {
 		given = proto.CloneOf(given)
-		given.Type = t.last.Options.Type // the type cannot change, so it need not be repeated
+		changes.KeepOrder(given, t.last.Options)
+		if given.Type == "" && t.last.Options.Sources["type"] == sourceExplicit {
+			given.Type = t.last.Options.Type // the type cannot change, so it need not be repeated
+		}
 	}
 	version, err := s.applyVersion(ctx, given)
 	if err != nil {
