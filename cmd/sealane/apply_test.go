@@ -1,10 +1,14 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/server/secret"
 )
 
 func TestNamespaceInAFileIsChecked(t *testing.T) {
@@ -32,4 +36,98 @@ func TestNamespaceInAFileIsChecked(t *testing.T) {
 	// A script that copies a definition to another namespace keeps working.
 	apply("stream apply -f -", cli.ExitDone, true)
 	says("stream list", "orders", true)
+}
+
+func withClusterKey(t *testing.T) func(*server.Config) {
+	path := filepath.Join(t.TempDir(), "cluster.keys")
+	if err := os.WriteFile(path, []byte(secret.NewKey()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return func(cfg *server.Config) { cfg.ClusterKey = path }
+}
+
+func TestOrderOfASetIsNoChange(t *testing.T) {
+	addr := startNode(t, withClusterKey(t)).GRPCAddr()
+	const files = `
+{kind: platform, portal: {origins: ["https://ONE.example", "https://TWO.example"]}}
+---
+{kind: stream, name: orders}
+---
+{kind: subscription, name: workers, stream: orders, event_types: [ONE, TWO], attribute_values: {a: [ONE, TWO]}}
+---
+kind: destination
+name: hook
+subscribe: {stream: orders, event_types: [ONE, TWO], attributes: {a: [ONE, TWO]}}
+http:
+  url: http://127.0.0.1:1/
+  forward_headers: [X-ONE, X-TWO]
+  oauth2: {token_url: "http://127.0.0.1:1/", client_id: a, client_secret: {value: b}, scopes: [ONE, TWO]}
+---
+kind: destination
+name: probed
+http: {url: "http://127.0.0.1:1/"}
+uncertainty: {probe: {url: "http://127.0.0.1:1/{webhook_id}", found: [20ONE, 20TWO], absent: [40ONE, 40TWO]}}
+---
+{kind: destination, name: topic, kafka: {brokers: ["127.0.0.1:ONE", "127.0.0.1:TWO"], topic: a}}
+`
+	with := func(one, two string) string { return strings.NewReplacer("ONE", one, "TWO", two).Replace(files) }
+	mustRun(t, addr, with("4", "1"), "apply -f -")
+	mustRun(t, addr, with("1", "4"), "apply -f - --dry-run --exit-code")
+	if out := mustRun(t, addr, with("1", "4"), "apply -f -"); strings.Contains(out, "applied") {
+		t.Errorf("another order has made a version:\n%s", out)
+	}
+	out, _, _ := command(t, addr, with("1", "3"), "apply", "-f", "-", "--dry-run")
+	if !strings.Contains(out, "5 to change, 1 unchanged") {
+		t.Errorf("other items are no change:\n%s", out)
+	}
+}
+
+func TestSecretsThatCannotWorkGetAWarning(t *testing.T) {
+	addr := startNode(t, withClusterKey(t)).GRPCAddr()
+	const (
+		hook        = `http: {url: "https://127.0.0.1:1/", `
+		redis       = `redis: {url: "rediss://127.0.0.1:1", stream: a, `
+		placeholder = "looks like a placeholder"
+	)
+	urlSafe := "whsec_" + strings.Repeat("ab-_", 8)
+	for target, want := range map[string]string{
+		hook + `signing: {hmac: {header: X-Signature, secret: {value: "${NAME}"}}}}`: "hmac.secret " + placeholder,
+		hook + `secret_headers: {X-Key: {value: "Bearer $NAME"}}}`:                   "X-Key " + placeholder,
+		redis + `password: {value: "{{ name }}"}}`:                                   "redis.password " + placeholder,
+		redis + `password: {value: "pa$Sword"}}`:                                     "",
+		hook + `signing: {standard_webhooks: {secret: {value: ` + urlSafe + `}}}}`:   "URL-safe",
+		hook + `signing: {standard_webhooks: {secret: {env: hunter2}}}}`:             "could be a secret",
+		hook + `secret_headers: {X-Key: {value: "a\nb"}}}`:                           "X-Key has a line break",
+		redis + `tls: {ca: {value: /etc/ca.pem}}}`:                                   "redis.tls.ca holds no PEM",
+	} {
+		out, warnings, code := command(t, addr, "name: a\n"+target, "destination", "apply", "-f", "-", "--dry-run")
+		if code != cli.ExitDone || !strings.Contains(warnings, want) || want == "" && warnings != "" {
+			t.Errorf("%s: exit %d with %q, want the warning %q", target, code, warnings, want)
+		}
+		if strings.Contains(out+warnings, "hunter2") {
+			t.Errorf("%s: the secret is shown:\n%s%s", target, out, warnings)
+		}
+	}
+}
+
+func TestMisplacedSecretsAreNotPrinted(t *testing.T) {
+	const token = "Zq7vK2mXw9pLr4TnB8cYd3HsJ6fGa5Ue"
+	addr := startNode(t, withClusterKey(t)).GRPCAddr()
+	const dryRun, hook = "destination apply -f - --dry-run", "name: a\nhttp: {url: 'https://127.0.0.1:1/'"
+	for _, c := range []struct{ line, file, want string }{
+		{dryRun, hook + ", headers: {'Authorization: Bearer TOKEN': ''}}", "is not a header name"},
+		{dryRun, hook + ", secret_headers: {'X-Key TOKEN': {value: a}}}", "is not a header name"},
+		{dryRun, hook + "}\ndescription: billing\n  password:TOKEN", "+ description: billing password:…"},
+		{dryRun, hook + "}\nprofile: whsec_TOKEN", "profile is"},
+		{"destination update a http.basic_auth.password.value:TOKEN", "", "has an unknown field"},
+		{"destination update a http.headers.Authorization:TOKEN", "", "want FIELD=VALUE"},
+		{"message submit a --payload x --header Authorization:TOKEN", "", "want NAME=VALUE"},
+		{"secret rotate a whsec_TOKEN --reason leak", "", "one argument too many"},
+	} {
+		fill := strings.NewReplacer("TOKEN", token).Replace
+		out, errOut, _ := command(t, addr, fill(c.file), strings.Fields(fill(c.line))...)
+		if got := out + errOut; strings.Contains(got, token[:8]) || !strings.Contains(got, c.want) {
+			t.Errorf("%s with %s: want %q without the secret:\n%s", c.line, c.file, c.want, got)
+		}
+	}
 }

@@ -125,11 +125,19 @@ const minKeyBytes = 24
 
 // SigningSecretWarning says what is wrong with a signing secret without quoting it, or returns "".
 func SigningSecretWarning(secret string) string {
+	// The reference verifiers for Go, Python and JavaScript read only the standard alphabet, and those for Go and
+	// JavaScript need the padding too. A receiver may have the same key in that form, so the secret is not refused.
+	encoded := strings.TrimPrefix(strings.TrimSpace(secret), secretPrefix)
 	switch s, err := newSigner(secret); {
 	case err != nil:
 		return "is " + err.Error() + ": nothing can be sent with it"
+	case strings.ContainsAny(encoded, "-_"):
+		return "is in URL-safe base64, which Standard Webhooks libraries cannot read: " +
+			"after whsec_, write + for - and / for _, and pad with ="
 	case len(s.key) < minKeyBytes:
 		return "is shorter than " + strconv.Itoa(minKeyBytes) + " bytes: signatures are easier to forge"
+	case len(encoded) != base64.StdEncoding.EncodedLen(len(s.key)):
+		return "has a line break or wrong padding with =, so some Standard Webhooks libraries cannot read it"
 	}
 	return ""
 }

@@ -24,6 +24,7 @@ import (
 
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/internal/egress"
+	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/internal/egressrule"
 )
 
@@ -93,9 +94,9 @@ func (r SecretRef) hasOneSource() bool {
 func (r SecretRef) String() string {
 	switch {
 	case r.Env != "":
-		return "env " + r.Env
+		return "env " + conceal.Variable(r.Env)
 	case r.File != "":
-		return "file " + r.File
+		return "file " + conceal.Text(r.File)
 	}
 	return "encrypted"
 }
@@ -363,7 +364,7 @@ func fixedHeaders(list []Header) (http.Header, []error) {
 		switch {
 		case !httpguts.ValidHeaderFieldName(kv.Name) || !httpguts.ValidHeaderFieldValue(kv.Value):
 			errs = append(errs,
-				fmt.Errorf("headers: %q has a character that headers may not have", delivery.CleanTo(kv.Name, 64)))
+				fmt.Errorf("headers: %q has a character that headers may not have", conceal.Key(delivery.CleanTo(kv.Name, 64))))
 		case reservedHeader(name):
 			errs = append(errs, fmt.Errorf("headers: %s is set by the adapter", name))
 		default:

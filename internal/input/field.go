@@ -46,7 +46,7 @@ func problem(format string, args ...any) *FieldError {
 // error travels up, so that valid input does not pay for it.
 func (e *FieldError) under(name string) *FieldError {
 	if e != nil {
-		e.Path = join(clip(name), e.Path)
+		e.Path = join(clipKey(name), e.Path)
 	}
 	return e
 }
@@ -79,8 +79,17 @@ func fieldNames(d protoreflect.MessageDescriptor, omit func(protoreflect.FieldDe
 	return names
 }
 
-func unknownField(name string, known []string) string {
-	return "is not a known field; " + suggestField(name, known) + "known here: " + strings.Join(known, ", ")
+// secretSources are the fields of a SecretReference.
+var secretSources = fieldNames((*sealanev1.SecretReference)(nil).ProtoReflect().Descriptor(), nil)
+
+// unknownField returns the error for a name that is not among the known ones. It does not quote a name inside a secret
+// reference, which may be the secret.
+func unknownField(name string, known []string) *FieldError {
+	help := suggestField(name, known) + "known here: " + strings.Join(known, ", ")
+	if slices.Equal(known, secretSources) {
+		return problem("has an unknown field; %s", help)
+	}
+	return problem("is not a known field; %s", help).under(name)
 }
 
 // suggestField helps with a field that has a longer name elsewhere, such as subscription_type for type. It names the

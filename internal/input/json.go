@@ -100,7 +100,7 @@ func (d *jsonDecoder) message(m protoreflect.Message, depth int) *FieldError {
 	return d.members(func(name string) *FieldError {
 		fd := findField(m.Descriptor(), name)
 		if fd == nil {
-			return problem("%s", unknownField(name, fieldNames(m.Descriptor(), nil))).under(name)
+			return unknownField(name, fieldNames(m.Descriptor(), nil))
 		}
 		if slices.Contains(seen, fd.Index()) {
 			return problem("stands twice").under(name)

@@ -101,7 +101,7 @@ func (s *scanner) members(each func(name string) *FieldError) *FieldError {
 		}
 		name := string(text)
 		if !s.take(':') {
-			return s.expected("a colon").under(name)
+			return s.expected("a colon after a name") // the name may be a misplaced secret
 		}
 		return each(name)
 	})

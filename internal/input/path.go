@@ -21,7 +21,7 @@ func ParsePath(d protoreflect.MessageDescriptor, text string) (Path, error) {
 		name, rest, more = strings.Cut(rest, ".")
 		fd := findField(d, name)
 		if fd == nil {
-			return Path{}, problem("%s", unknownField(name, fieldNames(d, nil))).under(join(p.String(), name))
+			return Path{}, unknownField(name, fieldNames(d, nil)).under(p.String())
 		}
 		p.fields = append(p.fields, fd)
 		d = fd.Message()
@@ -30,7 +30,7 @@ func ParsePath(d protoreflect.MessageDescriptor, text string) (Path, error) {
 			p.key = rest
 			return p, nil
 		case more && !hasFields(fd):
-			return Path{}, problem("has no field %q", clip(rest)).under(p.String())
+			return Path{}, problem("has no field %q", clipKey(rest)).under(p.String())
 		}
 	}
 	return p, nil

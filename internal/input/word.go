@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strings"
 	"unicode"
+
+	"github.com/sealane/sealane/internal/conceal"
 )
 
 // Fold normalizes a name for comparison: it lowers the case, and removes hyphens, underscores and spaces.
@@ -44,5 +46,8 @@ func clip(text string) string {
 	if len(text) > most {
 		text = text[:most] + "…"
 	}
-	return strings.ToValidUTF8(text, "?")
+	return conceal.Text(strings.ToValidUTF8(text, "?"))
 }
+
+// clipKey is like clip for the name of a field or the key of a map.
+func clipKey(name string) string { return conceal.Key(clip(name)) }

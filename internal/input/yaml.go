@@ -8,6 +8,7 @@ import (
 	"io"
 	"iter"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -75,11 +76,20 @@ func countItems(data []byte) (n int) {
 	return n
 }
 
-var foreignLine = regexp.MustCompile("(?m)^[ \t]*(```|//)")
+var (
+	foreignLine   = regexp.MustCompile("(?m)^[ \t]*(```|//)")
+	unknownAnchor = regexp.MustCompile(`^unknown anchor '(.*)' referenced`)
+)
 
 // syntaxError adds the likely cause where the library's message does not give it.
 func syntaxError(data []byte, err error) error {
 	text := strings.TrimPrefix(err.Error(), "yaml: ")
+	if m := unknownAnchor.FindStringSubmatch(text); m != nil {
+		// The library gives no line, and quotes the alias, which may be a password that begins with an asterisk.
+		before, _, _ := bytes.Cut(data, []byte("*"+m[1]))
+		return fmt.Errorf("line %d: a value that begins with * is an alias, and no anchor has its name; "+
+			"if it is a text, put it in quotes", 1+bytes.Count(before, []byte("\n")))
+	}
 	if !utf8.Valid(data) || bytes.IndexByte(data, 0) >= 0 {
 		text += "; save the file as UTF-8"
 	} else if bytes.Contains(data, []byte("\n\t")) && !bytes.HasPrefix(data, []byte("{")) {
@@ -110,6 +120,12 @@ func jsonAsYAML(data []byte) []byte {
 	})
 }
 
+// knownTags are the YAML tags that a file may have. Other programs give tags such as !env and !include a meaning, and
+// to drop one would silently take the name of a variable for its value.
+var knownTags = []string{
+	"!!str", "!!int", "!!float", "!!bool", "!!null", "!!timestamp", "!!binary", "!!map", "!!seq", "!!merge",
+}
+
 // expander replaces YAML aliases by the nodes that they name. Nodes are shared but counted at each use, so that nested
 // aliases cannot expand a small file beyond limit values.
 type expander struct{ values, limit int }
@@ -124,6 +140,11 @@ func (e *expander) expand(n *yaml.Node, depth int) error {
 	}
 	if depth > maxDepth {
 		return fmt.Errorf("line %d: a value contains itself, or is nested more than %d levels deep", n.Line, maxDepth)
+	}
+	if n.Style&yaml.TaggedStyle != 0 && !slices.Contains(knownTags, n.Tag) {
+		// Do not quote the tag, which may be a password that begins with an exclamation mark.
+		return fmt.Errorf("line %d: a value that begins with ! has a YAML tag, and this tag is not supported; "+
+			"if it is a text, put it in quotes", n.Line)
 	}
 	for i, child := range n.Content {
 		if child.Kind == yaml.AliasNode {

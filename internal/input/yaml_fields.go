@@ -14,7 +14,12 @@ import (
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/sealane/sealane/internal/conceal"
 )
+
+// SecretAsVariable is the problem of a secret reference whose env holds a secret.
+const SecretAsVariable = "holds a secret, want the name of a variable; give the secret itself as value"
 
 // maxProblems bounds how many problems of one document are reported.
 const maxProblems = 20
@@ -52,6 +57,16 @@ func isMapping(n *yaml.Node) bool {
 	return n.Kind == yaml.MappingNode || n.Kind == yaml.SequenceNode && len(n.Content) == 0
 }
 
+// BareKey is the problem of a key for which IsBareKey is true. Such a key is often a mistyped value, as in
+// {password:hunter2} or {password: hun,ter2}, so the error must not quote it.
+const BareKey = "has a name without a value; inside { } a colon needs a space after it, " +
+	"and a value with commas needs quotes"
+
+// IsBareKey reports whether a key in braces has no value at all.
+func IsBareKey(mapping, value *yaml.Node) bool {
+	return mapping.Style&yaml.FlowStyle != 0 && IsNull(value) && value.Value == ""
+}
+
 // fields yields the values of a mapping, each with the index of its key in names. It reports unknown and repeated keys.
 // shown is the list of valid names that the errors offer to the user.
 func (f *fileReader) fields(n *yaml.Node, path string, names, shown []string) iter.Seq2[int, *yaml.Node] {
@@ -65,11 +80,11 @@ func (f *fileReader) fields(n *yaml.Node, path string, names, shown []string) it
 			switch i := slices.Index(names, Word(key.Value, names...)); {
 			case len(f.problems) == maxProblems:
 				return
-			case i < 0 && n.Style&yaml.FlowStyle != 0 && IsNull(value):
-				const hint = "inside { } a comma ends a value, so put a value with commas in quotes"
-				f.problem(key, join(path, clip(key.Value)), "%s; %s", unknownField(key.Value, shown), hint)
+			case i < 0 && IsBareKey(n, value):
+				f.problem(key, path, "%s; known here: %s", BareKey, strings.Join(shown, ", "))
 			case i < 0:
-				f.problem(key, join(path, clip(key.Value)), "%s", unknownField(key.Value, shown))
+				bad := unknownField(key.Value, shown)
+				f.problem(key, join(path, bad.Path), "%s", bad.Problem)
 			case seen[i]:
 				f.problem(key, join(path, names[i]), "stands twice")
 			default:
@@ -144,8 +159,10 @@ func (f *fileReader) mapping(n *yaml.Node, path string, fd protoreflect.FieldDes
 		return
 	}
 	for key, value := range Pairs(n) {
-		at, k := join(path, clip(key.Value)), protoreflect.ValueOfString(key.Value).MapKey()
+		at, k := join(path, clipKey(key.Value)), protoreflect.ValueOfString(key.Value).MapKey()
 		switch {
+		case IsBareKey(n, value):
+			f.problem(key, path, BareKey)
 		case key.Kind != yaml.ScalarNode || !isNested(fd) && (value.Kind != yaml.ScalarNode || IsNull(value)):
 			f.problem(value, at, "must be a text")
 		case m.Has(k):
@@ -179,8 +196,13 @@ func (f *fileReader) value(
 		return protoreflect.Value{}, false
 	}
 	v, err := Scalar(fd, n.Value)
-	if err != nil {
+	switch {
+	case err != nil:
 		f.problem(n, path, "%v", err)
+	case n.Tag == "!!binary" && fd.Kind() != protoreflect.BytesKind:
+		f.problem(n, path, "has the tag !!binary, want the text itself")
+	case fd.FullName() == "sealane.v1.SecretReference.env" && conceal.IsSecret(n.Value):
+		f.problem(n, path, SecretAsVariable)
 	}
 	return v, err == nil
 }

@@ -26,6 +26,8 @@ func TestFileOfPrincipals(t *testing.T) {
 		"principals: [{name: a}]":                                                                                    "at least one of submitter, reader",
 		"principals: [{name: a, roles: [king]}]":                                                                     `"king" is none of`,
 		"principals: [{name: a, namespace: _a, roles: [reader]}]":                                                    "namespace must match",
+		"principals: [{name: !env NAME}]":                                                                            "has a YAML tag",
+		"principals: [{name: a, roles: slk_0123456789abcdef_0123456789abcdef}]":                                      `"slk_…" is none of`,
 		"principals: [{name: a, role: reader}]":                                                                      "principals[0].role is not a known field",
 		"principals: [{name: a, roles: [reader], keys: [{id: x, sha256: y}]}]":                                       "keys[0].id must be the 10 hex digits",
 		"principals: [{name: a, roles: [reader], certificates: [\"CN=\"]}]":                                          "a name is empty",

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/internal/input"
 )
 
@@ -100,7 +101,7 @@ func parse(b []byte) (*table, error) {
 		for _, name := range e.Roles {
 			n := slices.Index(roleNames[:], input.Word(name, roleNames[:]...))
 			if n < 0 {
-				p.check(false, "%s: roles: %q is none of %s", at, clip(name), strings.Join(roleNames[:], ", "))
+				p.check(false, "%s: roles: %.32q is none of %s", at, name, strings.Join(roleNames[:], ", "))
 				continue
 			}
 			who.Roles |= namedRoles[n]
@@ -123,7 +124,7 @@ type parser struct {
 
 func (p *parser) check(ok bool, format string, args ...any) {
 	if !ok && len(p.problems) < maxProblems {
-		p.problems = append(p.problems, fmt.Errorf("%w: "+format, append([]any{ErrFile}, args...)...))
+		p.problems = append(p.problems, fmt.Errorf("%w: %s", ErrFile, conceal.Text(fmt.Sprintf(format, args...))))
 	}
 }
 
@@ -150,14 +151,7 @@ func (p *parser) certificates(at string, who *Principal, names []string) {
 		MaxCertificates)
 	for _, name := range names {
 		p.check(name != "" && name != commonName, "%s: certificates: a name is empty", at)
-		p.check(p.table.certificates[name] == nil, "%s: certificate name %q stands twice", at, clip(name))
+		p.check(p.table.certificates[name] == nil, "%s: certificate name %.32q stands twice", at, name)
 		p.table.certificates[name] = who
 	}
-}
-
-func clip(s string) string {
-	if len(s) > 32 {
-		return s[:32] + "…"
-	}
-	return s
 }

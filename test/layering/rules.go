@@ -40,10 +40,11 @@ var rules = []rule{
 	{path: "storage/internal/...", may: []string{"storage/internal/..."}},
 	{path: "internal/bug"},
 	{path: "storage/...", may: []string{"internal/bug", "internal/rules", "storage", "storage/internal/..."}},
+	{path: "internal/conceal"},
 	{path: "internal/dialtrace"},
 	{path: "internal/egressrule"},
 	{path: "delivery/...", may: []string{
-		"internal/bug", "internal/dialtrace", "internal/egressrule", "policy", "delivery/...",
+		"internal/bug", "internal/conceal", "internal/dialtrace", "internal/egressrule", "policy", "delivery/...",
 	}},
 	{path: "replication/peer/peertest"},
 	{path: "internal/cause"},
@@ -65,7 +66,7 @@ var rules = []rule{
 	{path: "internal/credential", may: []string{"catalog", "api/gen/sealane/v1"}},
 	{path: "internal/newfields", may: []string{"internal/rules", "api/gen/sealane/v1"}},
 	{path: "internal/newernode", may: []string{"internal/rules", "api/gen/sealane/v1"}},
-	{path: "internal/input", may: []string{"policy", "api/gen/sealane/v1"}},
+	{path: "internal/input", may: []string{"internal/conceal", "policy", "api/gen/sealane/v1"}},
 	{path: "client", may: []string{
 		"internal/backoff", "internal/idempotent", "internal/newfields", "internal/rules", "internal/version", "api/gen/sealane/v1",
 	}},
@@ -79,7 +80,7 @@ var rules = []rule{
 	{path: "api/...", may: []string{"api/..."}},
 	{path: "cmd/sealane/internal/powercut", may: []string{"..."}},
 	{path: "cmd/sealane/internal/svix", may: []string{"catalog", "internal/backoff", "internal/credential", "internal/stream", "client", "api/...", "cmd/sealane/internal/cli"}},
-	{path: "cmd/sealane/...", may: []string{"internal/backoff", "internal/durable", "internal/input", "internal/trust", "outbox", "internal/outboxrelay", "internal/stream", "server/...", "client", "sink", "api/...", "cmd/sealane/..."}},
+	{path: "cmd/sealane/...", may: []string{"internal/backoff", "internal/conceal", "internal/durable", "internal/input", "internal/trust", "outbox", "internal/outboxrelay", "internal/stream", "server/...", "client", "sink", "api/...", "cmd/sealane/..."}},
 	{path: "examples/...", may: []string{"outbox", "client", "api/gen/sealane/v1"}},
 	{path: "test/...", may: []string{"..."}},
 }

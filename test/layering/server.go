@@ -18,7 +18,7 @@ var serverLibraries = []string{
 	"server/secret", "server/tracing",
 	"internal/backoff", "internal/bootid", "internal/credential", "internal/dialtrace", "internal/durable", "internal/fair",
 	"internal/idempotent", "internal/input", "internal/newfields", "internal/outboxrelay", "internal/trust",
-	"internal/egressrule", "internal/overlay",
+	"internal/conceal", "internal/egressrule", "internal/overlay",
 }
 
 // serverRules returns the rules for package server and all packages below it.
@@ -27,7 +27,7 @@ func serverRules() []rule {
 		// These libraries know nothing of a running node.
 		serverRule("server/files"),
 		serverRule("server/secret", "internal/durable"),
-		serverRule("server/access", "internal/input", "server/files"),
+		serverRule("server/access", "internal/conceal", "internal/input", "server/files"),
 		serverRule("server/certificate", "internal/trust", "server/files"),
 		serverRule("server/fault", "shard/host"),
 		serverRule("server/tracing"),

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/sealane/sealane/internal/conceal"
 )
 
 // Group builds a command that only has subcommands.
@@ -49,7 +51,8 @@ func Args(names ...string) cobra.PositionalArgs {
 			return &UsageError{fmt.Errorf("%s is missing", names[len(got)]), "usage: " + cmd.UseLine()}
 		}
 		if len(got) > len(names) {
-			return &UsageError{fmt.Errorf("%q is one argument too many", got[len(names)]), "usage: " + cmd.UseLine()}
+			extra := conceal.Text(got[len(names)])
+			return &UsageError{fmt.Errorf("%q is one argument too many", extra), "usage: " + cmd.UseLine()}
 		}
 		return nil
 	}

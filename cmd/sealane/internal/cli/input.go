@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/sealane/sealane/internal/conceal"
 )
 
 // Confirm asks the user on a terminal to confirm an action that cannot be undone. Without a terminal it requires --yes.
@@ -74,7 +76,7 @@ func PairsFlag(flag string, pairs []string) (map[string]string, error) {
 	for _, pair := range pairs {
 		name, value, ok := strings.Cut(pair, "=")
 		if !ok {
-			return nil, Usagef("%s is %q, want NAME=VALUE", flag, pair)
+			return nil, Usagef("%s is %q, want NAME=VALUE", flag, conceal.Key(pair))
 		}
 		if _, twice := out[name]; twice {
 			return nil, Usagef("%s %q stands twice", flag, name)

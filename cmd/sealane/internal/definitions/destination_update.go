@@ -16,6 +16,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/internal/input"
 )
 
@@ -113,7 +114,7 @@ func updateOf(assignments, remove []string) (*sealanev1.UpdateDestinationRequest
 		case i >= len(assignments) && assigns:
 			err = fmt.Errorf("remove takes a field without a value, such as %s", p)
 		case i < len(assignments) && !assigns:
-			err = fmt.Errorf("%s has no value, want FIELD=VALUE", p)
+			err = fmt.Errorf("%s has no value, want FIELD=VALUE", conceal.Key(p.String()))
 		case assigns:
 			err = assign(m, p, value)
 		}

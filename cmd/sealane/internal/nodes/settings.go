@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/server"
 )
@@ -142,8 +143,12 @@ func (s *settings) readFile(path string) error {
 	spelled := map[string]string{}
 	for name, value := range input.Pairs(doc) {
 		key := input.Word(name.Value, s.keys...)
+		if input.IsBareKey(doc, value) {
+			return fmt.Errorf("line %d: the document %s", name.Line, input.BareKey)
+		}
 		if !slices.Contains(s.keys, key) {
-			s.badKeys = append(s.badKeys, fmt.Errorf("%s: unknown key %.64q%s", path, key, s.nearest(key)))
+			s.badKeys = append(s.badKeys,
+				fmt.Errorf("%s: line %d: unknown key %.64q%s", path, name.Line, conceal.Key(key), s.nearest(key)))
 		} else if earlier, ok := spelled[key]; ok {
 			return fmt.Errorf("line %d: %s and %s are the same setting: keep one", name.Line, earlier, name.Value)
 		}
@@ -184,7 +189,7 @@ func (s setting) applyTo(f *pflag.Flag) error {
 	texts, err := s.texts(f)
 	for _, text := range texts {
 		if err := f.Value.Set(text); err != nil {
-			return fmt.Errorf("%s: %s is %.64q, %w", s.source, f.Name, text, err)
+			return fmt.Errorf("%s: %s is %.64q, %w", s.source, f.Name, conceal.Text(text), err)
 		}
 	}
 	return err

@@ -85,6 +85,9 @@ func TestSettingsRefuse(t *testing.T) {
 		{"unknown variable", "", []string{"SEALANE_DATADIR=x"},
 			[]string{"unknown variable SEALANE_DATADIR, did you mean data-dir?"}},
 		{"config inside config", "config: x\n", nil, []string{`unknown key "config"`}},
+		{"a tag", "shards: 1\ndata-dir: !env DATA\n", nil, []string{"line 2: a value that begins with ! has a YAML tag"}},
+		{"a value in a key", "{outbox-database:postgres://u:p@h: a}", nil, []string{`line 1: unknown key "outbox-database…"`}},
+		{"a comma in a value", "{egress-proxy: 'http://u:a',b@h}", nil, []string{"line 1: the document has a name without"}},
 		{"nested", "grpc-addr: {host: x}\n", nil, []string{"grpc-addr"}},
 		{"a list", "log-level: [a]\n", nil, []string{"log-level wants one value"}},
 		{"several bad values", "shards: x\ndrain-timeout: 5\n", []string{"SEALANE_MAX_PAYLOAD_BYTES=1M"}, []string{

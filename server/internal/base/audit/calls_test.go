@@ -48,6 +48,8 @@ func TestRequestsAreDescribedWithoutSecrets(t *testing.T) {
 		{"destination", &sealanev1.RotateSecretRequest{},
 			`name: "a" value: "SECRET" grace {seconds: 5} reason: "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw leaked"`,
 			"destination/a", `{"name":"a","grace":"5s","reason":"whsec_… leaked"}`},
+		{"destination", &sealanev1.UpdateDestinationRequest{}, `name: "a" update_mask: "http.headers.X-Key: SECRET"`,
+			"destination/a", `{"name":"a","update_mask":["http.headers.X-Key…"]}`},
 		{"api_key", &sealanev1.CreateApiKeyRequest{}, `name: "a" roles: ["admin"] sha256: "SECRET"`, "api_key", `{"name":"a","roles":["admin"]}`},
 		{"api_key", &sealanev1.RevokeApiKeyRequest{}, `id: "` + key + `"`, "api_key/slk_…", `{"id":"slk_…"}`},
 		{"operation", &sealanev1.CreateOperationRequest{}, `operation_id: "o" purge {filter {destination: "a"} dry_run: true}`,

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+
+	"github.com/sealane/sealane/internal/conceal"
 )
 
 // Limits of what a caller can put into a line.
@@ -52,7 +53,11 @@ func shown(m protoreflect.Message) protoreflect.Message {
 		case isText && f.IsList():
 			list := out.Mutable(f).List()
 			for i := range min(v.List().Len(), maxItems) {
-				list.Append(protoreflect.ValueOfString(text(v.List().Get(i).String())))
+				item := text(v.List().Get(i).String())
+				if f.Name() == "update_mask" { // a path ends in whatever the caller gave as the key of a map
+					item = conceal.Key(item)
+				}
+				list.Append(protoreflect.ValueOfString(item))
 			}
 		case isText:
 			out.Set(f, protoreflect.ValueOfString(text(v.String())))
@@ -116,18 +121,13 @@ func textField(m protoreflect.Message, name protoreflect.Name) string {
 	return ""
 }
 
-// secretForm matches API keys, cluster keys, signing secrets and the tokens of portal links and invitations, which
-// users paste into the wrong field: a whole key where its ID is asked for, or a leaked secret into the reason for
-// rotating it. A secret that was cut short ends with an ellipsis.
-var secretForm = regexp.MustCompile(`(slk|slp|slt|sck|whsec|whsk)_([\w+/=.:-]*…|[\w+/=.:-]{24,})`)
-
 // text prepares a caller's text for the audit log: it truncates the text, makes it valid UTF-8, and redacts secrets.
 // The result shares no memory with the request.
 func text(s string) string {
 	if len(s) > maxTextBytes {
 		s = strings.ToValidUTF8(s[:maxTextBytes], "") + "…"
 	}
-	return strings.Clone(secretForm.ReplaceAllString(strings.ToValidUTF8(s, "?"), "${1}_…"))
+	return strings.Clone(conceal.Text(strings.ToValidUTF8(s, "?")))
 }
 
 // lastHops shortens an X-Forwarded-For value by dropping hops from the left, because the nearest and most trustworthy

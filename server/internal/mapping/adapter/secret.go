@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/conceal"
+	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/secret"
 
@@ -44,6 +46,8 @@ func CheckSendable(c *request.Checker, s Secret) {
 func ParsePEMSecret(c *request.Checker, field string, s *sealanev1.SecretReference) catalog.SecretRef {
 	ref := SecretRefOf(s)
 	switch {
+	case conceal.IsSecret(ref.Env): // it would be stored in clear
+		c.Fail(field+".env", input.SecretAsVariable)
 	case ref.Env != "":
 		if len(ref.Env) > maxEnvBytes || !envName(ref.Env) {
 			c.Fail(field+".env", "must match [A-Za-z_][A-Za-z0-9_]* with at most %d bytes", maxEnvBytes)

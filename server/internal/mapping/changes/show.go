@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/policy"
 
@@ -21,7 +22,7 @@ import (
 )
 
 const (
-	hidden       = "(hidden)"
+	hidden       = conceal.Hidden
 	maxTextBytes = 1024
 )
 
@@ -101,6 +102,7 @@ func textOf(field protoreflect.FieldDescriptor, v protoreflect.Value) string {
 		if strings.HasSuffix(string(field.Name()), "url") {
 			return urlText(field, x)
 		}
+		return conceal.Text(x)
 	}
 	return v.String()
 }
@@ -120,10 +122,10 @@ func messageText(m proto.Message) string {
 		return m.GetName()
 	case *sealanev1.SecretReference:
 		if m.GetEnv() != "" {
-			return "{env: " + m.GetEnv() + "}"
+			return "{env: " + conceal.Variable(m.GetEnv()) + "}"
 		}
 		if m.GetFile() != "" {
-			return "{file: " + m.GetFile() + "}"
+			return "{file: " + conceal.Text(m.GetFile()) + "}"
 		}
 	}
 	return hidden

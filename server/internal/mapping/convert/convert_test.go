@@ -222,11 +222,12 @@ func TestSecretReferences(t *testing.T) {
 		ref   *sealanev1.SecretReference
 		field string
 	}{
-		"variable":                   {&sealanev1.SecretReference{Source: &sealanev1.SecretReference_Env{Env: "A_1"}}, ""},
-		"file":                       {&sealanev1.SecretReference{Source: &sealanev1.SecretReference_File{File: "/run/x"}}, ""},
-		"neither":                    {&sealanev1.SecretReference{}, "http.signing.standard_webhooks.secret"},
-		"a value in place of a name": {&sealanev1.SecretReference{Source: &sealanev1.SecretReference_Env{Env: "whsec_abc="}}, "http.signing.standard_webhooks.secret.env"},
-		"relative":                   {&sealanev1.SecretReference{Source: &sealanev1.SecretReference_File{File: "x"}}, "http.signing.standard_webhooks.secret.file"},
+		"variable":                      {&sealanev1.SecretReference{Source: &sealanev1.SecretReference_Env{Env: "A_1"}}, ""},
+		"file":                          {&sealanev1.SecretReference{Source: &sealanev1.SecretReference_File{File: "/run/x"}}, ""},
+		"neither":                       {&sealanev1.SecretReference{}, "http.signing.standard_webhooks.secret"},
+		"a value in place of a name":    {&sealanev1.SecretReference{Source: &sealanev1.SecretReference_Env{Env: "whsec_abc="}}, "http.signing.standard_webhooks.secret.env"},
+		"a secret that is a valid name": {&sealanev1.SecretReference{Source: &sealanev1.SecretReference_Env{Env: "whsec_" + strings.Repeat("aB3", 8)}}, "http.signing.standard_webhooks.secret.env"},
+		"relative":                      {&sealanev1.SecretReference{Source: &sealanev1.SecretReference_File{File: "x"}}, "http.signing.standard_webhooks.secret.file"},
 	} {
 		_, err := DestinationSpec(&sealanev1.Destination{Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{
 			Signing: &sealanev1.HttpSigning{Scheme: &sealanev1.HttpSigning_StandardWebhooks{StandardWebhooks: &sealanev1.StandardWebhooks{Secret: c.ref}}},

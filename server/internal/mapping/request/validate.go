@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/shard"
@@ -42,9 +43,14 @@ type Checker struct {
 
 // Fail records a problem with a field. Problems beyond maxViolations are dropped.
 func (c *Checker) Fail(field, format string, args ...any) {
-	if len(c.Violations) < maxViolations {
-		c.Violations = append(c.Violations, apierr.Violation{Field: field, Reason: fmt.Sprintf(format, args...)})
+	if len(c.Violations) >= maxViolations {
+		return
 	}
+	if strings.Contains(field, "headers.") { // users give a whole line with its credential as the name of a header
+		field = conceal.Key(field)
+	}
+	reason := conceal.Text(fmt.Sprintf(format, args...))
+	c.Violations = append(c.Violations, apierr.Violation{Field: field, Reason: reason})
 }
 
 // Err returns an error that lists the recorded problems, or nil if there are none.

@@ -112,13 +112,18 @@ func (s *Service) warnings(namespace string, d *catalog.Destination) ([]string, 
 	if err != nil {
 		return nil, err
 	}
-	return append(target.Warnings(func(ref catalog.SecretRef) (string, bool) {
+	open := func(ref catalog.SecretRef) (string, bool) {
 		if ref.Encrypted == "" {
 			return "", false
 		}
 		value, err := s.decrypt(namespace, ref)
 		return value, err == nil
-	}), d.Warnings()...), nil
+	}
+	list := target.Warnings(open)
+	for _, one := range target.Secrets() {
+		list = append(list, one.Warnings(open)...)
+	}
+	return append(list, d.Warnings()...), nil
 }
 
 func (s *Service) decrypt(namespace string, ref catalog.SecretRef) (string, error) {

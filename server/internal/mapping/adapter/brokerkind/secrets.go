@@ -7,6 +7,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/delivery/endpoint"
+	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/server/internal/mapping/adapter"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 )
@@ -59,13 +60,15 @@ func (d *definition) checkSecrets(c *request.Checker) {
 	}
 }
 
-func (d *definition) Warnings(func(catalog.SecretRef) (string, bool)) (list []string) {
+func (d *definition) Warnings(secret func(catalog.SecretRef) (string, bool)) (list []string) {
 	for _, f := range d.logins() {
 		if f.ref != nil && !d.usesTLS() {
 			list = append(list, d.secret(f).Field+": is used without requiring TLS; `tls: {}` turns it on")
 		}
 	}
-	return list
+	tls := d.GetTls()
+	return append(list, adapter.TLSWarnings(d.kind.Name(), secret, adapter.SecretRefOf(tls.GetCa()),
+		adapter.SecretRefOf(tls.GetClientCert()), adapter.SecretRefOf(tls.GetClientKey()))...)
 }
 
 // opening holds what is needed to open a target on a node: the node, the namespace and the target's definition.
@@ -79,8 +82,9 @@ type opening struct {
 func (o *opening) secret(ref *sealanev1.SecretReference) endpoint.Secret {
 	for _, f := range o.definition.fields() {
 		if s := o.definition.secret(f); f.ref == ref {
+			source := cmp.Or(conceal.Variable(s.Ref.Env), conceal.Text(s.Ref.File), "encrypted")
 			return endpoint.Secret{
-				Name: s.Field + " (" + cmp.Or(s.Ref.Env, s.Ref.File, "encrypted") + ")",
+				Name: s.Field + " (" + source + ")",
 				Read: func() (string, error) { return o.Secret(o.namespace, s.Ref) },
 			}
 		}

@@ -1,9 +1,9 @@
 package httpkind
 
 import (
-	"crypto/tls"
-	"crypto/x509"
 	"strings"
+
+	"golang.org/x/net/http/httpguts"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/policy"
@@ -52,31 +52,28 @@ func catalogProblems(h *catalog.HTTPTarget, p *catalog.Probe) []policy.Problem {
 }
 
 func (d *definition) Warnings(secret func(catalog.SecretRef) (string, bool)) (list []string) {
-	open := func(ref catalog.SecretRef) ([]byte, bool) {
+	open := func(ref catalog.SecretRef) (string, bool) {
 		if ref.Encrypted == "" {
-			return nil, false
+			return "", false
 		}
-		value, ok := secret(ref)
-		return []byte(value), ok
+		return secret(ref)
 	}
 	field := "secret"
 	for _, ref := range d.SigningSecrets {
 		if value, ok := open(ref); ok {
-			if warning := webhook.SigningSecretWarning(string(value)); warning != "" {
+			if warning := webhook.SigningSecretWarning(value); warning != "" {
 				list = append(list, "http.signing.standard_webhooks."+field+" "+warning)
 			}
 		}
 		field = "previous_secret"
 	}
-	if ca, ok := open(d.CA); ok && !x509.NewCertPool().AppendCertsFromPEM(ca) {
-		list = append(list, "http.tls.ca holds no PEM certificate: nothing can be sent with it")
-	}
-	chain, hasChain := open(d.ClientCert)
-	if key, ok := open(d.ClientKey); ok && hasChain {
-		if _, err := tls.X509KeyPair(chain, key); err != nil {
-			list = append(list, "http.tls.client_cert and client_key are not a PEM certificate and its unencrypted key")
+	for _, h := range d.SecretHeaders {
+		if value, ok := open(h.Value); ok && !httpguts.ValidHeaderFieldValue(value) {
+			list = append(list, "http.secret_headers."+h.Name+
+				" has a line break or another character that headers may not have: nothing can be sent with it")
 		}
 	}
+	list = append(list, adapter.TLSWarnings(webhook.Kind, open, d.CA, d.ClientCert, d.ClientKey)...)
 	if (d.BasicAuth != nil || d.OAuth2 != nil) && plainHTTP(d.URL) {
 		list = append(list, "http.url is not https: the credentials travel unencrypted")
 	}
