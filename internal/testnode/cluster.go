@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/sealane/sealane/server"
 )
 
@@ -17,28 +19,45 @@ const clusterDrain = 5 * time.Second
 // Cluster is a set of machines. The initial members are named n1, n2 and so on.
 type Cluster struct {
 	Machines map[string]*Machine
-	t        *T
+	// Credentials is what the cluster's clients use, or nil if the nodes have no TLS.
+	Credentials *Credentials
+
+	t       *T
+	changes []func(*server.Config)
 }
 
 // NewCluster returns machines that bootstrap one cluster of four shards when they are started.
 func (t *T) NewCluster(size int, change ...func(*server.Config)) *Cluster {
-	c := &Cluster{Machines: map[string]*Machine{}, t: t}
-	var founders []string
+	c := &Cluster{Machines: map[string]*Machine{}, t: t, changes: change}
+	var founders []*Machine
 	for i := range size {
 		m := c.Add(fmt.Sprint("n", i+1))
 		m.Config.Shards = 4
 		for _, f := range change {
 			f(&m.Config)
 		}
-		founders = append(founders, m.Config.NodeID+"="+m.Config.PeerAddr)
+		founders = append(founders, m)
 	}
-	if size > 1 {
-		for _, m := range c.Machines {
-			m.Config.InitialCluster = founders
-		}
-	}
+	Found(founders...)
 	t.Cleanup(c.StopAll)
 	return c
+}
+
+// DefaultShards undoes the small number of shards that NewCluster sets.
+func DefaultShards(cfg *server.Config) { cfg.Shards = 0 }
+
+// Found makes machines the initial members of one cluster. A single machine needs no list of them.
+func Found(founders ...*Machine) {
+	if len(founders) == 1 {
+		return
+	}
+	var list []string
+	for _, m := range founders {
+		list = append(list, m.Config.NodeID+"="+m.Config.PeerAddr)
+	}
+	for _, m := range founders {
+		m.Config.InitialCluster = list
+	}
 }
 
 // StartCluster starts the machines of NewCluster.
@@ -46,6 +65,14 @@ func (t *T) StartCluster(size int, change ...func(*server.Config)) *Cluster {
 	t.Helper()
 	c := t.NewCluster(size, change...)
 	c.StartAll()
+	return c
+}
+
+// Crashable gives each machine the kind of disk that Machine.Kill needs. No node may have started.
+func (c *Cluster) Crashable() *Cluster {
+	for _, m := range c.Machines {
+		m.Disk = vfs.NewCrashableMem()
+	}
 	return c
 }
 
@@ -75,7 +102,7 @@ func (c *Cluster) Start(ids ...string) {
 // StartAll starts every machine.
 func (c *Cluster) StartAll() {
 	c.t.Helper()
-	c.Start(slices.Sorted(maps.Keys(c.Machines))...)
+	c.Start(c.IDs()...)
 }
 
 // Begin starts machines in the background. The function that it returns waits until all of them are open.
@@ -97,6 +124,15 @@ func (c *Cluster) Begin(ids ...string) (await func()) {
 // Stop stops one node gracefully.
 func (c *Cluster) Stop(id string) { c.Machines[id].Stop() }
 
+// Restart stops and starts each of some nodes in turn.
+func (c *Cluster) Restart(ids ...string) {
+	c.t.Helper()
+	for _, id := range ids {
+		c.Stop(id)
+		c.Start(id)
+	}
+}
+
 // StopAll stops all nodes concurrently.
 func (c *Cluster) StopAll() {
 	var stopping sync.WaitGroup
@@ -105,6 +141,9 @@ func (c *Cluster) StopAll() {
 	}
 	stopping.Wait()
 }
+
+// IDs returns the names of all machines, in order.
+func (c *Cluster) IDs() []string { return slices.Sorted(maps.Keys(c.Machines)) }
 
 // Node returns a running node, or nil.
 func (c *Cluster) Node(id string) *server.Node { return c.Machines[id].Node() }

@@ -7,5 +7,5 @@
 // OnSockets starts the same nodes on the wall clock and on loopback. It is for tests whose other side cannot be
 // simulated, such as a browser or a library that dials by itself. Tests of processes use test/internal/realnode.
 //
-// Start with t.go, then machine.go and cluster.go.
+// Start with t.go, then machine.go and cluster.go. init.go and credentials.go add TLS and authentication.
 package testnode

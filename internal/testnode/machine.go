@@ -25,6 +25,8 @@ type Machine struct {
 	Disk   *vfs.MemFS // Kill needs a disk from vfs.NewCrashableMem, which copies a file at each sync
 	Clock  *Clock
 	Log    *slog.Logger
+	// Credentials is the machine's own files, in a cluster where each node has some.
+	Credentials *Credentials
 
 	t       *T
 	running atomic.Pointer[Process] // the process that Open started, or nil once it has ended
@@ -74,6 +76,12 @@ func DefaultSizes(cfg *server.Config) {
 	cfg.InMemory = false
 	cfg.CacheBytes = defaults.CacheBytes
 	cfg.DrainTimeout = defaults.DrainTimeout
+}
+
+// Persistent makes a node treat its Disk as it treats a real one, and not as the scratch space of InMemory.
+func Persistent(cfg *server.Config) {
+	cfg.InMemory = false
+	cfg.DataDir = DataDir
 }
 
 // StartNode starts a cluster of one node.

@@ -50,7 +50,8 @@ func SimulateSeeded(t *testing.T, seed uint64, test func(t *T)) {
 	events := &trace{began: epoch}
 	watchdog := time.AfterFunc(realLimit, func() {
 		debug.SetTraceback("all")
-		panic(fmt.Sprintf("%s has not ended after %s of real time; its trace:\n%s", t.Name(), realLimit, events.text()))
+		panic(fmt.Sprintf("%s has not ended after %s of real time; its trace:\n%s",
+			t.Name(), realLimit, events.text("")))
 	})
 	defer watchdog.Stop()
 	defer events.report(t)

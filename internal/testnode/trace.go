@@ -1,7 +1,6 @@
 package testnode
 
 import (
-	"bytes"
 	"context"
 	"flag"
 	"fmt"
@@ -13,26 +12,37 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/sealane/sealane/internal/testwait"
 )
 
 // trace records the logs of a test's nodes and the test's own notes, in order. It is shown when the test fails.
 type trace struct {
-	mu    sync.Mutex
-	began time.Time
-	buf   bytes.Buffer
+	mu      sync.Mutex
+	began   time.Time
+	entries []entry
 }
+
+type entry struct{ who, line string }
 
 func (t *trace) note(who, format string, args ...any) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	fmt.Fprintf(&t.buf, "%12s  %-9s %s\n", time.Since(t.began).Round(time.Microsecond), who,
-		fmt.Sprintf(format, args...))
+	at := time.Since(t.began).Round(time.Microsecond)
+	t.entries = append(t.entries, entry{who, fmt.Sprintf("%12s  %-9s %s\n", at, who, fmt.Sprintf(format, args...))})
 }
 
-func (t *trace) text() string {
+// text returns the lines of one writer, or all lines if who is empty.
+func (t *trace) text(who string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.buf.String()
+	var text strings.Builder
+	for _, e := range t.entries {
+		if who == "" || e.who == who {
+			text.WriteString(e.line)
+		}
+	}
+	return text.String()
 }
 
 // shownLines is how many of the last lines of the nodes' logs a failed test prints. CI keeps no files, so those lines
@@ -41,7 +51,7 @@ const shownLines = 40
 
 // report logs the end of the trace of a failed test. With go test -artifacts it saves the whole trace of every test.
 func (t *trace) report(test testing.TB) {
-	text := t.text()
+	text := t.text("")
 	if flag.Lookup("test.artifacts").Value.String() == "true" {
 		if err := os.WriteFile(filepath.Join(test.ArtifactDir(), "trace"), []byte(text), 0o600); err != nil {
 			test.Error(err)
@@ -60,6 +70,15 @@ func (t *T) Note(who, format string, args ...any) { t.trace.note(who, format, ar
 
 // Logger returns a logger that writes into the trace.
 func (t *T) Logger(who string) *slog.Logger { return slog.New(&lines{t: t.trace, who: who}) }
+
+// Logged returns what a Logger has written so far. A machine's logger has the name of its node.
+func (t *T) Logged(who string) string { return t.trace.text(who) }
+
+// AwaitLog waits until a Logger has written a text.
+func (t *T) AwaitLog(who, text string) {
+	t.Helper()
+	testwait.Until(t, who+" logs "+text, func() bool { return strings.Contains(t.Logged(who), text) })
+}
 
 // lines is a slog.Handler that writes into a trace.
 type lines struct {

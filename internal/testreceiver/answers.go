@@ -10,6 +10,7 @@ import (
 
 // Answers other than a status. Those from Late downwards take effect. The last three need HTTP/1.
 const (
+	Down      = 1  // 503 without Retry-After, so that the sender's own schedule decides
 	Dropped   = 0  // the connection ends without an answer
 	Hung      = -1 // never answered
 	Late      = -2 // 200, when the sender has given up or the script is replaced
@@ -39,8 +40,31 @@ func ByPath(answers map[string]int) Script {
 	}
 }
 
+// ByBody is ByPath for the bodies of requests.
+func ByBody(answers map[string]int) Script {
+	return func(q Request) int {
+		if answer, listed := answers[string(q.Body)]; listed {
+			return answer
+		}
+		return http.StatusOK
+	}
+}
+
+// InTurn gives the answers in order, and repeats the last one.
+func InTurn(answers ...int) Script {
+	return func(Request) int {
+		answer := answers[0]
+		if len(answers) > 1 {
+			answers = answers[1:]
+		}
+		return answer
+	}
+}
+
 func respond(w http.ResponseWriter, req *http.Request, answer int, scriptChanged <-chan struct{}) {
 	switch answer {
+	case Down:
+		w.WriteHeader(http.StatusServiceUnavailable)
 	case Dropped:
 		panic(http.ErrAbortHandler)
 	case Hung:

@@ -73,6 +73,9 @@ func Start(t testing.TB, script Script) *Receiver {
 	return r
 }
 
+// Address returns the host and port of URL.
+func (r *Receiver) Address() string { return strings.TrimPrefix(r.URL, "http://") }
+
 // SetScript replaces the script, and answers the requests that wait as Late.
 func (r *Receiver) SetScript(script Script) {
 	r.mu.Lock()
@@ -100,17 +103,24 @@ func OnlyHashes(q *Request) bool {
 }
 
 func (r *Receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+	answer, changed := r.record(read(req))
+	respond(w, req, answer, changed)
+}
+
+// Record records a request that another handler answers, such as with a body.
+func (r *Receiver) Record(req *http.Request) { r.record(read(req)) }
+
+func read(req *http.Request) Request {
 	body, err := io.ReadAll(req.Body)
 	if err != nil {
 		panic(http.ErrAbortHandler) // a request that is cut short has no effect, so it must not get a 200
 	}
 	attempt, _ := strconv.Atoi(req.Header.Get("Sealane-Attempt")) // a probe has none
-	answer, changed := r.record(Request{
+	return Request{
 		ID: req.Header.Get("Idempotency-Key"), Attempt: attempt,
 		Method: req.Method, Path: req.URL.Path, Query: req.URL.RawQuery,
 		Header: req.Header, Body: body, Hash: sha256.Sum256(body),
-	})
-	respond(w, req, answer, changed)
+	}
 }
 
 // record chooses the answer and records the request in one step, so that the record is in the order of time.
@@ -143,6 +153,12 @@ func (r *Receiver) Requests() []Request {
 	return slices.Clip(r.requests)
 }
 
+// Last returns the newest recorded request. There must be one.
+func (r *Receiver) Last() Request {
+	requests := r.Requests()
+	return requests[len(requests)-1]
+}
+
 // Matching returns the recorded requests that meet a condition.
 func (r *Receiver) Matching(condition func(Request) bool) (matching []Request) {
 	for _, q := range r.Requests() {
@@ -167,6 +183,11 @@ func (r *Receiver) Await(t testing.TB, n int, condition func(Request) bool) (mat
 
 // Any is the condition that every request meets.
 func Any(Request) bool { return true }
+
+// Carrying is the condition that a request has a body.
+func Carrying(body string) func(Request) bool {
+	return func(q Request) bool { return string(q.Body) == body }
+}
 
 // Under is the condition that a request's path begins with a prefix.
 func Under(prefix string) func(Request) bool {

@@ -43,6 +43,7 @@ var rules = []rule{
 	{path: "internal/conceal"},
 	{path: "internal/dialtrace"},
 	{path: "internal/egressrule"},
+	{path: "delivery/deliverytest", may: []string{"internal/testcert", "policy", "delivery/..."}},
 	{path: "delivery/...", may: []string{
 		"internal/bug", "internal/conceal", "internal/dialtrace", "internal/egressrule", "policy", "delivery/...",
 	}},
@@ -60,8 +61,14 @@ var rules = []rule{
 	{path: "internal/testscale"},
 	{path: "internal/testwait"},
 	{path: "internal/testreceiver", may: []string{"internal/testwait"}},
+	{path: "internal/testcert"},
+	{path: "internal/testapi", may: []string{"internal/testwait", "api/gen/sealane/v1"}},
 	{path: "internal/testnode/simnet"},
-	{path: "internal/testnode", may: []string{"internal/bug", "internal/testnode/simnet", "internal/testscale", "internal/testwait", "client", "policy", "replication/peer/peertest", "server"}},
+	{path: "internal/testnode", may: []string{
+		"internal/bug", "internal/testapi", "internal/testcert", "internal/testnode/simnet", "internal/testscale",
+		"internal/testwait", "internal/trust", "api/gen/sealane/v1", "client", "policy", "replication/peer/peertest",
+		"server", "server/access", "server/backup", "server/secret",
+	}},
 	{path: "internal/idempotent", may: []string{"api/gen/sealane/v1"}},
 	{path: "internal/credential", may: []string{"catalog", "api/gen/sealane/v1"}},
 	{path: "internal/newfields", may: []string{"internal/rules", "api/gen/sealane/v1"}},
@@ -99,7 +106,7 @@ var otherModules = []string{"test/bench"}
 
 // testsMayImport is what test files may import in addition to their package's rule.
 var testsMayImport = []string{"internal/bug", "internal/doctest", "internal/testnode/...", "internal/testscale", "internal/testwait",
-	"internal/testreceiver",
+	"internal/testapi", "internal/testcert", "internal/testreceiver",
 	"shard/shardtest", "storage/storagetest", "delivery/deliverytest", "replication/peer/peertest", "replication",
 	"server/internal/base/metrics/metricstest", "shard/host", "shard/logcodec", "delivery/http", "server", "internal/outboxrelay",
 	"server/internal/management/autobackup", "server/internal/service/streams", "server/internal/management/usage",

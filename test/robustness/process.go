@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/replication/peer/peertest"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -45,9 +46,14 @@ type Spec struct {
 // and its methods return errors, because faults are injected outside the test's goroutine.
 type Process struct {
 	realnode.Process
+	// services gives Delivery, Query, Destinations, Cluster and Control, whose calls go to this node alone and fail
+	// while it is down.
+	services
 	spec Spec
 	conn *grpc.ClientConn // never repeats a call, so that a test sees this node's own answer
 }
+
+type services = testapi.Services
 
 // NewProcess prepares a single node on free loopback ports; Start runs it.
 func NewProcess(binary, dir string, shards int) (*Process, error) {
@@ -79,7 +85,10 @@ func NewProcessOf(spec Spec) (*Process, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Process{Process: realnode.Process{Tee: spec.Log, StartCommand: spec.Launch}, spec: spec, conn: conn}, nil
+	p := &Process{services: testapi.Direct{Conn: conn}, spec: spec, conn: conn}
+	p.Tee = spec.Log
+	p.StartCommand = spec.Launch
+	return p, nil
 }
 
 // Start runs the node and waits until it answers.
@@ -140,43 +149,10 @@ func (p *Process) view(ctx context.Context) (*sealanev1.Cluster, error) {
 // lastWords returns the end of the node's output, for a report.
 func (p *Process) lastWords() string { return realnode.LastLines(p.Output(), 15) }
 
-// Delivery returns a client of this node alone, as do the methods below. Calls fail while the node is down.
-func (p *Process) Delivery() sealanev1.DeliveryServiceClient {
-	return sealanev1.NewDeliveryServiceClient(p.conn)
-}
-
-func (p *Process) Query() sealanev1.QueryServiceClient {
-	return sealanev1.NewQueryServiceClient(p.conn)
-}
-
-func (p *Process) Destinations() sealanev1.DestinationServiceClient {
-	return sealanev1.NewDestinationServiceClient(p.conn)
-}
-
-func (p *Process) Cluster() sealanev1.ClusterServiceClient {
-	return sealanev1.NewClusterServiceClient(p.conn)
-}
-
-func (p *Process) Control() sealanev1.ControlServiceClient {
-	return sealanev1.NewControlServiceClient(p.conn)
-}
-
 // metrics scrapes the node.
 func (p *Process) metrics(ctx context.Context) (map[string]float64, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.spec.HTTP+"/metrics", nil)
-	if err != nil {
-		return nil, err
-	}
 	dial := func(ctx context.Context, _, address string) (net.Conn, error) { return p.spec.Dial(ctx, address) }
 	c := &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
-	response, err := c.Do(request)
-	if err != nil {
-		return nil, err
-	}
-	defer response.Body.Close()
-	scrape, err := io.ReadAll(response.Body)
-	if err != nil {
-		return nil, err
-	}
-	return realnode.ParseMetrics(string(scrape))
+	metrics, err := testapi.REST{URL: "http://" + p.spec.HTTP, Client: c}.Metrics(ctx)
+	return metrics.ByName(), err
 }

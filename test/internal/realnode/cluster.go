@@ -56,9 +56,13 @@ func (c Cluster) Start(flags ...string) {
 // Dial returns a client that knows every node, and is closed when the test ends.
 func (c Cluster) Dial(o client.Options) *client.Client {
 	c[0].t.Helper()
+	return dial(c[0].t, c.addresses(), o)
+}
+
+func (c Cluster) addresses() string {
 	var addresses []string
 	for _, n := range c {
 		addresses = append(addresses, n.GRPC)
 	}
-	return dial(c[0].t, strings.Join(addresses, ","), o)
+	return strings.Join(addresses, ",")
 }

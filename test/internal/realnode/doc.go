@@ -8,6 +8,7 @@
 //	out := node.CLI("cluster", "status")
 //
 //	cluster := realnode.StartCluster(t, 3)
+//	site := realnode.InitCluster(t, 3)
 //
 // New and NewCluster start nothing, so that a test can change a node's fields first. Every process is killed when its
 // test ends, and the end of its output is logged if the test has failed.

@@ -25,6 +25,7 @@ type Node struct {
 	Binary           string
 	Flags            []string // of serve; where a flag is repeated, the last value counts
 	Env              []string // in addition to Environment
+	Config           string   // the file that init has written, if the node has one; it replaces the ID, Dir and the addresses
 
 	t testing.TB
 }
@@ -73,6 +74,9 @@ func (n *Node) Launch(flags ...string) {
 	serve := []string{
 		"serve", "--node-id", n.ID, "--data-dir", n.Dir, "--grpc-addr", n.GRPC, "--http-addr", n.HTTP, "--peer-addr", n.Peer,
 	}
+	if n.Config != "" {
+		serve = []string{"serve", "--config", n.Config}
+	}
 	cmd := exec.Command(n.Binary, slices.Concat(serve, n.Flags, flags)...)
 	cmd.Env = append(Environment(), n.Env...)
 	check(n.t, n.Process.Launch(cmd))
@@ -119,10 +123,10 @@ func (n *Node) CLI(args ...string) string {
 	return Run(n.t, cmd)
 }
 
-// Metrics scrapes a node that serves without TLS. See ParseMetrics.
+// Metrics scrapes a node that serves without TLS, and sums each metric over its labels.
 func (n *Node) Metrics() map[string]float64 {
 	n.t.Helper()
-	values, err := ParseMetrics(HTTP(n.t, "GET", "http://"+n.HTTP+"/metrics", ""))
+	metrics, err := rest("http://" + n.HTTP).Metrics(n.t.Context())
 	check(n.t, err)
-	return values
+	return metrics.ByName()
 }
