@@ -14,6 +14,8 @@ import (
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+
+	"github.com/sealane/sealane/internal/testcert"
 )
 
 // Stream is one HTTP/2 request, as passed to a FrameStep.
@@ -59,14 +61,14 @@ type FrameReceiver struct {
 // is set, as soon as the request's HEADERS frame arrives.
 func NewFrameReceiver(t testing.TB, early bool, script ...FrameStep) *FrameReceiver {
 	t.Helper()
-	certificate, roots := newCertificate(t)
+	own := testcert.SelfSigned("receiver", testcert.Hosts("127.0.0.1"))
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	r := &FrameReceiver{
-		listener: l, roots: roots, early: early, script: script, open: map[net.Conn]bool{},
-		config: &tls.Config{Certificates: []tls.Certificate{certificate}, NextProtos: []string{"h2"}},
+		listener: l, roots: own.Pool(), early: early, script: script, open: map[net.Conn]bool{},
+		config: &tls.Config{Certificates: []tls.Certificate{own.TLS}, NextProtos: []string{"h2"}},
 	}
 	r.wg.Go(r.accept)
 	t.Cleanup(r.Close)

@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/sealane/sealane/internal/testcert"
 )
 
 // Request is one request as it came over the wire.
@@ -56,10 +58,10 @@ func NewReceiver(t testing.TB, script ...Step) *Receiver {
 // only.
 func NewTLSReceiver(t testing.TB, script ...Step) *Receiver {
 	t.Helper()
-	certificate, roots := newCertificate(t)
+	own := testcert.SelfSigned("receiver", testcert.Hosts("127.0.0.1"))
 	return start(t, &Receiver{
-		scheme: "https", script: script, roots: roots,
-		tls: &tls.Config{Certificates: []tls.Certificate{certificate}, NextProtos: []string{"http/1.1"}},
+		scheme: "https", script: script, roots: own.Pool(),
+		tls: &tls.Config{Certificates: []tls.Certificate{own.TLS}, NextProtos: []string{"http/1.1"}},
 	})
 }
 

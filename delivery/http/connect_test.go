@@ -2,8 +2,6 @@ package webhook
 
 import (
 	"context"
-	"crypto/ed25519"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -22,6 +20,7 @@ import (
 
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/deliverytest"
+	"github.com/sealane/sealane/internal/testcert"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/policy"
 )
@@ -65,20 +64,14 @@ func pemRef(kind string, der []byte) SecretRef {
 	return SecretRef{Env: string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))}
 }
 
-func clientPair(t *testing.T) (cert, key SecretRef) {
-	public, private, errKey := ed25519.GenerateKey(nil)
-	template := &x509.Certificate{NotAfter: time.Now().Add(time.Hour)}
-	der, errCert := x509.CreateCertificate(rand.Reader, template, template, public, private)
-	keyDER, errEncode := x509.MarshalPKCS8PrivateKey(private)
-	if err := errors.Join(errKey, errCert, errEncode); err != nil {
-		t.Fatal(err)
-	}
-	return pemRef("CERTIFICATE", der), pemRef("PRIVATE KEY", keyDER)
+func clientPair() (cert, key SecretRef) {
+	own := testcert.SelfSigned("client")
+	return SecretRef{Env: string(own.PEM)}, SecretRef{Env: string(own.KeyPEM)}
 }
 
 func TestClientCertificate(t *testing.T) {
-	cert, key := clientPair(t)
-	otherCert, otherKey := clientPair(t)
+	cert, key := clientPair()
+	otherCert, otherKey := clientPair()
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		s := serveTLS(t, accept, func(s *httptest.Server) {
 			s.TLS.MaxVersion, s.TLS.ClientAuth, s.TLS.ClientCAs = version, tls.RequireAndVerifyClientCert, x509.NewCertPool()
@@ -107,7 +100,7 @@ func TestClientCertificate(t *testing.T) {
 
 // Over HTTP/1 the server's verdict may come after the request. Only an alert proves that the request was not read.
 func TestLateCertificateAlert(t *testing.T) {
-	cert, key := clientPair(t)
+	cert, key := clientPair()
 	for want, verdict := range map[string]error{"lane": errors.New("refused"), "uncertain": nil} {
 		decide := make(chan struct{})
 		s := serveTLS(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, func(s *httptest.Server) {
@@ -133,7 +126,7 @@ func TestLateCertificateAlert(t *testing.T) {
 
 // Over HTTP/2 the dial waits for the verdict, also after the server has accepted the certificate before.
 func TestCertificateAlertOverHTTP2(t *testing.T) {
-	cert, key := clientPair(t)
+	cert, key := clientPair()
 	s := serveTLS(t, accept, func(s *httptest.Server) {
 		s.TLS.ClientAuth = tls.RequestClientCert
 		s.TLS.VerifyConnection = func(tls.ConnectionState) error { return errors.New("refused") }

@@ -151,7 +151,7 @@ func TestCredentialsStayWithTheirOrigin(t *testing.T) {
 	for header, spec := range map[string]Spec{
 		"Bearer token-1": {OAuth2: o}, "Basic dTpw": {BasicAuth: &BasicAuth{"u", SecretRef{Env: "p"}}},
 	} {
-		spec.ClientCert, spec.ClientKey = clientPair(t)
+		spec.ClientCert, spec.ClientKey = clientPair()
 		spec.URL, spec.CA = own.URL, pemRef("CERTIFICATE", own.Certificate().Raw)
 		for url, want := range map[string]string{own.URL: "GET[" + header + "] 1", other.URL: "GET[] 0"} {
 			spec.HealthURL, spec.Probe = url, &Probe{URL: url + "/{webhook_id}", Found: []int{200}}

@@ -1,78 +1,27 @@
 package peer
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"math/big"
 	"net"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc/credentials"
+
+	"github.com/sealane/sealane/internal/testcert"
 )
 
-// authority signs certificates that the test makes.
-type authority struct {
-	key  *ecdsa.PrivateKey
-	cert *x509.Certificate
-	pool *x509.CertPool
+type authority struct{ *testcert.Certificate }
+
+func newAuthority() authority {
+	return authority{testcert.SelfSigned("test authority", testcert.Authority)}
 }
 
-func newAuthority(t *testing.T) *authority {
-	t.Helper()
-	a := &authority{pool: x509.NewCertPool()}
-	a.key = newKey(t)
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "test authority"}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &a.key.PublicKey, a.key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if a.cert, err = x509.ParseCertificate(der); err != nil {
-		t.Fatal(err)
-	}
-	a.pool.AddCert(a.cert)
-	return a
-}
+// issue makes a certificate for one name or address.
+func (a authority) issue(host string) tls.Certificate { return a.Issue(host, testcert.Hosts(host)).TLS }
 
-func newKey(t *testing.T) *ecdsa.PrivateKey {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return key
-}
-
-// issue makes a certificate for one name, or for 127.0.0.1 if that is it.
-func (a *authority) issue(t *testing.T, name string) tls.Certificate {
-	t.Helper()
-	key := newKey(t)
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-	}
-	if ip := net.ParseIP(name); ip != nil {
-		template.IPAddresses = []net.IP{ip}
-	} else {
-		template.DNSNames = []string{name}
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, &key.PublicKey, a.key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
-}
-
-func (a *authority) mutual(certificates ...tls.Certificate) credentials.TransportCredentials {
+func (a authority) mutual(certificates ...tls.Certificate) credentials.TransportCredentials {
 	return credentials.NewTLS(&tls.Config{
-		MinVersion: tls.VersionTLS13, Certificates: certificates, RootCAs: a.pool, ClientCAs: a.pool, ClientAuth: tls.RequireAndVerifyClientCert,
+		MinVersion: tls.VersionTLS13, Certificates: certificates, RootCAs: a.Pool(), ClientCAs: a.Pool(), ClientAuth: tls.RequireAndVerifyClientCert,
 	})
 }
 
@@ -106,8 +55,8 @@ func pair(t testing.TB, first, second credentials.TransportCredentials) (n1, n2 
 }
 
 func TestMutualTLS(t *testing.T) {
-	a := newAuthority(t)
-	n1, n2 := pair(t, a.mutual(a.issue(t, "127.0.0.1")), a.mutual(a.issue(t, "127.0.0.1")))
+	a := newAuthority()
+	n1, n2 := pair(t, a.mutual(a.issue("127.0.0.1")), a.mutual(a.issue("127.0.0.1")))
 	answer(n1.Transport(1), nil)
 	answer(n2.Transport(1), nil)
 	mustSend(t, n1.group(1), "n2", entries("n1", 1, 100))
@@ -116,17 +65,17 @@ func TestMutualTLS(t *testing.T) {
 
 // Without a certificate, with one of another authority, for another host, or without TLS at all, nothing gets through.
 func TestTLSRefusals(t *testing.T) {
-	a, foreign := newAuthority(t), newAuthority(t)
-	good := a.issue(t, "127.0.0.1")
+	a, foreign := newAuthority(), newAuthority()
+	good := a.issue("127.0.0.1")
 	for name, c := range map[string]struct {
 		client, server credentials.TransportCredentials
 	}{
 		"client without a certificate":    {a.mutual(), a.mutual(good)},
-		"client of another authority":     {credentials.NewTLS(&tls.Config{RootCAs: a.pool, Certificates: []tls.Certificate{foreign.issue(t, "127.0.0.1")}}), a.mutual(good)},
+		"client of another authority":     {credentials.NewTLS(&tls.Config{RootCAs: a.Pool(), Certificates: []tls.Certificate{foreign.issue("127.0.0.1")}}), a.mutual(good)},
 		"client without TLS":              {nil, a.mutual(good)},
 		"server without TLS":              {a.mutual(good), nil},
-		"server of another authority":     {a.mutual(good), foreign.mutual(foreign.issue(t, "127.0.0.1"))},
-		"server's certificate, elsewhere": {a.mutual(good), a.mutual(a.issue(t, "example.test"))},
+		"server of another authority":     {a.mutual(good), foreign.mutual(foreign.issue("127.0.0.1"))},
+		"server's certificate, elsewhere": {a.mutual(good), a.mutual(a.issue("example.test"))},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

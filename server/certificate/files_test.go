@@ -2,19 +2,18 @@ package certificate
 
 import (
 	"bytes"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/sealane/sealane/internal/testcert"
 	"github.com/sealane/sealane/internal/trust"
 )
 
@@ -175,35 +174,15 @@ func TestLoad(t *testing.T) {
 // The reported expiry is the earliest of the leaf, the intermediates and the root.
 func TestSpan(t *testing.T) {
 	h := newCertDir(t)
-	between, err := NewAuthority("between")
-	if err != nil {
-		t.Fatal(err)
-	}
-	// The root signs this authority's name and key for a shorter time, which makes it an intermediate.
-	block, _ := pem.Decode(between.PEM)
-	c, err := x509.ParseCertificate(block.Bytes)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.NotAfter = time.Now().Add(30 * day).Truncate(time.Second)
-	root := trust.CATemplate("root", DevLifetime, time.Now())
-	rootKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	rootDER, err := x509.CreateCertificate(rand.Reader, root, root, &rootKey.PublicKey, rootKey)
-	if err != nil {
-		t.Fatal(err)
-	}
-	der, err := x509.CreateCertificate(rand.Reader, c, root, c.PublicKey, rootKey)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := h.node(between, nil)
-	h.write(h.paths.Cert, append(p.Cert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...))
-	h.write(h.paths.CA, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: rootDER}))
-	if _, to := h.load().Span(); !to.Equal(c.NotAfter) {
-		t.Errorf("it ends at %s, want that of the authority between, %s", to, c.NotAfter)
+	root := testcert.SelfSigned("root", testcert.Authority)
+	between := root.Issue("between", testcert.Authority, testcert.Valid(-time.Hour, 30*day))
+	node := between.Issue("node", testcert.Hosts(h.paths.Host))
+	h.write(h.paths.Cert, slices.Concat(node.PEM, between.PEM))
+	h.write(h.paths.Key, node.KeyPEM)
+	h.write(h.paths.CA, root.PEM)
+	want := between.TLS.Leaf.NotAfter
+	if _, to := h.load().Span(); !to.Equal(want) {
+		t.Errorf("it ends at %s, want that of the authority between, %s", to, want)
 	}
 }
 

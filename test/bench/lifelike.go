@@ -2,12 +2,7 @@ package main
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
 	"fmt"
 	"io"
 	"net"
@@ -17,6 +12,8 @@ import (
 	"time"
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
+
+	"github.com/sealane/sealane/internal/testcert"
 )
 
 // partLifelike runs the deliver part with the load of a webhook service.
@@ -95,28 +92,17 @@ func (a *arrivals) lifelikeHandler(t target) (http.HandlerFunc, error) {
 
 // serveLifelike serves HTTPS, with a new certificate and signing secret, until the context ends.
 func (a *arrivals) serveLifelike(ctx context.Context) (target, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return target{}, err
-	}
-	template := &x509.Certificate{
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		return target{}, err
-	}
+	own := testcert.SelfSigned("receiver")
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return target{}, err
 	}
 	t := target{
 		URL:    "https://" + l.Addr().String(),
-		CA:     string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})),
+		CA:     string(own.PEM),
 		Secret: newSecret(),
 	}
-	s := &http.Server{TLSConfig: &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}}
+	s := &http.Server{TLSConfig: &tls.Config{Certificates: []tls.Certificate{own.TLS}}}
 	s.ConnState = func(_ net.Conn, state http.ConnState) {
 		if state == http.StateNew {
 			a.handshakes.Add(1)

@@ -2,24 +2,17 @@ package brokers
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/deliverytest"
 	"github.com/sealane/sealane/delivery/endpoint"
+	"github.com/sealane/sealane/internal/testcert"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/policy"
 )
@@ -83,23 +76,13 @@ func check(err error) {
 	}
 }
 
-// identity is a self-signed certificate for loopback and its key, in PEM. Servers and clients share it.
-var identity = sync.OnceValues(func() (cert, key []byte) {
-	private := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
-	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: username}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true,
-	}
-	der := must(x509.CreateCertificate(rand.Reader, template, template, private.Public(), private))
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
-		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(private))})
-})
+// identity is the certificate that servers and clients share, and its own authority.
+var identity = testcert.SelfSigned(username, testcert.Authority, testcert.Hosts("127.0.0.1"))
 
 func mutualTLS() *tls.Config {
-	pair, roots := must(tls.X509KeyPair(identity())), x509.NewCertPool()
-	roots.AddCert(pair.Leaf)
+	roots := identity.Pool()
 	return &tls.Config{
-		Certificates: []tls.Certificate{pair}, RootCAs: roots, ClientCAs: roots, ClientAuth: tls.RequireAndVerifyClientCert,
+		Certificates: []tls.Certificate{identity.TLS}, RootCAs: roots, ClientCAs: roots, ClientAuth: tls.RequireAndVerifyClientCert,
 	}
 }
 

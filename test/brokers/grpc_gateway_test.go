@@ -2,10 +2,6 @@ package brokers
 
 import (
 	"fmt"
-	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"testing"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -13,26 +9,15 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	togrpc "github.com/sealane/sealane/delivery/grpc"
-	"github.com/sealane/sealane/internal/testwait"
-	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
 
 // behindNginx routes only the service's path to the server. Every other path gets the status.
 func behindNginx(t *testing.T, b *grpcBroker, status int) togrpc.Spec {
-	dir, spec := t.TempDir(), b.spec
+	const server = `server { listen %s http2; location /shop.Orders/ { grpc_pass %s; } location / { return %d; } }`
+	spec := b.spec
 	spec.Address = realnode.FreeAddress(t)
-	file := filepath.Join(dir, "nginx.conf")
-	check(os.WriteFile(file, fmt.Appendf(nil, `daemon off; master_process off; pid %[1]s/pid; error_log stderr crit; events {}
-		http {
-			access_log off; client_body_temp_path %[1]s; proxy_temp_path %[1]s; fastcgi_temp_path %[1]s; uwsgi_temp_path %[1]s; scgi_temp_path %[1]s;
-			server { listen %[2]s http2; location /shop.Orders/ { grpc_pass %[3]s; } location / { return %[4]d; } }
-		}`, dir, spec.Address, b.spec.Address, status), 0o600))
-	realnode.Background(t, exec.Command(programs.Find(t, "nginx"), "-c", file))
-	testwait.Until(t, "nginx listens", func() bool {
-		c, err := net.Dial("tcp", spec.Address)
-		return err == nil && c.Close() == nil
-	})
+	realnode.StartNginx(t, spec.Address, fmt.Sprintf(server, spec.Address, b.spec.Address, status))
 	return spec
 }
 

@@ -118,7 +118,7 @@ func startKafkaCluster(t testing.TB, brokers int) *kafkaCluster {
 			c.stop()
 		}
 	}()
-	cert, key := identity()
+	cert, key := identity.PEM, identity.KeyPEM
 	check(os.WriteFile(filepath.Join(c.dir, "cert.pem"), cert, 0o600))
 	check(os.WriteFile(filepath.Join(c.dir, "key.pem"), fmt.Appendf(nil, "%s%s", key, cert), 0o600))
 

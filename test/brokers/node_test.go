@@ -40,9 +40,8 @@ func startNode(t testing.TB, p *proxy, flags ...string) *node {
 	if p != nil {
 		process.Flags = append(process.Flags, "--egress-proxy", p.url.String())
 	}
-	cert, key := identity()
 	process.Env = []string{
-		"SEALANE_SECRET_CERT=" + string(cert), "SEALANE_SECRET_KEY=" + string(key),
+		"SEALANE_SECRET_CERT=" + string(identity.PEM), "SEALANE_SECRET_KEY=" + string(identity.KeyPEM),
 		"SEALANE_SECRET_RIGHT=" + password, "SEALANE_SECRET_WRONG=" + wrongPassword,
 		"SEALANE_SECRET_ACME__RIGHT=" + password,
 	}

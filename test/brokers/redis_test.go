@@ -48,7 +48,7 @@ func startRedisAt(t *testing.T, address string, database int, secure bool, args 
 	b.args = append(b.args, args...)
 	options := &redis.Options{Addr: address, DB: database, ReadTimeout: time.Minute, Protocol: 2}
 	if secure {
-		cert, key := identity()
+		cert, key := identity.PEM, identity.KeyPEM
 		file := filepath.Join(dir, "identity.pem")
 		check(os.WriteFile(file, slices.Concat(cert, key), 0o600))
 		b.args = append(b.args, "--port", "0", "--tls-port", port, "--requirepass", password,
