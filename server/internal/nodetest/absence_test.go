@@ -7,9 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server"
@@ -27,9 +26,8 @@ func startAbsence(t *testnode.T, shards uint32) absence {
 		cfg.Shards = shards
 		cfg.Seams.SnapshotEntries = 40
 		cfg.Seams.TrailingEntries = 32
-	}), t}}
+	}).Crashable(), t}}
 	for _, m := range c.Machines {
-		m.Disk = vfs.NewCrashableMem()
 		m.UseVolume(512 << 20)
 	}
 	c.StartAll()
@@ -58,7 +56,7 @@ func (c absence) kept(id string) (bytes uint64) {
 
 func (c absence) awaitHealthy() {
 	c.until(c.t.Context(), "n1", "any node may fail", func(now *sealanev1.Cluster) bool {
-		return now.GetHealth() == sealanev1.ClusterHealth_HEALTHY && now.GetToleratedNodeFailures() == 1
+		return testapi.Healthy(now) && now.GetToleratedNodeFailures() == 1
 	})
 }
 
@@ -85,8 +83,7 @@ func TestShortAbsenceSendsNoState(t *testing.T) {
 		c.Machines["n3"].Kill()
 		for _, id := range []string{"n1", "n2"} {
 			c.write(50, 10)
-			c.Stop(id)
-			c.Start(id)
+			c.Restart(id)
 		}
 		c.write(50, 10)
 		t.Pause(time.Duration(testscale.Pick(10, 300)) * time.Second)

@@ -82,9 +82,7 @@ func TestSubmitBatch(t *testing.T) {
 			items = append(items, m)
 		}
 		out, err := b.delivery.SubmitBatch(t.Context(), &sealanev1.SubmitBatchRequest{Messages: items})
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		for i, r := range out.GetResults() {
 			if i%10 == 3 {
 				if got := problemOf(t, status.FromProto(r.GetError()).Err()); got != (problem{"DESTINATION_NOT_FOUND", "destination", "NOT_ACCEPTED"}) {
@@ -120,9 +118,7 @@ func TestSubmitStream(t *testing.T) {
 		b.apply(t, "out", "http://127.0.0.1:1/never")
 		const items, perRequest = 3 * ingest.MaxStreamInFlight, 100
 		stream, err := b.delivery.SubmitStream(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		sent := make(chan error, 1)
 		go func() {
 			for at := 0; at < items; {
@@ -148,9 +144,7 @@ func TestSubmitStream(t *testing.T) {
 			if errors.Is(err, io.EOF) {
 				break
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			t.Must(err)
 			if n := len(resp.GetResults()); n == 0 || n > request.MaxBatch {
 				t.Fatalf("a response with %d results", n)
 			}
@@ -167,9 +161,7 @@ func TestSubmitStream(t *testing.T) {
 				}
 			}
 		}
-		if err := <-sent; err != nil {
-			t.Fatal(err)
-		}
+		t.Must(<-sent)
 		if len(seen) != items || len(ids) != items-items/1000-1 {
 			t.Fatalf("%d results, %d messages", len(seen), len(ids))
 		}
@@ -181,12 +173,8 @@ func TestSubmitStreamShape(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		b := startNode(t)
 		stream, err := b.delivery.SubmitStream(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := stream.Send(&sealanev1.SubmitStreamRequest{}); err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
+		t.Must(stream.Send(&sealanev1.SubmitStreamRequest{}))
 		_, err = stream.Recv()
 		if got := problemOf(t, err); got != (problem{"INVALID_REQUEST", "items", "NOT_ACCEPTED"}) {
 			t.Fatal(got, err)
@@ -251,9 +239,7 @@ func TestDeadLetters(t *testing.T) {
 		seen, pages := make(map[string]bool), 0
 		for {
 			page, err := b.query.ListDeadLetters(t.Context(), req)
-			if err != nil {
-				t.Fatal(err)
-			}
+			t.Must(err)
 			pages++
 			for _, d := range page.GetDeadLetters() {
 				at := d.GetFailedAt().AsTime()
@@ -357,9 +343,7 @@ func TestUncertainAndResolve(t *testing.T) {
 func asJSON(t *testnode.T, v any) string {
 	t.Helper()
 	b, err := json.Marshal(v)
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Must(err)
 	return string(b)
 }
 
@@ -382,9 +366,7 @@ func TestPauseAndResume(t *testing.T) {
 		}
 		id := b.submit(t, &sealanev1.SubmitRequest{Destination: "out"}).GetMessageId()
 		lane, err := b.query.GetLane(t.Context(), &sealanev1.GetLaneRequest{Destination: "out"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		l := lane.GetLane()
 		if l.GetGate() != sealanev1.Gate_PAUSED || l.GetHold() != sealanev1.SendHold_PAUSED || l.GetGateReason() != "because" || l.GetGateActor() != "local" ||
 			l.GetPending() != 1 || !strings.Contains(l.GetHoldExplanation(), "because") || l.GetControlVersion() != 1 {
@@ -454,13 +436,9 @@ func TestHealthMetricsAndCluster(t *testing.T) {
 			t.Error(check, err)
 		}
 		reflecting, err := reflectionpb.NewServerReflectionClient(b.conn).ServerReflectionInfo(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		ask := &reflectionpb.ServerReflectionRequest{MessageRequest: &reflectionpb.ServerReflectionRequest_ListServices{}}
-		if err := reflecting.Send(ask); err != nil {
-			t.Fatal(err)
-		}
+		t.Must(reflecting.Send(ask))
 		list, err := reflecting.Recv()
 		if err != nil || len(list.GetListServicesResponse().GetService()) < 6 {
 			t.Error(list, err)
@@ -551,9 +529,7 @@ func TestCutNames(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 		batch, err := b.delivery.SubmitBatch(t.Context(), &sealanev1.SubmitBatchRequest{Messages: []*sealanev1.SubmitRequest{good, wrong}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		if r := batch.GetResults(); r[0].GetSubmitted().GetMessageId() == "" || problemOf(t, status.ErrorProto(r[1].GetError())) != want {
 			t.Errorf("%v", r)
 		}

@@ -85,9 +85,7 @@ func TestListingsByName(t *testing.T) {
 		req := &sealanev1.ListLanesRequest{PageSize: 2}
 		for {
 			out, err := b.query.ListLanes(t.Context(), req)
-			if err != nil {
-				t.Fatal(err)
-			}
+			t.Must(err)
 			for _, l := range out.GetLanes() {
 				key := fmt.Sprintf("%s/%d", l.GetDestination(), l.GetSlot())
 				if lanes[key] {
@@ -106,9 +104,7 @@ func TestListingsByName(t *testing.T) {
 		var names []string
 		for {
 			out, err := b.destination.ListDestinations(t.Context(), destinations)
-			if err != nil {
-				t.Fatal(err)
-			}
+			t.Must(err)
 			for _, d := range out.GetDestinations() {
 				names = append(names, d.GetName())
 			}
@@ -181,13 +177,9 @@ func TestWatch(t *testing.T) {
 		b.apply(t, "out", r.URL+"/ok")
 		id := b.submit(t, &sealanev1.SubmitRequest{Destination: "out", DeliverAt: timestamppb.New(time.Now().Add(time.Hour)), Payload: []byte("p")}).GetMessageId()
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, b.url+"/v1/messages/"+id+":watch?include_payload=true", nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		resp, err := b.http.Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		defer resp.Body.Close()
 		lines := bufio.NewScanner(resp.Body)
 		next := func() map[string]any {
@@ -231,9 +223,7 @@ func TestWatch(t *testing.T) {
 		// A watch from the position at which it had ended has nothing to send.
 		position := b.get(t, id).GetGenerations()[1].GetEndedPosition()
 		stream, err := b.query.WatchMessage(t.Context(), &sealanev1.WatchMessageRequest{Id: id, Position: position})
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		if m, err := stream.Recv(); !errors.Is(err, io.EOF) {
 			t.Fatal(m, err)
 		}
@@ -251,28 +241,20 @@ func TestStopWithOpenStreams(t *testing.T) {
 		b.apply(t, "out", "http://127.0.0.1:1/never")
 		id := b.submit(t, &sealanev1.SubmitRequest{Destination: "out"}).GetMessageId()
 		watch, err := b.query.WatchMessage(t.Context(), &sealanev1.WatchMessageRequest{Id: id})
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		if _, err := watch.Recv(); err != nil {
 			t.Fatal(err)
 		}
 		stream, err := b.delivery.SubmitStream(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		item := &sealanev1.SubmitStreamItem{Sequence: 1, Message: &sealanev1.SubmitRequest{Destination: "out"}}
-		if err := stream.Send(&sealanev1.SubmitStreamRequest{Items: []*sealanev1.SubmitStreamItem{item}}); err != nil {
-			t.Fatal(err)
-		}
+		t.Must(stream.Send(&sealanev1.SubmitStreamRequest{Items: []*sealanev1.SubmitStreamItem{item}}))
 		if r, err := stream.Recv(); err != nil || r.GetResults()[0].GetSubmitted() == nil {
 			t.Fatal(r, err)
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		if err := b.n.Close(ctx); err != nil {
-			t.Fatal(err)
-		}
+		t.Must(b.n.Close(ctx))
 		for {
 			if _, err = watch.Recv(); err != nil {
 				break

@@ -8,7 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
@@ -19,8 +18,9 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/sealane/sealane/internal/testapi"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -33,12 +33,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // patience is the timeout of a call in these tests.
 const patience = 30 * time.Second
 
-// receiver is an HTTP receiver that records its requests. The request path selects the response.
-type receiver struct {
-	*httptest.Server
-	mu   sync.Mutex
-	seen []received
-}
+// receiver drops the requests for /drop, refuses those for /refuse, and accepts the others.
+type receiver struct{ *testreceiver.Receiver }
 
 type received struct {
 	path, id, contentType string
@@ -47,30 +43,15 @@ type received struct {
 }
 
 func newReceiver(t *testnode.T) *receiver {
-	t.Helper()
-	r := &receiver{}
-	r.Server = t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		body, err := io.ReadAll(req.Body)
-		if err != nil {
-			return
-		}
-		r.mu.Lock()
-		r.seen = append(r.seen, received{req.URL.Path, req.Header.Get("Webhook-Id"), req.Header.Get("Content-Type"), req.Header.Clone(), body})
-		r.mu.Unlock()
-		switch req.URL.Path {
-		case "/drop":
-			panic(http.ErrAbortHandler)
-		case "/refuse":
-			w.WriteHeader(http.StatusUnprocessableEntity)
-		}
-	}))
-	return r
+	answers := map[string]int{"/drop": testreceiver.Dropped, "/refuse": http.StatusUnprocessableEntity}
+	return &receiver{testreceiver.Start(t, testreceiver.ByPath(answers))}
 }
 
-func (r *receiver) requests() []received {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return append([]received(nil), r.seen...)
+func (r *receiver) requests() (all []received) {
+	for _, q := range r.Requests() {
+		all = append(all, received{q.Path, q.Header.Get("Webhook-Id"), q.Header.Get("Content-Type"), q.Header, q.Body})
+	}
+	return all
 }
 
 // bench is a node in memory with a gRPC and a REST client.
@@ -118,16 +99,18 @@ func newBench(t *testnode.T, n *server.Node, scheme string, transport http.Round
 	}
 }
 
+func (b *bench) api(t *testnode.T) testapi.Caller {
+	return testapi.New(t, testapi.Direct{Conn: b.conn})
+}
+
 // apply registers a destination that points at a path of the receiver.
 func (b *bench) apply(t *testnode.T, name, url string, change ...func(*sealanev1.Destination)) {
 	t.Helper()
-	if _, err := b.destination.ApplyDestination(t.Context(), definition(name, url, change...)); err != nil {
-		t.Fatal(err)
-	}
+	b.api(t).Apply(definition(name, url, change...).Destination)
 }
 
 func definition(name, url string, change ...func(*sealanev1.Destination)) *sealanev1.ApplyDestinationRequest {
-	d := &sealanev1.Destination{Name: name, Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{Url: url, Timeout: durationpb.New(10 * time.Second)}}}
+	d := testapi.Webhook(name, url)
 	for _, f := range change {
 		f(d)
 	}
@@ -136,22 +119,12 @@ func definition(name, url string, change ...func(*sealanev1.Destination)) *seala
 
 func (b *bench) submit(t *testnode.T, m *sealanev1.SubmitRequest) *sealanev1.SubmitResponse {
 	t.Helper()
-	r, err := b.delivery.Submit(t.Context(), m)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return r
+	return b.api(t).Submit(m)
 }
 
 func (b *bench) get(t *testnode.T, id string) *sealanev1.Message {
 	t.Helper()
-	r, err := b.query.GetMessage(t.Context(), &sealanev1.GetMessageRequest{
-		Id: id, IncludePayload: true, Consistency: sealanev1.Consistency_linearizable,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return r.GetMessage()
+	return b.api(t).Message(id)
 }
 
 // await waits until a message is in the given state.
@@ -160,9 +133,7 @@ func (b *bench) await(t *testnode.T, id string, want sealanev1.GenerationState_V
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	stream, err := b.query.WatchMessage(ctx, &sealanev1.WatchMessageRequest{Id: id})
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Must(err)
 	for {
 		r, err := stream.Recv()
 		if err != nil {
@@ -187,23 +158,9 @@ func (b *bench) call(t *testnode.T, method, path, body string, header ...string)
 
 func (b *bench) raw(t *testnode.T, method, path string, body io.Reader, header ...string) (int, []byte) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), method, b.url+path, body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := 0; i+1 < len(header); i += 2 {
-		req.Header.Add(header[i], header[i+1])
-	}
-	resp, err := b.http.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	raw, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return resp.StatusCode, raw
+	response, err := testapi.REST{URL: b.url, Client: b.http}.Do(t.Context(), method, path, body, header...)
+	t.Must(err)
+	return response.Status, response.Body
 }
 
 // problem holds an error's details, from gRPC or REST.
@@ -219,13 +176,9 @@ func problemOf(t *testnode.T, err error) problem {
 		t.Fatalf("%v has no status", err)
 	}
 	b, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(st.Proto())
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Must(err)
 	var out map[string]any
-	if err := json.Unmarshal(b, &out); err != nil {
-		t.Fatal(err)
-	}
+	t.Must(json.Unmarshal(b, &out))
 	return problemIn(out)
 }
 
@@ -279,9 +232,7 @@ func TestPayloadsByteForByte(t *testing.T) {
 			}
 			want[out["message_id"].(string)] = p
 			body, err := json.Marshal(map[string]any{"destination": "out", "payload": p})
-			if err != nil {
-				t.Fatal(err)
-			}
+			t.Must(err)
 			if code, out = b.call(t, http.MethodPost, "/v1/messages", string(body)); code != http.StatusOK {
 				t.Fatalf("%s: %d %v", name, code, out)
 			}
@@ -330,9 +281,7 @@ func TestOverTheLimit(t *testing.T) {
 			t.Errorf("raw, chunked: %d %s", code, raw)
 		}
 		body, err := json.Marshal(map[string]any{"destination": "out", "payload": over})
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		code, out = b.call(t, http.MethodPost, "/v1/messages", string(body))
 		if got := problemIn(out); code != http.StatusRequestEntityTooLarge || got != want {
 			t.Errorf("JSON: %d %+v", code, got)

@@ -16,7 +16,6 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/access"
-	"github.com/sealane/sealane/server/backup"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
@@ -249,12 +248,8 @@ func TestAPIKeysReachEveryNodeAndBackups(t *testing.T) {
 		}
 		check(c.Machines["n3"].Start())
 
-		dir, data := t.TempDir(), t.TempDir()
-		_, err := backup.Take(t.Context(), platform.node().cluster, dir, backup.TakeOptions{})
-		platform.must(err)
-		_, err = backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: data, NodeID: "node-1", Logger: t.Logger("")})
-		platform.must(err)
-		check(openNode(t, t.Logger(""), s.configure, func(cfg *server.Config) { cfg.InMemory, cfg.DataDir = false, data }))
+		restored, _ := t.Restore(t.Backup(platform.node().cluster), "node-1", s.configure)
+		check(restored.Start())
 	})
 }
 

@@ -15,11 +15,11 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
+	"github.com/sealane/sealane/internal/testcert"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/access"
-	"github.com/sealane/sealane/server/certificate"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -221,15 +221,13 @@ func TestAuditOfRefusals(t *testing.T) {
 func TestAuditOfRefusedCertificates(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startAudited(t)
-		foreign, err := certificate.NewAuthority("test") // a client shows only what the port's authorities seem to have signed
-		t.Must(err)
+		// A client shows only what the port's authorities seem to have signed, so the name is the same.
+		foreign := testcert.SelfSigned("test", testcert.Authority)
 		for name, call := range map[string]func(*bench) error{
 			"grpc": func(b *bench) error { return b.list(t) },
 			"rest": func(b *bench) error { _, err := b.http.Get(b.url + "/v1/caller"); return err },
 		} {
-			own, err := foreign.Client(name)
-			t.Must(err)
-			if call(c.showing(t, "", &own)) == nil {
+			if call(c.showing(t, "", foreign.Issue(name, testcert.ClientOnly))) == nil {
 				t.Errorf("%s is served", name)
 			}
 			time.Sleep(time.Second)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testwait"
 )
@@ -16,15 +17,12 @@ import (
 // echoOf makes a call with an ID, and returns the status and the ID of the response.
 func echoOf(t *testnode.T, method, url, id string) string {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader("{}"))
-	t.Must(err)
-	req.Header.Set("Sealane-Call-Id", id)
-	resp, err := t.Transport().RoundTrip(req)
+	rest := testapi.REST{URL: url, Client: &http.Client{Transport: t.Transport()}}
+	response, err := rest.Do(t.Context(), method, "", strings.NewReader("{}"), "Sealane-Call-Id", id)
 	if err != nil {
 		return err.Error()
 	}
-	defer resp.Body.Close()
-	return fmt.Sprint(resp.StatusCode, " ", resp.Header.Values("Sealane-Call-Id"))
+	return fmt.Sprint(response.Status, " ", response.Header.Values("Sealane-Call-Id"))
 }
 
 func TestCallIDIsEchoed(t *testing.T) {

@@ -126,7 +126,7 @@ func TestPayloadRetention(t *testing.T) {
 		s.equal("a repeated submit", b.submit(t, submit).GetMessageId(), id)
 		rest(s, &sealanev1.Operation{}, "POST operations",
 			fmt.Sprintf(`{"operation_id":"again","reason":"test","replay":{"message_ids":[%q],"allow_duplicate":true}}`, id))
-		if o := b.ended(t, "again"); o.GetState() != sealanev1.OperationState_REJECTED || !strings.Contains(o.String(), "PAYLOAD_REMOVED") {
+		if o := b.api(t).AwaitEnd("again"); o.GetState() != sealanev1.OperationState_REJECTED || !strings.Contains(o.String(), "PAYLOAD_REMOVED") {
 			t.Errorf("the replay: %v", o)
 		}
 		checkShards(t, b.n)

@@ -2,18 +2,11 @@ package nodetest
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
-	"math/big"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -23,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testcert"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server"
@@ -33,26 +27,15 @@ import (
 )
 
 // issueAPI writes a self-signed certificate to api.pem and api.key, and makes the test's clients trust it alone.
-func (s *secured) issueAPI(t *testnode.T, usage x509.ExtKeyUsage, from, to time.Duration) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	t.Must(err)
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(from), NotAfter: time.Now().Add(to),
-		DNSNames: []string{"localhost"}, ExtKeyUsage: []x509.ExtKeyUsage{usage},
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	t.Must(err)
-	raw, err := x509.MarshalPKCS8PrivateKey(key)
-	t.Must(err)
-	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-	s.write(t, "api.pem", cert)
-	s.write(t, "api.key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: raw}))
-	s.roots = x509.NewCertPool()
-	s.roots.AppendCertsFromPEM(cert)
+func (s *secured) issueAPI(usage testcert.Option, from, to time.Duration) {
+	own := testcert.SelfSigned("api", usage, testcert.Valid(from, to))
+	s.Write("api.pem", own.PEM)
+	s.Write("api.key", own.KeyPEM)
+	s.Roots = own.Pool()
 }
 
 func (s *secured) withAPICertificate(cfg *server.Config) {
-	cfg.APITLSCert, cfg.APITLSKey = filepath.Join(s.dir, "api.pem"), filepath.Join(s.dir, "api.key")
+	cfg.APITLSCert, cfg.APITLSKey = s.Path("api.pem"), s.Path("api.key")
 }
 
 func withoutPeers(cfg *server.Config) {
@@ -62,10 +45,8 @@ func withoutPeers(cfg *server.Config) {
 // awaitCause waits until a finding of the kind has the words, or until there is none if they are empty.
 func awaitCause(t *testnode.T, b *bench, kind, words string) {
 	t.Helper()
-	testwait.Until(t, fmt.Sprintf("%s says %q", kind, words), func() bool {
-		out, err := b.cluster.GetCluster(t.Context(), &sealanev1.GetClusterRequest{})
-		t.Must(err)
-		for _, f := range out.GetCluster().GetFindings() {
+	b.api(t).AwaitStatus(fmt.Sprintf("%s says %q", kind, words), func(now *sealanev1.Cluster) bool {
+		for _, f := range now.GetFindings() {
 			if f.GetKind() == kind {
 				return words != "" && strings.Contains(f.GetCause(), words)
 			}
@@ -76,9 +57,9 @@ func awaitCause(t *testnode.T, b *bench, kind, words string) {
 
 func TestCertificateOfTheClientPorts(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		const server, hour = x509.ExtKeyUsageServerAuth, time.Hour
+		const hour = time.Hour
 		s := securedFiles(t)
-		s.issueAPI(t, server, -19*hour, 5*hour)
+		s.issueAPI(testcert.ServerOnly, -19*hour, 5*hour)
 		end := time.Now().Add(5 * hour).Unix()
 		s.Node = openNode(t, t.Logger("node"), s.configure, s.withAPICertificate)
 		b := s.as(t, "all") // its connection outlasts the changes
@@ -87,15 +68,13 @@ func TestCertificateOfTheClientPorts(t *testing.T) {
 		if _, page := b.raw(t, "GET", "/metrics", nil); !strings.Contains(string(page), want) {
 			t.Errorf("the metrics lack %s", want)
 		}
-		own, err := s.authority.Client("reader")
-		t.Must(err)
-		t.Must(s.showing(t, "", &own).list(t))
+		t.Must(s.showing(t, "", s.Authority.Issue("reader", testcert.ClientOnly)).list(t))
 
-		s.issueAPI(t, x509.ExtKeyUsageClientAuth, 0, 24*hour)
+		s.issueAPI(testcert.ClientOnly, 0, 24*hour)
 		awaitCause(t, b, "file_refused", "must allow server use")
-		s.issueAPI(t, server, -2*hour, -hour)
+		s.issueAPI(testcert.ServerOnly, -2*hour, -hour)
 		awaitCause(t, b, "file_refused", "is valid only from")
-		s.issueAPI(t, server, 20*time.Second, 24*hour) // a certificate for one day is not about to end
+		s.issueAPI(testcert.ServerOnly, 20*time.Second, 24*hour) // a certificate for one day is not about to end
 		awaitCause(t, b, "certificate_ending", "")
 		awaitCause(t, b, "file_refused", "")
 		t.Must(s.as(t, "reader").list(t))
@@ -105,9 +84,9 @@ func TestCertificateOfTheClientPorts(t *testing.T) {
 func TestServerOnlyNodeCertificateIsRefused(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		s := securedFiles(t)
-		s.issueAPI(t, x509.ExtKeyUsageServerAuth, 0, time.Hour)
-		cert := filepath.Join(s.dir, "api.pem")
-		_, err := auth.Open(&server.Config{TLSCert: cert, TLSKey: filepath.Join(s.dir, "api.key"), TLSCA: cert})
+		s.issueAPI(testcert.ServerOnly, 0, time.Hour)
+		cert := s.Path("api.pem")
+		_, err := auth.Open(&server.Config{TLSCert: cert, TLSKey: s.Path("api.key"), TLSCA: cert})
 		if !errors.Is(err, server.ErrConfig) || !strings.Contains(err.Error(), "api-tls-cert") {
 			t.Errorf("got %v", err)
 		}
@@ -120,16 +99,16 @@ func TestRefusedFilesAreFindings(t *testing.T) {
 		s.Node = s.nodes[0]
 		b := s.as(t, "all")
 		for name, setting := range map[string]string{"node.key": "tls-key", "auth.yaml": "auth-config", secret.KeyFileName: "cluster-key"} {
-			path := filepath.Join(s.dir, name)
+			path := s.Path(name)
 			good, err := os.ReadFile(path)
 			t.Must(err)
 			t.Must(os.Remove(path))
 			awaitCause(t, b, "file_refused", name)
-			s.write(t, name, good)
+			s.Write(name, good)
 			awaitCause(t, b, "file_refused", "")
-			s.write(t, name, []byte("\xff: ["))
+			s.Write(name, []byte("\xff: ["))
 			awaitCause(t, b, "file_refused", setting)
-			s.write(t, name, good)
+			s.Write(name, good)
 			awaitCause(t, b, "file_refused", "")
 		}
 	})
@@ -138,14 +117,14 @@ func TestRefusedFilesAreFindings(t *testing.T) {
 func TestVersionsOfTLS(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		s := startSecured(t)
-		node, err := tls.LoadX509KeyPair(filepath.Join(s.dir, "node.pem"), filepath.Join(s.dir, "node.key"))
+		node, err := tls.LoadX509KeyPair(s.Path("node.pem"), s.Path("node.key"))
 		t.Must(err)
 		accepts := func(address string, version, suite uint16) bool {
 			raw, err := t.Dial(t.Context(), address)
 			t.Must(err)
 			defer raw.Close()
 			return tls.Client(raw, &tls.Config{
-				RootCAs: s.roots, ServerName: "localhost", NextProtos: []string{"h2"}, Certificates: []tls.Certificate{node},
+				RootCAs: s.Roots, ServerName: "localhost", NextProtos: []string{"h2"}, Certificates: []tls.Certificate{node},
 				MinVersion: version, MaxVersion: version, CipherSuites: []uint16{suite},
 			}).Handshake() == nil
 		}
@@ -165,9 +144,9 @@ func TestVersionsOfTLS(t *testing.T) {
 func TestWhenThePortsAskForCertificates(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		s := securedFiles(t)
-		s.issueAPI(t, x509.ExtKeyUsageServerAuth, 0, time.Hour)
-		initialized := func(cfg *server.Config) { cfg.CredentialsDir = s.dir }
-		clientCA := func(cfg *server.Config) { cfg.ClientCA = filepath.Join(s.dir, "ca.pem") }
+		s.issueAPI(testcert.ServerOnly, 0, time.Hour)
+		initialized := func(cfg *server.Config) { cfg.CredentialsDir = string(s.Dir) }
+		clientCA := func(cfg *server.Config) { cfg.ClientCA = s.Path("ca.pem") }
 		type changes []func(*server.Config)
 		for i, c := range []struct {
 			changes changes

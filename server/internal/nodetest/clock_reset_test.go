@@ -9,15 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/server/backup"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/host"
 )
@@ -32,11 +29,8 @@ type misdated struct {
 }
 
 func startMisdated(t *testnode.T, size int, ahead time.Duration, backlog int) *misdated {
-	c := &trio{t.NewCluster(size), t}
+	c := &trio{t.NewCluster(size, testnode.Persistent).Crashable(), t}
 	for _, m := range c.Machines {
-		m.Config.InMemory = false
-		m.Config.DataDir = testnode.DataDir
-		m.Disk = vfs.NewCrashableMem()
 		m.Clock.Step(ahead, 0)
 	}
 	c.StartAll()
@@ -202,13 +196,10 @@ func TestResetClockAfterARestore(t *testing.T) {
 	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		s := startMisdated(t, 1, 2*time.Hour, 3)
-		old, dir, data := s.cluster.Node("n1"), t.TempDir(), t.TempDir()
-		_, err := backup.Take(t.Context(), connect(t, old).cluster, dir, backup.TakeOptions{})
-		s.must(err)
+		dir := t.Backup(s.node().cluster)
 		s.cluster.StopAll()
-		_, err = backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: data, NodeID: "new", Logger: t.Logger("new")})
-		s.must(err)
-		n := t.StartNode(func(c *server.Config) { c.InMemory, c.DataDir, c.NodeID = false, data, "new" })
+		m, _ := t.Restore(dir, "new")
+		n := m.Start()
 		s.connectTo(n)
 		s.order("reset")
 		s.equal("notes", s.await("reset"), []string{"set back by"})

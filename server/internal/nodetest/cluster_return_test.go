@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/logcodec"
@@ -106,13 +107,9 @@ func (c *trio) emptyDisk(id string) (*vfs.MemFS, string) {
 func (c *trio) withStore(disk *vfs.MemFS, do func(*storage.Store)) {
 	c.t.Helper()
 	store, err := storage.Open(storage.Options{Dir: "memory", FS: disk, OnFatal: func(err error) { c.t.Error(err) }})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	c.t.Must(err)
 	do(store)
-	if err := store.Close(); err != nil {
-		c.t.Fatal(err)
-	}
+	c.t.Must(store.Close())
 }
 
 // begin writes the control group's first log entry, its initial configuration, to a data directory.
@@ -120,16 +117,12 @@ func (c *trio) begin(disk *vfs.MemFS, voters ...string) {
 	c.t.Helper()
 	c.withStore(disk, func(store *storage.Store) {
 		log, err := store.RaftLog(catalog.ControlGroup)
-		if err != nil {
-			c.t.Fatal(err)
-		}
+		c.t.Must(err)
 		var first raft.Configuration
 		for _, id := range voters {
 			first.Servers = append(first.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
 		}
-		if err := log.StoreLogs([]*raft.Log{{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(first)}}); err != nil {
-			c.t.Fatal(err)
-		}
+		c.t.Must(log.StoreLogs([]*raft.Log{{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(first)}}))
 	})
 }
 
@@ -334,9 +327,8 @@ func TestAddAndCancel(t *testing.T) {
 		defer cancel()
 		control := sealanev1.NewControlServiceClient(c.conn("n1"))
 		add := func(id, node, address string) (*sealanev1.Operation, error) {
-			out, err := control.CreateOperation(ctx, &sealanev1.CreateOperationRequest{
-				OperationId: id, Reason: "test", Parameters: &sealanev1.CreateOperationRequest_AddNode{AddNode: &sealanev1.AddNode{NodeId: node, PeerAddress: address}},
-			})
+			request := testapi.Request(id, `"add_node": {"node_id": %q, "peer_address": %q}`, node, address)
+			out, err := control.CreateOperation(ctx, request)
 			return out.GetOperation(), err
 		}
 		for address, code := range map[string]codes.Code{
@@ -354,10 +346,7 @@ func TestAddAndCancel(t *testing.T) {
 		if _, err := add("never", "n2", "127.0.0.1:9"); err != nil {
 			t.Fatal(err)
 		}
-		stop := &sealanev1.CreateOperationRequest{
-			OperationId: "stop", Reason: "it does not come",
-			Parameters: &sealanev1.CreateOperationRequest_CancelOperation{CancelOperation: &sealanev1.CancelOperation{OperationId: "never"}},
-		}
+		stop := testapi.Request("stop", `"reason": "it does not come", "cancel_operation": {"operation_id": "never"}`)
 		for range 2 { // the repeat returns the same operation
 			out, err := control.CreateOperation(ctx, stop)
 			if err != nil || out.GetOperation().GetState() != sealanev1.OperationState_COMPLETED || out.GetOperation().GetCancelOperation().GetOperationId() != "never" {
@@ -422,13 +411,9 @@ func TestWatchOutlivesTheReplica(t *testing.T) {
 		})
 		delivery := sealanev1.NewDeliveryServiceClient(c.conn("n1"))
 		m, err := delivery.Submit(ctx, &sealanev1.SubmitRequest{Destination: "hook", DeliverAt: timestamppb.New(time.Now().Add(time.Hour))})
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		number, err := shard.ParsePosition(m.GetPosition())
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		shardNow := func() *sealanev1.Shard { return c.status(ctx, "n1").GetShards()[number.Shard] }
 		sh, from, to := shardNow(), "", ""
 		for id := range c.Nodes() {
@@ -445,9 +430,7 @@ func TestWatchOutlivesTheReplica(t *testing.T) {
 			if err == nil {
 				_, err = stream.Recv()
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			t.Must(err)
 			watches.Go(func() {
 				var last sealanev1.GenerationState_Value
 				for out, err := stream.Recv(); !errors.Is(err, io.EOF); out, err = stream.Recv() {
@@ -462,9 +445,8 @@ func TestWatchOutlivesTheReplica(t *testing.T) {
 				}
 			})
 		}
-		c.order(ctx, "n1", &sealanev1.CreateOperationRequest{OperationId: "move", Reason: "r", Parameters: &sealanev1.CreateOperationRequest_MoveReplica{
-			MoveReplica: &sealanev1.MoveReplica{Shard: uint32(number.Shard), FromNodeId: from, ToNodeId: to},
-		}})
+		const move = `"move_replica": {"shard": %d, "from_node_id": %q, "to_node_id": %q}`
+		c.order(ctx, "n1", testapi.Request("move", move, number.Shard, from, to))
 		testwait.Until(t, "the replica has left", func() bool { return partsOf(c.Node(from)).Groups.Shards()[number.Shard].Replica.Load() == nil })
 		if _, err := delivery.Reschedule(ctx, &sealanev1.RescheduleRequest{Id: m.GetMessageId(), DeliverAt: timestamppb.Now(), RequestId: "now"}); err != nil {
 			t.Fatal(err)

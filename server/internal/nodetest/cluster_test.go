@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -15,6 +14,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testapi"
+	"github.com/sealane/sealane/internal/testreceiver"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
@@ -46,12 +47,7 @@ func TestClusterDelivers(t *testing.T) {
 		defer cancel()
 
 		// Applied through one node, submitted through every other, read on a third.
-		_, err := sealanev1.NewDestinationServiceClient(c.conn("n1")).ApplyDestination(ctx, &sealanev1.ApplyDestinationRequest{
-			Destination: &sealanev1.Destination{Name: "hook", Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{Url: recv.URL + "/ok"}}},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		c.apply(ctx, "n1", "hook", recv.URL+"/ok")
 		var answers []*sealanev1.SubmitResponse
 		for _, id := range []string{"n1", "n2", "n3"} {
 			for i := range 20 {
@@ -92,85 +88,37 @@ func TestClusterDelivers(t *testing.T) {
 // metrics reads a node's metrics.
 func (c *trio) metrics(id string) string {
 	c.t.Helper()
-	transport := c.t.Transport()
-	defer transport.CloseIdleConnections()
-	rest := &bench{url: "http://" + c.Node(id).HTTPAddr(), http: &http.Client{Transport: transport, Timeout: patience}}
-	_, page := rest.raw(c.t, http.MethodGet, "/metrics", nil)
-	return string(page)
+	page, err := c.t.REST(c.Node(id).HTTPAddr()).Call(c.t.Context(), http.MethodGet, "/metrics", "")
+	c.t.Must(err)
+	return page
 }
 
 // sum adds a series up over its labels and all nodes.
 func (c *trio) sum(series string) (sum float64) {
 	c.t.Helper()
-	for id := range c.Nodes() {
-		for line := range strings.Lines(c.metrics(id)) {
-			if name, value, ok := strings.Cut(strings.TrimSpace(line), " "); ok && strings.HasPrefix(name, series) {
-				v, err := strconv.ParseFloat(value, 64)
-				if err != nil {
-					c.t.Fatalf("%q: %v", line, err)
-				}
-				sum += v
-			}
-		}
-	}
+	sum, _ = c.Metrics().Sum(series)
 	return sum
 }
 
 // apply registers a destination through a node.
 func (c *trio) apply(ctx context.Context, id, name, url string) {
 	c.t.Helper()
-	_, err := sealanev1.NewDestinationServiceClient(c.conn(id)).ApplyDestination(ctx, &sealanev1.ApplyDestinationRequest{
-		Destination: &sealanev1.Destination{Name: name, Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{Url: url}}},
-	})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	c.At(id).WithContext(ctx).Define(`{"name": %q, "http": {"url": %q}}`, name, url)
 }
 
 // status reads the cluster as a node sees it.
 func (c *trio) status(ctx context.Context, id string) *sealanev1.Cluster {
 	c.t.Helper()
-	out, err := sealanev1.NewClusterServiceClient(c.conn(id)).GetCluster(ctx, &sealanev1.GetClusterRequest{})
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return out.GetCluster()
+	return c.At(id).WithContext(ctx).Status()
 }
 
 // until polls a node's view of the cluster until a condition holds.
 func (c *trio) until(ctx context.Context, id, what string, ok func(*sealanev1.Cluster) bool) {
 	c.t.Helper()
-	cluster := sealanev1.NewClusterServiceClient(c.conn(id))
-	testwait.NoError(c.t, what, func() error {
-		out, err := cluster.GetCluster(ctx, &sealanev1.GetClusterRequest{})
-		c.t.Must(err)
-		if !ok(out.GetCluster()) {
-			return fmt.Errorf("the status is %v", out.GetCluster())
-		}
-		return nil
-	})
+	c.At(id).WithContext(ctx).AwaitStatus(what, ok)
 }
 
-// replicated reports whether every shard has a leader and the given number of voters, each within a few entries of it.
-func replicated(voters int) func(*sealanev1.Cluster) bool {
-	return func(now *sealanev1.Cluster) bool {
-		for _, sh := range append(now.GetShards(), now.GetControlGroup()) {
-			if !sh.GetAvailable() {
-				return false
-			}
-			count := 0
-			for _, r := range sh.GetReplicas() {
-				if r.GetPlacement() == "VOTER" && (r.GetRole() == sealanev1.ReplicaRole_LEADER || r.GetRole() == sealanev1.ReplicaRole_FOLLOWER) {
-					count++
-				}
-			}
-			if count != voters {
-				return false
-			}
-		}
-		return true
-	}
-}
+var replicated = testapi.Replicated
 
 func TestClusterGrows(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
@@ -181,10 +129,7 @@ func TestClusterGrows(t *testing.T) {
 		c.apply(ctx, "n1", "hook", recv.URL+"/ok")
 		submit := func(id, key string) {
 			t.Helper()
-			_, err := sealanev1.NewDeliveryServiceClient(c.conn(id)).Submit(ctx, &sealanev1.SubmitRequest{Destination: "hook", IdempotencyKey: key})
-			if err != nil {
-				t.Fatalf("submit %s through %s: %v", key, id, err)
-			}
+			c.At(id).Submit(&sealanev1.SubmitRequest{Destination: "hook", IdempotencyKey: key})
 		}
 		submit("n1", "alone")
 		c.Join("n2", "n1")
@@ -229,18 +174,7 @@ func TestClusterGrows(t *testing.T) {
 // A leadership moves while requests are in flight: their outcomes are handed to the new leader, nothing is sent twice and nothing becomes UNKNOWN.
 func TestTransferHandsOutcomesOver(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		release := make(chan struct{})
-		var once sync.Once
-		let := func() { once.Do(func() { close(release) }) }
-		defer let()
-		var mu sync.Mutex
-		seen := map[string]int{}
-		slow := t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-			mu.Lock()
-			seen[req.Header.Get("Webhook-Id")]++
-			mu.Unlock()
-			<-release
-		}))
+		slow := testreceiver.Start(t, testreceiver.Always(testreceiver.Late))
 		c := startCluster(t, 3)
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
@@ -248,29 +182,20 @@ func TestTransferHandsOutcomesOver(t *testing.T) {
 		const messages = 8
 		var ids []string
 		for i := range messages {
-			out, err := sealanev1.NewDeliveryServiceClient(c.conn("n2")).Submit(ctx, &sealanev1.SubmitRequest{Destination: "slow", IdempotencyKey: fmt.Sprint(i)})
-			if err != nil {
-				t.Fatal(err)
-			}
+			out := c.At("n2").Submit(&sealanev1.SubmitRequest{Destination: "slow", IdempotencyKey: fmt.Sprint(i)})
 			ids = append(ids, out.GetMessageId())
 		}
-		testwait.Until(t, "all requests are in flight", func() bool {
-			mu.Lock()
-			defer mu.Unlock()
-			return len(seen) == messages
-		})
+		slow.Await(t, messages, testreceiver.Any)
 		leader := ""
 		for _, n := range c.Nodes() {
 			for r := range partsOf(n).Groups.Replicas() {
 				if r.Leading() && r.Shard == shardOf(t, partsOf(n).Groups, "slow").Number {
 					leader = partsOf(n).Config.NodeID
-					if err := r.Group.TransferLeadership(ctx); err != nil {
-						t.Fatal(err)
-					}
+					t.Must(r.Group.TransferLeadership(ctx))
 				}
 			}
 		}
-		let()
+		slow.SetScript(nil)
 		b := connect(t, c.Node(leader))
 		for _, id := range ids {
 			var m *sealanev1.Message
@@ -285,10 +210,8 @@ func TestTransferHandsOutcomesOver(t *testing.T) {
 				t.Errorf("%s has %d attempts, want 1", id, n)
 			}
 		}
-		for id, n := range seen {
-			if n != 1 {
-				t.Errorf("%s was requested %d times", id, n)
-			}
+		if n := slow.Count(); n != messages {
+			t.Errorf("%d requests for %d messages", n, messages)
 		}
 	})
 }
@@ -339,16 +262,8 @@ func TestNodesWithoutReplicas(t *testing.T) {
 			if err != nil || wait.GetRead().GetStatus() != sealanev1.ReadStatus_ANSWERED {
 				t.Errorf("wait through %s: %v, %v", id, wait, err)
 			}
-			if _, err := sealanev1.NewControlServiceClient(conn).CreateOperation(ctx, &sealanev1.CreateOperationRequest{
-				OperationId: "pause-" + id, Reason: "test", Parameters: &sealanev1.CreateOperationRequest_PauseLane{PauseLane: &sealanev1.PauseLane{Destination: "dead"}},
-			}); err != nil {
-				t.Errorf("pause through %s: %v", id, err)
-			}
-			if _, err := sealanev1.NewControlServiceClient(conn).CreateOperation(ctx, &sealanev1.CreateOperationRequest{
-				OperationId: "resume-" + id, Reason: "test", Parameters: &sealanev1.CreateOperationRequest_ResumeLane{ResumeLane: &sealanev1.ResumeLane{Destination: "dead"}},
-			}); err != nil {
-				t.Errorf("resume through %s: %v", id, err)
-			}
+			c.At(id).Begin("pause-"+id, `"pause_lane": {"destination": "dead"}`)
+			c.At(id).Begin("resume-"+id, `"resume_lane": {"destination": "dead"}`)
 		}
 		if without != 2 {
 			t.Errorf("%d of 5 nodes have no replica of a shard, want 2", without)
@@ -370,9 +285,7 @@ func (c *trio) deadLettered(ctx context.Context, id, message string) {
 func (c *trio) ends(ctx context.Context, id, message string, want sealanev1.GenerationState_Value) {
 	c.t.Helper()
 	stream, err := sealanev1.NewQueryServiceClient(c.conn(id)).WatchMessage(ctx, &sealanev1.WatchMessageRequest{Id: message})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	c.t.Must(err)
 	var last sealanev1.GenerationState_Value
 	for {
 		out, err := stream.Recv()
@@ -427,8 +340,7 @@ func TestRollingRestart(t *testing.T) {
 		}
 		for _, id := range []string{"n1", "n2", "n3"} {
 			<-time.After(100 * time.Millisecond) // the load runs on the whole cluster too
-			c.Stop(id)
-			c.Start(id)
+			c.Restart(id)
 		}
 		close(stop)
 		wg.Wait()

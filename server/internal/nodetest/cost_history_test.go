@@ -2,7 +2,6 @@ package nodetest
 
 import (
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
 	"time"
@@ -11,6 +10,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testreceiver"
 )
 
 // keptHistory is the namespace shop, which keeps size things of every kind:
@@ -46,16 +46,8 @@ func (h *keptHistory) name(name, value string) { h.names = append(h.names, name,
 
 // obedientReceiver treats each request as its payload says.
 func obedientReceiver(t *testnode.T) string {
-	return t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		payload, _ := io.ReadAll(r.Body) // a broken request needs no answer
-		switch string(payload) {
-		case "drop":
-			w.WriteHeader(http.StatusGatewayTimeout)
-		case "refuse":
-			w.WriteHeader(http.StatusUnprocessableEntity)
-		case "retry":
-			w.WriteHeader(http.StatusConflict)
-		}
+	return testreceiver.Start(t, testreceiver.ByBody(map[string]int{
+		"drop": http.StatusGatewayTimeout, "refuse": http.StatusUnprocessableEntity, "retry": http.StatusConflict,
 	})).URL
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/server/backup"
 	"github.com/sealane/sealane/storage"
 
@@ -127,11 +128,7 @@ func startDamageRun(t *testnode.T, size int) *damageRun {
 	cluster := t.NewCluster(size, func(cfg *server.Config) {
 		cfg.Shards = 2
 		cfg.VerifyInterval = 0
-		cfg.InMemory, cfg.DataDir = false, testnode.DataDir
-	})
-	for _, m := range cluster.Machines {
-		m.Disk = vfs.NewCrashableMem()
-	}
+	}, testnode.Persistent).Crashable()
 	cluster.StartAll()
 	d.trio = &trio{cluster, t}
 	d.apply(d.ctx, "n1", "hook", newReceiver(t).URL+"/ok")
@@ -180,8 +177,7 @@ func (d *damageRun) halt(id string, killed bool) {
 func (d *damageRun) fill(id string) {
 	d.submit(id, 4)
 	d.wantAll(id)
-	d.Stop(id)
-	d.Start(id)
+	d.Restart(id)
 	d.submit(id, 4)
 }
 
@@ -452,8 +448,7 @@ func TestDamageIsNamedDuringRefill(t *testing.T) {
 
 // compare runs `cluster verify` and returns its result as text.
 func (d *damageRun) compare(through string) string {
-	req := verifyRequest()
-	req.OperationId = fmt.Sprint("verify-", rand.Uint64())
+	req := testapi.Request(fmt.Sprint("verify-", rand.Uint64()), `"verify_digests": {}`)
 	conn := d.conn(through)
 	var result *sealanev1.Operation
 	testwait.Until(d.t, "the end of the comparison", func() bool {

@@ -164,9 +164,7 @@ func TestStoredBytesAreCounted(t *testing.T) {
 		}
 		forQuota := func() uint64 {
 			bytes, err := partsOf(b.n).Meter.StoredBytes(t.Context(), "default")
-			if err != nil {
-				t.Fatal(err)
-			}
+			t.Must(err)
 			return bytes
 		}
 		const small = 300 // more than one page of the count

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/wait"
@@ -60,13 +61,9 @@ func everySecond(cfg *server.Config) { cfg.VerifyInterval = time.Second }
 
 func (d *divergence) deliver(through, destination string) string {
 	d.t.Helper()
-	out, err := sealanev1.NewDeliveryServiceClient(d.conn(through)).Submit(d.ctx,
-		&sealanev1.SubmitRequest{Destination: destination, Payload: []byte(soundText)})
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	d.delivered(d.ctx, through, out.GetMessageId())
-	return out.GetMessageId()
+	id := d.At(through).WithContext(d.ctx).Send(destination, soundText)
+	d.delivered(d.ctx, through, id)
+	return id
 }
 
 // alter edits the replicas of a node in its data directory while it is stopped.
@@ -74,9 +71,7 @@ func (d *divergence) alter(node, text string, groups ...uint32) {
 	d.t.Helper()
 	must := func(err error) {
 		d.t.Helper()
-		if err != nil {
-			d.t.Fatal(err)
-		}
+		d.t.Must(err)
 	}
 	d.read(node) // it has caught up
 	must(partsOf(d.Node(node)).Store.Flush(d.ctx))
@@ -183,10 +178,7 @@ func repairRequest(id string, r *sealanev1.RepairReplicas) *sealanev1.CreateOper
 }
 
 func verifyRequest() *sealanev1.CreateOperationRequest {
-	return &sealanev1.CreateOperationRequest{
-		OperationId: "verify", Reason: "test",
-		Parameters: &sealanev1.CreateOperationRequest_VerifyDigests{VerifyDigests: &sealanev1.VerifyDigests{}},
-	}
+	return testapi.Request("verify", `"verify_digests": {}`)
 }
 
 func (d *divergence) run(through string, req *sealanev1.CreateOperationRequest, want sealanev1.OperationState_Value) {
@@ -225,8 +217,7 @@ func TestAlteredFollowerIsFoundAndRepaired(t *testing.T) {
 				d.wantQuarantined("n2", group)
 
 				d.Stop("n3") // no comparison can find the divergence again, and every write needs n2's vote
-				d.Stop("n2")
-				d.Start("n2")
+				d.Restart("n2")
 				d.wantQuarantined("n2", group)
 				d.apply(d.ctx, "n2", "second", d.url)
 				d.deliver("n2", "second")
@@ -259,8 +250,7 @@ func TestAlteredLeaderInAHeldCluster(t *testing.T) {
 		d.run("n1", verifyRequest(), sealanev1.OperationState_COMPLETED_WITH_OUTSTANDING)
 		d.wantQuarantined("n1", catalog.ControlGroup)
 		d.wantQuarantined("n1", onlyShard)
-		transfer := &sealanev1.CreateOperationRequest{OperationId: "transfer", Reason: "test",
-			Parameters: &sealanev1.CreateOperationRequest_TransferLeadership{TransferLeadership: &sealanev1.TransferLeadership{ToNodeId: "n1"}}}
+		transfer := testapi.Request("transfer", `"transfer_leadership": {"to_node_id": "n1"}`)
 		testwait.Until(t, "a transfer to it fails and says why", func() bool {
 			return strings.Contains(d.order(d.ctx, "n2", transfer).String(), "n1 is quarantined")
 		})

@@ -14,6 +14,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testreceiver"
 )
 
 func (s *streamer) enqueue(name, payload string, header ...string) string {
@@ -36,7 +37,7 @@ func leakedSecret(s *streamer, r *receiver) {
 	s.warns(s.putDestination("leaked", read).Warnings)
 
 	redis := func(password string) []string {
-		return s.putDestination("leaked-redis", `{"redis": {"url": "rediss://`+r.Listener.Addr().String()+`", "stream": "s"`+password+`}}`).Warnings
+		return s.putDestination("leaked-redis", `{"redis": {"url": "rediss://`+r.Address()+`", "stream": "s"`+password+`}}`).Warnings
 	}
 	s.warns(redis(`, "password": {"value": "first"}`))
 	s.warns(redis(`, "password": {"value": "second"}`))
@@ -148,20 +149,14 @@ func backlogFollows(s *streamer, r *receiver) {
 
 // A receiver with the wrong secret answers 400 to everything. That costs no message anything.
 func badRequestIsAmbiguous(s *streamer, _ *receiver) {
-	var accepts atomic.Bool
-	server := s.t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		if body, _ := io.ReadAll(req.Body); !accepts.Load() || string(body) == "bad" {
-			w.WriteHeader(http.StatusBadRequest)
-		}
-	}))
-	s.t.Cleanup(server.Close)
+	server := testreceiver.Start(s.t, testreceiver.Always(http.StatusBadRequest))
 	s.putDestination("refusing", `{"profile": "customer", "retry": {"preset": "standard", "max_attempts": 2, "schedule": ["10ms"]},
 		"circuit": {"open_for": "10ms", "max_open_for": "20ms"}, "http": {"url": "`+server.URL+`"}}`)
 	good, bad := s.enqueue("refusing", "good"), s.enqueue("refusing", "bad")
 	s.until("more attempts than the budget", func() bool { return s.message(good).Generations[0].AttemptsAdmitted > 3 })
 	g := s.message(good).Generations[0]
 	s.equal("while all fail", []any{g.AttemptsCounted, g.LastErrorClass}, "[0 HTTP_400]")
-	accepts.Store(true)
+	server.SetScript(testreceiver.ByBody(map[string]int{"bad": http.StatusBadRequest}))
 	others := 0
 	s.until("the bad one fails alone", func() bool {
 		others++
@@ -174,10 +169,9 @@ func badRequestIsAmbiguous(s *streamer, _ *receiver) {
 // The old URL cannot be reached, the backlog has several pages, and the lane's leader stops just after the change.
 func followingSurvivesFailover(t *testnode.T, c *trio) {
 	const count, keys = 900, 300
-	s, r, gone := newStreamer(t, slices.Collect(maps.Values(c.Nodes()))...), newReceiver(t), newReceiver(t)
-	gone.Close()
+	s, r, gone := newStreamer(t, slices.Collect(maps.Values(c.Nodes()))...), newReceiver(t), "http://"+t.FreeAddress()
 	s.put("streams/failover", `{}`)
-	s.putDestination("failover", endpointBody(gone.URL, `"stream": "failover"`))
+	s.putDestination("failover", endpointBody(gone, `"stream": "failover"`))
 	s.fill("failover", count, func(i int, m *sealanev1.PublishRequest) { m.OrderingKey = strconv.Itoa(i % keys) })
 	s.caughtUp("failover")
 	s.operate(`"pause_lane": {"destination": "failover"}`)

@@ -20,9 +20,7 @@ import (
 func shardOf(t *testnode.T, groups *group.Set, destination string) *group.Shard {
 	t.Helper()
 	sh, err := groups.FindSlot(t.Context(), "default", destination, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Must(err)
 	return sh
 }
 

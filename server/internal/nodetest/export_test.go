@@ -90,9 +90,7 @@ func (b *bench) exportLanes(t *testnode.T) {
 	t.Helper()
 	testwait.Until(t, "the export lane says why it does not send", func() bool {
 		resp, err := b.query.ListLanes(t.Context(), &sealanev1.ListLanesRequest{Destination: "archive"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		held := uint64(0)
 		for _, l := range resp.GetLanes() {
 			if !l.GetExports() {
@@ -114,9 +112,7 @@ func (b *bench) exportLanes(t *testnode.T) {
 func (b *bench) deadLetter(t *testnode.T, id string) *sealanev1.DeadLetter {
 	t.Helper()
 	resp, err := b.query.GetDeadLetter(t.Context(), &sealanev1.GetDeadLetterRequest{MessageId: id})
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Must(err)
 	return resp.GetDeadLetter()
 }
 
@@ -142,9 +138,7 @@ func TestGiveUpExport(t *testing.T) {
 		order("o0", "reset_circuit", `{"destination":"archive"}`) // most shards have no lane of it yet
 		order("o1", "pause_lane", `{"destination":"archive"}`)
 		resp, err := b.query.ListLanes(t.Context(), &sealanev1.ListLanesRequest{Destination: "archive"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		exports := 0
 		for _, l := range resp.GetLanes() {
 			if l.GetGate() != sealanev1.Gate_PAUSED {
@@ -183,7 +177,7 @@ func exportToPaused(t *testnode.T, spread uint32) {
 		if code, out := b.call(t, "POST", "/v1/operations", `{"operation_id":"`+id+`","reason":"they move","`+kind+`":{"destination":"archive"}}`); code != 200 {
 			t.Fatal(code, out)
 		}
-		if o := b.ended(t, id); o.GetState() != sealanev1.OperationState_COMPLETED {
+		if o := b.api(t).AwaitEnd(id); o.GetState() != sealanev1.OperationState_COMPLETED {
 			t.Fatal(o)
 		}
 	}
@@ -198,9 +192,7 @@ func exportToPaused(t *testnode.T, spread uint32) {
 		b.await(t, id, sealanev1.GenerationState_DEAD_LETTERED)
 	}
 	resp, err := b.query.ListLanes(t.Context(), &sealanev1.ListLanesRequest{Destination: "archive"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Must(err)
 	held := uint64(0)
 	for _, l := range resp.GetLanes() {
 		if held += l.GetPending(); l.GetGate() != sealanev1.Gate_PAUSED || l.GetGateReason() != "they move" || l.GetGateActor() != "local" {
@@ -227,7 +219,7 @@ func TestFormerExportTarget(t *testing.T) {
 			if code, out := b.call(t, "POST", "/v1/operations", `{"operation_id":"`+kind+`","reason":"they move","`+kind+`":{"destination":"archive"}}`); code != 200 {
 				t.Fatal(code, out)
 			}
-			b.ended(t, kind)
+			b.api(t).AwaitEnd(kind)
 		}
 		spread := func(d *sealanev1.Destination) { d.Lane = &sealanev1.LaneLimits{Spread: 4} }
 		b.apply(t, "archive", "http://127.0.0.1:1/never")

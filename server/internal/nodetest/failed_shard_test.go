@@ -13,7 +13,9 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server"
@@ -48,8 +50,6 @@ func startFaulty(t *testnode.T, size int, planted bug.Planted, changes ...func(*
 	c.apply(t.Context(), "n1", c.healthy, c.recv.URL+"/ok")
 	return c
 }
-
-func (c *faultyCluster) ids() []string { return slices.Sorted(maps.Keys(c.Machines)) }
 
 func (c *faultyCluster) submit(through, destination, payload string) (*sealanev1.SubmitResponse, error) {
 	m := &sealanev1.SubmitRequest{Destination: destination, Payload: []byte(payload), IdempotencyKey: payload}
@@ -102,7 +102,7 @@ func (c *faultyCluster) probe(id, path string) int {
 // wantConfined checks that each node runs, is ready, refuses at once for the failed shard, and delivers for another.
 func (c *faultyCluster) wantConfined(round string) {
 	c.t.Helper()
-	for _, id := range c.ids() {
+	for _, id := range c.IDs() {
 		began := time.Now()
 		_, err := c.submit(id, c.struck, "refused")
 		want := problem{reason: "SHARD_FAILED", acceptance: "NOT_ACCEPTED"}
@@ -124,12 +124,12 @@ func (c *faultyCluster) wantConfined(round string) {
 // roll takes the bug out as the chart's job would: it stops a node only while all others are ready.
 func (c *faultyCluster) roll() {
 	c.t.Helper()
-	for outdated := c.ids(); len(outdated) > 0; {
+	for outdated := c.IDs(); len(outdated) > 0; {
 		next := 0
 		testwait.Until(c.t, fmt.Sprint("one of ", outdated, " may be stopped"), func() bool {
 			ready := func(id string) bool { return c.probe(id, "/readyz?caught-up") == http.StatusOK }
 			c.t.Pause(6 * time.Second) // readiness follows the surveys
-			down := slices.DeleteFunc(c.ids(), ready)
+			down := slices.DeleteFunc(c.IDs(), ready)
 			next = 0
 			if len(down) == 1 {
 				next = slices.Index(outdated, down[0])
@@ -147,9 +147,7 @@ func (c *faultyCluster) roll() {
 
 func (c *faultyCluster) awaitHealthy() {
 	c.t.Helper()
-	c.until(c.t.Context(), "n1", "the cluster is healthy", func(now *sealanev1.Cluster) bool {
-		return now.GetHealth() == sealanev1.ClusterHealth_HEALTHY
-	})
+	c.At("n1").AwaitStatus("the cluster is healthy", testapi.Healthy)
 }
 
 func TestFailedShardStopsAlone(t *testing.T) {
@@ -187,13 +185,8 @@ func TestFailedShardStopsAlone(t *testing.T) {
 	}
 }
 
-func (c *faultyCluster) arrivals(payload string) (count int) {
-	for _, r := range c.recv.requests() {
-		if string(r.body) == payload {
-			count++
-		}
-	}
-	return count
+func (c *faultyCluster) arrivals(payload string) int {
+	return len(c.recv.Matching(testreceiver.Carrying(payload)))
 }
 
 func TestWorkBesideAFailedShard(t *testing.T) {
@@ -307,8 +300,7 @@ func TestRepairRefillsAStoppedReplica(t *testing.T) {
 		if after := replica().Group.Status(); after.FirstIndex != before.FirstIndex || after.Term < before.Term {
 			t.Errorf("the replica has not kept its log and its term: %+v, before %+v", after, before)
 		}
-		c.Stop("n3")
-		c.Start("n3")
+		c.Restart("n3")
 		c.Stop("n1")
 		c.deliver("n3", c.struck, "with its vote")
 	})

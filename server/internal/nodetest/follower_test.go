@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
@@ -50,13 +51,10 @@ func TestBatchAsksTheLeaderOnce(t *testing.T) {
 }
 
 func gateRequest(id string, gate sealanev1.Gate_Value) *sealanev1.CreateOperationRequest {
-	req := &sealanev1.CreateOperationRequest{OperationId: id, Reason: "test"}
 	if gate == sealanev1.Gate_PAUSED {
-		req.Parameters = &sealanev1.CreateOperationRequest_PauseLane{PauseLane: &sealanev1.PauseLane{Destination: "out"}}
-	} else {
-		req.Parameters = &sealanev1.CreateOperationRequest_ResumeLane{ResumeLane: &sealanev1.ResumeLane{Destination: "out"}}
+		return testapi.Request(id, `"pause_lane": {"destination": "out"}`)
 	}
-	return req
+	return testapi.Request(id, `"resume_lane": {"destination": "out"}`)
 }
 
 // A read with unspecified consistency never contradicts an earlier response of the same node, however far its replica
@@ -75,9 +73,7 @@ func TestReadsIncludeWhatTheNodeReported(t *testing.T) {
 		}
 		// Cut off from its leader, the replica stays where it is.
 		sh := shardOf(t, partsOf(c.Node(id)).Groups, "out")
-		if err := sh.Here().Unplug(); err != nil {
-			t.Fatal(err)
-		}
+		t.Must(sh.Here().Unplug())
 		b := connect(t, c.Node(id))
 		for _, gate := range []sealanev1.Gate_Value{sealanev1.Gate_PAUSED, sealanev1.Gate_OPEN} {
 			testwait.Until(t, "the operation is completed", func() bool {

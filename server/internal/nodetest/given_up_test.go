@@ -32,10 +32,7 @@ type forgetful struct {
 }
 
 func startForgetful(t *testnode.T, change ...func(*server.Config)) *forgetful {
-	c := &forgetful{&trio{t.NewCluster(3, change...), t}, newReceiver(t)}
-	for _, m := range c.Machines {
-		m.Disk = vfs.NewCrashableMem()
-	}
+	c := &forgetful{&trio{t.NewCluster(3, change...).Crashable(), t}, newReceiver(t)}
 	c.StartAll()
 	c.until(t.Context(), "n1", "all voters", replicated(3))
 	s := c.through("n1")
@@ -44,8 +41,6 @@ func startForgetful(t *testnode.T, change ...func(*server.Config)) *forgetful {
 	time.Sleep(40 * time.Second) // the leaders are spread, and the states flushed
 	return c
 }
-
-func (c *forgetful) through(id string) *streamer { return newStreamer(c.t, c.Node(id)) }
 
 func (c *forgetful) submit(id, prefix string, count int) {
 	s := c.through(id)

@@ -14,11 +14,7 @@ import (
 
 func TestNodeThatMissedTheGrowthStartsWithTheNewShards(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := startCluster(t, 4, func(cfg *server.Config) {
-			cfg.Shards = 1
-			cfg.InMemory = false
-			cfg.DataDir = testnode.DataDir
-		})
+		c := startCluster(t, 4, testnode.Persistent, func(cfg *server.Config) { cfg.Shards = 1 })
 		c.Stop("n4")
 		c.Machines["n4"].Config.Shards = 2
 		c.through().operate(`"add_shards": {"to": 2}`)
@@ -37,10 +33,8 @@ func TestNodeThatMissedTheGrowthStartsWithTheNewShards(t *testing.T) {
 
 func TestShardsSettingOfASingleNode(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		m := t.NewMachine("n1")
+		m := t.NewMachine("n1", testnode.Persistent)
 		m.Disk = vfs.NewCrashableMem()
-		m.Config.InMemory = false
-		m.Config.DataDir = testnode.DataDir
 		refused := func(shards uint32, want error) {
 			t.Helper()
 			m.Config.Shards = shards

@@ -11,7 +11,6 @@ import (
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/server/backup"
 	"github.com/sealane/sealane/shard"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -205,8 +204,7 @@ func TestFiveReplicasSurviveAnyTwoNodes(t *testing.T) {
 		}
 
 		c.through().operate(`"set_replicas": {"replicas": 3}`)
-		c.Stop("n1")
-		c.Start("n1")
+		c.Restart("n1")
 		t.Pause(15 * time.Second)
 		c.until(t.Context(), "n1", "the setting does not undo the operation", func(now *sealanev1.Cluster) bool {
 			return replicated(3)(now) && strings.Contains(fmt.Sprint(now.GetFindings()), "replicas is ignored")
@@ -274,12 +272,7 @@ func TestShardsThatAreAddedAfterARestore(t *testing.T) {
 		recv := newReceiver(t)
 		s := startCluster(t, 1, func(cfg *server.Config) { cfg.Shards = 1 }).through()
 		s.put("destinations/crm", fmt.Sprintf(`{"http": {"url": %q}}`, recv.URL+"/ok"))
-		backUp := func() (dir string) {
-			dir = t.TempDir()
-			_, err := backup.Take(t.Context(), s.node().cluster, dir, backup.TakeOptions{})
-			t.Must(err)
-			return dir
-		}
+		backUp := func() string { return t.Backup(s.node().cluster) }
 		restore := func(dir string) {
 			s, _ = restoreAlone(t, dir)
 			s.operate(`"resume_cluster": {}`)

@@ -11,7 +11,6 @@ import (
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/server/backup"
 	"github.com/sealane/sealane/shard"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -129,9 +128,7 @@ func TestHistoryMarksWhatARestoreHasLost(t *testing.T) {
 		s := c.through()
 		acme := s.signUp("acme", newReceiver(t).URL, "")
 		s.sendPairs(2, acme...)
-		dir := t.TempDir()
-		_, err := backup.Take(t.Context(), s.node().cluster, dir, backup.TakeOptions{})
-		t.Must(err)
+		dir := t.Backup(s.node().cluster)
 		c.StopAll()
 		pass(2 * oneDay)
 

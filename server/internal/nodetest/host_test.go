@@ -19,9 +19,7 @@ func TestHostMustBeThisMachine(t *testing.T) {
 			q := httptest.NewRequest(http.MethodGet, "http://"+n.n.HTTPAddr()+"/healthz", nil)
 			q.RequestURI, q.Host = "", host
 			r, err := n.http.Do(q)
-			if err != nil {
-				t.Fatal(err)
-			}
+			t.Must(err)
 			r.Body.Close()
 			if r.StatusCode != want {
 				t.Errorf("Host %s: %d, want %d", host, r.StatusCode, want)

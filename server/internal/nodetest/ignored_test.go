@@ -65,8 +65,7 @@ func TestOriginalSettingsAreNotReported(t *testing.T) {
 		c.command(t.Context(), "n1", &catalog.SetNodeState{Node: "n3", State: catalog.NodeRemoved, Gone: true})
 		time.Sleep(time.Minute)
 		for _, id := range []string{"n1", "n4", "n5"} {
-			c.Stop(id)
-			c.Start(id)
+			c.Restart(id)
 			c.wantIgnored(id, "")
 		}
 	})

@@ -164,9 +164,7 @@ func servedMethods(t *testnode.T, n *server.Node) map[string][]protoreflect.Meth
 	found := map[string][]protoreflect.MethodDescriptor{}
 	for service := range partsOf(n).Frontend.GRPC.GetServiceInfo() {
 		d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(service))
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		methods := d.(protoreflect.ServiceDescriptor).Methods()
 		for i := range methods.Len() {
 			name := string(d.Name()) + "/" + string(methods.Get(i).Name())

@@ -38,17 +38,13 @@ func TestHeldSubmitIsNotPassed(t *testing.T) {
 		defer cancel()
 		c.apply(ctx, "n1", "out", receiver.URL+"/ok")
 		call, err := sealanev1.NewDeliveryServiceClient(c.conn("n1")).SubmitStream(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		var want []string
 		send := func() {
 			payload := fmt.Sprint(len(want))
 			want = append(want, payload)
 			m := &sealanev1.SubmitRequest{Destination: "out", OrderingKey: "k", Payload: []byte(payload)}
-			if err := call.Send(&sealanev1.SubmitStreamRequest{Items: []*sealanev1.SubmitStreamItem{{Message: m}}}); err != nil {
-				t.Fatal(err)
-			}
+			t.Must(call.Send(&sealanev1.SubmitStreamRequest{Items: []*sealanev1.SubmitStreamItem{{Message: m}}}))
 		}
 		n := c.Node("n1")
 		for range passRounds {
@@ -76,28 +72,20 @@ func TestHeldPublishIsNotPassed(t *testing.T) {
 		}
 		n := c.Node("n1")
 		d, err := partsOf(n).Definitions.Definition(ctx, catalog.Streams, "default", "orders")
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		call, err := streams.PublishStream(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		var sent, answered uint64
 		send := func() {
 			sent++
 			item := &sealanev1.PublishStreamItem{Sequence: sent, Entry: &sealanev1.PublishRequest{Stream: "orders", OrderingKey: "k"}}
-			if err := call.Send(&sealanev1.PublishStreamRequest{Items: []*sealanev1.PublishStreamItem{item}}); err != nil {
-				t.Fatal(err)
-			}
+			t.Must(call.Send(&sealanev1.PublishStreamRequest{Items: []*sealanev1.PublishStreamItem{item}}))
 		}
 		for range passRounds {
 			passHeld(t, n, d.Shards[0].Number, send, send)
 			for answered < sent {
 				response, err := call.Recv()
-				if err != nil {
-					t.Fatal(err)
-				}
+				t.Must(err)
 				for _, r := range response.GetResults() {
 					answered++
 					if want := fmt.Sprint("0-", r.GetSequence()); r.GetPublished().GetEntryId() != want {

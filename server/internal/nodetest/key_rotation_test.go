@@ -14,8 +14,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/testnode"
@@ -41,29 +39,21 @@ func idOfKey(line string) string { return strings.Split(line, "_")[1] }
 
 func startKeyed(t *testnode.T, size int) *keyed {
 	k := &keyed{
-		cluster: &trio{t.NewCluster(size), t}, receiver: newReceiver(t), dir: t.TempDir(), old: secret.NewKey(), next: secret.NewKey(),
+		cluster:  &trio{t.NewCluster(size, testnode.Persistent).Crashable(), t},
+		receiver: newReceiver(t), dir: t.TempDir(), old: secret.NewKey(), next: secret.NewKey(),
 	}
 	k.all = slices.Sorted(maps.Keys(k.cluster.Machines))
 	k.give(k.old, k.all...)
 	for id, m := range k.cluster.Machines {
 		m.Config.ClusterKey = filepath.Join(k.dir, id)
 		m.Config.Shards = uint32(size)
-		m.Config.InMemory = false
-		m.Config.DataDir = testnode.DataDir
-		m.Disk = vfs.NewCrashableMem()
 	}
 	k.cluster.StartAll()
 	k.use(k.all...)
 	return k
 }
 
-func (k *keyed) use(ids ...string) {
-	var nodes []*server.Node
-	for _, id := range ids {
-		nodes = append(nodes, k.cluster.Node(id))
-	}
-	k.streamer = newStreamer(k.cluster.t, nodes...)
-}
+func (k *keyed) use(ids ...string) { k.streamer = k.cluster.through(ids...) }
 
 // give replaces the key files of some nodes, and waits until all nodes know of that.
 func (k *keyed) give(keys string, ids ...string) {
@@ -252,7 +242,7 @@ func TestRotateKeysUnderLoad(t *testing.T) {
 	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		k := startKeyed(t, 3)
-		fill := strings.NewReplacer("$V", `{"value": "v"}`, "$HOST", k.receiver.Listener.Addr().String()).Replace
+		fill := strings.NewReplacer("$V", `{"value": "v"}`, "$HOST", k.receiver.Address()).Replace
 		for name, body := range everyKind {
 			k.put("destinations/"+name, "{"+fill(body)+"}")
 		}
@@ -410,7 +400,7 @@ func TestRotateKeysWithALostKey(t *testing.T) {
 
 func TestBackupsNameTheirKeys(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		k, dir, data := startKeyed(t, 3), t.TempDir(), t.TempDir()
+		k, dir := startKeyed(t, 3), t.TempDir()
 		k.put("destinations/hook", k.hook("/", `{"value": "v"}`))
 		k.operate(`"pause_lane":{"destination":"hook"}`)
 		k.submit("hook", "waiting")
@@ -432,11 +422,8 @@ func TestBackupsNameTheirKeys(t *testing.T) {
 		report, err := server.Drill(t.Context(), all[0].Location, server.DrillOptions{ClusterKey: keys, ScratchDir: t.TempDir()})
 		k.equal("the drill of the older one fails", err != nil, true)
 		k.equal("the keys that it names", report.Secrets.Keys, []string{idOfKey(k.old)})
-		_, err = backup.Restore(t.Context(), all[1].Location, backup.RestoreOptions{DataDir: data, NodeID: "new", Logger: t.Logger("new")})
-		k.must(err)
-		k.streamer = newStreamer(t, t.StartNode(func(c *server.Config) {
-			c.InMemory, c.DataDir, c.NodeID, c.ClusterKey = false, data, "new", keys
-		}))
+		m, _ := t.Restore(all[1].Location, "new", func(c *server.Config) { c.ClusterKey = keys })
+		k.streamer = newStreamer(t, m.Start())
 		k.put("destinations/other", k.hook("/", `{"value": "v"}`))
 		k.operate(`"resume_lane":{"destination":"hook"}`)
 		k.operate(`"resume_cluster":{}`)

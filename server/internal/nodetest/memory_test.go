@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/encoding/gzip"
 
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/server/internal/base/config"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -29,7 +30,8 @@ const aboveBudget = 12 << 20
 // startSmallNode also checks at the end that every reservation was released.
 func startSmallNode(t *testnode.T) *bench {
 	b := startNode(t, func(c *server.Config) { c.MemoryLimit = config.MinMemoryLimit })
-	receiver := t.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }))
+	receiver := testreceiver.Start(t, nil)
+	receiver.Keep(testreceiver.Nothing)
 	b.apply(t, "out", receiver.URL)
 	t.Cleanup(func() {
 		for name := range partsOf(b.n).Proc.Memory.Usage() {
@@ -51,9 +53,7 @@ func (b *bench) awaitReserved(t *testnode.T, budget string, want int64) {
 
 func (b *bench) useUpLargeRequests(t *testnode.T) (release func()) {
 	ctx, call := partsOf(b.n).Proc.Memory.Begin(t.Context(), true, false)
-	if err := call.Arrived(ctx, aboveBudget); err != nil {
-		t.Fatal(err)
-	}
+	t.Must(call.Arrived(ctx, aboveBudget))
 	return call.End
 }
 
@@ -74,9 +74,7 @@ func (b *bench) stall(t *testnode.T, overGRPC bool) <-chan string {
 		io.Closer
 	}{io.MultiReader(bytes.NewReader(head), rest), rest}
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Must(err)
 	req.Header.Set("Content-Type", contentType)
 	req.ContentLength = aboveBudget
 	answer := make(chan string, 1)
@@ -195,14 +193,10 @@ func TestSlowSenderThatGoesOn(t *testing.T) {
 			sender.CloseWithError(err)
 		}()
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, b.url+"/v1/destinations/out/messages", body)
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		req.ContentLength = size
 		resp, err := b.http.Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		defer resp.Body.Close()
 		if resp.StatusCode != http.StatusTooManyRequests || !resp.Close {
 			t.Errorf("%s, connection closed: %v; want 429 and a closed connection", resp.Status, resp.Close)

@@ -4,52 +4,36 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/internal/testreceiver"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
 )
 
-// moodyReceiver answers every request with one status, and keeps the bodies that it has accepted.
-type moodyReceiver struct {
-	*httptest.Server
-	mu       sync.Mutex
-	status   int
-	accepted []string
-}
+// moodyReceiver answers every request with one status, until it is repaired.
+type moodyReceiver struct{ *testreceiver.Receiver }
 
 func newMoodyReceiver(t *testnode.T, status int) *moodyReceiver {
-	r := &moodyReceiver{status: status}
-	r.Server = t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		body, _ := io.ReadAll(req.Body) // a body that is cut short fails the comparison
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if w.WriteHeader(r.status); r.status == http.StatusOK {
-			r.accepted = append(r.accepted, string(body))
-		}
-	}))
-	return r
+	return &moodyReceiver{testreceiver.Start(t, testreceiver.Always(status))}
 }
 
-func (r *moodyReceiver) repair() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.status = http.StatusOK
-}
+func (r *moodyReceiver) repair() { r.SetScript(nil) }
 
+// bodies returns the accepted bodies, sorted.
 func (r *moodyReceiver) bodies() string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return strings.Join(slices.Sorted(slices.Values(r.accepted)), " ")
+	var accepted []string
+	for _, q := range r.Matching(testreceiver.Request.Took) {
+		accepted = append(accepted, string(q.Body))
+	}
+	slices.Sort(accepted)
+	return strings.Join(accepted, " ")
 }
 
 // told returns the notifications in a stream that are about one destination. The client's type must know every field.

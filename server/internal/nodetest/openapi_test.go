@@ -28,9 +28,7 @@ func newDocumented(t *testnode.T) *documented {
 	var v2 openapi2.T
 	_, body := d.raw(t, "GET", "/openapi.json", nil)
 	err := json.Unmarshal(body, &v2)
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Must(err)
 	if d.docs["2"], err = openapi2conv.ToV3(&v2); err != nil {
 		t.Fatal(err)
 	}
@@ -54,9 +52,7 @@ func newDocumented(t *testnode.T) *documented {
 func (d *documented) send(method, path, body string) (resp *http.Response, out map[string]any) {
 	d.t.Helper()
 	req, err := http.NewRequestWithContext(d.t.Context(), method, d.url+path, strings.NewReader(body))
-	if err != nil {
-		d.t.Fatal(err)
-	}
+	d.t.Must(err)
 	if resp, err = d.http.Do(req); err != nil {
 		d.t.Fatal(err)
 	}
@@ -148,9 +144,7 @@ func (d *documented) nulls() {
 	} {
 		d.check(status, "PATCH /v1/destinations/{patched}", body)
 		var value any
-		if err := json.Unmarshal([]byte(body), &value); err != nil {
-			d.t.Fatal(err)
-		}
+		d.t.Must(json.Unmarshal([]byte(body), &value))
 		request := d.docs["3"].Paths.Find("/v1/destinations/{name}").Patch.RequestBody.Value
 		if err := request.Content["application/json"].Schema.Value.VisitJSON(value); (err == nil) != (status == 200) {
 			d.t.Errorf("%s gets %d, and the document says: %.400v", body, status, err)
@@ -163,9 +157,7 @@ func (d *documented) emptyWatch(id string) {
 	last := d.check(200, "GET /v1/messages/{"+id+"}:watch", "")["result"].(map[string]any)
 	position := last["read"].(map[string]any)["applied_position"].(string)
 	resp, err := d.http.Get(d.url + "/v1/messages/" + id + ":watch?position=" + position)
-	if err != nil {
-		d.t.Fatal(err)
-	}
+	d.t.Must(err)
 	defer resp.Body.Close()
 	if media := resp.Header.Get("Content-Type"); resp.ContentLength != 0 || media != "application/x-ndjson" {
 		d.t.Errorf("a watch without changes has %d bytes of the type %q", resp.ContentLength, media)
@@ -192,7 +184,7 @@ func (d *documented) messages() {
 		}
 	}
 	d.check(200, "POST /v1/operations", `{"operation_id": "o", "reason": "test", "pause_lane": {"destination": "ok"}}`)
-	d.ended(d.t, "o")
+	d.api(d.t).AwaitEnd("o")
 	d.check(200, "GET /v1/operations/{o}", "")
 	id := d.check(200, "POST /v1/messages", `{"destination": "ok"}`)["message_id"].(string)
 	d.check(429, "POST /v1/messages", `{"destination": "ok"}`)

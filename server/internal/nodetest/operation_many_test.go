@@ -31,12 +31,8 @@ func TestResolveAllUncertain(t *testing.T) {
 		for _, id := range ids {
 			b.await(t, id, sealanev1.GenerationState_UNCERTAIN)
 		}
-		if _, err := b.control.CreateOperation(t.Context(), &sealanev1.CreateOperationRequest{OperationId: "all", Reason: "seen in their log", Parameters: &sealanev1.CreateOperationRequest_Resolve{
-			Resolve: &sealanev1.Resolve{Filter: &sealanev1.UncertainFilter{}, Verdict: sealanev1.ResolveVerdict_PUBLISHED},
-		}}); err != nil {
-			t.Fatal(err)
-		}
-		o := b.ended(t, "all")
+		b.api(t).Begin("all", `"resolve": {"filter": {}, "verdict": "PUBLISHED"}`)
+		o := b.api(t).AwaitEnd("all")
 		if p := o.GetProgress(); o.GetState() != sealanev1.OperationState_COMPLETED || p.GetApplied() != uint64(len(ids)) || p.GetTotal() != uint64(len(ids)) || len(o.GetTargets()) != 4 {
 			t.Errorf("%v", o)
 		}
@@ -49,25 +45,6 @@ func TestResolveAllUncertain(t *testing.T) {
 			t.Errorf("%v %v", left, err)
 		}
 	})
-}
-
-// ended waits for the end of an operation.
-func (b *bench) ended(t *testnode.T, id string) (o *sealanev1.Operation) {
-	t.Helper()
-	testwait.Until(t, "operation "+id, func() bool {
-		o = b.operation(t, id)
-		return o.GetState() >= sealanev1.OperationState_COMPLETED
-	})
-	return o
-}
-
-func (b *bench) operation(t *testnode.T, id string) *sealanev1.Operation {
-	t.Helper()
-	resp, err := b.control.GetOperation(t.Context(), &sealanev1.GetOperationRequest{Id: id})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return resp.GetOperation()
 }
 
 // A long operation reports its progress and its total. What a cancelled one left undone can be done by another.
@@ -86,24 +63,16 @@ func TestOperationTotal(t *testing.T) {
 		}
 		replay := func(id string, rate uint32) {
 			t.Helper()
-			if _, err := b.control.CreateOperation(t.Context(), &sealanev1.CreateOperationRequest{OperationId: id, Reason: "repaired", Parameters: &sealanev1.CreateOperationRequest_Replay{
-				Replay: &sealanev1.Replay{Filter: &sealanev1.DeadLetterFilter{Destination: "hook"}, RatePerSecond: rate},
-			}}); err != nil {
-				t.Fatal(err)
-			}
+			b.api(t).Begin(id, `"replay": {"filter": {"destination": "hook"}, "rate_per_second": %d}`, rate)
 		}
 		replay("slow", 1)
-		testwait.Until(t, "the slow replay has begun", func() bool { return b.operation(t, "slow").GetProgress().GetMatched() > 0 })
-		p := b.operation(t, "slow").GetProgress()
+		testwait.Until(t, "the slow replay has begun", func() bool { return b.api(t).Operation("slow").GetProgress().GetMatched() > 0 })
+		p := b.api(t).Operation("slow").GetProgress()
 		if p.GetTotal() != messages || p.GetTotalEstimated() || p.GetMatched() >= messages {
 			t.Errorf("%v", p)
 		}
-		if _, err := b.control.CreateOperation(t.Context(), &sealanev1.CreateOperationRequest{OperationId: "stop", Reason: "too slow", Parameters: &sealanev1.CreateOperationRequest_CancelOperation{
-			CancelOperation: &sealanev1.CancelOperation{OperationId: "slow"},
-		}}); err != nil {
-			t.Fatal(err)
-		}
-		stopped := b.ended(t, "slow").GetProgress()
+		b.api(t).Begin("stop", `"cancel_operation": {"operation_id": "slow"}`)
+		stopped := b.api(t).AwaitEnd("slow").GetProgress()
 		if stopped.GetTotal() != messages || stopped.GetMatched() >= messages {
 			t.Errorf("%v", stopped)
 		}
@@ -125,10 +94,10 @@ func TestOperationIDsOfTheCluster(t *testing.T) {
 		if _, err := cluster.control.CreateOperation(t.Context(), verify); err != nil {
 			t.Fatal(err)
 		}
-		if o := tenant.operation(t, "same"); o.GetPauseLane() == nil {
+		if o := tenant.api(t).Operation("same"); o.GetPauseLane() == nil {
 			t.Errorf("%v", o)
 		}
-		if o := cluster.operation(t, "same"); o.GetVerifyDigests() == nil {
+		if o := cluster.api(t).Operation("same"); o.GetVerifyDigests() == nil {
 			t.Errorf("%v", o)
 		}
 
@@ -191,9 +160,7 @@ func TestCancellationIsSeenWithItsOperation(t *testing.T) {
 		} {
 			b := s.as(t, c.who)
 			listed, err := b.control.ListOperations(t.Context(), &sealanev1.ListOperationsRequest{})
-			if err != nil {
-				t.Fatal(err)
-			}
+			t.Must(err)
 			var ids []string
 			for _, o := range listed.GetOperations() {
 				ids = append(ids, o.GetOperationId())

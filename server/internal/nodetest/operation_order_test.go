@@ -5,8 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
 
@@ -55,10 +53,7 @@ func wantRightURL(s *streamer, ids []string, state string) {
 func TestRepinsKeepTheirOrderInAPowerCut(t *testing.T) {
 	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := &trio{t.NewCluster(7), t}
-		for _, m := range c.Machines {
-			m.Disk = vfs.NewCrashableMem()
-		}
+		c := &trio{t.NewCluster(7).Crashable(), t}
 		c.StartAll()
 		ids := startTwoRepins(c.through())
 

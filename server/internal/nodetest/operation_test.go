@@ -8,6 +8,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/server/internal/service/operationapi"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -20,12 +21,9 @@ func (c *trio) dead(ctx context.Context, name string, messages int) (ids []strin
 	c.t.Helper()
 	for i := range messages {
 		node := fmt.Sprintf("n%d", i%3+1)
-		out, err := sealanev1.NewDeliveryServiceClient(c.conn(node)).Submit(ctx, &sealanev1.SubmitRequest{
+		out := c.At(node).WithContext(ctx).Submit(&sealanev1.SubmitRequest{
 			Destination: name, Payload: []byte("x"), IdempotencyKey: fmt.Sprint(name, i),
 		})
-		if err != nil {
-			c.t.Fatal(err)
-		}
 		ids = append(ids, out.GetMessageId())
 	}
 	for _, id := range ids {
@@ -179,9 +177,7 @@ func TestUnreadRecord(t *testing.T) {
 func (c *trio) finished(ctx context.Context, node, id string) *sealanev1.Operation {
 	c.t.Helper()
 	stream, err := sealanev1.NewControlServiceClient(c.conn(node)).WatchOperation(ctx, &sealanev1.WatchOperationRequest{Id: id})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	c.t.Must(err)
 	var last *sealanev1.Operation
 	for {
 		out, err := stream.Recv()
@@ -273,9 +269,7 @@ func TestOperationWaitsForAShard(t *testing.T) {
 		for _, id := range away {
 			c.Stop(id)
 		}
-		pause := &sealanev1.CreateOperationRequest{OperationId: "p", Reason: "r", Parameters: &sealanev1.CreateOperationRequest_PauseLane{
-			PauseLane: &sealanev1.PauseLane{Destination: "hook"},
-		}}
+		pause := testapi.Request("p", `"pause_lane": {"destination": "hook"}`)
 		c.order(ctx, stays, pause)
 		for {
 			o := c.order(ctx, stays, pause)

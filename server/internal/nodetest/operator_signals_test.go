@@ -2,48 +2,28 @@ package nodetest
 
 import (
 	"fmt"
-	"log/slog"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testwait"
 )
 
-// lockedLog collects a node's log.
-type lockedLog struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *lockedLog) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *lockedLog) has(pattern string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return regexp.MustCompile(pattern).MatchString(l.text.String())
-}
-
 func TestOperatorIsTold(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		log, recv, ctx := &lockedLog{}, newReceiver(t), t.Context()
-		c := &trio{t.NewCluster(1), t}
-		c.Machines["n1"].Log = slog.New(slog.NewTextHandler(log, nil))
-		c.StartAll()
+		recv, ctx := newReceiver(t), t.Context()
+		c := startCluster(t, 1)
+		inLog := func(pattern string) bool { return regexp.MustCompile(pattern).MatchString(t.Logged("n1")) }
 		b := connect(t, c.Node("n1"))
 		logged := func(event, destination string) {
 			t.Helper()
-			testwait.Until(t, event, func() bool { return log.has(event + ".*destination=" + destination) })
+			testwait.Until(t, event, func() bool { return inLog(event + ".*destination=" + destination) })
 		}
 		gauge := func(name, destination string, on bool) {
 			t.Helper()
@@ -64,13 +44,11 @@ func TestOperatorIsTold(t *testing.T) {
 		b.apply(t, "moved", recv.URL+"/ok")
 		gauge("oldest_due_seconds", "moved", true)
 		gauge("circuit_open", "moved", true)
-		c.order(ctx, "n1", &sealanev1.CreateOperationRequest{OperationId: "repin", Reason: "test",
-			Parameters: &sealanev1.CreateOperationRequest_RepinMessages{RepinMessages: &sealanev1.RepinMessages{Destination: "moved"}}})
+		c.order(ctx, "n1", testapi.Request("repin", `"repin_messages": {"destination": "moved"}`))
 		gauge("circuit_open", "moved", false)
 		gauge("oldest_due_seconds", "moved", false)
 
-		c.order(ctx, "n1", &sealanev1.CreateOperationRequest{OperationId: "reset", Reason: "test",
-			Parameters: &sealanev1.CreateOperationRequest_ResetCircuit{ResetCircuit: &sealanev1.ResetCircuit{Destination: "reset"}}})
+		c.order(ctx, "n1", testapi.Request("reset", `"reset_circuit": {"destination": "reset"}`))
 		logged("circuit closed", "reset")
 
 		b.apply(t, "unset", recv.URL, func(d *sealanev1.Destination) {
@@ -80,10 +58,10 @@ func TestOperatorIsTold(t *testing.T) {
 		b.submit(t, &sealanev1.SubmitRequest{Destination: "unset"})
 		logged("lane blocked", "unset")
 		gauge("blocked", "unset", true)
-		if log.has("hunter2|/drop") {
+		if inLog("hunter2|/drop") {
 			t.Error("the log shows the path or the query of a URL")
 		}
-		if host := strings.TrimPrefix(recv.URL, "http://"); !log.has("circuit opened.* target=" + host + " ") {
+		if host := strings.TrimPrefix(recv.URL, "http://"); !inLog("circuit opened.* target=" + host + " ") {
 			t.Errorf("the log does not name the host %s", host)
 		}
 	})

@@ -13,6 +13,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testreceiver"
 )
 
 func TestRotatedSecretSignsWaitingMessages(t *testing.T) {
@@ -20,17 +21,17 @@ func TestRotatedSecretSignsWaitingMessages(t *testing.T) {
 		oldKey, newKey := strings.Repeat("o", 32), strings.Repeat("n", 32)
 		t.Setenv("SEALANE_SECRET_OLD", base64.StdEncoding.EncodeToString([]byte(oldKey)))
 		t.Setenv("SEALANE_SECRET_NEW", base64.StdEncoding.EncodeToString([]byte(newKey)))
-		peer := t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		peer := testreceiver.Start(t, func(q testreceiver.Request) int {
 			for _, key := range []string{oldKey, newKey} {
 				mac := hmac.New(sha256.New, []byte(key))
-				fmt.Fprintf(mac, "%s.%s.x", r.Header.Get("Webhook-Id"), r.Header.Get("Webhook-Timestamp"))
+				fmt.Fprintf(mac, "%s.%s.x", q.Header.Get("Webhook-Id"), q.Header.Get("Webhook-Timestamp"))
 				want := "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))
-				if !slices.Contains(strings.Fields(r.Header.Get("Webhook-Signature")), want) {
-					w.WriteHeader(http.StatusUnauthorized)
-					return
+				if !slices.Contains(strings.Fields(q.Header.Get("Webhook-Signature")), want) {
+					return http.StatusUnauthorized
 				}
 			}
-		}))
+			return http.StatusOK
+		})
 		b := startNode(t)
 		sign := func(secrets string) { // the waits are so long that only the secret rotation can end them in time
 			b.apply(t, "out", peer.URL, withFields(t, `"retry": {"schedule": ["3600s"]},

@@ -18,9 +18,7 @@ import (
 func withFields(t *testnode.T, members string) func(*sealanev1.Destination) {
 	t.Helper()
 	fields := &sealanev1.Destination{}
-	if err := protojson.Unmarshal([]byte("{"+members+"}"), fields); err != nil {
-		t.Fatal(err)
-	}
+	t.Must(protojson.Unmarshal([]byte("{"+members+"}"), fields))
 	return func(d *sealanev1.Destination) { proto.Merge(d, fields) }
 }
 

@@ -148,9 +148,7 @@ func TestNamePrefixes(t *testing.T) {
 		req := &sealanev1.ListDestinationSummariesRequest{NamePrefix: "ab", PageSize: 2}
 		for range 2 {
 			page, err := b.query.ListDestinationSummaries(t.Context(), req)
-			if err != nil {
-				t.Fatal(err)
-			}
+			t.Must(err)
 			for _, d := range page.Destinations {
 				names = append(names, d.Name)
 			}

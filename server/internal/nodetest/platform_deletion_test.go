@@ -2,15 +2,14 @@ package nodetest
 
 import (
 	"bytes"
-	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/shard"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -22,10 +21,7 @@ import (
 // deleted waits until a deletion is done.
 func (s *streamer) deleted(op *sealanev1.Operation) *sealanev1.Operation {
 	s.t.Helper()
-	s.until("the deletion is done", func() bool {
-		op = rest(s, &sealanev1.Operation{}, "GET operations/"+op.OperationId, "")
-		return op.State >= sealanev1.OperationState_COMPLETED
-	})
+	op = s.awaitEnd(op.OperationId)
 	s.equal("the deletion", op.State, sealanev1.OperationState_COMPLETED)
 	return op
 }
@@ -173,18 +169,12 @@ func (p *platformBench) manyDeletions(t *testnode.T) {
 // deletionFailsOver stops the control group's leader while a deletion waits for an attempt.
 func (p *platformBench) deletionFailsOver(t *testnode.T) {
 	const name = "failing-over"
-	arrived, signal := context.WithCancel(t.Context())
-	released, release := context.WithCancel(t.Context())
-	slow := t.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-		signal()
-		<-released.Done()
-	}))
-	defer release()
+	slow := testreceiver.Start(t, testreceiver.Always(testreceiver.Late))
 	s := p.platform(t)
 	s.customer(name, "")
 	s.putIn(name, "destinations/slow", `{"http": {"url": "`+slow.URL+`", "timeout": "5m"}}`)
 	rest(s, &sealanev1.SubmitResponse{}, "POST destinations/slow/messages", "x", inNamespace(name)...)
-	<-arrived.Done()
+	slow.Await(t, 1, testreceiver.Any)
 	op := rest(s, &sealanev1.Operation{}, "DELETE namespaces/"+name, "")
 	s.equal("while it waits", s.namespace(name).DeletionId, op.OperationId)
 	s.equal("a second call", rest(s, &sealanev1.Operation{}, "DELETE namespaces/"+name, "").OperationId, op.OperationId)
@@ -203,7 +193,7 @@ func (p *platformBench) deletionFailsOver(t *testnode.T) {
 	stopping.Go(func() { p.cluster.Stop(partsOf(leader).Config.NodeID) })
 	p.nodes = slices.DeleteFunc(p.nodes, func(n *server.Node) bool { return n == leader })
 	testwait.Until(t, "it has stopped leading", func() bool { return !partsOf(leader).Groups.Control.Ref.Leads() })
-	release()
+	slow.SetScript(nil)
 	stopping.Wait()
 	p.platform(t).deleted(op)
 	p.wantNoTrace(t, name)

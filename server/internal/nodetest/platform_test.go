@@ -1,7 +1,6 @@
 package nodetest
 
 import (
-	"crypto/tls"
 	"fmt"
 	"net/http"
 	"strings"
@@ -39,7 +38,7 @@ func (p *platformBench) dial(t *testnode.T, key string) *client.Client {
 	for _, n := range p.nodes {
 		addresses = append(addresses, n.GRPCAddr())
 	}
-	return t.Client(strings.Join(addresses, ","), client.Options{TLS: &tls.Config{RootCAs: p.roots}, APIKey: key})
+	return t.Client(strings.Join(addresses, ","), client.Options{TLS: p.TLS(), APIKey: key})
 }
 
 // customer creates a namespace with the stream events. more are further fields of the request.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testreceiver"
 )
 
 func platformTestEvents(c *platformCase) {
@@ -109,9 +110,7 @@ func platformEvents(c *platformCase) {
 
 func platformSendNow(c *platformCase) {
 	u := c.customer
-	var status atomic.Int32
-	status.Store(http.StatusServiceUnavailable)
-	flaky := c.t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(int(status.Load())) }))
+	flaky := testreceiver.Start(c.t, testreceiver.Always(testreceiver.Down))
 	for name, stream := range map[string]string{"hook": "events", "hidden": "internal"} {
 		c.admin.put("destinations/"+name, endpointBody(flaky.URL, `"stream": "`+stream+`"`, `, "retry": {"schedule": ["1h"]}`))
 	}
@@ -121,7 +120,7 @@ func platformSendNow(c *platformCase) {
 		time.Sleep(time.Second)
 		ids = append(ids, c.admin.newestMessage(to[1], "RETRY_WAIT"))
 	}
-	status.Store(http.StatusOK)
+	flaky.SetScript(nil)
 	u.refused("POST operations", operationBody(`"recover": {"destination": "hook", "message_id": "`+ids[2]+`"}`), "MESSAGE_NOT_FOUND", "")
 	u.operate(`"recover": {"destination": "hook", "message_id": "` + ids[0] + `"}`)
 	time.Sleep(time.Second)

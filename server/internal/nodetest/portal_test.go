@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/testcert"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/process"
 	"github.com/sealane/sealane/server/secret"
@@ -352,11 +353,10 @@ func portalEnds(c *portalCase) {
 
 	// Makers in the file, by key and by certificate, lose the role platform.
 	c.principals(c.t, append(everyRole(), principal{"shop", "default", "admin, platform"})...)
-	pair, err := c.authority.Client("shop")
-	c.admin.must(err)
+	own := c.Authority.Issue("shop", testcert.ClientOnly)
 	at := *c.secured
 	at.Node = c.nodes[0]
-	makers := []*streamer{c.with(c.t, "shop"), {t: c.t, nodes: []*bench{at.showing(c.t, "", &pair)}}}
+	makers := []*streamer{c.with(c.t, "shop"), {t: c.t, nodes: []*bench{at.showing(c.t, "", own)}}}
 	all.until("the file is read", func() bool {
 		code, _ := makers[0].node().raw(c.t, "GET", "/v1/caller", nil)
 		return code == http.StatusOK
@@ -412,9 +412,7 @@ func TestPortalWithoutAuthentication(t *testing.T) {
 		b := startNode(t, func(cfg *server.Config) {
 			cfg.ClusterKey, cfg.AllowLoopbackDestinations, cfg.Shards = keys, false, 1
 			cfg.PortalURL, cfg.PortalFrameAncestors = "https://example.com/hooks", "https://app.example.com"
-			if err := os.WriteFile(keys, []byte(secret.NewKey()), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			t.Must(os.WriteFile(keys, []byte(secret.NewKey()), 0o600))
 		})
 		s, r := newStreamer(t, b.n), newReceiver(t)
 		s.put("streams/events", "{}")

@@ -12,8 +12,6 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
-	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/server/backup"
 )
 
 // troubled is an endpoint whose receiver answers every request with one status, until the test changes that.
@@ -161,14 +159,8 @@ func restorePortal(t *testnode.T) (c *portalCase, all, customer *streamer) {
 	c = s.newPortalCase(t)
 	c.customer.put("destinations/hook", endpointBody(c.receiver.URL, `"stream": "events", "event_types": ["wanted"]`))
 	c.admin.publish("events", "{}", "Sealane-Event-Type", "other")
-	dir, data := t.TempDir(), t.TempDir()
-	_, err := backup.Take(t.Context(), s.with(t, "all").node().cluster, dir, backup.TakeOptions{})
-	t.Must(err)
-	_, err = backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: data, NodeID: "node-1", Logger: t.Logger("")})
-	t.Must(err)
-	s.nodes[0] = openNode(t, t.Logger("restored"), s.configure, func(cfg *server.Config) {
-		cfg.InMemory, cfg.DataDir = false, data
-	})
+	m, _ := t.Restore(t.Backup(s.with(t, "all").node().cluster), "node-1", s.configure)
+	s.nodes[0] = m.Start()
 	all = s.with(t, "all")
 	return c, all, c.linkOf(all, "{}", "Sealane-Namespace", c.namespace)
 }

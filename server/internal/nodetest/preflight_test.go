@@ -55,9 +55,7 @@ func TestPreflight(t *testing.T) {
 				t.Case(place+" "+action.String(), func() {
 					id := places[place]()
 					p, err := b.control.Preflight(t.Context(), &sealanev1.PreflightRequest{Id: id, Action: action})
-					if err != nil {
-						t.Fatal(err)
-					}
+					t.Must(err)
 					if p.GetRefusalReason() != reason || p.GetAllowed() != (reason == "") || (reason != "") != (p.GetRefusalExplanation() != "") {
 						t.Fatalf("want %q: %v", reason, p)
 					}
@@ -78,13 +76,9 @@ func TestPreflight(t *testing.T) {
 func (b *bench) commit(t *testnode.T, id string, action sealanev1.IntendedAction_Value, allow bool) string {
 	t.Helper()
 	parsed, err := shard.ParseID(id)
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Must(err)
 	sh, err := partsOf(b.n).Groups.ShardFor(parsed)
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Must(err)
 	step := &shard.ControlStep{
 		OperationID: id + action.String(), Actor: "test", Reason: "test", Namespace: catalog.DefaultNamespace, Step: 1,
 		Selection: shard.Selection{Messages: []shard.MessageID{parsed}},

@@ -15,6 +15,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/server/internal/replica/read"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -168,9 +169,7 @@ func TestProbeAnswers(t *testing.T) {
 // A first probe in flight is shown, although it has no answer yet.
 func TestFirstQuestion(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		lost, over := newReceiver(t), make(chan struct{})
-		peer := t.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-over }))
-		t.Cleanup(func() { close(over) })
+		lost, peer := newReceiver(t), testreceiver.Start(t, testreceiver.Always(testreceiver.Hung))
 		b := startNode(t)
 		b.apply(t, "out", lost.URL+"/drop", func(d *sealanev1.Destination) {
 			d.Uncertainty = &sealanev1.UncertaintyPolicy{Probe: &sealanev1.HttpProbe{Url: peer.URL + "/{webhook_id}", Found: []uint32{200}, Absent: []uint32{404}}}
@@ -193,14 +192,10 @@ func TestTimePassesWhileIdle(t *testing.T) {
 		followers := 0
 		for id, n := range c.Nodes() {
 			sh, err := partsOf(n).Groups.ShardAt(0)
-			if err != nil {
-				t.Fatal(err)
-			}
+			t.Must(err)
 			look := func() *read.View {
 				v, _, err := partsOf(n).Reader.View(ctx, sh, read.Freshness{Consistency: sealanev1.Consistency_local})
-				if err != nil {
-					t.Fatal(err)
-				}
+				t.Must(err)
 				v.Close()
 				<-time.After(time.Millisecond) // fake time passes only while everything waits
 				return v
@@ -252,9 +247,7 @@ func TestProbeAcrossNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		m, err := sealanev1.NewDeliveryServiceClient(c.conn("n2")).Submit(ctx, &sealanev1.SubmitRequest{Destination: "out", Payload: []byte("x"), IdempotencyKey: "k"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		for _, id := range []string{"n1", "n2", "n3", "n4", "n5"} {
 			query := sealanev1.NewQueryServiceClient(c.conn(id))
 			testwait.Until(t, id+" shows the probe's answer", func() bool {

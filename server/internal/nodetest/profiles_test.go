@@ -18,9 +18,7 @@ func TestProfiles(test *testing.T) {
 	b := startNode(t, func(cfg *server.Config) { cfg.ProfileAddr = "127.0.0.1:0" })
 	fetch := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: patience}
 	r, err := fetch.Get("http://" + partsOf(b.n).Profiles.Addr + "/debug/pprof/allocs")
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Must(err)
 	defer r.Body.Close()
 	body, err := io.ReadAll(r.Body)
 	if err != nil || r.StatusCode != http.StatusOK || !bytes.HasPrefix(body, []byte{0x1f, 0x8b}) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/server/internal/base/process"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -50,8 +51,7 @@ func (s *streamer) laneBecomes(destination, what string, ok func(*sealanev1.Lane
 // everythingMissed has twenty entries in the five states in which an endpoint can miss one.
 func everythingMissed(s *streamer) {
 	r := newReceiver(s.t)
-	broken := s.t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }))
-	s.t.Cleanup(broken.Close)
+	broken := testreceiver.Start(s.t, testreceiver.Always(http.StatusInternalServerError))
 	var keyed []string
 	published := 0
 	stage := func(url, settings, key string, n int, what string, ok func(*sealanev1.Lane) bool) {

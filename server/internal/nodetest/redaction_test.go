@@ -97,17 +97,11 @@ func TestNothingTellsSecrets(t *testing.T) {
 		clusterKey, dir := secret.NewKey(), t.TempDir()
 		plant["cluster key"] = strings.TrimSpace(clusterKey)[13:]
 		ring, err := secret.Parse([]byte(clusterKey))
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		sealed, err := ring.Seal("default", "Bearer "+put("header encrypted"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		for name, text := range map[string]string{"keys": clusterKey, "previous": previous} {
-			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			t.Must(os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 		}
 		data := t.TempDir()
 		s := openSecured(t, slog.New(slog.NewJSONHandler(said, &slog.HandlerOptions{Level: slog.LevelDebug})), func(cfg *server.Config) {
@@ -116,10 +110,8 @@ func TestNothingTellsSecrets(t *testing.T) {
 		for name, k := range s.keys {
 			plant["api key of "+name] = k.Text[15:]
 		}
-		key, err := os.ReadFile(filepath.Join(s.dir, "node.key"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		key, err := os.ReadFile(s.Path("node.key"))
+		t.Must(err)
 		plant["node's key"] = strings.Split(string(key), "\n")[1]
 
 		r, b := newReceiver(t), s.as(t, "all")
@@ -169,9 +161,7 @@ func TestNothingTellsSecrets(t *testing.T) {
 		} {
 			b.raw(t, "GET", path, nil)
 		}
-		if err := s.Close(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		t.Must(s.Close(t.Context()))
 		readAll(t, data, said)
 		for where, text := range plant {
 			if found := said.find(text); found != nil {
@@ -200,9 +190,7 @@ func checkReceived(t *testnode.T, seen []received, plant map[string]string, secr
 		}
 		for _, one := range secrets {
 			w, err := standardwebhooks.NewWebhook(one)
-			if err != nil {
-				t.Fatal(err)
-			}
+			t.Must(err)
 			if err := w.Verify(q.body, q.header); err != nil {
 				t.Errorf("%s: %v", q.path, err)
 			}
@@ -272,7 +260,5 @@ func readAll(t *testnode.T, dir string, said *outputs) {
 		said.add("data directory", b)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Must(err)
 }

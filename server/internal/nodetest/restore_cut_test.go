@@ -101,18 +101,13 @@ func backUpUnderLoad(t *testnode.T, seed uint64) {
 // backUpAndRestore takes a backup, and returns a client of a single node that was restored from it.
 func (s *streamer) backUpAndRestore() *streamer {
 	s.t.Helper()
-	dir := s.t.TempDir()
-	_, err := backup.Take(s.t.Context(), s.node().cluster, dir, backup.TakeOptions{})
-	s.must(err)
-	restored, _ := restoreAlone(s.t, dir)
+	restored, _ := restoreAlone(s.t, s.t.Backup(s.node().cluster))
 	return restored
 }
 
 // restoreAlone restores a backup, checks the directory, and starts a node on it.
 func restoreAlone(t *testnode.T, dir string) (*streamer, *backup.Restored) {
-	m := machineOnDisk(t, "new")
-	restored, err := backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: m.Config.DataDir, NodeID: "new", Logger: m.Log})
-	t.Must(err)
+	m, restored := t.Restore(dir, "new")
 	if report, err := server.Verify(t.Context(), m.Config.DataDir, nil); err != nil || len(report.Problems) > 0 {
 		t.Fatal(report.Problems, err)
 	}
@@ -280,7 +275,7 @@ func exportedPayload(body []byte) string {
 func TestOffsetsAfterARestore(t *testing.T) {
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
-		r, dir := newMoodyReceiver(t, http.StatusOK), t.TempDir()
+		r := newMoodyReceiver(t, http.StatusOK)
 		s := newStreamer(t, t.StartNode())
 		s.put("streams/people", `{}`)
 		s.put("subscriptions/mailer", `{"stream":"people"}`)
@@ -288,8 +283,7 @@ func TestOffsetsAfterARestore(t *testing.T) {
 		s.publish("people", "a")
 		s.publish("people", "b")
 		s.until("pushes", func() bool { return r.bodies() == "a b" })
-		_, err := backup.Take(t.Context(), s.node().cluster, dir, backup.TakeOptions{})
-		t.Must(err)
+		dir := t.Backup(s.node().cluster)
 		lost := s.publish("people", "lost")
 		s.until("pushes", func() bool { return r.bodies() == "a b lost" })
 

@@ -33,9 +33,7 @@ import (
 func roleTable(t *testnode.T) map[string][]string {
 	t.Helper()
 	b, err := os.ReadFile("../../../docs/reference/roles.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Must(err)
 	table := map[string][]string{}
 	columns := access.RoleNames()
 	for line := range strings.Lines(string(b)) {
@@ -80,9 +78,7 @@ func everyCall(t *testnode.T, n *server.Node) []cell {
 			out = append(out, cell{name, overGRPC(name, &emptypb.Empty{})})
 		}
 		d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(service))
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		methods := d.(protoreflect.ServiceDescriptor).Methods()
 		if methods.Len() != len(info.Methods) {
 			t.Errorf("%s serves %d methods of %d", service, len(info.Methods), methods.Len())

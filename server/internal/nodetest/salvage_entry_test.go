@@ -12,12 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/backup"
@@ -38,10 +38,7 @@ type failingLogs struct {
 }
 
 func writeFailingLogs(t *testnode.T) *failingLogs {
-	c := &trio{t.NewCluster(3, func(cfg *server.Config) { cfg.Shards = 1 }), t}
-	for _, m := range c.Machines {
-		m.Disk = vfs.NewCrashableMem()
-	}
+	c := &trio{t.NewCluster(3, func(cfg *server.Config) { cfg.Shards = 1 }).Crashable(), t}
 	c.StartAll()
 	f := &failingLogs{streamer: newStreamer(t, c.Node("n1")), receiver: newReceiver(t)}
 	define := func(name string) {
@@ -104,26 +101,18 @@ func (f *failingLogs) appendGarbage(store *storage.Store) {
 
 // wantDelivered restores a backup on a node that has a bug, submits the message "new", and waits for the payloads.
 func (f *failingLogs) wantDelivered(dir string, planted bug.Planted, payloads ...string) {
-	m := machineOnDisk(f.t, "new")
+	before := f.receiver.Count()
+	m, _ := f.t.Restore(dir, "new")
 	m.Config.Seams.Bug = string(planted)
-	o := backup.RestoreOptions{DataDir: m.Config.DataDir, NodeID: "new", Logger: f.t.Logger("new")}
-	_, err := backup.Restore(f.t.Context(), dir, o)
-	f.must(err)
 	s := newStreamer(f.t, m.Start())
 	defer m.Stop()
 	s.operate(`"resume_cluster":{}`)
 	s.operate(`"resume_lane":{"destination":"d"}`)
 	rest(s, &sealanev1.SubmitResponse{}, "POST destinations/d/messages", "new")
 	var got []string
-	s.until("the deliveries", func() bool {
-		f.receiver.mu.Lock()
-		defer f.receiver.mu.Unlock()
-		for _, r := range f.receiver.seen {
-			got = append(got, string(r.body))
-		}
-		f.receiver.seen = nil
-		return len(got) >= len(payloads)
-	})
+	for _, q := range f.receiver.Await(f.t, before+len(payloads), testreceiver.Any)[before:] {
+		got = append(got, string(q.Body))
+	}
 	slices.Sort(got)
 	expect(s, "delivered", got, payloads)
 }

@@ -4,19 +4,17 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/server/backup"
 	"github.com/sealane/sealane/server/secret"
 	"github.com/sealane/sealane/storage"
@@ -48,9 +46,7 @@ func contentsOf(t *testnode.T, dir string) map[string][32]byte {
 		sums[path] = sha256.Sum256(b)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Must(err)
 	return sums
 }
 
@@ -61,21 +57,16 @@ func machineOnDisk(t *testnode.T, id string) *testnode.Machine {
 
 // salvageAndRestore starts a new cluster from the survivors, and resumes it.
 func (c *trio) salvageAndRestore(t *testnode.T, o backup.SalvageOptions) (*backup.Salvaged, *streamer, string) {
-	dir, m := t.TempDir(), machineOnDisk(t, "new")
-	cfg := m.Config
+	dir := t.TempDir()
 	out, err := backup.Salvage(t.Context(), dir, o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Must(err)
 	if _, problems, err := backup.Verify(t.Context(), dir, nil); err != nil {
 		t.Fatal(problems, err)
 	}
-	if _, err := backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: cfg.DataDir, NodeID: "new", Logger: t.Logger("new")}); err != nil {
-		t.Fatal(err)
-	}
+	m, _ := t.Restore(dir, "new")
 	s := newStreamer(t, m.Start())
 	s.operate(`"resume_cluster":{}`)
-	return out, s, cfg.DataDir
+	return out, s, m.Config.DataDir
 }
 
 func destroyGroup(t *testnode.T, dir string, group uint32) {
@@ -83,22 +74,14 @@ func destroyGroup(t *testnode.T, dir string, group uint32) {
 	if err == nil {
 		err = errors.Join(store.DestroyGroup(group), store.Close())
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Must(err)
 }
 
 func TestBackupFromSurvivors(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		var received sync.Map
-		receiver := t.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-			body, _ := io.ReadAll(r.Body)
-			received.Store(string(body), true)
-		}))
+		receiver := testreceiver.Start(t, nil)
 		keys, err := secret.EnsureKeyFile(t.TempDir())
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		c := startCluster(t, 3, func(cfg *server.Config) { cfg.ClusterKey = keys })
 		for id := range c.Machines {
 			c.Stop(id)
@@ -121,7 +104,7 @@ func TestBackupFromSurvivors(t *testing.T) {
 		delivered := func(s *streamer, from, to int) {
 			s.operate(`"resume_lane":{"destination":"d"}`)
 			for i := from; i < to; i++ {
-				s.until(fmt.Sprint("message ", i), func() bool { _, ok := received.Load(fmt.Sprint(i)); return ok })
+				receiver.Await(t, 1, testreceiver.Carrying(fmt.Sprint(i)))
 			}
 		}
 		s.put("destinations/signed", `{"http":{"url":"`+receiver.URL+`","signing":{"standard_webhooks":{"secret":{"generate":true}}}}}`)
@@ -186,10 +169,7 @@ func (c *trio) recoveryMistakes(t *testnode.T, survivor string) {
 		t.Fatal(err)
 	}
 	restore := func(id string) *testnode.Machine {
-		m := machineOnDisk(t, id)
-		if _, err := backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: m.Config.DataDir, NodeID: id, Logger: t.Logger(id)}); err != nil {
-			t.Fatal(err)
-		}
+		m, _ := t.Restore(dir, id)
 		return m
 	}
 	first := restore("a").Start()

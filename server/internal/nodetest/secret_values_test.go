@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -53,7 +52,7 @@ func TestSecretValuesAreNeverStoredOrShown(t *testing.T) {
 		s.nodes = []*server.Node{openNode(t, log, s.configure, func(cfg *server.Config) { cfg.InMemory, cfg.DataDir = false, data })}
 		key := rest(s.with(t, "all"), &sealanev1.CreateApiKeyResponse{}, "POST apiKeys", keyBody("", "a", "admin submitter")).Key
 		tenant, foreign := s.with(t, key), s.with(t, "foreign")
-		fill := strings.NewReplacer("$V", `{"value": "`+value+`"}`, "$S", value, "$HOST", r.Listener.Addr().String()).Replace
+		fill := strings.NewReplacer("$V", `{"value": "`+value+`"}`, "$S", value, "$HOST", r.Address()).Replace
 		for name, body := range map[string]string{
 			"basic": `"http": {"url": "http://$HOST", "secret_headers": {"X-Key": $V}, "basic_auth": {"username": "u", "password": $V}}`,
 			"oauth": `"http": {"url": "https://$HOST", "tls": {"ca": $V, "client_cert": $V, "client_key": $V},
@@ -109,17 +108,17 @@ func TestSecretIsGeneratedOnce(t *testing.T) {
 		tenant.equal("secrets and versions", []any{len(shown), tenant.getDestination("hook").Version}, "[1 1]")
 
 		// Applying the file under a new cluster key keeps the secret, and allows the old key to be removed.
-		old, err := os.ReadFile(filepath.Join(s.dir, secret.KeyFileName))
+		old, err := os.ReadFile(s.Path(secret.KeyFileName))
 		tenant.must(err)
 		newer := secret.NewKey()
-		s.write(t, secret.KeyFileName, append([]byte(newer), old...))
+		s.Write(secret.KeyFileName, append([]byte(newer), old...))
 		tenant.equal("generated again", tenant.putDestination("hook", file).GeneratedSecret, "")
-		s.write(t, secret.KeyFileName, []byte(newer))
+		s.Write(secret.KeyFileName, []byte(newer))
 		tenant.node().submit(t, &sealanev1.SubmitRequest{Destination: "hook", Payload: []byte("hello")})
 		r.wantSigned(t, "hello", shown[0])
 
 		// The file can still be applied when the cluster key of a previous secret is lost.
-		s.write(t, secret.KeyFileName, []byte(secret.NewKey()))
+		s.Write(secret.KeyFileName, []byte(secret.NewKey()))
 		tenant.rotate(`"request_id": "1"`)
 		tenant.putDestination("hook", file)
 
@@ -188,16 +187,17 @@ func TestWrongClusterKeyIsLoggedAtStart(t *testing.T) {
 		synctest.Wait()
 		for _, file := range []string{right, wrong} {
 			c.StopAll()
-			logs := map[string]*outputs{}
+			logged := map[string]int{} // before this start
 			for id, m := range c.Machines {
-				logs[id] = &outputs{said: map[string]*bytes.Buffer{}}
-				m.Config.ClusterKey, m.Log = file, slog.New(slog.NewTextHandler(logs[id], nil))
+				m.Config.ClusterKey = file
+				logged[id] = len(t.Logged(id))
 			}
 			c.StartAll()
 			time.Sleep(time.Second)
 			synctest.Wait()
-			for id, log := range logs {
-				if complained := len(log.find("cluster-key does not decrypt")) > 0; complained != (file == wrong) {
+			for id, before := range logged {
+				complained := strings.Contains(t.Logged(id)[before:], "cluster-key does not decrypt")
+				if complained != (file == wrong) {
 					t.Errorf("%s complained of its key: %t; the key is wrong: %t", id, complained, file == wrong)
 				}
 			}

@@ -3,21 +3,15 @@ package nodetest
 import (
 	"bytes"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
-	"math/big"
 	"net/http"
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -31,8 +25,8 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	webhook "github.com/sealane/sealane/delivery/http"
+	"github.com/sealane/sealane/internal/testcert"
 	"github.com/sealane/sealane/server/access"
-	"github.com/sealane/sealane/server/certificate"
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/mapping/outbound"
 	"github.com/sealane/sealane/shard"
@@ -102,35 +96,23 @@ func submitDetail(err error) *sealanev1.SubmitErrorDetail {
 func TestCertificatesOfClients(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		s := startSecured(t)
-		known, err := s.authority.Client("reader")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := s.showing(t, "", &known).list(t); err != nil {
+		known := s.Authority.Issue("reader", testcert.ClientOnly)
+		if err := s.showing(t, "", known).list(t); err != nil {
 			t.Errorf("a known certificate: %v", err)
 		}
-		if code, _ := s.showing(t, "", &known).call(t, "GET", "/v1/destinations", ""); code != http.StatusOK {
+		if code, _ := s.showing(t, "", known).call(t, "GET", "/v1/destinations", ""); code != http.StatusOK {
 			t.Errorf("a known certificate over REST: %d", code)
 		}
-		if err := s.showing(t, "Bearer "+access.NewKey().Text, &known).list(t); status.Code(err) != codes.Unauthenticated {
+		if err := s.showing(t, "Bearer "+access.NewKey().Text, known).list(t); status.Code(err) != codes.Unauthenticated {
 			t.Errorf("a bad key is not mended by a good certificate: %v", err)
 		}
-		unknown, err := s.authority.Client("somebody")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := s.showing(t, "", &unknown).list(t); status.Code(err) != codes.Unauthenticated {
+		unknown := s.Authority.Issue("somebody", testcert.ClientOnly)
+		if err := s.showing(t, "", unknown).list(t); status.Code(err) != codes.Unauthenticated {
 			t.Errorf("an unknown certificate: %v", err)
 		}
-		stranger, err := certificate.NewAuthority("test")
-		if err != nil {
-			t.Fatal(err)
-		}
-		forged, err := stranger.Client("reader")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := s.showing(t, "", &forged).list(t); err == nil {
+		stranger := testcert.SelfSigned("test", testcert.Authority)
+		forged := stranger.Issue("reader", testcert.ClientOnly)
+		if err := s.showing(t, "", forged).list(t); err == nil {
 			t.Error("a certificate of another authority was taken")
 		}
 		plain, err := (&http.Client{Transport: t.Transport()}).Get("http://" + s.HTTPAddr() + "/v1/destinations")
@@ -150,9 +132,7 @@ func TestPrincipalsChange(t *testing.T) {
 		s := startSecured(t)
 		reader, submitter := s.as(t, "reader"), s.as(t, "submitter")
 		stream, err := submitter.delivery.SubmitStream(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		ask := func() error {
 			item := &sealanev1.SubmitStreamItem{Sequence: 1, Message: &sealanev1.SubmitRequest{Destination: "none"}}
 			if err := stream.Send(&sealanev1.SubmitStreamRequest{Items: []*sealanev1.SubmitStreamItem{item}}); err != nil && !errors.Is(err, io.EOF) {
@@ -161,10 +141,8 @@ func TestPrincipalsChange(t *testing.T) {
 			_, err := stream.Recv()
 			return err
 		}
-		if err := ask(); err != nil {
-			t.Fatal(err)
-		}
-		s.write(t, "auth.yaml", []byte("principals: [{name: x, roles: [king]}]"))
+		t.Must(ask())
+		s.Write("auth.yaml", []byte("principals: [{name: x, roles: [king]}]"))
 		fresh := access.NewKey()
 		old := s.keys["reader"]
 		if err := reader.list(t); err != nil {
@@ -189,22 +167,15 @@ func TestPrincipalsChange(t *testing.T) {
 func TestCertificatesChange(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		s := startSecured(t)
-		next, err := certificate.NewAuthority("next")
-		if err != nil {
-			t.Fatal(err)
-		}
-		pair, err := next.Node("node", "localhost", "127.0.0.1")
-		if err != nil {
-			t.Fatal(err)
-		}
-		s.write(t, "node.key", pair.Key) // for a moment, key and certificate do not match
+		next := testcert.SelfSigned("next", testcert.Authority)
+		pair := next.Issue("node")
+		s.Write("node.key", pair.KeyPEM) // for a moment, key and certificate do not match
 		if err := s.as(t, "reader").list(t); err != nil {
 			t.Errorf("with files that do not fit: %v", err)
 		}
-		s.write(t, "node.pem", pair.Cert)
-		s.write(t, "ca.pem", append(append([]byte{}, next.PEM...), s.authority.PEM...))
-		s.roots = x509.NewCertPool()
-		s.roots.AppendCertsFromPEM(next.PEM)
+		s.Write("node.pem", pair.PEM)
+		s.Write("ca.pem", append(append([]byte{}, next.PEM...), s.Authority.PEM...))
+		s.Roots = next.Pool()
 		testwait.Until(t, "the new certificate is shown", func() bool {
 			for _, addr := range []string{s.GRPCAddr(), s.HTTPAddr()} {
 				conn, err := s.dialTLS(t, addr)
@@ -229,9 +200,7 @@ func TestForeignLooksUnknown(t *testing.T) {
 		mine.await(t, sent.GetMessageId(), sealanev1.GenerationState_DEAD_LETTERED)
 		id := sent.GetMessageId()
 		real, err := shard.ParseID(id)
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		never := shard.NewMessageID(real.Incarnation(), real.Shard(), time.Now().UnixMilli(), [10]byte{1}).String()
 		for _, path := range []string{
 			"GET /v1/messages/" + id, "GET /v1/messages/" + id + ":watch", "POST /v1/messages/" + id + ":cancel", "POST /v1/messages/" + id + ":reschedule",
@@ -368,23 +337,13 @@ func TestActorIsThePrincipal(t *testing.T) {
 func TestClientsDoNotReachPeers(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		s := startSecured(t)
-		client, err := s.authority.Client("n2")
-		if err != nil {
-			t.Fatal(err)
-		}
-		node, err := s.authority.Node("n2", "localhost")
-		if err != nil {
-			t.Fatal(err)
-		}
-		call := func(p certificate.Pair) error {
-			own, err := tls.X509KeyPair(p.Cert, p.Key)
-			if err != nil {
-				t.Fatal(err)
-			}
+		client := s.Authority.Issue("n2", testcert.ClientOnly)
+		node := s.Authority.Issue("n2")
+		call := func(own *testcert.Certificate) error {
 			conn := t.Conn(partsOf(s.Node).Peers.Address(), grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{
-				RootCAs: s.roots, ServerName: "localhost", Certificates: []tls.Certificate{own},
+				RootCAs: s.Roots, ServerName: "localhost", Certificates: []tls.Certificate{own.TLS},
 			})))
-			_, err = peerv1.NewPeerServiceClient(conn).Hello(t.Context(), &peerv1.HelloRequest{})
+			_, err := peerv1.NewPeerServiceClient(conn).Hello(t.Context(), &peerv1.HelloRequest{})
 			return err
 		}
 		if err := call(client); status.Code(err) != codes.Unavailable {
@@ -456,9 +415,7 @@ func TestStrangersCostNothing(t *testing.T) {
 			t.Error("a header of 1 MiB was taken")
 		}
 		req, err := http.NewRequestWithContext(t.Context(), "GET", b.url+"/healthz", nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		req.Header.Set("X-Much", strings.Repeat("x", 100<<10))
 		if resp, err := b.http.Do(req); err == nil {
 			resp.Body.Close()
@@ -480,9 +437,7 @@ func TestStrangersAreNotRead(t *testing.T) {
 			t.Errorf("over REST: %d", code)
 		}
 		stream, err := b.conn.NewStream(t.Context(), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, sealanev1.DeliveryService_Submit_FullMethodName)
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		if err := stream.RecvMsg(&sealanev1.SubmitResponse{}); status.Code(err) != codes.Unauthenticated { // nothing was sent
 			t.Errorf("over gRPC: %v", err)
 		}
@@ -499,18 +454,14 @@ func TestOddConnections(t *testing.T) {
 				"a huge frame": "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00\xff\xff\xff\x01\x04\x00\x00\x00\x01",
 			} {
 				conn, err := s.dialTLS(t, addr)
-				if err != nil {
-					t.Fatal(err)
-				}
+				t.Must(err)
 				if _, err := conn.Write([]byte(bytes)); err != nil {
 					t.Logf("%s: %v", name, err)
 				}
 				conn.Close()
 			}
 			raw, err := t.Dial(t.Context(), addr)
-			if err != nil {
-				t.Fatal(err)
-			}
+			t.Must(err)
 			if _, err := raw.Write([]byte("GET /v1/messages HTTP/1.1\r\nHost: x\r\n\r\n")); err != nil {
 				t.Error(err)
 			}
@@ -595,44 +546,16 @@ func TestPrincipalsTravel(t *testing.T) {
 // would accept is not.
 func TestCertificateRunsOut(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-		if err != nil {
-			t.Fatal(err)
-		}
-		end := time.Now().Add(-time.Hour).Truncate(time.Second)
-		template := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: end.Add(-time.Hour), NotAfter: end, DNSNames: []string{"localhost"}}
-		der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-		if err != nil {
-			t.Fatal(err)
-		}
-		raw, err := x509.MarshalPKCS8PrivateKey(key)
-		if err != nil {
-			t.Fatal(err)
-		}
-		over := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-		said := &outputs{said: map[string]*bytes.Buffer{}}
+		expired := testcert.SelfSigned("node", testcert.Valid(-2*time.Hour, -time.Hour))
 		s := securedFiles(t)
-		s.write(t, "ca.pem", append(append([]byte{}, s.authority.PEM...), over...))
-		s.write(t, "node.pem", over)
-		s.write(t, "node.key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: raw}))
-		s.Node = openNode(t, slog.New(slog.NewTextHandler(said, nil)), s.configure)
-		testwait.Until(t, "the log says that it is over", func() bool { return said.find("certificate is not valid now") != nil })
-		replace := func(a *certificate.Authority) {
-			pair, err := a.Node("node", "localhost", "127.0.0.1")
-			if err != nil {
-				t.Fatal(err)
-			}
-			s.write(t, "node.key", pair.Key)
-			s.write(t, "node.pem", pair.Cert)
-		}
-		replace(s.authority)
+		s.Write("ca.pem", slices.Concat(s.Authority.PEM, expired.PEM))
+		s.Install(expired)
+		s.Node = openNode(t, t.Logger("node"), s.configure)
+		t.AwaitLog("node", "certificate is not valid now")
+		s.Install(s.Authority.Issue("node"))
 		testwait.Until(t, "the next one is taken over", func() bool { return s.as(t, "reader").list(t) == nil })
-		stranger, err := certificate.NewAuthority("stranger")
-		if err != nil {
-			t.Fatal(err)
-		}
-		replace(stranger)
-		testwait.Until(t, "the log says that it is refused", func() bool { return said.find("must be signed by an authority in tls-ca") != nil })
+		s.Install(testcert.SelfSigned("stranger", testcert.Authority).Issue("node"))
+		t.AwaitLog("node", "must be signed by an authority in tls-ca")
 		if err := s.as(t, "reader").list(t); err != nil {
 			t.Errorf("after a foreign certificate: %v", err)
 		}
@@ -642,7 +565,7 @@ func TestCertificateRunsOut(t *testing.T) {
 			t.Fatalf("no end in the metrics: %s", page)
 		}
 		seconds, err := strconv.ParseFloat(string(found[1]), 64)
-		if left := time.Until(time.Unix(int64(seconds), 0)); err != nil || left < certificate.DevLifetime-time.Hour || left > certificate.DevLifetime {
+		if left := time.Until(time.Unix(int64(seconds), 0)); err != nil || left < testcert.Lifetime-time.Hour || left > testcert.Lifetime {
 			t.Errorf("the metrics say that it ends in %s: %v", left, err)
 		}
 	})

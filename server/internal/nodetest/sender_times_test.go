@@ -8,6 +8,7 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testreceiver"
 )
 
 func TestSenderTimes(t *testing.T) {
@@ -109,9 +110,7 @@ func preflightWhileOff(s *streamer) {
 
 func expiredAreExported(s *streamer) {
 	r := newReceiver(s.t)
-	down := s.t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusServiceUnavailable)
-	}))
+	down := testreceiver.Start(s.t, testreceiver.Always(testreceiver.Down))
 	s.put("destinations/archive", fmt.Sprintf(`{"http": {"url": %q}}`, r.URL+"/archive"))
 	s.put("destinations/down", fmt.Sprintf(`{"http": {"url": %q}, "retry": {"lifetime": "2s"},
 		"dead_letter": {"export": {"destination": "archive", "include_expired": true}}}`, down.URL))
@@ -136,11 +135,10 @@ func expiredAreExported(s *streamer) {
 }
 
 func exportHasLaneError(s *streamer) {
-	stopped := newReceiver(s.t)
-	stopped.Close()
+	stopped := "http://" + s.t.FreeAddress()
 	s.put("streams/unsent", `{}`)
 	s.put("destinations/stopped", fmt.Sprintf(`{"http": {"url": %q}, "retry": {"lifetime": "2s"},
-		"dead_letter": {"export": {"stream": "unsent", "include_expired": true}}}`, stopped.URL))
+		"dead_letter": {"export": {"stream": "unsent", "include_expired": true}}}`, stopped))
 	s.submitTo("stopped", "missed")
 	s.awaitLength("unsent", 1)
 	var exported struct {

@@ -23,8 +23,6 @@ import (
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/server/backup"
-	"github.com/sealane/sealane/server/secret"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/storage"
 
@@ -54,7 +52,7 @@ type spaceBench struct {
 // startSpaceBench starts the cluster at an apply version. The first endpoint keeps its payloads for a second, and the
 // others for days.
 func startSpaceBench(t *testnode.T, nodes int, volume int64, version rules.Version) *spaceBench {
-	c := &trio{t.NewCluster(nodes, withNewClusterKey(t), func(cfg *server.Config) {
+	c := &trio{t.NewCluster(nodes, t.WithClusterKey(), func(cfg *server.Config) {
 		cfg.HoldUpgrade = version < rules.Newest
 		cfg.Shards = 1
 	}), t}
@@ -81,13 +79,6 @@ func startSpaceBench(t *testnode.T, nodes int, volume int64, version rules.Versi
 		b.putDestination(fmt.Sprint("e", i), endpointBody(receiver.URL, `"stream": "events"`))
 	}
 	return b
-}
-
-// withNewClusterKey lets nodes store the signing secrets of endpoints.
-func withNewClusterKey(t *testnode.T) func(*server.Config) {
-	key, err := secret.EnsureKeyFile(t.TempDir())
-	t.Must(err)
-	return func(cfg *server.Config) { cfg.ClusterKey = key }
 }
 
 // raiseTo begins the upgrade that the release with that apply version would have begun. The nodes finish it.
@@ -221,7 +212,7 @@ func TestShorterRetentionStaysWithinTheQuota(t *testing.T) {
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
 		const quota, events = 3_000_000, 20
-		s := newStreamer(t, t.StartNode(withNewClusterKey(t)))
+		s := newStreamer(t, t.StartNode(t.WithClusterKey()))
 		in, receiver := inNamespace("acme"), newReceiver(t)
 		s.customer("acme", fmt.Sprintf(`, "quota": {"stored_bytes": %d}`, quota))
 		for i := range spaceEndpoints {
@@ -247,14 +238,13 @@ func TestShorterRetentionStaysWithinTheQuota(t *testing.T) {
 func TestMovedPayloadsAreRestored(t *testing.T) {
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
-		b, dir := startSpaceBench(t, 1, smallVolume, rules.Newest), t.TempDir()
+		b := startSpaceBench(t, 1, smallVolume, rules.Newest)
 		b.publishRandom(1, 100)
 		b.publishRandom(1, 100_000)
 		b.awaitDeliveries()
 		before := b.ageOut()
 		b.equal("moved payloads", b.partition().Internal.Moved, 2)
-		_, err := backup.Take(t.Context(), b.node().cluster, dir, backup.TakeOptions{})
-		t.Must(err)
+		dir := t.Backup(b.node().cluster)
 		b.cluster.StopAll()
 
 		b.streamer, _ = restoreAlone(t, dir)

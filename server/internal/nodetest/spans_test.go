@@ -3,15 +3,10 @@ package nodetest
 import (
 	"context"
 	"encoding/hex"
-	"encoding/pem"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,6 +17,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/sealane/sealane/internal/testcert"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/server/internal/base/metrics/metricstest"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -110,23 +107,14 @@ func traceparentOf(s *tracev1.Span) string {
 
 // flaky refuses the first request and accepts the rest.
 func flaky(t *testnode.T) string {
-	t.Helper()
-	var seen atomic.Int32
-	s := t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if seen.Add(1) == 1 {
-			w.WriteHeader(http.StatusInternalServerError)
-		}
-	}))
-	return s.URL
+	return testreceiver.Start(t, testreceiver.InTurn(http.StatusInternalServerError, http.StatusOK)).URL
 }
 
 func closeNode(t *testnode.T, n *server.Node) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	if err := n.Close(ctx); err != nil {
-		t.Fatal(err)
-	}
+	t.Must(n.Close(ctx))
 }
 
 // A message's spans go from the caller's through the submit to each attempt and on to the receiver; an unknown outcome is neither ok nor an error.
@@ -200,9 +188,7 @@ func TestSpansOfStream(test *testing.T) {
 	b := startNode(t, func(cfg *server.Config) { cfg.TraceEndpoint = c.url })
 	b.apply(t, "out", r.URL)
 	stream, err := b.delivery.SubmitStream(metadata.AppendToOutgoingContext(t.Context(), "traceparent", goodTrace))
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Must(err)
 	req := &sealanev1.SubmitStreamRequest{}
 	for i, payload := range []string{"a", "b", "c"} { // the last one conflicts with the second
 		key := fmt.Sprint("key ", min(i, 1))
@@ -210,15 +196,11 @@ func TestSpansOfStream(test *testing.T) {
 			Destination: "out", Payload: []byte(payload), IdempotencyKey: key,
 		}})
 	}
-	if err := stream.Send(req); err != nil {
-		t.Fatal(err)
-	}
+	t.Must(stream.Send(req))
 	var ids []string
 	for answered := 0; answered < len(req.Items); {
 		resp, err := stream.Recv()
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		for _, res := range resp.GetResults() {
 			answered++
 			if res.GetSubmitted() != nil {
@@ -226,9 +208,7 @@ func TestSpansOfStream(test *testing.T) {
 			}
 		}
 	}
-	if err := stream.CloseSend(); err != nil {
-		t.Fatal(err)
-	}
+	t.Must(stream.CloseSend())
 	for _, id := range ids {
 		b.await(t, id, sealanev1.GenerationState_DELIVERED)
 	}
@@ -301,15 +281,11 @@ func TestCollectorIsDown(test *testing.T) {
 // An https endpoint is only contacted over TLS. The CA and the credentials come from the standard variables.
 func TestSpansOverTLS(test *testing.T) {
 	t := testnode.OnSockets(test)
-	s := httptest.NewTLSServer(http.NotFoundHandler()) // for its certificate
-	defer s.Close()
-	authority := filepath.Join(t.TempDir(), "ca.pem")
-	if err := os.WriteFile(authority, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	own := testcert.SelfSigned("collector")
+	authority, _ := own.Files(t)
 	t.Setenv("OTEL_EXPORTER_OTLP_CERTIFICATE", authority)
 	t.Setenv("OTEL_EXPORTER_OTLP_HEADERS", "x-key=abc")
-	c := newSpanCollector(t, grpc.Creds(credentials.NewServerTLSFromCert(&s.TLS.Certificates[0])))
+	c := newSpanCollector(t, grpc.Creds(credentials.NewServerTLSFromCert(&own.TLS)))
 	b := startNode(t, func(cfg *server.Config) { cfg.TraceEndpoint = strings.Replace(c.url, "http:", "https:", 1) })
 	b.apply(t, "out", "http://127.0.0.1:1/never")
 	id := b.submit(t, &sealanev1.SubmitRequest{Destination: "out", Traceparent: goodTrace}).GetMessageId()

@@ -18,13 +18,8 @@ import (
 )
 
 func probeStatus(t *testnode.T, address, path string) int {
-	c := &http.Client{Timeout: patience, Transport: t.Transport()}
-	r, err := c.Get("http://" + address + path)
-	if err != nil {
-		return 0
-	}
-	r.Body.Close()
-	return r.StatusCode
+	response, _ := t.REST(address).Do(t.Context(), http.MethodGet, path, nil) // without a response the status is 0
+	return response.Status
 }
 
 // Founders start one after the other, under advertised addresses, and the first one's name is published late.

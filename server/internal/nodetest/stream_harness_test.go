@@ -121,9 +121,7 @@ func (s *streamer) fill(name string, n int, change ...func(int, *sealanev1.Publi
 
 func (s *streamer) must(err error) {
 	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	s.t.Must(err)
 }
 
 // expect compares two values of one type.
@@ -210,9 +208,7 @@ func (s *streamer) deadLetters(query string) []*sealanev1.DeadLetter {
 
 func (s *streamer) message(id string) *sealanev1.Message {
 	s.t.Helper()
-	out, err := s.node().query.GetMessage(s.t.Context(), &sealanev1.GetMessageRequest{Id: id, IncludePayload: true, Consistency: sealanev1.Consistency_linearizable})
-	s.must(err)
-	return out.Message
+	return s.node().get(s.t, id)
 }
 
 // operate runs a control operation to its end.
@@ -221,13 +217,19 @@ func (s *streamer) operate(parameters string) {
 	s.complete("POST operations", fmt.Sprintf(`{"operation_id":"op-%x","reason":"test",%s}`, process.RandomID(), parameters))
 }
 
-func (s *streamer) complete(call, body string) {
+// awaitEnd waits until an operation has ended, in whichever state.
+func (s *streamer) awaitEnd(id string) (op *sealanev1.Operation) {
 	s.t.Helper()
-	op := rest(s, &sealanev1.Operation{}, call, body)
-	s.until(call, func() bool {
-		op = rest(s, &sealanev1.Operation{}, "GET operations/"+op.OperationId, "")
+	s.until("the end of "+id, func() bool {
+		op = rest(s, &sealanev1.Operation{}, "GET operations/"+id, "")
 		return op.CompletedAt != nil
 	})
+	return op
+}
+
+func (s *streamer) complete(call, body string) {
+	s.t.Helper()
+	op := s.awaitEnd(rest(s, &sealanev1.Operation{}, call, body).OperationId)
 	s.equal(call+body, op.State, sealanev1.OperationState_COMPLETED)
 }
 

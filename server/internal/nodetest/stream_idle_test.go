@@ -88,8 +88,7 @@ func TestIdlePartitionsAfterLeaderChanges(t *testing.T) {
 		s.until("one timer", settled)
 
 		for _, id := range []string{"n1", "n2", "n3"} {
-			c.Stop(id)
-			c.Start(id)
+			c.Restart(id)
 		}
 		s = newStreamer(t, slices.Collect(maps.Values(c.Nodes()))...)
 		s.until("the new leader has the timer", settled)

@@ -11,11 +11,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/sealane/sealane/catalog"
-	"github.com/sealane/sealane/server/backup"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
-	"github.com/sealane/sealane/server"
 )
 
 func (r *receiver) bodies(path string) (out []string) {
@@ -154,18 +152,15 @@ func TestRestoreResumesRelaying(t *testing.T) {
 			s.push(to, r.URL, "", `"stream":"`+name+`"`)
 			s.operate(`"pause_lane":{"destination":"` + to + `"}`)
 		}
-		published, dir, data := 0, t.TempDir(), t.TempDir()
-		_, err := backup.Take(t.Context(), busyCluster{old.cluster, func() {
+		published := 0
+		dir := t.Backup(busyCluster{old.cluster, func() {
 			published++
 			s.publish(name, fmt.Sprint(published))
 			s.caughtUp(earlier, later)
-		}}, dir, backup.TakeOptions{})
-		s.must(err)
-		_, err = backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: data, NodeID: "new", Logger: t.Logger("new")})
-		s.must(err)
+		}})
 
-		restored := startNode(t, func(c *server.Config) { c.InMemory, c.DataDir, c.NodeID, c.MinFreeBytes = false, data, "new", 0 })
-		s = newStreamer(t, restored.n)
+		restored, _ := t.Restore(dir, "new")
+		s = newStreamer(t, restored.Start())
 		reused := s.publish(name, "new")
 		s.equal("no offset is used again", reused.EntryId, "0-3153600000001")
 		s.put("subscriptions/workers", `{"stream":"`+name+`"}`)
@@ -182,6 +177,6 @@ func TestRestoreResumesRelaying(t *testing.T) {
 			s.equal("payloads, and whether they may be duplicates", got, want)
 		}
 		s.equal("messages of the event, without that of the lost entry 0-4", len(s.listed("event_id="+reused.EventId)), 2)
-		checkShards(t, restored.n)
+		checkShards(t, restored.Node())
 	})
 }

@@ -2,17 +2,13 @@ package nodetest
 
 import (
 	"fmt"
-	"net/http"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testreceiver"
 )
 
 func ordinarySpellings(s *streamer) {
-	received := make(chan string, 10)
-	receiver := s.t.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		received <- r.Header.Get("Sealane-Attr-Origin-Stream") + " " + r.Header.Get("Sealane-Attr-tenant_id")
-	}))
-	defer receiver.Close()
+	receiver := testreceiver.Start(s.t, nil)
 	s.put("streams/UserEvents", `{}`)
 	s.put("streams/UserFailures", `{}`)
 	s.put("destinations/user-hook", fmt.Sprintf(`{"http":{"url":%q}}`, receiver.URL))
@@ -27,8 +23,9 @@ func ordinarySpellings(s *streamer) {
 	got := s.take("OrderEventHandler", 1)
 	s.equal("the group's entry", fmt.Sprint(payloadsOf(got), got[0].Attributes), "[user-17 7] map[tenant_id:7]")
 	s.equal("the projection's entry", payloadsOf(s.take("UserView", 1)), "[user-17 7]")
-	s.until("the push", func() bool { return len(received) > 0 })
-	s.equal("the pushed entry", <-received, "user-17 7")
+	pushed := receiver.Await(s.t, 1, testreceiver.Any)[0].Header
+	expect(s, "the pushed entry's origin", pushed.Get("Sealane-Attr-Origin-Stream"), "user-17")
+	expect(s, "the pushed entry's tenant", pushed.Get("Sealane-Attr-tenant_id"), "7")
 
 	s.settle("OrderEventHandler:nack", `"permanent":true,`, got...)
 	s.equal("dead letters", len(s.deadLetters("destination=UserEvents:OrderEventHandler")), 1)

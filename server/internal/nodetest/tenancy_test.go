@@ -1,7 +1,6 @@
 package nodetest
 
 import (
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -9,6 +8,7 @@ import (
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/secret"
@@ -21,14 +21,12 @@ type tenancy struct {
 }
 
 func tenancyFiles(t *testnode.T) *tenancy {
-	s := &tenancy{secured: securedFiles(t)}
-	s.write(t, secret.KeyFileName, []byte(secret.NewKey()))
-	return s
+	return &tenancy{secured: securedFiles(t)}
 }
 
 func (s *tenancy) configure(cfg *server.Config) {
 	s.secured.configure(cfg)
-	cfg.ClusterKey, cfg.Shards = filepath.Join(s.dir, secret.KeyFileName), 1
+	cfg.ClusterKey, cfg.Shards = s.Path(secret.KeyFileName), 1
 }
 
 func (s *tenancy) startThree(t *testnode.T, change ...func(*server.Config)) *trio {
@@ -57,12 +55,9 @@ func (s *tenancy) with(t *testnode.T, key string) *streamer {
 // wantSigned waits for a payload, and checks that exactly these secrets signed it.
 func (r *receiver) wantSigned(t *testnode.T, payload string, secrets ...string) received {
 	t.Helper()
-	var at int
-	testwait.Until(t, payload+" arrives", func() bool {
-		at = slices.IndexFunc(r.requests(), func(q received) bool { return string(q.body) == payload })
-		return at >= 0
-	})
-	q := r.requests()[at]
+	r.Await(t, 1, testreceiver.Carrying(payload))
+	all := r.requests()
+	q := all[slices.IndexFunc(all, func(q received) bool { return string(q.body) == payload })]
 	if got := strings.Fields(q.header.Get("Webhook-Signature")); len(got) != len(secrets) {
 		t.Errorf("%s has %d signatures, want %d", payload, len(got), len(secrets))
 	}

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testreceiver"
 )
 
 // These are scenarios of TestTrace.
@@ -64,12 +64,7 @@ func traceOfAnExpiryWithoutAFailure(s *streamer, r *receiver) {
 }
 
 func traceOfADuplicate(s *streamer, _ *receiver) {
-	var requests atomic.Int32
-	gateway := s.t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if requests.Add(1) != 2 {
-			w.WriteHeader(http.StatusBadGateway)
-		}
-	}))
+	gateway := testreceiver.Start(s.t, testreceiver.InTurn(http.StatusBadGateway, http.StatusOK, http.StatusBadGateway))
 	s.put("streams/events", `{}`)
 	s.putDestination("hook", endpointBody(gateway.URL, `"stream": "events"`, `, "retry": {"max_attempts": 2}`))
 	id := s.publish("events", "x").EventId
@@ -83,12 +78,7 @@ func traceOfADuplicate(s *streamer, _ *receiver) {
 }
 
 func traceOfAFailedResend(s *streamer, _ *receiver) {
-	var has atomic.Bool
-	once := s.t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if has.Swap(true) {
-			w.WriteHeader(http.StatusConflict)
-		}
-	}))
+	once := testreceiver.Start(s.t, testreceiver.InTurn(http.StatusOK, http.StatusConflict))
 	s.put("streams/events", `{}`)
 	s.putDestination("hook", endpointBody(once.URL, `"stream": "events"`, `, "retry": {"max_attempts": 1}`))
 	id := s.publish("events", "x").EventId

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/secret"
@@ -113,7 +114,7 @@ func TestTraceBesideAWrongClock(t *testing.T) {
 
 // traceBesideAWrongClock steps the clock of one group's leader, while another node leads the other group.
 func traceBesideAWrongClock(t *testnode.T, group string, step time.Duration) {
-	c := startCluster(t, 3, withNewClusterKey(t), func(cfg *server.Config) { cfg.Shards = 1 })
+	c := startCluster(t, 3, t.WithClusterKey(), func(cfg *server.Config) { cfg.Shards = 1 })
 	s := c.through()
 	leaders := func() map[string]string {
 		status := c.status(t.Context(), "n1")
@@ -298,7 +299,7 @@ func offNamesTheBacklog(s *streamer, r *receiver) {
 
 func TestOffNamesTheBacklogByTheClockOfItsShard(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		m := t.NewMachine("n1", withNewClusterKey(t))
+		m := t.NewMachine("n1", t.WithClusterKey())
 		m.Clock.Step(-time.Hour, 0)
 		offNamesTheBacklog(newStreamer(t, m.Start()), newReceiver(t))
 	})
@@ -469,8 +470,7 @@ func (s *streamer) waitsFor(id, cause string) *sealanev1.Waiting {
 }
 
 func whatMessagesWaitFor(s *streamer, r *receiver) {
-	broken := s.t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }))
-	s.t.Cleanup(broken.Close)
+	broken := testreceiver.Start(s.t, testreceiver.Always(http.StatusInternalServerError))
 	submit := func(name, url, settings string, header ...string) string {
 		s.put("destinations/"+name, fmt.Sprintf(`{%s"http": {"url": %q}}`, settings, url))
 		return s.submitTo(name, "x", header...).MessageId

@@ -29,12 +29,7 @@ func TestTriage(t *testing.T) {
 // outcome runs an operation to its end, in whichever state that is.
 func (s *streamer) outcome(parameters string) *sealanev1.Operation {
 	s.t.Helper()
-	op := rest(s, &sealanev1.Operation{}, "POST operations", operationBody(parameters))
-	s.until(parameters, func() bool {
-		op = rest(s, &sealanev1.Operation{}, "GET operations/"+op.OperationId, "")
-		return op.CompletedAt != nil
-	})
-	return op
+	return s.awaitEnd(rest(s, &sealanev1.Operation{}, "POST operations", operationBody(parameters)).OperationId)
 }
 
 // errorGroup counts the dead letters that have one error.

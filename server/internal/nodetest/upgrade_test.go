@@ -12,6 +12,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/backup"
 	"github.com/sealane/sealane/server/internal/base/apierr"
@@ -55,10 +56,7 @@ func (c *trio) follower() string {
 }
 
 func upgradeRequest(id string) *sealanev1.CreateOperationRequest {
-	return &sealanev1.CreateOperationRequest{
-		OperationId: id, Reason: "test",
-		Parameters: &sealanev1.CreateOperationRequest_UpgradeCluster{UpgradeCluster: &sealanev1.UpgradeCluster{}},
-	}
+	return testapi.Request(id, `"upgrade_cluster": {}`)
 }
 
 func TestNewClusterStartsAtTheNewestVersion(t *testing.T) {
@@ -86,9 +84,7 @@ func TestEntriesAreCompressedOnlyAfterTheUpgrade(t *testing.T) {
 				t.Fatal(code, answer)
 			}
 			log, err := partsOf(b.n).Store.RaftLog(1)
-			if err != nil {
-				t.Fatal(err)
-			}
+			t.Must(err)
 			largest := 0
 			for i, _ := log.LastIndex(); i > 0; i-- {
 				info, _ := log.Describe(i)
@@ -110,9 +106,7 @@ func TestHeldUpgrade(t *testing.T) {
 			return atVersion(7)(s) && strings.Contains(s.GetUpgradeStatus(), "--hold-upgrade is set on n2")
 		})
 		control := sealanev1.NewControlServiceClient(c.conn("n1"))
-		c.order(ctx, "n1", &sealanev1.CreateOperationRequest{
-			OperationId: "taken", Reason: "test", Parameters: &sealanev1.CreateOperationRequest_Snapshot{Snapshot: &sealanev1.Snapshot{}},
-		})
+		c.order(ctx, "n1", testapi.Request("taken", `"snapshot": {}`))
 		if _, err := control.CreateOperation(ctx, upgradeRequest("taken")); status.Code(err) != codes.AlreadyExists {
 			t.Errorf("under the id of another operation: %v", err)
 		}
@@ -193,19 +187,15 @@ func TestRestoreResumesAnUpgrade(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			testnode.Simulate(t, func(t *testnode.T) {
-				ctx, dir, data := t.Context(), t.TempDir(), t.TempDir()
+				ctx, dir := t.Context(), t.TempDir()
 				old := startNode(t, func(cfg *server.Config) { cfg.HoldUpgrade = true })
-				if err := c.raise(ctx, old.n); err != nil {
-					t.Fatal(err)
-				}
+				t.Must(c.raise(ctx, old.n))
 				m, err := backup.Take(ctx, old.cluster, dir, backup.TakeOptions{})
 				if err != nil || m.LogVersion != c.logVersion {
 					t.Fatalf("%+v, %v; want log version %d", m, err, c.logVersion)
 				}
-				if _, err := backup.Restore(ctx, dir, backup.RestoreOptions{DataDir: data, NodeID: "node-1", Logger: t.Logger("")}); err != nil {
-					t.Fatal(err)
-				}
-				b := startNode(t, func(cfg *server.Config) { cfg.InMemory, cfg.DataDir, cfg.HoldUpgrade = false, data, true })
+				restored, _ := t.Restore(dir, "node-1", func(cfg *server.Config) { cfg.HoldUpgrade = true })
+				b := connect(t, restored.Start())
 				got, err := b.cluster.GetCluster(ctx, &sealanev1.GetClusterRequest{})
 				if err != nil || !atVersion(c.restored)(got.GetCluster()) || partsOf(b.n).Store.Identity().FormatVersion != c.restored {
 					t.Errorf("%v, %v; want version %d", got, err, c.restored)

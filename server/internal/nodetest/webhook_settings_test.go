@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/server/certificate"
+	"github.com/sealane/sealane/internal/testcert"
 	"github.com/sealane/sealane/server/secret"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -22,27 +22,18 @@ import (
 
 // encryptedTLS returns a file of cluster keys and a destination's tls field, with PEM of the largest size.
 func encryptedTLS(t *testnode.T, receiver *httptest.Server) (keyFile, field string) {
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	key, keyFile := []byte(secret.NewKey()), filepath.Join(t.TempDir(), "keys")
-	must(os.WriteFile(keyFile, key, 0o600))
+	t.Must(os.WriteFile(keyFile, key, 0o600))
 	ring, err := secret.Parse(key)
-	must(err)
-	authority, err := certificate.NewAuthority("test")
-	must(err)
-	pair, err := authority.Client("sealane")
-	must(err)
+	t.Must(err)
+	own := testcert.SelfSigned("sealane", testcert.ClientOnly)
 	seal := func(text []byte) string {
 		sealed, err := ring.Seal("default", string(text)+strings.Repeat("#", secret.MaxPEMBytes-len(text)))
-		must(err)
+		t.Must(err)
 		return fmt.Sprintf(`{"encrypted":%q}`, sealed)
 	}
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: receiver.Certificate().Raw})
-	return keyFile, fmt.Sprintf(`{"ca":%s,"client_cert":%s,"client_key":%s}`, seal(ca), seal(pair.Cert), seal(pair.Key))
+	return keyFile, fmt.Sprintf(`{"ca":%s,"client_cert":%s,"client_key":%s}`, seal(ca), seal(own.PEM), seal(own.KeyPEM))
 }
 
 // A CloudEvent goes to a receiver with mutual TLS and OAuth2, is refused, and is replayed under the same id.
@@ -69,9 +60,7 @@ func TestWebhookSettingsReachTheWire(t *testing.T) {
 			t.Fatal(code, answer)
 		}
 		shown, err := b.destination.GetDestination(t.Context(), &sealanev1.GetDestinationRequest{Name: "hook"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Must(err)
 		again, err := b.destination.ApplyDestination(t.Context(), &sealanev1.ApplyDestinationRequest{Destination: shown.GetDestination()})
 		if !again.GetUnchanged() {
 			t.Errorf("applying what was shown: %v, %v", again, err)
@@ -79,12 +68,7 @@ func TestWebhookSettingsReachTheWire(t *testing.T) {
 		_, answer = b.call(t, "POST", "/v1/destinations/hook/messages", "{}", "Ce-Id", "42", "Cookie", "a=b")
 		id := fmt.Sprint(answer["message_id"])
 		b.await(t, id, sealanev1.GenerationState_DEAD_LETTERED)
-		if _, err := b.control.CreateOperation(t.Context(), &sealanev1.CreateOperationRequest{
-			OperationId: "again", Reason: "test",
-			Parameters: &sealanev1.CreateOperationRequest_Replay{Replay: &sealanev1.Replay{MessageIds: []string{id}}},
-		}); err != nil {
-			t.Fatal(err)
-		}
+		b.api(t).Begin("again", `"replay": {"message_ids": [%q]}`, id)
 		testwait.Until(t, "the replay has failed too", func() bool {
 			m := b.get(t, id)
 			return len(m.GetGenerations()) == 2 && m.GetState() == sealanev1.GenerationState_DEAD_LETTERED
