@@ -47,16 +47,7 @@ func startSink(t *testing.T) (*sink.Sink, string) {
 // dialTest connects to a node, for calls that a test makes without the command line.
 func dialTest(t *testing.T, addr string) *client.Client {
 	t.Helper()
-	c, err := client.Dial(addr, client.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := c.Close(); err != nil {
-			t.Errorf("close the client: %v", err)
-		}
-	})
-	return c
+	return testnode.OnSockets(t).Client(addr, client.Options{})
 }
 
 // mustRun runs a command line that must succeed, and returns its standard output.

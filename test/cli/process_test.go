@@ -7,12 +7,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
-
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/sink"
 	"github.com/sealane/sealane/test/internal/realnode"
@@ -105,11 +103,7 @@ func startSink(t *testing.T) (s *sink.Sink, url string) {
 // apply creates a destination whose requests outlast any test.
 func apply(t *testing.T, c *client.Client, name, url string) {
 	t.Helper()
-	target := &sealanev1.HttpTarget{Url: url, Timeout: durationpb.New(10 * time.Minute)}
-	_, err := c.Destinations().ApplyDestination(t.Context(), &sealanev1.ApplyDestinationRequest{
-		Destination: &sealanev1.Destination{Name: name, Adapter: &sealanev1.Destination_Http{Http: target}},
-	})
-	check(t, err)
+	testapi.New(t, c).Define(`{"name": %q, "http": {"url": %q, "timeout": "600s"}}`, name, url)
 }
 
 func submit(t *testing.T, c *client.Client, destination, payload string) (messageID string) {

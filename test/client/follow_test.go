@@ -14,6 +14,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	. "github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testwait"
 )
 
@@ -62,11 +63,7 @@ func TestFollowOwnership(t *testing.T) {
 	stop, first := r.start(r.Follow, count)
 	testwait.Until(t, "an idle owner commits the filtered tail", caughtUp(25))
 
-	_, err = r.Control().CreateOperation(r.ctx, &sealanev1.CreateOperationRequest{
-		OperationId: NewKey(), Reason: "rebuild",
-		Parameters: &sealanev1.CreateOperationRequest_Seek{Seek: &sealanev1.Seek{Subscription: "sub", To: "beginning"}},
-	})
-	must(t, err)
+	testapi.New(t, r.Client).Begin(NewKey(), `"seek": {"subscription": "sub", "to": "beginning"}`)
 	// The partitions move one after another, and each move may repeat what was not committed.
 	testwait.Until(t, "the owner follows the seek", func() bool { return handled.Load() >= 50 && r.status().GetStatus() == "ok" })
 

@@ -32,7 +32,7 @@ const nodeID = "n1"
 func writeFixture(t *testing.T, r release, form string) *fixture {
 	f := &fixture{IDs: map[string]string{}, version: r.version, backup: form == backedUp, dir: t.TempDir()}
 	s := session{fixture: f, t: t, program: r.binary(t), receiver: newReceiver(t)}
-	f.Receiver = s.receiver.Listener.Addr().String()
+	f.Receiver = s.receiver.Address()
 	if r.version.Has(rules.Streams) {
 		s.kafka, f.Kafka = startKafka(t, f.path("kafka"), "")
 	}

@@ -1,9 +1,9 @@
 package compat
 
 import (
-	"io"
+	"context"
+	"fmt"
 	"net"
-	"net/http"
 	"net/http/httptest"
 	"net/netip"
 	"os"
@@ -15,6 +15,7 @@ import (
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/backup"
 )
@@ -46,7 +47,7 @@ func (s *session) prepareNode() *testnode.Machine {
 	}
 	cfg.Seams.Clock = resumedClock{from: now, began: time.Now()}
 
-	routes := map[string]string{s.Receiver: s.receiver.Listener.Addr().String()}
+	routes := map[string]string{s.Receiver: s.receiver.Address()}
 	if s.version.Has(rules.Streams) {
 		state := t.TempDir()
 		must(t, os.CopyFS(state, os.DirFS(s.path("kafka"))))
@@ -66,39 +67,15 @@ func (c resumedClock) Read() (time.Duration, policy.Time) {
 
 // startProxy returns the URL of an egress proxy that connects each key of routes to its value, and refuses all else.
 func startProxy(t *testing.T, routes map[string]string) string {
-	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		target, ok := routes[q.Host]
+	proxy := httptest.NewServer(testreceiver.Proxy(func(_ context.Context, address string) (net.Conn, error) {
+		target, ok := routes[address]
 		if !ok {
-			w.WriteHeader(http.StatusBadGateway)
-			return
+			return nil, fmt.Errorf("no route to %s", address)
 		}
-		if err := tunnel(w, target); err != nil {
-			http.Error(w, err.Error(), http.StatusBadGateway)
-		}
+		return net.Dial("tcp", target)
 	}))
 	t.Cleanup(proxy.Close)
 	return proxy.URL
-}
-
-// tunnel answers a CONNECT request. After that an error only means that one side has closed its connection.
-func tunnel(w http.ResponseWriter, target string) error {
-	far, err := net.Dial("tcp", target)
-	if err != nil {
-		return err
-	}
-	defer far.Close()
-	near, _, err := http.NewResponseController(w).Hijack()
-	if err != nil {
-		return err
-	}
-	defer near.Close()
-	_, _ = io.WriteString(near, "HTTP/1.1 200 OK\r\n\r\n")
-	go func() {
-		_, _ = io.Copy(far, near)
-		far.Close()
-	}()
-	_, _ = io.Copy(near, far)
-	return nil
 }
 
 // startKafka starts a broker on a free port, and returns that address. The broker keeps its state in a directory,

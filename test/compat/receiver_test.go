@@ -4,15 +4,13 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
-	"io"
 	"net/http"
-	"net/http/httptest"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
+
+	"github.com/sealane/sealane/internal/testreceiver"
 )
 
 // signingSecret is "for compatibility tests!" in the format of Standard Webhooks.
@@ -20,40 +18,23 @@ const signingSecret = "whsec_Zm9yIGNvbXBhdGliaWxpdHkgdGVzdHMh"
 
 // receiver verifies the signature of every request. Until heal is called it fails as the payload says.
 type receiver struct {
-	*httptest.Server
-	mu       sync.Mutex
-	healthy  bool
-	received []string
+	*testreceiver.Receiver
+	verify    func(testreceiver.Request)
+	forgotten int // the requests before heal
 }
 
 func newReceiver(t *testing.T) *receiver {
 	verifier, err := standardwebhooks.NewWebhook(signingSecret)
 	must(t, err)
-	r := &receiver{}
-	r.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		body, err := io.ReadAll(q.Body)
-		if err == nil {
-			err = verifier.VerifyIgnoringTimestamp(body, q.Header) // the node has the date of its fixture
+	r := &receiver{verify: func(q testreceiver.Request) {
+		if err := verifier.VerifyIgnoringTimestamp(q.Body, q.Header); err != nil { // the node has the date of its fixture
+			t.Errorf("request with the body %q: %v", q.Body, err)
 		}
-		if err != nil {
-			t.Errorf("request with the body %q: %v", body, err)
+		if got := q.Header.Get("X-Signature"); q.Path == "/customer" && got != hexSignature(q.Body) {
+			t.Errorf("request with the body %q has X-Signature %q", q.Body, got)
 		}
-		if got := q.Header.Get("X-Signature"); q.URL.Path == "/customer" && got != hexSignature(body) {
-			t.Errorf("request with the body %q has X-Signature %q", body, got)
-		}
-		payload := string(body)
-		if q.URL.Path == "/archive" {
-			payload = "export"
-		}
-		r.mu.Lock()
-		healthy := r.healthy
-		r.received = append(r.received, payload)
-		r.mu.Unlock()
-		if !healthy {
-			fail(w, q, payload)
-		}
-	}))
-	t.Cleanup(r.Close)
+	}}
+	r.Receiver = testreceiver.Start(t, r.fail)
 	return r
 }
 
@@ -63,30 +44,42 @@ func hexSignature(body []byte) string {
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
-func fail(w http.ResponseWriter, q *http.Request, payload string) {
-	switch kind, _, _ := strings.Cut(payload, " "); kind {
-	case "rejected":
-		w.WriteHeader(http.StatusUnprocessableEntity)
-	case "retried":
-		w.WriteHeader(http.StatusInternalServerError)
-	case "blocked", "export", "disabled":
-		w.WriteHeader(http.StatusUnauthorized)
-	case "dropped":
-		panic(http.ErrAbortHandler)
-	case "unanswered":
-		<-q.Context().Done()
+func payloadOf(q testreceiver.Request) string {
+	if q.Path == "/archive" {
+		return "export"
 	}
+	return string(q.Body)
+}
+
+func (r *receiver) fail(q testreceiver.Request) int {
+	r.verify(q)
+	switch kind, _, _ := strings.Cut(payloadOf(q), " "); kind {
+	case "rejected":
+		return http.StatusUnprocessableEntity
+	case "retried":
+		return http.StatusInternalServerError
+	case "blocked", "export", "disabled":
+		return http.StatusUnauthorized
+	case "dropped":
+		return testreceiver.Dropped
+	case "unanswered":
+		return testreceiver.Hung
+	}
+	return http.StatusOK
 }
 
 // heal accepts every request from now on and forgets the earlier ones.
 func (r *receiver) heal() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.healthy, r.received = true, nil
+	r.SetScript(func(q testreceiver.Request) int {
+		r.verify(q)
+		return http.StatusOK
+	})
+	r.forgotten = r.Count()
 }
 
-func (r *receiver) payloads() []string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return slices.Clone(r.received)
+func (r *receiver) payloads() (payloads []string) {
+	for _, q := range r.Requests()[r.forgotten:] {
+		payloads = append(payloads, payloadOf(q))
+	}
+	return payloads
 }

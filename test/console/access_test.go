@@ -27,8 +27,7 @@ func TestSignIn(t *testing.T) {
 	u.open("")
 	u.sees("Control group")
 
-	delete(n.keys, "monitor")
-	n.writePrincipals()
+	n.revoke("monitor")
 	u.sees("API key", "You were signed out because")
 }
 
@@ -54,8 +53,7 @@ func TestReaderCannotAct(t *testing.T) {
 	u.click("Resume")
 	u.fill("Reason", "not allowed")
 	n.keys["reader"] = n.keys["operator"]
-	delete(n.keys, "operator")
-	n.writePrincipals()
+	n.revoke("operator")
 	u.step("isKnownAs", "reader")
 	u.click("Resume")
 	u.sees("this needs operator")

@@ -11,8 +11,6 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testnode"
-	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/server/backup"
 )
 
 func (u *tab) hasFocusOn(name string) {
@@ -122,16 +120,10 @@ func TestResumeAfterARestore(t *testing.T) {
 	browser(t)
 	sockets := testnode.OnSockets(t)
 	original := sockets.Client(sockets.StartNode(inMemory).GRPCAddr(), client.Options{})
-	dir, data := t.TempDir(), t.TempDir()
-	must(backup.Take(t.Context(), original.Cluster(), dir, backup.TakeOptions{}))
-	must(backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: data, NodeID: "new", Logger: sockets.Logger("new")}))
-	restored := sockets.StartNode(inMemory, func(cfg *server.Config) {
-		cfg.InMemory = false
-		cfg.DataDir = data
-		cfg.NodeID = "new"
-	})
+	machine, _ := sockets.Restore(sockets.Backup(original.Cluster()), "new")
+	restored := machine.Start()
 	n := &node{t: t, Client: sockets.Client(restored.GRPCAddr(), client.Options{})}
-	n.receiver = sockets.NewServer(n)
+	n.startReceiver(sockets)
 	id := n.send("billing", 1, "SCHEDULED")[0]
 
 	u := browse(t, "http://"+restored.HTTPAddr()+"/#/destinations/billing")

@@ -3,7 +3,6 @@ package console
 import (
 	"context"
 	"crypto/sha256"
-	"crypto/tls"
 	_ "embed"
 	"encoding/base64"
 	"encoding/json"
@@ -40,7 +39,7 @@ func browser(t testing.TB) context.Context {
 	if sharedBrowser != nil {
 		return sharedBrowser
 	}
-	publicKey := sha256.Sum256(must(tls.X509KeyPair(nodeCert.Cert, nodeCert.Key)).Leaf.RawSubjectPublicKeyInfo)
+	publicKey := sha256.Sum256(nodeCert.TLS.Leaf.RawSubjectPublicKeyInfo)
 	sharedBrowser, stopBrowser = chromium.Start(t,
 		chromedp.Flag("ignore-certificate-errors-spki-list", base64.StdEncoding.EncodeToString(publicKey[:])))
 	return sharedBrowser

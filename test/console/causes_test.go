@@ -5,10 +5,10 @@ import (
 	"log"
 	"net/http"
 	"net/http/httptest"
-	"sync/atomic"
 	"testing"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testwait"
 )
 
@@ -115,13 +115,7 @@ func answerUnreachable(n *node, c unreachable) {
 
 func TestWeNeverGotItAfterAFailedResend(t *testing.T) {
 	n := startNode(t, inMemory)
-	var has atomic.Bool
-	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if has.Swap(true) {
-			http.Error(w, "already processed", http.StatusConflict)
-		}
-	}))
-	defer receiver.Close()
+	receiver := testreceiver.Start(t, testreceiver.InTurn(http.StatusOK, http.StatusConflict))
 	n.declareEvents()
 	n.endpoint("billing", "", "")
 	n.update("billing", `{"http": {"url": %q, "status_rules": {"409": "dead_letter"}}}`, receiver.URL)

@@ -38,8 +38,8 @@ func TestCreateASignedDestination(t *testing.T) {
 	u.fill("Payload", "grüße")
 	u.click("Send")
 	u.sees("Status 200", "grüße")
-	if got := n.last.Load(); string(got.body) != "grüße" || verifier.Verify(got.body, got.header) != nil {
-		t.Errorf("the secret that was shown does not verify %q with %v", got.body, got.header)
+	if got := n.record.Last(); string(got.Body) != "grüße" || verifier.Verify(got.Body, got.Header) != nil {
+		t.Errorf("the secret that was shown does not verify %q with %v", got.Body, got.Header)
 	}
 }
 

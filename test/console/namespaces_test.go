@@ -74,8 +74,8 @@ func TestActionsOnADestination(t *testing.T) {
 	u.click("Retry now")
 	u.confirm("Retry now", "it is back")
 	n.await("DELIVERED", waiting)
-	if got, state := n.last.Load(), n.message(expiring.MessageID).State; verifier.Verify(got.body, got.header) != nil || state.String() != "EXPIRED" {
-		t.Errorf("the retry has %v, and the expired message is %s", got.header, state)
+	if got, state := n.record.Last(), n.message(expiring.MessageID).State; verifier.Verify(got.Body, got.Header) != nil || state.String() != "EXPIRED" {
+		t.Errorf("the retry has %v, and the expired message is %s", got.Header, state)
 	}
 	u.open("dead-letters")
 	u.sees("No dead letters", "Not listed here")

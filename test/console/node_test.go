@@ -4,29 +4,27 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testapi"
+	"github.com/sealane/sealane/internal/testcert"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testwait"
+	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/access"
-	"github.com/sealane/sealane/server/certificate"
-	"github.com/sealane/sealane/server/secret"
 )
 
 const (
@@ -35,13 +33,20 @@ const (
 	markup = `<b id=injected>bold</b><img src=x onerror=alert(1)>`
 )
 
+// The browser is started once, and trusts one certificate.
 var (
-	authority = must(certificate.NewAuthority("test"))
-	nodeCert  = must(authority.Node("node", "localhost", "127.0.0.1"))
-	roles     = map[string]string{
-		"admin": "admin, submitter, consumer, platform", "operator": "operator", "reader": "reader", "monitor": "monitor",
-	}
+	authority = testcert.SelfSigned("test", testcert.Authority)
+	nodeCert  = authority.Issue("node")
 )
+
+var principals = []testnode.Principal{
+	{Name: "admin", Namespace: "default", Roles: "admin, submitter, consumer, platform"},
+	{Name: "operator", Namespace: "default", Roles: "operator"},
+	{Name: "reader", Namespace: "default", Roles: "reader"},
+	{Name: "monitor", Namespace: "default", Roles: "monitor"},
+}
+
+func trusting() *tls.Config { return &tls.Config{RootCAs: authority.Pool()} }
 
 func must[T any](value T, err error) T {
 	if err != nil {
@@ -55,16 +60,11 @@ type node struct {
 	*client.Client
 	t        testing.TB
 	server   *server.Node
-	files    string
 	keys     map[string]access.Key
+	files    *testnode.Credentials
 	receiver *httptest.Server
 	repaired atomic.Bool // the receiver accepts everything
-	last     atomic.Pointer[received]
-}
-
-type received struct {
-	header http.Header
-	body   []byte
+	record   *testreceiver.Receiver
 }
 
 func inMemory(cfg *server.Config) { cfg.InMemory, cfg.Shards = true, 2 }
@@ -72,30 +72,19 @@ func inMemory(cfg *server.Config) { cfg.InMemory, cfg.Shards = true, 2 }
 func startNode(t testing.TB, configure func(*server.Config)) *node {
 	t.Helper()
 	browser(t) // skips before anything is started
-	n := &node{t: t, files: t.TempDir(), keys: map[string]access.Key{}}
-	n.receiver = httptest.NewServer(n)
-	t.Cleanup(n.receiver.Close)
-	for name := range roles {
-		n.keys[name] = access.NewKey()
-	}
 	sockets := testnode.OnSockets(t)
-	machine := sockets.NewMachine(server.DefaultConfig().NodeID, testnode.DefaultSizes)
-	cfg := &machine.Config
-	cfg.TLSCert, cfg.TLSKey = n.write("node.pem", nodeCert.Cert), n.write("node.key", nodeCert.Key)
-	cfg.TLSCA, cfg.AuthConfig = n.write("ca.pem", authority.PEM), n.writePrincipals()
-	cfg.ClusterKey = n.write("cluster.keys", []byte(secret.NewKey()))
-	configure(cfg)
+	n := &node{t: t, files: sockets.NewCredentials(principals...)}
+	n.keys = n.files.Keys
+	n.files.Write(trust.TrustedFile, authority.PEM)
+	n.files.Install(nodeCert)
+	n.startReceiver(sockets)
+	machine := sockets.NewMachine(server.DefaultConfig().NodeID,
+		testnode.DefaultSizes, n.files.Configure, sockets.WithClusterKey(), configure)
 	n.server = machine.Start()
 	n.Client = sockets.Client(n.server.GRPCAddr(), client.Options{
 		TLS: trusting(), APIKey: n.keys["admin"].Text, Static: true, RetryFor: deadline, TryFor: deadline,
 	})
 	return n
-}
-
-func trusting() *tls.Config {
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(authority.PEM)
-	return &tls.Config{RootCAs: roots}
 }
 
 func (n *node) stop() {
@@ -111,25 +100,20 @@ func (n *node) ok(_ any, err error) {
 	}
 }
 
-func (n *node) write(name string, content []byte) string {
-	path := filepath.Join(n.files, name)
-	n.ok(nil, os.WriteFile(path+".new", content, 0o600))
-	n.ok(nil, os.Rename(path+".new", path))
-	return path
+// revoke takes a principal out of the node's file.
+func (n *node) revoke(name string) {
+	named := func(p testnode.Principal) bool { return p.Name == name }
+	n.files.SetPrincipals(slices.DeleteFunc(slices.Clone(principals), named)...)
 }
 
-func (n *node) writePrincipals() string {
-	text := []byte("principals:\n")
-	for name, key := range n.keys {
-		text = fmt.Appendf(text, "- {name: %s, roles: [%s], keys: [{id: %q, sha256: %q}]}\n", name, roles[name], key.ID, key.SHA256)
-	}
-	return n.write("auth.yaml", text)
+func (n *node) startReceiver(sockets *testnode.T) {
+	n.record = testreceiver.New(nil)
+	n.receiver = sockets.NewServer(n)
 }
 
 // ServeHTTP is the receiver. The prefix of a destination's name selects its behaviour.
 func (n *node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	body, _ := io.ReadAll(r.Body)
-	n.last.Store(&received{r.Header, body})
+	n.record.Record(r)
 	switch {
 	case n.repaired.Load():
 	case strings.HasPrefix(r.URL.Path, "/refusing"):
@@ -142,7 +126,7 @@ func (n *node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func parse[M proto.Message](m M, format string, args ...any) M {
-	return must(m, protojson.Unmarshal(fmt.Appendf(nil, format, args...), m))
+	return testapi.Parse(m, format, args...)
 }
 
 func (n *node) webhook(name string) *sealanev1.ApplyDestinationRequest {
@@ -170,9 +154,7 @@ func (n *node) submit(destination, key, payload string) string {
 
 func (n *node) message(id string) *sealanev1.Message {
 	n.t.Helper()
-	resp, err := n.Query().GetMessage(n.t.Context(), &sealanev1.GetMessageRequest{Id: id})
-	n.ok(nil, err)
-	return resp.Message
+	return testapi.New(n.t, n.Client).Message(id)
 }
 
 func (n *node) await(state string, ids ...string) {

@@ -8,21 +8,19 @@ import (
 	"image"
 	"image/color"
 	"image/png"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"os/exec"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/server/secret"
 	"github.com/sealane/sealane/test/internal/programs"
 )
 
@@ -65,10 +63,9 @@ type company struct {
 	site     *httptest.Server
 	console  string // its URL
 	machine  *testnode.Machine
-	customer *client.Client // for use inside the simulation
-	receiver string         // answers 404 except at /webhooks, and redirects /old
-	last     atomic.Pointer[received]
-	accepted atomic.Int32
+	customer *client.Client         // for use inside the simulation
+	receiver string                 // answers 404 except at /webhooks, and redirects /old
+	accepted *testreceiver.Receiver // the requests at /webhooks
 }
 
 func startCompany(t *testing.T) *company {
@@ -84,17 +81,15 @@ func startCompany(t *testing.T) *company {
 // startBareCompany defines nothing. Its customer has the default namespace.
 func startBareCompany(t *testing.T, configure func(*server.Config)) *company {
 	browser(t)
-	c := &company{simulation: simulate(t)}
+	c := &company{simulation: simulate(t), accepted: testreceiver.New(nil)}
 	var nodeURL string
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { c.forward(w, r, nodeURL+r.RequestURI) }))
 	t.Cleanup(proxy.Close)
 	c.console = proxy.URL
 	c.site = httptest.NewServer(http.HandlerFunc(c.serveSite))
 	t.Cleanup(c.site.Close)
-	keys := must(secret.EnsureKeyFile(t.TempDir()))
 	c.do(func(t *testnode.T) {
-		c.machine = t.NewMachine(server.DefaultConfig().NodeID, configure)
-		c.machine.Config.ClusterKey = keys
+		c.machine = t.NewMachine(server.DefaultConfig().NodeID, configure, t.WithClusterKey())
 		c.machine.Config.PortalURL = proxy.URL + "/portal/"
 		n := c.machine.Start()
 		nodeURL = "http://" + n.HTTPAddr()
@@ -119,11 +114,9 @@ func (c *company) serveSite(w http.ResponseWriter, r *http.Request) {
 }
 
 func (c *company) receive(w http.ResponseWriter, r *http.Request) {
-	body, _ := io.ReadAll(r.Body)
 	switch r.URL.Path {
 	case "/webhooks":
-		c.last.Store(&received{r.Header, body})
-		c.accepted.Add(1)
+		c.accepted.Record(r)
 		w.Header().Set("Content-Type", "application/json")
 		fmt.Fprint(w, `{"thanks": true}`)
 	case "/old":
@@ -149,7 +142,7 @@ func (c *company) publish(eventType, key string) (id string) {
 }
 
 // verifyWithSvix gives the library from npm only the headers with its prefix.
-func verifyWithSvix(t testing.TB, secret string, got *received) {
+func verifyWithSvix(t testing.TB, secret string, got testreceiver.Request) {
 	const dir, script = "../../server/internal/listener/console/web", `import { Webhook } from "svix";
 		const [secret, body, headers] = JSON.parse(process.argv[1]);
 		new Webhook(secret).verify(body, headers);`
@@ -159,13 +152,13 @@ func verifyWithSvix(t testing.TB, secret string, got *received) {
 	}
 	headers := map[string]string{}
 	for _, name := range []string{"svix-id", "svix-timestamp", "svix-signature"} {
-		headers[name] = got.header.Get(name)
+		headers[name] = got.Header.Get(name)
 	}
 	node := exec.Command(programs.Find(t, "node"), "--input-type=module", "--eval", script,
-		string(must(json.Marshal([]any{secret, string(got.body), headers}))))
+		string(must(json.Marshal([]any{secret, string(got.Body), headers}))))
 	node.Dir = dir
 	if out, err := node.CombinedOutput(); err != nil {
-		t.Errorf("svix does not accept %v: %v\n%s", got.header, err, out)
+		t.Errorf("svix does not accept %v: %v\n%s", got.Header, err, out)
 	}
 }
 
@@ -212,8 +205,8 @@ func (c *company) addEndpoint(u *tab) {
 	u.until(`user.refresh() && user.sees("Attempt 1: delivered")`)
 	u.sees("svix-signature: (not shown)", "Sealane-Attr-Test-Event: true", "Content-Type: application/json", `"thanks": true`)
 	u.checkPortal("tested")
-	if got := c.last.Load(); string(got.body) != examplePayload {
-		u.t.Errorf("the test event has the payload %s", got.body)
+	if got := c.accepted.Last(); string(got.Body) != examplePayload {
+		u.t.Errorf("the test event has the payload %s", got.Body)
 	} else {
 		verifyWithSvix(u.t, secret, got)
 	}
@@ -245,7 +238,7 @@ func (c *company) failAndCorrect(u *tab) {
 	u.click("‹ Endpoint")
 	u.changeURL(c.receiver + "/webhooks")
 	u.until(fmt.Sprintf(`user.refresh() && user.sees("Active") && document.querySelectorAll("td .good").length === %d`, 1+backlog))
-	if n := c.accepted.Load(); n != 1+backlog {
+	if n := c.accepted.Count(); n != 1+backlog {
 		u.t.Errorf("the receiver has %d events, want %d", n, 1+backlog)
 	}
 

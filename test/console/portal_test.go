@@ -77,8 +77,8 @@ func TestPortal(t *testing.T) {
 	u.checkPortal("empty")
 	verifier := addEndpoint(n, u)
 	recoverEndpoint(n, u)
-	if got := n.last.Load(); verifier.Verify(got.body, got.header) != nil || got.header.Get("Authorization") != "Bearer mine" {
-		t.Errorf("the secret or the header is wrong: %v", got.header)
+	if got := n.record.Last(); verifier.Verify(got.Body, got.Header) != nil || got.Header.Get("Authorization") != "Bearer mine" {
+		t.Errorf("the secret or the header is wrong: %v", got.Header)
 	}
 	operateEndpoint(n, u)
 
@@ -163,8 +163,8 @@ func operateEndpoint(n *node, u *tab) {
 	u.click("Send a test event")
 	u.click("Send")
 	u.sees("webhook.test", "Attempt 1: delivered")
-	if got := n.last.Load(); verifier.Verify(got.body, got.header) != nil {
-		u.t.Errorf("the new secret does not verify %q", got.body)
+	if got := n.record.Last(); verifier.Verify(got.Body, got.Header) != nil {
+		u.t.Errorf("the new secret does not verify %q", got.Body)
 	}
 	u.click("‹ Endpoint")
 	for _, action := range []string{"Pause", "Resume"} {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server"
@@ -169,11 +170,10 @@ func TestSingleNodeAfterAGap(t *testing.T) {
 			return nil
 		})
 		pause(10 * time.Minute)
-		c.Stop("n1") // a restart does not end the hold
-		c.StartAll()
+		c.Restart("n1") // a restart does not end the hold
 		pause(10 * time.Minute)
-		if s := c.status("n1"); l.kept() != unread || s.GetHealth() != sealanev1.ClusterHealth_HEALTHY || !slices.Equal(names(s), []string{"removal_held n1"}) {
-			t.Errorf("%d entries are kept, and it is %s: %q", l.kept(), s.GetHealth(), names(s))
+		if s := c.status("n1"); l.kept() != unread || s.GetHealth() != sealanev1.ClusterHealth_HEALTHY || !slices.Equal(testapi.Findings(s), []string{"removal_held n1"}) {
+			t.Errorf("%d entries are kept, and it is %s: %q", l.kept(), s.GetHealth(), testapi.Findings(s))
 		}
 		if expired, err := c.text("n1", "GET", "/v1/messages?state=EXPIRED", ""); err != nil || strings.Contains(expired, "msg_") {
 			t.Errorf("during the hold: %v %s", err, expired)
@@ -199,8 +199,8 @@ func TestSingleNodeBootsAhead(t *testing.T) {
 		pause(5 * time.Minute)
 		c.Machines["n1"].Clock.Correct()
 		pause(20 * time.Minute)
-		if s := c.status("n1"); l.kept() != unread || !slices.Equal(names(s), []string{"log_time_ahead"}) {
-			t.Errorf("%d entries are kept; %q", l.kept(), names(s))
+		if s := c.status("n1"); l.kept() != unread || !slices.Equal(testapi.Findings(s), []string{"log_time_ahead"}) {
+			t.Errorf("%d entries are kept; %q", l.kept(), testapi.Findings(s))
 		}
 		t.Must(c.call("n1", "POST", "/v1/operations", `{"operation_id":"reset","reason":"test","reset_clock":{}}`, nil))
 		c.within(time.Now(), time.Minute, "healthy", c.healthy)
@@ -247,7 +247,7 @@ func TestNoNodeIsAtFault(t *testing.T) {
 		expect := func(what string, want ...string) {
 			t.Helper()
 			pause(40 * time.Second)
-			if got := names(c.status("n1")); !slices.Equal(got, want) {
+			if got := testapi.Findings(c.status("n1")); !slices.Equal(got, want) {
 				t.Errorf("%s: %q, want %q", what, got, want)
 			}
 		}
@@ -375,8 +375,8 @@ func TestFailingBackupsAreAWarning(t *testing.T) {
 		c.StartAll()
 		t.Must(c.call("n1", "PUT", "/v1/streams/alerts", `{"notifications":"cluster"}`, nil))
 		pause(3 * time.Minute)
-		if s := c.status("n3"); s.GetHealth() != sealanev1.ClusterHealth_HEALTHY || !slices.Equal(names(s), []string{"backup_failed n2", "backup_overdue"}) {
-			t.Errorf("%s: %q", s.GetHealth(), names(s))
+		if s := c.status("n3"); s.GetHealth() != sealanev1.ClusterHealth_HEALTHY || !slices.Equal(testapi.Findings(s), []string{"backup_failed n2", "backup_overdue"}) {
+			t.Errorf("%s: %q", s.GetHealth(), testapi.Findings(s))
 		}
 		if text, _ := c.text("n1", "GET", "/metrics", ""); !strings.Contains(text, `sealane_finding{kind="backup_failed",node="n2",severity="warning"} 1`) {
 			t.Error("the metric lacks the finding")

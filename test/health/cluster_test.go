@@ -1,16 +1,12 @@
 package health
 
 import (
-	"bufio"
 	"context"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing/synctest"
 	"time"
@@ -18,7 +14,9 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/secret"
 
@@ -31,7 +29,7 @@ var three = []string{"n1", "n2", "n3"}
 type cluster struct {
 	*testnode.Cluster
 	t       *testnode.T
-	http    *http.Client
+	rest    map[string]testapi.REST
 	key     string
 	syncs   map[string]*atomic.Int64 // how long a sync of the log takes on each machine
 	proxies map[string]*proxy
@@ -40,13 +38,15 @@ type cluster struct {
 // newCluster returns machines that have not started. With proxied set, each has an egress proxy of its own.
 func newCluster(t *testnode.T, size int, proxied bool, change ...func(*server.Config)) *cluster {
 	c := &cluster{
-		t: t, http: &http.Client{Transport: t.Transport(), Timeout: 10 * time.Second}, key: secret.NewKey(),
+		t: t, rest: map[string]testapi.REST{}, key: secret.NewKey(),
 		syncs: map[string]*atomic.Int64{}, proxies: map[string]*proxy{},
 	}
-	c.Cluster = t.NewCluster(size, append([]func(*server.Config){func(cfg *server.Config) { cfg.Shards = 0 }}, change...)...)
+	c.Cluster = t.NewCluster(size, append([]func(*server.Config){testnode.DefaultShards}, change...)...)
 	for id, m := range c.Machines {
 		m.Config.ClusterKey = filepath.Join(t.TempDir(), "keys")
 		c.setKey(id, c.key)
+		c.rest[id] = t.REST(m.Config.HTTPAddr)
+		c.rest[id].Client.Timeout = 10 * time.Second
 		c.syncs[id] = &atomic.Int64{}
 		m.Config.Seams.AfterLogSync = slowSyncs(c.syncs[id])
 		if proxied {
@@ -82,35 +82,13 @@ func (c *cluster) call(id, method, path, body string, out proto.Message) error {
 }
 
 func (c *cluster) text(id, method, path, body string) (string, error) {
-	req, err := http.NewRequest(method, "http://"+c.Machines[id].Config.HTTPAddr+path, strings.NewReader(body))
-	if err != nil {
-		return "", err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := c.http.Do(req)
-	if err != nil {
-		return "", err
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(resp.Body)
-	if err == nil && resp.StatusCode/100 != 2 {
-		err = fmt.Errorf("%s %s through %s: %s: %s", method, path, id, resp.Status, b)
-	}
-	return string(b), err
+	return c.rest[id].Call(context.Background(), method, path, body)
 }
 
 func (c *cluster) status(id string) *sealanev1.Cluster {
 	c.t.Helper()
 	out := &sealanev1.Cluster{}
 	c.t.Must(c.call(id, "GET", "/v1/cluster", "", out))
-	return out
-}
-
-// names returns the findings of a status as "kind node".
-func names(s *sealanev1.Cluster) (out []string) {
-	for _, f := range s.GetFindings() {
-		out = append(out, strings.TrimSpace(f.GetKind()+" "+f.GetNodeId()))
-	}
 	return out
 }
 
@@ -140,8 +118,8 @@ func pause(d time.Duration) {
 func (c *cluster) finds(finding string, through ...string) func() error {
 	return func() error {
 		for _, id := range through {
-			if s := c.status(id); !slices.Contains(names(s), finding) {
-				return fmt.Errorf("%s says %s: %q", id, s.GetHealth(), names(s))
+			if s := c.status(id); !slices.Contains(testapi.Findings(s), finding) {
+				return fmt.Errorf("%s says %s: %q", id, s.GetHealth(), testapi.Findings(s))
 			}
 		}
 		return nil
@@ -180,17 +158,11 @@ func (c *cluster) balanced() error {
 	return nil
 }
 
-// metric sums a series without labels over the running nodes.
-func (c *cluster) metric(name string) (sum float64) {
-	for id := range c.Nodes() {
-		text, err := c.text(id, "GET", "/metrics", "")
-		c.t.Must(err)
-		_, rest, found := strings.Cut(text, "\n"+name+" ")
-		var value float64
-		if _, err := fmt.Sscan(rest, &value); err != nil || !found {
-			c.t.Fatalf("%s has no %s: %v", id, name, err)
-		}
-		sum += value
+// metric sums a series over the running nodes.
+func (c *cluster) metric(name string) float64 {
+	sum, found := c.Metrics()[name]
+	if !found {
+		c.t.Fatalf("no node has the metric %s", name)
 	}
 	return sum
 }
@@ -218,54 +190,25 @@ func slowSyncs(delay *atomic.Int64) func() {
 type proxy struct {
 	t       *testnode.T
 	address string
-	stop    context.CancelFunc
-	hangs   atomic.Bool // it takes connections, and reads nothing from new ones
+	stop    func()
+	hangs   atomic.Bool // it takes connections, and answers no new request
 }
 
 func (p *proxy) start() {
 	process := p.t.Network.Boot("proxy at " + p.address)
 	listener, err := process.Listen(p.address)
 	p.t.Must(err)
-	ctx, cancel := context.WithCancel(context.Background())
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if p.hangs.Load() {
+			<-r.Context().Done()
+			panic(http.ErrAbortHandler)
+		}
+		testreceiver.Proxy(process.Dial).ServeHTTP(w, r)
+	})}
 	p.stop = func() {
-		cancel()
 		process.Kill(false)
-		listener.Close()
+		server.Close()
 	}
 	p.t.Cleanup(p.stop)
-	go func() {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			if !p.hangs.Load() {
-				go tunnel(ctx, conn, process.Dial)
-			}
-		}
-	}()
-}
-
-func tunnel(ctx context.Context, conn net.Conn, dial func(context.Context, string) (net.Conn, error)) {
-	defer conn.Close()
-	req, err := http.ReadRequest(bufio.NewReader(conn))
-	if err != nil {
-		return
-	}
-	if req.Method != http.MethodConnect {
-		fmt.Fprint(conn, "HTTP/1.1 405 Method Not Allowed\r\n\r\n")
-		return
-	}
-	far, err := dial(ctx, req.Host)
-	if err != nil {
-		fmt.Fprint(conn, "HTTP/1.1 502 Bad Gateway\r\n\r\n")
-		return
-	}
-	defer far.Close()
-	fmt.Fprint(conn, "HTTP/1.1 200 OK\r\n\r\n")
-	go func() {
-		_, _ = io.Copy(conn, far) // either end may close first
-		conn.Close()
-	}()
-	_, _ = io.Copy(far, conn)
+	go server.Serve(listener)
 }

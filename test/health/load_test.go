@@ -3,13 +3,12 @@ package health
 import (
 	"encoding/base64"
 	"fmt"
-	"io"
-	"net/http"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/testreceiver"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -24,12 +23,12 @@ const (
 type load struct {
 	*cluster
 	destinations [shards]string
+	receiver     *testreceiver.Receiver
 	stop         chan struct{}
 	working      sync.WaitGroup
 
 	mu       sync.Mutex
 	messages []*message
-	received map[string][]time.Time // by payload
 }
 
 // message is one submit.
@@ -42,14 +41,8 @@ type message struct {
 
 // newLoad defines a destination on each shard, on receivers under two host names, and fills a stream.
 func newLoad(c *cluster) *load {
-	l := &load{cluster: c, received: map[string][]time.Time{}}
-	receiver := c.t.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body) // a body that was cut off matches no message
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.received[string(body)] = append(l.received[string(body)], time.Now())
-	}))
-	urls := []string{receiver.URL, strings.Replace(receiver.URL, "127.0.0.1", "localhost", 1)}
+	l := &load{cluster: c, receiver: testreceiver.Start(c.t, nil)}
+	urls := []string{l.receiver.URL, strings.Replace(l.receiver.URL, "127.0.0.1", "localhost", 1)}
 	for i, found := 0, 0; found < shards; i++ {
 		name := fmt.Sprint("d", i)
 		if shard := catalog.ShardOf(catalog.DefaultNamespace, name, 0, shards); l.destinations[shard] == "" {
@@ -147,10 +140,10 @@ func (l *load) audit(since time.Time) (longest time.Duration, uncertain int) {
 			l.t.Errorf("%s was refused for its deadline: %v", m.payload, m.err)
 		case len(at) > 1:
 			l.t.Errorf("%s arrived %d times", m.payload, len(at))
-		case len(at) == 1 && at[0].Before(m.notBefore):
-			l.t.Errorf("%s arrived %s early", m.payload, m.notBefore.Sub(at[0]))
+		case len(at) == 1 && at[0].At.Before(m.notBefore):
+			l.t.Errorf("%s arrived %s early", m.payload, m.notBefore.Sub(at[0].At))
 		case len(at) == 1:
-			longest = max(longest, min(at[0].Sub(m.notBefore), at[0].Sub(since)))
+			longest = max(longest, min(at[0].At.Sub(m.notBefore), at[0].At.Sub(since)))
 		}
 	}
 	held := &sealanev1.ListUncertainAttemptsResponse{}
@@ -170,10 +163,8 @@ func (l *load) kept() (entries uint64) {
 	return entries
 }
 
-func (l *load) arrivals(m *message) []time.Time {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.received[m.payload]
+func (l *load) arrivals(m *message) []testreceiver.Request {
+	return l.receiver.Matching(testreceiver.Carrying(m.payload))
 }
 
 func (l *load) isUncertain(m *message) bool {

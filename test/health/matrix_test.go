@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server/secret"
@@ -154,7 +155,7 @@ func oneFault(t *testnode.T, f fault, role string) {
 	pause(time.Until(began.Add(70 * time.Second)))
 	for _, through := range sound {
 		t.Must(c.call(through, "GET", "/readyz", "", nil))
-		if blamed := names(c.status(through)); slices.ContainsFunc(blamed, func(name string) bool {
+		if blamed := testapi.Findings(c.status(through)); slices.ContainsFunc(blamed, func(name string) bool {
 			return name == f.finding+" "+sound[0] || name == f.finding+" "+sound[1] || name == "no_leader"
 		}) {
 			t.Errorf("%s says %q", through, blamed)

@@ -116,10 +116,10 @@ func (c *cluster) define() {
 func (c *cluster) fill() {
 	c.define()
 	repeatDuring(func() { c.saturate(itemAt, func(i int) bool { return i < *messages }) }, reportEvery, func() {
-		progress("filling: %d of %d messages", c.receiver.requests.Load(), *messages)
+		progress("filling: %d of %d messages", c.receiver.Count(), *messages)
 	})
 	c.until(func() error {
-		if arrived := c.receiver.requests.Load(); arrived < int64(*messages) {
+		if arrived := c.receiver.Count(); arrived < *messages {
 			return fmt.Errorf("%d of %d messages have arrived", arrived, *messages)
 		}
 		return nil
@@ -129,13 +129,13 @@ func (c *cluster) fill() {
 // saturate sends items as fast as they are delivered, for as long as more reports true.
 func (c *cluster) saturate(at func(i int) item, more func(i int) bool) {
 	const senders, backlog = 256, 5000
-	earlier := c.receiver.requests.Load()
+	earlier := int64(c.receiver.Count())
 	var next atomic.Int64
 	all, failed := errgroup.WithContext(c.ctx)
 	for range senders {
 		all.Go(func() error {
 			for failed.Err() == nil {
-				if next.Load()-backlog > c.receiver.requests.Load()-earlier {
+				if next.Load()-backlog > int64(c.receiver.Count())-earlier {
 					c.idle(100 * time.Millisecond)
 					continue
 				}

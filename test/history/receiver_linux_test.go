@@ -1,55 +1,50 @@
 package history
 
 import (
-	"io"
+	"fmt"
 	"net"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"testing"
+
+	"github.com/sealane/sealane/internal/testreceiver"
 )
 
-// receiver answers for all destinations. It remembers only the requests of the load, which have the attribute load.
+// receiver answers for all destinations. It records nothing, and notes only the requests of the load.
 type receiver struct {
-	server   http.Server
-	requests atomic.Int64
-
-	mu       sync.Mutex
-	attempts map[string][]string // the attempt number of each request, by that attribute
+	*testreceiver.Receiver
+	close    func()
+	attempts sync.Map // the attempt number of each request, by the attribute load
 }
 
 func startReceiver(b *testing.B) *receiver {
+	r := &receiver{}
+	r.Receiver = testreceiver.New(r.answer)
+	r.Keep(testreceiver.Nothing)
 	listener, err := net.Listen("tcp", receiverAddress)
 	must(b, err)
-	r := &receiver{attempts: map[string][]string{}}
-	r.server.Handler = r
-	go func() { _ = r.server.Serve(listener) }() // it ends with an error at close
+	server := &http.Server{Handler: r}
+	go func() { _ = server.Serve(listener) }() // it ends with an error at close
+	r.close = func() { _ = server.Close() }
 	b.Cleanup(r.close)
 	return r
 }
 
-func (r *receiver) close() { _ = r.server.Close() }
-
-func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	if _, err := io.Copy(io.Discard, req.Body); err != nil {
-		return
+func (r *receiver) answer(q testreceiver.Request) int {
+	if key := q.Header.Get("Sealane-Attr-Load"); key != "" {
+		r.attempts.Store(key, append(r.attemptsOf(key), fmt.Sprint(q.Attempt)))
 	}
-	r.requests.Add(1)
-	switch req.Header.Get("Sealane-Attr-Fate") {
+	switch q.Header.Get("Sealane-Attr-Fate") {
 	case refused:
-		w.WriteHeader(http.StatusUnprocessableEntity)
+		return http.StatusUnprocessableEntity
 	case unknown:
-		w.WriteHeader(http.StatusGatewayTimeout)
+		return http.StatusGatewayTimeout
 	}
-	if key := req.Header.Get("Sealane-Attr-Load"); key != "" {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.attempts[key] = append(r.attempts[key], req.Header.Get("Sealane-Attempt"))
-	}
+	return http.StatusOK
 }
 
 func (r *receiver) attemptsOf(key string) []string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.attempts[key]
+	stored, _ := r.attempts.Load(key)
+	attempts, _ := stored.([]string)
+	return attempts
 }

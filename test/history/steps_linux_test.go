@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testapi"
 )
 
 var steps = []struct {
@@ -85,9 +86,7 @@ func joinTwo(c *cluster) { c.join("n2", "n3") }
 
 // kill ends the leader of the largest shard, and starts it again.
 func kill(c *cluster) {
-	resp, err := c.client.Cluster().GetCluster(c.ctx, &sealanev1.GetClusterRequest{})
-	must(c.b, err)
-	leader := resp.Cluster.Shards[c.partition().Shard].Leader
+	leader := testapi.New(c.b, c.client).Status().Shards[c.partition().Shard].Leader
 	for _, n := range c.nodes {
 		if n.ID == leader {
 			n.Kill()
@@ -234,11 +233,11 @@ func deleteLargest(c *cluster) { c.run("namespace", "delete", largest, "--yes", 
 func saturated(b *testing.B) {
 	const customer = "busy"
 	rate := func(c *cluster, duration time.Duration) float64 {
-		began, before := time.Now(), c.receiver.requests.Load()
+		began, before := time.Now(), c.receiver.Count()
 		c.saturate(
 			func(int) item { return item{namespace: customer} },
 			func(int) bool { return time.Since(began) < duration })
-		return float64(c.receiver.requests.Load()-before) / time.Since(began).Seconds()
+		return float64(c.receiver.Count()-before) / time.Since(began).Seconds()
 	}
 	empty := newCluster(b, measured(1))
 	empty.start()

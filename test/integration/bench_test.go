@@ -2,29 +2,27 @@ package integration
 
 import (
 	"fmt"
-	"net/http"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testapi"
+	"github.com/sealane/sealane/internal/testreceiver"
 )
 
 // BenchmarkDeliver is one message from SubmitStream to a durable outcome, over sixteen lanes, with client and receiver in the same process: for
 // profiles and allocations. Rates are measured by test/bench, with processes of their own.
 func BenchmarkDeliver(b *testing.B) {
 	n := open(b, b.TempDir())
-	var received atomic.Int64
-	url := serve(b, func(http.ResponseWriter, *http.Request) { received.Add(1) })
+	receiver := testreceiver.Start(b, nil)
+	receiver.Keep(testreceiver.Nothing)
 	names := make([]string, 16)
 	for i := range names {
 		names[i] = fmt.Sprintf("d%d", i)
-		n.apply(b, webhook(names[i], url))
+		n.Apply(testapi.Webhook(names[i], receiver.URL))
 	}
-	stream, err := n.delivery.SubmitStream(b.Context())
-	if err != nil {
-		b.Fatal(err)
-	}
+	stream, err := n.Delivery().SubmitStream(b.Context())
+	must(b, err)
 	b.ReportAllocs()
 	b.ResetTimer()
 	go func() {
@@ -44,12 +42,10 @@ func BenchmarkDeliver(b *testing.B) {
 	}()
 	for got := 0; got < b.N; {
 		r, err := stream.Recv()
-		if err != nil {
-			b.Fatal(err)
-		}
+		must(b, err)
 		got += len(r.Results)
 	}
-	for received.Load() < int64(b.N) {
+	for receiver.Count() < b.N {
 		wait := time.NewTimer(time.Millisecond)
 		<-wait.C
 	}

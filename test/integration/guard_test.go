@@ -1,14 +1,13 @@
 package integration
 
 import (
-	"bufio"
 	"fmt"
 	"net/http"
-	"strconv"
-	"strings"
 	"testing"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testapi"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testwait"
 )
 
@@ -26,11 +25,11 @@ func BenchmarkGuard(b *testing.B) {
 
 func guard(b *testing.B, vector int) {
 	n := open(b, b.TempDir())
-	n.apply(b, webhook("d", serve(b, func(http.ResponseWriter, *http.Request) {})))
-	stream, err := n.delivery.SubmitStream(b.Context())
-	if err != nil {
-		b.Fatal(err)
-	}
+	receiver := testreceiver.Start(b, nil)
+	receiver.Keep(testreceiver.Nothing)
+	n.Apply(testapi.Webhook("d", receiver.URL))
+	stream, err := n.Delivery().SubmitStream(b.Context())
+	must(b, err)
 	payload, sent := make([]byte, 256), 0
 	deliver := func() {
 		q := &sealanev1.SubmitStreamRequest{}
@@ -39,17 +38,13 @@ func guard(b *testing.B, vector int) {
 			m := &sealanev1.SubmitRequest{Destination: "d", Payload: payload, IdempotencyKey: fmt.Sprintf("k%08d", sent)}
 			q.Items = append(q.Items, &sealanev1.SubmitStreamItem{Sequence: uint64(sent), Message: m})
 		}
-		if err := stream.Send(q); err != nil {
-			b.Fatal(err)
-		}
+		must(b, stream.Send(q))
 		for answered := 0; answered < vector; {
 			r, err := stream.Recv()
-			if err != nil {
-				b.Fatal(err)
-			}
+			must(b, err)
 			answered += len(r.GetResults())
 		}
-		testwait.Until(b, "every message is delivered", func() bool { return n.lane(b, "d").GetKept().GetDelivered() >= uint64(sent) })
+		testwait.Until(b, "every message is delivered", func() bool { return n.Lane("d").GetKept().GetDelivered() >= uint64(sent) })
 	}
 	deliver() // makes the lane and the connections
 	before := n.logged(b)
@@ -67,28 +62,19 @@ func guard(b *testing.B, vector int) {
 // logged reads what went into the node's log so far, by the unit under which the benchmark reports it.
 func (n *node) logged(b *testing.B) map[string]float64 {
 	b.Helper()
-	r, err := http.Get("http://" + n.HTTPAddr() + "/metrics")
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer r.Body.Close()
+	metrics, err := testapi.REST{URL: "http://" + n.server.HTTPAddr(), Client: http.DefaultClient}.Metrics(b.Context())
+	must(b, err)
 	out := map[string]float64{}
-	for lines := bufio.NewScanner(r.Body); lines.Scan(); {
-		for series, unit := range map[string]string{
-			"sealane_shard_applied_index{": "entries/message", "sealane_storage_fsync_seconds_count ": "syncs/message", `sealane_storage_wal_bytes_total{instance="log"}`: "log-bytes/message",
-		} {
-			if strings.HasPrefix(lines.Text(), series) {
-				_, value, _ := strings.Cut(lines.Text(), " ")
-				v, err := strconv.ParseFloat(value, 64)
-				if err != nil {
-					b.Fatal(err)
-				}
-				out[unit] += v
-			}
+	for unit, series := range map[string]string{
+		"entries/message":   "sealane_shard_applied_index{",
+		"syncs/message":     "sealane_storage_fsync_seconds_count",
+		"log-bytes/message": `sealane_storage_wal_bytes_total{instance="log"}`,
+	} {
+		sum, found := metrics.Sum(series)
+		if !found {
+			b.Fatalf("the node has no series %s", series)
 		}
-	}
-	if len(out) != 3 {
-		b.Fatalf("the node tells only %v", out)
+		out[unit] = sum
 	}
 	return out
 }

@@ -1,29 +1,27 @@
 package integration
 
 import (
-	"context"
 	"fmt"
-	"net"
 	"net/http"
 	"runtime"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testapi"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
+	"github.com/sealane/sealane/test/internal/realnode"
 )
 
 // fill submits n messages through one stream.
 func (n *node) fill(t *testing.T, destination string, count int, at time.Time) {
 	t.Helper()
-	stream, err := n.delivery.SubmitStream(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	stream, err := n.Delivery().SubmitStream(t.Context())
+	must(t, err)
 	var due *timestamppb.Timestamp
 	if !at.IsZero() {
 		due = timestamppb.New(at)
@@ -42,9 +40,7 @@ func (n *node) fill(t *testing.T, destination string, count int, at time.Time) {
 	}()
 	for got := 0; got < count; {
 		r, err := stream.Recv()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for _, x := range r.Results {
 			if x.GetError() != nil {
 				t.Fatalf("%s: %v", destination, x.GetError())
@@ -60,26 +56,15 @@ func (n *node) fill(t *testing.T, destination string, count int, at time.Time) {
 func TestIsolation(t *testing.T) {
 	testscale.Check(t)
 	n := open(t, t.TempDir())
-	hung, release := context.WithCancel(t.Context())
-	defer release()
-	hanging := serve(t, func(w http.ResponseWriter, r *http.Request) {
-		select {
-		case <-hung.Done():
-		case <-r.Context().Done():
-		}
-	})
-	var denied, overdue, healthy atomic.Int64
-	unauthorised := serve(t, func(w http.ResponseWriter, r *http.Request) { denied.Add(1); w.WriteHeader(http.StatusUnauthorized) })
-	slow := serve(t, func(http.ResponseWriter, *http.Request) { overdue.Add(1) })
-	fine := serve(t, func(http.ResponseWriter, *http.Request) { healthy.Add(1) })
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	refused := "http://" + l.Addr().String()
-	l.Close()
-	for name, url := range map[string]string{"hanging": hanging, "denied": unauthorised, "refused": refused, "overdue": slow, "healthy": fine} {
-		n.apply(t, webhook(name, url))
+	hanging := testreceiver.Start(t, testreceiver.Always(testreceiver.Late))
+	denied := testreceiver.Start(t, testreceiver.Always(http.StatusUnauthorized))
+	overdue, healthy := testreceiver.Start(t, nil), testreceiver.Start(t, nil)
+	overdue.Keep(testreceiver.Nothing)
+	refused := "http://" + realnode.FreeAddress(t)
+	for name, url := range map[string]string{
+		"hanging": hanging.URL, "denied": denied.URL, "refused": refused, "overdue": overdue.URL, "healthy": healthy.URL,
+	} {
+		n.Apply(testapi.Webhook(name, url))
 	}
 	backlog := testscale.Pick(20_000, 1_000_000)
 	soon := time.Now().Add(3 * time.Second)
@@ -89,63 +74,57 @@ func TestIsolation(t *testing.T) {
 	n.fill(t, "refused", 2000, time.Time{})
 	const count = 500
 	for i := range count {
-		n.submit(t, "healthy", []byte(fmt.Sprint(i)))
+		n.Send("healthy", fmt.Sprint(i))
 	}
-	testwait.Until(t, "the healthy lane delivered everything", func() bool { return healthy.Load() == count && n.lane(t, "healthy").Kept.GetDelivered() == count })
-	if overdue.Load() >= int64(backlog) {
+	testwait.Until(t, "the healthy lane delivered everything", func() bool { return healthy.Count() == count && n.Lane("healthy").Kept.GetDelivered() == count })
+	if overdue.Count() >= backlog {
 		t.Log("the backlog was already through; isolation from it was not exercised")
 	}
 	for _, name := range []string{"hanging", "denied", "refused"} {
-		lane := n.lane(t, name)
+		lane := n.Lane(name)
 		if lane.Kept.GetDeadLettered() != 0 {
 			t.Errorf("%s: %d dead letters", name, lane.Kept.GetDeadLettered())
 		}
 		t.Logf("%-8s held by %-16s in flight %d uncertain %d %s", name, lane.Hold, lane.InFlight, lane.Uncertain, lane.GetBlocked().GetClass())
 	}
-	if lane := n.lane(t, "hanging"); lane.InFlight > 64 {
+	if lane := n.Lane("hanging"); lane.InFlight > 64 {
 		t.Errorf("the hanging lane has %d in flight, its limit is 32", lane.InFlight)
 	}
-	if d := denied.Load(); d > 64 {
+	if d := denied.Count(); d > 64 {
 		t.Errorf("the lane that answers 401 saw %d requests; its circuit should have opened after five failures and what was in flight", d)
 	}
 	if g := runtime.NumGoroutine(); g > 1500 {
 		t.Errorf("%d goroutines", g)
 	}
 	if backlog <= 50_000 { // a larger backlog takes too long to drain, and isolation is already shown
-		testwait.Until(t, "the overdue lane caught up", func() bool { return overdue.Load() == int64(backlog) })
+		testwait.Until(t, "the overdue lane caught up", func() bool { return overdue.Count() == backlog })
 	}
-	release()
 }
 
 // TestRestart: what was acknowledged is there after a clean stop, delivered once and not again.
 func TestRestart(t *testing.T) {
 	dir := t.TempDir()
-	var requests atomic.Int64
-	url := serve(t, func(http.ResponseWriter, *http.Request) { requests.Add(1) })
+	receiver := testreceiver.Start(t, nil)
 	n := open(t, dir)
-	n.apply(t, webhook("d", url))
-	now := n.submit(t, "d", []byte("now"))
-	later, err := n.delivery.Submit(t.Context(), &sealanev1.SubmitRequest{
+	n.Apply(testapi.Webhook("d", receiver.URL))
+	now := n.Send("d", "now")
+	later := n.Submit(&sealanev1.SubmitRequest{
 		Destination: "d", Payload: []byte("later"), DeliverAt: timestamppb.New(time.Now().Add(2 * time.Second)), IdempotencyKey: "once",
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	testwait.Until(t, "the first was delivered", func() bool { return n.lane(t, "d").Kept.GetDelivered() == 1 })
-	n.close(t)
+	n.AwaitDelivered("d", 1)
+	must(t, n.server.Close(t.Context()))
 	n = open(t, dir)
-	again, err := n.delivery.Submit(t.Context(), &sealanev1.SubmitRequest{Destination: "d", Payload: []byte("other"), IdempotencyKey: "once"})
+	again, err := n.Delivery().Submit(t.Context(), &sealanev1.SubmitRequest{Destination: "d", Payload: []byte("other"), IdempotencyKey: "once"})
 	if err == nil {
 		t.Errorf("another body under the key was accepted as %s", again.MessageId)
 	}
-	testwait.Until(t, "the second was delivered", func() bool { return n.lane(t, "d").Kept.GetDelivered() == 2 })
-	for _, id := range []string{now.MessageId, later.MessageId} {
-		m, err := n.query.GetMessage(t.Context(), &sealanev1.GetMessageRequest{Id: id})
-		if err != nil || m.Message.State != sealanev1.GenerationState_DELIVERED || len(m.Message.Generations[0].Attempts) != 1 {
-			t.Errorf("%s: %v, %v", id, m, err)
+	n.AwaitDelivered("d", 2)
+	for _, id := range []string{now, later.MessageId} {
+		if m := n.Message(id); m.State != sealanev1.GenerationState_DELIVERED || len(m.Generations[0].Attempts) != 1 {
+			t.Errorf("%s: %v", id, m)
 		}
 	}
-	if requests.Load() != 2 {
-		t.Errorf("the receiver saw %d requests", requests.Load())
+	if receiver.Count() != 2 {
+		t.Errorf("the receiver saw %d requests", receiver.Count())
 	}
 }

@@ -2,8 +2,6 @@ package integration
 
 import (
 	"context"
-	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -16,10 +14,11 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testapi"
+	"github.com/sealane/sealane/internal/testcert"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/server/access"
-	"github.com/sealane/sealane/server/certificate"
 )
 
 // nginxRecipe returns the nginx configuration of a page under docs/reference.
@@ -33,43 +32,28 @@ func nginxRecipe(t *testnode.T, page string) string {
 
 // startWithKey starts a node with authentication as sealane.internal, and returns it with an admin's key.
 func startWithKey(t *testnode.T, plaintext bool, audit string) (n *server.Node, key, ca string) {
-	write := func(content []byte) string {
-		path := filepath.Join(t.TempDir(), "file")
-		t.Must(os.WriteFile(path, content, 0o600))
-		return path
-	}
-	authority, err := certificate.NewAuthority("test")
-	t.Must(err)
-	own, err := authority.Node("node", "sealane.internal", "127.0.0.1")
-	t.Must(err)
-	k, ca := access.NewKey(), write(authority.PEM)
-	n = t.StartNode(func(cfg *server.Config) {
-		cfg.TLSCert, cfg.TLSKey, cfg.TLSCA = write(own.Cert), write(own.Key), ca
-		cfg.AuthConfig = write(fmt.Appendf(nil, "principals: [{name: a, roles: [admin, submitter], keys: [{id: %q, sha256: %q}]}]", k.ID, k.SHA256))
+	files := t.NewCredentials(testnode.Principal{Name: "a", Namespace: "default", Roles: "admin, submitter"})
+	files.Install(files.Authority.Issue("node", testcert.Hosts("sealane.internal", "127.0.0.1")))
+	n = t.StartNode(files.Configure, func(cfg *server.Config) {
 		cfg.APIPlaintext = plaintext
 		cfg.AuditLog = audit
 		cfg.Shards = 1
 	})
-	return n, k.Text, ca
+	return n, files.Keys["a"].Text, files.Path(trust.TrustedFile)
 }
 
-func wantResponse(t *testnode.T, method, url string, header http.Header, code int, words string) {
+func wantResponse(t *testnode.T, method, url string, header []string, code int, words string) {
 	t.Helper()
 	wantResponseTo(t, method, url, "{}", header, code, words)
 }
 
-func wantResponseTo(t *testnode.T, method, url, request string, header http.Header, code int, words string) {
+func wantResponseTo(t *testnode.T, method, url, request string, header []string, code int, words string) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(request))
+	rest := testapi.REST{URL: url, Client: &http.Client{Transport: t.Transport()}}
+	got, err := rest.Do(t.Context(), method, "", strings.NewReader(request), header...)
 	t.Must(err)
-	req.Header = header
-	resp, err := t.Transport().RoundTrip(req)
-	t.Must(err)
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	t.Must(err)
-	if resp.StatusCode != code || !strings.Contains(string(body), words) {
-		t.Errorf("%s %s: %d %.300s, want %d with %q", method, url, resp.StatusCode, body, code, words)
+	if got.Status != code || !strings.Contains(string(got.Body), words) {
+		t.Errorf("%s %s: %d %.300s, want %d with %q", method, url, got.Status, got.Body, code, words)
 	}
 }
 
@@ -80,8 +64,8 @@ func TestPortalBehindNginx(t *testing.T) {
 	n, _, ca := startWithKey(s, false, "")
 	local := strings.NewReplacer("sealane.internal:7451", n.HTTPAddr(), "/etc/nginx/sealane-ca.pem", ca)
 	proxy := "http://" + startNginx(t, "listen 127.0.0.1:{port}; proxy_ssl_name sealane.internal;"+local.Replace(nginxRecipe(s, "portal.md")))
-	wantResponse(s, "GET", proxy+"/webhooks/", http.Header{}, http.StatusOK, "<script")
-	wantResponse(s, "GET", proxy+"/webhooks/v1/portal", http.Header{}, http.StatusUnauthorized, "token of a portal link")
+	wantResponse(s, "GET", proxy+"/webhooks/", nil, http.StatusOK, "<script")
+	wantResponse(s, "GET", proxy+"/webhooks/v1/portal", nil, http.StatusUnauthorized, "token of a portal link")
 }
 
 func clientRecipe(t *testnode.T, n *server.Node) string {
@@ -102,12 +86,10 @@ func TestGRPCBehindNginx(t *testing.T) {
 		}
 		return next(ctx, method, req, reply, cc, o...)
 	})
-	c, err := client.Dial(startNginx(t, "listen 127.0.0.1:{port} http2;"+clientRecipe(s, n)), client.Options{
+	c := s.Client(startNginx(t, "listen 127.0.0.1:{port} http2;"+clientRecipe(s, n)), client.Options{
 		Static: true, APIKey: key, AllowPlaintext: true, DialOptions: []grpc.DialOption{noBatches},
 	})
-	s.Must(err)
-	defer c.Close()
-	_, err = c.Streams().ApplyStream(t.Context(), &sealanev1.ApplyStreamRequest{Name: "s", Stream: &sealanev1.Stream{}})
+	_, err := c.Streams().ApplyStream(t.Context(), &sealanev1.ApplyStreamRequest{Name: "s", Stream: &sealanev1.Stream{}})
 	s.Must(err)
 	_, err = c.PublishBatch(t.Context(), slices.Repeat([]client.Entry{{Stream: "s", Payload: make([]byte, 100_000)}}, 30))
 	s.Must(err)
@@ -119,11 +101,9 @@ func TestPlaintextBehindNginx(t *testing.T) {
 	audit := filepath.Join(t.TempDir(), "audit.log")
 	n, key, _ := startWithKey(s, true, audit)
 	proxy := "http://" + startNginx(t, "listen 127.0.0.1:{port};"+clientRecipe(s, n))
-	from := func(origin string) http.Header {
-		return http.Header{"Authorization": {"Bearer " + key}, "Origin": {origin}}
-	}
-	wantResponse(s, "GET", proxy+"/", http.Header{}, http.StatusOK, "<script")
-	wantResponse(s, "PUT", proxy+"/v1/streams/s", http.Header{}, http.StatusUnauthorized, "CREDENTIAL_REQUIRED")
+	from := func(origin string) []string { return []string{"Authorization", "Bearer " + key, "Origin", origin} }
+	wantResponse(s, "GET", proxy+"/", nil, http.StatusOK, "<script")
+	wantResponse(s, "PUT", proxy+"/v1/streams/s", nil, http.StatusUnauthorized, "CREDENTIAL_REQUIRED")
 	wantResponse(s, "PUT", proxy+"/v1/streams/s", from(proxy), http.StatusOK, "")
 	wantResponse(s, "PUT", proxy+"/v1/streams/s", from("https://example.com"), http.StatusForbidden, "CROSS_ORIGIN")
 	large := `{"stream": "s", "payload": "` + strings.Repeat("AAAA", 300_000) + `"}`

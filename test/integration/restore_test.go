@@ -3,11 +3,8 @@ package integration
 import (
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
-	"net/http"
 	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -18,7 +15,9 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server"
@@ -28,121 +27,27 @@ import (
 // fleet is a cluster of three nodes in this process, each with a directory on the disk.
 type fleet struct {
 	*testnode.Cluster
-	t     *testnode.T
-	nodes map[string]*node
+	t *testnode.T
 }
 
 func newFleet(t testing.TB) *fleet {
-	f := &fleet{t: testnode.OnSockets(t), nodes: map[string]*node{}}
+	f := &fleet{t: testnode.OnSockets(t)}
 	f.Cluster = f.t.NewCluster(3, func(cfg *server.Config) {
 		cfg.InMemory, cfg.DataDir, cfg.DrainTimeout = false, t.TempDir(), time.Second
 	})
 	return f
 }
 
-// start starts nodes at the same time.
-func (f *fleet) start(ids ...string) {
-	f.t.Helper()
-	f.Start(ids...)
-	for _, id := range ids {
-		f.nodes[id] = connect(f.t, f.Node(id))
-	}
-}
-
-func (f *fleet) cluster(id string) *sealanev1.Cluster {
-	f.t.Helper()
-	c, err := sealanev1.NewClusterServiceClient(f.nodes[id].conn).GetCluster(f.t.Context(), &sealanev1.GetClusterRequest{})
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	return c.GetCluster()
-}
-
-// whole reports whether every shard has the given number of voters.
-func (f *fleet) whole(id string, voters int) bool {
-	c := f.cluster(id)
-	for _, s := range append(c.GetShards(), c.GetControlGroup()) {
-		n := 0
-		for _, r := range s.GetReplicas() {
-			if r.GetPlacement() == "VOTER" {
-				n++
-			}
-		}
-		if n != voters || !s.GetAvailable() {
-			return false
-		}
-	}
-	return true
-}
-
-// operate creates an operation and waits until it is done.
-func (f *fleet) operate(id string, req *sealanev1.CreateOperationRequest) *sealanev1.Operation {
-	f.t.Helper()
-	req.Reason = "test"
-	control := f.client(id).Control()
-	if _, err := control.CreateOperation(f.t.Context(), req); err != nil {
-		f.t.Fatal(err)
-	}
-	var op *sealanev1.Operation
-	testwait.Until(f.t, "the end of "+req.OperationId, func() bool {
-		resp, err := control.GetOperation(f.t.Context(), &sealanev1.GetOperationRequest{Id: req.OperationId})
-		if err != nil {
-			f.t.Fatal(err)
-		}
-		op = resp.GetOperation()
-		return op.GetCompletedAt() != nil
-	})
-	return op
-}
-
 // digests gives the digest of each shard, which all replicas must share.
-func (f *fleet) digests(id, name string) map[uint32]string {
+func (f *fleet) digests(id string) map[uint32]string {
 	f.t.Helper()
-	op := f.operate(id, &sealanev1.CreateOperationRequest{
-		OperationId: name, Parameters: &sealanev1.CreateOperationRequest_VerifyDigests{VerifyDigests: &sealanev1.VerifyDigests{}},
-	})
-	if op.GetState() != sealanev1.OperationState_COMPLETED {
-		f.t.Errorf("digests of the replicas: %v", op)
-	}
 	out := map[uint32]string{}
-	for _, t := range op.GetTargets() {
+	for _, t := range testapi.New(f.t, f.client(id)).VerifyDigests().GetTargets() {
 		for _, d := range t.GetDigests() {
 			out[t.GetShard()] = d.GetSha256()
 		}
 	}
 	return out
-}
-
-// receiver counts requests by path, and never answers /hang.
-type receiver struct {
-	url  string
-	mu   sync.Mutex
-	seen map[string]int
-}
-
-func newReceiver(t testing.TB) *receiver {
-	r := &receiver{seen: map[string]int{}}
-	r.url = serve(t, func(w http.ResponseWriter, q *http.Request) {
-		_, _ = io.Copy(io.Discard, q.Body)
-		r.mu.Lock()
-		r.seen[q.URL.Path]++
-		r.mu.Unlock()
-		if q.URL.Path == "/hang" {
-			<-q.Context().Done()
-		}
-	})
-	return r
-}
-
-func (r *receiver) total(path string) (n int) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for p, k := range r.seen {
-		if strings.HasPrefix(p, path) {
-			n += k
-		}
-	}
-	return n
 }
 
 func reasonOf(err error) string {
@@ -159,21 +64,13 @@ type accepted struct{ id, position, key string }
 
 // client talks to one node. With the same key, it retries calls that got no verdict or found a shard without a leader.
 func (f *fleet) client(id string) *client.Client {
-	f.t.Helper()
-	c, err := client.Dial(f.nodes[id].GRPCAddr(), client.Options{Static: true, RetryFor: 5 * time.Minute})
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	f.t.Cleanup(func() { c.Close() })
-	return c
+	return f.t.Client(f.Node(id).GRPCAddr(), client.Options{Static: true, RetryFor: 5 * time.Minute})
 }
 
 func (f *fleet) submit(id string, m client.Message) client.Accepted {
 	f.t.Helper()
 	a, err := f.client(id).Submit(f.t.Context(), m)
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	must(f.t, err)
 	return a
 }
 
@@ -189,7 +86,7 @@ type load struct {
 func (f *fleet) load(prefix string) *load {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &load{cancel: cancel}
-	for id := range f.nodes {
+	for id := range f.Nodes() {
 		c := f.client(id)
 		l.workers.Go(func() {
 			for i := 0; ctx.Err() == nil; i++ {
@@ -229,34 +126,29 @@ func (l *load) stop() []accepted {
 // goes on and keeps the same node ids.
 func TestRestoreOfBackupUnderLoad(t *testing.T) {
 	testscale.Check(t)
-	r := newReceiver(t)
+	r := testreceiver.Start(t, testreceiver.ByPath(map[string]int{"/hang": testreceiver.Hung}))
 	old := newFleet(t)
-	old.start("n1", "n2", "n3")
-	n1 := old.nodes["n1"]
+	old.Start("n1", "n2", "n3")
 	for _, name := range []string{"ok", "hang", "later"} {
-		d := webhook(name, r.url+"/"+name)
+		d := testapi.Webhook(name, r.URL+"/"+name)
 		d.GetHttp().Timeout = durationpb.New(10 * time.Minute) // so that a hanging request is still in flight at the backup, even on a slow machine
-		n1.apply(t, d)
+		old.At("n1").Apply(d)
 	}
 	hanging := old.submit("n1", client.Message{Destination: "hang", Payload: []byte("in flight")})
-	testwait.Until(t, "a request in flight", func() bool { return r.total("/hang") == 1 })
+	r.Await(t, 1, testreceiver.Under("/hang"))
 	tomorrow := old.submit("n1", client.Message{Destination: "later", Payload: []byte("x"), DeliverAt: time.Now().Add(24 * time.Hour)})
 	early := old.load("early")
-	testwait.Until(t, "some load", func() bool { return r.total("/ok") > 200 })
+	r.Await(t, 201, testreceiver.Under("/ok"))
 	for shard := range uint32(4) { // a leadership transfer must not fail a submit or disturb the drill
-		op := old.operate("n2", &sealanev1.CreateOperationRequest{OperationId: fmt.Sprintf("transfer-%d", shard), Parameters: &sealanev1.CreateOperationRequest_TransferLeadership{
-			TransferLeadership: &sealanev1.TransferLeadership{Shard: shard},
-		}})
+		op := testapi.New(t, old.client("n2")).Try(`"transfer_leadership": {"shard": %d}`, shard)
 		t.Logf("leadership of shard %d: %s", shard, op.GetState())
 	}
 	before := early.stop()
 	during := old.load("during")
 
 	dir := filepath.Join(t.TempDir(), "backup")
-	m, err := backup.Take(t.Context(), sealanev1.NewClusterServiceClient(old.nodes["n2"].conn), dir, backup.TakeOptions{CreatedBy: "test"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	m, err := backup.Take(t.Context(), old.At("n2").Cluster(), dir, backup.TakeOptions{CreatedBy: "test"})
+	must(t, err)
 	during.stop()
 	after := old.load("after")
 	testwait.Until(t, "more load", func() bool { return after.acknowledged() > 200 })
@@ -270,31 +162,27 @@ func TestRestoreOfBackupUnderLoad(t *testing.T) {
 		m.Config.InitialCluster, m.Config.Shards = nil, 0
 	}
 	out, err := backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: restored.Machines["n1"].Config.DataDir, NodeID: "n1", CreatedBy: "test", Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if out.Settled == 0 || out.Duplicates < 2 || out.From != m.Incarnation || out.Incarnation == m.Incarnation {
 		t.Errorf("restored %+v", out)
 	}
 	// The old cluster goes on, and the new one is started as it was: with its node ids, and with its peers' addresses. It has nothing more to send, so
 	// every request from here on is the new one's.
+	query := old.At("n1").Query()
 	testwait.Until(t, "the old cluster to have delivered", func() bool {
-		l, err := old.nodes["n1"].query.GetLane(t.Context(), &sealanev1.GetLaneRequest{Destination: "ok", Consistency: sealanev1.Consistency_linearizable})
+		l, err := query.GetLane(t.Context(), &sealanev1.GetLaneRequest{Destination: "ok", Consistency: sealanev1.Consistency_linearizable})
 		return err == nil && l.GetLane().GetScheduled()+l.GetLane().GetInFlight() == 0
 	})
-	sent := r.total("/")
-	cfg := restored.Machines["n1"].Config
+	sent := r.Count()
+	cfg := &restored.Machines["n1"].Config
 	cfg.InitialCluster = []string{"n1=" + cfg.PeerAddr, "n2=" + old.Machines["n2"].Config.PeerAddr, "n3=" + old.Machines["n3"].Config.PeerAddr}
-	restored.Machines["n1"].Config = cfg
-	restored.start("n1")
+	restored.Start("n1")
 	for _, id := range []string{"n2", "n3"} {
-		cfg := restored.Machines[id].Config
-		cfg.Join = restored.Machines["n1"].Config.PeerAddr
-		restored.Machines[id].Config = cfg
+		restored.Machines[id].Config.Join = cfg.PeerAddr
 	}
-	restored.start("n2", "n3")
-	testwait.Until(t, "three voters everywhere", func() bool { return restored.whole("n3", 3) })
-	if c := restored.cluster("n3"); !c.GetPaused() || c.GetRestored().GetBackupId() != m.ID || c.GetIncarnation() != out.Incarnation {
+	restored.Start("n2", "n3")
+	restored.At("n3").AwaitStatus("three voters everywhere", testapi.Replicated(3))
+	if c := restored.At("n3").Status(); !c.GetPaused() || c.GetRestored().GetBackupId() != m.ID || c.GetIncarnation() != out.Incarnation {
 		t.Errorf("cluster: paused %t, restored %v", c.GetPaused(), c.GetRestored())
 	}
 	known(t, restored, before, late)
@@ -302,37 +190,29 @@ func TestRestoreOfBackupUnderLoad(t *testing.T) {
 	sameDigests(t, restored)
 
 	fresh := restored.submit("n2", client.Message{Destination: "ok", Payload: []byte("new")})
-	if _, err := old.nodes["n2"].query.GetMessage(t.Context(), &sealanev1.GetMessageRequest{Id: fresh.MessageID}); reasonOf(err) != "FOREIGN_INCARNATION" {
+	if _, err := old.At("n2").Query().GetMessage(t.Context(), &sealanev1.GetMessageRequest{Id: fresh.MessageID}); reasonOf(err) != "FOREIGN_INCARNATION" {
 		t.Errorf("the old cluster about an id of the new one: %v", err)
 	}
 	restored.StopAll()
-	restored.start("n1", "n2", "n3")
-	if now := r.total("/"); now != sent {
+	restored.Start("n1", "n2", "n3")
+	if now := r.Count(); now != sent {
 		t.Errorf("%d requests left the paused cluster", now-sent)
 	}
 	resume := func(id, name string) error {
-		_, err := restored.nodes[id].control.CreateOperation(t.Context(), &sealanev1.CreateOperationRequest{
+		_, err := restored.At(id).Control().CreateOperation(t.Context(), &sealanev1.CreateOperationRequest{
 			OperationId: name, Reason: "the old one is off", Parameters: &sealanev1.CreateOperationRequest_ResumeCluster{ResumeCluster: &sealanev1.ResumeCluster{}},
 		})
 		return err
 	}
-	if err := resume("n3", "go"); err != nil {
-		t.Fatal(err)
-	}
-	testwait.Until(t, "a delivery after the resume", func() bool {
-		m, err := restored.nodes["n1"].query.GetMessage(t.Context(), &sealanev1.GetMessageRequest{Id: fresh.MessageID, Position: fresh.Position})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return m.GetMessage().GetState() == sealanev1.GenerationState_DELIVERED
-	})
+	must(t, resume("n3", "go"))
+	restored.At("n1").AwaitState(fresh.MessageID, sealanev1.GenerationState_DELIVERED)
 	if err := resume("n1", "go"); err != nil {
 		t.Errorf("the same resume again: %v", err)
 	}
 	if err := resume("n1", "again"); reasonOf(err) != "CLUSTER_NOT_PAUSED" {
 		t.Errorf("another resume: %v", err)
 	}
-	if restored.cluster("n2").GetPaused() {
+	if restored.At("n2").Status().GetPaused() {
 		t.Error("still paused")
 	}
 }
@@ -341,15 +221,11 @@ func TestRestoreOfBackupUnderLoad(t *testing.T) {
 // of leader adds an entry and so changes the time in the state; then both are read again.
 func sameDigests(t *testing.T, f *fleet) {
 	t.Helper()
-	tries := 0
 	testwait.Until(t, "a backup with the digests of the replicas", func() bool {
-		tries++
-		m, err := backup.Take(t.Context(), sealanev1.NewClusterServiceClient(f.nodes["n3"].conn), filepath.Join(t.TempDir(), "again"), backup.TakeOptions{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		m, err := backup.Take(t.Context(), f.At("n3").Cluster(), filepath.Join(t.TempDir(), "again"), backup.TakeOptions{})
+		must(t, err)
 		same := true
-		for shard, digest := range f.digests("n2", fmt.Sprintf("digests-%d", tries)) {
+		for shard, digest := range f.digests("n2") {
 			same = same && m.States[shard+1].Digest == digest
 		}
 		return same
@@ -360,9 +236,9 @@ func sameDigests(t *testing.T, f *fleet) {
 // it is refused with an explanation.
 func known(t *testing.T, f *fleet, before, late []accepted) {
 	t.Helper()
-	n := f.nodes["n2"]
+	n := f.At("n2")
 	for _, a := range before {
-		m, err := n.query.GetMessage(t.Context(), &sealanev1.GetMessageRequest{Id: a.id, Position: a.position, Consistency: sealanev1.Consistency_position})
+		m, err := n.Query().GetMessage(t.Context(), &sealanev1.GetMessageRequest{Id: a.id, Position: a.position, Consistency: sealanev1.Consistency_position})
 		if err != nil || m.GetRead().GetStatus() != sealanev1.ReadStatus_ANSWERED {
 			t.Fatalf("%s at %s: %v %v", a.id, a.position, m.GetRead(), err)
 		}
@@ -376,10 +252,10 @@ func known(t *testing.T, f *fleet, before, late []accepted) {
 		t.Errorf("the first submit again: %+v, want %+v", again, first)
 	}
 	for _, a := range late {
-		if _, err := n.query.GetMessage(t.Context(), &sealanev1.GetMessageRequest{Id: a.id}); reasonOf(err) != "NOT_IN_BACKUP" {
+		if _, err := n.Query().GetMessage(t.Context(), &sealanev1.GetMessageRequest{Id: a.id}); reasonOf(err) != "NOT_IN_BACKUP" {
 			t.Fatalf("%s of after the backup: %v", a.id, err)
 		}
-		if _, err := n.query.GetMessage(t.Context(), &sealanev1.GetMessageRequest{Id: first.id, Position: a.position}); reasonOf(err) != "NOT_IN_BACKUP" {
+		if _, err := n.Query().GetMessage(t.Context(), &sealanev1.GetMessageRequest{Id: first.id, Position: a.position}); reasonOf(err) != "NOT_IN_BACKUP" {
 			t.Fatalf("position %s of after the backup: %v", a.position, err)
 		}
 	}
@@ -389,14 +265,7 @@ func known(t *testing.T, f *fleet, before, late []accepted) {
 // as possibly delivered.
 func sameLater(t *testing.T, f *fleet, hanging, tomorrow client.Accepted) {
 	t.Helper()
-	n := f.nodes["n3"]
-	get := func(id string) *sealanev1.Message {
-		m, err := n.query.GetMessage(t.Context(), &sealanev1.GetMessageRequest{Id: id})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return m.GetMessage()
-	}
+	get := f.At("n3").Message
 	m := get(hanging.MessageID)
 	if o := m.GetGenerations()[0].GetAttempts()[0].GetOutcome(); m.GetState() != sealanev1.GenerationState_UNCERTAIN || o.GetEvidence().GetRule() != "RESTORED" {
 		t.Errorf("in flight at the backup: %s, %v", m.GetState(), o)

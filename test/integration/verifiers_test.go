@@ -3,20 +3,17 @@ package integration
 import (
 	"bytes"
 	"encoding/json"
-	"io"
-	"net/http"
 	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/server/secret"
+	"github.com/sealane/sealane/internal/testapi"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/test/internal/programs"
 )
 
@@ -62,9 +59,7 @@ func acceptedBy(t *testing.T, requests []signedRequest) (names []string) {
 	const dir = "testdata/verifiers"
 	programs.NeedModules(t, dir)
 	in, err := json.Marshal(requests)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	node := exec.CommandContext(t.Context(), programs.Find(t, "node"), "--input-type=module", "--eval", verifyScript)
 	node.Dir, node.Stdin, node.Stderr = dir, bytes.NewReader(in), t.Output()
 	out, err := node.Output()
@@ -77,45 +72,30 @@ func acceptedBy(t *testing.T, requests []signedRequest) (names []string) {
 	return names
 }
 
-func openWithKey(t *testing.T) *node {
-	key, err := secret.EnsureKeyFile(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return open(t, t.TempDir(), func(c *server.Config) { c.ClusterKey = key })
-}
-
-// applyHTTP applies a webhook with further fields of http, given in JSON.
-func (n *node) applyHTTP(t *testing.T, name, url, fields string) (*sealanev1.ApplyDestinationResponse, error) {
-	d := &sealanev1.Destination{}
-	if err := protojson.Unmarshal([]byte(`{"http": {"url": "`+url+`", `+fields+`}}`), d); err != nil {
-		t.Fatal(err)
-	}
-	return n.destinations.ApplyDestination(t.Context(), &sealanev1.ApplyDestinationRequest{Name: name, Destination: d})
+// withFields returns a webhook with further fields of http, given in JSON.
+func withFields(name, url, fields string) *sealanev1.Destination {
+	return testapi.Parse(&sealanev1.Destination{}, `{"name": %q, "http": {"url": %q, %s}}`, name, url, fields)
 }
 
 func TestLibrariesAcceptTheSignatures(t *testing.T) {
 	t.Parallel()
-	arrived := make(chan signedRequest, 1)
-	url := serve(t, func(_ http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body)
-		got := signedRequest{Headers: map[string]string{}, Body: string(body)}
-		for name := range r.Header {
-			got.Headers[strings.ToLower(name)] = r.Header.Get(name)
-		}
-		arrived <- got
-	})
+	receiver := testreceiver.Start(t, nil)
+	url := receiver.URL
 	n := openWithKey(t)
 	next := func(name string) signedRequest {
-		n.submit(t, name, []byte(`{"object": "event", "note": "größe"}`))
-		return <-arrived
+		before := receiver.Count()
+		n.Send(name, `{"object": "event", "note": "größe"}`)
+		q := receiver.Await(t, before+1, testreceiver.Any)[before]
+		got := signedRequest{Headers: map[string]string{}, Body: string(q.Body)}
+		for name := range q.Header {
+			got.Headers[strings.ToLower(name)] = q.Header.Get(name)
+		}
+		return got
 	}
 	rotate := func(name, scheme string, grace time.Duration) string {
 		resp, err := sealanev1.NewAccessServiceClient(n.conn).RotateSecret(t.Context(),
 			&sealanev1.RotateSecretRequest{Name: name, Scheme: scheme, Grace: durationpb.New(grace), Reason: "test"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return resp.GetGeneratedSecret()
 	}
 	var requests []signedRequest
@@ -126,17 +106,14 @@ func TestLibrariesAcceptTheSignatures(t *testing.T) {
 
 	const both = `"signing": {"standard_webhooks": {"secret": {"generate": true}, "header_prefix": "Svix"},
 		"hmac": {"secret": {"generate": true}, "header": "X-Hub-Signature-256", "prefix": "sha256="}}`
-	applied, err := n.applyHTTP(t, "both", url, both)
-	if err != nil {
-		t.Fatal(err)
-	}
+	applied := n.Apply(withFields("both", url, both))
 	first, r := applied.GetGeneratedSecret(), next("both")
 	expect("both kinds", r.with(first), "svix octokit")
 	r.Body += " "
 	expect("a changed body", r.with(first), "")
 	second := rotate("both", "", time.Hour)
-	if again, err := n.applyHTTP(t, "both", url, both); err != nil || !again.GetUnchanged() {
-		t.Errorf("applying the same definition during a rotation: %v, %v", again, err)
+	if again := n.Apply(withFields("both", url, both)); !again.GetUnchanged() {
+		t.Errorf("applying the same definition during a rotation: %v", again)
 	}
 	r = next("both")
 	expect("the old secret during the grace time", r.with(first), "svix octokit")
@@ -147,10 +124,8 @@ func TestLibrariesAcceptTheSignatures(t *testing.T) {
 	expect("hmac alone was rotated: the other", r.with(second), "svix")
 
 	const passphrase = "not base64!"
-	if _, err := n.applyHTTP(t, "stamped", url,
-		`"signing": {"hmac": {"secret": {"value": "`+passphrase+`"}, "header": "Stripe-Signature", "signed": "timestamp.body"}}`); err != nil {
-		t.Fatal(err)
-	}
+	n.Apply(withFields("stamped", url,
+		`"signing": {"hmac": {"secret": {"value": "`+passphrase+`"}, "header": "Stripe-Signature", "signed": "timestamp.body"}}`))
 	expect("a timestamp", next("stamped").with(passphrase), "stripe")
 	second = rotate("stamped", "", time.Hour)
 	r = next("stamped")
@@ -182,7 +157,8 @@ func TestBadSignatureSettingsNameTheirField(t *testing.T) {
 		`"signing": {"hmac": {` + key + `"header": "X-Sig"}}, "headers": {"x-sig": "1"}`:                 "http.headers.x-sig",
 		`"signing": {"standard_webhooks": {"secret": {"generate": true}, "header_prefix": "two words"}}`: "http.signing.standard_webhooks.header_prefix",
 	} {
-		if _, err := n.applyHTTP(t, "bad", "http://127.0.0.1:1", fields); !strings.Contains(status.Convert(err).Message(), field) {
+		request := &sealanev1.ApplyDestinationRequest{Destination: withFields("bad", "http://127.0.0.1:1", fields)}
+		if _, err := n.Destinations().ApplyDestination(t.Context(), request); !strings.Contains(status.Convert(err).Message(), field) {
 			t.Errorf("%s: %v, want an error about %s", fields, err, field)
 		}
 	}

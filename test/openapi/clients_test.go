@@ -4,18 +4,15 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
-	"net/http"
-	"net/http/httptest"
 	"os/exec"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/realnode"
@@ -33,8 +30,8 @@ func TestGeneratedClients(t *testing.T) {
 		t.Run(language, func(t *testing.T) {
 			cmd := program(t)
 			c := startCluster(t)
-			receiver := newReceiver(t)
-			out := c.runAndKill(cmd, receiver.url)
+			receiver := testreceiver.Start(t, nil)
+			out := c.runAndKill(cmd, receiver.URL)
 			for _, customer := range []string{"before", "after"} {
 				checkJob(t, out, customer, receiver)
 				c.checkPatches(out, customer)
@@ -72,7 +69,7 @@ func (c *cluster) runAndKill(cmd *exec.Cmd, receiver string) report {
 
 	program.Await(t, "waiting for the kill\n")
 	used := parseReport(program.Output()).one(t, "node")
-	check(t, c.nodes[slices.Index(c.urls, used)].Kill())
+	c.Nodes[slices.Index(c.urls, used)].Kill()
 	check(t, stdin.Close())
 
 	ctx, cancel := context.WithTimeout(t.Context(), testwait.Limit)
@@ -91,7 +88,7 @@ func parseReport(output string) report {
 	return r
 }
 
-func checkJob(t *testing.T, out report, customer string, receiver *receiver) {
+func checkJob(t *testing.T, out report, customer string, receiver *testreceiver.Receiver) {
 	out.expect(t, customer+" recover", "COMPLETED")
 	out.expect(t, customer+" portal", "/portal/#")
 	out.expect(t, customer+" taken name", "409 NAMESPACE_EXISTS")
@@ -99,11 +96,12 @@ func checkJob(t *testing.T, out report, customer string, receiver *receiver) {
 	verifier, err := standardwebhooks.NewWebhook(out.one(t, customer+" secret"))
 	check(t, err)
 	for subject, body := range map[string]string{" event": `{"invoice":17}`, " raw event": `{"invoice":18}`} {
-		got := receiver.await(t, out.one(t, customer+subject))
-		if string(got.body) != body {
-			t.Errorf("%s%s arrived as %s, want %s", customer, subject, got.body, body)
+		id := out.one(t, customer+subject)
+		got := receiver.Await(t, 1, func(q testreceiver.Request) bool { return q.Header.Get("Webhook-Id") == id })[0]
+		if string(got.Body) != body {
+			t.Errorf("%s%s arrived as %s, want %s", customer, subject, got.Body, body)
 		}
-		check(t, verifier.Verify(got.body, got.header))
+		check(t, verifier.Verify(got.Body, got.Header))
 	}
 }
 
@@ -130,7 +128,7 @@ func (c *cluster) checkPatches(out report, customer string) {
 		"3": `"" map[plan:gold] [] map[X-Shop:7] [standard_webhooks]`,
 	} {
 		var d definition
-		text := c.cli("destination", "get", "billing", "--version", version, "--namespace", customer, "-o", "json")
+		text := c.CLI("destination", "get", "billing", "--version", version, "--namespace", customer, "-o", "json")
 		check(t, json.Unmarshal([]byte(text), &d))
 		got := fmt.Sprintf("%q %v %v %v %v",
 			d.Description, d.Labels, d.Subscribe.EventTypes, d.HTTP.Headers, slices.Collect(maps.Keys(d.HTTP.Signing)))
@@ -153,41 +151,7 @@ func (c *cluster) checkWorker(out report) {
 		t.Errorf("handled %q, want %q", out["handled"], want)
 	}
 	testwait.Until(t, "the ledger to have every ack", func() bool {
-		list := c.cli("message", "list", "--destination", "orders:workers", "--state", "DELIVERED")
+		list := c.CLI("message", "list", "--destination", "orders:workers", "--state", "DELIVERED")
 		return strings.Count(list, "msg_") == orders
 	})
-}
-
-type receiver struct {
-	url      string
-	requests sync.Map // a request for each webhook-id
-}
-
-type request struct {
-	header http.Header
-	body   []byte
-}
-
-func newReceiver(t *testing.T) *receiver {
-	r := &receiver{}
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		body, err := io.ReadAll(req.Body)
-		if err != nil {
-			w.WriteHeader(http.StatusServiceUnavailable)
-			return
-		}
-		r.requests.Store(req.Header.Get("Webhook-Id"), request{req.Header, body})
-	}))
-	t.Cleanup(server.Close)
-	r.url = server.URL
-	return r
-}
-
-func (r *receiver) await(t *testing.T, id string) request {
-	var got any
-	testwait.Until(t, "the webhook "+id, func() (arrived bool) {
-		got, arrived = r.requests.Load(id)
-		return arrived
-	})
-	return got.(request)
 }

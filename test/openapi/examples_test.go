@@ -24,9 +24,9 @@ func TestJavaExamplesSurviveAKill(t *testing.T) {
 	realnode.Run(t, command(t, "javac", append([]string{"-cp", classPath, "-d", classes}, sources...)...))
 
 	c := startCluster(t)
-	c.cli("stream", "apply", "orders")
-	c.cli("subscription", "apply", "workers", "--stream", "orders")
-	define := c.command("destination", "apply", "-f", "-")
+	c.CLI("stream", "apply", "orders")
+	c.CLI("subscription", "apply", "workers", "--stream", "orders")
+	define := c.Command("destination", "apply", "-f", "-")
 	define.Stdin = strings.NewReader(`{"name": "shop", "stream": {"name": "orders"}}`)
 	realnode.Run(t, define)
 
@@ -48,7 +48,7 @@ func TestJavaExamplesSurviveAKill(t *testing.T) {
 		return out
 	}
 	before := submit(1)
-	check(t, c.nodes[0].Kill())
+	c.Nodes[0].Kill()
 	if again := submit(1); again != before {
 		t.Errorf("the same submit printed %q, and %q after the kill", before, again)
 	}

@@ -3,20 +3,18 @@ package resources
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
@@ -45,11 +43,10 @@ type cluster struct {
 	url    string // of the REST API
 	http   *http.Client
 
-	receiver  *httptest.Server
-	seen      sync.Map // of message IDs
-	delivered atomic.Int64
-	down      atomic.Bool  // the receiver answers 503
-	payloads  atomic.Int64 // handed out by nextPayload
+	receiver  *testreceiver.Receiver
+	seen      map[string]bool // by accept alone
+	delivered atomic.Int64    // without duplicates
+	payloads  atomic.Int64    // handed out by nextPayload
 }
 
 // startCluster passes only addresses and the memory limit; 0 is the default.
@@ -61,8 +58,7 @@ func startCluster(t testing.TB, dir string, nodes, limit int) *cluster {
 	ctx, cancel := context.WithTimeout(t.Context(), lifetime)
 	t.Cleanup(cancel)
 	c := &cluster{t: t, ctx: ctx, http: httpClient}
-	c.receiver = httptest.NewServer(http.HandlerFunc(c.receive))
-	t.Cleanup(c.receiver.Close)
+	c.startReceiver()
 	c.nodes = realnode.NewCluster(t, nodes)
 	for _, n := range c.nodes {
 		n.Dir = filepath.Join(dir, n.ID)
@@ -86,17 +82,17 @@ func (c *cluster) dial(n *realnode.Node, retryFor time.Duration) {
 	c.client = n.Dial(client.Options{RetryFor: retryFor, Static: true})
 }
 
-func (c *cluster) receive(w http.ResponseWriter, r *http.Request) {
-	if _, err := io.Copy(io.Discard, r.Body); err != nil {
-		return
-	}
-	if c.down.Load() {
-		w.WriteHeader(http.StatusServiceUnavailable)
-		return
-	}
-	if _, again := c.seen.LoadOrStore(r.Header.Get("Webhook-Id")+r.URL.RawQuery, true); !again {
-		c.delivered.Add(1)
-	}
+func (c *cluster) startReceiver() {
+	c.seen = map[string]bool{}
+	c.receiver = testreceiver.Start(c.t, c.accept)
+	c.receiver.Keep(testreceiver.Nothing)
+}
+
+// accept is the receiver's script while it is up.
+func (c *cluster) accept(q testreceiver.Request) int {
+	c.seen[q.Header.Get("Webhook-Id")+q.Query] = true
+	c.delivered.Store(int64(len(c.seen)))
+	return http.StatusOK
 }
 
 // until repeats a step until it succeeds. Its limit is the cluster's, because a load at full scale takes minutes.

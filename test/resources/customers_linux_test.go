@@ -3,7 +3,6 @@ package resources
 import (
 	"flag"
 	"fmt"
-	"io"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -12,12 +11,10 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/test/internal/realnode"
-
-	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 var (
@@ -46,27 +43,10 @@ func (p *platform) call(method, path, customer, body string, header ...string) e
 }
 
 func (p *platform) ask(method, path, customer, body string, header ...string) (string, error) {
-	req, err := http.NewRequestWithContext(p.ctx, method, "http://"+p.entry.HTTP+path, strings.NewReader(body))
-	if err != nil {
-		return "", err
-	}
-	req.Header.Set("Content-Type", "application/json")
 	if customer != "" {
-		req.Header.Set("Sealane-Namespace", customer)
+		header = append([]string{"Sealane-Namespace", customer}, header...)
 	}
-	for i := 0; i < len(header); i += 2 {
-		req.Header.Set(header[i], header[i+1])
-	}
-	resp, err := p.http.Do(req)
-	if err != nil {
-		return "", err
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if resp.StatusCode/100 != 2 {
-		return "", fmt.Errorf("%s %s for %s: %s: %s", method, path, customer, resp.Status, text)
-	}
-	return string(text), err
+	return testapi.REST{URL: "http://" + p.entry.HTTP, Client: p.http}.Call(p.ctx, method, path, body, header...)
 }
 
 func customerName(i int) string { return fmt.Sprint("cus_", i) }
@@ -210,11 +190,7 @@ func (p *platform) reportTransfer(b *testing.B) {
 
 // sumOfTerms rises by one with each change of a shard's leader.
 func (p *platform) sumOfTerms() (sum uint64) {
-	text, err := p.ask("GET", "/v1/cluster", "", "")
-	must(p.t, err)
-	var status sealanev1.Cluster
-	must(p.t, protojson.Unmarshal([]byte(text), &status))
-	for _, sh := range status.GetShards() {
+	for _, sh := range testapi.New(p.t, p.client).Status().GetShards() {
 		sum += sh.GetTerm()
 	}
 	return sum

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testscale"
 )
 
@@ -76,7 +77,7 @@ func (s *soak) levels(over time.Duration) (disk, memory int) {
 // outage stops the receiver and the consumer until the disks are low, and a while longer. It returns when both have
 // caught up and submits are accepted again.
 func (s *soak) outage(worker *consumer, stopWorker func()) (stop func()) {
-	s.down.Store(true)
+	s.receiver.SetScript(testreceiver.Always(testreceiver.Down))
 	stopWorker()
 	refused := s.refused.Load()
 	filled := s.timed(func() {
@@ -88,7 +89,7 @@ func (s *soak) outage(worker *consumer, stopWorker func()) (stop func()) {
 		})
 	})
 	used, free := s.space(s.entry.Dir)
-	s.down.Store(false)
+	s.receiver.SetScript(s.accept)
 	stop = worker.run(s.cluster, name)
 	returned := time.Now()
 	drained := s.timed(func() {

@@ -29,7 +29,7 @@ func simulateOnVolume(t *testing.T, size int, test func(c *cluster, dir string))
 			t: t, ctx: ctx, client: t.Client(node.GRPCAddr(), client.Options{}),
 			url: "http://" + node.HTTPAddr(), http: &http.Client{Transport: t.Transport()},
 		}
-		c.receiver = t.NewServer(http.HandlerFunc(c.receive))
+		c.startReceiver()
 		test(c, dir)
 	})
 }

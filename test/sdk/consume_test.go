@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testapi"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -154,11 +155,7 @@ func followAndResume(s *scenario) {
 	d.start(command{Do: "follow", Name: s.name})
 	d.awaitHandled(6)
 	other.fail(command{Do: "follow", Name: s.name}, "ALREADY_OWNED")
-	_, err := s.client.Control().CreateOperation(s.t.Context(), &sealanev1.CreateOperationRequest{
-		OperationId: client.NewKey(), Reason: "test",
-		Parameters: &sealanev1.CreateOperationRequest_Seek{Seek: &sealanev1.Seek{Subscription: s.name, To: "beginning"}},
-	})
-	check(s.t, err)
+	testapi.New(s.t, s.client).Begin(client.NewKey(), `"seek": {"subscription": %q, "to": "beginning"}`, s.name)
 	d.awaitHandled(11)
 	d.await("the position to be stored while idle", func() bool { return s.status().GetLag() == 0 })
 	other.start(command{Do: "follow", Name: s.name, Options: options{"standby": true, "limit": 1}})

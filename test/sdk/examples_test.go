@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/internal/doctest"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
@@ -110,11 +110,7 @@ func runExample(t *testing.T, cmd *exec.Cmd, worker bool) string {
 }
 
 func (c *cluster) runCustomers(t *testing.T, program string) {
-	received := make(chan string, 100)
-	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		received <- r.Header.Get("Webhook-Id") + " " + r.Header.Get("Content-Type") + " " + string(must(io.ReadAll(r.Body)))
-	}))
-	defer receiver.Close()
+	receiver := testreceiver.Start(t, nil)
 	path, name := "../../examples/customers/"+program, "acme"+filepath.Ext(program)
 	var cmd *exec.Cmd
 	if program == "main.go" {
@@ -128,7 +124,10 @@ func (c *cluster) runCustomers(t *testing.T, program string) {
 	if !want.Matches(out) {
 		t.Fatalf("printed:\n%s\nwant:\n%s", out, want.Output)
 	}
-	equal(t, "the request", <-received, strings.Fields(out)[2]+` application/json {"invoice":17}`)
+	got := receiver.Await(t, 1, testreceiver.Any)[0]
+	equal(t, "the webhook ID", got.Header.Get("Webhook-Id"), strings.Fields(out)[2])
+	equal(t, "the content type", got.Header.Get("Content-Type"), "application/json")
+	equal(t, "the body", string(got.Body), `{"invoice":17}`)
 }
 
 // npm installs the root of a repository, so that has a manifest of its own.

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
@@ -133,12 +133,7 @@ func (s *scenario) openGate() { check(s.t, os.WriteFile(s.proxied.Gate, nil, 0o6
 
 func (s *scenario) closeGate() { check(s.t, os.RemoveAll(s.proxied.Gate)) }
 
-func parse[M proto.Message](text string, m M) M {
-	if err := protojson.Unmarshal([]byte(text), m); err != nil {
-		panic(err)
-	}
-	return m
-}
+func parse[M proto.Message](text string, m M) M { return testapi.Parse(m, "%s", text) }
 
 func (s *scenario) stream(definition string) {
 	s.t.Helper()
@@ -167,9 +162,7 @@ func (s *scenario) publish(payloads ...string) {
 // destination makes a destination that writes to the stream.
 func (s *scenario) destination(window string) {
 	s.t.Helper()
-	definition := parse(`{"stream": {"name": "`+s.name+`"}, "idempotency_window": "`+window+`"}`, &sealanev1.Destination{})
-	_, err := s.client.Destinations().ApplyDestination(s.t.Context(), &sealanev1.ApplyDestinationRequest{Name: s.name, Destination: definition})
-	check(s.t, err)
+	testapi.New(s.t, s.client).Define(`{"name": %q, "stream": {"name": %[1]q}, "idempotency_window": %[2]q}`, s.name, window)
 }
 
 func (s *scenario) status() *sealanev1.Subscription {
@@ -182,9 +175,7 @@ func (s *scenario) status() *sealanev1.Subscription {
 // attempts returns the leases of a message from the ledger.
 func (s *scenario) attempts(messageID string) []*sealanev1.Attempt {
 	s.t.Helper()
-	resp, err := s.client.Query().GetMessage(s.t.Context(), &sealanev1.GetMessageRequest{Id: messageID, Consistency: sealanev1.Consistency_linearizable})
-	check(s.t, err)
-	return resp.Message.Generations[0].Attempts
+	return testapi.New(s.t, s.client).Message(messageID).Generations[0].Attempts
 }
 
 // ledger lists how the leases of a message ended, such as "NACK ACK".

@@ -45,7 +45,7 @@ func startManualProxy(t *testing.T) *manualProxy {
 	}
 	// Without TLS, a port of nginx speaks only one version of HTTP.
 	http1, http2 := realnode.FreeAddress(t), realnode.FreeAddress(t)
-	runNginx(t, fmt.Sprintf("server { listen %s; listen %s http2;\n%s }", http1, http2, settings), http2)
+	realnode.StartNginx(t, http2, fmt.Sprintf("server { listen %s; listen %s http2;\n%s }", http1, http2, settings))
 
 	// The limit on trailers is the default of gRPC's libraries for Python and Java.
 	conn := must(grpc.NewClient(http2, grpc.WithTransportCredentials(insecure.NewCredentials()),

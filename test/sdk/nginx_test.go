@@ -2,15 +2,9 @@ package sdk
 
 import (
 	"fmt"
-	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/internal/testwait"
-	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
 
@@ -32,25 +26,8 @@ func startNginx(t testing.TB, nodes command) (proxied command, named string) {
 	named = "http://" + serve("", "proxy_pass http://sealane")
 	proxied.Gate = nodes.Gate
 	upstream := fmt.Sprintf("upstream sealane { server %s; }\n", strings.TrimPrefix(nodes.URLs[0], "http://"))
-	runNginx(t, upstream+servers, last)
+	realnode.StartNginx(t, last, upstream+servers)
 	return proxied, named
-}
-
-// runNginx starts nginx with some blocks in its http block, and waits until it listens on the last of their addresses.
-func runNginx(t testing.TB, blocks, last string) {
-	dir := t.TempDir()
-	file := filepath.Join(dir, "nginx.conf")
-	check(t, os.WriteFile(file, fmt.Appendf(nil, `daemon off; master_process off; pid %[1]s/pid; error_log stderr error; events {}
-		http {
-			access_log off; client_body_temp_path %[1]s; proxy_temp_path %[1]s;
-			fastcgi_temp_path %[1]s; uwsgi_temp_path %[1]s; scgi_temp_path %[1]s;
-			%s
-		}`, dir, blocks), 0o600))
-	realnode.Background(t, exec.CommandContext(t.Context(), programs.Find(t, "nginx"), "-c", file))
-	testwait.Until(t, "nginx to listen", func() bool {
-		conn, err := net.Dial("tcp", last)
-		return err == nil && conn.Close() == nil
-	})
 }
 
 // behindNginx meets nginx's limit of 1 MiB for a request, and its choice of the Host header.

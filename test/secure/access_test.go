@@ -21,6 +21,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testcert"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/trust"
@@ -28,14 +29,16 @@ import (
 	"github.com/sealane/sealane/server/secret"
 )
 
-func (c *cluster) auditLog(id string) string { return string(c.read(id, "audit.log")) }
+func (c *cluster) admin() access.Key { return c.Credentials.Keys[testnode.Admin.Name] }
+
+func (c *cluster) auditLog(id string) string { return string(c.files(id).Read("audit.log")) }
 
 // Each node joins through the one before it, and calls members that have not applied its registration yet.
 func TestOrdinaryJoinsAreNotAuditedAsRefusals(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := initCluster(t, 1, 0)
+		c := initCluster(t, 1)
 		for i := 2; i <= 7; i++ {
-			c.enroll(c.invite(fmt.Sprint("n", i-1), fmt.Sprint("n", i))).Start()
+			c.Enroll(c.Invite(fmt.Sprint("n", i-1), fmt.Sprint("n", i))).Start()
 		}
 		c.awaitFindings("n7")
 		for id := range c.Machines {
@@ -50,13 +53,13 @@ func TestOrdinaryJoinsAreNotAuditedAsRefusals(t *testing.T) {
 func TestMemberReturnsAfterTwoGenerations(t *testing.T) {
 	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := initCluster(t, 3, 0)
+		c := initCluster(t, 3)
 		t.Pause(3 * time.Second) // every member's key is recorded, so n3 relies on vouchers alone
 		c.Stop("n3")
 		for _, step := range []struct{ joins, through, leaves string }{
 			{"n4", "n1", "n1"}, {"n5", "n4", "n2"}, {"n6", "n5", "n4"}, {"n7", "n6", "n5"},
 		} {
-			c.enroll(c.invite(step.through, step.joins)).Start()
+			c.Enroll(c.Invite(step.through, step.joins)).Start()
 			c.remove(step.joins, step.leaves, false)
 			c.Stop(step.leaves)
 		}
@@ -75,7 +78,7 @@ func TestIdleConnectionDoesNotOutlastTheClusterKey(t *testing.T) {
 		}), "n1")
 		_, refusal := Open(t.Context(), conn, peerv1.PeerService_Hello_FullMethodName)
 		t.Must(refusal)
-		c.write("n1", trust.ClusterKeysFile, []byte(secret.NewKey()))
+		c.files("n1").Write(trust.ClusterKeysFile, []byte(secret.NewKey()))
 		if _, refusal := Open(t.Context(), conn, peerv1.PeerService_Register_FullMethodName); refusal == nil {
 			t.Error("a key that was removed admits a node")
 		}
@@ -83,7 +86,7 @@ func TestIdleConnectionDoesNotOutlastTheClusterKey(t *testing.T) {
 }
 
 func (c *cluster) invitations(through string) (listed []string) {
-	resp, err := c.client(through).Cluster().ListInvitations(c.t.Context(), &sealanev1.ListInvitationsRequest{})
+	resp, err := c.Client(through).Cluster().ListInvitations(c.t.Context(), &sealanev1.ListInvitationsRequest{})
 	c.t.Must(err)
 	for _, i := range resp.GetInvitations() {
 		listed = append(listed, fmt.Sprint(i.GetNodeId(), " ", i.GetRedeemedAt() != nil))
@@ -93,34 +96,34 @@ func (c *cluster) invitations(through string) (listed []string) {
 
 func TestInvitationsEnd(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := initCluster(t, 3, 0)
-		unused, withdrawn := c.invite("n1", "unused"), c.enroll(c.invite("n1", "withdrawn"))
+		c := initCluster(t, 3)
+		unused, withdrawn := c.Invite("n1", "unused"), c.Enroll(c.Invite("n1", "withdrawn"))
 		if got := c.invitations("n2"); !slices.Equal(got, []string{"unused false", "withdrawn true"}) {
 			t.Errorf("the invitations are %q", got)
 		}
-		resp, err := c.client("n3").Cluster().WithdrawInvitation(t.Context(),
+		resp, err := c.Client("n3").Cluster().WithdrawInvitation(t.Context(),
 			&sealanev1.WithdrawInvitationRequest{NodeId: "withdrawn", Reason: "test"})
 		if err != nil || resp.GetUnchanged() || !strings.Contains(fmt.Sprint(resp.GetWarnings()), "rotate-keys") {
 			t.Errorf("the withdrawal gives %v, error %v", resp, err)
 		}
 		c.refused(withdrawn, "has no invitation")
 
-		before := c.enroll(c.invite("n1", "before"))
+		before := c.Enroll(c.Invite("n1", "before"))
 		c.rotate("n2", true)
 		c.refused(before, "sealane cluster invite")
-		block, _ := pem.Decode(c.read("n1", trust.TrustedFile))
+		block, _ := pem.Decode(c.files("n1").Read(trust.TrustedFile))
 		sum := sha256.Sum256(block.Bytes)
 		unused.Authority = sum[:] // anybody can do this, since ca.pem is public
 		if e, _, err := unused.Enroll(t.Context(), t.Dial, trust.NewMemberKey()); e.ClusterKeys != nil || !strings.Contains(fmt.Sprint(err), "not valid") {
 			t.Errorf("a token from before the rotation is answered with %v", err)
 		}
 
-		c.enroll(c.invite("n1", "absent"))
-		c.invite("n1", "expired")
+		c.Enroll(c.Invite("n1", "absent"))
+		c.Invite("n1", "expired")
 		for _, id := range []string{"n1", "n2", "n3"} {
 			c.Machines[id].Clock.Step(catalog.TokenLife+time.Minute, 0)
 		}
-		if causes := c.awaitFindings("n2", "invitation_unused "); !strings.HasSuffix(causes, ": absent\n") {
+		if causes := c.awaitFindings("n2", "invitation_unused"); !strings.HasSuffix(causes, ": absent\n") {
 			t.Error(causes)
 		}
 		c.rotate("n3", false)
@@ -130,26 +133,26 @@ func TestInvitationsEnd(t *testing.T) {
 
 func TestNodesThatDisagreeOnAccess(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := initCluster(t, 3, 0)
-		original, next := c.read("n1", "auth.yaml"), access.NewKey()
-		c.write("n1", "auth.yaml", append([]byte("# The same in another layout.\n"), bytes.ReplaceAll(original, []byte(","), []byte(" , "))...))
+		c := initCluster(t, 3)
+		original, next := c.files("n1").Read("auth.yaml"), access.NewKey()
+		c.files("n1").Write("auth.yaml", append([]byte("# The same in another layout.\n"), bytes.ReplaceAll(original, []byte(","), []byte(" , "))...))
 		t.Pause(20 * time.Second)
 		c.awaitFindings("n2")
 
-		c.write("n1", "auth.yaml", []byte(strings.NewReplacer(c.admin.ID, next.ID, c.admin.SHA256, next.SHA256).Replace(string(original))))
-		if causes := c.awaitFindings("n2", "access_differs "); !strings.Contains(causes, "auth-config is") || !strings.Contains(causes, "on n2, n3") {
+		c.files("n1").Write("auth.yaml", []byte(strings.NewReplacer(c.admin().ID, next.ID, c.admin().SHA256, next.SHA256).Replace(string(original))))
+		if causes := c.awaitFindings("n2", "access_differs"); !strings.Contains(causes, "auth-config is") || !strings.Contains(causes, "on n2, n3") {
 			t.Error(causes)
 		}
 		if n := strings.Count(c.auditLog("n1"), `"access.reloaded"`); n != 1 || strings.Contains(c.auditLog("n2"), "access.reloaded") {
 			t.Errorf("n1 has recorded %d reloads, want the one that changed a key:\n%s", n, c.auditLog("n1"))
 		}
-		c.write("n1", "auth.yaml", original)
+		c.files("n1").Write("auth.yaml", original)
 		c.awaitFindings("n2")
 
 		c.Stop("n3")
-		c.Machines["n3"].Config.ClientCA = c.write("n3", "clients.pem", newAuthority(t, "clients").PEM)
+		c.Machines["n3"].Config.ClientCA = c.files("n3").Write("clients.pem", testcert.SelfSigned("clients", testcert.Authority).PEM)
 		c.Start("n3")
-		if causes := c.awaitFindings("n2", "access_differs "); !strings.Contains(causes, "client-ca is") {
+		if causes := c.awaitFindings("n2", "access_differs"); !strings.Contains(causes, "client-ca is") {
 			t.Error(causes)
 		}
 	})
@@ -157,17 +160,17 @@ func TestNodesThatDisagreeOnAccess(t *testing.T) {
 
 func TestRevokedKeyOfTheFile(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := initCluster(t, 3, 0)
+		c := initCluster(t, 3)
 		as := func(key, id string) *client.Client {
-			return t.Client(c.Machines[id].Config.GRPCAddr, client.Options{TLS: &tls.Config{RootCAs: c.roots}, APIKey: key})
+			return t.Client(c.Machines[id].Config.GRPCAddr, client.Options{TLS: c.Credentials.TLS(), APIKey: key})
 		}
 		create := func(role string) string {
-			resp, err := c.client("n1").CreateAPIKey(t.Context(), &sealanev1.CreateApiKeyRequest{Name: role, Roles: []string{role}, Reason: "test"})
+			resp, err := c.Client("n1").CreateAPIKey(t.Context(), &sealanev1.CreateApiKeyRequest{Name: role, Roles: []string{role}, Reason: "test"})
 			t.Must(err)
 			return resp.GetKey()
 		}
 		tenant, operator := as(create("admin"), "n2").Access(), as(create("cluster"), "n2").Access()
-		revoke := &sealanev1.RevokeApiKeyRequest{Id: c.admin.ID, Reason: "test"}
+		revoke := &sealanev1.RevokeApiKeyRequest{Id: c.admin().ID, Reason: "test"}
 		if _, err := tenant.RevokeApiKey(t.Context(), revoke); status.Code(err) != codes.InvalidArgument {
 			t.Errorf("the admin of a namespace revokes a key of the file: %v", err)
 		}
@@ -177,7 +180,7 @@ func TestRevokedKeyOfTheFile(t *testing.T) {
 		_, err := operator.RevokeApiKey(t.Context(), revoke)
 		t.Must(err)
 		for id := range c.Machines {
-			if _, err := as(c.admin.Text, id).Query().GetCaller(t.Context(), &sealanev1.GetCallerRequest{}); status.Code(err) != codes.Unauthenticated {
+			if _, err := as(c.admin().Text, id).Query().GetCaller(t.Context(), &sealanev1.GetCallerRequest{}); status.Code(err) != codes.Unauthenticated {
 				t.Errorf("%s answers the revoked key with %v", id, err)
 			}
 		}
@@ -200,25 +203,25 @@ func TestRevokedKeyOfTheFile(t *testing.T) {
 
 // trustAsNow makes the clients take the ca.pem that a node has.
 func (c *cluster) trustAsNow(id string) {
-	c.roots = x509.NewCertPool()
-	c.roots.AppendCertsFromPEM(c.read(id, trust.TrustedFile))
+	c.Credentials.Roots = x509.NewCertPool()
+	c.Credentials.Roots.AppendCertsFromPEM(c.files(id).Read(trust.TrustedFile))
 }
 
 func TestAuthorityEnds(t *testing.T) {
 	const life = 10 * 365 * 24 * time.Hour
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := initClusterOf(t, 3, 0, time.Now().Add(-life+48*time.Hour))
-		if causes := c.awaitFindings("n1", "authority_ending "); !strings.Contains(causes, "ends on") {
+		c := &cluster{t.InitClusterAt(time.Now().Add(-life+48*time.Hour), 3), t}
+		if causes := c.awaitFindings("n1", "authority_ending"); !strings.Contains(causes, "ends on") {
 			t.Error(causes)
 		}
 		c.StopAll()
 		t.Pause(72 * time.Hour)
 		c.StartAll()
 		c.trustAsNow("n3")
-		if causes := c.awaitFindings("n1", "authority_ending "); !strings.Contains(causes, "ended on") {
+		if causes := c.awaitFindings("n1", "authority_ending"); !strings.Contains(causes, "ended on") {
 			t.Error(causes)
 		}
-		c.enroll(c.invite("n2", "n4")).Start()
+		c.Enroll(c.Invite("n2", "n4")).Start()
 		c.rotate("n1", true)
 		c.awaitFindings("n4")
 	})
@@ -226,12 +229,12 @@ func TestAuthorityEnds(t *testing.T) {
 
 func TestClientsComeThroughALoadBalancer(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := initCluster(t, 1, 0)
+		c := initCluster(t, 1)
 		handshake := func(name string) error {
 			raw, err := t.Dial(t.Context(), c.Machines["n1"].Config.HTTPAddr)
 			t.Must(err)
 			defer raw.Close()
-			return tls.Client(raw, &tls.Config{RootCAs: c.roots, ServerName: name}).HandshakeContext(t.Context())
+			return tls.Client(raw, &tls.Config{RootCAs: c.Credentials.Roots, ServerName: name}).HandshakeContext(t.Context())
 		}
 		if handshake("hooks.example.com") == nil {
 			t.Fatal("the certificate has the name without the setting")
@@ -242,7 +245,7 @@ func TestClientsComeThroughALoadBalancer(t *testing.T) {
 		for _, name := range []string{"hooks.example.com", "a.eu.example.com", "192.0.2.9", "localhost"} {
 			t.Must(handshake(name))
 		}
-		e, _, err := c.invite("n1", "n2").Enroll(t.Context(), t.Dial, trust.NewMemberKey())
+		e, _, err := c.Invite("n1", "n2").Enroll(t.Context(), t.Dial, trust.NewMemberKey())
 		if err != nil || !slices.Contains(e.Settings, "certificate-names=*.eu.example.com,192.0.2.9,hooks.example.com") {
 			t.Errorf("a new node is given %q, error %v", e.Settings, err)
 		}
@@ -251,7 +254,7 @@ func TestClientsComeThroughALoadBalancer(t *testing.T) {
 
 func TestOutdatedNameIsNamed(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := initCluster(t, 3, 0)
+		c := initCluster(t, 3)
 		dial := func(ctx context.Context, address string) (net.Conn, error) {
 			if host, _, _ := net.SplitHostPort(address); host == "old.example.com" {
 				return nil, &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
@@ -273,9 +276,9 @@ func TestOutdatedNameIsNamed(t *testing.T) {
 		}()
 		defer func() { stop(); <-starting }()
 		t.Pause(30 * time.Second)
-		resp, err := c.client("n1").Cluster().GetCluster(t.Context(), &sealanev1.GetClusterRequest{})
-		if findings := fmt.Sprint(resp.GetCluster().GetFindings()); !strings.Contains(findings, "DNS does not know the name in old.example.com:7452") {
-			t.Errorf("the findings are %s, error %v", findings, err)
+		findings := fmt.Sprint(c.API("n1").Status().GetFindings())
+		if !strings.Contains(findings, "DNS does not know the name in old.example.com:7452") {
+			t.Errorf("the findings are %s", findings)
 		}
 	})
 }

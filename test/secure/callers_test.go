@@ -14,9 +14,9 @@ import (
 
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/testcert"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/trust"
-	"github.com/sealane/sealane/server/certificate"
 	"github.com/sealane/sealane/server/secret"
 )
 
@@ -60,16 +60,16 @@ const strangerReplica = "stranger@0123456789abcdef"
 // as returns a caller with all that a node has or had.
 func (c *cluster) as(id, name string) caller {
 	if c.Machines[id].Config.CredentialsDir != "" && c.Node(id) == nil {
-		_, err := c.dirs[id].Renew([]string{"127.0.0.1"}, time.Hour, time.Now()) // as its first start would
+		_, err := c.files(id).Renew([]string{"127.0.0.1"}, time.Hour, time.Now()) // as its first start would
 		c.t.Must(err)
 	}
-	cert, err := tls.X509KeyPair(c.read(id, trust.CertificateFile), c.read(id, trust.TLSKeyFile))
+	cert, err := tls.X509KeyPair(c.files(id).Read(trust.CertificateFile), c.files(id).Read(trust.TLSKeyFile))
 	c.t.Must(err)
-	ring, err := secret.Parse(c.read(id, trust.ClusterKeysFile))
+	ring, err := secret.Parse(c.files(id).Read(trust.ClusterKeysFile))
 	c.t.Must(err)
 	who := caller{name: name, Caller: Caller{Cert: &cert, Ring: ring, Replica: id + "@0123456789abcdef"}}
 	if m := c.Machines[id]; m.Config.CredentialsDir != "" {
-		who.Key, err = c.dirs[id].MemberKey()
+		who.Key, err = c.files(id).MemberKey()
 		c.t.Must(err)
 	} else {
 		who.Key = readDisk(c.t, m, "MEMBERKEY")
@@ -94,13 +94,6 @@ func readDisk(t *testnode.T, m *testnode.Machine, name string) []byte {
 	b, err := io.ReadAll(f)
 	t.Must(err)
 	return b
-}
-
-func keyPair(t *testnode.T, p certificate.Pair, err error) *tls.Certificate {
-	t.Must(err)
-	cert, err := tls.X509KeyPair(p.Cert, p.Key)
-	t.Must(err)
-	return &cert
 }
 
 // impostors are the callers that have only a part of what a member has.
@@ -129,8 +122,8 @@ func TestCallersOfACompanysCluster(t *testing.T) {
 		t.Pause(10 * time.Second)
 
 		member.may = PeerCalls()
-		ofClient, err := c.company.Client("n3")
-		client := member.but("a client's certificate", func(c *caller) { c.Cert = keyPair(t, ofClient, err) })
+		ofClient := c.Credentials.Authority.Issue("n3", testcert.ClientOnly)
+		client := member.but("a client's certificate", func(c *caller) { c.Cert = &ofClient.TLS })
 		keyHolder := member.but("a new node with the cluster key", func(c *caller) {
 			c.Replica, c.Key, c.may = strangerReplica, trust.NewMemberKey(), toJoin
 		})
@@ -140,7 +133,7 @@ func TestCallersOfACompanysCluster(t *testing.T) {
 
 func TestCallersOfAClusterFromInit(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := initCluster(t, 4, 0)
+		c := initCluster(t, 4)
 		removed, member := c.as("n4", "a removed node"), c.as("n3", "a member")
 
 		held, refusal := Open(t.Context(), c.connect(removed, "n1"), peerv1.PeerService_Propose_FullMethodName)
@@ -152,16 +145,16 @@ func TestCallersOfAClusterFromInit(t *testing.T) {
 		c.Stop("n4")
 		c.Stop("n3")
 
-		expired := c.invite("n1", "late")
-		c.enroll(c.invite("n1", "slow"))
+		expired := c.Invite("n1", "late")
+		c.Enroll(c.Invite("n1", "slow"))
 		t.Pause(10 * time.Second)
 		for _, id := range []string{"n1", "n2"} {
 			c.Machines[id].Clock.Step(catalog.JoinWithin, 0)
 		}
 		t.Pause(2 * time.Minute)
-		used, replaced := c.invite("n1", "new"), c.invite("n1", "twice")
-		c.invite("n1", "twice")
-		c.enroll(used)
+		used, replaced := c.Invite("n1", "new"), c.Invite("n1", "twice")
+		c.Invite("n1", "twice")
+		c.Enroll(used)
 		for why, token := range map[string]trust.Token{"it was used": used, "expired": expired, "replaced": replaced} {
 			if e, _, err := token.Enroll(t.Context(), t.Dial, trust.NewMemberKey()); err == nil || !strings.Contains(err.Error(), why) || e.ClusterKeys != nil {
 				t.Errorf("a token is answered with %v, want %q", err, why)

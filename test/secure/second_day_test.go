@@ -5,8 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"io"
-	"net/http"
 	"strings"
 	"sync"
 	"testing"
@@ -16,27 +14,21 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testscale"
-	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/internal/trust"
+	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/secret"
 )
 
 // load submits to a signed webhook until the function that it returns is called, which then waits for every message.
 func (c *cluster) load(through ...string) (end func()) {
-	var arrived sync.Map
-	receiver := c.t.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		if body, err := io.ReadAll(r.Body); err == nil && r.Header.Get("Webhook-Signature") != "" {
-			arrived.Store(string(body), true)
-		}
-	}))
-	api := c.client(through...)
-	d := &sealanev1.Destination{}
-	c.t.Must(protojson.Unmarshal(fmt.Appendf(nil, `{"name": "hook", "uncertainty": {"on_uncertain": "retry", "accept_duplicates": true},
-		"http": {"url": %q, "signing": {"standard_webhooks": {"secret": {"generate": true}}}}}`, receiver.URL), d))
-	_, err := api.Destinations().ApplyDestination(c.t.Context(), &sealanev1.ApplyDestinationRequest{Destination: d})
-	c.t.Must(err)
+	receiver := testreceiver.Start(c.t, nil)
+	api := c.Client(through...)
+	testapi.New(c.t, api).Define(`{"name": "hook", "uncertainty": {"on_uncertain": "retry", "accept_duplicates": true},
+		"http": {"url": %q, "signing": {"standard_webhooks": {"secret": {"generate": true}}}}}`, receiver.URL)
 	ctx, stop := context.WithCancel(c.t.Context())
 	var running sync.WaitGroup
 	sent := 0
@@ -53,9 +45,8 @@ func (c *cluster) load(through ...string) (end func()) {
 		stop()
 		running.Wait()
 		for n := range sent {
-			testwait.Until(c.t, fmt.Sprint("message ", n, " arrives"), func() bool {
-				_, ok := arrived.Load(fmt.Sprint(n))
-				return ok
+			receiver.Await(c.t, 1, func(q testreceiver.Request) bool {
+				return string(q.Body) == fmt.Sprint(n) && q.Header.Get("Webhook-Signature") != ""
 			})
 		}
 	}
@@ -65,7 +56,7 @@ func TestSecondDay(t *testing.T) {
 	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
 		const life = 40 * time.Second
-		c := initCluster(t, 3, life)
+		c := initCluster(t, 3, func(cfg *server.Config) { cfg.CertificateLifetime = life })
 		end := c.load("n1", "n2", "n3")
 
 		c.Stop("n3") // its certificate expires meanwhile, and the others renew theirs
@@ -73,9 +64,9 @@ func TestSecondDay(t *testing.T) {
 		c.Start("n3")
 		c.awaitFindings("n3")
 
-		first := c.read("n1", trust.ClusterKeysFile)
+		first := c.files("n1").Read(trust.ClusterKeysFile)
 		c.rotate("n2", false)
-		lostKeys, lostDir := c.read("n1", trust.ClusterKeysFile), c.dirs["n1"]
+		lostKeys, lostDir := c.files("n1").Read(trust.ClusterKeysFile), c.files("n1")
 		lost := c.as("n1", "the lost node")
 		c.Machines["n1"].Sever()
 		_ = c.Machines["n1"].Close() // it reaches nobody
@@ -83,19 +74,18 @@ func TestSecondDay(t *testing.T) {
 		if note := fmt.Sprint(removal.GetTargets()); !strings.Contains(note, "cluster lock-out n1") {
 			t.Errorf("the removal does not name the procedure: %s", note)
 		}
-		c.enroll(c.invite("n3", "n1")).Start()
+		c.Enroll(c.Invite("n3", "n1")).Start()
 		c.awaitFindings("n1")
 
 		c.rotate("n3", true)
 		for _, id := range []string{"n1", "n2", "n3"} {
-			keys := c.read(id, trust.ClusterKeysFile)
+			keys := c.files(id).Read(trust.ClusterKeysFile)
 			ring, err := secret.Parse(keys)
 			t.Must(err)
 			if len(ring.IDs()) != 1 || bytes.Equal(keys, lostKeys) || bytes.Equal(keys, first) {
 				t.Errorf("%s has the keys %v, want a new one alone", id, ring.IDs())
 			}
-			c.Stop(id) // new connections must work, also for clients that trust only the first authority
-			c.Start(id)
+			c.Restart(id) // new connections must work, also for clients that trust only the first authority
 			c.awaitFindings(id)
 		}
 		_, err := lostDir.Renew([]string{"127.0.0.1"}, life, time.Now())
@@ -114,9 +104,9 @@ func TestSecondDay(t *testing.T) {
 func TestMemberReturnsToNodesThatItDoesNotKnow(t *testing.T) {
 	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := initCluster(t, 3, 0)
+		c := initCluster(t, 3)
 		c.Stop("n3")
-		c.enroll(c.invite("n1", "n4")).Start()
+		c.Enroll(c.Invite("n1", "n4")).Start()
 		c.remove("n1", "n2", false)
 		c.Stop("n2")
 		t.Pause(time.Minute)
@@ -128,15 +118,14 @@ func TestMemberReturnsToNodesThatItDoesNotKnow(t *testing.T) {
 
 func TestNewMemberIsNotifiedOnce(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := initCluster(t, 3, 0)
+		c := initCluster(t, 3)
 		t.Pause(2 * time.Second) // the first members have been announced
-		streams, definition := c.client("n1").Streams(), &sealanev1.ApplyStreamRequest{}
+		streams, definition := c.Client("n1").Streams(), &sealanev1.ApplyStreamRequest{}
 		t.Must(protojson.Unmarshal([]byte(`{"stream": {"name": "ops", "notifications": "cluster"}}`), definition))
 		_, err := streams.ApplyStream(t.Context(), definition)
 		t.Must(err)
-		c.enroll(c.invite("n2", "n4")).Start()
-		c.Stop("n2")
-		c.Start("n2")
+		c.Enroll(c.Invite("n2", "n4")).Start()
+		c.Restart("n2")
 		t.Pause(10 * time.Second)
 		page, err := streams.ListEntries(t.Context(), &sealanev1.ListEntriesRequest{Name: "ops"})
 		t.Must(err)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/testcert"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
@@ -21,13 +22,13 @@ func TestAnotherServiceCannotJoin(t *testing.T) {
 		stranger := c.joiner("stranger")
 		stranger.Config.ClusterKey = ""
 		c.refused(stranger, "give all nodes the same --cluster-key file")
-		if audit := string(c.read("n1", "audit.log")); !strings.Contains(audit, "stranger") || strings.Contains(audit, "member.joined") {
+		if audit := string(c.files("n1").Read("audit.log")); !strings.Contains(audit, "stranger") || strings.Contains(audit, "member.joined") {
 			t.Errorf("the audit log has %s, want the refusal alone", audit)
 		}
 		c.joiner("n4").Start()
 		c.awaitFindings("n2")
 		for _, id := range []string{"n1", "n2", "n3"} {
-			if n := strings.Count(string(c.read(id, "audit.log")), "member.joined"); n != 1 {
+			if n := strings.Count(string(c.files(id).Read("audit.log")), "member.joined"); n != 1 {
 				t.Errorf("the audit log of %s announces %d members, want 1", id, n)
 			}
 		}
@@ -48,7 +49,7 @@ func TestClusterWithoutAKeyIsOpenUntilItGetsOne(t *testing.T) {
 		c.awaitFindings("n1", "admission_open n1", "admission_open n2", "admission_open n3")
 		for _, id := range []string{"n1", "n2", "n3"} {
 			c.Stop(id)
-			c.Machines[id].Config.ClusterKey = c.dirs[id].Path(trust.ClusterKeysFile)
+			c.Machines[id].Config.ClusterKey = c.files(id).Path(trust.ClusterKeysFile)
 			c.Start(id)
 		}
 		c.awaitFindings("n1")
@@ -65,17 +66,17 @@ func TestUpgradeKeepsMembersWithOtherKeys(t *testing.T) {
 		for _, m := range c.Machines {
 			m.Config.HoldUpgrade = true
 		}
-		c.write("n2", trust.ClusterKeysFile, []byte(secret.NewKey()))
+		c.files("n2").Write(trust.ClusterKeysFile, []byte(secret.NewKey()))
 		c.StartAll()
 		keyless := c.joiner("n3")
 		keyless.Config.ClusterKey = ""
 		keyless.Start()
-		c.awaitFindings("n1", "access_differs ", "admission_open n3")
+		c.awaitFindings("n1", "access_differs", "admission_open n3")
 		for _, id := range []string{"n1", "n2", "n3", "n1", "n2"} {
 			c.Stop(id)
 			c.Machines[id].Config.HoldUpgrade = false
 			c.Start(id)
-			c.awaitFindings(id, "access_differs ", "admission_open n3")
+			c.awaitFindings(id, "access_differs", "admission_open n3")
 		}
 		stranger := c.joiner("stranger")
 		stranger.Config.ClusterKey = ""
@@ -91,17 +92,17 @@ func TestMistakesAreNamedAndCorrected(t *testing.T) {
 		own, others string
 	}{
 		"a certificate without its host": {
-			func(c *cluster) { c.issue("n3", c.company, "192.0.2.1") },
+			func(c *cluster) { c.issue("n3", c.Credentials.Authority, "192.0.2.1") },
 			"certificate is valid for 192.0.2.1, not 127.0.0.1", "its tls-cert lacks the host of its peer address (x509: certificate is valid for 192.0.2.1, not 127.0.0.1",
 		},
 		"another cluster key": {
-			func(c *cluster) { c.write("n3", trust.ClusterKeysFile, []byte(secret.NewKey())) },
+			func(c *cluster) { c.files("n3").Write(trust.ClusterKeysFile, []byte(secret.NewKey())) },
 			"give all nodes the same --cluster-key file", "give all nodes the same --cluster-key file",
 		},
 		"another authority": {
 			func(c *cluster) {
-				other := newAuthority(c.t, "other")
-				c.write("n3", trust.TrustedFile, slices.Concat(c.company.PEM, other.PEM))
+				other := testcert.SelfSigned("other", testcert.Authority)
+				c.files("n3").Write(trust.TrustedFile, slices.Concat(c.Credentials.Authority.PEM, other.PEM))
 				c.issue("n3", other, "127.0.0.1")
 			},
 			"its tls-ca lacks the authority of this node's tls-cert", "this node's tls-ca lacks the authority of its tls-cert",
@@ -119,16 +120,16 @@ func TestMistakesAreNamedAndCorrected(t *testing.T) {
 					}
 					mistake.make(c)
 					started := c.Begin(starting...)
-					c.awaitLog("n3", mistake.own)
+					t.AwaitLog("n3", mistake.own)
 					if founders == 3 {
-						c.awaitLog("n1", mistake.others)
+						t.AwaitLog("n1", mistake.others)
 					}
 					t.Pause(20 * time.Second)
 					if c.Node("n3") != nil {
 						t.Fatal("n3 has started")
 					}
-					c.write("n3", trust.ClusterKeysFile, []byte(c.clusterKey))
-					c.issue("n3", c.company, "127.0.0.1")
+					c.files("n3").Write(trust.ClusterKeysFile, c.Credentials.Read(trust.ClusterKeysFile))
+					c.issue("n3", c.Credentials.Authority, "127.0.0.1")
 					started()
 					c.awaitFindings("n3")
 				})
@@ -140,13 +141,12 @@ func TestMistakesAreNamedAndCorrected(t *testing.T) {
 func TestAuthorityIsChangedInOrder(t *testing.T) {
 	testscale.Check(t)
 	testnode.Simulate(t, func(t *testnode.T) {
-		c, next, all := newCompany(t, 3), newAuthority(t, "next"), []string{"n1", "n2", "n3"}
-		c.roots.AppendCertsFromPEM(next.PEM)
+		c, next, all := newCompany(t, 3), testcert.SelfSigned("next", testcert.Authority), []string{"n1", "n2", "n3"}
+		c.Credentials.Roots.AppendCertsFromPEM(next.PEM)
 		c.StartAll()
 		c.awaitFindings("n1")
 		restartPeer := func() {
-			c.Stop("n2")
-			c.Start("n2")
+			c.Restart("n2")
 			t.Pause(15 * time.Second)
 		}
 		refusedOnN1 := func(why string) {
@@ -158,18 +158,18 @@ func TestAuthorityIsChangedInOrder(t *testing.T) {
 		}
 		trustAll := func(pem []byte) {
 			for _, id := range all {
-				c.write(id, trust.TrustedFile, pem)
+				c.files(id).Write(trust.TrustedFile, pem)
 			}
 			restartPeer()
 			c.awaitFindings("n2")
 		}
 
-		c.write("n1", trust.TrustedFile, next.PEM)
+		c.files("n1").Write(trust.TrustedFile, next.PEM)
 		c.issue("n1", next, "127.0.0.1")
 		refusedOnN1("does not trust the authority of tls-cert")
-		trustAll(slices.Concat(c.company.PEM, next.PEM))
+		trustAll(slices.Concat(c.Credentials.Authority.PEM, next.PEM))
 
-		c.write("n1", trust.TrustedFile, next.PEM)
+		c.files("n1").Write(trust.TrustedFile, next.PEM)
 		refusedOnN1("tls-ca lacks the authority of node n2")
 		c.issue("n2", next, "127.0.0.1")
 		c.issue("n3", next, "127.0.0.1")
@@ -179,14 +179,14 @@ func TestAuthorityIsChangedInOrder(t *testing.T) {
 
 func TestSharedSettingsAreOfferedAndCompared(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := initCluster(t, 3, 0)
+		c := initCluster(t, 3)
 		c.Stop("n1")
 		c.Machines["n1"].Config.AllowPrivateDestinations = true
 		c.Start("n1")
 		if causes := c.awaitFindings("n2", "settings_differ n2", "settings_differ n3"); !strings.Contains(causes, "allow-private-destinations=true") {
 			t.Error(causes)
 		}
-		e, _, err := c.invite("n1", "n4").Enroll(t.Context(), t.Dial, trust.NewMemberKey())
+		e, _, err := c.Invite("n1", "n4").Enroll(t.Context(), t.Dial, trust.NewMemberKey())
 		if err != nil || !slices.Contains(e.Settings, "allow-private-destinations=true") {
 			t.Errorf("a new node is given %q, error %v", e.Settings, err)
 		}
@@ -195,7 +195,7 @@ func TestSharedSettingsAreOfferedAndCompared(t *testing.T) {
 
 func TestEgressRulesAreComparedByMeaning(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := initCluster(t, 3, 0)
+		c := initCluster(t, 3)
 		for node, rules := range map[string][]string{
 			"n1": {"default=10.0.0.1", "default=fd12::/64:443"},
 			"n2": {"default=[FD12::/64]:443, default=10.0.0.1/32"},
@@ -216,8 +216,7 @@ func TestForeignCertificateIsAudited(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := newCompany(t, 1)
 		c.StartAll()
-		pair, err := newAuthority(t, "another").Node("stranger", "127.0.0.1")
-		foreign := keyPair(t, pair, err)
+		foreign := &testcert.SelfSigned("another", testcert.Authority).Issue("stranger").TLS
 		raw, err := t.Dial(t.Context(), c.Machines["n1"].Config.PeerAddr)
 		t.Must(err)
 		conn := tls.Client(raw, &tls.Config{
@@ -227,6 +226,6 @@ func TestForeignCertificateIsAudited(t *testing.T) {
 		if _, err := conn.Read(make([]byte, 1)); err == nil {
 			t.Fatal("the peer port talks to it")
 		}
-		testwait.Until(t, "the refusal is recorded", func() bool { return strings.Contains(string(c.read("n1", "audit.log")), `"TLS"`) })
+		testwait.Until(t, "the refusal is recorded", func() bool { return strings.Contains(string(c.files("n1").Read("audit.log")), `"TLS"`) })
 	})
 }

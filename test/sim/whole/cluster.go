@@ -93,17 +93,13 @@ func (c *cluster) add(id string) *member {
 
 // found creates the given number of machines, which will bootstrap a cluster together.
 func (c *cluster) found(size int) {
-	var initial []string
+	var founders []*testnode.Machine
 	for i := range size {
 		m := c.add(machine(i))
 		m.Config.Shards = c.run.plan.shards
-		initial = append(initial, m.id+"="+m.Config.PeerAddr)
+		founders = append(founders, m.Machine)
 	}
-	if size > 1 {
-		for _, m := range c.members {
-			m.Config.InitialCluster = initial
-		}
-	}
+	testnode.Found(founders...)
 }
 
 // start begins a process on a machine that has none. It does not wait.
