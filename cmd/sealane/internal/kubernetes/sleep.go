@@ -10,8 +10,9 @@ import (
 
 const maxSleep = time.Hour
 
-const sleepHelp = `Waits for a duration of up to 1h, such as 10s. As a pod's preStop hook, it delays SIGTERM until Services have stopped
-sending connections to the pod. The image has no sleep program, and Kubernetes has a sleep hook only from 1.30.`
+const sleepHelp = `Waits for a duration of up to 1h, such as 10s. As a pod's preStop hook, it delays SIGTERM until
+Services have stopped sending connections to the pod. The image has no sleep program, and Kubernetes has a
+sleep hook only from 1.30.`
 
 func sleepCommand() *cobra.Command {
 	return &cobra.Command{
