@@ -73,8 +73,8 @@ func (d described) check(t *testing.T, where, expr string) {
 			t.Errorf("%s: there is no metric %s", where, use[1])
 		}
 		for _, m := range matcher.FindAllStringSubmatch(use[2], -1) {
-			// Prometheus adds this prefix to a label that the target has too.
-			if !slices.Contains(labels, strings.TrimPrefix(m[1], "exported_")) {
+			// Prometheus adds this prefix to a label that the target has too. pod is a label of the target itself.
+			if m[1] != "pod" && !slices.Contains(labels, strings.TrimPrefix(m[1], "exported_")) {
 				t.Errorf("%s: %s has no label %s, only %v", where, use[1], m[1], labels)
 			}
 		}
