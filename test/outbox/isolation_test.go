@@ -3,7 +3,7 @@
 package outbox
 
 import (
-	"strings"
+	"regexp"
 	"testing"
 	"time"
 
@@ -23,6 +23,9 @@ BEGIN
   RETURN NULL;
 END $$;
 CREATE TRIGGER record AFTER UPDATE OR DELETE ON sealane_outbox FOR EACH STATEMENT EXECUTE FUNCTION record()`
+
+// misplacedSet matches a warning that each statement of a relay would add to the log, which all tests share.
+var misplacedSet = regexp.MustCompile(`SET \w+ can only be used in transaction blocks`)
 
 func (f *fixture) text(query string) (value string) {
 	f.t.Helper()
@@ -79,8 +82,8 @@ func TestRelayAndCommandsSetTheirOwnIsolation(t *testing.T) {
 				t.Errorf("%s predicate locks can abort the application's transactions", locks)
 			}
 			check(t, application.Commit(t.Context()))
-			if strings.Contains(f.postgres.Output(), "can only be used in transaction blocks") {
-				t.Error("PostgreSQL logs a warning for the relay's statements")
+			if warning := misplacedSet.FindString(f.postgres.Output()); warning != "" {
+				t.Errorf("PostgreSQL logs %s", warning)
 			}
 
 			// Behind the pooler, this is the session that the relay has used.
