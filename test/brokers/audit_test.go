@@ -2,18 +2,19 @@ package brokers
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
-	"maps"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/endpoint"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
+	"github.com/sealane/sealane/test/internal/audit"
 )
 
 // auditMessages is enough for each kind of broken connection to occur in a kill audit.
@@ -29,17 +30,60 @@ func TestKillAudit(t *testing.T) {
 	})
 }
 
-type killAudit struct {
+// auditedNode is a node that keeps its submits to the destination d for an audit.
+type auditedNode struct {
 	*node
+	submitted []audit.Submitted
+}
+
+// submitNumbered submits further messages through one stream. They are numbered from 0 over all calls.
+func (n *auditedNode) submitNumbered(count int, message func(number int) client.Message) {
+	first, began := len(n.submitted), time.Now()
+	ids := n.submitMany(count, func(i int) client.Message {
+		m := message(first + i)
+		m.Destination, m.IdempotencyKey = "d", fmt.Sprint(first+i)
+		n.submitted = append(n.submitted, audit.Submitted{
+			Key: m.IdempotencyKey, Destination: m.Destination, OrderingKey: m.OrderingKey, Payload: sha256.Sum256(m.Payload),
+			Began: began, Sequence: uint64(first + 1), Item: i,
+		})
+		return m
+	})
+	for i, id := range ids {
+		n.submitted[first+i].MessageID, n.submitted[first+i].Ended = id, time.Now()
+	}
+}
+
+// compare audits the ledger against what a broker has stored. Every message must be delivered, or in the other state.
+func (n *auditedNode) compare(stored []record, other sealanev1.GenerationState_Value) *audit.Report {
+	n.t.Helper()
+	evidence := audit.Record{Submitted: n.submitted, Broker: true, Derived: &audit.Derived{}}
+	for _, r := range stored {
+		evidence.Requests = append(evidence.Requests, audit.Request{
+			ID: r.headers[endpoint.IDHeader], Attempt: uint32(must(strconv.Atoi(r.headers["sealane-attempt"]))),
+			Payload: sha256.Sum256(r.payload), Took: true, Place: r.where,
+		})
+	}
+	report := must(audit.Run(n.t.Context(), evidence, n.Query()))
+	n.t.Logf("the audit:\n%s", report)
+	if report.Failed() {
+		n.t.Error("the audit has failed")
+	}
+	if report.States["DELIVERED"]+report.States[other.String()] != report.Messages {
+		n.t.Errorf("some messages are neither DELIVERED nor %s", other)
+	}
+	return report
+}
+
+type killAudit struct {
+	auditedNode
 	broker *broker
 	proxy  *proxy
-	ids    []string
 	faults int64
 }
 
 func startKillAudit(t *testing.T, b *broker) *killAudit {
 	p := newProxy(t, b)
-	k := &killAudit{node: startNode(t, p), broker: b, proxy: p}
+	k := &killAudit{auditedNode: auditedNode{node: startNode(t, p)}, broker: b, proxy: p}
 	k.apply("d", b, "", "")
 	return k
 }
@@ -54,9 +98,9 @@ func (k *killAudit) flaky(seen int64) fault {
 }
 
 func (k *killAudit) submit(count int) {
-	k.ids = append(k.ids, k.submitMany(count, func(i int) client.Message {
-		return client.Message{Destination: "d", Payload: fmt.Append(nil, "payload ", len(k.ids)+i)}
-	})...)
+	k.submitNumbered(count, func(number int) client.Message {
+		return client.Message{Payload: fmt.Append(nil, "payload ", number)}
+	})
 }
 
 // strand submits messages, and returns once some are in flight without hope of a response.
@@ -72,13 +116,13 @@ func (k *killAudit) kills(total int) {
 	for range kills {
 		k.proxy.script(k.flaky)
 		k.submit(total/(kills+1) - 50)
-		testwait.Until(k.t, "most are sent", func() bool { return k.proxy.seen.Load() >= int64(len(k.ids))*9/10 })
+		testwait.Until(k.t, "most are sent", func() bool { return k.proxy.seen.Load() >= int64(len(k.submitted))*9/10 })
 		k.strand(mute)
 		k.process.Kill()
 		k.proxy.script(k.flaky)
 		k.start()
 	}
-	k.submit(total - len(k.ids))
+	k.submit(total - len(k.submitted))
 }
 
 // through lets something happen to the servers twice: while messages flow, and while requests are lost on their way.
@@ -112,51 +156,15 @@ func (k *killAudit) finish() {
 	if err != nil {
 		k.t.Fatalf("messages are unsettled after %s: %v", settleLimit, err)
 	}
-	audit(k.t, k.node, k.ids, b.records(), int(k.proxy.seen.Load()))
-}
-
-func audit(t testing.TB, n *node, ids []string, records []record, requests int) {
-	stored, count := map[string][]record{}, map[string]int{}
-	for _, r := range records {
-		stored[r.headers[endpoint.IDHeader]] = append(stored[r.headers[endpoint.IDHeader]], r)
+	report := k.compare(b.records(), sealanev1.GenerationState_UNCERTAIN)
+	sent := report.Attempts
+	for _, n := range report.NotSentBy {
+		sent -= n
 	}
-	for i, id := range ids {
-		g, copies := n.generation(id), stored[id+"-1"]
-		delivered := g.GetState() == sealanev1.GenerationState_DELIVERED
-		switch {
-		case delivered && len(copies) == 1 && string(copies[0].payload) == fmt.Sprint("payload ", i):
-			count["delivered"]++
-		case g.GetState() != sealanev1.GenerationState_UNCERTAIN || len(copies) > 0:
-			t.Fatalf("message %d is stored as %v, and the ledger has %v", i, copies, g)
-		}
-		for _, a := range g.GetAttempts() {
-			e := a.GetOutcome().GetEvidence()
-			count[e.GetRule()]++
-			if e.GetStatement() != delivery.StatementBefore {
-				count["sent"]++
-			}
-			if a.GetOutcome().GetSideEffect() == sealanev1.SideEffect_UNKNOWN {
-				count["unknown"]++
-				if r := a.GetResolutions(); len(r) > 0 {
-					e = r[0].GetEvidence()
-					count[e.GetRule()]++
-				} else if delivered {
-					count["resent"]++
-				}
-			}
-			wrongPlace := a.GetSideEffect() == sealanev1.SideEffect_PUBLISHED && !maps.Equal(e.GetDetails(), copies[0].where)
-			denied := a.GetSideEffect() == sealanev1.SideEffect_NOT_PUBLISHED && delivered &&
-				copies[0].headers["sealane-attempt"] == fmt.Sprint(a.GetNumber())
-			if wrongPlace || denied {
-				t.Errorf("message %d is stored as %v, and the ledger has %v", i, copies, a)
-			}
-		}
+	if requests := int(k.proxy.seen.Load()); requests > sent {
+		k.t.Errorf("the proxy saw %d requests, and the ledger has %d", requests, sent)
 	}
-	if len(records) != count["delivered"] || requests > count["sent"] || count["PROBE_FOUND"]+count["NATS_J2"] == 0 {
-		t.Errorf("%d records and %d requests, and the ledger has %v", len(records), requests, count)
+	if report.Rules["PROBE_FOUND"]+report.Rules["NATS_J2"] == 0 {
+		k.t.Error("no unknown attempt turned out to be stored: the run proves nothing")
 	}
-	t.Logf("%d messages, %d stored once; %d unknown attempts (%d by kills): %d found, %d proved absent, "+
-		"%d resent (%d of them dropped as duplicates), %d held; %d IDs replaced",
-		len(ids), len(records), count["unknown"], count["RECOVERY"], count["PROBE_FOUND"], count["PROBE_ABSENT"], count["resent"],
-		count["NATS_J2"], len(ids)-count["delivered"], count["NATS_J12"])
 }

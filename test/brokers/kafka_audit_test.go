@@ -1,7 +1,6 @@
 package brokers
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"maps"
@@ -18,9 +17,8 @@ import (
 
 // kafkaRun is a node that delivers numbered messages with ordering keys to a topic. Its destination is named d.
 type kafkaRun struct {
-	*node
+	auditedNode
 	topic *kafkaTopic
-	ids   []string
 }
 
 // orderingKeys is how many keys the messages of a run take turns with.
@@ -28,19 +26,16 @@ const orderingKeys = 64
 
 // startKafkaRun uses the default policies. target holds further fields of the Kafka target, and p may be nil.
 func startKafkaRun(t *testing.T, k *kafkaTopic, p *proxy, target string) *kafkaRun {
-	r := &kafkaRun{node: startNode(t, p), topic: k}
+	r := &kafkaRun{auditedNode: auditedNode{node: startNode(t, p)}, topic: k}
 	r.apply("d", k.broker, target, "")
 	return r
 }
 
 // submit adds messages whose payload is their number, padded to a size.
 func (r *kafkaRun) submit(count, size int) {
-	r.ids = append(r.ids, r.submitMany(count, func(i int) client.Message {
-		number := len(r.ids) + i
-		return client.Message{
-			Destination: "d", OrderingKey: fmt.Sprint("key-", number%orderingKeys), Payload: fmt.Appendf(nil, "%-*d", size, number),
-		}
-	})...)
+	r.submitNumbered(count, func(number int) client.Message {
+		return client.Message{OrderingKey: fmt.Sprint("key-", number%orderingKeys), Payload: fmt.Appendf(nil, "%-*d", size, number)}
+	})
 }
 
 // underLoad submits about a hundred messages a second while something happens.
@@ -135,61 +130,21 @@ const (
 	byOperator      = "resolved by an operator"
 )
 
-// audit checks that every delivered message is stored once, where its evidence says, that no other attempt is stored,
-// and that the messages of each key are stored in their order.
+// audit settles the run, and compares the ledger with the topic.
 func (r *kafkaRun) audit() tally {
-	t := r.t
-	t.Helper()
-	counts := tally{byOperator: r.settle()}
-	records := r.topic.records()
-	stored := map[string][]record{}
-	last := map[string]int{} // by partition and key; a key moves when a partition is added
-	for _, c := range records {
-		id := c.headers[endpoint.IDHeader]
-		stored[id] = append(stored[id], c)
-		var number int
-		must(fmt.Sscan(string(bytes.TrimSpace(c.payload)), &number))
-		key := c.where["partition"] + " " + c.headers["sealane-ordering-key"]
-		if before, ok := last[key]; ok && before >= number {
-			t.Errorf("in partition %s, message %d follows %d", key, number, before)
-		}
-		last[key] = number
+	r.t.Helper()
+	resolved := r.settle()
+	report := r.compare(r.topic.records(), sealanev1.GenerationState_DEAD_LETTERED)
+	if report.Credited > 0 {
+		r.t.Error("an attempt is PUBLISHED although another one is stored")
 	}
-	for i, id := range r.ids {
-		g, copies := r.generation(id), stored[id+"-1"]
-		counts.add(g)
-		if g.GetState() == sealanev1.GenerationState_DEAD_LETTERED && len(copies) == 0 {
-			counts[deadLetters]++
-		} else if g.GetState() != sealanev1.GenerationState_DELIVERED || len(copies) != 1 || !explains(g, copies[0]) {
-			t.Errorf("message %d is stored %d times, and the ledger has %v", i, len(copies), g)
-		}
+	counts := tally(report.Rules)
+	counts[byOperator], counts[deadLetters] = resolved, report.States["DEAD_LETTERED"]
+	for _, n := range report.UnknownBy {
+		counts[unknownAttempts] += n
 	}
-	t.Logf("%d messages, %d records: %v", len(r.ids), len(records), counts)
+	maps.DeleteFunc(counts, func(_ string, n int) bool { return n == 0 })
 	return counts
-}
-
-func (counts tally) add(g *sealanev1.Generation) {
-	for _, a := range g.GetAttempts() {
-		counts[a.GetOutcome().GetEvidence().GetRule()]++
-		if a.GetOutcome().GetSideEffect() == sealanev1.SideEffect_UNKNOWN {
-			counts[unknownAttempts]++
-		}
-		for _, resolution := range a.GetResolutions() {
-			counts[resolution.GetEvidence().GetRule()]++
-		}
-	}
-}
-
-// explains reports whether the ledger has the stored attempt as published, at the place where it is stored.
-func explains(g *sealanev1.Generation, stored record) bool {
-	return slices.ContainsFunc(g.GetAttempts(), func(a *sealanev1.Attempt) bool {
-		evidence := a.GetOutcome().GetEvidence()
-		if resolutions := a.GetResolutions(); len(resolutions) > 0 {
-			evidence = resolutions[0].GetEvidence()
-		}
-		return fmt.Sprint(a.GetNumber()) == stored.headers["sealane-attempt"] &&
-			a.GetSideEffect() == sealanev1.SideEffect_PUBLISHED && maps.Equal(evidence.GetDetails(), stored.where)
-	})
 }
 
 // want checks that something was counted at least once for each of the keys some, and never for each of the keys none.

@@ -68,7 +68,7 @@ func deposeAfterAppend(t *testing.T, c *kafkaCluster) *kafkaRun {
 	k.awaitAppended(0, 1)
 	k.assign(0, 1, 0, 2)
 	testwait.Until(t, "the probe's result", func() bool {
-		return strings.Contains(r.uncertain().String(), "NOT_SEEN") || len(r.generation(r.ids[0]).GetAttempts()) > 1
+		return strings.Contains(r.uncertain().String(), "NOT_SEEN") || len(r.generation(r.submitted[0].MessageID).GetAttempts()) > 1
 	})
 	return r
 }
@@ -167,7 +167,7 @@ func partitionWithoutLeader(t *testing.T, c *kafkaCluster) {
 	r.stopped("d", "partition 2 has no leader")
 	t.Logf("without a leader of one partition in three, %d of %d messages wait", r.lane().GetPending(), orderingKeys)
 	c.restart(t)
-	if counts := r.audit(); counts["KAFKA_KA1"] != len(r.ids) || len(counts) != 2 {
+	if counts := r.audit(); counts["KAFKA_KA1"] != len(r.submitted) || len(counts) != 1 {
 		t.Error("a message has used more than one attempt")
 	}
 }

@@ -105,7 +105,7 @@ func TestNATSServerKillAudit(t *testing.T) {
 
 	// The responses of some refusals are lost, so that their IDs are spent without the ledger knowing.
 	k.drained("d")
-	c.limitTo(int64(len(k.ids)))
+	c.limitTo(int64(len(k.submitted)))
 	k.proxy.always(mute)
 	seen := k.proxy.seen.Load()
 	k.submit(40)

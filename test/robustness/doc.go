@@ -24,5 +24,5 @@
 //   - health_test.go and firewall_linux_test.go break a node in part, and measure how fast a leader is replaced.
 //   - stream_test.go kills leaders and consumers under the load of test/internal/streamload.
 //   - planted_test.go plants a bug in every node, and replaces them by nodes without it.
-//   - audit.go has the final checks.
+//   - audit.go hands the evidence to test/internal/audit, which has the final checks.
 package robustness

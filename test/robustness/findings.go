@@ -3,12 +3,11 @@ package robustness
 import (
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // Findings lists what a finished run must never show, whichever faults it had.
 func (r *Run) Findings(e *Ending) []string {
-	found := slices.Concat(r.Registers.Violations(), r.Readers.Violations(), r.Load.conflict, r.Problems(), e.subscribers.Problems)
+	found := slices.Concat(r.Registers.Violations(), r.Readers.Violations(), r.Load.conflict, r.Problems())
 	if e.Audit.Failed() {
 		found = append(found, "the audit failed")
 	}
@@ -25,9 +24,9 @@ func (r *Run) Findings(e *Ending) []string {
 // disruptions lists what a finished run must not show if it had planned changes only.
 func (r *Run) disruptions(e *Ending) []string {
 	var found []string
-	if n := e.Audit.UnknownBy["RECOVERY"]; n != 0 {
-		found = append(found, fmt.Sprintf("%d attempts became UNKNOWN by RECOVERY although no process died:\n%s",
-			n, strings.Join(e.Audit.recovered, "\n")))
+	if n := len(e.Audit.Recovered); n != 0 {
+		found = append(found, fmt.Sprintf("%d attempts became UNKNOWN by RECOVERY although no process died:\n%v",
+			n, e.Audit.Recovered[:min(n, 20)]))
 	}
 	if n := r.Load.failed.Load(); n != 0 {
 		found = append(found, fmt.Sprintf("%d calls of the client failed: %v", n, r.Load.Failures()))

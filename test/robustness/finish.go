@@ -12,11 +12,13 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testwait"
-	"github.com/sealane/sealane/test/internal/streamload"
 )
 
 // moveWithin is how long a due message may wait once the faults have stopped.
 const moveWithin = 10 * time.Second
+
+// subscriptionStall is how long a subscription may stand still once the faults have stopped.
+const subscriptionStall = time.Minute
 
 // Ending is what the last phase of a run found.
 type Ending struct {
@@ -27,8 +29,6 @@ type Ending struct {
 	WorstLane string        // that lane, and its own explanation
 	Digests   string
 	Footprint []Footprint
-
-	subscribers streamload.Report
 }
 
 // Footprint is a node's resource usage.
@@ -77,10 +77,7 @@ func (r *Run) Finish(ctx context.Context, random *rand.Rand) (*Ending, error) {
 		e.Footprint = append(e.Footprint, f)
 	}
 	r.o.Log("audit")
-	if r.subscribers != nil {
-		return e, r.auditWithSubscribers(ctx, e)
-	}
-	e.Audit, err = Audit(ctx, r.Admin.Query(), r.Submitted(), r.Receiver.Requests())
+	e.Audit, err = r.audit(ctx)
 	return e, err
 }
 

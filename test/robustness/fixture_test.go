@@ -10,6 +10,7 @@ import (
 
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
+	"github.com/sealane/sealane/test/internal/audit"
 	"github.com/sealane/sealane/test/internal/programs"
 )
 
@@ -96,6 +97,7 @@ func mustRun(t testing.TB, r *Run, err error) {
 // finish ends a run, prints its summary, and fails the test for every finding.
 func finish(ctx context.Context, t testing.TB, r *Run, events []Event) *Ending {
 	t.Helper()
+	r.derived = &audit.Derived{}
 	e, err := r.Finish(ctx, rand.New(rand.NewPCG(r.o.Seed, 4)))
 	t.Logf("%s", r.Summary(events, e))
 	if err != nil {

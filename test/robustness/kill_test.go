@@ -13,6 +13,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testscale"
+	"github.com/sealane/sealane/test/internal/audit"
 	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
@@ -41,7 +42,7 @@ func TestKillAudit(t *testing.T) {
 	load.Wait()
 	receiver.Calm()
 	settle(ctx, t, admin, names, time.Minute)
-	report, err := Audit(ctx, admin.Query(), load.Submitted(), receiver.Requests())
+	report, err := auditNode(ctx, admin, load.Submitted(), receiver)
 	must(t, err)
 	slices.Sort(again)
 	t.Logf("kills %d, submits without a verdict at first %d\ntime to send again after start: median %s, worst %s\n%s",
@@ -79,6 +80,12 @@ func TestKillAuditOfThreeNodes(t *testing.T) {
 		events = append(events, r.round(ctx, []Fault{f}, random)...)
 	}
 	finish(ctx, t, r, events)
+}
+
+// auditNode audits a single node of this version whose clock was right.
+func auditNode(ctx context.Context, admin *client.Client, submitted []Submitted, receiver *Receiver) (*Report, error) {
+	record := audit.Record{Submitted: submitted, Requests: requestsOf(receiver.Requests()), Derived: &audit.Derived{}}
+	return audit.Run(ctx, record, admin.Query())
 }
 
 func startReceiver(t *testing.T, seed uint64) *Receiver {

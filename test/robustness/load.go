@@ -13,29 +13,6 @@ import (
 	"github.com/sealane/sealane/client"
 )
 
-// Verdict is the final result of a submit, as the submitter saw it.
-type Verdict int
-
-// The three results of a submit.
-const (
-	WasAccepted Verdict = iota
-	WasNotAccepted
-	MaybeAccepted
-)
-
-// Submitted records one submitted message and its result.
-type Submitted struct {
-	Key, Destination, OrderingKey string
-	MessageID, Position           string // of an accepted one
-	Payload                       [32]byte
-	DeliverAt                     time.Time // zero: at once
-	Began, Ended                  time.Time
-	Verdict                       Verdict
-	Why                           string // of the last refusal
-	Sequence                      uint64 // the same for the messages of one client stream; 0 for a single submit
-	Item                          int    // its place in that stream
-}
-
 // Stream is one kind of message that a load submits.
 type Stream struct {
 	Destination string

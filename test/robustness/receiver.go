@@ -1,27 +1,24 @@
 package robustness
 
 import (
-	"bufio"
-	"crypto/sha256"
-	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
 	"net/http"
-	"strconv"
+	"sort"
 	"strings"
-	"sync"
 	"time"
+
+	"github.com/sealane/sealane/internal/testreceiver"
 )
 
 // Receiver behaviours other than responding with a status.
 const (
-	Dropped   = 0  // the connection ends without an answer
-	Hung      = -1 // never answered
-	Late      = -2 // answered 200 when the sender has given up
-	Truncated = -3 // 200, whose body ends too early
-	Doubled   = -4 // 200, twice
-	Dripping  = -5 // 200, byte by byte
+	Dropped   = testreceiver.Dropped   // the connection ends without an answer
+	Hung      = testreceiver.Hung      // never answered
+	Late      = testreceiver.Late      // answered 200 when the sender has given up
+	Truncated = testreceiver.Truncated // 200, whose body ends too early
+	Doubled   = testreceiver.Doubled   // 200, twice
+	Dripping  = testreceiver.Dripping  // 200, byte by byte
 )
 
 // Seen is one request the receiver saw, recorded before it was answered.
@@ -35,9 +32,7 @@ type Seen struct {
 }
 
 // Took reports whether the receiver processed the request, whatever the sender learned.
-func (s Seen) Took() bool {
-	return s.Answer >= 200 && s.Answer <= 299 || s.Answer <= Late
-}
+func (s Seen) Took() bool { return testreceiver.Request{Answer: s.Answer}.Took() }
 
 // share is the percentage of requests that get one kind of answer.
 type share struct{ percent, answer int }
@@ -45,10 +40,7 @@ type share struct{ percent, answer int }
 // Receiver is a webhook endpoint whose responses are chosen at random from a seed. It runs in the test process, so it
 // survives every kill of a node. The last path segment selects its behaviour.
 type Receiver struct {
-	mu     sync.Mutex
-	random *rand.Rand
-	seen   []Seen
-	calm   chan struct{} // closed: from now on everything is accepted
+	shared *testreceiver.Receiver
 	server *http.Server
 	url    string
 }
@@ -74,8 +66,10 @@ func StartReceiver(seed uint64) (*Receiver, error) {
 
 // StartReceiverAt starts a receiver on the given listener.
 func StartReceiverAt(l net.Listener, seed uint64) *Receiver {
-	r := &Receiver{random: rand.New(rand.NewPCG(seed, 2)), url: "http://" + l.Addr().String(), calm: make(chan struct{})}
-	r.server = &http.Server{Handler: r}
+	random := rand.New(rand.NewPCG(seed, 2))
+	shared := testreceiver.New(func(q testreceiver.Request) int { return drawAnswer(random, q.Path) })
+	shared.Keep(testreceiver.OnlyHashes)
+	r := &Receiver{shared: shared, server: &http.Server{Handler: shared}, url: "http://" + l.Addr().String()}
 	go r.server.Serve(l)
 	return r
 }
@@ -87,52 +81,24 @@ func (r *Receiver) Close() { r.server.Close() }
 func (r *Receiver) URL() string { return r.url }
 
 // Calm makes the receiver accept everything from now on, so that the run can drain.
-func (r *Receiver) Calm() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !isClosed(r.calm) {
-		close(r.calm)
-	}
-}
-
-func isClosed(ch <-chan struct{}) bool {
-	select {
-	case <-ch:
-		return true
-	default:
-		return false
-	}
-}
+func (r *Receiver) Calm() { r.shared.SetScript(nil) }
 
 // Requests returns what was seen so far.
-func (r *Receiver) Requests() []Seen {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return append([]Seen(nil), r.seen...)
-}
+func (r *Receiver) Requests() []Seen { return r.Since(time.Time{}, "") }
 
 // Count is how many requests were seen so far.
-func (r *Receiver) Count() int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return len(r.seen)
-}
+func (r *Receiver) Count() int { return r.shared.Count() }
 
 // Since returns what was seen at or after a time, and whose path ends with a suffix.
-func (r *Receiver) Since(t time.Time, suffix string) []Seen {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	i := len(r.seen)
-	for i > 0 && !r.seen[i-1].At.Before(t) {
-		i--
-	}
-	var out []Seen
-	for _, s := range r.seen[i:] {
-		if strings.HasSuffix(s.Path, suffix) {
-			out = append(out, s)
+func (r *Receiver) Since(t time.Time, suffix string) (seen []Seen) {
+	all := r.shared.Requests()
+	first := sort.Search(len(all), func(i int) bool { return !all[i].At.Before(t) })
+	for _, q := range all[first:] {
+		if strings.HasSuffix(q.Path, suffix) {
+			seen = append(seen, Seen{WebhookID: q.ID, Path: q.Path, Attempt: q.Attempt, Body: q.Hash, At: q.At, Answer: q.Answer})
 		}
 	}
-	return out
+	return seen
 }
 
 // FirstAfter is when the first request after a time came, zero if none did yet.
@@ -143,80 +109,9 @@ func (r *Receiver) FirstAfter(t time.Time) time.Time {
 	return time.Time{}
 }
 
-func (r *Receiver) ServeHTTP(w http.ResponseWriter, q *http.Request) {
-	body, err := io.ReadAll(q.Body)
-	if err != nil {
-		return // the node died while sending; the receiver ignores incomplete requests
-	}
-	switch answer := r.record(q, body); answer {
-	case Dropped, Truncated, Doubled, Dripping:
-		raw(w, answer)
-	case Hung:
-		<-q.Context().Done()
-	case Late:
-		select { // the sender gives up and closes first, so the answer reaches nobody
-		case <-q.Context().Done():
-		case <-r.calm:
-		}
-	case http.StatusServiceUnavailable:
-		w.Header().Set("Retry-After", "0")
-		w.WriteHeader(answer)
-	default:
-		w.WriteHeader(answer)
-	}
-}
+func (r *Receiver) ServeHTTP(w http.ResponseWriter, q *http.Request) { r.shared.ServeHTTP(w, q) }
 
-// raw answers on the connection, bypassing net/http. Errors are ignored, since the sender may be gone.
-func raw(w http.ResponseWriter, answer int) {
-	h, ok := w.(http.Hijacker)
-	if !ok {
-		return
-	}
-	c, buf, err := h.Hijack()
-	if err != nil {
-		return
-	}
-	defer c.Close()
-	switch answer {
-	case Truncated:
-		fmt.Fprint(buf, "HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nhalf")
-	case Doubled:
-		fmt.Fprint(buf, strings.Repeat("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n", 2))
-	case Dripping:
-		drip(buf, "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nslow")
-	}
-	_ = buf.Flush()
-}
-
-// drip writes a few bytes at a time.
-func drip(buf *bufio.ReadWriter, text string) {
-	for len(text) > 0 {
-		n := min(8, len(text))
-		if _, err := buf.WriteString(text[:n]); err != nil || buf.Flush() != nil {
-			return
-		}
-		text = text[n:]
-		time.Sleep(5 * time.Millisecond)
-	}
-}
-
-// record chooses the answer and records the request, before anything is sent back.
-func (r *Receiver) record(q *http.Request, body []byte) int {
-	attempt, _ := strconv.Atoi(q.Header.Get("Sealane-Attempt"))
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	answer := http.StatusOK
-	if !isClosed(r.calm) {
-		answer = r.draw(q.URL.Path)
-	}
-	r.seen = append(r.seen, Seen{
-		WebhookID: q.Header.Get("Webhook-Id"), Path: q.URL.Path, Attempt: attempt, Body: sha256.Sum256(body), At: time.Now(), Answer: answer,
-	})
-	return answer
-}
-
-// draw chooses an answer; the lock is held.
-func (r *Receiver) draw(path string) int {
+func drawAnswer(random *rand.Rand, path string) int {
 	name := path[strings.LastIndexByte(path, '/')+1:]
 	shares := behaviours[""]
 	for prefix, s := range behaviours {
@@ -224,7 +119,7 @@ func (r *Receiver) draw(path string) int {
 			shares = s
 		}
 	}
-	n := r.random.IntN(100)
+	n := random.IntN(100)
 	for _, s := range shares {
 		if n < s.percent {
 			return s.answer

@@ -59,7 +59,7 @@ func TestReplayAudit(t *testing.T) {
 	b.replay(ctx, t, uint32(max(n/40, 600)))
 	settle(ctx, t, admin, names, rest)
 	b.point("at rest")
-	report, err := Audit(ctx, admin.Query(), submitted, receiver.Requests())
+	report, err := auditNode(ctx, admin, submitted, receiver)
 	must(t, err)
 	t.Logf("%s%s", &b.story, report)
 	if report.Failed() {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -14,6 +15,7 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
+	"github.com/sealane/sealane/test/internal/audit"
 	"github.com/sealane/sealane/test/internal/streamload"
 )
 
@@ -48,6 +50,8 @@ type Run struct {
 	probing context.CancelFunc
 
 	subscribers *streamload.Load // nil unless Subscribe was called
+	derived     *audit.Derived   // nil if the cluster may have run a version without traces or counts
+	clockFaults atomic.Bool
 
 	mu       sync.Mutex
 	recorded []Submitted // of probes and registers
@@ -160,6 +164,15 @@ func (r *Run) run(ctx context.Context) {
 	r.Readers.Run(loading)
 	r.Registers.Run(loading)
 	r.stop = append(r.stop, r.Load.Wait, r.Readers.Wait, r.Registers.Wait, stop)
+}
+
+// Subscribe adds a load on a stream to the run. Finish audits it.
+func (r *Run) Subscribe(ctx context.Context, o streamload.Options) (err error) {
+	dial := func() (*client.Client, error) { return r.Client(client.Options{}) }
+	if r.subscribers, err = streamload.Start(ctx, o, r.Admin, dial); err == nil {
+		r.stop = append(r.stop, r.subscribers.Quiet)
+	}
+	return err
 }
 
 // submitter is the client of the whole cluster for half of the tries, for the others that of one node.

@@ -17,6 +17,7 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
+	"github.com/sealane/sealane/test/internal/audit"
 	"github.com/sealane/sealane/test/internal/realnode"
 	"github.com/sealane/sealane/test/internal/streamload"
 )
@@ -64,9 +65,9 @@ func TestStreamAudit(t *testing.T) {
 		t.Errorf("the dead endpoint's lane never filled: %v", s)
 	}
 	release()
-	got := finish(ctx, t, r, events).subscribers
-	if got.Kills == 0 || got.Leases[streamload.Nacked] == 0 || got.Leases[streamload.LeaseEnded] == 0 {
-		t.Errorf("the run needs kills, nacks and ended leases to prove anything: %s", got)
+	got := finish(ctx, t, r, events).Audit.Stream
+	if got.Kills == 0 || got.Leases[audit.Nacked] == 0 || got.Leases[audit.LeaseEnded] == 0 {
+		t.Errorf("the run needs kills, nacks and ended leases to prove anything: %+v", got)
 	}
 	if _, _, err := r.killSeveral(random, len(r.Members())); err != nil {
 		t.Fatal(err)

@@ -24,9 +24,6 @@ func (r *Run) Summary(events []Event, e *Ending) string {
 			fmt.Fprintf(&b, "%s uses %d goroutines, %d MiB of memory, %d MiB of log; snapshots taken %d, received %d since its start\n",
 				f.Node, f.Goroutines, f.ResidentMiB, f.LogMiB, f.Snapshots, f.Installs)
 		}
-		if r.subscribers != nil {
-			fmt.Fprintf(&b, "stream: %s\n", e.subscribers)
-		}
 		if e.Audit != nil {
 			fmt.Fprintf(&b, "the audit:\n%s", e.Audit)
 		}

@@ -13,6 +13,8 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // TestLeaderKilled kills the leader of one shard after the other. Goal: sending again within two seconds in the median.
@@ -87,7 +89,7 @@ func TestMinority(t *testing.T) {
 		// It may still be accepted, by the majority and after the cut has healed.
 		r.record(Submitted{Key: key, Destination: p.Destination, Payload: sha256.Sum256([]byte(key)), Verdict: MaybeAccepted})
 		_, err = m.Query().GetMessage(call, &sealanev1.GetMessageRequest{Id: known.MessageID, Consistency: sealanev1.Consistency_linearizable})
-		if err == nil || isNotFound(err) {
+		if err == nil || status.Code(err) == codes.NotFound {
 			t.Errorf("the minority answered a linearizable read: %v", err)
 		}
 		cancel()

@@ -2,8 +2,6 @@ package sdk
 
 import (
 	"fmt"
-	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -11,7 +9,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
-	"github.com/sealane/sealane/test/internal/streamload"
+	"github.com/sealane/sealane/test/internal/audit"
 )
 
 const (
@@ -40,7 +38,7 @@ func (c *cluster) audit(t *testing.T) {
 		r.leaver.terminate()
 	}
 	for _, r := range runs {
-		r.checkStream(r.publisher.succeed())
+		stream := r.checkStream(r.publisher.succeed())
 		r.stayer.await("the group to settle", func() bool {
 			status := r.status()
 			return status.Status != "unknown" && status.GetLag() == 0 && status.GetPending() == 0
@@ -51,7 +49,7 @@ func (c *cluster) audit(t *testing.T) {
 		for _, end := range r.stayer.read("end") {
 			equal(t, r.name+": a worker's error", end.Reason, "")
 		}
-		r.checkHandlers(r.stayer.read("handled"))
+		r.checkHandlers(stream, r.stayer.read("handled"))
 	}
 }
 
@@ -101,34 +99,46 @@ func startAudit(s *scenario, entries int, killed <-chan struct{}) *auditRun {
 	return r
 }
 
-func number(payload string) int { return must(strconv.Atoi(strings.Fields(payload)[1])) }
-
-// inKeyOrder returns a function that takes each entry once, and reports one that overtook another of its key.
-func (r *auditRun) inKeyOrder(where string) func(n int) {
-	last := map[string]int{}
-	return func(n int) {
-		key := r.items[n].OrderingKey
-		if n < last[key] {
-			r.t.Errorf("%s: entry %d is %s after entry %d of its key", r.name, n, where, last[key])
-		}
-		last[key] = n
+// checkStream expects each entry once, in the order of its key, and under the ID that the publisher was told.
+func (r *auditRun) checkStream(answers []event) *audit.Stream {
+	equal(r.t, r.name+": answers", len(answers), len(r.items))
+	stream := &audit.Stream{Name: r.name, Entries: r.stored(len(r.items))}
+	for i, e := range answers {
+		stream.Published = append(stream.Published, audit.Publish{
+			Payload: r.items[i].Payload, Key: e.Key, OrderingKey: r.items[i].OrderingKey, Verdict: verdicts[e.Event], EntryID: e.ID,
+		})
 	}
+	report := audit.Publishes(stream.Published, stream.Entries)
+	equal(r.t, r.name+": violations", strings.Join(report.Problems(), "\n"), "")
+	equal(r.t, r.name+": accepted", report.Stream.Acknowledged, len(r.items))
+	return stream
 }
 
-// checkStream expects each entry once, under the ID that the publisher was told.
-func (r *auditRun) checkStream(answers []event) {
-	equal(r.t, r.name+": answers", len(answers), len(r.items))
-	stored, next := r.stored(len(r.items)), r.inKeyOrder("stored")
-	for _, entry := range stored {
-		n := number(string(entry.Payload))
-		equal(r.t, r.name+": the answer for a stored entry", answers[n].Event+" "+answers[n].ID, "accepted "+entry.EntryId)
-		next(n)
+// checkHandlers expects each entry in the order of its key, and a reason in the ledger for every repeat.
+func (r *auditRun) checkHandlers(stream *audit.Stream, handled []event) {
+	group := r.status()
+	stream.Subscriptions = []*sealanev1.Subscription{group}
+	for _, e := range handled {
+		call := audit.Call{Subscription: r.name, EntryID: e.ID, Payload: e.Payload, MessageID: e.MessageID, Attempt: e.Attempt}
+		if e.Attempt == 1 && strings.HasPrefix(e.Payload, "fail") {
+			call.Result = audit.Failed
+		}
+		stream.Handled = append(stream.Handled, call)
 	}
-	equal(r.t, r.name+": stored entries", len(stored), len(r.items))
+	report, err := audit.Run(r.t.Context(), audit.Record{Stream: stream, Destination: group.Lane}, r.client.Query())
+	check(r.t, err)
+	equal(r.t, r.name+": violations", strings.Join(report.Problems(), "\n"), "")
+	equal(r.t, r.name+": dead letters", group.GetTotals().GetDeadLettered(), 0)
+	r.script("") // ends the counting
+	r.t.Logf("%s: %d responses dropped, %+v", r.name, r.drops, report.Stream)
+}
+
+var verdicts = map[string]audit.Verdict{
+	"accepted": audit.WasAccepted, "refused": audit.WasNotAccepted, "maybe": audit.MaybeAccepted,
 }
 
 // stored returns the entries of the stream, partition after partition, once it has at least so many.
-func (s *scenario) stored(atLeast int) (entries []*sealanev1.Entry) {
+func (s *scenario) stored(atLeast int) []*sealanev1.Entry {
 	s.t.Helper()
 	var stream *sealanev1.Stream
 	testwait.Until(s.t, fmt.Sprint("the stream to have ", atLeast, " entries"), func() bool {
@@ -136,77 +146,25 @@ func (s *scenario) stored(atLeast int) (entries []*sealanev1.Entry) {
 		stream = resp.GetStream()
 		return err == nil && stream.GetLength() >= uint64(atLeast)
 	})
-	for partition := range stream.GetPartitions() {
-		for req := (&sealanev1.ListEntriesRequest{Name: s.name, Partition: partition, PageSize: 1000}); ; {
-			page, err := s.client.Streams().ListEntries(s.t.Context(), req)
-			check(s.t, err)
-			if len(page.Entries) == 0 {
-				break
-			}
-			entries = append(entries, page.Entries...)
-			req.After = page.NextAfter
-		}
-	}
+	entries, err := audit.Entries(s.t.Context(), s.client.Streams(), s.name, stream.GetPartitions())
+	check(s.t, err)
 	return entries
 }
 
 // auditAnswers compares the stream with the events accepted, refused and maybe, each of which has a payload of its own.
-// An accepted entry is stored once under its ID, a refused one never, one in doubt at most once, and nothing else is.
 // It returns how many were accepted.
 func (s *scenario) auditAnswers(answers []event) (accepted int) {
 	s.t.Helper()
+	var published []audit.Publish
 	for _, e := range answers {
-		if e.Event == "accepted" {
+		verdict, known := verdicts[e.Event]
+		if !known {
+			s.t.Errorf("%.40q was answered with %s %s", e.Payload, e.Event, e.Message)
+		} else if verdict == audit.WasAccepted {
 			accepted++
 		}
+		published = append(published, audit.Publish{Payload: e.Payload, Verdict: verdict, EntryID: e.ID})
 	}
-	ids := map[string][]string{}
-	for _, entry := range s.stored(accepted) {
-		ids[string(entry.Payload)] = append(ids[string(entry.Payload)], entry.EntryId)
-	}
-	for _, e := range answers {
-		got := ids[e.Payload]
-		delete(ids, e.Payload)
-		right := map[string]bool{"accepted": slices.Equal(got, []string{e.ID}), "refused": len(got) == 0, "maybe": len(got) <= 1}
-		if !right[e.Event] {
-			s.t.Errorf("%.40q was answered with %s %s %s, and is stored as %v", e.Payload, e.Event, e.ID, e.Message, got)
-		}
-	}
-	equal(s.t, "stored entries without an answer", len(ids), 0)
+	equal(s.t, "violations", strings.Join(audit.Publishes(published, s.stored(accepted)).Problems(), "\n"), "")
 	return accepted
-}
-
-// checkHandlers expects each entry in the order of its key, and a reason in the ledger for every repeat.
-func (r *auditRun) checkHandlers(handled []event) {
-	calls, next := map[int][]event{}, r.inKeyOrder("handled")
-	for _, e := range handled {
-		n := number(e.Payload)
-		if len(calls[n]) == 0 {
-			next(n)
-		}
-		calls[n] = append(calls[n], e)
-	}
-	equal(r.t, r.name+": entries handled", len(calls), len(r.items))
-	repeats := map[string]int{}
-	for n, each := range calls {
-		if len(each) == 1 && each[0].Attempt == 1 {
-			continue
-		}
-		rules := strings.Fields(r.ledger(each[0].MessageID))
-		for i, e := range each {
-			rule, failed := rules[e.Attempt-1], e.Attempt == 1 && strings.HasPrefix(e.Payload, "fail")
-			last := i == len(each)-1
-			explained := rule == streamload.LeaseEnded || rule == streamload.Nacked && failed || rule == streamload.Acked && !failed && last
-			if !explained || !last && each[i+1].Attempt == e.Attempt {
-				r.t.Errorf("%s: entry %d was handled as %+v, and its ledger has %v", r.name, n, each, rules)
-			}
-			if !last {
-				repeats[rule]++
-			}
-		}
-	}
-	totals := r.status().GetTotals()
-	equal(r.t, r.name+": dead letters", totals.GetDeadLettered(), 0)
-	r.script("") // ends the counting
-	r.t.Logf("%s: %d entries, %d responses dropped, repeats by cause %v", r.name, len(r.items), r.drops, repeats)
 }

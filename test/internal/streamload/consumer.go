@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/test/internal/audit"
 )
 
 // nackEvery is the distance between entries whose first attempt fails in every group.
@@ -18,15 +19,6 @@ var (
 	errNack   = errors.New("the first attempt fails")
 	errKilled = errors.New("the consumer was killed")
 )
-
-// handling is one call of a handler.
-type handling struct {
-	subscription, consumer  string
-	entry, payload, message string
-	attempt                 uint32
-	redelivered             bool
-	result                  error
-}
 
 // supervise starts a consumer under a new name whenever the previous one was killed.
 func (l *Load) supervise(ctx context.Context, subscription string, number int) {
@@ -74,21 +66,23 @@ func (l *Load) consume(ctx context.Context, subscription, name string, lastKill 
 	return err
 }
 
-func (l *Load) handle(subscription, consumer string, d *client.Delivery, lastKill *int) error {
-	h := handling{
-		subscription: subscription, consumer: consumer, entry: d.GetEntryId(), payload: string(d.GetPayload()),
-		message: d.GetMessageId(), attempt: d.GetAttempt(), redelivered: d.GetRedelivered(),
+func (l *Load) handle(subscription, consumer string, d *client.Delivery, lastKill *int) (err error) {
+	call := audit.Call{
+		Subscription: subscription, Consumer: consumer, EntryID: d.GetEntryId(), Payload: string(d.GetPayload()),
+		MessageID: d.GetMessageId(), Attempt: d.GetAttempt(), Unmarked: !d.GetRedelivered(),
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch n, _ := strconv.Atoi(h.payload); { // the audit reports a wrong payload
-	case n%l.o.KillEvery == 0 && n > *lastKill && h.attempt <= 1 && l.publishing.Err() == nil:
-		h.result, *lastKill, l.killed[consumer] = errKilled, n, time.Now()
-	case n%nackEvery == 0 && h.attempt == 1:
-		h.result = errNack
+	switch n, _ := strconv.Atoi(call.Payload); { // the audit reports a wrong payload
+	case n%l.o.KillEvery == 0 && n > *lastKill && call.Attempt <= 1 && l.publishing.Err() == nil:
+		*lastKill = n
+		l.record.Killed[consumer] = time.Now()
+		call.Result, err = audit.Killed, errKilled
+	case n%nackEvery == 0 && call.Attempt == 1:
+		call.Result, err = audit.Failed, errNack
 	case subscription != follower:
 		l.consumed.Add(1)
 	}
-	l.handled = append(l.handled, h)
-	return h.result
+	l.record.Handled = append(l.record.Handled, call)
+	return err
 }

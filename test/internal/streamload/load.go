@@ -1,5 +1,5 @@
-// Package streamload puts publishers, consumer groups, a follower and push subscriptions on one stream, and audits what
-// they saw against the ledger. It uses only the Go client, so it serves both real processes and the simulation.
+// Package streamload puts publishers, consumer groups, a follower and push subscriptions on one stream, and records
+// what they saw for package audit. It uses only the Go client, so it serves both real processes and the simulation.
 package streamload
 
 import (
@@ -17,6 +17,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/test/internal/audit"
 )
 
 const (
@@ -54,10 +55,9 @@ type Options struct {
 
 // Load is a running load and the record of what it saw.
 type Load struct {
-	o             Options
-	admin         *client.Client
-	dial          func() (*client.Client, error)
-	subscriptions []*sealanev1.Subscription
+	o     Options
+	admin *client.Client
+	dial  func() (*client.Client, error)
 
 	publishing          context.Context
 	quiet, stop         context.CancelFunc
@@ -65,24 +65,17 @@ type Load struct {
 	next, acknowledged  atomic.Int64
 	consumed            atomic.Int64 // by all groups
 
-	mu        sync.Mutex
-	published []publication
-	handled   []handling // in the order of the calls
-	killed    map[string]time.Time
-	problems  []string
-}
-
-// publication is an entry with its result. Its payload and its idempotency key are its serial number.
-type publication struct {
-	client.Entry
-	id  string
-	err error
+	mu       sync.Mutex
+	record   audit.Stream
+	problems []string
 }
 
 // Start creates the stream and its subscriptions within ctx, and runs the load until Close. Each consumer gets a
 // client of its own from dial.
 func Start(ctx context.Context, o Options, admin *client.Client, dial func() (*client.Client, error)) (*Load, error) {
-	l := &Load{o: o, admin: admin, dial: dial, subscriptions: o.subscriptions(), killed: map[string]time.Time{}}
+	l := &Load{o: o, admin: admin, dial: dial, record: audit.Stream{
+		Name: Stream, Subscriptions: o.subscriptions(), Killed: map[string]time.Time{}, LeasesHold: o.LeasesHold,
+	}}
 	if err := l.define(ctx); err != nil {
 		return nil, err
 	}
@@ -91,7 +84,7 @@ func Start(ctx context.Context, o Options, admin *client.Client, dial func() (*c
 	for i := range o.Publishers {
 		l.publishers.Go(func() { l.publish(ctx, i) })
 	}
-	for _, s := range l.subscriptions {
+	for _, s := range l.record.Subscriptions {
 		for i := range map[string]int{"stream": o.Consumers, "event_store": 1}[s.Type] {
 			l.readers.Go(func() { l.supervise(ctx, s.Name, i) })
 		}
@@ -147,7 +140,7 @@ func (l *Load) define(ctx context.Context) error {
 			return fmt.Errorf("destination %s: %w", mirror, err)
 		}
 	}
-	for _, s := range l.subscriptions {
+	for _, s := range l.record.Subscriptions {
 		s.Stream = Stream
 		var err error
 		if s.Name == l.o.Endpoint.GetName() {
@@ -170,6 +163,7 @@ func (l *Load) createStream(ctx context.Context, name string) error {
 }
 
 // publish owns its ordering keys and uses each once in a batch, so a key's acknowledged entries have a known order.
+// The payload and the idempotency key of an entry are its serial number.
 func (l *Load) publish(ctx context.Context, publisher int) {
 	batch := make([]client.Entry, l.o.Batch)
 	for wait(l.publishing, l.o.Pause) {
@@ -190,7 +184,10 @@ func (l *Load) publish(ctx context.Context, publisher int) {
 		results, _ := l.admin.PublishBatch(ctx, batch) // each result has its own error
 		l.mu.Lock()
 		for i, r := range results {
-			l.published = append(l.published, publication{batch[i], r.EntryID, r.Err})
+			l.record.Published = append(l.record.Published, audit.Publish{
+				Payload: string(batch[i].Payload), Key: batch[i].IdempotencyKey, OrderingKey: batch[i].OrderingKey,
+				EventType: batch[i].EventType, Verdict: audit.VerdictOf(r.Err), EntryID: r.EntryID,
+			})
 			if r.Err == nil {
 				l.acknowledged.Add(1)
 			}
@@ -215,10 +212,25 @@ func (l *Load) Close() {
 	l.readers.Wait()
 }
 
+// Record closes a load that has drained, reads its streams, and returns the evidence for an audit.
+func (l *Load) Record(ctx context.Context) (record *audit.Stream, err error) {
+	l.Close()
+	if len(l.problems) > 0 {
+		return nil, fmt.Errorf("consumers have stopped: %q", l.problems)
+	}
+	record = &l.record
+	record.Entries, err = audit.Entries(ctx, l.admin.Streams(), Stream, l.o.Partitions)
+	if err == nil && l.o.Mirror {
+		record.Mirror = mirror
+		record.Mirrored, err = audit.Entries(ctx, l.admin.Streams(), mirror, l.o.Partitions)
+	}
+	return record, err
+}
+
 // AwaitRest waits until every subscription but the named one has finished every entry. It gives up when one makes no
 // progress for the duration stall.
 func (l *Load) AwaitRest(ctx context.Context, stall time.Duration, except string) error {
-	for _, s := range l.subscriptions {
+	for _, s := range l.record.Subscriptions {
 		for least, since := ^uint64(0), time.Now(); s.Name != except; {
 			left, state, err := l.backlog(ctx, s)
 			if err == nil && left == 0 {

@@ -37,8 +37,8 @@ func (l *ledger) checkCancelByID(cancel *exchange, cancelled *sealanev1.CancelRe
 			continue // cancelling a replay leaves the earlier generation, which may be replayed again
 		}
 		for _, w := range l.arrivals(e.submit.Destination, e.id) {
-			if w.at.After(cancel.ended) {
-				return fmt.Errorf("%s arrived %s after %s", w.id, w.at.Sub(cancel.ended), cancel)
+			if w.At.After(cancel.ended) {
+				return fmt.Errorf("%s arrived %s after %s", w.ID, w.At.Sub(cancel.ended), cancel)
 			}
 		}
 	}
@@ -62,11 +62,11 @@ func (l *ledger) checkCancelByFilter(cancel *exchange, p *sealanev1.CancelMessag
 		}
 		// An event that was attempted earlier may have ended before the cancellation.
 		w, arrived := l.firstArrival(e, p.Destination)
-		if !arrived || !w.at.After(completed) {
+		if !arrived || !w.At.After(completed) {
 			continue
 		}
-		if !l.called(w.at, func(x *exchange) bool { return x.mayBringBack(e, p.Destination) }) {
-			return fmt.Errorf("%s arrived %s after %s", e.id, w.at.Sub(completed), cancel)
+		if !l.called(w.At, func(x *exchange) bool { return x.mayBringBack(e, p.Destination) }) {
+			return fmt.Errorf("%s arrived %s after %s", e.id, w.At.Sub(completed), cancel)
 		}
 	}
 	return nil
@@ -102,7 +102,7 @@ func (l *ledger) firstArrival(e event, destination string) (webhook, bool) {
 		return found[0], true
 	}
 	for _, w := range l.webhooks {
-		if w.destination == destination && len(w.payload) > 0 && bytes.Equal(w.payload, e.publish.GetPayload()) {
+		if isFor(w, destination) && len(w.Body) > 0 && bytes.Equal(w.Body, e.publish.GetPayload()) {
 			return w, true
 		}
 	}

@@ -3,7 +3,6 @@ package calls
 import (
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"time"
 
@@ -25,7 +24,7 @@ func (l *ledger) checkFates() error {
 			for _, fate := range trace.Fates {
 				seen := slices.Clone(leases[fate.Message.GetId()])
 				for _, w := range l.arrivals(fate.Destination, trace.EventId, fate.Message.GetId()) {
-					seen = append(seen, sighting{at: w.at, accepted: w.status == http.StatusOK})
+					seen = append(seen, sighting{at: w.At, accepted: w.Took()})
 				}
 				seen = slices.DeleteFunc(seen, func(s sighting) bool { return s.at.After(x.ended) })
 				if err := l.checkFate(x, trace, fate, seen); err != nil {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/test/internal/audit"
 )
 
 // transit bounds the simulated time from an attempt's admission to its arrival, and from its answer to its record.
@@ -38,11 +39,32 @@ func (r *run) checkLedger(namespace string) {
 			return err
 		})
 	}
+	r.auditMessages(namespace)
 	l := r.ledgerOf(namespace)
 	for _, check := range []func() error{l.checkTimes, l.checkCancellations, l.checkFates} {
 		if err := check(); err != nil {
 			r.t.Errorf("in %s: %v", namespace, err)
 		}
+	}
+}
+
+// auditMessages makes the shared audit's checks of each message that is still kept. Its checks against the receiver do
+// not apply here: random calls purge messages, choose webhook IDs and status rules, and give false verdicts.
+func (r *run) auditMessages(namespace string) {
+	for token, more := "", true; more; more = token != "" {
+		page, err := ask[*sealanev1.ListMessagesResponse](r, namespace, `{"page_size": 1000, "page_token": %q}`, token)
+		r.must(err)
+		for _, row := range page.Messages {
+			read, err := ask[*sealanev1.GetMessageResponse](r, namespace, `{"id": %q, "consistency": "linearizable"}`, row.Id)
+			if status.Code(err) == codes.NotFound {
+				continue // its retention has just ended
+			}
+			r.must(err)
+			for _, problem := range audit.Message(read.Message) {
+				r.t.Errorf("in %s: %s: %v", namespace, problem, read.Message)
+			}
+		}
+		token = page.NextPageToken
 	}
 }
 
@@ -57,8 +79,8 @@ func (r *run) ledgerOf(namespace string) *ledger {
 			l.addEvents(x, x.request, response)
 		}
 	}
-	for _, w := range r.receiver.webhooks() {
-		if w.namespace == namespace {
+	for _, w := range r.receiver.Requests() {
+		if in, _ := addressee(w); in == namespace {
 			l.webhooks = append(l.webhooks, w)
 		}
 	}
@@ -104,8 +126,8 @@ func numbered[Item interface{ GetSequence() uint64 }](items []Item, sequence uin
 // arrivals returns the webhooks that a destination got under any of the given message IDs and event IDs, oldest first.
 func (l *ledger) arrivals(destination string, ids ...string) (found []webhook) {
 	for _, w := range l.webhooks {
-		id, _, _ := strings.Cut(w.id, "-") // the generation may follow
-		if w.destination == destination && slices.Contains(ids, id) {
+		id, _, _ := strings.Cut(w.ID, "-") // the generation may follow
+		if isFor(w, destination) && slices.Contains(ids, id) {
 			found = append(found, w)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testreceiver"
 )
 
 // run is one seed's cluster, callers and records.
@@ -19,7 +20,7 @@ type run struct {
 	cancel   context.CancelFunc
 	random   *rand.Rand // only for the test's own goroutine
 	cluster  *cluster
-	receiver *receiver
+	receiver *testreceiver.Receiver
 	journal  *journal
 	reached  *goalSet // shared with the other seeds
 
@@ -146,7 +147,7 @@ func (r *run) playRounds() {
 	}
 	stopWorkers()
 	r.t.Logf("%d of %d random calls succeeded; the receiver got %d webhooks", succeeded.Load(), made.Load(),
-		len(r.receiver.webhooks()))
+		r.receiver.Count())
 	if succeeded.Load() < made.Load()/4 {
 		r.t.Error("too few random calls are valid; the trace has their errors")
 	}

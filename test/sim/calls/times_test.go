@@ -24,14 +24,14 @@ func (l *ledger) checkTimes() error {
 		}
 		deliverAt, expireAt := l.settingsOf(e)
 		for _, w := range l.arrivals(e.submit.Destination, e.id) {
-			due := func(s setting) bool { return !w.at.Before(s.time.AsTime()) }
-			if valid := inForce(deliverAt, w.at); !slices.ContainsFunc(valid, due) {
-				return fmt.Errorf("%s arrived %s before its deliver_at", w.id, valid[0].time.AsTime().Sub(w.at))
+			due := func(s setting) bool { return !w.At.Before(s.time.AsTime()) }
+			if valid := inForce(deliverAt, w.At); !slices.ContainsFunc(valid, due) {
+				return fmt.Errorf("%s arrived %s before its deliver_at", w.ID, valid[0].time.AsTime().Sub(w.At))
 			}
-			inTime := func(s setting) bool { return s.time == nil || w.at.Sub(s.time.AsTime()) < transit }
-			lifted := l.called(w.at, func(x *exchange) bool { return x.liftsExpireAt(e) })
-			if valid := inForce(expireAt, w.at); !lifted && !slices.ContainsFunc(valid, inTime) {
-				return fmt.Errorf("%s arrived %s after its expire_at", w.id, w.at.Sub(valid[0].time.AsTime()))
+			inTime := func(s setting) bool { return s.time == nil || w.At.Sub(s.time.AsTime()) < transit }
+			lifted := l.called(w.At, func(x *exchange) bool { return x.liftsExpireAt(e) })
+			if valid := inForce(expireAt, w.At); !lifted && !slices.ContainsFunc(valid, inTime) {
+				return fmt.Errorf("%s arrived %s after its expire_at", w.ID, w.At.Sub(valid[0].time.AsTime()))
 			}
 		}
 	}

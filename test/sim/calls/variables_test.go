@@ -66,7 +66,7 @@ func (d *draw) choose(name string) handle {
 	case "destination", "stream", "subscription":
 		return handle{value: pick(d, names[name])}
 	case "receiver":
-		return handle{value: d.run.receiver.url}
+		return handle{value: d.run.receiver.URL}
 	case "newKey":
 		key := access.NewKey()
 		return handle{value: key.ID, of: key.SHA256}

@@ -5,7 +5,8 @@
 // The checks never look inside a node. They compare what callers were told, what receivers saw, and what the ledger
 // says.
 //
-// whole_test.go lists the kinds of runs, run.go is one run, nemesis.go has the faults, and audit.go the final checks.
+// whole_test.go lists the kinds of runs, run.go is one run, nemesis.go has the faults, and audit.go hands the
+// evidence to test/internal/audit.
 // desk.go adds the work of a support team, in a namespace with an audit of its own.
 // distance.go adds round trips and slow syncs.
 // Every node has a finite volume; space.go is the run that tries to fill it.

@@ -8,6 +8,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/host"
+	"github.com/sealane/sealane/test/internal/audit"
 )
 
 // visitFalseDate moves all clocks beyond the retention of usage, submits there, and resets the cluster's time. No usage
@@ -15,7 +16,7 @@ import (
 func (r *Run) visitFalseDate() {
 	const ahead = 2 * shard.UsageKept
 	const within = 5 * host.WallStable
-	accepted := func(around time.Time) uint64 { return r.history("", around).GetTotal().GetUsage().GetAccepted() }
+	accepted := func(around time.Time) uint64 { return r.usage(around).GetAccepted() }
 	want := accepted(time.Now())
 	for _, id := range r.cluster.all() {
 		r.cluster.clockOf(id).Step(ahead, 0)
@@ -50,4 +51,16 @@ func (r *Run) visitFalseDate() {
 	if (present != want || future != 0) && !r.bad() {
 		r.problem("MISCOUNTED: of %d submits, the usage has %d now and %d on the false date", want, present, future)
 	}
+}
+
+// usage reads the usage of the days around a time.
+func (r *Run) usage(around time.Time) (u *sealanev1.UsageCounts) {
+	r.awaitWithin("read the history", leadWithin, time.Second, func(ctx context.Context) error {
+		page, err := r.load.client.Query().ListHistories(ctx, audit.DaysAround("", around))
+		if err == nil {
+			u = page.GetHistories()[0].GetTotal().GetUsage()
+		}
+		return err
+	})
+	return u
 }

@@ -2,7 +2,6 @@ package whole
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -18,6 +17,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/test/internal/audit"
 )
 
 // How long clients wait for one call.
@@ -32,6 +32,12 @@ var destinations = []string{"good-wide", "good-a", "slow-hold", "slow-retry", "d
 
 // spare is the registers' destination. None of its messages ever becomes due.
 const spare = "good-registers"
+
+// archive takes the dead letters of exporter. It gets no messages of its own.
+const (
+	archive  = "drop-archive"
+	exporter = "sour-a"
+)
 
 // load is the clients of a run.
 type load struct {
@@ -148,63 +154,52 @@ func (l *load) pause(d time.Duration) {
 
 // once performs one random client action.
 func (l *load) once(random *rand.Rand, key string) {
-	ids := l.run.journal.known()
-	recent := ""
-	if len(ids) > 0 {
-		recent = ids[len(ids)-1-random.IntN(min(len(ids), 40))]
-	}
+	recent, ok := l.run.journal.recent(random)
 	switch n := random.IntN(100); {
-	case n < 60 || recent == "":
+	case n < 60 || !ok:
 		l.submit(random, key)
 	case n < 66:
-		l.cancel(recent)
+		l.cancel(recent.MessageID)
 	case n < 72:
-		l.reschedule(random, recent, key)
-	case n < 94:
-		l.read(random, recent)
+		l.reschedule(random, recent.MessageID, key)
 	default:
-		l.readAt(random)
+		l.run.reader.Read(context.Background(), random, recent)
 	}
 }
 
 // submit submits one message, sometimes twice under one key at the same time.
 func (l *load) submit(random *rand.Rand, key string) {
-	s := &submit{key: key, dest: l.run.pickDestination(random), payload: sha256.Sum256([]byte(key))}
-	if random.IntN(10) == 0 && !strings.HasSuffix(s.dest, "-retry") { // retrying an UNKNOWN attempt under an ordering key needs a receiver that deduplicates
-		s.ordering = fmt.Sprintf("o%d", random.IntN(3))
+	s := audit.Submitted{Key: key, Destination: l.run.pickDestination(random)}
+	// Retrying an UNKNOWN attempt under an ordering key needs a receiver that deduplicates.
+	if random.IntN(10) == 0 && !strings.HasSuffix(s.Destination, "-retry") {
+		s.OrderingKey = fmt.Sprintf("o%d", random.IntN(3))
 	}
 	if random.IntN(6) == 0 {
-		s.deliverAt = time.Now().Add(time.Duration(random.IntN(15_000)) * time.Millisecond)
+		s.DeliverAt = time.Now().Add(time.Duration(random.IntN(15_000)) * time.Millisecond)
 	}
-	l.run.journal.begin(s)
 	if random.IntN(12) == 0 {
 		l.run.background.Go(func() { l.submitOnce(s) })
 	}
 	l.submitOnce(s)
 }
 
-func (l *load) submitOnce(s *submit) (id, position string, ok bool) {
+// submitOnce makes one call, notes it in the journal, and returns the submit with its result.
+func (l *load) submitOnce(s audit.Submitted) (told audit.Submitted, accepted bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), submitWait)
 	defer cancel()
+	l.run.journal.begin(s)
 	a, err := l.client.Submit(ctx, client.Message{
-		Destination: s.dest, Payload: []byte(s.key), IdempotencyKey: s.key, OrderingKey: s.ordering, DeliverAt: s.deliverAt,
+		Destination: s.Destination, Payload: []byte(s.Key), IdempotencyKey: s.Key, OrderingKey: s.OrderingKey, DeliverAt: s.DeliverAt,
 	})
-	var not *client.NotAcceptedError
-	switch {
-	case err == nil:
-		l.run.journal.end(l.run, s.key, accepted, a.MessageID, a.Position, "")
-		l.run.t.Note("client", "%s is %s at %s", s.key, a.MessageID, a.Position)
-	case errors.As(err, &not):
-		l.run.journal.end(l.run, s.key, refused, "", "", err.Error())
-		l.run.t.Note("client", "%s: %v", s.key, err)
-		if not.Refusal.Code == codes.InvalidArgument || not.Refusal.Code == codes.AlreadyExists {
-			l.run.problem("submit %s was refused: %v", s.key, err)
-		}
-	default:
-		l.run.journal.end(l.run, s.key, open, "", "", err.Error())
-		l.run.t.Note("client", "%s: %v", s.key, err)
+	s.Verdict, s.Why = audit.VerdictOf(err), fmt.Sprint(err)
+	s.MessageID, s.Position = a.MessageID, a.Position
+	l.run.journal.end(l.run, s)
+	l.run.t.Note("client", "%s is %q at %q: %v", s.Key, s.MessageID, s.Position, err)
+	not, refused := errors.AsType[*client.NotAcceptedError](err)
+	if refused && (not.Refusal.Code == codes.InvalidArgument || not.Refusal.Code == codes.AlreadyExists) {
+		l.run.problem("submit %s was refused: %v", s.Key, err)
 	}
-	return a.MessageID, a.Position, err == nil
+	return s, err == nil
 }
 
 func (l *load) cancel(id string) {
@@ -212,7 +207,7 @@ func (l *load) cancel(id string) {
 	defer cancel()
 	r, err := l.client.Delivery().Cancel(ctx, &sealanev1.CancelRequest{Id: id, Reason: "simulation"})
 	if err == nil {
-		l.run.journal.changed(change{kind: "cancel", id: id, generation: r.GetGeneration()})
+		l.run.journal.changed(audit.Change{MessageID: id, Generation: r.GetGeneration()})
 		l.run.t.Note("client", "cancelled %s-%d at %s", id, r.GetGeneration(), r.GetPosition())
 	}
 }
@@ -223,75 +218,7 @@ func (l *load) reschedule(random *rand.Rand, id, key string) {
 	at := time.Now().Add(time.Duration(random.IntN(5_000)) * time.Millisecond)
 	r, err := l.client.Delivery().Reschedule(ctx, &sealanev1.RescheduleRequest{Id: id, DeliverAt: timestamppb.New(at), RequestId: key})
 	if err == nil {
-		l.run.journal.changed(change{kind: "reschedule", id: id, generation: r.GetGeneration(), request: key})
+		l.run.journal.changed(audit.Change{MessageID: id, Generation: r.GetGeneration(), RequestID: key})
 		l.run.t.Note("client", "rescheduled %s-%d at %s", id, r.GetGeneration(), r.GetPosition())
 	}
-}
-
-// query returns the query service of a random node, so that this node's own answer is checked.
-func (l *load) query(random *rand.Rand) (sealanev1.QueryServiceClient, string) {
-	id := pick(random, l.run.cluster.up())
-	if id == "" {
-		return nil, ""
-	}
-	return l.run.cluster.door(id).query(), id
-}
-
-// read reads a message linearizably, and compares it with what was read before.
-func (l *load) read(random *rand.Rand, id string) {
-	q, node := l.query(random)
-	if q == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), callWait)
-	defer cancel()
-	before := l.run.journal.floorOf(id)
-	r, err := q.GetMessage(ctx, &sealanev1.GetMessageRequest{Id: id, Consistency: sealanev1.Consistency_linearizable})
-	switch {
-	case status.Code(err) == codes.NotFound:
-		l.run.problem("a linearizable read of %s on %s says: %v", id, node, err)
-	case err == nil && r.GetMessage() != nil:
-		l.run.reads.Add(1)
-		l.run.journal.saw(l.run, before, r.GetMessage())
-	}
-}
-
-// readAt reads a message at the position at which it was acknowledged, on any node.
-func (l *load) readAt(random *rand.Rand) {
-	q, node := l.query(random)
-	s := l.run.journal.recent(random)
-	if q == nil || s == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), callWait)
-	defer cancel()
-	r, err := q.GetMessage(ctx, &sealanev1.GetMessageRequest{Id: s.id, Position: s.position})
-	if status.Code(err) == codes.NotFound {
-		l.run.problem("a read of %s at %s on %s says: %v", s.id, s.position, node, err)
-	}
-	if err == nil && r.GetMessage() != nil {
-		l.run.reads.Add(1)
-		_, want, _ := positionOf(s.position)
-		_, at, _ := positionOf(r.GetRead().GetAppliedPosition())
-		if at < want {
-			l.run.problem("a read at %s on %s was answered at %s", s.position, node, r.GetRead().GetAppliedPosition())
-		}
-	}
-}
-
-// recent picks one of the newest acknowledged submits.
-func (j *journal) recent(random *rand.Rand) *submit {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if len(j.ids) == 0 {
-		return nil
-	}
-	id := j.ids[len(j.ids)-1-random.IntN(min(len(j.ids), 20))]
-	for _, s := range j.byKey {
-		if s.id == id {
-			c := *s
-			return &c
-		}
-	}
-	return nil
 }

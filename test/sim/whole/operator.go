@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/test/internal/audit"
 	"github.com/sealane/sealane/test/internal/streamload"
 )
 
@@ -73,7 +74,7 @@ func (l *load) pauseLane(dest string, n int) {
 	}
 	l.run.journal.mu.Lock()
 	defer l.run.journal.mu.Unlock()
-	l.run.journal.pauses = append(l.run.journal.pauses, pausing{dest, effective(pause), effective(resume)})
+	l.run.journal.pauses = append(l.run.journal.pauses, audit.Pause{Destination: dest, Paused: pause, Resumed: resume})
 }
 
 func resumeOf(dest string, n int) *sealanev1.CreateOperationRequest {
@@ -81,17 +82,6 @@ func resumeOf(dest string, n int) *sealanev1.CreateOperationRequest {
 		OperationId: fmt.Sprintf("resume-%d", n), Reason: "simulation",
 		Parameters: &sealanev1.CreateOperationRequest_ResumeLane{ResumeLane: &sealanev1.ResumeLane{Destination: dest}},
 	}
-}
-
-// effective returns the position at which an operation took effect in each shard.
-func effective(o *sealanev1.Operation) map[uint32]uint64 {
-	out := map[uint32]uint64{}
-	for _, t := range o.GetTargets() {
-		if _, index, err := positionOf(t.GetEffectivePosition()); err == nil && !t.GetControlGroup() {
-			out[t.GetShard()] = index
-		}
-	}
-	return out
 }
 
 // lateEnough is how old an UNKNOWN attempt must be before an operator asks the receiver, so that its request can no
@@ -120,8 +110,7 @@ func (l *load) resolveSome(random *rand.Rand, most int, all bool) (open int) {
 		if !all && random.IntN(3) > 0 {
 			continue
 		}
-		name := attempt{u.GetGeneration(), u.GetAttempt()}
-		if !l.run.old(u.GetMessageId(), name) {
+		if !l.run.old(u) {
 			continue
 		}
 		most--
@@ -149,10 +138,10 @@ func (l *load) resolve(u *sealanev1.UncertainAttempt, random *rand.Rand) {
 }
 
 // old reports whether an attempt has been UNKNOWN for long enough.
-func (r *Run) old(id string, at attempt) bool {
+func (r *Run) old(u *sealanev1.UncertainAttempt) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	key := fmt.Sprintf("%s-%d-%d", id, at.generation, at.number)
+	key := fmt.Sprintf("%s-%d-%d", u.GetMessageId(), u.GetGeneration(), u.GetAttempt())
 	since, ok := r.unknownSince[key]
 	if !ok {
 		r.unknownSince[key] = time.Now()

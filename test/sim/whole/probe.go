@@ -2,7 +2,6 @@ package whole
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"time"
 
@@ -49,21 +48,6 @@ func (r *receivers) has(message string, generation uint32) bool {
 	for i := range r.seen {
 		if q := &r.seen[i]; q.message == message && q.generation == generation && q.reaction.took() {
 			return true
-		}
-	}
-	return false
-}
-
-// foundInstead reports whether a probe credited an attempt although the receiver took another attempt of the same
-// generation. A probe can only ask about the generation.
-func (r *Run) foundInstead(e entry) bool {
-	for _, s := range e.at.GetResolutions() {
-		if s.GetEvidence().GetRule() == host.RuleProbeFound {
-			for _, g := range e.m.GetGenerations() {
-				if slices.Contains(g.GetAttempts(), e.at) {
-					return r.receivers.has(e.m.GetId(), g.GetNumber())
-				}
-			}
 		}
 	}
 	return false

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/host"
+	"github.com/sealane/sealane/test/internal/audit"
 )
 
 // What a receiver does with a request that reached it.
@@ -69,6 +71,17 @@ func (r *request) name() string {
 	return fmt.Sprintf("%s-%d attempt %d", r.message, r.generation, r.attempt)
 }
 
+// statuses are the answers of the reactions that have one.
+var statuses = map[reaction]int{takes: 200, lies: 500, retryable: 500, throttles: 503, refuses: 400}
+
+func (r *request) forAudit() audit.Request {
+	return audit.Request{
+		ID: fmt.Sprint(r.message, "-", r.generation), Attempt: r.attempt, Payload: r.payload, At: r.at,
+		Took: r.reaction.took(), Status: statuses[r.reaction],
+		Sender: &audit.Sender{Node: r.node, EventID: r.event, RequestHash: r.hash},
+	}
+}
+
 // receivers simulate the endpoints of all destinations. They are outside the cluster and survive every fault.
 type receivers struct {
 	mu     sync.Mutex
@@ -109,6 +122,12 @@ func (r *receivers) requests() []request {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return append([]request(nil), r.seen...)
+}
+
+func (r *receivers) failedDials() map[string]uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return maps.Clone(r.failedConnects)
 }
 
 func (r *receivers) temper(dest string) temper {

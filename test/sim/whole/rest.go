@@ -11,6 +11,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/test/internal/audit"
 )
 
 // heal ends all faults and lets every node run.
@@ -41,13 +43,9 @@ func (r *Run) awaitLife() bool {
 			r.problem("%s after the faults these shards have taken no write: %v", leadWithin, left)
 			return false
 		}
-		key := fmt.Sprintf("life-%d", n)
-		s := &submit{key: key, dest: r.widest, payload: payloadOf(key)}
-		r.journal.begin(s)
-		if _, position, ok := r.load.submitOnce(s); ok {
-			if shard, _, err := positionOf(position); err == nil {
-				delete(left, shard)
-			}
+		s, _ := r.load.submitOnce(audit.Submitted{Key: fmt.Sprint("life-", n), Destination: r.widest})
+		if written, err := shard.ParsePosition(s.Position); err == nil {
+			delete(left, uint32(written.Shard))
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
@@ -93,6 +91,19 @@ func (r *Run) awaitRest() bool {
 		}
 		time.Sleep(time.Second) // each round reads every message
 	}
+}
+
+// owed counts the dead letters that are not exported yet.
+func (r *Run) owed() (held uint64, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	for l, err := range r.load.client.Lanes(ctx, &sealanev1.ListLanesRequest{Destination: exporter, PageSize: 100}) {
+		if err != nil {
+			return held, err
+		}
+		held += l.GetHeld()
+	}
+	return held, nil
 }
 
 // stillPaused lists the lanes that the operator has resumed and that are not open.

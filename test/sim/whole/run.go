@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/test/internal/audit"
 	"github.com/sealane/sealane/test/internal/streamload"
 )
 
@@ -49,9 +50,8 @@ type Run struct {
 	cluster    *cluster
 	journal    *journal
 	load       *load
-	registers  *registers
+	reader     *audit.Reader
 	background sync.WaitGroup
-	reads      atomic.Int64
 	operations atomic.Int64 // of the nemesis
 	report     report
 	space      spaceReport
@@ -75,7 +75,7 @@ func newRun(t *testnode.T, seed uint64, p plan) *Run {
 	}
 	r.receivers = newReceivers(r, seed)
 	r.cluster = newCluster(r)
-	r.registers = newRegisters(r)
+	r.reader = r.newReader()
 	return r
 }
 
@@ -160,6 +160,7 @@ const (
 // execute performs the whole run, and returns when everything that it started has ended.
 func (r *Run) execute() {
 	// An hour and a day of the history end in the middle of the faults.
+	const day = 24 * time.Hour
 	midnight := time.Now().Truncate(day).Add(day)
 	time.Sleep(time.Until(midnight) - r.plan.lasts/2)
 	r.cluster.found(r.plan.nodes)
@@ -197,7 +198,7 @@ func (r *Run) perform() {
 	defer r.subscribers.Close()
 	r.load.work(r.plan.workers)
 	r.load.operate()
-	r.registers.begin()
+	awaitRegisters := r.load.useRegisters()
 	desk := r.openDesk()
 	r.injectFaults()
 	r.heal()
@@ -205,7 +206,7 @@ func (r *Run) perform() {
 	time.Sleep(2 * time.Second)
 	close(r.load.stop)
 	r.subscribers.Quiet()
-	r.registers.end()
+	awaitRegisters()
 	if !alive || !r.awaitRest() || !r.awaitSubscribers() || !r.awaitVoters() {
 		return
 	}

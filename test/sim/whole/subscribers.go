@@ -40,25 +40,3 @@ func (r *Run) awaitSubscribers() bool {
 	}
 	return err == nil
 }
-
-// subscriptions audits the stream and the history. It then removes the group's messages, which no receiver sees, from
-// the other checks.
-func (a *audit) subscriptions() {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	entries, err := a.r.subscribers.Audit(ctx)
-	if err != nil {
-		a.r.problem("%v", err)
-		return
-	}
-	a.history(entries.Entries())
-	for id, m := range a.messages {
-		if m.GetSubscription() != "" && !entries.Message(m) {
-			delete(a.messages, id)
-		}
-	}
-	a.r.report.subscribers = entries.Report()
-	for _, problem := range a.r.report.subscribers.Problems {
-		a.r.problem("%s", problem)
-	}
-}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
+	"github.com/sealane/sealane/test/internal/audit"
 )
 
 // No random receiver throttles one message so often that its ledger leaves attempts out.
@@ -15,13 +16,13 @@ func TestOneMessageIsThrottledForLong(t *testing.T) {
 	p := plan{nodes: 3, shards: 1, workers: 1, registers: 1, volumeBytes: 192 << 20, lasts: 2 * time.Second}
 	testnode.SimulateSeeded(t, seed, func(t *testnode.T) {
 		r := newRun(t, seed, p)
-		r.receivers.throttleThrough = firstKept + omitted + newestKept - 1
+		r.receivers.throttleThrough = audit.FirstKept + omitted + audit.NewestKept - 1
 		r.execute()
 		for _, problem := range r.problems {
 			t.Error(problem)
 		}
-		if r.report.omitted != omitted {
-			t.Errorf("the audit met %d omitted attempts, want %d", r.report.omitted, omitted)
+		if !t.Failed() && r.report.ledger.Omitted != omitted {
+			t.Errorf("the audit met %d omitted attempts, want %d", r.report.ledger.Omitted, omitted)
 		}
 	})
 }

@@ -116,8 +116,7 @@ func once(t *testing.T, kind string, seed uint64) {
 		if len(p.quotas) > 0 {
 			t.Logf("%s: %s, %v", kind, r.space, r.did)
 		} else {
-			t.Logf("%s: %s, reads %d, faults %v", kind, r.report.String(), r.reads.Load(), r.did)
-			t.Logf("stream: %s", r.report.subscribers)
+			t.Logf("%s: faults %v, %s, %s", kind, r.did, r.reader, r.report)
 		}
 		for _, problem := range r.problems {
 			t.Error(problem)
