@@ -21,7 +21,7 @@
 //	             Broker       a generation is stored once if it is delivered and otherwise never, where the ledger says
 //	order.go     Requests     the messages of an ordering key are accepted and taken in order
 //	exports.go   Exporters    each dead letter is exported under one ID, with the same bytes, by admitted attempts
-//	counts.go    Derived      the hourly and daily counts equal a recount, and each traced fate is true
+//	counts.go    Derived      the hourly and daily counts equal a recount, and a sample of traced fates is true
 //	stream.go    Stream       an acknowledged entry is stored once, intact and in order; a refused one is not stored
 //	                          each matching entry has one message, and is handled in the order of its key
 //	                          a follower skips nothing, and a mirror equals its stream
