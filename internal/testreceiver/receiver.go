@@ -98,7 +98,8 @@ func Nothing(*Request) bool { return false }
 
 // OnlyHashes is for Keep: the receiver records every request, without its header and body.
 func OnlyHashes(q *Request) bool {
-	q.Header, q.Body = nil, nil
+	q.Header = nil
+	q.Body = nil
 	return true
 }
 

@@ -34,7 +34,8 @@ func startKafkaRun(t *testing.T, k *kafkaTopic, p *proxy, target string) *kafkaR
 // submit adds messages whose payload is their number, padded to a size.
 func (r *kafkaRun) submit(count, size int) {
 	r.submitNumbered(count, func(number int) client.Message {
-		return client.Message{OrderingKey: fmt.Sprint("key-", number%orderingKeys), Payload: fmt.Appendf(nil, "%-*d", size, number)}
+		key := fmt.Sprint("key-", number%orderingKeys)
+		return client.Message{OrderingKey: key, Payload: fmt.Appendf(nil, "%-*d", size, number)}
 	})
 }
 

@@ -35,7 +35,7 @@ func Audit(ctx context.Context, query sealanev1.QueryServiceClient, submitted []
 func (r *Run) audit(ctx context.Context) (report *Report, err error) {
 	record := audit.Record{
 		Submitted: r.Submitted(), Requests: requestsOf(r.Receiver.Requests()),
-		ClockFaults: r.clockFaults.Load(), Derived: r.derived,
+		ClockFaults: r.hadClockFaults(), Derived: r.derived,
 	}
 	if r.subscribers != nil {
 		if record.Stream, err = r.subscribers.Record(ctx); err != nil {
@@ -43,6 +43,12 @@ func (r *Run) audit(ctx context.Context) (report *Report, err error) {
 		}
 	}
 	return audit.Run(ctx, record, r.Admin.Query())
+}
+
+func (c *Cluster) hadClockFaults() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.ContainsFunc(c.all, func(m *Member) bool { return m.Faults.clockMoved.Load() })
 }
 
 func requestsOf(seen []Seen) []audit.Request {

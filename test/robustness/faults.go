@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -28,6 +29,8 @@ type Faults struct {
 	mu   sync.Mutex
 	spec fault.Spec
 	held bool // the process is paused and cannot answer
+
+	clockMoved atomic.Bool // now or at any earlier time
 }
 
 // NewFaults makes the control of one node.
@@ -41,6 +44,9 @@ func (f *Faults) Set(ctx context.Context, change func(*fault.Spec)) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	change(&f.spec)
+	if f.spec.Clock != (fault.Wall{}) {
+		f.clockMoved.Store(true)
+	}
 	return f.put(ctx)
 }
 

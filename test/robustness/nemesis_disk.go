@@ -65,9 +65,6 @@ func (r *Run) suffer(
 ) (string, func(context.Context) error, error) {
 	var touched fault.Spec
 	change(&touched)
-	if touched.Clock != (fault.Wall{}) {
-		r.clockFaults.Store(true)
-	}
 	clear := func(s *fault.Spec) {
 		if touched.Disk != (fault.Disk{}) {
 			s.Disk = fault.Disk{}

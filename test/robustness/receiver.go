@@ -95,7 +95,9 @@ func (r *Receiver) Since(t time.Time, suffix string) (seen []Seen) {
 	first := sort.Search(len(all), func(i int) bool { return !all[i].At.Before(t) })
 	for _, q := range all[first:] {
 		if strings.HasSuffix(q.Path, suffix) {
-			seen = append(seen, Seen{WebhookID: q.ID, Path: q.Path, Attempt: q.Attempt, Body: q.Hash, At: q.At, Answer: q.Answer})
+			seen = append(seen, Seen{
+				WebhookID: q.ID, Path: q.Path, Attempt: q.Attempt, Body: q.Hash, At: q.At, Answer: q.Answer,
+			})
 		}
 	}
 	return seen

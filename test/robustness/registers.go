@@ -66,7 +66,8 @@ func (g *Registers) one(ctx context.Context, destination, key string, random *ra
 	g.Record(s)
 	life, stop := context.WithTimeout(ctx, registerLife)
 	defer stop()
-	g.reader.Exercise(life, random, s, audit.Register{Workers: g.Workers, Pause: 60 * time.Millisecond, Operations: 200, Open: 8})
+	use := audit.Register{Workers: g.Workers, Pause: 60 * time.Millisecond, Operations: 200, Open: 8}
+	g.reader.Exercise(life, random, s, use)
 	g.discard(ctx, s.MessageID)
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -51,7 +50,6 @@ type Run struct {
 
 	subscribers *streamload.Load // nil unless Subscribe was called
 	derived     *audit.Derived   // nil if the cluster may have run a version without traces or counts
-	clockFaults atomic.Bool
 
 	mu       sync.Mutex
 	recorded []Submitted // of probes and registers

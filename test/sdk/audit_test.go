@@ -105,7 +105,8 @@ func (r *auditRun) checkStream(answers []event) *audit.Stream {
 	stream := &audit.Stream{Name: r.name, Entries: r.stored(len(r.items))}
 	for i, e := range answers {
 		stream.Published = append(stream.Published, audit.Publish{
-			Payload: r.items[i].Payload, Key: e.Key, OrderingKey: r.items[i].OrderingKey, Verdict: verdicts[e.Event], EntryID: e.ID,
+			Payload: r.items[i].Payload, Key: e.Key, OrderingKey: r.items[i].OrderingKey,
+			Verdict: verdicts[e.Event], EntryID: e.ID,
 		})
 	}
 	report := audit.Publishes(stream.Published, stream.Entries)

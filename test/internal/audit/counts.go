@@ -157,8 +157,8 @@ var fates = map[sealanev1.GenerationState_Value]sealanev1.Fate_Value{
 // checkFate requires that the trace of a submitted message agrees with its state, which the other checks prove true.
 // A trace costs several times as much as a read, so only a sample of the messages is traced.
 func (a *auditor) checkFate(ctx context.Context, turn int, m *sealanev1.Message) error {
-	const traceEvery = 17
-	if a.Derived == nil || m == nil || m.Subscription != "" || turn%traceEvery != 0 {
+	const samples = 100
+	if a.Derived == nil || m == nil || m.Subscription != "" || turn%(a.report.Messages/samples+1) != 0 {
 		return nil
 	}
 	trace, err := ask(ctx, a, turn, &sealanev1.TraceEventRequest{IdOrKey: m.Id}, sealanev1.QueryServiceClient.TraceEvent)

@@ -68,7 +68,8 @@ func (l *log) checkTerms(r *Report) {
 		switch before, at := l.admissions[i-1], l.admissions[i]; {
 		case at.Shard != before.Shard:
 		case at.term < before.term:
-			r.wrong("shard %d: term %d admitted at %d, after term %d at %d", at.Shard, at.term, at.Index, before.term, before.Index)
+			r.wrong("shard %d: term %d admitted at %d, after term %d at %d",
+				at.Shard, at.term, at.Index, before.term, before.Index)
 		case at.term == before.term && at.process != before.process:
 			r.wrong("shard %d: term %d has two leaders, %s and %s", at.Shard, at.term, before.process, at.process)
 		}

@@ -149,6 +149,12 @@ func isAhead(m, other *sealanev1.Message) bool {
 	if m.GetGeneration() != other.Generation {
 		return m.GetGeneration() > other.Generation
 	}
-	last := len(other.Generations) - 1
-	return last >= 0 && len(m.Generations) > last && m.Generations[last].AttemptsAdmitted > other.Generations[last].AttemptsAdmitted
+	return admitted(m) > admitted(other)
+}
+
+func admitted(m *sealanev1.Message) (attempts uint32) {
+	for _, g := range m.GetGenerations() {
+		attempts += g.AttemptsAdmitted
+	}
+	return attempts
 }

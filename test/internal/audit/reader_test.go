@@ -32,7 +32,8 @@ func TestReaderFindsWrongReads(t *testing.T) {
 		s, got := newStory(), ""
 		s.attempts(notPublished, published)
 		s.message().PossibleDuplicate = true
-		r := &Reader{Timeout: time.Minute, Problem: func(format string, args ...any) { got += fmt.Sprintf(format+"\n", args...) }}
+		r := &Reader{Timeout: time.Minute}
+		r.Problem = func(format string, args ...any) { got += fmt.Sprintf(format+"\n", args...) }
 		r.Saw(proto.CloneOf(s.message()))
 		c.change(s)
 		r.read(t.Context(), Node{Query: s}, "msg_1", c.position)
@@ -45,7 +46,8 @@ func TestReaderFindsWrongReads(t *testing.T) {
 // TestRegisterModel checks the register model against histories with known verdicts.
 func TestRegisterModel(t *testing.T) {
 	write := func(token int64, generation uint32, from, to int64) porcupine.Operation {
-		return porcupine.Operation{Input: registerInput{true, token}, Output: registerState{generation: generation}, Call: from, Return: to}
+		made := registerState{generation: generation}
+		return porcupine.Operation{Input: registerInput{true, token}, Output: made, Call: from, Return: to}
 	}
 	read := func(token int64, generation uint32, from, to int64) porcupine.Operation {
 		return porcupine.Operation{Input: registerInput{}, Output: registerState{generation, token}, Call: from, Return: to}

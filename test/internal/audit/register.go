@@ -70,7 +70,10 @@ type register struct {
 // Several workers reschedule it, each to a unique time, and read it on random nodes. Porcupine then checks the history.
 // Reads at a position are checked at once: they must not be older than the write that returned the position.
 func (r *Reader) Exercise(ctx context.Context, random *rand.Rand, s Submitted, o Register) {
-	g := &register{Register: o, reader: r, id: s.MessageID, base: s.DeliverAt, began: time.Now(), position: s.Position, atLeast: 1}
+	g := &register{
+		Register: o, reader: r, id: s.MessageID, base: s.DeliverAt, began: time.Now(),
+		position: s.Position, atLeast: 1,
+	}
 	var workers sync.WaitGroup
 	for w := range o.Workers {
 		own := rand.New(rand.NewPCG(random.Uint64(), uint64(w)))

@@ -78,7 +78,8 @@ func (a *auditor) checkRequests(m *sealanev1.Message, g *sealanev1.Generation, p
 	for _, at := range g.Attempts {
 		a.checkOutcome(id, at, seen)
 	}
-	if delivered := g.State == sealanev1.GenerationState_DELIVERED; a.Broker && (len(seen) > 1 || delivered != (len(seen) == 1)) {
+	delivered := g.State == sealanev1.GenerationState_DELIVERED
+	if a.Broker && (len(seen) > 1 || delivered != (len(seen) == 1)) {
 		r.wrong("%s: is stored %d times, and the ledger has %v", id, len(seen), g)
 	}
 }

@@ -45,7 +45,8 @@ func newStory() *story {
 		id, payload, position := fmt.Sprint("msg_", n), fmt.Append(nil, "payload ", n), fmt.Sprint("0:", n)
 		sum := sha256.Sum256(payload)
 		s.Submitted = append(s.Submitted, Submitted{
-			Key: fmt.Sprint("key-", n), Destination: "d", OrderingKey: "o", MessageID: id, Payload: sum, Began: noon, Ended: noon,
+			Key: fmt.Sprint("key-", n), Destination: "d", OrderingKey: "o",
+			MessageID: id, Payload: sum, Began: noon, Ended: noon,
 		})
 		s.messages = append(s.messages, &sealanev1.Message{
 			Id: id, IdempotencyKey: fmt.Sprint("key-", n), Destination: "d", OrderingKey: "o",
@@ -67,8 +68,10 @@ func newAttempt(number uint32, side sealanev1.SideEffect_Value) *sealanev1.Attem
 	return &sealanev1.Attempt{
 		Number: number, SideEffect: side, Work: sealanev1.Work_RETRY,
 		AdmittedPosition: fmt.Sprint("0:", 10+number), AdmittedAt: timestamppb.New(noon),
-		Owner:   &sealanev1.OwnerEpoch{Node: "n1", Term: 2},
-		Outcome: &sealanev1.Outcome{SideEffect: side, Evidence: &sealanev1.Evidence{Rule: "RULE"}, RecordedAt: timestamppb.New(noon)},
+		Owner: &sealanev1.OwnerEpoch{Node: "n1", Term: 2},
+		Outcome: &sealanev1.Outcome{
+			SideEffect: side, Evidence: &sealanev1.Evidence{Rule: "RULE"}, RecordedAt: timestamppb.New(noon),
+		},
 	}
 }
 
@@ -107,7 +110,9 @@ func (s *story) throttle() {
 // resolve makes the first attempt an unknown one that later evidence has decided.
 func (s *story) resolve(side sealanev1.SideEffect_Value, rule, position string) {
 	s.attempt().Outcome.SideEffect, s.attempt().SideEffect = unknown, side
-	s.attempt().Resolutions = []*sealanev1.Resolution{{SideEffect: side, Position: position, Evidence: &sealanev1.Evidence{Rule: rule}}}
+	s.attempt().Resolutions = []*sealanev1.Resolution{
+		{SideEffect: side, Position: position, Evidence: &sealanev1.Evidence{Rule: rule}},
+	}
 }
 
 // cancel has the first message cancelled at noon, after a refusal.
@@ -126,7 +131,9 @@ func (s *story) exported() {
 		State: sealanev1.ExportState_PUBLISHED, ExportId: "exp_1-1", Attempts: 2,
 		KeptAttempts: []*sealanev1.Attempt{newAttempt(1, unknown), newAttempt(2, published)},
 	}
-	s.Requests = append(s.Requests, Request{ID: "exp_1-1", Attempt: 1, Took: true}, Request{ID: "exp_1-1", Attempt: 2, Took: true})
+	s.Requests = append(s.Requests,
+		Request{ID: "exp_1-1", Attempt: 1, Took: true},
+		Request{ID: "exp_1-1", Attempt: 2, Took: true})
 }
 
 // streamed makes the messages items of one client stream.
@@ -188,7 +195,9 @@ func (s *story) GetDeadLetter(
 	return &sealanev1.GetDeadLetterResponse{DeadLetter: &sealanev1.DeadLetter{Export: s.export}}, nil
 }
 
-func (s *story) TraceEvent(context.Context, *sealanev1.TraceEventRequest, ...grpc.CallOption) (*sealanev1.TraceEventResponse, error) {
+func (s *story) TraceEvent(
+	context.Context, *sealanev1.TraceEventRequest, ...grpc.CallOption,
+) (*sealanev1.TraceEventResponse, error) {
 	return &sealanev1.TraceEventResponse{Events: []*sealanev1.EventTrace{{Fates: []*sealanev1.EventFate{{Fate: s.fate}}}}}, nil
 }
 

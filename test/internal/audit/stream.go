@@ -64,7 +64,9 @@ func (s *Stream) mirrors(m *sealanev1.Message) bool {
 }
 
 // Entries reads a stream, partition after partition.
-func Entries(ctx context.Context, streams sealanev1.StreamServiceClient, name string, partitions uint32) ([]*sealanev1.Entry, error) {
+func Entries(
+	ctx context.Context, streams sealanev1.StreamServiceClient, name string, partitions uint32,
+) ([]*sealanev1.Entry, error) {
 	var all []*sealanev1.Entry
 	for partition := range partitions {
 		request := &sealanev1.ListEntriesRequest{Name: name, Partition: partition, PageSize: 1000}

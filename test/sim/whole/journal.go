@@ -42,7 +42,8 @@ func (j *journal) end(r *Run, told audit.Submitted) {
 	switch {
 	case s.Verdict == audit.WasAccepted && told.Verdict == audit.WasAccepted:
 		if s.MessageID != told.MessageID || s.Position != told.Position {
-			r.problem("key %s was acknowledged as %s at %s and as %s at %s", s.Key, s.MessageID, s.Position, told.MessageID, told.Position)
+			r.problem("key %s was acknowledged as %s at %s and as %s at %s",
+				s.Key, s.MessageID, s.Position, told.MessageID, told.Position)
 		}
 	case s.Verdict == audit.WasAccepted && told.Verdict == audit.WasNotAccepted:
 		r.problem("key %s was acknowledged as %s and then refused: %s", s.Key, s.MessageID, told.Why)

@@ -189,7 +189,8 @@ func (l *load) submitOnce(s audit.Submitted) (told audit.Submitted, accepted boo
 	defer cancel()
 	l.run.journal.begin(s)
 	a, err := l.client.Submit(ctx, client.Message{
-		Destination: s.Destination, Payload: []byte(s.Key), IdempotencyKey: s.Key, OrderingKey: s.OrderingKey, DeliverAt: s.DeliverAt,
+		Destination: s.Destination, Payload: []byte(s.Key), IdempotencyKey: s.Key,
+		OrderingKey: s.OrderingKey, DeliverAt: s.DeliverAt,
 	})
 	s.Verdict, s.Why = audit.VerdictOf(err), fmt.Sprint(err)
 	s.MessageID, s.Position = a.MessageID, a.Position
