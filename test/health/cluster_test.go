@@ -205,6 +205,7 @@ func (p *proxy) start() {
 		}
 		testreceiver.Proxy(process.Dial).ServeHTTP(w, r)
 	})}
+	server.DisableGeneralOptionsHandler = true // net/http would answer a node's probe while the proxy hangs
 	p.stop = func() {
 		process.Kill(false)
 		server.Close()
