@@ -9,11 +9,10 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"google.golang.org/protobuf/encoding/protojson"
 
-	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/secret"
@@ -42,10 +41,7 @@ func newPlainHost(t *testing.T, killed bool, definitions ...string) *plainHost {
 		m.Disk = vfs.NewCrashableMem()
 		c := t.Client(m.Start().GRPCAddr(), client.Options{})
 		for _, text := range definitions {
-			req := &sealanev1.ApplyDestinationRequest{Destination: &sealanev1.Destination{}}
-			t.Must(protojson.Unmarshal([]byte(text), req.Destination))
-			_, err := c.Destinations().ApplyDestination(t.Context(), req)
-			t.Must(err)
+			testapi.New(t, c).Define("%s", text)
 		}
 		if !killed {
 			m.Stop()

@@ -6,6 +6,7 @@
 package testreceiver
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"fmt"
 	"io"
@@ -17,6 +18,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/sealane/sealane/internal/testwait"
 )
@@ -37,6 +40,23 @@ type Request struct {
 
 // Took reports whether the request took effect, whatever the sender learned.
 func (q Request) Took() bool { return q.Answer >= 200 && q.Answer <= 299 || q.Answer <= Late }
+
+// SignedBy returns an error unless exactly these secrets have signed the request, as Standard Webhooks.
+func (q Request) SignedBy(secrets ...string) error {
+	if got := strings.Fields(q.Header.Get("Webhook-Signature")); len(got) != len(secrets) {
+		return fmt.Errorf("%q has %d signatures, want %d", q.Body, len(got), len(secrets))
+	}
+	for i, secret := range secrets {
+		verifier, err := standardwebhooks.NewWebhook(secret)
+		if err == nil {
+			err = verifier.Verify(q.Body, q.Header)
+		}
+		if err != nil {
+			return fmt.Errorf("%q with secret %d: %w", q.Body, i, err)
+		}
+	}
+	return nil
+}
 
 // Receiver is an http.Handler. Use Start, or serve one from New.
 type Receiver struct {
@@ -108,8 +128,12 @@ func (r *Receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	respond(w, req, answer, changed)
 }
 
-// Record records a request that another handler answers, such as with a body.
-func (r *Receiver) Record(req *http.Request) { r.record(read(req)) }
+// Record records a request that another handler answers, such as with a body. That handler can read the request again.
+func (r *Receiver) Record(req *http.Request) {
+	q := read(req)
+	r.record(q)
+	req.Body = io.NopCloser(bytes.NewReader(q.Body))
+}
 
 func read(req *http.Request) Request {
 	body, err := io.ReadAll(req.Body)

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server"
@@ -43,12 +44,7 @@ func taken(t testing.TB) string {
 	host := machine(t, "")
 	host.Config.Shards = 2
 	conn := start(t, host)
-	_, err := sealanev1.NewDestinationServiceClient(conn).ApplyDestination(t.Context(), &sealanev1.ApplyDestinationRequest{
-		Destination: &sealanev1.Destination{Name: "hook", Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{Url: "http://127.0.0.1:1/"}}},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testapi.New(t, testapi.Direct{Conn: conn}).Apply(testapi.Webhook("hook", "http://127.0.0.1:1/"))
 	for i := range 20 {
 		if _, err := sealanev1.NewDeliveryServiceClient(conn).Submit(t.Context(), &sealanev1.SubmitRequest{Destination: "hook", Payload: fmt.Append(nil, i)}); err != nil {
 			t.Fatal(err)

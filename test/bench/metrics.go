@@ -1,46 +1,24 @@
 package main
 
 import (
-	"bufio"
 	"context"
-	"fmt"
 	"net/http"
-	"strconv"
 	"strings"
+
+	"github.com/sealane/sealane/internal/testapi"
 )
 
 // readings holds a node's metrics, keyed by series name and labels as the node prints them.
 type readings map[string]float64
 
+func plainREST(addr string) testapi.REST {
+	return testapi.REST{URL: "http://" + addr, Client: http.DefaultClient}
+}
+
 // metrics scrapes a node's metrics.
 func metrics(ctx context.Context, addr string) (readings, error) {
-	q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/metrics", nil)
-	if err != nil {
-		return nil, err
-	}
-	r, err := http.DefaultClient.Do(q)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Body.Close()
-	if r.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s answers %s to a question for its metrics", addr, r.Status)
-	}
-	out := readings{}
-	lines := bufio.NewScanner(r.Body)
-	for lines.Scan() {
-		line := lines.Text()
-		at := strings.LastIndexByte(line, ' ')
-		if at < 0 || line[0] == '#' {
-			continue
-		}
-		v, err := strconv.ParseFloat(line[at+1:], 64)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %q: %w", addr, line, err)
-		}
-		out[line[:at]] = v
-	}
-	return out, lines.Err()
+	scrape, err := plainREST(addr).Metrics(ctx)
+	return readings(scrape), err
 }
 
 // sum adds up the series of a family. If a label is given, only series that contain that text count.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -54,22 +53,9 @@ func (e *sealane) saveLeaders(ctx context.Context, file string) error {
 
 // saveProfile writes one profile of the node at addr to a file.
 func saveProfile(ctx context.Context, addr, what, file string) error {
-	q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/debug/pprof/"+what, nil)
+	profile, err := plainREST(addr).Call(ctx, http.MethodGet, "/debug/pprof/"+what, "")
 	if err != nil {
 		return err
 	}
-	r, err := http.DefaultClient.Do(q)
-	if err != nil {
-		return err
-	}
-	defer r.Body.Close()
-	if r.StatusCode != http.StatusOK {
-		return fmt.Errorf("profile %s: the node answers %s", what, r.Status)
-	}
-	f, err := os.Create(file)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(f, r.Body)
-	return errors.Join(err, f.Close())
+	return os.WriteFile(file, []byte(profile), 0o644)
 }

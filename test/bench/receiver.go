@@ -13,6 +13,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/sealane/sealane/internal/testapi"
 )
 
 // counts is what the receiver reports.
@@ -113,16 +115,11 @@ func (r *receiver) takeLags(ctx context.Context, path string) ([]time.Duration, 
 }
 
 func (r *receiver) ask(ctx context.Context, path string) (c counts, err error) {
-	q, err := http.NewRequestWithContext(ctx, http.MethodGet, r.url+path, nil)
+	text, err := testapi.REST{URL: r.url, Client: http.DefaultClient}.Call(ctx, http.MethodGet, path, "")
 	if err != nil {
 		return c, err
 	}
-	resp, err := http.DefaultClient.Do(q)
-	if err != nil {
-		return c, err
-	}
-	defer resp.Body.Close()
-	if err = json.NewDecoder(resp.Body).Decode(&c); err == nil && c.Invalid > 0 {
+	if err = json.Unmarshal([]byte(text), &c); err == nil && c.Invalid > 0 {
 		err = fmt.Errorf("%d requests had a wrong signature, size or destination", c.Invalid)
 	}
 	return c, err

@@ -6,11 +6,11 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"time"
 
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testapi"
 )
 
 // submitREST sends one message as JSON. It sets an idempotency key because the Go client does.
@@ -35,22 +35,10 @@ func (e *sealane) call(ctx context.Context, method, node, path string, body []by
 
 // fetch is like call, and returns the body of the response.
 func (e *sealane) fetch(ctx context.Context, method, node, path string, body []byte, header ...string) ([]byte, error) {
-	q, err := http.NewRequestWithContext(ctx, method, "http://"+node+path, bytes.NewReader(body))
-	if err != nil {
-		return nil, err
+	header = append([]string{"Content-Type", "application/json"}, header...)
+	r, err := testapi.REST{URL: "http://" + node, Client: e.rest}.Do(ctx, method, path, bytes.NewReader(body), header...)
+	if err == nil && r.Status/100 != 2 {
+		return nil, fmt.Errorf("the node answered %d: %s", r.Status, r.Body)
 	}
-	q.Header.Set("Content-Type", "application/json")
-	for i := 0; i < len(header); i += 2 {
-		q.Header.Set(header[i], header[i+1])
-	}
-	r, err := e.rest.Do(q)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Body.Close()
-	answer, err := io.ReadAll(r.Body)
-	if r.StatusCode/100 != 2 {
-		return nil, fmt.Errorf("the node answered %s: %s", r.Status, answer)
-	}
-	return answer, err
+	return r.Body, err
 }

@@ -3,8 +3,6 @@ package brokers
 import (
 	"flag"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
@@ -13,6 +11,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
@@ -72,10 +71,9 @@ func (n *node) apply(name string, b *broker, target, rest string) {
 
 // webhook applies a destination that answers with a status, and returns its address.
 func (n *node) webhook(name string, status int, rest string) string {
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
-	n.t.Cleanup(s.Close)
+	s := testreceiver.Start(n.t, testreceiver.Always(status))
 	n.apply(name, &broker{kind: "http"}, fmt.Sprintf("url: %q", s.URL), rest)
-	return s.Listener.Addr().String()
+	return s.Address()
 }
 
 func (n *node) submit(destination string) string {

@@ -2,17 +2,13 @@ package compat
 
 import (
 	"fmt"
-	"io"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/sealane/sealane/internal/rules"
-	"github.com/sealane/sealane/internal/testwait"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
 
@@ -23,12 +19,7 @@ func TestClusterWithoutTLSIsAdopted(t *testing.T) {
 		if !r.version.Has(rules.Onboarding) {
 			t.Skip("the release cannot generate a secret")
 		}
-		var arrived atomic.Bool
-		receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-			body, _ := io.ReadAll(r.Body)
-			arrived.Store(string(body) == "kept" && r.Header.Get("Webhook-Signature") != "")
-		}))
-		defer receiver.Close()
+		receiver := testreceiver.Start(t, nil)
 		released, current := r.binary(t), currentBinary(t)
 		c, address := startPlainCluster(t, released)
 		destination := filepath.Join(c.dir, "orders.yaml")
@@ -62,7 +53,9 @@ func TestClusterWithoutTLSIsAdopted(t *testing.T) {
 		c.startAll(current)
 		c.awaitHealthy(rules.Newest)
 		c.call("lane", "resume", "orders", "--reason", "test")
-		testwait.Until(t, "the message arrives", arrived.Load)
+		receiver.Await(t, 1, func(q testreceiver.Request) bool {
+			return string(q.Body) == "kept" && q.Header.Get("Webhook-Signature") != ""
+		})
 		c.add(current)
 		c.awaitHealthy(rules.Newest)
 		if status := c.call("cluster", "status"); strings.Contains(status, "disagree") {

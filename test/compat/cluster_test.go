@@ -3,13 +3,12 @@ package compat
 import (
 	"context"
 	"encoding/json"
-	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/test/robustness"
@@ -84,13 +83,7 @@ func (p program) verify(t *testing.T, dir string) (report server.VerifyReport) {
 }
 
 func httpGet(address, path string) ([]byte, error) {
-	response, err := (&http.Client{Timeout: time.Minute}).Get("http://" + address + path)
-	if err != nil {
-		return nil, err
-	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("GET %s on %s: %s", path, address, response.Status)
-	}
-	return io.ReadAll(response.Body)
+	rest := testapi.REST{URL: "http://" + address, Client: &http.Client{Timeout: time.Minute}}
+	body, err := rest.Call(context.Background(), http.MethodGet, path, "")
+	return []byte(body), err
 }

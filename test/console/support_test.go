@@ -7,6 +7,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 )
@@ -21,8 +22,7 @@ func (n *node) endpoint(name, subscribe, settings string) {
 
 func (n *node) operate(id, parameters string) {
 	n.t.Helper()
-	n.ok(n.Control().CreateOperation(n.t.Context(), parse(&sealanev1.CreateOperationRequest{},
-		`{"operation_id": %q, "reason": "test", %s}`, id, parameters)))
+	testapi.New(n.t, n.Client).Begin(id, "%s", parameters)
 }
 
 func (n *node) publishWithKey(key string) (eventID string) {

@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync/atomic"
 	"testing"
 
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
@@ -138,15 +137,11 @@ func (s *site) awaitOK(address, role, method, path, body string) {
 
 // deliver defines a signed destination through one host and submits through another.
 func (s *site) deliver(define, submit string) {
-	var signed atomic.Bool
-	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		signed.Store(r.Header.Get("Webhook-Signature") != "")
-	}))
-	defer receiver.Close()
+	receiver := testreceiver.Start(s.t, nil)
 	s.awaitOK(define+":7451", "admin", "PUT", "/v1/destinations/d", `{"http":{"url":"`+receiver.URL+
 		`","signing":{"standard_webhooks":{"secret":{"generate":true}}}}}`)
 	testwait.Until(s.t, "a signed request", func() bool { // submit repeatedly, since an election can leave one message held
 		s.awaitOK(submit+":7451", "submitter", "POST", "/v1/destinations/d/messages", "hello")
-		return signed.Load()
+		return receiver.Count() > 0 && receiver.Last().Header.Get("Webhook-Signature") != ""
 	})
 }

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/protobuf/encoding/protojson"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testapi"
 )
 
 const (
@@ -86,11 +86,8 @@ func (c *cluster) send(i int, it item, attributes map[string]string) (*sealanev1
 
 // defineDestination takes the fields other than the URL as JSON.
 func (c *cluster) defineDestination(namespace, name, fields string) {
-	req := &sealanev1.ApplyDestinationRequest{Name: name, Destination: &sealanev1.Destination{}}
-	definition := fmt.Appendf(nil, `{"http": {"url": "http://%s/"}, %s}`, receiverAddress, fields)
-	must(c.b, protojson.Unmarshal(definition, req.Destination))
-	_, err := c.client.In(namespace).Destinations().ApplyDestination(c.ctx, req)
-	must(c.b, err)
+	api := testapi.New(c.b, c.client.In(namespace))
+	api.Define(`{"name": %q, "http": {"url": "http://%s/"}, %s}`, name, receiverAddress, fields)
 }
 
 func (c *cluster) signUp(customer string) {

@@ -21,30 +21,12 @@ func BenchmarkDeliver(b *testing.B) {
 		names[i] = fmt.Sprintf("d%d", i)
 		n.Apply(testapi.Webhook(names[i], receiver.URL))
 	}
-	stream, err := n.Delivery().SubmitStream(b.Context())
-	must(b, err)
+	payload := make([]byte, 256)
 	b.ReportAllocs()
 	b.ResetTimer()
-	go func() {
-		payload := make([]byte, 256)
-		for i := 0; i < b.N; i += 32 {
-			q := &sealanev1.SubmitStreamRequest{}
-			for j := i; j < min(i+32, b.N); j++ {
-				q.Items = append(q.Items, &sealanev1.SubmitStreamItem{Sequence: uint64(j), Message: &sealanev1.SubmitRequest{
-					Destination: names[j%16], Payload: payload, IdempotencyKey: fmt.Sprintf("k%d", j),
-				}})
-			}
-			if stream.Send(q) != nil {
-				return // Recv reports the cause
-			}
-		}
-		_ = stream.CloseSend() // as above
-	}()
-	for got := 0; got < b.N; {
-		r, err := stream.Recv()
-		must(b, err)
-		got += len(r.Results)
-	}
+	n.submitMany(b, b.N, 32, func(i int) *sealanev1.SubmitRequest {
+		return &sealanev1.SubmitRequest{Destination: names[i%16], Payload: payload, IdempotencyKey: fmt.Sprintf("k%d", i)}
+	})
 	for receiver.Count() < b.N {
 		wait := time.NewTimer(time.Millisecond)
 		<-wait.C

@@ -17,37 +17,12 @@ import (
 	"github.com/sealane/sealane/test/internal/realnode"
 )
 
-// fill submits n messages through one stream.
-func (n *node) fill(t *testing.T, destination string, count int, at time.Time) {
+// fill submits many messages to one destination.
+func (n *node) fill(t *testing.T, destination string, count int, due *timestamppb.Timestamp) {
 	t.Helper()
-	stream, err := n.Delivery().SubmitStream(t.Context())
-	must(t, err)
-	var due *timestamppb.Timestamp
-	if !at.IsZero() {
-		due = timestamppb.New(at)
-	}
-	go func() {
-		for i := 0; i < count; i += 100 {
-			q := &sealanev1.SubmitStreamRequest{}
-			for j := i; j < min(i+100, count); j++ {
-				q.Items = append(q.Items, &sealanev1.SubmitStreamItem{Sequence: uint64(j), Message: &sealanev1.SubmitRequest{Destination: destination, Payload: []byte("x"), DeliverAt: due}})
-			}
-			if stream.Send(q) != nil {
-				return // Recv below reports the cause
-			}
-		}
-		_ = stream.CloseSend() // as above
-	}()
-	for got := 0; got < count; {
-		r, err := stream.Recv()
-		must(t, err)
-		for _, x := range r.Results {
-			if x.GetError() != nil {
-				t.Fatalf("%s: %v", destination, x.GetError())
-			}
-		}
-		got += len(r.Results)
-	}
+	n.submitMany(t, count, 100, func(int) *sealanev1.SubmitRequest {
+		return &sealanev1.SubmitRequest{Destination: destination, Payload: []byte("x"), DeliverAt: due}
+	})
 }
 
 // TestIsolation runs a healthy lane beside four troubled ones: one hangs, one is refused, one gets 401 for everything,
@@ -68,10 +43,10 @@ func TestIsolation(t *testing.T) {
 	}
 	backlog := testscale.Pick(20_000, 1_000_000)
 	soon := time.Now().Add(3 * time.Second)
-	n.fill(t, "overdue", backlog, soon)
-	n.fill(t, "denied", 10_000, time.Time{})
-	n.fill(t, "hanging", 2000, time.Time{})
-	n.fill(t, "refused", 2000, time.Time{})
+	n.fill(t, "overdue", backlog, timestamppb.New(soon))
+	n.fill(t, "denied", 10_000, nil)
+	n.fill(t, "hanging", 2000, nil)
+	n.fill(t, "refused", 2000, nil)
 	const count = 500
 	for i := range count {
 		n.Send("healthy", fmt.Sprint(i))

@@ -1,11 +1,9 @@
 package integration
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"sync"
 	"testing"
 	"time"
 
@@ -59,9 +57,6 @@ func reasonOf(err error) string {
 	return fmt.Sprint(err)
 }
 
-// accepted is one acknowledged submit.
-type accepted struct{ id, position, key string }
-
 // client talks to one node. With the same key, it retries calls that got no verdict or found a shard without a leader.
 func (f *fleet) client(id string) *client.Client {
 	return f.t.Client(f.Node(id).GRPCAddr(), client.Options{Static: true, RetryFor: 5 * time.Minute})
@@ -74,52 +69,13 @@ func (f *fleet) submit(id string, m client.Message) client.Accepted {
 	return a
 }
 
-// load is a number of submitters, one for each node.
-type load struct {
-	cancel  context.CancelFunc
-	workers sync.WaitGroup
-	mu      sync.Mutex
-	all     []accepted
-}
-
 // load submits through all nodes until it is stopped.
-func (f *fleet) load(prefix string) *load {
-	ctx, cancel := context.WithCancel(context.Background())
-	l := &load{cancel: cancel}
+func (f *fleet) load() *testapi.Load {
+	l := testapi.NewLoad(f.t, 0)
 	for id := range f.Nodes() {
-		c := f.client(id)
-		l.workers.Go(func() {
-			for i := 0; ctx.Err() == nil; i++ {
-				a := accepted{key: fmt.Sprintf("%s-%s-%d", prefix, id, i)}
-				out, err := c.Submit(ctx, client.Message{Destination: "ok", Payload: []byte(a.key), IdempotencyKey: a.key})
-				if err != nil {
-					if ctx.Err() == nil {
-						f.t.Errorf("submit: %v", err)
-					}
-					return
-				}
-				a.id, a.position = out.MessageID, out.Position
-				l.mu.Lock()
-				l.all = append(l.all, a)
-				l.mu.Unlock()
-			}
-		})
+		l.Add(f.client(id), "ok")
 	}
 	return l
-}
-
-// acknowledged counts the submits acknowledged so far.
-func (l *load) acknowledged() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return len(l.all)
-}
-
-// stop ends the load and returns the acknowledged submits.
-func (l *load) stop() []accepted {
-	l.cancel()
-	l.workers.Wait()
-	return l.all
 }
 
 // TestRestoreOfBackupUnderLoad is the drill of docs/operating/backup.md: a backup of three nodes under load becomes three fresh nodes, while the old cluster
@@ -137,22 +93,22 @@ func TestRestoreOfBackupUnderLoad(t *testing.T) {
 	hanging := old.submit("n1", client.Message{Destination: "hang", Payload: []byte("in flight")})
 	r.Await(t, 1, testreceiver.Under("/hang"))
 	tomorrow := old.submit("n1", client.Message{Destination: "later", Payload: []byte("x"), DeliverAt: time.Now().Add(24 * time.Hour)})
-	early := old.load("early")
+	early := old.load()
 	r.Await(t, 201, testreceiver.Under("/ok"))
 	for shard := range uint32(4) { // a leadership transfer must not fail a submit or disturb the drill
 		op := testapi.New(t, old.client("n2")).Try(`"transfer_leadership": {"shard": %d}`, shard)
 		t.Logf("leadership of shard %d: %s", shard, op.GetState())
 	}
-	before := early.stop()
-	during := old.load("during")
+	before := early.Stop()
+	during := old.load()
 
 	dir := filepath.Join(t.TempDir(), "backup")
 	m, err := backup.Take(t.Context(), old.At("n2").Cluster(), dir, backup.TakeOptions{CreatedBy: "test"})
 	must(t, err)
-	during.stop()
-	after := old.load("after")
-	testwait.Until(t, "more load", func() bool { return after.acknowledged() > 200 })
-	late := after.stop()
+	during.Stop()
+	after := old.load()
+	testwait.Until(t, "more load", func() bool { return after.Count() > 200 })
+	late := after.Stop()
 	if _, problems, err := backup.Verify(t.Context(), dir, nil); err != nil {
 		t.Fatalf("%v %v", problems, err)
 	}
@@ -234,29 +190,29 @@ func sameDigests(t *testing.T, f *fleet) {
 
 // known checks that what was acknowledged before the backup is found by id, position and key, and that what came after
 // it is refused with an explanation.
-func known(t *testing.T, f *fleet, before, late []accepted) {
+func known(t *testing.T, f *fleet, before, late []testapi.Sent) {
 	t.Helper()
 	n := f.At("n2")
 	for _, a := range before {
-		m, err := n.Query().GetMessage(t.Context(), &sealanev1.GetMessageRequest{Id: a.id, Position: a.position, Consistency: sealanev1.Consistency_position})
+		m, err := n.Query().GetMessage(t.Context(), &sealanev1.GetMessageRequest{Id: a.MessageID, Position: a.Position, Consistency: sealanev1.Consistency_position})
 		if err != nil || m.GetRead().GetStatus() != sealanev1.ReadStatus_ANSWERED {
-			t.Fatalf("%s at %s: %v %v", a.id, a.position, m.GetRead(), err)
+			t.Fatalf("%s at %s: %v %v", a.MessageID, a.Position, m.GetRead(), err)
 		}
 		if g := m.GetMessage(); g.GetState() != sealanev1.GenerationState_DELIVERED && !g.GetGenerations()[0].GetPossibleDuplicate() {
-			t.Fatalf("%s is %s and not marked as a possible duplicate", a.id, g.GetState())
+			t.Fatalf("%s is %s and not marked as a possible duplicate", a.MessageID, g.GetState())
 		}
 	}
 	first := before[0]
-	again := f.submit("n2", client.Message{Destination: "ok", Payload: []byte(first.key), IdempotencyKey: first.key})
-	if !again.Deduplicated || again.MessageID != first.id || again.Position != first.position {
+	again := f.submit("n2", client.Message{Destination: "ok", Payload: []byte(first.Key), IdempotencyKey: first.Key})
+	if !again.Deduplicated || again.MessageID != first.MessageID || again.Position != first.Position {
 		t.Errorf("the first submit again: %+v, want %+v", again, first)
 	}
 	for _, a := range late {
-		if _, err := n.Query().GetMessage(t.Context(), &sealanev1.GetMessageRequest{Id: a.id}); reasonOf(err) != "NOT_IN_BACKUP" {
-			t.Fatalf("%s of after the backup: %v", a.id, err)
+		if _, err := n.Query().GetMessage(t.Context(), &sealanev1.GetMessageRequest{Id: a.MessageID}); reasonOf(err) != "NOT_IN_BACKUP" {
+			t.Fatalf("%s of after the backup: %v", a.MessageID, err)
 		}
-		if _, err := n.Query().GetMessage(t.Context(), &sealanev1.GetMessageRequest{Id: first.id, Position: a.position}); reasonOf(err) != "NOT_IN_BACKUP" {
-			t.Fatalf("position %s of after the backup: %v", a.position, err)
+		if _, err := n.Query().GetMessage(t.Context(), &sealanev1.GetMessageRequest{Id: first.MessageID, Position: a.Position}); reasonOf(err) != "NOT_IN_BACKUP" {
+			t.Fatalf("position %s of after the backup: %v", a.Position, err)
 		}
 	}
 }

@@ -62,7 +62,7 @@ var rules = []rule{
 	{path: "internal/testwait"},
 	{path: "internal/testreceiver", may: []string{"internal/testwait"}},
 	{path: "internal/testcert"},
-	{path: "internal/testapi", may: []string{"internal/testwait", "api/gen/sealane/v1"}},
+	{path: "internal/testapi", may: []string{"internal/testwait", "client", "api/gen/sealane/v1"}},
 	{path: "internal/testnode/simnet"},
 	{path: "internal/testnode", may: []string{
 		"internal/bug", "internal/testapi", "internal/testcert", "internal/testnode/simnet", "internal/testscale",

@@ -1,10 +1,8 @@
 package manual
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -12,12 +10,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
-	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
-
 	"github.com/sealane/sealane/internal/doctest"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/sink"
 )
@@ -47,7 +43,7 @@ func TestCustomersOnThreeNodes(t *testing.T) {
 	receiver := newReceiver(t)
 	page := read(t, "docs/guides/customers.md")
 	examples := doctest.Examples(page)
-	examples[1].Code = "RECEIVER=" + receiver.url + "\n" + threeSecuredNodes
+	examples[1].Code = "RECEIVER=" + receiver.URL + "\n" + threeSecuredNodes
 
 	// Two more rounds send each step with a customer's own key through the leader once, and through each follower.
 	_, ownKey, found := strings.Cut(page, "## A customer with a key of its own")
@@ -80,8 +76,8 @@ func checkEvents(t *testing.T, sh *shell, receiver *receiver) {
 			endpoint := fmt.Sprintf("cus_%d-%s", i, name)
 			got := map[string]string{}
 			for _, r := range receiver.await(t, endpoint, len(want)) {
-				r.checkSignedBy(t, secretOf(t, sh, endpoint))
-				got[r.id()] = r.body
+				check(t, r.SignedBy(secretOf(t, sh, endpoint)))
+				got[r.Header.Get("Webhook-Id")] = string(r.Body)
 			}
 			if bodies := slices.Sorted(maps.Values(got)); !slices.Equal(bodies, want) {
 				t.Errorf("%s got %q, want %q", endpoint, bodies, want)
@@ -93,8 +89,8 @@ func checkEvents(t *testing.T, sh *shell, receiver *receiver) {
 		t.Errorf("%d events had %d ids", want, len(events))
 	}
 	for _, refused := range receiver.await(t, "", 1) { // the wrong URL has no query
-		if events[refused.id()] != refused.body {
-			t.Errorf("%s was recovered under another id", refused.body)
+		if events[refused.Header.Get("Webhook-Id")] != string(refused.Body) {
+			t.Errorf("%s was recovered under another id", refused.Body)
 		}
 	}
 }
@@ -102,7 +98,7 @@ func checkEvents(t *testing.T, sh *shell, receiver *receiver) {
 func checkNotification(t *testing.T, receiver *receiver) {
 	type notification struct{ Type, Namespace, Destination string }
 	var got notification
-	check(t, json.Unmarshal([]byte(receiver.await(t, "on-call", 1)[0].body), &got))
+	check(t, json.Unmarshal(receiver.await(t, "on-call", 1)[0].Body, &got))
 	if want := (notification{"destination.failing", "cus_7", "billing"}); got != want {
 		t.Errorf("the platform was told %+v, want %+v", got, want)
 	}
@@ -117,7 +113,7 @@ func checkRotation(t *testing.T, sh *shell, receiver *receiver, tenant string) {
 	}
 	signers := map[string][]string{`{"order": 1}`: {oldSecret}, `{"order": 2}`: {oldSecret, newSecret}}
 	for _, r := range receiver.await(t, tenant, len(signers)) {
-		r.checkSignedBy(t, signers[r.body]...)
+		check(t, r.SignedBy(signers[string(r.Body)]...))
 	}
 }
 
@@ -131,66 +127,32 @@ func secretOf(t *testing.T, sh *shell, name string) string {
 
 // receiver answers as `sealane sink` does, and keeps the headers and bodies, which the sink does not.
 type receiver struct {
-	url      string
-	mu       sync.Mutex
-	requests map[string][]request // by the query, which names the endpoint
-}
-
-type request struct {
-	header http.Header
-	body   string
+	*testreceiver.Receiver
 }
 
 func newReceiver(t *testing.T) *receiver {
 	answers, err := sink.New(sink.Options{})
 	check(t, err)
-	r := &receiver{requests: map[string][]request{}}
+	r := &receiver{testreceiver.New(nil)}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		body, err := io.ReadAll(req.Body)
-		if err != nil {
-			return // the node was stopped
-		}
-		r.mu.Lock()
-		r.requests[req.URL.RawQuery] = append(r.requests[req.URL.RawQuery], request{req.Header, string(body)})
-		r.mu.Unlock()
-		req.Body = io.NopCloser(bytes.NewReader(body))
+		r.Record(req)
 		answers.ServeHTTP(w, req)
 	}))
 	t.Cleanup(server.Close)
-	r.url = server.URL
+	r.URL = server.URL
 	return r
 }
 
-// await returns the requests to an endpoint, once they have so many different webhook-ids.
-func (r *receiver) await(t *testing.T, endpoint string, events int) []request {
+// await returns the requests to an endpoint, which their query names, once they have so many different IDs.
+func (r *receiver) await(t *testing.T, endpoint string, events int) (requests []testreceiver.Request) {
 	t.Helper()
-	var requests []request
 	testwait.Until(t, fmt.Sprintf("the endpoint %q has got %d events", endpoint, events), func() bool {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		requests = slices.Clone(r.requests[endpoint])
+		requests = r.Matching(func(q testreceiver.Request) bool { return q.Query == endpoint })
 		ids := map[string]bool{}
 		for _, one := range requests {
-			ids[one.id()] = true
+			ids[one.Header.Get("Webhook-Id")] = true
 		}
 		return len(ids) >= events
 	})
 	return requests
-}
-
-func (r request) id() string { return r.header.Get("Webhook-Id") }
-
-// checkSignedBy checks that exactly these secrets signed the request.
-func (r request) checkSignedBy(t *testing.T, secrets ...string) {
-	t.Helper()
-	if got := strings.Fields(r.header.Get("Webhook-Signature")); len(got) != len(secrets) {
-		t.Errorf("%s has %d signatures, want %d", r.body, len(got), len(secrets))
-	}
-	for i, secret := range secrets {
-		verifier, err := standardwebhooks.NewWebhook(secret)
-		check(t, err)
-		if err := verifier.Verify([]byte(r.body), r.header); err != nil {
-			t.Errorf("%s with secret %d: %v", r.body, i, err)
-		}
-	}
 }

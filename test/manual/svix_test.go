@@ -57,9 +57,9 @@ func TestImportFromSvix(t *testing.T) {
 	const applications = 1000
 	programs.Find(t, "jq")
 	sh, receiver := newShell(t), newReceiver(t)
-	account := newSvixAccount(t, applications, receiver.url)
+	account := newSvixAccount(t, applications, receiver.URL)
 	account.stallAt = 400
-	variables := fmt.Sprintf("export SVIX_SERVER_URL=%s SVIX_AUTH_TOKEN=%s RECEIVER=%s\n", account.url, svixToken, receiver.url)
+	variables := fmt.Sprintf("export SVIX_SERVER_URL=%s SVIX_AUTH_TOKEN=%s RECEIVER=%s\n", account.url, svixToken, receiver.URL)
 	examples := []doctest.Example{{Code: variables + beforeTheImport}}
 	examples = append(examples, doctest.Examples(read(t, "docs/reference/svix.md"))...)
 	outputs := sh.run(append(examples,
@@ -82,11 +82,11 @@ func TestImportFromSvix(t *testing.T) {
 	publishToAll(t, sh.localize("127.0.0.1:7450"), applications)
 	for app := range applications {
 		got := receiver.await(t, fmt.Sprint(app), 1)
-		if len(got) != 1 || got[0].body != "invoice.paid/eu" {
+		if len(got) != 1 || string(got[0].Body) != "invoice.paid/eu" {
 			t.Fatalf("the receiver %d got %v", app, got)
 		}
-		got[0].checkSignedBy(t, svixSecret(app))
-		h := got[0].header
+		check(t, got[0].SignedBy(svixSecret(app)))
+		h := got[0].Header
 		for _, name := range []string{"Id", "Timestamp", "Signature"} {
 			if h.Get("Svix-"+name) != h.Get("Webhook-"+name) {
 				t.Errorf("Svix-%s is %q", name, h.Get("Svix-"+name))

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net/http"
 	"strconv"
@@ -19,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testapi"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -55,31 +55,26 @@ var httpClient = &http.Client{Transport: &http.Transport{ExpectContinueTimeout: 
 // rest makes a call, and repeats it after Retry-After while the node is unavailable.
 func (c *cluster) rest(method, path, key string, body []byte, out proto.Message) error {
 	for broken, again := 0, false; ; again = true {
-		req, err := http.NewRequestWithContext(c.ctx, method, c.url+path, bytes.NewReader(body))
-		if err != nil {
-			return err
-		}
-		req.Header.Set("Content-Type", "application/json")
+		header := []string{"Content-Type", "application/json"}
 		if key != "" {
-			req.Header.Set("Idempotency-Key", key)
+			header = append(header, "Idempotency-Key", key)
 		}
 		if again && len(body) > 0 {
-			req.Header.Set("Expect", "100-continue") // spares the upload of a body that is refused again
+			header = append(header, "Expect", "100-continue") // spares the upload of a body that is refused again
 		}
-		resp, err := c.http.Do(req)
-		if err != nil && broken < 3 { // on a busy machine this process can be a slow sender, and is cut off
+		resp, err := testapi.REST{URL: c.url, Client: c.http}.Do(c.ctx, method, path, bytes.NewReader(body), header...)
+		if err != nil && resp.Status == 0 && broken < 3 { // a busy machine can make this a slow sender, which is cut off
 			broken++
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		text, err := io.ReadAll(resp.Body)
-		if err = cmp.Or(err, resp.Body.Close()); err != nil || resp.StatusCode == http.StatusOK {
-			return cmp.Or(err, protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(text, out))
+		if resp.Status == http.StatusOK {
+			return protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(resp.Body, out)
 		}
 		var st spb.Status
-		if err := protojson.Unmarshal(text, &st); err != nil || codes.Code(st.Code) != codes.Unavailable {
+		if err := protojson.Unmarshal(resp.Body, &st); err != nil || codes.Code(st.Code) != codes.Unavailable {
 			return cmp.Or(err, status.ErrorProto(&st))
 		}
 		seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))

@@ -2,10 +2,10 @@ package robustness
 
 import (
 	"context"
-	"net/http"
 	"slices"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/test/internal/audit"
 )
 
@@ -26,10 +26,9 @@ type Submitted = audit.Submitted
 type Report = audit.Report
 
 // Audit reads the ledger of all messages, page by page, and compares it with the submitters' results and the receiver's
-// requests. The cluster must be idle. It may come from a backup, and its clocks may have been moved.
+// requests. The cluster must be idle. Its clocks may have been moved, so early requests are only counted.
 func Audit(ctx context.Context, query sealanev1.QueryServiceClient, submitted []Submitted, seen []Seen) (*Report, error) {
-	record := audit.Record{Submitted: submitted, Requests: requestsOf(seen), ClockFaults: true, Restored: true}
-	return audit.Run(ctx, record, query)
+	return audit.Run(ctx, audit.Record{Submitted: submitted, Requests: requestsOf(seen), ClockFaults: true}, query)
 }
 
 // audit is Audit with the further evidence that a run has.
@@ -55,11 +54,8 @@ func (c *Cluster) hadClockFaults() bool {
 func requestsOf(seen []Seen) []audit.Request {
 	requests := make([]audit.Request, len(seen))
 	for i, s := range seen {
-		requests[i] = audit.Request{ID: s.WebhookID, Attempt: uint32(s.Attempt), Payload: s.Body, At: s.At, Took: s.Took()}
-		requests[i].Status = max(s.Answer, 0)
-		if s.Answer <= Late {
-			requests[i].Status = http.StatusOK
-		}
+		q := testreceiver.Request{ID: s.WebhookID, Attempt: s.Attempt, Hash: s.Body, At: s.At, Answer: s.Answer}
+		requests[i] = audit.RequestOf(q)
 	}
 	slices.SortStableFunc(requests, func(x, y audit.Request) int { return x.At.Compare(y.At) })
 	return requests

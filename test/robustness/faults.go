@@ -1,12 +1,9 @@
 package robustness
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"sync"
@@ -14,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/server/fault"
 )
 
@@ -109,38 +107,25 @@ func (f *Faults) putOnce(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	q, err := http.NewRequestWithContext(ctx, http.MethodPut, "http://"+f.address+"/", bytes.NewReader(b))
-	if err != nil {
-		return err
-	}
-	r, err := f.client.Do(q)
+	_, err = f.rest().Call(ctx, http.MethodPut, "/", string(b))
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return nil // the node is down; Renew applies the faults when it is back
 	}
-	if err != nil {
-		return err
-	}
-	defer r.Body.Close()
-	if r.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(io.LimitReader(r.Body, 1<<10))
-		return fmt.Errorf("faults of %s: %s: %s", f.address, r.Status, text)
-	}
-	return nil
+	return err
+}
+
+func (f *Faults) rest() testapi.REST {
+	return testapi.REST{URL: "http://" + f.address, Client: f.client}
 }
 
 // Counts returns how often each fault has fired in the current process.
 func (f *Faults) Counts(ctx context.Context) (map[string]uint64, error) {
-	q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+f.address+"/", nil)
+	text, err := f.rest().Call(ctx, http.MethodGet, "/", "")
 	if err != nil {
 		return nil, err
 	}
-	r, err := f.client.Do(q)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Body.Close()
 	var report fault.Report
-	if err := json.NewDecoder(r.Body).Decode(&report); err != nil {
+	if err := json.Unmarshal([]byte(text), &report); err != nil {
 		return nil, err
 	}
 	return report.Counts, nil

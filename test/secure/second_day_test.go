@@ -2,18 +2,15 @@ package secure
 
 import (
 	"bytes"
-	"context"
 	"crypto/tls"
 	"fmt"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testreceiver"
@@ -21,33 +18,23 @@ import (
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/secret"
+	"github.com/sealane/sealane/test/internal/audit"
 )
 
-// load submits to a signed webhook until the function that it returns is called, which then waits for every message.
+// load submits to a signed webhook until the function that it returns is called, which then audits every message.
 func (c *cluster) load(through ...string) (end func()) {
 	receiver := testreceiver.Start(c.t, nil)
 	api := c.Client(through...)
 	testapi.New(c.t, api).Define(`{"name": "hook", "uncertainty": {"on_uncertain": "retry", "accept_duplicates": true},
 		"http": {"url": %q, "signing": {"standard_webhooks": {"secret": {"generate": true}}}}}`, receiver.URL)
-	ctx, stop := context.WithCancel(c.t.Context())
-	var running sync.WaitGroup
-	sent := 0
-	running.Go(func() {
-		for ; ctx.Err() == nil; sent++ {
-			if _, err := api.Submit(c.t.Context(), client.Message{Destination: "hook", Payload: fmt.Append(nil, sent)}); err != nil {
-				c.t.Errorf("submit %d: %v", sent, err)
-			}
-			<-time.After(250 * time.Millisecond)
-		}
-	})
-	c.t.Cleanup(running.Wait)
+	load := testapi.NewLoad(c.t, 250*time.Millisecond)
+	load.Add(api, "hook")
 	return func() {
-		stop()
-		running.Wait()
-		for n := range sent {
-			receiver.Await(c.t, 1, func(q testreceiver.Request) bool {
-				return string(q.Body) == fmt.Sprint(n) && q.Header.Get("Webhook-Signature") != ""
-			})
+		audit.Delivered(c.t, testapi.New(c.t, api), load.Stop(), receiver)
+		for _, q := range receiver.Requests() {
+			if q.Header.Get("Webhook-Signature") == "" {
+				c.t.Errorf("%s has arrived without a signature", q.ID)
+			}
 		}
 	}
 }

@@ -456,10 +456,9 @@ func TestMetricLabelsAreBounded(t *testing.T) {
 		b := startNode(t)
 		b.apply(t, "out", r.URL+"/ok")
 		series := func() int {
-			_, page := b.raw(t, http.MethodGet, "/metrics", nil)
 			n := 0
-			for _, l := range strings.Split(string(page), "\n") {
-				if strings.HasPrefix(l, "sealane_") {
+			for series := range b.metrics(t) {
+				if strings.HasPrefix(series, "sealane_") {
 					n++
 				}
 			}

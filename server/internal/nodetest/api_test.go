@@ -42,6 +42,10 @@ type received struct {
 	body                  []byte
 }
 
+func receivedOf(q testreceiver.Request) received {
+	return received{q.Path, q.Header.Get("Webhook-Id"), q.Header.Get("Content-Type"), q.Header, q.Body}
+}
+
 func newReceiver(t *testnode.T) *receiver {
 	answers := map[string]int{"/drop": testreceiver.Dropped, "/refuse": http.StatusUnprocessableEntity}
 	return &receiver{testreceiver.Start(t, testreceiver.ByPath(answers))}
@@ -49,7 +53,7 @@ func newReceiver(t *testnode.T) *receiver {
 
 func (r *receiver) requests() (all []received) {
 	for _, q := range r.Requests() {
-		all = append(all, received{q.Path, q.Header.Get("Webhook-Id"), q.Header.Get("Content-Type"), q.Header, q.Body})
+		all = append(all, receivedOf(q))
 	}
 	return all
 }
@@ -161,6 +165,13 @@ func (b *bench) raw(t *testnode.T, method, path string, body io.Reader, header .
 	response, err := testapi.REST{URL: b.url, Client: b.http}.Do(t.Context(), method, path, body, header...)
 	t.Must(err)
 	return response.Status, response.Body
+}
+
+func (b *bench) metrics(t *testnode.T) testapi.Metrics {
+	t.Helper()
+	metrics, err := testapi.REST{URL: b.url, Client: b.http}.Metrics(t.Context())
+	t.Must(err)
+	return metrics
 }
 
 // problem holds an error's details, from gRPC or REST.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -64,9 +63,8 @@ func TestCertificateOfTheClientPorts(t *testing.T) {
 		s.Node = openNode(t, t.Logger("node"), s.configure, s.withAPICertificate)
 		b := s.as(t, "all") // its connection outlasts the changes
 		awaitCause(t, b, "certificate_ending", "api-tls-cert ends at")
-		want := "sealane_certificate_end_time_seconds " + strconv.FormatFloat(float64(end), 'g', -1, 64)
-		if _, page := b.raw(t, "GET", "/metrics", nil); !strings.Contains(string(page), want) {
-			t.Errorf("the metrics lack %s", want)
+		if got := b.metrics(t)["sealane_certificate_end_time_seconds"]; got != float64(end) {
+			t.Errorf("the metrics say that it ends at %v, want %d", got, end)
 		}
 		t.Must(s.showing(t, "", s.Authority.Issue("reader", testcert.ClientOnly)).list(t))
 

@@ -7,13 +7,11 @@ import (
 	"io"
 	"net/http"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
 
-	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testreceiver"
 
@@ -312,49 +310,22 @@ func TestRollingRestart(t *testing.T) {
 		for i := range 4 {
 			c.apply(ctx, "n1", fmt.Sprintf("hook-%d", i), recv.URL+"/ok")
 		}
-		cl := t.Client(c.Machines["n1"].Config.GRPCAddr+","+c.Machines["n2"].Config.GRPCAddr+","+c.Machines["n3"].Config.GRPCAddr, client.Options{})
-
-		stop := make(chan struct{})
-		var wg sync.WaitGroup
-		var mu sync.Mutex
-		accepted := map[string]string{} // message to payload
-		for w := range 4 {
-			wg.Go(func() {
-				for i := 0; ; i++ {
-					select {
-					case <-stop:
-						return
-					case <-time.After(10 * time.Millisecond): // a restart takes seconds, so this bounds the load
-					}
-					payload := fmt.Sprintf("%d-%d", w, i)
-					a, err := cl.Submit(ctx, client.Message{Destination: fmt.Sprintf("hook-%d", w), Payload: []byte(payload)})
-					if err != nil {
-						t.Errorf("submit %s: %v", payload, err)
-						return
-					}
-					mu.Lock()
-					accepted[a.MessageID] = payload
-					mu.Unlock()
-				}
-			})
+		load, cl := testapi.NewLoad(t, 10*time.Millisecond), c.Client() // a restart takes seconds, so this bounds the load
+		for i := range 4 {
+			load.Add(cl, fmt.Sprintf("hook-%d", i))
 		}
 		for _, id := range []string{"n1", "n2", "n3"} {
 			<-time.After(100 * time.Millisecond) // the load runs on the whole cluster too
 			c.Restart(id)
 		}
-		close(stop)
-		wg.Wait()
+		accepted := load.Stop()
 		t.Logf("%d messages accepted during the restarts", len(accepted))
-		for id := range accepted {
-			c.delivered(ctx, "n2", id)
+		for _, sent := range accepted {
+			c.delivered(ctx, "n2", sent.MessageID)
 		}
-		times := map[string]int{}
-		for _, r := range recv.requests() {
-			times[string(r.body)]++
-		}
-		for _, payload := range accepted {
-			if times[payload] != 1 {
-				t.Errorf("%s arrived %d times", payload, times[payload])
+		for _, sent := range accepted {
+			if times := len(recv.Matching(testreceiver.Carrying(sent.Key))); times != 1 {
+				t.Errorf("%s arrived %d times", sent.Key, times)
 			}
 		}
 	})

@@ -1,9 +1,7 @@
 package nodetest
 
 import (
-	"fmt"
 	"net/http"
-	"strings"
 	"testing"
 	"time"
 
@@ -34,13 +32,9 @@ func withPanic(t *testing.T, planted bug.Planted, test func(t *testnode.T, p pan
 // wantPanics checks the node's count of confined errors.
 func (p panicking) wantPanics(work string, least, most int) {
 	p.t.Helper()
-	_, scrape := p.node().raw(p.t, "GET", "/metrics", nil)
-	_, value, _ := strings.Cut(string(scrape), `sealane_internal_errors_total{work="`+work+`"}`)
-	var n int
-	_, err := fmt.Sscan(value, &n)
-	p.t.Must(err)
-	if n < least || n > most {
-		p.t.Errorf("%d panics, want %d to %d", n, least, most)
+	n, found := p.node().metrics(p.t)[`sealane_internal_errors_total{work="`+work+`"}`]
+	if !found || int(n) < least || int(n) > most {
+		p.t.Errorf("%v panics, want %d to %d", n, least, most)
 	}
 }
 

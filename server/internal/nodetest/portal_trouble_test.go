@@ -2,36 +2,27 @@ package nodetest
 
 import (
 	"fmt"
-	"net/http"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testscale"
 )
 
 // troubled is an endpoint whose receiver answers every request with one status, until the test changes that.
 type troubled struct {
 	*portalCase
-	status atomic.Int32
-	first  atomic.Pointer[http.Header] // of the first request that succeeded
+	hook *testreceiver.Receiver
 }
 
-func newTroubled(t *testnode.T, status int32, events int) *troubled {
+func newTroubled(t *testnode.T, status, events int) *troubled {
 	e := &troubled{portalCase: startTenancy(t).newPortalCase(t)}
-	e.status.Store(status)
-	receiver := t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		status := e.status.Load()
-		if status == http.StatusOK {
-			e.first.CompareAndSwap(nil, new(r.Header.Clone()))
-		}
-		w.WriteHeader(int(status))
-	}))
-	e.customer.put("destinations/hook", endpointBody(receiver.URL, `"stream": "events"`))
+	e.hook = testreceiver.Start(t, testreceiver.Always(status))
+	e.customer.put("destinations/hook", endpointBody(e.hook.URL, `"stream": "events"`))
 	for i := range events {
 		e.admin.publish("events", "{}", "Sealane-Event-Type", fmt.Sprint("invoice.", i%3))
 	}
@@ -44,14 +35,14 @@ func (e *troubled) count(filter string) int {
 
 func TestStatusOfAllEventsIsTheEndpointsFault(t *testing.T) {
 	t.Parallel()
-	for _, status := range []int32{402, 422, 501} {
+	for _, status := range []int{402, 422, 501} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
 			testnode.Simulate(t, func(t *testnode.T) {
 				e := newTroubled(t, status, 30)
 				time.Sleep(4 * time.Second)
 				e.customer.equal("pending", e.count("pending=true"), 30)
 				e.customer.equal("of two types", e.count("event_type=invoice.0,invoice.2"), 20)
-				e.status.Store(http.StatusOK)
+				e.hook.SetScript(nil)
 				e.customer.until("all have arrived", func() bool { return e.count("state=DELIVERED") == 30 })
 				e.customer.equal("pending at the end", e.count("pending=true&newest_first=true"), 0)
 			})
@@ -62,7 +53,7 @@ func TestStatusOfAllEventsIsTheEndpointsFault(t *testing.T) {
 func TestTestEventIsTheNextTrial(t *testing.T) {
 	testscale.Check(t)
 	t.Parallel()
-	for _, status := range []int32{404, 502} {
+	for _, status := range []int{404, 502} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
 			testnode.Simulate(t, func(t *testnode.T) {
 				e := newTroubled(t, status, 30)
@@ -71,12 +62,13 @@ func TestTestEventIsTheNextTrial(t *testing.T) {
 					lane := rest(e.customer, &sealanev1.ListLanesResponse{}, "GET lanes?destination=hook", "").Lanes[0]
 					return time.Until(lane.Targets[0].GetCircuit().GetOpenUntil().AsTime()) > 20*time.Second
 				})
-				e.status.Store(http.StatusOK)
+				e.hook.SetScript(nil)
 				rest(e.customer, &sealanev1.SubmitResponse{}, "POST messages", `{"destination": "hook"}`)
 				time.Sleep(2 * time.Second)
 				synctest.Wait()
-				if first := e.first.Load(); first == nil || first.Get("Sealane-Attr-Test-Event") != "true" {
-					t.Fatalf("the first request after the repair: %v", first)
+				taken := e.hook.Matching(testreceiver.Request.Took)
+				if len(taken) == 0 || taken[0].Header.Get("Sealane-Attr-Test-Event") != "true" {
+					t.Fatalf("the requests after the repair: %v", taken)
 				}
 				e.customer.until("the backlog follows", func() bool { return e.count("state=DELIVERED") > 1 })
 			})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testscale"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -187,12 +188,12 @@ func TestCancelHeld(t *testing.T) {
 }
 
 func newDisabled(t *testnode.T) *troubled {
-	e := newTroubled(t, http.StatusServiceUnavailable, 0)
+	e := newTroubled(t, testreceiver.Down, 0)
 	e.admin.patchDestination("hook", `{"circuit":{"disable_after":"2s"},"retry":{"schedule":["0.3s"],"max_attempts":99}}`)
 	e.publishMany("first", 1)
 	pass(time.Minute)
 	e.admin.laneBecomes("hook", "disabled", func(l *sealanev1.Lane) bool { return l.Disabled != nil })
-	e.status.Store(http.StatusOK)
+	e.hook.SetScript(nil)
 	return e
 }
 
@@ -272,7 +273,7 @@ func confirmAfterEnabling(t *testnode.T) {
 	_, withoutHeld := s.preview("cancel_messages", promotions)
 	_, withHeld := s.preview("cancel_messages", heldPromotions)
 	e.publishMany("promo.late", 2)
-	e.status.Store(http.StatusServiceUnavailable)
+	e.hook.SetScript(testreceiver.Always(testreceiver.Down))
 	s.operate(`"resume_lane":{"destination":"hook"}`)
 	s.caughtUp("hook")
 	s.operate(`"pause_lane":{"destination":"hook"}`)

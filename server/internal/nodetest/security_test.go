@@ -12,7 +12,6 @@ import (
 	"regexp"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -559,14 +558,9 @@ func TestCertificateRunsOut(t *testing.T) {
 		if err := s.as(t, "reader").list(t); err != nil {
 			t.Errorf("after a foreign certificate: %v", err)
 		}
-		_, page := s.as(t, "monitor").raw(t, "GET", "/metrics", nil)
-		found := regexp.MustCompile(`(?m)^sealane_certificate_end_time_seconds (\S+)$`).FindSubmatch(page)
-		if found == nil {
-			t.Fatalf("no end in the metrics: %s", page)
-		}
-		seconds, err := strconv.ParseFloat(string(found[1]), 64)
-		if left := time.Until(time.Unix(int64(seconds), 0)); err != nil || left < testcert.Lifetime-time.Hour || left > testcert.Lifetime {
-			t.Errorf("the metrics say that it ends in %s: %v", left, err)
+		seconds := s.as(t, "monitor").metrics(t)["sealane_certificate_end_time_seconds"]
+		if left := time.Until(time.Unix(int64(seconds), 0)); left < testcert.Lifetime-time.Hour || left > testcert.Lifetime {
+			t.Errorf("the metrics say that it ends in %s", left)
 		}
 	})
 }

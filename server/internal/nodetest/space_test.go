@@ -3,15 +3,12 @@ package nodetest
 import (
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"math/rand/v2"
-	"net/http"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,6 +17,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server"
@@ -45,7 +43,7 @@ func largeEvents() int { return testscale.Pick(4, 18) }
 type spaceBench struct {
 	*streamer
 	cluster  *trio
-	down     atomic.Bool       // the receiver
+	receiver *testreceiver.Receiver
 	payloads map[string]string // by event ID
 }
 
@@ -67,16 +65,12 @@ func startSpaceBench(t *testnode.T, nodes int, volume int64, version rules.Versi
 	c.raiseTo(version)
 	b := &spaceBench{cluster: c, payloads: map[string]string{}}
 	b.connect(t)
-	receiver := t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body)
-		if b.down.Load() {
-			w.WriteHeader(http.StatusServiceUnavailable)
-		}
-	}))
+	b.receiver = testreceiver.Start(t, nil)
+	b.receiver.Keep(testreceiver.Nothing)
 	b.put("streams/events", `{}`)
-	b.putDestination("e0", endpointBody(receiver.URL, `"stream": "events"`, `, "payload_retention": "1s"`))
+	b.putDestination("e0", endpointBody(b.receiver.URL, `"stream": "events"`, `, "payload_retention": "1s"`))
 	for i := 1; i < spaceEndpoints; i++ {
-		b.putDestination(fmt.Sprint("e", i), endpointBody(receiver.URL, `"stream": "events"`))
+		b.putDestination(fmt.Sprint("e", i), endpointBody(b.receiver.URL, `"stream": "events"`))
 	}
 	return b
 }
@@ -197,7 +191,7 @@ func TestBacklogThatAgesOutTakesNoSpace(t *testing.T) {
 	testscale.Nightly(t)
 	atBothVersions(t, func(t *testnode.T, version rules.Version) {
 		b := startSpaceBench(t, 1, smallVolume, version)
-		b.down.Store(true)
+		b.receiver.SetScript(testreceiver.Always(testreceiver.Down))
 		b.put("streams/events?force=true", `{"retention_max_age": "5s"}`)
 		b.publishRandom(largeEvents(), largeEventBytes)
 		if most := b.ageOut(); most > uint64(largeEvents()+1)*largeEventBytes {

@@ -1,11 +1,6 @@
 package nodetest
 
 import (
-	"slices"
-	"strings"
-
-	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
-
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testreceiver"
@@ -55,20 +50,7 @@ func (s *tenancy) with(t *testnode.T, key string) *streamer {
 // wantSigned waits for a payload, and checks that exactly these secrets signed it.
 func (r *receiver) wantSigned(t *testnode.T, payload string, secrets ...string) received {
 	t.Helper()
-	r.Await(t, 1, testreceiver.Carrying(payload))
-	all := r.requests()
-	q := all[slices.IndexFunc(all, func(q received) bool { return string(q.body) == payload })]
-	if got := strings.Fields(q.header.Get("Webhook-Signature")); len(got) != len(secrets) {
-		t.Errorf("%s has %d signatures, want %d", payload, len(got), len(secrets))
-	}
-	for i, one := range secrets {
-		w, err := standardwebhooks.NewWebhook(one)
-		if err == nil {
-			err = w.Verify(q.body, q.header)
-		}
-		if err != nil {
-			t.Errorf("%s with secret %d: %v", payload, i, err)
-		}
-	}
-	return q
+	q := r.Await(t, 1, testreceiver.Carrying(payload))[0]
+	t.Must(q.SignedBy(secrets...))
+	return receivedOf(q)
 }

@@ -53,10 +53,7 @@ func Run(ctx context.Context, record Record, nodes ...sealanev1.QueryServiceClie
 	}
 	a.checkVerdicts()
 	a.checkUnadmitted()
-	if !a.Restored {
-		a.log.checkTerms(a.report)
-	}
-	a.log.checkRealTime(a.report)
+	a.log.check(a.report)
 	a.checkOrder()
 	if a.stream != nil {
 		a.stream.check()

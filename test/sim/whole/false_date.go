@@ -6,6 +6,7 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/host"
 	"github.com/sealane/sealane/test/internal/audit"
@@ -36,10 +37,7 @@ func (r *Run) visitFalseDate() {
 		r.cluster.clockOf(id).Correct()
 	}
 	time.Sleep(5 * time.Second) // the nodes compare their clocks again
-	reset := &sealanev1.CreateOperationRequest{
-		OperationId: "reset-clock", Reason: "simulation",
-		Parameters: &sealanev1.CreateOperationRequest_ResetClock{ResetClock: &sealanev1.ResetClock{}},
-	}
+	reset := testapi.Request("reset-clock", `"reset_clock": {}`)
 	r.awaitWithin("reset the clock", within, 2*time.Second, func(context.Context) error {
 		o, err := r.load.operation(reset, callWait)
 		if err == nil && o.GetState() != sealanev1.OperationState_COMPLETED {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testapi"
 )
 
 // maxShards bounds how far a run grows.
@@ -26,10 +27,7 @@ func (n *nemesis) addShardsWithin(wait time.Duration) {
 	to := min(n.shards+2, maxShards)
 	n.shards = to
 	n.mu.Unlock()
-	req := &sealanev1.CreateOperationRequest{
-		OperationId: n.name("shards"),
-		Parameters:  &sealanev1.CreateOperationRequest_AddShards{AddShards: &sealanev1.AddShards{To: to}},
-	}
+	req := testapi.Request(n.name("shards"), `"add_shards": {"to": %d}`, to)
 	before, err := n.status()
 	removals := n.removalsBegun()
 	if n.operateWithin(req, wait) {
@@ -84,11 +82,8 @@ func (r *Run) activateDrained(ctx context.Context) error {
 		if node.GetState() != sealanev1.NodeState_DRAINING {
 			continue
 		}
-		activate := &sealanev1.ActivateNode{NodeId: node.GetId()}
-		_, err := r.load.client.Control().CreateOperation(ctx, &sealanev1.CreateOperationRequest{
-			OperationId: "last-activation-" + node.GetId(), Reason: "simulation",
-			Parameters: &sealanev1.CreateOperationRequest_ActivateNode{ActivateNode: activate},
-		})
+		activate := testapi.Request("last-activation-"+node.GetId(), `"activate_node": {"node_id": %q}`, node.GetId())
+		_, err := r.load.client.Control().CreateOperation(ctx, activate)
 		if err != nil {
 			return err
 		}
@@ -124,10 +119,7 @@ func (r *Run) awaitShards() bool {
 	if r.shards == r.plan.shards {
 		return true
 	}
-	req := &sealanev1.CreateOperationRequest{
-		OperationId: "all-shards", Reason: "simulation",
-		Parameters: &sealanev1.CreateOperationRequest_AddShards{AddShards: &sealanev1.AddShards{To: r.shards}},
-	}
+	req := testapi.Request("all-shards", `"add_shards": {"to": %d}`, r.shards)
 	r.awaitWithin("the shards are added", operationWait, 250*time.Millisecond, func(ctx context.Context) error {
 		if err := r.activateDrained(ctx); err != nil {
 			return err
@@ -146,10 +138,7 @@ func (r *Run) awaitShards() bool {
 
 func (n *nemesis) setReplicas() {
 	replicas := uint32(3 + 2*n.dice.int(2))
-	n.operate(&sealanev1.CreateOperationRequest{
-		OperationId: n.name("replicas"),
-		Parameters:  &sealanev1.CreateOperationRequest_SetReplicas{SetReplicas: &sealanev1.SetReplicas{Replicas: replicas}},
-	})
+	n.operate(testapi.Request(n.name("replicas"), `"set_replicas": {"replicas": %d}`, replicas))
 }
 
 // anyShard picks a shard that the cluster has, or is about to have.

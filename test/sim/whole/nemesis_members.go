@@ -8,6 +8,7 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/server"
 )
 
@@ -57,9 +58,7 @@ func (n *nemesis) transfer() {
 }
 
 func transferTo(id string, shard uint32, node string) *sealanev1.CreateOperationRequest {
-	return &sealanev1.CreateOperationRequest{OperationId: id, Parameters: &sealanev1.CreateOperationRequest_TransferLeadership{
-		TransferLeadership: &sealanev1.TransferLeadership{Shard: shard, ToNodeId: node},
-	}}
+	return testapi.Request(id, `"transfer_leadership": {"shard": %d, "to_node_id": %q}`, shard, node)
 }
 
 // flap moves leaderships as fast as it can.
@@ -93,9 +92,7 @@ func (n *nemesis) transferCut() {
 }
 
 func (n *nemesis) snapshot() {
-	n.operate(&sealanev1.CreateOperationRequest{
-		OperationId: n.name("snapshot"), Parameters: &sealanev1.CreateOperationRequest_Snapshot{Snapshot: &sealanev1.Snapshot{}},
-	})
+	n.operate(testapi.Request(n.name("snapshot"), `"snapshot": {}`))
 }
 
 // move moves a replica between two nodes. It is refused if the source has no replica or the target already has one.
@@ -104,11 +101,8 @@ func (n *nemesis) move() {
 	if len(two) < 2 {
 		return
 	}
-	n.operate(&sealanev1.CreateOperationRequest{
-		OperationId: n.name("move"), Parameters: &sealanev1.CreateOperationRequest_MoveReplica{MoveReplica: &sealanev1.MoveReplica{
-			Shard: n.anyShard(), FromNodeId: two[0], ToNodeId: two[1],
-		}},
-	})
+	const move = `"move_replica": {"shard": %d, "from_node_id": %q, "to_node_id": %q}`
+	n.operate(testapi.Request(n.name("move"), move, n.anyShard(), two[0], two[1]))
 }
 
 func (n *nemesis) drain() {
@@ -118,13 +112,9 @@ func (n *nemesis) drain() {
 // whileDrained drains a node, calls do, and activates the node again.
 func (n *nemesis) whileDrained(do func()) {
 	id := n.dice.pick(n.cluster.up())
-	n.operate(&sealanev1.CreateOperationRequest{
-		OperationId: n.name("drain"), Parameters: &sealanev1.CreateOperationRequest_DrainNode{DrainNode: &sealanev1.DrainNode{NodeId: id}},
-	})
+	n.operate(testapi.Request(n.name("drain"), `"drain_node": {"node_id": %q}`, id))
 	do()
-	n.operate(&sealanev1.CreateOperationRequest{
-		OperationId: n.name("activate"), Parameters: &sealanev1.CreateOperationRequest_ActivateNode{ActivateNode: &sealanev1.ActivateNode{NodeId: id}},
-	})
+	n.operate(testapi.Request(n.name("activate"), `"activate_node": {"node_id": %q}`, id))
 }
 
 // maxNodes bounds how far a run grows.
@@ -184,9 +174,7 @@ func (n *nemesis) retire(id string, within time.Duration) {
 // takeOut removes a node. The removal only has to finish after the other faults have ended: until then, all processes
 // may crash too often for any of them to observe the node's silence for long enough.
 func (n *nemesis) takeOut(name, node string, gone bool) {
-	req := &sealanev1.CreateOperationRequest{OperationId: n.name(name), Parameters: &sealanev1.CreateOperationRequest_RemoveNode{
-		RemoveNode: &sealanev1.RemoveNode{NodeId: node, Gone: gone},
-	}}
+	req := testapi.Request(n.name(name), `"remove_node": {"node_id": %q, "gone": %t}`, node, gone)
 	if !n.operateWithin(req, max(0, time.Until(n.until))+operationWait) {
 		n.problem("the removal of %s, gone %v, did not end within %s after the other faults", node, gone, operationWait)
 	}

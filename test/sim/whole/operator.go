@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/test/internal/audit"
 	"github.com/sealane/sealane/test/internal/streamload"
 )
@@ -60,10 +61,8 @@ func (l *load) operation(req *sealanev1.CreateOperationRequest, within time.Dura
 // pauseLane pauses a destination for a while. If both operations get a response, it records the positions between which
 // nothing may be admitted.
 func (l *load) pauseLane(dest string, n int) {
-	pause, err := l.operation(&sealanev1.CreateOperationRequest{
-		OperationId: fmt.Sprintf("pause-%d", n), Reason: "simulation",
-		Parameters: &sealanev1.CreateOperationRequest_PauseLane{PauseLane: &sealanev1.PauseLane{Destination: dest}},
-	}, 20*time.Second)
+	request := testapi.Request(fmt.Sprint("pause-", n), `"pause_lane": {"destination": %q}`, dest)
+	pause, err := l.operation(request, 20*time.Second)
 	l.run.t.Note("operator", "pause %s: %v", dest, err)
 	l.pause(2 * time.Second)
 	resume, err2 := l.operation(resumeOf(dest, n), 2*time.Minute)
@@ -78,10 +77,7 @@ func (l *load) pauseLane(dest string, n int) {
 }
 
 func resumeOf(dest string, n int) *sealanev1.CreateOperationRequest {
-	return &sealanev1.CreateOperationRequest{
-		OperationId: fmt.Sprintf("resume-%d", n), Reason: "simulation",
-		Parameters: &sealanev1.CreateOperationRequest_ResumeLane{ResumeLane: &sealanev1.ResumeLane{Destination: dest}},
-	}
+	return testapi.Request(fmt.Sprint("resume-", n), `"resume_lane": {"destination": %q}`, dest)
 }
 
 // lateEnough is how old an UNKNOWN attempt must be before an operator asks the receiver, so that its request can no

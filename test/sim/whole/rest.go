@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/test/internal/audit"
 )
@@ -205,10 +206,7 @@ func (r *Run) awaitVoters() bool {
 
 // compareDigests lets the cluster compare all replicas.
 func (r *Run) compareDigests() {
-	req := &sealanev1.CreateOperationRequest{
-		OperationId: "digests", Reason: "simulation",
-		Parameters: &sealanev1.CreateOperationRequest_VerifyDigests{VerifyDigests: &sealanev1.VerifyDigests{}},
-	}
+	req := testapi.Request("digests", `"verify_digests": {}`)
 	o, err := r.load.operation(req, time.Minute)
 	if err != nil {
 		r.problem("compare digests: %v", err)

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server"
@@ -184,9 +185,8 @@ func TestCutAfterAMove(t *testing.T) {
 }
 
 func (s *site) shardWithout(node string) uint32 {
-	status, err := s.client().Cluster().GetCluster(s.t.Context(), &sealanev1.GetClusterRequest{})
-	s.t.Must(err)
-	for _, shard := range status.GetCluster().GetShards() {
+	status := testapi.New(s.t, s.client()).Status()
+	for _, shard := range status.GetShards() {
 		if !slices.ContainsFunc(shard.GetReplicas(), func(r *sealanev1.Replica) bool { return r.GetNodeId() == node }) {
 			return shard.GetNumber()
 		}

@@ -18,6 +18,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server/secret"
@@ -94,13 +95,12 @@ func (s *site) copyOf(h *host) *loot {
 	node.Key, err = dir.MemberKey()
 	s.t.Must(err)
 
-	status, err := s.client().Cluster().GetCluster(s.t.Context(), &sealanev1.GetClusterRequest{})
-	s.t.Must(err)
+	status := testapi.New(s.t, s.client()).Status()
 	var incarnation uint64
-	_, err = fmt.Sscanf(status.GetCluster().GetIncarnation(), "%x", &incarnation)
+	_, err = fmt.Sscanf(status.GetIncarnation(), "%x", &incarnation)
 	s.t.Must(err)
 	member := node
-	for _, n := range status.GetCluster().GetNodes() {
+	for _, n := range status.GetNodes() {
 		if n.GetId() == h.node {
 			node.Replica = n.GetReplicaId()
 		} else {
