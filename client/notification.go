@@ -42,6 +42,8 @@ type Notification struct {
 	Since      time.Time `json:"since,omitzero"` // time of the first failure that the notification reports
 	ErrorClass string    `json:"error_class,omitempty"`
 	Detail     string    `json:"detail,omitempty"`
+	// EventsKeptUntil is when retention_max_age begins to remove the events that wait for a disabled destination.
+	EventsKeptUntil time.Time `json:"events_kept_until,omitzero"`
 	// Merged counts the earlier notifications that this one replaced while the stream was full or unavailable.
 	Merged   uint64          `json:"merged,omitempty"`
 	Messages *FailedMessages `json:"messages,omitempty"` // set for MessagesFailed

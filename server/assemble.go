@@ -99,7 +99,7 @@ func (n *Node) assemble() {
 	})
 	n.surveyor = survey.New(n.proc, n.peers, n.groups, n.monitor)
 	n.ingest = ingest.New(n.proc, n.metrics, n.tracer, n.groups, n.definitions, n.reader, n.upgrader, n.refusing)
-	n.relay = relay.New(n.proc, n.groups, n.definitions)
+	n.relay = relay.New(n.proc, n.groups, n.definitions, n.reader)
 	n.installer.Refused = n.relay.QuotaRefused
 	n.scrubber = scrub.New(n.proc, n.store, n.groups)
 	n.backups = autobackup.New(n.proc, n.peers, n.groups)

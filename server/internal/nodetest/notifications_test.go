@@ -100,6 +100,7 @@ func disableAndResume(s *streamer, name string, skip bool) {
 	publish("wanted", "a1", "a2", "a3")
 	n := s.awaitTold("told", name, client.DestinationDisabled)[0]
 	s.equal("notification", []string{n.Namespace, n.Cause, n.ErrorClass}, "[default GONE HTTP_410]")
+	s.equal("a date without retention by age", n.EventsKeptUntil.IsZero(), true)
 	l := s.firstLane(name)
 	s.equal("lane", []any{l.Gate, l.Hold, l.Disabled.Cause, l.Disabled.PausedByOperator}, "[PAUSED DISABLED GONE false]")
 

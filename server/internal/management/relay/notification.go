@@ -31,6 +31,7 @@ type notification struct {
 	Since           time.Time         `json:"since,omitzero"`
 	ErrorClass      string            `json:"error_class,omitempty"`
 	Detail          string            `json:"detail,omitempty"`
+	EventsKeptUntil time.Time         `json:"events_kept_until,omitzero"`
 	Merged          uint64            `json:"merged,omitempty"`
 	Messages        *failedMessages   `json:"messages,omitempty"`
 	Node            string            `json:"node,omitempty"`

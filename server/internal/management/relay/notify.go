@@ -140,7 +140,11 @@ func (n notifier) offer(
 	if err != nil || len(streams) == 0 {
 		return err
 	}
-	return n.runner.publish(ctx, laneNotification(l, owed), streams, age)
+	payload := laneNotification(l, owed)
+	if payload.Type == "destination.disabled" {
+		payload.EventsKeptUntil = utc(n.runner.keptUntil(ctx, l, owed.At))
+	}
+	return n.runner.publish(ctx, payload, streams, age)
 }
 
 // proposeIfLed proposes a command and returns a rejection as an error. It fails at once if the shard has no leader,
@@ -186,7 +190,7 @@ func (r *Runner) publish(ctx context.Context, n notification, streams []catalog.
 	for _, s := range streams {
 		switch err := r.appendNotification(ctx, s, entry); {
 		case err == nil, errors.Is(err, shard.ErrIdempotencyConflict):
-			// A conflict means that the stream has the notification, with labels that have changed since.
+			// A conflict means that the stream has the notification, with labels or a date that have changed since.
 			taken = true
 		case errors.Is(err, shard.ErrStreamFull), errors.Is(err, shard.ErrInvalidArgument):
 			// ErrInvalidArgument means that the notification is larger than the stream's max_bytes.

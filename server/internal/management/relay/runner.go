@@ -19,6 +19,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/server/internal/replica/group"
+	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
 )
 
@@ -41,6 +42,7 @@ type Runner struct {
 	node        string // this node's ID
 	groups      *group.Set
 	definitions *definitions.Cache
+	reader      *read.Reader
 	wake        chan struct{} // makes Run check at once which shards this node leads; capacity 1
 	starting    chan struct{} // has a token for each task that takes the first step of its term
 	pool        pool          // tracks the goroutines and timers of all partitions' tasks
@@ -66,10 +68,10 @@ type leadership struct {
 func (l *leadership) current() bool { return l.ctx.Err() == nil && l.shard.Ref.Term.Load() == l.term }
 
 // New returns a runner. It does nothing until Run.
-func New(proc *process.Process, groups *group.Set, defs *definitions.Cache) *Runner {
+func New(proc *process.Process, groups *group.Set, defs *definitions.Cache, reader *read.Reader) *Runner {
 	return &Runner{
 		log: proc.Log, bugs: proc.Bugs, planted: proc.Planted, node: proc.Config.NodeID,
-		groups: groups, definitions: defs,
+		groups: groups, definitions: defs, reader: reader,
 		wake: make(chan struct{}, 1), starting: make(chan struct{}, maxStarting), led: map[uint16]*leadership{},
 		refusals: refusals{waiting: make(chan notification, refusalsWaiting)},
 	}
