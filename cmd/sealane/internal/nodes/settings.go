@@ -101,6 +101,7 @@ func readSettings(path string, environ []string) (server.Config, error) {
 	cfg := server.DefaultConfig()
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	serveFlags(flags, &cfg)
+	new(cli.App).WrapFlags(flags)
 	err := fillFlags(flags, path, environ)
 	return cfg, err
 }

@@ -200,3 +200,15 @@ func TestServiceLinksAreNotSettings(t *testing.T) {
 		}
 	}
 }
+
+// `cluster recover` reads a node's file, and must accept whatever `serve` does.
+func TestReadSettingsAcceptsEverySpelling(t *testing.T) {
+	path := filepath.Join(t.TempDir(), settingsFile)
+	if err := os.WriteFile(path, []byte("log-level: INFO\nmax-payload-bytes: 2MiB\nbackup-every: 1d\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cfg, err := ReadSettings(path)
+	if err != nil || cfg.LogLevel != "info" || cfg.MaxPayloadBytes != 2<<20 {
+		t.Errorf("got the level %q and %d bytes, %v", cfg.LogLevel, cfg.MaxPayloadBytes, err)
+	}
+}
