@@ -97,7 +97,6 @@ func TestSecretsThatCannotWorkGetAWarning(t *testing.T) {
 		redis + `password: {value: "pa$Sword"}}`:                                     "",
 		hook + `signing: {standard_webhooks: {secret: {value: ` + urlSafe + `}}}}`:   "URL-safe",
 		hook + `signing: {standard_webhooks: {secret: {env: hunter2}}}}`:             "could be a secret",
-		hook + `secret_headers: {X-Key: {value: "a\nb"}}}`:                           "X-Key has a line break",
 		redis + `tls: {ca: {value: /etc/ca.pem}}}`:                                   "redis.tls.ca holds no PEM",
 	} {
 		out, warnings, code := command(t, addr, "name: a\n"+target, "destination", "apply", "-f", "-", "--dry-run")

@@ -364,7 +364,8 @@ func fixedHeaders(list []Header) (http.Header, []error) {
 		switch {
 		case !httpguts.ValidHeaderFieldName(kv.Name) || !httpguts.ValidHeaderFieldValue(kv.Value):
 			errs = append(errs,
-				fmt.Errorf("headers: %q has a character that headers may not have", conceal.Key(delivery.CleanTo(kv.Name, 64))))
+				fmt.Errorf("headers: %q has a character that headers may not have",
+					conceal.Key(delivery.CleanTo(kv.Name, 64))))
 		case reservedHeader(name):
 			errs = append(errs, fmt.Errorf("headers: %s is set by the adapter", name))
 		default:

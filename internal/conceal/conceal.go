@@ -1,7 +1,5 @@
 // Package conceal keeps a secret that a user has written in the wrong place out of errors, diffs and logs.
-//
-// It judges a text by its form and its place, so it is no way to protect a value that is known to be secret: such a
-// value must not be printed at all.
+// It judges a text only by its form, so a value that is known to be secret must not be printed at all.
 package conceal
 
 import "regexp"

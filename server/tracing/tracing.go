@@ -48,8 +48,8 @@ type Tracer struct {
 }
 
 // Open returns a tracer. It does not wait for the collector, which may be unavailable at any time. The standard OTEL_…
-// environment variables apply where Options set nothing. Without an Endpoint, or with OTEL_SDK_DISABLED=true, the tracer
-// is nil.
+// environment variables apply where Options set nothing. Without an Endpoint, or with OTEL_SDK_DISABLED=true, the
+// tracer is nil.
 func Open(ctx context.Context, o Options) (*Tracer, error) {
 	if strings.EqualFold(strings.TrimSpace(os.Getenv("OTEL_SDK_DISABLED")), "true") {
 		return nil, nil
@@ -58,7 +58,7 @@ func Open(ctx context.Context, o Options) (*Tracer, error) {
 		// Platforms set these variables for every container, so they alone do not make a node send data anywhere.
 		for _, name := range []string{"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORTER_OTLP_ENDPOINT"} {
 			if os.Getenv(name) != "" {
-				o.Logger.Warn(name + " is ignored: to send spans, give the collector's gRPC address as --trace-endpoint")
+				o.Logger.Warn(name + " is ignored: to send spans by OTLP over gRPC, set --trace-endpoint")
 			}
 		}
 		return nil, nil

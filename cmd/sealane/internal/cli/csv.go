@@ -28,12 +28,7 @@ const formulaSigns = "=+@＝＋－＠-"
 var formulaStart = regexp.MustCompile(`(^|;)([\pZ\p{Cf}"]*[` + formulaSigns + `])`)
 
 // CSV collects rows of comma-separated values, in which untrusted text stays text.
-type CSV struct {
-	// ByteOrderMark makes Print begin with U+FEFF, without which Excel assumes a legacy encoding.
-	ByteOrderMark bool
-
-	text bytes.Buffer
-}
+type CSV struct{ text bytes.Buffer }
 
 // Add appends a row. It replaces control characters, so that a row is one line, and puts an apostrophe before anything
 // that a spreadsheet would compute.
@@ -56,11 +51,6 @@ func (c *CSV) Add(cells ...string) {
 
 // Print writes the rows.
 func (c *CSV) Print(w io.Writer) error {
-	if c.ByteOrderMark {
-		if _, err := io.WriteString(w, "\ufeff"); err != nil {
-			return err
-		}
-	}
 	_, err := c.text.WriteTo(w)
 	return err
 }

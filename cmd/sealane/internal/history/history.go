@@ -68,9 +68,11 @@ func (q *query) run(a *cli.App, cmd *cobra.Command, columns []column) error {
 	}
 	return a.Dial(cmd, func(c *client.Client) error {
 		r := newReport(a, columns)
-		r.csv.ByteOrderMark = q.bom
 		if err := q.readPages(cmd.Context(), a, c, r); err != nil {
 			return err
+		}
+		if q.bom {
+			fmt.Fprint(a.Out, "\ufeff") // the next write reports a failure
 		}
 		return r.print()
 	})

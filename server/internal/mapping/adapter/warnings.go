@@ -36,10 +36,9 @@ func TLSWarnings(
 		list = append(list, kind+".tls.ca holds no PEM certificate: nothing can be sent with it")
 	}
 	chain, hasChain := secret(clientCert)
-	if key, ok := secret(clientKey); ok && hasChain {
-		if _, err := tls.X509KeyPair([]byte(chain), []byte(key)); err != nil {
-			list = append(list, kind+".tls.client_cert and client_key are not a PEM certificate and its unencrypted key")
-		}
+	key, hasKey := secret(clientKey)
+	if _, err := tls.X509KeyPair([]byte(chain), []byte(key)); hasChain && hasKey && err != nil {
+		list = append(list, kind+".tls.client_cert and client_key are not a PEM certificate and its unencrypted key")
 	}
 	return list
 }
