@@ -25,7 +25,6 @@ func (n *Node) startOutbox(services *frontend.Services) error {
 	}
 	local := outboxrelay.Cluster{SubmitBatch: services.Delivery.SubmitBatch, PublishBatch: services.Stream.PublishBatch}
 	relay := outboxrelay.New(db, local, n.log, outboxrelay.Options{Retention: n.cfg.OutboxRetention})
-	n.metrics.Registry.MustRegister(relay.Metrics())
 
 	namespace := cmp.Or(n.cfg.OutboxNamespace, catalog.DefaultNamespace)
 	ctx, stop := context.WithCancel(access.With(n.proc.Running, access.Local(namespace)))
@@ -35,8 +34,16 @@ func (n *Node) startOutbox(services *frontend.Services) error {
 	})
 	n.proc.Background.Go(func() {
 		defer db.Close()
+		// A practice restore would mark rows as published that the live cluster then never gets.
+		if !n.groups.AwaitResume(ctx) {
+			return
+		}
+		n.metrics.Registry.MustRegister(relay.Metrics())
+		n.log.Info("outbox relay started", "namespace", namespace)
 		relay.Run(ctx)
 	})
-	n.log.Info("outbox relay started", "namespace", namespace)
+	if n.groups.Paused.Load() {
+		n.log.Info("the outbox relay waits until the restored cluster is resumed")
+	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"context"
 	"errors"
 
 	"github.com/sealane/sealane/catalog"
@@ -11,6 +12,22 @@ import (
 // Hosts, which do the delivering, do not start, so no message is claimed, admitted, probed, exported, expired or
 // removed. The pause is recorded in the control group. Once ended it never returns, so a node that has not yet seen its
 // end is merely late.
+//
+// A paused cluster may be a practice restore beside the live cluster, with that cluster's settings. So every background
+// job that changes something outside the cluster must wait for the end of the pause too.
+
+// AwaitResume waits until the cluster is not paused. It returns false if ctx ends first.
+func (gs *Set) AwaitResume(ctx context.Context) bool {
+	if !gs.Paused.Load() {
+		return true
+	}
+	select {
+	case <-gs.resumed:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
 
 // FollowPause starts the Hosts of the shards that this node leads, once the control group says that the pause is over.
 func (gs *Set) FollowPause() error {
@@ -26,6 +43,7 @@ func (gs *Set) FollowPause() error {
 	}
 	gs.log.Info("the restored cluster was resumed", "incarnation", gs.Cluster.Incarnation)
 	gs.Paused.Store(false)
+	close(gs.resumed)
 	for r := range gs.Replicas() {
 		r.resume()
 	}

@@ -53,6 +53,7 @@ type Set struct {
 	shardRefs   atomic.Pointer[[]*Shard]
 	growing     sync.Mutex    // serializes changes of shardRefs
 	Paused      atomic.Bool   // the cluster was restored and not resumed yet
+	resumed     chan struct{} // closed when Paused is cleared
 	reconcileMu sync.Mutex    // serializes opening and removing replicas
 	checking    sync.Mutex    // one digest check is recorded at a time
 	judging     sync.Mutex    // serializes FollowFailures
@@ -93,6 +94,7 @@ func NewSet(
 		notices:   notice.New(proc.Log),
 		shared:    sharedReports{turn: make(chan struct{}, 1)},
 		resetsDue: make(chan struct{}, 1),
+		resumed:   make(chan struct{}),
 	}
 	gs.Control = &Control{
 		Ref:                gs.newRef(catalog.ControlGroup),
