@@ -33,7 +33,7 @@ type Notification struct {
 	Type            string            `json:"type"`
 	Time            time.Time         `json:"time"`
 	Namespace       string            `json:"namespace"`
-	NamespaceLabels map[string]string `json:"namespace_labels"`
+	NamespaceLabels map[string]string `json:"namespace_labels"` // only with notifications: cluster
 	Destination     string            `json:"destination"`
 	Labels          map[string]string `json:"labels"` // the destination's labels
 	// Cause is FAILING or GONE for DestinationDisabled, DELIVERED for DestinationRecovered, and otherwise an error

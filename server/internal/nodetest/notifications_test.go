@@ -129,6 +129,7 @@ func notificationsOfATenant(s *streamer) {
 	in := []string{"Sealane-Namespace", "acme"}
 	rest(s, &sealanev1.Namespace{}, "POST namespaces", `{"name":"acme","reason":"test","labels":{"plan":"gold"}}`)
 	refusing, listener := newMoodyReceiver(s.t, http.StatusUnprocessableEntity), newMoodyReceiver(s.t, http.StatusOK)
+	s.putIn("acme", "streams/own", `{"notifications":"namespace"}`)
 	s.push("listener", listener.URL, "", `"stream":"told-all","attributes":{"namespace":"acme"}`)
 	rest(s, &sealanev1.ApplyDestinationResponse{}, "PUT destinations/billing",
 		fmt.Sprintf(`{"labels":{"team":"money"},"http":{"url":%q}}`, refusing.URL), in...)
@@ -144,6 +145,14 @@ func notificationsOfATenant(s *streamer) {
 	expect(s, "cause", n.Cause, "HTTP_422")
 	expect(s, "messages", *n.Messages, client.FailedMessages{DeadLettered: 1, FirstID: id})
 	s.equal("in the stream of another namespace", len(s.told("told", "billing")), 0)
+
+	var own []*sealanev1.Entry
+	s.until("the customer's own notification", func() bool {
+		own = rest(s, &sealanev1.ListEntriesResponse{}, "GET streams/own/entries", "", in...).Entries
+		return len(own) > 0
+	})
+	s.contains("the customer's notification", string(own[0].Payload),
+		`"namespace_labels":{},"destination":"billing","labels":{"team":"money"}`)
 }
 
 func badHealthSettings(s *streamer) {

@@ -319,6 +319,9 @@ func portalLinks(c *portalCase) {
 	c.admin.refused("POST portalLinks", `{"ttl": "86401s"}`, "INVALID_REQUEST", "ttl")
 	c.admin.refused("POST portalLinks", `{"ttl": "0s"}`, "INVALID_REQUEST", "ttl")
 	c.admin.refused("POST portalLinks", `{"streams": ["none"]}`, "STREAM_NOT_FOUND", "")
+	c.admin.put("streams/alerts", `{"notifications": "namespace"}`)
+	exposing := rest(c.admin, &sealanev1.CreatePortalLinkResponse{}, "POST portalLinks", `{"streams": ["events", "alerts"]}`)
+	c.admin.contains("the warnings", strings.Join(exposing.Warnings, "\n"), "the stream alerts has notifications")
 	c.with(c.t, "all").refused("POST apiKeys", keyBody(c.namespace, "k", "portal"), "INVALID_REQUEST", "roles")
 	c.customer.put("destinations/hook", c.endpoint("events", "/", ""))
 	for roles, rights := range map[string][]string{"reader": nil, "operator": {"operate"}, "admin": {"edit", "operate"}} {

@@ -62,12 +62,16 @@ func laneNotification(l *shard.LaneRecord, owed *shard.Notification) notificatio
 	return n
 }
 
-// entry encodes a notification as a stream entry, with the current labels of its namespace and destination.
-func (n notification) entry(control catalog.Reader) (shard.StreamEntry, error) {
+// entry encodes a notification as a stream entry, with the current labels of its destination. Only the cluster's
+// audience gets those of the namespace, because they are the platform's private notes about a customer.
+func (n notification) entry(control catalog.Reader, to shard.Audience) (shard.StreamEntry, error) {
 	n.NamespaceLabels = map[string]string{}
 	n.Labels = map[string]string{}
 	if err := n.addLabels(control); err != nil {
 		return shard.StreamEntry{}, err
+	}
+	if to != shard.AudienceCluster {
+		clear(n.NamespaceLabels)
 	}
 	payload, err := json.Marshal(n)
 	return shard.StreamEntry{

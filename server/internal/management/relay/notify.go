@@ -144,7 +144,7 @@ func (n notifier) offer(
 	if payload.Type == "destination.disabled" {
 		payload.EventsKeptUntil = utc(n.runner.keptUntil(ctx, l, owed.At))
 	}
-	return n.runner.publish(ctx, payload, streams, age)
+	return n.runner.publish(ctx, payload, to, streams, age)
 }
 
 // proposeIfLed proposes a command and returns a rejection as an error. It fails at once if the shard has no leader,
@@ -180,8 +180,10 @@ func (n notifier) wakeSubscriptions(ctx context.Context, l *shard.LaneRecord) (f
 
 // publish appends a notification to each stream of an audience. A stream that already has the notification ignores it,
 // because of its idempotency key.
-func (r *Runner) publish(ctx context.Context, n notification, streams []catalog.Name, age time.Duration) error {
-	entry, err := n.entry(r.groups.ControlState())
+func (r *Runner) publish(
+	ctx context.Context, n notification, to shard.Audience, streams []catalog.Name, age time.Duration,
+) error {
+	entry, err := n.entry(r.groups.ControlState(), to)
 	if err != nil {
 		return err
 	}

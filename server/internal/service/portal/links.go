@@ -66,10 +66,9 @@ func (s *Service) createLink(
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range link.Streams {
-		if _, err := s.inner.Stream.GetStream(ctx, &sealanev1.GetStreamRequest{Name: name}); err != nil {
-			return nil, err
-		}
+	exposed, err := s.checkStreams(ctx, link.Streams)
+	if err != nil {
+		return nil, err
 	}
 	caller := access.From(ctx)
 	namespace, err := s.namespace(caller.Namespace)
@@ -80,7 +79,7 @@ func (s *Service) createLink(
 		return nil, fmt.Errorf("%w: %q", catalog.ErrNamespaceRevoked, caller.Namespace)
 	}
 	maker, end := caller.Maker()
-	out := &sealanev1.CreatePortalLinkResponse{Warnings: s.warnings(caller.Namespace, maker)}
+	out := &sealanev1.CreatePortalLinkResponse{Warnings: append(s.warnings(caller.Namespace, maker), exposed...)}
 	expires := time.Now().Add(ttl + time.Second - 1)
 	if !end.IsZero() && end.Before(expires) {
 		expires = end
@@ -96,6 +95,21 @@ func (s *Service) createLink(
 	out.Url = s.pageURL + "#token=" + out.Token
 	out.ExpiresAt = &timestamppb.Timestamp{Seconds: link.Expires}
 	return out, nil
+}
+
+// checkStreams fails unless the streams of a link exist. It warns of those that carry what the portal otherwise hides.
+func (s *Service) checkStreams(ctx context.Context, names []string) (warnings []string, err error) {
+	for _, name := range names {
+		got, err := s.inner.Stream.GetStream(ctx, &sealanev1.GetStreamRequest{Name: name})
+		if err != nil {
+			return nil, err
+		}
+		if got.GetStream().GetNotifications() != sealanev1.Notifications_NOTIFICATIONS_UNSPECIFIED {
+			warnings = append(warnings, "the stream "+name+" has notifications, so the link can receive the names, "+
+				"labels and connection errors of destinations, which the portal otherwise hides")
+		}
+	}
+	return warnings, nil
 }
 
 // defaultStreams returns the platform's default streams that exist in the caller's namespace. A namespace lacks the
