@@ -56,6 +56,7 @@ func TestStreamModel(t *testing.T) {
 		"overtaken event_store", "dropped, not selected", "trimmed settled", "too little settled",
 		"relayed by a publish", "publish to a full lane", "trimmed, shared true", "trimmed, shared false", "moved payload",
 		"trial", "mixed", "ended together", "drained", "barred by a solitary lease", "solitary lease ended",
+		"expired unread",
 		"payload removed", "retention: no cap", "retention: event store", "retention: backup", "retention: slowest", "retention: newest",
 	} {
 		if seen[want] == 0 {

@@ -74,6 +74,9 @@ type refCursor struct {
 	totals  shard.GroupTotals
 	refFailures
 
+	// No lifetime of an unread entry starts before readable, and none with an ordering key before keyReleased.
+	readable, keyReleased policy.Time
+
 	lane        shard.LaneID
 	readAt      int64 // the millisecond of the latest read, within which reads are numbered for message IDs
 	reads, rows uint32
@@ -207,6 +210,7 @@ func (m *StreamModel) install(d *shard.Destination) {
 				heads:  map[string]*refGeneration{},
 				life:   time.Duration(policy.MaxTime),
 			}
+			m.startLifetimes(c)
 			m.cursors[name] = c
 			p.cursors = append(p.cursors, c)
 		}

@@ -85,6 +85,7 @@ func (m *StreamModel) seek(c *refCursor, text string) {
 		c.repeats = max(c.repeats, c.offset)
 		c.offset = offset
 		c.seeks = c.seeks + 1
+		m.startLifetimes(c)
 		c.owner = nil
 		c.ownedUntil = 0
 		c.following = false

@@ -223,9 +223,28 @@ func (r *refRead) entries() {
 		} else if r.full(c) || !r.fits() {
 			break
 		} else {
-			r.offer(r.begin(r.newMessage(c, e, c.repeats), 1, r.newest[c.Key], r.now))
+			r.offerEntry(e)
 		}
 	}
+}
+
+// offerEntry makes a message of an entry, whose lifetime has run since the group could first have leased it.
+func (r *refRead) offerEntry(e shard.StreamEntry) {
+	c, d := r.c, r.newest[r.c.Key]
+	g := r.begin(r.newMessage(c, e, c.repeats), 1, d, r.now)
+	released := c.keyReleased
+	if c.readable != 0 && g.due <= r.now {
+		since := max(e.At, c.readable)
+		if e.OrderingKey != "" {
+			since = max(since, released)
+		}
+		g.deadline = since.Add(d.Retry.Lifetime)
+	}
+	if g.deadline <= r.now {
+		r.Seen["expired unread"]++
+	}
+	r.offer(g)
+	c.keyReleased = released
 }
 
 func (r *refRead) offer(g *refGeneration) {

@@ -154,7 +154,15 @@ func (m *StreamModel) finish(g *refGeneration, state shard.GenerationState) {
 		delete(c.heads, key)
 		if i := slices.IndexFunc(c.pending, func(o *refGeneration) bool { return o.entry.OrderingKey == key }); i >= 0 {
 			m.makeHead(c.pending[i])
+		} else if m.version.Has(rules.UnreadEntriesExpire) {
+			c.keyReleased = m.now
 		}
+	}
+}
+
+func (m *StreamModel) startLifetimes(c *refCursor) {
+	if m.version.Has(rules.UnreadEntriesExpire) {
+		c.readable = m.now
 	}
 }
 
@@ -197,6 +205,9 @@ func (m *StreamModel) lease(cmd *shard.Lease, res *shard.Result, r shard.Reader)
 	l, _, err := shard.LaneByName(r, c.Namespace, c.Key, c.Partition)
 	c.lane = l.ID
 	c.rows = 0
+	if c.readable == 0 {
+		m.startLifetimes(c)
+	}
 	m.ok(err)
 	got, err := shard.DecodeLeases(res.Stream.Leases, cmd.Token)
 	var want []*refGeneration

@@ -21,6 +21,7 @@ func TestSenderTimes(t *testing.T) {
 		"preflight while off": preflightWhileOff,
 		"an export":           expiredAreExported,
 		"no connection":       exportHasLaneError,
+		"workers were away":   staleJobsExpire,
 		"a group's export":    expiredOfGroupAreExported,
 		"a repeated submit":   repeatedSubmitHasState,
 	})
@@ -157,6 +158,17 @@ func expiredOfGroupAreExported(s *streamer) {
 	s.settle("workers:nack", "", s.take("workers", 1)...)
 	s.awaitLength("missed", 1)
 	s.contains("the export", string(s.browsed("missed", "")[0].Payload), `"state":"EXPIRED"`)
+}
+
+func staleJobsExpire(s *streamer) {
+	s.put("streams/quotes", `{}`)
+	s.put("subscriptions/pricers", `{"stream": "quotes", "lifetime": "2s"}`)
+	s.fill("quotes", 5)
+	s.t.Pause(8 * time.Second)
+	s.empty("pricers")
+	s.publish("quotes", "fresh")
+	s.equal("the next job", string(s.take("pricers", 1)[0].Payload), "fresh")
+	s.equal("expired", len(s.listed("destination=quotes:pricers&state=EXPIRED")), 5)
 }
 
 func repeatedSubmitHasState(s *streamer) {

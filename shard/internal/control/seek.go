@@ -82,6 +82,7 @@ func (t *Tx) moveCursors(p *Page, name record.Part, to stream.Start) error {
 			c.Blocked = ""
 			c.Stopped = false
 			streams.Disown(c)
+			t.StartLifetimes(c)
 			p.note(record.OperationItem{Lane: c.Lane}, nil)
 		}
 		return nil

@@ -47,6 +47,9 @@ func (t *Tx) noteCause(h *record.OrderHead, g *record.Generation) {
 
 // releaseKey ends a key whose head g has left with nothing behind it, and keeps the mark if the next message needs it.
 func (t *Tx) releaseKey(m *record.Message, h *record.OrderHead, g *record.Generation) error {
+	if err := t.NoteKeyReleased(m.Lane); err != nil {
+		return err
+	}
 	survives := t.Follows(rules.OrderMarkSurvivesCancel) && PassesMarkOn(g) && h.CauseState != record.CauseClosed
 	if !GivenUp(g) && !survives {
 		return t.State.Delete(record.OrderHeadKey(m))
@@ -56,6 +59,21 @@ func (t *Tx) releaseKey(m *record.Message, h *record.OrderHead, g *record.Genera
 		anchor = h.Cause
 	}
 	return t.SaveOrderHead(m, &record.OrderHead{Ref: anchor, AfterUnknown: true})
+}
+
+// NoteKeyReleased records that an ordering key of a consumer group is free again. The lifetime of the key's next entry
+// starts no earlier.
+func (t *Tx) NoteKeyReleased(id record.LaneID) error {
+	l, err := t.Lane(id)
+	if err != nil || !l.Leased() || !t.Follows(rules.UnreadEntriesExpire) {
+		return err
+	}
+	c, err := t.GroupCursor(l)
+	if err != nil {
+		return err
+	}
+	c.Internal.KeyReleased = t.Now
+	return nil
 }
 
 // markResolved drops the mark that a terminal generation caused, once its last UNKNOWN attempt is resolved.

@@ -118,7 +118,8 @@ func rowGeneration(
 		Newest:             &record.Attempt{},
 		Internal:           record.GenerationInternal{Erased: m.ErasedAt != 0},
 	}
-	g.Deadline, g.DeadlineByLifetime = policy.GenerationDeadline(rec.GrantedAt, rec.GrantedAt, 0, d.Retry.Lifetime)
+	left := d.Retry.Lifetime - row.Waited
+	g.Deadline, g.DeadlineByLifetime = policy.GenerationDeadline(rec.GrantedAt, rec.GrantedAt, 0, left)
 	if row.Has(record.RowRepeated) {
 		g.OriginID = rec.SeekID
 	}

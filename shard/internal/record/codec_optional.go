@@ -152,6 +152,8 @@ const (
 	tagWithdrawn        fieldTag = 163 // Generation
 	tagOpenHour         fieldTag = 164 // LaneRecord
 	tagOpenDay          fieldTag = 165 // Partition
+	tagReadableSince    fieldTag = 166 // Cursor
+	tagKeyReleased      fieldTag = 167 // Cursor
 )
 
 // Optional adds a field at the current position, unless its value is empty.

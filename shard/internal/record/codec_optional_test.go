@@ -221,3 +221,16 @@ func version12Codecs() (codecs []recordCodec) {
 	}
 	return codecs
 }
+
+// version13Codecs add the optional fields of version 13.
+func version13Codecs() (codecs []recordCodec) {
+	for _, c := range version11Codecs() {
+		if v, ok := c.full.(*Cursor); ok {
+			v.Internal.ReadableSince = 530
+			v.Internal.KeyReleased = 531
+			c.name = "version 13 cursor"
+			codecs = append(codecs, c)
+		}
+	}
+	return codecs
+}

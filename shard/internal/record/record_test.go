@@ -91,7 +91,7 @@ func hashFrom(first byte) (h [32]byte) {
 }
 
 var recordCodecs = slices.Concat(plainCodecs, extendedCodecs(), version9Codecs(), version10Codecs(), version11Codecs(),
-	version12Codecs(), streamCodecs(), historyCodecs())
+	version12Codecs(), version13Codecs(), streamCodecs(), historyCodecs())
 
 var plainCodecs = []recordCodec{
 	codecOf("message", fullMessage(), fixMessage, own(EncodeMessage), DecodeMessage),

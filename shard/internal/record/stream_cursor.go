@@ -53,6 +53,9 @@ type CursorInternal struct {
 	// version 11.
 	Spacing, Turn time.Duration
 	NextLease     policy.Time
+	// ReadableSince is when the group was created or last moved by a seek, and KeyReleased when one of its ordering keys
+	// last became free. The lifetimes of its unread entries start no earlier. From apply version 13.
+	ReadableSince, KeyReleased policy.Time
 
 	// Of a push subscription, from apply version 11.
 	Off bool // its endpoint is switched off
@@ -130,6 +133,8 @@ func EncodeCursor(space []byte, c *Cursor) []byte {
 	e.optionalBool(tagSwitchedOff, c.Internal.Off)
 	e.optionalUint(tagTurn, uint64(c.Internal.Turn))
 	e.optionalUint(tagRedefined, c.Internal.Redefined)
+	e.optionalUint(tagReadableSince, uint64(c.Internal.ReadableSince))
+	e.optionalUint(tagKeyReleased, uint64(c.Internal.KeyReleased))
 	return e.B
 }
 
@@ -173,5 +178,7 @@ func DecodeCursor(b []byte) (*Cursor, error) {
 	c.Internal.Off = d.optionalBool(tagSwitchedOff)
 	c.Internal.Turn = time.Duration(d.optionalUint(tagTurn, uint64(policy.MaxTime)))
 	c.Internal.Redefined = d.optionalUint(tagRedefined, maxUint64)
+	c.Internal.ReadableSince = policy.Time(d.optionalUint(tagReadableSince, uint64(policy.MaxTime)))
+	c.Internal.KeyReleased = policy.Time(d.optionalUint(tagKeyReleased, uint64(policy.MaxTime)))
 	return c, d.Finish()
 }

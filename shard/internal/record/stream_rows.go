@@ -43,6 +43,8 @@ type LeaseRow struct {
 	Offset uint64
 	Bytes  uint64   // of the payload
 	Key    [16]byte // the OrderHash of the ordering key, if RowKeyed is set
+	// Waited is how much of its lifetime the entry had used up before the grant. From apply version 13.
+	Waited time.Duration
 	rowTimes
 }
 
@@ -63,6 +65,7 @@ const (
 	RowRepeated  // see Cursor.Repeats
 	RowRestored  // the row was open in a backup, so the old cluster may have received its ack
 	rowSameTimes // only in the encoding: the rowTimes equal those of the previous row
+	rowWaited    // only in the encoding: Waited follows
 )
 
 // Has reports whether the row has any of the flags.
@@ -182,10 +185,14 @@ func EncodeLeaseRecord(space []byte, rec *LeaseRecord) []byte {
 			e.byte(0)
 			continue
 		}
+		flags := r.Flags
+		if r.Waited > 0 {
+			flags |= rowWaited
+		}
 		if r.rowTimes == last.rowTimes {
-			e.byte(byte(r.Flags | rowSameTimes))
+			e.byte(byte(flags | rowSameTimes))
 		} else {
-			e.byte(byte(r.Flags))
+			e.byte(byte(flags))
 			e.dur(r.Deadline.Sub(rec.GrantedAt))
 			e.Uint(r.Term)
 			if r.Has(RowAcked) {
@@ -196,6 +203,9 @@ func EncodeLeaseRecord(space []byte, rec *LeaseRecord) []byte {
 		e.Uints(r.Offset-last.Offset, r.Bytes)
 		if r.Has(RowKeyed) {
 			e.Raw(r.Key[:])
+		}
+		if r.Waited > 0 {
+			e.dur(r.Waited)
 		}
 		last = r
 	}
@@ -235,7 +245,7 @@ func DecodeLeaseRecord(k, b []byte) (*LeaseRecord, error) {
 		if r.Flags == 0 {
 			continue
 		}
-		unknownFlags := r.Flags >= 2*rowSameTimes
+		unknownFlags := r.Flags >= 2*rowWaited
 		if unknownFlags || r.Has(RowOpen) == r.Has(RowAcked) {
 			d.fail("row with flags %#x", r.Flags)
 		}
@@ -254,6 +264,13 @@ func DecodeLeaseRecord(k, b []byte) (*LeaseRecord, error) {
 		r.Bytes = d.Uint()
 		if r.Has(RowKeyed) {
 			d.Fixed(r.Key[:])
+		}
+		if r.Has(rowWaited) {
+			r.Flags &^= rowWaited
+			r.Waited = d.dur()
+			if r.Waited <= 0 {
+				d.fail("row that has waited %v", r.Waited)
+			}
 		}
 		last = r
 	}

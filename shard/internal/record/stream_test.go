@@ -1,6 +1,8 @@
 package record
 
 import (
+	"slices"
+
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 )
@@ -50,6 +52,10 @@ func streamCodecs() []recordCodec {
 			{Flags: RowOpen | RowRestored, Offset: 23, rowTimes: rowTimes{Deadline: at + 21, Term: 22}},
 		},
 	}
+	waited := *rec
+	waited.Rows = slices.Clone(rec.Rows)
+	waited.Rows[0].Waited = 24
+	waited.Rows[3].Waited = 25
 	return []recordCodec{
 		codecOf("partition", &Partition{
 			Part: goldenPart.Stream(), Head: 300, Trimmed: 1, Bytes: 2, DroppedUnread: 4, Revision: 5, Relayed: 6,
@@ -92,6 +98,8 @@ func streamCodecs() []recordCodec {
 		codecOf("version 9 entry dedup", &timed, func(v *Published) { *v = timed },
 			func(v *Published) []byte { return v.Encode(nil) }, DecodePublished),
 		codecOf("lease record", rec, func(v *LeaseRecord) { *v = *rec }, own(EncodeLeaseRecord),
+			func(b []byte) (*LeaseRecord, error) { return DecodeLeaseRecord(rec.ID().Key(nil), b) }),
+		codecOf("version 13 lease record", &waited, func(v *LeaseRecord) { *v = waited }, own(EncodeLeaseRecord),
 			func(b []byte) (*LeaseRecord, error) { return DecodeLeaseRecord(rec.ID().Key(nil), b) }),
 		codecOf("relay mark", mark, func(v *RelayMark) { *v = *mark }, own(EncodeRelayMark), DecodeRelayMark),
 		codecOf("version 11 partition", &Partition{

@@ -97,7 +97,7 @@ func (t *Tx) RewindCursor(_, value []byte) error {
 		c.OwnedUntil = t.Meta.Internal.Reset.Rewind(c.OwnedUntil, t.Now.Add(d.Timeout))
 	}
 	c.Internal.Seeking = min(c.Internal.Seeking, t.Now.Add(SeekPause))
-	t.NotAfterNow(&c.Internal.Added, &c.Internal.Queues.DrainSince)
+	t.NotAfterNow(&c.Internal.Added, &c.Internal.Queues.DrainSince, &c.Internal.ReadableSince, &c.Internal.KeyReleased)
 	h.Dirty = true
 	h.Announce = true
 	return nil

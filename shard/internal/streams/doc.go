@@ -32,6 +32,7 @@
 //	message.go          the message that a subscription makes of an entry
 //	lease.go, queues.go granting leases, and the order in which a read takes messages
 //	lease_rows.go       first deliveries as rows of a lease record
+//	lifetime.go         the time that an entry has waited unread, and the expiry of such entries
 //	solitary.go         leasing a message alone
 //	settle.go           acks, nacks and extensions
 //	expire.go           deadlines of leases, and of every other generation

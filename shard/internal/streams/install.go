@@ -129,6 +129,7 @@ func (t *Tx) newCursor(
 	if s.Type != stream.Group {
 		return c, nil
 	}
+	t.StartLifetimes(c)
 	// A pause may have reached the shard before the definition.
 	l, err := t.EnsureLane(txn.LaneName{Namespace: name.Namespace, Destination: name.Key, Slot: name.Partition})
 	if err != nil {

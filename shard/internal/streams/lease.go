@@ -65,6 +65,9 @@ func (t *Tx) Lease(c *command.Lease) (command.Result, error) {
 		c:         c,
 		hash:      record.HashToken(c.Token),
 	}
+	if h.Cursor.Internal.ReadableSince == 0 {
+		t.StartLifetimes(h.Cursor) // a group from an earlier apply version has not recorded the time of its last seek
+	}
 	w.out.SizeOnly = t.Workspace.DiscardLeases
 	room, _ := query.GroupRoom(&w.GroupView, t.Now)
 	w.left = min(room, uint64(c.Count), stream.MaxCount)
@@ -131,17 +134,19 @@ func (w *leasing) takeEntries(filter *stream.Filter) error {
 	})
 }
 
-// takeEntry makes a message of an entry, and leases it unless it has to wait behind the head of its ordering key.
+// takeEntry makes a message of an entry, and leases it unless its lifetime is over or it has to wait behind the head
+// of its ordering key.
 func (w *leasing) takeEntry(e *record.StreamEntry) (head bool, err error) {
 	var m *record.Message
 	var g *record.Generation
+	waited := w.waited(e)
 	if w.makesRows() {
 		w.shareEntry(e)
 		id, row, err := w.addRow()
 		if err != nil {
 			return false, err
 		}
-		granted, err := w.grantRow(id, row, e)
+		granted, err := w.grantRow(id, row, e, waited)
 		if err != nil || granted {
 			return true, err
 		}
@@ -153,6 +158,12 @@ func (w *leasing) takeEntry(e *record.StreamEntry) (head bool, err error) {
 		}
 	} else if m, g, err = w.messageOf(w.Cursor, e, submitOfEntry(e), w.Limits, w.Lane, nil); err != nil {
 		return false, err
+	}
+	if waited > 0 {
+		g.Deadline = w.Now.Add(w.Limits.Retry.Lifetime - waited)
+		if g.Deadline <= w.Now {
+			return w.expireUnread(m, g)
+		}
 	}
 	if head, err = w.EnterLane(m, g); err != nil {
 		return false, err
@@ -178,11 +189,7 @@ func (w *leasing) takeMessage(ref record.Ref) (taken bool, err error) {
 		return false, nil
 	}
 	if g.Deadline <= w.Now {
-		if w.Limits.ExportTo != "" {
-			w.Streams.Budget -= exportCost
-		}
-		_, err := w.Expire(&command.Expire{ID: ref.ID, Generation: ref.Generation})
-		return true, err
+		return true, w.expire(ref)
 	}
 	return true, w.grant(ref.ID, g, e)
 }

@@ -70,11 +70,14 @@ func (t *Tx) nextRecord(c *record.Cursor) record.MessageID {
 }
 
 // grantRow leases an entry as a row. granted is false if the entry has to be an ordinary message: it is a trial of the
-// circuit, its labels are too large, or its ordering key is taken or marked.
-func (w *leasing) grantRow(id record.MessageID, row *record.LeaseRow, e *record.StreamEntry) (granted bool, err error) {
+// circuit, its labels are too large, it has waited for its whole lifetime, or its ordering key is taken or marked.
+func (w *leasing) grantRow(
+	id record.MessageID, row *record.LeaseRow, e *record.StreamEntry, waited time.Duration,
+) (granted bool, err error) {
 	trial := w.Lane.Target(query.GroupTarget).Circuit.Phase != lane.CircuitClosed
 	labelBytes := e.Size() - int(e.PayloadBytes)
-	if trial || labelBytes > maxRowLabels {
+	stale := waited > 0 && waited >= w.Limits.Retry.Lifetime
+	if trial || labelBytes > maxRowLabels || stale {
 		return false, nil
 	}
 	ref := record.Ref{ID: id, Generation: 1}
@@ -93,6 +96,7 @@ func (w *leasing) grantRow(id record.MessageID, row *record.LeaseRow, e *record.
 	row.Flags |= record.RowOpen
 	row.Offset = e.Offset
 	row.Bytes = e.PayloadBytes
+	row.Waited = waited
 	row.Deadline = w.Now.Add(w.Limits.Timeout)
 	row.Term = w.Entry.Owner.Term
 	if e.Offset <= w.Cursor.Repeats {
@@ -167,6 +171,9 @@ func (t *Tx) moveRow(h *txn.HeldRecord, row *record.LeaseRow, length time.Durati
 func (t *Tx) ackRow(c *command.Settle, h *txn.HeldRecord, row *record.LeaseRow, l *record.LaneRecord) error {
 	if row.Has(record.RowKeyed) {
 		if err := t.State.Delete(record.OrderHeadKeyOf(t.KeyBuf(), l.ID, row.Key)); err != nil {
+			return err
+		}
+		if err := t.NoteKeyReleased(l.ID); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,61 @@
+package streams
+
+import (
+	"time"
+
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/internal/command"
+	"github.com/sealane/sealane/shard/internal/record"
+)
+
+// The lifetime of a group's message runs from the time at which the message could first be leased. An entry becomes a
+// message only when a read reaches it, so from apply version 13 that read subtracts the time that the entry has waited.
+
+// StartLifetimes lets the lifetimes of a group's unread entries begin no earlier than now.
+func (t *Tx) StartLifetimes(c *record.Cursor) {
+	if c.Type == stream.Group && t.Follows(rules.UnreadEntriesExpire) {
+		c.Internal.ReadableSince = t.Now
+	}
+}
+
+// waited returns how much of its lifetime an unread entry has used up. It is 0 in a group without a lifetime.
+func (w *leasing) waited(e *record.StreamEntry) time.Duration {
+	c := &w.Cursor.Internal
+	if c.ReadableSince == 0 || w.Limits.Retry.Lifetime == time.Duration(policy.MaxTime) {
+		return 0
+	}
+	since := max(e.At, c.ReadableSince)
+	if e.OrderingKey != "" {
+		// Nothing records when this entry's own key became free. The group's latest release of any key is no earlier,
+		// so the entry cannot expire for time that it spent behind a slow message.
+		since = max(since, c.KeyReleased)
+	}
+	return max(w.Now.Sub(since), 0)
+}
+
+// expireUnread ends a new message whose lifetime was over before the read. head is false if the message has to wait
+// behind its ordering key instead.
+func (w *leasing) expireUnread(m *record.Message, g *record.Generation) (head bool, err error) {
+	if err := w.BeginGeneration(m, g, nil); err != nil {
+		return false, err
+	}
+	if g.Ordered && !g.OrderHead {
+		return false, nil
+	}
+	// The message never held its key, so its end must not give the key's next entry a new lifetime.
+	released := w.Cursor.Internal.KeyReleased
+	err = w.expire(record.Ref{ID: m.ID, Generation: g.Number})
+	w.Cursor.Internal.KeyReleased = released
+	return true, err
+}
+
+// expire ends a generation whose deadline has passed, and charges its export to the log entry's budget.
+func (w *leasing) expire(ref record.Ref) error {
+	if w.Limits.ExportTo != "" {
+		w.Streams.Budget -= exportCost
+	}
+	_, err := w.Expire(&command.Expire{ID: ref.ID, Generation: ref.Generation})
+	return err
+}
