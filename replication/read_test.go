@@ -216,3 +216,27 @@ func TestReadIndexIsShared(t *testing.T) {
 		}
 	})
 }
+
+// Raft can lose the leadership and win it again before the supervisor has noticed either. A read must not take the new
+// term's commit index on the strength of the old term's readiness.
+func TestLeaderIsReadyOnlyForItsOwnTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		defer c.close(t)
+		c.leadBy(t, 0)
+		g := c.replicas[0].group
+		earlier := g.led.Load()
+		c.leadBy(t, 1)
+		c.leadBy(t, 0)
+		synctest.Wait()
+
+		present := g.led.Swap(earlier)
+		if s := g.Status(); s.Ready {
+			t.Errorf("the leader of term %d is ready because it was in term %d", s.Term, earlier.term)
+		}
+		g.led.Store(present)
+		if !g.Status().Ready {
+			t.Error("the leader is not ready")
+		}
+	})
+}

@@ -27,7 +27,7 @@ type Status struct {
 	Term        uint64
 	LeaderID    string    // the leader's replica ID; empty when not known
 	LeaderNode  string    // the leader's node ID
-	Ready       bool      // this replica leads, and has called StateMachine.Led
+	Ready       bool      // this replica leads, and has called StateMachine.Led for this term
 	LeaderSince time.Time // when StateMachine.Led was called; zero unless Ready
 	LastContact time.Time // when a follower last heard from a leader, or zero; on the leader, the current time
 
@@ -63,6 +63,7 @@ type Status struct {
 
 // Status returns the replica's current status. It is cheap enough to be polled every second.
 func (g *Group) Status() Status {
+	announced := g.led.Load() // before the commit index, which then covers the entries of earlier terms
 	r := g.current()
 	_, leader := r.LeaderWithID()
 	s := Status{
@@ -100,9 +101,11 @@ func (g *Group) Status() Status {
 	case raft.Shutdown:
 		s.Role = RoleStopped
 	}
-	if l := g.led.Load(); l != nil {
+	// The supervisor learns of a lost leadership a moment after Raft, which may have won another election by then. The
+	// commit index of that new term may still lack entries that another leader has committed.
+	if term, leading := leadership(r.Raft); announced != nil && leading && term == announced.term {
 		s.Ready = true
-		s.LeaderSince = l.since
+		s.LeaderSince = announced.since
 	}
 	if g.fsm.progress.hangs.Load() {
 		s.Failure = errApplyHangs

@@ -222,9 +222,8 @@ func (s *Service) ReadIndex(ctx context.Context, m *peerv1.ReadIndexRequest) (*p
 	if m.GetUnconfirmed() {
 		// A new leader is ready only when its commit index covers the entries of earlier terms. The applied index would
 		// not do, because a follower may show an entry to a reader before the leader has applied that entry.
-		if now := group.Status(); now.Ready && now.Role == replication.RoleLeader {
-			// The fields of a status are not read atomically, so the index is read again after the check.
-			return &peerv1.ReadIndexResponse{Index: group.Status().CommitIndex}, nil
+		if now := group.Status(); now.Ready {
+			return &peerv1.ReadIndexResponse{Index: now.CommitIndex}, nil
 		}
 	}
 	index, err := group.ReadIndex(ctx)
