@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -35,9 +36,31 @@ type fills struct {
 	stored func(raft.ServerID) uint64 // the last entry that a follower has confirmed
 	near   uint64                     // a replica this close to the log's end is served by the trailing entries
 
+	holds atomic.Int32
+
 	mu     sync.Mutex
 	outrun []raft.ServerID
 }
+
+// hold keeps the log after an index for a replica, until release is called. The log already has kept bytes after that
+// index. ok is false, and nothing is held, if the log no longer reaches back so far.
+func (all *fills) hold(index, kept uint64) (release func(), ok bool) {
+	all.holds.Add(1) // before the limit is read, which may depend on Group.Filling
+	limit := all.limit()
+	end, ok := all.log.Hold(index, limit-min(limit, kept))
+	release = sync.OnceFunc(func() {
+		end()
+		all.holds.Add(-1)
+	})
+	if !ok {
+		release()
+	}
+	return release, ok
+}
+
+// Filling reports whether this replica keeps its log for a member that is receiving the state, or catching up after it.
+// Options.HoldBytes can use it to prefer such a group.
+func (g *Group) Filling() bool { return g.snaps.fills.holds.Load() > 0 }
 
 // fill keeps the log for one replica.
 type fill struct {
@@ -80,9 +103,9 @@ func (f *fill) check(ctx context.Context) {
 	}
 	log := f.all.log
 	last, _ := log.LastIndex() // never fails
-	limit, whole := f.all.limit(), log.Bytes(last)
+	whole := log.Bytes(last)
 	kept := whole - min(whole, log.Bytes(f.at))
-	release, ok := log.Hold(f.at, limit-min(limit, kept))
+	release, ok := f.all.hold(f.at, kept)
 	caughtUp := ok && f.at+f.all.near >= last
 	if caughtUp || !ok {
 		f.all.setOutrun(f.replica, !ok)

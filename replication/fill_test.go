@@ -83,16 +83,22 @@ func TestSlowReplicaCatchesUpFromTheLog(t *testing.T) {
 		next := 200 + 10*maxAppendEntries
 		acked = append(acked, doMany(t, g, 200, next)...)
 		close(goOn)
-		for range 10 {
+		for round := range 10 {
 			<-time.After(catchUpHold / 3)
 			acked = append(acked, doMany(t, g, next, next+20)...) // each round causes a snapshot
 			next += 20
+			if round == 0 && !g.Filling() {
+				t.Error("the leader does not report the fill")
+			}
 		}
 		sends[leader].setHook(func(_ string, _ raft.ServerID, call func() error) error { return call() })
 		<-time.After(time.Minute)
 		c.same(t, leader, acked)
 		if n := slow.group.Status().Installs; n != 1 {
 			t.Errorf("the replica got %d states", n)
+		}
+		if g.Filling() {
+			t.Error("the leader reports a fill that has ended")
 		}
 	})
 }

@@ -21,24 +21,48 @@ const (
 	shareReportsFor = time.Second
 )
 
-// holdBytes returns how much log a group may keep for other replicas: what the other groups leave of the node's budget.
+// keptLog is the part of one group's log that is kept for other replicas.
+type keptLog struct {
+	bytes   uint64
+	filling bool // the group is sending its state to a replica, or that replica is catching up
+}
+
+// holdBytes returns how much log a group may keep for other replicas.
 func (gs *Set) holdBytes(number uint32) uint64 {
-	var own, others uint64
+	var own keptLog
+	var others []keptLog
+	var all uint64
 	for n, ref := range gs.Refs() {
-		switch g := ref.Local.Load(); {
-		case g == nil:
-		case n == number:
-			own = g.KeptLogBytes()
-		default:
-			others += g.KeptLogBytes()
+		g := ref.Local.Load()
+		if g == nil {
+			continue
+		}
+		log := keptLog{bytes: g.KeptLogBytes(), filling: g.Filling()}
+		all += log.bytes
+		if n == number {
+			own = log
+		} else {
+			others = append(others, log)
 		}
 	}
 	budget := uint64(replication.DefaultHoldBytes)
 	if gs.space.Watching() {
-		budget = keptBudget(gs.space.Status(), own+others)
+		budget = keptBudget(gs.space.Status(), all)
 	}
-	budget = cmp.Or(gs.cfg.Seams.HoldBytes, budget)
-	return budget - min(budget, others)
+	return own.share(cmp.Or(gs.cfg.Seams.HoldBytes, budget), others)
+}
+
+// share returns what the other groups leave of the node's budget.
+//
+// A group that fills a replica yields only to other such groups. Without its log the fill can never finish, whereas an
+// absent node can be sent the state when it returns. The other groups shorten their logs as the fill's log grows.
+func (l keptLog) share(budget uint64, others []keptLog) uint64 {
+	for _, other := range others {
+		if other.filling || !l.filling {
+			budget -= min(budget, other.bytes)
+		}
+	}
+	return budget
 }
 
 // keptBudget returns the space for all kept logs of a node, of which kept bytes are in use.
