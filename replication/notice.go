@@ -56,7 +56,7 @@ type followerProgress struct {
 	budgetFullAt time.Time
 	lag          followerLag
 	hold         *hold          // the append that waits because the follower is spare; nil if none does
-	usual        time.Duration  // the moving average of the time that an append of entries takes
+	usual        time.Duration  // the moving average of the time that an append of entries takes or waits in vain
 	ahead        []*aheadAppend // oldest first; calls counts them too
 }
 
@@ -111,6 +111,9 @@ func (n *commitNotifier) end(f *followerProgress, in *raft.AppendEntriesRequest,
 	f.calls--
 	if err == nil {
 		f.answered = time.Now()
+	}
+	if err != nil && len(in.Entries) > 0 {
+		f.noteFailure(time.Since(began))
 	}
 	if err != nil || !out.Success {
 		f.known = raft.AppendEntriesRequest{}

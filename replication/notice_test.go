@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -127,6 +128,30 @@ func TestCommitIndexOfALaterTermIsNotAnnounced(t *testing.T) {
 			if commit := g.committedIn(term); commit != 0 {
 				t.Errorf("index %d counts as committed in term %d, which is over", commit, term)
 			}
+		}
+	})
+}
+
+func TestFollowerWhoseAppendsTimeOutGetsNoneAhead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newCommitNotifier(nil, func(uint64) uint64 { return 0 })
+		var f *followerProgress
+		respond := func(after time.Duration, err error) {
+			in := &raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{{Index: 1, Term: 1}}}
+			f = n.begin("n2", "n2", in, false)
+			n.end(f, in, &raft.AppendEntriesResponse{Success: true}, time.Now().Add(-after), err)
+		}
+		respond(time.Millisecond, nil)
+		respond(20*time.Second, errors.New("timeout"))
+		respond(time.Millisecond, nil) // the repetition, whose entries the follower has
+		if n.takesAhead(f, 1) {
+			t.Error("a follower whose append has just timed out gets appends ahead")
+		}
+		for range 10 {
+			respond(time.Millisecond, nil)
+		}
+		if !n.takesAhead(f, 1) {
+			t.Error("a follower that is quick again gets no appends ahead")
 		}
 	})
 }

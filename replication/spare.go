@@ -69,6 +69,13 @@ func (f *followerProgress) noteResponse(took time.Duration) {
 	f.usual += (took - f.usual) / 8
 }
 
+// noteFailure takes the wait for an append that has failed as the follower's usual response time, if that was shorter.
+// On a slow disk the appends time out, and only their quick repetitions succeed. The cap lets a follower that was merely
+// unreachable get appends ahead again soon.
+func (f *followerProgress) noteFailure(waited time.Duration) {
+	f.usual = max(f.usual, min(waited, 3*aheadResponse))
+}
+
 // holdIfSpare waits before an append to a spare follower, and then adds the entries that have arrived meanwhile.
 func (n *commitNotifier) holdIfSpare(id raft.ServerID, in *raft.AppendEntriesRequest) (held bool) {
 	f, h := n.beginHold(id, in)

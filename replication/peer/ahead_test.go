@@ -99,3 +99,16 @@ func TestWaitingAppendsAreJoined(t *testing.T) {
 		}
 	})
 }
+
+func TestHeartbeatOvertakesWaitingAppends(t *testing.T) {
+	q := newInbox()
+	first, second, beat := entryAt(1, 1), entryAt(2, 1), heartbeat("n1", 1)
+	for _, command := range []any{first, second, beat} {
+		q.push(request{command: command})
+	}
+	for i, want := range []any{beat, first, second} {
+		if got, _ := q.pop(); got.command != want {
+			t.Errorf("request %d is %+v, want %+v", i, got.command, want)
+		}
+	}
+}

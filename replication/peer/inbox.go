@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -24,6 +25,11 @@ func (r *request) answer(body []byte) {
 }
 
 func (r *request) refuse(c code, text string) { r.answer(appendFailure(nil, c, text)) }
+
+func isHeartbeatRequest(r request) bool {
+	q, ok := r.command.(*raft.AppendEntriesRequest)
+	return ok && isHeartbeat(q)
+}
 
 // inbox is the bounded queue in front of a group's Raft.
 type inbox struct {
@@ -51,15 +57,17 @@ func (q *inbox) push(r request) bool {
 	return true
 }
 
+// pop removes the oldest heartbeat, or else the oldest request. Each waiting append can take a whole sync, so on a slow
+// disk a heartbeat behind them would cost the leader its lease. Heartbeats have no order with appends anyway.
 func (q *inbox) pop() (request, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.requests) == 0 {
 		return request{}, false
 	}
-	r := q.requests[0]
-	q.requests[0] = request{}
-	q.requests = q.requests[1:]
+	at := max(slices.IndexFunc(q.requests, isHeartbeatRequest), 0)
+	r := q.requests[at]
+	q.requests = slices.Delete(q.requests, at, at+1)
 	q.bytes -= len(r.frame.body)
 	return r, true
 }
@@ -75,8 +83,8 @@ func (q *inbox) close() []request {
 	return left
 }
 
-// deliver is the goroutine that hands a group's incoming requests to Raft, in order and one at a time. Concurrency
-// would gain nothing, because Raft's main loop handles one request at a time.
+// deliver is the goroutine that hands a group's incoming requests to Raft, one at a time. Concurrency would
+// gain nothing, because Raft's main loop handles one request at a time.
 func (t *Transport) deliver() {
 	defer close(t.delivered)
 	for {
