@@ -30,6 +30,7 @@ func (n *Node) close(ctx context.Context) error {
 	}
 	n.peers.AnnounceStop(ctx)
 	n.groups.HandOver(ctx)
+	n.frontend.DismissClients(ctx)
 	close(n.refusing)
 	errs := []error{n.frontend.Close(ctx), n.closeProfiles()}
 	n.groups.Drain(ctx)

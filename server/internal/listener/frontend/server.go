@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -21,14 +22,15 @@ import (
 
 // Server holds the client listeners of a node and the servers behind them.
 type Server struct {
-	GRPC    *grpc.Server
-	health  *readiness
-	http    *http.Server
-	monitor *http.Server // serves monitor-addr; unused if that is not set
-	serving sync.WaitGroup
-	proc    *process.Process
-	bound   *Listeners
-	guard   *guard
+	GRPC      *grpc.Server
+	health    *readiness
+	http      *http.Server
+	monitor   *http.Server // serves monitor-addr; unused if that is not set
+	serving   sync.WaitGroup
+	proc      *process.Process
+	bound     *Listeners
+	guard     *guard
+	dismissed atomic.Uint64 // counts the HTTP responses that have told a client to reconnect; see dismissWhileStopping
 	// early and earlyMonitor handle the HTTP and monitor ports, and hold calls until Serve. They share the channel that
 	// signals the end of startup, so closing it releases the calls on both ports.
 	early, earlyMonitor *startupHandler
@@ -87,7 +89,7 @@ func Start(proc *process.Process, sec *auth.Security, m *metrics.Metrics, bound 
 	if sec.Callers != nil {
 		d.early.prober = access.Nobody()
 	}
-	d.http = d.newHTTP(d.early)
+	d.http = d.newHTTP(d.dismissWhileStopping(d.early))
 	if sec.ClientTLS != nil {
 		d.http.TLSConfig = sec.ClientTLS.HTTP()
 	}
