@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/outboxrelay"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/fault"
 	"github.com/sealane/sealane/server/internal/base/auth"
@@ -85,6 +86,7 @@ type Node struct {
 	intake      *quota.Intake
 	ingest      *ingest.Service
 	relay       *relay.Runner
+	outbox      atomic.Pointer[outboxrelay.Relay] // nil unless the node relays an outbox
 	backups     *autobackup.Scheduler
 	scrubber    *scrub.Scrubber
 	frontend    *frontend.Server

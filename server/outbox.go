@@ -38,6 +38,7 @@ func (n *Node) startOutbox(services *frontend.Services) error {
 		if !n.groups.AwaitResume(ctx) {
 			return
 		}
+		n.outbox.Store(relay)
 		n.metrics.Registry.MustRegister(relay.Metrics())
 		n.log.Info("outbox relay started", "namespace", namespace)
 		relay.Run(ctx)

@@ -207,7 +207,7 @@ groups:
       - alert: SealaneWarning
         expr: |
           max by (job, cluster_id, kind, node) (
-            sealane:finding{severity!="problem", kind!~"disk_filling|certificate_ending|backup_overdue|backup_failed"}
+            sealane:finding{severity!="problem", kind!~"disk_filling|certificate_ending|backup_overdue|backup_failed|outbox_failing"}
           )
         for: 1h
         labels: {severity: ticket}

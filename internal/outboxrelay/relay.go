@@ -58,6 +58,7 @@ type Relay struct {
 	running sync.WaitGroup
 	// changes rises whenever a row may have been added or released.
 	changes atomic.Uint64
+	failing atomic.Bool
 
 	mu      sync.Mutex
 	workers map[queue]*worker
@@ -77,6 +78,9 @@ func New(db *Database, cluster Cluster, log *slog.Logger, o Options) *Relay {
 
 // Metrics returns the relay's Prometheus collector.
 func (r *Relay) Metrics() *Metrics { return r.metrics }
+
+// Failing reports whether the last check of the table has failed. It is false before the first check.
+func (r *Relay) Failing() bool { return r.failing.Load() }
 
 // Run relays until the context ends. It logs and outlasts every failure of the database or the cluster.
 func (r *Relay) Run(ctx context.Context) {
@@ -147,6 +151,7 @@ func (r *Relay) measureLag(ctx context.Context) {
 		if err == nil {
 			now, err = r.db.lag(ctx)
 		}
+		r.failing.Store(err != nil)
 		if r.databaseFailed(ctx, err) {
 			r.metrics.lag.Store(nil)
 			pause(ctx, time.Second, nil)

@@ -65,6 +65,7 @@ const (
 	DiskFilling       Kind = "disk_filling"
 	ErasureOverdue    Kind = "erasure_overdue"
 	BackupFailed      Kind = "backup_failed"
+	OutboxFailing     Kind = "outbox_failing"
 	BackupOverdue     Kind = "backup_overdue"
 	ComparisonOverdue Kind = "comparison_overdue"
 	CertificateEnding Kind = "certificate_ending"
@@ -237,6 +238,7 @@ var Rules = map[Kind]Rule{
 		Next:    "do as the cause says; `sealane operation get ID` shows the nodes that are done",
 	},
 	BackupFailed:      {Warning: true, Next: checkBackup},
+	OutboxFailing:     {Warning: true, Next: "the log of NODE has the database's error; `sealane outbox status` repeats it"},
 	BackupOverdue:     {Warning: true, Shared: true, Next: checkBackup},
 	ComparisonOverdue: {Warning: true, Shared: true, Next: compareNow},
 	CertificateEnding: {Warning: true, Next: replaceTLS},
