@@ -16,7 +16,7 @@ import (
 // failing seed may need several runs.
 func TestCommitsUnderRandomFaults(t *testing.T) {
 	testscale.Check(t)
-	for _, seed := range testscale.Seeds(t, 5, 1500) {
+	for _, seed := range testscale.Seeds(t, 10, 1500) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				voters := []int{3, 2, 3, 5, 1}[seed%5]
