@@ -97,6 +97,9 @@ func (s session) write() {
 	if s.version.Has(rules.Growth) {
 		s.defineVersion11()
 	}
+	if s.version.Has(rules.History) {
+		s.defineVersion12()
+	}
 	s.operate("cluster", "snapshot", "--wait") // what follows is only in the log when the node is killed
 
 	if s.version.Has(rules.Streams) {
@@ -110,6 +113,9 @@ func (s session) write() {
 	}
 	if s.version.Has(rules.Growth) {
 		s.useVersion11()
+	}
+	if s.version.Has(rules.History) {
+		s.useVersion12()
 	}
 	s.submit("paused", "expired", "EXPIRED", "--expire-at", "3s")
 	s.cli("message", "cancel", s.submit("paused", "cancelled", "SCHEDULED"))

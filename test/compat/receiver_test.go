@@ -60,6 +60,8 @@ func (r *receiver) fail(q testreceiver.Request) int {
 		return http.StatusInternalServerError
 	case "blocked", "export", "disabled":
 		return http.StatusUnauthorized
+	case "throttled":
+		return http.StatusTooManyRequests
 	case "dropped":
 		return testreceiver.Dropped
 	case "unanswered":

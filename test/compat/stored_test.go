@@ -80,7 +80,9 @@ func checkOpens(t *testing.T, f *fixture, version rules.Version, cli, current pr
 	contents := s.contents()
 	for name, want := range f.Contents {
 		got := contents[name]
-		undoCorrection(got)
+		if !f.version.Has(rules.History) {
+			undoCorrection(got)
+		}
 		if cli == current {
 			dropNewFields(got, want)
 		}
@@ -171,6 +173,9 @@ func (s session) contents() map[string]any {
 	if s.version.Has(rules.Growth) {
 		s.addContentsOfVersion11(all)
 	}
+	if s.version.Has(rules.History) {
+		s.addContentsOfVersion12(all)
+	}
 	return all
 }
 
@@ -231,9 +236,13 @@ func (s session) finishWork() {
 	if s.version.Has(rules.Growth) {
 		want = append(want, s.finishVersion11()...)
 	}
+	if s.version.Has(rules.History) {
+		want = append(want, s.finishVersion12()...)
+	}
 	for payload := range s.IDs {
 		forReceiver := !strings.HasPrefix(payload, "broker ") && !strings.HasPrefix(payload, "group ")
-		if forReceiver && !slices.Contains([]string{"delivered", "rejected", "expired", "cancelled", "brief"}, payload) {
+		ended := slices.Contains([]string{"delivered", "rejected", "cancelled", "brief"}, payload)
+		if forReceiver && !ended && !strings.HasPrefix(payload, "expired") {
 			s.awaitState(payload, "DELIVERED")
 			want = append(want, payload)
 		}
