@@ -93,6 +93,8 @@ func TestSecretsThatCannotWorkGetAWarning(t *testing.T) {
 	for target, want := range map[string]string{
 		hook + `signing: {hmac: {header: X-Signature, secret: {value: "${NAME}"}}}}`: "hmac.secret " + placeholder,
 		hook + `secret_headers: {X-Key: {value: "Bearer $NAME"}}}`:                   "X-Key " + placeholder,
+		hook + `secret_headers: {X-Key: {value: "two\nlines"}}}`:                     "X-Key has a character",
+		hook + `secret_headers: {X-Key: {value: "one line\n"}}}`:                     "",
 		redis + `password: {value: "{{ name }}"}}`:                                   "redis.password " + placeholder,
 		redis + `password: {value: "pa$Sword"}}`:                                     "",
 		hook + `signing: {standard_webhooks: {secret: {value: ` + urlSafe + `}}}}`:   "URL-safe",

@@ -3,6 +3,8 @@ package httpkind
 import (
 	"strings"
 
+	"golang.org/x/net/http/httpguts"
+
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/mapping/adapter"
@@ -64,6 +66,12 @@ func (d *definition) Warnings(secret func(catalog.SecretRef) (string, bool)) (li
 			}
 		}
 		field = "previous_secret"
+	}
+	for _, h := range d.SecretHeaders {
+		if value, ok := open(h.Value); ok && !httpguts.ValidHeaderFieldValue(value) {
+			list = append(list, "http.secret_headers."+h.Name+" has a character that headers may not have, "+
+				"such as a line break: nothing can be sent with it")
+		}
 	}
 	list = append(list, adapter.TLSWarnings(webhook.Kind, open, d.CA, d.ClientCert, d.ClientKey)...)
 	if (d.BasicAuth != nil || d.OAuth2 != nil) && plainHTTP(d.URL) {
