@@ -70,7 +70,7 @@ func TestRestoredCopyLeavesTheOutboxAloneUntilItIsResumed(t *testing.T) {
 	stop := f.startRelay(quickly, nil)
 	f.commit(order("a", "2"))
 	f.awaitPublished()
-	f.wantPayloads("a", "1", "2")
+	f.wantPayloads("a", "1 2")
 	stop()
 	if _, ok := practice.Metrics()["sealane_outbox_up"]; ok {
 		t.Error("the paused copy reports on the outbox")
