@@ -23,7 +23,7 @@ var storedTimes = map[string][]string{
 	"a wait is measured from it, so it is lowered": {
 		"Generation: FirstAdmittedAt", "TargetRecord: ChangedAt", "CircuitState: OutageSince ThrottledSince",
 		"Health: Since From GoneSince DisabledAt", "Notices: Last", "CursorInternal: Added", "SolitaryState: DrainSince",
-		"Departure: Since", "Operation: RegisteredAt",
+		"Departure: Since", "Operation: RegisteredAt", "CursorInternal: ReadableSince KeyReleased",
 	},
 	"a caller gave it, so it is true": {
 		"Message: DeliverAt ExpireAt", "Generation: ExpireAt", "GenerationInternal: RequestedAt", "Grant: ExpiresAt",

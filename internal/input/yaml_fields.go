@@ -60,7 +60,7 @@ func isMapping(n *yaml.Node) bool {
 // BareKey is the problem of a key for which IsBareKey is true. Such a key is often a mistyped value, as in
 // {password:hunter2} or {password: hun,ter2}, so the error must not quote it.
 const BareKey = "has a name without a value; inside { } a colon needs a space after it, " +
-	"and a value with commas needs quotes"
+	"and a value with commas must be in quotes"
 
 // IsBareKey reports whether a key in braces has no value at all.
 func IsBareKey(mapping, value *yaml.Node) bool {

@@ -23,7 +23,9 @@ func TestNodeRelaysTheExampleOnceItsDatabaseIsUp(t *testing.T) {
 	if strings.Contains(f.awaitMetric(f.node.HTTP, "sealane_outbox_up 0"), "sealane_outbox_lag_seconds") {
 		t.Error("lag is reported though it cannot be read")
 	}
-	reported := func() bool { return strings.Contains(f.node.CLI("cluster", "status", "--output", "json"), "outbox_failing") }
+	reported := func() bool {
+		return strings.Contains(f.node.CLI("cluster", "status", "--output", "json"), "outbox_failing")
+	}
 	testwait.Until(t, "the finding", reported)
 	f.postgres.Start(t)
 	f.db.Reset()
