@@ -47,7 +47,7 @@ var rules = []rule{
 	{path: "delivery/...", may: []string{
 		"internal/bug", "internal/conceal", "internal/dialtrace", "internal/egressrule", "policy", "delivery/...",
 	}},
-	{path: "replication/peer/peertest"},
+	{path: "replication/peer/peertest", may: []string{"internal/testnode/simnet"}},
 	{path: "internal/cause"},
 	{path: "internal/durable"},
 	{path: "internal/trust", may: []string{"internal/durable", "server/files", "server/secret"}},

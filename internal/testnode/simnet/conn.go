@@ -84,7 +84,7 @@ func (c *conn) Read(b []byte) (int, error) {
 		case p.readErr != nil:
 			return 0, p.readErr
 		case c.s.dead:
-			return 0, errReset // the process was killed; let its goroutines end
+			return 0, ErrReset // the process was killed; let its goroutines end
 		case passed(c.readBy):
 			return 0, os.ErrDeadlineExceeded
 		case p.blocked() || p.lost:
@@ -138,7 +138,7 @@ func (c *conn) Write(b []byte) (int, error) {
 		case p.lostErr != nil && c.closeArrived():
 			return 0, p.lostErr
 		case c.s.dead:
-			return 0, errReset
+			return 0, ErrReset
 		case passed(c.writeBy):
 			return 0, os.ErrDeadlineExceeded
 		case p.lost && p.size < pipeBytes: // the other side is gone, silently
@@ -148,9 +148,9 @@ func (c *conn) Write(b []byte) (int, error) {
 			if p.put(b, c.s.Latency) {
 				return len(b), nil
 			}
-			c.in.cut(errReset, true)
-			p.cut(errReset, true)
-			return 0, errReset
+			c.in.cut(ErrReset, true)
+			p.cut(ErrReset, true)
+			return 0, ErrReset
 		}
 		p.changed.Wait()
 	}
@@ -171,7 +171,7 @@ func (p *pipe) put(b []byte, latency time.Duration) bool {
 	if l.resets > 0 && p.n.random.IntN(1000) < l.resets {
 		return false
 	}
-	due := time.Now().Add(latency)
+	due := time.Now().Add(latency + l.latency)
 	if l.delay > 0 {
 		due = due.Add(l.delay + time.Duration(p.n.random.Int64N(int64(l.delay)/2+1)))
 	}

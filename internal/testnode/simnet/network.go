@@ -17,7 +17,7 @@ import (
 // Errors that a real network would return.
 var (
 	errRefused = fmt.Errorf("sim: %w", syscall.ECONNREFUSED)
-	errReset   = fmt.Errorf("sim: %w", syscall.ECONNRESET)
+	ErrReset   = fmt.Errorf("sim: %w", syscall.ECONNRESET)
 )
 
 // Network carries bytes between named hosts as TCP does: a connection delivers its data complete and in order, or ends.
@@ -39,6 +39,7 @@ type direction struct{ from, to string }
 // link holds the faults of one direction between two hosts. The network's lock guards it.
 type link struct {
 	held          int           // number of Hold calls not yet released; above 0, all traffic is blocked
+	latency       time.Duration // each piece takes exactly this long, in addition to the delay
 	delay         time.Duration // each piece takes between 1 and 1.5 times this long
 	resets        int           // per mille of pieces that reset their connection
 	firewalled    bool          // connections dialled in this direction are blocked both ways
@@ -129,8 +130,8 @@ func (s *Process) Kill(silently bool) {
 	defer s.n.mu.Unlock()
 	s.dead = true
 	for c := range s.conns {
-		c.in.cut(errReset, false)  // the dead process reads nothing more
-		c.out.cut(errReset, false) // and its writes go nowhere
+		c.in.cut(ErrReset, false)  // the dead process reads nothing more
+		c.out.cut(ErrReset, false) // and its writes go nowhere
 	}
 	if !silently {
 		s.resetAll()
@@ -144,8 +145,8 @@ func (s *Process) Kill(silently bool) {
 // resetAll resets every connection for its other side. The caller holds the lock.
 func (s *Process) resetAll() {
 	for c := range s.conns {
-		c.in.cut(errReset, true)
-		c.out.cut(errReset, true)
+		c.in.cut(ErrReset, true)
+		c.out.cut(ErrReset, true)
 		delete(s.conns, c)
 	}
 	for address, l := range s.listeners {
@@ -193,9 +194,12 @@ func (s *Process) Dial(ctx context.Context, address string) (net.Conn, error) {
 			return nil, ctx.Err()
 		}
 		if s.dead {
-			return nil, errReset
+			return nil, ErrReset
 		}
 		to := n.hosts[address]
+		if to == nil {
+			to = n.processes[address] // a host that is named by its address is there even while it does not listen
+		}
 		if to == nil {
 			return nil, fmt.Errorf("%w: %s", errRefused, address)
 		}
@@ -257,6 +261,11 @@ func (n *Network) LoseAbove(from, to string, bytes int) {
 	n.set(from, to, func(l *link) { l.maxWriteBytes = bytes })
 }
 
+// Delay sets a latency of one direction which, unlike that of Slow, does not vary.
+func (n *Network) Delay(from, to string, latency time.Duration) {
+	n.set(from, to, func(l *link) { l.latency = latency })
+}
+
 // Slow sets the delay of one direction, and how many writes in a thousand reset their connection.
 func (n *Network) Slow(from, to string, delay time.Duration, resets int) {
 	n.set(from, to, func(l *link) {
@@ -298,7 +307,7 @@ func (n *Network) Sever(a, b string) {
 	defer n.mu.Unlock()
 	for _, d := range []direction{{a, b}, {b, a}} {
 		for p := range n.link(d).pipes {
-			p.cut(errReset, true)
+			p.cut(ErrReset, true)
 		}
 	}
 }
@@ -338,8 +347,8 @@ func (l *listener) abandon(n *Network, address string) {
 		delete(n.hosts, address)
 	}
 	for _, c := range l.waiting {
-		c.in.cut(errReset, true)
-		c.out.cut(errReset, true)
+		c.in.cut(ErrReset, true)
+		c.out.cut(ErrReset, true)
 	}
 	l.waiting = nil
 	n.changed.Broadcast()
