@@ -45,6 +45,16 @@ func Replicated(voters int) func(*sealanev1.Cluster) bool {
 	}
 }
 
+// Voters returns the nodes that are placed as voters of a shard or the control group.
+func Voters(group *sealanev1.Shard) (ids []string) {
+	for _, r := range group.GetReplicas() {
+		if r.GetPlacement() == "VOTER" {
+			ids = append(ids, r.GetNodeId())
+		}
+	}
+	return ids
+}
+
 // Findings returns each finding of a status as its kind, followed by its node if it has one.
 func Findings(status *sealanev1.Cluster) (names []string) {
 	for _, f := range status.GetFindings() {

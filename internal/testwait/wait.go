@@ -61,3 +61,20 @@ func Poll(ctx context.Context, check func() error) error {
 		}
 	}
 }
+
+// Sleep lets time pass, for a test whose method needs that, such as for the pace of a load. It returns false as soon as
+// the context has ended.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
+// Context returns a context that ends a hanging test while it can still report. The limit asserts nothing about speed.
+func Context(t testing.TB, limit time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	t.Cleanup(cancel)
+	return ctx
+}

@@ -39,6 +39,7 @@ var rules = []rule{
 	{path: "catalog", may: []string{"internal/bootid", "internal/rules", "internal/stream", "controlops", "policy"}, pure: true},
 	{path: "storage/internal/...", may: []string{"storage/internal/..."}},
 	{path: "internal/bug"},
+	{path: "storage/storagetest", may: []string{"internal/testcheck", "storage", "storage/internal/..."}},
 	{path: "storage/...", may: []string{"internal/bug", "internal/rules", "storage", "storage/internal/..."}},
 	{path: "internal/conceal"},
 	{path: "internal/dialtrace"},
@@ -62,6 +63,8 @@ var rules = []rule{
 	{path: "internal/testwait"},
 	{path: "internal/testreceiver", may: []string{"internal/testwait"}},
 	{path: "internal/testcert"},
+	{path: "internal/testcheck"},
+	{path: "internal/testfile", may: []string{"internal/testcheck"}},
 	{path: "internal/testapi", may: []string{"internal/testwait", "client", "api/gen/sealane/v1"}},
 	{path: "internal/testnode/simnet"},
 	{path: "internal/testnode", may: []string{
@@ -106,7 +109,7 @@ var otherModules = []string{"test/bench"}
 
 // testsMayImport is what test files may import in addition to their package's rule.
 var testsMayImport = []string{"internal/bug", "internal/doctest", "internal/testnode/...", "internal/testscale", "internal/testwait",
-	"internal/testapi", "internal/testcert", "internal/testreceiver",
+	"internal/testapi", "internal/testcert", "internal/testcheck", "internal/testfile", "internal/testreceiver",
 	"shard/shardtest", "storage/storagetest", "delivery/deliverytest", "replication/peer/peertest", "replication",
 	"server/internal/base/metrics/metricstest", "shard/host", "shard/logcodec", "delivery/http", "server", "internal/outboxrelay",
 	"server/internal/management/autobackup", "server/internal/service/streams", "server/internal/management/usage",
