@@ -23,12 +23,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// step bounds one step of a test. The bound ends a hang and is no assertion about speed.
-func step(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), testwait.Limit)
-	t.Cleanup(cancel)
-	return ctx
-}
+// step bounds one step of a test.
+func step(t *testing.T) context.Context { return testwait.Context(t, testwait.Limit) }
 
 func clusterOptions(t *testing.T, binary program, nodes int) robustness.ClusterOptions {
 	dir, err := os.MkdirTemp(t.ArtifactDir(), "cluster")

@@ -21,6 +21,7 @@ import (
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/test/internal/realnode"
 )
 
 // clusterFixture describes all files of the nodes that a release has set up with `init` and `invite`.
@@ -71,30 +72,30 @@ func testClusters(t *testing.T, source func(t *testing.T, r release, form string
 func writeCluster(t *testing.T, r release, form string) (clusterFixture, string) {
 	c := startInitCluster(t, r.binary(t), 3)
 	c.awaitHealthy(r.version)
-	f := clusterFixture{Dir: c.dir, APIKey: c.apiKey, Grown: r.version.Has(rules.Growth)}
+	f := clusterFixture{Dir: c.Home, APIKey: c.apiKey, Grown: r.version.Has(rules.Growth)}
 	if f.Grown {
-		c.add(c.cli)
-		c.add(c.cli)
-		c.call("cluster", "set-replicas", "5", "--reason", "test", "--wait")
-		c.call("cluster", "add-shards", "--to", fmt.Sprint(fixtureShards), "--reason", "test", "--wait")
+		c.join(r.binary(t))
+		c.join(r.binary(t))
+		c.CLI("cluster", "set-replicas", "5", "--reason", "test", "--wait")
+		c.CLI("cluster", "add-shards", "--to", fmt.Sprint(fixtureShards), "--reason", "test", "--wait")
 		c.awaitHealthy(r.version)
 	}
-	f.Nodes = c.ids
-	f.Token = c.call("cluster", "invite", fmt.Sprint("n", len(c.ids)+1))
-	c.call("stream", "apply", "events")
-	c.call("stream", "publish", "events", "--payload", "before")
-	for _, id := range c.ids {
+	f.Token = c.CLI("cluster", "invite", fmt.Sprint("n", len(c.Nodes)+1))
+	c.CLI("stream", "apply", "events")
+	c.CLI("stream", "publish", "events", "--payload", "before")
+	for _, n := range c.Nodes {
+		f.Nodes = append(f.Nodes, n.ID)
 		if form == killed {
-			must(t, c.processes[id].Kill())
+			n.Kill()
 		} else {
-			must(t, c.processes[id].Terminate(step(t)))
+			n.Stop()
 		}
 	}
 	f.Written = time.Now().UTC()
 	if *record {
-		pack(t, r.testdata("cluster-"+form+".zip"), c.dir, f)
+		pack(t, r.testdata("cluster-"+form+".zip"), c.Home, f)
 	}
-	return f, c.dir
+	return f, c.Home
 }
 
 // checkClusterReturns starts a copy of the nodes. They are simulated, so they have the date and the ports of their
@@ -105,7 +106,7 @@ func checkClusterReturns(t *testnode.T, f clusterFixture, original string, versi
 	t.Pause(time.Until(f.Written))
 	nodes := t.NewCluster(0)
 	for _, id := range f.Nodes {
-		settings, err := os.ReadFile(filepath.Join(dir, id, settingsFile))
+		settings, err := os.ReadFile(filepath.Join(dir, id, realnode.SettingsFile))
 		t.Must(err)
 		cfg := &nodes.Add(id).Config
 		testnode.DefaultSizes(cfg)

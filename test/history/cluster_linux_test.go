@@ -14,6 +14,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server/secret"
 	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
@@ -159,12 +160,7 @@ func (c *cluster) run(args ...string) string {
 }
 
 // idle lets real time pass. The lengths of quiet periods and absences are part of the benchmark's method.
-func (c *cluster) idle(d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-c.ctx.Done():
-	}
-}
+func (c *cluster) idle(d time.Duration) { testwait.Sleep(c.ctx, d) }
 
 const reportEvery = 30 * time.Second
 

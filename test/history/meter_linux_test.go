@@ -2,9 +2,6 @@ package history
 
 import (
 	"context"
-	"fmt"
-	"os"
-	"strings"
 	"sync"
 	"time"
 
@@ -39,8 +36,8 @@ func (m *meter) sample(into map[int]usage) {
 	defer m.mu.Unlock()
 	for _, p := range m.processes {
 		pid := p.PID()
-		if u, ok := usageOf(pid); ok {
-			into[pid] = u
+		if u, err := realnode.UsageOf(pid); err == nil {
+			into[pid] = usage{cpu: u.CPU, read: int64(u.Read), peak: int64(u.Peak)}
 		}
 	}
 }
@@ -77,32 +74,4 @@ func repeatDuring(work func(), interval time.Duration, repeated func()) {
 		}
 	})
 	work()
-}
-
-// usageOf reports false for a process that has ended.
-func usageOf(pid int) (u usage, ok bool) {
-	after := func(file, label string) string {
-		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file)) // an empty text fails to parse below
-		_, rest, _ := strings.Cut(string(text), label)
-		return rest
-	}
-	const userTimeField, clockTick = 11, 10 * time.Millisecond
-	stat := strings.Fields(after("stat", ") "))
-	if len(stat) < userTimeField+2 {
-		return u, false
-	}
-	var user, system, peakKiB int64
-	for value, text := range map[*int64]string{
-		&user:    stat[userTimeField],
-		&system:  stat[userTimeField+1],
-		&u.read:  after("io", "rchar:"),
-		&peakKiB: after("status", "VmHWM:"),
-	} {
-		if _, err := fmt.Sscan(text, value); err != nil {
-			return u, false
-		}
-	}
-	u.cpu = time.Duration(user+system) * clockTick
-	u.peak = peakKiB << 10
-	return u, true
 }

@@ -4,10 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
-	"regexp"
-	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -55,8 +52,7 @@ func startCluster(t testing.TB, dir string, nodes, limit int) *cluster {
 	if _, ok := t.(*testing.B); ok {
 		lifetime = 2 * time.Hour // signing up the customers alone takes longer than a test may
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), lifetime)
-	t.Cleanup(cancel)
+	ctx := testwait.Context(t, lifetime)
 	c := &cluster{t: t, ctx: ctx, http: httpClient}
 	c.startReceiver()
 	c.nodes = realnode.NewCluster(t, nodes)
@@ -142,23 +138,12 @@ func (c *cluster) awaitDelivered(want int) {
 	})
 }
 
-var peakLine = regexp.MustCompile(`VmHWM:\s*(\d+) kB`)
-
-// peak is the highest resident memory of a node since its start, in bytes.
-func (c *cluster) peak(n *realnode.Node) int {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
-	must(c.t, err)
-	kib, err := strconv.Atoi(string(peakLine.FindSubmatch(status)[1]))
-	must(c.t, err)
-	return kib << 10
-}
-
 // checkPeak compares the highest resident memory of each running node with a bound.
 func (c *cluster) checkPeak(bound int) {
 	c.t.Helper()
 	var peaks []int
 	for _, n := range c.nodes {
-		peak := c.peak(n)
+		peak := n.Usage(c.t).Peak
 		if peaks = append(peaks, peak/mib); peak >= bound {
 			c.t.Errorf("%s reached %d MiB, want less than %d", n.ID, peak/mib, bound/mib)
 		}

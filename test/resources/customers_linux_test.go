@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sealane/sealane/internal/testapi"
+	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
@@ -140,7 +141,7 @@ func BenchmarkCustomers(b *testing.B) {
 	}
 	b.Logf("events a second: %.0f with few customers, %.0f with many; µs of processor time each: %.0f and %.0f", rate[0], rate[1], cost[0], cost[1])
 	b.ReportMetric(rate[1]/rate[0], "rate-ratio")
-	b.ReportMetric(float64(many.peak(many.entry))/mib, "restarted-peak-MiB")
+	b.ReportMetric(float64(many.entry.Usage(b).Peak)/mib, "restarted-peak-MiB")
 	many.addEventType(b)
 	many.reportTransfer(b)
 	b.ReportMetric(0, "ns/op")
@@ -169,11 +170,11 @@ func (p *platform) reportTransfer(b *testing.B) {
 	during := func(do func()) time.Duration {
 		before, began := used(), time.Now()
 		do()
-		p.idle(watch - time.Since(began))
+		testwait.Sleep(p.ctx, watch-time.Since(began))
 		return used() - before
 	}
 	p.awaitSpread()
-	p.idle(time.Minute) // for compactions, and for what the new leaders read once
+	testwait.Sleep(p.ctx, time.Minute) // for compactions, and for what the new leaders read once
 	// The cluster answers a transfer with another that restores the balance. So the cost of rest is measured before the
 	// first, and every change of leader is counted.
 	rest := min(during(func() {}), during(func() {}))
@@ -222,9 +223,9 @@ func (p *platform) addEventType(b *testing.B) {
 }
 
 func (p *platform) reportIdle(b *testing.B, prefix string) {
-	p.idle(time.Minute) // for compactions, and for what a new leader reads once
+	testwait.Sleep(p.ctx, time.Minute) // for compactions, and for what a new leader reads once
 	b.ReportMetric(p.idleShare(30*time.Second), prefix+"idle-%")
-	b.ReportMetric(float64(p.peak(p.entry))/mib, prefix+"peak-MiB")
+	b.ReportMetric(float64(p.entry.Usage(p.t).Peak)/mib, prefix+"peak-MiB")
 	var metrics map[string]float64
 	b.ReportMetric(p.timed(func() { metrics = p.entry.Metrics() }).Seconds(), prefix+"scrape-s")
 	b.Logf("%sidle: %v goroutines, %.0f MiB resident", prefix, metrics["go_goroutines"], metrics["process_resident_memory_bytes"]/mib)

@@ -3,10 +3,8 @@ package resources
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,6 +13,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testscale"
+	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server"
 )
 
@@ -154,23 +153,16 @@ const measuredScrapes = 5
 // miss that cost or overstate it.
 const collectEvery = 2 * time.Minute
 
-func (c *cluster) idle(d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-c.ctx.Done():
-	}
-}
-
 // idleShare is the percentage of a core that the entry node uses in a period without requests.
 func (c *cluster) idleShare(watch time.Duration) float64 {
 	began, used := time.Now(), c.processorTime()
-	c.idle(watch)
+	testwait.Sleep(c.ctx, watch)
 	return 100 * (c.processorTime() - used).Seconds() / time.Since(began).Seconds()
 }
 
 // measureIdle takes the processor time of a period without requests, and the median time of some scrapes.
 func (c *cluster) measureIdle(what string, watch time.Duration) {
-	c.idle(watch / 2) // the flush, the compactions and the retention sweep that follow a load are not idle costs
+	testwait.Sleep(c.ctx, watch/2) // the flush, the compactions and the retention sweep that follow a load are not idle costs
 	share := c.idleShare(watch)
 	var times []time.Duration
 	var metrics map[string]float64
@@ -191,15 +183,4 @@ func (c *cluster) measureIdle(what string, watch time.Duration) {
 }
 
 // processorTime is the user and system time of the entry node.
-func (c *cluster) processorTime() (sum time.Duration) {
-	const tick = 10 * time.Millisecond
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", c.entry.PID()))
-	must(c.t, err)
-	afterName := strings.Fields(string(stat[strings.LastIndex(string(stat), ")")+1:]))
-	for _, field := range afterName[11:13] {
-		ticks, err := strconv.Atoi(field)
-		must(c.t, err)
-		sum += time.Duration(ticks) * tick
-	}
-	return sum
-}
+func (c *cluster) processorTime() time.Duration { return c.entry.Usage(c.t).CPU }

@@ -3,10 +3,6 @@ package resources
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
-	"regexp"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -46,8 +42,6 @@ func (s *soak) send(ctx context.Context, accepted *atomic.Int64, call func(size 
 	}
 }
 
-var residentLine = regexp.MustCompile(`VmRSS:\s*(\d+) kB`)
-
 // levels returns the highest mean use of disk and memory among the nodes over some time, in MiB.
 func (s *soak) levels(over time.Duration) (disk, memory int) {
 	const samples = 30
@@ -55,13 +49,9 @@ func (s *soak) levels(over time.Duration) (disk, memory int) {
 	for range samples {
 		<-time.After(over / samples)
 		for i, n := range s.nodes {
-			status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
-			must(s.t, err)
-			kib, err := strconv.Atoi(string(residentLine.FindSubmatch(status)[1]))
-			must(s.t, err)
 			used, _ := s.space(n.Dir)
 			disks[i] += used
-			memories[i] += kib >> 10
+			memories[i] += n.Usage(s.t).Resident / mib
 		}
 	}
 	for i, n := range s.nodes {

@@ -3,11 +3,7 @@ package sdk
 import (
 	"flag"
 	"fmt"
-	"os"
-	"regexp"
 	"slices"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -46,25 +42,15 @@ func BenchmarkClients(b *testing.B) {
 	b.Log(table)
 }
 
-var residentKiB = regexp.MustCompile(`VmRSS:\s*(\d+)`)
-
 // measure runs a command, and samples the driver's resident memory in MiB meanwhile.
 func measure(d *driver, c command) (took, cpu time.Duration, memory []int) {
-	read := func(name string) string {
-		return string(must(os.ReadFile(fmt.Sprintf("/proc/%d/%s", d.PID(), name))))
-	}
-	used := func() time.Duration {
-		_, after, _ := strings.Cut(read("stat"), ") ")
-		fields := strings.Fields(after)
-		return time.Duration(must(strconv.Atoi(fields[11]))+must(strconv.Atoi(fields[12]))) * time.Second / 100
-	}
-	begun, before := time.Now(), used()
+	begun, before := time.Now(), d.Usage(d.t).CPU
 	d.start(c)
 	d.await("the job", func() bool {
-		memory = append(memory, must(strconv.Atoi(residentKiB.FindStringSubmatch(read("status"))[1]))>>10)
+		memory = append(memory, d.Usage(d.t).Resident>>20)
 		return len(d.read("")) > d.seen
 	})
-	took, cpu = time.Since(begun), used()-before
+	took, cpu = time.Since(begun), d.Usage(d.t).CPU-before
 	d.succeed()
 	return took, cpu, memory
 }

@@ -51,8 +51,7 @@ func startManualProxy(t *testing.T) *manualProxy {
 	conn := must(grpc.NewClient(http2, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithMaxHeaderListSize(8<<10)))
 	t.Cleanup(func() { check(t, conn.Close()) })
-	ctx, cancel := context.WithTimeout(t.Context(), 2*testwait.Limit)
-	t.Cleanup(cancel)
+	ctx := testwait.Context(t, 2*testwait.Limit)
 
 	url := "http://" + http1
 	realnode.HTTP(t, http.MethodPut, url+"/v1/streams/orders", `{}`)
