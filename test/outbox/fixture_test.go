@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"os/exec"
 	"strings"
 	"sync"
@@ -20,6 +19,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/outboxrelay"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/outbox"
 	"github.com/sealane/sealane/test/internal/realnode"
@@ -109,13 +109,11 @@ func (f *fixture) awaitMetric(addr, line string) (scrape string) {
 	return scrape
 }
 
-// destination applies the destination "hook" with one more setting, and returns the requests that it receives.
-func (f *fixture) destination(setting string) *realnode.Output {
-	received := &realnode.Output{}
-	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _ = r.Write(received) }))
-	f.t.Cleanup(receiver.Close)
+// destination applies the destination "hook" with one more setting, and returns its receiver.
+func (f *fixture) destination(setting string) *testreceiver.Receiver {
+	receiver := testreceiver.Start(f.t, nil)
 	f.put("destinations/hook", fmt.Sprintf(`{"http": {"url": %q, "forward_headers": ["x-tenant"]}, %s}`, receiver.URL, setting))
-	return received
+	return receiver
 }
 
 type (

@@ -6,6 +6,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 
 	"github.com/sealane/sealane/internal/outboxrelay"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/outbox"
 )
 
@@ -81,8 +83,9 @@ func TestEveryFieldThroughDatabaseSQL(t *testing.T) {
 	}
 	check(t, tx.Commit())
 
-	received.Await(t, string(m.Payload))
-	contains(t, received.String(), "X-Tenant: acme", "image/png", "Sealane-Attr-A: b", "Sealane-Attr-Outbox-Id: "+someID,
+	var header strings.Builder
+	check(t, received.Await(t, 1, testreceiver.Carrying(string(m.Payload)))[0].Header.Write(&header))
+	contains(t, header.String(), "X-Tenant: acme", "image/png", "Sealane-Attr-A: b", "Sealane-Attr-Outbox-Id: "+someID,
 		m.Traceparent, m.Tracestate)
 	f.awaitRows(1, "parked_at IS NOT NULL AND last_error LIKE '%expire_at%'")
 	f.awaitRows(2, "published_at IS NOT NULL")

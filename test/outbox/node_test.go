@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/outbox"
 	"github.com/sealane/sealane/test/internal/programs"
@@ -35,7 +36,7 @@ func TestNodeRelaysTheExampleOnceItsDatabaseIsUp(t *testing.T) {
 	realnode.Run(t, f.withDatabase(exec.CommandContext(t.Context(), programs.Built(t, "examples/outbox"), "teapot")))
 	received := f.destination(`"retention": "3600s"`)
 	f.commit(outbox.Message{Destination: "hook", Payload: []byte("hello")})
-	received.Await(t, "hello")
+	received.Await(t, 1, testreceiver.Carrying("hello"))
 	f.awaitRows(0, "true")
 	f.wantPayloads("order-1", `{"id":1,"item":"teapot"}`)
 	contains(t, f.awaitMetric(f.node.HTTP, "sealane_outbox_pending 0"), "sealane_outbox_lag_seconds 0\n")

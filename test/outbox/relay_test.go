@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/sealane/sealane/internal/outboxrelay"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/outbox"
@@ -192,7 +193,7 @@ func TestRetryPastTheIdempotencyWindowIsFlagged(t *testing.T) {
 
 	f.startRelay(quickly, nil)
 	f.audit()
-	received.Await(t, "untried")
+	received.Await(t, 1, testreceiver.Carrying("untried"))
 	if n := f.count("possible_duplicate <> (payload = 'outside')"); n != 0 {
 		t.Errorf("%d rows have the wrong flag", n)
 	}
@@ -201,8 +202,11 @@ func TestRetryPastTheIdempotencyWindowIsFlagged(t *testing.T) {
 			t.Errorf("wrong flag: %v", e)
 		}
 	}
-	if strings.Count(received.String(), "Sealane-Attr-Outbox-Possible-Duplicate: true") != 1 {
-		t.Errorf("want one flagged request:\n%s", received)
+	flagged := func(q testreceiver.Request) bool {
+		return q.Header.Get("Sealane-Attr-Outbox-Possible-Duplicate") == "true"
+	}
+	if len(received.Matching(flagged)) != 1 {
+		t.Errorf("want one flagged request:\n%v", received.Requests())
 	}
 	contains(t, f.log.String(), "past the idempotency window")
 }
