@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/sealane/sealane/internal/testwait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -129,8 +131,7 @@ func TestNoAnswer(t *testing.T) {
 		}
 		done <- err
 	}()
-	for deadline := time.Now().Add(10 * time.Second); s.Count() < 2 && time.Now().Before(deadline); {
-	}
+	testwait.Until(t, "both requests have arrived", func() bool { return s.Count() >= 2 })
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) {
 		t.Errorf("/hang: %v", err)
@@ -151,8 +152,7 @@ func TestCloseEndsHanging(t *testing.T) {
 	for _, path := range []string{"/hang", "/slow/10m"} {
 		wg.Go(func() { s.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", path, nil)) })
 	}
-	for deadline := time.Now().Add(10 * time.Second); s.Count() < 2 && time.Now().Before(deadline); {
-	}
+	testwait.Until(t, "both requests have arrived", func() bool { return s.Count() >= 2 })
 	if err := s.Close(); err != nil {
 		t.Error(err)
 	}
@@ -336,11 +336,10 @@ func TestIncomplete(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Close()
-	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); {
-		if list, _ := s.Records(0); len(list) == 1 {
-			break
-		}
-	}
+	testwait.Until(t, "the request is recorded", func() bool {
+		list, _ := s.Records(0)
+		return len(list) == 1
+	})
 	w := httptest.NewRecorder()
 	s.ServeHTTP(w, httptest.NewRequest("POST", "/ok", bytes.NewReader(make([]byte, MaxBody+1))))
 	list, _ := s.Records(0)

@@ -22,16 +22,8 @@ func archive(t testing.TB, s *storage.Store, fs vfs.FS, path string, group uint3
 	stream, err = io.ReadAll(e)
 	must(t, err)
 	must(t, e.Close())
-	saveStream(t, fs, path, stream)
+	writeFile(t, fs, path, stream)
 	return stream, digest
-}
-
-func saveStream(t testing.TB, fs vfs.FS, path string, b []byte) {
-	t.Helper()
-	file, err := fs.Create(path, vfs.WriteCategoryUnspecified)
-	must(t, err)
-	_, err = file.Write(bytes.Clone(b))
-	must(t, errors.Join(err, file.Sync(), file.Close()))
 }
 
 type reader interface {
@@ -105,7 +97,7 @@ func TestArchiveDamage(t *testing.T) {
 	b.Close()
 	stream, _ := archive(t, s, fs, "/whole", 1)
 	open := func(b []byte) error {
-		saveStream(t, fs, "/damaged", b)
+		writeFile(t, fs, "/damaged", b)
 		a, err := storage.OpenArchive(context.Background(), fs, "/damaged", 1)
 		if err == nil {
 			must(t, a.Close())

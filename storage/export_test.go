@@ -49,9 +49,6 @@ func StateKey(group uint32, key string) []byte { return append(groupKey(kindGrou
 func MarkerKey(group uint32) []byte   { return groupKey(kindMarker, group) }
 func SentinelKey(group uint32) []byte { return groupKey(kindSentinel, group) }
 
-// PendingKey returns the key of a pending install in the log instance.
-func PendingKey(group uint32) []byte { return groupKey(kindPending, group) }
-
 // SetTableBytes sets how large an export makes a table.
 func (s *Store) SetTableBytes(n uint64) { s.spool.tableBytes = n }
 

@@ -98,7 +98,7 @@ func TestArchiveReadsItsBlocksOnce(t *testing.T) {
 	from, stream := framedState(t, 10_000)
 	fs := &meteredFS{FS: vfs.NewMem()}
 	_, want := archive(t, from, fs, "/measured", 1)
-	saveStream(t, fs, "/framed", stream)
+	writeFile(t, fs, "/framed", stream)
 	a, err := storage.OpenArchive(t.Context(), fs, "/framed", 1)
 	must(t, err)
 	defer func() { must(t, a.Close()) }()
@@ -143,7 +143,7 @@ func TestDamagedFramesAreRefused(t *testing.T) {
 		if err := replaceFrom(t, to, bytes.NewReader(b)); !errors.Is(err, storage.ErrStream) {
 			t.Fatalf("receiver, case %d: %v", i, err)
 		}
-		saveStream(t, fs, "/damaged", b)
+		writeFile(t, fs, "/damaged", b)
 		if _, err := storage.OpenArchive(t.Context(), fs, "/damaged", 1); !errors.Is(err, storage.ErrStream) {
 			t.Fatalf("archive, case %d: %v", i, err)
 		}

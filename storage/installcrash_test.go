@@ -257,7 +257,7 @@ func TestDamagedWhilePending(t *testing.T) {
 
 func corruptFile(t *testing.T, fs vfs.FS, path, change string) {
 	t.Helper()
-	b := readAll(t, fs, path)
+	b := readFile(t, fs, path)
 	switch change {
 	case "flip":
 		b[len(b)/2] ^= 1
@@ -272,19 +272,6 @@ func corruptFile(t *testing.T, fs vfs.FS, path, change string) {
 	_, err = f.Write(b)
 	must(t, err)
 	must(t, f.Close())
-}
-
-func readAll(t *testing.T, fs vfs.FS, path string) []byte {
-	t.Helper()
-	f, err := fs.Open(path)
-	must(t, err)
-	info, err := f.Stat()
-	must(t, err)
-	b := make([]byte, info.Size())
-	_, err = f.ReadAt(b, 0)
-	must(t, err)
-	must(t, f.Close())
-	return b
 }
 
 func TestExportWritesNothing(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +14,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/sealane/sealane/storage"
 	"github.com/sealane/sealane/storage/storagetest"
+
+	"github.com/sealane/sealane/internal/testfile"
 )
 
 // groupsOnDisk makes a closed store with four truncated groups, with values in tables and in blob files.
@@ -79,22 +81,13 @@ func TestVerifyHealthy(t *testing.T) {
 	}
 }
 
-// contents lists every file with its bytes' sum, the lock files excepted.
-func contents(t *testing.T, dir string) []string {
+// contents lists every file with its length and checksum, the lock files excepted.
+func contents(t *testing.T, dir string) (list []string) {
 	t.Helper()
-	var list []string
-	must(t, filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
-		if err != nil || d.IsDir() || d.Name() == "LOCK" {
-			return err
-		}
-		b, err := os.ReadFile(path)
-		sum := 0
-		for i, c := range b {
-			sum += (i%251 + 1) * int(c)
-		}
-		list = append(list, fmt.Sprint(path, len(b), sum))
-		return err
-	}))
+	for path, text := range testfile.ReadAll(t, dir, "LOCK") {
+		list = append(list, fmt.Sprint(path, " ", len(text), crc32.ChecksumIEEE([]byte(text))))
+	}
+	slices.Sort(list)
 	return list
 }
 

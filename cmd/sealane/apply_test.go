@@ -1,14 +1,11 @@
 package main
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/server/secret"
+	"github.com/sealane/sealane/internal/testnode"
 )
 
 func TestNamespaceInAFileIsChecked(t *testing.T) {
@@ -19,7 +16,7 @@ func TestNamespaceInAFileIsChecked(t *testing.T) {
 	const mismatch = `stream orders: namespace is "acme" in the file, but the command acts in "default"`
 	apply := func(line string, wantCode int, wantMismatch bool) {
 		t.Helper()
-		_, errOut, code := command(t, addr, files, strings.Fields(line)...)
+		_, errOut, code := command(addr, files, strings.Fields(line)...)
 		if code != wantCode || strings.Contains(errOut, mismatch) != wantMismatch {
 			t.Errorf("%s: exit %d, want %d and a mismatch: %t\n%s", line, code, wantCode, wantMismatch, errOut)
 		}
@@ -38,16 +35,8 @@ func TestNamespaceInAFileIsChecked(t *testing.T) {
 	says("stream list", "orders", true)
 }
 
-func withClusterKey(t *testing.T) func(*server.Config) {
-	path := filepath.Join(t.TempDir(), "cluster.keys")
-	if err := os.WriteFile(path, []byte(secret.NewKey()), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return func(cfg *server.Config) { cfg.ClusterKey = path }
-}
-
 func TestOrderOfASetIsNoChange(t *testing.T) {
-	addr := startNode(t, withClusterKey(t)).GRPCAddr()
+	addr := startNode(t, testnode.OnSockets(t).WithClusterKey()).GRPCAddr()
 	const files = `
 {kind: platform, portal: {origins: ["https://ONE.example", "https://TWO.example"]}}
 ---
@@ -76,14 +65,14 @@ uncertainty: {probe: {url: "http://127.0.0.1:1/{webhook_id}", found: [20ONE, 20T
 	if out := mustRun(t, addr, with("1", "4"), "apply -f -"); strings.Contains(out, "applied") {
 		t.Errorf("another order has made a version:\n%s", out)
 	}
-	out, _, _ := command(t, addr, with("1", "3"), "apply", "-f", "-", "--dry-run")
+	out, _, _ := command(addr, with("1", "3"), "apply", "-f", "-", "--dry-run")
 	if !strings.Contains(out, "5 to change, 1 unchanged") {
 		t.Errorf("other items are no change:\n%s", out)
 	}
 }
 
 func TestSecretsThatCannotWorkGetAWarning(t *testing.T) {
-	addr := startNode(t, withClusterKey(t)).GRPCAddr()
+	addr := startNode(t, testnode.OnSockets(t).WithClusterKey()).GRPCAddr()
 	const (
 		hook        = `http: {url: "https://127.0.0.1:1/", `
 		redis       = `redis: {url: "rediss://127.0.0.1:1", stream: a, `
@@ -101,7 +90,7 @@ func TestSecretsThatCannotWorkGetAWarning(t *testing.T) {
 		hook + `signing: {standard_webhooks: {secret: {env: hunter2}}}}`:             "could be a secret",
 		redis + `tls: {ca: {value: /etc/ca.pem}}}`:                                   "redis.tls.ca holds no PEM",
 	} {
-		out, warnings, code := command(t, addr, "name: a\n"+target, "destination", "apply", "-f", "-", "--dry-run")
+		out, warnings, code := command(addr, "name: a\n"+target, "destination", "apply", "-f", "-", "--dry-run")
 		if code != cli.ExitDone || !strings.Contains(warnings, want) || want == "" && warnings != "" {
 			t.Errorf("%s: exit %d with %q, want the warning %q", target, code, warnings, want)
 		}
@@ -113,7 +102,7 @@ func TestSecretsThatCannotWorkGetAWarning(t *testing.T) {
 
 func TestMisplacedSecretsAreNotPrinted(t *testing.T) {
 	const token = "Zq7vK2mXw9pLr4TnB8cYd3HsJ6fGa5Ue"
-	addr := startNode(t, withClusterKey(t)).GRPCAddr()
+	addr := startNode(t, testnode.OnSockets(t).WithClusterKey()).GRPCAddr()
 	const dryRun, hook = "destination apply -f - --dry-run", "name: a\nhttp: {url: 'https://127.0.0.1:1/'"
 	for _, c := range []struct{ line, file, want string }{
 		{dryRun, hook + ", headers: {'Authorization: Bearer TOKEN': ''}}", "is not a header name"},
@@ -126,7 +115,7 @@ func TestMisplacedSecretsAreNotPrinted(t *testing.T) {
 		{"secret rotate a whsec_TOKEN --reason leak", "", "one argument too many"},
 	} {
 		fill := strings.NewReplacer("TOKEN", token).Replace
-		out, errOut, _ := command(t, addr, fill(c.file), strings.Fields(fill(c.line))...)
+		out, errOut, _ := command(addr, fill(c.file), strings.Fields(fill(c.line))...)
 		if got := out + errOut; strings.Contains(got, token[:8]) || !strings.Contains(got, c.want) {
 			t.Errorf("%s with %s: want %q without the secret:\n%s", c.line, c.file, c.want, got)
 		}

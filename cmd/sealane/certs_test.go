@@ -1,12 +1,10 @@
 package main
 
 import (
-	"bytes"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
@@ -14,22 +12,13 @@ import (
 	"github.com/sealane/sealane/server"
 )
 
-// runWithEnv runs one command line with an environment.
-func runWithEnv(t *testing.T, env []string, stdin string, line ...string) (code int, out, errOut string) {
-	t.Helper()
-	var o, e bytes.Buffer
-	a := &cli.App{In: strings.NewReader(stdin), Out: &o, Err: &e, Now: time.Now, Env: env}
-	code = run(a, line)
-	return code, o.String(), e.String()
-}
-
 // What `certs dev` makes is all that a node and its callers need: the commands that it prints work.
 func TestCertsDev(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "tls")
-	if code, out, errOut := runWithEnv(t, nil, "", "certs", "dev", dir); code != cli.ExitDone || !strings.Contains(out, "--auth-config "+dir+"/auth.yaml") {
+	if out, errOut, code := runWithEnv(nil, "", "certs", "dev", dir); code != cli.ExitDone || !strings.Contains(out, "--auth-config "+dir+"/auth.yaml") {
 		t.Fatalf("%d %s %s", code, out, errOut)
 	}
-	if code, _, errOut := runWithEnv(t, nil, "", "certs", "dev", dir); code != cli.ExitUsage || !strings.Contains(errOut, "not empty") {
+	if _, errOut, code := runWithEnv(nil, "", "certs", "dev", dir); code != cli.ExitUsage || !strings.Contains(errOut, "not empty") {
 		t.Errorf("a second time: %d %s", code, errOut)
 	}
 	n := startNode(t, func(cfg *server.Config) { nodes.UseDevCerts(cfg, dir) })
@@ -56,7 +45,7 @@ func TestCertsDev(t *testing.T) {
 		{"a key on the command line", "others can see it", cli.ExitUsage, []string{ca}, "destination list --api-key " + string(key)},
 		{"no key in the file", "holds no API key", cli.ExitUsage, []string{ca}, "destination list --api-key " + in("ca.pem")},
 	} {
-		code, out, errOut := runWithEnv(t, append(c.env, addr), "", strings.Fields(c.line)...)
+		out, errOut, code := runWithEnv(append(c.env, addr), "", strings.Fields(c.line)...)
 		if code != c.code || !strings.Contains(out+errOut, c.want) || strings.Contains(out+errOut, string(key[20:40])) {
 			t.Errorf("%s: %d %s %s", c.name, code, out, errOut)
 		}
@@ -88,7 +77,7 @@ func TestCertsDev(t *testing.T) {
 func TestKeysAndSecrets(t *testing.T) {
 	dir := t.TempDir()
 	path, ring := filepath.Join(dir, "key"), filepath.Join(dir, "ring")
-	code, out, errOut := runWithEnv(t, nil, "", "api-key", "new", path)
+	out, errOut, code := runWithEnv(nil, "", "api-key", "new", path)
 	key, err := os.ReadFile(path)
 	if code != cli.ExitDone || err != nil || !strings.Contains(out, string(key[4:14])) || strings.Contains(out+errOut, string(key[20:40])) {
 		t.Errorf("%d %s %s %v", code, out, errOut, err)
@@ -96,12 +85,12 @@ func TestKeysAndSecrets(t *testing.T) {
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the key can be read by others: %v %v", info.Mode(), err)
 	}
-	if code, _, _ := runWithEnv(t, nil, "", "api-key", "new", path); code != cli.ExitUsage {
+	if _, _, code := runWithEnv(nil, "", "api-key", "new", path); code != cli.ExitUsage {
 		t.Errorf("a key was overwritten: %d", code)
 	}
 	mode := os.FileMode(0o600)
 	for range 2 {
-		if code, _, errOut := runWithEnv(t, nil, "", "secret", "new-key", ring); code != cli.ExitDone {
+		if _, errOut, code := runWithEnv(nil, "", "secret", "new-key", ring); code != cli.ExitDone {
 			t.Fatal(errOut)
 		}
 		if info, err := os.Stat(ring); err != nil || info.Mode().Perm() != mode {
@@ -115,17 +104,17 @@ func TestKeysAndSecrets(t *testing.T) {
 	if err := os.WriteFile(ring+".new", []byte("of another command"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, errOut := runWithEnv(t, nil, "", "secret", "new-key", ring); code != cli.ExitUsage || !strings.Contains(errOut, "another command") {
+	if _, errOut, code := runWithEnv(nil, "", "secret", "new-key", ring); code != cli.ExitUsage || !strings.Contains(errOut, "another command") {
 		t.Errorf("a key beside another command: %d %s", code, errOut)
 	}
 	if b, err := os.ReadFile(ring + ".new"); err != nil || string(b) != "of another command" {
 		t.Errorf("the other command's file: %q %v", b, err)
 	}
-	code, out, errOut = runWithEnv(t, nil, "whsec_x\n", "secret", "encrypt", "--cluster-key", ring)
+	out, errOut, code = runWithEnv(nil, "whsec_x\n", "secret", "encrypt", "--cluster-key", ring)
 	if code != cli.ExitDone || !strings.HasPrefix(out, "sealed:") {
 		t.Errorf("%d %s %s", code, out, errOut)
 	}
-	if code, _, errOut = runWithEnv(t, nil, "", "secret", "encrypt", "--cluster-key", ring); code != cli.ExitUsage || !strings.Contains(errOut, "1 to 4096 bytes") {
+	if _, errOut, code = runWithEnv(nil, "", "secret", "encrypt", "--cluster-key", ring); code != cli.ExitUsage || !strings.Contains(errOut, "1 to 4096 bytes") {
 		t.Errorf("an empty secret: %d %s", code, errOut)
 	}
 }

@@ -192,14 +192,13 @@ func TestInterruptLeavesTheOperation(t *testing.T) {
 			interrupted <- context.DeadlineExceeded
 		}
 	}()
-	var out, errOut strings.Builder
-	a := &cli.App{In: strings.NewReader(""), Out: &out, Err: &errOut, Now: time.Now}
-	code := run(a, []string{"cluster", "transfer", "1", "--reason", "r", "--wait", "--operation-id", "op-9", "--addr", addr})
+	args := []string{"cluster", "transfer", "1", "--reason", "r", "--wait", "--operation-id", "op-9", "--addr", addr}
+	out, errOut, code := runWithEnv(nil, "", args...)
 	if err := <-interrupted; err != nil {
 		t.Fatal(err)
 	}
-	if code != cli.ExitSignal || !strings.Contains(errOut.String(), "op-9 is APPLYING and goes on") ||
-		!strings.Contains(errOut.String(), "sealane operation watch op-9 --addr "+addr) || out.String() != "" {
-		t.Errorf("exit %d, %s%s", code, &out, &errOut)
+	if code != cli.ExitSignal || !strings.Contains(errOut, "op-9 is APPLYING and goes on") ||
+		!strings.Contains(errOut, "sealane operation watch op-9 --addr "+addr) || out != "" {
+		t.Errorf("exit %d, %s%s", code, out, errOut)
 	}
 }

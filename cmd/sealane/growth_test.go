@@ -14,7 +14,7 @@ func TestDryRunOfAddShards(t *testing.T) {
 	says("cluster add-shards --dry-run --to 1", "already has 1 shard.", true)
 	says("operation list", "add_shards", false)
 	for _, to := range []string{"0", "257"} {
-		_, errOut, code := command(t, addr, "", "cluster", "add-shards", "--dry-run", "--to", to)
+		_, errOut, code := command(addr, "", "cluster", "add-shards", "--dry-run", "--to", to)
 		if code != cli.ExitUsage {
 			t.Errorf("--to %s: exit %d, %s", to, code, errOut)
 		}

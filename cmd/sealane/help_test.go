@@ -22,7 +22,7 @@ func allCommands(c *cobra.Command) []*cobra.Command {
 }
 
 func TestHelpGroupsEveryCommand(t *testing.T) {
-	help, _, _ := command(t, "", "", "--help")
+	help, _, _ := command("", "", "--help")
 	sections := regexp.MustCompile(`(?m)^Commands to .*:\n(  .*\n)+`).FindAllString(help, -1)
 	grouped := strings.Join(sections, "")
 	for _, name := range completions(t, "") {
@@ -36,7 +36,7 @@ func TestHelpGroupsEveryCommand(t *testing.T) {
 func completions(t *testing.T, line string) []string {
 	t.Helper()
 	words := strings.Split(cobra.ShellCompNoDescRequestCmd+" "+line, " ")
-	out, _, _ := command(t, "", "", words...)
+	out, _, _ := command("", "", words...)
 	offered := strings.Fields(out)
 	return offered[:len(offered)-1] // the last line is a directive for the shell
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
@@ -11,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testwait"
 )
 
@@ -18,7 +18,7 @@ import (
 func outputChecker(t *testing.T, addr string) func(line, text string, want bool) {
 	return func(line, text string, want bool) {
 		t.Helper()
-		out, errOut, code := command(t, addr, "", strings.Fields(line)...)
+		out, errOut, code := command(addr, "", strings.Fields(line)...)
 		if code == cli.ExitUsage || strings.Contains(out+errOut, text) != want {
 			t.Errorf("%s: exit %d; want %q: %t\n%s%s", line, code, text, want, out, errOut)
 		}
@@ -28,8 +28,7 @@ func outputChecker(t *testing.T, addr string) func(line, text string, want bool)
 func messageIDIn(text string) string { return regexp.MustCompile(`msg_\w+`).FindString(text) }
 
 func TestHintsFollowTheDestination(t *testing.T) {
-	receiver := httptest.NewServer(http.NotFoundHandler())
-	defer receiver.Close()
+	receiver := testreceiver.Start(t, testreceiver.Always(http.StatusNotFound))
 	addr := startNode(t).GRPCAddr()
 	says := outputChecker(t, addr)
 	definition := fmt.Sprintf(`{name: hook, http: {url: %q, status_rules: {"404": dead_letter}}}`, receiver.URL)

@@ -65,7 +65,7 @@ func TestUsageAndHours(t *testing.T) {
 		"destination history orders:workers":      "names a consumer group",
 		"destination history nothing":             "not found",
 	} {
-		_, errOut, code := command(t, addr, "", strings.Fields(line)...)
+		_, errOut, code := command(addr, "", strings.Fields(line)...)
 		if code == cli.ExitDone || !strings.Contains(errOut, want) {
 			t.Errorf("%s: exit %d, want an error with %q:\n%s", line, code, want, errOut)
 		}
@@ -94,7 +94,7 @@ func TestUsagePrintsNoPartOfAReport(t *testing.T) {
 	sealanev1.RegisterQueryServiceServer(node, failingSecondPage{})
 	go node.Serve(listener)
 	defer node.Stop()
-	out, errOut, code := command(t, listener.Addr().String(), "", "usage", "--all-namespaces", "-o", "csv")
+	out, errOut, code := command(listener.Addr().String(), "", "usage", "--all-namespaces", "-o", "csv")
 	if code == cli.ExitDone || out != "" || !strings.Contains(errOut, "the second page failed") {
 		t.Errorf("exit %d with the output %q and the error %q", code, out, errOut)
 	}

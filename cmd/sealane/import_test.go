@@ -64,7 +64,7 @@ func (s *svixImport) reset() {
 // expect runs an import whose output must have a text. It must fail if that text is about an object that is not moved.
 func (s *svixImport) expect(t *testing.T, flag, text string) {
 	t.Helper()
-	code, out, errOut := runWithEnv(t, []string{"SEALANE_ADDR=" + s.addr}, "token",
+	out, errOut, code := runWithEnv([]string{"SEALANE_ADDR=" + s.addr}, "token",
 		strings.Fields("import svix --timeout 1m --token-file - --url "+s.url+" "+flag)...)
 	if !strings.Contains(out, text) {
 		t.Errorf("%q is missing in\n%s%s", text, out, errOut)

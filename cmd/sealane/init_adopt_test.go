@@ -1,7 +1,6 @@
 package main
 
 import (
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/testapi"
+	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/secret"
@@ -67,28 +67,13 @@ func (h *plainHost) write(name, content string) {
 }
 
 // files returns the contents of the host's files by their paths.
-func (h *plainHost) files() map[string]string {
-	all := map[string]string{}
-	home := os.DirFS(h.home)
-	err := fs.WalkDir(home, ".", func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return err
-		}
-		content, err := fs.ReadFile(home, path)
-		all[path] = string(content)
-		return err
-	})
-	if err != nil {
-		h.t.Fatal(err)
-	}
-	return all
-}
+func (h *plainHost) files() map[string]string { return testfile.ReadAll(h.t, h.home) }
 
 func (h *plainHost) adopt(flags string, wantCode int, want string) {
 	h.t.Helper()
 	line := "init --adopt --advertise 127.0.0.1 --dir ~ --node-id n1 --set data-dir=~/data " + flags
 	words := strings.Fields(strings.ReplaceAll(line, "~", h.home))
-	code, out, errOut := runWithEnv(h.t, []string{"HOME=" + h.home}, "", words...)
+	out, errOut, code := runWithEnv([]string{"HOME=" + h.home}, "", words...)
 	if code != wantCode || !strings.Contains(out+errOut, want) {
 		h.t.Fatalf("%s: exit code %d, %s%s; want %d and %q", line, code, out, errOut, wantCode, want)
 	}

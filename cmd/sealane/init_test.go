@@ -29,7 +29,7 @@ func TestInitRefusesMistakesAndWritesNothing(t *testing.T) {
 		"--advertise n1 --token-file /nothing":  "no such file",
 		"--advertise n1 --keys /no/such/folder": "no such file",
 	} {
-		code, _, errOut := runWithEnv(t, []string{"HOME=" + home}, "slt_eyJub2RlIjoibjIi\n", strings.Fields("init --dir "+dir+" "+line)...)
+		_, errOut, code := runWithEnv([]string{"HOME=" + home}, "slt_eyJub2RlIjoibjIi\n", strings.Fields("init --dir "+dir+" "+line)...)
 		if code != cli.ExitUsage || !strings.Contains(errOut, want) {
 			t.Errorf("init %s: exit code %d, %s; want %q", line, code, errOut, want)
 		}
@@ -43,7 +43,7 @@ func TestInitAndContexts(t *testing.T) {
 	home := t.TempDir()
 	expect := func(line string, wantCode int, want string) string {
 		t.Helper()
-		code, out, errOut := runWithEnv(t, []string{"HOME=" + home}, "", strings.Fields(strings.ReplaceAll(line, "~", home))...)
+		out, errOut, code := runWithEnv([]string{"HOME=" + home}, "", strings.Fields(strings.ReplaceAll(line, "~", home))...)
 		if code != wantCode || !strings.Contains(out+errOut, want) {
 			t.Fatalf("%s: exit code %d, %s%s; want %d and %q", line, code, out, errOut, wantCode, want)
 		}
@@ -87,7 +87,7 @@ func TestInitAndContexts(t *testing.T) {
 // The cluster may have taken the first try, and then accepts only its member key.
 func TestInitKeepsEveryEgressRule(t *testing.T) {
 	home := t.TempDir()
-	code, _, errOut := runWithEnv(t, []string{"HOME=" + home}, "", "init", "--dir", home, "--advertise", "127.0.0.1",
+	_, errOut, code := runWithEnv([]string{"HOME=" + home}, "", "init", "--dir", home, "--advertise", "127.0.0.1",
 		"--set", "allow-destinations=a=10.0.0.1", "--set", "allow-destinations=b=::1")
 	if code != cli.ExitDone {
 		t.Fatal(errOut)
@@ -102,7 +102,7 @@ func TestInitIsRepeatedWithTheSameKey(t *testing.T) {
 	home := t.TempDir()
 	token := trust.Token{Node: "n2", Seed: make([]byte, 32), Authority: make([]byte, 32), Members: []string{"127.0.0.1:3"}}.Text()
 	try := func(port, want string) string {
-		_, _, errOut := runWithEnv(t, []string{"HOME=" + home}, token, "init", "--dir", home, "--advertise", "127.0.0.1", "--port", port, "--token-file", "-")
+		_, errOut, _ := runWithEnv([]string{"HOME=" + home}, token, "init", "--dir", home, "--advertise", "127.0.0.1", "--port", port, "--token-file", "-")
 		if !strings.Contains(errOut, want) {
 			t.Errorf("with port %s: %s", port, errOut)
 		}

@@ -65,7 +65,7 @@ const idleHook = "{name: hook, http: {url: 'http://" + deadAddr + "/'}}"
 func TestReasonsReachTheAuditLog(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	keys := filepath.Join(t.TempDir(), "cluster.keys")
-	if _, errOut, code := command(t, "", "", "secret", "new-key", keys); code != cli.ExitDone {
+	if _, errOut, code := command("", "", "secret", "new-key", keys); code != cli.ExitDone {
 		t.Fatal(errOut)
 	}
 	addr := startNode(t, func(cfg *server.Config) {
@@ -75,7 +75,7 @@ func TestReasonsReachTheAuditLog(t *testing.T) {
 	change := func(line, stdin string) {
 		t.Helper()
 		reason := "größer, 100%41: " + line
-		_, errOut, code := command(t, addr, stdin, append(strings.Fields(line), "--reason", reason)...)
+		_, errOut, code := command(addr, stdin, append(strings.Fields(line), "--reason", reason)...)
 		if code != cli.ExitDone || strings.Contains(errOut, "not recorded") {
 			t.Fatalf("%s: exit %d\n%s", line, code, errOut)
 		}
@@ -105,7 +105,7 @@ func TestDroppedReasonIsReported(t *testing.T) {
 	says := outputChecker(t, startNode(t).GRPCAddr())
 	says("stream apply events --reason r", "the reason was not recorded", true)
 	says("stream apply events", "not recorded", false)
-	_, errOut, code := command(t, "", "", "destination", "off", "hook", "--reason", strings.Repeat("x", 257))
+	_, errOut, code := command("", "", "destination", "off", "hook", "--reason", strings.Repeat("x", 257))
 	if code != cli.ExitUsage || !strings.Contains(errOut, "257 bytes") {
 		t.Errorf("a long reason: exit %d, %s", code, errOut)
 	}
@@ -139,7 +139,7 @@ func TestDryRunsSayWhatWouldHappen(t *testing.T) {
 	addr := startNode(t).GRPCAddr()
 	says := func(line, want string) {
 		t.Helper()
-		out, errOut, code := command(t, addr, "", strings.Fields(line+" --dry-run")...)
+		out, errOut, code := command(addr, "", strings.Fields(line+" --dry-run")...)
 		if code != 0 || !strings.Contains(out+errOut, want) {
 			t.Errorf("%s: exit %d, want %q in:\n%s%s", line, code, want, out, errOut)
 		}
@@ -165,7 +165,7 @@ func TestDryRunsSayWhatWouldHappen(t *testing.T) {
 }
 
 func TestCommandOfAGroupIsSuggested(t *testing.T) {
-	if _, errOut, _ := command(t, "", "", "replay"); !strings.Contains(errOut, "deadletter replay") {
+	if _, errOut, _ := command("", "", "replay"); !strings.Contains(errOut, "deadletter replay") {
 		t.Error(errOut)
 	}
 }
@@ -180,7 +180,7 @@ func TestWaitForAnOperationCanBeLimited(t *testing.T) {
 	if !strings.Contains(out, "sealane operation watch op") {
 		t.Errorf("--no-wait printed %q", out)
 	}
-	_, errOut, code := command(t, addr, "", "operation", "watch", "op", "--for", "50ms")
+	_, errOut, code := command(addr, "", "operation", "watch", "op", "--for", "50ms")
 	if code != cli.ExitRefused || !strings.Contains(errOut, "--for allows") {
 		t.Errorf("exit %d, %s", code, errOut)
 	}

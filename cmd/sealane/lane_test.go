@@ -4,10 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/server"
 )
 
@@ -23,10 +21,7 @@ func TestLaneGetShowsAllLanes(t *testing.T) {
 		t.Fatal(err)
 	}
 	get := func(flags ...string) (string, string, int) {
-		var out, errOut strings.Builder
-		a := &cli.App{In: strings.NewReader(""), Out: &out, Err: &errOut, Now: time.Now}
-		code := run(a, append([]string{"lane", "get", "wide", "--addr", n.GRPCAddr()}, flags...))
-		return out.String(), errOut.String(), code
+		return command(n.GRPCAddr(), "", append([]string{"lane", "get", "wide"}, flags...)...)
 	}
 	slots := map[uint32]bool{}
 	for i := 0; len(slots) < 2; i++ {

@@ -50,15 +50,26 @@ func dialTest(t *testing.T, addr string) *client.Client {
 	return testnode.OnSockets(t).Client(addr, client.Options{})
 }
 
+// runWithEnv runs a command line in this process, with an environment.
+func runWithEnv(env []string, stdin string, args ...string) (out, errOut string, code int) {
+	var o, e strings.Builder
+	code = run(&cli.App{In: strings.NewReader(stdin), Out: &o, Err: &e, Now: time.Now, Env: env}, args)
+	return o.String(), e.String(), code
+}
+
+// command runs a command line against a node.
+func command(addr, stdin string, args ...string) (out, errOut string, code int) {
+	return runWithEnv([]string{"SEALANE_ADDR=" + addr}, stdin, args...)
+}
+
 // mustRun runs a command line that must succeed, and returns its standard output.
 func mustRun(t *testing.T, addr, stdin, line string) string {
 	t.Helper()
-	var out, errOut strings.Builder
-	a := &cli.App{In: strings.NewReader(stdin), Out: &out, Err: &errOut, Now: time.Now, Env: []string{"SEALANE_ADDR=" + addr}}
-	if code := run(a, strings.Fields(line+" --timeout 1m")); code != cli.ExitDone {
-		t.Fatalf("%s: exit %d\n%s", line, code, &errOut)
+	out, errOut, code := command(addr, stdin, strings.Fields(line+" --timeout 1m")...)
+	if code != cli.ExitDone {
+		t.Fatalf("%s: exit %d\n%s", line, code, errOut)
 	}
-	return out.String()
+	return out
 }
 
 func skipIfShort(t *testing.T) {

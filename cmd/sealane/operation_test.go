@@ -25,7 +25,7 @@ func TestLaterRefusalDoesNotHideAnOpenOutcome(t *testing.T) {
 	refusals := slices.Repeat([]string{client.ReasonNoLeader}, 10)
 	refusals[0] = client.ReasonPeerFailed
 	addr := startFake(t, &fakeNode{refusals: refusals})
-	_, errOut, code := command(t, addr, "", "lane", "pause", "hook", "--reason", "r", "--timeout", "1s")
+	_, errOut, code := command(addr, "", "lane", "pause", "hook", "--reason", "r", "--timeout", "1s")
 	if code == cli.ExitDone || !strings.Contains(errOut, "repeating it with --operation-id") {
 		t.Errorf("exit %d, %s", code, errOut)
 	}
@@ -37,7 +37,7 @@ func TestWatchShowsProgressOutsideATerminal(t *testing.T) {
 		{OperationId: "op", State: sealanev1.OperationState_COMPLETED},
 	}
 	addr := startFake(t, &fakeNode{known: map[string][]*sealanev1.Operation{"op": story}})
-	out, errOut, code := command(t, addr, "", "operation", "watch", "op")
+	out, errOut, code := command(addr, "", "operation", "watch", "op")
 	if code != cli.ExitDone || errOut != "  APPLYING\n" || strings.Contains(out, "APPLYING") {
 		t.Errorf("exit %d, output %q, standard error %q", code, out, errOut)
 	}

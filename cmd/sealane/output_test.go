@@ -1,13 +1,11 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -16,15 +14,6 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/testwait"
 )
-
-// command runs a command line in this process.
-func command(t *testing.T, addr, stdin string, args ...string) (out, errOut string, code int) {
-	t.Helper()
-	var o, e bytes.Buffer
-	a := &cli.App{In: strings.NewReader(stdin), Out: &o, Err: &e, Now: time.Now, Env: []string{"SEALANE_ADDR=" + addr}}
-	code = run(a, args)
-	return o.String(), e.String(), code
-}
 
 // A payload goes in and comes out byte for byte, whichever way it is given.
 func TestPayloadsAreKeptByteForByte(t *testing.T) {
@@ -39,15 +28,15 @@ func TestPayloadsAreKeptByteForByte(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, args := range [][]string{{"--file", file}, {"--file", "-"}, {}} {
-			out, errOut, code := command(t, addr, payload, append([]string{"message", "submit", "paused"}, args...)...)
+			out, errOut, code := command(addr, payload, append([]string{"message", "submit", "paused"}, args...)...)
 			if code != 0 {
 				t.Fatalf("payload %d: exit %d, %s", i, code, errOut)
 			}
 			id, _, _ := strings.Cut(out, " ")
-			if got, errOut, _ := command(t, addr, "", "message", "get", id, "--payload-to", "-"); got != payload {
+			if got, errOut, _ := command(addr, "", "message", "get", id, "--payload-to", "-"); got != payload {
 				t.Errorf("payload %d came back as %.40q (%s)", i, got, errOut)
 			}
-			if _, errOut, code := command(t, addr, "", "message", "get", id, "--payload-to", filepath.Join(dir, "out")); code != 0 {
+			if _, errOut, code := command(addr, "", "message", "get", id, "--payload-to", filepath.Join(dir, "out")); code != 0 {
 				t.Errorf("payload %d: exit %d, %s", i, code, errOut)
 			}
 			if got, err := os.ReadFile(filepath.Join(dir, "out")); err != nil || string(got) != payload {
@@ -55,11 +44,11 @@ func TestPayloadsAreKeptByteForByte(t *testing.T) {
 			}
 		}
 	}
-	_, errOut, code := command(t, addr, strings.Repeat("x", 1<<20+1), "message", "submit", "paused")
+	_, errOut, code := command(addr, strings.Repeat("x", 1<<20+1), "message", "submit", "paused")
 	if code != cli.ExitRefused || !strings.Contains(errOut, "1048576") || !strings.Contains(errOut, "field:      payload") {
 		t.Errorf("one byte too many: exit %d, %s", code, errOut)
 	}
-	_, errOut, code = command(t, addr, strings.Repeat("x", cli.MaxPayload+1), "message", "submit", "paused")
+	_, errOut, code = command(addr, strings.Repeat("x", cli.MaxPayload+1), "message", "submit", "paused")
 	if code != cli.ExitUsage || !strings.Contains(errOut, "16777216") {
 		t.Errorf("too much for any node: exit %d, %s", code, errOut)
 	}
@@ -73,7 +62,7 @@ func TestJSONOutputIsTheAPIsAnswer(t *testing.T) {
 	mustRun(t, addr, "{name: ok, http: {url: 'http://"+sinkAddr+"/status/422'}}", "destination apply -f -")
 	mustRun(t, addr, "{name: drop, http: {url: 'http://"+sinkAddr+"/drop'}}", "destination apply -f -")
 	submit := func(to string, more ...string) string {
-		out, errOut, code := command(t, addr, "x", append([]string{"message", "submit", to, "-o", "json"}, more...)...)
+		out, errOut, code := command(addr, "x", append([]string{"message", "submit", to, "-o", "json"}, more...)...)
 		var a struct {
 			MessageID string `json:"message_id"`
 		}
@@ -113,7 +102,7 @@ func TestJSONOutputIsTheAPIsAnswer(t *testing.T) {
 		{&sealanev1.ListDestinationsResponse{}, "destination list"},
 		{&sealanev1.Destination{}, "destination get ok"},
 	} {
-		out, errOut, code := command(t, addr, "", append(strings.Fields(c.args), "-o", "json")...)
+		out, errOut, code := command(addr, "", append(strings.Fields(c.args), "-o", "json")...)
 		if err := protojson.Unmarshal([]byte(out), c.into); err != nil || code != 0 || errOut != "" {
 			t.Errorf("%s: exit %d, %v\n%s%s", c.args, code, err, out, errOut)
 		}
@@ -122,24 +111,22 @@ func TestJSONOutputIsTheAPIsAnswer(t *testing.T) {
 
 // The exit-code page, the flags' environment and the shells' completion.
 func TestSharedParts(t *testing.T) {
-	var o, e bytes.Buffer
-	a := &cli.App{In: strings.NewReader(""), Out: &o, Err: &e, Now: time.Now, Env: []string{"SEALANE_OUTPUT=json"}}
-	if code := run(a, []string{"version"}); code != 0 || !json.Valid(o.Bytes()) {
-		t.Errorf("SEALANE_OUTPUT: exit %d, %s", code, o.String())
+	if out, _, code := runWithEnv([]string{"SEALANE_OUTPUT=json"}, "", "version"); code != 0 || !json.Valid([]byte(out)) {
+		t.Errorf("SEALANE_OUTPUT: exit %d, %s", code, out)
 	}
 	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {
-		if out, errOut, code := command(t, "", "", "completion", shell); code != 0 || !strings.Contains(out, "sealane") {
+		if out, errOut, code := command("", "", "completion", shell); code != 0 || !strings.Contains(out, "sealane") {
 			t.Errorf("%s: exit %d, %s", shell, code, errOut)
 		}
 	}
-	if out, _, _ := command(t, "", "", "__complete", "message", "s"); !strings.Contains(out, "submit") {
+	if out, _, _ := command("", "", "__complete", "message", "s"); !strings.Contains(out, "submit") {
 		t.Errorf("completes %q", out)
 	}
 }
 
 // A reason that is not valid UTF-8 is a usage error, found before anything is sent.
 func TestReasonIsText(t *testing.T) {
-	_, errOut, code := command(t, deadAddr, "", "lane", "pause", "a", "--reason", "caf\xe9")
+	_, errOut, code := command(deadAddr, "", "lane", "pause", "a", "--reason", "caf\xe9")
 	if code != cli.ExitUsage || !strings.Contains(errOut, "UTF-8") {
 		t.Errorf("exit %d, %s", code, errOut)
 	}

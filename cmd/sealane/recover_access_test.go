@@ -25,7 +25,7 @@ func TestRecoverAccessWithSettingsAsFlags(t *testing.T) {
 	expand := strings.NewReplacer("~", home, "NODE", "--addr "+n.GRPCAddr()+" --tls-ca "+home+"/ca.pem")
 	want := func(line, stdin string, wantCode int, texts ...string) {
 		t.Helper()
-		code, out, errOut := runWithEnv(t, nil, stdin, strings.Fields(expand.Replace(line))...)
+		out, errOut, code := runWithEnv(nil, stdin, strings.Fields(expand.Replace(line))...)
 		if code != wantCode {
 			t.Fatalf("%s: exit %d, want %d\n%s%s", line, code, wantCode, out, errOut)
 		}

@@ -34,7 +34,7 @@ func TestRemoveWarnsWhenFiveReplicasBecomeThree(t *testing.T) {
 			story:   []*sealanev1.Operation{{State: sealanev1.OperationState_REGISTERED}},
 			known:   map[string][]*sealanev1.Operation{},
 		})
-		code, _, errOut := runWithEnv(t, []string{"SEALANE_ADDR=" + addr}, "", "cluster", "remove", "n1", "--reason=r")
+		_, errOut, code := runWithEnv([]string{"SEALANE_ADDR=" + addr}, "", "cluster", "remove", "n1", "--reason=r")
 		if code != cli.ExitDone || strings.Contains(errOut, "five replicas become three") != c.warns {
 			t.Errorf("%+v: exit code %d, %s", c, code, errOut)
 		}

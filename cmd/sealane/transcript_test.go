@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"fmt"
 	"net"
 	"os"
@@ -10,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/datadriven"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -21,7 +19,6 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/internal/version"
 	"github.com/sealane/sealane/server"
@@ -131,19 +128,14 @@ func (s *scene) play(t *testing.T, d *datadriven.TestData) string {
 // run executes one command line. Words in quotes may hold spaces.
 func (s *scene) run(t *testing.T, line string) string {
 	t.Helper()
-	var out, errOut bytes.Buffer
-	a := &cli.App{
-		In: strings.NewReader(s.stdin), Out: &out, Err: &errOut, Now: time.Now,
-		Env: []string{"SEALANE_ADDR=" + s.addr},
-	}
-	s.stdin = ""
 	var words []string
 	for _, m := range regexp.MustCompile(`"([^"]*)"|'([^']*)'|(\S+)`).FindAllStringSubmatch(s.real(line), -1) {
 		words = append(words, m[1]+m[2]+m[3])
 	}
-	code := run(a, words)
-	text := s.stable(out.String())
-	if errText := strings.TrimSuffix(s.stable(errOut.String()), "\n"); errText != "" {
+	out, errOut, code := command(s.addr, s.stdin, words...)
+	s.stdin = ""
+	text := s.stable(out)
+	if errText := strings.TrimSuffix(s.stable(errOut), "\n"); errText != "" {
 		text += "! " + strings.ReplaceAll(errText, "\n", "\n! ") + "\n"
 	}
 	if code != 0 {

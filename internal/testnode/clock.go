@@ -34,13 +34,6 @@ func (c *Clock) offsetAt(now time.Time) time.Duration {
 	return c.off + time.Duration(int64(now.Sub(c.since))/1000*c.drift/1000)
 }
 
-// Away returns the wall clock's offset from the true time.
-func (c *Clock) Away() time.Duration {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.offsetAt(time.Now())
-}
-
 // Step moves the wall clock by d, and sets its drift in parts per million.
 func (c *Clock) Step(d time.Duration, drift int64) {
 	c.mu.Lock()

@@ -18,6 +18,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testapi"
+	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server"
@@ -85,13 +86,13 @@ func TestDamageIsNamed(t *testing.T) {
 		for at := 0; at < len(whole); at += step {
 			damaged := bytes.Clone(whole)
 			damaged[at] ^= 1 << (at % 8)
-			change(t, path, damaged)
+			testfile.Write(t, path, damaged)
 			if _, _, err := backup.Verify(t.Context(), dir, nil); err == nil || !strings.Contains(err.Error(), name.Name()) {
 				t.Fatalf("%s, byte %d of %d changed: %v", name.Name(), at, len(whole), err)
 			}
 		}
 		data := filepath.Join(t.TempDir(), "data")
-		change(t, path, whole[:len(whole)-1])
+		testfile.Write(t, path, whole[:len(whole)-1])
 		began := func(backup.Progress) { t.Errorf("the restore began with a short %s", name.Name()) }
 		_, err = backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: data, NodeID: "n1", Progress: began})
 		if !errors.Is(err, backup.ErrDamaged) {
@@ -100,7 +101,7 @@ func TestDamageIsNamed(t *testing.T) {
 		if _, err := machine(t, data).Open(t.Context()); name.Name() != backup.ManifestName && !errors.Is(err, storage.ErrRestoring) {
 			t.Errorf("start after that: %v", err)
 		}
-		change(t, path, whole)
+		testfile.Write(t, path, whole)
 	}
 	if err := os.Remove(filepath.Join(dir, backup.ManifestName)); err != nil {
 		t.Fatal(err)
@@ -122,17 +123,10 @@ func TestOtherVersions(t *testing.T) {
 	now := fmt.Sprintf(`"format_version": %d`, storage.FormatVersion)
 	for _, other := range []int{storage.FormatVersion - 1, storage.FormatVersion + 1} {
 		text := strings.Replace(string(body), now, fmt.Sprintf(`"format_version": %d`, other), 1)
-		change(t, path, fmt.Appendf([]byte(text), "sha256 %x\n", sha256.Sum256([]byte(text))))
+		testfile.Write(t, path, fmt.Appendf([]byte(text), "sha256 %x\n", sha256.Sum256([]byte(text))))
 		if _, err := backup.ReadManifest(dir); !errors.Is(err, backup.ErrVersion) {
 			t.Errorf("format %d: %v", other, err)
 		}
-	}
-}
-
-func change(t testing.TB, path string, b []byte) {
-	t.Helper()
-	if err := os.WriteFile(path, b, 0o600); err != nil {
-		t.Fatal(err)
 	}
 }
 
@@ -196,7 +190,7 @@ func TestTakeLeavesNothing(t *testing.T) {
 	if names, _ := os.ReadDir(dir); err == nil || len(names) > 0 {
 		t.Errorf("an interrupted backup left %v: %v", names, err)
 	}
-	change(t, filepath.Join(dir, "notes"), nil)
+	testfile.Write(t, filepath.Join(dir, "notes"), "")
 	if _, err := backup.Take(t.Context(), cluster, dir, backup.TakeOptions{}); !errors.Is(err, backup.ErrNotEmpty) {
 		t.Errorf("a directory with notes in it: %v", err)
 	}
@@ -241,7 +235,7 @@ func TestTakeLeavesForeignFiles(t *testing.T) {
 	cluster := oneShard(t)
 	dir := t.TempDir()
 	theirs := filepath.Join(dir, "control.state")
-	put := func() { change(t, theirs, []byte("theirs")) }
+	put := func() { testfile.Write(t, theirs, []byte("theirs")) }
 	if _, err := backup.Take(t.Context(), &during{ClusterServiceClient: cluster, do: put}, dir, backup.TakeOptions{}); !errors.Is(err, os.ErrExist) {
 		t.Errorf("a backup whose file was there: %v", err)
 	}

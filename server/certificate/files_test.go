@@ -5,7 +5,6 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/testcert"
+	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/internal/trust"
 )
 
@@ -32,7 +32,7 @@ func newCertDir(t *testing.T) *certDir {
 	h := &certDir{t: t, authority: mustAuthority(t), paths: Paths{
 		Cert: filepath.Join(dir, "pem"), Key: filepath.Join(dir, "key"), CA: filepath.Join(dir, "ca"), Host: "n1.example.com",
 	}}
-	h.write(h.paths.CA, h.authority.PEM)
+	testfile.Write(h.t, h.paths.CA, h.authority.PEM)
 	return h
 }
 
@@ -43,13 +43,6 @@ func mustAuthority(t *testing.T) *Authority {
 		t.Fatal(err)
 	}
 	return a
-}
-
-func (h *certDir) write(path string, b []byte) {
-	h.t.Helper()
-	if err := os.WriteFile(path, b, 0o600); err != nil {
-		h.t.Fatal(err)
-	}
 }
 
 // node writes a certificate signed by an authority to the files, with the test's modifications.
@@ -63,8 +56,8 @@ func (h *certDir) node(a *Authority, change func(*x509.Certificate)) Pair {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	h.write(h.paths.Cert, p.Cert)
-	h.write(h.paths.Key, p.Key)
+	testfile.Write(h.t, h.paths.Cert, p.Cert)
+	testfile.Write(h.t, h.paths.Key, p.Key)
 	return p
 }
 
@@ -131,7 +124,7 @@ func TestRefreshLater(t *testing.T) {
 		h.node(h.authority, nil)
 		f := h.load()
 		next := mustAuthority(t)
-		h.write(h.paths.CA, next.PEM)
+		testfile.Write(h.t, h.paths.CA, next.PEM)
 		if changed, err := f.Refresh(); changed || err == nil {
 			t.Errorf("without its authority: %v %v", changed, err)
 		}
@@ -177,9 +170,9 @@ func TestSpan(t *testing.T) {
 	root := testcert.SelfSigned("root", testcert.Authority)
 	between := root.Issue("between", testcert.Authority, testcert.Valid(-time.Hour, 30*day))
 	node := between.Issue("node", testcert.Hosts(h.paths.Host))
-	h.write(h.paths.Cert, slices.Concat(node.PEM, between.PEM))
-	h.write(h.paths.Key, node.KeyPEM)
-	h.write(h.paths.CA, root.PEM)
+	testfile.Write(h.t, h.paths.Cert, slices.Concat(node.PEM, between.PEM))
+	testfile.Write(h.t, h.paths.Key, node.KeyPEM)
+	testfile.Write(h.t, h.paths.CA, root.PEM)
 	want := between.TLS.Leaf.NotAfter
 	if _, to := h.load().Span(); !to.Equal(want) {
 		t.Errorf("it ends at %s, want that of the authority between, %s", to, want)

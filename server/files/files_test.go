@@ -6,20 +6,15 @@ import (
 	"syscall"
 	"testing"
 	"time"
-)
 
-func write(t *testing.T, path, text string) {
-	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
+	"github.com/sealane/sealane/internal/testfile"
+)
 
 func TestSet(t *testing.T) {
 	dir := t.TempDir()
 	a, b := filepath.Join(dir, "a"), filepath.Join(dir, "b")
-	write(t, a, "one")
-	write(t, b, "two")
+	testfile.Write(t, a, "one")
+	testfile.Write(t, b, "two")
 	s := New(a, "", b)
 	read := func(wantChanged, wantErr bool) [][]byte {
 		t.Helper()
@@ -33,7 +28,7 @@ func TestSet(t *testing.T) {
 		t.Fatalf("contents %q", got)
 	}
 	read(false, false)
-	write(t, b, "six") // the same length, perhaps the same second
+	testfile.Write(t, b, "six") // the same length, perhaps the same second
 	if got := read(true, false); string(got[2]) != "six" {
 		t.Fatalf("contents %q", got)
 	}
@@ -42,9 +37,9 @@ func TestSet(t *testing.T) {
 	}
 	read(false, true)
 	read(false, false) // the same error is not reported twice
-	write(t, a, "one")
+	testfile.Write(t, a, "one")
 	read(false, false) // back as it was
-	write(t, a, string(make([]byte, MaxBytes+1)))
+	testfile.Write(t, a, string(make([]byte, MaxBytes+1)))
 	read(false, true)
 }
 

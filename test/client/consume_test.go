@@ -44,8 +44,7 @@ func newRealStream(t testing.TB, stream *sealanev1.Stream, sub *sealanev1.Subscr
 	sockets := testnode.OnSockets(t)
 	n := sockets.StartNode(func(cfg *server.Config) { cfg.Shards = 2 })
 	c := sockets.Client(n.GRPCAddr(), Options{})
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	t.Cleanup(cancel)
+	ctx := testwait.Context(t, 2*time.Minute)
 	_, err := c.Streams().ApplyStream(ctx, &sealanev1.ApplyStreamRequest{Name: "orders", Stream: stream})
 	must(t, err)
 	sub.Stream = "orders"

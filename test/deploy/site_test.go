@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/realnode"
@@ -67,15 +68,7 @@ func (s *site) addHost(host, dir string) {
 
 func (s *site) read(file string) string { return string(must(os.ReadFile(filepath.Join(s.dir, file)))) }
 
-func (s *site) write(file, text string) {
-	path := filepath.Join(s.dir, file)
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		s.t.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		s.t.Fatal(err)
-	}
-}
+func (s *site) write(file, text string) { testfile.Write(s.t, filepath.Join(s.dir, file), text) }
 
 var hostPort = regexp.MustCompile(`[a-z0-9.-]*:7[45]\d\d\b`)
 

@@ -15,6 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/test/internal/programs"
 )
 
@@ -26,15 +27,6 @@ func promtoolTest(t *testing.T, file string) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
-}
-
-func readMonitoring(t *testing.T, name string) []byte {
-	t.Helper()
-	content, err := os.ReadFile(monitoringDir + name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return content
 }
 
 func TestAlertRules(t *testing.T) { promtoolTest(t, monitoringDir+"alerts_test.yaml") }
@@ -69,7 +61,7 @@ type ruleGroup struct {
 
 func ruleGroups(t *testing.T) []ruleGroup {
 	var file struct{ Groups []ruleGroup }
-	if err := yaml.Unmarshal(readMonitoring(t, "alerts.yaml"), &file); err != nil {
+	if err := yaml.Unmarshal(testfile.Read(t, monitoringDir+"alerts.yaml"), &file); err != nil {
 		t.Fatal(err)
 	}
 	return file.Groups
@@ -78,7 +70,7 @@ func ruleGroups(t *testing.T) []ruleGroup {
 // Each rule keeps the cluster or the target wherever it combines series. Each alert says where it is, and has a case in
 // alerts_test.yaml, which checks its labels.
 func TestAlertRulesKeepClustersApart(t *testing.T) {
-	cases := string(readMonitoring(t, "alerts_test.yaml"))
+	cases := string(testfile.Read(t, monitoringDir+"alerts_test.yaml"))
 	for _, group := range ruleGroups(t) {
 		for _, rule := range group.Rules {
 			exception := withoutCluster[rule.Alert]
@@ -133,7 +125,7 @@ type dashboardPanel struct {
 
 func dashboardPanels(t *testing.T) []dashboardPanel {
 	var dashboard struct{ Panels []dashboardPanel }
-	if err := json.Unmarshal(readMonitoring(t, "dashboard.json"), &dashboard); err != nil {
+	if err := json.Unmarshal(testfile.Read(t, monitoringDir+"dashboard.json"), &dashboard); err != nil {
 		t.Fatal(err)
 	}
 	return dashboard.Panels

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/test/internal/programs"
+	"github.com/sealane/sealane/test/internal/realnode"
 )
 
 func repository(t *testing.T) fs.FS { return os.DirFS(programs.Root(t)) }
@@ -59,15 +60,9 @@ func tracked(t *testing.T, patterns ...string) []string {
 // outputOf runs a program in the repository's root, and returns its standard output. The program must succeed.
 func outputOf(t *testing.T, program string, args ...string) string {
 	t.Helper()
-	var stderr strings.Builder
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Dir = programs.Root(t)
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("%v: %v\n%s%s", cmd.Args, err, out, &stderr)
-	}
-	return string(out)
+	return realnode.Run(t, cmd)
 }
 
 func check(t *testing.T, err error) {

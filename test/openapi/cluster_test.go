@@ -1,11 +1,11 @@
 package openapi
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
@@ -34,12 +34,7 @@ func (c *cluster) credentials() []string {
 	return []string{"API_KEY=" + strings.TrimSpace(key), "CA_FILE=" + c.CA}
 }
 
-func readFile(t *testing.T, path string) string {
-	t.Helper()
-	data, err := os.ReadFile(path)
-	check(t, err)
-	return string(data)
-}
+func readFile(t *testing.T, path string) string { return string(testfile.Read(t, path)) }
 
 func check(t *testing.T, err error) {
 	t.Helper()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/testscale"
+	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server/fault"
 	"github.com/sealane/sealane/test/internal/streamload"
 )
@@ -36,7 +37,7 @@ func TestChaosOnOneNode(t *testing.T) {
 
 func chaos(t *testing.T, nodes int, length time.Duration) {
 	faults := chaosFaults(t, nodes > 1)
-	ctx := limited(t, length+testscale.Pick(8*time.Minute, 12*time.Minute))
+	ctx := testwait.Context(t, length+testscale.Pick(8*time.Minute, 12*time.Minute))
 	r := startRun(ctx, t, func(o *RunOptions) {
 		o.Nodes = nodes
 		o.Env = []string{fault.SnapshotVariable + "=500", fault.TrailingVariable + "=200"}

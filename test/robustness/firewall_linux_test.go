@@ -7,6 +7,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testscale"
+	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/programs"
 )
 
@@ -43,7 +44,7 @@ func (f firewall) test(t *testing.T) {
 	sound := others(r, faulty)
 	must(t, namespaces.Filter(nft, faulty.ID, f.input, f.output))
 	began := time.Now()
-	limit := limited(t, 2*time.Minute)
+	limit := testwait.Context(t, 2*time.Minute)
 
 	var namedAfter time.Duration
 	named := make(chan error, 1)

@@ -29,17 +29,10 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// limited returns a context that ends a hanging test while it can still report.
-func limited(t testing.TB, limit time.Duration) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
-	t.Cleanup(cancel)
-	return ctx
-}
-
 // within repeats a check until it passes. The limit is part of what the test asserts.
 func within(t testing.TB, limit time.Duration, check func() error) {
 	t.Helper()
-	must(t, testwait.Poll(limited(t, limit), check))
+	must(t, testwait.Poll(testwait.Context(t, limit), check))
 }
 
 // network uses namespaces if the machine permits them and loopback otherwise, and logs which.

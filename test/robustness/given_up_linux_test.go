@@ -23,7 +23,7 @@ func TestNodeFromASnapshotLosesNothingSilently(t *testing.T) {
 	t.Parallel()
 	const lost = 20
 	c := realnode.StartCluster(t, 3)
-	ctx := limited(t, 3*time.Minute)
+	ctx := testwait.Context(t, 3*time.Minute)
 	n1, n2, n3 := c[0], c[1], c[2]
 	n3.Kill()
 	// The others would refuse n2 if it had been restarted after the copy.

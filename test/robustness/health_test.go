@@ -17,7 +17,7 @@ import (
 // startHealthy starts three nodes with the default number of shards under a light load, and lets them settle.
 func startHealthy(t testing.TB) (context.Context, *Run) {
 	t.Helper()
-	ctx := limited(t, 20*time.Minute)
+	ctx := testwait.Context(t, 20*time.Minute)
 	r := startRun(ctx, t, func(o *RunOptions) {
 		o.Shards = 16
 		o.PerSecond = 30
@@ -52,7 +52,7 @@ func awaitViews(ctx context.Context, members []*Member, wanted func(*sealanev1.C
 
 func mustBeHealthy(t testing.TB, r *Run) {
 	t.Helper()
-	mustRun(t, r, awaitViews(limited(t, 3*time.Minute), r.Members(), func(view *sealanev1.Cluster) bool {
+	mustRun(t, r, awaitViews(testwait.Context(t, 3*time.Minute), r.Members(), func(view *sealanev1.Cluster) bool {
 		return view.GetHealth() == sealanev1.ClusterHealth_HEALTHY && len(view.GetMissingReports()) == 0
 	}))
 }
@@ -64,7 +64,7 @@ func mustSettle(t testing.TB, r *Run) {
 	mustBeHealthy(t, r)
 	var terms uint64
 	var changed time.Time
-	mustRun(t, r, awaitViews(limited(t, 3*time.Minute), r.Members()[:1], func(view *sealanev1.Cluster) bool {
+	mustRun(t, r, awaitViews(testwait.Context(t, 3*time.Minute), r.Members()[:1], func(view *sealanev1.Cluster) bool {
 		sum := view.GetControlGroup().GetTerm()
 		for _, shard := range view.GetShards() {
 			sum += shard.GetTerm()
@@ -145,12 +145,12 @@ func TestHealthThroughShortPauses(t *testing.T) {
 		for _, m := range others(r, running) {
 			must(t, m.Signal(syscall.SIGSTOP))
 		}
-		pause(ctx, time.Second)
+		testwait.Sleep(ctx, time.Second)
 		for _, m := range others(r, running) {
 			must(t, m.Signal(syscall.SIGCONT))
 		}
 		paused := time.Since(began)
-		accepted, _, err := awaitService(limited(t, time.Minute), r, r.Members(), 250*time.Millisecond)
+		accepted, _, err := awaitService(testwait.Context(t, time.Minute), r, r.Members(), 250*time.Millisecond)
 		mustRun(t, r, err)
 		t.Logf("FIGURE all but %s paused for %s: accepted %s later", running.ID, round(paused), round(accepted))
 		mustSettle(t, r)
@@ -185,7 +185,7 @@ func measureFailover(b *testing.B, fail func(context.Context, *Run, *Member) (re
 		leader := mustLead(b, r, uint32(len(times))%r.o.Shards)
 		repair, err := fail(ctx, r, leader)
 		must(b, err)
-		accepted, _, err := awaitService(limited(b, time.Minute), r, others(r, leader)[:1], 100*time.Millisecond)
+		accepted, _, err := awaitService(testwait.Context(b, time.Minute), r, others(r, leader)[:1], 100*time.Millisecond)
 		mustRun(b, r, err)
 		times = append(times, accepted)
 		must(b, repair())

@@ -13,6 +13,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testscale"
+	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/audit"
 	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
@@ -24,7 +25,7 @@ func TestKillAudit(t *testing.T) {
 	testscale.Check(t)
 	t.Parallel()
 	n, s := testscale.Pick(8, 200), testscale.Seed(t)
-	ctx := limited(t, time.Duration(n)*10*time.Second+2*time.Minute)
+	ctx := testwait.Context(t, time.Duration(n)*10*time.Second+2*time.Minute)
 	receiver := startReceiver(t, s)
 	node := realnode.Start(t, "--shards=4")
 	admin := node.Dial(client.Options{Static: true})
@@ -130,7 +131,7 @@ func killLoop(ctx context.Context, t *testing.T, node *realnode.Node, receiver *
 	t.Helper()
 	var again []time.Duration
 	for i := range n {
-		pause(ctx, time.Duration(100+random.IntN(700))*time.Millisecond)
+		testwait.Sleep(ctx, time.Duration(100+random.IntN(700))*time.Millisecond)
 		node.Kill()
 		started := time.Now()
 		node.Start()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testwait"
 )
 
 // Stream is one kind of message that a load submits.
@@ -191,7 +192,7 @@ func (l *Load) submit(giveUp context.Context, random *rand.Rand, m client.Messag
 		// A later refusal says nothing about the earlier try, so the verdict stays open until a try is accepted.
 		maybe, s.Verdict = true, MaybeAccepted
 		l.maybe.Add(1)
-		if random.IntN(3) == 0 || !pause(giveUp, 10*time.Millisecond) {
+		if random.IntN(3) == 0 || !testwait.Sleep(giveUp, 10*time.Millisecond) {
 			return
 		}
 	}
@@ -239,16 +240,4 @@ func (l *Load) keep(s Submitted) {
 		l.recent = append(l.recent, len(l.done))
 	}
 	l.done = append(l.done, s)
-}
-
-// pause waits; false means that the context ended first.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

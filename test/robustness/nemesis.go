@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/sealane/sealane/internal/testwait"
 )
 
 // Fault is one kind of injected failure.
@@ -64,7 +66,7 @@ func (r *Run) Harm(ctx context.Context, faults []Fault, random *rand.Rand, until
 		if n%compareEvery == 0 && len(r.Members()) > 1 {
 			r.compare(ctx, fmt.Sprintf("after round %d", n))
 		}
-		if !pause(ctx, time.Duration(200+random.IntN(800))*time.Millisecond) {
+		if !testwait.Sleep(ctx, time.Duration(200+random.IntN(800))*time.Millisecond) {
 			break
 		}
 	}
@@ -118,7 +120,7 @@ func (r *Run) round(ctx context.Context, faults []Fault, random *rand.Rand) []Ev
 	}
 	slices.SortStableFunc(active, func(a, b undone) int { return a.until.Compare(b.until) })
 	for _, a := range active {
-		pause(ctx, time.Until(a.until))
+		testwait.Sleep(ctx, time.Until(a.until))
 		if a.undo != nil {
 			if err := a.undo(ctx); err != nil && a.event.Err == nil {
 				a.event.Err = fmt.Errorf("undo: %w", err)
@@ -177,7 +179,7 @@ func (r *Run) Recover(ctx context.Context, random *rand.Rand) (time.Duration, er
 		if err := r.Launch(m); err != nil {
 			return 0, err
 		}
-		pause(ctx, time.Duration(random.IntN(300))*time.Millisecond)
+		testwait.Sleep(ctx, time.Duration(random.IntN(300))*time.Millisecond)
 	}
 	for _, m := range members {
 		if err := m.Ready(ctx); err != nil {

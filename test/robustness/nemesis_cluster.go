@@ -52,7 +52,7 @@ func flap(ctx context.Context, r *Run, random *rand.Rand) (string, func(context.
 			n++
 		}
 		cancel()
-		pause(ctx, time.Duration(random.IntN(200))*time.Millisecond)
+		testwait.Sleep(ctx, time.Duration(random.IntN(200))*time.Millisecond)
 	}
 	return fmt.Sprintf("%d transfers", n), nil, nil
 }
@@ -77,7 +77,7 @@ func cutTransfer(ctx context.Context, r *Run, random *rand.Rand) (string, func(c
 		defer cancel()
 		_ = r.Transfer(call, shard, target.ID) // failing is the point of this fault
 	}()
-	pause(ctx, time.Duration(random.IntN(60))*time.Millisecond)
+	testwait.Sleep(ctx, time.Duration(random.IntN(60))*time.Millisecond)
 	list := both([]string{leader.ID}, []string{target.ID})
 	err = r.cut(ctx, list)
 	undo := func(ctx context.Context) error {
@@ -165,7 +165,7 @@ func removedWhileCutOff(ctx context.Context, r *Run, random *rand.Rand) (string,
 	if err := r.o.Net.Plug(ctx, m.ID); err != nil {
 		return m.ID, nil, err
 	}
-	pause(ctx, 3*time.Second) // gives it time to disturb the cluster
+	testwait.Sleep(ctx, 3*time.Second) // gives it time to disturb the cluster
 	if err := r.Kill(m); err != nil {
 		return m.ID, nil, err
 	}
@@ -295,7 +295,7 @@ func flipped(ctx context.Context, r *Run, random *rand.Rand) (string, func(conte
 		what += ", refused"
 	} else {
 		what += ", went on"
-		pause(ctx, 3*time.Second)
+		testwait.Sleep(ctx, 3*time.Second)
 	}
 	return what, nil, r.Replace(ctx, m)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/testscale"
+	"github.com/sealane/sealane/internal/testwait"
 )
 
 // rounds is how often a scenario is repeated.
@@ -19,7 +20,7 @@ func startScenario(t *testing.T, change func(*RunOptions)) (context.Context, *Ru
 	if !testscale.Full() {
 		t.Parallel()
 	}
-	ctx := limited(t, 20*time.Minute)
+	ctx := testwait.Context(t, 20*time.Minute)
 	r := startRun(ctx, t, func(o *RunOptions) {
 		o.Shards = testscale.Pick[uint32](2, 4)
 		o.PerSecond = testscale.Pick(100, 300)
@@ -51,7 +52,7 @@ func TestTransfers(t *testing.T) {
 		p := r.Probes[i%len(r.Probes)]
 		began := time.Now()
 		must(t, r.Transfer(ctx, p.Shard, ""))
-		pause(ctx, testscale.Pick(300*time.Millisecond, time.Second)) // the gaps are measured in this time
+		testwait.Sleep(ctx, testscale.Pick(300*time.Millisecond, time.Second)) // the gaps are measured in this time
 		now := time.Now()
 		sends, writes = append(sends, p.SendGap(r.Receiver, began, now)), append(writes, p.Gap(began, now))
 	}

@@ -58,7 +58,7 @@ type plantedRun struct {
 
 func (c plantedCase) run(t *testing.T) {
 	withBug, corrected := programs.SealaneWithFaults(t), programs.Sealane(t)
-	ctx := limited(t, 10*time.Minute)
+	ctx := testwait.Context(t, 10*time.Minute)
 	r := &plantedRun{plantedCase: c, t: t}
 	r.Run = startRun(ctx, t, func(o *RunOptions) {
 		o.Binary = withBug
@@ -89,7 +89,7 @@ func (c plantedCase) run(t *testing.T) {
 			r.wantService()
 			continue
 		}
-		_, err := r.AwaitWritable(limited(t, testwait.Limit), time.Now())
+		_, err := r.AwaitWritable(testwait.Context(t, testwait.Limit), time.Now())
 		mustRun(t, r.Run, err)
 	}
 	r.eventually(r.triggerDelivered)
@@ -99,7 +99,7 @@ func (c plantedCase) run(t *testing.T) {
 
 func (r *plantedRun) eventually(check func() error) {
 	r.t.Helper()
-	mustRun(r.t, r.Run, testwait.Poll(limited(r.t, testwait.Limit), check))
+	mustRun(r.t, r.Run, testwait.Poll(testwait.Context(r.t, testwait.Limit), check))
 }
 
 func (r *plantedRun) launch(members ...*Member) {
@@ -108,7 +108,7 @@ func (r *plantedRun) launch(members ...*Member) {
 		must(r.t, r.Launch(m))
 	}
 	for _, m := range members {
-		mustRun(r.t, r.Run, m.Ready(limited(r.t, testwait.Limit)))
+		mustRun(r.t, r.Run, m.Ready(testwait.Context(r.t, testwait.Limit)))
 	}
 }
 
@@ -134,7 +134,7 @@ func (r *plantedRun) defineVictim() {
 // submit makes one try through one node, and records it for the audit.
 func (r *plantedRun) submit(m *Member, payload string) error {
 	request := &sealanev1.SubmitRequest{Destination: r.victim, Payload: []byte(payload), IdempotencyKey: client.NewKey()}
-	response, err := m.Delivery().Submit(limited(r.t, 30*time.Second), request)
+	response, err := m.Delivery().Submit(testwait.Context(r.t, 30*time.Second), request)
 	s := Submitted{Key: request.IdempotencyKey, Payload: sha256.Sum256(request.Payload), MessageID: response.GetMessageId()}
 	if err != nil {
 		s.Verdict = MaybeAccepted

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/audit"
 )
 
@@ -65,7 +66,7 @@ func (r *Readers) Run(ctx context.Context) {
 	for w := range r.Workers {
 		random := rand.New(rand.NewPCG(r.Seed, uint64(w)+5000))
 		r.workers.Go(func() {
-			for pause(ctx, time.Duration(random.IntN(20))*time.Millisecond) {
+			for testwait.Sleep(ctx, time.Duration(random.IntN(20))*time.Millisecond) {
 				if s, ok := r.Load.Recent(random); ok {
 					r.reader.Read(ctx, random, s)
 				}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/audit"
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
@@ -47,7 +48,7 @@ func (g *Registers) one(ctx context.Context, destination, key string, random *ra
 	at := time.Now().Add(48 * time.Hour).Truncate(time.Second)
 	m := g.Cluster.Pick(random)
 	if m == nil {
-		pause(ctx, 50*time.Millisecond)
+		testwait.Sleep(ctx, 50*time.Millisecond)
 		return
 	}
 	q := &sealanev1.SubmitRequest{Destination: destination, Payload: payload, IdempotencyKey: key, DeliverAt: timestamppb.New(at)}
@@ -59,7 +60,7 @@ func (g *Registers) one(ctx context.Context, destination, key string, random *ra
 	if err != nil {
 		s.Verdict, s.Why = MaybeAccepted, err.Error()
 		g.Record(s)
-		pause(ctx, 50*time.Millisecond)
+		testwait.Sleep(ctx, 50*time.Millisecond)
 		return
 	}
 	s.MessageID, s.Position = r.GetMessageId(), r.GetPosition()

@@ -40,7 +40,7 @@ func TestReplayAudit(t *testing.T) {
 	testscale.Check(t)
 	t.Parallel()
 	n, s := testscale.Pick(2000, 100_000), testscale.Seed(t)
-	ctx := limited(t, 2*time.Minute+time.Duration(n)*10*time.Millisecond)
+	ctx := testwait.Context(t, 2*time.Minute+time.Duration(n)*10*time.Millisecond)
 	receiver := startReceiver(t, s)
 	node := realnode.Start(t, "--shards=4", "--cache-bytes=8388608") // so that a filling cache does not count as growth
 	admin := node.Dial(client.Options{Static: true})

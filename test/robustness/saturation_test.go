@@ -3,8 +3,6 @@ package robustness
 import (
 	"context"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,7 +10,9 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testscale"
+	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
 
@@ -20,8 +20,8 @@ import (
 func TestSaturationIsNoFault(t *testing.T) {
 	testscale.OnlyFull(t, "it takes ten minutes")
 	const callers, destinations = 256, 32
-	receiver := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	defer receiver.Close()
+	receiver := testreceiver.Start(t, nil)
+	receiver.Keep(testreceiver.Nothing)
 	nodes := realnode.StartCluster(t, 3, "--shards", "16", "--allow-loopback-destinations")
 	for i := range destinations {
 		url := fmt.Sprintf("http://%s/v1/destinations/d%d", nodes[0].HTTP, i)
@@ -54,7 +54,7 @@ func TestSaturationIsNoFault(t *testing.T) {
 		views = append(views, n.Dial(client.Options{}))
 	}
 	surveys := 0
-	for ; pause(ctx, time.Second); surveys++ {
+	for ; testwait.Sleep(ctx, time.Second); surveys++ {
 		response, _ := views[surveys%3].Cluster().GetCluster(ctx, &sealanev1.GetClusterRequest{}) // the last one may be cut short
 		for _, f := range response.GetCluster().GetFindings() {
 			if f.GetNodeId() != "" && f.GetKind() != "disk_filling" { // the disk does fill

@@ -27,7 +27,7 @@ import (
 func TestStreamAudit(t *testing.T) {
 	t.Parallel()
 	n := testscale.Pick(600, 100_000)
-	ctx := limited(t, 5*time.Minute+time.Duration(n)*20*time.Millisecond)
+	ctx := testwait.Context(t, 5*time.Minute+time.Duration(n)*20*time.Millisecond)
 	r := startRun(ctx, t, func(o *RunOptions) {
 		o.PerSecond, o.ProbeEvery, o.Registers, o.Readers = 10, 250*time.Millisecond, 0, 0
 	})

@@ -27,7 +27,7 @@ func TestLeaderKilled(t *testing.T) {
 		m := mustLead(t, r, p.Shard)
 		began := time.Now()
 		must(t, r.Kill(m))
-		mustRun(t, r, testwait.Poll(limited(t, 30*time.Second), func() error {
+		mustRun(t, r, testwait.Poll(testwait.Context(t, 30*time.Second), func() error {
 			at, ok := p.SentSince(r.Receiver, began)
 			if !ok {
 				return fmt.Errorf("shard %d does not send", p.Shard)
@@ -48,7 +48,7 @@ func TestLeaderKilled(t *testing.T) {
 
 func mustLead(t testing.TB, r *Run, shard uint32) *Member {
 	t.Helper()
-	m, err := r.AwaitLeader(limited(t, recoverWithin), shard)
+	m, err := r.AwaitLeader(testwait.Context(t, recoverWithin), shard)
 	mustRun(t, r, err)
 	return m
 }
@@ -78,7 +78,7 @@ func TestMinority(t *testing.T) {
 	}
 	cuts := both([]string{m.ID}, others)
 	must(t, r.cut(ctx, cuts))
-	pause(ctx, 4*time.Second) // longer than any leadership can last without a majority
+	testwait.Sleep(ctx, 4*time.Second) // longer than any leadership can last without a majority
 	for range testscale.Pick(4, 20) {
 		call, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 		key := client.NewKey()
@@ -121,9 +121,9 @@ func TestPausedLeader(t *testing.T) {
 		p := r.Probes[i%len(r.Probes)]
 		m := mustLead(t, r, p.Shard)
 		must(t, m.Signal(syscall.SIGSTOP))
-		pause(ctx, 5*time.Second)
+		testwait.Sleep(ctx, 5*time.Second)
 		must(t, m.Signal(syscall.SIGCONT))
-		pause(ctx, time.Second)
+		testwait.Sleep(ctx, time.Second)
 		_, err := r.Recover(ctx, rand.New(rand.NewPCG(uint64(i), 1)))
 		mustRun(t, r, err)
 	}

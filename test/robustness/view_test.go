@@ -8,6 +8,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testscale"
+	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/programs"
 )
 
@@ -24,7 +25,7 @@ func startIdleCluster(t *testing.T) *Cluster {
 	})
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Close()) })
-	must(t, c.Start(limited(t, time.Minute)))
+	must(t, c.Start(testwait.Context(t, time.Minute)))
 	return c
 }
 
@@ -33,13 +34,13 @@ func TestViewBesideASlowPeer(t *testing.T) {
 	testscale.Nightly(t)
 	t.Parallel()
 	c := startIdleCluster(t)
-	ctx := limited(t, time.Minute)
+	ctx := testwait.Context(t, time.Minute)
 	delay := func(l *Link) { l.Delay = 400 * time.Millisecond }
 	for _, peer := range []string{"n1", "n2"} {
 		must(t, c.Member("n3").Faults.Link(ctx, c.Member(peer).Site.Peer, delay))
 		must(t, c.Member(peer).Faults.Link(ctx, c.Member("n3").Site.Peer, delay))
 	}
-	pause(ctx, time.Second) // the answers that the nodes have cached must expire
+	testwait.Sleep(ctx, time.Second) // the answers that the nodes have cached must expire
 
 	must(t, c.Member("n1").Ready(ctx))
 	must(t, c.AwaitLeaders(ctx))
@@ -63,7 +64,7 @@ func TestCutTransferWaitsForALeader(t *testing.T) {
 	resume := time.AfterFunc(afterTheFirstView, func() { signalAll(syscall.SIGCONT) })
 	defer resume.Stop()
 
-	ctx := limited(t, time.Minute)
+	ctx := testwait.Context(t, time.Minute)
 	_, undo, err := cutTransfer(ctx, r, rand.New(rand.NewPCG(1, 1)))
 	must(t, err)
 	must(t, undo(ctx))
@@ -75,7 +76,7 @@ func TestAMemberDoesNotCatchUpWithItself(t *testing.T) {
 	c := startIdleCluster(t)
 	must(t, c.Kill(c.Member("n2")))
 	must(t, c.Kill(c.Member("n3")))
-	if err := c.AwaitCaughtUp(limited(t, 3*time.Second), c.Member("n1")); err == nil {
+	if err := c.AwaitCaughtUp(testwait.Context(t, 3*time.Second), c.Member("n1")); err == nil {
 		t.Error("n1 counts as caught up, although no other member has answered")
 	}
 }

@@ -407,7 +407,7 @@ func TestWatchOutlivesTheReplica(t *testing.T) {
 		defer cancel()
 		c.apply(ctx, "n1", "hook", recv.URL+"/ok")
 		c.until(ctx, "n1", "every shard has three voters", func(now *sealanev1.Cluster) bool {
-			return !slices.ContainsFunc(now.GetShards(), func(sh *sealanev1.Shard) bool { return len(votersOf(sh)) != 3 || sh.GetLeader() == "" })
+			return !slices.ContainsFunc(now.GetShards(), func(sh *sealanev1.Shard) bool { return len(testapi.Voters(sh)) != 3 || sh.GetLeader() == "" })
 		})
 		delivery := sealanev1.NewDeliveryServiceClient(c.conn("n1"))
 		m, err := delivery.Submit(ctx, &sealanev1.SubmitRequest{Destination: "hook", DeliverAt: timestamppb.New(time.Now().Add(time.Hour))})
@@ -417,7 +417,7 @@ func TestWatchOutlivesTheReplica(t *testing.T) {
 		shardNow := func() *sealanev1.Shard { return c.status(ctx, "n1").GetShards()[number.Shard] }
 		sh, from, to := shardNow(), "", ""
 		for id := range c.Nodes() {
-			switch voters := votersOf(sh); {
+			switch voters := testapi.Voters(sh); {
 			case !slices.Contains(voters, id):
 				to = id
 			case id != sh.GetLeader():

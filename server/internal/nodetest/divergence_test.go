@@ -42,14 +42,8 @@ type divergence struct {
 	message string
 }
 
-func divergenceContext(t *testnode.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
-	t.Cleanup(cancel)
-	return ctx
-}
-
 func startDivergence(t *testnode.T, change func(*server.Config)) *divergence {
-	ctx := divergenceContext(t)
+	ctx := testwait.Context(t, 3*patience)
 	d := &divergence{t: t, ctx: ctx, url: newReceiver(t).URL + "/ok?" + soundText}
 	d.trio = startCluster(t, 3, func(cfg *server.Config) { cfg.Shards = 1 }, change)
 	d.apply(ctx, "n1", "hook", d.url)
@@ -275,7 +269,7 @@ func TestDivergenceWithoutMajority(t *testing.T) {
 		d := startDivergence(t, func(cfg *server.Config) { cfg.HoldUpgrade = true })
 		time.Sleep(11 * time.Minute) // a cluster is not compared in its first ten minutes
 		synctest.Wait()
-		d.ctx = divergenceContext(t)
+		d.ctx = testwait.Context(t, 3*patience)
 		d.alter("n1", wrongText, onlyShard)
 		d.alter("n2", "other-text", onlyShard)
 		d.lead("n1", onlyShard)

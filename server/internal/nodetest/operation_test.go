@@ -256,7 +256,7 @@ func TestOperationWaitsForAShard(t *testing.T) {
 		}
 		c.until(ctx, "n1", "every shard has three voters", func(now *sealanev1.Cluster) bool {
 			for _, sh := range append(now.GetShards(), now.GetControlGroup()) {
-				if len(votersOf(sh)) != 3 {
+				if len(testapi.Voters(sh)) != 3 {
 					return false
 				}
 			}
@@ -298,21 +298,12 @@ func TestOperationWaitsForAShard(t *testing.T) {
 	})
 }
 
-func votersOf(sh *sealanev1.Shard) (ids []string) {
-	for _, r := range sh.GetReplicas() {
-		if r.GetPlacement() == "VOTER" {
-			ids = append(ids, r.GetNodeId())
-		}
-	}
-	return ids
-}
-
 // silencing finds two nodes whose loss takes the majority from some shards, but not from the control group and other
 // shards. It also returns a node that stays.
 func silencing(now *sealanev1.Cluster) (away []string, stays string) {
 	lost := func(sh *sealanev1.Shard, a, b string) bool {
 		n := 0
-		for _, id := range votersOf(sh) {
+		for _, id := range testapi.Voters(sh) {
 			if id == a || id == b {
 				n++
 			}

@@ -6,7 +6,6 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"net/http"
 	"os"
@@ -20,6 +19,7 @@ import (
 	"github.com/sealane/sealane/server/secret"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server"
@@ -252,13 +252,7 @@ func (c *copied) Close() error { return c.body.Close() }
 
 func readAll(t *testnode.T, dir string, said *outputs) {
 	t.Helper()
-	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return err
-		}
-		b, err := os.ReadFile(path)
-		said.add("data directory", b)
-		return err
-	})
-	t.Must(err)
+	for _, contents := range testfile.ReadAll(t, dir) {
+		said.add("data directory", []byte(contents))
+	}
 }

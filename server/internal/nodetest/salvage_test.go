@@ -1,12 +1,9 @@
 package nodetest
 
 import (
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,6 +17,7 @@ import (
 	"github.com/sealane/sealane/storage"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/server"
 )
@@ -36,24 +34,7 @@ func (c *trio) afterPowerLoss(t *testnode.T, id string) string {
 	return dir
 }
 
-func contentsOf(t *testnode.T, dir string) map[string][32]byte {
-	sums := map[string][32]byte{}
-	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
-		if err != nil || e.IsDir() || e.Name() == "LOCK" {
-			return err
-		}
-		b, err := os.ReadFile(path)
-		sums[path] = sha256.Sum256(b)
-		return err
-	})
-	t.Must(err)
-	return sums
-}
-
-// machineOnDisk returns a machine whose data directory is real, as a restore needs.
-func machineOnDisk(t *testnode.T, id string) *testnode.Machine {
-	return t.NewMachine(id, func(cfg *server.Config) { cfg.InMemory, cfg.DataDir = false, t.TempDir() })
-}
+func contentsOf(t *testnode.T, dir string) map[string]string { return testfile.ReadAll(t, dir, "LOCK") }
 
 // salvageAndRestore starts a new cluster from the survivors, and resumes it.
 func (c *trio) salvageAndRestore(t *testnode.T, o backup.SalvageOptions) (*backup.Salvaged, *streamer, string) {
@@ -146,7 +127,7 @@ func TestBackupFromSurvivors(t *testing.T) {
 			dir, o := t.TempDir(), backup.SalvageOptions{DataDirs: []string{behind}}
 			_, err := backup.Salvage(t.Context(), dir, o)
 			if !errors.Is(err, backup.ErrShardsLost) || !strings.Contains(err.Error(), "shard 1") || len(contentsOf(t, dir)) > 0 {
-				t.Fatalf("%v, left %v", err, contentsOf(t, dir))
+				t.Fatalf("%v, left %v", err, slices.Sorted(maps.Keys(contentsOf(t, dir))))
 			}
 			o.AllowLostShards = true
 			out, restored, _ := c.salvageAndRestore(t, o)

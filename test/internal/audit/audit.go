@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testwait"
 )
 
 // auditor checks each message as it is read, and keeps only a few words of it, because a run may have millions.
@@ -92,7 +93,7 @@ func ask[Request, Response any](
 		call, cancel := context.WithTimeout(ctx, 10*time.Second)
 		response, err = method(a.nodes[(turn+try)%len(a.nodes)], call, request)
 		cancel()
-		if err == nil || isNotFound(err) || !pause(ctx, 100*time.Millisecond) {
+		if err == nil || isNotFound(err) || !testwait.Sleep(ctx, 100*time.Millisecond) {
 			break
 		}
 	}
@@ -105,15 +106,6 @@ type queryMethod[Request, Response any] = func(
 ) (Response, error)
 
 func isNotFound(err error) bool { return status.Code(err) == codes.NotFound }
-
-// pause waits; false means that the context ended first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}
 
 // listing is a row of the list of messages.
 type listing struct {

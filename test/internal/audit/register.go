@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testwait"
 )
 
 // never is the end of a write without a verdict, which may take effect at any later time.
@@ -78,7 +79,7 @@ func (r *Reader) Exercise(ctx context.Context, random *rand.Rand, s Submitted, o
 	for w := range o.Workers {
 		own := rand.New(rand.NewPCG(random.Uint64(), uint64(w)))
 		workers.Go(func() {
-			for g.hasRoom() && pause(ctx, time.Duration(own.Int64N(int64(o.Pause)))) {
+			for g.hasRoom() && testwait.Sleep(ctx, time.Duration(own.Int64N(int64(o.Pause)))) {
 				g.step(context.WithoutCancel(ctx), own) // a cancelled write would stay open
 			}
 		})

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/test/internal/programs"
 )
 
@@ -22,7 +23,7 @@ type Site struct{ Dir, Python, Node string }
 func NewSite(t testing.TB) *Site {
 	programs.Find(t, "npm")
 	s := &Site{Dir: t.TempDir(), Python: programs.Find(t, "sdk-python"), Node: programs.Find(t, "node")}
-	s.write(t, "package.json", []byte("{}"))
+	testfile.Write(t, filepath.Join(s.Dir, "package.json"), "{}")
 	return s
 }
 
@@ -78,15 +79,8 @@ func (s *Site) AddSource(t testing.TB, extension, source string) string {
 	if err := file.Close(); err != nil {
 		t.Fatal(err)
 	}
-	name := filepath.Base(file.Name())
-	s.write(t, name, []byte(source))
-	return name
-}
-
-func (s *Site) write(t testing.TB, name string, data []byte) {
-	if err := os.WriteFile(filepath.Join(s.Dir, name), data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testfile.Write(t, file.Name(), source)
+	return filepath.Base(file.Name())
 }
 
 // Command prepares a program of the site. It is killed when the test ends.

@@ -17,6 +17,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/audit"
 )
 
@@ -166,7 +167,7 @@ func (l *Load) createStream(ctx context.Context, name string) error {
 // The payload and the idempotency key of an entry are its serial number.
 func (l *Load) publish(ctx context.Context, publisher int) {
 	batch := make([]client.Entry, l.o.Batch)
-	for wait(l.publishing, l.o.Pause) {
+	for testwait.Sleep(l.publishing, l.o.Pause) {
 		if l.Acknowledged()-int(l.consumed.Load())/l.o.Groups > maxAhead {
 			continue
 		}
@@ -239,7 +240,7 @@ func (l *Load) AwaitRest(ctx context.Context, stall time.Duration, except string
 			if err == nil && left < least {
 				least, since = left, time.Now()
 			}
-			if time.Since(since) > stall || !wait(ctx, 200*time.Millisecond) {
+			if time.Since(since) > stall || !testwait.Sleep(ctx, 200*time.Millisecond) {
 				return errors.Join(l.unfinished(s.Name, state), err, ctx.Err())
 			}
 		}
@@ -273,12 +274,4 @@ func (l *Load) backlog(ctx context.Context, s *sealanev1.Subscription) (left uin
 		state = append(state, lane)
 	}
 	return left, state, nil
-}
-
-func wait(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

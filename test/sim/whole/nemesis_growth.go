@@ -60,14 +60,14 @@ func (r *Run) checkVotersOfAdded(before *sealanev1.Cluster, removalsBefore int) 
 	}
 	want := int(min(before.GetReplicationFactor(), now.GetReplicationFactor()))
 	for _, g := range slices.Concat(before.GetShards(), now.GetShards()[:older]) {
-		want = min(want, votersOf(g))
+		want = min(want, len(testapi.Voters(g)))
 	}
 	if want == 4 {
 		want = 3 // a shard has four voters only on its way to three or five
 	}
 	for _, g := range now.GetShards()[older:] {
-		if votersOf(g) < want {
-			r.problem("shard %d was added with %d voters, and the others have %d", g.GetNumber(), votersOf(g), want)
+		if len(testapi.Voters(g)) < want {
+			r.problem("shard %d was added with %d voters, and the others have %d", g.GetNumber(), len(testapi.Voters(g)), want)
 		}
 	}
 }

@@ -187,21 +187,12 @@ func (n *nemesis) mayLose(id string) bool {
 		return false
 	}
 	status, err := n.status()
-	if err != nil || slices.ContainsFunc(groupsOf(status), func(g *sealanev1.Shard) bool { return votersOf(g) < 3 }) {
+	if err != nil || slices.ContainsFunc(groupsOf(status), func(g *sealanev1.Shard) bool { return len(testapi.Voters(g)) < 3 }) {
 		n.t.Note("nemesis", "%s is spared, because a group may lack a voter (%v)", id, err)
 		n.cluster.returns(id)
 		return false
 	}
 	return true
-}
-
-func votersOf(g *sealanev1.Shard) (voters int) {
-	for _, r := range g.GetReplicas() {
-		if r.GetPlacement() == "VOTER" {
-			voters++
-		}
-	}
-	return voters
 }
 
 // wiped wipes a node's disk. The node must not come back under its old name until it was removed; then it joins as a

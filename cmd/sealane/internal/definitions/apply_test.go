@@ -31,9 +31,6 @@ func TestDiffShowsInvisibleChanges(t *testing.T) {
 func TestFilesInSubdirectoriesAreReported(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, path := range []string{"a.yaml", "teams/pay/b.yaml", "..data/a.yaml", "images/logo.png"} {
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			t.Fatal(err)
-		}
 		if err := os.WriteFile(path, []byte("name: "+filepath.Base(path)), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -53,9 +50,6 @@ func TestFilesInSubdirectoriesAreReported(t *testing.T) {
 func writeFiles(t *testing.T, files map[string]string) {
 	t.Helper()
 	for path, text := range files {
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			t.Fatal(err)
-		}
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

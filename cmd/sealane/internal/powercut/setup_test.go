@@ -1,29 +1,17 @@
 package powercut
 
 import (
-	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/internal/trust"
 )
 
 // filesOf returns the contents of a host's real files, except the audit log.
-func (s *site) filesOf(h *host) map[string]string {
-	found := map[string]string{}
-	s.t.Must(filepath.WalkDir(h.dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() || entry.Name() == "audit.log" {
-			return err
-		}
-		content, err := os.ReadFile(path)
-		found[path] = string(content)
-		return err
-	}))
-	return found
-}
+func (s *site) filesOf(h *host) map[string]string { return testfile.ReadAll(s.t, h.dir, "audit.log") }
 
 func TestAutomationRepeatsInitAndInvite(t *testing.T) {
 	atSite(t, func(s *site) {
