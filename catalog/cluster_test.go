@@ -77,9 +77,7 @@ func (g *group) dump() (out []string) {
 		out = append(out, fmt.Sprintf("%x %s", k, v))
 		return true, nil
 	})
-	if err != nil {
-		g.t.Fatal(err)
-	}
+	g.check(err)
 	return out
 }
 

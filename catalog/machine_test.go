@@ -29,9 +29,7 @@ func (g *group) run(cmds ...catalog.Command) []catalog.Result {
 	g.t.Helper()
 	g.index++
 	results, err := catalog.Apply(g.st, &catalog.Entry{Index: g.index, Stamp: g.now, Commands: cmds})
-	if err != nil {
-		g.t.Fatal(err)
-	}
+	g.check(err)
 	return results
 }
 

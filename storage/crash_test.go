@@ -1,7 +1,6 @@
 package storage_test
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -13,6 +12,8 @@ import (
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/storage"
 	"github.com/sealane/sealane/storage/storagetest"
+
+	"github.com/sealane/sealane/internal/testcheck"
 )
 
 const crashGroups = 3
@@ -86,9 +87,7 @@ func runModels(t *testing.T, opts storage.Options, models []*groupModel, steps i
 	t.Helper()
 	store := storagetest.Open(t, opts)
 	for _, m := range models {
-		if err := m.attach(store); err != nil {
-			t.Fatal(err)
-		}
+		must(t, m.attach(store))
 	}
 	rng := rand.New(rand.NewPCG(7, 7))
 	for i := range steps {
@@ -96,9 +95,7 @@ func runModels(t *testing.T, opts storage.Options, models []*groupModel, steps i
 			t.Fatalf("step %d: %v", i, err)
 		}
 	}
-	if err := store.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, store.Close())
 }
 
 func checkPoint(t *testing.T, number int, opts storage.Options, p crashPoint) {
@@ -134,9 +131,7 @@ func TestCrashRepeatedly(t *testing.T) {
 	rng := rand.New(rand.NewPCG(5, 5))
 	for round := range unlessShort(25, 3) {
 		for _, m := range models {
-			if err := m.attach(store); err != nil {
-				t.Fatal(err)
-			}
+			must(t, m.attach(store))
 		}
 		want := runUntilCrash(t, disk, models[:], rng, round)
 		store = disk.MustOpen()
@@ -277,16 +272,6 @@ func TestCrashWhileCreating(t *testing.T) {
 	}
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testcheck.NoError
 
-func wantErr(t testing.TB, err, want error) {
-	t.Helper()
-	if !errors.Is(err, want) {
-		t.Fatalf("error is %v, want %v", err, want)
-	}
-}
+var wantErr = testcheck.ErrorIs

@@ -243,9 +243,7 @@ func (m *groupModel) check(t *testing.T, store *storage.Store, want expectation)
 		if err := m.log.GetLog(i, &e); err != nil {
 			t.Fatalf("group %d: replay of entry %d: %v", m.group, i, err)
 		}
-		if err := applyEntry(b, i, e.Term); err != nil {
-			t.Fatal(err)
-		}
+		must(t, applyEntry(b, i, e.Term))
 		b.SetApplied(i)
 	}
 	if err := b.Commit(); err != nil {
@@ -326,15 +324,11 @@ func checkState(t *testing.T, group uint32, st *storage.State, terms []uint64, a
 	t.Helper()
 	want := mapState{}
 	for i := uint64(1); i <= applied; i++ {
-		if err := applyEntry(want, i, terms[i-1]); err != nil {
-			t.Fatal(err)
-		}
+		must(t, applyEntry(want, i, terms[i-1]))
 	}
 	got := mapState{}
 	err := st.Scan(nil, nil, false, func(k, v []byte) (bool, error) { return true, got.Set(k, v) })
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if len(got) != len(want) {
 		t.Fatalf("group %d at %d: %d keys, want %d", group, applied, len(got), len(want))
 	}

@@ -6,22 +6,19 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/storage"
 )
 
 // TestForeignDirectoryIsRefused: a mistyped path must not create a store among unrelated files.
 func TestForeignDirectoryIsRefused(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "file"), []byte("hi"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testfile.Write(t, filepath.Join(dir, "file"), "hi")
 	if s, err := storage.Open(storage.Options{Dir: dir}); !errors.Is(err, storage.ErrNotEmpty) {
 		t.Errorf("Open = %v, %v", s, err)
 	}
 	names, err := os.ReadDir(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, n := range names {
 		if n.Name() != "file" && n.Name() != "LOCK" {
 			t.Errorf("%s was written", n.Name())

@@ -16,9 +16,7 @@ import (
 
 func TestOptionsValidate(t *testing.T) {
 	good := storage.Options{Dir: "x"}
-	if err := good.Validate(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, good.Validate())
 	bad := storage.Options{CacheBytes: 5, MemTableBytes: 9, LogWriteDeadline: -1, BackgroundErrorLimit: -time.Second, FlushInterval: -1,
 		RingEntries: -1, RingBytes: -1, CreatedBy: "a\nb"}
 	err := bad.Validate()

@@ -34,13 +34,9 @@ func TestStartFailsOnlyWithoutProgress(t *testing.T) {
 		s := storagetest.Open(t, storagetest.Options(t, fs))
 		for group := range uint32(4) {
 			storagetest.Apply(t, s.State(group), 1)
-			if err := s.Flush(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			must(t, s.Flush(t.Context()))
 		}
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Close())
 
 		_, err := storage.Open(storagetest.Options(t, &slowTables{FS: fs, delay: time.Hour}))
 		if err == nil || !strings.Contains(err.Error(), "no progress for 10m") {
@@ -52,9 +48,7 @@ func TestStartFailsOnlyWithoutProgress(t *testing.T) {
 		slow := storagetest.Options(t, &slowTables{FS: fs, delay: 9 * time.Minute})
 		slow.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		began := time.Now()
-		if err := storagetest.Open(t, slow).Close(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, storagetest.Open(t, slow).Close())
 		if took := time.Since(began); took < 30*time.Minute || !strings.Contains(log.String(), "stage=tables done=2") {
 			t.Errorf("on a slow disk the start took %s, and logged:\n%s", took, &log)
 		}

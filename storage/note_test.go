@@ -14,16 +14,12 @@ import (
 func TestNotes(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	s, err := storage.Open(storage.Options{Dir: "data", FS: fs, OnFatal: func(err error) { t.Error(err) }})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, ok, err := s.Note("start"); ok || err != nil {
 		t.Errorf("before it was set: %v %v", ok, err)
 	}
 	for _, v := range []uint64{1, 7} {
-		if err := s.SetNote("start", v); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.SetNote("start", v))
 	}
 	if err := s.SetNote(strings.Repeat("x", storage.MaxKeyBytes+1), 1); !errors.Is(err, storage.ErrTooLarge) {
 		t.Errorf("a long name: %v", err)
@@ -32,16 +28,11 @@ func TestNotes(t *testing.T) {
 		t.Errorf("groups %v, %v", groups, err)
 	}
 	after := fs.CrashClone(vfs.CrashCloneCfg{})
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if s, err = storage.Open(storage.Options{Dir: "data", FS: after, OnFatal: func(err error) { t.Error(err) }}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.Close())
+	s, err = storage.Open(storage.Options{Dir: "data", FS: after, OnFatal: func(err error) { t.Error(err) }})
+	must(t, err)
 	if v, ok, err := s.Note("start"); v != 7 || !ok || err != nil {
 		t.Errorf("after a loss of power: %d %v %v", v, ok, err)
 	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.Close())
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/internal/testscale"
 )
 
@@ -53,9 +54,7 @@ last    echo -n "last " >> bin/ran; test $SEALANE_TEST_LEVEL/$SEALANE_TEST_SCALE
 		{name: "a new file outdates all", touch: "new.go", ran: "first flaky last ", summary: `last +passed`},
 	} {
 		if step.touch != "" {
-			if err := os.WriteFile(filepath.Join(root, step.touch), nil, 0o600); err != nil {
-				t.Fatal(err)
-			}
+			testfile.Write(t, filepath.Join(root, step.touch), "")
 		}
 		out, err := run(strings.Fields(step.part)...)
 		record := filepath.Join(root, "bin/ran")

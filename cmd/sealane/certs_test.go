@@ -9,6 +9,7 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/cmd/sealane/internal/nodes"
+	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/server"
 )
 
@@ -101,9 +102,7 @@ func TestKeysAndSecrets(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := os.WriteFile(ring+".new", []byte("of another command"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testfile.Write(t, ring+".new", "of another command")
 	if _, errOut, code := runWithEnv(nil, "", "secret", "new-key", ring); code != cli.ExitUsage || !strings.Contains(errOut, "another command") {
 		t.Errorf("a key beside another command: %d %s", code, errOut)
 	}

@@ -61,9 +61,7 @@ func newPlainHost(t *testing.T, killed bool, definitions ...string) *plainHost {
 }
 
 func (h *plainHost) write(name, content string) {
-	if err := os.WriteFile(filepath.Join(h.home, name), []byte(content), 0o600); err != nil {
-		h.t.Fatal(err)
-	}
+	testfile.Write(h.t, filepath.Join(h.home, name), content)
 }
 
 // files returns the contents of the host's files by their paths.

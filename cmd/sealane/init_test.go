@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/internal/trust"
 )
 
@@ -114,8 +115,6 @@ func TestInitIsRepeatedWithTheSameKey(t *testing.T) {
 		t.Errorf("the keys are %x and %x", first, second)
 	}
 	// A failed try does not let a later one overwrite what the user has written since.
-	if err := os.WriteFile(filepath.Join(home, "sealane.yaml"), []byte("node-id: own\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testfile.Write(t, filepath.Join(home, "sealane.yaml"), "node-id: own\n")
 	try("7450", "a node is set up here already")
 }

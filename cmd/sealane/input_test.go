@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/internal/testwait"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/testfile"
 )
 
 func (s *scene) prints(t *testing.T, stdin, line string, parts ...string) {
@@ -39,9 +40,7 @@ func TestLinesOfAnotherSourceAreNotSkipped(t *testing.T) {
 	const submit = "message submit d --lines "
 	for range 2 {
 		dir := t.TempDir()
-		if err := os.WriteFile(dir+"/e.jsonl", []byte("{}\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testfile.Write(t, dir+"/e.jsonl", "{}\n")
 		s.prints(t, "", submit+dir+"/e.jsonl", "1 accepted, 0 accepted before")
 		s.prints(t, "", submit+dir+"/./e.jsonl", "0 accepted, 1 accepted before", "a new --idempotency-key")
 		s.prints(t, "", submit+dir, "name one file in it\nexit 2")

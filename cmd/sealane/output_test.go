@@ -12,6 +12,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/internal/testwait"
 )
 
@@ -24,9 +25,7 @@ func TestPayloadsAreKeptByteForByte(t *testing.T) {
 		"", " \t{\"a\" : 1,\"a\":2}\r\n\n", "& < >", "\u2028\u2029", "🙂", "a\x00b", "\xff\xfe invalid UTF-8 \xc3", strings.Repeat("x", 1<<20),
 	} {
 		file := filepath.Join(dir, "in")
-		if err := os.WriteFile(file, []byte(payload), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testfile.Write(t, file, payload)
 		for _, args := range [][]string{{"--file", file}, {"--file", "-"}, {}} {
 			out, errOut, code := command(addr, payload, append([]string{"message", "submit", "paused"}, args...)...)
 			if code != 0 {

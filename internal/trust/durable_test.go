@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/sealane/sealane/internal/testfile"
 )
 
 func TestInstallRemovesWhatAPowerCutLeft(t *testing.T) {
@@ -19,9 +21,7 @@ func TestInstallRemovesWhatAPowerCutLeft(t *testing.T) {
 		t.Fatal(err)
 	}
 	left := dir.Path(".cluster.keys.1234")
-	if err := os.WriteFile(left, shared.ClusterKeys, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testfile.Write(t, left, shared.ClusterKeys)
 	if err := dir.Install(shared, true); err != nil {
 		t.Fatal(err)
 	}

@@ -4,11 +4,12 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"errors"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/sealane/sealane/internal/testfile"
 )
 
 // All mistakes in a file of principals are reported at once, each with its principal. A value given in place of a hash
@@ -51,9 +52,7 @@ func TestExpiry(t *testing.T) {
 	write := func(expires string) {
 		t.Helper()
 		text := "principals: [{name: a, roles: [reader], keys: [{id: \"" + k.ID + "\", sha256: " + k.SHA256 + ", expires: " + expires + "}]}]"
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testfile.Write(t, path, text)
 	}
 	write("2999-01-01T00:00:00Z")
 	callers, err := Load(path)

@@ -76,9 +76,7 @@ func TestDamageIsNamed(t *testing.T) {
 	for _, name := range names {
 		path := filepath.Join(dir, name.Name())
 		whole, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		step := 1
 		if name.Name() != backup.ManifestName {
 			step = len(whole)/200 + 1 // TestArchiveDamage changes every byte
@@ -103,9 +101,7 @@ func TestDamageIsNamed(t *testing.T) {
 		}
 		testfile.Write(t, path, whole)
 	}
-	if err := os.Remove(filepath.Join(dir, backup.ManifestName)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Remove(filepath.Join(dir, backup.ManifestName)))
 	if _, _, err := backup.Verify(t.Context(), dir, nil); !errors.Is(err, backup.ErrUnfinished) {
 		t.Errorf("without a manifest: %v", err)
 	}
@@ -116,9 +112,7 @@ func TestOtherVersions(t *testing.T) {
 	dir := taken(t)
 	path := filepath.Join(dir, backup.ManifestName)
 	whole, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	body := whole[:bytes.LastIndex(bytes.TrimSpace(whole), []byte("\n"))+1]
 	now := fmt.Sprintf(`"format_version": %d`, storage.FormatVersion)
 	for _, other := range []int{storage.FormatVersion - 1, storage.FormatVersion + 1} {
@@ -218,9 +212,7 @@ func TestTakeTwice(t *testing.T) {
 		}
 	}
 	m, err := backup.Take(t.Context(), &during{ClusterServiceClient: cluster, do: second}, dir, backup.TakeOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	second()
 	if got, problems, err := backup.Verify(t.Context(), dir, nil); err != nil || got.ID != m.ID {
 		t.Errorf("the first backup afterwards: %v %v", problems, err)

@@ -33,9 +33,7 @@ func BenchmarkBackup(b *testing.B) {
 	cluster, root := sealanev1.NewClusterServiceClient(conn), b.TempDir()
 	dir := filepath.Join(root, "backup")
 	take := func(b *testing.B) {
-		if err := os.RemoveAll(dir); err != nil {
-			b.Fatal(err)
-		}
+		must(b, os.RemoveAll(dir))
 		if _, err := backup.Take(b.Context(), cluster, dir, backup.TakeOptions{}); err != nil {
 			b.Fatal(err)
 		}
@@ -57,9 +55,7 @@ func BenchmarkBackup(b *testing.B) {
 	})
 	run("restore", func(b *testing.B) {
 		data := filepath.Join(root, "data")
-		if err := os.RemoveAll(data); err != nil {
-			b.Fatal(err)
-		}
+		must(b, os.RemoveAll(data))
 		if _, err := restore(b.Context(), dir, data); err != nil {
 			b.Fatal(err)
 		}

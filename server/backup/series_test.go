@@ -12,15 +12,11 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/server/backup"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testcheck.NoError
 
 // scheduled is the series of a new cluster.
 type scheduled struct {

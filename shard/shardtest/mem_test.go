@@ -6,6 +6,7 @@ import (
 	"sort"
 	"testing"
 
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/shard/shardtest"
 	"pgregory.net/rapid"
 )
@@ -44,12 +45,7 @@ func TestMem(t *testing.T) {
 	})
 }
 
-func must(t *rapid.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testcheck.NoError
 
 func compareScan(t *rapid.T, m *shardtest.Mem, plain map[string]string, lower, upper string, open, reverse bool) {
 	t.Helper()
@@ -82,9 +78,7 @@ func compareScan(t *rapid.T, m *shardtest.Mem, plain map[string]string, lower, u
 func TestMemOrder(t *testing.T) {
 	m := shardtest.NewMem()
 	for _, k := range []string{"b", "a", "\xff", "", "ab", "c"} {
-		if err := m.Set([]byte(k), nil); err != nil {
-			t.Fatal(err)
-		}
+		must(t, m.Set([]byte(k), nil))
 	}
 	var got []string
 	err := m.Scan(nil, nil, false, func(k, _ []byte) (bool, error) {

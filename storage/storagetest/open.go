@@ -94,9 +94,7 @@ func (d *Disk) Open() (*storage.Store, error) {
 func (d *Disk) MustOpen() *storage.Store {
 	d.t.Helper()
 	s, err := d.Open()
-	if err != nil {
-		d.t.Fatal(err)
-	}
+	must(d.t, err)
 	return s
 }
 

@@ -19,9 +19,7 @@ import (
 func FilesWith(t testing.TB, fs vfs.FS, dir string, wanted []byte) (found []string) {
 	t.Helper()
 	names, err := fs.List(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, name := range names {
 		path := fs.PathJoin(dir, name)
 		if info, err := fs.Stat(path); err == nil && info.IsDir() {

@@ -1,12 +1,13 @@
 package storagetest
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 
 	"github.com/hashicorp/raft"
 	"github.com/sealane/sealane/storage"
+
+	"github.com/sealane/sealane/internal/testcheck"
 )
 
 // The store's log must fit Raft without an adapter.
@@ -132,13 +133,9 @@ func Always(term uint64) func(uint64) uint64 { return func(uint64) uint64 { retu
 func Bounds(t testing.TB, l *storage.RaftLog) [2]uint64 {
 	t.Helper()
 	first, err := l.FirstIndex()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	last, err := l.LastIndex()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return [2]uint64{first, last}
 }
 
@@ -153,16 +150,6 @@ func Apply(t testing.TB, st *storage.State, index uint64) {
 	must(t, b.Commit())
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testcheck.NoError
 
-func wantErr(t testing.TB, err, want error) {
-	t.Helper()
-	if !errors.Is(err, want) {
-		t.Fatalf("error is %v, want %v", err, want)
-	}
-}
+var wantErr = testcheck.ErrorIs

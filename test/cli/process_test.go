@@ -11,6 +11,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testapi"
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/sink"
 	"github.com/sealane/sealane/test/internal/realnode"
@@ -23,12 +24,7 @@ const (
 	exitSignal  = 130
 )
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var check = testcheck.NoError
 
 // process is a program whose standard output is read line by line. Its Output is the standard error.
 type process struct {

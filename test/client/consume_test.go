@@ -19,6 +19,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	. "github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server"
@@ -32,12 +33,7 @@ type realStream struct {
 	addr string
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testcheck.NoError
 
 func newRealStream(t testing.TB, stream *sealanev1.Stream, sub *sealanev1.Subscription) *realStream {
 	t.Helper()

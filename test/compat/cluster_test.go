@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/testapi"
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/test/robustness"
@@ -16,12 +17,7 @@ import (
 
 const shards = 3
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testcheck.NoError
 
 // step bounds one step of a test.
 func step(t *testing.T) context.Context { return testwait.Context(t, testwait.Limit) }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"net/http"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"reflect"
@@ -14,6 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
@@ -51,9 +51,7 @@ type container struct {
 func manifest(t *testing.T, template, values string) string {
 	file := filepath.Join(t.TempDir(), "values.yaml")
 	values += "\nimage: sealane:test\nsettings: {allow-loopback-destinations: true, max-payload-bytes: 2000000, log-level: warn}"
-	if err := os.WriteFile(file, []byte(values), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testfile.Write(t, file, values)
 	helm := programs.Find(t, "helm")
 	output(t, exec.Command(helm, "lint", "--strict", chart, "-f", file))
 	return output(t, exec.Command(helm, "template", "sealane", chart, "-n", "apps", "--kube-version", "1.33.0", "-f", file,

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/test/internal/programs"
 )
@@ -23,9 +24,7 @@ func TestSystemdSettings(t *testing.T) {
 	settings := regexp.MustCompile(`(?m)^#\b`).ReplaceAllString(string(must(os.ReadFile(root+"/deploy/debian/sealane.yaml"))), "")
 	for _, host := range hosts {
 		own := strings.NewReplacer("id: n1", "id: "+host[:2], "addr: n1", "addr: "+host[:2]).Replace(settings)
-		if err := os.WriteFile(s.dir+"/etc/sealane.yaml", []byte(s.localize(host, []string{own})[0]), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testfile.Write(t, s.dir+"/etc/sealane.yaml", s.localize(host, []string{own})[0])
 		s.start(host, strings.Fields(command), []string{"SEALANE_ALLOW_LOOPBACK_DESTINATIONS=true"})
 		s.awaitOK(host+":7451", "", "GET", "/healthz", "")
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/test/internal/programs"
 )
 
@@ -50,12 +51,7 @@ func BenchmarkHistory(b *testing.B) {
 	}
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testcheck.NoError
 
 // progress prints at once, where a benchmark's log would wait for the end of a step.
 func progress(format string, args ...any) {

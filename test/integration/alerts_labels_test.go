@@ -133,9 +133,7 @@ func TestAlertsWithTargetLabels(t *testing.T) {
 		})
 	}
 	rules, err := filepath.Abs(monitoringDir + "alerts.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	promtoolRun(t, object{"rule_files": []string{rules}, "tests": tests})
 }
 

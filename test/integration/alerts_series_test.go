@@ -82,9 +82,7 @@ func TestEachAlertWithNewAndAbsentSeries(t *testing.T) {
 		}
 	}
 	rules, err := filepath.Abs(monitoringDir + "alerts.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	// Evaluating all rules every minute would take five times as long.
 	promtoolRun(t, object{
 		"rule_files": []string{rules}, "evaluation_interval": "5m", "group_eval_order": order, "tests": tests,

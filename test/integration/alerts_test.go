@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -61,9 +60,7 @@ type ruleGroup struct {
 
 func ruleGroups(t *testing.T) []ruleGroup {
 	var file struct{ Groups []ruleGroup }
-	if err := yaml.Unmarshal(testfile.Read(t, monitoringDir+"alerts.yaml"), &file); err != nil {
-		t.Fatal(err)
-	}
+	must(t, yaml.Unmarshal(testfile.Read(t, monitoringDir+"alerts.yaml"), &file))
 	return file.Groups
 }
 
@@ -125,9 +122,7 @@ type dashboardPanel struct {
 
 func dashboardPanels(t *testing.T) []dashboardPanel {
 	var dashboard struct{ Panels []dashboardPanel }
-	if err := json.Unmarshal(testfile.Read(t, monitoringDir+"dashboard.json"), &dashboard); err != nil {
-		t.Fatal(err)
-	}
+	must(t, json.Unmarshal(testfile.Read(t, monitoringDir+"dashboard.json"), &dashboard))
 	return dashboard.Panels
 }
 
@@ -135,13 +130,9 @@ func dashboardPanels(t *testing.T) []dashboardPanel {
 func promtoolRun(t *testing.T, tests map[string]any) {
 	t.Helper()
 	content, err := yaml.Marshal(tests)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	file := filepath.Join(t.TempDir(), "rules_test.yaml")
-	if err := os.WriteFile(file, content, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testfile.Write(t, file, content)
 	promtoolTest(t, file)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testapi"
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/server"
 )
@@ -59,9 +60,4 @@ func (n *node) submitMany(t testing.TB, count, each int, message func(int) *seal
 	}
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testcheck.NoError

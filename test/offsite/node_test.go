@@ -13,6 +13,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server/backup"
 	"github.com/sealane/sealane/test/internal/programs"
@@ -31,12 +32,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testcheck.NoError
 
 func (s *store) command(env []string, args ...string) *exec.Cmd {
 	cmd := realnode.Command(s.t, args...)

@@ -19,18 +19,14 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/outboxrelay"
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/outbox"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
 
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var check = testcheck.NoError
 
 func contains(t testing.TB, got string, wants ...string) {
 	t.Helper()

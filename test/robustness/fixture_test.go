@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/audit"
@@ -22,12 +23,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testcheck.NoError
 
 // within repeats a check until it passes. The limit is part of what the test asserts.
 func within(t testing.TB, limit time.Duration, check func() error) {

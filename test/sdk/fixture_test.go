@@ -14,6 +14,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testapi"
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
@@ -40,12 +41,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var check = testcheck.NoError
 
 func equal[T comparable](t testing.TB, what string, got, want T) {
 	t.Helper()

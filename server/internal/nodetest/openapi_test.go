@@ -53,9 +53,8 @@ func (d *documented) send(method, path, body string) (resp *http.Response, out m
 	d.t.Helper()
 	req, err := http.NewRequestWithContext(d.t.Context(), method, d.url+path, strings.NewReader(body))
 	d.t.Must(err)
-	if resp, err = d.http.Do(req); err != nil {
-		d.t.Fatal(err)
-	}
+	resp, err = d.http.Do(req)
+	d.t.Must(err)
 	defer resp.Body.Close()
 	if err := json.NewDecoder(resp.Body).Decode(&out); err != nil {
 		d.t.Fatal(method, path, err)

@@ -10,6 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/sealane/sealane/internal/testcheck"
 )
 
 // testStore is a Store on a Pebble instance in memory, with small memtables. It stays open until the test ends.
@@ -63,12 +65,7 @@ func (s *testStore) dropViews() {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testcheck.NoError
 
 func newBatch(c *Cache) *Batch { return new(c.NewBatch()) }
 

@@ -8,6 +8,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/testfile"
 )
 
 func TestDiffShowsInvisibleChanges(t *testing.T) {
@@ -31,9 +32,7 @@ func TestDiffShowsInvisibleChanges(t *testing.T) {
 func TestFilesInSubdirectoriesAreReported(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, path := range []string{"a.yaml", "teams/pay/b.yaml", "..data/a.yaml", "images/logo.png"} {
-		if err := os.WriteFile(path, []byte("name: "+filepath.Base(path)), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testfile.Write(t, path, "name: "+filepath.Base(path))
 	}
 	const warning = `warning: "teams/pay/b.yaml" is left out, because subdirectories are not read; name each with -f`
 	for paths, want := range map[string]string{".": warning, ". teams/pay": "", ". ./teams/pay/b.yaml": "", "a.yaml": ""} {
@@ -50,9 +49,7 @@ func TestFilesInSubdirectoriesAreReported(t *testing.T) {
 func writeFiles(t *testing.T, files map[string]string) {
 	t.Helper()
 	for path, text := range files {
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testfile.Write(t, path, text)
 	}
 }
 

@@ -2,7 +2,6 @@ package nodes
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/server"
 )
 
@@ -33,9 +33,7 @@ func TestEgressRulesFromEverySource(t *testing.T) {
 		"lines":    {file: "allow-destinations: |\n  a=::1\n  b=::2"},
 	} {
 		path := filepath.Join(t.TempDir(), settingsFile)
-		if err := os.WriteFile(path, []byte(c.file), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testfile.Write(t, path, c.file)
 		var cfg server.Config
 		flags := testFlags(&cfg)
 		if err := flags.Parse(strings.Fields(c.flags)); err != nil {
@@ -55,9 +53,7 @@ func TestEgressRulesFromEverySource(t *testing.T) {
 func TestSettingsPrecedence(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "node.yaml")
 	text := "data-dir: from-file\ngrpc-addr: 127.0.0.1:1\nhttp-addr: 127.0.0.1:2\ndrain-timeout: 3s\nshards: 8\ntrace-ratio: 0.01\nallow-private-destinations: true\n"
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testfile.Write(t, path, text)
 	cfg := server.DefaultConfig()
 	f := testFlags(&cfg)
 	if err := f.Parse([]string{"--grpc-addr=127.0.0.1:7"}); err != nil {
@@ -100,9 +96,7 @@ func TestSettingsRefuse(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "node.yaml")
-			if err := os.WriteFile(path, []byte(c.file), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			testfile.Write(t, path, c.file)
 			cfg := server.DefaultConfig()
 			err := fillFlags(testFlags(&cfg), path, c.env)
 			for _, want := range c.want {
@@ -129,9 +123,7 @@ func TestSettingsSubscriptionDefaults(t *testing.T) {
 		"default_subscription_profile: slow":                                               `is "slow", want production,`,
 	} {
 		path := filepath.Join(t.TempDir(), "node.yaml")
-		if err := os.WriteFile(path, []byte(file), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testfile.Write(t, path, file)
 		cfg := server.DefaultConfig()
 		err := fillFlags(testFlags(&cfg), path, []string{"SEALANE_ENV=production", "SEALANE_DATA_DIR=data"})
 		if err == nil {
@@ -150,9 +142,7 @@ func FuzzSettings(f *testing.F) {
 	f.Add("? {a: b}\n: c\n", "SEALANE__._=x")
 	f.Fuzz(func(t *testing.T, file, variable string) {
 		path := filepath.Join(t.TempDir(), "node.yaml")
-		if err := os.WriteFile(path, []byte(file), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testfile.Write(t, path, file)
 		cfg := server.DefaultConfig()
 		_ = fillFlags(testFlags(&cfg), path, []string{variable}) // refused or not, it must not fail otherwise
 	})
@@ -162,9 +152,7 @@ func TestSpellingsOfSettings(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "node.yaml")
 	const text = "\ufeffLOG_LEVEL: Warning\r\ncacheBytes: 2 MiB\r\nhold upgrade: yes\r\ninitial_cluster: [a=h:1, b=h:2]\r\n" +
 		"node-id: 01\r\nshards: 010\r\nmin-free-bytes: 1e9\r\n"
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testfile.Write(t, path, text)
 	a := &cli.App{}
 	c := serveCommand(a)
 	a.AcceptSpellings(c)
@@ -204,9 +192,7 @@ func TestServiceLinksAreNotSettings(t *testing.T) {
 // `cluster recover` reads a node's file, and must accept whatever `serve` does.
 func TestReadSettingsAcceptsEverySpelling(t *testing.T) {
 	path := filepath.Join(t.TempDir(), settingsFile)
-	if err := os.WriteFile(path, []byte("log-level: INFO\nmax-payload-bytes: 2MiB\nbackup-every: 1d\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testfile.Write(t, path, "log-level: INFO\nmax-payload-bytes: 2MiB\nbackup-every: 1d\n")
 	cfg, err := ReadSettings(path)
 	if err != nil || cfg.LogLevel != "info" || cfg.MaxPayloadBytes != 2<<20 {
 		t.Errorf("got the level %q and %d bytes, %v", cfg.LogLevel, cfg.MaxPayloadBytes, err)

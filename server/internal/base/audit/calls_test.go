@@ -63,9 +63,7 @@ func TestRequestsAreDescribedWithoutSecrets(t *testing.T) {
 			"message", `{"reason":"` + strings.Repeat(" ", maxTextBytes-20) + `slk_…"}`},
 		{"message", &sealanev1.RescheduleRequest{}, `id: "m" deliver_at {nanos: -1}`, "message/m", `null`},
 	} {
-		if err := prototext.Unmarshal([]byte(c.text), c.request); err != nil {
-			t.Fatal(err)
-		}
+		must(t, prototext.Unmarshal([]byte(c.text), c.request))
 		shown, err := json.Marshal(describe(c.request))
 		if object := objectOf(c.kind, c.request, nil); err != nil || object != c.object || string(shown) != c.shown {
 			t.Errorf("%s: object %s with %s (%v), want %s with %s", c.text, object, shown, err, c.object, c.shown)

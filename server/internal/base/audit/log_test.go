@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testcheck"
 )
 
 var (
@@ -25,12 +26,7 @@ var (
 	errRole       = status.Error(codes.PermissionDenied, "no role")
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testcheck.NoError
 
 // withLog runs a test on fake time, with a log in a directory of its own.
 func withLog(t *testing.T, test func(t *testing.T, l *Log, path string)) {

@@ -7,15 +7,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sealane/sealane/internal/testfile"
 )
 
 // put stores an object with only the given files for settings. It returns where the request went and how it was signed,
 // or the error. Only the mock of the token service gets a connection.
 func put(t *testing.T, env, config, credentials string) string {
 	startMock(t, "AWS_ENDPOINT_URL= AWS_REGION= AWS_SHARED_CREDENTIALS_FILE=DIR/credentials HOME=DIR "+env, config)
-	if err := os.WriteFile(filepath.Join(os.Getenv("HOME"), "credentials"), []byte(credentials), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testfile.Write(t, filepath.Join(os.Getenv("HOME"), "credentials"), credentials)
 	if _, err := Connect(); err != nil {
 		return err.Error()
 	}

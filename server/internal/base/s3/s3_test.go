@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/sealane/sealane/internal/testfile"
 )
 
 func FuzzParse(f *testing.F) {
@@ -105,9 +107,7 @@ func startMock(t *testing.T, env, config string) *mock {
 	expand := strings.NewReplacer("MOCK", m.URL, "DIR", dir).Replace
 	const key = `{"Version": 1, "AccessKeyId": "PROCESS", "SecretAccessKey": "hidden1"}`
 	for name, text := range map[string]string{"token": "hidden-token", "key": key, "a key": key, "config": expand(config)} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testfile.Write(t, filepath.Join(dir, name), text)
 	}
 	const always = "AWS_ENDPOINT_URL=MOCK AWS_ENDPOINT_URL_STS=MOCK AWS_EC2_METADATA_SERVICE_ENDPOINT=MOCK AWS_REGION=eu-test-1 " +
 		"AWS_CONFIG_FILE=DIR/config AWS_SHARED_CREDENTIALS_FILE=DIR/none "
