@@ -158,7 +158,6 @@ func diskCluster(b *testing.B) *cluster {
 			r.store = openStore(b, b.TempDir(), nil)
 		}
 	})
-	b.Cleanup(func() { c.close(b) })
 	return c
 }
 

@@ -45,7 +45,7 @@ func newClusterOf(t testing.TB, n, founders int) *cluster {
 	return newClusterWith(t, n, founders, nil)
 }
 
-// newClusterWith lets prepare adjust the cluster before any group is opened.
+// newClusterWith lets prepare adjust the cluster before any group is opened. The cluster is closed with the test.
 func newClusterWith(t testing.TB, n, founders int, prepare func(*cluster)) *cluster {
 	t.Helper()
 	c := &cluster{}
@@ -66,6 +66,7 @@ func newClusterWith(t testing.TB, n, founders int, prepare func(*cluster)) *clus
 		c.connect(i)
 		c.open(t, i)
 	}
+	t.Cleanup(func() { c.close(t) })
 	return c
 }
 
@@ -194,7 +195,6 @@ func (c *cluster) same(t testing.TB, leader int, acked []string) {
 func TestThreeReplicasAndAnIsolatedLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		defer c.close(t)
 		old := c.leader(t, -1)
 		var acked []string
 		for i := range 50 {
@@ -243,7 +243,6 @@ func TestThreeReplicasAndAnIsolatedLeader(t *testing.T) {
 func TestTransferLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		defer c.close(t)
 		old := c.leader(t, -1)
 		got := newAnswers()
 		for i := range 100 {
@@ -278,7 +277,6 @@ func TestTransferLeadership(t *testing.T) {
 func TestStuckTransferRestartsRaft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		defer c.close(t)
 		old := c.leader(t, -1)
 		do(t, c.replicas[old].group, "before")
 		c.replicas[old].transport.hang.Store(true)

@@ -40,7 +40,6 @@ func TestDigestsAgreeUntilAStateDiffers(t *testing.T) {
 	skipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newClusterOf(t, 4, 3)
-		defer c.close(t)
 		leader := c.leader(t, -1)
 		g := c.replicas[leader].group
 		must(t, "add", g.AddLearner(t.Context(), c.replicas[3].id, 0))
@@ -106,7 +105,6 @@ func TestMarkChangesNothing(t *testing.T) {
 func TestDigestStates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		defer c.close(t)
 		leader := c.leader(t, -1)
 		g, away := c.replicas[leader].group, (leader+1)%3
 		old := mark(t, g)
@@ -158,7 +156,6 @@ func TestDigestStates(t *testing.T) {
 func TestMarksAreShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSlowCluster(t, 5*time.Millisecond)
-		defer c.close(t)
 		g := c.replicas[c.leader(t, -1)].group
 		before := g.Status().Entries
 		var callers sync.WaitGroup

@@ -48,7 +48,6 @@ func TestElectionTimes(t *testing.T) {
 func TestFollowersThatNoticeTogetherDoNotSplitTheVote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSlowCluster(t, time.Millisecond)
-		defer c.close(t)
 		old := c.leader(t, -1)
 		<-time.After(2*electionTimeout + Beat/2)
 		c.cutOff(old)
@@ -73,7 +72,6 @@ func TestFollowersThatNoticeTogetherDoNotSplitTheVote(t *testing.T) {
 func electionTimes(t *testing.T, rounds, workers int, settle time.Duration) []time.Duration {
 	t.Helper()
 	c := newUnevenCluster(t, time.Millisecond, time.Duration(min(workers, 1))*3*time.Millisecond)
-	defer c.close(t)
 	load := c.loadEvery(t, workers, 3*time.Millisecond)
 	var took []time.Duration
 	for round := range rounds {
@@ -150,7 +148,6 @@ func TestRanks(t *testing.T) {
 func TestFollowerThatLooksInVain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		defer c.close(t)
 		leader := c.leader(t, -1)
 		term := c.replicas[leader].group.Status().Term
 		away := (leader + 1) % 3
@@ -173,7 +170,6 @@ func TestFollowerThatLooksInVain(t *testing.T) {
 func TestWaitLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		defer c.close(t)
 		for i, r := range c.replicas {
 			id, err := r.group.WaitLeader(t.Context())
 			if err != nil {
@@ -238,7 +234,6 @@ func TestHeartbeatsAtBeats(t *testing.T) {
 				})
 			}
 		})
-		defer c.close(t)
 		during := func(d time.Duration) (got []heartbeat) {
 			for len(sent) > 0 {
 				<-sent
@@ -285,7 +280,6 @@ func TestDeposedLeaderStandsAgain(t *testing.T) {
 	skipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		defer c.close(t)
 		for range 10 {
 			leader := c.leader(t, -1)
 			<-time.After(2 * time.Second) // a follower that was away may be tried in vain for a while
@@ -323,7 +317,6 @@ func TestShortPauseKeepsTheLeader(t *testing.T) {
 				})
 			}
 		})
-		defer c.close(t)
 		leader := c.leader(t, -1)
 		before := c.replicas[leader].group.Status().Term
 		for i := range 20 {

@@ -27,7 +27,6 @@ func TestOutrunReplicaIsReported(t *testing.T) {
 	skipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, sends := installCluster(t, 3)
-		defer c.close(t)
 		c.holdAtMost(t, func() uint64 { return 1 << 10 })
 		leader, away, acked := leaveBehind(t, c, 20, 200)
 		g := c.replicas[leader].group
@@ -68,7 +67,6 @@ func TestSlowReplicaCatchesUpFromTheLog(t *testing.T) {
 	skipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, sends := installCluster(t, 3)
-		defer c.close(t)
 		leader, away, acked := leaveBehind(t, c, 20, 200)
 		g, slow := c.replicas[leader].group, c.replicas[away]
 		sending, goOn := holdFirstState(sends[leader])
@@ -108,7 +106,6 @@ func TestFillEndsWhenItsLogNoLongerFits(t *testing.T) {
 	skipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, sends := installCluster(t, 3)
-		defer c.close(t)
 		var room atomic.Uint64
 		room.Store(DefaultHoldBytes)
 		c.holdAtMost(t, room.Load)

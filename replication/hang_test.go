@@ -17,7 +17,6 @@ func passes(d time.Duration) { <-time.After(d) }
 func TestHangingApplyGivesUpLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		defer c.close(t)
 		old := c.leader(t, -1)
 		hanging := c.replicas[old]
 		hanging.machine.gate = make(chan struct{})

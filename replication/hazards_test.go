@@ -131,7 +131,6 @@ func TestLedAndDeposedTakeTurns(t *testing.T) {
 	skipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newSlowCluster(t, time.Millisecond)
-		defer c.close(t)
 		w := &leaderWitness{terms: map[uint64]string{}}
 		c.leader(t, -1)
 		load := c.loadEvery(t, 4, 3*time.Millisecond)
@@ -207,7 +206,6 @@ func (c *cluster) restartWitnessed(t *testing.T, w *leaderWitness, i int) {
 func TestJoinerWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClusterOf(t, 2, 1)
-		defer c.close(t)
 		c.leader(t, -1)
 		<-time.After(time.Minute)
 		g := c.replicas[1].group

@@ -78,7 +78,6 @@ func leaveBehind(t *testing.T, c *cluster, seen, to int) (leader, away int, acke
 func TestFollowerPastTruncation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := installCluster(t, 3)
-		defer c.close(t)
 		leader, away, acked := leaveBehind(t, c, 20, 60)
 		mark, err := c.replicas[leader].group.Digest(t.Context())
 		if err != nil {
@@ -132,7 +131,6 @@ func TestLogFollowsTheState(t *testing.T) {
 	skipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, sends := installCluster(t, 3)
-		defer c.close(t)
 		leader, away, acked := leaveBehind(t, c, 20, 200)
 		log := c.replicas[leader].group.log
 		before, err := log.FirstIndex()
@@ -170,7 +168,6 @@ func TestLogFollowsTheState(t *testing.T) {
 func TestLostReplicaIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := installCluster(t, 4)
-		defer c.close(t)
 		leader := c.leader(t, -1)
 		lost := (leader + 1) % 3
 		g := c.replicas[leader].group
@@ -219,7 +216,6 @@ func TestLostReplicaIsReplaced(t *testing.T) {
 func TestDivergentTail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, sends := installCluster(t, 4)
-		defer c.close(t)
 		old := c.leader(t, -1)
 		acked := doMany(t, c.replicas[old].group, 0, 30)
 		c.same3(t, old, acked)
@@ -265,7 +261,6 @@ func TestDivergentTail(t *testing.T) {
 func TestTailEndsAtTheSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, sends := installCluster(t, 3)
-		defer c.close(t)
 		old := c.leader(t, -1)
 		acked := doMany(t, c.replicas[old].group, 0, 5)
 		c.same(t, old, acked)
@@ -336,7 +331,6 @@ func (b *broken) Read(p []byte) (int, error) {
 func TestInterruptedInstall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, sends := installCluster(t, 3)
-		defer c.close(t)
 		_, away, acked := leaveBehind(t, c, 10, 200)
 		var tries atomic.Int64
 		change := func(size int64, data io.Reader) io.Reader {
@@ -377,7 +371,6 @@ func TestInterruptedInstall(t *testing.T) {
 func TestLeaderChangesDuringInstall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, sends := installCluster(t, 3)
-		defer c.close(t)
 		leader, away, acked := leaveBehind(t, c, 10, 200)
 		halfway, goOn := make(chan struct{}), make(chan struct{})
 		var once sync.Once

@@ -147,7 +147,6 @@ const prompt = notifyAfterBusy + 4*linkDelay
 func withLagging(t *testing.T, replicas int, test func(*testing.T, *laggingCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLaggingCluster(t, replicas)
-		defer l.close(t)
 		test(t, l)
 		l.same(t, l.leader(t, -1), l.acked)
 	})

@@ -32,7 +32,6 @@ func withSlowDisks(t *testing.T, voters int, test func(*testing.T, *slowDisks)) 
 				r.store = disk.MustOpen()
 			}
 		})
-		defer s.close(t)
 		s.leadBy(t, 0)
 		do(t, s.replicas[0].group, "first")
 		time.Sleep(5 * time.Second) // the record of the commit index would sync the test's entries too

@@ -76,7 +76,6 @@ func TestLostReplicaElectsNobodyWhoIsBehind(t *testing.T) {
 	for _, instance := range []string{"log", "state"} {
 		synctest.Test(t, func(t *testing.T) {
 			d := newDamageable(t)
-			defer d.close(t)
 			d.leadBy(t, 0)
 			d.cutOff(2)
 			do(t, d.replicas[0].group, "acked")
@@ -102,7 +101,6 @@ func TestLostReplicaElectsNobodyWhoIsBehind(t *testing.T) {
 func TestLostReplicaConfirmsNothingBeforeRejoin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDamageable(t)
-		defer d.close(t)
 		d.leadBy(t, 0)
 		d.lose(t, 1, "log")
 		d.cutOff(2)
@@ -117,7 +115,6 @@ func TestLostReplicaConfirmsNothingBeforeRejoin(t *testing.T) {
 func TestOneSoundReplicaRefillsTwoStates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDamageable(t)
-		defer d.close(t)
 		d.leadBy(t, 0)
 		do(t, d.replicas[0].group, "acked")
 		d.same(t, 0, []string{"acked"})

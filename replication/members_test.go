@@ -48,7 +48,6 @@ func (c *cluster) caughtUp(t testing.TB, i int) {
 func TestOneGrowsToThreeAndShrinksToOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClusterOf(t, 3, 1)
-		defer c.close(t)
 		ctx := t.Context()
 		c.leader(t, -1)
 		first := c.replicas[0].group
@@ -114,7 +113,6 @@ func TestOneGrowsToThreeAndShrinksToOne(t *testing.T) {
 func TestFounderRestartsIntoThreeVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClusterOf(t, 3, 1)
-		defer c.close(t)
 		ctx := t.Context()
 		c.leader(t, -1)
 		for i := 1; i < 3; i++ {
@@ -143,7 +141,6 @@ func TestFounderRestartsIntoThreeVoters(t *testing.T) {
 func TestChangesAreIdempotentAndChecked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClusterOf(t, 4, 3)
-		defer c.close(t)
 		ctx := t.Context()
 		leader := c.leader(t, -1)
 		g, other, spare := c.replicas[leader].group, c.replicas[(leader+1)%3], c.replicas[3]
@@ -201,7 +198,6 @@ func changes(id string) map[string]func(*Group, context.Context) error {
 func TestChangeIsACompareAndSet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClusterOf(t, 4, 3)
-		defer c.close(t)
 		leader := c.leader(t, -1)
 		g, spare, other := c.replicas[leader].group, raft.ServerID(c.replicas[3].id), raft.ServerID(c.replicas[(leader+1)%3].id)
 		if index := g.current().GetConfiguration().Index(); index != 0 {
@@ -228,7 +224,6 @@ func TestChangeIsACompareAndSet(t *testing.T) {
 func TestChangeFromAnOldConfiguration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClusterOf(t, 4, 3)
-		defer c.close(t)
 		leader := c.leader(t, -1)
 		g, other := c.replicas[leader].group, c.replicas[(leader+1)%3].id
 		_, before := g.Members()
@@ -254,7 +249,6 @@ func TestChangeFromAnOldConfiguration(t *testing.T) {
 func TestChangeWithoutAQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClusterOf(t, 4, 3)
-		defer c.close(t)
 		leader := c.leader(t, -1)
 		g := c.replicas[leader].group
 		c.cutOff(leader)
@@ -301,7 +295,6 @@ func (f silentFuture) Error() error {
 func TestChangeThatIsNeverAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		defer c.close(t)
 		leader := c.leader(t, -1)
 		g := c.replicas[leader].group
 		release := make(chan struct{})
@@ -325,7 +318,6 @@ func TestChangeThatIsNeverAnswered(t *testing.T) {
 func TestChangeIsReleasedByClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClusterOf(t, 4, 3)
-		defer c.close(t)
 		leader := c.leader(t, -1)
 		g := c.replicas[leader].group
 		c.cutOff(leader)
@@ -348,7 +340,6 @@ func TestChangeIsReleasedByClose(t *testing.T) {
 func TestRemovedReplicaDoesNotDisturb(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		defer c.close(t)
 		leader := c.leader(t, -1)
 		g, gone := c.replicas[leader].group, (leader+1)%3
 		c.cutOff(gone)
@@ -380,7 +371,6 @@ func TestRemovedReplicaDoesNotDisturb(t *testing.T) {
 func TestDemotedReplicaDoesNotStand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		defer c.close(t)
 		leader := c.leader(t, -1)
 		g, quiet := c.replicas[leader].group, (leader+1)%3
 		must(t, "demote", g.Demote(t.Context(), c.replicas[quiet].id, 0))
@@ -402,7 +392,6 @@ func TestDemotedReplicaDoesNotStand(t *testing.T) {
 func TestLibraryLeaderRemovesItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		defer c.close(t)
 		leader := c.leader(t, -1)
 		r := c.replicas[leader]
 		if err := r.group.current().RemoveServer(raft.ServerID(r.id), 0, changeEnqueueTimeout).Error(); err != nil {

@@ -29,7 +29,6 @@ func countingCluster(t *testing.T) (*cluster, *atomic.Int64) {
 func TestFollowersApplyWithoutAnotherWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := countingCluster(t)
-		defer c.close(t)
 		leader := c.replicas[c.leader(t, -1)].group
 		first := leader.Applied()
 		const writes = 3 * notifyBurst
@@ -57,7 +56,6 @@ func TestCommitNoticesAreRare(t *testing.T) {
 	skipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, appends := countingCluster(t)
-		defer c.close(t)
 		leader := c.replicas[c.leader(t, -1)].group
 		const writes, followers, idle = 1000, 2, time.Minute
 		for i := range writes {
@@ -119,7 +117,6 @@ func TestCommitNoticeCoversOnlyConfirmedEntries(t *testing.T) {
 func TestCommitIndexOfALaterTermIsNotAnnounced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		defer c.close(t)
 		old := c.leader(t, -1)
 		g := c.replicas[old].group
 		term := g.Status().Term

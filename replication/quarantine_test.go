@@ -15,7 +15,6 @@ import (
 func TestQuarantinedReplicaDoesNotLead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		defer c.close(t)
 		bad := c.leader(t, -1)
 		r := c.replicas[bad]
 		must(t, "record", r.group.RecordCheck(Check{Index: 2, Quarantined: true, Detail: []byte("why")}))
@@ -53,7 +52,6 @@ func TestQuarantinedReplicaDoesNotLead(t *testing.T) {
 func TestRefill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := installCluster(t, 3)
-		defer c.close(t)
 		leader := c.leader(t, -1)
 		good, bad := c.replicas[leader], c.replicas[(leader+1)%3]
 		c.cutOff((leader + 2) % 3) // every write needs the replica that is refilled
@@ -109,7 +107,6 @@ func TestRefill(t *testing.T) {
 func TestCloseInterruptsRefill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		defer c.close(t)
 		leader := c.leader(t, -1)
 		bad := (leader + 1) % 3
 		g := c.replicas[bad].group

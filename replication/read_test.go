@@ -52,7 +52,6 @@ func readAtDeposedLeader(t *testing.T) (misled bool) {
 				})
 			}
 		})
-		defer c.close(t)
 		old := c.leader(t, -1)
 		g, next := c.replicas[old].group, c.replicas[(old+1)%3]
 		do(t, g, "before")
@@ -103,7 +102,6 @@ func readAtDeposedLeader(t *testing.T) (misled bool) {
 func TestReadIndexIsNeverOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSlowCluster(t, 2*time.Millisecond)
-		defer c.close(t)
 		c.leader(t, -1)
 		var newest atomic.Int64 // number of the newest acknowledged command, written in order by one writer
 		quit := make(chan struct{})
@@ -193,7 +191,6 @@ func (c *cluster) readAnywhere(t *testing.T, i int, newest *atomic.Int64, quit c
 func TestReadIndexIsShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSlowCluster(t, 5*time.Millisecond)
-		defer c.close(t)
 		g := c.replicas[c.leader(t, -1)].group
 		_, acked, err := g.Do(t.Context(), Client, []byte("a"))
 		must(t, "do", err)
@@ -222,7 +219,6 @@ func TestReadIndexIsShared(t *testing.T) {
 func TestLeaderIsReadyOnlyForItsOwnTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		defer c.close(t)
 		c.leadBy(t, 0)
 		g := c.replicas[0].group
 		earlier := g.led.Load()

@@ -41,7 +41,6 @@ func TestResendCountsFailures(t *testing.T) {
 		t.Run(how, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, sends := installCluster(t, 3)
-				defer c.close(t)
 				leader, away, acked := leaveBehind(t, c, 10, 200)
 				free := occupyReceives(t, c.replicas[away].store)
 				if how != "busy" {
@@ -73,7 +72,6 @@ func TestResendCountsFailures(t *testing.T) {
 func TestResendWaitsForItsPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, sends := installCluster(t, 3)
-		defer c.close(t)
 		leader, away, acked := leaveBehind(t, c, 10, 200)
 		for range 2 {
 			c.replicas[leader].group.snaps.resends.record(raft.ServerID(c.replicas[away].id), 1<<40, false)
@@ -90,7 +88,6 @@ func TestResendWaitsForItsPause(t *testing.T) {
 func TestRefusedStateHoldsNoLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, sends := installCluster(t, 3)
-		defer c.close(t)
 		leader, away, _ := leaveBehind(t, c, 10, 200)
 		g := c.replicas[leader].group
 		change := func(size int64, data io.Reader) io.Reader { return &broken{Reader: data, left: size / 2, flip: true} }

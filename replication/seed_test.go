@@ -34,7 +34,6 @@ func TestSeededGroupBeginsAfterItsIndex(t *testing.T) {
 				seedGroup(t, r.store, c.founders)
 			}
 		})
-		defer c.close(t)
 		acked := doMany(t, c.replicas[c.leader(t, -1)].group, 0, 5)
 		for i, r := range c.replicas {
 			closeGroup(t, r.group)

@@ -4,7 +4,6 @@ import "testing"
 
 func TestShrinkLog(t *testing.T) {
 	c := newCluster(t)
-	defer c.close(t)
 	leader := c.leader(t, -1)
 	var acked []string
 	for n := range 3 * leastTrailingEntries {

@@ -34,7 +34,6 @@ func TestTransfersUnderLoad(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := test.open(t)
-				defer c.close(t)
 				c.leadBy(t, 0)
 				c.walkUnderLoad(t, unlessShort(20, 1), test.next)
 			})
@@ -101,7 +100,6 @@ func newDelayedCluster(t *testing.T, n int, there, back time.Duration) *cluster 
 func TestTransferTargets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClusterOf(t, 4, 3)
-		defer c.close(t)
 		leader := c.leader(t, -1)
 		g, follower, spare := c.replicas[leader].group, c.replicas[(leader+1)%3], c.replicas[3]
 		for name, id := range map[string]string{"a stranger": spare.id, "nobody": "", "a node id": "n1"} {
@@ -131,7 +129,6 @@ func TestTransferTargets(t *testing.T) {
 func TestTransferAroundADeadVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		defer c.close(t)
 		const dead = 0
 		for range 6 {
 			c.leadBy(t, 1)
@@ -169,7 +166,6 @@ func TestTransferCutByAPartition(t *testing.T) {
 		t.Run(step, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newSlowCluster(t, time.Millisecond)
-				defer c.close(t)
 				old := c.leader(t, -1)
 				load := c.load(t, 4)
 				<-time.After(100 * time.Millisecond)
@@ -208,7 +204,6 @@ func TestTransferCutByAPartition(t *testing.T) {
 func TestTransferOutlivesItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSlowCluster(t, 20*time.Millisecond)
-		defer c.close(t)
 		old := c.leader(t, -1)
 		g := c.replicas[old].group
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
@@ -236,7 +231,6 @@ func TestTransferOutlivesItsContext(t *testing.T) {
 func TestNoSecondTransferToASilentFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		defer c.close(t)
 		leader := c.leader(t, -1)
 		g, away := c.replicas[leader].group, (leader+1)%3
 		c.cutOff(away)

@@ -38,7 +38,6 @@ func TestWhichAppendsGoAhead(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, "n1")
-				defer r.close()
 				version := uint32(joinedAppendsFrom)
 				if c.old {
 					version--
@@ -69,7 +68,6 @@ func TestWhichAppendsGoAhead(t *testing.T) {
 func TestWaitingAppendsAreJoined(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1")
-		defer r.close()
 		r.start("n2", func(o *Options) { o.ApplyVersions = supporting(joinedAppendsFrom) })
 		leader := r.nodes["n1"].Transport(1)
 		proceed := make(chan struct{}, 1)

@@ -16,7 +16,6 @@ func TestReplicaWithoutRoom(t *testing.T) {
 func testReplicaWithoutRoom(t *testing.T, leaderVersion uint32) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n2")
-		defer r.close()
 		r.start("n1", func(o *Options) {
 			o.ApplyVersions = func() ApplyVersions { return ApplyVersions{Supported: leaderVersion} }
 		})
@@ -41,7 +40,6 @@ func testReplicaWithoutRoom(t *testing.T, leaderVersion uint32) {
 func TestEntriesAreAdmittedBySize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1", "n2")
-		defer r.close()
 		leader, follower := r.nodes["n1"].Transport(1), r.nodes["n2"].Transport(1)
 		answer(follower, nil)
 		follower.AdmitEntries(func(_, bytes uint64) bool { return bytes <= 20 })

@@ -67,7 +67,6 @@ func TestRefusals(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t)
-				defer r.close()
 				n1, n2 := r.start("n1", c.first), r.start("n2", c.second)
 				there := answer(n2.Transport(1), nil)
 				_, err := send(n1.Transport(1), "n2", heartbeat("n1", 1))
@@ -93,7 +92,6 @@ func TestRefusals(t *testing.T) {
 func TestAddressTakenByAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n2", "n3")
-		defer r.close()
 		var moved atomic.Bool
 		n1 := r.start("n1", func(o *Options) {
 			o.Resolve = func(node string) (string, bool) {
@@ -121,7 +119,6 @@ func TestAddressTakenByAnother(t *testing.T) {
 func TestIncarnationLearned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
-		defer r.close()
 		var own uint64
 		n1 := r.start("n1", func(o *Options) { o.Incarnation = func() uint64 { return own } })
 		r.start("n2", func(o *Options) { o.Incarnation = func() uint64 { return 5 } })
@@ -143,7 +140,6 @@ func TestIncarnationLearned(t *testing.T) {
 func TestStrangers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1")
-		defer r.close()
 		cc, err := grpc.NewClient("passthrough:///"+at("n1"), grpc.WithContextDialer(r.net.Dialer("stranger")), grpc.WithTransportCredentials(insecureForTest()))
 		if err != nil {
 			t.Fatal(err)
@@ -175,7 +171,6 @@ func TestStrangers(t *testing.T) {
 func TestFromAndAnyNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
-		defer r.close()
 		spy := &spyHealth{}
 		n1 := r.start("n1", func(o *Options) {
 			o.Resolve = func(node string) (string, bool) { return at("n2"), node == AnyNode || node == "n2" }
@@ -241,7 +236,6 @@ func (s *spyHealth) Watch(_ *healthpb.HealthCheckRequest, stream grpc.ServerStre
 func TestAddressChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
-		defer r.close()
 		type entry struct {
 			address string
 			ok      bool

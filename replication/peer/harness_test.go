@@ -44,6 +44,7 @@ type rig struct {
 func newRig(t testing.TB, nodes ...string) *rig {
 	t.Helper()
 	r := &rig{t: t, net: peertest.New(), nodes: map[string]*Network{}}
+	t.Cleanup(r.close)
 	for _, node := range nodes {
 		r.start(node, nil)
 	}

@@ -19,7 +19,6 @@ import (
 func TestHeartbeatsTakeTheMainLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1", "n2")
-		defer r.close()
 		t2 := r.nodes["n2"].Transport(1)
 		t2.SetHeartbeatHandler(func(raft.RPC) { t.Error("the fast path was taken") })
 		there := answer(t2, nil)
@@ -36,7 +35,6 @@ func TestHeartbeatsTakeTheMainLoop(t *testing.T) {
 func TestNoPipeline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1", "n2")
-		defer r.close()
 		t1 := r.nodes["n1"].Transport(1)
 		if _, err := t1.AppendEntriesPipeline("", raft.ServerAddress(rid("n2"))); !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
 			t.Fatalf("got %v", err)
@@ -58,7 +56,6 @@ func TestNoPipeline(t *testing.T) {
 func TestNoErrorGrantsAPreVote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1", "n2")
-		defer r.close()
 		t1, t2 := r.nodes["n1"].Transport(1), r.nodes["n2"].Transport(1)
 		go func() {
 			rpc := <-t2.Consumer()
@@ -85,7 +82,6 @@ func TestNoErrorGrantsAPreVote(t *testing.T) {
 func TestStuckGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1", "n2")
-		defer r.close()
 		n1, n2 := r.nodes["n1"], r.nodes["n2"]
 		stuck := n1.Transport(1)
 		n2.Transport(1) // attached, and nobody reads from it
@@ -135,7 +131,6 @@ func TestCallsReturnOnClose(t *testing.T) {
 		t.Run(named("network %v", whole), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, "n1", "n2")
-				defer r.close()
 				t1 := r.nodes["n1"].Transport(1)
 				r.nodes["n2"].Transport(1)
 				mustReach(t, r.nodes["n1"], "n2")
@@ -179,7 +174,6 @@ func TestCallsReturnOnClose(t *testing.T) {
 func TestLateAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1", "n2")
-		defer r.close()
 		t1 := r.nodes["n1"].Transport(1)
 		hold := make(chan struct{})
 		answer(r.nodes["n2"].Transport(1), hold)
@@ -205,7 +199,6 @@ func TestLateAnswer(t *testing.T) {
 func TestDuplicateFrames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n2")
-		defer r.close()
 		n1 := r.start("n1", func(o *Options) {
 			o.Intercept = func(_, _ string, class Class) Verdict {
 				return Verdict{Copies: map[Class]int{ClassHeartbeat: 1, ClassAppend: 2}[class]}
@@ -226,7 +219,6 @@ func TestDuplicateFrames(t *testing.T) {
 func TestInterceptedFrames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n2")
-		defer r.close()
 		verdicts := make(chan map[Class]Verdict, 1)
 		verdicts <- nil
 		n1 := r.start("n1", func(o *Options) {
@@ -308,7 +300,6 @@ func TestQueueIsBounded(t *testing.T) {
 func TestForgedSender(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1", "n2")
-		defer r.close()
 		there := answer(r.nodes["n2"].Transport(1), nil)
 		_, err := send(r.nodes["n1"].Transport(1), "n2", heartbeat("n3", 1))
 		wantErr(t, err, ErrMalformed, "a forged request")
@@ -323,7 +314,6 @@ func TestForgedSender(t *testing.T) {
 func TestAppendsWaitForANode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1")
-		defer r.close()
 		t1 := r.nodes["n1"].Transport(1)
 		failed := 0
 		for began := time.Now(); time.Since(began) < 10*time.Minute; failed++ {

@@ -17,7 +17,6 @@ import (
 func TestRequestsAndAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1", "n2")
-		defer r.close()
 		t1 := r.nodes["n1"].Transport(7)
 		there := answer(r.nodes["n2"].Transport(7), nil)
 		other := answer(r.nodes["n2"].Transport(8), nil)
@@ -77,7 +76,6 @@ func TestHealedPartitions(t *testing.T) {
 			t.Run(named("%s %v", c.name, length), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					r := newRig(t, "n1", "n2")
-					defer r.close()
 					t1 := r.nodes["n1"].Transport(1)
 					answer(r.nodes["n2"].Transport(1), nil)
 					mustSend(t, t1, "n2", heartbeat("n1", 1))
@@ -116,7 +114,6 @@ func TestHealedPartitions(t *testing.T) {
 func TestRestartedNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
-		defer r.close()
 		heard := make(chan Peer, 1000)
 		r.start("n1", func(o *Options) {
 			o.Heard = func(p Peer) {
@@ -164,7 +161,6 @@ func TestRestartedNode(t *testing.T) {
 func TestCallerOfAnotherBootEndsTheOldConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1", "n2")
-		defer r.close()
 		n1 := r.nodes["n1"]
 		mustReach(t, n1, "n2")
 		l, err := n1.link("n2")
@@ -200,7 +196,6 @@ func mustReach(t testing.TB, n *Network, node string) {
 func TestSilenceIsNoticed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1", "n2")
-		defer r.close()
 		n1 := r.nodes["n1"]
 		mustReach(t, n1, "n2")
 		r.net.Hold(at("n2"), at("n1"))
@@ -216,7 +211,6 @@ func TestSilenceIsNoticed(t *testing.T) {
 func TestAnswersToHeartbeatsTravelTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1", "n2")
-		defer r.close()
 		mustReach(t, r.nodes["n1"], "n2")
 		const groups = 16
 		var from []*Transport
@@ -244,7 +238,6 @@ func TestAnswersToHeartbeatsTravelTogether(t *testing.T) {
 func TestAppendsWithoutNewsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1", "n2")
-		defer r.close()
 		mustReach(t, r.nodes["n1"], "n2")
 		t1 := r.nodes["n1"].Transport(1)
 		answer(r.nodes["n2"].Transport(1), nil)
@@ -285,7 +278,6 @@ func TestAppendsWithoutNewsWait(t *testing.T) {
 func TestWriteWhileAnAppendIsOnItsWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n2")
-		defer r.close()
 		var t1 *Transport
 		var armed atomic.Bool
 		n1 := r.start("n1", func(o *Options) {

@@ -12,7 +12,6 @@ func TestNoticesAreAskedOnlyOfBinariesThatKnowTheRequest(t *testing.T) {
 	for supported, knows := range map[uint32]bool{noticeRequestsFrom - 1: false, noticeRequestsFrom: true} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t)
-			defer r.close()
 			versions := func(o *Options) {
 				o.ApplyVersions = func() ApplyVersions { return ApplyVersions{Supported: supported, Required: 8} }
 			}

@@ -38,7 +38,6 @@ func TestSnapshots(t *testing.T) {
 		t.Run(named("%d bytes", size), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, "n1", "n2")
-				defer r.close()
 				there := answer(r.nodes["n2"].Transport(1), nil)
 				data := pattern(size)
 				more := io.MultiReader(bytes.NewReader(data), strings.NewReader("not part of it"))
@@ -61,7 +60,6 @@ func TestSnapshots(t *testing.T) {
 func TestSlowSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1", "n2")
-		defer r.close()
 		t1, t2 := r.nodes["n1"].Transport(1), r.nodes["n2"].Transport(1)
 		go func() {
 			rpc := <-t2.Consumer()
@@ -117,7 +115,6 @@ func TestInterruptedSnapshots(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, "n1", "n2")
-				defer r.close()
 				t1, t2 := r.nodes["n1"].Transport(1), r.nodes["n2"].Transport(1)
 				mustReach(t, r.nodes["n1"], "n2")
 				there := answer(t2, nil)
@@ -176,7 +173,6 @@ func (t thenReader) Read([]byte) (int, error) {
 func TestRefusedSnapshots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1", "n2")
-		defer r.close()
 		size := 3 * streamWindow
 		_, err := sendSnapshot(r.nodes["n1"].Transport(9), size, bytes.NewReader(pattern(size)))
 		wantErr(t, err, ErrUnknownGroup, "no such group")
@@ -219,7 +215,6 @@ func TestRefusedSnapshots(t *testing.T) {
 func TestSnapshotLeavesOthersAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1", "n2")
-		defer r.close()
 		t1, other := r.nodes["n1"].Transport(1), r.nodes["n1"].Transport(2)
 		t2 := r.nodes["n2"].Transport(1)
 		answer(r.nodes["n2"].Transport(2), nil)
@@ -266,7 +261,6 @@ func TestSnapshotOfUnknownSize(t *testing.T) {
 	for _, size := range []int{1, snapshotChunk, snapshotChunk + 1} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, "n1", "n2")
-			defer r.close()
 			there := answer(r.nodes["n2"].Transport(1), nil)
 			_, err := sendSnapshot(r.nodes["n1"].Transport(1), replication.UnknownSize, bytes.NewReader(pattern(size)))
 			if err != nil || there.readErr != nil || !bytes.Equal(there.data, pattern(size)) {
@@ -282,7 +276,6 @@ func TestSnapshotOfUnknownSize(t *testing.T) {
 func TestBusyNodeRefusesASnapshotUnread(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1", "n2")
-		defer r.close()
 		busy := r.nodes["n2"].Transport(1)
 		answer(busy, nil)
 		for range cap(busy.n.receiving) {
