@@ -6,14 +6,15 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/sealane/sealane/internal/testwait"
 )
 
 func TestIdleWorkersShareSlowJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &fakeSubscription{kind: typeGroup, entries: 20}
 		c := s.client(t)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
+		ctx := testwait.Context(t, time.Minute)
 		var workers sync.WaitGroup
 		var handled [4]int
 		for i := range handled {

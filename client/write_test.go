@@ -1,7 +1,6 @@
 package client
 
 import (
-	"context"
 	"testing"
 	"time"
 
@@ -9,6 +8,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testwait"
 )
 
 func TestEveryTextOfAWriteIsChecked(t *testing.T) {
@@ -35,8 +35,7 @@ func TestEveryTextOfAWriteIsChecked(t *testing.T) {
 
 func TestPublisherGivesUpOnANodeWithoutStreams(t *testing.T) {
 	old := newFakeCluster(t, 1)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
+	ctx := testwait.Context(t, time.Minute)
 	_, err := old.dial(old.addrs(), Options{RetryFor: time.Hour}).PublishBatch(ctx, []Entry{{Stream: "orders"}})
 	if e, ok := AsError(err); !ok || e.Code != codes.Unimplemented || ctx.Err() != nil {
 		t.Errorf("got %v; context: %v", err, ctx.Err())

@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/sealane/sealane/storage"
+
+	"github.com/sealane/sealane/internal/testwait"
 )
 
 func mark(t *testing.T, g *Group) uint64 {
@@ -25,8 +27,7 @@ func mark(t *testing.T, g *Group) uint64 {
 
 func digestAt(t *testing.T, g *Group, index uint64) ([32]byte, DigestState) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), deadline)
-	defer cancel()
+	ctx := testwait.Context(t, deadline)
 	sum, state, err := g.DigestAt(ctx, index)
 	if err != nil {
 		t.Fatalf("digest at %d: %v in state %v", index, err, state)

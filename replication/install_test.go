@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"context"
 	"errors"
 	"io"
 	"strings"
@@ -386,8 +385,7 @@ func TestLeaderChangesDuringInstall(t *testing.T) {
 		c.cutOff(leader)
 		before := c.replicas[away].group.log.SnapshotIndex()
 		own := make(chan error, 1)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
+		ctx := testwait.Context(t, time.Minute)
 		go func() { own <- c.replicas[away].group.Snapshot(ctx) }()
 		<-time.After(3 * time.Second)
 		close(goOn)

@@ -39,8 +39,7 @@ func (c *cluster) caughtUp(t testing.TB, i int) {
 	t.Helper()
 	index, err := c.replicas[c.leader(t, -1)].group.ReadIndex(t.Context())
 	must(t, "read index", err)
-	ctx, cancel := context.WithTimeout(t.Context(), deadline)
-	defer cancel()
+	ctx := testwait.Context(t, deadline)
 	must(t, "catching up", c.replicas[i].group.WaitApplied(ctx, index))
 }
 

@@ -92,9 +92,7 @@ func TestArchiveDamage(t *testing.T) {
 	for i := range 60 {
 		must(t, b.Set(fmt.Appendf(nil, "k%03d", i), bytes.Repeat([]byte{byte(i)}, 50)))
 	}
-	b.SetApplied(9)
-	must(t, b.Commit())
-	b.Close()
+	commitAt(t, b, 9)
 	stream, _ := archive(t, s, fs, "/whole", 1)
 	open := func(b []byte) error {
 		writeFile(t, fs, "/damaged", b)

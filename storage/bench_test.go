@@ -57,9 +57,7 @@ func BenchmarkBatchCommit(b *testing.B) {
 			}
 			must(b, batch.Set(key, value))
 		}
-		batch.SetApplied(uint64(i + 1))
-		must(b, batch.Commit())
-		batch.Close()
+		commitAt(b, batch, uint64(i+1))
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/1000, "ns/set")
 }
@@ -75,9 +73,7 @@ func BenchmarkBatchSets(b *testing.B) {
 			binary.BigEndian.PutUint64(key, uint64(i*1000+j)*0x9E3779B97F4A7C15)
 			must(b, batch.Set(key, value))
 		}
-		batch.SetApplied(uint64(i + 1))
-		must(b, batch.Commit())
-		batch.Close()
+		commitAt(b, batch, uint64(i+1))
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/1000, "ns/set")
 }
@@ -98,9 +94,7 @@ func BenchmarkBatchMixed(b *testing.B) {
 				b.Fatal(err)
 			}
 		}
-		batch.SetApplied(uint64(i + 1))
-		must(b, batch.Commit())
-		batch.Close()
+		commitAt(b, batch, uint64(i+1))
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/256, "ns/step")
 }
@@ -120,9 +114,7 @@ func BenchmarkGet(b *testing.B) {
 			key = name(key, i*1000+j)
 			must(b, batch.Set(key, make([]byte, 100)))
 		}
-		batch.SetApplied(uint64(i + 1))
-		must(b, batch.Commit())
-		batch.Close()
+		commitAt(b, batch, uint64(i+1))
 	}
 	must(b, s.Flush(b.Context()))
 	get := func(r storagetest.Reader, from, span int) func(b *testing.B) {
@@ -224,9 +216,7 @@ func bulk(b *testing.B, s *storage.Store, group uint32, size int) int64 {
 			must(b, batch.Set(binary.BigEndian.AppendUint64(nil, uint64(n)), value))
 			n++
 		}
-		batch.SetApplied(index)
-		must(b, batch.Commit())
-		batch.Close()
+		commitAt(b, batch, index)
 	}
 	must(b, s.Flush(b.Context()))
 	return int64(n * size)

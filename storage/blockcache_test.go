@@ -27,9 +27,7 @@ func TestMemtablesLeaveTheCache(t *testing.T) {
 				for i := range keys {
 					must(t, b.Set(fmt.Appendf(nil, "key-%06d", i), make([]byte, 200)))
 				}
-				b.SetApplied(1)
-				must(t, b.Commit())
-				b.Close()
+				commitAt(t, b, 1)
 			}
 			must(t, s.Flush(t.Context()))
 			synctest.Wait()

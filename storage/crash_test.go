@@ -274,4 +274,12 @@ func TestCrashWhileCreating(t *testing.T) {
 
 var must = testcheck.NoError
 
+// commitAt commits a batch as the state at a log index, and closes it.
+func commitAt(t testing.TB, b *storage.Batch, index uint64) {
+	t.Helper()
+	b.SetApplied(index)
+	must(t, b.Commit())
+	b.Close()
+}
+
 var wantErr = testcheck.ErrorIs

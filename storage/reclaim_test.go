@@ -54,9 +54,7 @@ func (f *filledStore) each(write func(b *storage.Batch, n int)) {
 		for group := range uint32(filledGroups) {
 			b := f.store.State(group).NewBatch()
 			write(b, n)
-			b.SetApplied(f.applied)
-			must(f.t, b.Commit())
-			b.Close()
+			commitAt(f.t, b, f.applied)
 		}
 	}
 }
@@ -279,9 +277,7 @@ func TestValuesAreGatheredOnlyWithRoom(t *testing.T) {
 			for n := range flushes {
 				b := f.store.State(0).NewBatch()
 				must(t, b.Set(numbered('p', n), make([]byte, 1000)))
-				b.SetApplied(uint64(n + 1))
-				must(t, b.Commit())
-				b.Close()
+				commitAt(t, b, uint64(n+1))
 				must(t, f.store.Flush(t.Context()))
 				synctest.Wait()
 			}

@@ -60,9 +60,7 @@ func writtenStore(t *testing.T, fs vfs.FS, dir string, applied uint64) storage.O
 	if applied > 0 {
 		b := s.State(1).NewBatch()
 		must(t, b.Set([]byte("key"), make([]byte, 1000)))
-		b.SetApplied(applied)
-		must(t, b.Commit())
-		b.Close()
+		commitAt(t, b, applied)
 	}
 	must(t, s.Close())
 	return opts
@@ -270,9 +268,7 @@ func TestTruncatedFileFailsRunningStore(t *testing.T) {
 		for n := range 2000 {
 			must(t, b.Set(numbered('k', n), make([]byte, 100+n%2*200)))
 		}
-		b.SetApplied(1)
-		must(t, b.Commit())
-		b.Close()
+		commitAt(t, b, 1)
 		must(t, s.Flush(t.Context()))
 		_, _, err := s.State(1).Get(numbered('k', 1)) // opens both files
 		must(t, err)

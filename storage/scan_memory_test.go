@@ -33,9 +33,7 @@ func TestScanHoldsOnlyWhatItsCallerKeeps(t *testing.T) {
 	for n := range values {
 		b := state.NewBatch()
 		must(t, b.Set(numbered('p', n), valueOf(n)))
-		b.SetApplied(uint64(n + 1))
-		must(t, b.Commit())
-		b.Close()
+		commitAt(t, b, uint64(n+1))
 	}
 	must(t, store.Flush(t.Context()))
 	archive(t, store, fs, "/backup", 1)

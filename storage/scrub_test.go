@@ -188,9 +188,7 @@ func TestExportsOfOneStateAreEqual(t *testing.T) {
 			}
 			must(t, b.Set(numbered('p', n), value))
 		}
-		b.SetApplied(1)
-		must(t, b.Commit())
-		b.Close()
+		commitAt(t, b, 1)
 	}
 	first := exported(t, s, 1)
 	exported(t, s, 0)

@@ -33,9 +33,7 @@ func groupsOnDisk(t *testing.T, fs vfs.FS, dir string) storage.Options {
 		for i := range 200 {
 			must(t, b.Set(fmt.Appendf(nil, "key%d", i), make([]byte, 20*i)))
 		}
-		b.SetApplied(30)
-		must(t, b.Commit())
-		b.Close()
+		commitAt(t, b, 30)
 		must(t, s.Flush(t.Context()))
 		must(t, s.SaveSnapshotMarker(g, storage.SnapshotMarker{Index: 25, Term: 1}))
 		must(t, l.DeleteRange(1, 20))

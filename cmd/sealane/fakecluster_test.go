@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"net"
 	"os"
 	"strings"
 	"sync"
@@ -20,6 +19,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/testapi"
 )
 
 // fakeNode serves scripted responses about a cluster and its operations.
@@ -39,22 +39,10 @@ type fakeNode struct {
 // startFake serves a fake node for a test.
 func startFake(t *testing.T, f *fakeNode) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	srv := grpc.NewServer()
 	sealanev1.RegisterClusterServiceServer(srv, f)
 	sealanev1.RegisterControlServiceServer(srv, f)
-	served := make(chan error, 1)
-	go func() { served <- srv.Serve(l) }()
-	t.Cleanup(func() {
-		srv.Stop()
-		if err := <-served; err != nil {
-			t.Errorf("fake node: %v", err)
-		}
-	})
-	return l.Addr().String()
+	return testapi.Serve(t, srv)
 }
 
 func (f *fakeNode) GetCluster(context.Context, *sealanev1.GetClusterRequest) (*sealanev1.GetClusterResponse, error) {

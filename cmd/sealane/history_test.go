@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"net"
 	"strings"
 	"testing"
 
@@ -12,6 +11,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testwait"
 )
 
@@ -86,15 +86,9 @@ func (failingSecondPage) ListHistories(
 }
 
 func TestUsagePrintsNoPartOfAReport(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	node := grpc.NewServer()
 	sealanev1.RegisterQueryServiceServer(node, failingSecondPage{})
-	go node.Serve(listener)
-	defer node.Stop()
-	out, errOut, code := command(listener.Addr().String(), "", "usage", "--all-namespaces", "-o", "csv")
+	out, errOut, code := command(testapi.Serve(t, node), "", "usage", "--all-namespaces", "-o", "csv")
 	if code == cli.ExitDone || out != "" || !strings.Contains(errOut, "the second page failed") {
 		t.Errorf("exit %d with the output %q and the error %q", code, out, errOut)
 	}

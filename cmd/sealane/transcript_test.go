@@ -19,6 +19,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/internal/version"
 	"github.com/sealane/sealane/server"
@@ -280,18 +281,6 @@ func (s *scene) answer(t *testing.T, d *datadriven.TestData) {
 	if err != nil {
 		d.Fatalf(t, "%v", err)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		d.Fatalf(t, "%v", err)
-	}
 	srv := grpc.NewServer(grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error { return st.Err() }))
-	served := make(chan error, 1)
-	go func() { served <- srv.Serve(l) }()
-	t.Cleanup(func() {
-		srv.Stop()
-		if err := <-served; err != nil {
-			t.Errorf("refusing node: %v", err)
-		}
-	})
-	s.addr = l.Addr().String()
+	s.addr = testapi.Serve(t, srv)
 }

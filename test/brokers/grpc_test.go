@@ -31,6 +31,7 @@ import (
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/endpoint"
 	togrpc "github.com/sealane/sealane/delivery/grpc"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/policy"
 )
 
@@ -68,8 +69,7 @@ func startGRPC(t *testing.T, secure bool, options ...grpc.ServerOption) *grpcBro
 	}
 	s := grpc.NewServer(append(options, grpc.UnknownServiceHandler(b.handle), grpc.ForceServerCodecV2(bytesCodec{encoding.GetCodecV2("proto")}))...)
 	grpc_health_v1.RegisterHealthServer(s, b.health)
-	go s.Serve(l)
-	t.Cleanup(s.Stop)
+	testapi.ServeOn(t, s, l)
 	b.broker = &broker{
 		kind: "grpc", marker: "payload", login: "token { %s }",
 		fields: fmt.Sprintf(`address: %q method: "shop.Orders/Add" max_request_bytes: %d

@@ -65,7 +65,7 @@ var rules = []rule{
 	{path: "internal/testcert"},
 	{path: "internal/testcheck"},
 	{path: "internal/testfile", may: []string{"internal/testcheck"}},
-	{path: "internal/testapi", may: []string{"internal/testwait", "client", "api/gen/sealane/v1"}},
+	{path: "internal/testapi", may: []string{"internal/testcheck", "internal/testwait", "client", "api/gen/sealane/v1"}},
 	{path: "internal/testnode/simnet"},
 	{path: "internal/testnode", may: []string{
 		"internal/bug", "internal/testapi", "internal/testcert", "internal/testnode/simnet", "internal/testscale",

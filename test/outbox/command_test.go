@@ -4,7 +4,6 @@ package outbox
 
 import (
 	"context"
-	"net"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -13,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/outbox"
 	"github.com/sealane/sealane/test/internal/realnode"
@@ -48,13 +48,9 @@ func (w *withholder) PublishBatch(ctx context.Context, r *publishRequest) (*publ
 func TestTwoRelaysAndOneKilled(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t).startNode()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
 	proxy, w := grpc.NewServer(), &withholder{node: f.client.Streams()}
 	sealanev1.RegisterStreamServiceServer(proxy, w)
-	go proxy.Serve(l)
-	defer proxy.Stop()
-	victim, _ := f.startRelayProcess(l.Addr().String())
+	victim, _ := f.startRelayProcess(testapi.Serve(t, proxy))
 	survivor, _ := f.startRelayProcess(f.node.GRPC)
 
 	for range 30 {

@@ -25,6 +25,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server"
 )
 
@@ -134,8 +135,7 @@ func (b *bench) get(t *testnode.T, id string) *sealanev1.Message {
 // await waits until a message is in the given state.
 func (b *bench) await(t *testnode.T, id string, want sealanev1.GenerationState_Value) *sealanev1.Message {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
+	ctx := testwait.Context(t, patience)
 	stream, err := b.query.WatchMessage(ctx, &sealanev1.WatchMessageRequest{Id: id})
 	t.Must(err)
 	for {

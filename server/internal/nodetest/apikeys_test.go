@@ -1,7 +1,6 @@
 package nodetest
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -19,6 +18,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server"
 )
 
@@ -163,8 +163,7 @@ func TestRevocationEndsIdleStreams(t *testing.T) {
 		b.apply(t, "hook", newReceiver(t).URL)
 		later := &sealanev1.SubmitRequest{Destination: "hook", DeliverAt: timestamppb.New(time.Now().Add(time.Hour))}
 		id := b.submit(t, later).MessageId
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		defer cancel()
+		ctx := testwait.Context(t, patience)
 		slow, err := b.conn.NewStream(ctx, &grpc.StreamDesc{}, sealanev1.DeliveryService_Submit_FullMethodName)
 		tenant.must(err)
 		submits, err := b.delivery.SubmitStream(ctx)

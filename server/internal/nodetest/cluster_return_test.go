@@ -67,8 +67,7 @@ func (c *trio) command(ctx context.Context, through string, cmd catalog.Command)
 func TestRemovedDirectoryReturns(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 3)
-		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
-		defer cancel()
+		ctx := testwait.Context(t, 2*patience)
 		c.Stop("n3")
 		old := c.Machines["n3"].Disk
 		c.command(ctx, "n1", &catalog.SetNodeState{Node: "n3", State: catalog.NodeRemoved, Gone: true})
@@ -186,8 +185,7 @@ func (c *trio) refusedFounder(id, waiting string) error {
 func TestYoungNodeMoves(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 1)
-		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
-		defer cancel()
+		ctx := testwait.Context(t, 2*patience)
 		for _, id := range []string{"n2", "n3"} {
 			m := c.Add(id)
 			m.Config.Join = c.Machines["n1"].Config.PeerAddr
@@ -213,8 +211,7 @@ func TestYoungNodeMoves(t *testing.T) {
 func TestClusterMoves(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 3)
-		ctx, cancel := context.WithTimeout(t.Context(), 4*patience)
-		defer cancel()
+		ctx := testwait.Context(t, 4*patience)
 		for _, how := range []string{"initial-cluster", "join"} {
 			c.StopAll()
 			var all []string
@@ -365,8 +362,7 @@ func TestAddAndCancel(t *testing.T) {
 func TestOlderCopyIsRefused(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 3)
-		ctx, cancel := context.WithTimeout(t.Context(), 4*patience)
-		defer cancel()
+		ctx := testwait.Context(t, 4*patience)
 		c.Stop("n3")
 		older := vfs.NewMem()
 		if ok, err := vfs.Clone(c.Machines["n3"].Disk, older, "memory", "memory"); !ok || err != nil {
@@ -403,8 +399,7 @@ func TestWatchOutlivesTheReplica(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		recv := newReceiver(t)
 		c := startCluster(t, 4)
-		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
-		defer cancel()
+		ctx := testwait.Context(t, 2*patience)
 		c.apply(ctx, "n1", "hook", recv.URL+"/ok")
 		c.until(ctx, "n1", "every shard has three voters", func(now *sealanev1.Cluster) bool {
 			return !slices.ContainsFunc(now.GetShards(), func(sh *sealanev1.Shard) bool { return len(testapi.Voters(sh)) != 3 || sh.GetLeader() == "" })

@@ -41,8 +41,7 @@ func TestClusterDelivers(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		recv := newReceiver(t)
 		c := startCluster(t, 3)
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		defer cancel()
+		ctx := testwait.Context(t, patience)
 
 		// Applied through one node, submitted through every other, read on a third.
 		c.apply(ctx, "n1", "hook", recv.URL+"/ok")
@@ -122,8 +121,7 @@ func TestClusterGrows(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		recv := newReceiver(t)
 		c := startCluster(t, 1)
-		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
-		defer cancel()
+		ctx := testwait.Context(t, 2*patience)
 		c.apply(ctx, "n1", "hook", recv.URL+"/ok")
 		submit := func(id, key string) {
 			t.Helper()
@@ -174,8 +172,7 @@ func TestTransferHandsOutcomesOver(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		slow := testreceiver.Start(t, testreceiver.Always(testreceiver.Late))
 		c := startCluster(t, 3)
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		defer cancel()
+		ctx := testwait.Context(t, patience)
 		c.apply(ctx, "n1", "slow", slow.URL)
 		const messages = 8
 		var ids []string
@@ -219,8 +216,7 @@ func TestNodesWithoutReplicas(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		recv := newReceiver(t)
 		c := startCluster(t, 5)
-		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
-		defer cancel()
+		ctx := testwait.Context(t, 2*patience)
 		c.apply(ctx, "n4", "hook", recv.URL+"/ok")
 		c.apply(ctx, "n5", "dead", recv.URL+"/refuse")
 		without := 0
@@ -305,8 +301,7 @@ func TestRollingRestart(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		recv := newReceiver(t)
 		c := startCluster(t, 3)
-		ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
-		defer cancel()
+		ctx := testwait.Context(t, 3*patience)
 		for i := range 4 {
 			c.apply(ctx, "n1", fmt.Sprintf("hook-%d", i), recv.URL+"/ok")
 		}

@@ -1,7 +1,6 @@
 package nodetest
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server"
 )
 
@@ -63,8 +63,7 @@ func TestExhaustedDiskHoldsDeliveries(t *testing.T) {
 func TestFollowerKeepsItsFloor(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 3, func(cfg *server.Config) { cfg.Shards = 3 })
-		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
-		defer cancel()
+		ctx := testwait.Context(t, 2*patience)
 		c.until(ctx, "n1", "three voters", replicated(3))
 		small := c.Node("n3")
 		s := newStreamer(t, small)

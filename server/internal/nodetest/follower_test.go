@@ -1,7 +1,6 @@
 package nodetest
 
 import (
-	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -62,8 +61,7 @@ func gateRequest(id string, gate sealanev1.Gate_Value) *sealanev1.CreateOperatio
 func TestReadsIncludeWhatTheNodeReported(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 3)
-		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
-		defer cancel()
+		ctx := testwait.Context(t, 2*patience)
 		c.apply(ctx, "n1", "out", newReceiver(t).URL)
 		var id string
 		for node, n := range c.Nodes() {

@@ -34,8 +34,7 @@ func TestHeldSubmitIsNotPassed(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		receiver := newReceiver(t)
 		c := startCluster(t, 1)
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		defer cancel()
+		ctx := testwait.Context(t, patience)
 		c.apply(ctx, "n1", "out", receiver.URL+"/ok")
 		call, err := sealanev1.NewDeliveryServiceClient(c.conn("n1")).SubmitStream(ctx)
 		t.Must(err)
@@ -64,8 +63,7 @@ func TestHeldSubmitIsNotPassed(t *testing.T) {
 func TestHeldPublishIsNotPassed(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 1)
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		defer cancel()
+		ctx := testwait.Context(t, patience)
 		streams := sealanev1.NewStreamServiceClient(c.conn("n1"))
 		if _, err := streams.ApplyStream(ctx, &sealanev1.ApplyStreamRequest{Stream: &sealanev1.Stream{Name: "orders"}}); err != nil {
 			t.Fatal(err)

@@ -51,8 +51,7 @@ func TestOperationOverLeaders(t *testing.T) {
 		const messages = 60
 		recv := newReceiver(t)
 		c := startCluster(t, 3)
-		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
-		defer cancel()
+		ctx := testwait.Context(t, 2*patience)
 		destination := func(path string) *sealanev1.ApplyDestinationRequest {
 			return &sealanev1.ApplyDestinationRequest{Destination: &sealanev1.Destination{
 				Name: "hook", Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{Url: recv.URL + path}}, Lane: &sealanev1.LaneLimits{Spread: 4},
@@ -128,8 +127,7 @@ func TestEveryNodeKnowsTheEnd(t *testing.T) {
 		const messages = 24
 		recv := newReceiver(t)
 		c := startCluster(t, 5) // some without a replica of a shard
-		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
-		defer cancel()
+		ctx := testwait.Context(t, 2*patience)
 		if _, err := sealanev1.NewDestinationServiceClient(c.conn("n1")).ApplyDestination(ctx, &sealanev1.ApplyDestinationRequest{Destination: &sealanev1.Destination{
 			Name: "hook", Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{Url: recv.URL + "/refuse"}}, Lane: &sealanev1.LaneLimits{Spread: 4},
 		}}); err != nil {
@@ -247,8 +245,7 @@ func TestOperationParameters(t *testing.T) {
 func TestOperationWaitsForAShard(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 5)
-		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
-		defer cancel()
+		ctx := testwait.Context(t, 2*patience)
 		if _, err := sealanev1.NewDestinationServiceClient(c.conn("n1")).ApplyDestination(ctx, &sealanev1.ApplyDestinationRequest{Destination: &sealanev1.Destination{
 			Name: "hook", Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{Url: "http://127.0.0.1:9/"}}, Lane: &sealanev1.LaneLimits{Spread: 4},
 		}}); err != nil {

@@ -1,7 +1,6 @@
 package nodetest
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -186,8 +185,7 @@ func TestFirstQuestion(t *testing.T) {
 func TestTimePassesWhileIdle(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 3)
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		defer cancel()
+		ctx := testwait.Context(t, patience)
 		c.until(ctx, "n1", "three voters", replicated(3))
 		followers := 0
 		for id, n := range c.Nodes() {
@@ -239,8 +237,7 @@ func TestProbeAcrossNodes(t *testing.T) {
 		l := newLedger(t)
 		l.set(func(l *ledger) { l.status = http.StatusAccepted })
 		c := startCluster(t, 5) // two of them without a replica
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		defer cancel()
+		ctx := testwait.Context(t, patience)
 		d := &sealanev1.Destination{Name: "out", Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{Url: l.URL + "/hook"}}}
 		l.probe(d)
 		if _, err := sealanev1.NewDestinationServiceClient(c.conn("n1")).ApplyDestination(ctx, &sealanev1.ApplyDestinationRequest{Destination: d}); err != nil {

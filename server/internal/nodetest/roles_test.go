@@ -1,7 +1,6 @@
 package nodetest
 
 import (
-	"context"
 	"errors"
 	"io"
 	"maps"
@@ -25,6 +24,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server"
 )
 
@@ -108,8 +108,7 @@ func everyCall(t *testnode.T, n *server.Node) []cell {
 // overGRPC makes any call with a request of one message and reads the first answer.
 func overGRPC(method string, m proto.Message) func(*testnode.T, *bench) codes.Code {
 	return func(t *testnode.T, b *bench) codes.Code {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		defer cancel()
+		ctx := testwait.Context(t, patience)
 		stream, err := b.conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method)
 		if err != nil {
 			t.Fatalf("%s: %v", method, err)

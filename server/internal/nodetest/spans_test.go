@@ -22,6 +22,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/metrics/metricstest"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/server"
 )
@@ -42,14 +43,7 @@ func newSpanCollector(t *testnode.T, options ...grpc.ServerOption) *spanCollecto
 	l := t.Listen()
 	c, s := &spanCollector{url: "http://" + l.Addr().String()}, grpc.NewServer(options...)
 	collectorv1.RegisterTraceServiceServer(s, c)
-	served := make(chan error, 1)
-	go func() { served <- s.Serve(l) }()
-	t.Cleanup(func() {
-		s.Stop()
-		if err := <-served; err != nil {
-			t.Error(err)
-		}
-	})
+	testapi.ServeOn(t, s, l)
 	return c
 }
 

@@ -15,6 +15,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/internal/testwait"
 )
 
 func probeStatus(t *testnode.T, address, path string) int {
@@ -67,8 +68,7 @@ func TestStartUnderAnOrchestrator(t *testing.T) {
 		})
 
 		health := healthpb.NewHealthClient(c.conn("n1"))
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		defer cancel()
+		ctx := testwait.Context(t, patience)
 		watch, err := health.Watch(ctx, &healthpb.HealthCheckRequest{})
 		agree := func(code int, want healthpb.HealthCheckResponse_ServingStatus) {
 			for m := (&healthpb.HealthCheckResponse{}); m.GetStatus() != want; m, err = watch.Recv() {

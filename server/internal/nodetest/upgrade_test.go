@@ -100,8 +100,7 @@ func TestEntriesAreCompressedOnlyAfterTheUpgrade(t *testing.T) {
 func TestHeldUpgrade(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 3, func(cfg *server.Config) { cfg.HoldUpgrade = cfg.NodeID == "n2" })
-		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
-		defer cancel()
+		ctx := testwait.Context(t, 2*patience)
 		c.until(ctx, "n1", "the hold is shown", func(s *sealanev1.Cluster) bool {
 			return atVersion(7)(s) && strings.Contains(s.GetUpgradeStatus(), "--hold-upgrade is set on n2")
 		})

@@ -3,7 +3,6 @@ package svix
 import (
 	"context"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -16,6 +15,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/testapi"
 )
 
 // abortingNode aborts the import while it creates a namespace.
@@ -40,15 +40,9 @@ func (n abortingNode) CreateNamespace(
 func TestAbortedImportCountsWhatItHasMoved(t *testing.T) {
 	ctx, abort := context.WithCancel(t.Context())
 	defer abort()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	node := grpc.NewServer()
 	sealanev1.RegisterAccessServiceServer(node, abortingNode{abort: abort})
-	go node.Serve(listener)
-	defer node.Stop()
-	c, err := client.Dial(listener.Addr().String(), client.Options{FailFast: true})
+	c, err := client.Dial(testapi.Serve(t, node), client.Options{FailFast: true})
 	if err != nil {
 		t.Fatal(err)
 	}
