@@ -30,9 +30,7 @@ func inNamespace(name string) catalog.Name { return catalog.Name{Namespace: "ns"
 
 func (g *group) check(err error) {
 	g.t.Helper()
-	if err != nil {
-		g.t.Fatal(err)
-	}
+	must(g.t, err)
 }
 
 func (g *group) deletedNames() (names []string) {

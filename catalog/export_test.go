@@ -97,9 +97,7 @@ func TestPauseCoversExports(t *testing.T) {
 		shards := 0
 		for number := range uint16(4) {
 			slots, err := catalog.SlotsIn(g.st, w, number)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			if len(slots) > 0 {
 				shards++
 			}

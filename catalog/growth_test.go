@@ -247,17 +247,13 @@ func TestTheLastCustomer(t *testing.T) {
 		defer b.Close()
 		results, err := catalog.Apply(b, &catalog.Entry{Index: index, Stamp: 1000, Commands: commands})
 		b.SetApplied(index)
-		if err := cmp.Or(err, b.Commit()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, cmp.Or(err, b.Commit()))
 		for _, r := range results {
 			first = cmp.Or(first, r.Err)
 		}
 		return first
 	}
-	if err := refusal(&catalog.FoundCluster{Incarnation: 7, Shards: 16, Founders: founders(3)}, raiseTo(rules.Growth)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, refusal(&catalog.FoundCluster{Incarnation: 7, Shards: 16, Founders: founders(3)}, raiseTo(rules.Growth)))
 	const perEntry = 500
 	for first := 0; first < catalog.GrownNamespaceLimit; first += perEntry {
 		var commands []catalog.Command

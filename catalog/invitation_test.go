@@ -15,9 +15,7 @@ func TestInvitationAdmitsOneNodeOnce(t *testing.T) {
 	g.one(&catalog.RaiseVersion{To: uint32(rules.MemberKeys), Confirmed: []string{g.node("n01").Replica}})
 	invitations := func() catalog.Invitations {
 		all, err := catalog.GetInvitations(g.st)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return all
 	}
 	g.refused(&catalog.Invite{Node: "n01", Token: key("a")}, catalog.ErrNodeConflict)

@@ -21,15 +21,11 @@ func drawCommand(t *rapid.T, st catalog.Reader) catalog.Command {
 	replica := replicaID(node, rapid.IntRange(1, 2).Draw(t, "directory"))
 	number := rapid.Uint32Range(0, 3).Draw(t, "group")
 	p, _, err := catalog.GetPlacement(st, number)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	version := p.Version + rapid.SampledFrom([]uint64{0, 0, 0, 1}).Draw(t, "ahead")
 	id := rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "operation")
 	o, _, err := catalog.GetOperation(st, id)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	switch rapid.IntRange(0, 8).Draw(t, "kind") {
 	case 0:
 		n := testNode(node, 1)
@@ -118,9 +114,7 @@ func TestClusterCommands(t *testing.T) {
 		apply := func(index uint64, c catalog.Command) catalog.Result {
 			e := &catalog.Entry{Index: index, Stamp: 1000, Commands: []catalog.Command{c}}
 			r, err := catalog.Apply(a, e)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			if _, err := catalog.Apply(b, e); err != nil {
 				t.Fatal(err)
 			}

@@ -9,11 +9,14 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/shardtest"
 	"pgregory.net/rapid"
 )
+
+var must = testcheck.NoError
 
 // group is a control group over a state in memory.
 type group struct {
@@ -152,9 +155,7 @@ func all(t *testing.T, r catalog.Reader) []string {
 		out = append(out, s)
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return out
 }
 
@@ -193,9 +194,7 @@ func TestStops(t *testing.T) {
 	_ = g.st.Scan(nil, nil, false, func(k, _ []byte) (bool, error) { keys = append(keys, k); return true, nil })
 	for _, k := range keys {
 		st := g.st.Clone()
-		if err := st.Set(k, []byte("{")); err != nil {
-			t.Fatal(err)
-		}
+		must(t, st.Set(k, []byte("{")))
 		_, err := catalog.Apply(st, &catalog.Entry{Index: 2, Commands: []catalog.Command{named("a", 1)}})
 		if !errors.Is(err, catalog.ErrCorrupt) {
 			t.Errorf("key %x damaged: %v", k, err)
@@ -218,9 +217,7 @@ func TestFull(t *testing.T) {
 	g := newGroup(t)
 	g.one(named("known", 1))
 	// The limit is checked against a stored counter, so the destinations need not exist.
-	if err := g.st.Set([]byte{1}, []byte(fmt.Sprintf(`{"clock":1000,"destinations":%d}`, catalog.MaxDestinations))); err != nil {
-		t.Fatal(err)
-	}
+	must(t, g.st.Set([]byte{1}, []byte(fmt.Sprintf(`{"clock":1000,"destinations":%d}`, catalog.MaxDestinations))))
 	if r := g.one(named("one-more", 1)); !errors.Is(r.Err, catalog.ErrFull) || !strings.Contains(r.Err.Error(), "200000") {
 		t.Errorf("%+v", r)
 	}
@@ -295,9 +292,7 @@ func TestReplicas(t *testing.T) {
 		}
 		whole, parts := shardtest.NewMem(), shardtest.NewMem()
 		a, err := catalog.Apply(whole, &catalog.Entry{Index: 1, Stamp: 9, Commands: cmds})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for i, c := range cmds {
 			b, err := catalog.Apply(parts, &catalog.Entry{Index: 1, Stamp: 9, Commands: []catalog.Command{c}})
 			if err != nil || !reflect.DeepEqual(a[i].Version, b[0].Version) || a[i].Changed != b[0].Changed || fmt.Sprint(a[i].Err) != fmt.Sprint(b[0].Err) {

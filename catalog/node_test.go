@@ -115,9 +115,7 @@ func TestRemovedIsForEver(t *testing.T) {
 // still register and leave.
 func TestRemovedIsBounded(t *testing.T) {
 	g := foundedGroup(t, 3, 1)
-	if err := g.st.Set([]byte{1}, fmt.Appendf(nil, `{"removed":%d}`, catalog.MaxRemovedReplicas)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, g.st.Set([]byte{1}, fmt.Appendf(nil, `{"removed":%d}`, catalog.MaxRemovedReplicas)))
 	g.refused(&catalog.RegisterNode{Node: testNode("n04", 1)}, catalog.ErrTooManyNodes)
 	again := testNode("n03", 1)
 	again.Boot = 77

@@ -355,16 +355,12 @@ func TestErrorsAreListed(t *testing.T) {
 		seen[err.Error()] = true
 	}
 	files, err := filepath.Glob("*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	declaration := regexp.MustCompile(`\bErr\w+ += errors\.New\("(.*)"\)`)
 	declared := 0
 	for _, name := range files {
 		source, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for _, match := range declaration.FindAllStringSubmatch(string(source), -1) {
 			declared++
 			text := match[1]

@@ -37,9 +37,7 @@ func TestRestore(t *testing.T) {
 			t.Errorf("%+v: %v", bad, err)
 		}
 	}
-	if err := catalog.Restore(g.st, &catalog.Entry{Index: first, Stamp: policy.Time(2000)}, c); err != nil {
-		t.Fatal(err)
-	}
+	must(t, catalog.Restore(g.st, &catalog.Entry{Index: first, Stamp: policy.Time(2000)}, c))
 	cluster, _, err := catalog.GetCluster(g.st)
 	if err != nil || !cluster.Paused || cluster.Incarnation != 8 || cluster.Shards != 4 || cluster.RestoredFrom(7) == nil || cluster.RestoredFrom(8) != nil {
 		t.Errorf("%+v %v", cluster, err)
@@ -84,9 +82,7 @@ func TestRestoredTakesOldIDs(t *testing.T) {
 	g := workGroup(t)
 	for life := range uint64(2) {
 		c := &catalog.RestoreCluster{From: 7 + life, Incarnation: 8 + life, Last: make([]uint64, 9), First: 1000, Founder: founder("n1", 77)}
-		if err := catalog.Restore(g.st, &catalog.Entry{Index: 1000}, c); err != nil {
-			t.Fatal(err)
-		}
+		must(t, catalog.Restore(g.st, &catalog.Entry{Index: 1000}, c))
 	}
 	for made := uint64(6); made <= 10; made++ {
 		purge := order(fmt.Sprint(made), controlops.Work{Kind: controlops.Purge, Messages: []shard.MessageID{shard.NewMessageID(made, 5, 1, [10]byte{1})}})
@@ -109,9 +105,7 @@ func TestRestoreKnowsWhatLacks(t *testing.T) {
 			catalog.OperationTarget{Group: 2, State: catalog.TargetCompleted, LastIndex: last}))
 	}
 	c := &catalog.RestoreCluster{From: 7, Incarnation: 8, Last: []uint64{90, 10, 20, 0, 0, 0, 0, 0, 0}, First: 1000, Founder: founder("n1", 77)}
-	if err := catalog.Restore(g.st, &catalog.Entry{Index: 1000}, c); err != nil {
-		t.Fatal(err)
-	}
+	must(t, catalog.Restore(g.st, &catalog.Entry{Index: 1000}, c))
 	if o, _, err := catalog.GetOperation(g.st, "whole"); err != nil || o.State != catalog.OperationCompleted || o.Detail != "" {
 		t.Errorf("%+v %v", o, err)
 	}

@@ -159,9 +159,7 @@ func TestSubscriptionLimits(t *testing.T) {
 	g.must(groupAt("a:more"))
 	// The count is set directly, since making so many subscriptions takes seconds.
 	b, _ := json.Marshal(catalog.Named{Key: "b:", Uses: 1, Live: true, Subscriptions: stream.MaxSubscriptions - 1})
-	if err := g.st.Set([]byte("\x10\x00\x02nsb"), b); err != nil {
-		t.Fatal(err)
-	}
+	must(t, g.st.Set([]byte("\x10\x00\x02nsb"), b))
 	g.must(pushAt("b:last", "d"))
 	g.refused(pushAt("b:over", "d"), catalog.ErrFull)
 	g.must(pushAt("a:over", "d"))

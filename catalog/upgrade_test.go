@@ -51,9 +51,7 @@ func TestRaiseVersion(t *testing.T) {
 
 	last := []uint64{20, 5, 5}
 	restore := &catalog.RestoreCluster{From: 7, Incarnation: 8, Last: last, First: catalog.FirstIndex(last), Founder: founder("n1", 9)}
-	if err := catalog.Restore(g.st, &catalog.Entry{Index: restore.First}, restore); err != nil {
-		t.Fatal(err)
-	}
+	must(t, catalog.Restore(g.st, &catalog.Entry{Index: restore.First}, restore))
 	g.wantVersions(8, 0)
 }
 
@@ -67,9 +65,7 @@ func TestUnsupportedVersionStopsTheGroup(t *testing.T) {
 		}
 	}
 	stops(&catalog.RaiseVersion{To: uint32(rules.Newest) + 1})
-	if err := g.st.Set(clusterKey, fmt.Appendf(nil, `{"apply_version":%d}`, rules.Newest+1)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, g.st.Set(clusterKey, fmt.Appendf(nil, `{"apply_version":%d}`, rules.Newest+1)))
 	stops(&catalog.CreateNamespace{Name: "a"})
 }
 

@@ -174,9 +174,7 @@ func (c *cluster) leadBy(t testing.TB, i int) {
 // same waits until all replicas have applied what the leader has, and compares their states.
 func (c *cluster) same(t testing.TB, leader int, acked []string) {
 	t.Helper()
-	if err := c.replicas[leader].group.ReadBarrier(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, c.replicas[leader].group.ReadBarrier(t.Context()))
 	target := c.replicas[leader].group.Applied()
 	for i, r := range c.replicas {
 		ctx, cancel := context.WithTimeout(t.Context(), deadline)
@@ -246,13 +244,9 @@ func TestTransferLeadership(t *testing.T) {
 		old := c.leader(t, -1)
 		got := newAnswers()
 		for i := range 100 {
-			if err := c.replicas[old].group.Propose(t.Context(), Client, []byte(id(i)), got.done(id(i))); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, c.replicas[old].group.Propose(t.Context(), Client, []byte(id(i)), got.done(id(i))))
 		}
-		if err := c.replicas[old].group.TransferLeadership(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, c.replicas[old].group.TransferLeadership(t.Context()))
 		fresh := c.leader(t, old)
 		var acked []string
 		for i := range 100 {

@@ -88,9 +88,7 @@ func (w *crashWorld) run(t *testing.T, rng *rand.Rand, round, keep int) {
 	for _, g := range groups {
 		closeGroup(t, g)
 	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, s.Close())
 	w.fs = clone
 }
 
@@ -180,14 +178,10 @@ func TestReopenOnDisk(t *testing.T) {
 			}
 		}
 		if round == 1 {
-			if err := g.Snapshot(context.Background()); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, g.Snapshot(context.Background()))
 		}
 		closeGroup(t, g)
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, s.Close())
 	}
 }
 
@@ -204,9 +198,7 @@ func TestNothingIsAcknowledgedAfterALogFailure(t *testing.T) {
 		}))
 		fatal := make(chan error, 1)
 		s, err := storage.Open(storage.Options{Dir: "data", FS: fs, OnFatal: func(err error) { fatal <- err }, Logger: discard()})
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		m := newCounter()
 		g := open(t, options(s, m))
 		waitLed(t, m)

@@ -56,9 +56,7 @@ func TestFollowersThatNoticeTogetherDoNotSplitTheVote(t *testing.T) {
 		<-time.After(time.Until(heard.Add(electionTimeout)))
 		began := time.Now()
 		for _, r := range followers {
-			if err := fireHeartbeatTimer(r.Raft); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, fireHeartbeatTimer(r.Raft))
 		}
 		c.leader(t, old)
 		if took := time.Since(began); took > preVoteRetryDelay {

@@ -41,9 +41,7 @@ func TestEntryRoundTrip(t *testing.T) {
 		}
 		data := AppendEntry(nil, &want)
 		got, err := DecodeEntry(data)
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		if !sameEntry(got, want) {
 			t.Fatalf("got %+v, want %+v", got, want)
 		}
@@ -145,9 +143,7 @@ func TestDecodeEntryReuse(t *testing.T) {
 		{NodeID: "n2"},
 		{Stamp: 1, NodeID: "n2", Commands: [][]byte{{3}}},
 	} {
-		if err := decodeEntry(AppendEntry(nil, &want), &e); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, decodeEntry(AppendEntry(nil, &want), &e))
 		if !sameEntry(e, want) {
 			t.Fatalf("got %+v, want %+v", e, want)
 		}

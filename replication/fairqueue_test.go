@@ -14,9 +14,7 @@ func pushFor(t *testing.T, q *queue, work int, tags ...string) {
 		it := oneItem(tag, 0)
 		it.tenant = uint64(tag[0])
 		it.work = work
-		if err := q.push(Client, it); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, q.push(Client, it))
 	}
 }
 

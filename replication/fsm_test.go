@@ -20,13 +20,9 @@ func TestSnapshotTruncatesBehindDurableState(t *testing.T) {
 	for i := range 200 {
 		do(t, g, id(i))
 	}
-	if err := g.Snapshot(context.Background()); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, g.Snapshot(context.Background()))
 	first, err := g.log.FirstIndex()
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	st := g.Status()
 	if st.SnapshotIndex != st.AppliedIndex || first != st.LastIndex-o.TrailingEntries+1 {
 		t.Fatalf("log starts at %d, status %+v", first, st)
@@ -79,9 +75,7 @@ func TestRefusesToStartBehindItsSnapshot(t *testing.T) {
 	s := newStore(t)
 	err := s.SaveSnapshotMarker(1, storage.SnapshotMarker{Index: 9, Term: 1, Configuration: raft.EncodeConfiguration(
 		raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(rid("n1")), Address: raft.ServerAddress(rid("n1"))}}})})
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	if _, err := NewGroup(options(s, newCounter())); !errors.Is(err, ErrSnapshotNewer) {
 		t.Fatalf("got %v, want ErrSnapshotNewer", err)
 	}
@@ -91,9 +85,7 @@ func TestRefusesToStartAheadOfItsLog(t *testing.T) {
 	s := newStore(t)
 	b := s.State(1).NewBatch()
 	b.SetApplied(500)
-	if err := b.Commit(); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, b.Commit())
 	b.Close()
 	if _, err := NewGroup(options(s, newCounter())); !errors.Is(err, ErrStateAhead) {
 		t.Fatalf("got %v, want ErrStateAhead", err)

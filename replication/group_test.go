@@ -98,9 +98,7 @@ func TestCommittedBeforeAnswer(t *testing.T) {
 				t.Errorf("answered before the state showed it: %d", n)
 			}
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 	}
 	wg.Wait()
 }
@@ -118,9 +116,7 @@ func TestVectors(t *testing.T) {
 			err := g.ProposeVector(context.Background(), Engine, commands, func(results []any, index uint64, err error) {
 				got <- answer{results, index, err}
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			noError(t, err)
 			a := <-got
 			if a.err != nil || len(a.result.([]any)) != n || a.index != g.Applied() {
 				t.Fatalf("answer %v at %d (applied %d), %v", a.result, a.index, g.Applied(), a.err)
@@ -228,9 +224,7 @@ func TestWaitApplied(t *testing.T) {
 		do(t, g, id(i))
 	}
 	for range 2 {
-		if err := <-done; err != nil {
-			t.Fatal(err)
-		}
+		noError(t, <-done)
 	}
 	go func() { done <- g.WaitApplied(context.Background(), target+1000) }()
 	testwait.Until(t, "a waiter", func() bool { return g.index.waiting.Load() == 1 })

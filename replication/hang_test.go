@@ -23,9 +23,7 @@ func TestHangingApplyGivesUpLeadership(t *testing.T) {
 		hold := func() { // a full entry, so that it shares none
 			commands := slices.Repeat([][]byte{[]byte("filler")}, MaxEntryCommands)
 			commands[0] = []byte("hold")
-			if err := hanging.group.ProposeVector(t.Context(), Client, commands, func([]any, uint64, error) {}); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, hanging.group.ProposeVector(t.Context(), Client, commands, func([]any, uint64, error) {}))
 			passes(10 * time.Millisecond)
 		}
 		for range 5 {

@@ -14,8 +14,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/goleak"
 
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/storage"
 )
+
+var noError = testcheck.NoError
 
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
@@ -133,9 +136,7 @@ func (c *counter) entries() []Entry {
 func count(t testing.TB, s *storage.Store, group uint32, id string) uint64 {
 	t.Helper()
 	v, ok, err := s.State(group).Get(countKey([]byte(id)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	if !ok {
 		return 0
 	}
@@ -146,9 +147,7 @@ func openStore(t testing.TB, dir string, fs vfs.FS) *storage.Store {
 	t.Helper()
 	s, err := storage.Open(storage.Options{Dir: dir, FS: fs, Logger: discard(),
 		CacheBytes: 8 << 20, OnFatal: func(err error) { t.Errorf("storage: %v", err) }})
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	return s
 }
 
@@ -180,9 +179,7 @@ func options(s *storage.Store, m StateMachine) Options {
 func open(t testing.TB, o Options) *Group {
 	t.Helper()
 	g, err := NewGroup(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	return g
 }
 

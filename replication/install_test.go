@@ -79,9 +79,7 @@ func TestFollowerPastTruncation(t *testing.T) {
 		c, _ := installCluster(t, 3)
 		leader, away, acked := leaveBehind(t, c, 20, 60)
 		mark, err := c.replicas[leader].group.Digest(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		acked = append(acked, doMany(t, c.replicas[leader].group, 60, 200)...)
 		first, _ := c.replicas[leader].group.log.FirstIndex()
 		for n := 1000; first <= mark && n < 2000; n += 20 { // a snapshot under way truncates a moment later
@@ -107,9 +105,7 @@ func TestFollowerPastTruncation(t *testing.T) {
 			t.Fatalf("digest at a mark that was jumped over: %v (%v)", state, err)
 		}
 		again, err := c.replicas[leader].group.Digest(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		want, _, err := c.replicas[leader].group.DigestAt(t.Context(), again)
 		if got, state, gerr := r.group.DigestAt(t.Context(), again); err != nil || gerr != nil || state != DigestDone || got != want {
 			t.Fatalf("digest %x %v (%v), the leader has %x (%v)", got, state, gerr, want, err)
@@ -133,9 +129,7 @@ func TestLogFollowsTheState(t *testing.T) {
 		leader, away, acked := leaveBehind(t, c, 20, 200)
 		log := c.replicas[leader].group.log
 		before, err := log.FirstIndex()
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		sending, goOn := holdFirstState(sends[leader])
 		c.connect(away)
 		select {
@@ -183,9 +177,7 @@ func TestLostReplicaIsReplaced(t *testing.T) {
 			func() error { return g.Promote(t.Context(), c.replicas[3].id, 0) },
 			func() error { return g.Remove(t.Context(), c.replicas[lost].id, 0) },
 		} {
-			if err := step(); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, step())
 		}
 		if n := c.replicas[3].group.Status().Installs; n != 1 {
 			t.Fatalf("%d installs on the new replica, want 1", n)
@@ -196,9 +188,7 @@ func TestLostReplicaIsReplaced(t *testing.T) {
 			if i == lost {
 				continue
 			}
-			if err := r.group.WaitApplied(t.Context(), c.replicas[3].group.Applied()); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, r.group.WaitApplied(t.Context(), c.replicas[3].group.Applied()))
 			for _, command := range acked {
 				if n := count(t, r.store, 1, command); n != 1 {
 					t.Fatalf("replica %d counts %d of %s", i, n, command)
@@ -237,9 +227,7 @@ func TestDivergentTail(t *testing.T) {
 			t.Fatalf("%d installs, want 1 or 2", n)
 		}
 		c.leadBy(t, old)
-		if err := c.replicas[old].group.AddLearner(t.Context(), c.replicas[3].id, 0); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, c.replicas[old].group.AddLearner(t.Context(), c.replicas[3].id, 0))
 		acked = append(acked, doMany(t, c.replicas[old].group, 230, 240)...)
 		c.same(t, old, acked)
 		for i, r := range c.replicas {
@@ -270,15 +258,11 @@ func TestTailEndsAtTheSnapshot(t *testing.T) {
 		}
 		fresh := c.leader(t, old)
 		tail, err := c.replicas[old].group.log.LastIndex()
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		g := c.replicas[fresh].group
 		config := g.current().ReloadableConfig()
 		config.TrailingLogs = 1
-		if err := g.current().ReloadConfig(config); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, g.current().ReloadConfig(config))
 		for i := 5; g.Applied() < tail; i++ {
 			acked = append(acked, doMany(t, g, i, i+1)...)
 		}

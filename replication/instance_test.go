@@ -143,9 +143,7 @@ func TestObserver(t *testing.T) {
 	if err := g.Propose(t.Context(), Client, nil, nil); err == nil {
 		t.Fatal("an empty command was taken")
 	}
-	if err := g.Snapshot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, g.Snapshot(t.Context()))
 	st := g.Status()
 	closeGroup(t, g)
 	if seen.proposed.Load() != 30 || seen.answered.Load() != 30 || seen.applied.Load() != 30 || seen.refused.Load() != 1 ||
@@ -160,12 +158,8 @@ func TestBootstrapAfterACrashInTheMiddle(t *testing.T) {
 	s := newStore(t)
 	o := options(s, newCounter())
 	log, err := s.RaftLog(o.Group)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := log.SetUint64([]byte("CurrentTerm"), 1); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
+	noError(t, log.SetUint64([]byte("CurrentTerm"), 1))
 	g, _ := lead(t, o)
 	do(t, g, "a")
 	closeGroup(t, g)

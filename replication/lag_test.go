@@ -356,9 +356,7 @@ func TestATransferDoesNotWaitForAHeldAppend(t *testing.T) {
 			l.load(t, writes)
 			l.write(t)
 			spare, began := l.followers[1], time.Now()
-			if err := l.leading.TransferLeadershipTo(t.Context(), spare.id); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, l.leading.TransferLeadershipTo(t.Context(), spare.id))
 			if took := time.Since(began); took > spareTick/2 {
 				t.Errorf("the transfer took %v", took)
 			}

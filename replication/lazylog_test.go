@@ -16,9 +16,8 @@ func largeEntry(index, term uint64) *raft.Log {
 func referencesTo(t *testing.T, count uint64) (log lazyLog, references []*raft.Log) {
 	t.Helper()
 	var err error
-	if log.RaftLog, err = newStore(t).RaftLog(1); err != nil {
-		t.Fatal(err)
-	}
+	log.RaftLog, err = newStore(t).RaftLog(1)
+	noError(t, err)
 	for index := uint64(1); index <= count; index++ {
 		e := new(raft.Log)
 		if err := errors.Join(log.StoreLog(largeEntry(index, 1)), log.GetLog(index, e)); err != nil || e.Data != nil {

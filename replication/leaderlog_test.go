@@ -56,9 +56,7 @@ func (s *slowDisks) sendUnsynced(t *testing.T, sync time.Duration, got *answers)
 	leader := s.replicas[0].group
 	index = leader.Status().LastIndex + 1
 	s.syncIn(0, sync)
-	if err := leader.Propose(t.Context(), Client, []byte("unsynced"), got.done("unsynced")); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, leader.Propose(t.Context(), Client, []byte("unsynced"), got.done("unsynced")))
 	time.Sleep(100 * time.Millisecond)
 	if last := s.replicas[1].group.Status().LastIndex; last != index {
 		t.Fatalf("the follower's log ends at %d while the leader syncs entry %d", last, index)
@@ -158,9 +156,7 @@ func TestSoleVoterWaitsForItsSync(t *testing.T) {
 	withSlowDisks(t, 2, func(t *testing.T, s *slowDisks) {
 		s.syncIn(0, 100*time.Millisecond)
 		_, at := s.replicas[0].group.Members()
-		if err := s.replicas[0].group.Demote(t.Context(), s.replicas[1].id, at); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, s.replicas[0].group.Demote(t.Context(), s.replicas[1].id, at))
 		s.cutPower(t, 0)
 		if voters := s.replicas[0].group.Status().Voters; voters != 1 {
 			t.Fatalf("%d voters after the power cut, want 1", voters)

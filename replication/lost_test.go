@@ -37,9 +37,7 @@ func (d *damageable) openStore(t *testing.T, i int) *storage.Store {
 	if err == nil {
 		err = s.SetNode("node", 1)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	return s
 }
 
@@ -47,9 +45,7 @@ func (d *damageable) openStore(t *testing.T, i int) *storage.Store {
 func (d *damageable) lose(t *testing.T, i int, instance string) {
 	r := d.replicas[i]
 	closeGroup(t, r.group)
-	if err := errors.Join(r.store.Close(), d.disks[i].RemoveAll("data/"+instance)); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, errors.Join(r.store.Close(), d.disks[i].RemoveAll("data/"+instance)))
 	r.store = d.openStore(t, i)
 	d.open(t, i)
 	if !r.group.Lost() || !r.group.Quarantined() {
@@ -63,9 +59,7 @@ func (d *damageable) rejoin(t *testing.T, i int) {
 	if err == nil {
 		err = d.replicas[i].group.Rejoin(t.Context(), leader.Status().Term, index)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	if d.restart(t, i); d.replicas[i].group.Lost() {
 		t.Fatalf("replica %d is lost again", i)
 	}

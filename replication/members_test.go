@@ -393,9 +393,7 @@ func TestLibraryLeaderRemovesItself(t *testing.T) {
 		c := newCluster(t)
 		leader := c.leader(t, -1)
 		r := c.replicas[leader]
-		if err := r.group.current().RemoveServer(raft.ServerID(r.id), 0, changeEnqueueTimeout).Error(); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, r.group.current().RemoveServer(raft.ServerID(r.id), 0, changeEnqueueTimeout).Error())
 		fresh := c.leader(t, leader)
 		testwait.Until(t, "the removed leader to be deposed", func() bool { return !r.group.Status().Ready })
 		do(t, c.replicas[fresh].group, "a")

@@ -96,9 +96,7 @@ func TestCommitNoticeCoversOnlyConfirmedEntries(t *testing.T) {
 			n := newCommitNotifier(inner, func(uint64) uint64 { return 9 })
 			in := raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 4, PrevLogTerm: 1, LeaderCommitIndex: 2,
 				Entries: []*raft.Log{{Index: 5, Term: 2}, {Index: 6, Term: 3}}}
-			if err := n.AppendEntries("n2", "n2", &in, &raft.AppendEntriesResponse{}); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, n.AppendEntries("n2", "n2", &in, &raft.AppendEntriesResponse{}))
 			n.advanced()
 			time.Sleep(time.Second)
 			n.stop()

@@ -14,9 +14,7 @@ import (
 func TestStoppedReplicaAppliesItsLog(t *testing.T) {
 	check := func(err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 	}
 	s := newStore(t)
 	log, err := s.RaftLog(1)
@@ -45,9 +43,7 @@ func TestStoppedReplicaAppliesItsLog(t *testing.T) {
 func TestStoppedReplicaFollowsTheNewestLog(t *testing.T) {
 	check := func(err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 	}
 	open := func(terms []uint64, applied uint64) (*Stopped, *storage.Store) {
 		store := newStore(t)

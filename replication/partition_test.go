@@ -134,9 +134,7 @@ func (w *partitionWorld) boot(i int, fs *vfs.MemFS, boot uint64) *partitionNode 
 	// Fewer than Options allows, and not bounded by what is in flight: here the remedies must hold alone.
 	c := g.current().ReloadableConfig()
 	c.TrailingLogs = w.trailing
-	if err := g.current().ReloadConfig(c); err != nil {
-		w.t.Fatal(err)
-	}
+	noError(w.t, g.current().ReloadConfig(c))
 	return n
 }
 

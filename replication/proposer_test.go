@@ -94,17 +94,13 @@ func scripted(t *testing.T) (*proposer, *scriptedRaft, *atomic.Int64) {
 func (p *proposer) propose(t *testing.T, class Class, command string, got *answers) {
 	t.Helper()
 	it := item{one: []byte(command), bytes: len(command) + commandOverhead, at: p.now(), done: got.done(command)}
-	if err := p.queue.push(class, it); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, p.queue.push(class, it))
 }
 
 // proposeFull proposes a command that fills an entry, and lets the proposer take it.
 func (p *proposer) proposeFull(t *testing.T, command string, got *answers) {
 	t.Helper()
-	if err := p.queue.push(Client, item{one: []byte(command), bytes: MaxEntryBytes, at: p.now(), done: got.done(command)}); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, p.queue.push(Client, item{one: []byte(command), bytes: MaxEntryBytes, at: p.now(), done: got.done(command)}))
 	synctest.Wait()
 }
 
@@ -248,14 +244,10 @@ func TestResultsGoToTheirCallers(t *testing.T) {
 		p.propose(t, Client, "a", got)
 		err := p.queue.push(Client, item{many: [][]byte{[]byte("x"), []byte("y")}, bytes: 20, at: 1,
 			doneMany: func(results []any, index uint64, err error) { many = results }})
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		p.propose(t, Client, "b", got)
 		b, err := p.queue.join()
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		for range MaxEntriesInFlight {
 			s.next(t).apply()
 		}
@@ -343,9 +335,7 @@ func TestStalledApply(t *testing.T) {
 		g := open(t, options(s, m))
 		waitLed(t, m)
 		got := newAnswers()
-		if err := g.Propose(t.Context(), Client, []byte("hold"), got.done("hold")); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, g.Propose(t.Context(), Client, []byte("hold"), got.done("hold")))
 		accepted, settled := 1, false
 		for ; ; accepted++ {
 			err := g.Propose(t.Context(), Client, []byte(id(accepted)), got.done(id(accepted)))
@@ -379,9 +369,7 @@ func TestStalledApply(t *testing.T) {
 			}
 		}
 		closeGroup(t, g)
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, s.Close())
 	})
 }
 
@@ -400,9 +388,7 @@ func TestSingleReplicaLeadsWithoutWaiting(t *testing.T) {
 			do(t, g, "x")
 			closeGroup(t, g)
 		}
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, s.Close())
 	})
 }
 
@@ -420,9 +406,7 @@ func TestCloseGivesUpOnAHangingMachine(t *testing.T) {
 		err := g.ProposeVector(t.Context(), Client, [][]byte{[]byte("hold"), []byte("a")}, func(_ []any, index uint64, err error) {
 			got.done("vector")(nil, index, err)
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -438,8 +422,6 @@ func TestCloseGivesUpOnAHangingMachine(t *testing.T) {
 		if a := got.of("vector"); len(a) != 1 {
 			t.Fatalf("answered again: %+v", a)
 		}
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, s.Close())
 	})
 }

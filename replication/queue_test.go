@@ -88,9 +88,7 @@ func TestNoClassStarves(t *testing.T) {
 				q := openQueue()
 				other := Client + Engine - busy
 				for range 400 {
-					if err := q.push(other, oneItem("other", 8)); err != nil {
-						t.Fatal(err)
-					}
+					noError(t, q.push(other, oneItem("other", 8)))
 				}
 				without := 0
 				for range 40 {
@@ -124,9 +122,7 @@ func TestShareOfAnEntry(t *testing.T) {
 	q := openQueue()
 	for range 2000 {
 		for _, class := range []Class{Client, Engine} {
-			if err := q.push(class, oneItem(class.String(), 8)); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, q.push(class, oneItem(class.String(), 8)))
 		}
 	}
 	f := &entrySlot{}
@@ -161,24 +157,18 @@ func TestQueueBounds(t *testing.T) {
 
 func TestQueueBytesBound(t *testing.T) {
 	q := openQueue()
-	if err := q.push(Client, oneItem("x", ClientQueueBytes-commandOverhead)); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, q.push(Client, oneItem("x", ClientQueueBytes-commandOverhead)))
 	if err := q.push(Client, oneItem("x", 1)); !errors.Is(err, ErrQueueFull) {
 		t.Fatalf("got %v, want ErrQueueFull", err)
 	}
 	takeAll(q)
-	if err := q.push(Client, oneItem("x", 1)); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, q.push(Client, oneItem("x", 1)))
 }
 
 func TestVectorIsAllOrNothing(t *testing.T) {
 	q := openQueue()
 	for range ClientQueueCommands - 10 {
-		if err := q.push(Client, oneItem("x", 1)); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, q.push(Client, oneItem("x", 1)))
 	}
 	commands := make([][]byte, 300)
 	for i := range commands {
@@ -205,13 +195,9 @@ func TestRefusal(t *testing.T) {
 	var got error
 	it := oneItem("x", 1)
 	it.done = func(_ any, _ uint64, err error) { got = err }
-	if err := q.push(Engine, it); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, q.push(Engine, it))
 	b, err := q.join()
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	q.refuse(ErrTransferring, false).answer()
 	<-b.done
 	if !errors.Is(got, ErrTransferring) || !errors.Is(b.err, ErrTransferring) {
@@ -247,17 +233,13 @@ func TestPatientCommands(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			q, began := openQueue(), time.Now()
 			for _, tag := range []string{"e", "d"} {
-				if err := q.push(LowPriority, oneItem(tag, 1)); err != nil {
-					t.Fatal(err)
-				}
+				noError(t, q.push(LowPriority, oneItem(tag, 1)))
 				time.Sleep(lowPriorityDelay / 4)
 			}
 			if q.take(&entrySlot{}) {
 				t.Fatal("an entry was made for patient commands alone")
 			}
-			if err := somebody(q); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, somebody(q))
 			f := &entrySlot{}
 			if !q.wait(nil) || !q.take(f) || tags(f) != want || time.Since(began) >= lowPriorityDelay {
 				t.Errorf("after %v an entry holds %q, want %q", time.Since(began), tags(f), want)
@@ -268,9 +250,7 @@ func TestPatientCommands(t *testing.T) {
 		q := openQueue()
 		for range 3 {
 			began := time.Now()
-			if err := q.push(LowPriority, oneItem("e", 1)); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, q.push(LowPriority, oneItem("e", 1)))
 			f := &entrySlot{}
 			if !q.wait(nil) || !q.take(f) || tags(f) != "e" || time.Since(began) != lowPriorityDelay {
 				t.Errorf("after %v an entry holds %q, want %q after %v", time.Since(began), tags(f), "e", lowPriorityDelay)
@@ -301,9 +281,7 @@ func TestNoCommandWaitsLongerThanItsClassAllows(t *testing.T) {
 				time.Sleep(time.Duration(i) * gap)
 				it := oneItem("e", 1)
 				it.at += int64(time.Since(began))
-				if err := q.push(class, it); err != nil {
-					t.Fatal(err)
-				}
+				noError(t, q.push(class, it))
 			}
 			f := &entrySlot{}
 			if !q.wait(nil) || !q.take(f) || len(f.items) != 2 || time.Since(began) != c.want {

@@ -24,9 +24,7 @@ func occupyReceives(t *testing.T, store *storage.Store) (free func()) {
 	var receivers []*storage.Receiver
 	for range storage.MaxReceives {
 		r, err := store.Receive(t.Context(), 2)
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		receivers = append(receivers, r)
 	}
 	return func() {
@@ -100,9 +98,7 @@ func TestRefusedStateHoldsNoLog(t *testing.T) {
 
 		refused := g.snaps.index.Load()
 		doMany(t, g, 200, 400)
-		if err := g.Snapshot(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, g.Snapshot(t.Context()))
 		if first, err := g.log.FirstIndex(); err != nil || first <= refused {
 			t.Errorf("the log begins at %d (%v), want after the refused state at %d", first, err, refused)
 		}

@@ -21,9 +21,7 @@ func seedGroup(t *testing.T, store *storage.Store, voters []string) {
 	err := Seed(t.Context(), store, options(store, nil).Group, voters, seedIndex, func(b *storage.Batch) error {
 		return b.Set([]byte("first"), []byte("state"))
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 }
 
 func TestSeededGroupBeginsAfterItsIndex(t *testing.T) {
@@ -60,9 +58,7 @@ func TestSeedSurvivesACutAtEveryWrite(t *testing.T) {
 	}
 	for i, disk := range cuts {
 		// A node may start once without seeding, because it is cut again.
-		if err := openAsNode(t, disk).Close(); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, openAsNode(t, disk).Close())
 		store := openAsNode(t, disk)
 		seedGroup(t, store, voters)
 		group := options(store, nil).Group
@@ -84,9 +80,7 @@ func openAsNode(t *testing.T, fs vfs.FS) *storage.Store {
 	if err == nil {
 		err = store.SetNode("a", 1)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
 	return store
 }
 
@@ -114,8 +108,6 @@ func cutsDuring(t *testing.T, work func(*storage.Store)) (cuts []vfs.FS) {
 	setWorking(true)
 	work(store)
 	setWorking(false)
-	if err := store.Close(); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, store.Close())
 	return cuts
 }

@@ -18,9 +18,7 @@ func TestShrinkLog(t *testing.T) {
 			keepTail bool
 			first    uint64
 		}{{10, false, 11}, {applied, true, applied - leastTrailingEntries + 1}, {5, false, applied - leastTrailingEntries + 1}, {applied, false, applied}} {
-			if err := r.group.ShrinkLog(t.Context(), step.through, step.keepTail); err != nil {
-				t.Fatal(err)
-			}
+			noError(t, r.group.ShrinkLog(t.Context(), step.through, step.keepTail))
 			if first, _ := r.group.log.FirstIndex(); first != step.first {
 				t.Fatalf("replica %d after %+v: the log begins at %d", i, step, first)
 			}

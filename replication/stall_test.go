@@ -43,16 +43,10 @@ func TestStalledLogFallsSilent(t *testing.T) {
 func TestTruncatedEntriesAreNotSent(t *testing.T) {
 	s := newStore(t)
 	l, err := s.RaftLog(1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := l.StoreLogs(storagetest.Entries(1, 1, 9, 1)); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, err)
+	noError(t, l.StoreLogs(storagetest.Entries(1, 1, 9, 1)))
 	storagetest.Apply(t, s.State(1), 8)
-	if err := s.Flush(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, s.Flush(t.Context()))
 	read := func(index uint64) *raft.Log {
 		var e raft.Log
 		if err := l.GetLog(index, &e); err != nil {
@@ -68,9 +62,7 @@ func TestTruncatedEntriesAreNotSent(t *testing.T) {
 	if err := send(before, read(5)); !errors.Is(err, ErrNoPeers) {
 		t.Errorf("entries that are there: %v", err)
 	}
-	if err := l.DeleteRange(1, 5); err != nil {
-		t.Fatal(err)
-	}
+	noError(t, l.DeleteRange(1, 5))
 	if err := send(before, read(5), read(6)); !errors.Is(err, errTruncated) {
 		t.Errorf("an entry that is gone: %v", err)
 	}

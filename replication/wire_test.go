@@ -24,17 +24,13 @@ func TestEntryMatchesGeneratedType(t *testing.T) {
 		}
 		data := AppendEntry(nil, &want)
 		var m logv1.Entry
-		if err := proto.Unmarshal(data, &m); err != nil {
-			t.Fatal(err)
-		}
+		noError(t, proto.Unmarshal(data, &m))
 		if int64(m.GetStampUnixNanos()) != want.Stamp || m.GetNodeId() != want.NodeID || m.GetBootId() != want.BootID ||
 			len(m.GetCommands()) != len(want.Commands) || m.GetDigest() != want.Digest || len(m.ProtoReflect().GetUnknown()) > 0 {
 			t.Fatalf("generated type read %v from %+v", &m, want)
 		}
 		again, err := proto.MarshalOptions{Deterministic: true}.Marshal(&m)
-		if err != nil {
-			t.Fatal(err)
-		}
+		noError(t, err)
 		if !bytes.Equal(again, data) {
 			t.Fatalf("generated type wrote %x, want %x", again, data)
 		}

@@ -13,18 +13,12 @@ import (
 
 func TestInstallRemovesWhatAPowerCutLeft(t *testing.T) {
 	shared, err := NewShared(nil, nil, time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	dir := Dir(filepath.Join(t.TempDir(), "state", "credentials"))
-	if err := dir.Create(shared, NewMemberKey()); err != nil {
-		t.Fatal(err)
-	}
+	check(t, dir.Create(shared, NewMemberKey()))
 	left := dir.Path(".cluster.keys.1234")
 	testfile.Write(t, left, shared.ClusterKeys)
-	if err := dir.Install(shared, true); err != nil {
-		t.Fatal(err)
-	}
+	check(t, dir.Install(shared, true))
 	if _, err := os.Stat(left); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the leftover is still there; error %v", err)
 	}

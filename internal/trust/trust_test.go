@@ -11,8 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/server/secret"
 )
+
+var check = testcheck.NoError
 
 func must[T any](v T, err error) T {
 	if err != nil {
@@ -26,9 +29,7 @@ var hosts = []string{"n1.example", "192.0.2.1"}
 func newDir(t *testing.T, s Shared) Dir {
 	t.Helper()
 	d := Dir(t.TempDir())
-	if err := d.Create(s, NewMemberKey()); err != nil {
-		t.Fatal(err)
-	}
+	check(t, d.Create(s, NewMemberKey()))
 	must(d.Renew(hosts, time.Hour, time.Now()))
 	return d
 }
@@ -43,9 +44,7 @@ func connect(t *testing.T, d Dir) (client, server tls.ConnectionState) {
 	c := tls.Client(a, &tls.Config{InsecureSkipVerify: true})
 	served := make(chan error)
 	go func() { served <- s.Handshake() }()
-	if err := errors.Join(c.Handshake(), <-served); err != nil {
-		t.Fatal(err)
-	}
+	check(t, errors.Join(c.Handshake(), <-served))
 	return c.ConnectionState(), s.ConnectionState()
 }
 
@@ -57,9 +56,7 @@ func TestProofHoldsForOneEndOfOneConnection(t *testing.T) {
 	client, server := connect(t, d)
 	_, elsewhere := connect(t, d)
 	var sent bytes.Buffer
-	if err := sender.send(&sent, &client, clientLabel); err != nil {
-		t.Fatal(err)
-	}
+	check(t, sender.send(&sent, &client, clientLabel))
 	receive := func(p Prover, state *tls.ConnectionState, label string) (Proof, error) {
 		return p.receive(bytes.NewReader(sent.Bytes()), state, label)
 	}
@@ -78,9 +75,7 @@ func TestProofHoldsForOneEndOfOneConnection(t *testing.T) {
 
 	// A relay signs with a key of its own, and passes on the proofs of the cluster keys.
 	var relayed bytes.Buffer
-	if err := (Prover{Key: NewMemberKey()}).send(&relayed, &elsewhere, clientLabel); err != nil {
-		t.Fatal(err)
-	}
+	check(t, (Prover{Key: NewMemberKey()}).send(&relayed, &elsewhere, clientLabel))
 	spliced := append(relayed.Bytes()[:signedBytes], sent.Bytes()[signedBytes:]...)
 	if got := must(receiver.receive(bytes.NewReader(spliced), &elsewhere, clientLabel)); got.SharesKey {
 		t.Error("the proofs of cluster keys hold on another connection")
@@ -133,9 +128,7 @@ func TestClientsOutliveSomeAuthorities(t *testing.T) {
 		if err != nil || sameID != id || !bytes.Equal(again.Trusted, next.Trusted) {
 			t.Fatalf("a repeated rotation makes more: key %s then %s, error %v", id, sameID, err)
 		}
-		if err := errors.Join(d.Install(next, false), d.Install(must(next.Only(id)), true)); err != nil {
-			t.Fatal(err)
-		}
+		check(t, errors.Join(d.Install(next, false), d.Install(must(next.Only(id)), true)))
 		must(d.Renew(hosts, time.Hour, time.Now()))
 		if err := verify(d, first.Trusted); (err == nil) != (n <= maxBridges) {
 			t.Errorf("after %d replacements, a client with the first authority gets %v", n, err)
@@ -153,9 +146,7 @@ func TestInstallKeepsKeysUnlessExact(t *testing.T) {
 	d := newDir(t, first)
 	for want := 2; want <= 3; want++ {
 		next, id, _ := first.Rotated("", false, time.Now())
-		if err := d.Install(next, false); err != nil {
-			t.Fatal(err)
-		}
+		check(t, d.Install(next, false))
 		if ids := must(secret.Parse(must(d.Shared()).ClusterKeys)).IDs(); len(ids) != want || ids[0] != id {
 			t.Errorf("it has the keys %v, want %d with %s first", ids, want, id)
 		}

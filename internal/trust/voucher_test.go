@@ -62,9 +62,7 @@ func TestLongChainKeepsItsNewestVouchers(t *testing.T) {
 		signer = next
 	}
 	var wire bytes.Buffer
-	if err := chain.Send(&wire); err != nil {
-		t.Fatal(err)
-	}
+	check(t, chain.Send(&wire))
 	got := must(must(ReceiveVouchers(&wire)).Verify(PublicKey(signer)))
 	if len(got) != maxVouchers || got[0].Index != maxVouchers+1 {
 		t.Errorf("it has %d vouchers from index %d on", len(got), got[0].Index)

@@ -15,9 +15,7 @@ type composeService struct {
 
 func composeServices(t *testing.T) map[string]composeService {
 	var file struct{ Services map[string]composeService }
-	if err := yaml.Unmarshal(must(os.ReadFile(root+"/deploy/compose.yaml")), &file); err != nil {
-		t.Fatal(err)
-	}
+	check(t, yaml.Unmarshal(must(os.ReadFile(root+"/deploy/compose.yaml")), &file))
 	return file.Services
 }
 

@@ -18,9 +18,7 @@ func resources(t *testing.T, values string) map[string]string {
 	all := map[string]string{}
 	for document := range strings.SplitSeq(text, "\n---\n") {
 		var resource map[string]any
-		if err := yaml.Unmarshal([]byte(document), &resource); err != nil {
-			t.Fatal(err)
-		}
+		check(t, yaml.Unmarshal([]byte(document), &resource))
 		name := resource["metadata"].(map[string]any)["name"].(string)
 		all[resource["kind"].(string)+"/"+name] = string(must(json.Marshal(resource)))
 	}

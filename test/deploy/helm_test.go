@@ -72,9 +72,7 @@ func render(t *testing.T, template, values string) ([]container, string) {
 			}
 		}
 	}
-	if err := yaml.Unmarshal([]byte(text), &set); err != nil {
-		t.Fatal(err)
-	}
+	check(t, yaml.Unmarshal([]byte(text), &set))
 	return append(set.Spec.Template.Spec.Init, set.Spec.Template.Spec.Containers...), set.Spec.ServiceName
 }
 
@@ -86,9 +84,7 @@ func TestHelmChart(t *testing.T) {
 		pod(0), pod(1), pod(2), pod(3), "sealane.apps.svc")
 	mountJoinFiles := func(values string) {
 		var files struct{ Data map[string]string }
-		if err := yaml.Unmarshal([]byte(manifest(t, "join.yaml", values)), &files); err != nil {
-			t.Fatal(err)
-		}
+		check(t, yaml.Unmarshal([]byte(manifest(t, "join.yaml", values)), &files))
 		for name, text := range files.Data {
 			s.write("etc-join/"+name, s.localize("", []string{text})[0])
 		}
@@ -193,9 +189,7 @@ func TestHelmChartZones(t *testing.T) {
 				}
 			}
 		}
-		if err := yaml.Unmarshal([]byte(manifest(t, "statefulset.yaml", values)), &set); err != nil {
-			t.Fatal(err)
-		}
+		check(t, yaml.Unmarshal([]byte(manifest(t, "statefulset.yaml", values)), &set))
 		pod := set.Spec.Template.Spec
 		var zone, wantZone string
 		for _, e := range pod.Containers[0].Env {

@@ -103,9 +103,7 @@ func (h *hosts) listen() net.Listener {
 		}
 		done <- err
 	}()
-	if err := <-done; err != nil {
-		h.t.Fatal(err)
-	}
+	check(h.t, <-done)
 	return listener
 }
 

@@ -56,9 +56,7 @@ func TestImage(t *testing.T) {
 	var image struct {
 		OCIv1 struct{ Config struct{ Entrypoint []string } }
 	}
-	if err := json.Unmarshal([]byte(b.run("inspect", "--type=image", "sealane")), &image); err != nil {
-		t.Fatal(err)
-	}
+	check(t, json.Unmarshal([]byte(b.run("inspect", "--type=image", "sealane")), &image))
 	h := newHosts(t, "network")
 	services := composeServices(t)
 	containers := map[string]string{}

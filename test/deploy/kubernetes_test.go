@@ -57,9 +57,7 @@ func (k *controlPlane) closesThePeerPort() {
 	var service struct {
 		Spec struct{ Ports []struct{ Port int } }
 	}
-	if err := k.call("GET", "/api/v1/namespaces/default/services/sealane", "", &service); err != nil {
-		t.Fatal(err)
-	}
+	check(t, k.call("GET", "/api/v1/namespaces/default/services/sealane", "", &service))
 	if got := fmt.Sprint(service.Spec.Ports); got != "[{7450} {7451}]" {
 		t.Errorf("the client Service has the ports %s", got)
 	}
@@ -108,9 +106,7 @@ func (k *controlPlane) followAdvice() {
 	if patch == nil {
 		k.t.Fatalf("no advice: %s", out)
 	}
-	if err := k.call("PATCH", "/apis/apps/v1/namespaces/default/statefulsets/sealane", string(patch[1]), nil); err != nil {
-		k.t.Fatal(err)
-	}
+	check(k.t, k.call("PATCH", "/apis/apps/v1/namespaces/default/statefulsets/sealane", string(patch[1]), nil))
 }
 
 func (k *controlPlane) upgradesKeepTheMajority() {

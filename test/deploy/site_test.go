@@ -12,11 +12,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/internal/testfile"
 	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
+
+var check = testcheck.NoError
 
 const root = "../.."
 
@@ -55,9 +58,7 @@ func newSite(t *testing.T, setup []string, hosts ...string) *site {
 // addHost gives a host its ports, and checks that the certificate in a directory of the site is valid for it.
 func (s *site) addHost(host, dir string) {
 	node := must(tls.X509KeyPair([]byte(s.read(dir+"/node.pem")), []byte(s.read(dir+"/node.key"))))
-	if err := node.Leaf.VerifyHostname(host); err != nil {
-		s.t.Fatal(err)
-	}
+	check(s.t, node.Leaf.VerifyHostname(host))
 	for port := 7450; port <= 7453; port++ {
 		s.addresses[fmt.Sprint(host, ":", port)] = realnode.FreeAddress(s.t)
 	}
@@ -96,9 +97,7 @@ func (s *site) start(host string, args, env []string) {
 
 func (s *site) killAll() {
 	for _, node := range s.nodes {
-		if err := node.Kill(); err != nil {
-			s.t.Fatal(err)
-		}
+		check(s.t, node.Kill())
 	}
 }
 

@@ -35,9 +35,7 @@ func renderPod(t *testing.T, version, values string) (container, int) {
 			}
 		}
 	}
-	if err := yaml.Unmarshal([]byte(text), &set); err != nil {
-		t.Fatal(err)
-	}
+	check(t, yaml.Unmarshal([]byte(text), &set))
 	return set.Spec.Template.Spec.Containers[0], set.Spec.Template.Spec.Grace
 }
 
@@ -96,7 +94,5 @@ func TestTerminatingPodAcceptsCalls(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), testwait.Limit)
 	defer cancel()
-	if err := s.nodes[0].Terminate(ctx); err != nil {
-		t.Fatal(err)
-	}
+	check(t, s.nodes[0].Terminate(ctx))
 }

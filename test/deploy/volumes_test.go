@@ -26,9 +26,7 @@ func (k *controlPlane) shell(script string) string {
 func (k *controlPlane) bindClaims(pods int) {
 	for i := range pods {
 		path := fmt.Sprint(claimsPath, "/data-sealane-", i, "/status")
-		if err := k.call("PATCH", path, `{"status": {"phase": "Bound"}}`, nil); err != nil {
-			k.t.Fatal(err)
-		}
+		check(k.t, k.call("PATCH", path, `{"status": {"phase": "Bound"}}`, nil))
 	}
 }
 
@@ -59,9 +57,7 @@ func (k *controlPlane) refusedUpgrade(values, want string) string {
 func (k *controlPlane) enlargesTheVolumes() {
 	t := k.t
 	const class = `{"metadata": {"name": "elastic"}, "provisioner": "example.com/none", "allowVolumeExpansion": true}`
-	if err := k.call("POST", "/apis/storage.k8s.io/v1/storageclasses", class, nil); err != nil {
-		t.Fatal(err)
-	}
+	check(t, k.call("POST", "/apis/storage.k8s.io/v1/storageclasses", class, nil))
 	output(t, k.helm("install", "sealane", chart, "--set", "image=v1,join=true,storage.className=elastic"))
 	k.bindClaims(3)
 	pods := k.podIDs()
