@@ -154,9 +154,7 @@ func TestJSONOfKnownWords(t *testing.T) {
 		},
 	} {
 		b, err := marshal.Marshal(c.msg)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if got := compact(t, b); got != c.want {
 			t.Errorf("got %s, want %s", got, c.want)
 		}

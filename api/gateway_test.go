@@ -98,9 +98,7 @@ func newGateway(t *testing.T) (*backend, http.Handler) {
 		sealanev1.RegisterControlServiceHandlerServer(ctx, mux, b),
 		sealanev1.RegisterClusterServiceHandlerServer(ctx, mux, b),
 	} {
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 	}
 	return b, mux
 }

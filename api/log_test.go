@@ -8,7 +8,10 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	logv1 "github.com/sealane/sealane/api/gen/sealane/log/v1"
+	"github.com/sealane/sealane/internal/testcheck"
 )
+
+var must = testcheck.NoError
 
 // The envelope is built and read by hand where speed counts, so its wire form is fixed here byte for byte.
 func TestLogEntryWireForm(t *testing.T) {
@@ -25,9 +28,7 @@ func TestLogEntryWireForm(t *testing.T) {
 	want = protowire.AppendFixed64(want, 0xfeed)
 	for _, c := range commands {
 		b, err := proto.Marshal(c)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		want = protowire.AppendTag(want, 4, protowire.BytesType)
 		want = protowire.AppendBytes(want, b)
 	}
@@ -36,9 +37,7 @@ func TestLogEntryWireForm(t *testing.T) {
 	got, err := proto.MarshalOptions{Deterministic: true}.Marshal(&logv1.Entry{
 		StampUnixNanos: 1_700_000_000_123_456_789, NodeId: "n1", BootId: 0xfeed, Commands: commands, Digest: 1,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if string(got) != string(want) {
 		t.Errorf("wire form %x, want %x", got, want)
 	}

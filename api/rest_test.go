@@ -196,9 +196,7 @@ func TestOpenAPIDocument(t *testing.T) {
 			Properties         map[string]struct{ Description, Title string }
 		}
 	}
-	if err := json.Unmarshal(openapi.Document(), &doc); err != nil {
-		t.Fatal(err)
-	}
+	must(t, json.Unmarshal(openapi.Document(), &doc))
 	if doc.Swagger != "2.0" || doc.Info.Title != "Sealane" {
 		t.Errorf("version %q, title %q", doc.Swagger, doc.Info.Title)
 	}

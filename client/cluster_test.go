@@ -151,9 +151,7 @@ func TestClosedClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cl := testClient(Options{}, newNodes(2)...)
 		s := cl.Stream(t.Context())
-		if err := cl.Close(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, cl.Close())
 		begun := time.Now()
 		var refused *NotAcceptedError
 		if _, err := cl.Submit(t.Context(), Message{Destination: "d"}); !errors.As(err, &refused) || !strings.Contains(err.Error(), "closed") {

@@ -16,7 +16,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testcheck"
 )
+
+var must = testcheck.NoError
 
 // fakeCluster is a set of real gRPC servers on loopback that share one fake store.
 type fakeCluster struct {
@@ -72,9 +75,7 @@ func (c *fakeCluster) addrs() string {
 func (c *fakeCluster) dial(addrs string, o Options) *Client {
 	c.t.Helper()
 	cl, err := Dial(addrs, o)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must(c.t, err)
 	c.t.Cleanup(func() {
 		if err := cl.Close(); err != nil {
 			c.t.Error(err)
@@ -86,9 +87,7 @@ func (c *fakeCluster) dial(addrs string, o Options) *Client {
 func (n *fakeNode) start() {
 	n.cluster.t.Helper()
 	l, err := net.Listen("tcp", n.addr)
-	if err != nil {
-		n.cluster.t.Fatal(err)
-	}
+	must(n.cluster.t, err)
 	if strings.HasSuffix(n.addr, ":0") {
 		n.addr = l.Addr().String() // kept over restarts
 	}

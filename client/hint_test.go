@@ -17,9 +17,7 @@ func TestRetryHintIsHonored(t *testing.T) {
 	const hint = 5 * time.Second
 	full, err := status.Convert(refusal(codes.Unavailable, ReasonQueueFull, no, "")).
 		WithDetails(&errdetails.RetryInfo{RetryDelay: durationpb.New(hint)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, streaming := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			n := newNode()
@@ -41,9 +39,7 @@ func TestRetryHintIsHonored(t *testing.T) {
 			}
 			s := c.Stream(t.Context())
 			defer s.Close()
-			if err := s.Submit(m, check); err != nil {
-				t.Fatal(err)
-			}
+			must(t, s.Submit(m, check))
 		})
 	}
 }

@@ -47,9 +47,7 @@ func TestIteratorStartsOverAfterABreak(t *testing.T) {
 	}
 	var got []string
 	for m, err := range messages {
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		got = append(got, m.GetId())
 	}
 	if !slices.Equal(got, []string{"a", "b", "c"}) {

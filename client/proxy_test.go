@@ -34,9 +34,7 @@ func TestProxyVariables(t *testing.T) {
 	const child = "TEST_PROXY_VARIABLES"
 	if os.Getenv(child) == "" {
 		closed, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		closed.Close()
 		// With -short, the child does not build the node of the examples.
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.short", "-test.run=^TestProxyVariables$")

@@ -106,9 +106,7 @@ func TestRollingRestart(t *testing.T) {
 func TestNodeThatHangsAfterAccept(t *testing.T) {
 	c := newFakeCluster(t, 1)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer l.Close()
 	hung := l.Addr().String()
 	cl := c.dial(hung+","+c.nodes[0].addr, Options{})
@@ -200,9 +198,7 @@ func TestWatchResumes(t *testing.T) {
 	}
 	var seen []string
 	for op, err := range cl.WatchOperation(t.Context(), "op") {
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		seen = append(seen, fmt.Sprintf("%s %d", op.GetState(), op.GetProgress().GetApplied()))
 	}
 	if got := strings.Join(seen, ", "); got != "APPLYING 0, APPLYING 1, APPLYING 2, COMPLETED 3" {

@@ -87,9 +87,7 @@ func TestStreamSurvivesItsNode(t *testing.T) {
 				a := &answers{got: map[string][]string{}}
 				for i := range 200 {
 					key := fmt.Sprint("later", i)
-					if err := s.Submit(Message{Destination: "d", IdempotencyKey: key}, a.done(key)); err != nil {
-						t.Fatal(err)
-					}
+					must(t, s.Submit(Message{Destination: "d", IdempotencyKey: key}, a.done(key)))
 				}
 				s.Close()
 				if took := time.Since(begun); took > c.within {
@@ -123,9 +121,7 @@ func TestStreamKeepsTheOrderOfAKey(t *testing.T) {
 				cl.view.adopt([]*sealanev1.Shard{{Number: 0, Leader: abc[i/100%3], Term: uint64(i + 2)}})
 			}
 			m := Message{Destination: "d", OrderingKey: fmt.Sprint(i % 3), IdempotencyKey: fmt.Sprintf("%d/%06d", i%3, i)}
-			if err := s.Submit(m, func(Accepted, error) {}); err != nil {
-				t.Fatal(err)
-			}
+			must(t, s.Submit(m, func(Accepted, error) {}))
 		}
 		s.Close()
 		last := map[string]string{}

@@ -42,9 +42,7 @@ func TestRetriesKeepTheOrderOfAKey(t *testing.T) {
 						t.Errorf("seed %d: %s: %v", seed, m.IdempotencyKey, err)
 					}
 				})
-				if err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
 			}
 			s.Close()
 			last := map[string]string{}
@@ -77,9 +75,7 @@ func TestWaitingMessagesOfAKeyGiveUpTogether(t *testing.T) {
 					failed++
 				}
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 		}
 		s.Close()
 		if took := time.Since(began); failed != 100 || took > 2*time.Minute {

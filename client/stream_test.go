@@ -35,9 +35,7 @@ func submitAll(t *testing.T, s *Stream, count int) *answers {
 	a := &answers{got: map[string][]string{}}
 	for i := range count {
 		key := fmt.Sprintf("k%04d", i)
-		if err := s.Submit(Message{Destination: "d", IdempotencyKey: key, Payload: []byte(key)}, a.done(key)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Submit(Message{Destination: "d", IdempotencyKey: key, Payload: []byte(key)}, a.done(key)))
 	}
 	return a
 }

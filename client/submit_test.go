@@ -175,9 +175,7 @@ func TestSubmitPassesEverythingOn(t *testing.T) {
 		ExpireAt: at.Add(time.Hour), SubmitBy: at.Add(time.Minute), Attributes: map[string]string{"x": "y"}, Traceparent: "t",
 	}
 	a, err := cl.Submit(t.Context(), m)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	r := n.requests[0]
 	if r.GetDestination() != "d" || string(r.GetPayload()) != "\x00\xff " || r.GetContentType() != "a/b" || r.GetOrderingKey() != "o" ||
 		!r.GetDeliverAt().AsTime().Equal(at) || !r.GetExpireAt().AsTime().Equal(m.ExpireAt) || !r.GetSubmitBy().AsTime().Equal(m.SubmitBy) ||
@@ -252,9 +250,7 @@ func TestShortIdempotencyWindow(t *testing.T) {
 				&errdetails.ErrorInfo{Reason: "INVALID_REQUEST", Metadata: map[string]string{"field": "submit_by", "idempotency_window": "1m0s"}},
 				&sealanev1.SubmitErrorDetail{Acceptance: no, Field: "submit_by"},
 			)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			return false, st.Err()
 		}
 		cl := testClient(Options{}, n)

@@ -78,9 +78,7 @@ func TestLearnedAddresses(t *testing.T) {
 	p := newPool([]string{"10.0.0.1:1"}, false, func(string) (link, error) { return &nodeLink{newNode()}, nil })
 	p.name(p.all[0], "a")
 	p.learn(p.all[0], []n{at("a", "10.0.0.1:1"), at("b", "10.0.0.2:1"), at("c", "10.0.0.3:1")})
-	if err := p.openAll(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, p.openAll())
 	p.learn(p.all[0], []n{at("a", "10.0.0.1:1"), at("b", "10.0.0.9:1")})
 	if got := p.text(); got != "10.0.0.1:1=a 10.0.0.9:1=b" {
 		t.Errorf("one moved and one left: %s", got)

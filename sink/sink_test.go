@@ -21,8 +21,11 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/internal/testwait"
 )
+
+var must = testcheck.NoError
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
@@ -30,9 +33,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func start(t testing.TB, o Options) (*Sink, string) {
 	t.Helper()
 	s, err := New(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	server := httptest.NewServer(s)
 	t.Cleanup(func() {
 		if err := s.Close(); err != nil {
@@ -47,9 +48,7 @@ func start(t testing.TB, o Options) (*Sink, string) {
 func do(t testing.TB, method, url, id, body string) (*http.Response, string, error) {
 	t.Helper()
 	q, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if id != "" {
 		q.Header.Set("Webhook-Id", id)
 		q.Header.Set("Sealane-Attempt", "2")
@@ -61,18 +60,14 @@ func do(t testing.TB, method, url, id, body string) (*http.Response, string, err
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return resp, string(text), nil
 }
 
 func mustDo(t testing.TB, method, url, id, body string, want int) (http.Header, string) {
 	t.Helper()
 	resp, text, err := do(t, method, url, id, body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if resp.StatusCode != want {
 		t.Fatalf("%s %s: %d %s, want %d", method, url, resp.StatusCode, text, want)
 	}
@@ -120,9 +115,7 @@ func TestNoAnswer(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	q, err := http.NewRequestWithContext(ctx, "POST", url+"/hang", strings.NewReader("body"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	done := make(chan error, 1)
 	go func() {
 		resp, err := http.DefaultClient.Do(q)
@@ -145,9 +138,7 @@ func TestNoAnswer(t *testing.T) {
 // TestCloseEndsHanging: without it a server could not be shut down.
 func TestCloseEndsHanging(t *testing.T) {
 	s, err := New(Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var wg sync.WaitGroup
 	for _, path := range []string{"/hang", "/slow/10m"} {
 		wg.Go(func() { s.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", path, nil)) })
@@ -221,9 +212,7 @@ func TestPages(t *testing.T) {
 // TestBound: memory is bounded, the newest records are kept, and drops are reported.
 func TestBound(t *testing.T) {
 	s, err := New(Options{Records: 4})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for i := range 9 {
 		q := httptest.NewRequest("POST", "/ok", nil)
 		q.Header.Set("Webhook-Id", fmt.Sprint(i))
@@ -270,16 +259,12 @@ func TestRecordFile(t *testing.T) {
 	lines := func() []string {
 		t.Helper()
 		b, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return strings.SplitAfter(strings.TrimSuffix(string(b), "\n"), "\n")
 	}
 	for i, records := range []int{0, -1} {
 		s, err := New(Options{RecordFile: file, Records: records})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		w := &watcher{ResponseRecorder: httptest.NewRecorder(), before: func() {
 			if got := len(lines()); got != i+1 {
 				t.Errorf("%d lines when the answer was begun, want %d", got, i+1)
@@ -289,9 +274,7 @@ func TestRecordFile(t *testing.T) {
 		if w.calls != 1 {
 			t.Errorf("answered %d times", w.calls)
 		}
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Close())
 		late := httptest.NewRecorder()
 		s.ServeHTTP(late, httptest.NewRequest("POST", "/ok", nil))
 		if late.Code != http.StatusInsufficientStorage {
@@ -329,9 +312,7 @@ func (w *watcher) WriteHeader(status int) {
 func TestIncomplete(t *testing.T) {
 	s, url := start(t, Options{})
 	c, err := net.Dial("tcp", strings.TrimPrefix(url, "http://"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := io.WriteString(c, "POST /ok HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\nhalf"); err != nil {
 		t.Fatal(err)
 	}

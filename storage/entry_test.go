@@ -34,9 +34,7 @@ func TestEntryRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		group, in := rapid.Uint32().Draw(t, "group"), drawEntry(t)
 		var out raft.Log
-		if err := decodeEntry(group, in.Index, encoded(group, in), &out); err != nil {
-			t.Fatal(err)
-		}
+		must(t, decodeEntry(group, in.Index, encoded(group, in), &out))
 		if out.Index != in.Index || out.Term != in.Term || out.Type != in.Type || !bytes.Equal(out.Data, in.Data) ||
 			!bytes.Equal(out.Extensions, in.Extensions) || !out.AppendedAt.Equal(in.AppendedAt) {
 			t.Fatalf("got %+v, want %+v", out, *in)

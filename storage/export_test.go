@@ -6,7 +6,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/sealane/sealane/internal/testcheck"
 )
+
+var must = testcheck.NoError
 
 // OverwriteEntry changes the stored bytes of one entry behind the store's back; nil removes it. Pebble's checksums are right afterwards:
 // only ours can notice.
@@ -19,27 +23,17 @@ func OverwriteEntry(t *testing.T, fs vfs.FS, dir string, group uint32, index uin
 func Overwrite(t *testing.T, fs vfs.FS, path string, key []byte, change func([]byte) []byte) {
 	t.Helper()
 	db, err := pebble.Open(path, &pebble.Options{FS: fs, FormatMajorVersion: formatMajor, Logger: silentLogger{}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	value, _, err := getCopy(db, key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if value = change(value); value == nil {
 		err = db.Delete(key, pebble.Sync)
 	} else {
 		err = db.Set(key, value, pebble.Sync)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := db.Flush(); err != nil {
-		t.Fatal(err)
-	}
-	if err := db.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, db.Flush())
+	must(t, db.Close())
 }
 
 // StateKey returns a key as the state instance stores it. Without a key it returns that of the applied index.
@@ -94,15 +88,11 @@ func (s *Store) StateListener() pebble.EventListener { return newListener(s, sta
 // CompactState merges all of the state into the last level.
 func (s *Store) CompactState(t testing.TB) {
 	t.Helper()
-	if err := engineOf(s).state.Compact(t.Context(), []byte{0}, []byte{0xff}, false); err != nil {
-		t.Fatal(err)
-	}
+	must(t, engineOf(s).state.Compact(t.Context(), []byte{0}, []byte{0xff}, false))
 }
 
 // AgeKept makes the kept copies older.
 func (s *Store) AgeKept(t testing.TB, by time.Duration) {
 	t.Helper()
-	if err := s.ageKept(by); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.ageKept(by))
 }

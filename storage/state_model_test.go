@@ -33,9 +33,7 @@ type sharedRun struct {
 
 func (r *sharedRun) check(err error) {
 	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
+	must(r, err)
 }
 
 func (r *sharedRun) open() {

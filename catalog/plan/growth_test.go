@@ -72,7 +72,5 @@ func TestNoShardIsFoundedWithTooFewVoters(t *testing.T) {
 func (c *chaos) order(kind catalog.OperationKind, count uint32) {
 	p := catalog.OperationParams{Count: count}
 	err := c.propose(&catalog.RegisterOperation{ID: kind.String(), Hash: catalog.OperationHash(kind, p, ""), Kind: kind, Params: p})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must(c.t, err)
 }

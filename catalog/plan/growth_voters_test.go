@@ -42,9 +42,7 @@ func (c *chaos) orderFor(kind catalog.OperationKind, node string) {
 	p := catalog.OperationParams{Node: node, Gone: !c.node(node).alive}
 	hash := catalog.OperationHash(kind, p, "")
 	err := c.propose(&catalog.RegisterOperation{ID: kind.String() + node, Hash: hash, Kind: kind, Params: p})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must(c.t, err)
 	c.settle()
 }
 
@@ -97,9 +95,7 @@ func TestGrowthWaitsForADrainedNode(t *testing.T) {
 		for _, n := range c.nodes {
 			raise.Confirmed = append(raise.Confirmed, n.replica)
 		}
-		if err := c.propose(raise); err != nil {
-			t.Fatal(err)
-		}
+		must(t, c.propose(raise))
 		c.settle()
 		c.orderFor(catalog.DrainNode, "n3")
 		c.order(catalog.AddShards, 3)
@@ -140,9 +136,7 @@ func TestShardsFoundedWithOneVoterGetTheOthers(t *testing.T) {
 		c.settle()
 		c.orderFor(catalog.DrainNode, "n3")
 		c.order(catalog.AddShards, 2)
-		if err := c.propose(&catalog.FoundShards{From: 1, Voters: [][]string{{c.node("n1").replica}}}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, c.propose(&catalog.FoundShards{From: 1, Voters: [][]string{{c.node("n1").replica}}}))
 		c.addGroups()
 		if !opened {
 			c.expectWait("activate node n3")

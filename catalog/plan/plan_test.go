@@ -392,9 +392,7 @@ func TestFillingIsBounded(t *testing.T) {
 	w.settle()
 	n := simNodeOf("n3", 1)
 	n.open[0] = 0
-	if err := w.propose(&catalog.RegisterNode{Node: registration(n)}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.propose(&catalog.RegisterNode{Node: registration(n)}))
 	w.nodes = append(w.nodes, n)
 	w.quiet = true
 	most := 0
@@ -408,9 +406,7 @@ func TestFillingIsBounded(t *testing.T) {
 		w.round()
 		filling := 0
 		placements, err := catalog.Placements(w.st)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for i := range placements {
 			if placements[i].Group != 0 && placements[i].State(n.replica) == catalog.ReplicaAdding {
 				filling++

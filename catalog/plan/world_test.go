@@ -12,9 +12,12 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/catalog/plan"
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/shardtest"
 )
+
+var must = testcheck.NoError
 
 // world is a cluster in memory: the real control state machine, a model of each Raft group's configuration and leadership, and nodes that open
 // and destroy replicas as the recorded placements say. It checks each step as it is made.
@@ -81,9 +84,7 @@ func newWorldOf(t testing.TB, seed uint64, founders int, shards, factor uint32) 
 	}
 	w.raft = append(w.raft, newRaft(0, catalog.FoundingVoters(ids)))
 	w.elect()
-	if err := w.propose(&catalog.FoundCluster{Incarnation: 7, Shards: shards, ReplicationFactor: factor, Founders: nodes}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.propose(&catalog.FoundCluster{Incarnation: 7, Shards: shards, ReplicationFactor: factor, Founders: nodes}))
 	w.addGroups()
 	for _, r := range w.raft[1:] {
 		for _, m := range r.members {
@@ -96,9 +97,7 @@ func newWorldOf(t testing.TB, seed uint64, founders int, shards, factor uint32) 
 // addGroups models the groups that have been founded since its last call. Their nodes have not opened them yet.
 func (w *world) addGroups() {
 	placements, err := catalog.Placements(w.st)
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	must(w.t, err)
 	for _, p := range placements[len(w.raft):] {
 		w.raft = append(w.raft, newRaft(p.Group, p.Founding))
 	}
@@ -194,9 +193,7 @@ func (w *world) propose(c catalog.Command) error {
 	}
 	control.commit++
 	r, err := catalog.Apply(w.st, &catalog.Entry{Index: control.commit, Stamp: w.now, Commands: []catalog.Command{c}})
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	must(w.t, err)
 	if set, ok := c.(*catalog.SetNodeState); ok && r[0].Err == nil && set.State == catalog.NodeRemoved {
 		w.node(set.Node).removed = true
 	}
@@ -231,9 +228,7 @@ func (w *world) tick() {
 // obey does what a node does that has applied the whole control log: it opens what it should hold, and destroys what has a tombstone.
 func (w *world) obey(n *simNode) {
 	placements, err := catalog.Placements(w.st)
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	must(w.t, err)
 	for _, p := range placements {
 		if p.Group == 0 {
 			continue
@@ -256,18 +251,14 @@ func (w *world) view() *plan.View {
 	w.t.Helper()
 	v := &plan.View{Now: w.now}
 	var err error
-	if v.Cluster, _, err = catalog.GetCluster(w.st); err != nil {
-		w.t.Fatal(err)
-	}
-	if v.Nodes, err = catalog.Nodes(w.st); err != nil {
-		w.t.Fatal(err)
-	}
-	if v.Placements, err = catalog.Placements(w.st); err != nil {
-		w.t.Fatal(err)
-	}
-	if v.Operations, err = catalog.OpenOperations(w.st); err != nil {
-		w.t.Fatal(err)
-	}
+	v.Cluster, _, err = catalog.GetCluster(w.st)
+	must(w.t, err)
+	v.Nodes, err = catalog.Nodes(w.st)
+	must(w.t, err)
+	v.Placements, err = catalog.Placements(w.st)
+	must(w.t, err)
+	v.Operations, err = catalog.OpenOperations(w.st)
+	must(w.t, err)
 	for _, rec := range v.Nodes {
 		o := plan.NodeView{Node: rec.ID}
 		if n := w.holder(rec.Replica); n != nil && rec.State != catalog.NodeRemoved {

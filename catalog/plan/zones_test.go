@@ -19,9 +19,7 @@ func zonedWorld(t *testing.T, seed uint64, founders int, shards, factor uint32) 
 	for _, n := range w.nodes {
 		raise.Confirmed = append(raise.Confirmed, n.replica)
 	}
-	if err := w.propose(raise); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.propose(raise))
 	return &chaos{world: w, joined: founders, directories: map[string]int{}}
 }
 
@@ -226,9 +224,7 @@ func TestMoveBetweenZones(t *testing.T) {
 		w.operate(catalog.MoveReplica, p)
 		w.settle()
 		o, _, err := catalog.GetOperation(w.st, fmt.Sprint("op-", w.operations))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return o
 	}
 	if o := move("b"); o.State != catalog.OperationRejected || !strings.Contains(o.Detail, "zone b would have too many") {

@@ -25,9 +25,7 @@ func TestCertsDev(t *testing.T) {
 	n := startNode(t, func(cfg *server.Config) { nodes.UseDevCerts(cfg, dir) })
 	in := func(name string) string { return filepath.Join(dir, name) }
 	key, err := os.ReadFile(in("keys/reader"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	addr, ca := "SEALANE_ADDR="+n.GRPCAddr(), "SEALANE_CLIENT_TLS_CA="+in("ca.pem")
 	for _, c := range []struct {
 		name, want string
@@ -52,20 +50,14 @@ func TestCertsDev(t *testing.T) {
 		}
 	}
 	secured, err := client.LoadTLS(in("ca.pem"), "", "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := client.Dial(n.GRPCAddr(), client.Options{APIKey: "x"}); err == nil {
 		t.Error("a key would travel in clear")
 	}
 	submitter, err := os.ReadFile(in("keys/submitter"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	c, err := client.Dial(n.GRPCAddr(), client.Options{TLS: secured, APIKey: strings.TrimSpace(string(submitter))})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := c.Submit(t.Context(), client.Message{Destination: "none"}); err == nil || !strings.Contains(err.Error(), "DESTINATION_NOT_FOUND") {
 		t.Errorf("the Go client: %v", err)
 	}
@@ -98,9 +90,7 @@ func TestKeysAndSecrets(t *testing.T) {
 			t.Errorf("the keys have the mode %s, want %s: %v", info.Mode(), mode, err)
 		}
 		mode = 0o640 // the node's group reads it
-		if err := os.Chmod(ring, mode); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.Chmod(ring, mode))
 	}
 	testfile.Write(t, ring+".new", "of another command")
 	if _, errOut, code := runWithEnv(nil, "", "secret", "new-key", ring); code != cli.ExitUsage || !strings.Contains(errOut, "another command") {

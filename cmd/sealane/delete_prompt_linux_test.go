@@ -31,21 +31,15 @@ func typeOn(t *testing.T, keyboard *os.File, line string) *os.File {
 }
 
 func terminalOf(t *testing.T, keyboard *os.File) *os.File {
-	if err := unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0); err != nil {
-		t.Fatal(err)
-	}
+	must(t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
 	number, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return openDevice(t, fmt.Sprint("/dev/pts/", number))
 }
 
 func openDevice(t *testing.T, path string) *os.File {
 	f, err := os.OpenFile(path, os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { f.Close() })
 	return f
 }
@@ -135,9 +129,7 @@ func TestQuestionIsSeenWhileErrorsAreRedirected(t *testing.T) {
 	screen := openDevice(t, "/dev/ptmx")
 	terminal := typeOn(t, screen, "y")
 	a := &cli.App{In: terminal, Err: io.Discard}
-	if err := a.Confirm(false, "Close it?"); err != nil {
-		t.Fatal(err)
-	}
+	must(t, a.Confirm(false, "Close it?"))
 	terminal.Close()
 	shown, _ := io.ReadAll(screen) // it ends with EIO once the terminal is closed
 	if !strings.Contains(string(shown), "Close it? [y/N]") {

@@ -182,9 +182,7 @@ func TestInterruptLeavesTheOperation(t *testing.T) {
 	}()
 	args := []string{"cluster", "transfer", "1", "--reason", "r", "--wait", "--operation-id", "op-9", "--addr", addr}
 	out, errOut, code := runWithEnv(nil, "", args...)
-	if err := <-interrupted; err != nil {
-		t.Fatal(err)
-	}
+	must(t, <-interrupted)
 	if code != cli.ExitSignal || !strings.Contains(errOut, "op-9 is APPLYING and goes on") ||
 		!strings.Contains(errOut, "sealane operation watch op-9 --addr "+addr) || out != "" {
 		t.Errorf("exit %d, %s%s", code, out, errOut)

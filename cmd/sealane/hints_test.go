@@ -107,13 +107,9 @@ func TestEmptyLookupsNameTheNamespaceFlag(t *testing.T) {
 func TestHintsAddOnlyFlagsThatExist(t *testing.T) {
 	a := &cli.App{}
 	list, _, err := rootCommand(a).Find([]string{"destination", "list"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	const given = "--addr x:1 --context x --namespace x --plaintext --tls-ca x --tls-cert x --tls-key x --api-key x"
-	if err := list.ParseFlags(strings.Fields(given)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, list.ParseFlags(strings.Fields(given)))
 	if hint := a.Advice("`sealane lane list`"); !strings.Contains(hint, "--context x") {
 		t.Fatalf("the hint %s lacks the flags of the command", hint)
 	}

@@ -38,9 +38,7 @@ func newSvixImport(t *testing.T) *svixImport {
 	s.url = svix.URL
 	s.reset()
 	key, err := secret.EnsureKeyFile(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	s.addr = startNode(t, func(c *server.Config) {
 		c.ClusterKey = key
 		c.AllowLoopbackDestinations = false
@@ -126,9 +124,7 @@ func TestOverwriteOfAnUnchangedEndpointAddsNoVersion(t *testing.T) {
 	importedVersion := func() uint32 {
 		s.expect(t, "--overwrite", "private address")
 		found, err := destinations.GetDestination(t.Context(), &sealanev1.GetDestinationRequest{Name: "hook"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return found.GetDestination().GetVersion()
 	}
 	first := importedVersion()

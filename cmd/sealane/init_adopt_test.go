@@ -107,9 +107,7 @@ func TestAdoptionKeepsTheClusterKeyOfAFlag(t *testing.T) {
 			if strings.Contains(files["sealane.yaml"], "cluster-key") {
 				t.Error("the settings name the old file")
 			}
-			if err := os.Remove(filepath.Join(h.home, "old.keys")); err != nil {
-				t.Fatal(err)
-			}
+			must(t, os.Remove(filepath.Join(h.home, "old.keys")))
 			h.adopt("--set cluster-key=~/old.keys", cli.ExitDone, "Nothing was changed")
 		})
 	}

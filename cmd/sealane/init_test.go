@@ -76,9 +76,7 @@ func TestInitAndContexts(t *testing.T) {
 	expect("cluster status --context typo", cli.ExitUsage, "the saved ones are: 127.0.0.1, n1")
 	expect("context add laptop --addr n1:7450 --tls-ca ~/nothing", cli.ExitUsage, "no such file")
 
-	if err := os.Rename(filepath.Join(home, "a"), filepath.Join(home, "moved")); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Rename(filepath.Join(home, "a"), filepath.Join(home, "moved")))
 	expect("cluster status", cli.ExitUsage, "`sealane context add NAME` with one of these flags")
 	expect("context add 127.0.0.1 --tls-ca ~/moved/credentials/ca.pem", cli.ExitDone, "moved")
 	expect("cluster status --timeout 200ms", cli.ExitUnreachable, "127.0.0.1:1")

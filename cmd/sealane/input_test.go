@@ -101,9 +101,7 @@ func TestCommandsTakeAWebhookID(t *testing.T) {
 	id := ""
 	testwait.Until(t, "an attempt is uncertain", func() bool {
 		resp, err := s.client.Query().ListUncertainAttempts(t.Context(), &sealanev1.ListUncertainAttemptsRequest{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for _, u := range resp.GetUncertainAttempts() {
 			id = u.GetReceiverKey().GetValue()
 		}

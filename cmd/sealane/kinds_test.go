@@ -34,9 +34,7 @@ func TestCommandsOfOneKindTakeTheSameFlags(t *testing.T) {
 	members := map[string]int{}
 	for _, args := range clientCommands(root) {
 		c, _, err := root.Find(args)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		askNewer(n, strings.NewReader("name: x"), args...)
 		traits := []string{c.CommandPath()}
 		for _, call := range n.TakeCalls() {

@@ -17,9 +17,7 @@ func TestLaneGetShowsAllLanes(t *testing.T) {
 	_, err := c.Destinations().ApplyDestination(t.Context(), &sealanev1.ApplyDestinationRequest{Destination: &sealanev1.Destination{
 		Name: "wide", Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{Url: "http://127.0.0.1:9/"}}, Lane: &sealanev1.LaneLimits{Spread: 2},
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	get := func(flags ...string) (string, string, int) {
 		return command(n.GRPCAddr(), "", append([]string{"lane", "get", "wide"}, flags...)...)
 	}
@@ -29,9 +27,7 @@ func TestLaneGetShowsAllLanes(t *testing.T) {
 			t.Fatal(err)
 		}
 		for l, err := range c.Lanes(t.Context(), &sealanev1.ListLanesRequest{Destination: "wide"}) {
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			slots[l.GetSlot()] = true
 		}
 		if out, errOut, code := get(); len(slots) == 1 && (code != 0 || !strings.Contains(out, "wide slot ") || errOut != "") {

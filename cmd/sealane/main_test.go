@@ -11,10 +11,13 @@ import (
 
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/sink"
 )
+
+var must = testcheck.NoError
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
@@ -29,9 +32,7 @@ func startNode(t *testing.T, change ...func(*server.Config)) *server.Node {
 func startSink(t *testing.T) (*sink.Sink, string) {
 	t.Helper()
 	s, err := sink.New(sink.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	srv := httptest.NewServer(s)
 	t.Cleanup(func() {
 		if err := s.Close(); err != nil {

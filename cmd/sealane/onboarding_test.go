@@ -13,9 +13,7 @@ import (
 
 func TestOnboardingCommands(t *testing.T) {
 	dir, data := t.TempDir(), filepath.Join(t.TempDir(), "data")
-	if err := nodes.MakeDevCerts(dir, nil); err != nil {
-		t.Fatal(err)
-	}
+	must(t, nodes.MakeDevCerts(dir, nil))
 	start := func() *server.Node {
 		return startNode(t, func(cfg *server.Config) {
 			nodes.UseDevCerts(cfg, dir)
@@ -45,9 +43,7 @@ func TestOnboardingCommands(t *testing.T) {
 	run(tenant, file, "destination apply -f -", "shown only once: whsec_")
 	run(tenant, "", "secret rotate hook --grace 7d --reason routine", "version 2; the old secret signs until .*\n.*whsec_")
 
-	if err := n.Close(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.Close(t.Context()))
 	n = start()
 	run(tenant, file, "destination apply -f -", "version 2 unchanged")
 	shown := run(tenant, "", "destination get hook", "(?s)rotated: routine.*previous_secret_expires_at")

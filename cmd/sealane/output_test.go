@@ -74,9 +74,7 @@ func TestJSONOutputIsTheAPIsAnswer(t *testing.T) {
 	for id, state := range map[string]sealanev1.GenerationState_Value{failed: sealanev1.GenerationState_DEAD_LETTERED, unknown: sealanev1.GenerationState_UNCERTAIN} {
 		testwait.Until(t, id+" has settled", func() bool {
 			resp, err := c.Query().GetMessage(t.Context(), &sealanev1.GetMessageRequest{Id: id})
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			return resp.GetMessage().GetState() == state
 		})
 	}

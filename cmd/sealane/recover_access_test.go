@@ -14,9 +14,7 @@ import (
 // The node is set up as in the Helm chart: with the files of `certs dev`, and without a file of settings.
 func TestRecoverAccessWithSettingsAsFlags(t *testing.T) {
 	home := t.TempDir()
-	if err := nodes.MakeDevCerts(home, nil); err != nil {
-		t.Fatal(err)
-	}
+	must(t, nodes.MakeDevCerts(home, nil))
 	n := startNode(t, func(cfg *server.Config) {
 		nodes.UseDevCerts(cfg, home)
 		cfg.InMemory = false
@@ -37,9 +35,7 @@ func TestRecoverAccessWithSettingsAsFlags(t *testing.T) {
 	}
 	keyIn := func(name string) string {
 		key, err := os.ReadFile(filepath.Join(home, name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return string(key)
 	}
 	const recoverAccess = "cluster recover-access NODE --reason lost --data-dir ~/data --new-key "

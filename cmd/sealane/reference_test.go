@@ -47,9 +47,7 @@ func TestReferenceOfCommandsAndSettings(t *testing.T) {
 	a := &cli.App{Now: time.Now}
 	root, client := rootCommand(a), &cobra.Command{}
 	serve, _, err := rootCommand(a).Find([]string{"serve"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	settings := serve.LocalNonPersistentFlags()
 	a.ClientFlags(client)
 	client.Flags().AddFlagSet(root.PersistentFlags())
@@ -98,9 +96,7 @@ type fieldSchema struct {
 
 func TestReferenceOfDefinitions(t *testing.T) {
 	var document struct{ Definitions map[string]*fieldSchema }
-	if err := json.Unmarshal(openapi.Document(), &document); err != nil {
-		t.Fatal(err)
-	}
+	must(t, json.Unmarshal(openapi.Document(), &document))
 	sections := []string{"Destination", "Stream", "Subscription", "Platform"}
 	var typeOf func(*fieldSchema) string
 	typeOf = func(s *fieldSchema) string {

@@ -26,9 +26,7 @@ func TestInterruptedWatchEndsItsStatusLine(t *testing.T) {
 	if text, err := shown.ReadString('G'); !strings.HasSuffix(text, "APPLYING") {
 		t.Fatalf("the screen shows %q: %v", text, err)
 	}
-	if err := syscall.Kill(os.Getpid(), syscall.SIGINT); err != nil {
-		t.Fatal(err)
-	}
+	must(t, syscall.Kill(os.Getpid(), syscall.SIGINT))
 	rest, _ := io.ReadAll(shown) // it ends with EIO once the terminal is closed
 	if !strings.HasPrefix(string(rest), "\r\n") {
 		t.Errorf("the status line goes on with %q", rest)

@@ -15,9 +15,7 @@ func TestCloseWaitsForResolve(t *testing.T) {
 		if err == nil {
 			_, err = n.Conn("n2")
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		synctest.Wait()
 		closed := make(chan error, 1)
 		go func() { closed <- n.Close() }()

@@ -194,15 +194,11 @@ func (w *pacedWrites) isolateOne(random *rand.Rand) {
 
 func (w *pacedWrites) restartOne(random *rand.Rand) {
 	i := random.IntN(3)
-	if err := w.groups[i][0].Close(w.t.Context()); err != nil {
-		w.t.Fatal(err)
-	}
+	must(w.t, w.groups[i][0].Close(w.t.Context()))
 	w.nodes[i].mu.Lock()
 	transport := w.nodes[i].groups[1]
 	w.nodes[i].mu.Unlock()
-	if err := transport.Close(); err != nil {
-		w.t.Fatal(err)
-	}
+	must(w.t, transport.Close())
 	w.groups[i][0] = w.open(i, 1)
 }
 

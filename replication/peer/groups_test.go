@@ -92,9 +92,7 @@ func newTrioOn(t testing.TB, groups int, adjust func(*replication.Options), on s
 			slow.Delay(c.node(i), c.node((i+1)%3), delay)
 			slow.Delay(c.node(i), c.node((i+2)%3), delay)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		listeners[i] = l
 		addresses[c.node(i)] = l.Addr().String()
 		c.replicas = append(c.replicas, replication.ReplicaID(c.node(i), [16]byte{byte(i + 1)}))
@@ -109,9 +107,7 @@ func newTrioOn(t testing.TB, groups int, adjust func(*replication.Options), on s
 			Resolve:       func(node string) (string, bool) { a, ok := addresses[node]; return a, ok },
 			ApplyVersions: supporting(on.version),
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		c.nodes[i] = n
 		if c.stores[i], err = storage.Open(on.storeOptions(t)); err != nil {
 			t.Fatal(err)
@@ -149,9 +145,7 @@ func (c *trio) open(i int, group uint32) *replication.Group {
 		c.adjust(&o)
 	}
 	g, err := replication.NewGroup(o)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must(c.t, err)
 	return g
 }
 
@@ -223,9 +217,7 @@ func (c *trio) same(g, leader int, commands []string) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), deadline)
 	defer cancel()
-	if err := c.groups[leader][g].ReadBarrier(ctx); err != nil {
-		c.t.Fatal(err)
-	}
+	must(c.t, c.groups[leader][g].ReadBarrier(ctx))
 	target := c.groups[leader][g].Applied()
 	for i := range c.nodes {
 		if err := c.groups[i][g].WaitApplied(ctx, target); err != nil {

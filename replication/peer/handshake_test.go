@@ -40,9 +40,7 @@ func TestOptions(t *testing.T) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
-	if err := good.Listener.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, good.Listener.Close())
 }
 
 // A node that must be refused gets neither frames nor calls through, in either direction, and the reason is reported.
@@ -122,9 +120,7 @@ func TestIncarnationLearned(t *testing.T) {
 		var own uint64
 		n1 := r.start("n1", func(o *Options) { o.Incarnation = func() uint64 { return own } })
 		r.start("n2", func(o *Options) { o.Incarnation = func() uint64 { return 5 } })
-		if err := check(n1, "n2"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, check(n1, "n2"))
 		if got := statusOf(t, n1, "n2").Peer.Incarnation; got != 5 {
 			t.Fatalf("incarnation %d", got)
 		}
@@ -141,9 +137,7 @@ func TestStrangers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, "n1")
 		cc, err := grpc.NewClient("passthrough:///"+at("n1"), grpc.WithContextDialer(r.net.Dialer("stranger")), grpc.WithTransportCredentials(insecureForTest()))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		defer func() {
 			if err := cc.Close(); err != nil {
 				t.Error(err)
@@ -187,13 +181,9 @@ func TestFromAndAnyNode(t *testing.T) {
 			}
 		}
 		conn, err := n1.Conn("n2")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		stream, err := healthpb.NewHealthClient(conn).Watch(t.Context(), &healthpb.HealthCheckRequest{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if m, err := stream.Recv(); err != nil || m.GetStatus() != healthpb.HealthCheckResponse_SERVING {
 			t.Fatalf("stream: %v, %v", m, err)
 		}
@@ -203,9 +193,7 @@ func TestFromAndAnyNode(t *testing.T) {
 		if _, err := n1.Conn(""); !errors.Is(err, ErrIdentity) {
 			t.Fatalf("a connection to nobody: %v", err)
 		}
-		if err := n1.Forget("n2"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n1.Forget("n2"))
 		if _, err := healthpb.NewHealthClient(conn).Check(t.Context(), &healthpb.HealthCheckRequest{}); err == nil {
 			t.Fatal("a forgotten connection works")
 		}

@@ -21,8 +21,11 @@ import (
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/replication/peer/peertest"
 )
+
+var must = testcheck.NoError
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
@@ -57,9 +60,7 @@ func at(node string) string { return node + "-addr" }
 func (r *rig) options(node string) Options {
 	r.t.Helper()
 	l, err := r.net.Listen(at(node))
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	must(r.t, err)
 	r.boots++
 	return Options{
 		Node: node, Replica: rid(node), Boot: r.boots, Listener: l, Dial: r.net.Dialer(at(node)),
@@ -76,9 +77,7 @@ func (r *rig) start(node string, adjust func(*Options)) *Network {
 		adjust(&o)
 	}
 	n, err := New(o)
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	must(r.t, err)
 	r.nodes[node] = n
 	return n
 }

@@ -273,9 +273,7 @@ func TestQueueIsBounded(t *testing.T) {
 		t.Fatalf("packed %d bytes", got.Len())
 	}
 	for range maxQueueFrames {
-		if err := o.add(make([]byte, 1000), false); err != nil {
-			t.Fatal(err)
-		}
+		must(t, o.add(make([]byte, 1000), false))
 	}
 	wantErr(t, o.add([]byte{1}, true), ErrQueueFull, "frames")
 	total := 0

@@ -164,9 +164,7 @@ func TestCallerOfAnotherBootEndsTheOldConnection(t *testing.T) {
 		n1 := r.nodes["n1"]
 		mustReach(t, n1, "n2")
 		l, err := n1.link("n2")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		old, began := l.control.current(), time.Now()
 		n1.heard(old.peer) // the same process: nothing happens
 		synctest.Wait()

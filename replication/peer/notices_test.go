@@ -27,9 +27,7 @@ func TestNoticesAreAskedOnlyOfBinariesThatKnowTheRequest(t *testing.T) {
 			if got := leader.CanAskForNotices(address); got != knows {
 				t.Errorf("version %d: CanAskForNotices is %t", supported, got)
 			}
-			if err := follower.AskForNotices(raft.ServerAddress(rid("n1")), 77); err != nil {
-				t.Fatal(err)
-			}
+			must(t, follower.AskForNotices(raft.ServerAddress(rid("n1")), 77))
 			if sent := len(asked) > 0; sent != knows {
 				t.Fatalf("version %d: the request was sent: %t", supported, sent)
 			}

@@ -201,9 +201,7 @@ func (w *world) hasOnDisk(h *host, e trappedEntry) bool {
 	store := h.disk.MustOpen()
 	defer store.Close()
 	log, err := store.RaftLog(1)
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	must(w.t, err)
 	var stored raft.Log
 	if log.GetLog(e.index, &stored) == nil {
 		return stored.Term == e.term

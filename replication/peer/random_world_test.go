@@ -138,18 +138,14 @@ func (w *world) start(h *host) {
 	w.boots++
 	p := &process{host: h, w: w, boot: w.boots, store: h.disk.MustOpen()}
 	listener, err := w.net.Listen(h.name)
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	must(w.t, err)
 	p.net, err = New(Options{
 		Node: h.name, Replica: h.replica, Boot: p.boot, Listener: listener, Dial: w.net.Dialer(h.name), Logger: quiet(),
 		Resolve:       func(node string) (string, bool) { return node, true },
 		ApplyVersions: supporting(h.version),
 		Intercept:     p.intercept,
 	})
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	must(w.t, err)
 	p.openGroup()
 	h.process.Store(p)
 }

@@ -239,9 +239,7 @@ func TestSnapshotLeavesOthersAlone(t *testing.T) {
 			t.Fatalf("others took %v", took)
 		}
 		close(release)
-		if err := <-done; err != nil {
-			t.Fatal(err)
-		}
+		must(t, <-done)
 	})
 }
 

@@ -32,18 +32,14 @@ func pair(t testing.TB, first, second credentials.TransportCredentials) (n1, n2 
 	var nodes []*Network
 	for i, c := range []credentials.TransportCredentials{first, second} {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		node := named("n%d", i+1)
 		addresses[node] = l.Addr().String()
 		n, err := New(Options{
 			Node: node, Replica: rid(node), Boot: uint64(i + 1), Listener: l, Credentials: c, Logger: quiet(),
 			Resolve: func(node string) (string, bool) { return addresses[node], true },
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		nodes = append(nodes, n)
 		t.Cleanup(func() {
 			if err := n.Close(); err != nil {

@@ -5,21 +5,19 @@ import (
 	"crypto/x509"
 	"testing"
 	"time"
+
+	"github.com/sealane/sealane/internal/testcheck"
 )
+
+var must = testcheck.NoError
 
 func TestAuthoritySignsForOnePurpose(t *testing.T) {
 	a, err := NewAuthority("test")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	node, err := a.Node("n1", "n1.example", "192.0.2.1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	caller, err := a.Client("ada")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	pairs := map[string]Pair{"n1": node, "ada": caller}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(a.PEM)
@@ -44,9 +42,7 @@ func TestAuthoritySignsForOnePurpose(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			loaded, err := tls.X509KeyPair(pairs[c.holder].Cert, pairs[c.holder].Key)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			if got := loaded.Leaf.Subject.CommonName; got != c.holder {
 				t.Errorf("the common name is %q, want %q", got, c.holder)
 			}

@@ -39,9 +39,7 @@ func newCertDir(t *testing.T) *certDir {
 func mustAuthority(t *testing.T) *Authority {
 	t.Helper()
 	a, err := NewAuthority("test")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return a
 }
 
@@ -53,9 +51,7 @@ func (h *certDir) node(a *Authority, change func(*x509.Certificate)) Pair {
 		change(c)
 	}
 	p, err := a.sign(c)
-	if err != nil {
-		h.t.Fatal(err)
-	}
+	must(h.t, err)
 	testfile.Write(h.t, h.paths.Cert, p.Cert)
 	testfile.Write(h.t, h.paths.Key, p.Key)
 	return p
@@ -64,9 +60,7 @@ func (h *certDir) node(a *Authority, change func(*x509.Certificate)) Pair {
 func (h *certDir) load() *Files {
 	h.t.Helper()
 	f, err := Load(h.paths)
-	if err != nil {
-		h.t.Fatal(err)
-	}
+	must(h.t, err)
 	return f
 }
 

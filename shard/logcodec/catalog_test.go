@@ -220,9 +220,7 @@ func TestCatalogRoundTrip(t *testing.T) {
 			&found, &deleted, &applied, &namespace, &node, &state, &placement, &prefer, &register, &advance, &finish, &record,
 		} {
 			b, err := logcodec.AppendCatalog(nil, c)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			got, err := logcodec.DecodeCatalog(b)
 			if err != nil || !reflect.DeepEqual(got, c) {
 				t.Fatalf("%v\ngot  %+v\nwant %+v", err, got, c)

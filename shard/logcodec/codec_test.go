@@ -21,7 +21,10 @@ import (
 	"github.com/sealane/sealane/shard/logcodec"
 
 	logv1 "github.com/sealane/sealane/api/gen/sealane/log/v1"
+	"github.com/sealane/sealane/internal/testcheck"
 )
+
+var must = testcheck.NoError
 
 var sampleID = shard.NewMessageID(0x0102030405060708, 0x0a0b, 0x0c0d0e0f1011, [10]byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10})
 
@@ -191,9 +194,7 @@ func TestRoundTrip(t *testing.T) {
 					t.Fatalf("%v: %x", err, b)
 				}
 				got, err := logcodec.Decode(b[len("before"):])
-				if err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
 				if !reflect.DeepEqual(got, c) {
 					t.Fatalf("got  %+v\nwant %+v", got, c)
 				}
@@ -337,9 +338,7 @@ func TestDecodeShares(t *testing.T) {
 	for _, c := range samples() {
 		b := mustAppend(t, c)
 		got, err := logcodec.Decode(b)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for i := range b {
 			b[i] = 0xee
 		}
@@ -364,9 +363,7 @@ func TestMalformed(t *testing.T) {
 		"control's id":     {Kind: &logv1.Command_ControlStep{ControlStep: &logv1.ControlStep{Hash: make([]byte, 32), Selection: &logv1.ControlSelection{Messages: [][]byte{{1}}}}}},
 	} {
 		b, err := proto.Marshal(m)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if c, err := logcodec.Decode(b); !errors.Is(err, logcodec.ErrMalformed) {
 			t.Errorf("%s: %+v %v", name, c, err)
 		}
@@ -393,15 +390,11 @@ func TestUnknown(t *testing.T) {
 // tryUnknown adds an unknown field to each message inside, and sets each enumeration to numbers that are not known, one at a time.
 func tryUnknown(t *testing.T, name string, b []byte, empty proto.Message, decode func([]byte) error) {
 	t.Helper()
-	if err := proto.Unmarshal(b, empty); err != nil {
-		t.Fatal(err)
-	}
+	must(t, proto.Unmarshal(b, empty))
 	try := func(where string) {
 		t.Helper()
 		changed, err := proto.Marshal(empty)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if err := decode(changed); !errors.Is(err, logcodec.ErrUnknown) {
 			t.Errorf("%s: %s: %v", name, where, err)
 		}

@@ -22,15 +22,11 @@ func TestDecodeAllReadsWhatDecodeReads(t *testing.T) {
 		for _, c := range rapid.SliceOfN(some, 1, 20).Draw(t, "commands") {
 			b, errAppend := logcodec.Append(nil, c)
 			read, err := logcodec.DecodeGeneral(b)
-			if err := errors.Join(errAppend, err); err != nil {
-				t.Fatal(err)
-			}
+			must(t, errors.Join(errAppend, err))
 			encoded, want = append(encoded, b), append(want, read)
 		}
 		d, err := logcodec.DecodeAll(encoded, rapid.Bool().Draw(t, "keep submits"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		defer d.Release()
 		if !reflect.DeepEqual(d.Commands, want) {
 			t.Fatalf("got %+v\nwant %+v", d.Commands, want)
@@ -43,9 +39,7 @@ func TestKeptSubmitOutlivesItsEntry(t *testing.T) {
 		want := &shard.Submit{ID: sampleID, Namespace: "default", Destination: "d", Payload: bytes.Repeat([]byte{'x'}, size)}
 		b, errAppend := logcodec.Append(nil, want)
 		d, err := logcodec.DecodeAll([][]byte{b}, true)
-		if err := errors.Join(errAppend, err); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(errAppend, err))
 		got := d.Commands[0]
 		d.Release()
 		if clear(b); !reflect.DeepEqual(got, want) {

@@ -71,9 +71,7 @@ func TestFrequent(t *testing.T) {
 		c := frequent(t)
 		var m logv1.Command
 		b, err := logcodec.Append(nil, c)
-		if err := errors.Join(err, proto.Unmarshal(b, &m)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(err, proto.Unmarshal(b, &m)))
 		want, err := proto.Marshal(&m)
 		if err != nil {
 			t.Fatalf("%v", err)
@@ -126,9 +124,7 @@ func eachText(m protoreflect.Message, text string, fn func(protoreflect.FullName
 func TestEveryTextMustBeUTF8(t *testing.T) {
 	for _, b := range frequentSamples(t) {
 		var m logv1.Command
-		if err := proto.Unmarshal(b, &m); err != nil {
-			t.Fatal(err)
-		}
+		must(t, proto.Unmarshal(b, &m))
 		eachText(m.ProtoReflect(), "<text>", func(field protoreflect.FullName) {
 			b, _ := proto.Marshal(&m)
 			if _, err := logcodec.Decode(bytes.Replace(b, []byte("<text>"), []byte("<te\xfft>"), 1)); !errors.Is(err, logcodec.ErrMalformed) {

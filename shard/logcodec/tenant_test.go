@@ -19,9 +19,7 @@ func FuzzTenant(f *testing.F) {
 		&shard.Admit{ID: sampleID},
 	} {
 		b, err := logcodec.Append(nil, c)
-		if err != nil {
-			f.Fatal(err)
-		}
+		must(f, err)
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -57,9 +57,7 @@ func TestLinkedSubdirectoriesAreReported(t *testing.T) {
 	t.Chdir(t.TempDir())
 	writeFiles(t, map[string]string{"all/a.yaml": "name: a", "shared/b.yaml": "name: b"})
 	for link, target := range map[string]string{"all/cycle": ".", "all/gone": "nothing", "all/team.yaml": "../shared"} {
-		if err := os.Symlink(target, link); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.Symlink(target, link))
 	}
 	const warning = `warning: "all/team.yaml/b.yaml" is left out, because subdirectories are not read; name each with -f`
 	for paths, want := range map[string]string{"all": warning, "all shared": "", "all all/team.yaml": ""} {

@@ -39,9 +39,7 @@ func TestOutputOnlyFieldsMatchTheAPI(t *testing.T) {
 			Properties map[string]struct{ Title, Description string }
 		}
 	}
-	if err := json.Unmarshal(openapi.Document(), &document); err != nil {
-		t.Fatal(err)
-	}
+	must(t, json.Unmarshal(openapi.Document(), &document))
 	for _, d := range []definition{&sealanev1.Destination{}, &sealanev1.Stream{}, &sealanev1.Subscription{}} {
 		m := d.ProtoReflect().Descriptor()
 		for i := range m.Fields().Len() {

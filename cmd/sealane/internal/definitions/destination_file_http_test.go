@@ -14,25 +14,19 @@ import (
 
 func TestWebhookSettingsInFiles(t *testing.T) {
 	manual, err := os.ReadFile("../../../../docs/reference/webhooks.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	_, example, _ := strings.Cut(string(manual), "```yaml\n")
 	example, _, _ = strings.Cut(example, "```")
 	const inJSON = `{"name":"a","retry_span":"5s","http":{"version":1.1,"status_rules":{"404":"dead_letter"}}}`
 	for _, text := range []string{example, inJSON} {
 		list, err := readDestinations("file", strings.NewReader(text))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		d := list[0]
 		if h := d.GetHttp(); h.GetVersion() != "1.1" || h.GetStatusRules()["404"] != sealanev1.StatusRule_dead_letter || d.RetrySpan != nil {
 			t.Errorf("read %v", d)
 		}
 		var printed bytes.Buffer
-		if err := writeDestination(&printed, d); err != nil {
-			t.Fatal(err)
-		}
+		must(t, writeDestination(&printed, d))
 		if again, err := readDestinations("printed", &printed); err != nil || !proto.Equal(again[0], d) {
 			t.Errorf("read again: %v, %v", again, err)
 		}

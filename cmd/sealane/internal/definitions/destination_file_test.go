@@ -12,7 +12,10 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/input"
+	"github.com/sealane/sealane/internal/testcheck"
 )
+
+var must = testcheck.NoError
 
 // billingFile is a destination file that uses every section.
 const billingFile = `
@@ -65,9 +68,7 @@ func billing() *sealanev1.Destination {
 
 func TestReadDestinationFile(t *testing.T) {
 	all, err := readDestinations("f", strings.NewReader(billingFile))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if len(all) != 1 || !proto.Equal(all[0], billing()) {
 		t.Errorf("read as %v", all)
 	}
@@ -86,9 +87,7 @@ func TestPrintedDestinationReadsBack(t *testing.T) {
 		Lane: &sealanev1.LaneLimits{MaxPendingBytes: 1<<64 - 1},
 	}} {
 		var out bytes.Buffer
-		if err := writeDestination(&out, d); err != nil {
-			t.Fatal(err)
-		}
+		must(t, writeDestination(&out, d))
 		again, err := readDestinations("printed", bytes.NewReader(out.Bytes()))
 		if err != nil {
 			t.Fatalf("%v\n%s", err, &out)
@@ -160,9 +159,7 @@ func FuzzReadDestinations(f *testing.F) {
 		}
 		for _, d := range all {
 			var out bytes.Buffer
-			if err := writeDestination(&out, d); err != nil {
-				t.Fatal(err)
-			}
+			must(t, writeDestination(&out, d))
 			again, err := readDestinations("printed", bytes.NewReader(out.Bytes()))
 			if err != nil || len(again) != 1 || !proto.Equal(again[0], d) {
 				t.Fatalf("%v\nprinted as\n%s\nread as %v (%v)", d, &out, again, err)
@@ -179,9 +176,7 @@ func TestTLSOfABrokerIsNeverLostInAFile(t *testing.T) {
 			if err != nil || (all[0].GetKafka().GetTls() != nil) != want {
 				t.Fatalf("tls: %s, %s: %v, %v", value, step, all, err)
 			}
-			if err := writeDestination(file, all[0]); err != nil {
-				t.Fatal(err)
-			}
+			must(t, writeDestination(file, all[0]))
 		}
 	}
 }

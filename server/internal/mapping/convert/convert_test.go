@@ -23,7 +23,10 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	webhook "github.com/sealane/sealane/delivery/http"
+	"github.com/sealane/sealane/internal/testcheck"
 )
+
+var must = testcheck.NoError
 
 // Numbers of the shard's enums are converted by value: the two lists must say the same.
 func TestEnumsAgree(t *testing.T) {
@@ -111,15 +114,11 @@ func TestWordsAgree(t *testing.T) {
 func whys(t *testing.T) []string {
 	t.Helper()
 	paths, err := filepath.Glob("../../../../shard/host/*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var out []string
 	for _, path := range paths {
 		f, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		ast.Inspect(f, func(n ast.Node) bool {
 			s, ok := n.(*ast.ValueSpec)
 			if !ok || len(s.Values) != 1 {
@@ -130,9 +129,7 @@ func whys(t *testing.T) []string {
 			}
 			if lit, ok := s.Values[0].(*ast.BasicLit); ok {
 				w, err := strconv.Unquote(lit.Value)
-				if err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
 				out = append(out, w)
 			}
 			return true
@@ -159,13 +156,9 @@ const fullDestination = `{
 // A definition comes back as it was given, every field of it.
 func TestDestinationRoundTrip(t *testing.T) {
 	in := &sealanev1.Destination{}
-	if err := protojson.Unmarshal([]byte(fullDestination), in); err != nil {
-		t.Fatal(err)
-	}
+	must(t, protojson.Unmarshal([]byte(fullDestination), in))
 	spec, err := DestinationSpec(in)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if filled := spec.WithDefaults(); len(filled.Validate(4)) > 0 {
 		t.Fatal(filled.Validate(4))
 	}
@@ -183,9 +176,7 @@ func TestDestinationRoundTrip(t *testing.T) {
 // What is left out takes the defaults, and an explicit zero is never taken for left out.
 func TestDestinationZeros(t *testing.T) {
 	spec, err := DestinationSpec(&sealanev1.Destination{Name: "a", Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{Url: "http://x"}}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	spec = spec.WithDefaults()
 	if spec.Retry.MaxAttempts != 8 || spec.Retry.Lifetime != 72*time.Hour || spec.HTTP.Timeout != 15*time.Second || spec.Lane.MaxInFlight != 32 ||
 		spec.Circuit.FailureThreshold != 5 || spec.Retention != 7*24*time.Hour || spec.DeadLetter.Retention != 30*24*time.Hour {

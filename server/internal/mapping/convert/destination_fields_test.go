@@ -114,9 +114,7 @@ func TestEveryFieldOfTheShardIsCopied(t *testing.T) {
 		}
 	})
 	d, err := ShardDestination(v)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	eachLeaf(reflect.ValueOf(d), "shard.Destination", func(leaf reflect.Value, path string) {
 		if leaf.IsZero() {
 			t.Errorf("ShardDestination does not set %s", path)
