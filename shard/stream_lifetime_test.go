@@ -79,6 +79,17 @@ func TestSlowJobCostsTheNextOfItsKeyNoLifetime(t *testing.T) {
 	wantText(t, "handled", s.handle(1), "[2]")
 }
 
+func TestSlowJobGivesOtherKeysNoLifetime(t *testing.T) {
+	s := newestShard(t, briefGroup())
+	s.must(keyed("slow", 1)...)
+	slow := s.lease(1)
+	s.must(keyed("other", 5)...)
+	s.pass(2 * jobLifetime)
+	s.settle(shard.VerdictAck, slow...)
+	wantText(t, "handled", s.handle(10), "[]")
+	s.wantExpired(t, 5)
+}
+
 // One read expires only as many entries as fit a log entry.
 func TestStaleBacklogExpiresInPages(t *testing.T) {
 	const backlog = 6000

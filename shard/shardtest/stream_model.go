@@ -74,8 +74,9 @@ type refCursor struct {
 	totals  shard.GroupTotals
 	refFailures
 
-	// No lifetime of an unread entry starts before readable, and none with an ordering key before keyReleased.
+	// No lifetime of an unread entry starts before readable, and none with releasedKey before keyReleased.
 	readable, keyReleased policy.Time
+	releasedKey           string
 
 	lane        shard.LaneID
 	readAt      int64 // the millisecond of the latest read, within which reads are numbered for message IDs

@@ -232,10 +232,10 @@ func (r *refRead) entries() {
 func (r *refRead) offerEntry(e shard.StreamEntry) {
 	c, d := r.c, r.newest[r.c.Key]
 	g := r.begin(r.newMessage(c, e, c.repeats), 1, d, r.now)
-	released := c.keyReleased
+	released, key := c.keyReleased, c.releasedKey
 	if c.readable != 0 && g.due <= r.now {
 		since := max(e.At, c.readable)
-		if e.OrderingKey != "" {
+		if e.OrderingKey != "" && e.OrderingKey == key {
 			since = max(since, released)
 		}
 		g.deadline = since.Add(d.Retry.Lifetime)
@@ -244,7 +244,7 @@ func (r *refRead) offerEntry(e shard.StreamEntry) {
 		r.Seen["expired unread"]++
 	}
 	r.offer(g)
-	c.keyReleased = released
+	c.keyReleased, c.releasedKey = released, key
 }
 
 func (r *refRead) offer(g *refGeneration) {

@@ -47,7 +47,7 @@ func (t *Tx) noteCause(h *record.OrderHead, g *record.Generation) {
 
 // releaseKey ends a key whose head g has left with nothing behind it, and keeps the mark if the next message needs it.
 func (t *Tx) releaseKey(m *record.Message, h *record.OrderHead, g *record.Generation) error {
-	if err := t.NoteKeyReleased(m.Lane); err != nil {
+	if err := t.NoteKeyReleased(m.Lane, record.OrderHashOf(m)); err != nil {
 		return err
 	}
 	survives := t.Follows(rules.OrderMarkSurvivesCancel) && PassesMarkOn(g) && h.CauseState != record.CauseClosed
@@ -63,7 +63,7 @@ func (t *Tx) releaseKey(m *record.Message, h *record.OrderHead, g *record.Genera
 
 // NoteKeyReleased records that an ordering key of a consumer group is free again. The lifetime of the key's next entry
 // starts no earlier.
-func (t *Tx) NoteKeyReleased(id record.LaneID) error {
+func (t *Tx) NoteKeyReleased(id record.LaneID, key [16]byte) error {
 	l, err := t.Lane(id)
 	if err != nil || !l.Leased() || !t.Follows(rules.UnreadEntriesExpire) {
 		return err
@@ -73,6 +73,7 @@ func (t *Tx) NoteKeyReleased(id record.LaneID) error {
 		return err
 	}
 	c.Internal.KeyReleased = t.Now
+	c.Internal.ReleasedKey = string(key[:])
 	return nil
 }
 

@@ -154,6 +154,7 @@ const (
 	tagOpenDay          fieldTag = 165 // Partition
 	tagReadableSince    fieldTag = 166 // Cursor
 	tagKeyReleased      fieldTag = 167 // Cursor
+	tagReleasedKey      fieldTag = 168 // Cursor
 )
 
 // Optional adds a field at the current position, unless its value is empty.

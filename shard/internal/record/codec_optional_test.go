@@ -228,6 +228,7 @@ func version13Codecs() (codecs []recordCodec) {
 		if v, ok := c.full.(*Cursor); ok {
 			v.Internal.ReadableSince = 530
 			v.Internal.KeyReleased = 531
+			v.Internal.ReleasedKey = "a hash"
 			c.name = "version 13 cursor"
 			codecs = append(codecs, c)
 		}

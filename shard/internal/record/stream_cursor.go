@@ -53,9 +53,11 @@ type CursorInternal struct {
 	// version 11.
 	Spacing, Turn time.Duration
 	NextLease     policy.Time
-	// ReadableSince is when the group was created or last moved by a seek, and KeyReleased when one of its ordering keys
-	// last became free. The lifetimes of its unread entries start no earlier. From apply version 13.
+	// ReadableSince is when the group was created or last moved by a seek. The lifetimes of its unread entries start no
+	// earlier. Those with the ordering key that became free last, whose OrderHash is ReleasedKey, start no earlier than
+	// KeyReleased. From apply version 13.
 	ReadableSince, KeyReleased policy.Time
+	ReleasedKey                string
 
 	// Of a push subscription, from apply version 11.
 	Off bool // its endpoint is switched off
@@ -135,6 +137,7 @@ func EncodeCursor(space []byte, c *Cursor) []byte {
 	e.optionalUint(tagRedefined, c.Internal.Redefined)
 	e.optionalUint(tagReadableSince, uint64(c.Internal.ReadableSince))
 	e.optionalUint(tagKeyReleased, uint64(c.Internal.KeyReleased))
+	e.Optional(tagReleasedKey, []byte(c.Internal.ReleasedKey))
 	return e.B
 }
 
@@ -180,5 +183,6 @@ func DecodeCursor(b []byte) (*Cursor, error) {
 	c.Internal.Redefined = d.optionalUint(tagRedefined, maxUint64)
 	c.Internal.ReadableSince = policy.Time(d.optionalUint(tagReadableSince, uint64(policy.MaxTime)))
 	c.Internal.KeyReleased = policy.Time(d.optionalUint(tagKeyReleased, uint64(policy.MaxTime)))
+	c.Internal.ReleasedKey = string(d.Optional(tagReleasedKey))
 	return c, d.Finish()
 }

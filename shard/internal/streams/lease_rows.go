@@ -173,7 +173,7 @@ func (t *Tx) ackRow(c *command.Settle, h *txn.HeldRecord, row *record.LeaseRow, 
 		if err := t.State.Delete(record.OrderHeadKeyOf(t.KeyBuf(), l.ID, row.Key)); err != nil {
 			return err
 		}
-		if err := t.NoteKeyReleased(l.ID); err != nil {
+		if err := t.NoteKeyReleased(l.ID, row.Key); err != nil {
 			return err
 		}
 	}

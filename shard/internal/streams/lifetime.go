@@ -27,9 +27,9 @@ func (w *leasing) waited(e *record.StreamEntry) time.Duration {
 		return 0
 	}
 	since := max(e.At, c.ReadableSince)
-	if e.OrderingKey != "" {
-		// Nothing records when this entry's own key became free. The group's latest release of any key is no earlier,
-		// so the entry cannot expire for time that it spent behind a slow message.
+	if key := record.OrderHash(e.OrderingKey); string(key[:]) == c.ReleasedKey {
+		// The worker of a slow message reads the key's next entry only afterwards. A worker that had been free would
+		// have queued that entry behind the key, where its lifetime does not run.
 		since = max(since, c.KeyReleased)
 	}
 	return max(w.Now.Sub(since), 0)
@@ -45,9 +45,11 @@ func (w *leasing) expireUnread(m *record.Message, g *record.Generation) (head bo
 		return false, nil
 	}
 	// The message never held its key, so its end must not give the key's next entry a new lifetime.
-	released := w.Cursor.Internal.KeyReleased
+	c := &w.Cursor.Internal
+	at, key := c.KeyReleased, c.ReleasedKey
 	err = w.expire(record.Ref{ID: m.ID, Generation: g.Number})
-	w.Cursor.Internal.KeyReleased = released
+	c.KeyReleased = at
+	c.ReleasedKey = key
 	return true, err
 }
 
