@@ -28,8 +28,8 @@ func (n *Node) faults() []*peerv1.Fault {
 	if n.outbound != nil {
 		own = append(own, n.outbound.EgressFault())
 	}
-	if relay := n.outbox.Load(); relay != nil && relay.Failing() {
-		own = append(own, finding.Fault(finding.OutboxFailing, "node %s cannot use its outbox table", n.cfg.NodeID))
+	if relay := n.outbox.Load(); relay != nil && relay.Trouble() != "" {
+		own = append(own, finding.Fault(finding.OutboxFailing, "the outbox of node %s: %s", n.cfg.NodeID, relay.Trouble()))
 	}
 	return slices.Concat(own, n.keeper.Faults(), n.member.ClockFaults(), n.backups.Faults())
 }

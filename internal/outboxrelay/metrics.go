@@ -52,20 +52,26 @@ func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect implements prometheus.Collector. While the relay is down, the lag gauges are omitted rather than reported as
-// zero.
+// Collect implements prometheus.Collector. While the table cannot be read, the lag gauges are omitted rather than
+// reported as zero. They stay while batches fail, because the relays take turns at such rows and so are down in turns.
 func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	m.rows.Collect(ch)
 	m.flagged.Collect(ch)
 	gauge := func(d *prometheus.Desc, v float64) { ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v) }
 	lag := m.lag.Load()
-	until := m.downUntil.Load()
-	if lag == nil || until != nil && time.Now().Before(*until) {
+	if lag == nil || m.batchFailed() {
 		gauge(upDesc, 0)
-		return
+	} else {
+		gauge(upDesc, 1)
 	}
-	gauge(upDesc, 1)
-	gauge(pendingDesc, float64(lag.Pending))
-	gauge(parkedDesc, float64(lag.Parked))
-	gauge(lagDesc, lag.Seconds)
+	if lag != nil {
+		gauge(pendingDesc, float64(lag.Pending))
+		gauge(parkedDesc, float64(lag.Parked))
+		gauge(lagDesc, lag.Seconds)
+	}
+}
+
+func (m *Metrics) batchFailed() bool {
+	until := m.downUntil.Load()
+	return until != nil && time.Now().Before(*until)
 }

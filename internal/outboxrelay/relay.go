@@ -58,7 +58,8 @@ type Relay struct {
 	running sync.WaitGroup
 	// changes rises whenever a row may have been added or released.
 	changes atomic.Uint64
-	failing atomic.Bool
+	// failing and conditional are the results of the last check of the table and its policies.
+	failing, conditional atomic.Bool
 
 	mu      sync.Mutex
 	workers map[queue]*worker
@@ -79,8 +80,16 @@ func New(db *Database, cluster Cluster, log *slog.Logger, o Options) *Relay {
 // Metrics returns the relay's Prometheus collector.
 func (r *Relay) Metrics() *Metrics { return r.metrics }
 
-// Failing reports whether the last check of the table has failed. It is false before the first check.
-func (r *Relay) Failing() bool { return r.failing.Load() }
+// Trouble says what may keep rows from being published, or returns "".
+func (r *Relay) Trouble() string {
+	switch {
+	case r.failing.Load() || r.metrics.batchFailed():
+		return "the table cannot be read or changed"
+	case r.conditional.Load():
+		return PolicyWarning
+	}
+	return ""
+}
 
 // Run relays until the context ends. It logs and outlasts every failure of the database or the cluster.
 func (r *Relay) Run(ctx context.Context) {
@@ -137,11 +146,10 @@ func (r *Relay) wakeWorkers(ctx context.Context, target string) {
 func (r *Relay) measureLag(ctx context.Context) {
 	var reported time.Time
 	var before reading
-	warnOfPolicies := sync.OnceFunc(func() { r.log.Warn(PolicyWarning) })
 	for ctx.Err() == nil {
 		conditional, err := r.db.checkPolicies(ctx, "SELECT", "UPDATE", "DELETE")
-		if conditional {
-			warnOfPolicies()
+		if err == nil && !r.conditional.Swap(conditional) && conditional {
+			r.log.Warn(PolicyWarning)
 		}
 		if err == nil {
 			err = r.db.checkWritable(ctx)

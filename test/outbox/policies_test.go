@@ -8,7 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/sealane/sealane/internal/outboxrelay"
+	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/outbox"
 )
 
@@ -110,6 +113,27 @@ func TestConditionalPolicyIsAWarning(t *testing.T) {
 	f.awaitUp(1)
 	f.log.Await(t, outboxrelay.PolicyWarning)
 	contains(t, f.cli(0, "outbox status"), outboxrelay.PolicyWarning)
+	contains(t, f.relay.Trouble(), outboxrelay.PolicyWarning)
+}
+
+// The relays take turns at such a row, so only the lag lasts long enough for an alert.
+func TestRowThatCannotBeMarkedKeepsItsLag(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t).startNode()
+	f.exec("ALTER TABLE sealane_outbox ADD CHECK (published_at IS NULL)")
+	f.commit(order("a", "1"))
+	f.startRelay(quickly, nil)
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(f.relay.Metrics())
+	testwait.Until(t, "the trouble and the lag are reported together", func() bool {
+		families, err := registry.Gather()
+		check(t, err)
+		gauges := map[string]float64{}
+		for _, family := range families {
+			gauges[family.GetName()] = family.GetMetric()[0].GetGauge().GetValue()
+		}
+		return f.relay.Trouble() != "" && gauges["sealane_outbox_up"] == 0 && gauges["sealane_outbox_lag_seconds"] > 0
+	})
 }
 
 func TestWhichPoliciesCount(t *testing.T) {

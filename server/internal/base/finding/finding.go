@@ -238,7 +238,7 @@ var Rules = map[Kind]Rule{
 		Next:    "do as the cause says; `sealane operation get ID` shows the nodes that are done",
 	},
 	BackupFailed:      {Warning: true, Next: checkBackup},
-	OutboxFailing:     {Warning: true, Next: "the log of NODE has the database's error; `sealane outbox status` repeats it"},
+	OutboxFailing:     {Warning: true, Next: "see the log of NODE, and `sealane outbox status`"},
 	BackupOverdue:     {Warning: true, Shared: true, Next: checkBackup},
 	ComparisonOverdue: {Warning: true, Shared: true, Next: compareNow},
 	CertificateEnding: {Warning: true, Next: replaceTLS},
