@@ -65,6 +65,20 @@ func TestListByAttempts(t *testing.T) {
 	}
 }
 
+func TestErrorsDoNotQuoteAMisplacedSecret(t *testing.T) {
+	const token = "Zq7vK2mXw9pLr4TnB8cYd3HsJ6fGa5Ue"
+	s := newScene(t)
+	for _, line := range []string{
+		"message list --api-key slk_TOKEN", "message list -api-key=slk_TOKEN", "message list --api-key slk_TOKEN -o json",
+		"secret encrypt --cluster-key sck_TOKEN", "secret encrypt TOKEN", "secret rotate d --stdin=whsec_TOKEN",
+		"serve outbox-database=postgres://relay:TOKEN@127.0.0.1/shop", "apply -f {secret:whsec_TOKEN}",
+	} {
+		if out := s.run(t, strings.ReplaceAll(line, "TOKEN", token)); strings.Contains(out, token) || !strings.Contains(out, "exit") {
+			t.Errorf("%s must fail without the secret:\n%s", line, out)
+		}
+	}
+}
+
 func TestHints(t *testing.T) {
 	s := newScene(t)
 	for _, list := range []string{"message list", "lane list", "deadletter list -o json", "deadletter count", "uncertain list"} {

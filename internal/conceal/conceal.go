@@ -14,6 +14,9 @@ var (
 	secretForm = regexp.MustCompile(`(slk|slp|slt|sck|whsec|whsk)_([\w+/=.:-]*…|[\w+/=.:-]{24,})`)
 	// runOn matches a secret's field that lacks the space after its colon. YAML appends such a line to the value above.
 	runOn = regexp.MustCompile(`(\s(?:secret|client_secret|password|token|value):)[^\s"]+`)
+	// urlPassword matches the password of a URL, and privateKey a key in PEM that stands where its file's name belongs.
+	urlPassword = regexp.MustCompile(`(://[^\s:/@]+:)(\d*[^\d\s/]\S*|\d+)@`)
+	privateKey  = regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(-----END [A-Z ]*-----|$)`)
 	// valueInKey matches what follows a separator. A short word after a space is more likely a part of the name.
 	valueInKey = regexp.MustCompile(`(?s)[:=].*|[\s\pZ].{6,}`)
 	// variableForm matches a conventional name, which has words in upper case. Random tokens have longer runs.
@@ -26,6 +29,8 @@ func IsSecret(text string) bool { return secretForm.MatchString(text) }
 // Text replaces the secrets that it recognizes in a text by an ellipsis.
 func Text(text string) string {
 	text = secretForm.ReplaceAllString(text, "${1}_…")
+	text = urlPassword.ReplaceAllString(text, "${1}…@")
+	text = privateKey.ReplaceAllString(text, "${1}…")
 	return runOn.ReplaceAllString(text, "${1}…")
 }
 

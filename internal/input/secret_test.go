@@ -48,6 +48,13 @@ func TestErrorsDoNotQuoteAMistypedSecret(t *testing.T) {
 	check(fromQuery, "basic_auth.password.value:TOKEN", "basic_auth.password.value")
 }
 
+func TestVersionDirectiveIsAccepted(t *testing.T) {
+	var m sealanev1.HttpTarget
+	if err := fromYAML("%YAML 1.2\n---\nurl: a", &m); err != nil || m.Url != "a" {
+		t.Errorf("read %v, %v", &m, err)
+	}
+}
+
 func TestErrorsNameAMisspeltField(t *testing.T) {
 	expect(t, as(fromYAML, &sealanev1.HttpTarget{}), map[string]string{
 		"!line 1: timeuot is not a known field":                                     `timeuot: 1s|timeuot:|{timeuot: 1s}|{"timeuot": null}`,

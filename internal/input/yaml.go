@@ -31,6 +31,7 @@ func Documents(r io.Reader, maxItems int) iter.Seq2[*yaml.Node, error] {
 			yield(nil, err)
 			return
 		}
+		data = versionDirective.ReplaceAll(data, []byte("%YAML 1.1")) // the library reads both, but accepts only this
 		dec := yaml.NewDecoder(bytes.NewReader(jsonAsYAML(data)))
 		e := expander{limit: 5 * maxItems}
 		for {
@@ -77,8 +78,9 @@ func countItems(data []byte) (n int) {
 }
 
 var (
-	foreignLine   = regexp.MustCompile("(?m)^[ \t]*(```|//)")
-	unknownAnchor = regexp.MustCompile(`^unknown anchor '(.*)' referenced`)
+	versionDirective = regexp.MustCompile(`\A%YAML 1\.2\b`)
+	foreignLine      = regexp.MustCompile("(?m)^[ \t]*(```|//)")
+	unknownAnchor    = regexp.MustCompile(`^unknown anchor '(.*)' referenced`)
 )
 
 // syntaxError adds the likely cause where the library's message does not give it.

@@ -51,7 +51,10 @@ func Args(names ...string) cobra.PositionalArgs {
 			return &UsageError{fmt.Errorf("%s is missing", names[len(got)]), "usage: " + cmd.UseLine()}
 		}
 		if len(got) > len(names) {
-			extra := conceal.Text(got[len(names)])
+			extra := got[len(names)]
+			if cmd.HasParent() && cmd.Parent().Name() == "secret" {
+				extra = conceal.Hidden // these commands take a secret on standard input, and users pass it here instead
+			}
 			return &UsageError{fmt.Errorf("%q is one argument too many", extra), "usage: " + cmd.UseLine()}
 		}
 		return nil

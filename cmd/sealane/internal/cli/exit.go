@@ -16,6 +16,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/conceal"
 )
 
 // Exit codes, the same for every command. `sealane help exit-codes` shows them.
@@ -108,6 +109,7 @@ func (a *App) report(err error) int {
 		return ExitChanges
 	}
 	f := a.Explain(err)
+	f.Message = conceal.Text(f.Message) // any error may quote an argument, such as a key in place of its file's name
 	if a.JSON() {
 		b, _ := json.Marshal(struct { // strings and numbers only: cannot fail
 			Error Failure `json:"error"`
