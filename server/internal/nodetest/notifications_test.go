@@ -153,6 +153,8 @@ func notificationsOfATenant(s *streamer) {
 	})
 	s.contains("the customer's notification", string(own[0].Payload),
 		`"namespace_labels":{},"destination":"billing","labels":{"team":"money"}`)
+	widened := rest(s, &sealanev1.ApplyStreamResponse{}, "PUT streams/own", `{"notifications":"cluster"}`, in...)
+	s.contains("the warning", strings.Join(widened.Warnings, "\n"), "notifications of all namespaces")
 }
 
 func badHealthSettings(s *streamer) {

@@ -106,7 +106,8 @@ func (s *Service) checkStreams(ctx context.Context, names []string) (warnings []
 		}
 		if got.GetStream().GetNotifications() != sealanev1.Notifications_NOTIFICATIONS_UNSPECIFIED {
 			warnings = append(warnings, "the stream "+name+" has notifications, so the link can receive the names, "+
-				"labels and connection errors of destinations, which the portal otherwise hides")
+				"labels and connection errors of destinations, which the portal otherwise hides; "+
+				"with `notifications: cluster`, those of all namespaces")
 		}
 	}
 	return warnings, nil

@@ -61,6 +61,11 @@ func (s *Streams) apply(ctx context.Context, m *sealanev1.ApplyStreamRequest) (*
 	if lost != "" {
 		out.Warnings = []string{"force was given, so " + lost}
 	}
+	const all = sealanev1.Notifications_cluster
+	if t.last != nil && showNotifications(t.last.Stream) != all && given.GetNotifications() == all {
+		out.Warnings = append(out.Warnings, "notifications: whoever already reads this stream, such as a customer's "+
+			"endpoint, now gets the notifications of all namespaces, with their private labels")
+	}
 	out.Warnings = slices.Concat(out.Warnings, droppedSettings(t.last, given), s.retentionWarnings(ctx, t.name, ""))
 	return out, nil
 }
