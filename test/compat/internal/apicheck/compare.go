@@ -53,8 +53,9 @@ func compare(releasedDir, currentDir string) ([]string, error) {
 // load returns the packages that another module can import, by their path inside the module.
 func load(dir string) (map[string]*types.Package, error) {
 	mode := packages.NeedName | packages.NeedTypes | packages.NeedModule
-	// The tests build both trees with this tag, so their packages are compiled only once.
-	all, err := packages.Load(&packages.Config{Dir: dir, Mode: mode, BuildFlags: []string{"-tags=faults"}}, "./...")
+	// The tests build both trees with these tags, so their packages are compiled only once.
+	flags := []string{"-tags=faults,pebblegozstd"}
+	all, err := packages.Load(&packages.Config{Dir: dir, Mode: mode, BuildFlags: flags}, "./...")
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
