@@ -26,9 +26,10 @@ type Submitted = audit.Submitted
 type Report = audit.Report
 
 // Audit reads the ledger of all messages, page by page, and compares it with the submitters' results and the receiver's
-// requests. The cluster must be idle. Its clocks may have been moved, so early requests are only counted.
+// requests. The cluster must be idle. It may come from a backup, and its clocks may have been moved.
 func Audit(ctx context.Context, query sealanev1.QueryServiceClient, submitted []Submitted, seen []Seen) (*Report, error) {
-	return audit.Run(ctx, audit.Record{Submitted: submitted, Requests: requestsOf(seen), ClockFaults: true}, query)
+	record := audit.Record{Submitted: submitted, Requests: requestsOf(seen), ClockFaults: true, Restored: true}
+	return audit.Run(ctx, record, query)
 }
 
 // audit is Audit with the further evidence that a run has.

@@ -54,7 +54,10 @@ func Run(ctx context.Context, record Record, nodes ...sealanev1.QueryServiceClie
 	}
 	a.checkVerdicts()
 	a.checkUnadmitted()
-	a.log.check(a.report)
+	if !a.Restored {
+		a.log.checkTerms(a.report)
+	}
+	a.log.checkRealTime(a.report)
 	a.checkOrder()
 	if a.stream != nil {
 		a.stream.check()

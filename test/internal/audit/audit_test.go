@@ -89,6 +89,10 @@ var legal = map[string]func(*story){
 		s.Requests[0].Place = map[string]string{"partition": "1"}
 		slices.Reverse(s.Requests)
 	},
+	"restored": func(s *story) {
+		s.attempt().Owner.Term = 3
+		s.Restored = true
+	},
 	"one entry": func(s *story) {
 		s.messages[1].AcceptedPosition = "0:1"
 		slices.Reverse(s.Requests)
@@ -126,7 +130,7 @@ var faults = []struct {
 	{"retried", "while 1 had no outcome", func(s *story) { s.attempt().Outcome = nil }},
 	// log.go
 	{"", "two leaders", func(s *story) { s.attempt().Owner.BootId = "other" }},
-	{"", "after term 3", func(s *story) { s.attempt().Owner.Term = 3 }},
+	{"restored", "after term 3", func(s *story) { s.Restored = false }},
 	{"", "invalid position", func(s *story) { s.attempt().AdmittedPosition = "" }},
 	{"paused", "while paused", func(s *story) { s.pause("0:9", "0:12") }},
 	{"", "acknowledged before it began", func(s *story) { s.Submitted[0].Began = noon.Add(time.Second) }},

@@ -9,7 +9,7 @@
 //	                          each outcome, and each change of one, has evidence; at rest each attempt has an outcome
 //	                          a state agrees with its attempts; no attempt is admitted after expire_at
 //	                          an attempt follows only refusals, or unknown attempts that policy or operator let repeat
-//	log.go       none         a term has one leader, and terms grow with positions
+//	log.go       none         a term has one leader, and terms grow with positions, unless the cluster is Restored
 //	             Pauses       nothing is admitted while its destination is paused
 //	             Submitted    a submit that began after another's acknowledgement has a later position
 //	submits.go   Submitted    an acknowledged message is kept as submitted, at its position; a refused one is not kept

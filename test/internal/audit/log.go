@@ -54,11 +54,6 @@ func (l *log) addSubmit(s *Submitted, m *sealanev1.Message, r *Report) {
 	}
 }
 
-func (l *log) check(r *Report) {
-	l.checkTerms(r)
-	l.checkRealTime(r)
-}
-
 // checkTerms requires that one process made all admissions of a term, and that no term follows a higher one.
 func (l *log) checkTerms(r *Report) {
 	slices.SortFunc(l.admissions, func(x, y admission) int {

@@ -24,6 +24,8 @@ type Record struct {
 	Broker bool
 	// ClockFaults says that a node's clock may have been wrong. Early requests are then only counted.
 	ClockFaults bool
+	// Restored says that the cluster may come from a backup. A restore begins the terms anew, so they are not compared.
+	Restored bool
 	// Derived, unless nil, has the audit read the traces and counts. It needs a cluster that has always counted.
 	Derived *Derived
 	// Read, unless nil, is called with each message, one at a time.
