@@ -22,7 +22,7 @@ var faults = []fault{
 	{"power cut", 2, (*world).cutOne},
 	{"power cut during a slow sync", 2, func(w *world, h, other *host) {
 		h.syncTime.Store(int64(w.between(20*time.Millisecond, 620*time.Millisecond)))
-		time.Sleep(w.between(0, 200*time.Millisecond))
+		elapse(w.between(0, 200*time.Millisecond))
 		w.cutOne(h, other)
 	}},
 	{"power cut of all", 1, func(w *world, _, staysOff *host) {
@@ -41,7 +41,7 @@ var faults = []fault{
 	{"connections break", 1, func(w *world, h, other *host) {
 		for range 5 {
 			w.net.Break(h.name, other.name)
-			time.Sleep(w.between(0, 150*time.Millisecond))
+			elapse(w.between(0, 150*time.Millisecond))
 		}
 	}},
 	{"frames are lost, repeated and reordered", 1, func(w *world, _, _ *host) { w.mangling.Store(true) }},
@@ -50,11 +50,11 @@ var faults = []fault{
 	}},
 	{"all disks slow", 2, func(w *world, _, _ *host) {
 		w.setSyncs(w.between(300*time.Millisecond, 1500*time.Millisecond))
-		time.Sleep(w.between(0, 5*time.Second))
+		elapse(w.between(0, 5*time.Second))
 	}},
 	{"one sync hangs", 1, func(w *world, h, _ *host) {
 		before := h.syncTime.Swap(int64(4 * time.Second))
-		time.Sleep(w.between(0, 500*time.Millisecond))
+		elapse(w.between(0, 500*time.Millisecond))
 		h.syncTime.Store(before)
 	}},
 	{"full disk", 1, func(_ *world, h, _ *host) {
@@ -72,7 +72,7 @@ var faults = []fault{
 	{"large commands", 1, func(w *world, _, _ *host) {
 		for range 4 {
 			w.propose((100 + w.random.IntN(500)) << 10)
-			time.Sleep(w.between(0, 10*time.Millisecond))
+			elapse(w.between(0, 10*time.Millisecond))
 		}
 	}},
 	{"group is reopened", 1, func(_ *world, h, _ *host) {
@@ -162,7 +162,7 @@ func (w *world) atLeader(call func(context.Context, *replication.Group) error) {
 func (w *world) cutOne(h, _ *host) {
 	w.cutPower(w.random.IntN(3)/2*100, h)
 	if w.random.IntN(3) > 0 {
-		time.Sleep(w.between(0, []time.Duration{20 * time.Millisecond, 3 * time.Second}[w.random.IntN(2)]))
+		elapse(w.between(0, []time.Duration{20 * time.Millisecond, 3 * time.Second}[w.random.IntN(2)]))
 		w.start(h)
 	}
 }
@@ -171,7 +171,7 @@ func (w *world) cutOne(h, _ *host) {
 // majority. A slow disk makes it likely that the host's own sync is the last to end.
 func (w *world) cutAtCommit(slow, _ *host) {
 	slow.syncTime.Store(int64(w.between(syncTime, 200*time.Millisecond)))
-	time.Sleep(300 * time.Millisecond)
+	elapse(300 * time.Millisecond)
 	sprung := make(chan trappedEntry, 1)
 	w.trap.Store(&sprung)
 	var e trappedEntry
@@ -234,7 +234,7 @@ func (w *world) plantBug(h, _ *host) {
 		return
 	}
 	p.buggy.Store(true)
-	time.Sleep(w.between(0, 4*time.Second))
+	elapse(w.between(0, 4*time.Second))
 	leader := w.leader()
 	if w.random.IntN(2) == 0 || h.running().Failure() == nil || leader == nil || leader == h {
 		return

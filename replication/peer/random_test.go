@@ -127,3 +127,6 @@ func (w *world) wantApplied(h *host, names []string, want uint64) {
 		}
 	}
 }
+
+// elapse lets the fake time of a synctest bubble pass.
+func elapse(d time.Duration) { time.Sleep(d) }

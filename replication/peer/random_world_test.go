@@ -104,7 +104,7 @@ func newWorld(t *testing.T, seed uint64, voters int, mixed bool) *world {
 	t.Cleanup(func() {
 		w.cutPower(0, w.hosts...)
 		w.pending.Wait()
-		time.Sleep(time.Minute) // for the timers of delayed frames
+		elapse(time.Minute) // for the timers of delayed frames
 	})
 	return w
 }
@@ -123,7 +123,7 @@ func (h *host) awaitSync() {
 	if h.busy.Load() {
 		d += rand.N(d)
 	}
-	time.Sleep(d)
+	elapse(d)
 }
 
 // running returns the host's replica, or nil if it has none that runs.
@@ -382,7 +382,7 @@ func (w *world) write() (stop func()) {
 	writing.Go(func() {
 		for ctx.Err() == nil {
 			w.propose(0)
-			time.Sleep(rand.N(24 * time.Millisecond))
+			elapse(rand.N(24 * time.Millisecond))
 		}
 	})
 	stop = func() {

@@ -9,7 +9,7 @@ import (
 	"github.com/sealane/sealane/test/internal/audit"
 )
 
-// Verdict is the final result of a submit, as the submitter saw it.
+// Verdict is the final result of a submit, as the submitter saw it. See [audit.Verdict].
 type Verdict = audit.Verdict
 
 // The three results of a submit.

@@ -23,7 +23,7 @@ func TestStoppingNodeTellsABusyClientToReconnect(t *testing.T) {
 
 		stopped := make(chan error, 1)
 		time.AfterFunc(105*time.Millisecond, func() { stopped <- m.Close() })
-		for told := false; !told; time.Sleep(20 * time.Millisecond) {
+		for told := false; !told; t.Pause(20 * time.Millisecond) {
 			t.Must(request.Write(conn))
 			response, err := http.ReadResponse(responses, request)
 			t.Must(err)

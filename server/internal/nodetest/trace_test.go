@@ -256,7 +256,8 @@ func noSeekForWhatIsGone(s *streamer, r *receiver) {
 
 func traceOfAnUnknownOutcome(s *streamer, r *receiver) {
 	s.put("streams/events", `{}`)
-	s.putDestination("hook", endpointBody(r.URL+"/drop", `"stream": "events"`, `, "retry": {"max_attempts": 2, "initial_backoff": "60s"}`))
+	const retry = `, "retry": {"max_attempts": 2, "initial_backoff": "60s", "jitter": "none"}`
+	s.putDestination("hook", endpointBody(r.URL+"/drop", `"stream": "events"`, retry))
 	id := s.publish("events", "x").EventId
 	pass(time.Second)
 	for _, fate := range []string{"WAITING", "FAILED"} {
