@@ -88,10 +88,13 @@ test-fast: ## a part of make test for use while editing: the packages' own short
 # the nodes in bin/test current, because it has the same flags.
 BUILD_NODE := $(ROOMY) $(GO) build -buildvcs=false -ldflags=-w
 
+COMPILED_LEVEL := check
+test: COMPILED_LEVEL := test
+
 .PHONY: test-build check-build release-binaries
 test-build:
 	@echo "Compiling the tests. The first time, this takes several minutes."
-	@$(ROOMY) test/run -c -vet=off
+	@$(ROOMY) SEALANE_TEST_LEVEL=$(COMPILED_LEVEL) test/run -c -vet=off
 	@$(BUILD_NODE) -o $(BIN)/test/sealane ./cmd/sealane
 
 check-build: test-build release-binaries
@@ -100,11 +103,12 @@ check-build: test-build release-binaries
 release-binaries:
 	@$(call for-releases,the tests that need the binary,$(ROOMY) test/compat/release binary $$release)
 
-# No result is cached, because the cache does not see the sources of the binaries that tests start.
-ALL_TESTS := test/run -count=1 -vet=off -timeout 20m
+# No result is cached, because the cache does not see the sources of the binaries that tests start. Simulated clusters
+# make much garbage, which GOGC has collected half as often. The nodes that tests start do not inherit it.
+ALL_TESTS := GOGC=200 test/run -count=1 -vet=off -timeout 20m
 
 .PHONY: test
-test: test-build ## every package, simulated clusters, the releases' data and a kill audit; needs Go alone
+test: test-build ## every package, simulated clusters, the last release's data and a kill audit; needs Go alone
 	@SEALANE_TEST_LEVEL=test $(ALL_TESTS)
 	@echo
 	@echo "All tests of this level pass. test/README.md describes the other levels:"

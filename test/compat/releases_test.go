@@ -49,6 +49,15 @@ func leaveOlderToCheck(t *testing.T, r release) {
 	}
 }
 
+// raiseOneLevel leaves a case to make check for the last release, and to make nightly for the others.
+func raiseOneLevel(t *testing.T, r release) {
+	t.Helper()
+	testscale.Check(t)
+	if r != lastRelease[0] {
+		testscale.Nightly(t)
+	}
+}
+
 // forEach runs a parallel subtest for each release, so that -run selects a release by its name.
 func forEach(t *testing.T, list []release, test func(*testing.T, release)) {
 	t.Parallel()

@@ -29,12 +29,10 @@ func testData(t *testing.T, source func(t *testing.T, r release, form string) *f
 	forEach(t, releases, func(t *testing.T, r release) {
 		for _, form := range []string{stopped, killed, backedUp} {
 			t.Run(form, func(t *testing.T) {
-				// make test upgrades the killed directory of each release, and the backup of the last.
-				switch form {
-				case stopped:
-					testscale.Check(t)
-				case backedUp:
-					leaveOlderToCheck(t, r)
+				// make test upgrades the killed directory and the backup of the last release, and make check those of all.
+				leaveOlderToCheck(t, r)
+				if form == stopped {
+					raiseOneLevel(t, r)
 				}
 				t.Parallel()
 				current := currentBinary(t)
@@ -44,7 +42,7 @@ func testData(t *testing.T, source func(t *testing.T, r release, form string) *f
 					checkRestoreCommand(t, f, current)
 				}
 				t.Run("held", func(t *testing.T) {
-					testscale.Check(t)
+					raiseOneLevel(t, r)
 					checkOpens(t, f, r.version, cli, current)
 				})
 				t.Run("upgraded", func(t *testing.T) { checkOpens(t, f, rules.Newest, cli, current) })

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sealane/sealane/internal/doctest"
 	"github.com/sealane/sealane/internal/testreceiver"
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/sink"
 )
@@ -38,6 +39,7 @@ const signedUp = 50
 // The guide says that any node takes any step. Here its steps follow each other without a pause on three nodes, and a
 // receiver checks what the customers get.
 func TestCustomersOnThreeNodes(t *testing.T) {
+	testscale.Nightly(t) // TestGuides runs the same guide on one node
 	t.Parallel()
 	sh := newShell(t)
 	receiver := newReceiver(t)

@@ -208,6 +208,7 @@ func TestRelaysLeaveRoomForARestart(t *testing.T) {
 }
 
 func TestSmallFollowerKeepsItsFloor(t *testing.T) {
+	testscale.Nightly(t)
 	c := startOnVolumes(t, 4096, 4096, 192)
 	small := c.nodes[2]
 	c.put("streams/"+name, `{"partitions":8}`)

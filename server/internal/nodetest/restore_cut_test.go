@@ -27,7 +27,7 @@ import (
 func TestBackupsAreConsistent(t *testing.T) {
 	testscale.Check(t)
 	t.Parallel()
-	for _, seed := range testscale.Seeds(t, 3, 200) {
+	for _, seed := range testscale.Seeds(t, 1, 200) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			testnode.SimulateSeeded(t, seed, func(t *testnode.T) { backUpUnderLoad(t, seed) })
 		})

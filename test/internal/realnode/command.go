@@ -19,9 +19,11 @@ import (
 const loggedLines = 60
 
 // Environment returns the test's environment without SEALANE_ variables, because a node refuses those that it does not
-// know.
+// know. It also lacks GOGC, which would keep a node from tuning its heap.
 func Environment() []string {
-	return slices.DeleteFunc(os.Environ(), func(pair string) bool { return strings.HasPrefix(pair, "SEALANE_") })
+	return slices.DeleteFunc(os.Environ(), func(pair string) bool {
+		return strings.HasPrefix(pair, "SEALANE_") || strings.HasPrefix(pair, "GOGC=")
+	})
 }
 
 // Command prepares a command of the sealane binary.
