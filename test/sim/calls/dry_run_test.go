@@ -131,9 +131,29 @@ func (r *run) compareWithPreview(x *exchange, preview *sealanev1.DefinitionPrevi
 func (r *run) definitionsOf(by caller) map[string]proto.Message {
 	all := map[string]proto.Message{}
 	for _, method := range []string{"ListDestinations", "ListStreams", "ListSubscriptions", "ListOperations", "GetPlatform"} {
-		x := r.call(by, method, `{}`)
-		r.must(x.err)
-		all[method] = x.last()
+		r.await("the list has its figures", func() error {
+			x := r.call(by, method, `{}`)
+			r.must(x.err)
+			all[method] = x.last()
+			return checkFigures(x.last())
+		})
 	}
 	return all
+}
+
+// checkFigures fails if a list lacks the figures of a stream or subscription, as it does while their shard moves.
+func checkFigures(list proto.Message) error {
+	streams, _ := list.(*sealanev1.ListStreamsResponse)
+	for _, s := range streams.GetStreams() {
+		if s.Length == nil {
+			return fmt.Errorf("%s has no length", s.Name)
+		}
+	}
+	subscriptions, _ := list.(*sealanev1.ListSubscriptionsResponse)
+	for _, s := range subscriptions.GetSubscriptions() {
+		if s.Lag == nil {
+			return fmt.Errorf("%s has no lag", s.Name)
+		}
+	}
+	return nil
 }
