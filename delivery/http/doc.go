@@ -7,7 +7,8 @@
 // The response body is read, within a size and a time limit, so that the connection can be reused. It changes the
 // classification only if it is the page with which nginx refuses a client certificate (evidence.go), or a gateway's
 // 503 for a request that it may have forwarded (gateway.go). A 2xx that arrives while the request is still being
-// written counts only once the whole request was written.
+// written counts only once the whole request was written. A request without a response is UNKNOWN, unless TCP
+// proves that the receiver had closed the connection before the request arrived (crossed.go).
 //
 // Over HTTP/1 the sending goroutine writes the request and reads the response itself (exchange.go); net/http only
 // parses. A connection has no goroutine, so nothing reads an idle one. Instead its socket is checked before it is

@@ -58,6 +58,7 @@ func TestManualTables(t *testing.T) {
 		"REFUSED_STREAM": ruleRefused, "HTTP_1_1": ruleResent, "orderly GOAWAY": ruleResent, "Another upload": ruleStaleConn,
 		"stream reset": ruleStreamLost, "A 503 from": ruleGateway,
 		"TLS 1.3": ruleRejected, "right to send": ruleGate,
+		"close of a reused": ruleCrossedReused, "close of a new": ruleCrossedNew,
 	} {
 		check(outcome(r, ""), func(cell string) bool { return strings.Contains(cell, words) })
 	}

@@ -80,7 +80,7 @@ func (rc *reservedConn) overHTTP1(ctx context.Context, b *scratch, payload []byt
 	resp, err := b.readResponse(s, err)
 	var out delivery.Outcome
 	if err != nil {
-		out = rc.failed(ctx, err, s)
+		out = rc.failed(ctx, err, s, rest)
 	} else {
 		out = rc.headRead(resp, s)
 		switch {
@@ -146,10 +146,10 @@ func (rc *reservedConn) readBody(resp *http.Response) (body []byte, broken bool)
 	return body, broken
 }
 
-// failed returns the outcome of an HTTP/1 request that got no usable response: NOT_PUBLISHED if nothing was sent or the
-// client certificate was rejected, and otherwise UNKNOWN. It closes the connection so that no further byte of the
-// request is written.
-func (rc *reservedConn) failed(ctx context.Context, err error, s *sendState) delivery.Outcome {
+// failed returns the outcome of an HTTP/1 request that got no usable response: NOT_PUBLISHED if nothing was sent, the
+// client certificate was rejected or the request crossed the receiver's close, and otherwise UNKNOWN. It closes the
+// connection so that no further byte of the request is written.
+func (rc *reservedConn) failed(ctx context.Context, err error, s *sendState, rest <-chan struct{}) delivery.Outcome {
 	hadBegun := s.abortUnlessBegun()
 	var rejected *delivery.ConnectError
 	// If the server has never responded on this connection, it may have rejected the client certificate.
@@ -160,7 +160,7 @@ func (rc *reservedConn) failed(ctx context.Context, err error, s *sendState) del
 	if hadBegun {
 		rc.wire.discardUnsent()
 	}
-	rc.discard()
+	defer rc.discard()
 	switch p := s.refused.Load(); {
 	case p != nil:
 		return classifyGate(*p)
@@ -169,7 +169,12 @@ func (rc *reservedConn) failed(ctx context.Context, err error, s *sendState) del
 	case !hadBegun || s.failed.Load():
 		return classifyUnsent(cmp.Or(ctx.Err(), err), rc.hasResponded.Load())
 	}
-	return rc.lost(ctx, err, s.informational())
+	// The loss is classified first, so that it does not become a timeout if ctx ends during the wait for a reset.
+	lost := rc.lost(ctx, err, s.informational())
+	if proof, ok := rc.crossedClose(s, rest); ok {
+		return classifyCrossed(proof, rc.hasResponded.Load())
+	}
+	return lost
 }
 
 // sendAndWait calls send and then waits until the socket is readable. This saves a system call, since a read right

@@ -62,6 +62,9 @@ var (
 	// ruleResent is for a refusal that concerns only the connection, so it counts against neither the message nor the
 	// lane.
 	ruleResent = rule{"HTTP_H17", policy.NotPublished, policy.Fenced}
+	// These two are for a request that crossed the receiver's close (crossed.go).
+	ruleCrossedReused = rule{"HTTP_CROSSED_CLOSE", policy.NotPublished, policy.Fenced}
+	ruleCrossedNew    = rule{"HTTP_CROSSED_CLOSE", policy.NotPublished, policy.LaneUnavailable}
 )
 
 // statusRule finds the rule for a complete final response.

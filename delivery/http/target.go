@@ -154,7 +154,7 @@ type reservedConn struct {
 // TryConn joins a shared connection, or reserves the most recently used idle connection that is still usable. A
 // connection that its peer has closed is discarded here, before a message is admitted, and the check is repeated right
 // before the first byte. Only a close that is still in transit at that instant goes unnoticed, and makes the outcome
-// UNKNOWN.
+// UNKNOWN unless crossedClose finds a proof.
 func (t *Target) TryConn() (delivery.Conn, bool) {
 	now := t.a.opt.Now()
 	bearer, ok := t.tokens.Usable(now)

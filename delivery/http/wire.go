@@ -34,7 +34,8 @@ type wire struct {
 // socket is a TCP connection as TLS uses it.
 type socket struct {
 	net.Conn
-	peeking *wire // set while readPending checks the connection; I/O must not block then
+	peeking *wire        // set while readPending checks the connection; I/O must not block then
+	written atomic.Int64 // the bytes that the kernel has accepted so far
 }
 
 // Write fails while the connection is only being peeked at. Reading makes TLS write if the peer sent a broken record or
@@ -45,7 +46,9 @@ func (s *socket) Write(p []byte) (int, error) {
 		w.unsolicited.Store(true)
 		return 0, errIdleClosed
 	}
-	return s.Conn.Write(p)
+	n, err := s.Conn.Write(p)
+	s.written.Add(int64(n))
+	return n, err
 }
 
 func newWire(raw, secured net.Conn, h2 bool) *wire {
@@ -140,6 +143,11 @@ type sendState struct {
 	first    atomic.Int64  // Unix nanoseconds of the first write, 0 before it
 	startLen atomic.Uint32 // HTTP/1: how many of the response's first bytes have been copied into start
 	start    [len("HTTP/1.1 1")]byte
+
+	// These fields are for crossedClose. Only the first errors are kept, because a socket reports a reset only once.
+	socketStart int64 // socket.written before the request's first byte
+	readErr     error // used only by the reading goroutine
+	writeErr    error // used only by the writing goroutine, until it has ended
 }
 
 // begin calls the send gate and checks the connection one last time. It is called once per request. An error means that
@@ -155,6 +163,9 @@ func (s *sendState) begin(w *wire) error {
 	if (s.reused || !w.h2) && w.unusable() {
 		s.phase.CompareAndSwap(waiting, aborted)
 		return errIdleClosed
+	}
+	if w.secured != nil {
+		s.socketStart = w.secured.written.Load()
 	}
 	s.first.Store(s.now().UnixNano())
 	if !s.phase.CompareAndSwap(waiting, begun) {
@@ -218,6 +229,9 @@ func (w *wire) Write(p []byte) (int, error) {
 		s.whole.Store(true)
 	}
 	n, err := w.Conn.Write(p)
+	if s.writeErr == nil {
+		s.writeErr = err
+	}
 	total := s.written.Add(int64(n))
 	// Without TLS, a failed write of zero bytes proves that nothing was sent. With TLS, part of a record may have left.
 	if err != nil && total == 0 && w.Conn == w.raw {
@@ -238,6 +252,9 @@ func (w *wire) Read(p []byte) (int, error) {
 	switch s := w.current.Load(); {
 	case s != nil && s.phase.Load() == begun:
 		s.recordStart(p[:n])
+		if s.readErr == nil {
+			s.readErr = err
+		}
 	case n > 0:
 		w.unsolicited.Store(true)
 	}

@@ -51,6 +51,8 @@ type Link struct {
 	Raw net.Conn // TCP, to the receiver or the proxy
 	Top net.Conn // the outermost layer, to which the protocol is written
 	H2  bool     // TLS negotiated HTTP/2
+	// Tunneled means that Raw leads to the egress proxy, so its state says nothing about what the receiver has got.
+	Tunneled bool
 	// Unconfirmed means that the server asked for a client certificate in TLS 1.3, where a rejection arrives only after
 	// the handshake.
 	Unconfirmed bool

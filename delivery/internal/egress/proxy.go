@@ -48,7 +48,7 @@ func (d *Dialer) tunnel(ctx context.Context, hostPort string, config *tls.Config
 		raw.Close()
 		return nil, During(step, ClassProxy, DialError(err))
 	}
-	return d.Secure(ctx, &Link{Raw: raw, Top: l.Top}, config)
+	return d.Secure(ctx, &Link{Raw: raw, Top: l.Top, Tunneled: true}, config)
 }
 
 // proxyCheckTime is how long CONNECT may take before proxyHangs tests the proxy itself, and also the timeout of that
