@@ -3,6 +3,7 @@ package webhook
 import (
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,8 @@ const (
 	envoyBody  = "upstream connect error or disconnect/reset before headers. "
 	envoyDied  = envoyBody + "reset reason: connection termination"
 	herokuBody = `<html><body><iframe src="//www.herokucdn.com/error-pages/`
+	apacheBody = "<h1>Service Unavailable</h1>\n<p>The server is temporarily unable to service your\n" +
+		"request due to maintenance downtime or capacity\nproblems. Please try again later.</p>\n"
 )
 
 var gatewayBodies = map[string][]string{
@@ -26,6 +29,11 @@ var gatewayBodies = map[string][]string{
 		envoyBody + "retried and the latest reset reason: connection termination",
 		`{"message": "` + envoyDied + `"}`,
 		herokuBody + `application-error.html">`,
+		apacheBody,
+		strings.ReplaceAll(apacheBody, "\n", "\n    "), // as in Apache's multilingual error documents
+		"Service Unavailable\r\n</h2>\n<p>The server is temporarily busy, try again later!</p>\n</div></div>",
+		"<p>Backend fetch failed</p>\n<h3>Guru Meditation:</h3>\n<p>XID: 3</p>\n<hr>\n<p>Varnish cache server</p>",
+		"<p>first byte timeout</p>\n<h3>Guru Mediation:</h3>\n<hr>\n<p>Varnish cache server</p>", // Fastly
 	},
 	"retry": {
 		"",
@@ -36,6 +44,12 @@ var gatewayBodies = map[string][]string{
 		envoyBody + "retried and the latest reset reason: connection timeout",
 		envoyBody + "reset reason: remote refused stream reset",
 		herokuBody + `maintenance-mode.html">`,
+		strings.ReplaceAll(apacheBody, "\n", " "), // Flask's abort(503)
+		`{"error": "The server is temporarily busy, try again later!"}`,
+		"<html><body><h1>503 Service Unavailable</h1>\nNo server is available to handle this request.\n", // HAProxy
+		"<center><h1>503 Service Temporarily Unavailable</h1></center>\r\n<hr><center>nginx</center>",
+		"no available server\n",                                  // Traefik
+		"<hr><p>HTTP Error 503. The service is unavailable.</p>", // IIS
 	},
 }
 
@@ -99,7 +113,8 @@ func FuzzGatewayBody(f *testing.F) {
 		if forwardingGateway([]byte(envoyDied+text)) == "" {
 			t.Error("text after the reason has made the request count as unprocessed")
 		}
-		named := strings.Contains(text, "upstream") || strings.Contains(text, "heroku")
+		contains := func(word string) bool { return strings.Contains(text, word) }
+		named := slices.ContainsFunc([]string{"upstream", "heroku", "downtime", "busy", "Varnish"}, contains)
 		if gateway := forwardingGateway([]byte(text)); gateway != "" && !named {
 			t.Errorf("the body is taken for that of %s", gateway)
 		}
