@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// If a request is sent just as the receiver closes the idle connection, its outcome is UNKNOWN. To avoid that race, a
-// connection is reused only during the first half of the receiver's estimated idle timeout.
+// If a request is sent just as the receiver closes the idle connection, its outcome may be UNKNOWN. To avoid that race,
+// a connection is reused only during the first half of the receiver's estimated idle timeout.
 const (
 	// assumedKeepAlive is the idle timeout that is assumed until one is announced or observed. Common servers keep a
 	// connection for at least this long.
@@ -22,6 +22,10 @@ const (
 	// closeMemory is how long an observed close lowers the estimated timeout. Connections that live longer do not
 	// cancel it, because one URL may lead to servers with different timeouts.
 	closeMemory = 5 * time.Minute
+	// singleUseCloses is how many connections in a row must be closed after their first response before none is reused.
+	singleUseCloses = 3
+	// singleUseDelay is how long such a close is assumed to take at most, until a slower one is observed.
+	singleUseDelay = 500 * time.Millisecond
 )
 
 // keepAlive is what a target has observed of its receiver's idle timeout. The target's lock guards it.
@@ -29,6 +33,43 @@ type keepAlive struct {
 	survived    time.Duration // the longest idle time after which a connection was still open
 	closedAfter time.Duration // the shortest idle time after which one was closed; valid until forgetAt
 	forgetAt    time.Time
+	singleUse   singleUse
+}
+
+// singleUse detects an HTTP/1 receiver that closes every connection after one response without saying so, as uWSGI's
+// --http-socket does. The close follows the application's clean-up, so the connection looks reusable for a moment. The
+// idle timeout cannot describe that, because it ignores the early closes that a restart also causes.
+//
+// A restart can look the same for a moment. So a second response, or a connection that stays open, clears the state.
+type singleUse struct {
+	closes   int           // connections in a row that were closed after their first response
+	slowest  time.Duration // the longest that a second request has waited for such a close
+	forgetAt time.Time
+}
+
+// detected reports whether a connection must not get a second request.
+func (u *singleUse) detected(now time.Time) bool {
+	return u.closes >= singleUseCloses && now.Before(u.forgetAt)
+}
+
+// closed counts a connection that the receiver has closed. waited is how long a request on it waited for the close.
+func (u *singleUse) closed(c *conn, now time.Time, waited time.Duration) {
+	if c.answers != 1 || c.idle.survived >= singleUseDelay {
+		return
+	}
+	if !now.Before(u.forgetAt) {
+		*u = singleUse{}
+	}
+	u.closes++
+	u.slowest = max(u.slowest, waited)
+	u.forgetAt = now.Add(closeMemory)
+}
+
+// clearIfKept clears the state if c shows that the receiver keeps connections.
+func (u *singleUse) clearIfKept(c *conn) {
+	if c.answers > 1 || c.idle.survived >= max(singleUseDelay, 2*u.slowest) {
+		*u = singleUse{}
+	}
 }
 
 // idleState is the part of the keep-alive tracking that belongs to a single connection.
@@ -82,6 +123,9 @@ func (k *keepAlive) timeout(c *conn, now time.Time) (d time.Duration, known bool
 // reusable reports whether c has been idle briefly enough to be reserved. It also sets c.idle.sendBy, the deadline by
 // which the request must then start.
 func (k *keepAlive) reusable(c *conn, now time.Time) bool {
+	if c.answers == 1 && k.singleUse.detected(now) {
+		return false
+	}
 	d, known := k.timeout(c, now)
 	c.idle.sendBy = time.Time{}
 	if known {
@@ -93,20 +137,22 @@ func (k *keepAlive) reusable(c *conn, now time.Time) bool {
 // stillOpen reports whether an idle connection is still open, and updates the estimate of the idle timeout accordingly.
 func (k *keepAlive) stillOpen(c *conn, now time.Time) bool {
 	if c.gone() {
-		k.closed(c, now)
+		k.closed(c, now, 0)
 		return false
 	}
 	// Servers wait longer for a first request, so an unused connection says nothing about the idle timeout.
 	if c.hasResponded.Load() {
 		c.idle.survived = now.Sub(c.idle.since)
 		k.survived = max(k.survived, c.idle.survived)
+		k.singleUse.clearIfKept(c)
 	}
 	return true
 }
 
 // closed updates the estimate of the idle timeout after the receiver has closed c. The close happened at some time
-// since c was last seen open.
-func (k *keepAlive) closed(c *conn, now time.Time) {
+// since c was last seen open. If a request met the close, now is when it began, and waited is how long it took.
+func (k *keepAlive) closed(c *conn, now time.Time, waited time.Duration) {
+	k.singleUse.closed(c, now, waited)
 	idle := now.Sub(c.idle.since)
 	if !c.hasResponded.Load() || idle < minKeepAlive {
 		return
@@ -119,8 +165,8 @@ func (k *keepAlive) closed(c *conn, now time.Time) {
 	k.survived = min(k.survived, after)
 }
 
-func (t *Target) noteClosed(c *conn, at time.Time) {
+func (t *Target) noteClosed(c *conn, at time.Time, waited time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.keepAlive.closed(c, at)
+	t.keepAlive.closed(c, at, waited)
 }

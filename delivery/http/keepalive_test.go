@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -86,6 +87,92 @@ func TestIdleCloseMakesNoUncertainty(t *testing.T) {
 				t.Errorf("%d of %d lost, over %d connections", lost, c.messages, r.Conns())
 			}
 		})
+	}
+}
+
+// singleUseServer answers one request on a connection. While it is closing, it ends the connection when a second
+// request arrives, after its clean-up has passed on simulated time.
+type singleUseServer struct {
+	clock    *clock
+	cleanUp  time.Duration
+	closing  atomic.Bool
+	answered sync.Map // of net.Conn
+}
+
+func (s *singleUseServer) respond(c net.Conn) bool {
+	if _, again := s.answered.Swap(c, true); again && s.closing.Load() {
+		s.clock.add(s.cleanUp)
+		return false
+	}
+	return deliverytest.Answer("200 OK")(c)
+}
+
+func startSingleUse(t *testing.T, cleanUp time.Duration) (*singleUseServer, *deliverytest.Receiver, *Target) {
+	s := &singleUseServer{clock: newClock(), cleanUp: cleanUp}
+	s.closing.Store(true)
+	r := deliverytest.NewReceiver(t, s.respond)
+	target := openWith(t, Options{AllowLoopback: true, Now: s.clock.now}, Spec{URL: r.URL()})
+	target.reaper = time.AfterFunc(time.Hour, func() {}) // the tests sweep, on simulated time
+	return s, r, target
+}
+
+// sendEvery sends some messages, with a pause before each, and returns how many were not delivered.
+func (s *singleUseServer) sendEvery(t *testing.T, target *Target, pause time.Duration, messages int) (lost int) {
+	for range messages {
+		s.clock.add(pause)
+		if send(t, target, message(), time.Minute).SideEffect != policy.Published {
+			lost++
+		}
+	}
+	return lost
+}
+
+func TestSingleUseServerGetsNoSecondRequest(t *testing.T) {
+	for _, cleanUp := range []time.Duration{20 * time.Millisecond, 2 * time.Second} {
+		s, r, target := startSingleUse(t, cleanUp)
+		if lost := s.sendEvery(t, target, cleanUp/40, 20); lost != singleUseCloses {
+			t.Errorf("clean-up of %s: %d requests were lost", cleanUp, lost)
+		}
+
+		// The server is replaced by one that keeps connections.
+		s.closing.Store(false)
+		s.clock.add(max(singleUseDelay, 2*cleanUp))
+		s.sendEvery(t, target, 0, 2)
+		before := r.Conns()
+		s.sendEvery(t, target, 0, 10)
+		if r.Conns() != before {
+			t.Errorf("clean-up of %s: %d new connections after one has stayed open", cleanUp, r.Conns()-before)
+		}
+	}
+}
+
+// TestSingleUseIsLearnedWithoutLosses: closes of idle connections count too, and keep the knowledge from expiring.
+func TestSingleUseIsLearnedWithoutLosses(t *testing.T) {
+	s, r, target := startSingleUse(t, 0)
+	for range 10 {
+		wantPublished(t, target)
+		r.CloseConns()
+		testwait.Until(t, "the close arrives", target.idle[0].gone)
+		s.clock.add(sweepTime)
+		target.reap()
+		s.clock.add(closeMemory / 2)
+	}
+	if lost := s.sendEvery(t, target, time.Millisecond, 20); lost != 0 {
+		t.Errorf("%d requests were lost", lost)
+	}
+}
+
+func TestOccasionalClosesDoNotEndReuse(t *testing.T) {
+	s, r, target := startSingleUse(t, 0)
+	const rounds = 10
+	for range rounds {
+		s.closing.Store(true)
+		s.sendEvery(t, target, 0, 3)
+		s.closing.Store(false)
+		s.sendEvery(t, target, 0, 10)
+	}
+	if r.Conns() > 2*rounds+1 {
+		t.Errorf("%d connections", r.Conns())
 	}
 }
 

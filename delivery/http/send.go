@@ -80,7 +80,7 @@ func (rc *reservedConn) send(ctx context.Context, r *delivery.Request, gate deli
 	e := &out.Evidence
 	closedByPeer := e.ErrorClass == classIdleClosed || e.ErrorClass == classReset && e.Status == 0
 	if rc.reused && closedByPeer {
-		rc.t.noteClosed(rc.conn, now)
+		rc.t.noteClosed(rc.conn, now, rc.t.a.opt.Now().Sub(now))
 	}
 	return rc.result(out, s)
 }

@@ -124,7 +124,7 @@ func (c *conn) reserve(now time.Time) bool {
 	idle := now.Sub(c.used)
 	busy := c.h2 == nil && c.answers >= busyAnswers && now.Sub(c.idle.since) < busyPause
 	if !busy && c.gone() {
-		c.t.noteClosed(c, now)
+		c.t.noteClosed(c, now, 0)
 		return false
 	}
 	if c.h2 == nil {
@@ -296,6 +296,7 @@ func (rc *reservedConn) Release() {
 	if rc.spent {
 		c.idle.since = now
 		c.idle.survived = 0
+		t.keepAlive.singleUse.clearIfKept(c)
 	}
 	if !t.leaveLocked(c) {
 		return
