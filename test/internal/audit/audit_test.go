@@ -70,6 +70,14 @@ var legal = map[string]func(*story){
 		s.attempts(notPublished, published)
 		s.Requests[0].Took = true
 	},
+	"behind a gateway": func(s *story) {
+		s.attempts(unknown, published)
+		s.generation().Attempts[1].Work = sealanev1.Work_UNCERTAIN_RETRY
+		s.attempt().Outcome.Evidence.Status = 503
+		s.Requests[0].Took = true
+		s.Requests[0].Status = 200
+		s.Gateway = true
+	},
 	"duplicate dropped": func(s *story) {
 		s.attempts(unknown, published)
 		s.generation().Attempts[1].Work = sealanev1.Work_UNCERTAIN_RETRY
@@ -156,6 +164,11 @@ var faults = []struct {
 	{"", "PUBLISHED and never seen", func(s *story) { s.Requests = s.Requests[1:] }},
 	{"", "PUBLISHED, and the receiver answered 500", func(s *story) { s.Requests[0].Took, s.Requests[0].Status = false, 500 }},
 	{"", "the ledger has status 204", func(s *story) { s.attempt().Outcome.Evidence.Status = 204 }},
+	{"behind a gateway", "the ledger has status 503", func(s *story) { s.Gateway = false }},
+	{"behind a gateway", "the ledger has status 503", func(s *story) {
+		s.attempt().SideEffect = notPublished
+		s.attempt().Outcome.SideEffect = notPublished
+	}},
 	{"lied to", "the receiver accepted it", func(s *story) { s.Requests[0].Status = 200 }},
 	{"retried", "never to have been sent", func(s *story) { s.attempt().Outcome.Evidence.Statement = beforeOwnership }},
 	{"early by a wrong clock", "came 1s early", func(s *story) { s.ClockFaults = false }},

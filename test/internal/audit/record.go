@@ -22,6 +22,8 @@ type Record struct {
 	Exporters []string
 	// Broker says that Requests are what a broker has stored. It has no trace of a refusal or of a dropped duplicate.
 	Broker bool
+	// Gateway says that a gateway may have answered with a 5xx in the receiver's place. Such an attempt must be UNKNOWN.
+	Gateway bool
 	// ClockFaults says that a node's clock may have been wrong. Early requests are then only counted.
 	ClockFaults bool
 	// Restored says that the cluster may come from a backup. A restore begins the terms anew, so they are not compared.

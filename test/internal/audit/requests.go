@@ -122,6 +122,7 @@ func (a *auditor) checkOutcome(id string, at *sealanev1.Attempt, seen []Request)
 	case !arrived:
 	case evidence.GetStatement() == beforeOwnership:
 		r.wrong("%s: said never to have been sent, and the receiver saw it", q.name())
+	case a.Gateway && at.SideEffect == sealanev1.SideEffect_UNKNOWN && evidence.GetStatus() >= 500:
 	case !a.Broker && evidence.GetStatus() != 0 && int(evidence.GetStatus()) != q.Status:
 		r.wrong("%s: the ledger has status %d, and the receiver answered %d", q.name(), evidence.GetStatus(), q.Status)
 	case at.SideEffect != sealanev1.SideEffect_NOT_PUBLISHED || !q.Took:
