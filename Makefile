@@ -285,7 +285,7 @@ console-typecheck console-lint console-verify-bundle: $(WEB)/node_modules/.packa
 PYTHON := $(CURDIR)/$(BIN)/programs/sdk-python
 WEBHOOKS_PYTHON := $(BIN)/programs/standardwebhooks-1.1.0
 RUFF = $(PYTHON) -m ruff --config sdk/python/pyproject.toml
-PYTHON_FILES := sdk/python examples test/sdk test/outbox
+PYTHON_FILES := sdk/python examples test/sdk test/outbox test/webservers
 
 .PHONY: sdk sdk-tools verify-sdk fix-sdk-format bench-sdk
 sdk: ## generate api/openapi.v3.json, and the types and plain calls of the Python and TypeScript clients; a test checks that they are current
@@ -350,6 +350,7 @@ $(REDIS_SERVERS:%=test-%): test-%:
 
 .PHONY: nightly release-check
 nightly: test-programs check-build ## the long tests, races, fuzzing, chaos and new seeds; PARTS='chaos fuzz' runs only those
+	@test/internal/programs/install haproxy apache2 php-fpm gunicorn-25.3.0 uwsgi_python3
 	@test/nightly $(PARTS)
 
 release-check: test-programs ## versions, packages, soaks and all else at full scale, in parts; PARTS=--list names them
