@@ -3,7 +3,6 @@ package webservers
 import (
 	"bufio"
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"net/http"
 	"os"
@@ -30,17 +29,17 @@ const oneWay = 40 * time.Millisecond
 // itself, and not every kernel has netem. So the link delays the packets of a TUN device.
 //
 // The server listens on the device's own address, near. The node dials far, which is routed into the device. The link
-// swaps the source and the destination of each packet and sends it back, so each side sees the other at far. The
-// checksums stay valid, because they are sums over both addresses.
+// swaps the source and the destination of each packet and sends it back, so each side sees the other at far.
 type link struct {
 	near, far string // host:port
 	device    *os.File
-	paused    sync.Mutex // locked while no packet may reach the server
 
 	mu       sync.Mutex
 	conns    map[uint16]*tcpHistory // by the node's port
 	requests map[attempt]sentRequest
 	closes   int // connections on which the server has sent a FIN
+	paused   bool
+	kept     []packet // for the server, while the link is paused
 }
 
 // attempt identifies a request, in the ledger and on the wire.
@@ -58,9 +57,9 @@ type sentRequest struct {
 	start uint32 // the sequence number of its first byte
 }
 
-type packet struct {
-	bytes []byte
-	due   time.Time
+type delayed struct {
+	packet packet
+	due    time.Time
 }
 
 const serverPort = 8080
@@ -98,12 +97,10 @@ func newLink(t *testing.T) *link {
 		conns:    map[uint16]*tcpHistory{},
 		requests: map[attempt]sentRequest{},
 	}
-	toServer := make(chan packet, 4096)
-	toNode := make(chan packet, 4096)
+	queue := make(chan delayed, 4096)
 	var forwarding sync.WaitGroup
-	forwarding.Go(func() { l.receive(toServer, toNode) })
-	forwarding.Go(func() { l.deliver(toServer, &l.paused) })
-	forwarding.Go(func() { l.deliver(toNode, new(sync.Mutex)) })
+	forwarding.Go(func() { l.receive(queue) })
+	forwarding.Go(func() { l.deliver(queue) })
 	t.Cleanup(func() {
 		l.device.Close()
 		forwarding.Wait()
@@ -112,47 +109,63 @@ func newLink(t *testing.T) *link {
 }
 
 // receive queues the device's TCP packets until the device is closed.
-func (l *link) receive(toServer, toNode chan<- packet) {
-	defer close(toServer)
-	defer close(toNode)
+func (l *link) receive(queue chan<- delayed) {
+	defer close(queue)
 	buffer := make([]byte, 1<<16)
 	for {
 		n, err := l.device.Read(buffer)
 		if err != nil {
 			return
 		}
-		p := slices.Clone(buffer[:n])
-		if version, protocol := p[0]>>4, p[9]; version != 4 || protocol != unix.IPPROTO_TCP {
-			continue
+		if p := packet(slices.Clone(buffer[:n])); p.isTCP() {
+			l.observe(p)
+			p.swapAddresses()
+			queue <- delayed{p, time.Now().Add(oneWay)}
 		}
-		headerLength := (p[0] & 0xf) * 4
-		segment := p[headerLength:]
-		l.observe(segment)
-		copy(p[12:16], buffer[16:20])
-		copy(p[16:20], buffer[12:16])
-		queue := toServer
-		if isFromServer(segment) {
-			queue = toNode
-		}
-		queue <- packet{p, time.Now().Add(oneWay)}
 	}
 }
 
-func (l *link) deliver(queue <-chan packet, paused *sync.Mutex) {
-	for p := range queue {
-		time.Sleep(time.Until(p.due))
-		paused.Lock()
-		_, _ = l.device.Write(p.bytes) // it fails only after the test has closed the device
-		paused.Unlock()
+func (l *link) deliver(queue <-chan delayed) {
+	for d := range queue {
+		time.Sleep(time.Until(d.due))
+		l.forward(d.packet)
 	}
 }
 
-// keepInTransit runs an action that makes the server close its connections. No packet reaches the server from a moment
-// before the action until a moment after the first close.
+func (l *link) forward(p packet) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.paused || p.isFromServer() {
+		l.write(p)
+		return
+	}
+	l.kept = append(l.kept, p)
+	// A server whose last response stays unacknowledged takes it for lost, and then holds back its FIN.
+	if p.flags()&(flagFIN|flagSYN|flagRST) == 0 && !l.conns[p.nodePort()].fin {
+		l.write(p.withoutPayload())
+	}
+}
+
+// write ignores its error, because it fails only after the test has closed the device.
+func (l *link) write(p packet) { _, _ = l.device.Write(p) }
+
+// setPaused starts or ends the keeping back of packets to the server.
+func (l *link) setPaused(paused bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.paused = paused
+	for _, p := range l.kept {
+		l.write(p)
+	}
+	l.kept = nil
+}
+
+// keepInTransit runs an action that makes the server close its connections. No request reaches the server from a
+// moment before the action until a moment after the first close.
 func (l *link) keepInTransit(t *testing.T, action func()) {
 	const moment = 200 * time.Millisecond
-	l.paused.Lock()
-	defer l.paused.Unlock()
+	l.setPaused(true)
+	defer l.setPaused(false)
 	time.Sleep(moment)
 	before := l.countCloses()
 	action()
@@ -166,44 +179,30 @@ func (l *link) countCloses() int {
 	return l.closes
 }
 
-// The flags of a TCP segment.
-const (
-	flagFIN = 1 << iota
-	flagSYN
-	flagRST
-)
-
-func isFromServer(segment []byte) bool { return binary.BigEndian.Uint16(segment) == serverPort }
-
-// observe records a TCP segment.
-func (l *link) observe(segment []byte) {
-	source := binary.BigEndian.Uint16(segment)
-	destination := binary.BigEndian.Uint16(segment[2:])
-	flags := segment[13]
+// observe records what a packet says about its connection.
+func (l *link) observe(p packet) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if isFromServer(segment) {
-		switch conn := l.conns[destination]; {
-		case conn == nil || conn.reset:
-		case flags&flagRST != 0:
-			conn.reset = true
-		default:
-			conn.acknowledged = binary.BigEndian.Uint32(segment[8:])
-			if flags&flagFIN != 0 && !conn.fin {
-				conn.fin = true
-				l.closes++
-			}
+	conn := l.conns[p.nodePort()]
+	if conn == nil || !p.isFromServer() && p.flags()&flagSYN != 0 {
+		conn = &tcpHistory{}
+		l.conns[p.nodePort()] = conn
+	}
+	switch {
+	case !p.isFromServer():
+		if request, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(p.payload()))); err == nil {
+			a := attempt{request.Header.Get("Idempotency-Key"), request.Header.Get("Sealane-Attempt")}
+			l.requests[a] = sentRequest{conn, p.sequence()}
 		}
-		return
-	}
-	if flags&flagSYN != 0 {
-		l.conns[source] = &tcpHistory{}
-	}
-	headerLength := (segment[12] >> 4) * 4
-	payload := segment[headerLength:]
-	if request, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(payload))); err == nil {
-		a := attempt{request.Header.Get("Idempotency-Key"), request.Header.Get("Sealane-Attempt")}
-		l.requests[a] = sentRequest{l.conns[source], binary.BigEndian.Uint32(segment[4:])}
+	case conn.reset:
+	case p.flags()&flagRST != 0:
+		conn.reset = true
+	default:
+		conn.acknowledged = p.acknowledged()
+		if p.flags()&flagFIN != 0 && !conn.fin {
+			conn.fin = true
+			l.closes++
+		}
 	}
 }
 
