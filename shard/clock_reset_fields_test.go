@@ -18,10 +18,11 @@ var storedTimes = map[string][]string{
 		"Generation: DeliverAt NextAt Deadline", "Attempt: Deadline", "OpenAttempt: Deadline", "rowTimes: Deadline",
 		"Export: NextAt", "CircuitState: OpenUntil TrialDeadline", "Health: Until NotifyAt", "Outbox: NotBefore TallyAt",
 		"LaneRecordInternal: HealthDue", "Cursor: OwnedUntil", "CursorInternal: Seeking DueFrom", "groupQueues: From",
-		"Departure: Until", "Notices: KeptUntil", "Invitation: Expires",
+		"Departure: Until", "Notices: KeptUntil", "Invitation: Expires", "TargetRecordInternal: RetriesUntil",
 	},
 	"a wait is measured from it, so it is lowered": {
 		"Generation: FirstAdmittedAt", "TargetRecord: ChangedAt", "CircuitState: OutageSince ThrottledSince",
+		"GenerationInternal: ScheduledAt", "TargetRecordInternal: FailingSince RecoveredAt",
 		"Health: Since From GoneSince DisabledAt", "Notices: Last", "CursorInternal: Added", "SolitaryState: DrainSince",
 		"Departure: Since", "Operation: RegisteredAt", "CursorInternal: ReadableSince KeyReleased",
 	},

@@ -269,6 +269,18 @@ const (
 	// UnreadEntriesExpire counts the lifetime of a consumer group's message from the time at which its entry became
 	// available to the group, where earlier versions count it from the first read.
 	UnreadEntriesExpire Rule = 13
+	// RefusalsOnSchedule makes a message under a retry preset wait for its schedule after a refusal that used no retry.
+	// The head of an ordering key gets an extra attempt for each message behind it.
+	RefusalsOnSchedule Rule = 13
+	// RecoveryWakesRetries makes a target's waiting retries due when the target delivers again after an outage.
+	RecoveryWakesRetries Rule = 13
+	// BadEventsAreNoOutage lets a lane that has recovered become failing again within a day only if several messages
+	// are held up.
+	BadEventsAreNoOutage Rule = 13
+	// QuickTrialAfterHold starts the doubling wait for a trial after a held attempt at 1 s, instead of at 30 s.
+	QuickTrialAfterHold Rule = 13
+	// AttemptTallies counts the bytes of the attempts that have records of their own, for each generation and lane.
+	AttemptTallies Rule = 13
 )
 
 // Has reports whether a Raft group at this version follows the rule.

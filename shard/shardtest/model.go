@@ -110,6 +110,7 @@ type modelAttempt struct {
 	used           uint32              // retry budget used at admission: charged settlements and UNKNOWN attempts
 	throttled      bool                // the first outcome was a throttle, and no evidence has followed
 	omitted        bool                // the ledger only counts the attempt
+	extra          bool                // the attempt was made before its time, and uses no retry unless it is UNKNOWN
 }
 
 // NewModel returns the model of an empty shard.

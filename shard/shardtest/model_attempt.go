@@ -44,6 +44,7 @@ func (m *Model) admit(c *shard.Admit, r shard.Result) {
 	m.orderOfAdmission(msg, g)
 	m.credentials(c, g)
 	a := &modelAttempt{at: m.clock, index: m.entry.Index, used: g.charged + uint32(unknown)}
+	a.extra = m.checkExtra(c, g)
 	for _, earlier := range g.attempts {
 		a.earlierEffects = append(a.earlierEffects, earlier.effect)
 	}
@@ -111,7 +112,7 @@ func (m *Model) outcome(c *shard.RecordOutcome, r shard.Result) {
 		return
 	}
 	if !g.state.Terminal() && effect == policy.NotPublished {
-		g.charge(disposition)
+		g.charge(a, disposition)
 	}
 	m.checkBlame(msg, g, c, effect)
 	a.settled = true
@@ -150,18 +151,20 @@ func (m *Model) learn(
 		a.throttled = false
 	}
 	if was == policy.Unknown && effect == policy.NotPublished && !g.state.Terminal() {
-		g.charge(disposition)
+		g.charge(a, disposition)
 	}
 	g.state = r.State
 	g.touched = true
 }
 
 // charge counts an attempt's definite outcome against the generation's retry budget, or notes a permanent refusal. A
-// failure of the whole lane costs nothing.
-func (g *modelGeneration) charge(d policy.Disposition) {
+// failure of the whole lane costs nothing, and neither does that of an extra attempt.
+func (g *modelGeneration) charge(a *modelAttempt, d policy.Disposition) {
 	switch d {
 	case policy.MessageRetriable, policy.AdapterBug:
-		g.charged++
+		if !a.extra {
+			g.charged++
+		}
 	case policy.MessagePermanent:
 		g.permanent = true
 	}

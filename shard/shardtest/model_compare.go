@@ -292,7 +292,9 @@ func (m *Model) deadLetterJustified(lane modelLane, g *modelGeneration, got *sha
 	case shard.ReasonPermanent:
 		return g.permanent
 	case shard.ReasonExhausted:
-		return g.charged >= g.pinned.Retry.MaxAttempts
+		span, _ := g.pinned.Retry.Span()
+		outlivedSchedule := m.paced(g) && g.charged > 0 && got.TerminalAt.Sub(got.FirstAdmittedAt) >= span
+		return g.charged >= g.pinned.Retry.MaxAttempts || outlivedSchedule
 	case shard.ReasonUncertaintyGiveUp:
 		return got.PossibleDuplicate && g.pinned.Uncertainty.WhenExhausted == policy.ExhaustedDeadLetter
 	case shard.ReasonLaneClosed:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 )
@@ -23,10 +24,10 @@ func (m *Model) checkBlame(msg *modelMessage, g *modelGeneration, c *shard.Recor
 	if effect == policy.Published {
 		m.published[target] = max(m.published[target], a.index)
 	}
-	if !m.failedAlone(c) {
+	if !m.storedAttempt(c.ID, c.Generation, c.Attempt).FailedAlone {
 		return
 	}
-	g.charged++
+	g.charge(a, policy.MessageRetriable)
 	previous := g.attempt(c.Attempt - 1)
 	ambiguous := slices.Contains([]string{"HTTP_401", "HTTP_404"}, c.Outcome.Evidence.ErrorClass)
 	if !ambiguous || g.pinned.Retry.Preset == policy.PresetNone || previous == nil ||
@@ -35,16 +36,30 @@ func (m *Model) checkBlame(msg *modelMessage, g *modelGeneration, c *shard.Recor
 	}
 }
 
-func (m *Model) failedAlone(c *shard.RecordOutcome) bool {
-	v, err := shard.GetMessage(m.state, c.ID, false)
+// storedAttempt returns an attempt as it is after the entry, or an empty one if it is gone.
+func (m *Model) storedAttempt(id shard.MessageID, generation, number uint32) *shard.Attempt {
+	v, err := shard.GetMessage(m.state, id, false)
 	if err != nil {
-		m.fail("reading %s: %v", c.ID, err)
+		m.fail("reading %s: %v", id, err)
 	}
-	return v != nil && slices.ContainsFunc(v.Generations, func(g shard.GenerationView) bool {
-		return g.Generation.Number == c.Generation && slices.ContainsFunc(g.Attempts, func(a *shard.Attempt) bool {
-			return a.Number == c.Attempt && a.FailedAlone
-		})
-	})
+	for i := 0; v != nil && i < len(v.Generations); i++ {
+		for _, a := range v.Generations[i].Attempts {
+			if v.Generations[i].Generation.Number == generation && a.Number == number {
+				return a
+			}
+		}
+	}
+	return &shard.Attempt{}
+}
+
+// checkExtra reports whether an admission is an extra attempt, and checks that its generation may have one.
+func (m *Model) checkExtra(c *shard.Admit, g *modelGeneration) bool {
+	extra := m.storedAttempt(c.ID, c.Generation, c.Attempt).Extra
+	permitted := m.paced(g) && c.Attempt > 1 && g.pinned.Retry.MaxAttempts == policy.StandardRetry().MaxAttempts
+	if extra != "" && !permitted {
+		m.fail("%s-%d attempt %d is an extra one (%s), which its policy does not allow", c.ID, g.number, c.Attempt, extra)
+	}
+	return extra != ""
 }
 
 // credentials checks that an admission uses the credentials of a newer version only if that version has the same
@@ -59,14 +74,19 @@ func (m *Model) credentials(c *shard.Admit, g *modelGeneration) {
 	}
 }
 
-// laneEvent allows messages that were refused because of their credentials to become due early after a LaneWake.
+// laneEvent allows messages to become due early after a LaneWake, if they were refused because of their credentials or
+// have the retry preset.
 func (m *Model) laneEvent(c *shard.LaneEvent) {
 	for _, id := range m.order {
-		if g := m.messages[id].current(); c.Event == shard.LaneWake && g.last != nil &&
-			policy.CredentialsMayHelp(g.last.LastErrorClass) {
+		g := m.messages[id].current()
+		if c.Event == shard.LaneWake && g.last != nil && (policy.CredentialsMayHelp(g.last.LastErrorClass) || m.paced(g)) {
 			g.touched = true
 		}
 	}
+}
+
+func (m *Model) paced(g *modelGeneration) bool {
+	return m.version.Has(rules.RefusalsOnSchedule) && g.pinned.Retry.Preset != policy.PresetNone
 }
 
 // startLifetimes updates the deadlines of generations whose lifetime starts only when they become the head of their

@@ -29,6 +29,9 @@ func (t *Traffic) withOutageRules(e *shard.Entry) {
 				d.Retry.Preset = policy.PresetStandard
 				d.Circuit.Adaptive = !t.oneIn(4)
 				d.Circuit.OnServerErrors = !t.oneIn(4)
+				if d.Version%2 == 0 { // only the preset's own number of attempts gets extra ones
+					d.Retry.MaxAttempts = policy.StandardRetry().MaxAttempts
+				}
 			}
 		case *shard.Admit:
 			if t.oneIn(10) {

@@ -37,8 +37,8 @@ func run(r record.Reader, x *expectations) ([]string, error) {
 		now:     record.LatestTime(&meta, meta.Clock), // what has expired once may be gone
 		version: record.VersionOf(&meta),
 		lanes:   map[record.LaneID]*record.LaneCounts{},
-		tallies: map[record.LaneID]*record.Tally{},
-		uses:    map[laneTarget]uint64{},
+		tallies: map[record.LaneID]*record.Tally{}, attemptBytes: map[record.LaneID]uint64{},
+		uses: map[laneTarget]uint64{},
 
 		expected: x,
 		freed:    map[uint32]uint64{},
@@ -70,9 +70,12 @@ type checker struct {
 	problems []string
 	lanes    map[record.LaneID]*record.LaneCounts // the recount of each lane
 	tallies  map[record.LaneID]*record.Tally      // the recount of the messages that each lane's tally covers
-	uses     map[laneTarget]uint64                // pending generations and open attempts of each target
-	pinned   txn.DestinationName                  // the last pinned version that was looked up
-	freed    map[uint32]uint64                    // by partition ID, the offset through which entries are freed
+
+	attemptBytes map[record.LaneID]uint64 // the recount of each lane's Tally.AttemptBytes
+
+	uses     map[laneTarget]uint64 // pending generations and open attempts of each target
+	pinned   txn.DestinationName   // the last pinned version that was looked up
+	freed    map[uint32]uint64     // by partition ID, the offset through which entries are freed
 	expected *expectations
 
 	separatePayloads uint64 // entries whose payload has a record of its own

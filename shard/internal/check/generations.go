@@ -42,6 +42,7 @@ func (c *checker) generation(m *record.Message, g *record.Generation) error {
 	ref := record.Ref{ID: m.ID, Generation: g.Number}
 	n := c.counts(g.Lane)
 	message.CountIn(n, g.State)
+	c.attemptBytes[g.Lane] += g.Internal.AttemptBytes
 	if !g.State.Terminal() {
 		n.PendingBytes += g.PayloadBytes
 		c.uses[laneTarget{g.Lane, g.Target}]++

@@ -28,6 +28,9 @@ func (c *checker) compareLanes() error {
 			c.report("lane %d: tallies %d messages of %d bytes, recount %d of %d", l.ID, has.Messages, has.Bytes,
 				recount.Messages, recount.Bytes)
 		}
+		if has.AttemptBytes != c.attemptBytes[l.ID] {
+			c.report("lane %d: tallies %d bytes of attempts, recount %d", l.ID, has.AttemptBytes, c.attemptBytes[l.ID])
+		}
 		c.targets(l, want)
 		delete(c.lanes, l.ID)
 		return c.has("lane name", record.Ref{}, record.LaneNameKey(l.Namespace, l.Destination, l.Slot), true)

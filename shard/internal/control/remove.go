@@ -53,7 +53,7 @@ func (t *Tx) removeAttempts(id record.MessageID, g *record.Generation) error {
 			return err
 		}
 	}
-	return nil
+	return t.TallyAttempts(g, 0)
 }
 
 // removeRecords removes a message's own record, its payload and its index entries, but not its generations.

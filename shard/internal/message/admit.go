@@ -144,6 +144,7 @@ func (t *Tx) AdmitNow(
 		CredentialsVersion: c.CredentialsVersion, Checkpoint: record.CutDetail(c.Checkpoint), Lease: lease,
 		Trial:         circuit.Phase == lane.CircuitHalfOpen || circuit.InTrials(),
 		DuplicateSafe: g.Work == record.WorkUncertainRetry && d.Uncertainty.ReceiverDedupWindow > 0,
+		Extra:         t.extraOf(g),
 	}
 	if a.Trial && !circuit.InTrials() {
 		if err := t.CircuitEvent(l, g.Target, lane.EventTrialStarted, a.Deadline); err != nil {

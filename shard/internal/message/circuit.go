@@ -126,6 +126,11 @@ func (t *Tx) circuitFailure(l *record.LaneRecord, rec *record.TargetRecord, f la
 	if err != nil {
 		return err
 	}
+	if cfg.Adaptive && t.Follows(rules.QuickTrialAfterHold) {
+		// Under an adaptive policy, a failure uses OpenFor only as the first wait after a held attempt. Most such
+		// attempts are lost in a restart, which is over in a moment.
+		cfg.OpenFor = min(cfg.OpenFor, time.Second)
+	}
 	t.SetCircuit(l, rec, rec.Circuit.OnFailure(f, cfg, t.Now))
 	return nil
 }

@@ -79,7 +79,7 @@ func (t *Tx) rewindWindows(id record.MessageID, g *record.Generation, lifetime t
 	if admittedBefore && d.Uncertainty.ReceiverDedupWindow > 0 {
 		g.FirstAdmittedAt = r.Rewind(g.FirstAdmittedAt, 1)
 	}
-	g.FirstAdmittedAt = min(g.FirstAdmittedAt, t.Now)
+	t.NotAfterNow(&g.FirstAdmittedAt, &g.Internal.ScheduledAt)
 
 	if g.Ordered && g.LifetimeFromHead { // the time since deliver_at includes its wait behind the key
 		lifetime = min(lifetime, cmp.Or(g.Internal.Lifetime, d.Retry.Lifetime))
@@ -242,6 +242,8 @@ func (t *Tx) RewindLane(key, _ []byte) error {
 		c.OpenUntil = r.Rewind(c.OpenUntil, t.Now)
 		c.TrialDeadline = r.Rewind(c.TrialDeadline, t.Now.Add(cfg.TrialTimeout))
 		t.NotAfterNow(&target.ChangedAt, &c.OutageSince, &c.ThrottledSince)
+		t.NotAfterNow(&target.Internal.FailingSince, &target.Internal.RecoveredAt)
+		target.Internal.RetriesUntil = r.Rewind(target.Internal.RetriesUntil, t.Now)
 		t.Emit(command.Effect{Kind: command.EffectLane, Lane: l.ID, Target: target.ID})
 	}
 	h := &l.Health

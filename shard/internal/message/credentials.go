@@ -13,9 +13,6 @@ import (
 // Credentials are live: a message is sent with those of the newest version that has its target. The shard cannot read a
 // target's specification, so it treats any change of it as new credentials.
 
-// wakePage bounds the entries of the due index that one LaneWake examines.
-const wakePage = 512
-
 // NewestOfTarget returns the newest installed version that sends to the same place as d, which may be d itself.
 func NewestOfTarget(r record.Reader, d *record.Destination) (*record.Destination, error) {
 	newest := d
@@ -78,49 +75,6 @@ func (t *Tx) CredentialsInstalled(next *record.Destination) error {
 			rec.Internal.WakeCursor = string(query.DueAfter(l.ID, rec.ID, t.Now))
 		}
 		t.Emit(command.Effect{Kind: command.EffectLane, Lane: l.ID, Target: rec.ID})
-	}
-	return nil
-}
-
-// wake applies a LaneWake. It makes due one page of the retries that were refused under earlier credentials. If no such
-// search is under way, it moves a page of messages that must follow the newest version.
-func (t *Tx) wake(l *record.LaneRecord, rec *record.TargetRecord) error {
-	if rec.Internal.WakeIndex == 0 {
-		return t.followNextPage(l, rec.ID)
-	}
-	items, err := query.ScanDue(t.State, l.ID, rec.ID, query.DueCursor(rec.Internal.WakeCursor), wakePage)
-	if err != nil {
-		return err
-	}
-	installed := rec.Internal.WakeIndex
-	// Update rec before the loop: a message that follows a version may add a target, which moves rec in memory.
-	if len(items) < wakePage {
-		rec.Internal.WakeIndex = 0
-		rec.Internal.WakeCursor = ""
-	} else {
-		rec.Internal.WakeCursor = string(items[wakePage-1].Cursor)
-	}
-	for _, it := range items {
-		if it.Work == record.WorkInitial || it.Due <= t.Now {
-			continue
-		}
-		g, err := t.PendingGeneration(it.Ref)
-		if err != nil {
-			return err
-		}
-		a := g.Newest
-		if a == nil || a.AdmittedIndex > installed {
-			continue
-		}
-		if !t.failure(a.Outcome.Evidence.Details, a.Cause()).CredentialsMayHelp() {
-			continue
-		}
-		if err := t.Schedule(it.Ref.ID, g, g.Work, t.Now, g.NextReason); err != nil {
-			return err
-		}
-		if err := t.SaveGeneration(it.Ref.ID, g); err != nil {
-			return err
-		}
 	}
 	return nil
 }

@@ -41,6 +41,7 @@
 //	uncertain.go, evidence.go             UNKNOWN attempts, and evidence that arrives later
 //	circuit.go, lane_event.go             circuit breakers; what the leader learns without an attempt
 //	refusal.go                            whether the receiver or the message is at fault
+//	pace.go, extra.go, wake.go            how long a refused message waits, and what brings its retry forward
 //	credentials.go, follow.go             what a new destination version does to waiting messages
 //	dead_letter.go, export*.go            dead letters and their export
 //	health*.go, notification.go           failing and disabled lanes, and the notifications about them

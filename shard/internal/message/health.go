@@ -25,6 +25,11 @@ const (
 	// ordinaryScan bounds the waiting messages among which a failed connect looks for one that is not a notification.
 	ordinaryScan = 32
 	statusGone   = 410
+
+	// On a quiet lane, each retry of a bad message fails for longer than notify_after, until the next good message is
+	// delivered. So for calmFor after a recovery, a lane becomes failing only if outageMessages are held up.
+	calmFor        = 24 * time.Hour
+	outageMessages = 3
 )
 
 func (t *Tx) tracksHealth(l *record.LaneRecord) bool {
@@ -35,7 +40,7 @@ func (t *Tx) tracksHealth(l *record.LaneRecord) bool {
 // healthOutcome applies an attempt's initial outcome, after its generation and the circuit have taken it.
 func (t *Tx) healthOutcome(ref record.Ref, l *record.LaneRecord, g *record.Generation, o *record.Outcome) error {
 	if o.SideEffect == policy.Published {
-		t.healthDelivery(l)
+		t.healthDelivery(l, g.Target)
 		return nil
 	}
 	if !t.tracksHealth(l) {
@@ -65,13 +70,47 @@ func (t *Tx) healthOutcome(ref record.Ref, l *record.LaneRecord, g *record.Gener
 		}
 		s.Ordinary = !notification
 	}
-	return t.setback(l, g.Target, s)
+	heldUp, err := t.newlyHeldUp(ref.ID, l, g)
+	if err != nil {
+		return err
+	}
+	return t.setback(l, g.Target, s, heldUp)
 }
 
-func (t *Tx) healthDelivery(l *record.LaneRecord) {
-	if l.Health.Since != 0 || l.Health.Condition != lane.Healthy {
-		t.setHealth(l, l.Health.OnDelivery())
+// newlyHeldUp returns how many messages a failed attempt shows to be held up, up to outageMessages: its own if it is
+// the first attempt, and those behind it in its ordering key.
+func (t *Tx) newlyHeldUp(id record.MessageID, l *record.LaneRecord, g *record.Generation) (uint32, error) {
+	if rec := l.Target(g.Target); g.OrderHead && rec != nil && t.recentlyRecovered(rec) {
+		m, err := t.ExistingMessage(id)
+		if err != nil {
+			return 0, err
+		}
+		queued, err := query.QueuedBehind(t.State, m, g, outageMessages-1)
+		if err != nil || queued == outageMessages-1 {
+			return outageMessages, err
+		}
 	}
+	if g.Attempts == 1 {
+		return 1, nil
+	}
+	return 0, nil
+}
+
+func (t *Tx) recentlyRecovered(rec *record.TargetRecord) bool {
+	return rec.Internal.RecoveredAt != 0 && t.Now < rec.Internal.RecoveredAt.Add(calmFor)
+}
+
+func (t *Tx) healthDelivery(l *record.LaneRecord, target record.TargetID) {
+	if l.Health.Since == 0 && l.Health.Condition == lane.Healthy {
+		return
+	}
+	if rec := l.Target(target); rec != nil && t.Follows(rules.BadEventsAreNoOutage) {
+		rec.Internal.HeldUp = 0
+		if l.Failing() {
+			rec.Internal.RecoveredAt = t.Now
+		}
+	}
+	t.setHealth(l, l.Health.OnDelivery())
 }
 
 // healthEvidence counts a delivery that a probe or a late response has proved, unless it is from before the failures.
@@ -82,7 +121,7 @@ func (t *Tx) healthEvidence(g *record.Generation, a *record.Attempt, r *record.R
 		return err
 	}
 	if !r.Override && l.Health.Since != 0 && a.OutcomeAt >= l.Health.Since {
-		t.healthDelivery(l)
+		t.healthDelivery(l, g.Target)
 	}
 	return nil
 }
@@ -111,12 +150,12 @@ func (t *Tx) healthEvent(l *record.LaneRecord, c *command.LaneEvent) error {
 			}
 		}
 	}
-	return t.setback(l, c.Target, s)
+	return t.setback(l, c.Target, s, outageMessages) // no message can cause a failure to connect
 }
 
 // setback applies a failure to the lane's health. It ignores the failures of an earlier target, so that a corrected URL
-// is not disabled because of the old one.
-func (t *Tx) setback(l *record.LaneRecord, target record.TargetID, s lane.Setback) error {
+// is not disabled because of the old one. heldUp is how many more messages the failure shows to be held up.
+func (t *Tx) setback(l *record.LaneRecord, target record.TargetID, s lane.Setback, heldUp uint32) error {
 	d, err := t.Newest(l.Namespace, l.Destination)
 	if err != nil {
 		return err
@@ -128,7 +167,15 @@ func (t *Tx) setback(l *record.LaneRecord, target record.TargetID, s lane.Setbac
 	if l.Counts.Scheduled > 0 {
 		s.Next = max(s.Next, rec.Circuit.OpenUntil)
 	}
-	t.setHealth(l, l.Health.OnSetback(s, d.Circuit, t.Now))
+	cfg := d.Circuit
+	if t.recentlyRecovered(rec) {
+		rec.Internal.HeldUp = min(rec.Internal.HeldUp+heldUp, outageMessages)
+		if rec.Internal.HeldUp < outageMessages {
+			calmUntil := rec.Internal.RecoveredAt.Add(calmFor)
+			cfg.NotifyAfter = max(cfg.NotifyDelay(), calmUntil.Sub(cmp.Or(l.Health.Since, t.Now)))
+		}
+	}
+	t.setHealth(l, l.Health.OnSetback(s, cfg, t.Now))
 	return nil
 }
 
@@ -195,6 +242,10 @@ func (t *Tx) EnableLane(l *record.LaneRecord) bool {
 func (t *Tx) EndHealth(l *record.LaneRecord) {
 	t.EnableLane(l)
 	l.Health = lane.Health{}
+	for i := range l.Targets {
+		l.Targets[i].Internal.RecoveredAt = 0
+		l.Targets[i].Internal.HeldUp = 0
+	}
 	t.changeHealth(l)
 	t.reportCondition(l, true)
 }

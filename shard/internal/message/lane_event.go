@@ -24,6 +24,7 @@ func (t *Tx) LaneEvent(c *command.LaneEvent) (command.Result, error) {
 		return command.Result{Rejected: record.ErrLaneNotFound.With("target", "%d of lane %d", c.Target, c.Lane)}, nil
 	}
 	if c.Event == command.LaneConnectFailed || c.Event == command.LaneBlocked {
+		t.noteFailure(rec)
 		if err := t.CountFailedConnection(l); err != nil {
 			return command.Result{}, err
 		}

@@ -34,7 +34,7 @@ func (t *Tx) omitThrottled(id record.MessageID, g *record.Generation) error {
 		return nil
 	}
 	g.Internal.Throttled++
-	return t.State.Delete(record.AttemptKey(t.KeyBuf(), id.Local(), g.Number, number))
+	return t.OmitAttempt(record.Ref{ID: id, Generation: g.Number}, g, a)
 }
 
 // KeptAttempts returns the numbers of the attempts that the generation's ledger still has, in ascending order.

@@ -56,7 +56,7 @@ func (t *Tx) enterOrder(m *record.Message, g *record.Generation) (head bool, err
 		alone = old.State.Terminal()
 		if !alone {
 			if old.Attempts > 0 || !sortsBefore(g, old) {
-				return false, t.noteWaiting(m, h, key, old)
+				return false, t.queueBehind(m, h, key, old)
 			}
 			if err := t.StepBack(h.Ref.ID, old); err != nil {
 				return false, err
@@ -71,8 +71,18 @@ func (t *Tx) enterOrder(m *record.Message, g *record.Generation) (head bool, err
 	return true, t.SaveOrderHead(m, h)
 }
 
-// noteWaiting clears OrderHead.First if a generation enters the queue, at key, before a head that keeps its place.
-func (t *Tx) noteWaiting(m *record.Message, h *record.OrderHead, key []byte, head *record.Generation) error {
+// queueBehind handles a generation that enters the queue, at key, while the head keeps its place. The head may get an
+// extra attempt. OrderHead.First is cleared if the generation sorts before the head.
+func (t *Tx) queueBehind(m *record.Message, h *record.OrderHead, key []byte, head *record.Generation) error {
+	granted, err := t.grantKeyExtra(h.Ref.ID, head)
+	if err != nil {
+		return err
+	}
+	if granted {
+		if err := t.SaveGeneration(h.Ref.ID, head); err != nil {
+			return err
+		}
+	}
 	if !h.First || bytes.Compare(key[len(key)-record.OrderPlaceLen:], record.OrderPlace(h.Ref.ID, head)) > 0 {
 		return nil
 	}

@@ -154,8 +154,15 @@ func (t *Tx) decideNotPublished(ref record.Ref, g *record.Generation, a *record.
 	if err != nil {
 		return err
 	}
+	l, err := t.Lane(g.Lane)
+	if err != nil {
+		return err
+	}
 	chargeAttempt(g, a, o)
+	goesOn := !g.Permanent && g.OpenInFlight == 0 && l.Gate != lane.GateClosed && t.Now < g.Deadline
 	switch {
+	case a.Extra != "" && goesOn && len(a.Resolutions) == 0: // later evidence finds the policy's plan for an UNKNOWN
+		return t.afterExtra(ref, g, a, d, o)
 	case g.OpenUnknown > 0:
 		return t.uncertainAgain(ref, g, a, d, o)
 	case g.OpenInFlight > 0:
@@ -189,16 +196,18 @@ func chargeAttempt(g *record.Generation, a *record.Attempt, o *record.Outcome) {
 func (t *Tx) retryOrEnd(
 	ref record.Ref, g *record.Generation, a *record.Attempt, d *record.Destination, o *record.Outcome,
 ) error {
-	minDelay, err := t.minDelay(g, a, o)
+	minDelay, err := t.minDelay(ref, g, a, d, o)
 	if err != nil {
 		return err
 	}
 	in := policy.RetryInput{
 		Now: t.Now, Counted: uint64(g.Counted), LaneLevel: budgetOf(a, o) == policy.BudgetNone,
-		RetryAfter: o.RetryAfter, HasRetryAfter: o.HasRetryAfter, MinDelay: minDelay,
-		Key: policy.JitterKey{Message: ref.ID.Local(), Generation: uint64(g.Number), Attempt: uint64(a.Number)},
+		RetryAfter: o.RetryAfter, HasRetryAfter: o.HasRetryAfter, MinDelay: minDelay, Key: jitterKey(ref, g, a),
 	}
 	next := policy.NextRetry(d.Retry, in)
+	if next.Reason == policy.ReasonLane && minDelay > 0 && t.paces(a, d) {
+		next.Reason = policy.ReasonSchedule
+	}
 	if a.Lease != nil && t.Follows(rules.GroupFailures) {
 		next = t.nextLease(g, d, o)
 	} else if a.Lease != nil && in.LaneLevel {
@@ -209,7 +218,7 @@ func (t *Tx) retryOrEnd(
 		return err
 	}
 	switch {
-	case next.Exhausted:
+	case next.Exhausted, !in.LaneLevel && t.scheduleIsOver(g, d, next.At):
 		a.Decision = "DEAD_LETTER EXHAUSTED"
 		return t.Terminate(ref.ID, g, record.StateDeadLettered, record.ReasonExhausted)
 	case l.Gate == lane.GateClosed:
@@ -220,8 +229,7 @@ func (t *Tx) retryOrEnd(
 		return t.Terminate(ref.ID, g, record.StateExpired, ExpiryReason(g))
 	}
 	a.Decision = "RETRY " + next.Reason.String()
-	a.NextAt = next.At
-	if err := t.Schedule(ref.ID, g, record.WorkRetry, next.At, next.Reason.String()); err != nil {
+	if err := t.planRetry(ref, g, a, d, next.At, next.Reason.String()); err != nil {
 		return err
 	}
 	return t.settleState(g)

@@ -1,8 +1,6 @@
 package message
 
 import (
-	"time"
-
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
@@ -25,6 +23,11 @@ func (t *Tx) attribute(ref record.Ref, l *record.LaneRecord, g *record.Generatio
 	rec, err := record.ExistingTarget(l, g.Target)
 	if err != nil {
 		return err
+	}
+	if o.SideEffect == policy.Published {
+		t.noteDelivery(l, rec)
+	} else if o.Disposition != policy.Fenced {
+		t.noteFailure(rec)
 	}
 	failure := lane.FailureIndefinite
 	switch {
@@ -97,6 +100,15 @@ func (t *Tx) failure(stated record.Details, class string) policy.Failure {
 
 // budgetOf is what an outcome of the attempt costs its generation.
 func budgetOf(a *record.Attempt, o *record.Outcome) policy.Budget {
+	budget := ordinaryBudgetOf(a, o)
+	if budget == policy.BudgetCounts && a.Extra != "" {
+		return policy.BudgetNone
+	}
+	return budget
+}
+
+// ordinaryBudgetOf is what the outcome would cost if the attempt were not an extra one.
+func ordinaryBudgetOf(a *record.Attempt, o *record.Outcome) policy.Budget {
 	if a.FailedAlone {
 		return policy.BudgetCounts
 	}
@@ -105,16 +117,4 @@ func budgetOf(a *record.Attempt, o *record.Outcome) policy.Budget {
 		return policy.BudgetNone
 	}
 	return budget
-}
-
-// minDelay is the least wait after an outcome: zero, except after a repeated refusal that used no budget.
-func (t *Tx) minDelay(g *record.Generation, a *record.Attempt, o *record.Outcome) (time.Duration, error) {
-	if !g.Refused || a.Number == 1 || budgetOf(a, o) != policy.BudgetNone {
-		return 0, nil
-	}
-	refusal, cfg, err := t.refusalOf(g, o)
-	if err != nil || refusal == policy.NoRefusal {
-		return 0, err
-	}
-	return policy.RefusalDelay(cfg, t.Now.Sub(g.FirstAdmittedAt)), nil
 }

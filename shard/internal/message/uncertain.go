@@ -51,7 +51,7 @@ func (t *Tx) uncertainAgain(
 	if l.Gate == lane.GateClosed {
 		return t.uncertainExhausted(ref, g, a, d, "LANE_CLOSED") // what was in flight ends without a retry
 	}
-	minDelay, err := t.minDelay(g, a, o)
+	minDelay, err := t.minDelay(ref, g, a, d, o)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (t *Tx) uncertainAgain(
 		RetriesUsed: g.UncertainRetries, Attempts: uint64(record.BudgetUsed(g)),
 		RetryAfter: o.RetryAfter, HasRetryAfter: o.HasRetryAfter, MinDelay: minDelay,
 		Ordered: g.Ordered && !t.Follows(rules.OrderedAtLeastOnce),
-		Key:     policy.JitterKey{Message: ref.ID.Local(), Generation: uint64(g.Number), Attempt: uint64(a.Number)},
+		Key:     jitterKey(ref, g, a),
 	})
 	if a.Lease != nil && t.Follows(rules.GroupFailures) {
 		dec = t.afterEndedLease(g, d, o)
@@ -68,9 +68,7 @@ func (t *Tx) uncertainAgain(
 	switch dec.Action {
 	case policy.RetryUncertain:
 		a.Decision = "UNCERTAIN_RETRY " + dec.Reason
-		a.NextAt = dec.At
-		reason := policy.ReasonUncertainRetry.String()
-		if err := t.Schedule(ref.ID, g, record.WorkUncertainRetry, dec.At, reason); err != nil {
+		if err := t.planRetry(ref, g, a, d, dec.At, policy.ReasonUncertainRetry.String()); err != nil {
 			return err
 		}
 	case policy.GiveUpUncertain:

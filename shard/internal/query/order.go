@@ -26,6 +26,16 @@ func FirstInQueue(r record.Reader, m *record.Message, start []byte) (record.Ref,
 	return first, err
 }
 
+// QueuedBehind counts the generations that sort after g in the queue of m's ordering key, up to most.
+func QueuedBehind(r record.Reader, m *record.Message, g *record.Generation, most uint32) (n uint32, err error) {
+	after := append(record.OrderKey(m, g), 0)
+	err = r.Scan(after, record.PrefixEnd(record.OrderPrefix(m)), false, func(_, _ []byte) (bool, error) {
+		n++
+		return n < most, nil
+	})
+	return n, err
+}
+
 // Successor returns the generation that waits directly behind the head of an ordering key, or nil.
 func Successor(r record.Reader, head record.Ref) (record.Ref, *record.Generation, error) {
 	m, err := record.StoredMessage(r, nil, head.ID)

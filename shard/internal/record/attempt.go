@@ -16,9 +16,12 @@ type Attempt struct {
 	Work          Work        // what permitted the attempt
 	Trial         bool        // the half-open trial of its target
 	DuplicateSafe bool        // repeated an UNKNOWN attempt inside the receiver's dedup window
+	// Extra says why the attempt was made before its time: WAKE or KEY_QUEUE. Such an attempt uses no retry unless it is
+	// UNKNOWN. From apply version 13.
+	Extra string `json:",omitempty"`
 
 	Settled      bool // has its initial outcome
-	FailedAlone  bool // used the budget, because other messages were published while this one was refused
+	FailedAlone  bool // other messages were published while this one was refused, so it used a retry unless Extra
 	Outcome      Outcome
 	OutcomeAt    policy.Time
 	OutcomeIndex uint64
@@ -149,6 +152,7 @@ func (e *Encoder) attempt(a *Attempt) {
 	e.Bool(a.DuplicateSafe)
 	e.optionalUint(tagCredentials, a.CredentialsVersion)
 	e.optionalBool(tagFailedAlone, a.FailedAlone)
+	e.Optional(tagExtra, []byte(a.Extra))
 	e.Optional(tagCheckpoint, []byte(a.Checkpoint))
 	if a.Lease != nil {
 		e.Optional(tagConsumer, []byte(a.Lease.Consumer))
@@ -194,6 +198,7 @@ func (d *Decoder) attempt(a *Attempt) *Attempt {
 	a.DuplicateSafe = d.Bool()
 	a.CredentialsVersion = d.optionalUint(tagCredentials, maxUint64)
 	a.FailedAlone = d.optionalBool(tagFailedAlone)
+	a.Extra = string(d.Optional(tagExtra))
 	a.Checkpoint = string(d.Optional(tagCheckpoint))
 	if consumer := d.Optional(tagConsumer); consumer != nil {
 		a.Lease = &LeaseInfo{

@@ -155,6 +155,17 @@ const (
 	tagReadableSince    fieldTag = 166 // Cursor
 	tagKeyReleased      fieldTag = 167 // Cursor
 	tagReleasedKey      fieldTag = 168 // Cursor
+	tagPacedByAge       fieldTag = 169 // Generation
+	tagScheduledAt      fieldTag = 170 // Generation
+	tagKeyExtras        fieldTag = 171 // Generation
+	tagExtra            fieldTag = 172 // Attempt
+	tagFailingSince     fieldTag = 173 // TargetRecord
+	tagRetriesUntil     fieldTag = 174 // TargetRecord
+	tagRecoveryIndex    fieldTag = 175 // TargetRecord
+	tagRecoveredAt      fieldTag = 176 // TargetRecord
+	tagHeldUp           fieldTag = 177 // TargetRecord
+	tagAttemptBytes     fieldTag = 178 // Generation
+	tagTallyAttempts    fieldTag = 179 // LaneRecord
 )
 
 // Optional adds a field at the current position, unless its value is empty.

@@ -233,5 +233,30 @@ func version13Codecs() (codecs []recordCodec) {
 			codecs = append(codecs, c)
 		}
 	}
+	for _, c := range slices.Concat(version9Codecs(), version12Codecs()) {
+		switch v := c.full.(type) {
+		case *Attempt:
+			v.Extra = "WAKE"
+			c.name = "version 13 attempt"
+		case *LaneRecord:
+			v.Internal.Tally.AttemptBytes = 532
+			v.Targets[0].Internal = TargetRecordInternal{
+				FailingSince: 533, RetriesUntil: 534, RecoveryIndex: 535, RecoveredAt: 536, HeldUp: 2,
+			}
+			c.name = "version 13 lane"
+		case *Generation:
+			if c.name != "version 12 generation" {
+				continue
+			}
+			v.Internal.AttemptBytes = 537
+			v.Internal.PacedByAge = true
+			v.Internal.ScheduledAt = 538
+			v.Internal.KeyExtras = 539
+			c.name = "version 13 generation"
+		default:
+			continue
+		}
+		codecs = append(codecs, c)
+	}
 	return codecs
 }

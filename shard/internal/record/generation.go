@@ -105,6 +105,15 @@ type GenerationInternal struct {
 	LaneError LaneError // from apply version 12: what held the generation back when it expired
 
 	Withdrawn bool // from apply version 12: this replay was cancelled with include_held, which no portal link can undo
+
+	// AttemptBytes is the size of the attempts before the newest, as they were when they got records of their own. It
+	// leaves out those that got them before apply version 13.
+	AttemptBytes uint64
+
+	// The remaining fields are set from apply version 13 on, under a retry preset.
+	PacedByAge  bool        // refusals have used no retry, so the generation's age chooses its waits
+	ScheduledAt policy.Time // when the retry was due before it was last brought forward for an extra attempt
+	KeyExtras   uint32      // how many of the messages behind this head have granted it an extra attempt
 }
 
 // The values of Generation.Origin, and the Generation.NextReason of a first attempt.
@@ -188,6 +197,10 @@ func EncodeGeneration(space []byte, g *Generation) []byte {
 	e.Optional(tagLaneErrorClass, []byte(g.Internal.LaneError.Class))
 	e.Optional(tagLaneErrorDetail, []byte(g.Internal.LaneError.Detail))
 	e.optionalBool(tagWithdrawn, g.Internal.Withdrawn)
+	e.optionalUint(tagAttemptBytes, g.Internal.AttemptBytes)
+	e.optionalBool(tagPacedByAge, g.Internal.PacedByAge)
+	e.optionalUint(tagScheduledAt, uint64(g.Internal.ScheduledAt))
+	e.optionalUint(tagKeyExtras, uint64(g.Internal.KeyExtras))
 	e.Bool(g.Newest != nil)
 	if g.Newest != nil {
 		e.attempt(g.Newest)
@@ -257,6 +270,10 @@ func DecodeGenerationInto(g *Generation, b []byte, newAttempt func() *Attempt) e
 	g.Internal.LaneError.Class = string(d.Optional(tagLaneErrorClass))
 	g.Internal.LaneError.Detail = string(d.Optional(tagLaneErrorDetail))
 	g.Internal.Withdrawn = d.optionalBool(tagWithdrawn)
+	g.Internal.AttemptBytes = d.optionalUint(tagAttemptBytes, maxUint64)
+	g.Internal.PacedByAge = d.optionalBool(tagPacedByAge)
+	g.Internal.ScheduledAt = policy.Time(d.optionalUint(tagScheduledAt, uint64(policy.MaxTime)))
+	g.Internal.KeyExtras = uint32(d.optionalUint(tagKeyExtras, maxUint32))
 	if d.Bool() {
 		g.Newest = d.attempt(newAttempt())
 	}

@@ -48,16 +48,23 @@ type TargetRecordInternal struct {
 	WakeIndex     uint64 // log index at which new credentials were installed, until all waiting retries are due
 	WakeCursor    string // how far the due index has been searched for those retries
 	FollowCursor  string // how far it has been searched for messages to move to the newest version; empty when done
+
+	// The remaining fields are set from apply version 13 on.
+	FailingSince  policy.Time // the first failure since the target's last delivery
+	RetriesUntil  policy.Time // no retry that a recovery may wake is due later
+	RecoveryIndex uint64      // log index at which the target worked again, until all waiting retries are due
+	RecoveredAt   policy.Time // when a delivery to the target last ended the lane's condition Failing
+	HeldUp        uint32      // messages held up since the last delivery; counted for a day after RecoveredAt
 }
 
 // TargetID numbers a target inside its lane, from 1. Readiness and the circuit breaker are kept per target.
 type TargetID uint32
 
-// Waking reports whether retries may still be waiting although new credentials are installed, or messages have yet to
-// follow the newest version. The leader proposes LaneWake until Waking is false; the backlog may be too large for one
-// command.
+// Waking reports whether retries may still be waiting although new credentials are installed or the target works again,
+// or messages have yet to follow the newest version. The leader proposes LaneWake until Waking is false; the backlog may
+// be too large for one command.
 func (r *TargetRecord) Waking() bool {
-	return r.Internal.WakeIndex != 0 || r.Internal.FollowCursor != ""
+	return r.Internal.WakeIndex != 0 || r.Internal.RecoveryIndex != 0 || r.Internal.FollowCursor != ""
 }
 
 // Target returns the lane's target with this ID, or nil. An ID is not a position in Targets, and a terminal generation
@@ -113,6 +120,11 @@ func (e *Encoder) target(t *TargetRecord) {
 	e.Optional(tagFollowCursor, []byte(t.Internal.FollowCursor))
 	e.Optional(tagMark, []byte(t.Mark))
 	e.Optional(tagLimitations, []byte(t.Limitations))
+	e.optionalUint(tagFailingSince, uint64(t.Internal.FailingSince))
+	e.optionalUint(tagRetriesUntil, uint64(t.Internal.RetriesUntil))
+	e.optionalUint(tagRecoveryIndex, t.Internal.RecoveryIndex)
+	e.optionalUint(tagRecoveredAt, uint64(t.Internal.RecoveredAt))
+	e.optionalUint(tagHeldUp, uint64(t.Internal.HeldUp))
 	if t.Internal.Counted {
 		e.optionalUint(tagTargetUses, t.Internal.Uses+1)
 	}
@@ -132,6 +144,11 @@ func (d *Decoder) target(t *TargetRecord) {
 	t.Internal.FollowCursor = string(d.Optional(tagFollowCursor))
 	t.Mark = string(d.Optional(tagMark))
 	t.Limitations = string(d.Optional(tagLimitations))
+	t.Internal.FailingSince = policy.Time(d.optionalUint(tagFailingSince, uint64(policy.MaxTime)))
+	t.Internal.RetriesUntil = policy.Time(d.optionalUint(tagRetriesUntil, uint64(policy.MaxTime)))
+	t.Internal.RecoveryIndex = d.optionalUint(tagRecoveryIndex, maxUint64)
+	t.Internal.RecoveredAt = policy.Time(d.optionalUint(tagRecoveredAt, uint64(policy.MaxTime)))
+	t.Internal.HeldUp = uint32(d.optionalUint(tagHeldUp, maxUint32))
 	if n := d.optionalUint(tagTargetUses, maxUint64); n > 0 {
 		t.Internal.Counted = true
 		t.Internal.Uses = n - 1

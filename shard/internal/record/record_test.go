@@ -344,6 +344,7 @@ func TestGoldenSamplesAreFull(t *testing.T) {
 		if slices.ContainsFunc(recordCodecs, func(x recordCodec) bool {
 			return x.name == "extended "+c.name || x.name == "version 9 "+c.name || x.name == "version 12 "+c.name ||
 				x.name == strings.Replace(c.name, "extended", "version 9", 1) && x.name != c.name ||
+				x.name == strings.Replace(c.name, "version 9", "version 13", 1) && x.name != c.name ||
 				x.name == strings.Replace(c.name, "version 9", "version 10", 1) && x.name != c.name ||
 				x.name == strings.Replace(c.name, "version 10", "version 11", 1) && x.name != c.name ||
 				x.name == strings.Replace(c.name, "version 11", "version 12", 1) && x.name != c.name

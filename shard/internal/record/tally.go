@@ -10,6 +10,9 @@ type Tally struct {
 	Bytes    uint64 // the sum of ContentBytes
 	Complete bool
 	Through  string // until the tally is complete: the last local ID that is counted, or ""
+
+	// AttemptBytes is the sum of GenerationInternal.AttemptBytes, whether or not the tally is complete.
+	AttemptBytes uint64
 }
 
 // Covers reports whether a message is counted.
@@ -45,10 +48,12 @@ func (e *Encoder) tally(t *Tally) {
 	e.optionalUints(tagTally, t.Messages, t.Bytes)
 	e.optionalBool(tagTallyComplete, t.Complete)
 	e.Optional(tagTallyThrough, []byte(t.Through))
+	e.optionalUint(tagTallyAttempts, t.AttemptBytes)
 }
 
 func (d *Decoder) tally(t *Tally) {
 	d.optionalUints(tagTally, &t.Messages, &t.Bytes)
 	t.Complete = d.optionalBool(tagTallyComplete)
 	t.Through = string(d.Optional(tagTallyThrough))
+	t.AttemptBytes = d.optionalUint(tagTallyAttempts, maxUint64)
 }

@@ -275,7 +275,7 @@ func (t *Tx) boundLedger(ref record.Ref, g *record.Generation) error {
 			return err
 		}
 	}
-	return t.State.Delete(record.AttemptKey(t.KeyBuf(), ref.ID.Local(), g.Number, a.Number))
+	return t.OmitAttempt(ref, g, a)
 }
 
 // charge charges one more message to the log entry's budget. If the budget or the response has no room for it, charge

@@ -175,7 +175,39 @@ func (t *Tx) AddAttempt(r record.Ref, g *record.Generation, a *record.Attempt) e
 	if before == nil {
 		return nil
 	}
+	if t.Follows(rules.AttemptTallies) {
+		if err := t.TallyAttempts(g, g.Internal.AttemptBytes+t.attemptBytes(r, before)); err != nil {
+			return err
+		}
+	}
 	return t.SaveAttempt(r, g, before)
+}
+
+// OmitAttempt deletes the record of an attempt that is not the newest. The caller saves the generation.
+func (t *Tx) OmitAttempt(r record.Ref, g *record.Generation, a *record.Attempt) error {
+	if counted := g.Internal.AttemptBytes; counted > 0 {
+		// The attempt may have grown by later evidence, or may never have been counted.
+		if err := t.TallyAttempts(g, counted-min(counted, t.attemptBytes(r, a))); err != nil {
+			return err
+		}
+	}
+	return t.State.Delete(record.AttemptKey(t.KeyBuf(), r.ID.Local(), r.Generation, a.Number))
+}
+
+// TallyAttempts sets a generation's AttemptBytes, and adjusts the tally of its lane.
+func (t *Tx) TallyAttempts(g *record.Generation, bytes uint64) error {
+	l, err := t.Lane(g.Lane)
+	if err != nil {
+		return err
+	}
+	l.Internal.Tally.AttemptBytes += bytes - g.Internal.AttemptBytes
+	g.Internal.AttemptBytes = bytes
+	return nil
+}
+
+func (t *Tx) attemptBytes(r record.Ref, a *record.Attempt) uint64 {
+	key := record.AttemptKey(t.KeyBuf(), r.ID.Local(), r.Generation, a.Number)
+	return uint64(len(key) + len(record.EncodeAttempt(t.RecordBuf(), a)))
 }
 
 // SaveAttempt saves an attempt that has a record of its own. The newest is saved with its generation, which the caller

@@ -1,0 +1,110 @@
+package message
+
+import (
+	"time"
+
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/internal/record"
+)
+
+// The pace of a refused message. A refusal that may be the receiver's fault uses no retry, so the count of retries
+// cannot choose the next wait. Under a retry preset the message's age chooses it instead: the message is tried as often
+// as one that uses a retry each time. extra.go has the attempts that make up for the long waits after a repair.
+
+// paces reports whether a generation's retries follow the rules of this file and of extra.go.
+func (t *Tx) paces(a *record.Attempt, d *record.Destination) bool {
+	return t.Follows(rules.RefusalsOnSchedule) && d.Retry.Preset != policy.PresetNone && a.Lease == nil
+}
+
+// minDelay is the least wait after an outcome: zero, unless the generation was refused again without using a retry.
+func (t *Tx) minDelay(
+	ref record.Ref, g *record.Generation, a *record.Attempt, d *record.Destination, o *record.Outcome,
+) (time.Duration, error) {
+	least, refused, err := t.refusalDelay(g, a, o, t.Now)
+	if err != nil || !t.paces(a, d) {
+		return least, err
+	}
+	g.Internal.PacedByAge = g.Internal.PacedByAge || refused
+	usesRetry := budgetOf(a, o) == policy.BudgetCounts || a.SideEffect == policy.Unknown && a.Extra == ""
+	if !refused && !(usesRetry && g.Internal.PacedByAge) {
+		return 0, nil // a throttle has its own pace, and a request that did not arrive is repeated soon
+	}
+	wait := scheduledWait(d.Retry, attemptsAtAge(d.Retry, t.Now.Sub(g.FirstAdmittedAt)), jitterKey(ref, g, a))
+	end, last, err := t.lastChance(g, d)
+	if err != nil {
+		return 0, err
+	}
+	if t.Now < last && t.Now.Add(wait) >= end {
+		wait = last.Sub(t.Now)
+	}
+	return max(least, wait), nil
+}
+
+// refusalDelay reports whether an outcome is a repeated refusal that used no retry. If so, it also returns the shortest
+// wait after that outcome, which came at the given time.
+func (t *Tx) refusalDelay(
+	g *record.Generation, a *record.Attempt, o *record.Outcome, at policy.Time,
+) (least time.Duration, refused bool, err error) {
+	if !g.Refused || a.Number == 1 || ordinaryBudgetOf(a, o) != policy.BudgetNone {
+		return 0, false, nil
+	}
+	refusal, cfg, err := t.refusalOf(g, o)
+	if err != nil || refusal == policy.NoRefusal {
+		return 0, false, err
+	}
+	return policy.RefusalDelay(cfg, at.Sub(g.FirstAdmittedAt)), true, nil
+}
+
+// lastChance returns the time from which a generation can no longer be attempted, and the time for its last attempt.
+// That is one pause of the circuit earlier, so that an open circuit still has a trial in between.
+func (t *Tx) lastChance(g *record.Generation, d *record.Destination) (end, last policy.Time, err error) {
+	l, err := t.Lane(g.Lane)
+	if err != nil {
+		return 0, 0, err
+	}
+	cfg, err := t.circuitPolicy(l)
+	if err != nil {
+		return 0, 0, err
+	}
+	end = g.Deadline
+	if window := d.Uncertainty.ReceiverDedupWindow; window > 0 && g.OpenUnknown > 0 {
+		end = min(end, g.FirstAdmittedAt.Add(window-d.Timeout))
+	}
+	pause := policy.TrialInterval(end.Sub(g.FirstAdmittedAt), cfg.MaxOpenFor)
+	return end, end.Add(-pause), nil
+}
+
+// scheduleIsOver reports whether a generation that is paced by its age has outlived its schedule, and has no time for
+// an attempt at next. Its early refusals used no retry, so it would expire with retries left. If its last failure is
+// its own, it must become a dead letter instead, like a message that used a retry each time.
+func (t *Tx) scheduleIsOver(g *record.Generation, d *record.Destination, next policy.Time) bool {
+	if !g.Internal.PacedByAge || !g.DeadlineByLifetime || next < g.Deadline {
+		return false
+	}
+	return attemptsAtAge(d.Retry, t.Now.Sub(g.FirstAdmittedAt)) >= d.Retry.MaxAttempts
+}
+
+// attemptsAtAge returns how many attempts a retry policy has made at an age, leaving aside jitter and max_attempts. It
+// stops counting where every policy has reached its longest wait.
+func attemptsAtAge(r policy.Retry, age time.Duration) uint32 {
+	r.Jitter = policy.JitterNone
+	attempts := uint32(1)
+	for ; attempts <= policy.MaxSchedule; attempts++ {
+		age -= scheduledWait(r, attempts, policy.JitterKey{})
+		if age < 0 {
+			break
+		}
+	}
+	return attempts
+}
+
+// scheduledWait returns a retry policy's wait after a number of attempts, even if that is more than max_attempts.
+func scheduledWait(r policy.Retry, attempts uint32, key policy.JitterKey) time.Duration {
+	r.MaxAttempts = policy.MaxAttemptsLimit
+	return policy.NextRetry(r, policy.RetryInput{Counted: uint64(attempts), Key: key}).Delay
+}
+
+func jitterKey(ref record.Ref, g *record.Generation, a *record.Attempt) policy.JitterKey {
+	return policy.JitterKey{Message: ref.ID.Local(), Generation: uint64(g.Number), Attempt: uint64(a.Number)}
+}

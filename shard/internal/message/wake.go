@@ -1,0 +1,134 @@
+package message
+
+import (
+	"time"
+
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/shard/internal/command"
+	"github.com/sealane/sealane/shard/internal/query"
+	"github.com/sealane/sealane/shard/internal/record"
+)
+
+// A wake makes a target's waiting retries due, because they are likely to succeed now: the target has new credentials,
+// or works again after an outage. The backlog may be too large for one command, so the leader proposes a LaneWake for
+// each page.
+
+const (
+	// wakePage bounds the entries of the due index that one LaneWake examines.
+	wakePage = 512
+	// wakeAfter is how long a target must have failed before a delivery wakes its retries. After a shorter failure they
+	// are due soon anyway.
+	wakeAfter = 30 * time.Second
+)
+
+// noteRetry records how far ahead a generation's target has retries. A wake need not search the due index beyond that
+// time, where any number of messages may wait for their deliver_at.
+func (t *Tx) noteRetry(g *record.Generation) error {
+	l, err := t.Lane(g.Lane)
+	if err != nil {
+		return err
+	}
+	rec, err := record.ExistingTarget(l, g.Target)
+	if err != nil {
+		return err
+	}
+	rec.Internal.RetriesUntil = max(rec.Internal.RetriesUntil, g.NextAt)
+	return nil
+}
+
+// noteFailure starts a target's failing time, unless that is running.
+func (t *Tx) noteFailure(rec *record.TargetRecord) {
+	if rec.Internal.FailingSince == 0 && t.Follows(rules.RecoveryWakesRetries) {
+		rec.Internal.FailingSince = t.Now
+	}
+}
+
+// noteDelivery ends a target's failing time, and wakes its retries if that time was long.
+func (t *Tx) noteDelivery(l *record.LaneRecord, rec *record.TargetRecord) {
+	if since := rec.Internal.FailingSince; since != 0 && t.Now.Sub(since) >= wakeAfter {
+		t.wakeAfterOutage(l, rec)
+	}
+	rec.Internal.FailingSince = 0
+}
+
+// WakeFailingTargets wakes the retries of a lane's failing targets, because an operator expects those to work again.
+func (t *Tx) WakeFailingTargets(l *record.LaneRecord) {
+	for i := range l.Targets {
+		if l.Targets[i].Internal.FailingSince != 0 {
+			t.wakeAfterOutage(l, &l.Targets[i])
+		}
+	}
+}
+
+func (t *Tx) wakeAfterOutage(l *record.LaneRecord, rec *record.TargetRecord) {
+	if rec.Internal.RetriesUntil <= t.Now {
+		return
+	}
+	rec.Internal.RecoveryIndex = t.Entry.Index
+	rec.Internal.WakeCursor = string(query.DueAfter(l.ID, rec.ID, t.Now))
+	t.Emit(command.Effect{Kind: command.EffectLane, Lane: l.ID, Target: rec.ID})
+}
+
+// wake applies a LaneWake. It makes due one page of the retries that new credentials or a recovery may help. If no such
+// search is under way, it moves a page of messages that must follow the newest version.
+func (t *Tx) wake(l *record.LaneRecord, rec *record.TargetRecord) error {
+	installed, recovered := rec.Internal.WakeIndex, rec.Internal.RecoveryIndex
+	if installed == 0 && recovered == 0 {
+		return t.followNextPage(l, rec.ID)
+	}
+	items, err := query.ScanDue(t.State, l.ID, rec.ID, query.DueCursor(rec.Internal.WakeCursor), wakePage)
+	if err != nil {
+		return err
+	}
+	// Update rec before the loop: a message that follows a version may add a target, which moves rec in memory.
+	if len(items) < wakePage || installed == 0 && items[wakePage-1].Due > rec.Internal.RetriesUntil {
+		rec.Internal.WakeIndex = 0
+		rec.Internal.RecoveryIndex = 0
+		rec.Internal.WakeCursor = ""
+	} else {
+		rec.Internal.WakeCursor = string(items[wakePage-1].Cursor)
+	}
+	for _, it := range items {
+		if it.Work == record.WorkInitial || it.Due <= t.Now {
+			continue
+		}
+		if err := t.wakeRetry(it.Ref, installed, recovered); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// wakeRetry makes one retry due, if its last attempt began before the given log index of new credentials or of a
+// recovery. An index of 0 stands for no such event.
+func (t *Tx) wakeRetry(ref record.Ref, installed, recovered uint64) error {
+	g, err := t.PendingGeneration(ref)
+	if err != nil || g.Newest == nil {
+		return err
+	}
+	a := g.Newest
+	if a.AdmittedIndex <= installed && t.failure(a.Outcome.Evidence.Details, a.Cause()).CredentialsMayHelp() {
+		if err := t.Schedule(ref.ID, g, g.Work, t.Now, g.NextReason); err != nil {
+			return err
+		}
+		return t.SaveGeneration(ref.ID, g)
+	}
+	// A message that has failed while its target worked gains nothing from another recovery.
+	atFault := a.FailedAlone || a.Extra == nextWake && g.NextReason != nextWake
+	if a.AdmittedIndex > recovered || atFault || !waitsForRetry(g) {
+		return nil
+	}
+	d, err := t.Pinned(g)
+	if err != nil || !t.paces(a, d) {
+		return err
+	}
+	_, refused, err := t.refusalDelay(g, a, &a.Outcome, a.OutcomeAt)
+	if err != nil || !refused && !hasExtras(d) {
+		return err
+	}
+	moved, err := t.bringForward(ref.ID, g, d, t.Now, nextWake)
+	if err != nil || !moved {
+		return err
+	}
+	return t.SaveGeneration(ref.ID, g)
+}
