@@ -37,6 +37,7 @@ type claim struct {
 	sample        bool
 	quietLane     bool   // the attempt is a trial, and no new message had become due since the previous trial
 	refusedBefore bool   // the receiver has refused an earlier attempt of the generation
+	unknownBefore bool   // an earlier attempt of the generation is UNKNOWN
 	inherited     bool   // the claim was made before the loop failed; see restart
 	term          uint64 // the term in which the claim was made
 
@@ -49,6 +50,7 @@ type claim struct {
 	expires   time.Duration // mono time by which the request must have returned
 	overdue   bool          // the request did not return by then, and UNKNOWN has been reported for it
 	took      time.Duration // how long the request took
+	began     answerMark    // the target's answers when the request began
 	outcome   shard.Outcome
 	// effect is the outcome's effect on the circuit, which the Host anticipates until the log has applied the outcome;
 	// see charge.
@@ -386,6 +388,7 @@ func (h *Host) loadDelivery(c *claim) bool {
 	}
 	it.attempt = d.Generation.Attempts + 1
 	c.refusedBefore = d.Generation.Refused
+	c.unknownBefore = d.Generation.OpenUnknown > 0
 	m := d.Message
 	c.expiring = m.ExpireAt != 0
 	c.delivery = Delivery{

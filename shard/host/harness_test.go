@@ -269,8 +269,12 @@ func (r *rig) audit(ids []shard.MessageID) {
 	ledger := map[string]bool{}
 	for _, id := range ids {
 		for _, g := range r.view(id).Generations {
-			for _, a := range g.Attempts {
-				ledger[fmt.Sprintf("%s-%d#%d", id, g.Generation.Number, a.Number)] = true
+			admitted, counted := g.Generation.Attempts, g.Generation.Internal.Throttled
+			if len(g.Attempts) != int(admitted-counted) {
+				r.Errorf("%s keeps %d of %d attempts, and counts %d as throttled", id, len(g.Attempts), admitted, counted)
+			}
+			for n := range admitted {
+				ledger[fmt.Sprintf("%s-%d#%d", id, g.Generation.Number, n+1)] = true
 			}
 		}
 	}

@@ -86,8 +86,8 @@ type target struct {
 	pendingFailures  int    // outcomes that count against the circuit and are not yet applied
 	pendingThrottles int    // throttles that have returned and are not yet applied
 	eventPending     bool   // a lane event for the target has been queued or proposed, and not yet answered
-	// waking says that waiting messages have yet to be made due for new credentials, or to be moved to the newest
-	// version; see shard.TargetRecord.Waking.
+	// waking says that waiting messages have yet to be made due for new credentials or after an outage, or to be
+	// moved to the newest version; see shard.TargetRecord.Waking.
 	waking bool
 
 	observed observation // the recorded state of the target's resource, such as a topic
@@ -95,8 +95,9 @@ type target struct {
 	// limitations, to save log entries. A change of the resource's identity is proposed without that wait.
 	observeAt time.Duration
 
-	trials trialState
-	health health
+	trials      trialState
+	concurrency concurrency
+	health      health
 	dialState
 }
 

@@ -90,7 +90,7 @@ func (t *target) closedObstacle() Why {
 	if t.pendingThrottles > 0 || t.pendingFailures > 0 && failures >= threshold {
 		return WhyCircuitOpen // the circuit will open as soon as the pending outcomes are applied
 	}
-	if t.inFlight >= int(t.circuit.InFlightLimit(uint32(t.lane.maxInFlight))) {
+	if t.inFlight >= int(t.circuit.InFlightLimit(uint32(t.lane.maxInFlight))) || t.concurrency.reached(t.inFlight) {
 		return WhyMaxInFlight
 	}
 	return WhySending
@@ -158,6 +158,8 @@ func (h *Host) trialObstacle(t *target) (Why, time.Duration) {
 	switch {
 	case t.trial != nil || t.eventPending:
 		return WhyTrial, never
+	case !t.circuit.TrialInFlight && t.concurrency.reached(t.inFlight):
+		return WhyMaxInFlight, never // the trial would time out behind the earlier requests
 	case !t.circuit.TrialInFlight:
 		if ok, at := h.healthy(t); !ok {
 			return WhyTrial, at

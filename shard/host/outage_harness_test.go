@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"strconv"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 )
@@ -22,6 +24,7 @@ type hook struct {
 	outages []outage // guarded by rc.mu
 	key     string   // ordering key of the next messages
 	all     []shard.MessageID
+	told    map[lane.Condition]int // the notifications that pass has taken
 }
 
 type outage struct {
@@ -43,6 +46,13 @@ func atLeastOnce() shard.Destination {
 	return d
 }
 
+// customers has the policies of the profile for customers.
+func customers() shard.Destination {
+	d := atLeastOnce()
+	d.Uncertainty.WhenExhausted = policy.ExhaustedDeadLetter
+	return d
+}
+
 func threeAttempts() shard.Destination {
 	d := onlyURL()
 	d.Retry, d.Circuit.OnServerErrors = policy.DefaultRetry(), false
@@ -52,19 +62,25 @@ func threeAttempts() shard.Destination {
 
 func withHook(t *testing.T, spec shard.Destination, fn func(h *hook)) {
 	t.Helper()
+	withHookAt(t, rules.Newest, spec, fn)
+}
+
+func withHookAt(t *testing.T, version rules.Version, spec shard.Destination, fn func(h *hook)) {
+	t.Helper()
 	inBubble(t, nil, func(r *rig) {
-		r.log.do(&shard.RaiseVersion{To: uint32(rules.Newest)})
+		r.log.do(&shard.RaiseVersion{To: uint32(version)})
 		r.log.mu.Lock()
 		r.log.delay = func() time.Duration { return 2 * time.Millisecond }
 		r.log.mu.Unlock()
-		h := &hook{rig: r, spec: spec}
+		h := &hook{rig: r, spec: spec, told: map[lane.Condition]int{}}
 		h.rc, h.start = h.apply("url", "old"), time.Now()
 		h.rc.latency = 20 * time.Millisecond
 		h.rc.answer = func(_ int, d *Delivery) shard.Outcome {
-			if status := h.outageStatus(); status != 0 {
-				return response(status)
-			}
 			status, _ := strconv.Atoi(string(d.Payload))
+			status = cmp.Or(h.outageStatus(), status)
+			if status == noAnswer {
+				time.Sleep(DefaultTimeout - h.rc.latency)
+			}
 			return response(status)
 		}
 		fn(h)
@@ -90,6 +106,14 @@ func response(status int) shard.Outcome {
 		o.Disposition = policy.MessageRetriable
 	case 502:
 		o.SideEffect, o.Disposition = policy.Unknown, policy.MessageRetriable
+	case 402: // as under the status rule of the profile for customers
+		o.Evidence.Details = shard.NewDetails(shard.Attribute{Name: policy.FaultDetail, Value: policy.FaultLaneOrMessage})
+	case tooManyForNow:
+		o.Disposition = policy.LaneThrottled
+	case tooManyForAnHour:
+		o.Disposition, o.HasRetryAfter, o.RetryAfter = policy.LaneThrottled, true, time.Hour
+	case noAnswer, dropped, noConnection:
+		return unknown()
 	}
 	o.Evidence.ErrorClass = fmt.Sprint("HTTP_", status)
 	if status == laneRuleStatus {
@@ -99,6 +123,15 @@ func response(status int) shard.Outcome {
 }
 
 const laneRuleStatus = 405
+
+// Failures that have no status of their own.
+const (
+	tooManyForNow    = 1000 + iota // 429 without Retry-After
+	tooManyForAnHour               // 429 with Retry-After
+	noAnswer                       // the request times out
+	dropped                        // the receiver reads the request and closes the connection
+	noConnection                   // the receiver's port is closed
+)
 
 func (h *hook) apply(url, credentials string) *receiver {
 	return h.destination("hook", func(d *shard.Destination) {
@@ -110,7 +143,12 @@ func (h *hook) apply(url, credentials string) *receiver {
 // down begins an outage and returns its end.
 func (h *hook) down(status int, d time.Duration) time.Time {
 	o := outage{status, time.Now().Add(d)}
-	h.rc.set(func(*receiver) { h.outages = append(h.outages, o) })
+	h.rc.set(func(rc *receiver) {
+		h.outages = append(h.outages, o)
+		if status == noConnection {
+			rc.closedUntil = o.until
+		}
+	})
 	return o.until
 }
 
@@ -139,6 +177,49 @@ func (h *hook) stream(every, total time.Duration) (ids []shard.MessageID) {
 		ids = append(ids, h.send(1, 200)...)
 		<-next
 	}
+	return ids
+}
+
+// pass lets time pass, and takes the lane's notifications as a node does.
+func (h *hook) pass(d time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end); {
+		elapse(min(time.Until(end), time.Minute))
+		for h.takeNotifications() {
+		}
+	}
+}
+
+func (h *hook) takeNotifications() (more bool) {
+	now := policy.Time(time.Now().UnixNano())
+	due, _, err := shard.DueHealth(h.log.store, now, 1)
+	if err != nil {
+		h.Fatal(err)
+	}
+	if len(due) == 0 {
+		return false
+	}
+	l := h.lane("hook")
+	answers := []shard.Command{&shard.AdvanceHealth{Lane: l.ID}}
+	for _, to := range []shard.Audience{shard.AudienceNamespace, shard.AudienceCluster} {
+		if owed := l.Owed(to, now); owed != nil {
+			answers = append(answers, &shard.AdvanceHealth{Lane: l.ID, Audience: to, Notification: owed.At})
+			if to == shard.AudienceNamespace && !owed.OfMessages() {
+				h.told[owed.Condition]++
+			}
+		}
+	}
+	h.log.do(answers...)
+	return true
+}
+
+// sendTestEvent sends a healthy message without an ordering key, as the portal's button does.
+func (h *hook) sendTestEvent() []shard.MessageID {
+	ids := h.submit("hook", 1, func(_ int, s *shard.Submit) {
+		s.Payload = []byte("200")
+		s.PayloadHash = sha256.Sum256(s.Payload)
+		s.Attributes = []shard.Attribute{{Name: shard.AttributeTest, Value: "true"}}
+	})
+	h.all = append(h.all, ids...)
 	return ids
 }
 

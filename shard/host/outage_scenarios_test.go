@@ -77,15 +77,23 @@ func TestScenario05BacklogThatBeginsWithBadPayloads(t *testing.T) {
 }
 
 func TestScenario06NotFoundForFiveMinutes(t *testing.T) {
-	for _, every := range []time.Duration{time.Second, 5 * time.Minute} {
+	for _, c := range []struct {
+		key            string
+		every, resumes time.Duration
+	}{
+		{"", time.Second, 65 * time.Second},
+		{"one key", time.Second, 65 * time.Second},
+		{"", 5 * time.Minute, 11 * time.Minute}, // a lone message waits for its schedule
+	} {
 		withHook(t, onlyURL(), func(h *hook) {
+			h.key = c.key
 			h.stream(time.Second, 3*time.Second)
 			end := h.down(404, 5*time.Minute)
-			h.stream(every, 5*time.Minute)
-			h.drain(2 * time.Minute)
+			h.stream(c.every, 5*time.Minute)
+			h.drain(c.resumes + time.Minute)
 			h.wantAll(h.all, shard.StateDelivered)
 			atMost(h, "budget used", h.budgetUsed(h.all), 0)
-			atMost(h, "resumed after", h.resumed(end), 65*time.Second)
+			atMost(h, "resumed after", h.resumed(end), c.resumes)
 		})
 	}
 }

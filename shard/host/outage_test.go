@@ -58,11 +58,11 @@ func TestZeroRetryAfterPausesBriefly(t *testing.T) {
 	})
 }
 
-func TestHeldOutageKeepsSlowTrials(t *testing.T) {
+func TestHeldOutageDoublesTheWaitForATrial(t *testing.T) {
 	withHook(t, onlyURL(), func(h *hook) {
 		end := h.down(502, 5*time.Minute)
 		h.stream(time.Second, 5*time.Minute)
-		atMost(h, "messages stranded", h.requestsBefore(end), 5+3)
+		atMost(h, "messages stranded", h.requestsBefore(end), 5+8) // trials after 1, 3, 7, … 255 s
 	})
 }
 

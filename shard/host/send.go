@@ -54,10 +54,8 @@ func (h *Host) handleAdmission(e *shard.Effect, at time.Duration) {
 	c.applied = at
 	h.dialer.busy.note(h.mono-c.claimedAt, h.mono)
 	c.target.sentAt = h.mono
-	timeout := c.opened.dest.Timeout
-	if timeout <= 0 {
-		timeout = DefaultTimeout
-	}
+	c.began = c.target.concurrency.answerMark
+	timeout := c.timeout()
 	err := c.gate()
 	if err == nil && c.admit.PublishedTo != 0 {
 		err = h.readEventID(c)
@@ -69,6 +67,14 @@ func (h *Host) handleAdmission(e *shard.Effect, at time.Duration) {
 	c.expires = h.mono + timeout + sendGrace
 	h.opt.Observer.Sent(c.target.lane.name, h.stamp.Sub(c.due))
 	h.dispatch(sendJob{claim: c, limit: h.timeLimit(timeout)})
+}
+
+// timeout returns how long the claim's request may take.
+func (c *claim) timeout() time.Duration {
+	if timeout := c.opened.dest.Timeout; timeout > 0 {
+		return timeout
+	}
+	return DefaultTimeout
 }
 
 // sendJob is one request for a sender goroutine, with the request's time limit.
@@ -178,6 +184,7 @@ func (h *Host) requestReturned(c *claim) {
 	}
 	c.delivery = Delivery{}
 	c.target.took = c.took
+	c.target.adjustConcurrency(c)
 	h.releaseResources(c)
 	side, disposition := c.outcome.SideEffect, c.outcome.Disposition
 	if !policy.LegalOutcome(side, disposition) {

@@ -30,6 +30,7 @@ type TargetStatus struct {
 	Why           Why
 	BlockedReason string // why no connection can be made; empty if the target does not lack one
 	InFlight      int
+	LoweredLimit  int         // the limit on requests in flight since several timed out together; 0 if there is none
 	Windowed      int         // items in the target's window
 	NextDue       policy.Time // the earliest time at which work may be due; 0 if there is none
 }
@@ -128,6 +129,7 @@ func (h *Host) targetStatus(t *target, scheduled uint64) TargetStatus {
 		Readiness:     t.readiness,
 		BlockedReason: t.detail,
 		InFlight:      t.inFlight,
+		LoweredLimit:  t.concurrency.limit,
 		Windowed:      len(t.win.heap),
 	}
 	if due := t.win.next(); due < policy.MaxTime {

@@ -46,6 +46,8 @@ type receiver struct {
 	dialStuck bool
 	idle      int // idle connections
 
+	closedUntil time.Time // until then the receiver has no connection, and accepts none
+
 	beforeGate time.Duration // a connection that is slow to reach its first byte
 	quiet      bool
 	health     func() error // nil: there is no health check
@@ -150,7 +152,7 @@ func (t *testTarget) TryConn() (Conn, bool) {
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
 	t.r.tries++
-	if t.r.idle == 0 {
+	if t.r.idle == 0 || time.Now().Before(t.r.closedUntil) {
 		return nil, false
 	}
 	t.r.idle--
@@ -165,8 +167,12 @@ func (t *testTarget) Connect(ctx context.Context) (Conn, error) {
 	r.dialling++
 	r.most2 = max(r.most2, r.dialling)
 	n, script, took, stuck := r.dials, r.connect, r.dialTime, r.dialStuck
+	closed := time.Now().Before(r.closedUntil)
 	r.mu.Unlock()
 	defer r.set(func(r *receiver) { r.dialling-- })
+	if closed {
+		return nil, &ConnectFailure{Class: "DIAL_REFUSED"}
+	}
 	if stuck {
 		<-ctx.Done()
 		return nil, &ConnectFailure{Class: "DIAL_TIMEOUT", Detail: "nobody answered"}

@@ -118,12 +118,11 @@ func (h *Host) nextOfLatestPage(t *target) *item {
 
 // chooseTrial picks the message that tests a half-open circuit. The first of five rules that finds a message decides.
 func (h *Host) chooseTrial(t *target) (*item, error) {
-	// The messages themselves are under suspicion only if failures have opened the circuit. Openings is 0 if the
-	// receiver has merely throttled. The preference also needs the rule MessagesFailOnce, under which only a message's
-	// first refusal counts towards opening the circuit. A cluster that still runs by the rules of the first release
-	// (apply version 7) lacks it. There rule 4 below is skipped, but rules 1 to 3 still take messages out of the order
-	// of their due times.
-	preferUntried := t.circuit.Openings > 0 && !t.lane.exports() && h.follows(rules.MessagesFailOnce)
+	// A message that has failed is under suspicion whatever the answer was, since a receiver may throttle just one
+	// message too. The preference needs the rule MessagesFailOnce, under which only a message's first refusal counts
+	// towards opening the circuit. A cluster that still runs by the rules of the first release (apply version 7) lacks
+	// it. There rule 4 below is skipped, but rules 1 to 3 still take messages out of the order of their due times.
+	preferUntried := !t.lane.exports() && h.follows(rules.MessagesFailOnce)
 	limit := trialScan
 	if preferUntried {
 		limit = untriedScan
