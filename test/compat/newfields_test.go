@@ -36,6 +36,7 @@ var mayBeIgnored = map[protoreflect.FullName]bool{
 	// These are output only. They are in a request when a definition is read and applied again.
 	"sealane.v1.Destination.target_description":        true,
 	"sealane.v1.Destination.retry_span":                true,
+	"sealane.v1.Destination.retry_pace":                true,
 	"sealane.v1.Destination.rotation_reason":           true,
 	"sealane.v1.Destination.set_by_profile":            true,
 	"sealane.v1.Destination.set_by_platform":           true,

@@ -278,7 +278,9 @@ export interface Attempt {
   decision: string;
   /** It repeats an unknown attempt within the receiver's deduplication window. */
   duplicate_safe: boolean;
-  /** It was refused while other messages were delivered, so it counted towards the retry budget despite its disposition. */
+  /** Set if it was made before its time: WAKE or KEY_QUEUE. Such an attempt uses no retry unless it is UNKNOWN. */
+  extra: NextAttemptReason;
+  /** It was refused while other messages were delivered, so it counted towards the retry budget despite its disposition, unless it was an extra attempt. */
   failed_alone: boolean;
   /** It was the trial of a half-open circuit. */
   half_open_trial: boolean;
@@ -452,8 +454,10 @@ export interface Circuit {
   openings: number;
   /** The phase. */
   phase: CircuitPhase;
-  /** After closing: attempts allowed in flight while the rate ramps up; 0: no ramp. */
+  /** Attempts allowed in flight while the lane ramps up to max_in_flight; 0: no ramp. */
   ramp_limit: number;
+  /** Why there is a ramp_limit: OUTAGE after the circuit has closed, or TIMEOUTS after several requests timed out together. The second does not survive a failover. */
+  ramp_reason: string;
   /** Why it changed last. */
   reason: string;
   /** HALF_OPEN: when the trial counts as failed. */
@@ -1214,6 +1218,8 @@ export interface Destination {
   retention?: string;
   /** When and how often to try again. Absent: the defaults. */
   retry?: RetryPolicy;
+  /** Output only, ignored in a request. When a failed delivery is tried again, in sentences for the receiver's owner. */
+  retry_pace?: string;
   /** Output only, ignored in a request. How long a message that keeps failing is retried. */
   retry_span?: string;
   /** Output only, ignored in a request. The reason of the secret rotation that made this version, if one did. */
@@ -1286,6 +1292,8 @@ export interface DestinationOutput {
   retention?: string;
   /** When and how often to try again. Absent: the defaults. */
   retry?: RetryPolicyOutput;
+  /** Output only, ignored in a request. When a failed delivery is tried again, in sentences for the receiver's owner. */
+  retry_pace: string;
   /** Output only, ignored in a request. How long a message that keeps failing is retried. */
   retry_span?: string;
   /** Output only, ignored in a request. The reason of the secret rotation that made this version, if one did. */
@@ -3193,8 +3201,8 @@ export interface NatsTargetOutput {
   username: string;
 }
 
-/** The reasons. - NEXT_ATTEMPT_REASON_UNSPECIFIED: No attempt is planned. - DELIVER_AT: The first attempt, at deliver_at or, where that is past, at once. - BACKOFF: Exponential backoff with jitter. - SCHEDULE: An entry of the policy's explicit schedule. - RETRY_AFTER: The receiver's Retry-After was later than the backoff. - RETRY_AFTER_CAPPED: Retry-After was beyond max_backoff and was honoured up to it. - LANE: A lane-level failure: the first step of the backoff, since the message is not at fault. - UNCERTAIN_RETRY: A retry of an unknown attempt. - OPERATOR: An operator ordered it. - RECOVER: A recover holds it back, and makes it due when its turn comes. */
-export type NextAttemptReason = "NEXT_ATTEMPT_REASON_UNSPECIFIED" | "DELIVER_AT" | "BACKOFF" | "SCHEDULE" | "RETRY_AFTER" | "RETRY_AFTER_CAPPED" | "LANE" | "UNCERTAIN_RETRY" | "OPERATOR" | "RECOVER";
+/** The reasons. - NEXT_ATTEMPT_REASON_UNSPECIFIED: No attempt is planned. - DELIVER_AT: The first attempt, at deliver_at or, where that is past, at once. - BACKOFF: Exponential backoff with jitter. - SCHEDULE: An entry of the policy's explicit schedule. - RETRY_AFTER: The receiver's Retry-After was later than the backoff. - RETRY_AFTER_CAPPED: Retry-After was beyond max_backoff and was honoured up to it. - LANE: A lane-level failure: the first step of the backoff, since the message is not at fault. - UNCERTAIN_RETRY: A retry of an unknown attempt. - OPERATOR: An operator ordered it. - RECOVER: A recover holds it back, and makes it due when its turn comes. - WAKE: The receiver works again after an outage, or an operator has reset or resumed its lane. - KEY_QUEUE: A message has queued behind this refused head of its ordering key. */
+export type NextAttemptReason = "NEXT_ATTEMPT_REASON_UNSPECIFIED" | "DELIVER_AT" | "BACKOFF" | "SCHEDULE" | "RETRY_AFTER" | "RETRY_AFTER_CAPPED" | "LANE" | "UNCERTAIN_RETRY" | "OPERATOR" | "RECOVER" | "WAKE" | "KEY_QUEUE";
 
 /** A node. */
 export interface Node {

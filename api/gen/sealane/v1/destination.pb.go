@@ -95,6 +95,8 @@ type Destination struct {
 	SetByProfile []string `protobuf:"bytes,37,rep,name=set_by_profile,json=setByProfile,proto3" json:"set_by_profile,omitempty"`
 	// Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults.
 	SetByPlatform []string `protobuf:"bytes,38,rep,name=set_by_platform,json=setByPlatform,proto3" json:"set_by_platform,omitempty"`
+	// Output only, ignored in a request. When a failed delivery is tried again, in sentences for the receiver's owner.
+	RetryPace     string `protobuf:"bytes,39,opt,name=retry_pace,json=retryPace,proto3" json:"retry_pace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -356,6 +358,13 @@ func (x *Destination) GetSetByPlatform() []string {
 		return x.SetByPlatform
 	}
 	return nil
+}
+
+func (x *Destination) GetRetryPace() string {
+	if x != nil {
+		return x.RetryPace
+	}
+	return ""
 }
 
 type isDestination_Adapter interface {
@@ -2724,7 +2733,7 @@ var File_sealane_v1_destination_proto protoreflect.FileDescriptor
 const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/destination.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\x8c\f\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xab\f\n" +
 	"\vDestination\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12,\n" +
 	"\x04http\x18\x02 \x01(\v2\x16.sealane.v1.HttpTargetH\x00R\x04http\x12/\n" +
@@ -2760,7 +2769,9 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"retry_span\x18# \x01(\v2\x19.google.protobuf.DurationR\tretrySpan\x12'\n" +
 	"\x0frotation_reason\x18$ \x01(\tR\x0erotationReason\x12$\n" +
 	"\x0eset_by_profile\x18% \x03(\tR\fsetByProfile\x12&\n" +
-	"\x0fset_by_platform\x18& \x03(\tR\rsetByPlatform\x1a9\n" +
+	"\x0fset_by_platform\x18& \x03(\tR\rsetByPlatform\x12\x1d\n" +
+	"\n" +
+	"retry_pace\x18' \x01(\tR\tretryPace\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +

@@ -985,7 +985,7 @@ type Circuit struct {
 	TrialInFlight bool `protobuf:"varint,6,opt,name=trial_in_flight,json=trialInFlight,proto3" json:"trial_in_flight,omitempty"`
 	// HALF_OPEN: when the trial counts as failed.
 	TrialDeadline *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=trial_deadline,json=trialDeadline,proto3" json:"trial_deadline,omitempty"`
-	// After closing: attempts allowed in flight while the rate ramps up; 0: no ramp.
+	// Attempts allowed in flight while the lane ramps up to max_in_flight; 0: no ramp.
 	RampLimit uint32 `protobuf:"varint,8,opt,name=ramp_limit,json=rampLimit,proto3" json:"ramp_limit,omitempty"`
 	// Why it changed last.
 	Reason string `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -994,7 +994,10 @@ type Circuit struct {
 	// The same for people.
 	LastErrorDetail string `protobuf:"bytes,11,opt,name=last_error_detail,json=lastErrorDetail,proto3" json:"last_error_detail,omitempty"`
 	// When it changed last; absent if it never did.
-	ChangedAt     *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
+	ChangedAt *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
+	// Why there is a ramp_limit: OUTAGE after the circuit has closed, or TIMEOUTS after several requests timed out
+	// together. The second does not survive a failover.
+	RampReason    string `protobuf:"bytes,13,opt,name=ramp_reason,json=rampReason,proto3" json:"ramp_reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1113,6 +1116,13 @@ func (x *Circuit) GetChangedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Circuit) GetRampReason() string {
+	if x != nil {
+		return x.RampReason
+	}
+	return ""
+}
+
 var File_sealane_v1_lane_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_lane_proto_rawDesc = "" +
@@ -1205,7 +1215,7 @@ const file_sealane_v1_lane_proto_rawDesc = "" +
 	"\x13destination_version\x18\b \x01(\rR\x12destinationVersion\x12\x18\n" +
 	"\acurrent\x18\t \x01(\bR\acurrent\x12 \n" +
 	"\vlimitations\x18\n" +
-	" \x03(\tR\vlimitations\"\xa5\x04\n" +
+	" \x03(\tR\vlimitations\"\xc6\x04\n" +
 	"\aCircuit\x124\n" +
 	"\x05phase\x18\x01 \x01(\x0e2\x1e.sealane.v1.CircuitPhase.ValueR\x05phase\x121\n" +
 	"\x14consecutive_failures\x18\x02 \x01(\rR\x13consecutiveFailures\x12\x1a\n" +
@@ -1222,7 +1232,9 @@ const file_sealane_v1_lane_proto_rawDesc = "" +
 	" \x01(\tR\x0elastErrorClass\x12*\n" +
 	"\x11last_error_detail\x18\v \x01(\tR\x0flastErrorDetail\x129\n" +
 	"\n" +
-	"changed_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\tchangedAtB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"changed_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\tchangedAt\x12\x1f\n" +
+	"\vramp_reason\x18\r \x01(\tR\n" +
+	"rampReasonB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_lane_proto_rawDescOnce sync.Once

@@ -1169,7 +1169,8 @@ type Attempt struct {
 	Resolutions []*Resolution `protobuf:"bytes,14,rep,name=resolutions,proto3" json:"resolutions,omitempty"`
 	// The newer destination version that supplied its credentials; 0 if they were those of the pinned version.
 	CredentialsVersion uint32 `protobuf:"varint,15,opt,name=credentials_version,json=credentialsVersion,proto3" json:"credentials_version,omitempty"`
-	// It was refused while other messages were delivered, so it counted towards the retry budget despite its disposition.
+	// It was refused while other messages were delivered, so it counted towards the retry budget despite its disposition,
+	// unless it was an extra attempt.
 	FailedAlone bool `protobuf:"varint,16,opt,name=failed_alone,json=failedAlone,proto3" json:"failed_alone,omitempty"`
 	// Who holds or held the lease, if the attempt is one.
 	Consumer string `protobuf:"bytes,17,opt,name=consumer,proto3" json:"consumer,omitempty"`
@@ -1177,8 +1178,10 @@ type Attempt struct {
 	// destination, so secrets, signatures and timestamps have the value `(not shown)`. Empty if the version that the
 	// attempt used is not known any more.
 	RequestHeaders []string `protobuf:"bytes,18,rep,name=request_headers,json=requestHeaders,proto3" json:"request_headers,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Set if it was made before its time: WAKE or KEY_QUEUE. Such an attempt uses no retry unless it is UNKNOWN.
+	Extra         NextAttemptReason_Value `protobuf:"varint,19,opt,name=extra,proto3,enum=sealane.v1.NextAttemptReason_Value" json:"extra,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Attempt) Reset() {
@@ -1335,6 +1338,13 @@ func (x *Attempt) GetRequestHeaders() []string {
 		return x.RequestHeaders
 	}
 	return nil
+}
+
+func (x *Attempt) GetExtra() NextAttemptReason_Value {
+	if x != nil {
+		return x.Extra
+	}
+	return NextAttemptReason_NEXT_ATTEMPT_REASON_UNSPECIFIED
 }
 
 // A process and the leadership under which it acted.
@@ -2241,7 +2251,7 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\tLaneError\x12\x1f\n" +
 	"\verror_class\x18\x01 \x01(\tR\n" +
 	"errorClass\x12\x16\n" +
-	"\x06detail\x18\x02 \x01(\tR\x06detail\"\xb4\x06\n" +
+	"\x06detail\x18\x02 \x01(\tR\x06detail\"\xef\x06\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12;\n" +
 	"\vadmitted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -2263,7 +2273,8 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\x13credentials_version\x18\x0f \x01(\rR\x12credentialsVersion\x12!\n" +
 	"\ffailed_alone\x18\x10 \x01(\bR\vfailedAlone\x12\x1a\n" +
 	"\bconsumer\x18\x11 \x01(\tR\bconsumer\x12'\n" +
-	"\x0frequest_headers\x18\x12 \x03(\tR\x0erequestHeaders\"M\n" +
+	"\x0frequest_headers\x18\x12 \x03(\tR\x0erequestHeaders\x129\n" +
+	"\x05extra\x18\x13 \x01(\x0e2#.sealane.v1.NextAttemptReason.ValueR\x05extra\"M\n" +
 	"\n" +
 	"OwnerEpoch\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +
@@ -2449,28 +2460,29 @@ var file_sealane_v1_message_proto_depIdxs = []int32{
 	25, // 44: sealane.v1.Attempt.side_effect:type_name -> sealane.v1.SideEffect.Value
 	18, // 45: sealane.v1.Attempt.next_attempt_at:type_name -> google.protobuf.Timestamp
 	9,  // 46: sealane.v1.Attempt.resolutions:type_name -> sealane.v1.Resolution
-	25, // 47: sealane.v1.Outcome.side_effect:type_name -> sealane.v1.SideEffect.Value
-	26, // 48: sealane.v1.Outcome.disposition:type_name -> sealane.v1.Disposition.Value
-	27, // 49: sealane.v1.Outcome.retry_after:type_name -> google.protobuf.Duration
-	8,  // 50: sealane.v1.Outcome.evidence:type_name -> sealane.v1.Evidence
-	18, // 51: sealane.v1.Outcome.recorded_at:type_name -> google.protobuf.Timestamp
-	18, // 52: sealane.v1.Evidence.observed_at:type_name -> google.protobuf.Timestamp
-	17, // 53: sealane.v1.Evidence.details:type_name -> sealane.v1.Evidence.DetailsEntry
-	27, // 54: sealane.v1.Evidence.duration:type_name -> google.protobuf.Duration
-	25, // 55: sealane.v1.Resolution.side_effect:type_name -> sealane.v1.SideEffect.Value
-	8,  // 56: sealane.v1.Resolution.evidence:type_name -> sealane.v1.Evidence
-	18, // 57: sealane.v1.Resolution.recorded_at:type_name -> google.protobuf.Timestamp
-	18, // 58: sealane.v1.HistoryEntry.at:type_name -> google.protobuf.Timestamp
-	28, // 59: sealane.v1.HistoryEntry.event:type_name -> sealane.v1.HistoryEvent.Value
-	18, // 60: sealane.v1.Tombstone.removed_at:type_name -> google.protobuf.Timestamp
-	0,  // 61: sealane.v1.Waiting.cause:type_name -> sealane.v1.WaitCause.Value
-	18, // 62: sealane.v1.Waiting.until:type_name -> google.protobuf.Timestamp
-	4,  // 63: sealane.v1.Waiting.lane_error:type_name -> sealane.v1.LaneError
-	64, // [64:64] is the sub-list for method output_type
-	64, // [64:64] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	23, // 47: sealane.v1.Attempt.extra:type_name -> sealane.v1.NextAttemptReason.Value
+	25, // 48: sealane.v1.Outcome.side_effect:type_name -> sealane.v1.SideEffect.Value
+	26, // 49: sealane.v1.Outcome.disposition:type_name -> sealane.v1.Disposition.Value
+	27, // 50: sealane.v1.Outcome.retry_after:type_name -> google.protobuf.Duration
+	8,  // 51: sealane.v1.Outcome.evidence:type_name -> sealane.v1.Evidence
+	18, // 52: sealane.v1.Outcome.recorded_at:type_name -> google.protobuf.Timestamp
+	18, // 53: sealane.v1.Evidence.observed_at:type_name -> google.protobuf.Timestamp
+	17, // 54: sealane.v1.Evidence.details:type_name -> sealane.v1.Evidence.DetailsEntry
+	27, // 55: sealane.v1.Evidence.duration:type_name -> google.protobuf.Duration
+	25, // 56: sealane.v1.Resolution.side_effect:type_name -> sealane.v1.SideEffect.Value
+	8,  // 57: sealane.v1.Resolution.evidence:type_name -> sealane.v1.Evidence
+	18, // 58: sealane.v1.Resolution.recorded_at:type_name -> google.protobuf.Timestamp
+	18, // 59: sealane.v1.HistoryEntry.at:type_name -> google.protobuf.Timestamp
+	28, // 60: sealane.v1.HistoryEntry.event:type_name -> sealane.v1.HistoryEvent.Value
+	18, // 61: sealane.v1.Tombstone.removed_at:type_name -> google.protobuf.Timestamp
+	0,  // 62: sealane.v1.Waiting.cause:type_name -> sealane.v1.WaitCause.Value
+	18, // 63: sealane.v1.Waiting.until:type_name -> google.protobuf.Timestamp
+	4,  // 64: sealane.v1.Waiting.lane_error:type_name -> sealane.v1.LaneError
+	65, // [65:65] is the sub-list for method output_type
+	65, // [65:65] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_message_proto_init() }

@@ -479,21 +479,27 @@ const (
 	NextAttemptReason_OPERATOR NextAttemptReason_Value = 8
 	// A recover holds it back, and makes it due when its turn comes.
 	NextAttemptReason_RECOVER NextAttemptReason_Value = 9
+	// The receiver works again after an outage, or an operator has reset or resumed its lane.
+	NextAttemptReason_WAKE NextAttemptReason_Value = 10
+	// A message has queued behind this refused head of its ordering key.
+	NextAttemptReason_KEY_QUEUE NextAttemptReason_Value = 11
 )
 
 // Enum value maps for NextAttemptReason_Value.
 var (
 	NextAttemptReason_Value_name = map[int32]string{
-		0: "NEXT_ATTEMPT_REASON_UNSPECIFIED",
-		1: "DELIVER_AT",
-		2: "BACKOFF",
-		3: "SCHEDULE",
-		4: "RETRY_AFTER",
-		5: "RETRY_AFTER_CAPPED",
-		6: "LANE",
-		7: "UNCERTAIN_RETRY",
-		8: "OPERATOR",
-		9: "RECOVER",
+		0:  "NEXT_ATTEMPT_REASON_UNSPECIFIED",
+		1:  "DELIVER_AT",
+		2:  "BACKOFF",
+		3:  "SCHEDULE",
+		4:  "RETRY_AFTER",
+		5:  "RETRY_AFTER_CAPPED",
+		6:  "LANE",
+		7:  "UNCERTAIN_RETRY",
+		8:  "OPERATOR",
+		9:  "RECOVER",
+		10: "WAKE",
+		11: "KEY_QUEUE",
 	}
 	NextAttemptReason_Value_value = map[string]int32{
 		"NEXT_ATTEMPT_REASON_UNSPECIFIED": 0,
@@ -506,6 +512,8 @@ var (
 		"UNCERTAIN_RETRY":                 7,
 		"OPERATOR":                        8,
 		"RECOVER":                         9,
+		"WAKE":                            10,
+		"KEY_QUEUE":                       11,
 	}
 )
 
@@ -2591,8 +2599,8 @@ const file_sealane_v1_states_proto_rawDesc = "" +
 	"\x0fUNCERTAIN_RETRY\x10\x03\x12\x12\n" +
 	"\x0eOPERATOR_RETRY\x10\x04\x12\n" +
 	"\n" +
-	"\x06EXPORT\x10\x05\"\xd0\x01\n" +
-	"\x11NextAttemptReason\"\xba\x01\n" +
+	"\x06EXPORT\x10\x05\"\xe9\x01\n" +
+	"\x11NextAttemptReason\"\xd3\x01\n" +
 	"\x05Value\x12#\n" +
 	"\x1fNEXT_ATTEMPT_REASON_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -2604,7 +2612,10 @@ const file_sealane_v1_states_proto_rawDesc = "" +
 	"\x04LANE\x10\x06\x12\x13\n" +
 	"\x0fUNCERTAIN_RETRY\x10\a\x12\f\n" +
 	"\bOPERATOR\x10\b\x12\v\n" +
-	"\aRECOVER\x10\t\"W\n" +
+	"\aRECOVER\x10\t\x12\b\n" +
+	"\x04WAKE\x10\n" +
+	"\x12\r\n" +
+	"\tKEY_QUEUE\x10\v\"W\n" +
 	"\x0eDeadlineReason\"E\n" +
 	"\x05Value\x12\x1f\n" +
 	"\x1bDEADLINE_REASON_UNSPECIFIED\x10\x00\x12\r\n" +

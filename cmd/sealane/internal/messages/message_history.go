@@ -172,7 +172,9 @@ func (s *historyPrinter) attempt(t *sealanev1.Attempt) {
 	} else {
 		printResponse(s.line, e)
 	}
-	if t.GetFailedAlone() {
+	if why := extraMeans[t.GetExtra()]; why != "" {
+		s.line("    extra    made before its time, because %s", why)
+	} else if t.GetFailedAlone() {
 		s.line("    counted  towards its budget: the receiver accepted other messages meanwhile")
 	}
 	if v := t.GetCredentialsVersion(); v != 0 {

@@ -151,6 +151,12 @@ var deadlineMeans = map[sealanev1.DeadlineReason_Value]string{
 	sealanev1.DeadlineReason_LIFETIME:                    "the policy's lifetime",
 }
 
+// extraMeans describes why an attempt was made before its time.
+var extraMeans = map[sealanev1.NextAttemptReason_Value]string{
+	sealanev1.NextAttemptReason_WAKE:      "the receiver was expected to work again",
+	sealanev1.NextAttemptReason_KEY_QUEUE: "a message waits behind its ordering key",
+}
+
 // decisionMeans describes what followed an attempt, by the first code of its decision.
 var decisionMeans = map[string]string{
 	"DELIVERED":               "the message counts as delivered",

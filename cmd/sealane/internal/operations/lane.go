@@ -296,6 +296,8 @@ func printLane(w io.Writer, l *sealanev1.Lane) {
 	}
 }
 
+var rampCauses = map[string]string{"OUTAGE": "an outage", "TIMEOUTS": "several requests timed out together"}
+
 func printCircuit(line func(string, ...any), c *sealanev1.Circuit, maxInFlight uint32) {
 	text := c.GetPhase().String()
 	switch c.GetPhase() {
@@ -312,6 +314,7 @@ func printCircuit(line func(string, ...any), c *sealanev1.Circuit, maxInFlight u
 		}
 		if n := c.GetRampLimit(); n > 0 && n < maxInFlight {
 			text += fmt.Sprintf(", %d in flight allowed while it ramps up", n)
+			text += cli.Prefixed(" after ", rampCauses[c.GetRampReason()])
 		}
 	}
 	line("    circuit  %s", text)

@@ -282,8 +282,10 @@ class Attempt(TypedDict):
     """What was decided on the outcome, as human-readable text: `DELIVERED`, `RETRY BACKOFF`, `HOLD HOLD_POLICY` and so on."""
     duplicate_safe: bool
     """It repeats an unknown attempt within the receiver's deduplication window."""
+    extra: 'NextAttemptReason'
+    """Set if it was made before its time: WAKE or KEY_QUEUE. Such an attempt uses no retry unless it is UNKNOWN."""
     failed_alone: bool
-    """It was refused while other messages were delivered, so it counted towards the retry budget despite its disposition."""
+    """It was refused while other messages were delivered, so it counted towards the retry budget despite its disposition, unless it was an extra attempt."""
     half_open_trial: bool
     """It was the trial of a half-open circuit."""
     next_attempt_at: NotRequired[str]
@@ -452,7 +454,9 @@ class Circuit(TypedDict):
     phase: 'CircuitPhase'
     """The phase."""
     ramp_limit: int
-    """After closing: attempts allowed in flight while the rate ramps up; 0: no ramp."""
+    """Attempts allowed in flight while the lane ramps up to max_in_flight; 0: no ramp."""
+    ramp_reason: str
+    """Why there is a ramp_limit: OUTAGE after the circuit has closed, or TIMEOUTS after several requests timed out together. The second does not survive a failover."""
     reason: str
     """Why it changed last."""
     trial_deadline: NotRequired[str]
@@ -1200,6 +1204,8 @@ class Destination(TypedDict):
     """How long delivered messages and their evidence are kept, 1 min to 366 days, and in any case until their idempotency keys are forgotten. Absent: 7 days."""
     retry: NotRequired['RetryPolicy']
     """When and how often to try again. Absent: the defaults."""
+    retry_pace: NotRequired[str]
+    """Output only, ignored in a request. When a failed delivery is tried again, in sentences for the receiver's owner."""
     retry_span: NotRequired[str]
     """Output only, ignored in a request. How long a message that keeps failing is retried."""
     rotation_reason: NotRequired[str]
@@ -1272,6 +1278,8 @@ class DestinationOutput(TypedDict):
     """How long delivered messages and their evidence are kept, 1 min to 366 days, and in any case until their idempotency keys are forgotten. Absent: 7 days."""
     retry: NotRequired['RetryPolicyOutput']
     """When and how often to try again. Absent: the defaults."""
+    retry_pace: str
+    """Output only, ignored in a request. When a failed delivery is tried again, in sentences for the receiver's owner."""
     retry_span: NotRequired[str]
     """Output only, ignored in a request. How long a message that keeps failing is retried."""
     rotation_reason: str
@@ -3176,7 +3184,7 @@ class NatsTargetOutput(TypedDict):
     """Up to 512 bytes; required with password. It is stored and shown."""
 
 
-NextAttemptReason: TypeAlias = Literal["NEXT_ATTEMPT_REASON_UNSPECIFIED", "DELIVER_AT", "BACKOFF", "SCHEDULE", "RETRY_AFTER", "RETRY_AFTER_CAPPED", "LANE", "UNCERTAIN_RETRY", "OPERATOR", "RECOVER"]
+NextAttemptReason: TypeAlias = Literal["NEXT_ATTEMPT_REASON_UNSPECIFIED", "DELIVER_AT", "BACKOFF", "SCHEDULE", "RETRY_AFTER", "RETRY_AFTER_CAPPED", "LANE", "UNCERTAIN_RETRY", "OPERATOR", "RECOVER", "WAKE", "KEY_QUEUE"]
 
 
 class Node(TypedDict):

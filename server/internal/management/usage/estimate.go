@@ -25,11 +25,13 @@ type Object struct{ Namespace, Kind, Name string }
 // Size is the estimated number of messages and bytes that an object stores.
 type Size struct {
 	Messages, Bytes uint64
-	guessed         uint64 // the part of Bytes that rests on samples, and may be wrong by any factor
+	// uncharged is the part of Bytes that no quota counts: what rests on samples, which may be wrong by any factor, and
+	// the attempts, which a sender cannot limit.
+	uncharged uint64
 }
 
 func (s Size) plus(o Size) Size {
-	return Size{Messages: s.Messages + o.Messages, Bytes: s.Bytes + o.Bytes, guessed: s.guessed + o.guessed}
+	return Size{Messages: s.Messages + o.Messages, Bytes: s.Bytes + o.Bytes, uncharged: s.uncharged + o.uncharged}
 }
 
 func objectOf(namespace, key string) Object {
@@ -80,7 +82,8 @@ func measureOf(
 		if err != nil {
 			return nil, err
 		}
-		add(l.Namespace, l.Destination, size)
+		attempts := l.Internal.Tally.AttemptBytes
+		add(l.Namespace, l.Destination, size.plus(Size{Bytes: attempts, uncharged: attempts}))
 	}
 	err = scanPartitions(func(p *shard.Partition) (bool, error) {
 		n := p.Len() + p.Retained + p.Internal.Moved
@@ -110,7 +113,7 @@ func laneSize(r shard.Reader, id shard.LaneID, l *shard.LaneRecord) (Size, error
 	sampled := max(s.Messages, 1)
 	records := (s.Rows*rowBytes + (sampled-s.Rows)*messageBytes) / sampled
 	estimate := max(known, n*(s.PayloadBytes/sampled+records))
-	return Size{Messages: n, Bytes: estimate, guessed: estimate - known}, err
+	return Size{Messages: n, Bytes: estimate, uncharged: estimate - known}, err
 }
 
 // kept returns how many messages a lane stores. The lane's counters count generations, so replayed and rescheduled

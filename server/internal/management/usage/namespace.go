@@ -13,8 +13,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// StoredBytes returns how many bytes one namespace stores in its shards. Unlike Measure, it excludes bytes that are
-// only estimated from samples, because quotas refuse messages based on the result. It reads no data of other
+// StoredBytes returns how many bytes one namespace stores in its shards. Unlike Measure, it excludes attempts and bytes
+// that are only estimated from samples, because quotas refuse messages based on the result. It reads no data of other
 // namespaces.
 func (m *Meter) StoredBytes(ctx context.Context, namespace string) (uint64, error) {
 	shards, err := m.groups.ShardsOf(namespace, "")
@@ -38,7 +38,7 @@ func (m *Meter) StoredBytes(ctx context.Context, namespace string) (uint64, erro
 			return fmt.Errorf("shard %d: %w", sh.Number, err)
 		}
 		for _, size := range sizes {
-			total.Add(size.Bytes - size.guessed)
+			total.Add(size.Bytes - size.uncharged)
 		}
 		return nil
 	})

@@ -167,7 +167,7 @@ func TestDestinationRoundTrip(t *testing.T) {
 		t.Fatal(out)
 	}
 	out.Version, out.Namespace, out.TargetDescription = 0, "", ""
-	out.RetrySpan = nil // output only
+	out.RetrySpan, out.RetryPace = nil, "" // output only
 	if !proto.Equal(in, out) {
 		t.Fatalf("in  %v\nout %v", in, out)
 	}

@@ -215,6 +215,7 @@ func DestinationOf(v *catalog.Version) (*sealanev1.Destination, error) {
 		out.Circuit.OnServerErrors = proto.Bool(d.Circuit.OnServerErrors)
 	}
 	out.RetrySpan = RetrySpan(d)
+	out.RetryPace = retryPace(d)
 	if d.DeadLetter.Export != "" {
 		out.DeadLetter.Export = &sealanev1.DeadLetterExportPolicy{
 			Destination: d.DeadLetter.Export,

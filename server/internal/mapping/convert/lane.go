@@ -53,7 +53,7 @@ func BlockedOf(t *shard.TargetRecord, why string) *sealanev1.BlockedReason {
 
 func CircuitOf(t *shard.TargetRecord) *sealanev1.Circuit {
 	c := &t.Circuit
-	return &sealanev1.Circuit{
+	out := &sealanev1.Circuit{
 		Phase:               sealanev1.CircuitPhase_Value(sealanev1.CircuitPhase_Value_value[c.Phase.String()]),
 		ConsecutiveFailures: c.ConsecutiveFailures,
 		Openings:            c.Openings,
@@ -66,6 +66,24 @@ func CircuitOf(t *shard.TargetRecord) *sealanev1.Circuit {
 		LastErrorClass:      t.LastError,
 		LastErrorDetail:     t.LastDetail,
 		ChangedAt:           Timestamp(t.ChangedAt),
+	}
+	if c.RampLimit > 0 {
+		out.RampReason = rampAfterOutage
+	}
+	return out
+}
+
+// The values of Circuit.ramp_reason.
+const (
+	rampAfterOutage   = "OUTAGE"
+	rampAfterTimeouts = "TIMEOUTS"
+)
+
+// ShowLoweredLimit adds the limit that the leader has set after timeouts, unless an outage's ramp is lower.
+func ShowLoweredLimit(out *sealanev1.Circuit, limit uint32) {
+	if limit > 0 && (out.RampLimit == 0 || limit <= out.RampLimit) {
+		out.RampLimit = limit
+		out.RampReason = rampAfterTimeouts
 	}
 }
 
@@ -88,6 +106,12 @@ func HoldText(l *sealanev1.Lane, clock policy.Time) string {
 	case sealanev1.SendHold_BLOCKED, sealanev1.SendHold_CONNECTING:
 		return connectText(l)
 	case sealanev1.SendHold_AT_MAX_IN_FLIGHT:
+		for _, t := range l.Targets {
+			if c := t.GetCircuit(); c.GetRampReason() == rampAfterTimeouts && t.InFlight >= c.GetRampLimit() {
+				return fmt.Sprintf("%d attempts wait for their answers, and the limit is lowered to %d because "+
+					"requests timed out", t.InFlight, c.GetRampLimit())
+			}
+		}
 		if most := l.GetLimits().GetMaxInFlight(); l.OpenAttempts >= uint64(most) {
 			return fmt.Sprintf("%d attempts wait for their answers, the limit is %d", l.OpenAttempts, most)
 		}

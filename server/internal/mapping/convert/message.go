@@ -179,6 +179,9 @@ func AttemptOf(a *shard.Attempt, number uint16) *sealanev1.Attempt {
 		CredentialsVersion: uint32(a.CredentialsVersion),
 		FailedAlone:        a.FailedAlone,
 	}
+	if a.Extra != "" {
+		out.Extra = nextReasonOf(a.Extra)
+	}
 	if a.Lease != nil {
 		out.Consumer = a.Lease.Consumer
 		out.RequestSha256 = "" // no request was made

@@ -12,7 +12,7 @@ var operationKinds = []string{"pause_lane", "resume_lane", "replay", "recover", 
 
 // endpointFields lists the Destination fields that a token may send and see. It includes output-only fields, so that a
 // definition that was read can be applied again.
-const endpointFields = "name description http subscribe switched_off version created_at"
+const endpointFields = "name description http subscribe switched_off version created_at retry_pace"
 
 // accepted lists, by message type, the request fields that a portal token may set.
 var accepted = fieldsOf(map[protoreflect.Name]string{

@@ -153,6 +153,7 @@ func targetOf(
 		out.Readiness = convert.ReadinessOf(s.Readiness)
 		out.Hold = convert.HoldOf(s.Why)
 		out.InFlight = uint32(s.InFlight)
+		convert.ShowLoweredLimit(out.Circuit, uint32(s.LoweredLimit))
 		if s.BlockedReason != "" {
 			out.Blocked = convert.BlockedOf(t, s.BlockedReason)
 		}

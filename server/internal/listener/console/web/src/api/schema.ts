@@ -115,6 +115,7 @@ export type Attempt = {
   failed_alone: boolean;
   consumer: string;
   request_headers: string[];
+  extra: NextAttemptReason;
 };
 export type AuditRecord = {
   actor: string;
@@ -172,6 +173,7 @@ export type Circuit = {
   last_error_class: string;
   last_error_detail: string;
   changed_at?: string;
+  ramp_reason: string;
 };
 export type CircuitPhase = "CIRCUIT_UNSPECIFIED" | "CLOSED" | "OPEN" | "HALF_OPEN";
 export type CircuitPolicy = {
@@ -480,6 +482,7 @@ export type Destination = {
   rotation_reason: string;
   set_by_profile: string[];
   set_by_platform: string[];
+  retry_pace: string;
 };
 export type DestinationCount = {
   destination: string;
@@ -1122,7 +1125,7 @@ export type NatsTarget = {
   token?: SecretReference;
   credentials?: SecretReference;
 };
-export type NextAttemptReason = "NEXT_ATTEMPT_REASON_UNSPECIFIED" | "DELIVER_AT" | "BACKOFF" | "SCHEDULE" | "RETRY_AFTER" | "RETRY_AFTER_CAPPED" | "LANE" | "UNCERTAIN_RETRY" | "OPERATOR" | "RECOVER";
+export type NextAttemptReason = "NEXT_ATTEMPT_REASON_UNSPECIFIED" | "DELIVER_AT" | "BACKOFF" | "SCHEDULE" | "RETRY_AFTER" | "RETRY_AFTER_CAPPED" | "LANE" | "UNCERTAIN_RETRY" | "OPERATOR" | "RECOVER" | "WAKE" | "KEY_QUEUE";
 export type Node = {
   id: string;
   grpc_address: string;

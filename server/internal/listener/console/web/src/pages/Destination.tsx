@@ -5,7 +5,7 @@ import { useQuery } from "../api/query";
 import type { Destination, Lane, TerminalReason } from "../api/schema";
 import { useChosenPeriod } from "../history/ChosenBar";
 import { History } from "../history/History";
-import { duration, plural, rate, sum } from "../lib/format";
+import { duration, rate, sum } from "../lib/format";
 import { isTroubled } from "../lib/lanes";
 import { link } from "../lib/router";
 import { LaneState } from "../ui/Badge";
@@ -92,7 +92,7 @@ function Totals({ destination, lanes }: { destination: string; lanes: Lane[] }) 
 const schemes: Record<string, string> = { standard_webhooks: "Standard Webhooks", hmac: "HMAC" };
 
 function Settings({ destination }: { destination: Destination }) {
-  const { http, retry, lane, uncertainty, subscribe } = destination;
+  const { http, lane, uncertainty, subscribe } = destination;
   return (
     <Card
       title="Settings"
@@ -108,7 +108,7 @@ function Settings({ destination }: { destination: Destination }) {
           Description: destination.description,
           Receives: subscribe && `${subscribe.event_types.join(", ") || "Every entry"} of ${subscribe.stream}`,
           Profile: destination.profile !== "none" && destination.profile,
-          Retries: `${plural(retry?.max_attempts, "attempt")} over ${duration(destination.retry_span)}`,
+          Retries: destination.retry_pace,
           "If uncertain": uncertainty?.on_uncertain === "retry" ? "Send again" : "Hold for a decision",
           Signing:
             http &&

@@ -30,6 +30,7 @@ function definitionOf({
   namespace,
   target_description,
   retry_span,
+  retry_pace,
   rotation_reason,
   set_by_profile,
   switched_off,

@@ -74,6 +74,9 @@ function Target({ target }: { target: LaneTarget }) {
         "Open until":
           circuit?.phase === "OPEN" &&
           (trialTime(target) ? <Time at={circuit.open_until} exact /> : "The next message is due"),
+        "Lowered limit":
+          circuit?.ramp_reason === "TIMEOUTS" &&
+          `${count(circuit.ramp_limit)} in flight, because several requests timed out together`,
         "Trials passed": circuit?.phase === "HALF_OPEN" && circuit.trial_successes,
         "Last error": circuit?.last_error_class && (
           <>

@@ -15,6 +15,11 @@ import { Code, Time } from "../ui/values";
 const origins: Record<string, string> = { SUBMIT: "Accepted", RESCHEDULE: "Rescheduled", REPLAY: "Replayed" };
 const attemptsShown = 20;
 
+const extraCauses: Record<string, string> = {
+  WAKE: "The receiver was expected to work again",
+  KEY_QUEUE: "A message waits behind its ordering key",
+};
+
 export function Timeline({
   generation,
   message: { destination, history },
@@ -113,6 +118,7 @@ function AttemptStep({ attempt, target }: { attempt: Attempt; target?: string })
               Detail: evidence?.detail,
               Address: evidence?.remote_address,
               Written: evidence && bytes(evidence.bytes_written),
+              "Extra attempt": extraCauses[attempt.extra],
               Node: attempt.owner?.node,
               Consumer: attempt.consumer,
               Position: attempt.admitted_position,

@@ -1,0 +1,54 @@
+package convert
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/input"
+	"github.com/sealane/sealane/policy"
+)
+
+// maxWaitsShown bounds the waits of a schedule that retryPace lists.
+const maxWaitsShown = 12
+
+// retryPace describes when a destination's failed deliveries are tried again. The console, the portal and the manual
+// all show this text.
+func retryPace(d *catalog.Destination) string {
+	r := &d.Retry
+	lifetime := input.FormatDuration(r.Lifetime)
+	text := []string{scheduleText(r)}
+	if r.Preset == policy.PresetNone {
+		text = append(text, fmt.Sprintf("If the receiver refuses everything, a delivery is retried at least every %s "+
+			"until it expires after %s.", input.FormatDuration(d.Circuit.MaxOpenFor), lifetime))
+	} else {
+		text = append(text, fmt.Sprintf("If the receiver refuses everything, retries continue at this pace, and a "+
+			"last one comes before the delivery expires after %s.", lifetime))
+	}
+	if r.Preset != policy.PresetNone && r.MaxAttempts == policy.StandardRetry().MaxAttempts {
+		text = append(text, "A waiting delivery is tried once more when the receiver works again, and a refused one "+
+			"for each delivery that queues behind its ordering key.")
+	}
+	return strings.Join(append(text, "A 429 sets its own pace."), " ")
+}
+
+func scheduleText(r *policy.Retry) string {
+	span, attempts := r.Span()
+	if attempts == 1 {
+		return "A failed delivery is not retried."
+	}
+	if span >= time.Hour {
+		span = span.Round(time.Minute)
+	}
+	text := fmt.Sprintf("A failed delivery gets %d attempts over about %s", attempts, input.FormatDuration(span))
+	used := min(len(r.Schedule), int(attempts-1))
+	if used == 0 || used > maxWaitsShown {
+		return text + "."
+	}
+	var waits []string
+	for _, wait := range r.Schedule[:used] {
+		waits = append(waits, input.FormatDuration(wait))
+	}
+	return text + ", with waits of " + strings.Join(waits, ", ") + "."
+}
