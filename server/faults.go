@@ -28,8 +28,10 @@ func (n *Node) faults() []*peerv1.Fault {
 	if n.outbound != nil {
 		own = append(own, n.outbound.EgressFault())
 	}
-	if relay := n.outbox.Load(); relay != nil && relay.Trouble() != "" {
-		own = append(own, finding.Fault(finding.OutboxFailing, "the outbox of node %s: %s", n.cfg.NodeID, relay.Trouble()))
+	if relay := n.outbox.Load(); relay != nil {
+		if trouble := relay.Trouble(); trouble != "" {
+			own = append(own, finding.Fault(finding.OutboxFailing, "the outbox of node %s: %s", n.cfg.NodeID, trouble))
+		}
 	}
 	return slices.Concat(own, n.keeper.Faults(), n.member.ClockFaults(), n.backups.Faults())
 }

@@ -91,8 +91,8 @@ func (h *Host) openWithCredentials(l *laneState, c *openedTarget, credentials ui
 }
 
 // continueWake proposes the next LaneWake for a target whose messages have waited for new credentials or a repair.
-// Each LaneWake makes one page of those messages due. The log's answer reloads the lane, which calls continueWake again.
-// If a backoff interrupts that chain, the next sweep restarts it.
+// Each LaneWake makes one page of those messages due. The log's answer reloads the lane, which calls continueWake
+// again. If a backoff interrupts that chain, the next sweep restarts it.
 func (h *Host) continueWake(t *target) {
 	if t.waking && !t.dropped && !t.eventPending && t.notBefore <= h.mono {
 		h.laneEvent(t, shard.LaneWake, "", "")

@@ -57,7 +57,7 @@ func (m *Model) checkExtra(c *shard.Admit, g *modelGeneration) bool {
 	extra := m.storedAttempt(c.ID, c.Generation, c.Attempt).Extra
 	permitted := m.paced(g) && c.Attempt > 1 && g.pinned.Retry.MaxAttempts == policy.StandardRetry().MaxAttempts
 	if extra != "" && !permitted {
-		m.fail("%s-%d attempt %d is an extra one (%s), which its policy does not allow", c.ID, g.number, c.Attempt, extra)
+		m.fail("%s-%d attempt %d is an extra one (%s), against its policy", c.ID, g.number, c.Attempt, extra)
 	}
 	return extra != ""
 }
@@ -79,7 +79,10 @@ func (m *Model) credentials(c *shard.Admit, g *modelGeneration) {
 func (m *Model) laneEvent(c *shard.LaneEvent) {
 	for _, id := range m.order {
 		g := m.messages[id].current()
-		if c.Event == shard.LaneWake && g.last != nil && (policy.CredentialsMayHelp(g.last.LastErrorClass) || m.paced(g)) {
+		if c.Event != shard.LaneWake || g.last == nil {
+			continue
+		}
+		if policy.CredentialsMayHelp(g.last.LastErrorClass) || m.paced(g) {
 			g.touched = true
 		}
 	}

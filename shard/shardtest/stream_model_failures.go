@@ -244,7 +244,8 @@ func (r *refRead) offerEntry(e shard.StreamEntry) {
 		r.Seen["expired unread"]++
 	}
 	r.offer(g)
-	c.keyReleased, c.releasedKey = released, key
+	c.keyReleased = released
+	c.releasedKey = key
 }
 
 func (r *refRead) offer(g *refGeneration) {

@@ -155,7 +155,8 @@ func (m *StreamModel) finish(g *refGeneration, state shard.GenerationState) {
 		if i := slices.IndexFunc(c.pending, func(o *refGeneration) bool { return o.entry.OrderingKey == key }); i >= 0 {
 			m.makeHead(c.pending[i])
 		} else if m.version.Has(rules.UnreadEntriesExpire) {
-			c.keyReleased, c.releasedKey = m.now, key
+			c.keyReleased = m.now
+			c.releasedKey = key
 		}
 	}
 }

@@ -119,7 +119,8 @@ func (t *Tx) afterExtra(
 		return err
 	}
 	in := policy.RetryInput{
-		Now: t.Now, LaneLevel: true, RetryAfter: o.RetryAfter, HasRetryAfter: o.HasRetryAfter, Key: jitterKey(ref, g, a),
+		Now: t.Now, LaneLevel: true, Key: jitterKey(ref, g, a),
+		RetryAfter: o.RetryAfter, HasRetryAfter: o.HasRetryAfter,
 	}
 	// A request that was throttled or did not arrive has tested nothing, so the extra attempt is repeated.
 	reason := a.Extra

@@ -16,8 +16,8 @@ type Attempt struct {
 	Work          Work        // what permitted the attempt
 	Trial         bool        // the half-open trial of its target
 	DuplicateSafe bool        // repeated an UNKNOWN attempt inside the receiver's dedup window
-	// Extra says why the attempt was made before its time: WAKE or KEY_QUEUE. Such an attempt uses no retry unless it is
-	// UNKNOWN. From apply version 13.
+	// Extra says why the attempt was made before its time: WAKE or KEY_QUEUE. Such an attempt uses no retry unless it
+	// is UNKNOWN. From apply version 13.
 	Extra string `json:",omitempty"`
 
 	Settled      bool // has its initial outcome

@@ -61,8 +61,8 @@ type TargetRecordInternal struct {
 type TargetID uint32
 
 // Waking reports whether retries may still be waiting although new credentials are installed or the target works again,
-// or messages have yet to follow the newest version. The leader proposes LaneWake until Waking is false; the backlog may
-// be too large for one command.
+// or messages have yet to follow the newest version. The leader proposes LaneWake until Waking is false; the backlog
+// may be too large for one command.
 func (r *TargetRecord) Waking() bool {
 	return r.Internal.WakeIndex != 0 || r.Internal.RecoveryIndex != 0 || r.Internal.FollowCursor != ""
 }
