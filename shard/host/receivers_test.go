@@ -124,6 +124,31 @@ func TestOperatorWakesAFailingLane(t *testing.T) {
 	}
 }
 
+// The repair may be of the one kind of event that failed, or come after a reset that was too early.
+func TestPersonWakesEvenWhatFailedWhileTheEndpointWorked(t *testing.T) {
+	for name, announce := range map[string]func(*hook){
+		"test event": func(h *hook) { h.sendTestEvent() },
+		"reset": func(h *hook) {
+			h.pages(shard.ControlStep{Action: shard.ActionResetCircuit, Selection: shard.Selection{Destination: "hook"}})
+		},
+	} {
+		for _, status := range []int{401, 500} {
+			withHook(t, customers(), func(h *hook) {
+				bad := h.send(1, status)[0]
+				h.stream(10*time.Minute, time.Hour)
+				before := *h.generation(bad)
+				h.send(1, 200)
+				elapse(time.Second)
+				announce(h)
+				elapse(time.Second)
+				if g := h.generation(bad); g.Attempts != before.Attempts+1 || g.Counted != before.Counted || g.NextAt != before.NextAt {
+					h.Errorf("%s after %d: want one attempt that changes neither retries nor time:\n%+v\n%+v", name, status, before, g)
+				}
+			})
+		}
+	}
+}
+
 func TestWakeKeepsRetryAfterAndAWrittenBudget(t *testing.T) {
 	written := customers()
 	written.Retry.MaxAttempts, written.Uncertainty.MaxRetries = 10, 9

@@ -105,7 +105,7 @@ func (t *Tx) laneAction(p *Page, l *record.LaneRecord) *record.Rejection {
 	}
 	if !p.DryRun {
 		t.ResetCircuits(l)
-		t.WakeFailingTargets(l)
+		t.WakeLane(l)
 	}
 	return nil
 }
@@ -161,7 +161,7 @@ func (t *Tx) changeGate(p *Page, l *record.LaneRecord, ev lane.GateEvent) *recor
 		l.Internal.PausedToo = l.Disabled()
 	case lane.GateEventResume:
 		t.EnableLane(l)
-		t.WakeFailingTargets(l)
+		t.WakeLane(l)
 	case lane.GateEventClose:
 		t.EndHealth(l)
 	}

@@ -2,7 +2,9 @@ package message
 
 import (
 	"fmt"
+	"slices"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/command"
@@ -21,6 +23,8 @@ func (t *Tx) NewGeneration(
 		DeliverAt: max(m.DeliverAt, t.Now), ExpireAt: m.ExpireAt,
 		Ordered: m.OrderingKey != "", PayloadBytes: m.PayloadBytes,
 	}
+	test := record.Attribute{Name: record.AttributeTest, Value: "true"}
+	g.Internal.Test = slices.Contains(m.Attributes, test) && t.Follows(rules.RecoveryWakesRetries)
 	g.LifetimeFromHead = g.Ordered && d.Retry.Preset != policy.PresetNone || stream.IsSubscription(d.Name)
 	g.Deadline, g.DeadlineByLifetime = policy.GenerationDeadline(t.Now, g.DeliverAt, g.ExpireAt, d.Retry.Lifetime)
 	return g

@@ -25,7 +25,7 @@ func (t *Tx) attribute(ref record.Ref, l *record.LaneRecord, g *record.Generatio
 		return err
 	}
 	if o.SideEffect == policy.Published {
-		t.noteDelivery(l, rec)
+		t.noteDelivery(l, rec, g)
 	} else if o.Disposition != policy.Fenced {
 		t.noteFailure(rec)
 	}

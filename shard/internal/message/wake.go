@@ -43,27 +43,28 @@ func (t *Tx) noteFailure(rec *record.TargetRecord) {
 	}
 }
 
-// noteDelivery ends a target's failing time, and wakes its retries if that time was long.
-func (t *Tx) noteDelivery(l *record.LaneRecord, rec *record.TargetRecord) {
-	if since := rec.Internal.FailingSince; since != 0 && t.Now.Sub(since) >= wakeAfter {
-		t.wakeAfterOutage(l, rec)
+// noteDelivery ends a target's failing time, and wakes its retries if that time was long or g is a test message.
+func (t *Tx) noteDelivery(l *record.LaneRecord, rec *record.TargetRecord, g *record.Generation) {
+	if since := rec.Internal.FailingSince; g.Internal.Test || since != 0 && t.Now.Sub(since) >= wakeAfter {
+		t.beginWake(l, rec, g.Internal.Test)
 	}
 	rec.Internal.FailingSince = 0
 }
 
-// WakeFailingTargets wakes the retries of a lane's failing targets, because an operator expects those to work again.
-func (t *Tx) WakeFailingTargets(l *record.LaneRecord) {
+// WakeLane wakes the retries of all of a lane's targets, because an operator expects those to work again.
+func (t *Tx) WakeLane(l *record.LaneRecord) {
 	for i := range l.Targets {
-		if l.Targets[i].Internal.FailingSince != 0 {
-			t.wakeAfterOutage(l, &l.Targets[i])
-		}
+		t.beginWake(l, &l.Targets[i], true)
 	}
 }
 
-func (t *Tx) wakeAfterOutage(l *record.LaneRecord, rec *record.TargetRecord) {
+// beginWake starts the search for a target's retries. asked says that a person has announced a repair, which may also
+// concern the messages that have failed while the target worked.
+func (t *Tx) beginWake(l *record.LaneRecord, rec *record.TargetRecord, asked bool) {
 	if rec.Internal.RetriesUntil <= t.Now {
 		return
 	}
+	rec.Internal.WakeAsked = rec.Internal.WakeAsked || asked
 	rec.Internal.RecoveryIndex = t.Entry.Index
 	rec.Internal.WakeCursor = string(query.DueAfter(l.ID, rec.ID, t.Now))
 	t.Emit(command.Effect{Kind: command.EffectLane, Lane: l.ID, Target: rec.ID})
@@ -72,8 +73,8 @@ func (t *Tx) wakeAfterOutage(l *record.LaneRecord, rec *record.TargetRecord) {
 // wake applies a LaneWake. It makes due one page of the retries that new credentials or a recovery may help. If no such
 // search is under way, it moves a page of messages that must follow the newest version.
 func (t *Tx) wake(l *record.LaneRecord, rec *record.TargetRecord) error {
-	installed, recovered := rec.Internal.WakeIndex, rec.Internal.RecoveryIndex
-	if installed == 0 && recovered == 0 {
+	cause := rec.Internal
+	if cause.WakeIndex == 0 && cause.RecoveryIndex == 0 {
 		return t.followNextPage(l, rec.ID)
 	}
 	items, err := query.ScanDue(t.State, l.ID, rec.ID, query.DueCursor(rec.Internal.WakeCursor), wakePage)
@@ -81,9 +82,10 @@ func (t *Tx) wake(l *record.LaneRecord, rec *record.TargetRecord) error {
 		return err
 	}
 	// Update rec before the loop: a message that follows a version may add a target, which moves rec in memory.
-	if len(items) < wakePage || installed == 0 && items[wakePage-1].Due > rec.Internal.RetriesUntil {
+	if len(items) < wakePage || cause.WakeIndex == 0 && items[wakePage-1].Due > cause.RetriesUntil {
 		rec.Internal.WakeIndex = 0
 		rec.Internal.RecoveryIndex = 0
+		rec.Internal.WakeAsked = false
 		rec.Internal.WakeCursor = ""
 	} else {
 		rec.Internal.WakeCursor = string(items[wakePage-1].Cursor)
@@ -92,22 +94,21 @@ func (t *Tx) wake(l *record.LaneRecord, rec *record.TargetRecord) error {
 		if it.Work == record.WorkInitial || it.Due <= t.Now {
 			continue
 		}
-		if err := t.wakeRetry(it.Ref, installed, recovered); err != nil {
+		if err := t.wakeRetry(it.Ref, &cause); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// wakeRetry makes one retry due, if its last attempt began before the given log index of new credentials or of a
-// recovery. An index of 0 stands for no such event.
-func (t *Tx) wakeRetry(ref record.Ref, installed, recovered uint64) error {
+// wakeRetry makes one retry due, if its last attempt began before the new credentials or the recovery.
+func (t *Tx) wakeRetry(ref record.Ref, cause *record.TargetRecordInternal) error {
 	g, err := t.PendingGeneration(ref)
 	if err != nil || g.Newest == nil {
 		return err
 	}
 	a := g.Newest
-	if a.AdmittedIndex <= installed && t.failure(a.Outcome.Evidence.Details, a.Cause()).CredentialsMayHelp() {
+	if a.AdmittedIndex <= cause.WakeIndex && t.failure(a.Outcome.Evidence.Details, a.Cause()).CredentialsMayHelp() {
 		if err := t.Schedule(ref.ID, g, g.Work, t.Now, g.NextReason); err != nil {
 			return err
 		}
@@ -115,7 +116,7 @@ func (t *Tx) wakeRetry(ref record.Ref, installed, recovered uint64) error {
 	}
 	// A message that has failed while its target worked gains nothing from another recovery.
 	atFault := a.FailedAlone || a.Extra == nextWake && g.NextReason != nextWake
-	if a.AdmittedIndex > recovered || atFault || !waitsForRetry(g) {
+	if a.AdmittedIndex > cause.RecoveryIndex || atFault && !cause.WakeAsked || !waitsForRetry(g) {
 		return nil
 	}
 	d, err := t.Pinned(g)

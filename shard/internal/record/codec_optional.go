@@ -166,6 +166,8 @@ const (
 	tagHeldUp           fieldTag = 177 // TargetRecord
 	tagAttemptBytes     fieldTag = 178 // Generation
 	tagTallyAttempts    fieldTag = 179 // LaneRecord
+	tagTest             fieldTag = 180 // Generation
+	tagWakeAsked        fieldTag = 181 // TargetRecord
 )
 
 // Optional adds a field at the current position, unless its value is empty.

@@ -241,7 +241,7 @@ func version13Codecs() (codecs []recordCodec) {
 		case *LaneRecord:
 			v.Internal.Tally.AttemptBytes = 532
 			v.Targets[0].Internal = TargetRecordInternal{
-				FailingSince: 533, RetriesUntil: 534, RecoveryIndex: 535, RecoveredAt: 536, HeldUp: 2,
+				FailingSince: 533, RetriesUntil: 534, RecoveryIndex: 535, WakeAsked: true, RecoveredAt: 536, HeldUp: 2,
 			}
 			c.name = "version 13 lane"
 		case *Generation:
@@ -249,6 +249,7 @@ func version13Codecs() (codecs []recordCodec) {
 				continue
 			}
 			v.Internal.AttemptBytes = 537
+			v.Internal.Test = true
 			v.Internal.PacedByAge = true
 			v.Internal.ScheduledAt = 538
 			v.Internal.KeyExtras = 539

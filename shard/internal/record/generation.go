@@ -110,6 +110,8 @@ type GenerationInternal struct {
 	// leaves out those that got them before apply version 13.
 	AttemptBytes uint64
 
+	Test bool // from apply version 13: the message has AttributeTest, so its delivery wakes the target's retries
+
 	// The remaining fields are set from apply version 13 on, under a retry preset.
 	PacedByAge  bool        // refusals have used no retry, so the generation's age chooses its waits
 	ScheduledAt policy.Time // when the retry was due before it was last brought forward for an extra attempt
@@ -198,6 +200,7 @@ func EncodeGeneration(space []byte, g *Generation) []byte {
 	e.Optional(tagLaneErrorDetail, []byte(g.Internal.LaneError.Detail))
 	e.optionalBool(tagWithdrawn, g.Internal.Withdrawn)
 	e.optionalUint(tagAttemptBytes, g.Internal.AttemptBytes)
+	e.optionalBool(tagTest, g.Internal.Test)
 	e.optionalBool(tagPacedByAge, g.Internal.PacedByAge)
 	e.optionalUint(tagScheduledAt, uint64(g.Internal.ScheduledAt))
 	e.optionalUint(tagKeyExtras, uint64(g.Internal.KeyExtras))
@@ -271,6 +274,7 @@ func DecodeGenerationInto(g *Generation, b []byte, newAttempt func() *Attempt) e
 	g.Internal.LaneError.Detail = string(d.Optional(tagLaneErrorDetail))
 	g.Internal.Withdrawn = d.optionalBool(tagWithdrawn)
 	g.Internal.AttemptBytes = d.optionalUint(tagAttemptBytes, maxUint64)
+	g.Internal.Test = d.optionalBool(tagTest)
 	g.Internal.PacedByAge = d.optionalBool(tagPacedByAge)
 	g.Internal.ScheduledAt = policy.Time(d.optionalUint(tagScheduledAt, uint64(policy.MaxTime)))
 	g.Internal.KeyExtras = uint32(d.optionalUint(tagKeyExtras, maxUint32))

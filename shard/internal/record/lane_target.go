@@ -53,6 +53,7 @@ type TargetRecordInternal struct {
 	FailingSince  policy.Time // the first failure since the target's last delivery
 	RetriesUntil  policy.Time // no retry that a recovery may wake is due later
 	RecoveryIndex uint64      // log index at which the target worked again, until all waiting retries are due
+	WakeAsked     bool        // a test message or an operator has begun that wake, so it leaves out no message
 	RecoveredAt   policy.Time // when a delivery to the target last ended the lane's condition Failing
 	HeldUp        uint32      // messages held up since the last delivery; counted for a day after RecoveredAt
 }
@@ -123,6 +124,7 @@ func (e *Encoder) target(t *TargetRecord) {
 	e.optionalUint(tagFailingSince, uint64(t.Internal.FailingSince))
 	e.optionalUint(tagRetriesUntil, uint64(t.Internal.RetriesUntil))
 	e.optionalUint(tagRecoveryIndex, t.Internal.RecoveryIndex)
+	e.optionalBool(tagWakeAsked, t.Internal.WakeAsked)
 	e.optionalUint(tagRecoveredAt, uint64(t.Internal.RecoveredAt))
 	e.optionalUint(tagHeldUp, uint64(t.Internal.HeldUp))
 	if t.Internal.Counted {
@@ -147,6 +149,7 @@ func (d *Decoder) target(t *TargetRecord) {
 	t.Internal.FailingSince = policy.Time(d.optionalUint(tagFailingSince, uint64(policy.MaxTime)))
 	t.Internal.RetriesUntil = policy.Time(d.optionalUint(tagRetriesUntil, uint64(policy.MaxTime)))
 	t.Internal.RecoveryIndex = d.optionalUint(tagRecoveryIndex, maxUint64)
+	t.Internal.WakeAsked = d.optionalBool(tagWakeAsked)
 	t.Internal.RecoveredAt = policy.Time(d.optionalUint(tagRecoveredAt, uint64(policy.MaxTime)))
 	t.Internal.HeldUp = uint32(d.optionalUint(tagHeldUp, maxUint32))
 	if n := d.optionalUint(tagTargetUses, maxUint64); n > 0 {
