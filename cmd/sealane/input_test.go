@@ -72,8 +72,10 @@ func TestErrorsDoNotQuoteAMisplacedSecret(t *testing.T) {
 		"message list --api-key slk_TOKEN", "message list -api-key=slk_TOKEN", "message list --api-key slk_TOKEN -o json",
 		"secret encrypt --cluster-key sck_TOKEN", "secret encrypt TOKEN", "secret rotate d --stdin=whsec_TOKEN",
 		"serve outbox-database=postgres://relay:TOKEN@127.0.0.1/shop", "apply -f {secret:whsec_TOKEN}",
+		"init --advertise 127.0.0.1 --dir " + t.TempDir() + " --set outbox-database:postgres://relay:TOKEN@127.0.0.1/shop",
 	} {
-		if out := s.run(t, strings.ReplaceAll(line, "TOKEN", token)); strings.Contains(out, token) || !strings.Contains(out, "exit") {
+		out := s.run(t, strings.ReplaceAll(line, "TOKEN", token))
+		if strings.Contains(out, token[:8]) || !strings.Contains(out, "exit") {
 			t.Errorf("%s must fail without the secret:\n%s", line, out)
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server"
 )
@@ -129,6 +130,7 @@ func (o *initOptions) settings(a *cli.App, p nodePaths, token *trust.Token) (map
 	for _, pair := range o.set {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok || flags.Lookup(key) == nil {
+			key = conceal.Key(key)
 			return nil, &cli.UsageError{Err: fmt.Errorf("set has %.64q, want key=value with a setting of a node", key),
 				Try: "`sealane serve --help` shows the settings"}
 		}
@@ -151,7 +153,7 @@ func (o *initOptions) settings(a *cli.App, p nodePaths, token *trust.Token) (map
 	a.WrapFlags(flags)
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		if err := flags.Lookup(key).Value.Set(settings[key]); err != nil {
-			return nil, cli.Usagef("set: %s is %.64q, %w", key, settings[key], err)
+			return nil, cli.Usagef("set: %s is %.64q, %w", key, conceal.Text(settings[key]), err)
 		}
 	}
 	if err := cfg.Validate(); err != nil {
