@@ -32,7 +32,7 @@ func TestCreateASignedDestination(t *testing.T) {
 	u.sees("shown only once")
 	verifier := must(webhooks.NewWebhook(evaluate[string](u, `document.querySelector("dialog code").innerText`)))
 	u.click("Done")
-	u.until(`/11 attempts over \d\d h/.test(document.body.innerText)`)
+	u.until(`/11 attempts over about \d\dh/.test(document.body.innerText)`)
 
 	u.click("Send a test message")
 	u.fill("Payload", "grüße")

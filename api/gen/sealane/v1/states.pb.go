@@ -479,7 +479,7 @@ const (
 	NextAttemptReason_OPERATOR NextAttemptReason_Value = 8
 	// A recover holds it back, and makes it due when its turn comes.
 	NextAttemptReason_RECOVER NextAttemptReason_Value = 9
-	// The receiver works again after an outage, or an operator has reset or resumed its lane.
+	// The receiver works again after an outage or has taken a test event, or its lane was reset or resumed.
 	NextAttemptReason_WAKE NextAttemptReason_Value = 10
 	// A message has queued behind this refused head of its ordering key.
 	NextAttemptReason_KEY_QUEUE NextAttemptReason_Value = 11

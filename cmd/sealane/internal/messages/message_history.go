@@ -172,8 +172,8 @@ func (s *historyPrinter) attempt(t *sealanev1.Attempt) {
 	} else {
 		printResponse(s.line, e)
 	}
-	if why := extraMeans[t.GetExtra()]; why != "" {
-		s.line("    extra    made before its time, because %s", why)
+	if t.GetExtra() != sealanev1.NextAttemptReason_NEXT_ATTEMPT_REASON_UNSPECIFIED {
+		s.line("    extra    brought forward by %s", cmp.Or(nextMeans[t.GetExtra()], "a rule of a later release"))
 	} else if t.GetFailedAlone() {
 		s.line("    counted  towards its budget: the receiver accepted other messages meanwhile")
 	}

@@ -143,18 +143,14 @@ var nextMeans = map[sealanev1.NextAttemptReason_Value]string{
 	sealanev1.NextAttemptReason_UNCERTAIN_RETRY:                 "the uncertainty policy",
 	sealanev1.NextAttemptReason_OPERATOR:                        "an operator's order",
 	sealanev1.NextAttemptReason_RECOVER:                         "a recover, which sends it sooner when its turn comes",
+	sealanev1.NextAttemptReason_WAKE:                            "a sign that the receiver works again",
+	sealanev1.NextAttemptReason_KEY_QUEUE:                       "a message that waits behind its ordering key",
 }
 
 var deadlineMeans = map[sealanev1.DeadlineReason_Value]string{
 	sealanev1.DeadlineReason_DEADLINE_REASON_UNSPECIFIED: "its deadline",
 	sealanev1.DeadlineReason_EXPIRE_AT:                   "the client's expire_at",
 	sealanev1.DeadlineReason_LIFETIME:                    "the policy's lifetime",
-}
-
-// extraMeans describes why an attempt was made before its time.
-var extraMeans = map[sealanev1.NextAttemptReason_Value]string{
-	sealanev1.NextAttemptReason_WAKE:      "the receiver was expected to work again",
-	sealanev1.NextAttemptReason_KEY_QUEUE: "a message waits behind its ordering key",
 }
 
 // decisionMeans describes what followed an attempt, by the first code of its decision.

@@ -312,10 +312,10 @@ func printCircuit(line func(string, ...any), c *sealanev1.Circuit, maxInFlight u
 		if n := c.GetConsecutiveFailures(); n > 0 {
 			text += fmt.Sprintf(", %d %s in a row", n, cli.Plural(int(n), "failure"))
 		}
-		if n := c.GetRampLimit(); n > 0 && n < maxInFlight {
-			text += fmt.Sprintf(", %d in flight allowed while it ramps up", n)
-			text += cli.Prefixed(" after ", rampCauses[c.GetRampReason()])
-		}
+	}
+	if n := c.GetRampLimit(); n > 0 && n < maxInFlight {
+		text += fmt.Sprintf(", %d in flight allowed while it ramps up", n)
+		text += cli.Prefixed(" after ", rampCauses[c.GetRampReason()])
 	}
 	line("    circuit  %s", text)
 	if c.GetLastErrorClass() != "" {

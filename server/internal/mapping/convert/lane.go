@@ -79,6 +79,8 @@ const (
 	rampAfterTimeouts = "TIMEOUTS"
 )
 
+var rampCauses = map[string]string{rampAfterOutage: "an outage", rampAfterTimeouts: "several requests timed out"}
+
 // ShowLoweredLimit adds the limit that the leader has set after timeouts, unless an outage's ramp is lower.
 func ShowLoweredLimit(out *sealanev1.Circuit, limit uint32) {
 	if limit > 0 && (out.RampLimit == 0 || limit <= out.RampLimit) {
@@ -107,9 +109,9 @@ func HoldText(l *sealanev1.Lane, clock policy.Time) string {
 		return connectText(l)
 	case sealanev1.SendHold_AT_MAX_IN_FLIGHT:
 		for _, t := range l.Targets {
-			if c := t.GetCircuit(); c.GetRampReason() == rampAfterTimeouts && t.InFlight >= c.GetRampLimit() {
-				return fmt.Sprintf("%d attempts wait for their answers, and the limit is lowered to %d because "+
-					"requests timed out", t.InFlight, c.GetRampLimit())
+			if c := t.GetCircuit(); c.GetRampLimit() > 0 && t.InFlight >= c.GetRampLimit() {
+				return fmt.Sprintf("%d attempts wait for their answers, and the limit is lowered to %d after %s",
+					t.InFlight, c.GetRampLimit(), rampCauses[c.GetRampReason()])
 			}
 		}
 		if most := l.GetLimits().GetMaxInFlight(); l.OpenAttempts >= uint64(most) {

@@ -23,12 +23,18 @@ func retryPace(d *catalog.Destination) string {
 		text = append(text, fmt.Sprintf("If the receiver refuses everything, a delivery is retried at least every %s "+
 			"until it expires after %s.", input.FormatDuration(d.Circuit.MaxOpenFor), lifetime))
 	} else {
-		text = append(text, fmt.Sprintf("If the receiver refuses everything, retries continue at this pace, and a "+
-			"last one comes before the delivery expires after %s.", lifetime))
+		text = append(text, fmt.Sprintf("If the receiver refuses everything, a delivery is retried no more often than "+
+			"its schedule says, and a last time before it expires after %s.", lifetime))
 	}
 	if r.Preset != policy.PresetNone && r.MaxAttempts == policy.StandardRetry().MaxAttempts {
 		text = append(text, "A waiting delivery is tried once more when the receiver works again, and a refused one "+
 			"for each delivery that queues behind its ordering key.")
+	}
+	switch u := &d.Uncertainty; {
+	case u.OnUncertain != policy.UncertainRetry:
+		text = append(text, "A delivery that gets no definite answer is held.")
+	case u.MaxRetries < r.MaxAttempts-1 || u.ReceiverDedupWindow > 0:
+		text = append(text, fmt.Sprintf("A delivery that gets no definite answer has at most %d retries.", u.MaxRetries))
 	}
 	return strings.Join(append(text, "A 429 sets its own pace."), " ")
 }
@@ -36,7 +42,7 @@ func retryPace(d *catalog.Destination) string {
 func scheduleText(r *policy.Retry) string {
 	span, attempts := r.Span()
 	if attempts == 1 {
-		return "A failed delivery is not retried."
+		return "A failed delivery gets one attempt."
 	}
 	if span >= time.Hour {
 		span = span.Round(time.Minute)

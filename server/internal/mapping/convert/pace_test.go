@@ -11,12 +11,15 @@ import (
 )
 
 func TestManualQuotesTheDefaultPace(t *testing.T) {
-	d := catalog.Destination{}.WithOutageDefaults(catalog.Given{})
-	for _, page := range []string{"reference/webhooks.md", "guides/customers.md"} {
+	for page, uncertainty := range map[string]policy.Uncertainty{
+		"reference/webhooks.md": {},
+		"guides/customers.md":   {OnUncertain: policy.UncertainRetry, AcceptDuplicates: true},
+	} {
 		text, err := os.ReadFile("../../../../docs/" + page)
 		if err != nil {
 			t.Fatal(err)
 		}
+		d := catalog.Destination{Uncertainty: uncertainty}.WithOutageDefaults(catalog.Given{})
 		if want := retryPace(&d); !strings.Contains(strings.ReplaceAll(string(text), "\n> ", " "), want) {
 			t.Errorf("%s does not quote this: %s", page, want)
 		}
@@ -24,18 +27,28 @@ func TestManualQuotesTheDefaultPace(t *testing.T) {
 }
 
 func TestPaceOfOtherPolicies(t *testing.T) {
-	for want, retry := range map[string]policy.Retry{
-		"A failed delivery is not retried. If the receiver refuses everything, a delivery is retried at least every 10m " +
-			"until it expires after 72h. A 429 sets its own pace.": {MaxAttempts: 1},
-		"A failed delivery gets 3 attempts over about 3s. If the receiver refuses everything, a delivery is retried at " +
-			"least every 10m until it expires after 1h. A 429 sets its own pace.": {MaxAttempts: 3, Lifetime: time.Hour},
-		"A failed delivery gets 3 attempts over about 6s, with waits of 1s, 5s. If the receiver refuses everything, " +
-			"retries continue at this pace, and a last one comes before the delivery expires after 72h. A 429 sets its " +
-			"own pace.": {MaxAttempts: 3, Preset: policy.PresetStandard},
+	dedup := policy.Uncertainty{OnUncertain: policy.UncertainRetry, MaxRetries: 2, ReceiverDedupWindow: time.Hour}
+	for _, c := range []struct {
+		retry       policy.Retry
+		uncertainty policy.Uncertainty
+		want        []string
+	}{
+		{retry: policy.Retry{MaxAttempts: 1}, want: []string{"gets one attempt.", "at least every 10m", "is held."}},
+		{
+			retry: policy.Retry{MaxAttempts: 3, Lifetime: time.Hour}, uncertainty: dedup,
+			want: []string{"3 attempts over about 3s.", "expires after 1h", "at most 2 retries"},
+		},
+		{
+			retry: policy.Retry{MaxAttempts: 3, Preset: policy.PresetStandard},
+			want:  []string{"3 attempts over about 6s, with waits of 1s, 5s.", "a last time before it expires after 72h"},
+		},
 	} {
-		d := catalog.Destination{Retry: retry}.WithOutageDefaults(catalog.Given{Retry: true})
-		if got := retryPace(&d); got != want {
-			t.Errorf("%+v:\n got %s\nwant %s", retry, got, want)
+		d := catalog.Destination{Retry: c.retry, Uncertainty: c.uncertainty}.WithOutageDefaults(catalog.Given{Retry: true})
+		got := retryPace(&d)
+		for _, want := range c.want {
+			if !strings.Contains(got, want) || strings.Contains(got, "once more") {
+				t.Errorf("want %q, and no extra attempts, in: %s", want, got)
+			}
 		}
 	}
 }

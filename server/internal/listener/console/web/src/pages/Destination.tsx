@@ -108,7 +108,6 @@ function Settings({ destination }: { destination: Destination }) {
           Description: destination.description,
           Receives: subscribe && `${subscribe.event_types.join(", ") || "Every entry"} of ${subscribe.stream}`,
           Profile: destination.profile !== "none" && destination.profile,
-          Retries: destination.retry_pace,
           "If uncertain": uncertainty?.on_uncertain === "retry" ? "Send again" : "Hold for a decision",
           Signing:
             http &&
@@ -120,6 +119,7 @@ function Settings({ destination }: { destination: Destination }) {
           Retention: `${duration(destination.retention)}; dead letters ${duration(destination.dead_letter?.retention)}`,
         }}
       />
+      <p>{destination.retry_pace}</p>
       <details>
         <summary>Full definition</summary>
         <Code>{JSON.stringify(destination, null, 2)}</Code>

@@ -101,10 +101,10 @@ function Settings({ endpoint, summary }: Props & { summary?: DestinationSummary 
           Headers: Object.keys({ ...http?.headers, ...http?.secret_headers })
             .sort()
             .join(", "),
-          Retries: endpoint.retry_pace,
           Changed: <Time at={endpoint.created_at} exact />,
         }}
       />
+      <p>{endpoint.retry_pace}</p>
     </Card>
   );
 }
