@@ -132,6 +132,9 @@ func TestOneFault(t *testing.T) {
 				continue
 			}
 			t.Run(f.name+"/"+role, func(t *testing.T) {
+				if i%4 >= 2 {
+					testscale.Nightly(t) // make check has time for half of the faults
+				}
 				testnode.Simulate(t, func(t *testnode.T) { oneFault(t, f, role) })
 			})
 		}

@@ -60,6 +60,9 @@ func TestPowerCuts(t *testing.T) {
 	for _, seed := range testscale.Seeds(t, len(procedures), 200) {
 		p := procedures[(seed-1)%uint64(len(procedures))]
 		t.Run(fmt.Sprintf("%s-seed=%d", p.name, seed), func(t *testing.T) {
+			if seed%2 == 0 {
+				testscale.Nightly(t) // make check has time for every other procedure
+			}
 			t.Parallel()
 			testnode.SimulateSeeded(t, seed, func(t *testnode.T) { p.run(t, seed) })
 			if t.Failed() {
