@@ -153,7 +153,7 @@ func (s *closingServer) prepareSocket() error {
 func (s *closingServer) awaitMoment() {
 	switch s.moment {
 	case neverComes:
-		time.Sleep(time.Duration(s.share * float64(20*time.Millisecond)))
+		<-time.After(time.Duration(s.share * float64(20*time.Millisecond)))
 	case racing:
 		_ = s.tcp.SetReadDeadline(time.Now().Add(time.Duration(s.share * float64(300*time.Microsecond))))
 		s.handled = s.readRequest() == nil

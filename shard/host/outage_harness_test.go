@@ -79,7 +79,7 @@ func withHookAt(t *testing.T, version rules.Version, spec shard.Destination, fn 
 			status, _ := strconv.Atoi(string(d.Payload))
 			status = cmp.Or(h.outageStatus(), status)
 			if status == noAnswer {
-				time.Sleep(DefaultTimeout - h.rc.latency)
+				<-time.After(DefaultTimeout - h.rc.latency)
 			}
 			return response(status)
 		}

@@ -296,10 +296,10 @@ func (h *hook) oneWorker(each time.Duration) {
 			free = time.Now().Add(wait)
 		})
 		if wait >= DefaultTimeout-h.rc.latency {
-			time.Sleep(DefaultTimeout - h.rc.latency)
+			<-time.After(DefaultTimeout - h.rc.latency)
 			return unknown()
 		}
-		time.Sleep(wait)
+		<-time.After(wait)
 		return published()
 	}
 }

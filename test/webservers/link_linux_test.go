@@ -127,7 +127,7 @@ func (l *link) receive(queue chan<- delayed) {
 
 func (l *link) deliver(queue <-chan delayed) {
 	for d := range queue {
-		time.Sleep(time.Until(d.due))
+		<-time.After(time.Until(d.due))
 		l.forward(d.packet)
 	}
 }
@@ -166,11 +166,11 @@ func (l *link) keepInTransit(t *testing.T, action func()) {
 	const moment = 200 * time.Millisecond
 	l.setPaused(true)
 	defer l.setPaused(false)
-	time.Sleep(moment)
+	<-time.After(moment)
 	before := l.countCloses()
 	action()
 	testwait.Until(t, "the server closes a connection", func() bool { return l.countCloses() > before })
-	time.Sleep(moment)
+	<-time.After(moment)
 }
 
 func (l *link) countCloses() int {
