@@ -35,7 +35,7 @@ type claim struct {
 	trial    bool // the attempt is the trial of a half-open circuit
 	// sample says that the attempt tests whether the earliest messages succeed again after an outage; see trialState.
 	sample        bool
-	quietLane     bool   // the attempt is a trial, and no new message had become due since the previous trial
+	quietLane     bool   // the attempt is a trial, and hardly any new message had become due since the last one
 	refusedBefore bool   // the receiver has refused an earlier attempt of the generation
 	unknownBefore bool   // an earlier attempt of the generation is UNKNOWN
 	inherited     bool   // the claim was made before the loop failed; see restart
@@ -273,7 +273,7 @@ func (h *Host) claimItem(it *item) (*claim, Why, time.Duration) {
 		opened.users--
 		return nil, WhyFailed, never // the earlier attempts could not be read
 	}
-	t.noteClaim(c)
+	t.noteClaim(c, h.mono)
 	h.windows.take(it)
 	h.takePermits(c)
 	return c, WhySending, never

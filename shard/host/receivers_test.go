@@ -196,10 +196,11 @@ func TestBadEventAmongHourlyGoodOnes(t *testing.T) {
 
 func TestGoodEventAfterFiveRefusedOnes(t *testing.T) {
 	for _, status := range []int{401, 402, 500} {
-		for _, apart := range []time.Duration{0, time.Minute, time.Hour} {
+		// The fifth opens the circuit, so a later one is refused as a trial.
+		for apart, refused := range map[time.Duration]int{0: 5, time.Minute: 5, time.Hour: 5, 3 * time.Hour: 7} {
 			for _, later := range []time.Duration{time.Second, time.Minute, 50 * time.Minute, 7 * time.Hour} {
 				withHook(t, customers(), func(h *hook) {
-					for range 5 {
+					for range refused {
 						elapse(apart)
 						h.send(1, status)
 					}

@@ -39,6 +39,8 @@ const (
 	// trialScan is how many entries of the due index chooseLatest reads at a time, and how many chooseTrial reads from
 	// the earliest end if it does not prefer untried messages.
 	trialScan = 128
+	// quietFor is the time between two trials from which a lane with one new message in between counts as quiet.
+	quietFor = time.Minute
 )
 
 // trialState is what a target remembers for choosing its next message. It is not in the log, so a new leader starts
@@ -55,12 +57,14 @@ type trialState struct {
 	sampleDue bool // a message has been delivered since the last sample failed, so another sample may follow
 
 	// blameOld says that perhaps only the old messages are bad, so that a new message may end the open time early.
-	// noteOutcome sets it if the receiver refuses a trial whose message was refused before, or that was claimed while
-	// there was no new message. addTarget may also set it for a circuit that is already open, because a new leader does
+	// noteOutcome sets it if the receiver refuses a trial whose message was refused before, or that was claimed on a
+	// quiet lane. addTarget may also set it for a circuit that is already open, because a new leader does
 	// not know which messages were tried.
 	blameOld bool
-	// newArrived says that the first attempt of some message has become due since the last trial was claimed.
-	newArrived bool
+	// arrivals counts the messages whose first attempts have become due since the last trial was claimed, which was at
+	// the mono time triedAt.
+	arrivals int
+	triedAt  time.Duration
 	// testMessage is the message with the attribute shard.AttributeTest that is to be the next trial. It is zero if
 	// there is none.
 	testMessage shard.Ref
@@ -298,7 +302,7 @@ func (h *Host) awaitTrial(t *target) time.Duration {
 	// The health check has just passed, or there is none. If an earlier check failed, the receiver has come back.
 	recovered := t.health.failed
 	// If only the old messages are bad, a new message will succeed, and should not wait for the open time.
-	tryNew := s.blameOld && s.newArrived
+	tryNew := s.blameOld && s.arrivals > 0
 	if hasTest || recovered || tryNew {
 		if tryNew {
 			s.fromLatest = true // take the most recently due message next, which is the new one
@@ -331,7 +335,7 @@ func (h *Host) circuitChanged(t *target, next lane.CircuitState) {
 // message. now is the current stamp.
 func (t *target) noteArrival(e *shard.Effect, now policy.Time) {
 	if e.Attempt == 1 && e.Due <= now.Add(MaxClockSkew) {
-		t.trials.newArrived = true
+		t.trials.arrivals++
 	}
 	test := shard.Attribute{Name: shard.AttributeTest, Value: "true"}
 	if e.Submit == nil || !slices.Contains(e.Submit.Attributes, test) {
@@ -347,18 +351,19 @@ func (t *target) noteArrival(e *shard.Effect, now policy.Time) {
 
 // noteClaim marks a new attempt as a trial if the circuit is half open, or as a sample if it tests whether the earliest
 // messages succeed again after an outage. The claim's item must still be in the window.
-func (t *target) noteClaim(c *claim) {
+func (t *target) noteClaim(c *claim, now time.Duration) {
 	s := &t.trials
 	switch {
 	case t.circuit.Phase == lane.CircuitHalfOpen:
 		t.trial = c
 		c.trial = true
-		c.quietLane = !s.newArrived
+		c.quietLane = s.arrivals == 0 || s.arrivals == 1 && now-s.triedAt >= quietFor
 		// This trial uses up the passed health check and every reason for an early trial.
 		t.health.validUntil = 0
 		t.health.failed = false
 		s.blameOld = false
-		s.newArrived = false
+		s.arrivals = 0
+		s.triedAt = now
 		s.testMessage = shard.Ref{}
 	case s.fromLatest && !s.sampling && c.item == t.win.heap[0]:
 		s.sampling = true
@@ -378,8 +383,8 @@ func (s *trialState) noteOutcome(c *claim, refusal policy.Refusal) {
 		s.sampleDue = true
 	case c.trial:
 		// The refusal of a new message points to the receiver. The refusal of an old message leaves open whether a new
-		// one would succeed. The trial's message counts as old if it was refused before, or if no new message had
-		// arrived when the trial was claimed.
+		// one would succeed. The trial's message counts as old if it was refused before. On a quiet lane any message
+		// does, because to try each new one at once costs the receiver at most one more request in quietFor.
 		old := c.refusedBefore || c.quietLane
 		s.blameOld = old && refusal != policy.NoRefusal
 	}
