@@ -2,6 +2,7 @@ package shardtest
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
@@ -187,5 +188,7 @@ func (g *modelGeneration) heldForExport() bool {
 		return false
 	}
 	n := len(g.export.attempts)
-	return g.export.state.Held() || n > 0 && !g.export.attempts[n-1].settled
+	// The state was read before this entry, which may have published the export.
+	published := slices.ContainsFunc(g.export.attempts, func(a *modelAttempt) bool { return a.effect == policy.Published })
+	return g.export.state.Held() && !published || n > 0 && !g.export.attempts[n-1].settled
 }

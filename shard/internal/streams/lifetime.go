@@ -38,18 +38,19 @@ func (w *leasing) waited(e *record.StreamEntry) time.Duration {
 // expireUnread ends a new message whose lifetime was over before the read. head is false if the message has to wait
 // behind its ordering key instead.
 func (w *leasing) expireUnread(m *record.Message, g *record.Generation) (head bool, err error) {
+	c := &w.Cursor.Internal
+	before := *c
 	if err := w.BeginGeneration(m, g, nil); err != nil {
 		return false, err
 	}
 	if g.Ordered && !g.OrderHead {
 		return false, nil
 	}
-	// The message never held its key, so its end must not give the key's next entry a new lifetime.
-	c := &w.Cursor.Internal
-	at, key := c.KeyReleased, c.ReleasedKey
 	err = w.expire(record.Ref{ID: m.ID, Generation: g.Number})
-	c.KeyReleased = at
-	c.ReleasedKey = key
+	// The message was never available. So it must neither give its key's next entry a new lifetime, nor count as due.
+	c.KeyReleased = before.KeyReleased
+	c.ReleasedKey = before.ReleasedKey
+	c.DueFrom = before.DueFrom
 	return true, err
 }
 
