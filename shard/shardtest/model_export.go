@@ -189,6 +189,8 @@ func (g *modelGeneration) heldForExport() bool {
 	}
 	n := len(g.export.attempts)
 	// The state was read before this entry, which may have published the export.
-	published := slices.ContainsFunc(g.export.attempts, func(a *modelAttempt) bool { return a.effect == policy.Published })
+	published := slices.ContainsFunc(g.export.attempts, func(a *modelAttempt) bool {
+		return a.effect == policy.Published
+	})
 	return g.export.state.Held() && !published || n > 0 && !g.export.attempts[n-1].settled
 }

@@ -34,7 +34,8 @@ func retryPace(d *catalog.Destination) string {
 	case u.OnUncertain != policy.UncertainRetry:
 		text = append(text, "A delivery that gets no definite answer is held.")
 	case u.MaxRetries < r.MaxAttempts-1 || u.ReceiverDedupWindow > 0:
-		text = append(text, fmt.Sprintf("A delivery that gets no definite answer has at most %d retries.", u.MaxRetries))
+		limit := fmt.Sprintf("A delivery that gets no definite answer has at most %d retries.", u.MaxRetries)
+		text = append(text, limit)
 	}
 	return strings.Join(append(text, "A 429 sets its own pace."), " ")
 }
