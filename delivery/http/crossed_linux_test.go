@@ -142,8 +142,8 @@ func (s *closingServer) prepareSocket() error {
 	err = raw.Control(func(fd uintptr) {
 		failed = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK, 0)
 		if failed == nil && s.moment == neverComes {
-			dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
-			failed = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll)
+			// The client's packets have a lower TTL than this. A socket filter would need root on some kernels.
+			failed = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_MINTTL, 255)
 		}
 	})
 	return errors.Join(err, failed)
