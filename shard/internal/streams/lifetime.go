@@ -27,10 +27,12 @@ func (w *leasing) waited(e *record.StreamEntry) time.Duration {
 		return 0
 	}
 	since := max(e.At, c.ReadableSince)
-	if key := record.OrderHash(e.OrderingKey); string(key[:]) == c.ReleasedKey {
+	if e.OrderingKey != "" && c.KeyReleased > since {
 		// The worker of a slow message reads the key's next entry only afterwards. A worker that had been free would
 		// have queued that entry behind the key, where its lifetime does not run.
-		since = max(since, c.KeyReleased)
+		if key := record.OrderHash(e.OrderingKey); string(key[:]) == c.ReleasedKey {
+			since = c.KeyReleased
+		}
 	}
 	return max(w.Now.Sub(since), 0)
 }
