@@ -37,8 +37,10 @@ func run(r record.Reader, x *expectations) ([]string, error) {
 		now:     record.LatestTime(&meta, meta.Clock), // what has expired once may be gone
 		version: record.VersionOf(&meta),
 		lanes:   map[record.LaneID]*record.LaneCounts{},
-		tallies: map[record.LaneID]*record.Tally{}, attemptBytes: map[record.LaneID]uint64{},
-		uses: map[laneTarget]uint64{},
+		tallies: map[record.LaneID]*record.Tally{},
+		uses:    map[laneTarget]uint64{},
+
+		attemptBytes: map[record.LaneID]uint64{},
 
 		expected: x,
 		freed:    map[uint32]uint64{},
