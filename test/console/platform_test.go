@@ -129,6 +129,11 @@ func (c *company) receive(w http.ResponseWriter, r *http.Request) {
 // wait lets fake time pass, for the page too.
 func (c *company) wait(u *tab, d time.Duration) {
 	c.skip(d)
+	c.skipInPage(u, d)
+}
+
+// skipInPage moves the page's clock. It must not be called while the page may be loading another.
+func (c *company) skipInPage(u *tab, d time.Duration) {
 	evaluate[float64](u, fmt.Sprintf(`sessionStorage.ahead = Number(sessionStorage.ahead ?? 0) + %d`, d.Milliseconds()))
 }
 
@@ -275,10 +280,12 @@ func (c *company) renewLink(u *tab) {
 	u.fill("URL", c.receiver+"/webhooks?second")
 	u.fill("Description", "Half filled")
 	u.click("Start paused")
-	c.wait(u, 15*time.Minute)
 	evaluate[bool](u, `window.before = true`)
-	u.click("Add")
+	c.skip(15 * time.Minute)
+	// The page's own refresh may notice the expiry first. A click on the renewed page would then add the endpoint.
+	u.until(`!window.before || user.click("Add")`)
 	u.until(`!window.before && [...document.querySelectorAll("input")].some((input) => input.value === "Half filled")`)
+	c.skipInPage(u, 15*time.Minute)
 	u.click("Add")
 	u.sees("shown only once")
 	c.wait(u, 25*time.Minute)
