@@ -7,7 +7,7 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 )
 
-// checkPreviewRules refuses a selector, a confirmation or include_held at an apply version that lacks it.
+// checkPreviewRules refuses a selector, a confirmation or an option at an apply version that lacks it.
 func checkPreviewRules(m *meta, w *controlops.Work) (verdict error) {
 	for _, field := range []struct {
 		name string
@@ -17,6 +17,7 @@ func checkPreviewRules(m *meta, w *controlops.Work) (verdict error) {
 		{"selector", w.Filter.ErrorHash|w.Filter.CauseHash != 0, rules.DeadLetterCauses},
 		{"confirms", w.Confirms != "", rules.ConfirmedPreviews},
 		{"include_held", w.IncludeHeld, rules.CancelHeld},
+		{"include_restored", w.IncludeRestored, rules.CancelRestored},
 	} {
 		if field.set && !m.version.Has(field.rule) {
 			return fmt.Errorf("%w: %s needs apply version %d", ErrUpgradeRequired, field.name, field.rule)

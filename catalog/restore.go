@@ -6,12 +6,17 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 )
 
 // ErrNotPaused means that there is nothing to resume, because the cluster was never restored from a backup or has
 // already been resumed.
 var ErrNotPaused = errors.New("catalog: the cluster is not paused")
+
+// ErrNameReused means that a round of the log archive cannot be restored, because its groups have two different
+// namespaces under one name.
+var ErrNameReused = errors.New("catalog: a namespace was deleted and created again during the round")
 
 // RestoreCluster turns the control state of a backup into the initial state of a new cluster. What clients registered
 // is kept; the old nodes and placements are dropped, and open operations are cancelled. The new cluster is paused.
@@ -27,6 +32,12 @@ type RestoreCluster struct {
 	First uint64
 	// Founder is the new cluster's only node; others join it later.
 	Founder Node
+	// Round names the round of the log archive that was replayed onto the backup, if any. Began and Last are then the
+	// round's. Partial says that some shards of that round may be any time behind the control group.
+	Round   string
+	Partial bool
+	// LaterChanges becomes Restored.LaterChanges.
+	LaterChanges string
 }
 
 // Restored records one restore from a backup in the history of a cluster.
@@ -39,6 +50,11 @@ type Restored struct {
 	// restored cluster.
 	Last  []uint64 `json:"last"`
 	First uint64   `json:"first"`
+
+	// The fields below are from apply version 13. Round is the round of the log archive that was replayed, if any.
+	// LaterChanges counts the changes that the archive has from after the restored point, for people to read.
+	Round        string `json:"round,omitempty"`
+	LaterChanges string `json:"later_changes,omitempty"`
 }
 
 // LastOf returns a group's last log index in the backup, which is 0 for a shard that was added later.
@@ -118,14 +134,19 @@ func Restore(st State, e *Entry, c *RestoreCluster) error {
 	// A shard may have been backed up before its apply version was raised, so the features of newer apply versions are
 	// turned off until every shard has reached them again.
 	next.FeatureVersion = 0
-	next.Restores = append(next.Restores, Restored{
+	restored := Restored{
 		From:       c.From,
 		Backup:     c.Backup,
 		Began:      c.Began,
 		RestoredAt: m.Clock,
 		Last:       c.Last,
 		First:      c.First,
-	})
+	}
+	if m.version.Has(rules.LogArchive) {
+		restored.Round = c.Round
+		restored.LaterChanges = c.LaterChanges
+	}
+	next.Restores = append(next.Restores, restored)
 	if next.ReplicationFactor == 0 {
 		next.ReplicationFactor = DefaultReplicationFactor
 	}
@@ -178,6 +199,11 @@ func endOperations(st State, m *meta, c *RestoreCluster) error {
 	for i := range all {
 		o := &all[i]
 		switch {
+		case o.DeletesNamespace() && o.State == OperationCompleted && c.Round != "" && len(o.shardsPastBackup(c.Last)) > 0:
+			// A round cannot make deletions wait, so one may have ended between the cuts of a shard and of this group.
+			if err := reopenDeletion(st, m, o, c); err != nil {
+				return err
+			}
 		case o.DeletesNamespace() && o.State.Done():
 			// The deletion of a namespace waits for a running backup before it erases anything. So a finished deletion
 			// is complete in every shard's backup, and needs no change.
@@ -204,6 +230,35 @@ func endOperations(st State, m *meta, c *RestoreCluster) error {
 		}
 	}
 	return nil
+}
+
+// reopenDeletion takes the name of a deleted namespace again, and has the shards repeat the deletion. If the name was
+// used since, that would delete its new owner's data, and not deleting would give that owner the old data.
+func reopenDeletion(st State, m *meta, o *Operation, c *RestoreCluster) error {
+	name := o.Work.Destination
+	_, exists, err := GetNamespace(st, name)
+	if err != nil {
+		return err
+	}
+	cleared, _, err := NamespaceCleared(st, name)
+	if err != nil {
+		return err
+	}
+	if exists || !cleared {
+		where := strings.Join(o.shardsPastBackup(c.Last), ", ")
+		if !c.Partial {
+			return fmt.Errorf("%w: %q is in use again, but its deletion is missing in %s", ErrNameReused, name, where)
+		}
+		o.Detail = "the restore lacks this deletion in " + where + ", and the name was used again"
+		return nil
+	}
+	if err := st.Delete(doneKey(o)); err != nil {
+		return err
+	}
+	o.restartDeletion()
+	o.CompletedAt = 0
+	m.Namespaces++
+	return put(st, namespaceKey(name), Namespace{Name: name, Deletion: o.ID})
 }
 
 // shardsPastBackup returns the names of the shards in which an operation on lanes or messages made progress after the

@@ -66,6 +66,9 @@ func (w *Work) Hash(reason string) [32]byte {
 	if w.IncludeHeld {
 		text("held")
 	}
+	if w.IncludeRestored {
+		text("restored")
+	}
 	if w.Filter.ErrorHash|w.Filter.CauseHash != 0 {
 		text("row")
 		number(w.Filter.ErrorHash)

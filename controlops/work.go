@@ -86,6 +86,8 @@ type Work struct {
 	Missed     []shard.Missed `json:"missed,omitempty"`
 	// IncludeHeld makes cancel_messages skip the entries in Missed too. Unrelayed counts those that it leaves.
 	IncludeHeld bool `json:"include_held,omitempty"`
+	// IncludeRestored makes cancel_messages take the messages that the cluster before a restore may have sent.
+	IncludeRestored bool `json:"include_restored,omitempty"`
 	// Confirms is the registered ID of the dry run that limits the operation. It is not hashed, because a command that
 	// is repeated makes a new dry run, and must still find its first operation.
 	Confirms string `json:"confirms,omitempty"`
@@ -159,6 +161,8 @@ func (w *Work) Check() *Violation {
 		return violation("filter.event_type", "must be at most %d bytes of UTF-8", shard.MaxKeyBytes)
 	case w.SkipMissed && (w.Kind != ResumeLane || !w.AllSlots):
 		return violation("skip_missed", "cannot be given together with a slot")
+	case w.IncludeRestored && w.Kind != CancelMessages:
+		return violation("include_restored", "goes only with cancel_messages")
 	case w.IncludeHeld && (w.Kind != CancelMessages || len(w.Missed) > shard.MaxMissed):
 		return violation("include_held", "covers %d partitions of subscriptions, the limit is %d; seek them instead",
 			len(w.Missed), shard.MaxMissed)

@@ -60,6 +60,6 @@
 //   - digest.go, quarantine.go and refill.go find and repair a replica whose state differs.
 //   - lost.go restricts a replica after damage until it is filled again. hang.go notices a state machine that hangs.
 //   - history.go lets a replica compare what it has committed with its leader.
-//   - offline.go and found.go work on a store that no node is running.
+//   - offline.go and found.go work on a store that no node is running. archive.go reads and applies an archived log.
 //   - hazards_test.go lists the known hazards of hashicorp/raft, each with its remedy and its test.
 package replication

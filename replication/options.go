@@ -282,6 +282,9 @@ type Options struct {
 	// set, this replica keeps the entries that another member may lack, while they are smaller than the state.
 	// Default: entries are kept only for a member that is sent the state.
 	LastIndexes func(context.Context) map[string]uint64
+	// Archived returns the index up to which an archive has the log. If it and LastIndexes are set, this replica keeps
+	// the later entries, as far as HoldBytes allows. Default: there is no archive.
+	Archived func() uint64
 	// Watched reports whether a reader on this node watches the state for changes. If Watched is set, the followers of
 	// a busy group apply entries in batches, up to 100 ms after the leader. A follower does not lag like that while
 	// Watched returns true or a call of WaitApplied waits. Watched must be cheap, and be set on every replica or on

@@ -13,7 +13,7 @@ const KeptTail = leastTrailingEntries
 
 // ShrinkLog frees disk space by removing the log entries up to the index through, even those that
 // Options.TrailingEntries would keep. It takes a snapshot first if the newest snapshot does not cover them. The newest
-// applied entry always stays.
+// applied entry always stays, and so do those that Options.Archived keeps.
 //
 // A replica that has not stored the removed entries will need the whole state. Set keepTail if there may be such a
 // replica. Raft cannot send a state to a replica whose own uncommitted entries run past that state, so KeptTail entries
@@ -28,6 +28,9 @@ func (g *Group) ShrinkLog(ctx context.Context, through uint64, keepTail bool) er
 	first, err := g.log.FirstIndex()
 	if err != nil {
 		return err
+	}
+	if archived := g.archived(); first != 0 && through >= first && through > archived {
+		through = max(archived, g.cutToFit(first-1, through, g.opts.HoldBytes()))
 	}
 	if first == 0 || through < first {
 		return nil

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"errors"
+	"math"
 	"sort"
 	"sync"
 	"sync/atomic"
@@ -14,12 +15,15 @@ import (
 // restarted replica keeps the same entries again.
 //
 // ShrinkLog keeps nothing for these members, because its callers erase data or free a full disk.
+//
+// Both ways of truncation keep the entries that an archive lacks, however small the state is, while they fit into
+// Options.HoldBytes.
 
 // leastEntryCost is the least that an entry counts for, in bytes. Even a tiny entry takes time to apply, and the
 // store's estimate leaves out the entries that are not flushed yet.
 const leastEntryCost = 256
 
-// keptLog describes the part of the log that is there only because another member needs it.
+// keptLog describes the part of the log that is there only because another member or an archive needs it.
 type keptLog struct {
 	bytes atomic.Uint64
 	// unsettled says that truncateLog must run again soon, because entries are kept or a member is silent.
@@ -32,8 +36,8 @@ type keptLog struct {
 	silentAt map[string]uint64
 }
 
-// KeptLogBytes estimates the disk space of the entries that are kept only for members that are absent, behind or being
-// filled. It is a few seconds old.
+// KeptLogBytes estimates the disk space of the entries that are kept only for an archive, or for members that are
+// absent, behind or being filled. It is a few seconds old.
 func (g *Group) KeptLogBytes() uint64 { return g.kept.bytes.Load() }
 
 // removable returns the entries that no member needs if all are up to date: those after gone, up to and including
@@ -89,13 +93,21 @@ func (g *Group) truncateLog() error {
 		last, _ := g.log.LastIndex() // never fails
 		return max(affordable, g.cutToFit(gone, last, g.state.DiskBytes()))
 	})
-	cut := through
+	cut := min(through, max(g.archived(), affordable))
 	for _, m := range members {
 		if m.atLeast < cut && m.atMost >= worthwhile() {
 			cut = min(cut, max(m.atLeast, worthwhile()))
 		}
 	}
 	return g.removeThrough(cut)
+}
+
+// archived returns the index up to which no archive needs the log.
+func (g *Group) archived() uint64 {
+	if g.opts.Archived == nil {
+		return math.MaxUint64
+	}
+	return g.opts.Archived()
 }
 
 // position bounds the last entry that another member has in common with this replica.

@@ -76,5 +76,6 @@ func (n *Node) authoritiesOfOthers() map[string]certificate.Authorities {
 func (n *Node) afterGreetings(others []string) {
 	n.member.CompareClocks(others)
 	n.groups.FollowFailures()
+	n.archiver.Follow(others)
 	n.gate.Announce(n.relay.AnnounceMember)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/quota"
 	"github.com/sealane/sealane/server/internal/listener/frontend"
 	"github.com/sealane/sealane/server/internal/listener/scrape"
+	"github.com/sealane/sealane/server/internal/management/archiver"
 	"github.com/sealane/sealane/server/internal/management/autobackup"
 	"github.com/sealane/sealane/server/internal/management/cluster"
 	"github.com/sealane/sealane/server/internal/management/controller"
@@ -97,13 +98,14 @@ func (n *Node) assemble() {
 		Secrets: n.installer.Secrets,
 		Access:  n.security.Access,
 	})
-	n.surveyor = survey.New(n.proc, n.peers, n.groups, n.monitor)
+	n.archiver = archiver.New(n.proc, n.peers, n.groups)
+	n.surveyor = survey.New(n.proc, n.peers, n.groups, n.monitor, n.archiver)
 	n.ingest = ingest.New(n.proc, n.metrics, n.tracer, n.groups, n.definitions, n.reader, n.upgrader, n.refusing)
 	n.relay = relay.New(n.proc, n.groups, n.definitions, n.reader)
 	n.installer.Refused = n.relay.QuotaRefused
 	n.scrubber = scrub.New(n.proc, n.store, n.groups)
-	n.backups = autobackup.New(n.proc, n.peers, n.groups)
-	n.metrics.Registry.MustRegister(n.backups, n.proc.Descriptors.Metric(), n.proc.BugMetric())
+	n.backups = autobackup.New(n.proc, n.peers, n.groups, n.archiver)
+	n.metrics.Registry.MustRegister(n.backups, n.archiver, n.proc.Descriptors.Metric(), n.proc.BugMetric())
 	n.metrics.Registry.MustRegister(n.relay.Metrics()...)
 	n.metrics.Registry.MustRegister(n.proc.ConfineScrapes(&streams.Collector{
 		Groups: n.groups, Definitions: n.definitions, Reader: n.reader,

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,8 @@ type DrillOptions struct {
 	ClusterKey string
 	// Progress may be nil.
 	Progress func(backup.Progress)
+	// Point, unless nil, is restored in place of the backup at Drill's location.
+	Point *backup.Point
 }
 
 // DrillReport holds the results of Drill.
@@ -55,8 +58,9 @@ type UnopenedSecret struct {
 }
 
 // Drill rehearses a restore. It restores the backup at a location into a temporary directory, checks the directory as
-// Verify does, tries to decrypt its secrets with the cluster keys, and removes the directory. It starts no node. If the
-// backup was restored but the result has a problem, Drill returns both a report and an error.
+// Verify does, tries to decrypt its secrets with the cluster keys, and removes the directory. It starts no node. A
+// replay of the log archive is compared with the digests that the live cluster had. If the backup was restored but the
+// result has a problem, Drill returns both a report and an error.
 func Drill(ctx context.Context, location string, o DrillOptions) (_ *DrillReport, err error) {
 	var ring *secret.Ring
 	if o.ClusterKey != "" {
@@ -71,12 +75,13 @@ func Drill(ctx context.Context, location string, o DrillOptions) (_ *DrillReport
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	r := &DrillReport{Secrets: DrillSecrets{Unopened: []UnopenedSecret{}}}
-	r.Restored, err = backup.Restore(ctx, location, backup.RestoreOptions{
-		DataDir:   dir,
-		NodeID:    "drill",
-		CreatedBy: "sealane " + Version,
-		Progress:  o.Progress,
-		Logger:    slog.New(slog.DiscardHandler),
+	r.Restored, err = cmp.Or(o.Point, &backup.Point{Backup: location}).Restore(ctx, backup.RestoreOptions{
+		DataDir:        dir,
+		NodeID:         "drill",
+		CreatedBy:      "sealane " + Version,
+		Progress:       o.Progress,
+		Logger:         slog.New(slog.DiscardHandler),
+		CompareDigests: true,
 	})
 	if err != nil {
 		return nil, err
@@ -102,6 +107,9 @@ func Drill(ctx context.Context, location string, o DrillOptions) (_ *DrillReport
 	}
 	if n := len(r.Secrets.Unopened); n > 0 {
 		err = errors.Join(err, fmt.Errorf("%d of %d encrypted secrets cannot be opened", n, n+r.Secrets.Opened))
+	}
+	if replayed := r.Restored.Replayed; replayed != nil && len(replayed.Differing) > 0 {
+		err = errors.Join(err, errors.New(replayed.Differing[0]))
 	}
 	return r, err
 }

@@ -33,7 +33,7 @@ func (n *Node) faults() []*peerv1.Fault {
 			own = append(own, finding.Fault(finding.OutboxFailing, "the outbox of node %s: %s", n.cfg.NodeID, trouble))
 		}
 	}
-	return slices.Concat(own, n.keeper.Faults(), n.member.ClockFaults(), n.backups.Faults())
+	return slices.Concat(own, n.keeper.Faults(), n.member.ClockFaults(), n.backups.Faults(), n.archiver.Faults())
 }
 
 // securityFaults returns the faults of the node's certificates, the files that it reloads, and its audit log.

@@ -26,6 +26,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/quota"
 	"github.com/sealane/sealane/server/internal/listener/frontend"
 	"github.com/sealane/sealane/server/internal/management/admission"
+	"github.com/sealane/sealane/server/internal/management/archiver"
 	"github.com/sealane/sealane/server/internal/management/autobackup"
 	"github.com/sealane/sealane/server/internal/management/cleanup"
 	"github.com/sealane/sealane/server/internal/management/cluster"
@@ -88,6 +89,7 @@ type Node struct {
 	relay       *relay.Runner
 	outbox      atomic.Pointer[outboxrelay.Relay] // nil unless the node relays an outbox
 	backups     *autobackup.Scheduler
+	archiver    *archiver.Archiver
 	scrubber    *scrub.Scrubber
 	frontend    *frontend.Server
 	services    *frontend.Services
@@ -191,6 +193,7 @@ func (n *Node) open(ctx context.Context) error {
 	n.started.Store(true)
 	n.proc.Background.Go(func() { n.installer.WatchSecrets(n.proc.Running, auth.ClusterKeyFile(n.cfg)) })
 	n.backups.Start(scheduledBackups{ClusterServiceServer: n.services.Cluster, log: n.security.Audit}, n.refusing)
+	n.archiver.Start()
 	if err := n.startOutbox(n.services); err != nil {
 		return err
 	}

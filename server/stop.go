@@ -34,6 +34,7 @@ func (n *Node) close(ctx context.Context) error {
 	close(n.refusing)
 	errs := []error{n.frontend.Close(ctx), n.closeProfiles()}
 	n.groups.Drain(ctx)
+	n.archiver.Finish(ctx)
 	// Cancel proc.Running first, so that the controller cannot be started again after it has stopped.
 	n.proc.Stop()
 	n.controller.Stop()

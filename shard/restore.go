@@ -23,6 +23,9 @@ type Restore struct {
 	Mender Repairer
 	// Salvaged says that the states are those of surviving replicas, so one shard may be any time behind another.
 	Salvaged bool
+	// Unsettled reports whether a subscription was changed so late that another shard may lack messages from before the
+	// change. It may be nil.
+	Unsettled func(namespace, key string) bool
 
 	// Counts of the work that the steps have done so far.
 	Settled    uint64 // attempts that became UNKNOWN

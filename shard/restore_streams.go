@@ -91,7 +91,7 @@ func (r *Restore) restoreCursor(st State, key, value []byte) error {
 	c.Repeats = p.Head
 	c.Internal.Fence = 0
 	if c.Type == stream.Push {
-		if r.Salvaged {
+		if r.Salvaged || r.Unsettled != nil && r.Unsettled(c.Part.Namespace, c.Part.Key) {
 			c.Internal.Redefined = 0
 		}
 		c.Offset = max(c.Internal.Origin, c.Internal.Redefined, p.Trimmed)

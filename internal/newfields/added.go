@@ -15,6 +15,7 @@ var added = map[string]rules.Version{
 	"ApplyDestinationRequest.repin":                  9,
 	"ApplyStreamRequest.force":                       9,
 	"CancelMessages.include_held":                    12,
+	"CancelMessages.include_restored":                13,
 	"CircuitPolicy.disable_after":                    9,
 	"CircuitPolicy.disable_after_gone":               9,
 	"CircuitPolicy.disabled":                         9,

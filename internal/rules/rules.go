@@ -281,6 +281,10 @@ const (
 	QuickTrialAfterHold Rule = 13
 	// AttemptTallies counts the bytes of the attempts that have records of their own, for each generation and lane.
 	AttemptTallies Rule = 13
+	// LogArchive lets the nodes archive their logs. An older node would neither keep its log for that, nor send it.
+	LogArchive Rule = 13
+	// CancelRestored lets a cancellation by filter take the messages that were restored from a backup.
+	CancelRestored Rule = 13
 )
 
 // Has reports whether a Raft group at this version follows the rule.

@@ -19,12 +19,22 @@ func (t *T) Backup(cluster sealanev1.ClusterServiceClient) string {
 // is paused until the operation resume_cluster.
 func (t *T) Restore(location, id string, change ...func(*server.Config)) (*Machine, *backup.Restored) {
 	t.Helper()
+	return t.RestoreTo(location, backup.Goal{}, id, change...)
+}
+
+// RestoreTo is Restore for a chosen point of a location.
+func (t *T) RestoreTo(
+	location string, goal backup.Goal, id string, change ...func(*server.Config),
+) (*Machine, *backup.Restored) {
+	t.Helper()
+	point, err := backup.FindPoint(t.Context(), location, goal, nil)
+	t.Must(err)
 	dir := t.TempDir()
 	m := t.NewMachine(id, change...)
 	m.Config.InMemory = false
 	m.Config.DataDir = dir
-	options := backup.RestoreOptions{DataDir: dir, NodeID: id, Logger: m.Log}
-	restored, err := backup.Restore(t.Context(), location, options)
+	options := backup.RestoreOptions{DataDir: dir, NodeID: id, Logger: m.Log, CompareDigests: true}
+	restored, err := point.Restore(t.Context(), options)
 	t.Must(err)
 	return m, restored
 }

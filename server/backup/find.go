@@ -27,30 +27,44 @@ func (e *AmbiguousError) Unwrap() error { return ErrAmbiguous }
 // Find returns the location itself if it is a backup, and otherwise the location of the newest finished backup directly
 // under it. Find does not skip a damaged or unreadable backup, because falling back to an older one loses messages and
 // is for the operator to decide. If the location holds backups of several clusters, Find chooses a cluster only if it
-// has replaced all the others through restores. Errors: ErrUnfinished, ErrAmbiguous.
+// has replaced all the others through restores. It ignores the log archive; see FindPoint. Errors: ErrUnfinished,
+// ErrAmbiguous.
 func Find(ctx context.Context, location string) (string, error) {
 	f, err := openFolder(location)
 	if err != nil {
 		return "", err
 	}
-	defer f.close()
-	// Try to open the manifest before listing, because a user who may read one backup may lack the permission to list.
-	file, _, err := f.open(ctx, ManifestName)
-	if err == nil {
-		return location, file.Close()
-	}
-	if _, local := f.(directory); local && !errors.Is(err, fs.ErrNotExist) {
-		return "", err
-	}
-	all, err := list(ctx, f)
+	defer f.Close()
+	all, err := finishedIn(ctx, f)
 	if err != nil {
 		return "", err
 	}
-	all = slices.DeleteFunc(all, func(b Listed) bool { return b.Status == Unfinished })
-	if len(all) == 0 {
-		return "", fmt.Errorf("%w: %s has no %s, and no backup under it has one", ErrUnfinished, location, ManifestName)
+	if all == nil {
+		return location, nil
 	}
 	return choose(location, all)
+}
+
+// finishedIn returns the finished backups under a folder, oldest first, or nil if the folder itself is one. Errors:
+// ErrUnfinished.
+func finishedIn(ctx context.Context, f folder) ([]Listed, error) {
+	// Try to open the manifest before listing, because a user who may read one backup may lack the permission to list.
+	file, _, err := f.Open(ctx, ManifestName)
+	if err == nil {
+		return nil, file.Close()
+	}
+	if _, local := f.(directory); local && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	all, err := list(ctx, f)
+	if err != nil {
+		return nil, err
+	}
+	all = slices.DeleteFunc(all, func(b Listed) bool { return b.Status == Unfinished })
+	if len(all) == 0 {
+		return nil, fmt.Errorf("%w: %s has no %s, and no backup under it has one", ErrUnfinished, f.Path(""), ManifestName)
+	}
+	return all, nil
 }
 
 // choose returns the location of the newest backup, or an *AmbiguousError. all must hold finished backups, oldest
@@ -119,7 +133,12 @@ func newestOf(own []Listed) (newest []Listed) {
 	if last := own[len(own)-1]; last.manifest == nil {
 		return []Listed{last}
 	}
+	// A later chain of the log archive wins over higher indexes, which may be of entries that the cluster has given up.
+	chain := own[len(own)-1].manifest.round().Chain
 	for _, b := range slices.Backward(own) {
+		if b.Round != "" && b.Status != RestorePoint && b.manifest.round().Chain < chain {
+			continue
+		}
 		includesB := func(n Listed) bool { return n.manifest.includes(b.manifest) }
 		if b.manifest == nil || slices.ContainsFunc(newest, includesB) {
 			continue
@@ -130,7 +149,9 @@ func newestOf(own []Listed) (newest []Listed) {
 	return newest
 }
 
-// includes reports whether every group's log index in m is at least its index in other, a backup of the same cluster.
+// includes reports whether m has every group of other, a backup of the same cluster, at no lower log index. m may have
+// shards that were added since.
 func (m *Manifest) includes(other *Manifest) bool {
-	return slices.EqualFunc(m.States, other.States, func(a, b State) bool { return a.Index >= b.Index })
+	shared := m.States[:min(len(m.States), len(other.States))]
+	return slices.EqualFunc(shared, other.States, func(a, b State) bool { return a.Index >= b.Index })
 }

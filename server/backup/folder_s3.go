@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 
+	"github.com/sealane/sealane/server/internal/base/location"
 	"github.com/sealane/sealane/server/internal/base/s3"
 )
 
@@ -19,34 +19,14 @@ func WithWaits(ctx context.Context, report func(error)) context.Context {
 // prefix is a folder in an S3 bucket. Not every S3 server can create an object exclusively. So the unfinished manifest
 // holds the ID of its writer, which reads the ID back after writing it and again before publishing.
 type prefix struct {
-	client     *s3.Client
-	at         s3.Address
+	location.Prefix
 	publishing bool
 }
 
-func (p *prefix) path(name string) string {
-	if name == "" {
-		return p.at.String()
-	}
-	return p.at.Join(name).String()
-}
-
-func (p *prefix) child(name string) folder { return &prefix{client: p.client, at: p.at.Join(name)} }
-
-func (p *prefix) close() { p.client.Close() }
-
-func (p *prefix) list(ctx context.Context) ([]entry, error) { return p.client.List(ctx, p.at) }
-
-func (p *prefix) open(ctx context.Context, name string) (io.ReadCloser, int64, error) {
-	d, err := p.client.Download(ctx, p.at.Join(name))
-	if err != nil {
-		return nil, 0, err
-	}
-	return d, d.Size, nil
-}
+func (p *prefix) child(name string) folder { return folderOf(p.Child(name)) }
 
 func (p *prefix) claim(ctx context.Context, id string) error {
-	err := p.client.PutNew(ctx, p.at.Join(unfinishedName), []byte(id))
+	err := p.PutNew(ctx, unfinishedName, []byte(id))
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
@@ -56,9 +36,9 @@ func (p *prefix) claim(ctx context.Context, id string) error {
 // claimed checks that the unfinished manifest holds the given ID. It returns fs.ErrExist if another writer has claimed
 // the prefix.
 func (p *prefix) claimed(ctx context.Context, id string) error {
-	owner, err := readAll(ctx, p, unfinishedName, maxManifestBytes)
+	owner, err := location.ReadAll(ctx, p, unfinishedName, maxManifestBytes)
 	if err == nil && string(owner) != id {
-		return fmt.Errorf("%s belongs to another backup: %w", p.path(unfinishedName), fs.ErrExist)
+		return fmt.Errorf("%s belongs to another backup: %w", p.Path(unfinishedName), fs.ErrExist)
 	}
 	return err
 }
@@ -67,14 +47,14 @@ func (p *prefix) create(ctx context.Context, name string, size int64, again bool
 	if again || size > s3.PartBytes {
 		// An earlier attempt, perhaps by a process that was killed, may have left parts of a multipart upload. The
 		// error is ignored, so that credentials without the permission to list uploads can still make a backup.
-		_ = p.client.AbortUploads(ctx, p.at.Join(name))
+		_ = p.Client.AbortUploads(ctx, p.At.Join(name))
 	}
-	return upload{p.client.Upload(ctx, p.at.Join(name), size)}, nil
+	return upload{p.Client.Upload(ctx, p.At.Join(name), size)}, nil
 }
 
 type upload struct{ *s3.Upload }
 
-// Close does nothing, because prefix.create and prefix.remove abort uploads that were not committed.
+// Close does nothing, because prefix.create and prefix.Remove abort uploads that were not committed.
 func (upload) Close() error { return nil }
 
 func (p *prefix) publish(ctx context.Context, id string, manifest []byte) error {
@@ -82,10 +62,10 @@ func (p *prefix) publish(ctx context.Context, id string, manifest []byte) error 
 		return err
 	}
 	p.publishing = true
-	if err := p.client.Put(ctx, p.at.Join(ManifestName), manifest); err != nil {
+	if err := p.Put(ctx, ManifestName, manifest); err != nil {
 		return err
 	}
-	_ = p.client.Remove(ctx, p.at.Join(unfinishedName)) // harmless if it stays, now that the manifest exists
+	_ = p.Remove(ctx, unfinishedName) // harmless if it stays, now that the manifest exists
 	return nil
 }
 
@@ -98,12 +78,10 @@ func (p *prefix) mayAbandon(ctx context.Context, id string) error {
 	return p.claimed(ctx, id)
 }
 
-func (p *prefix) remove(ctx context.Context, name string) error {
+func (p *prefix) Remove(ctx context.Context, name string) error {
 	var aborting error
 	if stateName.MatchString(name) {
-		aborting = p.client.AbortUploads(ctx, p.at.Join(name))
+		aborting = p.Client.AbortUploads(ctx, p.At.Join(name))
 	}
-	return errors.Join(aborting, p.client.Remove(ctx, p.at.Join(name)))
+	return errors.Join(aborting, p.Prefix.Remove(ctx, name))
 }
-
-func (p *prefix) removeIfEmpty() {}

@@ -13,7 +13,7 @@ type slowFolder struct {
 	takes time.Duration
 }
 
-func (f slowFolder) remove(ctx context.Context, _ string) error {
+func (f slowFolder) Remove(ctx context.Context, _ string) error {
 	select {
 	case <-time.After(f.takes):
 		return nil

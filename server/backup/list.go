@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/sealane/sealane/server/internal/base/archive"
 )
 
 // Status says whether a backup can be restored, as far as its manifest and the sizes of its files tell.
@@ -30,6 +32,8 @@ const (
 	// Unreadable means that the backup's folder or manifest cannot be read, for example because it is archived. The
 	// backup may be intact.
 	Unreadable Status = "unreadable"
+	// RestorePoint marks a candidate of an AmbiguousError that is a round of a log archive, and no backup.
+	RestorePoint Status = "restore_point"
 )
 
 // Listed is one backup in a directory or under a prefix.
@@ -50,6 +54,8 @@ type Listed struct {
 	Scheduled   bool   `json:"scheduled,omitempty"`
 	// ClusterKeys are the manifest's, separated by commas.
 	ClusterKeys string `json:"cluster_keys,omitempty"`
+	// Round is the manifest's. It is set for a base of the log archive.
+	Round string `json:"archive_round,omitempty"`
 	// Problem explains Damaged, OtherVersion and Unreadable.
 	Problem string `json:"problem,omitempty"`
 
@@ -90,7 +96,7 @@ func List(ctx context.Context, location string) ([]Listed, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer f.close()
+	defer f.Close()
 	return list(ctx, f)
 }
 
@@ -102,14 +108,18 @@ func list(ctx context.Context, f folder) ([]Listed, error) {
 	if ok {
 		return []Listed{self}, ctx.Err()
 	}
-	all, err := inspectChildren(ctx, f, func(name string) bool { return name != "lost+found" })
+	all, err := inspectChildren(ctx, f, mayBeBackup)
 	return slices.DeleteFunc(all, func(b Listed) bool { return b.Began.IsZero() && b.Status != Unreadable }), err
+}
+
+func mayBeBackup(folder string) bool {
+	return folder != "lost+found" && archive.ClusterOf(folder) == ""
 }
 
 // inspectChildren inspects the subfolders of f whose names are wanted, and returns them oldest first. A subfolder
 // without any backup file has a zero Began.
 func inspectChildren(ctx context.Context, f folder, wanted func(name string) bool) ([]Listed, error) {
-	entries, err := f.list(ctx)
+	entries, err := f.List(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -148,15 +158,15 @@ func checkLocation(ctx context.Context, f folder, found ...Listed) error {
 	if !slices.ContainsFunc(found, func(b Listed) bool { return b.Status == Unreadable }) {
 		return nil
 	}
-	_, err := f.list(ctx)
+	_, err := f.List(ctx)
 	return err
 }
 
 // inspect determines the status of the backup in a folder. ok is false if the folder holds no backup file. An error
 // means that the folder could not be listed.
 func inspect(ctx context.Context, f folder) (b Listed, ok bool, err error) {
-	b = Listed{Location: f.path(""), Status: Unfinished, Checked: "names", folder: f}
-	entries, err := f.list(ctx)
+	b = Listed{Location: f.Path(""), Status: Unfinished, Checked: "names", folder: f}
+	entries, err := f.List(ctx)
 	if err != nil {
 		return b, false, err
 	}
@@ -182,6 +192,7 @@ func inspect(ctx context.Context, f folder) (b Listed, ok bool, err error) {
 		b.Incarnation = m.Incarnation
 		b.Scheduled = m.Scheduled
 		b.ClusterKeys = strings.Join(m.ClusterKeys, ",")
+		b.Round = m.Round
 		b.manifest = m
 		b.Checked = "manifest_and_sizes"
 		err = checkFiles(f, entries, m)

@@ -8,6 +8,10 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/sealane/sealane/server/internal/base/location"
 )
 
 // guardedFolder can be listed a number of times, and its children never.
@@ -17,15 +21,15 @@ type guardedFolder struct {
 }
 
 func (f guardedFolder) child(name string) folder {
-	return guardedFolder{directory(f.path(name)), new(0)}
+	return guardedFolder{f.directory.child(name).(directory), new(0)}
 }
 
-func (f guardedFolder) list(ctx context.Context) ([]entry, error) {
+func (f guardedFolder) List(ctx context.Context) ([]entry, error) {
 	if *f.listings == 0 {
 		return nil, fs.ErrPermission
 	}
 	*f.listings--
-	return f.directory.list(ctx)
+	return f.directory.List(ctx)
 }
 
 func TestUnreadableFolderIsToldFromAnOutage(t *testing.T) {
@@ -33,11 +37,12 @@ func TestUnreadableFolderIsToldFromAnOutage(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "scheduled-20200101T000000.000Z-0123456789abcdef"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	all, err := list(t.Context(), guardedFolder{directory(dir), new(100)})
+	local := directory{location.Directory{FS: vfs.Default, Dir: dir}}
+	all, err := list(t.Context(), guardedFolder{local, new(100)})
 	if err != nil || len(all) != 1 || all[0].Status != Unreadable || all[0].Began.Year() != 2020 {
 		t.Errorf("an unreadable folder is listed as %+v: %v", all, err)
 	}
-	series := &Series{folder: guardedFolder{directory(dir), new(1)}, incarnation: "0123456789abcdef"}
+	series := &Series{folder: guardedFolder{local, new(1)}, incarnation: "0123456789abcdef"}
 	if _, err := series.List(t.Context()); !errors.Is(err, fs.ErrPermission) {
 		t.Errorf("a location that fails during the listing: %v", err)
 	}

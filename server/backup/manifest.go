@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/base/archive"
+	"github.com/sealane/sealane/server/internal/base/location"
 	"github.com/sealane/sealane/shard/logcodec"
 	"github.com/sealane/sealane/storage"
 )
@@ -20,17 +22,17 @@ import (
 // Errors of backups. The text names the file.
 var (
 	// ErrDamaged means that a file of the backup differs from what was written. Use another backup.
-	ErrDamaged = errors.New("backup: damaged")
+	ErrDamaged = location.ErrDamaged
 	// ErrUnfinished means that the directory has no manifest. The backup was interrupted, or the directory is not a
 	// backup.
 	ErrUnfinished = errors.New("backup: no finished backup")
 	// ErrVersion means that the backup was made by a newer release, or that its format is older than this release
 	// reads. Use the release that made the backup.
-	ErrVersion = errors.New("backup: made by another version")
+	ErrVersion = location.ErrVersion
 	// ErrNotEmpty means that the target directory has other content. A backup needs a directory of its own.
 	ErrNotEmpty = errors.New("backup: directory is not empty")
 	// ErrLocation means that the location looks like a URL, but is not a valid s3://bucket/prefix.
-	ErrLocation = errors.New("backup: invalid location")
+	ErrLocation = location.ErrInvalid
 )
 
 // ManifestName is the file that makes a directory a backup.
@@ -71,6 +73,9 @@ type Manifest struct {
 	// ClusterKeys are the IDs of the keys with which the backup's secrets are encrypted. Releases up to 0.9 record
 	// none.
 	ClusterKeys []string `json:"cluster_keys,omitempty"`
+	// Round is the newest round that the cluster's log archive had when the backup began, if there was an archive. The
+	// backup is a base for the rounds that follow it.
+	Round string `json:"archive_round,omitempty"`
 	// States has one element for each group: the control group, then the shards in order.
 	States []State `json:"states"`
 }
@@ -88,7 +93,9 @@ type State struct {
 	// Position is `shard:index`, or `control:index`: the newest log entry whose effects the state holds.
 	Position string `json:"position"`
 	Index    uint64 `json:"index"`
-	Bytes    int64  `json:"bytes"`
+	// Term is the Raft term of the entry at Index, or 0 if that is not known. Releases up to 0.12 record none.
+	Term  uint64 `json:"term,omitempty"`
+	Bytes int64  `json:"bytes"`
 	// SHA256 is the checksum of the file without its last 32 bytes, which store the same checksum.
 	SHA256 string `json:"sha256"`
 	// Digest is the digest of the state, as `sealane cluster verify` computes it.
@@ -115,6 +122,12 @@ func (m *Manifest) incarnation() uint64 {
 	return n
 }
 
+// round returns the zero Name for a backup that is no base.
+func (m *Manifest) round() archive.Name {
+	name, _ := archive.ParseName(m.Round)
+	return name
+}
+
 // sumLine returns the last line of a manifest file, which holds the SHA-256 of everything before it.
 func sumLine(body []byte) string { return fmt.Sprintf("sha256 %x\n", sha256.Sum256(body)) }
 
@@ -134,15 +147,15 @@ func ReadManifest(dir string) (*Manifest, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer f.close()
+	defer f.Close()
 	return readManifest(context.Background(), f)
 }
 
 func readManifest(ctx context.Context, f folder) (*Manifest, error) {
-	path := f.path(ManifestName)
-	text, err := readAll(ctx, f, ManifestName, maxManifestBytes)
+	path := f.Path(ManifestName)
+	text, err := location.ReadAll(ctx, f, ManifestName, maxManifestBytes)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: %s has no %s", ErrUnfinished, f.path(""), ManifestName)
+		return nil, fmt.Errorf("%w: %s has no %s", ErrUnfinished, f.Path(""), ManifestName)
 	}
 	if err != nil {
 		return nil, err

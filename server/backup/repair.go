@@ -59,7 +59,7 @@ func (r *restoring) shardState(number uint16) shard.Reader { return r.store.Stat
 // findMissingEntries returns a repairer for each shard, with the entries that the shard is missing. All states must be
 // in the store, and none changed yet.
 func (r *restoring) findMissingEntries(ctx context.Context) ([]*repairer, error) {
-	repairers := make([]*repairer, r.m.Shards)
+	repairers := make([]*repairer, len(r.last)-1)
 	for i := range repairers {
 		repairers[i] = &repairer{restoring: r, lost: map[catalog.Name]uint64{}}
 	}
@@ -78,7 +78,7 @@ func (r *restoring) findMissingEntries(ctx context.Context) ([]*repairer, error)
 		}
 		return ctx.Err()
 	}
-	for number := range uint16(r.m.Shards) {
+	for number := range uint16(len(repairers)) {
 		search := &scanProgress{ctx: ctx, at: Progress{File: fileOf(uint32(number) + 1)}, progress: r.Progress}
 		if err := shard.ScanHandOvers(watchedState{r.shardState(number), search}, compare); err != nil {
 			return nil, fmt.Errorf("shard %d: %w", number, err)

@@ -15,6 +15,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/base/archive"
 	"github.com/sealane/sealane/server/internal/replica/stateversion"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/logcodec"
@@ -37,6 +38,8 @@ type RestoreOptions struct {
 	Now time.Time
 	// FS holds DataDir. Nil: the machine's file system.
 	FS vfs.FS
+	// CompareDigests has a replay hash a group's whole state wherever the live cluster has compared its replicas.
+	CompareDigests bool
 }
 
 // Restored describes the result of a restore.
@@ -44,7 +47,8 @@ type Restored struct {
 	BackupID    string `json:"backup_id"`
 	From        string `json:"from_incarnation"`
 	Incarnation string `json:"incarnation"`
-	// Began is when the backup began. Writes that were acknowledged later may be missing.
+	// Began is when the backup began, or the last round that was replayed. Writes that were acknowledged later may be
+	// missing.
 	Began  time.Time `json:"backup_began"`
 	NodeID string    `json:"node_id"`
 	// Settled counts the attempts that were in flight at the time of the backup, and are now UNKNOWN.
@@ -58,18 +62,53 @@ type Restored struct {
 	// Missing describes the stream entries that are or may be missing although the ledger shows them as handed over, in
 	// one line for each cause. It is a string and not a slice so that Restored stays comparable.
 	Missing string `json:"missing,omitempty"`
+	// Replayed is set if rounds of the log archive were applied to the backup.
+	Replayed *Replayed `json:"replayed,omitempty"`
+	// Later is set if the log archive has changes from after the restored point.
+	Later *Later `json:"later,omitempty"`
+	// SkippedBases has the errors of newer backups that were damaged, one on each line. The result lacks nothing for it.
+	SkippedBases string `json:"skipped_bases,omitempty"`
 }
 
 // Restore turns the backup in a directory or at s3://bucket/prefix into the data directory of a new cluster's first
 // node, and verifies the whole backup on the way. The new cluster has its own incarnation and is paused. The data
 // directory cannot be opened before all of it is durable, and after an interruption another Restore starts from the
 // beginning. Errors: those of ReadManifest, ErrDamaged, storage.ErrNotEmpty, storage.ErrLocked, storage.ErrDiskFull.
-func Restore(ctx context.Context, dir string, o RestoreOptions) (_ *Restored, err error) {
+func Restore(ctx context.Context, dir string, o RestoreOptions) (*Restored, error) {
+	return (&Point{Backup: dir}).Restore(ctx, o)
+}
+
+// Restore is like the function Restore, and replays the log archive up to the point. If the backup turns out to be
+// damaged, it begins again with an older one from which the archive reaches the same point. A round that is damaged or
+// cannot be applied gives an error that names the last good point.
+func (p *Point) Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
+	out, err := p.restoreFrom(ctx, p.Backup, o)
+	skipped := ""
+	for _, older := range p.olderBases {
+		if _, inBase := errors.AsType[baseError](err); !inBase || !errors.Is(err, ErrDamaged) {
+			break
+		}
+		skipped += err.Error() + "\n"
+		out, err = p.restoreFrom(ctx, older, o)
+	}
+	if err != nil {
+		return nil, err
+	}
+	out.SkippedBases = skipped
+	return out, nil
+}
+
+// baseError is an error in loading the backup, before any round was read.
+type baseError struct{ error }
+
+func (e baseError) Unwrap() error { return e.error }
+
+func (p *Point) restoreFrom(ctx context.Context, dir string, o RestoreOptions) (_ *Restored, err error) {
 	f, err := openFolder(dir)
 	if err != nil {
 		return nil, err
 	}
-	defer f.close()
+	defer f.Close()
 	m, err := readManifest(ctx, f)
 	if err != nil {
 		return nil, err
@@ -89,7 +128,10 @@ func Restore(ctx context.Context, dir string, o RestoreOptions) (_ *Restored, er
 	}
 	r := &restoring{
 		RestoreOptions: o,
+		point:          p,
 		folder:         f,
+		began:          m.Began,
+		salvaged:       m.Salvaged,
 		m:              m,
 		store:          store,
 		incarnation:    randomID(),
@@ -100,7 +142,6 @@ func Restore(ctx context.Context, dir string, o RestoreOptions) (_ *Restored, er
 	for _, s := range m.States {
 		r.last = append(r.last, s.Index)
 	}
-	r.first = catalog.FirstIndex(r.last)
 	err = r.run(ctx)
 	if err == nil {
 		err = store.FinishRestore(ctx)
@@ -111,7 +152,7 @@ func Restore(ctx context.Context, dir string, o RestoreOptions) (_ *Restored, er
 	r.out.BackupID = m.ID
 	r.out.From = m.Incarnation
 	r.out.Incarnation = fmt.Sprintf("%016x", r.incarnation)
-	r.out.Began = m.Began
+	r.out.Began = r.began
 	r.out.NodeID = o.NodeID
 	return &r.out, nil
 }
@@ -136,19 +177,62 @@ func randomID() uint64 {
 // restoring holds the state of one call of Restore.
 type restoring struct {
 	RestoreOptions
-	folder      folder
+	point       *Point
+	folder      folder // of the backup
 	m           *Manifest
 	store       *storage.Store
 	incarnation uint64 // of the new cluster
 	boot        uint64 // boot ID for the entries of the restore, in place of a process of the first node
 	self        string // replica ID of the first node
 	now         policy.Time
-	last        []uint64 // newest indexes of the old cluster, by group
-	first       uint64   // first log index of the new cluster
+	first       uint64         // first log index of the new cluster
+	replays     []*groupReplay // by group; empty without a replay
 	out         Restored
+
+	// These describe the backup, until a replay has gone beyond it.
+	last     []uint64 // newest indexes of the old cluster, by group
+	began    time.Time
+	salvaged bool // a shard may be any time behind another
 }
 
 func (r *restoring) run(ctx context.Context) error {
+	if err := r.fillAll(ctx); err != nil {
+		return baseError{err}
+	}
+	if err := r.useArchive(ctx); err != nil {
+		return err
+	}
+	r.first = catalog.FirstIndex(r.last)
+	repairers, err := r.findMissingEntries(ctx)
+	if err != nil {
+		return fmt.Errorf("compare the shards: %w", err)
+	}
+	for group := range uint32(len(r.last)) {
+		if r.Progress != nil {
+			r.Progress(Progress{File: fileOf(group), Done: r.m.bytes(), Total: r.m.bytes()})
+		}
+		if group == catalog.ControlGroup {
+			err = r.control()
+		} else {
+			err = r.shard(ctx, group, repairers[group-1])
+		}
+		if err != nil {
+			return fmt.Errorf("restore %s: %w", catalog.GroupName(group), err)
+		}
+		if err := r.markFormat(group); err != nil {
+			return err
+		}
+		if err := replication.Found(ctx, r.store, group, r.self); err != nil {
+			return err
+		}
+	}
+	if err := r.reportMissing(repairers); err != nil {
+		return err
+	}
+	return r.store.SetNode(r.NodeID, r.incarnation)
+}
+
+func (r *restoring) fillAll(ctx context.Context) error {
 	// A missing or short file would otherwise show only after all before it are restored.
 	if err := checkLocalFiles(ctx, r.folder, r.m); err != nil {
 		return err
@@ -160,38 +244,33 @@ func (r *restoring) run(ctx context.Context) error {
 			if errors.Is(err, storage.ErrStream) {
 				err = fmt.Errorf("%w: %w", ErrDamaged, err)
 			}
-			return fmt.Errorf("%s: %w", r.folder.path(s.File), err)
+			return fmt.Errorf("%s: %w", r.folder.Path(s.File), err)
 		}
 		done += s.Bytes
 	}
-	repairers, err := r.findMissingEntries(ctx)
+	return nil
+}
+
+// useArchive replays the log archive up to the point, and finds the changes that came later.
+func (r *restoring) useArchive(ctx context.Context) error {
+	if len(r.point.stored) == 0 {
+		return nil
+	}
+	f, err := openFolder(r.point.location)
 	if err != nil {
-		return fmt.Errorf("compare the shards: %w", err)
-	}
-	for i := range r.m.States {
-		s := &r.m.States[i]
-		if r.Progress != nil {
-			r.Progress(Progress{File: s.File, Done: total, Total: total})
-		}
-		if s.Group == catalog.ControlGroup {
-			err = r.control(s)
-		} else {
-			err = r.shard(ctx, s, repairers[s.Group-1])
-		}
-		if err != nil {
-			return fmt.Errorf("restore %s: %w", catalog.GroupName(s.Group), err)
-		}
-		if err := r.markFormat(s.Group); err != nil {
-			return err
-		}
-		if err := replication.Found(ctx, r.store, s.Group, r.self); err != nil {
-			return err
-		}
-	}
-	if err := r.reportMissing(repairers); err != nil {
 		return err
 	}
-	return r.store.SetNode(r.NodeID, r.incarnation)
+	defer f.Close()
+	rounds := archive.In(f, r.m.Incarnation)
+	if r.point.round != nil {
+		if err := r.replay(ctx, rounds); err != nil {
+			return err
+		}
+	}
+	if err := r.checkLacksOperation(); err != nil {
+		return err
+	}
+	return r.findLater(ctx, rounds)
 }
 
 // markFormat raises the data directory's format version to the group's, so that older releases refuse a directory with
@@ -211,7 +290,7 @@ func (r *restoring) fill(ctx context.Context, s *State, at Progress) error {
 	if r.Progress != nil {
 		r.Progress(at)
 	}
-	file, _, err := r.folder.open(ctx, s.File)
+	file, _, err := r.folder.Open(ctx, s.File)
 	if err != nil {
 		return err
 	}
@@ -241,15 +320,20 @@ func (r *restoring) fill(ctx context.Context, s *State, at Progress) error {
 }
 
 // shard adapts a shard's state to the new cluster by running shard.Restore, with one log index for each step.
-func (r *restoring) shard(ctx context.Context, s *State, repairs *repairer) error {
-	machine := shard.NewMachine(uint16(s.Group-1), r.incarnation)
-	steps := &shard.Restore{From: r.m.incarnation(), Last: s.Index, Mender: repairs, Salvaged: r.m.Salvaged}
-	marking := &scanProgress{ctx: ctx, at: Progress{File: s.File}, progress: r.Progress}
+func (r *restoring) shard(ctx context.Context, group uint32, repairs *repairer) error {
+	machine := shard.NewMachine(uint16(group-1), r.incarnation)
+	steps := &shard.Restore{From: r.m.incarnation(), Last: r.last[group], Mender: repairs, Salvaged: r.salvaged}
+	if len(r.replays) > 0 {
+		steps.Unsettled = func(namespace, key string) bool {
+			return r.replays[group].changed[catalog.Name{Namespace: namespace, Name: key}]
+		}
+	}
+	marking := &scanProgress{ctx: ctx, at: Progress{File: fileOf(group)}, progress: r.Progress}
 	for index, done := r.first, false; !done; index++ {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		err := r.apply(s.Group, index, func(b *storage.Batch) (err error) {
+		err := r.apply(group, index, func(b *storage.Batch) (err error) {
 			done, err = steps.Step(machine, watchedBatch{b, marking}, &shard.Entry{
 				Index: index,
 				Stamp: r.now,
@@ -267,25 +351,36 @@ func (r *restoring) shard(ctx context.Context, s *State, repairs *repairer) erro
 }
 
 // control adapts the control group's state to the new cluster, with this node as the founder.
-func (r *restoring) control(s *State) error {
-	return r.apply(s.Group, r.first, func(b *storage.Batch) error {
-		return catalog.Restore(b, &catalog.Entry{Index: r.first, Stamp: r.now}, &catalog.RestoreCluster{
-			From:        r.m.incarnation(),
-			Incarnation: r.incarnation,
-			Backup:      r.m.ID,
-			Began:       policy.Time(r.m.Began.UnixNano()),
-			Last:        r.last,
-			First:       r.first,
-			Founder: catalog.Node{
-				ID:          r.NodeID,
-				Replica:     r.self,
-				PeerAddress: notRunning,
-				Version:     r.CreatedBy,
-				Boot:        r.boot,
-				LogVersion:  logcodec.Version,
-			},
-		})
+func (r *restoring) control() error {
+	c := &catalog.RestoreCluster{
+		From:        r.m.incarnation(),
+		Incarnation: r.incarnation,
+		Backup:      r.m.ID,
+		Began:       policy.Time(r.began.UnixNano()),
+		Last:        r.last,
+		First:       r.first,
+		Founder: catalog.Node{
+			ID:          r.NodeID,
+			Replica:     r.self,
+			PeerAddress: notRunning,
+			Version:     r.CreatedBy,
+			Boot:        r.boot,
+			LogVersion:  logcodec.Version,
+		},
+		Round:   r.point.Round,
+		Partial: r.salvaged,
+	}
+	if r.out.Later != nil {
+		c.LaterChanges = r.out.Later.Summary()
+	}
+	err := r.apply(catalog.ControlGroup, r.first, func(b *storage.Batch) error {
+		return catalog.Restore(b, &catalog.Entry{Index: r.first, Stamp: r.now}, c)
 	})
+	if errors.Is(err, catalog.ErrNameReused) {
+		before := r.point.round.Began.UTC().Format(time.RFC3339Nano)
+		return fmt.Errorf("%w: %w; add --until %s for the point before", ErrNoPoint, err, before)
+	}
+	return err
 }
 
 // notRunning is recorded as the node's address until it registers.

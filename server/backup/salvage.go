@@ -64,7 +64,7 @@ func Salvage(ctx context.Context, dir string, o SalvageOptions) (*Salvaged, erro
 	if err != nil {
 		return nil, err
 	}
-	defer f.close()
+	defer f.Close()
 	w, err := create(ctx, f, o.CreatedBy)
 	if err != nil {
 		return nil, err

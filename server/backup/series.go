@@ -5,19 +5,28 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/sealane/sealane/server/internal/base/archive"
 )
 
 // Series manages the scheduled backups of one cluster in one location. Each backup has its own folder, whose name holds
 // the time and the cluster's incarnation. A Series changes no other folder, and in its own folders only the files of a
-// backup.
+// backup and the rounds of the log archive that have expired.
+//
+// A series also has the extra backups that the log archive needs as bases after a gap. They neither shift the schedule
+// nor evict a scheduled backup.
 //
 // Only one process may call Take or Tidy at a time. If two do, a backup can fail but no complete one is lost.
 type Series struct {
 	// Ancestors is written to each manifest, so that Find can prefer this cluster to the clusters that it replaced.
 	Ancestors []Ancestor
+	// Archiving says that the cluster writes a log archive. Otherwise Prune removes the archive with its last base.
+	Archiving bool
 
 	folder      folder
 	incarnation string
@@ -26,7 +35,13 @@ type Series struct {
 
 const scheduledTime = "20060102T150405.000Z"
 
-var scheduledName = regexp.MustCompile(`^scheduled-(\d{8}T\d{6}\.\d{3}Z)-([0-9a-f]{16})$`)
+// The folder of a backup in a series begins with one of these.
+const (
+	scheduledPrefix = "scheduled-"
+	extraPrefix     = "extra-"
+)
+
+var scheduledName = regexp.MustCompile(`^(?:scheduled|extra)-(\d{8}T\d{6}\.\d{3}Z)-([0-9a-f]{16})$`)
 
 // OpenSeries opens a cluster's series in a directory or at s3://bucket/prefix. Close the series after use.
 func OpenSeries(location string, incarnation uint64, shards uint32) (*Series, error) {
@@ -38,7 +53,7 @@ func OpenSeries(location string, incarnation uint64, shards uint32) (*Series, er
 }
 
 // Close closes the connections.
-func (s *Series) Close() { s.folder.close() }
+func (s *Series) Close() { s.folder.Close() }
 
 // List returns the series, oldest first.
 func (s *Series) List(ctx context.Context) ([]Listed, error) {
@@ -56,29 +71,58 @@ func (s *Series) foreign(b Listed) bool {
 }
 
 // Newest returns the start time of the newest complete backup that began no later than limit, or the zero time. It
-// orders the folders by name and usually reads only one, so it is cheap enough to call often.
+// leaves out extra backups.
 func (s *Series) Newest(ctx context.Context, limit time.Time) (time.Time, error) {
-	entries, err := s.folder.list(ctx)
+	c, err := s.Contents(ctx, limit)
+	return c.Scheduled, err
+}
+
+// Contents describes the newest complete backups of a series.
+type Contents struct {
+	// Scheduled and Extra are when the newest backup of each kind began, or zero.
+	Scheduled, Extra time.Time
+	// Round is the newest Manifest.Round of those two.
+	Round string
+	// OtherArchives are the incarnations of the other clusters that have a log archive in the location.
+	OtherArchives []string
+}
+
+// Contents finds the newest complete backups that began no later than limit. It orders the folders by name and usually
+// reads only one of each kind, so it is cheap enough to call often.
+func (s *Series) Contents(ctx context.Context, limit time.Time) (c Contents, err error) {
+	entries, err := s.folder.List(ctx)
 	if err != nil {
-		return time.Time{}, err
+		return c, err
 	}
-	entries = slices.DeleteFunc(entries, func(e entry) bool { return !e.IsPrefix || !s.named(e.Name) })
 	slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(b.Name, a.Name) })
+	var round archive.Name
 	for _, e := range entries {
+		if cluster := archive.ClusterOf(e.Name); cluster != "" && cluster != s.incarnation {
+			c.OtherArchives = append(c.OtherArchives, cluster)
+		}
+		began := &c.Scheduled
+		if strings.HasPrefix(e.Name, extraPrefix) {
+			began = &c.Extra
+		}
+		if !e.IsPrefix || !s.named(e.Name) || !began.IsZero() {
+			continue
+		}
 		b := inspectChild(ctx, s.folder, e)
 		if err := checkLocation(ctx, s.folder, b); err != nil {
-			return time.Time{}, err
+			return Contents{}, err
 		}
 		if b.Status == Complete && !s.foreign(b) && !b.Began.After(limit) {
-			return b.Began, nil
+			*began = b.Began
+			round = slices.MaxFunc([]archive.Name{round, b.manifest.round()}, archive.Name.Compare)
 		}
 	}
-	return time.Time{}, nil
+	c.Round = round.String()
+	return c, nil
 }
 
 // OtherClusters returns the incarnations of the other clusters that have finished backups in the location, sorted.
 func (s *Series) OtherClusters(ctx context.Context) (others []string, err error) {
-	all, err := inspectChildren(ctx, s.folder, func(name string) bool { return name != "lost+found" && !s.named(name) })
+	all, err := inspectChildren(ctx, s.folder, func(name string) bool { return mayBeBackup(name) && !s.named(name) })
 	for _, b := range all {
 		if cluster := b.cluster(); b.Status != Unfinished && cluster != "" && cluster != s.incarnation {
 			others = append(others, cluster)
@@ -90,12 +134,16 @@ func (s *Series) OtherClusters(ctx context.Context) (others []string, err error)
 
 // Take adds a backup, and returns its location.
 func (s *Series) Take(ctx context.Context, from Exporter, o TakeOptions) (*Manifest, string, error) {
-	f := s.folder.child("scheduled-" + time.Now().UTC().Format(scheduledTime) + "-" + s.incarnation)
+	kind := scheduledPrefix
+	if o.Extra {
+		kind = extraPrefix
+	}
+	f := s.folder.child(kind + time.Now().UTC().Format(scheduledTime) + "-" + s.incarnation)
 	m, err := take(ctx, from, f, o, s)
 	if err != nil {
-		f.removeIfEmpty()
+		f.RemoveIfEmpty()
 	}
-	return m, f.path(""), err
+	return m, f.Path(""), err
 }
 
 // Tidy removes the files of every backup in the list all that is unfinished, which means that it has no manifest. It
@@ -119,7 +167,8 @@ func (s *Series) Tidy(ctx context.Context, all []Listed) error {
 // Prune removes the finished backups that are older than the newest keep complete ones, and returns their locations.
 // The backup at the location latest counts as the newest, even if another node's clock gave an older backup a later
 // date. If that backup is not complete, nothing is removed. A damaged or unreadable backup does not count towards keep,
-// and is removed by its age alone.
+// and is removed by its age alone. Extra backups are counted apart, and also go once they are older than every scheduled
+// backup that stays. The rounds of the log archive go once they are older than every base that stays.
 func (s *Series) Prune(ctx context.Context, keep int, latest string) (removed []string, err error) {
 	all, err := s.List(ctx)
 	if err != nil {
@@ -129,26 +178,61 @@ func (s *Series) Prune(ctx context.Context, keep int, latest string) (removed []
 		return nil, fmt.Errorf("%s is not listed as complete, so no older backup was removed", latest)
 	}
 	var errs []error
-	kept := 1
+	expired := expiredOf(all, keep, latest)
+	for _, b := range expired {
+		// Remove the manifest first, so that an interrupted removal does not leave something that looks like a backup.
+		err := b.folder.Remove(ctx, ManifestName)
+		if err == nil {
+			err = s.removeFiles(ctx, b.folder)
+		}
+		if err == nil {
+			removed = append(removed, b.Location)
+		}
+		errs = append(errs, err)
+	}
+	left := slices.DeleteFunc(all, func(b Listed) bool { return slices.Contains(removed, b.Location) })
+	return removed, errors.Join(append(errs, s.pruneArchive(ctx, left))...)
+}
+
+// expiredOf returns the backups that Prune removes, newest first.
+func expiredOf(all []Listed, keep int, latest string) (expired []Listed) {
+	isExtra := func(location string) bool { return strings.HasPrefix(filepath.Base(location), extraPrefix) }
+	kept := map[bool]int{isExtra(latest): 1} // by whether the backups are extra
 	for _, b := range slices.Backward(all) {
+		extra := isExtra(b.Location)
 		switch {
 		case b.Location == latest || b.Status == Unfinished || b.Status == OtherVersion:
-		case kept < keep && b.Status == Complete:
-			kept++
-		case kept >= keep:
-			// Remove the manifest first, so that an interrupted removal does not leave something that looks like a
-			// backup.
-			err := b.folder.remove(ctx, ManifestName)
-			if err == nil {
-				err = s.removeFiles(ctx, b.folder)
-			}
-			if err == nil {
-				removed = append(removed, b.Location)
-			}
-			errs = append(errs, err)
+		case kept[false] >= keep || kept[extra] >= keep:
+			expired = append(expired, b)
+		case b.Status == Complete:
+			kept[extra]++
 		}
 	}
-	return removed, errors.Join(errs...)
+	return expired
+}
+
+// pruneArchive removes the rounds that are older than those which the given backups name.
+func (s *Series) pruneArchive(ctx context.Context, backups []Listed) error {
+	var bases []archive.Name
+	for _, b := range backups {
+		switch {
+		case b.Status == Unreadable || b.Status == OtherVersion:
+			return nil // it may need any round
+		case b.manifest != nil && b.manifest.Round != "":
+			bases = append(bases, b.manifest.round())
+		}
+	}
+	rounds := archive.In(s.folder, s.incarnation)
+	newest, _, err := rounds.Newest(ctx)
+	if err != nil || newest == (archive.Name{}) {
+		return err
+	}
+	if s.Archiving {
+		bases = append(bases, newest) // the writer continues from there
+	} else {
+		bases = append(bases, newest.Next())
+	}
+	return rounds.RemoveBefore(ctx, slices.MinFunc(bases, archive.Name.Compare))
 }
 
 // removeFiles empties a folder that has no manifest. Unfinished multipart uploads do not appear in a listing, so it
@@ -157,16 +241,16 @@ func (s *Series) Prune(ctx context.Context, keep int, latest string) (removed []
 func (s *Series) removeFiles(ctx context.Context, f folder) error {
 	var failed error
 	for group := range s.shards + 1 {
-		if err := f.remove(ctx, fileOf(group)); failed == nil {
+		if err := f.Remove(ctx, fileOf(group)); failed == nil {
 			failed = err
 		}
 	}
 	if failed != nil {
 		return failed
 	}
-	if err := f.remove(ctx, unfinishedName); err != nil {
+	if err := f.Remove(ctx, unfinishedName); err != nil {
 		return err
 	}
-	f.removeIfEmpty()
+	f.RemoveIfEmpty()
 	return nil
 }

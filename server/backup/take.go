@@ -32,6 +32,8 @@ type TakeOptions struct {
 	// Patience bounds the wait for some node to start sending a state, for example while its shard has no leader. Zero
 	// means 30 s.
 	Patience time.Duration
+	// Extra has Series.Take make an extra backup instead of a scheduled one.
+	Extra bool
 }
 
 // ErrNoState means that no node sent a state within TakeOptions.Patience. The text has the last reason given, if any.
@@ -84,7 +86,7 @@ func Take(ctx context.Context, cluster sealanev1.ClusterServiceClient, dir strin
 	if err != nil {
 		return nil, err
 	}
-	defer f.close()
+	defer f.Close()
 	return take(ctx, sourceOf(cluster), f, o, nil)
 }
 
@@ -107,7 +109,7 @@ func take(ctx context.Context, from Exporter, f folder, o TakeOptions, series *S
 		err = ctx.Err()
 	}
 	if left := w.abandon(ctx); left != nil {
-		return nil, fmt.Errorf("%w; what was written is still in %s: %w", err, f.path(""), left)
+		return nil, fmt.Errorf("%w; what was written is still in %s: %w", err, f.Path(""), left)
 	}
 	return nil, err
 }

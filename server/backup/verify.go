@@ -49,7 +49,7 @@ func VerifyWith(ctx context.Context, location string, o VerifyOptions) (m *Manif
 	if err != nil {
 		return nil, nil, err
 	}
-	defer f.close()
+	defer f.Close()
 	if m, err = readManifest(ctx, f); err != nil {
 		return nil, nil, err
 	}
@@ -64,7 +64,7 @@ func VerifyWith(ctx context.Context, location string, o VerifyOptions) (m *Manif
 		var found []string
 		if _, local := f.(directory); local {
 			reading := &scanProgress{ctx: ctx, at: Progress{File: s.File}, progress: o.Progress}
-			found = verifyFile(ctx, watchedFS{vfs.Default, reading}, f.path(s.File), s)
+			found = verifyFile(ctx, watchedFS{vfs.Default, reading}, f.Path(s.File), s)
 		} else {
 			found, err = verifyObject(ctx, f, s, at, &o)
 		}
@@ -77,7 +77,7 @@ func VerifyWith(ctx context.Context, location string, o VerifyOptions) (m *Manif
 		at.Done += s.Bytes
 	}
 	if len(problems) > 0 {
-		return m, problems, fmt.Errorf("%w: %s: %s", ErrDamaged, f.path(problems[0].File), problems[0].Text)
+		return m, problems, fmt.Errorf("%w: %s: %s", ErrDamaged, f.Path(problems[0].File), problems[0].Text)
 	}
 	return m, nil, nil
 }

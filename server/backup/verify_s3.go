@@ -19,7 +19,7 @@ const defaultVerifyMemory = 128 << 20
 // access, which would cost a request for each message, so only a state that fits in memory is recounted. An error means
 // that the object could not be read.
 func verifyObject(ctx context.Context, f folder, s *State, at Progress, o *VerifyOptions) ([]string, error) {
-	object, size, err := f.open(ctx, s.File)
+	object, size, err := f.Open(ctx, s.File)
 	if errors.Is(err, fs.ErrNotExist) {
 		return []string{"it is missing"}, nil
 	}
@@ -41,7 +41,7 @@ func verifyObject(ctx context.Context, f folder, s *State, at Progress, o *Verif
 	if _, err := io.ReadFull(in, data); err != nil {
 		return nil, err
 	}
-	return verifyFile(ctx, oneFile{FS: vfs.NewMem(), data: data}, f.path(s.File), s), nil
+	return verifyFile(ctx, oneFile{FS: vfs.NewMem(), data: data}, f.Path(s.File), s), nil
 }
 
 // verifySum compares the SHA-256 of a state file with the manifest and with the file's own trailer.

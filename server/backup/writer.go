@@ -67,13 +67,13 @@ func create(ctx context.Context, f folder, createdBy string) (*writer, error) {
 
 func (w *writer) taken() error {
 	return fmt.Errorf("%w: another backup is being written into %s, or was killed there: then remove the directory",
-		ErrNotEmpty, w.folder.path(""))
+		ErrNotEmpty, w.folder.Path(""))
 }
 
 // checkEmpty returns ErrNotEmpty if the folder holds files of anyone else. claimed means that the unfinished manifest
 // is this writer's own.
 func (w *writer) checkEmpty(ctx context.Context, claimed bool) error {
-	entries, err := w.folder.list(ctx)
+	entries, err := w.folder.List(ctx)
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (w *writer) checkEmpty(ctx context.Context, claimed bool) error {
 	}
 	for _, e := range entries {
 		if e.Name != "lost+found" && e.Name != unfinishedName {
-			return fmt.Errorf("%w: %s holds %q", ErrNotEmpty, w.folder.path(""), e.Name)
+			return fmt.Errorf("%w: %s holds %q", ErrNotEmpty, w.folder.Path(""), e.Name)
 		}
 	}
 	return nil
@@ -105,6 +105,7 @@ func (w *writer) begin(ctx context.Context, group uint32, h *sealanev1.BackupHea
 		m.Incarnation = h.GetIncarnation()
 		m.Shards = h.GetShards()
 		m.Began = h.GetBegan().AsTime()
+		m.Round = h.GetArchiveRound()
 	}
 	if len(m.States) == 0 && h.Incarnation == m.Incarnation {
 		m.Shards = max(m.Shards, h.Shards) // a new try begins with the shards that were added during the last
@@ -121,6 +122,7 @@ func (w *writer) begin(ctx context.Context, group uint32, h *sealanev1.BackupHea
 		File:     fileOf(group),
 		Position: positionOf(group, h.Index),
 		Index:    h.Index,
+		Term:     h.Term,
 	}
 	w.describe(h)
 	most := w.state.Bytes
@@ -149,7 +151,7 @@ const estimateMargin = 4
 func (w *writer) describe(h *sealanev1.BackupHeader) {
 	m := &w.manifest
 	m.LogVersion = max(m.LogVersion, h.LogVersion)
-	m.ClusterKeys = slices.Compact(slices.Sorted(slices.Values(append(m.ClusterKeys, h.ClusterKeys...))))
+	m.ClusterKeys = mergeKeys(m.ClusterKeys, h.ClusterKeys)
 	w.state.Bytes = int64(h.Bytes)
 	w.state.Digest = h.Digest
 }
@@ -203,7 +205,7 @@ func (w *writer) finish(ctx context.Context, now time.Time) (*Manifest, error) {
 	if err := m.check(); err != nil {
 		return nil, err
 	}
-	entries, err := w.folder.list(ctx)
+	entries, err := w.folder.List(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -247,7 +249,7 @@ func (w *writer) abandon(ctx context.Context) error {
 		return errors.Join(append(errs, err)...)
 	}
 	for _, name := range append(w.made, unfinishedName) {
-		if err := step(w.folder.remove, name); err != nil {
+		if err := step(w.folder.Remove, name); err != nil {
 			return errors.Join(append(errs, err)...)
 		}
 	}

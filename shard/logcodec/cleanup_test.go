@@ -58,7 +58,7 @@ func TestVersion9RoundTrips(t *testing.T) {
 		&shard.ControlStep{Action: shard.ActionRecover, IncludeDelivered: true, IgnoreExpireAt: true},
 		&shard.ControlStep{Action: shard.ActionCancel, Selection: shard.Selection{Error: "e", EventType: "t", DeliverAfter: 4}},
 		&shard.ControlStep{
-			Action: shard.ActionCancel, Confirms: "dry", IncludeHeld: true, Missed: []shard.Missed{{After: 5}},
+			Action: shard.ActionCancel, Confirms: "dry", IncludeHeld: true, IncludeRestored: true, Missed: []shard.Missed{{After: 5}},
 			Selection: shard.Selection{ErrorHash: 6, CauseHash: 7},
 		},
 		&shard.ControlStep{Action: shard.ActionErase, Erase: shard.EntryToErase{Partition: 1, Offset: 2, AsOf: 3}}) {
@@ -80,7 +80,7 @@ func TestVersion9RoundTrips(t *testing.T) {
 		&catalog.RegisterOperation{
 			Kind: catalog.OperationKind(controlops.Purge),
 			Work: &controlops.Work{
-				Kind: controlops.Purge, Confirms: "dry", IncludeHeld: true,
+				Kind: controlops.Purge, Confirms: "dry", IncludeHeld: true, IncludeRestored: true,
 				Filter: controlops.Filter{ErrorHash: 6, CauseHash: 7},
 			},
 		},

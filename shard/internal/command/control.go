@@ -48,6 +48,8 @@ type ControlStep struct {
 
 	Confirms    string // the ID of the dry run that limits the operation. From apply version 12.
 	IncludeHeld bool   // Cancel: the lanes drop the cancelled entries when they are relayed. From apply version 12.
+	// IncludeRestored makes Cancel take the messages that were restored from a backup. From apply version 13.
+	IncludeRestored bool
 }
 
 func (*ControlStep) Kind() record.Kind { return record.KindControlStep }

@@ -127,7 +127,7 @@ func (t *Tx) cancelWaiting(p *Page, ref record.Ref, ordered, countRefusal bool) 
 
 // admitCancel returns why a waiting generation must stay, or nil.
 func (p *Page) admitCancel(m *record.Message, g *record.Generation) *record.Rejection {
-	if g.Reached {
+	if g.Reached && !p.IncludeRestored {
 		return record.ErrTooLate.With("state", "the cluster that this one was restored from may have sent it")
 	}
 	if p.Confirms != "" && g.CreatedIndex > p.op.Internal.CutOff && p.wasHeld(m) {

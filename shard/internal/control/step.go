@@ -82,6 +82,8 @@ func (t *Tx) knowsStep(c *command.ControlStep) bool {
 		return false
 	case c.IncludeHeld && (c.Action != record.ActionCancel || !t.Follows(rules.CancelHeld)):
 		return false
+	case c.IncludeRestored && (c.Action != record.ActionCancel || !t.Follows(rules.CancelRestored)):
+		return false
 	case len(c.Missed) > 0 && (!takesMissed || !t.Follows(rules.DestinationHealth)):
 		return false
 	case c.Erase != (command.EntryToErase{}) && !t.Follows(rules.EntryErasure):

@@ -58,8 +58,10 @@ type Cluster struct {
 	ToleratedNodeFailures uint32 `protobuf:"varint,14,opt,name=tolerated_node_failures,json=toleratedNodeFailures,proto3" json:"tolerated_node_failures,omitempty"`
 	// The zones of which any one can fail now without stopping a shard or the control group, in alphabetical order.
 	ToleratedZones []string `protobuf:"bytes,15,rep,name=tolerated_zones,json=toleratedZones,proto3" json:"tolerated_zones,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// What a loss of the whole cluster would lose now. Absent for callers with neither role monitor nor cluster.
+	RecoveryPoint *RecoveryPoint `protobuf:"bytes,16,opt,name=recovery_point,json=recoveryPoint,proto3" json:"recovery_point,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Cluster) Reset() {
@@ -197,6 +199,78 @@ func (x *Cluster) GetToleratedZones() []string {
 	return nil
 }
 
+func (x *Cluster) GetRecoveryPoint() *RecoveryPoint {
+	if x != nil {
+		return x.RecoveryPoint
+	}
+	return nil
+}
+
+// How far behind a restore from the location of the scheduled backups would be.
+type RecoveryPoint struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// With the log archive, the age of the oldest committed log entry that a restore would lack. Otherwise the age of the
+	// newest scheduled backup. Absent if there is nothing to restore.
+	Age *durationpb.Duration `protobuf:"bytes,1,opt,name=age,proto3" json:"age,omitempty"`
+	// The age is that of the log archive.
+	Continuous bool `protobuf:"varint,2,opt,name=continuous,proto3" json:"continuous,omitempty"`
+	// What the age rests on, or why there is none, for people to read.
+	Detail        string `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecoveryPoint) Reset() {
+	*x = RecoveryPoint{}
+	mi := &file_sealane_v1_cluster_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecoveryPoint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecoveryPoint) ProtoMessage() {}
+
+func (x *RecoveryPoint) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_cluster_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecoveryPoint.ProtoReflect.Descriptor instead.
+func (*RecoveryPoint) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_cluster_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *RecoveryPoint) GetAge() *durationpb.Duration {
+	if x != nil {
+		return x.Age
+	}
+	return nil
+}
+
+func (x *RecoveryPoint) GetContinuous() bool {
+	if x != nil {
+		return x.Continuous
+	}
+	return false
+}
+
+func (x *RecoveryPoint) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
 // The backup that a cluster was restored from.
 type RestoredBackup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -207,14 +281,20 @@ type RestoredBackup struct {
 	// When it was begun.
 	Began *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=began,proto3" json:"began,omitempty"`
 	// When it was restored.
-	RestoredAt    *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=restored_at,json=restoredAt,proto3" json:"restored_at,omitempty"`
+	RestoredAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=restored_at,json=restoredAt,proto3" json:"restored_at,omitempty"`
+	// The round of the log archive that was replayed to; empty if only the backup was restored. With a round, began is
+	// when that round began.
+	ArchiveRound string `protobuf:"bytes,5,opt,name=archive_round,json=archiveRound,proto3" json:"archive_round,omitempty"`
+	// Counts the erasures, revocations and other changes that the archive has from after the restored point, and that
+	// this cluster therefore lacks, for people to read. Empty if there were none.
+	LaterChanges  string `protobuf:"bytes,6,opt,name=later_changes,json=laterChanges,proto3" json:"later_changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RestoredBackup) Reset() {
 	*x = RestoredBackup{}
-	mi := &file_sealane_v1_cluster_proto_msgTypes[1]
+	mi := &file_sealane_v1_cluster_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -226,7 +306,7 @@ func (x *RestoredBackup) String() string {
 func (*RestoredBackup) ProtoMessage() {}
 
 func (x *RestoredBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_cluster_proto_msgTypes[1]
+	mi := &file_sealane_v1_cluster_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -239,7 +319,7 @@ func (x *RestoredBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredBackup.ProtoReflect.Descriptor instead.
 func (*RestoredBackup) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_cluster_proto_rawDescGZIP(), []int{1}
+	return file_sealane_v1_cluster_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *RestoredBackup) GetBackupId() string {
@@ -268,6 +348,20 @@ func (x *RestoredBackup) GetRestoredAt() *timestamppb.Timestamp {
 		return x.RestoredAt
 	}
 	return nil
+}
+
+func (x *RestoredBackup) GetArchiveRound() string {
+	if x != nil {
+		return x.ArchiveRound
+	}
+	return ""
+}
+
+func (x *RestoredBackup) GetLaterChanges() string {
+	if x != nil {
+		return x.LaterChanges
+	}
+	return ""
 }
 
 // A node.
@@ -315,7 +409,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_sealane_v1_cluster_proto_msgTypes[2]
+	mi := &file_sealane_v1_cluster_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -327,7 +421,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_cluster_proto_msgTypes[2]
+	mi := &file_sealane_v1_cluster_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -340,7 +434,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_cluster_proto_rawDescGZIP(), []int{2}
+	return file_sealane_v1_cluster_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Node) GetId() string {
@@ -499,7 +593,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_sealane_v1_cluster_proto_msgTypes[3]
+	mi := &file_sealane_v1_cluster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -511,7 +605,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_cluster_proto_msgTypes[3]
+	mi := &file_sealane_v1_cluster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -524,7 +618,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_cluster_proto_rawDescGZIP(), []int{3}
+	return file_sealane_v1_cluster_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Shard) GetNumber() uint32 {
@@ -648,7 +742,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_sealane_v1_cluster_proto_msgTypes[4]
+	mi := &file_sealane_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -660,7 +754,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_cluster_proto_msgTypes[4]
+	mi := &file_sealane_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -673,7 +767,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_sealane_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Replica) GetNodeId() string {
@@ -730,7 +824,7 @@ var File_sealane_v1_cluster_proto protoreflect.FileDescriptor
 const file_sealane_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18sealane/v1/cluster.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15sealane/v1/disk.proto\x1a\x18sealane/v1/finding.proto\x1a\x17sealane/v1/states.proto\"\x96\x05\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15sealane/v1/disk.proto\x1a\x18sealane/v1/finding.proto\x1a\x17sealane/v1/states.proto\"\xd8\x05\n" +
 	"\aCluster\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\tR\vincarnation\x12\x1f\n" +
 	"\vanswered_by\x18\x02 \x01(\tR\n" +
@@ -748,13 +842,22 @@ const file_sealane_v1_cluster_proto_rawDesc = "" +
 	"\bfindings\x18\f \x03(\v2\x13.sealane.v1.FindingR\bfindings\x12'\n" +
 	"\x0fmissing_reports\x18\r \x03(\tR\x0emissingReports\x126\n" +
 	"\x17tolerated_node_failures\x18\x0e \x01(\rR\x15toleratedNodeFailures\x12'\n" +
-	"\x0ftolerated_zones\x18\x0f \x03(\tR\x0etoleratedZones\"\xbe\x01\n" +
+	"\x0ftolerated_zones\x18\x0f \x03(\tR\x0etoleratedZones\x12@\n" +
+	"\x0erecovery_point\x18\x10 \x01(\v2\x19.sealane.v1.RecoveryPointR\rrecoveryPoint\"t\n" +
+	"\rRecoveryPoint\x12+\n" +
+	"\x03age\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x1e\n" +
+	"\n" +
+	"continuous\x18\x02 \x01(\bR\n" +
+	"continuous\x12\x16\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\"\x88\x02\n" +
 	"\x0eRestoredBackup\x12\x1b\n" +
 	"\tbackup_id\x18\x01 \x01(\tR\bbackupId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x120\n" +
 	"\x05began\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05began\x12;\n" +
 	"\vrestored_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"restoredAt\"\xd3\x04\n" +
+	"restoredAt\x12#\n" +
+	"\rarchive_round\x18\x05 \x01(\tR\farchiveRound\x12#\n" +
+	"\rlater_changes\x18\x06 \x01(\tR\flaterChanges\"\xd3\x04\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fgrpc_address\x18\x02 \x01(\tR\vgrpcAddress\x12!\n" +
@@ -816,43 +919,46 @@ func file_sealane_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_cluster_proto_rawDescData
 }
 
-var file_sealane_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_sealane_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_sealane_v1_cluster_proto_goTypes = []any{
 	(*Cluster)(nil),               // 0: sealane.v1.Cluster
-	(*RestoredBackup)(nil),        // 1: sealane.v1.RestoredBackup
-	(*Node)(nil),                  // 2: sealane.v1.Node
-	(*Shard)(nil),                 // 3: sealane.v1.Shard
-	(*Replica)(nil),               // 4: sealane.v1.Replica
-	(ClusterHealth_Value)(0),      // 5: sealane.v1.ClusterHealth.Value
-	(*Finding)(nil),               // 6: sealane.v1.Finding
-	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
-	(NodeState_Value)(0),          // 8: sealane.v1.NodeState.Value
-	(*Disk)(nil),                  // 9: sealane.v1.Disk
-	(ReplicaRole_Value)(0),        // 10: sealane.v1.ReplicaRole.Value
-	(*durationpb.Duration)(nil),   // 11: google.protobuf.Duration
+	(*RecoveryPoint)(nil),         // 1: sealane.v1.RecoveryPoint
+	(*RestoredBackup)(nil),        // 2: sealane.v1.RestoredBackup
+	(*Node)(nil),                  // 3: sealane.v1.Node
+	(*Shard)(nil),                 // 4: sealane.v1.Shard
+	(*Replica)(nil),               // 5: sealane.v1.Replica
+	(ClusterHealth_Value)(0),      // 6: sealane.v1.ClusterHealth.Value
+	(*Finding)(nil),               // 7: sealane.v1.Finding
+	(*durationpb.Duration)(nil),   // 8: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
+	(NodeState_Value)(0),          // 10: sealane.v1.NodeState.Value
+	(*Disk)(nil),                  // 11: sealane.v1.Disk
+	(ReplicaRole_Value)(0),        // 12: sealane.v1.ReplicaRole.Value
 }
 var file_sealane_v1_cluster_proto_depIdxs = []int32{
-	2,  // 0: sealane.v1.Cluster.nodes:type_name -> sealane.v1.Node
-	3,  // 1: sealane.v1.Cluster.shards:type_name -> sealane.v1.Shard
-	3,  // 2: sealane.v1.Cluster.control_group:type_name -> sealane.v1.Shard
-	1,  // 3: sealane.v1.Cluster.restored:type_name -> sealane.v1.RestoredBackup
-	5,  // 4: sealane.v1.Cluster.health:type_name -> sealane.v1.ClusterHealth.Value
-	6,  // 5: sealane.v1.Cluster.findings:type_name -> sealane.v1.Finding
-	7,  // 6: sealane.v1.RestoredBackup.began:type_name -> google.protobuf.Timestamp
-	7,  // 7: sealane.v1.RestoredBackup.restored_at:type_name -> google.protobuf.Timestamp
-	7,  // 8: sealane.v1.Node.started_at:type_name -> google.protobuf.Timestamp
-	8,  // 9: sealane.v1.Node.state:type_name -> sealane.v1.NodeState.Value
-	9,  // 10: sealane.v1.Node.disk:type_name -> sealane.v1.Disk
-	4,  // 11: sealane.v1.Shard.replicas:type_name -> sealane.v1.Replica
-	7,  // 12: sealane.v1.Shard.shard_clock:type_name -> google.protobuf.Timestamp
-	7,  // 13: sealane.v1.Shard.verified_at:type_name -> google.protobuf.Timestamp
-	10, // 14: sealane.v1.Replica.role:type_name -> sealane.v1.ReplicaRole.Value
-	11, // 15: sealane.v1.Replica.last_contact:type_name -> google.protobuf.Duration
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	3,  // 0: sealane.v1.Cluster.nodes:type_name -> sealane.v1.Node
+	4,  // 1: sealane.v1.Cluster.shards:type_name -> sealane.v1.Shard
+	4,  // 2: sealane.v1.Cluster.control_group:type_name -> sealane.v1.Shard
+	2,  // 3: sealane.v1.Cluster.restored:type_name -> sealane.v1.RestoredBackup
+	6,  // 4: sealane.v1.Cluster.health:type_name -> sealane.v1.ClusterHealth.Value
+	7,  // 5: sealane.v1.Cluster.findings:type_name -> sealane.v1.Finding
+	1,  // 6: sealane.v1.Cluster.recovery_point:type_name -> sealane.v1.RecoveryPoint
+	8,  // 7: sealane.v1.RecoveryPoint.age:type_name -> google.protobuf.Duration
+	9,  // 8: sealane.v1.RestoredBackup.began:type_name -> google.protobuf.Timestamp
+	9,  // 9: sealane.v1.RestoredBackup.restored_at:type_name -> google.protobuf.Timestamp
+	9,  // 10: sealane.v1.Node.started_at:type_name -> google.protobuf.Timestamp
+	10, // 11: sealane.v1.Node.state:type_name -> sealane.v1.NodeState.Value
+	11, // 12: sealane.v1.Node.disk:type_name -> sealane.v1.Disk
+	5,  // 13: sealane.v1.Shard.replicas:type_name -> sealane.v1.Replica
+	9,  // 14: sealane.v1.Shard.shard_clock:type_name -> google.protobuf.Timestamp
+	9,  // 15: sealane.v1.Shard.verified_at:type_name -> google.protobuf.Timestamp
+	12, // 16: sealane.v1.Replica.role:type_name -> sealane.v1.ReplicaRole.Value
+	8,  // 17: sealane.v1.Replica.last_contact:type_name -> google.protobuf.Duration
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_cluster_proto_init() }
@@ -863,14 +969,14 @@ func file_sealane_v1_cluster_proto_init() {
 	file_sealane_v1_disk_proto_init()
 	file_sealane_v1_finding_proto_init()
 	file_sealane_v1_states_proto_init()
-	file_sealane_v1_cluster_proto_msgTypes[4].OneofWrappers = []any{}
+	file_sealane_v1_cluster_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_cluster_proto_rawDesc), len(file_sealane_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -672,7 +672,11 @@ type BackupHeader struct {
 	// The node's clock when the call came.
 	Began *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=began,proto3" json:"began,omitempty"`
 	// IDs of the cluster keys that the secrets in the state are encrypted with. Releases up to 0.9 name none.
-	ClusterKeys   []string `protobuf:"bytes,9,rep,name=cluster_keys,json=clusterKeys,proto3" json:"cluster_keys,omitempty"`
+	ClusterKeys []string `protobuf:"bytes,9,rep,name=cluster_keys,json=clusterKeys,proto3" json:"cluster_keys,omitempty"`
+	// The Raft term of the entry at index; 0 if it is not known.
+	Term uint64 `protobuf:"varint,10,opt,name=term,proto3" json:"term,omitempty"`
+	// The newest round of the log archive when the call came; empty without an archive.
+	ArchiveRound  string `protobuf:"bytes,11,opt,name=archive_round,json=archiveRound,proto3" json:"archive_round,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -768,6 +772,20 @@ func (x *BackupHeader) GetClusterKeys() []string {
 		return x.ClusterKeys
 	}
 	return nil
+}
+
+func (x *BackupHeader) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *BackupHeader) GetArchiveRound() string {
+	if x != nil {
+		return x.ArchiveRound
+	}
+	return ""
 }
 
 // Asks what uses the disk.
@@ -932,7 +950,7 @@ const file_sealane_v1_cluster_calls_proto_rawDesc = "" +
 	"read_bytes\x18\x01 \x01(\x04H\x00R\treadBytes\x122\n" +
 	"\x06header\x18\x02 \x01(\v2\x18.sealane.v1.BackupHeaderH\x00R\x06header\x12\x14\n" +
 	"\x04data\x18\x03 \x01(\fH\x00R\x04dataB\x06\n" +
-	"\x04part\"\x9b\x02\n" +
+	"\x04part\"\xd4\x02\n" +
 	"\fBackupHeader\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\tR\vincarnation\x12\x16\n" +
 	"\x06shards\x18\x02 \x01(\rR\x06shards\x12\x17\n" +
@@ -943,7 +961,10 @@ const file_sealane_v1_cluster_calls_proto_rawDesc = "" +
 	"\vlog_version\x18\a \x01(\rR\n" +
 	"logVersion\x120\n" +
 	"\x05began\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05began\x12!\n" +
-	"\fcluster_keys\x18\t \x03(\tR\vclusterKeys\"N\n" +
+	"\fcluster_keys\x18\t \x03(\tR\vclusterKeys\x12\x12\n" +
+	"\x04term\x18\n" +
+	" \x01(\x04R\x04term\x12#\n" +
+	"\rarchive_round\x18\v \x01(\tR\farchiveRound\"N\n" +
 	"\x13GetDiskUsageRequest\x12!\n" +
 	"\fin_namespace\x18\x01 \x01(\tR\vinNamespace\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"\xb0\x01\n" +

@@ -1862,9 +1862,12 @@ type CancelMessages struct {
 	DryRun bool `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// Also cancel the held entries: those that wait in a stream because the destination is disabled or full. A seek
 	// through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12.
-	IncludeHeld   bool `protobuf:"varint,9,opt,name=include_held,json=includeHeld,proto3" json:"include_held,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	IncludeHeld bool `protobuf:"varint,9,opt,name=include_held,json=includeHeld,proto3" json:"include_held,omitempty"`
+	// Also cancel the waiting messages that were restored from a backup, although the old cluster may have sent them.
+	// They stay marked possible_duplicate. Needs apply version 13.
+	IncludeRestored bool `protobuf:"varint,10,opt,name=include_restored,json=includeRestored,proto3" json:"include_restored,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *CancelMessages) Reset() {
@@ -1956,6 +1959,13 @@ func (x *CancelMessages) GetDryRun() bool {
 func (x *CancelMessages) GetIncludeHeld() bool {
 	if x != nil {
 		return x.IncludeHeld
+	}
+	return false
+}
+
+func (x *CancelMessages) GetIncludeRestored() bool {
+	if x != nil {
+		return x.IncludeRestored
 	}
 	return false
 }
@@ -3990,7 +4000,7 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\vmessage_ids\x18\x02 \x03(\tR\n" +
 	"messageIds\x12&\n" +
 	"\x0frate_per_second\x18\x03 \x01(\rR\rratePerSecond\x12\x17\n" +
-	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"\xa2\x03\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"\xcd\x03\n" +
 	"\x0eCancelMessages\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\"\n" +
 	"\fsubscription\x18\x02 \x01(\tR\fsubscription\x12\x1d\n" +
@@ -4001,7 +4011,9 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\rdeliver_after\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\fdeliverAfter\x12&\n" +
 	"\x0frate_per_second\x18\a \x01(\rR\rratePerSecond\x12\x17\n" +
 	"\adry_run\x18\b \x01(\bR\x06dryRun\x12!\n" +
-	"\finclude_held\x18\t \x01(\bR\vincludeHeld\"\x7f\n" +
+	"\finclude_held\x18\t \x01(\bR\vincludeHeld\x12)\n" +
+	"\x10include_restored\x18\n" +
+	" \x01(\bR\x0fincludeRestored\"\x7f\n" +
 	"\rAbandonExport\x124\n" +
 	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12\x1f\n" +
 	"\vmessage_ids\x18\x02 \x03(\tR\n" +

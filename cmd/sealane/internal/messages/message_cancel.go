@@ -19,7 +19,8 @@ a destination whose events wait in a stream because it is disabled or full.
 
   sealane message cancel --destination mail --event-type reminder --since 10m --reason "sent by mistake" --dry-run
 
-A message that the receiver may have is never cancelled, nor one that arrives after the operation has begun.
+A message that the receiver may have is not cancelled, nor one that arrives after the operation has begun. After
+a restore, the receiver may have any message of the old cluster: add --include-restored to cancel those that wait.
 Delivery goes on meanwhile, so pause the lane first if the messages are due. A cancellation cannot be undone.`
 
 // cancelChoice holds the flags of a cancellation by filter.
@@ -33,7 +34,7 @@ type cancelChoice struct {
 // filterFlags are the flags that go only with a cancellation by filter.
 var filterFlags = []string{
 	"destination", "subscription", "event-type", "accepted-after", "accepted-before", "since", "deliver-after", "rate",
-	"dry-run", "operation-id", "include-held",
+	"dry-run", "operation-id", "include-held", "include-restored",
 }
 
 func messageCancel(a *cli.App) *cobra.Command {
@@ -72,6 +73,8 @@ func messageCancel(a *cli.App) *cobra.Command {
 	f.Uint32Var(&choice.RatePerSecond, "rate", 0, "messages per second across all shards, up to 100000; 0 means 1000")
 	f.BoolVar(&choice.IncludeHeld, "include-held", false,
 		"also cancel the events that wait in a stream, and keep a portal link from sending any of them again")
+	f.BoolVar(&choice.IncludeRestored, "include-restored", false,
+		"also cancel the waiting messages from a restore, although the old cluster may have sent them")
 	f.BoolVar(&choice.DryRun, "dry-run", false, "count, show a sample, and change nothing")
 	f.BoolVarP(&choice.yes, "yes", "y", false, "skip the confirmation prompt")
 	return c

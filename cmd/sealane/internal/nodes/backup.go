@@ -138,51 +138,6 @@ func printBackup(a *cli.App, dir string, m *backup.Manifest) error {
 	return nil
 }
 
-func backupVerify(a *cli.App) *cobra.Command {
-	return &cobra.Command{
-		Use: "verify DIR", Short: "Check a backup; needs no cluster", Args: cli.Args("DIR"),
-		Long: `Reads the whole backup and checks its checksums, keys, digests and shard counters. It changes nothing. If
-anything is damaged, it names the files and exits with 1. In a bucket, a file above 128 MiB is checked
-only against its checksum, which covers every byte.` + newestHelp + s3Help,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx := backupContext(a, cmd)
-			location, err := findBackup(ctx, a, args[0])
-			if err != nil {
-				return err
-			}
-			var large []string
-			defer useOneArena()()
-			m, problems, err := backup.VerifyWith(ctx, location, backup.VerifyOptions{
-				Progress: backupProgress(a), NotRecounted: func(file string) { large = append(large, file) },
-			})
-			a.StatusLine("")
-			if m == nil || err != nil && len(problems) == 0 {
-				return err
-			}
-			if a.JSON() {
-				return errors.Join(a.PrintRaw(struct {
-					*backup.Manifest
-					Problems     []backup.Problem `json:"problems"`
-					NotRecounted []string         `json:"not_recounted,omitempty"`
-				}{m, problems, large}), err)
-			}
-			if err := printBackup(a, location, m); err != nil {
-				return err
-			}
-			if len(large) > 0 {
-				fmt.Fprintf(a.Out, "\nchecked by checksum only, because of their size: %s\n", strings.Join(large, ", "))
-			}
-			for _, p := range problems {
-				fmt.Fprintf(a.Out, "problem: %s: %s\n", p.File, p.Text)
-			}
-			if err == nil {
-				fmt.Fprintln(a.Out, "\nno problems found")
-			}
-			return err
-		},
-	}
-}
-
 const restoreHelp = `Verifies the backup in DIR and restores it into DATA-DIR, which must be empty or missing. Start a node on
 it with ` + "`sealane serve`" + `, then invite the other nodes, or start them with --join. They copy its data.
 
@@ -193,6 +148,7 @@ that were pending or replayable in the backup are marked as possible duplicates.
 
 func backupRestore(a *cli.App) *cobra.Command {
 	var dir, node string
+	var flags pointFlags
 	c := &cobra.Command{
 		Use: "restore DIR --data-dir DATA-DIR", Short: "Restore a backup as the first node of a new cluster",
 		Args: cli.Args("DIR"),
@@ -209,12 +165,12 @@ func backupRestore(a *cli.App) *cobra.Command {
 			}
 			ctx, stop := signal.NotifyContext(backupContext(a, cmd), syscall.SIGTERM, syscall.SIGINT)
 			defer stop()
-			location, err := findBackup(ctx, a, args[0])
+			point, err := flags.find(ctx, a, cmd, args[0])
 			if err != nil {
 				return err
 			}
 			defer useOneArena()()
-			r, err := backup.Restore(ctx, location, backup.RestoreOptions{
+			r, err := point.Restore(ctx, backup.RestoreOptions{
 				DataDir: dir, NodeID: node, CreatedBy: "sealane " + server.Version, Progress: backupProgress(a),
 				Logger: slog.New(slog.DiscardHandler), FS: a.DataFS,
 			})
@@ -239,16 +195,27 @@ after sealane init, start the node as usual, and add the others with sealane clu
 	}
 	c.Flags().StringVar(&dir, "data-dir", "", "the directory of the new node; required")
 	c.Flags().StringVar(&node, "node-id", server.DefaultConfig().NodeID, "ID of the new node")
+	flags.register(c)
 	return c
 }
 
 // printRestored prints the result of a restore, for `backup restore` and `backup drill`.
 func printRestored(a *cli.App, r *backup.Restored) {
-	fmt.Fprintf(a.Out, `restored backup %s of cluster %s, begun %s, as cluster %s
-  %d attempts that were in flight are UNKNOWN
+	began := r.Began.UTC().Format(time.RFC3339)
+	if p := r.Replayed; p != nil {
+		fmt.Fprintf(a.Out, "restored cluster %s to the point of %s, as cluster %s\n", r.From, began, r.Incarnation)
+		fmt.Fprintf(a.Out, "  backup %s, and %d log entries up to round %s\n", r.BackupID, p.Entries, p.Round)
+		if len(p.PartialShards) > 0 {
+			fmt.Fprintln(a.Out, "  warning:", partialText(p.Round, p.PartialShards))
+		}
+	} else {
+		fmt.Fprintf(a.Out, "restored backup %s of cluster %s, begun %s, as cluster %s\n", r.BackupID, r.From, began,
+			r.Incarnation)
+	}
+	fmt.Fprintf(a.Out, `  %d attempts that were in flight are UNKNOWN
   %d deliveries that had not ended, or had failed and could be replayed, may have been made since
   a stream with retention_max_age loses what is too old at the resume, even if unread; raise the limit before
-`, r.BackupID, r.From, r.Began.UTC().Format(time.RFC3339), r.Incarnation, r.Settled, r.Duplicates)
+`, r.Settled, r.Duplicates)
 	if r.Mended > 0 {
 		fmt.Fprintf(a.Out, "  %d entries that reached their streams during the backup were added from their messages\n",
 			r.Mended)
@@ -257,4 +224,9 @@ func printRestored(a *cli.App, r *backup.Restored) {
 		text := strings.TrimSuffix(line, "\n")
 		fmt.Fprintln(a.Out, "  warning:", cli.Printable(text))
 	}
+	for line := range strings.Lines(r.SkippedBases) {
+		text := strings.TrimSuffix(line, "\n")
+		fmt.Fprintln(a.Out, "  warning: an older backup was replayed, because of", cli.Printable(text))
+	}
+	printLater(a, r.Later)
 }

@@ -17,25 +17,28 @@ import (
 )
 
 const drillHelp = `Restores the backup into a scratch directory, checks the result as ` + "`sealane verify`" + ` does, and tries the
-cluster keys on every encrypted secret. It starts no node and sends nothing. The directory is removed
+cluster keys on every encrypted secret. Where the live cluster compared its replicas, a replay of the log
+archive must have the same digests. The command starts no node and sends nothing. The directory is removed
 afterwards, also after an interruption. Exits with 1 if anything is wrong.` + newestHelp + s3Help
 
 func backupDrill(a *cli.App) *cobra.Command {
 	var o server.DrillOptions
+	var flags pointFlags
 	c := &cobra.Command{
 		Use: "drill DIR", Short: "Rehearse a restore in a scratch directory; needs no cluster", Args: cli.Args("DIR"),
 		Long: drillHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, stop := signal.NotifyContext(backupContext(a, cmd), syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 			defer stop()
-			location, err := findBackup(ctx, a, args[0])
+			point, err := flags.find(ctx, a, cmd, args[0])
 			if err != nil {
 				return err
 			}
 			o.ClusterKey = cmp.Or(o.ClusterKey, defaultClusterKey())
+			o.Point = point
 			o.Progress = backupProgress(a)
 			defer useOneArena()()
-			r, err := server.Drill(ctx, location, o)
+			r, err := server.Drill(ctx, point.Backup, o)
 			a.StatusLine("")
 			switch {
 			case r == nil && ctx.Err() != nil:
@@ -47,6 +50,10 @@ func backupDrill(a *cli.App) *cobra.Command {
 			}
 			printRestored(a, r.Restored)
 			fmt.Fprintln(a.Out)
+			if p := r.Restored.Replayed; p != nil {
+				fmt.Fprintf(a.Out, "the replay has passed %d digests of the live cluster, and %d differ\n", p.Compared,
+					len(p.Differing))
+			}
 			printDrillSecrets(a, r.Secrets, o.ClusterKey)
 			fmt.Fprintln(a.Out)
 			return errors.Join(printVerify(a, drillProblems(r)), err)
@@ -56,6 +63,7 @@ func backupDrill(a *cli.App) *cobra.Command {
 		"where to make the scratch directory, which needs room for all the data; default: $TMPDIR")
 	c.Flags().StringVar(&o.ClusterKey, "cluster-key", "",
 		"file of the cluster keys; default: $SEALANE_CLUSTER_KEY, or else cluster.keys in the current directory")
+	flags.register(c)
 	return c
 }
 
@@ -86,13 +94,16 @@ func printDrillSecrets(a *cli.App, s server.DrillSecrets, keyFile string) {
 	}
 }
 
-// drillProblems returns the verify report with a problem added for each secret that cannot be decrypted, so that "no
-// problems found" covers the secrets too.
+// drillProblems returns the verify report with a problem added for each secret that cannot be decrypted and each digest
+// that differs, so that "no problems found" covers those too.
 func drillProblems(r *server.DrillReport) server.VerifyReport {
 	all := r.Verify
 	for _, s := range r.Secrets.Unopened {
 		problem := fmt.Sprintf("destination %s/%s, %s: %s", s.Namespace, s.Destination, s.Field, s.Reason)
 		all.Problems = append(all.Problems, cli.Printable(problem))
+	}
+	if p := r.Restored.Replayed; p != nil {
+		all.Problems = append(all.Problems, p.Differing...)
 	}
 	return all
 }

@@ -2,10 +2,9 @@ package nodes
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,18 +20,24 @@ tools, such as AWS_ACCESS_KEY_ID, AWS_PROFILE, AWS_REGION, AWS_ENDPOINT_URL and 
 
 const newestHelp = `
 
-If DIR holds several backups, as the location of --backup-to does, the newest finished one is used. If they
-are of several clusters, and none has replaced the others by a restore, the command lists the newest of each
-and exits with 1.`
+If DIR is the location of --backup-to, the newest point is used: the newest backup, and the log archive from
+there on. --until and --before-operation choose an earlier point. If DIR holds several clusters, and none has
+replaced the others by a restore, the command lists the newest point of each and exits with 1.`
 
 func backupList(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "list DIR", Short: "List the backups in a directory or bucket; needs no cluster", Args: cli.Args("DIR"),
 		Long: `Lists the backups directly under DIR, oldest first. It reads only their manifests and the sizes of their
 files. If those agree, a backup is "unverified", or "complete" in JSON; ` + "`sealane backup verify`" + ` reads the
-files. The exit code is 0 even if a backup is damaged or unreadable, or there is none.` + s3Help,
+files. A second table has the periods to which the log archive can restore a cluster. The exit code is 0 even
+if a backup or a round is damaged or unreadable, or there is none.` + s3Help,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			all, err := backup.List(backupContext(a, cmd), args[0])
+			ctx := backupContext(a, cmd)
+			all, err := backup.List(ctx, args[0])
+			var spans []backup.Span
+			if err == nil {
+				spans, err = backup.Spans(ctx, args[0], all)
+			}
 			a.StatusLine("")
 			if err != nil {
 				return err
@@ -40,9 +45,11 @@ files. The exit code is 0 even if a backup is damaged or unreadable, or there is
 			if a.JSON() {
 				return a.PrintRaw(struct {
 					Backups []backup.Listed `json:"backups"`
-				}{append([]backup.Listed{}, all...)})
+					Spans   []backup.Span   `json:"spans,omitempty"`
+				}{append([]backup.Listed{}, all...), spans})
 			}
 			printBackups(a.Out, all)
+			printSpans(a.Out, spans)
 			return nil
 		},
 	}
@@ -78,16 +85,44 @@ func printBackups(out io.Writer, all []backup.Listed) {
 	}
 }
 
-// findBackup resolves a location that may hold several backups. It prints which backup it chose, or the candidates if
-// the choice is ambiguous.
-func findBackup(ctx context.Context, a *cli.App, location string) (string, error) {
-	found, err := backup.Find(ctx, location)
-	a.StatusLine("")
-	if ambiguous, ok := errors.AsType[*backup.AmbiguousError](err); ok {
-		printBackups(a.Err, ambiguous.Candidates)
+// printSpans prints the periods that the log archives cover, with the gaps between them.
+func printSpans(out io.Writer, spans []backup.Span) {
+	if len(spans) == 0 {
+		return
 	}
-	if err == nil && found != location {
-		fmt.Fprintln(a.Err, "using the newest backup:", cli.Printable(found))
+	t := &cli.Table{}
+	t.Add("RESTORABLE FROM", "TO", "ROUND", "ROUNDS", "SIZE", "CLUSTER", "KEYS")
+	var notes []string
+	var previous backup.Span // that can be restored
+	for _, s := range spans {
+		from, to := "-", "-"
+		if s.From.IsZero() && len(s.Problems) == 0 {
+			notes = append(notes, fmt.Sprintf("the rounds up to %s cannot be restored without a backup that is their base",
+				s.Round))
+		} else if !s.From.IsZero() {
+			from, to = secondAfter(s.From), secondAfter(s.To)
+			if previous.Incarnation == s.Incarnation {
+				notes = append(notes, fmt.Sprintf("gap: no point from %s to %s", secondAfter(previous.To), from))
+			}
+			previous = s
+		}
+		t.Add(from, to, cmp.Or(s.Round, "-"), cli.Number(s.Rounds), approximateSize(s.Bytes), s.Incarnation,
+			cli.Printable(cmp.Or(strings.Join(s.ClusterKeys, ","), "-")))
+		if len(s.PartialShards) > 0 {
+			notes = append(notes, partialText(s.Round, s.PartialShards))
+		}
+		for _, problem := range s.Problems {
+			notes = append(notes, "problem: "+problem)
+		}
 	}
-	return found, err
+	fmt.Fprintln(out)
+	t.Print(out)
+	for _, note := range notes {
+		fmt.Fprintln(out, cli.Printable(note))
+	}
+}
+
+// secondAfter rounds a time up, so that --until with the printed time still includes what ended then.
+func secondAfter(t time.Time) string {
+	return t.Add(time.Second - 1).UTC().Format(time.RFC3339)
 }

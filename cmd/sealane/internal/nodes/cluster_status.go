@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -50,6 +51,13 @@ func printCluster(w io.Writer, c *sealanev1.Cluster) {
 	}
 	if tolerance := toleranceOf(c); tolerance != "" {
 		fmt.Fprintln(w, tolerance)
+	}
+	if point := c.GetRecoveryPoint(); point != nil {
+		age := "none"
+		if point.GetAge() != nil {
+			age = point.GetAge().AsDuration().Round(time.Second).String()
+		}
+		fmt.Fprintf(w, "recovery point: %s (%s)\n", age, cli.Printable(point.GetDetail()))
 	}
 	if missing := c.GetMissingReports(); len(missing) > 0 {
 		fmt.Fprintf(w, "it has no report from %s\n", strings.Join(missing, ", "))

@@ -100,6 +100,8 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 		"directory or s3://bucket/prefix to which one node of the cluster writes scheduled backups; default: none")
 	f.DurationVar(&cfg.BackupEvery, "backup-every", cfg.BackupEvery, "time between two scheduled backups, at least 1s")
 	f.IntVar(&cfg.BackupKeep, "backup-keep", cfg.BackupKeep, "number of complete scheduled backups to keep, 1 to 10000")
+	f.BoolVar(&cfg.BackupContinuous, "backup-continuous", false,
+		"also archive the log in backup-to every 5s, for a restore to any point since the oldest backup")
 	f.DurationVar(&cfg.DrainTimeout, "drain-timeout", cfg.DrainTimeout,
 		"how long shutdown waits for requests in flight, 0s to 10m")
 	f.StringVar(&cfg.TraceEndpoint, "trace-endpoint", "",

@@ -17,7 +17,7 @@ func adviceForKind(op *sealanev1.Operation, reason string) string {
 	case op.GetCancelMessages() != nil && reason == "TOO_LATE":
 		return "a filter leaves messages that were restored from a backup, " +
 			"and any that are in flight or uncertain, which TOO_LATE does not count; " +
-			"`sealane message list` shows their IDs, and `sealane message cancel ID` cancels a restored one"
+			"--include-restored cancels the restored ones, and `sealane message list` shows the others"
 	case op.GetReplay() != nil && reason == "SUBSCRIPTION_NOT_FOUND":
 		return deletedGroupAdvice
 	}

@@ -107,6 +107,9 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 		if node := req.GetRemoveNode().GetNodeId(); node != "" {
 			warnOfFewerReplicas(ctx, a, c, node)
 		}
+		if req.GetResumeCluster() != nil {
+			warnOfLaterChanges(ctx, a, c)
+		}
 		if ended(op.GetState()) {
 			return finish(a, op)
 		}

@@ -17,6 +17,7 @@ func (c Config) validateBackups(v *configProblems) {
 	if c.BackupTo == "" {
 		v.check(c.BackupEvery == 0 || c.BackupEvery == DefaultBackupEvery, "backup-every", "needs backup-to")
 		v.check(c.BackupKeep == 0 || c.BackupKeep == DefaultBackupKeep, "backup-keep", "needs backup-to")
+		v.check(!c.BackupContinuous, "backup-continuous", "needs backup-to")
 		return
 	}
 	v.check(c.BackupEvery >= time.Second, "backup-every", "must be at least 1s")

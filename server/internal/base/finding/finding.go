@@ -67,6 +67,8 @@ const (
 	BackupFailed      Kind = "backup_failed"
 	OutboxFailing     Kind = "outbox_failing"
 	BackupOverdue     Kind = "backup_overdue"
+	ArchiveFailing    Kind = "archive_failing"
+	ArchiveBehind     Kind = "archive_behind"
 	ComparisonOverdue Kind = "comparison_overdue"
 	CertificateEnding Kind = "certificate_ending"
 	ZonesNotSpread    Kind = "zones_not_spread"
@@ -102,8 +104,9 @@ const (
 	checkNTP    = "check the time service with `timedatectl`"
 	salvageKept = "make a backup of that copy with `sealane backup create DIR --from-data-dir COPY`, salvage its " +
 		"messages as docs/operating/damage.md says, and remove the copy"
-	checkBackup = "the log of a node with --backup-to has the reason; `sealane backup create DIR` takes one now"
-	sameAccess  = "give all nodes the same file or setting; `sealane api-key revoke ID --reason TEXT`, " +
+	checkBackup  = "the log of a node with --backup-to has the reason; `sealane backup create DIR` takes one now"
+	checkArchive = "give all nodes the same --backup-to, in S3 or on a mount that they share, and the right to write there"
+	sameAccess   = "give all nodes the same file or setting; `sealane api-key revoke ID --reason TEXT`, " +
 		"sent to a node that has a key, ends it on all"
 	replaceAuthority = "on a node's host run `sealane cluster rotate-keys --authority --reason TEXT`, and give the " +
 		"clients the new ca.pem"
@@ -240,6 +243,8 @@ var Rules = map[Kind]Rule{
 	BackupFailed:      {Warning: true, Next: checkBackup},
 	OutboxFailing:     {Warning: true, Next: "see the log of NODE, and `sealane outbox status`"},
 	BackupOverdue:     {Warning: true, Shared: true, Next: checkBackup},
+	ArchiveFailing:    {Warning: true, Next: checkArchive},
+	ArchiveBehind:     {Warning: true, Shared: true, Next: checkBackup},
 	ComparisonOverdue: {Warning: true, Shared: true, Next: compareNow},
 	CertificateEnding: {Warning: true, Next: replaceTLS},
 	ZonesNotSpread: {

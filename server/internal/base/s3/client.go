@@ -70,9 +70,12 @@ type Entry struct {
 	Modified time.Time
 }
 
-// List returns what is directly under a prefix.
-func (c *Client) List(ctx context.Context, at Address) (entries []Entry, err error) {
+// List returns what is directly under a prefix. It leaves out the keys up to the name after, unless that is empty.
+func (c *Client) List(ctx context.Context, at Address, after string) (entries []Entry, err error) {
 	options := minio.ListObjectsOptions{Prefix: at.below(), FetchOwner: new(false)}
+	if after != "" {
+		options.StartAfter = at.below() + after
+	}
 	err = c.do(ctx, "list", at, func() error {
 		entries = nil
 		for object := range c.core.ListObjectsIter(ctx, at.Bucket, options) {

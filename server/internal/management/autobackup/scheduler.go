@@ -3,7 +3,8 @@
 // Every node with backup-to runs a Scheduler. The schedulers agree on which node takes a backup through the periodic
 // Hello calls between peers (turn.go). A backup is due when the newest good backup in the location (tracker.go) is
 // older than backup-every. The schedule is stored nowhere else, so neither a restart nor a change of leader shifts it.
-// backup.Series decides which files are written and removed. No failure in this package stops the node.
+// An extra backup is due when the log archive has begun a chain that has no base. backup.Series decides which files are
+// written and removed. No failure in this package stops the node.
 package autobackup
 
 import (
@@ -23,6 +24,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/config"
 	"github.com/sealane/sealane/server/internal/base/process"
 	"github.com/sealane/sealane/server/internal/base/wait"
+	"github.com/sealane/sealane/server/internal/management/archiver"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/peers"
 	"github.com/sealane/sealane/server/secret"
@@ -43,6 +45,9 @@ const (
 	// shortInterval is the backup-every below which a warning is logged, because streams then have little time to be
 	// trimmed between two backups.
 	shortInterval = 5 * time.Minute
+	// extraEvery is the least time between two extra backups, so that an archive which keeps breaking does not keep the
+	// cluster busy with backups.
+	extraEvery = time.Hour
 )
 
 // Scheduler is one node's part in the scheduled backups. Without backup-to it does nothing.
@@ -52,6 +57,7 @@ type Scheduler struct {
 	proc           *process.Process
 	peers          *peers.Peers
 	groups         *group.Set
+	archiver       *archiver.Archiver
 	failures       atomic.Uint64
 	newest         atomic.Int64          // start of the cluster's newest good backup, in Unix nanoseconds; 0 if none
 	failure        atomic.Pointer[error] // of the last attempt; nil unless it failed
@@ -60,6 +66,7 @@ type Scheduler struct {
 	// These belong to the goroutine of Start.
 	source   backup.Exporter
 	known    backupTracker
+	extra    time.Time // when the newest extra backup began
 	checked  bool      // the location has been searched for other clusters
 	foreign  []string  // the other clusters that were found
 	dueSince time.Time // since when a backup has been due and no node has worked on it
@@ -77,8 +84,8 @@ type removalFailure struct {
 
 // New returns a scheduler and advertises it to the other nodes at once, so that no other node takes over this node's
 // backup while it is starting.
-func New(proc *process.Process, others *peers.Peers, groups *group.Set) *Scheduler {
-	s := &Scheduler{cfg: proc.Config, proc: proc, peers: others, groups: groups}
+func New(proc *process.Process, others *peers.Peers, groups *group.Set, a *archiver.Archiver) *Scheduler {
+	s := &Scheduler{cfg: proc.Config, proc: proc, peers: others, groups: groups, archiver: a}
 	if s.cfg.BackupTo != "" {
 		s.log = proc.Log.With("backup_to", s.cfg.BackupTo)
 		s.known = backupTracker{
@@ -135,7 +142,7 @@ func (s *Scheduler) checkSchedule(ctx context.Context) {
 	}
 	// A restored cluster that is still paused may be a restore rehearsal. It takes no backups, since those would be
 	// mistaken for the newest backups of the real cluster.
-	if err == nil && s.due() && !s.groups.Paused.Load() && s.hasTurn(others) {
+	if err == nil && s.due() && !s.groups.Paused.Load() && !s.archiver.Starting() && s.hasTurn(others) {
 		err = s.attempt(ctx)
 	}
 	switch {
@@ -152,7 +159,11 @@ func (s *Scheduler) checkSchedule(ctx context.Context) {
 	}
 }
 
-func (s *Scheduler) due() bool { return time.Since(s.known.newest()) >= s.cfg.BackupEvery }
+func (s *Scheduler) due() bool {
+	return s.dueBySchedule() || s.archiver.NeedsBase() && time.Since(s.extra) >= extraEvery
+}
+
+func (s *Scheduler) dueBySchedule() bool { return time.Since(s.known.newest()) >= s.cfg.BackupEvery }
 
 // announce tells the other nodes whether this node is taking a backup, whether its last one failed, and when the newest
 // backup that it has found began. It also updates the metrics.
@@ -181,24 +192,35 @@ func (s *Scheduler) withSeries(ctx context.Context, use func(*backup.Series) err
 		return err
 	}
 	defer series.Close()
+	series.Archiving = s.archiver.Wanted()
 	for _, r := range s.groups.Cluster.Restores {
 		series.Ancestors = append(series.Ancestors, backup.Ancestor{
 			Incarnation: fmt.Sprintf("%016x", r.From), RestoredAt: time.Unix(0, int64(r.RestoredAt)).UTC(),
 		})
 	}
-	began, err := series.Newest(ctx, time.Now().Add(maxAhead))
-	if err != nil {
+	if _, err := s.list(ctx, series); err != nil {
 		return err
 	}
-	if began.Before(s.known.found) {
-		s.log.Warn("the newest backup is gone from the location, or damaged", "began", s.known.found)
-	}
-	s.known.recordListing(began)
-	s.announce()
 	if !s.checked {
 		s.logOtherClusters(ctx, series)
 	}
 	return use(series)
+}
+
+// list records the newest backups in the location.
+func (s *Scheduler) list(ctx context.Context, series *backup.Series) (backup.Contents, error) {
+	found, err := series.Contents(ctx, time.Now().Add(maxAhead))
+	if err != nil {
+		return found, err
+	}
+	if found.Scheduled.Before(s.known.found) {
+		s.log.Warn("the newest backup is gone from the location, or damaged", "began", s.known.found)
+	}
+	s.known.recordListing(found.Scheduled)
+	s.extra = found.Extra
+	s.archiver.NoteContents(found)
+	s.announce()
+	return found, nil
 }
 
 // logOtherClusters warns if the location holds backups of other clusters, unless it found the same clusters last time.
@@ -254,23 +276,26 @@ func (s *Scheduler) take(ctx context.Context, series *backup.Series) error {
 	if tidyErr != nil && ctx.Err() == nil {
 		s.log.Warn("what an interrupted backup left could not be removed", "error", tidyErr)
 	}
+	extra := !s.dueBySchedule()
+	if extra {
+		s.log.Info("the log archive needs a new base")
+	}
 	s.log.Info("a scheduled backup begins")
 	m, location, err := series.Take(ctx, s.source, backup.TakeOptions{
-		CreatedBy: "sealane " + s.proc.Version, BytesPerSecond: bytesPerSecond, Progress: s.progress(),
+		CreatedBy: "sealane " + s.proc.Version, BytesPerSecond: bytesPerSecond, Progress: s.progress(), Extra: extra,
 	})
 	if err != nil {
 		return err
 	}
 	// Check that a listing finds the new backup. Otherwise the backup would be repeated every minute, and no failure
 	// would be reported.
-	began, err := series.Newest(ctx, time.Now().Add(maxAhead))
+	found, err := s.list(ctx, series)
 	if err != nil {
 		return err
 	}
-	if began.Before(m.Began) {
+	if found.Scheduled.Before(m.Began) && found.Extra.Before(m.Began) {
 		return fmt.Errorf("%s was written but cannot be read back; `sealane backup list` says why", location)
 	}
-	s.known.recordListing(began)
 	s.backoff = 0
 	s.dueSince = time.Time{}
 	s.announce()
@@ -281,7 +306,7 @@ func (s *Scheduler) take(ctx context.Context, series *backup.Series) error {
 	pruneErr := s.prune(ctx, series, location)
 	if err := cmp.Or(pruneErr, tidyErr); err != nil && ctx.Err() == nil {
 		s.failures.Add(1)
-		s.removalFailure.Store(&removalFailure{err: err, backup: began.UnixNano()})
+		s.removalFailure.Store(&removalFailure{err: err, backup: unixNanos(found.Scheduled)})
 	}
 	s.logOtherClusters(ctx, series)
 	return nil

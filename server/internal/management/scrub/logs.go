@@ -35,11 +35,16 @@ func (s *Scrubber) cutLogs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, number := range stored {
-		if number == catalog.ControlGroup {
-			continue // it has no payloads
+	stored = slices.DeleteFunc(stored, func(number uint32) bool { return number == catalog.ControlGroup }) // no payloads
+	// Choose the cuts of all shards first. One round of the log archive then covers them all.
+	through := make([]uint64, len(stored))
+	for i, number := range stored {
+		if through[i], err = s.catchUp(ctx, number); err != nil {
+			return fmt.Errorf("%s: %w", catalog.GroupName(number), err)
 		}
-		if err := s.cutLog(ctx, number); err != nil {
+	}
+	for i, number := range stored {
+		if err := s.cutLog(ctx, number, through[i]); err != nil {
 			return fmt.Errorf("%s: %w", catalog.GroupName(number), err)
 		}
 	}
@@ -47,7 +52,7 @@ func (s *Scrubber) cutLogs(ctx context.Context) error {
 	return nil
 }
 
-func (s *Scrubber) cutLog(ctx context.Context, number uint32) error {
+func (s *Scrubber) cutLog(ctx context.Context, number uint32, through uint64) error {
 	g, err := s.groups.Group(number)
 	if err != nil {
 		return err
@@ -56,17 +61,14 @@ func (s *Scrubber) cutLog(ctx context.Context, number uint32) error {
 	if err != nil {
 		return err
 	}
-	through, err := s.catchUp(ctx, number, g)
-	if err != nil {
-		return err
-	}
 	if err := s.awaitMembers(ctx, number, g, through); err != nil {
 		return err
 	}
+	s.groups.WithholdFromArchive(number, through)
 	// The truncation below keeps the log's last replication.KeptTail entries. Append empty entries until the erased
 	// data is outside that tail.
 	for g.Applied() < through+replication.KeptTail {
-		if _, err := s.catchUp(ctx, number, g); err != nil {
+		if _, err := s.catchUp(ctx, number); err != nil {
 			return err
 		}
 	}
@@ -90,15 +92,20 @@ func (s *Scrubber) cutLog(ctx context.Context, number uint32) error {
 	}
 }
 
-// awaitMembers waits until all members of a group have an entry, or the erasure's deadline allows no more waiting.
+// awaitMembers waits until all members of a group and the log archive have an entry, or the erasure's deadline allows
+// no more waiting.
 func (s *Scrubber) awaitMembers(ctx context.Context, number uint32, g *replication.Group, index uint64) error {
 	pause := firstMemberPause
 	for !s.mustHurry() || s.waitedForMembers < waitForMembers {
 		began := time.Now()
-		if s.allHave(ctx, number, g, index) {
+		switch {
+		case s.groups.Archived(number) < index:
+			s.report("it waits until the log of %s is archived", catalog.GroupName(number))
+		case !s.allHave(ctx, number, g, index):
+			s.report("it waits for another replica of %s to catch up", catalog.GroupName(number))
+		default:
 			return nil
 		}
-		s.report("it waits for another replica of %s to catch up", catalog.GroupName(number))
 		if err := wait.Pause(ctx, pause); err != nil {
 			return err
 		}
@@ -109,10 +116,14 @@ func (s *Scrubber) awaitMembers(ctx context.Context, number uint32, g *replicati
 }
 
 // catchUp appends an empty entry to a group's log, and returns its index once the local replica has applied it.
-func (s *Scrubber) catchUp(ctx context.Context, number uint32, g *replication.Group) (uint64, error) {
+func (s *Scrubber) catchUp(ctx context.Context, number uint32) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepWithin)
 	defer cancel()
 	ref, err := s.groups.Ref(number)
+	if err != nil {
+		return 0, err
+	}
+	g, err := s.groups.Group(number)
 	if err != nil {
 		return 0, err
 	}

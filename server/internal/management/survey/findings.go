@@ -100,7 +100,11 @@ func (c *survey) conclude(out *sealanev1.Cluster) {
 		c.addZoneFindings()
 	}
 	if out.GetPaused() {
-		c.add(finding.Paused, "", "the cluster was restored from a backup, and sends nothing until it is resumed")
+		cause := "the cluster was restored from a backup, and sends nothing until it is resumed"
+		if later := out.GetRestored().GetLaterChanges(); later != "" {
+			cause += "; the restore has undone " + later
+		}
+		c.add(finding.Paused, "", cause)
 	}
 	for _, f := range c.findings {
 		if !rules.Version(out.GetApplyVersion()).Has(finding.Rules[finding.Kind(f.GetKind())].Needs) {

@@ -18,6 +18,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/config"
 	"github.com/sealane/sealane/server/internal/base/finding"
 	"github.com/sealane/sealane/server/internal/base/process"
+	"github.com/sealane/sealane/server/internal/management/archiver"
 	"github.com/sealane/sealane/server/internal/management/vitals"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/replica/group"
@@ -31,19 +32,22 @@ import (
 
 // Surveyor describes the cluster from the control group's records and the nodes' own reports.
 type Surveyor struct {
-	cfg     *config.Config
-	proc    *process.Process
-	peers   *peers.Peers
-	groups  *group.Set
-	monitor *vitals.Monitor
-	history history
+	cfg      *config.Config
+	proc     *process.Process
+	peers    *peers.Peers
+	groups   *group.Set
+	monitor  *vitals.Monitor
+	archiver *archiver.Archiver
+	history  history
 
 	catchingUp atomic.Pointer[string] // see CatchingUp; nil before the first background survey
 }
 
 // New returns the surveyor of a node.
-func New(proc *process.Process, others *peers.Peers, groups *group.Set, monitor *vitals.Monitor) *Surveyor {
-	return &Surveyor{cfg: proc.Config, proc: proc, peers: others, groups: groups, monitor: monitor}
+func New(
+	proc *process.Process, others *peers.Peers, groups *group.Set, monitor *vitals.Monitor, a *archiver.Archiver,
+) *Surveyor {
+	return &Surveyor{cfg: proc.Config, proc: proc, peers: others, groups: groups, monitor: monitor, archiver: a}
 }
 
 // Describe asks every node and describes the cluster.
@@ -62,6 +66,7 @@ func (sv *Surveyor) describe(ctx context.Context, withState bool) (*sealanev1.Cl
 		Incarnation:       fmt.Sprintf("%016x", sv.groups.Cluster.Incarnation),
 		AnsweredBy:        sv.cfg.NodeID,
 		ReplicationFactor: c.record.ReplicationFactor,
+		RecoveryPoint:     sv.archiver.RecoveryPoint(),
 	}
 	progress := upgrade.Assess(&c.record, c.nodes, c.reports)
 	progress.FailedShards = sv.groups.FailedShards()
@@ -403,10 +408,12 @@ func setCounts(out *sealanev1.Shard, counts *peerv1.MessageCounts) {
 
 func restoredOf(r *catalog.Restored) *sealanev1.RestoredBackup {
 	return &sealanev1.RestoredBackup{
-		BackupId:    r.Backup,
-		Incarnation: fmt.Sprintf("%016x", r.From),
-		Began:       convert.Timestamp(r.Began),
-		RestoredAt:  convert.Timestamp(r.RestoredAt),
+		BackupId:     r.Backup,
+		Incarnation:  fmt.Sprintf("%016x", r.From),
+		Began:        convert.Timestamp(r.Began),
+		RestoredAt:   convert.Timestamp(r.RestoredAt),
+		ArchiveRound: r.Round,
+		LaterChanges: r.LaterChanges,
 	}
 }
 

@@ -9,12 +9,20 @@ import (
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/fault"
 	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/logcodec"
 	"github.com/sealane/sealane/storage"
 )
 
 // OfflineApply returns a group's apply function for use without a node. Effects are dropped, so nothing is sent.
 func OfflineApply(number uint32, incarnation uint64) func(*storage.Batch, replication.Entry) ([]any, error) {
 	return offlineApply(number, incarnation, bug.Planted(fault.Bug()))
+}
+
+// OfflineApplyIn is OfflineApply with the bug that a test has planted in a context; see PlantOffline.
+func OfflineApplyIn(
+	ctx context.Context, number uint32, incarnation uint64,
+) func(*storage.Batch, replication.Entry) ([]any, error) {
+	return offlineApply(number, incarnation, plantedIn(ctx))
 }
 
 func offlineApply(
@@ -40,7 +48,7 @@ func offlineApply(
 func ApplyStopped(
 	ctx context.Context, replica *replication.Stopped, number uint32, incarnation uint64, progress func(bytes int64),
 ) (*bug.Entry, error) {
-	apply := offlineApply(number, incarnation, plantedIn(ctx))
+	apply := OfflineApplyIn(ctx, number, incarnation)
 	var bytes int64
 	err := replica.ApplyLog(ctx, func(b *storage.Batch, e replication.Entry) ([]any, error) {
 		for _, command := range e.Commands {
@@ -62,7 +70,7 @@ func PreviewControl(ctx context.Context, store *storage.Store, read func(*storag
 	if err != nil {
 		return err
 	}
-	apply := offlineApply(catalog.ControlGroup, 0, plantedIn(ctx))
+	apply := OfflineApplyIn(ctx, catalog.ControlGroup, 0)
 	err = replica.Preview(ctx, apply, read)
 	if failed, ok := errors.AsType[*bug.Entry](err); ok {
 		// Begin again, because the failed entry has left a part of its writes in the batch.
@@ -70,6 +78,25 @@ func PreviewControl(ctx context.Context, store *storage.Store, read func(*storag
 		return replica.Preview(ctx, apply, read)
 	}
 	return err
+}
+
+// ControlCommands decodes the commands of an archived entry of the control group.
+func ControlCommands(data []byte) (commands []catalog.Command, err error) {
+	if len(data) == 0 {
+		return nil, nil // the entry is one of Raft's own
+	}
+	e, err := replication.DecodeEntry(data)
+	if err != nil {
+		return nil, err
+	}
+	for _, raw := range e.Commands {
+		c, err := logcodec.DecodeCatalog(raw)
+		if err != nil {
+			return nil, err
+		}
+		commands = append(commands, c)
+	}
+	return commands, nil
 }
 
 // DescribeCommand returns the kind of an encoded command of a group, and its namespace if that can be found.

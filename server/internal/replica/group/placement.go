@@ -117,24 +117,27 @@ func (gs *Set) seed(sh *Shard, voters []string, seed *catalog.Seed) error {
 	if seed == nil || voters == nil {
 		return nil
 	}
-	raise := &shard.Entry{
+	first := func(b *storage.Batch) error { return WriteFirstState(b, sh.Number, &gs.Cluster, seed) }
+	return replication.Seed(context.Background(), gs.store, sh.Ref.Number, voters, seed.Index, first)
+}
+
+// WriteFirstState writes the state of an added shard at the index of its seed. Every founder writes the same, and so
+// does a restore from the log archive.
+func WriteFirstState(b *storage.Batch, number uint16, cluster *catalog.Cluster, seed *catalog.Seed) error {
+	var restores []shard.Past
+	for _, r := range cluster.Restores {
+		restores = append(restores, shard.Past{Incarnation: r.From, First: r.First})
+	}
+	m := shard.NewMachine(number, cluster.Incarnation)
+	if err := shard.Inherit(m, b, restores, seed.At); err != nil {
+		return err
+	}
+	_, _, err := m.ApplyEntry(b, &shard.Entry{
 		Index:    seed.Index,
 		Stamp:    seed.At,
 		Commands: []shard.Command{&shard.RaiseVersion{To: seed.ApplyVersion}},
-	}
-	var restores []shard.Past
-	for _, r := range gs.Cluster.Restores {
-		restores = append(restores, shard.Past{Incarnation: r.From, First: r.First})
-	}
-	first := func(b *storage.Batch) error {
-		m := shard.NewMachine(sh.Number, gs.Cluster.Incarnation)
-		if err := shard.Inherit(m, b, restores, seed.At); err != nil {
-			return err
-		}
-		_, _, err := m.ApplyEntry(b, raise)
-		return err
-	}
-	return replication.Seed(context.Background(), gs.store, sh.Ref.Number, voters, seed.Index, first)
+	})
+	return err
 }
 
 // openReplica brings up this node's replica of a shard.

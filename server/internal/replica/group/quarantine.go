@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -46,6 +47,8 @@ func LastCheck(g *replication.Group) (*peerv1.DigestCheck, error) {
 // recordCheck stores the result of a digest comparison. If that starts or ends the replica's quarantine, it redirects
 // the replica's readers.
 func (gs *Set) recordCheck(number uint32, g *replication.Group, c *peerv1.DigestCheck) error {
+	c = proto.CloneOf(c)
+	c.Digest = gs.agreedDigest(g, c)
 	detail, err := proto.Marshal(c)
 	if err != nil {
 		return err
@@ -65,6 +68,23 @@ func (gs *Set) recordCheck(number uint32, g *replication.Group, c *peerv1.Digest
 	}
 	gs.redirect(number)
 	return nil
+}
+
+// agreedDigest returns this replica's digest of a comparison, if the comparison has found it to be the majority's. The
+// log archive stores that digest, so that a drill can compare its replay with the live cluster.
+func (gs *Set) agreedDigest(g *replication.Group, c *peerv1.DigestCheck) []byte {
+	self := gs.proc.Replica
+	if c.GetNoMajority() || slices.Contains(c.GetQuarantined(), self) || slices.Contains(c.GetMissed(), self) {
+		return nil
+	}
+	// The digest is finished, because it was compared. The timeout is for a replica that has restarted since.
+	ctx, cancel := context.WithTimeout(gs.proc.Running, 100*time.Millisecond)
+	defer cancel()
+	sum, state, _ := g.BackgroundDigestAt(ctx, c.GetIndex())
+	if state != replication.DigestDone {
+		return nil
+	}
+	return sum[:]
 }
 
 // redirect handles the start or end of a replica's quarantine. For the control group it invalidates the cached

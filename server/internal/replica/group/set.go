@@ -43,6 +43,7 @@ type Set struct {
 	events  Events
 	remote  Remote
 	shared  sharedReports
+	archive atomic.Pointer[ArchivePosition] // nil without a log archive
 
 	Contention host.Contention // detects whether this node is sending for more than one namespace
 
@@ -157,6 +158,7 @@ func (gs *Set) openGroup(
 		ElectionTimeout: gs.cfg.ElectionTimeout,
 		HoldBytes:       func() uint64 { return gs.holdBytes(number) },
 		LastIndexes:     func(ctx context.Context) map[string]uint64 { return gs.lastIndexes(ctx, number) },
+		Archived:        func() uint64 { return gs.Archived(number) },
 	}
 	if number != catalog.ControlGroup {
 		o.BatchBytes = max(int(gs.perShard(gs.proc.Memory.Plan.Batches)), replication.MaxEntryBytes)

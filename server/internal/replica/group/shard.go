@@ -16,6 +16,7 @@ type Shard struct {
 	Replica atomic.Pointer[Replica] // this node's replica of the shard; nil if it has none
 	leaving atomic.Bool             // the local replica is being removed
 	unsure  atomic.Bool             // it is not yet known whether this node should have a replica
+	erased  atomic.Uint64           // the log up to here is no longer kept for the archive; see Set.WithholdFromArchive
 }
 
 func (gs *Set) newShard(number uint16) *Shard {

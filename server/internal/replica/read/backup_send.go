@@ -21,6 +21,7 @@ type stateSender struct {
 	rd      *Reader
 	replica *replication.Group
 	index   uint64 // the state must include it
+	term    uint64 // of the state's last entry; 0 if not known
 	out     backupOut
 	pacer   pacer
 	keys    neededKeys
@@ -80,8 +81,12 @@ func (b *stateSender) sendHeader(e *storage.Export, digest []byte) error {
 	if err != nil {
 		return err
 	}
+	if l, err := b.replica.CommittedEntry(e.Applied()); err == nil { // the log may drop the entry during the export
+		b.term = l.Term
+	}
 	return b.out.Header(b.rd.cfg.NodeID, &peerv1.BackupHeader{
 		Index:        e.Applied(),
+		Term:         b.term,
 		Bytes:        uint64(e.Size()),
 		Digest:       digest,
 		ApplyVersion: uint32(version),

@@ -13,6 +13,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/base/apierr"
+	"github.com/sealane/sealane/server/internal/base/archive"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
 
@@ -23,7 +24,7 @@ import (
 // Backup streams the state of one shard, or of the control group, to the client. If this node has no replica of that
 // Raft group, it relays the state from a node that has one.
 func (s *Service) Backup(m *sealanev1.BackupRequest, stream sealanev1.ClusterService_BackupServer) error {
-	out := &clientBackup{groups: s.groups, stream: stream, began: time.Now()}
+	out := &clientBackup{groups: s.groups, stream: stream, began: time.Now(), round: s.groups.ArchiveRound()}
 	number := uint32(catalog.ControlGroup)
 	if m.Shard != nil {
 		shards, err := s.groups.ShardsUpTo(m.GetShard())
@@ -71,6 +72,7 @@ type clientBackup struct {
 	groups *group.Set
 	stream sealanev1.ClusterService_BackupServer
 	began  time.Time
+	round archive.Name // was archived before the state is read, so the state has all its entries
 }
 
 func (c *clientBackup) Progress(bytes uint64) error {
@@ -95,6 +97,8 @@ func (c *clientBackup) Header(node string, h *peerv1.BackupHeader) error {
 		LogVersion:  logVersion,
 		Began:       timestamppb.New(c.began),
 		ClusterKeys: h.GetClusterKeys(),
+		Term: h.GetTerm(),
+		ArchiveRound: c.round.String(),
 	}
 	return c.stream.Send(&sealanev1.BackupResponse{Part: &sealanev1.BackupResponse_Header{Header: header}})
 }

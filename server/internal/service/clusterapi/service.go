@@ -97,6 +97,7 @@ func redactForCaller(ctx context.Context, c *sealanev1.Cluster) *sealanev1.Clust
 	}
 	c = proto.CloneOf(c)
 	c.Findings = nil // their causes name definitions, files and backup locations
+	c.RecoveryPoint = nil
 	tenant := access.From(ctx).Home() != catalog.DefaultNamespace
 	for _, s := range c.GetShards() {
 		s.Pending = 0

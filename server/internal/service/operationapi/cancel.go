@@ -48,6 +48,12 @@ func (s *Service) cancelWork(ctx context.Context, m *sealanev1.CreateOperationRe
 			return err
 		}
 	}
+	w.IncludeRestored = p.GetIncludeRestored()
+	if w.IncludeRestored {
+		if err := s.upgrader.Require(ctx, rules.CancelRestored, r.field("include_restored")); err != nil {
+			return err
+		}
+	}
 	if v := w.Check(); v != nil {
 		r.Fail(r.field(v.Field), "%s", v.Text)
 	}
@@ -80,14 +86,15 @@ func (s *Service) findCancelled(ctx context.Context, p *sealanev1.CancelMessages
 
 func cancelOf(w *controlops.Work) *sealanev1.CancelMessages {
 	out := &sealanev1.CancelMessages{
-		Destination:    w.Destination,
-		EventType:      w.Filter.EventType,
-		AcceptedAfter:  convert.Timestamp(w.Filter.FailedAfter),
-		AcceptedBefore: convert.Timestamp(w.Filter.FailedBefore),
-		DeliverAfter:   convert.Timestamp(w.Filter.DeliverAfter),
-		RatePerSecond:  w.Rate,
-		DryRun:         w.DryRun,
-		IncludeHeld:    w.IncludeHeld,
+		Destination:     w.Destination,
+		EventType:       w.Filter.EventType,
+		AcceptedAfter:   convert.Timestamp(w.Filter.FailedAfter),
+		AcceptedBefore:  convert.Timestamp(w.Filter.FailedBefore),
+		DeliverAfter:    convert.Timestamp(w.Filter.DeliverAfter),
+		RatePerSecond:   w.Rate,
+		DryRun:          w.DryRun,
+		IncludeHeld:     w.IncludeHeld,
+		IncludeRestored: w.IncludeRestored,
 	}
 	if stream.IsKey(w.Destination) {
 		out.Destination = ""

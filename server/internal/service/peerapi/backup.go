@@ -1,6 +1,7 @@
 package peerapi
 
 import (
+	"context"
 	"errors"
 
 	"google.golang.org/grpc/codes"
@@ -26,6 +27,15 @@ func (p peerBackup) Header(_ string, h *peerv1.BackupHeader) error {
 
 func (p peerBackup) Data(b []byte) error {
 	return p.stream.Send(&peerv1.BackupResponse{Part: &peerv1.BackupResponse_Data{Data: b}})
+}
+
+// ReadLog returns committed log entries to the node that writes the archive.
+func (s *Service) ReadLog(_ context.Context, m *peerv1.ReadLogRequest) (*peerv1.ReadLogResponse, error) {
+	out, err := s.groups.ReadLog(m)
+	if err != nil {
+		return nil, status.Error(codes.Unavailable, err.Error())
+	}
+	return out, nil
 }
 
 // Backup streams a Raft group's state to the node that received the client's backup request.

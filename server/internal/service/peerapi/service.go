@@ -96,6 +96,7 @@ func (s *Service) Hello(ctx context.Context, m *peerv1.HelloRequest) (*peerv1.He
 	// which does not read the health report (vitals) that says so.
 	out.Draining = s.proc.Draining.Load() || s.peers.Vitals().GetUnfit() != ""
 	out.BackupSchedule = s.proc.BackupSchedule.Load()
+	out.Archive = s.proc.Archive.Load()
 	out.Scrubbed = s.proc.Scrubbed.Load()
 	if s.Certificates != nil {
 		a := s.Certificates.Authorities()

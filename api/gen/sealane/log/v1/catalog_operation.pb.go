@@ -556,9 +556,11 @@ type OperationWork struct {
 	// The ID of the dry run that limits the operation. From apply version 12.
 	Confirms string `protobuf:"bytes,50,opt,name=confirms,proto3" json:"confirms,omitempty"`
 	// Cancel: also the entries in missed. From apply version 12.
-	IncludeHeld   bool `protobuf:"varint,51,opt,name=include_held,json=includeHeld,proto3" json:"include_held,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	IncludeHeld bool `protobuf:"varint,51,opt,name=include_held,json=includeHeld,proto3" json:"include_held,omitempty"`
+	// Cancel: also the messages that the cluster before a restore may have sent. From apply version 13.
+	IncludeRestored bool `protobuf:"varint,52,opt,name=include_restored,json=includeRestored,proto3" json:"include_restored,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *OperationWork) Reset() {
@@ -783,6 +785,13 @@ func (x *OperationWork) GetConfirms() string {
 func (x *OperationWork) GetIncludeHeld() bool {
 	if x != nil {
 		return x.IncludeHeld
+	}
+	return false
+}
+
+func (x *OperationWork) GetIncludeRestored() bool {
+	if x != nil {
+		return x.IncludeRestored
 	}
 	return false
 }
@@ -1495,7 +1504,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\bExposure\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06maxlen\x18\x02 \x01(\x04R\x06maxlen\x12\x17\n" +
-	"\amax_age\x18\x03 \x01(\x03R\x06maxAge\"\xeb\x06\n" +
+	"\amax_age\x18\x03 \x01(\x03R\x06maxAge\"\x96\a\n" +
 	"\rOperationWork\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
@@ -1528,7 +1537,8 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"skipMissed\x12.\n" +
 	"\x06missed\x18) \x03(\v2\x16.sealane.log.v1.MissedR\x06missed\x12\x1a\n" +
 	"\bconfirms\x182 \x01(\tR\bconfirms\x12!\n" +
-	"\finclude_held\x183 \x01(\bR\vincludeHeld\"\xe2\x02\n" +
+	"\finclude_held\x183 \x01(\bR\vincludeHeld\x12)\n" +
+	"\x10include_restored\x184 \x01(\bR\x0fincludeRestored\"\xe2\x02\n" +
 	"\x0fOperationFilter\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\rR\x06reason\x12\x1f\n" +

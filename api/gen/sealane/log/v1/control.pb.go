@@ -232,9 +232,11 @@ type ControlStep struct {
 	// The ID of the dry run that limits the operation. From apply version 12.
 	Confirms string `protobuf:"bytes,50,opt,name=confirms,proto3" json:"confirms,omitempty"`
 	// Cancel: also the entries in missed. From apply version 12.
-	IncludeHeld   bool `protobuf:"varint,51,opt,name=include_held,json=includeHeld,proto3" json:"include_held,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	IncludeHeld bool `protobuf:"varint,51,opt,name=include_held,json=includeHeld,proto3" json:"include_held,omitempty"`
+	// Cancel: also the messages that the cluster before a restore may have sent. From apply version 13.
+	IncludeRestored bool `protobuf:"varint,52,opt,name=include_restored,json=includeRestored,proto3" json:"include_restored,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ControlStep) Reset() {
@@ -424,6 +426,13 @@ func (x *ControlStep) GetConfirms() string {
 func (x *ControlStep) GetIncludeHeld() bool {
 	if x != nil {
 		return x.IncludeHeld
+	}
+	return false
+}
+
+func (x *ControlStep) GetIncludeRestored() bool {
+	if x != nil {
+		return x.IncludeRestored
 	}
 	return false
 }
@@ -677,7 +686,7 @@ var File_sealane_log_v1_control_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/control.proto\x12\x0esealane.log.v1\x1a\x1bsealane/log/v1/health.proto\x1a\x1csealane/log/v1/message.proto\"\xe4\x06\n" +
+	"\x1csealane/log/v1/control.proto\x12\x0esealane.log.v1\x1a\x1bsealane/log/v1/health.proto\x1a\x1csealane/log/v1/message.proto\"\x8f\a\n" +
 	"\vControlStep\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\x12\x14\n" +
@@ -701,7 +710,8 @@ const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\x10ignore_expire_at\x18\x1e \x01(\bR\x0eignoreExpireAt\x12.\n" +
 	"\x06missed\x18( \x03(\v2\x16.sealane.log.v1.MissedR\x06missed\x12\x1a\n" +
 	"\bconfirms\x182 \x01(\tR\bconfirms\x12!\n" +
-	"\finclude_held\x183 \x01(\bR\vincludeHeldJ\x04\b\a\x10\bJ\x04\b\b\x10\tJ\x04\b\t\x10\n" +
+	"\finclude_held\x183 \x01(\bR\vincludeHeld\x12)\n" +
+	"\x10include_restored\x184 \x01(\bR\x0fincludeRestoredJ\x04\b\a\x10\bJ\x04\b\b\x10\tJ\x04\b\t\x10\n" +
 	"J\x04\b\n" +
 	"\x10\vJ\x04\b\v\x10\fR\vdestinationR\x04slotR\x02idR\n" +
 	"generationR\aattempt\"Y\n" +

@@ -201,7 +201,9 @@ type BackupHeader struct {
 	// The apply version that the state has at most; 0 from a binary that supports only version 7.
 	ApplyVersion uint32 `protobuf:"varint,4,opt,name=apply_version,json=applyVersion,proto3" json:"apply_version,omitempty"`
 	// IDs of the cluster keys that the secrets in the state are encrypted with.
-	ClusterKeys   []string `protobuf:"bytes,5,rep,name=cluster_keys,json=clusterKeys,proto3" json:"cluster_keys,omitempty"`
+	ClusterKeys []string `protobuf:"bytes,5,rep,name=cluster_keys,json=clusterKeys,proto3" json:"cluster_keys,omitempty"`
+	// The term of the entry at index; 0 if the log no longer has it, and from releases up to 0.12.
+	Term          uint64 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -271,6 +273,13 @@ func (x *BackupHeader) GetClusterKeys() []string {
 	return nil
 }
 
+func (x *BackupHeader) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
 var File_sealane_peer_v1_backup_proto protoreflect.FileDescriptor
 
 const file_sealane_peer_v1_backup_proto_rawDesc = "" +
@@ -285,13 +294,14 @@ const file_sealane_peer_v1_backup_proto_rawDesc = "" +
 	"read_bytes\x18\x01 \x01(\x04H\x00R\treadBytes\x127\n" +
 	"\x06header\x18\x02 \x01(\v2\x1d.sealane.peer.v1.BackupHeaderH\x00R\x06header\x12\x14\n" +
 	"\x04data\x18\x03 \x01(\fH\x00R\x04dataB\x06\n" +
-	"\x04part\"\x9a\x01\n" +
+	"\x04part\"\xae\x01\n" +
 	"\fBackupHeader\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x16\n" +
 	"\x06digest\x18\x03 \x01(\fR\x06digest\x12#\n" +
 	"\rapply_version\x18\x04 \x01(\rR\fapplyVersion\x12!\n" +
-	"\fcluster_keys\x18\x05 \x03(\tR\vclusterKeysB;Z9github.com/sealane/sealane/api/gen/sealane/peer/v1;peerv1b\x06proto3"
+	"\fcluster_keys\x18\x05 \x03(\tR\vclusterKeys\x12\x12\n" +
+	"\x04term\x18\x06 \x01(\x04R\x04termB;Z9github.com/sealane/sealane/api/gen/sealane/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_sealane_peer_v1_backup_proto_rawDescOnce sync.Once

@@ -228,6 +228,8 @@ type HelloResponse struct {
 	Authorities *Authorities `protobuf:"bytes,19,opt,name=authorities,proto3" json:"authorities,omitempty"`
 	// The entries at which its replicas have stopped; only in the answer to a member.
 	FailedEntries []*FailedEntry `protobuf:"bytes,20,rep,name=failed_entries,json=failedEntries,proto3" json:"failed_entries,omitempty"`
+	// Its part in the log archive; absent on a node without backup-continuous.
+	Archive       *ArchiveState `protobuf:"bytes,21,opt,name=archive,proto3" json:"archive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -398,6 +400,13 @@ func (x *HelloResponse) GetAuthorities() *Authorities {
 func (x *HelloResponse) GetFailedEntries() []*FailedEntry {
 	if x != nil {
 		return x.FailedEntries
+	}
+	return nil
+}
+
+func (x *HelloResponse) GetArchive() *ArchiveState {
+	if x != nil {
+		return x.Archive
 	}
 	return nil
 }
@@ -936,7 +945,7 @@ var File_sealane_peer_v1_founding_proto protoreflect.FileDescriptor
 
 const file_sealane_peer_v1_founding_proto_rawDesc = "" +
 	"\n" +
-	"\x1esealane/peer/v1/founding.proto\x12\x0fsealane.peer.v1\x1a\x1bsealane/peer/v1/group.proto\x1a\x1csealane/peer/v1/vitals.proto\"\xaf\x02\n" +
+	"\x1esealane/peer/v1/founding.proto\x12\x0fsealane.peer.v1\x1a\x1dsealane/peer/v1/archive.proto\x1a\x1bsealane/peer/v1/group.proto\x1a\x1csealane/peer/v1/vitals.proto\"\xaf\x02\n" +
 	"\fHelloRequest\x12!\n" +
 	"\fpeer_address\x18\x01 \x01(\tR\vpeerAddress\x12\x18\n" +
 	"\aconfirm\x18\x02 \x01(\bR\aconfirm\x125\n" +
@@ -949,7 +958,7 @@ const file_sealane_peer_v1_founding_proto_rawDesc = "" +
 	"\apadding\x18\b \x01(\fR\apadding\"K\n" +
 	"\bFounding\x12'\n" +
 	"\x0finitial_cluster\x18\x01 \x03(\tR\x0einitialCluster\x12\x16\n" +
-	"\x06shards\x18\x02 \x01(\rR\x06shards\"\xa4\x06\n" +
+	"\x06shards\x18\x02 \x01(\rR\x06shards\"\xdd\x06\n" +
 	"\rHelloResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\tR\areplica\x12\x12\n" +
@@ -975,7 +984,8 @@ const file_sealane_peer_v1_founding_proto_rawDesc = "" +
 	"refused_by\x18\x11 \x03(\tR\trefusedBy\x12\x1a\n" +
 	"\bscrubbed\x18\x12 \x01(\x04R\bscrubbed\x12>\n" +
 	"\vauthorities\x18\x13 \x01(\v2\x1c.sealane.peer.v1.AuthoritiesR\vauthorities\x12C\n" +
-	"\x0efailed_entries\x18\x14 \x03(\v2\x1c.sealane.peer.v1.FailedEntryR\rfailedEntries\"A\n" +
+	"\x0efailed_entries\x18\x14 \x03(\v2\x1c.sealane.peer.v1.FailedEntryR\rfailedEntries\x127\n" +
+	"\aarchive\x18\x15 \x01(\v2\x1d.sealane.peer.v1.ArchiveStateR\aarchive\"A\n" +
 	"\vAuthorities\x12\x18\n" +
 	"\aissuers\x18\x01 \x03(\x06R\aissuers\x12\x18\n" +
 	"\atrusted\x18\x02 \x03(\x06R\atrusted\"\x8a\x01\n" +
@@ -1040,6 +1050,7 @@ var file_sealane_peer_v1_founding_proto_goTypes = []any{
 	(*NodeInfo)(nil),                 // 10: sealane.peer.v1.NodeInfo
 	(*Vitals)(nil),                   // 11: sealane.peer.v1.Vitals
 	(*FailedEntry)(nil),              // 12: sealane.peer.v1.FailedEntry
+	(*ArchiveState)(nil),             // 13: sealane.peer.v1.ArchiveState
 }
 var file_sealane_peer_v1_founding_proto_depIdxs = []int32{
 	1,  // 0: sealane.peer.v1.HelloRequest.founding:type_name -> sealane.peer.v1.Founding
@@ -1050,13 +1061,14 @@ var file_sealane_peer_v1_founding_proto_depIdxs = []int32{
 	11, // 5: sealane.peer.v1.HelloResponse.vitals:type_name -> sealane.peer.v1.Vitals
 	3,  // 6: sealane.peer.v1.HelloResponse.authorities:type_name -> sealane.peer.v1.Authorities
 	12, // 7: sealane.peer.v1.HelloResponse.failed_entries:type_name -> sealane.peer.v1.FailedEntry
-	10, // 8: sealane.peer.v1.RegisterRequest.node:type_name -> sealane.peer.v1.NodeInfo
-	10, // 9: sealane.peer.v1.RegisterResponse.nodes:type_name -> sealane.peer.v1.NodeInfo
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	13, // 8: sealane.peer.v1.HelloResponse.archive:type_name -> sealane.peer.v1.ArchiveState
+	10, // 9: sealane.peer.v1.RegisterRequest.node:type_name -> sealane.peer.v1.NodeInfo
+	10, // 10: sealane.peer.v1.RegisterResponse.nodes:type_name -> sealane.peer.v1.NodeInfo
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_sealane_peer_v1_founding_proto_init() }
@@ -1064,6 +1076,7 @@ func file_sealane_peer_v1_founding_proto_init() {
 	if File_sealane_peer_v1_founding_proto != nil {
 		return
 	}
+	file_sealane_peer_v1_archive_proto_init()
 	file_sealane_peer_v1_group_proto_init()
 	file_sealane_peer_v1_vitals_proto_init()
 	type x struct{}

@@ -1184,7 +1184,9 @@ type DigestCheck struct {
 	// Replicas differ, and no majority shows which is correct.
 	NoMajority bool `protobuf:"varint,5,opt,name=no_majority,json=noMajority,proto3" json:"no_majority,omitempty"`
 	// Replica IDs of the members that gave no digest.
-	Missed        []string `protobuf:"bytes,6,rep,name=missed,proto3" json:"missed,omitempty"`
+	Missed []string `protobuf:"bytes,6,rep,name=missed,proto3" json:"missed,omitempty"`
+	// The digest of the replica that stores this, if the majority has the same. Releases up to 0.12 store none.
+	Digest        []byte `protobuf:"bytes,7,opt,name=digest,proto3" json:"digest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1257,6 +1259,13 @@ func (x *DigestCheck) GetNoMajority() bool {
 func (x *DigestCheck) GetMissed() []string {
 	if x != nil {
 		return x.Missed
+	}
+	return nil
+}
+
+func (x *DigestCheck) GetDigest() []byte {
+	if x != nil {
+		return x.Digest
 	}
 	return nil
 }
@@ -1519,7 +1528,7 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\x05order\x18\x01 \x01(\x04R\x05order\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05nanos\x18\x03 \x01(\x03R\x05nanos\x12\x1b\n" +
-	"\tunder_way\x18\x04 \x01(\bR\bunderWay\"\xc6\x01\n" +
+	"\tunder_way\x18\x04 \x01(\bR\bunderWay\"\xde\x01\n" +
 	"\vDigestCheck\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1d\n" +
 	"\n" +
@@ -1528,7 +1537,8 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\vquarantined\x18\x04 \x03(\tR\vquarantined\x12\x1f\n" +
 	"\vno_majority\x18\x05 \x01(\bR\n" +
 	"noMajority\x12\x16\n" +
-	"\x06missed\x18\x06 \x03(\tR\x06missed\"\xa9\x01\n" +
+	"\x06missed\x18\x06 \x03(\tR\x06missed\x12\x16\n" +
+	"\x06digest\x18\a \x01(\fR\x06digest\"\xa9\x01\n" +
 	"\n" +
 	"DiskReport\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\x12\x1f\n" +

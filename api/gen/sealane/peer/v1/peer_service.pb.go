@@ -24,8 +24,7 @@ var File_sealane_peer_v1_peer_service_proto protoreflect.FileDescriptor
 
 const file_sealane_peer_v1_peer_service_proto_rawDesc = "" +
 	"\n" +
-	"\"sealane/peer/v1/peer_service.proto\x12\x0fsealane.peer.v1\x1a\x1esealane/peer/v1/activity.proto\x1a\x1csealane/peer/v1/backup.proto\x1a\x1esealane/peer/v1/founding.proto\x1a\x1bsealane/peer/v1/group.proto\x1a\x1esealane/peer/v1/proposal.proto\x1a\x1asealane/peer/v1/read.proto\x1a\x1csealane/peer/v1/vitals.proto2\xbb\n" +
-	"\n" +
+	"\"sealane/peer/v1/peer_service.proto\x12\x0fsealane.peer.v1\x1a\x1esealane/peer/v1/activity.proto\x1a\x1dsealane/peer/v1/archive.proto\x1a\x1csealane/peer/v1/backup.proto\x1a\x1esealane/peer/v1/founding.proto\x1a\x1bsealane/peer/v1/group.proto\x1a\x1esealane/peer/v1/proposal.proto\x1a\x1asealane/peer/v1/read.proto\x1a\x1csealane/peer/v1/vitals.proto2\x89\v\n" +
 	"\vPeerService\x12F\n" +
 	"\x05Hello\x12\x1d.sealane.peer.v1.HelloRequest\x1a\x1e.sealane.peer.v1.HelloResponse\x12O\n" +
 	"\bRegister\x12 .sealane.peer.v1.RegisterRequest\x1a!.sealane.peer.v1.RegisterResponse\x12P\n" +
@@ -37,7 +36,8 @@ const file_sealane_peer_v1_peer_service_proto_rawDesc = "" +
 	"\x05Watch\x12\x1d.sealane.peer.v1.WatchRequest\x1a\x1e.sealane.peer.v1.WatchResponse0\x01\x12U\n" +
 	"\n" +
 	"LaneStatus\x12\".sealane.peer.v1.LaneStatusRequest\x1a#.sealane.peer.v1.LaneStatusResponse\x12K\n" +
-	"\x06Backup\x12\x1e.sealane.peer.v1.BackupRequest\x1a\x1f.sealane.peer.v1.BackupResponse0\x01\x12I\n" +
+	"\x06Backup\x12\x1e.sealane.peer.v1.BackupRequest\x1a\x1f.sealane.peer.v1.BackupResponse0\x01\x12L\n" +
+	"\aReadLog\x12\x1f.sealane.peer.v1.ReadLogRequest\x1a .sealane.peer.v1.ReadLogResponse\x12I\n" +
 	"\x06Probes\x12\x1e.sealane.peer.v1.ProbesRequest\x1a\x1f.sealane.peer.v1.ProbesResponse\x12O\n" +
 	"\bActivity\x12 .sealane.peer.v1.ActivityRequest\x1a!.sealane.peer.v1.ActivityResponse\x12X\n" +
 	"\vShareIntake\x12#.sealane.peer.v1.ShareIntakeRequest\x1a$.sealane.peer.v1.ShareIntakeResponse\x12U\n" +
@@ -57,28 +57,30 @@ var file_sealane_peer_v1_peer_service_proto_goTypes = []any{
 	(*WatchRequest)(nil),             // 7: sealane.peer.v1.WatchRequest
 	(*LaneStatusRequest)(nil),        // 8: sealane.peer.v1.LaneStatusRequest
 	(*BackupRequest)(nil),            // 9: sealane.peer.v1.BackupRequest
-	(*ProbesRequest)(nil),            // 10: sealane.peer.v1.ProbesRequest
-	(*ActivityRequest)(nil),          // 11: sealane.peer.v1.ActivityRequest
-	(*ShareIntakeRequest)(nil),       // 12: sealane.peer.v1.ShareIntakeRequest
-	(*MarkFormatRequest)(nil),        // 13: sealane.peer.v1.MarkFormatRequest
-	(*TryReceiversRequest)(nil),      // 14: sealane.peer.v1.TryReceiversRequest
-	(*ShareCredentialsRequest)(nil),  // 15: sealane.peer.v1.ShareCredentialsRequest
-	(*HelloResponse)(nil),            // 16: sealane.peer.v1.HelloResponse
-	(*RegisterResponse)(nil),         // 17: sealane.peer.v1.RegisterResponse
-	(*ProposeResponse)(nil),          // 18: sealane.peer.v1.ProposeResponse
-	(*ReadIndexResponse)(nil),        // 19: sealane.peer.v1.ReadIndexResponse
-	(*ReportResponse)(nil),           // 20: sealane.peer.v1.ReportResponse
-	(*ChangeGroupResponse)(nil),      // 21: sealane.peer.v1.ChangeGroupResponse
-	(*ViewResponse)(nil),             // 22: sealane.peer.v1.ViewResponse
-	(*WatchResponse)(nil),            // 23: sealane.peer.v1.WatchResponse
-	(*LaneStatusResponse)(nil),       // 24: sealane.peer.v1.LaneStatusResponse
-	(*BackupResponse)(nil),           // 25: sealane.peer.v1.BackupResponse
-	(*ProbesResponse)(nil),           // 26: sealane.peer.v1.ProbesResponse
-	(*ActivityResponse)(nil),         // 27: sealane.peer.v1.ActivityResponse
-	(*ShareIntakeResponse)(nil),      // 28: sealane.peer.v1.ShareIntakeResponse
-	(*MarkFormatResponse)(nil),       // 29: sealane.peer.v1.MarkFormatResponse
-	(*TryReceiversResponse)(nil),     // 30: sealane.peer.v1.TryReceiversResponse
-	(*ShareCredentialsResponse)(nil), // 31: sealane.peer.v1.ShareCredentialsResponse
+	(*ReadLogRequest)(nil),           // 10: sealane.peer.v1.ReadLogRequest
+	(*ProbesRequest)(nil),            // 11: sealane.peer.v1.ProbesRequest
+	(*ActivityRequest)(nil),          // 12: sealane.peer.v1.ActivityRequest
+	(*ShareIntakeRequest)(nil),       // 13: sealane.peer.v1.ShareIntakeRequest
+	(*MarkFormatRequest)(nil),        // 14: sealane.peer.v1.MarkFormatRequest
+	(*TryReceiversRequest)(nil),      // 15: sealane.peer.v1.TryReceiversRequest
+	(*ShareCredentialsRequest)(nil),  // 16: sealane.peer.v1.ShareCredentialsRequest
+	(*HelloResponse)(nil),            // 17: sealane.peer.v1.HelloResponse
+	(*RegisterResponse)(nil),         // 18: sealane.peer.v1.RegisterResponse
+	(*ProposeResponse)(nil),          // 19: sealane.peer.v1.ProposeResponse
+	(*ReadIndexResponse)(nil),        // 20: sealane.peer.v1.ReadIndexResponse
+	(*ReportResponse)(nil),           // 21: sealane.peer.v1.ReportResponse
+	(*ChangeGroupResponse)(nil),      // 22: sealane.peer.v1.ChangeGroupResponse
+	(*ViewResponse)(nil),             // 23: sealane.peer.v1.ViewResponse
+	(*WatchResponse)(nil),            // 24: sealane.peer.v1.WatchResponse
+	(*LaneStatusResponse)(nil),       // 25: sealane.peer.v1.LaneStatusResponse
+	(*BackupResponse)(nil),           // 26: sealane.peer.v1.BackupResponse
+	(*ReadLogResponse)(nil),          // 27: sealane.peer.v1.ReadLogResponse
+	(*ProbesResponse)(nil),           // 28: sealane.peer.v1.ProbesResponse
+	(*ActivityResponse)(nil),         // 29: sealane.peer.v1.ActivityResponse
+	(*ShareIntakeResponse)(nil),      // 30: sealane.peer.v1.ShareIntakeResponse
+	(*MarkFormatResponse)(nil),       // 31: sealane.peer.v1.MarkFormatResponse
+	(*TryReceiversResponse)(nil),     // 32: sealane.peer.v1.TryReceiversResponse
+	(*ShareCredentialsResponse)(nil), // 33: sealane.peer.v1.ShareCredentialsResponse
 }
 var file_sealane_peer_v1_peer_service_proto_depIdxs = []int32{
 	0,  // 0: sealane.peer.v1.PeerService.Hello:input_type -> sealane.peer.v1.HelloRequest
@@ -91,30 +93,32 @@ var file_sealane_peer_v1_peer_service_proto_depIdxs = []int32{
 	7,  // 7: sealane.peer.v1.PeerService.Watch:input_type -> sealane.peer.v1.WatchRequest
 	8,  // 8: sealane.peer.v1.PeerService.LaneStatus:input_type -> sealane.peer.v1.LaneStatusRequest
 	9,  // 9: sealane.peer.v1.PeerService.Backup:input_type -> sealane.peer.v1.BackupRequest
-	10, // 10: sealane.peer.v1.PeerService.Probes:input_type -> sealane.peer.v1.ProbesRequest
-	11, // 11: sealane.peer.v1.PeerService.Activity:input_type -> sealane.peer.v1.ActivityRequest
-	12, // 12: sealane.peer.v1.PeerService.ShareIntake:input_type -> sealane.peer.v1.ShareIntakeRequest
-	13, // 13: sealane.peer.v1.PeerService.MarkFormat:input_type -> sealane.peer.v1.MarkFormatRequest
-	14, // 14: sealane.peer.v1.PeerService.TryReceivers:input_type -> sealane.peer.v1.TryReceiversRequest
-	15, // 15: sealane.peer.v1.PeerService.ShareCredentials:input_type -> sealane.peer.v1.ShareCredentialsRequest
-	16, // 16: sealane.peer.v1.PeerService.Hello:output_type -> sealane.peer.v1.HelloResponse
-	17, // 17: sealane.peer.v1.PeerService.Register:output_type -> sealane.peer.v1.RegisterResponse
-	18, // 18: sealane.peer.v1.PeerService.Propose:output_type -> sealane.peer.v1.ProposeResponse
-	19, // 19: sealane.peer.v1.PeerService.ReadIndex:output_type -> sealane.peer.v1.ReadIndexResponse
-	20, // 20: sealane.peer.v1.PeerService.Report:output_type -> sealane.peer.v1.ReportResponse
-	21, // 21: sealane.peer.v1.PeerService.ChangeGroup:output_type -> sealane.peer.v1.ChangeGroupResponse
-	22, // 22: sealane.peer.v1.PeerService.View:output_type -> sealane.peer.v1.ViewResponse
-	23, // 23: sealane.peer.v1.PeerService.Watch:output_type -> sealane.peer.v1.WatchResponse
-	24, // 24: sealane.peer.v1.PeerService.LaneStatus:output_type -> sealane.peer.v1.LaneStatusResponse
-	25, // 25: sealane.peer.v1.PeerService.Backup:output_type -> sealane.peer.v1.BackupResponse
-	26, // 26: sealane.peer.v1.PeerService.Probes:output_type -> sealane.peer.v1.ProbesResponse
-	27, // 27: sealane.peer.v1.PeerService.Activity:output_type -> sealane.peer.v1.ActivityResponse
-	28, // 28: sealane.peer.v1.PeerService.ShareIntake:output_type -> sealane.peer.v1.ShareIntakeResponse
-	29, // 29: sealane.peer.v1.PeerService.MarkFormat:output_type -> sealane.peer.v1.MarkFormatResponse
-	30, // 30: sealane.peer.v1.PeerService.TryReceivers:output_type -> sealane.peer.v1.TryReceiversResponse
-	31, // 31: sealane.peer.v1.PeerService.ShareCredentials:output_type -> sealane.peer.v1.ShareCredentialsResponse
-	16, // [16:32] is the sub-list for method output_type
-	0,  // [0:16] is the sub-list for method input_type
+	10, // 10: sealane.peer.v1.PeerService.ReadLog:input_type -> sealane.peer.v1.ReadLogRequest
+	11, // 11: sealane.peer.v1.PeerService.Probes:input_type -> sealane.peer.v1.ProbesRequest
+	12, // 12: sealane.peer.v1.PeerService.Activity:input_type -> sealane.peer.v1.ActivityRequest
+	13, // 13: sealane.peer.v1.PeerService.ShareIntake:input_type -> sealane.peer.v1.ShareIntakeRequest
+	14, // 14: sealane.peer.v1.PeerService.MarkFormat:input_type -> sealane.peer.v1.MarkFormatRequest
+	15, // 15: sealane.peer.v1.PeerService.TryReceivers:input_type -> sealane.peer.v1.TryReceiversRequest
+	16, // 16: sealane.peer.v1.PeerService.ShareCredentials:input_type -> sealane.peer.v1.ShareCredentialsRequest
+	17, // 17: sealane.peer.v1.PeerService.Hello:output_type -> sealane.peer.v1.HelloResponse
+	18, // 18: sealane.peer.v1.PeerService.Register:output_type -> sealane.peer.v1.RegisterResponse
+	19, // 19: sealane.peer.v1.PeerService.Propose:output_type -> sealane.peer.v1.ProposeResponse
+	20, // 20: sealane.peer.v1.PeerService.ReadIndex:output_type -> sealane.peer.v1.ReadIndexResponse
+	21, // 21: sealane.peer.v1.PeerService.Report:output_type -> sealane.peer.v1.ReportResponse
+	22, // 22: sealane.peer.v1.PeerService.ChangeGroup:output_type -> sealane.peer.v1.ChangeGroupResponse
+	23, // 23: sealane.peer.v1.PeerService.View:output_type -> sealane.peer.v1.ViewResponse
+	24, // 24: sealane.peer.v1.PeerService.Watch:output_type -> sealane.peer.v1.WatchResponse
+	25, // 25: sealane.peer.v1.PeerService.LaneStatus:output_type -> sealane.peer.v1.LaneStatusResponse
+	26, // 26: sealane.peer.v1.PeerService.Backup:output_type -> sealane.peer.v1.BackupResponse
+	27, // 27: sealane.peer.v1.PeerService.ReadLog:output_type -> sealane.peer.v1.ReadLogResponse
+	28, // 28: sealane.peer.v1.PeerService.Probes:output_type -> sealane.peer.v1.ProbesResponse
+	29, // 29: sealane.peer.v1.PeerService.Activity:output_type -> sealane.peer.v1.ActivityResponse
+	30, // 30: sealane.peer.v1.PeerService.ShareIntake:output_type -> sealane.peer.v1.ShareIntakeResponse
+	31, // 31: sealane.peer.v1.PeerService.MarkFormat:output_type -> sealane.peer.v1.MarkFormatResponse
+	32, // 32: sealane.peer.v1.PeerService.TryReceivers:output_type -> sealane.peer.v1.TryReceiversResponse
+	33, // 33: sealane.peer.v1.PeerService.ShareCredentials:output_type -> sealane.peer.v1.ShareCredentialsResponse
+	17, // [17:34] is the sub-list for method output_type
+	0,  // [0:17] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -126,6 +130,7 @@ func file_sealane_peer_v1_peer_service_proto_init() {
 		return
 	}
 	file_sealane_peer_v1_activity_proto_init()
+	file_sealane_peer_v1_archive_proto_init()
 	file_sealane_peer_v1_backup_proto_init()
 	file_sealane_peer_v1_founding_proto_init()
 	file_sealane_peer_v1_group_proto_init()

@@ -29,6 +29,7 @@ const (
 	PeerService_Watch_FullMethodName            = "/sealane.peer.v1.PeerService/Watch"
 	PeerService_LaneStatus_FullMethodName       = "/sealane.peer.v1.PeerService/LaneStatus"
 	PeerService_Backup_FullMethodName           = "/sealane.peer.v1.PeerService/Backup"
+	PeerService_ReadLog_FullMethodName          = "/sealane.peer.v1.PeerService/ReadLog"
 	PeerService_Probes_FullMethodName           = "/sealane.peer.v1.PeerService/Probes"
 	PeerService_Activity_FullMethodName         = "/sealane.peer.v1.PeerService/Activity"
 	PeerService_ShareIntake_FullMethodName      = "/sealane.peer.v1.PeerService/ShareIntake"
@@ -65,6 +66,8 @@ type PeerServiceClient interface {
 	LaneStatus(ctx context.Context, in *LaneStatusRequest, opts ...grpc.CallOption) (*LaneStatusResponse, error)
 	// Streams a group's state for a backup.
 	Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupResponse], error)
+	// Reads committed log entries for the archive, at any replica.
+	ReadLog(ctx context.Context, in *ReadLogRequest, opts ...grpc.CallOption) (*ReadLogResponse, error)
 	// Returns the latest probe results for generations with UNKNOWN attempts, at the leader.
 	Probes(ctx context.Context, in *ProbesRequest, opts ...grpc.CallOption) (*ProbesResponse, error)
 	// The recent traffic of a namespace, at any replica.
@@ -211,6 +214,16 @@ func (c *peerServiceClient) Backup(ctx context.Context, in *BackupRequest, opts 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type PeerService_BackupClient = grpc.ServerStreamingClient[BackupResponse]
 
+func (c *peerServiceClient) ReadLog(ctx context.Context, in *ReadLogRequest, opts ...grpc.CallOption) (*ReadLogResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadLogResponse)
+	err := c.cc.Invoke(ctx, PeerService_ReadLog_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *peerServiceClient) Probes(ctx context.Context, in *ProbesRequest, opts ...grpc.CallOption) (*ProbesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ProbesResponse)
@@ -299,6 +312,8 @@ type PeerServiceServer interface {
 	LaneStatus(context.Context, *LaneStatusRequest) (*LaneStatusResponse, error)
 	// Streams a group's state for a backup.
 	Backup(*BackupRequest, grpc.ServerStreamingServer[BackupResponse]) error
+	// Reads committed log entries for the archive, at any replica.
+	ReadLog(context.Context, *ReadLogRequest) (*ReadLogResponse, error)
 	// Returns the latest probe results for generations with UNKNOWN attempts, at the leader.
 	Probes(context.Context, *ProbesRequest) (*ProbesResponse, error)
 	// The recent traffic of a namespace, at any replica.
@@ -350,6 +365,9 @@ func (UnimplementedPeerServiceServer) LaneStatus(context.Context, *LaneStatusReq
 }
 func (UnimplementedPeerServiceServer) Backup(*BackupRequest, grpc.ServerStreamingServer[BackupResponse]) error {
 	return status.Error(codes.Unimplemented, "method Backup not implemented")
+}
+func (UnimplementedPeerServiceServer) ReadLog(context.Context, *ReadLogRequest) (*ReadLogResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadLog not implemented")
 }
 func (UnimplementedPeerServiceServer) Probes(context.Context, *ProbesRequest) (*ProbesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Probes not implemented")
@@ -534,6 +552,24 @@ func _PeerService_Backup_Handler(srv interface{}, stream grpc.ServerStream) erro
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type PeerService_BackupServer = grpc.ServerStreamingServer[BackupResponse]
 
+func _PeerService_ReadLog_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadLogRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServiceServer).ReadLog(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PeerService_ReadLog_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServiceServer).ReadLog(ctx, req.(*ReadLogRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _PeerService_Probes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ProbesRequest)
 	if err := dec(in); err != nil {
@@ -672,6 +708,10 @@ var PeerService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "LaneStatus",
 			Handler:    _PeerService_LaneStatus_Handler,
+		},
+		{
+			MethodName: "ReadLog",
+			Handler:    _PeerService_ReadLog_Handler,
 		},
 		{
 			MethodName: "Probes",

@@ -1,0 +1,98 @@
+package nodes
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/server/backup"
+)
+
+func backupVerify(a *cli.App) *cobra.Command {
+	var flags pointFlags
+	c := &cobra.Command{
+		Use: "verify DIR", Short: "Check a backup and the log archive; needs no cluster", Args: cli.Args("DIR"),
+		Long: `Reads the whole backup and checks its checksums, keys, digests and shard counters. It then reads every round
+of the cluster's log archive, and checks that the rounds continue each other and the backups. It changes
+nothing. If anything is damaged, it names the files and exits with 1. In a bucket, a file above 128 MiB is
+checked only against its checksum, which covers every byte.` + newestHelp + s3Help,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx := backupContext(a, cmd)
+			point, err := flags.find(ctx, a, cmd, args[0])
+			if err != nil {
+				return err
+			}
+			defer useOneArena()()
+			report, err := verifyPoint(ctx, a, point)
+			a.StatusLine("")
+			switch {
+			case report == nil:
+				return err
+			case a.JSON():
+				return errors.Join(a.PrintRaw(report), err)
+			}
+			if err := report.print(a, point); err != nil {
+				return err
+			}
+			if err == nil {
+				fmt.Fprintln(a.Out, "\nno problems found")
+			}
+			return err
+		},
+	}
+	flags.register(c)
+	return c
+}
+
+// pointReport is the result of `backup verify`.
+type pointReport struct {
+	*backup.Manifest
+	Problems     []backup.Problem       `json:"problems"`
+	NotRecounted []string               `json:"not_recounted,omitempty"`
+	Archive      *backup.VerifiedRounds `json:"archive,omitempty"`
+}
+
+// verifyPoint checks a backup and its cluster's archive. After finding problems, it returns a report and an error.
+func verifyPoint(ctx context.Context, a *cli.App, point *backup.Point) (*pointReport, error) {
+	r := &pointReport{}
+	var inBackup, inArchive error
+	r.Manifest, r.Problems, inBackup = backup.VerifyWith(ctx, point.Backup, backup.VerifyOptions{
+		Progress:     backupProgress(a),
+		NotRecounted: func(file string) { r.NotRecounted = append(r.NotRecounted, file) },
+	})
+	if r.Manifest == nil || inBackup != nil && len(r.Problems) == 0 {
+		return nil, inBackup
+	}
+	r.Archive, inArchive = point.VerifyRounds(ctx, backupProgress(a))
+	if r.Archive != nil {
+		r.Problems = append(r.Problems, r.Archive.Problems...)
+	} else if inArchive != nil {
+		return nil, errors.Join(inBackup, inArchive)
+	}
+	return r, cmp.Or(inBackup, inArchive)
+}
+
+func (r *pointReport) print(a *cli.App, point *backup.Point) error {
+	if err := printBackup(a, point.Backup, r.Manifest); err != nil {
+		return err
+	}
+	if len(r.NotRecounted) > 0 {
+		fmt.Fprintf(a.Out, "\nchecked by checksum only, because of their size: %s\n", strings.Join(r.NotRecounted, ", "))
+	}
+	if v := r.Archive; v != nil {
+		fmt.Fprintf(a.Out, "\nlog archive: %d good %s, %s\n", v.Rounds, cli.Plural(int(v.Rounds), "round"),
+			approximateSize(v.Bytes))
+		if len(v.ClusterKeys) > 0 {
+			fmt.Fprintln(a.Out, "their secrets need the cluster keys:", cli.Printable(strings.Join(v.ClusterKeys, ", ")))
+		}
+	}
+	for _, p := range r.Problems {
+		fmt.Fprintf(a.Out, "problem: %s: %s\n", p.File, cli.Printable(p.Text))
+	}
+	return nil
+}

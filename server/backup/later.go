@@ -1,0 +1,254 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/server/internal/base/archive"
+	"github.com/sealane/sealane/server/internal/mapping/adapter/kinds"
+	"github.com/sealane/sealane/server/internal/replica/group"
+)
+
+// Later lists what a restore to an earlier point has undone: the changes in the log archive that came after the point,
+// and that keep data from being stored, read or sent. It lists what was requested, which the cluster may have refused.
+type Later struct {
+	// Changes are oldest first.
+	Changes []Change `json:"changes"`
+	// Unknown describes the parts of the archive after the point that are missing or cannot be read.
+	Unknown []string `json:"unknown,omitempty"`
+}
+
+// Change is one of the changes that a restore has undone.
+type Change struct {
+	// At is the time of the round that has the change.
+	At time.Time `json:"at"`
+	// Kind is erasure, revocation, deletion, reuse, change, pause, cancellation or purge.
+	Kind      string `json:"kind"`
+	Namespace string `json:"namespace,omitempty"`
+	// Of says what was changed, and how.
+	Of string `json:"of"`
+}
+
+// Summary counts the changes by kind. It is empty if there is nothing to report.
+func (l *Later) Summary() string {
+	counts := map[string]int{}
+	for _, c := range l.Changes {
+		counts[c.Kind]++
+	}
+	var parts []string
+	for _, kind := range slices.Sorted(maps.Keys(counts)) {
+		text := fmt.Sprintf("%d %s", counts[kind], kind)
+		if counts[kind] > 1 {
+			text += "s"
+		}
+		parts = append(parts, text)
+	}
+	if len(l.Unknown) > 0 {
+		parts = append(parts, "whatever is in a gap of the archive")
+	}
+	return strings.Join(parts, ", ")
+}
+
+// laterSearch collects a Later.
+type laterSearch struct {
+	Later
+	control catalog.Reader // as it is at the point
+	at      time.Time      // of the round that is being read
+	listed  map[Change]bool
+}
+
+// findLater reads the control group's entries after the point. Call it before the control group's state is changed.
+func (r *restoring) findLater(ctx context.Context, rounds *archive.Archive) error {
+	reached := r.m.round()
+	if r.point.round != nil {
+		reached = r.point.round.Name()
+	}
+	s := &laterSearch{control: r.controlState(), at: r.began, listed: map[Change]bool{}}
+	for _, c := range r.point.stored {
+		if c.Last.Compare(reached) <= 0 {
+			continue
+		}
+		first := c.First
+		if first.Chain == reached.Chain {
+			first = reached.Next()
+		}
+		for step := range rounds.Walk(ctx, first, c.Last, archive.Front) {
+			if r.Progress != nil {
+				r.Progress(Progress{File: "later changes in round " + step.Name.String()})
+			}
+			if err := s.read(step, r.last[catalog.ControlGroup], reached); err != nil {
+				return err
+			}
+		}
+	}
+	if s.Summary() != "" {
+		r.out.Later = &s.Later
+	}
+	return nil
+}
+
+// maxUnknown bounds Later.Unknown.
+const maxUnknown = 20
+
+// read takes the changes of one round. The restored state has the control group's entries up to the index applied, and
+// is of the round reached.
+func (s *laterSearch) read(step archive.Step, applied uint64, reached archive.Name) error {
+	if errors.Is(step.Err, ErrDamaged) || errors.Is(step.Err, ErrVersion) {
+		s.noteUnknown(step.Err.Error())
+		return nil
+	}
+	if step.Err != nil {
+		return step.Err
+	}
+	control := step.Round.Groups[catalog.ControlGroup]
+	if step.Name.Sequence == 1 && control.After.Index > applied {
+		s.noteUnknown(fmt.Sprintf("the archive has nothing from %s to %s", s.at.UTC().Format(time.RFC3339),
+			step.Round.Began.UTC().Format(time.RFC3339)))
+	}
+	// A backup without a round may be newer than a whole chain. A later chain may use the point's indexes again.
+	isLaterChain := reached.Chain != 0 && step.Name.Chain > reached.Chain
+	for i, e := range step.Round.Entries[catalog.ControlGroup] {
+		if control.After.Index+1+uint64(i) <= applied && !isLaterChain {
+			continue
+		}
+		s.at = step.Round.Ended
+		commands, err := group.ControlCommands(e.Data)
+		if err != nil {
+			s.noteUnknown(fmt.Sprintf("round %s: %v", step.Name, err))
+		}
+		for _, command := range commands {
+			if err := s.note(command); err != nil {
+				return err
+			}
+		}
+	}
+	if step.Round.Ended.After(s.at) {
+		s.at = step.Round.Ended
+	}
+	return nil
+}
+
+func (s *laterSearch) noteUnknown(text string) {
+	if len(s.Unknown) < maxUnknown {
+		s.Unknown = append(s.Unknown, text)
+	}
+}
+
+func (s *laterSearch) add(kind, namespace, format string, args ...any) {
+	c := Change{Kind: kind, Namespace: namespace, Of: fmt.Sprintf(format, args...)}
+	if !s.listed[c] {
+		s.listed[c] = true
+		c.At = s.at
+		s.Changes = append(s.Changes, c)
+	}
+}
+
+func (s *laterSearch) note(command catalog.Command) error {
+	switch c := command.(type) {
+	case *catalog.RevokeAPIKey:
+		s.add("revocation", "", "API key %s", c.ID)
+	case *catalog.RevokeFileKey:
+		s.add("revocation", "", "API key %s", c.ID)
+	case *catalog.RevokeNamespace:
+		s.add("revocation", c.Name, wholeNamespace)
+	case *catalog.UpdateNamespace:
+		s.add("change", c.Name, wholeNamespace)
+	case *catalog.CreateNamespace:
+		if s.listed[Change{Kind: "deletion", Namespace: c.Name, Of: wholeNamespace}] {
+			s.add("reuse", c.Name, "the name of the namespace")
+		}
+	case *catalog.SetPlatform:
+		s.add("change", "", "the platform")
+	case *catalog.DeleteDestination:
+		s.add("deletion", c.Namespace, "%s", definitionName(c.Name))
+	case *catalog.ApplyDestination:
+		return s.noteDefinition(c)
+	case *catalog.RegisterOperation:
+		if c.Work != nil && !c.Work.DryRun {
+			s.noteOperation(c.ID, c.Work)
+		}
+	}
+	return nil
+}
+
+const wholeNamespace = "the namespace"
+
+func definitionName(key string) string {
+	switch {
+	case stream.IsStream(key):
+		return "stream " + stream.Name(key)
+	case stream.IsSubscription(key):
+		return "subscription " + stream.Name(key)
+	}
+	return "destination " + key
+}
+
+func (s *laterSearch) noteOperation(id string, w *controlops.Work) {
+	id = strings.TrimPrefix(id, w.Namespace+"/")
+	name := definitionName(w.Destination)
+	switch w.Kind {
+	case controlops.Erase:
+		s.add("erasure", w.Namespace, "entry %d-%d of %s", w.Slot, w.Offset, name)
+	case controlops.DeleteNamespace:
+		s.add("deletion", w.Destination, wholeNamespace)
+	case controlops.DeleteStream, controlops.DeleteSubscription:
+		s.add("deletion", w.Namespace, "%s", name)
+	case controlops.CloseLane:
+		s.add("deletion", w.Namespace, "the lanes of %s", name)
+	case controlops.PauseLane:
+		s.add("pause", w.Namespace, "%s", name)
+	case controlops.CancelMessages:
+		s.add("cancellation", w.Namespace, "messages of %s, by operation %s", name, id)
+	case controlops.Purge:
+		s.add("purge", w.Namespace, "dead letters, by operation %s", id)
+	}
+}
+
+// noteDefinition lists a change of a definition that the restored cluster has. A new definition is merely missing.
+func (s *laterSearch) noteDefinition(c *catalog.ApplyDestination) error {
+	restored, ok, err := catalog.Newest(s.control, c.Namespace, c.Spec.Name)
+	if err != nil || !ok || restored.Deleted {
+		return err
+	}
+	name := definitionName(c.Spec.Name)
+	if s.listed[Change{Kind: "deletion", Namespace: c.Namespace, Of: name}] {
+		s.add("reuse", c.Namespace, "the name of %s", name)
+	} else if parts := changedParts(restored.Spec, c.Spec); len(parts) > 0 {
+		s.add("change", c.Namespace, "%s: %s", name, strings.Join(parts, ", "))
+	}
+	return nil
+}
+
+// changedParts says how two versions of a definition differ, without showing a URL or a secret.
+func changedParts(before, after catalog.Destination) (parts []string) {
+	if after.SwitchedOff && !before.SwitchedOff {
+		parts = append(parts, "switched off")
+	}
+	// The errors are those of a definition that could not have been applied, which then counts as changed.
+	oldTarget, _ := before.AdapterTarget()
+	newTarget, _ := after.AdapterTarget()
+	oldSecrets, _ := kinds.Ciphertexts(oldTarget.Kind, oldTarget.Spec)
+	newSecrets, _ := kinds.Ciphertexts(newTarget.Kind, newTarget.Spec)
+	switch {
+	case !slices.Equal(oldSecrets, newSecrets):
+		parts = append(parts, "new secret, and perhaps URL")
+	case !stream.IsKey(after.Name) && !bytes.Equal(oldTarget.Spec, newTarget.Spec):
+		parts = append(parts, "new URL or other target settings")
+	}
+	oldText, _ := json.Marshal(before)
+	newText, _ := json.Marshal(after)
+	if len(parts) == 0 && !bytes.Equal(oldText, newText) {
+		parts = append(parts, "other settings")
+	}
+	return parts
+}

@@ -1,0 +1,261 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/base/archive"
+	"github.com/sealane/sealane/server/internal/replica/group"
+)
+
+// pointSearch finds what one cluster of a location offers for a goal.
+type pointSearch struct {
+	Goal
+	archive  *archive.Archive
+	backups  []Listed // oldest first
+	progress func(Progress)
+
+	chains    []storedChain
+	operation *foundOperation // for BeforeOperation
+	best      *archive.Round  // the restore point that the goal selects, or nil
+	bestChain *storedChain
+	// damage is of the newest round that the goal might have selected, had it been readable.
+	damage   error
+	damageAt archive.Name
+	why      string // the goal selects nothing
+}
+
+// foundOperation says where an operation was registered.
+type foundOperation struct {
+	id    string
+	round archive.Name
+	index uint64 // in the control group's log
+}
+
+// run returns the cluster's candidates for choose.
+func (s *pointSearch) run(ctx context.Context) (_ []Listed, err error) {
+	// Without a base the archive is not read, so that a location without one needs no further permission.
+	if slices.ContainsFunc(s.backups, func(b Listed) bool { return b.Round != "" }) {
+		if s.chains, err = chainsOf(ctx, s.archive, s.backups); err != nil {
+			return nil, err
+		}
+	}
+	if s.BeforeOperation != "" {
+		if err := s.findOperation(ctx); err != nil || s.operation == nil {
+			return nil, err
+		}
+	}
+	for i := range s.chains {
+		if err := s.searchChain(ctx, &s.chains[i]); err != nil {
+			return nil, err
+		}
+	}
+	backups := slices.DeleteFunc(slices.Clone(s.backups), s.excludes)
+	if s.best == nil {
+		return backups, nil
+	}
+	return s.weigh(backups), nil
+}
+
+// excludes reports whether the goal rules out a backup by itself.
+func (s *pointSearch) excludes(b Listed) bool {
+	switch {
+	case s.operation != nil:
+		return b.manifest == nil || b.manifest.States[catalog.ControlGroup].Index >= s.operation.index
+	case s.Until.IsZero():
+		return s.Round != ""
+	case b.manifest != nil:
+		return b.manifest.Finished.After(s.Until)
+	}
+	return b.Began.After(s.Until)
+}
+
+// weigh returns the restore point, unless a backup has more.
+func (s *pointSearch) weigh(backups []Listed) []Listed {
+	m := manifestOf(s.best)
+	for _, base := range s.bestChain.bases {
+		m.Ancestors = append(m.Ancestors, base.manifest.Ancestors...)
+	}
+	candidates := []Listed{{
+		Location:    s.archive.Location(),
+		Status:      RestorePoint,
+		Began:       s.best.Began,
+		Bytes:       s.bestChain.Bytes,
+		Incarnation: s.archive.Incarnation,
+		ClusterKeys: strings.Join(s.best.ClusterKeys, ","),
+		Round:       s.best.Name().String(),
+		manifest:    m,
+	}}
+	for _, b := range backups {
+		switch {
+		case b.manifest != nil && b.manifest.isBaseOf(s.best):
+		case b.manifest != nil && b.manifest.round().Chain != 0 && b.manifest.round().Chain != s.best.Chain:
+			// The later chain wins over higher indexes, which may be of entries that the cluster has given up.
+			if b.manifest.round().Chain > s.best.Chain {
+				return backups
+			}
+		case b.Began.After(s.best.Began) || b.manifest != nil && b.manifest.includes(m):
+			return backups
+		case b.manifest != nil && b.manifest.Salvaged && !m.includes(b.manifest):
+			candidates = append(candidates, b) // each has entries that the other lacks
+		}
+	}
+	return candidates
+}
+
+// searchChain makes the goal's point in a chain the best one, unless an earlier chain is closer to the goal.
+func (s *pointSearch) searchChain(ctx context.Context, c *storedChain) error {
+	if len(c.bases) == 0 {
+		return nil
+	}
+	r, err := s.lastRound(ctx, c)
+	if r != nil {
+		r, err = c.pointAtOrBefore(ctx, s.archive, r)
+	}
+	if errors.Is(err, ErrDamaged) {
+		s.noteDamage(c.Last, err)
+		return nil
+	}
+	if r == nil {
+		return err
+	}
+	if s.best == nil || s.Until.IsZero() || r.Ended.After(s.best.Ended) {
+		s.best = r
+		s.bestChain = c
+	}
+	return nil
+}
+
+// lastRound returns the newest round of a chain that the goal allows, or nil.
+func (s *pointSearch) lastRound(ctx context.Context, c *storedChain) (r *archive.Round, err error) {
+	last := c.Last
+	switch {
+	case s.Round != "":
+		return s.namedRound(ctx, c)
+	case s.operation != nil && s.operation.round.Chain < last.Chain:
+		return nil, nil
+	case s.operation != nil && s.operation.round.Chain == last.Chain:
+		last = last.At(s.operation.round.Sequence - 1)
+	}
+	if s.Until.IsZero() {
+		r, err = s.archive.Readable(ctx, c.start(), last)
+	} else {
+		r, err = s.archive.LastUntil(ctx, c.start(), last, s.Until)
+	}
+	if err != nil {
+		return nil, err
+	}
+	// The search steps over a damaged round, which the operator must know of.
+	next := c.start().Next()
+	if r != nil {
+		next = r.Name().Next()
+	}
+	if next.Compare(last) <= 0 && (r != nil || s.Until.IsZero()) {
+		if _, err := s.archive.Read(ctx, next, archive.Front); errors.Is(err, ErrDamaged) {
+			s.noteDamage(next, err)
+		}
+	}
+	return r, nil
+}
+
+func (s *pointSearch) namedRound(ctx context.Context, c *storedChain) (*archive.Round, error) {
+	name, _ := archive.ParseName(s.Round)
+	if name.Compare(c.start()) <= 0 || name.Compare(c.Last) > 0 {
+		return nil, nil
+	}
+	r, err := s.archive.Read(ctx, name, archive.Front)
+	if err == nil && !r.IsPoint() {
+		s.why = fmt.Sprintf("round %s is no restore point; the one before it is %s", name, name.At(r.LastPoint))
+		return nil, nil
+	}
+	return r, err
+}
+
+func (s *pointSearch) noteDamage(at archive.Name, err error) {
+	s.damageAt = at
+	s.damage = err
+	s.why = err.Error()
+}
+
+// findOperation searches the control group's entries for the registration of an operation, newest first.
+func (s *pointSearch) findOperation(ctx context.Context) error {
+	unread := ""
+	for _, c := range slices.Backward(s.chains) {
+		for step := range s.archive.Walk(ctx, c.Last, c.First, archive.Front) {
+			if s.progress != nil {
+				s.progress(Progress{File: "searching round " + step.Name.String()})
+			}
+			switch {
+			case errors.Is(step.Err, ErrDamaged):
+				unread = fmt.Sprintf(", unless in a round that cannot be read (%v)", step.Err)
+			case step.Err != nil:
+				return step.Err
+			default:
+				if s.operation = registrationIn(step.Round, s.BeforeOperation); s.operation != nil {
+					return nil
+				}
+			}
+		}
+	}
+	s.why = fmt.Sprintf("operation %.200q is not in the log archive of cluster %s%s", s.BeforeOperation,
+		s.archive.Incarnation, unread)
+	return nil
+}
+
+func registrationIn(r *archive.Round, id string) *foundOperation {
+	for i, e := range r.Entries[catalog.ControlGroup] {
+		commands, _ := group.ControlCommands(e.Data) // an entry that cannot be decoded has registered nothing
+		for _, command := range commands {
+			if c, ok := command.(*catalog.RegisterOperation); ok && (c.ID == id || strings.HasSuffix(c.ID, "/"+id)) {
+				index := r.Groups[catalog.ControlGroup].After.Index + 1 + uint64(i)
+				return &foundOperation{id: c.ID, round: r.Name(), index: index}
+			}
+		}
+	}
+	return nil
+}
+
+// whyNone explains a search without candidates.
+func (s *pointSearch) whyNone() string {
+	cluster := "cluster " + s.archive.Incarnation
+	switch {
+	case s.why != "":
+		return s.why
+	case s.Round != "":
+		return fmt.Sprintf("%s has no round %.40q that follows one of its backups", cluster, s.Round)
+	case s.operation != nil:
+		return fmt.Sprintf("every backup of %s has operation %s", cluster, s.operation.id)
+	}
+	return fmt.Sprintf("no backup of %s ended before %s", cluster, s.Until.UTC().Format(time.RFC3339))
+}
+
+// pointOf turns one of the search's candidates into a Point.
+func (s *pointSearch) pointOf(candidate Listed, location string) *Point {
+	p := &Point{Backup: candidate.Location, location: location, cluster: s.archive.Incarnation, stored: s.chains}
+	if s.operation != nil {
+		p.Operation = s.operation.id
+	}
+	if candidate.Status == RestorePoint {
+		bases := s.bestChain.basesOf(s.best)
+		p.Backup = bases[0]
+		p.olderBases = bases[1:]
+		p.Round = candidate.Round
+		p.round = s.best
+	}
+	reached, isBase := archive.ParseName(candidate.Round)
+	hasRounds := func(c storedChain) bool { return c.Last.Chain == reached.Chain && c.Last.Compare(reached) >= 0 }
+	switch {
+	case !isBase:
+	case s.damageAt.Compare(reached) > 0:
+		p.damage = s.damage
+	case candidate.Scheduled && !slices.ContainsFunc(s.chains, hasRounds):
+		p.damage = s.archive.Damaged(reached, fs.ErrNotExist)
+	}
+	return p
+}

@@ -1,0 +1,182 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"time"
+
+	"github.com/sealane/sealane/server/internal/base/archive"
+)
+
+// Span is a period to which a cluster can be restored: one chain of its log archive, from the oldest base on.
+type Span struct {
+	Incarnation string `json:"incarnation"`
+	// From is when the oldest base ended, and To when the newest restore point did. Both are zero for a chain that
+	// cannot be restored.
+	From time.Time `json:"from,omitzero"`
+	To   time.Time `json:"to,omitzero"`
+	// Round names that restore point, or else the chain's newest round.
+	Round  string `json:"archive_round"`
+	Rounds uint64 `json:"rounds"`
+	Bytes  int64  `json:"bytes"`
+	// PartialShards had no leader in that restore point, and may lack writes from before it.
+	PartialShards []uint32 `json:"partial_shards,omitempty"`
+	// ClusterKeys are those of the bases, and of the newest secrets in the rounds.
+	ClusterKeys []string `json:"cluster_keys,omitempty"`
+	// Problems name the rounds that are missing, and a newest round that cannot be read. Only VerifyRounds reads the
+	// other rounds.
+	Problems []string `json:"problems,omitempty"`
+}
+
+// Spans returns the spans of the log archives in a location, by cluster and then oldest first. backups must be the
+// result of List for that location.
+func Spans(ctx context.Context, location string, backups []Listed) (spans []Span, err error) {
+	f, err := openFolder(location)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	entries, err := f.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		cluster := archive.ClusterOf(e.Name)
+		if cluster == "" {
+			continue
+		}
+		rounds := archive.In(f, cluster)
+		chains, err := chainsOf(ctx, rounds, backups)
+		if err != nil { // like an unreadable backup, an unreadable archive must not hide the rest
+			spans = append(spans, Span{Incarnation: cluster, Problems: []string{err.Error()}})
+			continue
+		}
+		for _, c := range chains {
+			spans = append(spans, c.span(ctx, rounds))
+		}
+	}
+	return spans, ctx.Err()
+}
+
+func (c *storedChain) span(ctx context.Context, rounds *archive.Archive) Span {
+	s := Span{
+		Incarnation: rounds.Incarnation,
+		Round:       c.Last.String(),
+		Rounds:      c.Last.Sequence - c.First.Sequence + 1,
+		Bytes:       c.Bytes,
+	}
+	if len(c.bases) == 0 {
+		return s
+	}
+	missing := slices.Clone(c.Missing)
+	if c.First.Compare(c.start().Next()) > 0 {
+		missing = slices.Insert(missing, 0, c.start().Next())
+	}
+	for _, name := range missing {
+		if name.Compare(c.start()) > 0 {
+			s.Problems = append(s.Problems, rounds.Damaged(name, fs.ErrNotExist).Error())
+		}
+	}
+	point, err := rounds.Read(ctx, c.Last, archive.Front)
+	if errors.Is(err, ErrDamaged) {
+		s.Problems = append(s.Problems, err.Error())
+		point, err = rounds.Readable(ctx, c.start(), c.Last)
+	}
+	if point != nil {
+		point, err = c.pointAtOrBefore(ctx, rounds, point)
+	}
+	if err != nil {
+		s.Problems = append(s.Problems, err.Error())
+	}
+	if point == nil {
+		return s
+	}
+	s.From = c.bases[0].manifest.Finished
+	s.To = point.Ended
+	s.Round = point.Name().String()
+	s.PartialShards = point.PartialShards()
+	s.ClusterKeys = point.ClusterKeys
+	for _, b := range c.bases {
+		s.ClusterKeys = mergeKeys(s.ClusterKeys, b.manifest.ClusterKeys)
+	}
+	return s
+}
+
+func mergeKeys(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+}
+
+// VerifiedRounds is the result of Point.VerifyRounds.
+type VerifiedRounds struct {
+	Rounds uint64 `json:"rounds"`
+	Bytes  int64  `json:"bytes"`
+	// LogVersion is the highest of the rounds. ClusterKeys are all that their secrets are encrypted with.
+	LogVersion  uint32    `json:"log_version"`
+	ClusterKeys []string  `json:"cluster_keys,omitempty"`
+	Problems    []Problem `json:"problems"`
+}
+
+// maxRoundProblems bounds VerifiedRounds.Problems.
+const maxRoundProblems = 100
+
+// VerifyRounds reads every round that follows a backup of the point's cluster. It checks the checksums, that each round
+// continues the one before, and that the rounds continue the backups. It goes on after a problem, and err is then
+// ErrDamaged. The result is nil if there is no log archive. progress may be nil.
+func (p *Point) VerifyRounds(ctx context.Context, progress func(Progress)) (v *VerifiedRounds, err error) {
+	if len(p.stored) == 0 {
+		return nil, nil
+	}
+	f, err := openFolder(p.location)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	rounds := archive.In(f, p.cluster)
+	v = &VerifiedRounds{Problems: []Problem{}}
+	at := Progress{File: "rounds of the log archive"}
+	for _, c := range p.stored {
+		at.Total += c.Bytes
+	}
+	for _, c := range p.stored {
+		if len(c.bases) == 0 || c.start().Compare(c.Last) >= 0 {
+			continue
+		}
+		for step := range rounds.Walk(ctx, c.start().Next(), c.Last, archive.Whole) {
+			if err := v.add(rounds, &c, step); err != nil {
+				return nil, err
+			}
+			if at.Done = min(v.Bytes, at.Total); progress != nil {
+				progress(at)
+			}
+		}
+	}
+	if len(v.Problems) > 0 {
+		return v, fmt.Errorf("%w: %s: %s", ErrDamaged, v.Problems[0].File, v.Problems[0].Text)
+	}
+	return v, nil
+}
+
+func (v *VerifiedRounds) add(rounds *archive.Archive, c *storedChain, step archive.Step) error {
+	fault, err := archive.FaultOf(step.Err), step.Err
+	if err != nil && fault == nil {
+		return err
+	}
+	if r := step.Round; r != nil {
+		v.Rounds++
+		v.Bytes += r.Bytes
+		v.LogVersion = max(v.LogVersion, r.LogVersion)
+		v.ClusterKeys = mergeKeys(v.ClusterKeys, r.ClusterKeys)
+		for _, b := range c.bases {
+			if fault == nil && b.manifest.round().Compare(step.Name) < 0 {
+				fault = b.manifest.checkContinuedBy(r)
+			}
+		}
+	}
+	if fault != nil && len(v.Problems) < maxRoundProblems {
+		v.Problems = append(v.Problems, Problem{File: rounds.Path(step.Name), Text: fault.Error()})
+	}
+	return nil
+}

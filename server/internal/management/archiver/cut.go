@@ -1,0 +1,195 @@
+package archiver
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/server/internal/base/archive"
+	"github.com/sealane/sealane/server/internal/base/config"
+	"github.com/sealane/sealane/server/internal/base/wait"
+	"github.com/sealane/sealane/server/internal/replica/group"
+
+	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
+)
+
+// A cut says up to which index each group's log belongs to a restore point. It takes three reports from every node:
+//
+//  1. The first shows whether there is anything new, which nodes answer, and what is settled (archive.Group.Settled).
+//  2. The second cuts the shards. It asks only the nodes that have answered, so that all shards are cut at nearly the
+//     same moment even while a node is down.
+//  3. The third cuts the control group, which then knows every definition that a shard's entries refer to.
+//
+// A leader's commit index counts if a majority of its voters report the leader's term. No later leader can have
+// committed anything before they did. So the cut has all that was acknowledged before it began, and costs no log entry.
+type cut struct {
+	began, ended time.Time
+	cluster      catalog.Cluster
+	groups       []groupCut // by number
+}
+
+// groupCut is what the replicas of one group report.
+type groupCut struct {
+	commit  uint64   // the highest index that a replica knows to be committed
+	settled uint64   // commit in the first report
+	leader  string   // the node that has confirmed commit, or "" if there may be more
+	holders []string // the nodes that have a replica
+	version rules.Version
+	check   *peerv1.DigestCheck // the newest comparison that has a digest
+}
+
+const (
+	// A cut that finds a group without a leader is repeated, because a transfer of the leadership ends in a moment.
+	cutTries = 3
+	cutPause = 300 * time.Millisecond
+	// catchUpWithin bounds the wait for this node's replica of the control group.
+	catchUpWithin = 2 * time.Second
+)
+
+// hasLeaders reports whether the cut of every group is confirmed.
+func (c *cut) hasLeaders() bool {
+	return !slices.ContainsFunc(c.groups, func(g groupCut) bool { return g.leader == "" })
+}
+
+// cutCluster returns a cut, or nil if the head has everything.
+func (w *writer) cutCluster(ctx context.Context) (*cut, error) {
+	began := w.clusterTime()
+	reports := w.groups.Reports(ctx)
+	nodes := slices.Collect(maps.Keys(reports))
+	for try := 1; ; try++ {
+		first := cutsIn(reports)
+		if w.head != nil && !hasNews(w.head, first) {
+			if first[catalog.ControlGroup].leader != "" {
+				w.succeeded()
+			}
+			return nil, nil
+		}
+		c, err := w.completeCut(ctx, nodes, first)
+		if err != nil {
+			return nil, err
+		}
+		c.began = began
+		if c.hasLeaders() || try == cutTries {
+			return c, nil
+		}
+		if err := wait.Pause(ctx, cutPause); err != nil {
+			return nil, err
+		}
+		reports = w.groups.ReportsOf(ctx, nodes)
+	}
+}
+
+// hasNews reports whether a round would add anything to the head.
+func hasNews(head *archive.Round, cuts map[uint32]groupCut) bool {
+	for number, g := range head.Groups {
+		now := cuts[uint32(number)]
+		// A leader behind the archive is news too: its group has given up entries.
+		confirmedNews := now.leader != "" && (now.commit != g.Last.Index || g.Partial)
+		if confirmedNews || now.commit > g.Last.Index || now.check.GetIndex() > g.Compared {
+			return true
+		}
+	}
+	return !head.IsPoint()
+}
+
+// completeCut takes the second and the third report.
+func (w *writer) completeCut(ctx context.Context, nodes []string, first map[uint32]groupCut) (*cut, error) {
+	// The list of shards must include every shard that has acknowledged anything.
+	control := first[catalog.ControlGroup]
+	catchingUp, cancel := context.WithTimeout(ctx, config.ScaleTimeout(w.cfg, catchUpWithin))
+	knowsShards := control.leader != "" && w.groups.Control.Group.WaitApplied(catchingUp, control.commit) == nil
+	cancel()
+	cluster, _, err := catalog.GetCluster(w.groups.ControlState())
+	if err != nil {
+		return nil, err
+	}
+	cuts := cutsIn(w.groups.ReportsOf(ctx, nodes))
+	cuts[catalog.ControlGroup] = cutsIn(w.groups.ReportsOf(ctx, nodes))[catalog.ControlGroup]
+	c := &cut{ended: w.clusterTime(), cluster: cluster}
+	for number := range cluster.Shards + 1 {
+		g := cuts[number]
+		g.settled = first[number].commit
+		c.groups = append(c.groups, g)
+	}
+	if !knowsShards {
+		c.groups[catalog.ControlGroup].leader = ""
+	}
+	return c, ctx.Err()
+}
+
+// replicaReport is one replica's report, with its sender.
+type replicaReport struct {
+	*peerv1.GroupReport
+	node, replica string
+}
+
+// cutsIn evaluates one report of each node.
+func cutsIn(reports map[string]*peerv1.ReportResponse) map[uint32]groupCut {
+	replicas := map[uint32][]replicaReport{}
+	for _, node := range slices.Sorted(maps.Keys(reports)) {
+		for _, g := range reports[node].GetGroups() {
+			if g.GetFailure() != group.NotOpen {
+				r := replicaReport{GroupReport: g, node: node, replica: reports[node].GetUpgrade().GetReplica()}
+				replicas[g.GetGroup()] = append(replicas[g.GetGroup()], r)
+			}
+		}
+	}
+	cuts := make(map[uint32]groupCut, len(replicas))
+	for number, all := range replicas {
+		cuts[number] = cutOf(all)
+	}
+	return cuts
+}
+
+func cutOf(replicas []replicaReport) (c groupCut) {
+	for _, r := range replicas {
+		c.holders = append(c.holders, r.node)
+		c.commit = max(c.commit, r.GetCommitIndex(), r.GetAppliedIndex())
+		c.version = max(c.version, rules.Stored(r.GetApplyVersion()))
+		if check := r.GetCheck(); len(check.GetDigest()) > 0 && check.GetIndex() > c.check.GetIndex() {
+			c.check = check
+		}
+	}
+	for _, r := range replicas {
+		if r.GetLeads() && isFollowed(r, replicas) {
+			c.leader = r.node
+			c.commit = r.GetCommitIndex()
+		}
+	}
+	return c
+}
+
+// isFollowed reports whether a majority of a leader's voters are in the leader's term.
+func isFollowed(leader replicaReport, replicas []replicaReport) bool {
+	voters, following := 0, 0
+	for _, m := range leader.GetMembers() {
+		if !m.GetVoter() {
+			continue
+		}
+		voters++
+		follows := func(r replicaReport) bool { return r.replica == m.GetReplica() && r.GetTerm() == leader.GetTerm() }
+		if slices.ContainsFunc(replicas, follows) {
+			following++
+		}
+	}
+	return 2*following > voters
+}
+
+// clusterTime returns the median of the nodes' clocks, so that one wrong clock dates no round.
+func (a *Archiver) clusterTime() time.Time {
+	skews := []time.Duration{0}
+	steps := a.proc.Stamper.State().Steps
+	for _, hello := range a.peers.LastHellos() {
+		if hello.Reachable() && hello.Steps == steps {
+			skews = append(skews, hello.Skew)
+		}
+	}
+	if len(skews)%2 == 0 {
+		skews = append(skews, 0) // this node decides a tie
+	}
+	slices.Sort(skews)
+	return time.Unix(0, int64(a.proc.Wall())).Add(skews[len(skews)/2]).UTC()
+}
