@@ -1,6 +1,11 @@
 package testnode
 
 import (
+	"crypto/rand"
+	"errors"
+	"os"
+	"path/filepath"
+
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/backup"
@@ -37,4 +42,41 @@ func (t *T) RestoreTo(
 	restored, err := point.Restore(t.Context(), options)
 	t.Must(err)
 	return m, restored
+}
+
+// Location is a directory for scheduled backups and the log archive, which a test can make fail.
+type Location struct {
+	// Path is a link to the directory, or during a failure to a file.
+	Path string
+
+	t *T
+}
+
+// NewLocation returns an empty location that works.
+func (t *T) NewLocation() *Location {
+	parent := t.TempDir()
+	t.Must(os.Mkdir(filepath.Join(parent, "directory"), 0o700))
+	t.Must(os.WriteFile(filepath.Join(parent, "file"), nil, 0o600))
+	l := &Location{Path: filepath.Join(parent, "backups"), t: t}
+	l.Mend()
+	return l
+}
+
+// Continuous has a node keep its backups and the log archive in the location.
+func (l *Location) Continuous(cfg *server.Config) {
+	cfg.BackupTo = l.Path
+	cfg.BackupContinuous = true
+}
+
+// Fail makes every access to the location fail. Like Mend, it may be called from any goroutine.
+func (l *Location) Fail() { l.link("file") }
+
+// Mend ends a failure.
+func (l *Location) Mend() { l.link("directory") }
+
+func (l *Location) link(to string) {
+	next := l.Path + "." + rand.Text()
+	if err := errors.Join(os.Symlink(to, next), os.Rename(next, l.Path)); err != nil {
+		l.t.Error(err)
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -234,16 +235,15 @@ func changedParts(before, after catalog.Destination) (parts []string) {
 	if after.SwitchedOff && !before.SwitchedOff {
 		parts = append(parts, "switched off")
 	}
-	// The errors are those of a definition that could not have been applied, which then counts as changed.
-	oldTarget, _ := before.AdapterTarget()
-	newTarget, _ := after.AdapterTarget()
-	oldSecrets, _ := kinds.Ciphertexts(oldTarget.Kind, oldTarget.Spec)
-	newSecrets, _ := kinds.Ciphertexts(newTarget.Kind, newTarget.Spec)
-	switch {
-	case !slices.Equal(oldSecrets, newSecrets):
-		parts = append(parts, "new secret, and perhaps URL")
-	case !stream.IsKey(after.Name) && !bytes.Equal(oldTarget.Spec, newTarget.Spec):
-		parts = append(parts, "new URL or other target settings")
+	oldTarget, errOld := kinds.TargetOf(&before)
+	newTarget, errNew := kinds.TargetOf(&after)
+	if errOld == nil && errNew == nil && !stream.IsKey(after.Name) {
+		if oldTarget.LaneKey() != newTarget.LaneKey() {
+			parts = append(parts, "new URL or address")
+		}
+		if !reflect.DeepEqual(oldTarget.Secrets(), newTarget.Secrets()) {
+			parts = append(parts, "new secret")
+		}
 	}
 	oldText, _ := json.Marshal(before)
 	newText, _ := json.Marshal(after)

@@ -37,12 +37,13 @@ type Point struct {
 	// Operation is the one that Goal.BeforeOperation has named, with its namespace.
 	Operation string `json:"before_operation,omitempty"`
 
-	location   string         // of the backups and archives; empty if a backup was named
-	cluster    string         // its incarnation
-	round      *archive.Round // nil without Round
-	olderBases []string       // may replace Backup, newest first
-	stored     []storedChain
-	damage     error // of a round that the goal may include
+	location       string         // of the backups and archives; empty if a backup was named
+	cluster        string         // its incarnation
+	round          *archive.Round // nil without Round
+	olderBases     []string       // may replace Backup, newest first
+	operationIndex uint64         // at which the search has found Operation
+	stored         []storedChain
+	damage         error // of a round that the goal may include
 }
 
 // FindPoint returns the point of a location that a goal selects. A location that is itself a backup gives that backup.
@@ -50,6 +51,12 @@ type Point struct {
 // FindPoint does not fall back from a damaged point to an older one. progress may be nil. Errors: ErrUnfinished,
 // ErrAmbiguous, ErrNoPoint, ErrDamaged.
 func FindPoint(ctx context.Context, location string, goal Goal, progress func(Progress)) (*Point, error) {
+	return findPoint(ctx, location, pointSearch{Goal: goal, progress: progress})
+}
+
+// findPoint runs a copy of a search for each cluster.
+func findPoint(ctx context.Context, location string, search pointSearch) (*Point, error) {
+	goal := search.Goal
 	f, err := openFolder(location)
 	if err != nil {
 		return nil, err
@@ -75,7 +82,9 @@ func FindPoint(ctx context.Context, location string, goal Goal, progress func(Pr
 	points := map[string]*Point{} // by the candidates' locations
 	var reasons []string
 	for _, cluster := range slices.Sorted(maps.Keys(clusters)) {
-		s := &pointSearch{Goal: goal, archive: archive.In(f, cluster), backups: clusters[cluster], progress: progress}
+		s := search
+		s.archive = archive.In(f, cluster)
+		s.backups = clusters[cluster]
 		found, err := s.run(ctx)
 		if err != nil {
 			return nil, err

@@ -20,6 +20,8 @@ type pointSearch struct {
 	archive  *archive.Archive
 	backups  []Listed // oldest first
 	progress func(Progress)
+	// registeredAt, unless 0, is the index at which the operation of BeforeOperation is known to have been registered.
+	registeredAt uint64
 
 	chains    []storedChain
 	operation *foundOperation // for BeforeOperation
@@ -197,7 +199,7 @@ func (s *pointSearch) findOperation(ctx context.Context) error {
 			case step.Err != nil:
 				return step.Err
 			default:
-				if s.operation = registrationIn(step.Round, s.BeforeOperation); s.operation != nil {
+				if s.operation = s.registrationIn(step.Round); s.operation != nil {
 					return nil
 				}
 			}
@@ -208,17 +210,25 @@ func (s *pointSearch) findOperation(ctx context.Context) error {
 	return nil
 }
 
-func registrationIn(r *archive.Round, id string) *foundOperation {
+func (s *pointSearch) registrationIn(r *archive.Round) *foundOperation {
 	for i, e := range r.Entries[catalog.ControlGroup] {
+		index := r.Groups[catalog.ControlGroup].After.Index + 1 + uint64(i)
 		commands, _ := group.ControlCommands(e.Data) // an entry that cannot be decoded has registered nothing
 		for _, command := range commands {
-			if c, ok := command.(*catalog.RegisterOperation); ok && (c.ID == id || strings.HasSuffix(c.ID, "/"+id)) {
-				index := r.Groups[catalog.ControlGroup].After.Index + 1 + uint64(i)
+			c, ok := command.(*catalog.RegisterOperation)
+			if ok && namesOperation(s.BeforeOperation, c.ID) && (s.registeredAt == 0 || s.registeredAt == index) {
 				return &foundOperation{id: c.ID, round: r.Name(), index: index}
 			}
 		}
 	}
 	return nil
+}
+
+// namesOperation reports whether an operator's ID means a registered one. That has its namespace and a slash before it,
+// except in the default namespace.
+func namesOperation(given, registered string) bool {
+	return registered == strings.TrimPrefix(given, catalog.DefaultNamespace+"/") ||
+		strings.HasSuffix(registered, "/"+given)
 }
 
 // whyNone explains a search without candidates.
@@ -240,6 +250,7 @@ func (s *pointSearch) pointOf(candidate Listed, location string) *Point {
 	p := &Point{Backup: candidate.Location, location: location, cluster: s.archive.Incarnation, stored: s.chains}
 	if s.operation != nil {
 		p.Operation = s.operation.id
+		p.operationIndex = s.operation.index
 	}
 	if candidate.Status == RestorePoint {
 		bases := s.bestChain.basesOf(s.best)

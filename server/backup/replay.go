@@ -283,8 +283,14 @@ func (g *groupReplay) takeDigest(ctx context.Context) error {
 	return err
 }
 
-// checkLacksOperation returns an error if the point has the operation that it is meant to precede. A request that is
-// repeated under the same ID stands in the log again, and the search finds the newest.
+// registeredEarlier says that a point has the operation that it was meant to precede. A request that is repeated under
+// the same ID stands in the log again, and the search finds the newest. Only the state knows the index of the first.
+type registeredEarlier struct{ index uint64 }
+
+func (e registeredEarlier) Error() string {
+	return fmt.Sprintf("the operation was registered before the point, at index %d", e.index)
+}
+
 func (r *restoring) checkLacksOperation() error {
 	if r.point.Operation == "" {
 		return nil
@@ -293,6 +299,5 @@ func (r *restoring) checkLacksOperation() error {
 	if err != nil || !ok {
 		return err
 	}
-	return fmt.Errorf("%w: operation %s was requested more than once; use --until %s, when it was first registered",
-		ErrNoPoint, o.ID, time.Unix(0, int64(o.RegisteredAt)).UTC().Format(time.RFC3339))
+	return registeredEarlier{o.RegisteredIndex}
 }

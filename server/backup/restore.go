@@ -91,6 +91,14 @@ func (p *Point) Restore(ctx context.Context, o RestoreOptions) (*Restored, error
 		skipped += err.Error() + "\n"
 		out, err = p.restoreFrom(ctx, older, o)
 	}
+	if first, ok := errors.AsType[registeredEarlier](err); ok && first.index < p.operationIndex {
+		goal := Goal{BeforeOperation: p.Operation, Cluster: p.cluster}
+		earlier, err := findPoint(ctx, p.location, pointSearch{Goal: goal, progress: o.Progress, registeredAt: first.index})
+		if err != nil {
+			return nil, err
+		}
+		return earlier.Restore(ctx, o)
+	}
 	if err != nil {
 		return nil, err
 	}

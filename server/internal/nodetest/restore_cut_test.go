@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,7 +30,21 @@ func TestBackupsAreConsistent(t *testing.T) {
 	t.Parallel()
 	for _, seed := range testscale.Seeds(t, 1, 200) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			testnode.SimulateSeeded(t, seed, func(t *testnode.T) { backUpUnderLoad(t, seed) })
+			testnode.SimulateSeeded(t, seed, func(t *testnode.T) { backUpUnderLoad(t, seed, (*cutLoad).takeBackup) })
+		})
+	}
+}
+
+// TestRoundsAreConsistent does the same with a round of the log archive, whose writer hears late from one node.
+func TestRoundsAreConsistent(t *testing.T) {
+	testscale.Check(t)
+	t.Parallel()
+	for _, seed := range testscale.Seeds(t, 1, 100) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			testnode.SimulateSeeded(t, seed, func(t *testnode.T) {
+				at := t.NewLocation()
+				backUpUnderLoad(t, seed, func(l *cutLoad, random *rand.Rand) string { return l.awaitRound(at, random) }, at.Continuous)
+			})
 		})
 	}
 }
@@ -49,9 +64,10 @@ type cutLoad struct {
 // cutStreams are those of the load. The last is made while the backup runs.
 var cutStreams = []string{"ledger", "dead", "events", "copy", "told", "late"}
 
-func backUpUnderLoad(t *testnode.T, seed uint64) {
+// backUpUnderLoad restores the location that save returns.
+func backUpUnderLoad(t *testnode.T, seed uint64, save func(*cutLoad, *rand.Rand) string, change ...func(*server.Config)) {
 	random := rand.New(rand.NewPCG(seed, 41))
-	c := startCluster(t, 3)
+	c := startCluster(t, 3, change...)
 	c.until(t.Context(), "n1", "all voters", replicated(3))
 	l := &cutLoad{
 		streamer: newStreamer(t, slices.Collect(maps.Values(c.Nodes()))...), acked: map[string][]string{},
@@ -59,23 +75,13 @@ func backUpUnderLoad(t *testnode.T, seed uint64) {
 	}
 	l.define()
 	l.start(random)
-	within := func(d time.Duration) time.Duration { return time.Duration(random.Int64N(int64(d))) }
-	time.Sleep(l.pace/2 + within(l.pace))
+	time.Sleep(l.pace/2 + upTo(random, l.pace))
 
 	l.mu.Lock()
 	before := maps.Clone(l.acked)
 	l.mu.Unlock()
-	dir, calls, midway := t.TempDir(), 0, 2+random.IntN(3)
-	_, err := backup.Take(t.Context(), busyCluster{l.node().cluster, func() {
-		if calls++; calls == midway {
-			l.changeDefinitions()
-		}
-		if calls > 1 {
-			time.Sleep(within(2 * l.pace))
-		}
-	}}, dir, backup.TakeOptions{Patience: time.Hour})
-	t.Must(err)
-	time.Sleep(within(l.pace))
+	dir := save(l, random)
+	time.Sleep(upTo(random, l.pace))
 	synctest.Wait()
 	l.stop.Store(true)
 	l.working.Wait()
@@ -90,12 +96,45 @@ func backUpUnderLoad(t *testnode.T, seed uint64) {
 	s, restored := restoreAlone(t, dir)
 	s.equal("missing", restored.Missing, "")
 	t.Logf("%d entries were mended", restored.Mended)
-	releaseLate(s) // an operation from the time of the backup must be repeated
+	if restored.Replayed == nil {
+		releaseLate(s) // an operation from the time of the backup must be repeated
+	}
 	// Attempts that were in flight are UNCERTAIN, and wait for an operator.
 	s.operate(`"resolve":{"filter":{"destination":"crm"},"verdict":"RETRY","evidence":"the receiver has no record"}`)
 	s.operate(`"resolve":{"filter":{"destination":"doomed"},"verdict":"NOT_PUBLISHED","evidence":"the receiver refuses all"}`)
 	s.operate(`"resume_cluster":{}`)
 	auditCut(s, before, old)
+}
+
+func upTo(random *rand.Rand, d time.Duration) time.Duration {
+	return time.Duration(random.Int64N(int64(d)))
+}
+
+// takeBackup takes a slow backup, during which definitions change.
+func (l *cutLoad) takeBackup(random *rand.Rand) string {
+	t := l.t
+	dir, calls, midway := t.TempDir(), 0, 2+random.IntN(3)
+	_, err := backup.Take(t.Context(), busyCluster{l.node().cluster, func() {
+		if calls++; calls == midway {
+			l.changeDefinitions()
+		}
+		if calls > 1 {
+			time.Sleep(upTo(random, 2*l.pace))
+		}
+	}}, dir, backup.TakeOptions{Patience: time.Hour})
+	t.Must(err)
+	return dir
+}
+
+// awaitRound changes definitions, and returns a copy of the location once a later round has been written.
+func (l *cutLoad) awaitRound(at *testnode.Location, random *rand.Rand) string {
+	l.t.Network.Slow("n1", "n3", upTo(random, 40*time.Millisecond), 0)
+	l.changeDefinitions()
+	time.Sleep(6*time.Second + upTo(random, 5*time.Second))
+	synctest.Wait()
+	dir := l.t.TempDir()
+	l.must(os.CopyFS(dir, os.DirFS(at.Path)))
+	return dir
 }
 
 // backUpAndRestore takes a backup, and returns a client of a single node that was restored from it.

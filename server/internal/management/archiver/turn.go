@@ -34,6 +34,7 @@ type writer struct {
 	location location.Folder  // nil while there is no connection
 	archive  *archive.Archive // in location
 
+	started  time.Time
 	writing  bool
 	failure  error
 	loggedAt time.Time // when a failure was last logged
@@ -57,7 +58,7 @@ func (a *Archiver) Start() {
 	a.proc.Background.Go(func() {
 		defer close(a.finished)
 		ctx := a.proc.Running
-		w := &writer{Archiver: a}
+		w := &writer{Archiver: a, started: time.Now()}
 		defer w.disconnect()
 		for last := false; !last && ctx.Err() == nil; {
 			if last = wait.IsClosed(a.finishing); last && w.writing {
@@ -154,8 +155,10 @@ func (w *writer) mustYield(others states) bool {
 
 // takeTurn makes this node the writer, unless another node is, or precedes it.
 func (w *writer) takeTurn(ctx context.Context, others states) bool {
+	// A node counts as stalled until it has started. When all start together, the first is waited for all the same.
+	patient := time.Since(w.started) < stallAfter
 	for node, s := range others {
-		if holdsTurn(s) || node < w.cfg.NodeID && !s.GetFailing() && !s.GetStalled() {
+		if holdsTurn(s) || node < w.cfg.NodeID && !s.GetFailing() && (patient || !s.GetStalled()) {
 			return false
 		}
 	}
