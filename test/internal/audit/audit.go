@@ -79,7 +79,9 @@ func newAuditor(record Record, nodes []sealanev1.QueryServiceClient) *auditor {
 		a.requests[q.ID] = append(a.requests[q.ID], i)
 	}
 	for _, c := range a.Changes {
-		a.changes[c.MessageID] = append(a.changes[c.MessageID], c)
+		if !a.mayLack(c.At) {
+			a.changes[c.MessageID] = append(a.changes[c.MessageID], c)
+		}
 	}
 	if a.Stream != nil {
 		a.stream = newStreamAudit(a.Stream, a.report)

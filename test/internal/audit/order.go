@@ -41,7 +41,7 @@ func (a *auditor) addOrdered(m *sealanev1.Message, submit *Submitted) {
 		o.marked = o.marked || g.OrderAfterUnknown
 		// Repeated requests of an UNKNOWN attempt may arrive late, so only the first one taken counts.
 		for _, i := range a.requests[webhookID(m.Id, g.Number)] {
-			if q := a.Requests[i]; q.Took && o.taken < 0 {
+			if q := a.Requests[i]; q.Took && o.taken < 0 && !a.mayLack(q.At) {
 				o.taken = i
 				queue += " " + q.Place["partition"] // a key moves when a broker adds a partition
 			}

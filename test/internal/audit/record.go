@@ -28,10 +28,17 @@ type Record struct {
 	ClockFaults bool
 	// Restored says that the cluster may come from a backup. A restore begins the terms anew, so they are not compared.
 	Restored bool
+	// RestoredTo, if set, is the point of that restore. What was acknowledged or arrived later may be missing.
+	RestoredTo time.Time
 	// Derived, unless nil, has the audit read the traces and counts. It needs a cluster that has always counted.
 	Derived *Derived
 	// Read, unless nil, is called with each message, one at a time.
 	Read func(*sealanev1.Message)
+}
+
+// mayLack reports whether a restore excuses the absence of what happened at a time.
+func (r *Record) mayLack(at time.Time) bool {
+	return !r.RestoredTo.IsZero() && !at.Before(r.RestoredTo)
 }
 
 // Verdict is the final result of a submit, as the submitter saw it.

@@ -46,7 +46,9 @@ func took(q Request) bool { return q.Took }
 func (a *auditor) checkUnadmitted() {
 	for id := range a.requests {
 		for _, q := range a.take(id) {
-			a.report.unadmitted("%s: not in the ledger", q.name())
+			if !a.mayLack(q.At) {
+				a.report.unadmitted("%s: not in the ledger", q.name())
+			}
 		}
 	}
 }
@@ -63,6 +65,7 @@ func (a *auditor) checkRequests(m *sealanev1.Message, g *sealanev1.Generation, p
 		switch at := attemptOf(g.Attempts, q.Attempt); {
 		case at != nil:
 			a.checkSender(m, at, q)
+		case a.mayLack(q.At):
 		case !slices.Contains(throttled, q.Attempt):
 			r.unadmitted("%s: not in the ledger", q.name())
 		case q.Status != http.StatusTooManyRequests && q.Status != http.StatusServiceUnavailable:

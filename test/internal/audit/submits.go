@@ -47,7 +47,7 @@ func (a *auditor) checkVerdicts() {
 		switch s.Verdict {
 		case WasAccepted:
 			r.Acknowledged++
-			if id := a.idOfKey[s.Key]; id == "" || id != s.MessageID {
+			if id := a.idOfKey[s.Key]; id == "" && !a.mayLack(s.Ended) || id != "" && id != s.MessageID {
 				r.lost("%s: acknowledged to %s at %s and not listed; the ledger has %q", s.MessageID, s.Key, s.Position, id)
 			}
 		case WasNotAccepted:

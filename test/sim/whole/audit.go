@@ -11,34 +11,24 @@ import (
 
 // report holds the counts of a run. Violations are recorded as its problems.
 type report struct {
-	ledger  *audit.Report // nil if the run ended before its audit
-	digests int
-	rest    time.Duration
+	ledger          *audit.Report // nil if the run ended before its audit
+	digests         int
+	replayedDigests uint64
+	rest            time.Duration
 }
 
 func (r report) String() string {
-	return fmt.Sprintf("at rest after %s, digests %d, the audit:\n%v", r.rest, r.digests, r.ledger)
+	return fmt.Sprintf("at rest after %s, digests %d, in replays %d, the audit:\n%v", r.rest, r.digests, r.replayedDigests, r.ledger)
 }
 
 // audit compares what clients were told, what receivers saw, and what the ledger says through all nodes in turn.
 func (r *Run) audit() {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Minute)
 	defer cancel()
-	stream, err := r.subscribers.Record(ctx)
+	record, err := r.wholeRecord()
 	if err != nil {
 		r.problem("%v", err)
 		return
-	}
-	record := r.journal.record()
-	record.Stream = stream
-	record.Exporters = []string{exporter}
-	record.ClockFaults = r.plan.clocks
-	record.Derived = &audit.Derived{Entries: stream.Entries, FailedDials: r.receivers.failedDials()}
-	record.Read = r.reader.Saw
-	for _, q := range r.receivers.requests() {
-		if !isDesk(q.dest) {
-			record.Requests = append(record.Requests, q.forAudit())
-		}
 	}
 	var nodes []sealanev1.QueryServiceClient
 	for _, id := range r.cluster.up() {
@@ -57,4 +47,26 @@ func (r *Run) audit() {
 			r.problem("%s attempt %d became unknown by RECOVERY although everything was planned", lost.ID, lost.Attempt.Number)
 		}
 	}
+}
+
+// wholeRecord returns all evidence of the run.
+func (r *Run) wholeRecord() (audit.Record, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Minute)
+	defer cancel()
+	stream, err := r.subscribers.Record(ctx)
+	if err != nil {
+		return audit.Record{}, err
+	}
+	record := r.journal.record()
+	record.Stream = stream
+	record.Exporters = []string{exporter}
+	record.ClockFaults = r.plan.clocks
+	record.Derived = &audit.Derived{Entries: stream.Entries, FailedDials: r.receivers.failedDials()}
+	record.Read = r.reader.Saw
+	for _, q := range r.receivers.requests() {
+		if !isDesk(q.dest) {
+			record.Requests = append(record.Requests, q.forAudit())
+		}
+	}
+	return record, nil
 }

@@ -86,6 +86,11 @@ func (c *cluster) add(id string) *member {
 	m.Config.CacheBytes = 4 << 20
 	m.Config.Seams.SnapshotEntries = c.run.plan.snapshotEntries
 	m.Config.Seams.TrailingEntries = c.run.plan.trailingEntries
+	if c.run.archive != nil {
+		c.run.archive.Continuous(&m.Config)
+		m.Config.BackupEvery = c.run.plan.backupEvery
+		m.Config.BackupKeep = 100
+	}
 	c.members[id] = m
 	c.order = append(c.order, id)
 	return m
@@ -97,6 +102,9 @@ func (c *cluster) found(size int) {
 	for i := range size {
 		m := c.add(machine(i))
 		m.Config.Shards = c.run.plan.shards
+		if c.run.archive != nil {
+			c.run.holdBeforeArchive(m)
+		}
 		founders = append(founders, m.Machine)
 	}
 	testnode.Found(founders...)

@@ -9,5 +9,6 @@
 // evidence to test/internal/audit.
 // desk.go adds the work of a support team, in a namespace with an audit of its own.
 // distance.go adds round trips and slow syncs.
+// archive.go restores the log archive to many points, and audits each.
 // Every node has a finite volume; space.go is the run that tries to fill it.
 package whole

@@ -35,6 +35,8 @@ type plan struct {
 	outages int
 	// quotas, if set, replaces the load by one customer for each of these numbers of bytes; see space.go.
 	quotas []int
+	// backupEvery, if set, gives the nodes scheduled backups and the log archive; see archive.go.
+	backupEvery time.Duration
 }
 
 // crashes reports whether the run needs disks that can lose what was not synced. Those copy a file at each sync.
@@ -55,6 +57,7 @@ type Run struct {
 	operations atomic.Int64 // of the nemesis
 	report     report
 	space      spaceReport
+	archive    *archiveRun // nil without plan.backupEvery
 
 	subscribers *streamload.Load
 
@@ -72,6 +75,9 @@ func newRun(t *testnode.T, seed uint64, p plan) *Run {
 		seed: seed, plan: p, random: rand.New(rand.NewPCG(seed, 1)), t: t, journal: newJournal(),
 		expected: map[string][]error{}, unknownSince: map[string]time.Time{}, did: map[string]int{},
 		shards: p.shards, widest: "good-wide",
+	}
+	if p.backupEvery > 0 {
+		r.archive = &archiveRun{Location: t.NewLocation(), notBefore: map[string]time.Time{}}
 	}
 	r.receivers = newReceivers(r, seed)
 	r.cluster = newCluster(r)
@@ -200,6 +206,9 @@ func (r *Run) perform() {
 	r.load.operate()
 	awaitRegisters := r.load.useRegisters()
 	desk := r.openDesk()
+	if r.archive != nil {
+		r.beginArchive()
+	}
 	r.injectFaults()
 	r.heal()
 	alive := r.awaitLife()
@@ -213,7 +222,9 @@ func (r *Run) perform() {
 	desk.audit()
 	r.compareDigests()
 	r.audit()
-	if r.plan.clocks {
+	if r.archive != nil {
+		r.auditArchive()
+	} else if r.plan.clocks {
 		r.visitFalseDate()
 	}
 }

@@ -48,6 +48,18 @@ var kinds = map[string]func(seed uint64) plan{
 		return plan{nodes: 3, outages: testscale.Pick(2, 8)}
 	},
 	"space": spacePlan,
+	"archive": func(s uint64) plan {
+		p := plan{nodes: 3 + int(s%3)/2*2, lasts: 45 * time.Second, backupEvery: 24 * time.Hour}
+		p.faults = together(archiving, archiving, crashes, networks[:4], growth[:1], growth[:1], handing[:1], members[:1])
+		if s%2 == 0 {
+			p.faults = together(p.faults, clocks, clocks)
+			p.clocks = true
+		}
+		if s%4 >= 2 {
+			p.backupEvery = 20 * time.Second
+		}
+		return p
+	},
 	"all": func(s uint64) plan {
 		return plan{nodes: 3 + int(s%3), lasts: 60 * time.Second, clocks: true,
 			faults: together(crashes, networks, clocks, stalls, handing, cut, restarts, members, growth, leavers, losers,
@@ -74,6 +86,7 @@ func TestLosses(t *testing.T)    { simulate(t, "losses") }
 func TestGrowth(t *testing.T)    { simulate(t, "growth") }
 func TestClocks(t *testing.T)    { simulate(t, "clocks") }
 func TestBugs(t *testing.T)      { simulate(t, "bugs") }
+func TestArchive(t *testing.T)   { simulate(t, "archive") }
 func TestAll(t *testing.T)       { simulate(t, "all") }
 
 func TestNotifications(t *testing.T) { simulate(t, "notifications") }
@@ -88,7 +101,7 @@ func TestSpace(t *testing.T) {
 func simulate(t *testing.T, kind string) {
 	switch kind {
 	case "calm", "notifications":
-	case "all":
+	case "all", "archive":
 		testscale.Check(t)
 	default:
 		testscale.Nightly(t) // TestAll has its faults too
