@@ -23,6 +23,12 @@ x-settings: &settings
   # Receivers in other containers have private addresses. This opens them to every namespace, so before you serve
   # customers, replace it with a rule such as SEALANE_ALLOW_DESTINATIONS: default=172.16.0.0/12.
   SEALANE_ALLOW_PRIVATE_DESTINATIONS: "true"
+  # Backups and the log archive, so that losing this machine loses seconds: see docs/operating/backup.md.
+  # SEALANE_BACKUP_TO: s3://acme-backups/sealane
+  # SEALANE_BACKUP_CONTINUOUS: "true"
+  # AWS_REGION: eu-west-1
+  # AWS_ACCESS_KEY_ID: ${AWS_ACCESS_KEY_ID}
+  # AWS_SECRET_ACCESS_KEY: ${AWS_SECRET_ACCESS_KEY}
 
 services:
   # Run once, before the nodes: it builds the image and makes the credentials.

@@ -14,3 +14,7 @@ data-dir: /var/lib/sealane
 #tls-ca: /etc/sealane/ca.pem
 #auth-config: /etc/sealane/auth.yaml
 #cluster-key: /etc/sealane/cluster.keys
+
+# Backups and the log archive, so that losing every node loses seconds. Give all nodes the same settings.
+#backup-to: s3://acme-backups/sealane
+#backup-continuous: true

@@ -178,6 +178,14 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}: scheduled backups fail{{ with $labels.node }} on node {{ . }}{{ end }}."
           description: "The nodes log \"the scheduled backup failed\" with the reason. Another node may be taking the backups meanwhile."
+      - alert: SealaneArchiveBehind
+        # A new base of a large cluster takes minutes, which must not page anybody.
+        expr: max by (job, cluster_id) (sealane:finding{kind="archive_behind"})
+        for: 15m
+        labels: {severity: page}
+        annotations:
+          summary: "Cluster {{ $labels.cluster_id }}: the log archive is behind, so a restore would lose more than seconds."
+          description: "sealane_recovery_point_seconds says how much, and `sealane cluster status` why. The nodes keep their logs meanwhile, as far as their disks allow."
       - alert: SealaneUrgentProblem
         expr: |
           max by (job, cluster_id, kind, node) (sealane:finding{
@@ -207,7 +215,10 @@ groups:
       - alert: SealaneWarning
         expr: |
           max by (job, cluster_id, kind, node) (
-            sealane:finding{severity!="problem", kind!~"disk_filling|certificate_ending|backup_overdue|backup_failed|outbox_failing"}
+            sealane:finding{
+              severity!="problem",
+              kind!~"disk_filling|certificate_ending|backup_overdue|backup_failed|archive_behind|outbox_failing"
+            }
           )
         for: 1h
         labels: {severity: ticket}

@@ -401,6 +401,7 @@ tests:
       - {series: 'sealane_finding{instance="a1",kind="certificate_ending",node="n2",severity="warning"}', values: '1x65 stale'}
       - {series: 'sealane_finding{instance="a1",kind="backup_overdue",severity="warning"}', values: '1x65 stale'}
       - {series: 'sealane_finding{instance="a1",kind="backup_failed",node="n2",severity="warning"}', values: '1x65 stale'}
+      - {series: 'sealane_finding{instance="a1",kind="archive_behind",severity="warning"}', values: '1x65 stale'}
       - {series: 'sealane_finding{instance="a1",kind="of_a_later_release",severity="warning"}', values: '1x65 stale'}
       - {series: 'sealane_finding{instance="a1",kind="log_time_ahead",severity="warning"}', values: '1x65 stale'}
     promql_expr_test:
@@ -429,6 +430,7 @@ tests:
           - {labels: '{alertname="SealaneCertificateEnds",cluster_id="a",node="n2"}', value: 1}
           - {labels: '{alertname="SealaneBackupOverdue",cluster_id="a"}', value: 1}
           - {labels: '{alertname="SealaneBackupFails",cluster_id="a",node="n2"}', value: 1}
+          - {labels: '{alertname="SealaneArchiveBehind",cluster_id="a"}', value: 1}
           - {labels: '{alertname="SealaneWarning",cluster_id="a",kind="of_a_later_release"}', value: 1}
           - {labels: '{alertname="SealaneWarning",cluster_id="a",kind="log_time_ahead"}', value: 1}
       - eval_time: 75m

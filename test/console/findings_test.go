@@ -16,9 +16,10 @@ import (
 func TestFindingsOfAStoppedNode(t *testing.T) {
 	testscale.Nightly(t)
 	browser(t)
-	cluster := testnode.OnSockets(t).StartCluster(3)
+	nodes := testnode.OnSockets(t)
+	cluster := nodes.StartCluster(3, nodes.NewLocation().Continuous)
 	u := (&node{t: t}).browse("http://" + cluster.Node("n1").HTTPAddr() + "/#/cluster")
-	u.sees("Healthy")
+	u.sees("Healthy", "Recovery point", "would lose less than a second. Log archive, round 1-")
 
 	cluster.Stop("n3")
 	u.sees("Degraded", "Problem", "Voters missing", "No report from n3")

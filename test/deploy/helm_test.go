@@ -153,7 +153,13 @@ func TestHelmChartBackups(t *testing.T) {
 		{"statefulset.yaml", bucket, "--backup-to=s3://b/p --backup-every=6h --backup-keep=28 " + access},
 		{"statefulset.yaml", "backup: {to: /backups/a, claim: nfs}", "--backup-to=/backups/a --backup-every=24h {/backups}"},
 		{"statefulset.yaml", "backup: {to: 's3://b', instanceRole: true}", "AWS_EC2_METADATA_DISABLED=false"},
+		{"statefulset.yaml", "backup: {to: 's3://b', continuous: true}", "--backup-to=s3://b --backup-continuous"},
 		{"statefulset.yaml", "backup: null", "serve"},
+		{
+			"recover.yaml", "recover: {pod: sealane-0, backupURL: 's3://b', until: '2027-03-02T14:05:00Z', cluster: '0123456789012345'}",
+			"--until=2027-03-02T14:05:00Z --cluster=0123456789012345",
+		},
+		{"recover.yaml", "recover: {pod: sealane-0, backupURL: 's3://b', beforeOperation: acme/oops}", "--before-operation=acme/oops"},
 		{"recover.yaml", bucket + "recover: {pod: sealane-0, backupURL: 's3://b/p'}", "restore s3://b/p " + access},
 	} {
 		containers, _ := render(t, c.template, c.values)
@@ -215,6 +221,7 @@ func TestHelmChartRefusesWrongValues(t *testing.T) {
 		"image=x,join=true,replicas=1": "majority", "image=x,settings.http-addr=:9000": "http-addr",
 		"image=x,podAnnotations.port=7451": "string", "image=x,recover.pod=sealane-0": "dataDir",
 		"image=x,backup.to=/backups": "backup.claim", "image=x,backup.to=/tmp": "backup/to", "image=x,backup.keep=0": "backup/keep",
+		"image=x,backup.continuous=true":       "backup.continuous needs backup.to",
 		"image=x,env[0].name=A,env[0].value=1": "env/0/value", "image=x,monitor.serviceMonitor=true": "monitor.enabled",
 		"image=x,tls.issuerRef.kind=Issuer": "name", "image=x,networkPolicy.enable=true": "enable",
 		"image=x,replicationFactor=4": "replicationFactor", "image=x,replicationFactor=5": "5 or more",

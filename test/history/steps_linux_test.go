@@ -37,6 +37,7 @@ var steps = []struct {
 	{"pages", pages},
 	{"saturated", saturated},
 	{"series", series},
+	{"archive", archive},
 }
 
 // settleFor lets the leaders spread and read what they need after a start, before a step is measured.

@@ -92,6 +92,8 @@ backup:
   to: ""
   every: 24h
   keep: 7
+  # Also archive the log every 5 s, so that a restore loses seconds. The archive keeps payloads as long as the backups.
+  continuous: false
   # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Leave it empty for the role of serviceAccountName.
   secret: ""
   # Use the role of the EC2 instance instead.
@@ -115,5 +117,10 @@ recover:
   # or from a backup at a path in another volume claim,
   backupClaim: ""
   backupPath: ""
-  # or from s3://bucket/prefix, with the server and credentials under `backup`. Of several backups it takes the newest.
+  # or from s3://bucket/prefix, with the server and credentials under `backup`.
   backupURL: ""
+  # From the location of the scheduled backups, the job restores the newest point, unless one of these names another.
+  until: ""
+  beforeOperation: ""
+  # The ID of the cluster, if the location holds several.
+  cluster: ""

@@ -358,6 +358,8 @@ export interface CancelMessages {
   event_type?: string;
   /** Also cancel the held entries: those that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12. */
   include_held?: boolean;
+  /** Also cancel the waiting messages that were restored from a backup, although the old cluster may have sent them. They stay marked possible_duplicate. Needs apply version 13. */
+  include_restored?: boolean;
   /** Messages per second over all shards, up to 100,000. 0 means 1,000. */
   rate_per_second?: number;
   /** Name of the consumer group. */
@@ -380,6 +382,8 @@ export interface CancelMessagesOutput {
   event_type: string;
   /** Also cancel the held entries: those that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12. */
   include_held: boolean;
+  /** Also cancel the waiting messages that were restored from a backup, although the old cluster may have sent them. They stay marked possible_duplicate. Needs apply version 13. */
+  include_restored: boolean;
   /** Messages per second over all shards, up to 100,000. 0 means 1,000. */
   rate_per_second: number;
   /** Name of the consumer group. */
@@ -559,6 +563,8 @@ export interface Cluster {
   nodes: Node[];
   /** The cluster was restored from a backup. Nothing is sent, expired or removed until a resume_cluster operation. */
   paused: boolean;
+  /** What a loss of the whole cluster would lose now. Absent for callers with neither role monitor nor cluster. */
+  recovery_point?: RecoveryPoint;
   /** The target number of voters per shard. With fewer ACTIVE nodes a shard has fewer voters and reports that in `trouble`, except in a cluster of one node. */
   replication_factor: number;
   /** The newest backup that it was restored from; absent if there is none. */
@@ -3979,6 +3985,16 @@ export interface RecoverResult {
   waiting: string;
 }
 
+/** How far behind a restore from the location of the scheduled backups would be. */
+export interface RecoveryPoint {
+  /** With the log archive, the age of the oldest committed log entry that a restore would lack. Otherwise the age of the newest scheduled backup. Absent if there is nothing to restore. */
+  age?: string;
+  /** The age is that of the log archive. */
+  continuous: boolean;
+  /** What the age rests on, or why there is none, for people to read. */
+  detail: string;
+}
+
 /** How to ask Redis Sentinel for the primary. The target's TLS settings apply to the sentinels too. */
 export interface RedisSentinel {
   /** The name under which the sentinels monitor the primary, up to 255 bytes. */
@@ -4293,12 +4309,16 @@ export interface ResponseTimeBucket {
 
 /** The backup that a cluster was restored from. */
 export interface RestoredBackup {
+  /** The round of the log archive that was replayed to; empty if only the backup was restored. With a round, began is when that round began. */
+  archive_round: string;
   /** Its id. */
   backup_id: string;
   /** When it was begun. */
   began?: string;
   /** Incarnation of the cluster that it was taken of. */
   incarnation: string;
+  /** Counts the erasures, revocations and other changes that the archive has from after the restored point, and that this cluster therefore lacks, for people to read. Empty if there were none. */
+  later_changes: string;
   /** When it was restored. */
   restored_at?: string;
 }

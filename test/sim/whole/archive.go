@@ -218,7 +218,8 @@ func (r *Run) auditArchive() {
 		record.Read = nil
 		r.auditRestored("the newest point", record, node)
 	})
-	if groups := uint64(r.shards) + 1; restored.Replayed == nil || restored.Replayed.Compared < groups {
+	// Of several bases, the newest may be later than the last comparison.
+	if groups := uint64(r.shards) + 1; r.plan.backupEvery > time.Hour && (restored.Replayed == nil || restored.Replayed.Compared < groups) {
 		r.problem("the newest point has passed too few digests for %d groups: %+v", groups, restored.Replayed)
 	}
 	for i, round := range r.archive.rounds {

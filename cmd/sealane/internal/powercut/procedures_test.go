@@ -45,6 +45,7 @@ var procedures = []procedure{
 	{"recovering-access", recoveringAccess, writes{40, 7}},
 	{"adding-shards", addingShards, writes{400, 20}},
 	{"setting-replicas", settingReplicas, writes{800, 20}},
+	{"replaying", replaying, writes{1500, 280}},
 }
 
 func TestMain(m *testing.M) {
@@ -261,14 +262,34 @@ func (s *site) awaitVersion(want rules.Version) {
 // the new cluster must explain every request.
 func restoring(s *site) func() {
 	s.found()
+	backup := s.t.TempDir()
+	return s.loseAndRestore(backup, func() { s.run(command{line: "backup create " + backup}) })
+}
+
+// replaying is restoring from the log archive, whose base is older than the messages.
+func replaying(s *site) func() {
+	s.found()
+	location := s.t.TempDir()
+	for _, h := range s.members() {
+		s.disable(h)
+		s.edit(h, "data-dir:", "backup-to: "+location+"\nbackup-continuous: true\ndata-dir:")
+		s.enable(h)
+		s.awaitHealthy()
+	}
+	s.t.Pause(10 * time.Second)
+	return s.loseAndRestore(location, func() { s.t.Pause(6 * time.Second) })
+}
+
+// loseAndRestore destroys all hosts, once save has left everything in the location backup.
+func (s *site) loseAndRestore(backup string, save func()) func() {
 	s.run(command{line: "lane pause orders --reason test"})
 	s.t.Pause(2 * time.Second)
 	s.stopTraffic()
 	s.awaitNoMessage("in flight", func(state sealanev1.GenerationState_Value) bool {
 		return state == sealanev1.GenerationState_IN_FLIGHT
 	})
-	backup, keys := s.t.TempDir(), s.t.TempDir()
-	s.run(command{line: "backup create " + backup})
+	save()
+	keys := s.t.TempDir()
 	for _, name := range []string{trust.ClusterKeysFile, trust.AuthorityFile} {
 		s.copyFile(s.members()[0].credentials().Path(name), keys)
 	}

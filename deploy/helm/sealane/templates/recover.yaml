@@ -40,7 +40,21 @@ spec:
       containers:
         - name: restore
           {{- include "sealane.container" . | nindent 10 }}
-          args: [backup, restore, {{ quote $backup }}, "--data-dir=/var/lib/sealane/{{ .Values.dataDir }}", "--node-id={{ .Values.recover.pod }}"]
+          args:
+            - backup
+            - restore
+            - {{ quote $backup }}
+            - --data-dir=/var/lib/sealane/{{ .Values.dataDir }}
+            - --node-id={{ .Values.recover.pod }}
+            {{- with .Values.recover.until }}
+            - {{ printf "--until=%s" . | quote }}
+            {{- end }}
+            {{- with .Values.recover.beforeOperation }}
+            - {{ printf "--before-operation=%s" . | quote }}
+            {{- end }}
+            {{- with .Values.recover.cluster }}
+            - {{ printf "--cluster=%s" . | quote }}
+            {{- end }}
           {{- if .Values.recover.backupURL }}
           env:
             {{- include "sealane.backupEnv" . | indent 12 }}

@@ -12,6 +12,9 @@
 {{- fail (printf "settings.%s cannot be changed: the chart sets it" .) }}
 {{- end }}
 {{- end }}
+{{- if and (.Values.backup).continuous (not (.Values.backup).to) }}
+{{- fail "backup.continuous needs backup.to" }}
+{{- end }}
 {{- if and (hasPrefix "/" ((.Values.backup).to | default "")) (not (.Values.backup).claim) }}
 {{- fail "backup.to is a path, so backup.claim must name the volume claim to mount at /backups" }}
 {{- end }}
@@ -122,6 +125,9 @@ spec:
             - {{ printf "--backup-to=%s" . | quote }}
             - {{ printf "--backup-every=%s" ($.Values.backup.every | default "24h") | quote }}
             - --backup-keep={{ $.Values.backup.keep | default 7 }}
+            {{- if $.Values.backup.continuous }}
+            - --backup-continuous
+            {{- end }}
             {{- end }}
             {{- /* Printed as JSON, a large number does not get an exponent. */}}
             {{- range $key, $value := .Values.settings }}

@@ -357,6 +357,8 @@ class CancelMessages(TypedDict):
     """Only of this event type, or of a prefix such as `invoice.*`."""
     include_held: NotRequired[bool]
     """Also cancel the held entries: those that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12."""
+    include_restored: NotRequired[bool]
+    """Also cancel the waiting messages that were restored from a backup, although the old cluster may have sent them. They stay marked possible_duplicate. Needs apply version 13."""
     rate_per_second: NotRequired[int]
     """Messages per second over all shards, up to 100,000. 0 means 1,000."""
     subscription: NotRequired[str]
@@ -379,6 +381,8 @@ class CancelMessagesOutput(TypedDict):
     """Only of this event type, or of a prefix such as `invoice.*`."""
     include_held: bool
     """Also cancel the held entries: those that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12."""
+    include_restored: bool
+    """Also cancel the waiting messages that were restored from a backup, although the old cluster may have sent them. They stay marked possible_duplicate. Needs apply version 13."""
     rate_per_second: int
     """Messages per second over all shards, up to 100,000. 0 means 1,000."""
     subscription: str
@@ -558,6 +562,8 @@ class Cluster(TypedDict):
     """All nodes, by id."""
     paused: bool
     """The cluster was restored from a backup. Nothing is sent, expired or removed until a resume_cluster operation."""
+    recovery_point: NotRequired['RecoveryPoint']
+    """What a loss of the whole cluster would lose now. Absent for callers with neither role monitor nor cluster."""
     replication_factor: int
     """The target number of voters per shard. With fewer ACTIVE nodes a shard has fewer voters and reports that in `trouble`, except in a cluster of one node."""
     restored: NotRequired['RestoredBackup']
@@ -3963,6 +3969,16 @@ class RecoverResult(TypedDict):
     """Messages that waited for a first attempt or a retry, and are now due."""
 
 
+class RecoveryPoint(TypedDict):
+    """How far behind a restore from the location of the scheduled backups would be."""
+    age: NotRequired[str]
+    """With the log archive, the age of the oldest committed log entry that a restore would lack. Otherwise the age of the newest scheduled backup. Absent if there is nothing to restore."""
+    continuous: bool
+    """The age is that of the log archive."""
+    detail: str
+    """What the age rests on, or why there is none, for people to read."""
+
+
 class RedisSentinel(TypedDict):
     """How to ask Redis Sentinel for the primary. The target's TLS settings apply to the sentinels too."""
     master_name: NotRequired[str]
@@ -4279,12 +4295,16 @@ class ResponseTimeBucket(TypedDict):
 
 class RestoredBackup(TypedDict):
     """The backup that a cluster was restored from."""
+    archive_round: str
+    """The round of the log archive that was replayed to; empty if only the backup was restored. With a round, began is when that round began."""
     backup_id: str
     """Its id."""
     began: NotRequired[str]
     """When it was begun."""
     incarnation: str
     """Incarnation of the cluster that it was taken of."""
+    later_changes: str
+    """Counts the erasures, revocations and other changes that the archive has from after the restored point, and that this cluster therefore lacks, for people to read. Empty if there were none."""
     restored_at: NotRequired[str]
     """When it was restored."""
 

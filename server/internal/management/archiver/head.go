@@ -59,7 +59,8 @@ func (w *writer) load(ctx context.Context) error {
 	case newest != archive.Name{}:
 		head, err = w.verifyThrough(ctx, newest)
 	}
-	if errors.Is(err, location.ErrDamaged) {
+	// A round of a later release means that the cluster has gone back, for example to older copies of its disks.
+	if errors.Is(err, location.ErrDamaged) || errors.Is(err, location.ErrVersion) {
 		w.endChain(err)
 	} else if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/base/archive"
 	"github.com/sealane/sealane/server/internal/mapping/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/replica/group"
@@ -57,9 +58,11 @@ func (w *writer) beginChain(ctx context.Context, c *cut) error {
 
 func (c *cut) newRound(name archive.Name) *archive.Round {
 	r := &archive.Round{Header: archive.Header{Chain: name.Chain, Sequence: name.Sequence, Began: c.began, Ended: c.ended}}
+	version := rules.Version(rules.LogArchive)
 	for _, g := range c.groups {
-		r.LogVersion = max(r.LogVersion, g.version.LogVersion())
+		version = max(version, g.version) // 0 for a group of which no replica has reported
 	}
+	r.LogVersion = version.LogVersion()
 	return r
 }
 

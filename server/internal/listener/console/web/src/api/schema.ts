@@ -143,6 +143,7 @@ export type CancelMessages = {
   rate_per_second: number;
   dry_run: boolean;
   include_held: boolean;
+  include_restored: boolean;
 };
 export type CancelOperation = {
   operation_id: string;
@@ -209,6 +210,7 @@ export type Cluster = {
   missing_reports: string[];
   tolerated_node_failures: number;
   tolerated_zones: string[];
+  recovery_point?: RecoveryPoint;
 };
 export type ClusterHealth = "CLUSTER_HEALTH_UNSPECIFIED" | "HEALTHY" | "DEGRADED" | "PAUSED" | "UNAVAILABLE";
 export type CommitBody = {
@@ -1443,6 +1445,11 @@ export type RecoverResult = {
   paused: boolean;
   switched_off: boolean;
 };
+export type RecoveryPoint = {
+  age: string;
+  continuous: boolean;
+  detail: string;
+};
 export type RedisSentinel = {
   master_name: string;
   username: string;
@@ -1547,6 +1554,8 @@ export type RestoredBackup = {
   incarnation: string;
   began?: string;
   restored_at?: string;
+  archive_round: string;
+  later_changes: string;
 };
 export type ResumeCluster = Record<string, unknown>;
 export type ResumeLane = {

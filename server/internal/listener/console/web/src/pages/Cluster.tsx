@@ -1,7 +1,7 @@
 import { api } from "../api/client";
 import { useQuery } from "../api/query";
-import type { Cluster, Node, Replica, Shard } from "../api/schema";
-import { count, plural, sentence, words } from "../lib/format";
+import type { Cluster, Node, RecoveryPoint, Replica, Shard } from "../api/schema";
+import { count, duration, plural, sentence, words } from "../lib/format";
 import { useRights } from "../shell/session";
 import { Badge } from "../ui/Badge";
 import { Card, PageHeader } from "../ui/layout";
@@ -32,6 +32,7 @@ export function ClusterPage() {
           />
           <Findings cluster={cluster} />
           {cluster.upgrade_status && <Notice tone="info">{sentence(cluster.upgrade_status)}</Notice>}
+          {cluster.recovery_point && <RecoveryCard point={cluster.recovery_point} />}
           <Card title="Nodes">
             <Nodes cluster={cluster} />
           </Card>
@@ -41,6 +42,20 @@ export function ClusterPage() {
         </>
       )}
     </Loaded>
+  );
+}
+
+function RecoveryCard({ point: { age, detail } }: { point: RecoveryPoint }) {
+  const seconds = Math.round(Number.parseFloat(age ?? ""));
+  let loss = `the last ${duration(`${seconds}s`)}`;
+  if (!age) loss = "everything";
+  else if (seconds === 0) loss = "less than a second";
+  return (
+    <Card title="Recovery point" padded>
+      <p>
+        Losing the whole cluster now would lose <strong>{loss}</strong>. {sentence(detail)}.
+      </p>
+    </Card>
   );
 }
 

@@ -1,0 +1,125 @@
+package offsite
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/testapi"
+	"github.com/sealane/sealane/internal/testreceiver"
+	"github.com/sealane/sealane/internal/testscale"
+	"github.com/sealane/sealane/internal/testwait"
+	"github.com/sealane/sealane/test/internal/realnode"
+)
+
+func awaitArchive(t *testing.T, api testapi.Caller) {
+	t.Helper()
+	api.AwaitStatus("the archive has a base", func(s *sealanev1.Cluster) bool { return s.RecoveryPoint.GetContinuous() })
+}
+
+func TestDestroyedClusterLosesSeconds(t *testing.T) {
+	t.Parallel()
+	const promise = 10 * time.Second
+	leaked, rotated := "whsec_"+strings.Repeat("A", 32), "whsec_"+strings.Repeat("B", 32)
+	s, receiver, keys := startStore(t), testreceiver.Start(t, nil), filepath.Join(t.TempDir(), "cluster.keys")
+	s.run("secret", "new-key", keys)
+	flags := []string{"--backup-to", at("live"), "--backup-continuous", "--cluster-key", keys, "--allow-loopback-destinations"}
+	nodes := realnode.NewCluster(t, 3, flags...)
+	for _, n := range nodes {
+		s.attach(n)
+	}
+	nodes.Start()
+	c := nodes.Dial(client.Options{RetryFor: testwait.Limit})
+	api := testapi.New(t, c)
+	sign := func(secret string) {
+		api.Define(`{"name": "billing", "lane": {"spread": 4}, "http": {"url": %q, "signing": {"standard_webhooks": {"secret": {"value": %q}}}}}`,
+			receiver.URL, secret)
+	}
+	sign(leaked)
+	s.run("backup", "create", at("live/by-hand"), "--addr", nodes[1].GRPC) // every backup so far has the leaked secret
+	awaitArchive(t, api)
+	load := testapi.NewLoad(t, 5*time.Millisecond)
+	for range 4 {
+		load.Add(c, "billing")
+	}
+	sign(rotated)
+	testwait.Sleep(t.Context(), testscale.Pick(promise+2*time.Second, time.Minute))
+
+	// From here on nothing reaches the bucket, as if the nodes were gone. They are stopped after the load.
+	s.inject(func(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+	})
+	destroyed := time.Now()
+	sent := load.Stop()
+	for _, n := range nodes {
+		n.Kill()
+		must(t, os.RemoveAll(n.Dir))
+	}
+	s.fault.Store(nil)
+
+	if out := s.run("backup", "list", at("live")); !regexp.MustCompile(`RESTORABLE FROM.*\n20\S+Z +20\S+Z +1-\d+ `).MatchString(out) {
+		t.Errorf("the list has no span:\n%s", out)
+	}
+	if out := s.run("backup", "verify", at("live")); !regexp.MustCompile(`(?s)log archive: \d+ good rounds.*no problems`).MatchString(out) {
+		t.Errorf("verify:\n%s", out)
+	}
+	n := s.attach(realnode.New(t, flags...))
+	t.Log(s.run("backup", "restore", at("live"), "--data-dir", n.Dir, "--node-id", n.ID))
+	n.Start()
+	restored := n.Dial(client.Options{RetryFor: testwait.Limit})
+	have := map[string]bool{}
+	for m, err := range restored.Messages(t.Context(), &sealanev1.ListMessagesRequest{PageSize: 1000}) {
+		must(t, err)
+		have[m.Id] = true
+	}
+	lost := slices.DeleteFunc(slices.Clone(sent), func(m testapi.Sent) bool { return have[m.MessageID] })
+	if len(lost) > 0 {
+		behind := destroyed.Sub(lost[0].Ended)
+		t.Logf("%d of %d messages are lost, the oldest from %s before the end", len(lost), len(sent), behind)
+		if behind > promise {
+			t.Errorf("a message is lost that was acknowledged %s before the end", behind)
+		}
+	}
+	n.CLI("cluster", "resume", "--reason", "test", "--wait")
+	testapi.New(t, restored).Send("billing", "after the restore")
+	request := receiver.Await(t, 1, func(r testreceiver.Request) bool { return string(r.Body) == "after the restore" })[0]
+	if request.SignedBy(rotated) != nil || request.SignedBy(leaked) == nil {
+		t.Errorf("the restored cluster does not sign with the new secret alone: %v", request.Header)
+	}
+}
+
+// Backups follow each other quickly here, so that rounds expire and listings begin at the floor.
+func TestRoundsExpireInABucket(t *testing.T) {
+	t.Parallel()
+	s := startStore(t)
+	n := s.startNode(append(schedule(at("short"), "4s", "2"), "--backup-continuous")...)
+	api := testapi.New(t, n.Dial(client.Options{RetryFor: testwait.Limit}))
+	awaitArchive(t, api)
+	fill(t, n) // its entries take more than one round
+	testwait.Until(t, "the first rounds expire", func() bool {
+		keys := s.keys("short/archive-")
+		return len(keys) > 1 && strings.HasSuffix(keys[0], "/0.floor") && !strings.Contains(fmt.Sprint(keys), "0000000001.round")
+	})
+	n.Stop()
+	n.Start(append(schedule(at("short"), "1h", "2"), "--backup-continuous")...)
+	awaitArchive(t, api)
+	n.Stop()
+	if strings.Contains(n.AllOutput(), "has a gap") {
+		t.Errorf("the chain was broken:\n%s", n.AllOutput())
+	}
+	if out := s.run("backup", "drill", at("short"), "--scratch-dir", t.TempDir()); !strings.Contains(out, "no problems found") {
+		t.Errorf("drill:\n%s", out)
+	}
+	s.checkRestore(at("short"))
+	s.refused(`until is "14:05", want a time with its zone`, nil, "backup", "verify", at("short"), "--until", "14:05")
+	s.refused("until.* empty", nil, "backup", "verify", at("short"), "--until=")
+	s.refused("exclude each other", nil, "backup", "verify", at("short"), "--until=1-1", "--before-operation=x")
+}
