@@ -1,6 +1,7 @@
 package catalog_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -171,5 +172,53 @@ func TestARestoreGoesOnWithADeletion(t *testing.T) {
 	open, err := catalog.Deletions(g.st, 10)
 	if err != nil || len(open) != 1 || open[0].Target(1).State != catalog.TargetPending {
 		t.Errorf("after the restore: %+v %v", open, err)
+	}
+}
+
+// A round of the log archive cuts the shards before the control group, and a deletion may end in between.
+func TestARestoreToARoundRepeatsADeletionThatItsShardsLack(t *testing.T) {
+	const erasedAt = 50
+	for name, c := range map[string]struct {
+		cut              uint64
+		reused, repeated bool
+		err              error
+	}{
+		"the shards have it":       {cut: erasedAt},
+		"and the name is in use":   {cut: erasedAt, reused: true},
+		"the shards lack it":       {cut: erasedAt - 1, repeated: true},
+		"the name has a new owner": {cut: erasedAt - 1, reused: true, err: catalog.ErrNameReused},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := queueGroup(t)
+			g.must(&catalog.CreateNamespace{Name: "ns"})
+			o := g.must(deletionOf("ns", "/delete")).Operation
+			last := []uint64{0}
+			for i := range o.Targets {
+				o.Targets[i].State = catalog.TargetCompleted
+				o.Targets[i].LastIndex = erasedAt
+				last = append(last, c.cut)
+			}
+			g.clear("ns")
+			g.must(record(o, o.Targets...))
+			if c.reused {
+				g.must(&catalog.CreateNamespace{Name: "ns"})
+			}
+			err := catalog.Restore(g.st, &catalog.Entry{Index: 1000, Stamp: g.now}, &catalog.RestoreCluster{
+				From: 7, Incarnation: 8, Last: last, First: 1000, Founder: founder("n1", 77), Round: "1-5",
+			})
+			if !errors.Is(err, c.err) {
+				t.Fatalf("the restore gives %v, want %v", err, c.err)
+			}
+			if err != nil {
+				return
+			}
+			open, err := catalog.Deletions(g.st, 10)
+			g.check(err)
+			ns, exists, err := catalog.GetNamespace(g.st, "ns")
+			g.check(err)
+			if (len(open) == 1) != c.repeated || exists != (c.repeated || c.reused) || exists && ns.Active() != c.reused {
+				t.Errorf("open deletions %+v, namespace %+v", open, ns)
+			}
+		})
 	}
 }

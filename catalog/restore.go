@@ -33,9 +33,8 @@ type RestoreCluster struct {
 	// Founder is the new cluster's only node; others join it later.
 	Founder Node
 	// Round names the round of the log archive that was replayed onto the backup, if any. Began and Last are then the
-	// round's. Partial says that some shards of that round may be any time behind the control group.
-	Round   string
-	Partial bool
+	// round's.
+	Round string
 	// LaterChanges becomes Restored.LaterChanges.
 	LaterChanges string
 }
@@ -246,11 +245,7 @@ func reopenDeletion(st State, m *meta, o *Operation, c *RestoreCluster) error {
 	}
 	if exists || !cleared {
 		where := strings.Join(o.shardsPastBackup(c.Last), ", ")
-		if !c.Partial {
-			return fmt.Errorf("%w: %q is in use again, but its deletion is missing in %s", ErrNameReused, name, where)
-		}
-		o.Detail = "the restore lacks this deletion in " + where + ", and the name was used again"
-		return nil
+		return fmt.Errorf("%w: %q is in use again, but its deletion is missing in %s", ErrNameReused, name, where)
 	}
 	if err := st.Delete(doneKey(o)); err != nil {
 		return err

@@ -15,17 +15,22 @@ import (
 // restored performs all steps of a restore and returns the new cluster's shard.
 func restored(t fataler, s *shardtest.Shard, from, incarnation, last uint64) (*shardtest.Shard, *shard.Restore) {
 	t.Helper()
+	r := &shard.Restore{From: from, Last: last}
+	return restoredBy(t, r, s, incarnation), r
+}
+
+func restoredBy(t fataler, r *shard.Restore, s *shardtest.Shard, incarnation uint64) *shardtest.Shard {
+	t.Helper()
 	out := s.Clone()
 	out.Machine = shard.NewMachine(shardtest.ShardNumber, incarnation)
 	out.Index = 1_000_000
-	r := &shard.Restore{From: from, Last: last}
 	for done := false; !done; out.Index++ {
 		var err error
 		if done, err = r.Step(out.Machine, out.State, &shard.Entry{Index: out.Index, Stamp: out.Now, Owner: out.Owner}); err != nil {
 			t.Fatalf("restore: %v", err)
 		}
 	}
-	return out, r
+	return out
 }
 
 // TestRestore checks that, for any history, a restored state passes the recount, is deterministic, has nothing in

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/shardtest"
@@ -135,6 +136,25 @@ func TestRelayAcrossRestores(t *testing.T) {
 			}
 			return true, nil
 		}))
+	}
+}
+
+// A subscription that changed while a round of the log archive was cut may have relayed to a shard that was cut earlier.
+func TestRestoreRelaysAnUnsettledSubscriptionAgain(t *testing.T) {
+	for unsettled, want := range map[bool]int{false: 0, true: 1} {
+		s := newStreamShard(t, pushToD())
+		s.must(&shard.RaiseVersion{To: uint32(rules.LogArchive)})
+		s.must(shardtest.Publish(orders, "x"))
+		s.must(&shard.SaveRelay{Part: orders, Term: 1, Through: 1, Cursors: []shard.RelayProgress{{Key: hooks.Key, Offset: 1}}})
+		changed := pushToD()
+		changed.Version++
+		s.install(changed)
+		r := &shard.Restore{From: shardtest.Incarnation, Last: s.Index}
+		r.Unsettled = func(_, key string) bool { return unsettled && key == hooks.Key }
+		s.Shard = restoredBy(t, r, s.Shard, shardtest.Incarnation+1)
+		if got := len(s.batch().Entries); got != want {
+			t.Errorf("unsettled: %t; %d entries are relayed again, want %d", unsettled, got, want)
+		}
 	}
 }
 

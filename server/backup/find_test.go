@@ -39,6 +39,7 @@ func TestChoose(t *testing.T) {
 		"a rescue dated early":    {[]Listed{made("rescue", "a", 1, 5, 12), a1, a2}, "rescue"},
 		"a rescue that is behind": {[]Listed{made("rescue", "a", 1, 5, 7), a1, a2}, "a2"},
 		"a rescue with a loss":    {[]Listed{made("rescue", "a", 1, 8, 1), a1, a2}, "rescue a2"},
+		"shards were added":       {[]Listed{a2, made("a3", "a", 21, 6, 9, 1)}, "a3"},
 		"an unreadable newest":    {[]Listed{a1, {Location: "x", Began: time.Unix(11, 0)}}, "x"},
 		"an unreadable cluster":   {[]Listed{{Location: unreadable}, empty}, unreadable + " empty"},
 	} {

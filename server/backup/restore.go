@@ -375,8 +375,7 @@ func (r *restoring) control() error {
 			Boot:        r.boot,
 			LogVersion:  logcodec.Version,
 		},
-		Round:   r.point.Round,
-		Partial: r.salvaged,
+		Round: r.point.Round,
 	}
 	if r.out.Later != nil {
 		c.LaterChanges = r.out.Later.Summary()

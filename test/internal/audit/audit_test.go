@@ -101,6 +101,10 @@ var legal = map[string]func(*story){
 		s.attempt().Owner.Term = 3
 		s.Restored = true
 	},
+	"restored to before a submit": func(s *story) {
+		s.messages = s.messages[1:]
+		s.RestoredTo = noon
+	},
 	"one entry": func(s *story) {
 		s.messages[1].AcceptedPosition = "0:1"
 		slices.Reverse(s.Requests)
@@ -144,6 +148,7 @@ var faults = []struct {
 	{"", "acknowledged before it began", func(s *story) { s.Submitted[0].Began = noon.Add(time.Second) }},
 	// submits.go
 	{"", `the ledger has "msg_1"`, func(s *story) { s.Submitted[0].MessageID = "msg_3" }},
+	{"restored to before a submit", "msg_1", func(s *story) { s.RestoredTo = noon.Add(time.Nanosecond) }},
 	{"", "the payload is not", func(s *story) { s.Submitted[0].Payload[0] ^= 1 }},
 	{"", "the payload is not", func(s *story) { s.message().PayloadSha256 = "" }},
 	{"", "the destination or", func(s *story) { s.message().Destination = "other" }},
