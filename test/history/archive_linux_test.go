@@ -24,7 +24,7 @@ import (
 func archive(b *testing.B) {
 	c := newCluster(b, stage{nodes: 3})
 	location := filepath.Join(c.dir, "backups")
-	c.start("--backup-to", location, "--backup-continuous")
+	c.start(c.nodes.Founders(), "--backup-to", location, "--backup-continuous")
 	awaitArchive := func() {
 		c.awaitStatus(func(s *sealanev1.Cluster) error {
 			if p := s.RecoveryPoint; !p.GetContinuous() || p.Age.AsDuration() > 0 {

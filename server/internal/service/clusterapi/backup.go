@@ -72,7 +72,7 @@ type clientBackup struct {
 	groups *group.Set
 	stream sealanev1.ClusterService_BackupServer
 	began  time.Time
-	round archive.Name // was archived before the state is read, so the state has all its entries
+	round  archive.Name // was archived before the state is read, so the state has all its entries
 }
 
 func (c *clientBackup) Progress(bytes uint64) error {
@@ -88,16 +88,16 @@ func (c *clientBackup) Header(node string, h *peerv1.BackupHeader) error {
 	}
 	logVersion := rules.Stored(h.GetApplyVersion()).LogVersion()
 	header := &sealanev1.BackupHeader{
-		Incarnation: fmt.Sprintf("%016x", c.groups.Cluster.Incarnation),
-		Shards:      uint32(len(shards)),
-		NodeId:      node,
-		Index:       h.GetIndex(),
-		Bytes:       h.GetBytes(),
-		Digest:      hex.EncodeToString(h.GetDigest()),
-		LogVersion:  logVersion,
-		Began:       timestamppb.New(c.began),
-		ClusterKeys: h.GetClusterKeys(),
-		Term: h.GetTerm(),
+		Incarnation:  fmt.Sprintf("%016x", c.groups.Cluster.Incarnation),
+		Shards:       uint32(len(shards)),
+		NodeId:       node,
+		Index:        h.GetIndex(),
+		Bytes:        h.GetBytes(),
+		Digest:       hex.EncodeToString(h.GetDigest()),
+		LogVersion:   logVersion,
+		Began:        timestamppb.New(c.began),
+		ClusterKeys:  h.GetClusterKeys(),
+		Term:         h.GetTerm(),
 		ArchiveRound: c.round.String(),
 	}
 	return c.stream.Send(&sealanev1.BackupResponse{Part: &sealanev1.BackupResponse_Header{Header: header}})
