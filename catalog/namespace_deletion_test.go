@@ -186,7 +186,7 @@ func TestARestoreToARoundRepeatsADeletionThatItsShardsLack(t *testing.T) {
 		"the shards have it":       {cut: erasedAt},
 		"and the name is in use":   {cut: erasedAt, reused: true},
 		"the shards lack it":       {cut: erasedAt - 1, repeated: true},
-		"the name has a new owner": {cut: erasedAt - 1, reused: true, err: catalog.ErrNameReused},
+		"the name has a new owner": {cut: erasedAt - 1, reused: true, err: catalog.ErrNamespaceDeleted},
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := queueGroup(t)

@@ -358,14 +358,13 @@ func TestErrorsAreListed(t *testing.T) {
 	must(t, err)
 	declaration := regexp.MustCompile(`\bErr\w+ += errors\.New\("(.*)"\)`)
 	declared := 0
-	rejectNoCommand := []error{catalog.ErrUnknownCommand, catalog.ErrCorrupt, catalog.ErrNameReused}
 	for _, name := range files {
 		source, err := os.ReadFile(name)
 		must(t, err)
 		for _, match := range declaration.FindAllStringSubmatch(string(source), -1) {
 			declared++
 			text := match[1]
-			if !seen[text] && !slices.ContainsFunc(rejectNoCommand, func(err error) bool { return err.Error() == text }) {
+			if !seen[text] && text != catalog.ErrUnknownCommand.Error() && text != catalog.ErrCorrupt.Error() {
 				t.Errorf("%q of %s is not listed", text, name)
 			}
 		}
@@ -373,7 +372,7 @@ func TestErrorsAreListed(t *testing.T) {
 	if declared < len(seen) {
 		t.Errorf("found %d declarations for %d listed errors", declared, len(seen))
 	}
-	for _, err := range rejectNoCommand {
+	for _, err := range []error{catalog.ErrUnknownCommand, catalog.ErrCorrupt} {
 		if seen[err.Error()] {
 			t.Errorf("%v stops the group and is no verdict", err)
 		}

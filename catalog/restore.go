@@ -14,10 +14,6 @@ import (
 // already been resumed.
 var ErrNotPaused = errors.New("catalog: the cluster is not paused")
 
-// ErrNameReused means that a round of the log archive cannot be restored, because its groups have two different
-// namespaces under one name.
-var ErrNameReused = errors.New("catalog: a namespace was deleted and created again during the round")
-
 // RestoreCluster turns the control state of a backup into the initial state of a new cluster. What clients registered
 // is kept; the old nodes and placements are dropped, and open operations are cancelled. The new cluster is paused.
 type RestoreCluster struct {
@@ -197,10 +193,11 @@ func endOperations(st State, m *meta, c *RestoreCluster) error {
 	all = append(all, queued...)
 	for i := range all {
 		o := &all[i]
+		lacking := o.shardsPastBackup(c.Last)
 		switch {
-		case o.DeletesNamespace() && o.State == OperationCompleted && c.Round != "" && len(o.shardsPastBackup(c.Last)) > 0:
+		case o.DeletesNamespace() && o.State == OperationCompleted && c.Round != "" && len(lacking) > 0:
 			// A round cannot make deletions wait, so one may have ended between the cuts of a shard and of this group.
-			if err := reopenDeletion(st, m, o, c); err != nil {
+			if err := reopenDeletion(st, m, o, lacking); err != nil {
 				return err
 			}
 		case o.DeletesNamespace() && o.State.Done():
@@ -217,10 +214,10 @@ func endOperations(st State, m *meta, c *RestoreCluster) error {
 			}
 			o.State = OperationCancelled
 			o.Detail = "it was under way when the backup was taken that this cluster was restored from"
-		case len(o.shardsPastBackup(c.Last)) > 0 && (o.State == OperationCompleted || o.State == OperationOutstanding):
+		case len(lacking) > 0 && (o.State == OperationCompleted || o.State == OperationOutstanding):
 			o.State = OperationOutstanding
 			o.Detail = truncateDetail("it ended while the backup was taken that this cluster was restored from, " +
-				"and a part of its effect is missing in " + strings.Join(o.shardsPastBackup(c.Last), ", "))
+				"and a part of its effect is missing in " + strings.Join(lacking, ", "))
 		default:
 			continue
 		}
@@ -233,7 +230,8 @@ func endOperations(st State, m *meta, c *RestoreCluster) error {
 
 // reopenDeletion takes the name of a deleted namespace again, and has the shards repeat the deletion. If the name was
 // used since, that would delete its new owner's data, and not deleting would give that owner the old data.
-func reopenDeletion(st State, m *meta, o *Operation, c *RestoreCluster) error {
+// The round cannot be restored then, and the error is ErrNamespaceDeleted.
+func reopenDeletion(st State, m *meta, o *Operation, lacking []string) error {
 	name := o.Work.Destination
 	_, exists, err := GetNamespace(st, name)
 	if err != nil {
@@ -244,8 +242,8 @@ func reopenDeletion(st State, m *meta, o *Operation, c *RestoreCluster) error {
 		return err
 	}
 	if exists || !cleared {
-		where := strings.Join(o.shardsPastBackup(c.Last), ", ")
-		return fmt.Errorf("%w: %q is in use again, but its deletion is missing in %s", ErrNameReused, name, where)
+		where := strings.Join(lacking, ", ")
+		return fmt.Errorf("%w: %q is in use again, but its deletion is missing in %s", ErrNamespaceDeleted, name, where)
 	}
 	if err := st.Delete(doneKey(o)); err != nil {
 		return err

@@ -22,8 +22,8 @@ func decodeCommitted(index uint64, data []byte, e *Entry) error {
 // data of l if that is a command entry. Other entries and digest marks only move the applied index.
 //
 // A running replica (fsm), a stopped replica (Stopped.ApplyLog) and a restore (ApplyArchived) all call applyEntry, so
-// that they compute the same state. They do not share the loop around it. The fsm batches entries, answers callers, takes
-// digests and halts its group on an error, and the others need none of that.
+// that they compute the same state. They do not share the loop around it. The fsm batches entries, answers callers,
+// takes digests and halts its group on an error, and the others need none of that.
 func applyEntry(b *storage.Batch, l *raft.Log, e *Entry, apply applyFunc) (results []any, err error) {
 	// The entry is committed, so refusing its batch as too large would stop every replica for good.
 	b.AllowLarge()

@@ -21,8 +21,8 @@ func (g *Group) CommittedEntry(index uint64) (l raft.Log, err error) {
 	return l, err
 }
 
-// ApplyArchived adds the effects of an entry that CommittedEntry has returned to a batch, and returns the decoded entry.
-// apply must behave like StateMachine.Apply.
+// ApplyArchived adds the effects of an entry that CommittedEntry has returned to a batch, and returns the decoded
+// entry. apply must behave like StateMachine.Apply.
 func ApplyArchived(
 	b *storage.Batch, index, term uint64, data []byte, apply func(*storage.Batch, Entry) ([]any, error),
 ) (e Entry, err error) {

@@ -62,7 +62,8 @@ func finishedIn(ctx context.Context, f folder) ([]Listed, error) {
 	}
 	all = slices.DeleteFunc(all, func(b Listed) bool { return b.Status == Unfinished })
 	if len(all) == 0 {
-		return nil, fmt.Errorf("%w: %s has no %s, and no backup under it has one", ErrUnfinished, f.Path(""), ManifestName)
+		return nil, fmt.Errorf("%w: %s has no %s, and no backup under it has one", ErrUnfinished, f.Path(""),
+			ManifestName)
 	}
 	return all, nil
 }

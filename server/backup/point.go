@@ -176,7 +176,9 @@ func manifestOf(r *archive.Round) *Manifest {
 }
 
 // pointAtOrBefore returns the newest restore point up to a round, or nil if the chain's bases are newer than that.
-func (c *storedChain) pointAtOrBefore(ctx context.Context, a *archive.Archive, r *archive.Round) (*archive.Round, error) {
+func (c *storedChain) pointAtOrBefore(
+	ctx context.Context, a *archive.Archive, r *archive.Round,
+) (*archive.Round, error) {
 	if !r.IsPoint() && r.LastPoint > c.start().Sequence {
 		var err error
 		if r, err = a.Read(ctx, r.Name().At(r.LastPoint), archive.Front); err != nil {

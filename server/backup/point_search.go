@@ -199,9 +199,10 @@ func (s *pointSearch) findOperation(ctx context.Context) error {
 			case step.Err != nil:
 				return step.Err
 			default:
-				if s.operation = s.registrationIn(step.Round); s.operation != nil {
-					return nil
-				}
+				s.operation = s.registrationIn(step.Round)
+			}
+			if s.operation != nil {
+				return nil
 			}
 		}
 	}

@@ -66,7 +66,8 @@ type Restored struct {
 	Replayed *Replayed `json:"replayed,omitempty"`
 	// Later is set if the log archive has changes from after the restored point.
 	Later *Later `json:"later,omitempty"`
-	// SkippedBases has the errors of newer backups that were damaged, one on each line. The result lacks nothing for it.
+	// SkippedBases has the errors of newer backups that were damaged, one on each line. The result lacks nothing for
+	// it.
 	SkippedBases string `json:"skipped_bases,omitempty"`
 }
 
@@ -93,7 +94,8 @@ func (p *Point) Restore(ctx context.Context, o RestoreOptions) (*Restored, error
 	}
 	if first, ok := errors.AsType[registeredEarlier](err); ok && first.index < p.operationIndex {
 		goal := Goal{BeforeOperation: p.Operation, Cluster: p.cluster}
-		earlier, err := findPoint(ctx, p.location, pointSearch{Goal: goal, progress: o.Progress, registeredAt: first.index})
+		search := pointSearch{Goal: goal, progress: o.Progress, registeredAt: first.index}
+		earlier, err := findPoint(ctx, p.location, search)
 		if err != nil {
 			return nil, err
 		}
@@ -383,7 +385,7 @@ func (r *restoring) control() error {
 	err := r.apply(catalog.ControlGroup, r.first, func(b *storage.Batch) error {
 		return catalog.Restore(b, &catalog.Entry{Index: r.first, Stamp: r.now}, c)
 	})
-	if errors.Is(err, catalog.ErrNameReused) {
+	if errors.Is(err, catalog.ErrNamespaceDeleted) {
 		before := r.point.round.Began.UTC().Format(time.RFC3339Nano)
 		return fmt.Errorf("%w: %w; add --until %s for the point before", ErrNoPoint, err, before)
 	}

@@ -167,8 +167,8 @@ func (s *Series) Tidy(ctx context.Context, all []Listed) error {
 // Prune removes the finished backups that are older than the newest keep complete ones, and returns their locations.
 // The backup at the location latest counts as the newest, even if another node's clock gave an older backup a later
 // date. If that backup is not complete, nothing is removed. A damaged or unreadable backup does not count towards keep,
-// and is removed by its age alone. Extra backups are counted apart, and also go once they are older than every scheduled
-// backup that stays. The rounds of the log archive go once they are older than every base that stays.
+// and is removed by its age alone. Extra backups are counted apart, and also go once they are older than every
+// scheduled backup that stays. The rounds of the log archive go once they are older than every base that stays.
 func (s *Series) Prune(ctx context.Context, keep int, latest string) (removed []string, err error) {
 	all, err := s.List(ctx)
 	if err != nil {

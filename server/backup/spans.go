@@ -148,7 +148,8 @@ func (p *Point) VerifyRounds(ctx context.Context, progress func(Progress)) (v *V
 			if err := v.add(rounds, &c, step); err != nil {
 				return nil, err
 			}
-			if at.Done = min(v.Bytes, at.Total); progress != nil {
+			at.Done = min(v.Bytes, at.Total)
+			if progress != nil {
 				progress(at)
 			}
 		}

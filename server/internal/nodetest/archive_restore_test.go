@@ -12,12 +12,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/server/backup"
+	"github.com/sealane/sealane/server/internal/base/archive"
+	"github.com/sealane/sealane/server/internal/base/location"
 	"github.com/sealane/sealane/server/internal/replica/group"
 )
 
@@ -115,6 +119,45 @@ func TestRestoreToBeforeAMistake(t *testing.T) {
 		c.awaitArchive("n1")
 		restored, _ = c.restore(backup.Goal{BeforeOperation: "default/oops"}, key)
 		restored.equal("dead letters", len(restored.deadLetters("")), 1)
+	})
+}
+
+func TestDrillComparesTheReplayWithTheLiveDigests(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := startArchived(t, 1)
+		c.awaitArchive("n1")
+		c.send("n1", 4)
+		c.through("n1").operate(`"verify_digests":{}`)
+		t.Pause(10 * time.Second)
+		c.destroy()
+		drill := func() (*backup.Replayed, error) {
+			point, err := backup.FindPoint(t.Context(), c.Path, backup.Goal{}, nil)
+			t.Must(err)
+			report, err := server.Drill(t.Context(), c.Path, server.DrillOptions{ScratchDir: t.TempDir(), Point: point})
+			if report == nil {
+				t.Fatal(err)
+			}
+			return report.Restored.Replayed, err
+		}
+		replayed, err := drill()
+		if err != nil || replayed.Compared == 0 {
+			t.Fatalf("the drill has replayed %+v: %v", replayed, err)
+		}
+
+		// The newest round is written again with other digests, as if apply were not deterministic.
+		rounds := archive.In(location.Directory{FS: vfs.Default, Dir: c.Path}, c.spans()[0].Incarnation)
+		newest, _ := archive.ParseName(replayed.Round)
+		r, err := rounds.Read(t.Context(), newest, archive.Whole)
+		t.Must(err)
+		for i := range r.Groups {
+			r.Groups[i].Digest = "00"
+		}
+		t.Must(os.Remove(rounds.Path(newest)))
+		t.Must(rounds.Append(t.Context(), r))
+		if _, err := drill(); err == nil || !strings.Contains(err.Error(), "where the cluster had 00") {
+			t.Errorf("with other digests: %v", err)
+		}
 	})
 }
 

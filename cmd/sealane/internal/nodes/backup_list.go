@@ -97,8 +97,7 @@ func printSpans(out io.Writer, spans []backup.Span) {
 	for _, s := range spans {
 		from, to := "-", "-"
 		if s.From.IsZero() && len(s.Problems) == 0 {
-			notes = append(notes, fmt.Sprintf("the rounds up to %s cannot be restored without a backup that is their base",
-				s.Round))
+			notes = append(notes, fmt.Sprintf("the rounds up to %s cannot be restored: they have no base", s.Round))
 		} else if !s.From.IsZero() {
 			from, to = secondAfter(s.From), secondAfter(s.To)
 			if previous.Incarnation == s.Incarnation {

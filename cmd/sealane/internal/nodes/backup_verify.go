@@ -17,10 +17,10 @@ func backupVerify(a *cli.App) *cobra.Command {
 	var flags pointFlags
 	c := &cobra.Command{
 		Use: "verify DIR", Short: "Check a backup and the log archive; needs no cluster", Args: cli.Args("DIR"),
-		Long: `Reads the whole backup and checks its checksums, keys, digests and shard counters. It then reads every round
-of the cluster's log archive, and checks that the rounds continue each other and the backups. It changes
-nothing. If anything is damaged, it names the files and exits with 1. In a bucket, a file above 128 MiB is
-checked only against its checksum, which covers every byte.` + newestHelp + s3Help,
+		Long: `Reads the whole backup and checks its checksums, keys, digests and shard counters. It then reads
+every round of the cluster's log archive, and checks that the rounds continue each other and the backups. It
+changes nothing. If anything is damaged, it names the files and exits with 1. In a bucket, a file above 128 MiB
+is checked only against its checksum, which covers every byte.` + newestHelp + s3Help,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := backupContext(a, cmd)
 			point, err := flags.find(ctx, a, cmd, args[0])
@@ -82,13 +82,14 @@ func (r *pointReport) print(a *cli.App, point *backup.Point) error {
 		return err
 	}
 	if len(r.NotRecounted) > 0 {
-		fmt.Fprintf(a.Out, "\nchecked by checksum only, because of their size: %s\n", strings.Join(r.NotRecounted, ", "))
+		fmt.Fprintln(a.Out, "\nchecked by checksum only, because of their size:", strings.Join(r.NotRecounted, ", "))
 	}
 	if v := r.Archive; v != nil {
 		fmt.Fprintf(a.Out, "\nlog archive: %d good %s, %s\n", v.Rounds, cli.Plural(int(v.Rounds), "round"),
 			approximateSize(v.Bytes))
 		if len(v.ClusterKeys) > 0 {
-			fmt.Fprintln(a.Out, "their secrets need the cluster keys:", cli.Printable(strings.Join(v.ClusterKeys, ", ")))
+			keys := strings.Join(v.ClusterKeys, ", ")
+			fmt.Fprintln(a.Out, "their secrets need the cluster keys:", cli.Printable(keys))
 		}
 	}
 	for _, p := range r.Problems {

@@ -28,9 +28,9 @@ import (
 //	32    SHA-256 of everything before it, which is the round's checksum
 //	-     body, one zstd frame: the entries of each shard in turn
 //
-// An entry is its term, the length of its data, and the data. Terms and lengths are varints. The header has the checksum
-// of the body. So a reader that wants only the header or the control group can stop before the body, and still check
-// what it has read.
+// An entry is its term, the length of its data, and the data. Terms and lengths are varints. The header has the
+// checksum of the body. So a reader that wants only the header or the control group can stop before the body, and still
+// check what it has read.
 const (
 	magic         = "SL-ROUND"
 	prefixBytes   = len(magic) + 4 + 4

@@ -16,7 +16,8 @@ const (
 	BatchBytes = 1 << 20
 	// entryOverhead is what an entry costs beyond its data, so that the limits also bound the number of entries.
 	entryOverhead = 64
-	// maxCost bounds a round that has exceeded RoundBytes by a batch, which has exceeded BatchBytes by the largest entry.
+	// maxCost bounds a round that has exceeded RoundBytes by a batch, which has exceeded BatchBytes by the largest
+	// entry.
 	maxCost = RoundBytes + BatchBytes + storage.MaxEntryBytes + entryOverhead
 )
 
@@ -79,8 +80,8 @@ type Header struct {
 	// LastPoint is the sequence number of the newest restore point, which may be this round.
 	LastPoint  uint64 `json:"last_point"`
 	LogVersion uint32 `json:"log_version"`
-	// ClusterKeys are the IDs of the keys with which this round's secrets are encrypted. A round without secrets repeats
-	// those of its predecessor.
+	// ClusterKeys are the IDs of the keys with which this round's secrets are encrypted. A round without secrets
+	// repeats those of its predecessor.
 	ClusterKeys []string `json:"cluster_keys,omitempty"`
 	// Groups has the control group, and then the shards in order.
 	Groups []Group `json:"groups"`

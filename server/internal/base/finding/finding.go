@@ -105,7 +105,7 @@ const (
 	salvageKept = "make a backup of that copy with `sealane backup create DIR --from-data-dir COPY`, salvage its " +
 		"messages as docs/operating/damage.md says, and remove the copy"
 	checkBackup  = "the log of a node with --backup-to has the reason; `sealane backup create DIR` takes one now"
-	checkArchive = "give all nodes the same --backup-to, in S3 or on a mount that they share, and the right to write there"
+	checkArchive = "give all nodes the same --backup-to, in S3 or on a shared mount, and the right to write there"
 	sameAccess   = "give all nodes the same file or setting; `sealane api-key revoke ID --reason TEXT`, " +
 		"sent to a node that has a key, ends it on all"
 	replaceAuthority = "on a node's host run `sealane cluster rotate-keys --authority --reason TEXT`, and give the " +

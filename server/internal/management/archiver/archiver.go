@@ -1,10 +1,10 @@
 // Package archiver writes the log archive of a cluster, and measures the cluster's recovery point.
 //
-// Every node has an Archiver. Of the nodes with backup-continuous, one at a time writes (turn.go). Every few seconds the
-// writer asks how far each Raft group has committed (cut.go), and stores the new entries as a round (round.go). It takes
-// the end of the archive from the location itself (head.go), so a new writer needs nothing from the last one. The other
-// nodes learn that end through the periodic Hello calls, and keep their logs from there on (this file). status.go reports
-// what a restore would lack. Package autobackup takes the bases.
+// Every node has an Archiver. Of the nodes with backup-continuous, one at a time writes (turn.go). Every few seconds
+// the writer asks how far each Raft group has committed (cut.go), and stores the new entries as a round (round.go). It
+// takes the end of the archive from the location itself (head.go), so a new writer needs nothing from the last one. The
+// other nodes learn that end through the periodic Hello calls, and keep their logs from there on (this file). status.go
+// reports what a restore would lack. Package autobackup takes the bases.
 //
 // Nothing here appends to a Raft log or delays a write, and no failure stops the node.
 package archiver

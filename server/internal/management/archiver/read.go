@@ -120,7 +120,7 @@ func (w *writer) readLog(
 	defer cancel()
 	got, err := link.Peer().ReadLog(ctx, request)
 	if err != nil {
-		return nil, fmt.Errorf("read the log of %s on node %s: %w", catalog.GroupName(number), node, apierr.PeerError(err))
+		return nil, fmt.Errorf("log of %s on node %s: %w", catalog.GroupName(number), node, apierr.PeerError(err))
 	}
 	return got, nil
 }

@@ -57,13 +57,13 @@ func (w *writer) beginChain(ctx context.Context, c *cut) error {
 }
 
 func (c *cut) newRound(name archive.Name) *archive.Round {
-	r := &archive.Round{Header: archive.Header{Chain: name.Chain, Sequence: name.Sequence, Began: c.began, Ended: c.ended}}
+	h := archive.Header{Chain: name.Chain, Sequence: name.Sequence, Began: c.began, Ended: c.ended}
 	version := rules.Version(rules.LogArchive)
 	for _, g := range c.groups {
 		version = max(version, g.version) // 0 for a group of which no replica has reported
 	}
-	r.LogVersion = version.LogVersion()
-	return r
+	h.LogVersion = version.LogVersion()
+	return &archive.Round{Header: h}
 }
 
 // packer stores the entries of one cut, in as many rounds as they need.

@@ -35,7 +35,8 @@ func (s *Scrubber) cutLogs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	stored = slices.DeleteFunc(stored, func(number uint32) bool { return number == catalog.ControlGroup }) // no payloads
+	// The control group has no payloads.
+	stored = slices.DeleteFunc(stored, func(number uint32) bool { return number == catalog.ControlGroup })
 	// Choose the cuts of all shards first. One round of the log archive then covers them all.
 	through := make([]uint64, len(stored))
 	for i, number := range stored {
