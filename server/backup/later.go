@@ -63,33 +63,40 @@ func (l *Later) Summary() string {
 // laterSearch collects a Later.
 type laterSearch struct {
 	Later
-	control catalog.Reader // as it is at the point
-	at      time.Time      // of the round that is being read
-	listed  map[Change]bool
+	control  catalog.Reader // as it is at the point
+	applied  uint64         // the index of that state
+	progress func(Progress)
+	at       time.Time // of the round that is being read
+	listed   map[Change]bool
 }
 
-// findLater reads the control group's entries after the point. Call it before the control group's state is changed.
-func (r *restoring) findLater(ctx context.Context, rounds *archive.Archive) error {
+// findLater reads the control group's entries after the point, in the cluster's own archive and in those of the
+// clusters that were restored from it. Call it before the control group's state is changed.
+func (r *restoring) findLater(ctx context.Context, backups folder) error {
+	s := &laterSearch{
+		control:  r.controlState(),
+		applied:  r.last[catalog.ControlGroup],
+		progress: r.Progress,
+		at:       r.began,
+		listed:   map[Change]bool{},
+	}
 	reached := r.m.round()
 	if r.point.round != nil {
 		reached = r.point.round.Name()
 	}
-	s := &laterSearch{control: r.controlState(), at: r.began, listed: map[Change]bool{}}
-	for _, c := range r.point.stored {
-		if c.Last.Compare(reached) <= 0 {
-			continue
+	if err := s.readArchive(ctx, archive.In(backups, r.m.Incarnation), r.point.stored, reached); err != nil {
+		return err
+	}
+	for _, cluster := range r.point.descendants {
+		s.noteUnknown(fmt.Sprintf("cluster %s was restored from this one; its changes are listed only as far as its "+
+			"log archive has them, which begins at its resume", cluster))
+		rounds := archive.In(backups, cluster)
+		chains, err := chainsOf(ctx, rounds, nil)
+		if err != nil {
+			return err
 		}
-		first := c.First
-		if first.Chain == reached.Chain {
-			first = reached.Next()
-		}
-		for step := range rounds.Walk(ctx, first, c.Last, archive.Front) {
-			if r.Progress != nil {
-				r.Progress(Progress{File: "later changes in round " + step.Name.String()})
-			}
-			if err := s.read(step, r.last[catalog.ControlGroup], reached); err != nil {
-				return err
-			}
+		if err := s.readArchive(ctx, rounds, chains, archive.Name{}); err != nil {
+			return err
 		}
 	}
 	if s.Summary() != "" {
@@ -98,12 +105,32 @@ func (r *restoring) findLater(ctx context.Context, rounds *archive.Archive) erro
 	return nil
 }
 
+// readArchive reads the rounds that follow the one which the restore has reached.
+func (s *laterSearch) readArchive(
+	ctx context.Context, rounds *archive.Archive, chains []storedChain, reached archive.Name,
+) error {
+	for _, c := range chains {
+		if c.Last.Compare(reached) <= 0 {
+			continue
+		}
+		first := slices.MaxFunc([]archive.Name{c.First, reached.Next()}, archive.Name.Compare)
+		for step := range rounds.Walk(ctx, first, c.Last, archive.Front) {
+			if s.progress != nil {
+				s.progress(Progress{File: "later changes in round " + step.Name.String()})
+			}
+			if err := s.read(step, step.Name == first, reached); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // maxUnknown bounds Later.Unknown.
 const maxUnknown = 20
 
-// read takes the changes of one round. The restored state has the control group's entries up to the index applied, and
-// is of the round reached.
-func (s *laterSearch) read(step archive.Step, applied uint64, reached archive.Name) error {
+// read takes the changes of one round. isFirst says that no earlier round of its chain was read.
+func (s *laterSearch) read(step archive.Step, isFirst bool, reached archive.Name) error {
 	if errors.Is(step.Err, ErrDamaged) || errors.Is(step.Err, ErrVersion) {
 		s.noteUnknown(step.Err.Error())
 		return nil
@@ -112,14 +139,14 @@ func (s *laterSearch) read(step archive.Step, applied uint64, reached archive.Na
 		return step.Err
 	}
 	control := step.Round.Groups[catalog.ControlGroup]
-	if step.Name.Sequence == 1 && control.After.Index > applied {
+	if isFirst && control.After.Index > s.applied {
 		s.noteUnknown(fmt.Sprintf("the archive has nothing from %s to %s", s.at.UTC().Format(time.RFC3339),
 			step.Round.Began.UTC().Format(time.RFC3339)))
 	}
 	// A backup without a round may be newer than a whole chain. A later chain may use the point's indexes again.
 	isLaterChain := reached.Chain != 0 && step.Name.Chain > reached.Chain
 	for i, e := range step.Round.Entries[catalog.ControlGroup] {
-		if control.After.Index+1+uint64(i) <= applied && !isLaterChain {
+		if control.After.Index+1+uint64(i) <= s.applied && !isLaterChain {
 			continue
 		}
 		s.at = step.Round.Ended
@@ -197,13 +224,15 @@ func definitionName(key string) string {
 func (s *laterSearch) noteOperation(id string, w *controlops.Work) {
 	id = strings.TrimPrefix(id, w.Namespace+"/")
 	name := definitionName(w.Destination)
+	if w.RemovesDestination() {
+		s.add("deletion", w.Namespace, "%s", name)
+		return
+	}
 	switch w.Kind {
 	case controlops.Erase:
 		s.add("erasure", w.Namespace, "entry %d-%d of %s", w.Slot, w.Offset, name)
 	case controlops.DeleteNamespace:
 		s.add("deletion", w.Destination, wholeNamespace)
-	case controlops.DeleteStream, controlops.DeleteSubscription:
-		s.add("deletion", w.Namespace, "%s", name)
 	case controlops.CloseLane:
 		s.add("deletion", w.Namespace, "the lanes of %s", name)
 	case controlops.PauseLane:
@@ -234,6 +263,9 @@ func (s *laterSearch) noteDefinition(c *catalog.ApplyDestination) error {
 func changedParts(before, after catalog.Destination) (parts []string) {
 	if after.SwitchedOff && !before.SwitchedOff {
 		parts = append(parts, "switched off")
+	}
+	if before.SwitchedOff && !after.SwitchedOff {
+		parts = append(parts, "switched on")
 	}
 	oldTarget, errOld := kinds.TargetOf(&before)
 	newTarget, errNew := kinds.TargetOf(&after)

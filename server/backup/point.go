@@ -20,9 +20,10 @@ var ErrNoPoint = errors.New("backup: no such restore point")
 type Goal struct {
 	// Until selects the newest point that has nothing from after this time.
 	Until time.Time
-	// Round names a restore point of the log archive, such as 1-4711.
+	// Round names a restore point of the log archive, such as 1-4711. It needs Cluster if the location holds several.
 	Round string
-	// BeforeOperation selects the newest point that lacks the operation with this ID, or NAMESPACE/ID.
+	// BeforeOperation selects the newest point that lacks the operation NAMESPACE/ID. An ID alone names an operation of
+	// the default namespace or the cluster, or else of the only namespace that has used the ID.
 	BeforeOperation string
 	// Cluster is the incarnation of the cluster, for a location that holds several.
 	Cluster string
@@ -43,7 +44,9 @@ type Point struct {
 	olderBases     []string       // may replace Backup, newest first
 	operationIndex uint64         // at which the search has found Operation
 	stored         []storedChain
-	damage         error // of a round that the goal may include
+	damage         error     // of a round that the goal may include
+	badBases       []Problem // backups that are newer than Backup, and cannot be restored
+	descendants    []string  // the clusters of the location that were restored from this one
 }
 
 // FindPoint returns the point of a location that a goal selects. A location that is itself a backup gives that backup.
@@ -78,6 +81,10 @@ func findPoint(ctx context.Context, location string, search pointSearch) (*Point
 			clusters[b.cluster()] = append(clusters[b.cluster()], b)
 		}
 	}
+	if goal.Round != "" && len(clusters) > 1 {
+		reason := fmt.Sprintf("%s holds %d clusters, so round %s needs --cluster", location, len(clusters), goal.Round)
+		return nil, &AmbiguousError{Reason: reason, Candidates: all}
+	}
 	var candidates []Listed
 	points := map[string]*Point{} // by the candidates' locations
 	var reasons []string
@@ -110,6 +117,13 @@ func findPoint(ctx context.Context, location string, search pointSearch) (*Point
 	if p.damage != nil {
 		return nil, stoppedAt(p.damage, p.round, p.Backup)
 	}
+	isParent := func(a Ancestor) bool { return a.Incarnation == p.cluster }
+	for _, b := range all {
+		descends := b.manifest != nil && slices.ContainsFunc(b.manifest.Ancestors, isParent)
+		if descends && !slices.Contains(p.descendants, b.Incarnation) {
+			p.descendants = append(p.descendants, b.Incarnation)
+		}
+	}
 	return p, nil
 }
 
@@ -118,8 +132,8 @@ func stoppedAt(err error, lastGood *archive.Round, backup string) error {
 	if lastGood == nil {
 		return fmt.Errorf("%w; the last good point is the backup %s, so name that to restore it", err, backup)
 	}
-	return fmt.Errorf("%w; the last good point is of %s, so add --until %s to restore it", err,
-		lastGood.Began.UTC().Format(time.RFC3339), lastGood.Name())
+	return fmt.Errorf("%w; the last good point is of %s, so add --cluster %s --until %s to restore it", err,
+		lastGood.Began.UTC().Format(time.RFC3339), lastGood.Incarnation, lastGood.Name())
 }
 
 // storedChain is a chain of the archive with the backups that it can be replayed onto.

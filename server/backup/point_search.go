@@ -1,10 +1,12 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -188,6 +190,7 @@ func (s *pointSearch) noteDamage(at archive.Name, err error) {
 // findOperation searches the control group's entries for the registration of an operation, newest first.
 func (s *pointSearch) findOperation(ctx context.Context) error {
 	unread := ""
+	found := map[string]*foundOperation{} // the newest registration of each ID that may be meant
 	for _, c := range slices.Backward(s.chains) {
 		for step := range s.archive.Walk(ctx, c.Last, c.First, archive.Front) {
 			if s.progress != nil {
@@ -199,33 +202,47 @@ func (s *pointSearch) findOperation(ctx context.Context) error {
 			case step.Err != nil:
 				return step.Err
 			default:
-				s.operation = s.registrationIn(step.Round)
+				s.noteRegistrations(step.Round, found)
 			}
+			// The default namespace's IDs are registered as they are, and the cluster's with a slash before them.
+			given := strings.TrimPrefix(s.BeforeOperation, catalog.DefaultNamespace+"/")
+			s.operation = cmp.Or(found[given], found["/"+s.BeforeOperation])
 			if s.operation != nil {
 				return nil
 			}
 		}
 	}
-	s.why = fmt.Sprintf("operation %.200q is not in the log archive of cluster %s%s", s.BeforeOperation,
-		s.archive.Incarnation, unread)
+	switch ids := slices.Sorted(maps.Keys(found)); len(ids) {
+	case 0:
+		s.why = fmt.Sprintf("operation %.200q is not in the log archive of cluster %s%s", s.BeforeOperation,
+			s.archive.Incarnation, cmp.Or(unread, ", which lacks its gaps and the time before a resume"))
+	case 1:
+		s.operation = found[ids[0]]
+	default:
+		return fmt.Errorf("%w: several namespaces have that operation, so name one of %.500s", ErrNoPoint,
+			strings.Join(ids, ", "))
+	}
 	return nil
 }
 
-func (s *pointSearch) registrationIn(r *archive.Round) *foundOperation {
+// noteRegistrations adds the operations of a round that the goal may mean, unless found has them from a later round.
+func (s *pointSearch) noteRegistrations(r *archive.Round, found map[string]*foundOperation) {
 	for i, e := range r.Entries[catalog.ControlGroup] {
 		index := r.Groups[catalog.ControlGroup].After.Index + 1 + uint64(i)
 		commands, _ := group.ControlCommands(e.Data) // an entry that cannot be decoded has registered nothing
 		for _, command := range commands {
 			c, ok := command.(*catalog.RegisterOperation)
-			if ok && namesOperation(s.BeforeOperation, c.ID) && (s.registeredAt == 0 || s.registeredAt == index) {
-				return &foundOperation{id: c.ID, round: r.Name(), index: index}
+			if !ok || found[c.ID] != nil || s.registeredAt != 0 && s.registeredAt != index {
+				continue
+			}
+			if namesOperation(s.BeforeOperation, c.ID) {
+				found[c.ID] = &foundOperation{id: c.ID, round: r.Name(), index: index}
 			}
 		}
 	}
-	return nil
 }
 
-// namesOperation reports whether an operator's ID means a registered one. That has its namespace and a slash before it,
+// namesOperation reports whether an operator's ID may mean a registered one. That has its namespace and a slash before it,
 // except in the default namespace.
 func namesOperation(given, registered string) bool {
 	return registered == strings.TrimPrefix(given, catalog.DefaultNamespace+"/") ||
@@ -259,6 +276,12 @@ func (s *pointSearch) pointOf(candidate Listed, location string) *Point {
 		p.olderBases = bases[1:]
 		p.Round = candidate.Round
 		p.round = s.best
+		base := slices.IndexFunc(s.backups, func(b Listed) bool { return b.Location == p.Backup })
+		for _, b := range s.backups[base+1:] {
+			if b.Status != Complete && b.Began.Before(s.best.Began) {
+				p.badBases = append(p.badBases, Problem{File: b.Location, Text: b.Problem})
+			}
+		}
 	}
 	reached, isBase := archive.ParseName(candidate.Round)
 	hasRounds := func(c storedChain) bool { return c.Last.Chain == reached.Chain && c.Last.Compare(reached) >= 0 }

@@ -85,6 +85,9 @@ func Restore(ctx context.Context, dir string, o RestoreOptions) (*Restored, erro
 func (p *Point) Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 	out, err := p.restoreFrom(ctx, p.Backup, o)
 	skipped := ""
+	for _, bad := range p.badBases {
+		skipped += bad.Text + "\n"
+	}
 	for _, older := range p.olderBases {
 		if _, inBase := errors.AsType[baseError](err); !inBase || !errors.Is(err, ErrDamaged) {
 			break
@@ -263,7 +266,7 @@ func (r *restoring) fillAll(ctx context.Context) error {
 
 // useArchive replays the log archive up to the point, and finds the changes that came later.
 func (r *restoring) useArchive(ctx context.Context) error {
-	if len(r.point.stored) == 0 {
+	if len(r.point.stored)+len(r.point.descendants) == 0 {
 		return nil
 	}
 	f, err := openFolder(r.point.location)
@@ -280,7 +283,7 @@ func (r *restoring) useArchive(ctx context.Context) error {
 	if err := r.checkLacksOperation(); err != nil {
 		return err
 	}
-	return r.findLater(ctx, rounds)
+	return r.findLater(ctx, f)
 }
 
 // markFormat raises the data directory's format version to the group's, so that older releases refuse a directory with

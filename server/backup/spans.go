@@ -14,8 +14,8 @@ import (
 // Span is a period to which a cluster can be restored: one chain of its log archive, from the oldest base on.
 type Span struct {
 	Incarnation string `json:"incarnation"`
-	// From is when the oldest base ended, and To when the newest restore point did. Both are zero for a chain that
-	// cannot be restored.
+	// From is when the oldest base ended, and To when the newest restore point did that no missing round cuts off. Both
+	// are zero for a chain that cannot be restored.
 	From time.Time `json:"from,omitzero"`
 	To   time.Time `json:"to,omitzero"`
 	// Round names that restore point, or else the chain's newest round.
@@ -71,7 +71,13 @@ func (c *storedChain) span(ctx context.Context, rounds *archive.Archive) Span {
 	if len(c.bases) == 0 {
 		return s
 	}
-	missing := slices.Clone(c.Missing)
+	newestBase := c.bases[len(c.bases)-1].manifest
+	s.From = c.bases[0].manifest.Finished
+	s.To = newestBase.Finished
+	for _, b := range c.bases {
+		s.ClusterKeys = mergeKeys(s.ClusterKeys, b.manifest.ClusterKeys)
+	}
+	last, missing := c.Last, slices.Clone(c.Missing)
 	if c.First.Compare(c.start().Next()) > 0 {
 		missing = slices.Insert(missing, 0, c.start().Next())
 	}
@@ -79,11 +85,17 @@ func (c *storedChain) span(ctx context.Context, rounds *archive.Archive) Span {
 		if name.Compare(c.start()) > 0 {
 			s.Problems = append(s.Problems, rounds.Damaged(name, fs.ErrNotExist).Error())
 		}
+		if name.Compare(newestBase.round()) > 0 {
+			last.Sequence = min(last.Sequence, name.Sequence-1)
+		}
 	}
-	point, err := rounds.Read(ctx, c.Last, archive.Front)
+	if last.Compare(c.First) < 0 {
+		return s
+	}
+	point, err := rounds.Read(ctx, last, archive.Front)
 	if errors.Is(err, ErrDamaged) {
 		s.Problems = append(s.Problems, err.Error())
-		point, err = rounds.Readable(ctx, c.start(), c.Last)
+		point, err = rounds.Readable(ctx, c.start(), last)
 	}
 	if point != nil {
 		point, err = c.pointAtOrBefore(ctx, rounds, point)
@@ -91,17 +103,13 @@ func (c *storedChain) span(ctx context.Context, rounds *archive.Archive) Span {
 	if err != nil {
 		s.Problems = append(s.Problems, err.Error())
 	}
-	if point == nil {
+	if point == nil || point.Ended.Before(s.To) {
 		return s
 	}
-	s.From = c.bases[0].manifest.Finished
 	s.To = point.Ended
 	s.Round = point.Name().String()
 	s.PartialShards = point.PartialShards()
-	s.ClusterKeys = point.ClusterKeys
-	for _, b := range c.bases {
-		s.ClusterKeys = mergeKeys(s.ClusterKeys, b.manifest.ClusterKeys)
-	}
+	s.ClusterKeys = mergeKeys(s.ClusterKeys, point.ClusterKeys)
 	return s
 }
 
@@ -124,7 +132,7 @@ const maxRoundProblems = 100
 
 // VerifyRounds reads every round that follows a backup of the point's cluster. It checks the checksums, that each round
 // continues the one before, and that the rounds continue the backups. It goes on after a problem, and err is then
-// ErrDamaged. The result is nil if there is no log archive. progress may be nil.
+// ErrDamaged. A damaged backup that the point steps over is a problem too. The result is nil if there is no log archive. progress may be nil.
 func (p *Point) VerifyRounds(ctx context.Context, progress func(Progress)) (v *VerifiedRounds, err error) {
 	if len(p.stored) == 0 {
 		return nil, nil
@@ -135,7 +143,7 @@ func (p *Point) VerifyRounds(ctx context.Context, progress func(Progress)) (v *V
 	}
 	defer f.Close()
 	rounds := archive.In(f, p.cluster)
-	v = &VerifiedRounds{Problems: []Problem{}}
+	v = &VerifiedRounds{Problems: append([]Problem{}, p.badBases...)}
 	at := Progress{File: "rounds of the log archive"}
 	for _, c := range p.stored {
 		at.Total += c.Bytes

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -31,7 +32,7 @@ func TestDestroyedClusterLosesSeconds(t *testing.T) {
 	leaked, rotated := "whsec_"+strings.Repeat("A", 32), "whsec_"+strings.Repeat("B", 32)
 	s, receiver, keys := startStore(t), testreceiver.Start(t, nil), filepath.Join(t.TempDir(), "cluster.keys")
 	s.run("secret", "new-key", keys)
-	flags := []string{"--backup-to", at("live"), "--backup-continuous", "--cluster-key", keys, "--allow-loopback-destinations"}
+	flags := []string{"--backup-to", at("live"), "--backup-continuous", "--cluster-key", keys, "--shards=4"}
 	nodes := realnode.NewCluster(t, 3, flags...)
 	for _, n := range nodes {
 		s.attach(n)
@@ -96,6 +97,77 @@ func TestDestroyedClusterLosesSeconds(t *testing.T) {
 	}
 }
 
+// startArchived starts three nodes under a light load, and waits until their archive has a base.
+func (s *store) startArchived(prefix string) (realnode.Cluster, testapi.Caller) {
+	nodes := realnode.NewCluster(s.t, 3, "--backup-to", at(prefix), "--backup-continuous")
+	for _, n := range nodes {
+		s.attach(n)
+	}
+	nodes.Start()
+	c := nodes.Dial(client.Options{RetryFor: testwait.Limit})
+	api := testapi.New(s.t, c)
+	api.Define(`{"name": "billing", "http": {"url": %q}}`, testreceiver.Start(s.t, nil).URL)
+	awaitArchive(s.t, api)
+	load := testapi.NewLoad(s.t, 200*time.Millisecond)
+	load.Add(c, "billing")
+	s.t.Cleanup(func() { load.Stop() })
+	return nodes, api
+}
+
+func writesRound(r *http.Request) bool {
+	return r.Method == http.MethodPut && strings.HasSuffix(r.URL.Path, ".round")
+}
+
+// The writer's request hangs until another node has written two rounds, and is then retried.
+func TestFormerWriterOverwritesNoRound(t *testing.T) {
+	t.Parallel()
+	s := startStore(t)
+	nodes, _ := s.startArchived("hung")
+	var writes atomic.Int32
+	s.inject(func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+		r.Header.Del("If-None-Match") // whichever server this is, it has no conditional writes
+		if !writesRound(r) || writes.Add(1) > 1 {
+			server.ServeHTTP(w, r)
+			return
+		}
+		for writes.Load() < 3 && t.Context().Err() == nil {
+			testwait.Sleep(t.Context(), 100*time.Millisecond)
+		}
+		w.WriteHeader(http.StatusServiceUnavailable)
+	})
+	testwait.Until(t, "two further rounds are written", func() bool { return writes.Load() >= 5 })
+	s.run("backup", "verify", at("hung"))
+	for _, n := range nodes {
+		if strings.Contains(n.AllOutput(), "has a gap") {
+			t.Errorf("the chain was broken:\n%s", n.AllOutput())
+		}
+	}
+}
+
+// Each request takes longer than the other nodes wait for a writer.
+func TestSlowBucketKeepsItsWriter(t *testing.T) {
+	testscale.Nightly(t)
+	t.Parallel()
+	s := startStore(t)
+	_, api := s.startArchived("slow")
+	_, writer, _ := strings.Cut(api.Status().RecoveryPoint.Detail, "by node ")
+	var writes atomic.Int32
+	s.inject(func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+		testwait.Sleep(r.Context(), 11*time.Second)
+		server.ServeHTTP(w, r)
+		if writesRound(r) {
+			writes.Add(1)
+		}
+	})
+	for round := range int32(2) {
+		testwait.Until(t, "a round is written", func() bool { return writes.Load() > round })
+	}
+	if detail := api.Status().RecoveryPoint.Detail; !strings.HasSuffix(detail, "by node "+writer) {
+		t.Errorf("node %s was the writer, and now: %s", writer, detail)
+	}
+	s.fault.Store(nil)
+}
+
 // Backups follow each other quickly here, so that rounds expire and listings begin at the floor.
 func TestRoundsExpireInABucket(t *testing.T) {
 	t.Parallel()
@@ -105,8 +177,8 @@ func TestRoundsExpireInABucket(t *testing.T) {
 	awaitArchive(t, api)
 	fill(t, n) // its entries take more than one round
 	testwait.Until(t, "the first rounds expire", func() bool {
-		keys := s.keys("short/archive-")
-		return len(keys) > 1 && strings.HasSuffix(keys[0], "/0.floor") && !strings.Contains(fmt.Sprint(keys), "0000000001.round")
+		keys := fmt.Sprint(s.keys("short/"))
+		return strings.Contains(keys, "/0.floor") && !strings.Contains(keys, "0000000001.round")
 	})
 	n.Stop()
 	n.Start(append(schedule(at("short"), "1h", "2"), "--backup-continuous")...)

@@ -34,7 +34,7 @@ func TestRestoreToBeforeAMistake(t *testing.T) {
 		s := c.through("n1")
 		const signed = `{"http":{"url":"http://127.0.0.1:1/%s","signing":{"standard_webhooks":{"secret":{"value":"whsec_%s"}}}}%s}`
 		secret, rotated := strings.Repeat("A", 32), strings.Repeat("B", 32)
-		for _, name := range []string{"leaked", "moved", "off", "deleted", "same"} {
+		for _, name := range []string{"leaked", "moved", "off", "deleted", "forced", "same"} {
 			s.put("destinations/"+name, fmt.Sprintf(signed, "", secret, ""))
 		}
 		s.put("destinations/refuses", fmt.Sprintf(`{"http":{"url":%q}}`, newMoodyReceiver(t, http.StatusBadRequest).URL))
@@ -60,6 +60,9 @@ func TestRestoreToBeforeAMistake(t *testing.T) {
 		s.put("destinations/same", fmt.Sprintf(signed, "", secret, ""))
 		s.put("destinations/new", fmt.Sprintf(signed, "", secret, ""))
 		rest(s, &sealanev1.DeleteDestinationResponse{}, "DELETE destinations/deleted", "")
+		forced := rest(s, &sealanev1.DeleteDestinationResponse{}, "DELETE destinations/forced?force=true&reason=test", "")
+		s.awaitEnd(forced.Operation.OperationId)
+		s.put("destinations/forced", fmt.Sprintf(signed, "elsewhere", rotated, ""))
 		s.eraseEntry("e1", `"entry_id":"0-1"`)
 		s.operate(`"delete_namespace":{"namespace":"acme"}`)
 		createCustomer()
@@ -80,12 +83,14 @@ func TestRestoreToBeforeAMistake(t *testing.T) {
 			"change default destination moved: new URL or address",
 			"change default destination off: switched off",
 			"deletion default destination deleted",
+			"deletion default destination forced",
+			"reuse default the name of destination forced",
 			"erasure default entry 0-1 of stream people",
 			"deletion acme the namespace",
 			"reuse acme the name of the namespace",
 			"cancellation default messages of destination d, by operation stop",
 		})
-		const counts = "1 cancellation, 3 changes, 2 deletions, 1 erasure, 1 purge, 1 reuse"
+		const counts = "1 cancellation, 3 changes, 3 deletions, 1 erasure, 1 purge, 2 reuses"
 		status := rest(restored, &sealanev1.Cluster{}, "GET cluster", "")
 		s.equal("the counts", status.Restored.LaterChanges, counts)
 		s.contains("the pause", findingOf(status, "paused").Cause, counts)
@@ -119,6 +124,37 @@ func TestRestoreToBeforeAMistake(t *testing.T) {
 		c.awaitArchive("n1")
 		restored, _ = c.restore(backup.Goal{BeforeOperation: "default/oops"}, key)
 		restored.equal("dead letters", len(restored.deadLetters("")), 1)
+	})
+}
+
+// Each namespace has its own operation IDs.
+func TestRestoreToBeforeAnOperationOfACustomer(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := startArchived(t, 1)
+		s := c.through("n1")
+		purge := func(namespace, id string) {
+			c.awaitArchive("n1")
+			body := fmt.Sprintf(`{"operation_id":%q,"reason":"test","purge":{"filter":{"destination":"d"}}}`, id)
+			rest(s, &sealanev1.Operation{}, "POST operations", body, "Sealane-Namespace", namespace)
+		}
+		for _, namespace := range []string{"acme", "globex"} {
+			rest(s, &sealanev1.CreateNamespaceResponse{}, "POST namespaces", fmt.Sprintf(`{"name":%q,"reason":"test"}`, namespace))
+			rest(s, &sealanev1.ApplyDestinationResponse{}, "PUT destinations/d", `{"http":{"url":"http://127.0.0.1:1/"}}`,
+				"Sealane-Namespace", namespace)
+		}
+		purge("default", "own")
+		purge("acme", "own")
+		purge("acme", "twice")
+		purge("globex", "twice")
+		purge("globex", "once")
+		c.awaitArchive("n1")
+		for given, want := range map[string]string{"own": "own", "once": "globex/once", "acme/twice": "acme/twice"} {
+			point, err := backup.FindPoint(t.Context(), c.Path, backup.Goal{BeforeOperation: given}, nil)
+			t.Must(err)
+			s.equal("the operation "+given, point.Operation, want)
+		}
+		s.contains("the refusal", c.refusal(backup.Goal{BeforeOperation: "twice"}).Error(), "acme/twice, globex/twice")
 	})
 }
 
@@ -161,7 +197,7 @@ func TestDrillComparesTheReplayWithTheLiveDigests(t *testing.T) {
 	})
 }
 
-var lastGoodRound = regexp.MustCompile(`add --until (\S+) to restore it`)
+var lastGoodRound = regexp.MustCompile(`add --cluster \w{16} --until (\S+) to restore it`)
 
 func TestEveryFaultOfARoundIsNamed(t *testing.T) {
 	t.Parallel()
@@ -216,8 +252,9 @@ func TestEveryFaultOfARoundIsNamed(t *testing.T) {
 				if !errors.Is(err, backup.ErrDamaged) || len(verified.Problems) != 1 || verified.Problems[0].File != path {
 					t.Errorf("%s: verify finds %+v, %v", name, verified, err)
 				}
-				if problems := c.spans()[0].Problems; name == "missing" && !strings.Contains(fmt.Sprint(problems), path) {
-					t.Errorf("the list has the problems %v", problems)
+				span := c.spans()[0]
+				if name == "missing" && (span.Round != lastGood || !strings.Contains(fmt.Sprint(span.Problems), path)) {
+					t.Errorf("the list has %+v, want the problem and an end at %s", span, lastGood)
 				}
 				t.Must(os.WriteFile(path, good, 0o600))
 			}
@@ -270,6 +307,17 @@ func TestBackupByHandIsABase(t *testing.T) {
 		t.Must(os.WriteFile(state, data, 0o600))
 		if skipped := c.wantMessages(backup.Goal{}, ids).SkippedBases; !strings.Contains(skipped, state) {
 			t.Errorf("the restore does not name the damaged base: %q", skipped)
+		}
+
+		// The listing already shows this damage, and the search steps over the backup.
+		t.Must(os.Remove(state))
+		if skipped := c.wantMessages(backup.Goal{}, ids).SkippedBases; !strings.Contains(skipped, state) {
+			t.Errorf("the restore does not name the base that lacks a file: %q", skipped)
+		}
+		point, err := backup.FindPoint(t.Context(), c.Path, backup.Goal{}, nil)
+		t.Must(err)
+		if _, err := point.VerifyRounds(t.Context(), nil); !errors.Is(err, backup.ErrDamaged) || !strings.Contains(err.Error(), state) {
+			t.Errorf("verify: %v", err)
 		}
 	})
 }

@@ -300,7 +300,7 @@ func TestArchiveGapAndExpiry(t *testing.T) {
 		t.Pause(50 * time.Minute)
 		s.equal("extra backups within the hour", len(c.files("extra-*")), 1)
 		point := c.awaitFindings("n1", "archive_behind").RecoveryPoint
-		if age := point.Age.AsDuration(); point.Continuous || age < 50*time.Minute || age > 51*time.Minute {
+		if age := point.Age.AsDuration(); point.Continuous || age < 50*time.Minute || age > 52*time.Minute {
 			t.Errorf("the recovery point of a chain without a base: %v", point)
 		}
 		c.wantMessages(backup.Goal{}, beforeTheSecond)
@@ -442,10 +442,17 @@ func TestPausedCopyLeavesTheArchiveAlone(t *testing.T) {
 		s.operate(`"resume_cluster":{}`)
 		t.Pause(15 * time.Second)
 		s.equal("continuous", status().RecoveryPoint.Continuous, true)
-		s.contains("the recovery point", status().RecoveryPoint.Detail, "archive of cluster "+old+", which never expires")
+		s.contains("the recovery point", status().RecoveryPoint.Detail, "which never expire: "+old)
 		s.equal("backups", len(c.files("*-*Z-*")), 2)
 		s.equal("the newest cluster", c.wantMessages(backup.Goal{}, ids).From, status().Incarnation)
-		c.wantMessages(backup.Goal{Cluster: old}, ids[:4])
+
+		// A restore of the old cluster also undoes what the new one has changed.
+		s.put("destinations/d", `{"http":{"url":"http://127.0.0.1:2/"},"lane":{"spread":4}}`)
+		t.Pause(10 * time.Second)
+		later := c.wantMessages(backup.Goal{Cluster: old}, ids[:4]).Later
+		s.contains("the later changes", fmt.Sprint(later), "destination d: new URL or address")
+		s.contains("the later changes", fmt.Sprint(later), "cluster "+status().Incarnation+" was restored from this one")
+		s.contains("the refusal of a round", c.refusal(backup.Goal{Round: "1-2"}).Error(), "needs --cluster")
 
 		// The old cluster returns, and only its rounds show that it has gone on.
 		c.Start("n1")

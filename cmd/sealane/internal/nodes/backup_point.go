@@ -83,7 +83,8 @@ func (p *pointFlags) find(ctx context.Context, a *cli.App, cmd *cobra.Command, l
 		fmt.Fprintln(a.Err, "using the newest backup:", cli.Printable(point.Backup))
 	}
 	if point.Operation != "" {
-		fmt.Fprintln(a.Err, "that is the last point before operation", cli.Printable(point.Operation))
+		id := strings.TrimPrefix(point.Operation, "/")
+		fmt.Fprintln(a.Err, "that is the last point before operation", cli.Printable(id))
 	}
 	return point, nil
 }

@@ -172,7 +172,7 @@ func healthSummary(c *sealanev1.Cluster) string {
 	case c.GetControlGroup() != nil && !c.GetControlGroup().GetAvailable():
 		return "unavailable: the control group, so nothing can be administered; messages still flow" + because(problems)
 	case c.GetPaused():
-		return fmt.Sprintf("paused since it was restored from the backup of %s; "+
+		return fmt.Sprintf("paused since it was restored to the state of %s; "+
 			"nothing is sent before `sealane cluster resume --reason TEXT`",
 			cli.Time(c.GetRestored().GetBegan())) + because(problems)
 	case degraded:

@@ -105,8 +105,11 @@ const (
 	salvageKept = "make a backup of that copy with `sealane backup create DIR --from-data-dir COPY`, salvage its " +
 		"messages as docs/operating/damage.md says, and remove the copy"
 	checkBackup  = "the log of a node with --backup-to has the reason; `sealane backup create DIR` takes one now"
-	checkArchive = "give all nodes the same --backup-to, in S3 or on a shared mount, and the right to write there"
-	sameAccess   = "give all nodes the same file or setting; `sealane api-key revoke ID --reason TEXT`, " +
+	checkArchive = "check that the location of --backup-to works, that the node may write there, and that all nodes " +
+		"share it"
+	takeBase = "look for archive_failing or backup_failed; if the archive waits for a base, " +
+		"`sealane backup create LOCATION/NAME` takes one now"
+	sameAccess = "give all nodes the same file or setting; `sealane api-key revoke ID --reason TEXT`, " +
 		"sent to a node that has a key, ends it on all"
 	replaceAuthority = "on a node's host run `sealane cluster rotate-keys --authority --reason TEXT`, and give the " +
 		"clients the new ca.pem"
@@ -244,7 +247,7 @@ var Rules = map[Kind]Rule{
 	OutboxFailing:     {Warning: true, Next: "see the log of NODE, and `sealane outbox status`"},
 	BackupOverdue:     {Warning: true, Shared: true, Next: checkBackup},
 	ArchiveFailing:    {Warning: true, Next: checkArchive},
-	ArchiveBehind:     {Warning: true, Shared: true, Next: checkBackup},
+	ArchiveBehind:     {Warning: true, Shared: true, Next: takeBase},
 	ComparisonOverdue: {Warning: true, Shared: true, Next: compareNow},
 	CertificateEnding: {Warning: true, Next: replaceTLS},
 	ZonesNotSpread: {

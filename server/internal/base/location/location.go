@@ -32,7 +32,8 @@ type Folder interface {
 	Open(ctx context.Context, name string) (_ io.ReadCloser, size int64, _ error)
 	// Put durably writes a file, which appears whole or not at all.
 	Put(ctx context.Context, name string, data []byte) error
-	// PutNew is like Put, but fails with fs.ErrExist if the file exists. Some stores overwrite the file regardless.
+	// PutNew is like Put, but fails with fs.ErrExist if the file exists. In some stores, two writers at the same
+	// moment may both succeed.
 	PutNew(ctx context.Context, name string, data []byte) error
 	// Remove deletes a file. A missing file is not an error.
 	Remove(ctx context.Context, name string) error

@@ -99,17 +99,32 @@ func (c *Client) List(ctx context.Context, at Address, after string) (entries []
 
 // Put writes a small object in one request.
 func (c *Client) Put(ctx context.Context, at Address, data []byte) error {
-	return c.put(ctx, at, data, minio.PutObjectOptions{})
+	return c.do(ctx, "write", at, func() error { return c.put(ctx, at, data, minio.PutObjectOptions{}) })
 }
 
-// PutNew is like Put, but fails with fs.ErrExist if the object exists. Some servers overwrite the object regardless,
-// and a retried request may find the object that its own first attempt wrote.
+// PutNew is like Put, but fails with fs.ErrExist if the object exists. A retried request may find the object that its
+// own first attempt wrote.
+//
+// Some servers ignore or refuse the condition, so every attempt looks for the object first. On such a server, two
+// writers can still overwrite each other between that look and the write.
 func (c *Client) PutNew(ctx context.Context, at Address, data []byte) error {
 	var options minio.PutObjectOptions
+	attempt := func() error {
+		_, err := c.core.StatObject(ctx, at.Bucket, at.Prefix, minio.StatObjectOptions{})
+		if err == nil {
+			return minio.ErrorResponse{StatusCode: http.StatusPreconditionFailed, Message: "the object exists"}
+		}
+		// The response to a HEAD request has no reason, so a lasting refusal is left for the write to explain.
+		if response, ok := errors.AsType[minio.ErrorResponse](err); !ok || transientStatus(response.StatusCode) {
+			return err
+		}
+		return c.put(ctx, at, data, options)
+	}
 	options.SetMatchETagExcept("*")
-	err := c.put(ctx, at, data, options)
+	err := c.do(ctx, "write", at, attempt)
 	if errors.Is(err, errors.ErrUnsupported) {
-		return c.Put(ctx, at, data)
+		options = minio.PutObjectOptions{}
+		return c.do(ctx, "write", at, attempt)
 	}
 	return err
 }
@@ -118,11 +133,8 @@ func (c *Client) put(ctx context.Context, at Address, data []byte, options minio
 	md5, sha := checksums(data)
 	// Despite its name, DisableContentSha256 turns off only the chunked signature, which not every server supports.
 	options.DisableContentSha256 = true
-	return c.do(ctx, "write", at, func() error {
-		_, err := c.core.PutObject(ctx, at.Bucket, at.Prefix, bytes.NewReader(data), int64(len(data)),
-			md5, sha, options)
-		return err
-	})
+	_, err := c.core.PutObject(ctx, at.Bucket, at.Prefix, bytes.NewReader(data), int64(len(data)), md5, sha, options)
+	return err
 }
 
 // Remove removes an object, if it exists.

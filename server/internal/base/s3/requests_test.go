@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -184,6 +185,25 @@ func TestPatience(t *testing.T) {
 	}
 }
 
+// While a write waits for its retry, another writer creates the object, on a server that ignores If-None-Match.
+func TestRetriedPutNewOverwritesNothing(t *testing.T) {
+	startMock(t, envKeys, "")
+	writes := 0
+	client := connectTo(t, func(r *http.Request) (*http.Response, error) {
+		switch {
+		case r.Method == http.MethodPut:
+			writes++
+			return refuse(http.StatusServiceUnavailable, "SlowDown")(r)
+		case writes == 0:
+			return respond(http.StatusNotFound, "")
+		}
+		return respond(http.StatusOK, "")
+	})
+	if err := client.PutNew(t.Context(), Address{"bucket", "key"}, []byte("x")); !errors.Is(err, fs.ErrExist) || writes != 1 {
+		t.Errorf("%v after %d writes, want fs.ErrExist after one", err, writes)
+	}
+}
+
 // Servers differ in the status with which they refuse what they do not implement.
 func TestUnimplementedRequestsAreLeftOut(t *testing.T) {
 	for _, c := range []struct {
@@ -200,6 +220,9 @@ func TestUnimplementedRequestsAreLeftOut(t *testing.T) {
 		startMock(t, envKeys, "")
 		refusals, written := 0, false
 		client := connectTo(t, func(r *http.Request) (*http.Response, error) {
+			if r.Method == http.MethodHead {
+				return respond(http.StatusNotFound, "")
+			}
 			if r.Header.Get("If-None-Match") != "" || r.URL.Query().Has("uploads") {
 				refusals++
 				return refuse(c.status, c.code)(r)

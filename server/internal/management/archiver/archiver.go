@@ -76,7 +76,6 @@ type clusterState struct {
 	restorable []uint64
 	hasBase    bool          // the newest chain has a base
 	lag        time.Duration // the highest of all nodes
-	coveredAt  time.Time     // the recovery point, when the chain last had a base
 }
 
 // states holds the reports of nodes with backup-continuous, by node ID.
@@ -245,9 +244,6 @@ func (c *clusterState) measure(all states, self string, ownLag time.Duration) {
 		if node != self {
 			c.lag = max(c.lag, time.Duration(s.GetLagMillis())*time.Millisecond)
 		}
-	}
-	if c.hasBase {
-		c.coveredAt = time.Now().Add(-c.lag)
 	}
 }
 

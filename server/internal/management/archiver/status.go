@@ -26,8 +26,7 @@ func (a *Archiver) RecoveryPoint() *sealanev1.RecoveryPoint {
 	defer a.mu.Unlock()
 	point := a.recoveryPoint()
 	if a.contents != nil && len(a.contents.OtherArchives) > 0 && !a.groups.Paused.Load() {
-		point.Detail += fmt.Sprintf("; the location also has the archive of cluster %s, which never expires",
-			strings.Join(a.contents.OtherArchives, ", "))
+		point.Detail += "; archives of other clusters, which never expire: " + strings.Join(a.contents.OtherArchives, ", ")
 	}
 	return point
 }
@@ -47,15 +46,10 @@ func (a *Archiver) recoveryPoint() *sealanev1.RecoveryPoint {
 			Detail:     fmt.Sprintf("log archive, round %s by node %s", c.position.Round, c.writer),
 		}
 	}
+	// An earlier chain does not count, because damage may be what has ended it.
 	point := &sealanev1.RecoveryPoint{Detail: "no scheduled backup is complete"}
 	if !newest.IsZero() {
 		point.Detail = "newest scheduled backup"
-	}
-	if c.coveredAt.After(newest) {
-		newest = c.coveredAt
-		point.Detail = "log archive before its gap"
-	}
-	if !newest.IsZero() {
 		point.Age = durationpb.New(max(time.Since(newest), 0).Round(time.Millisecond))
 	}
 	switch {
@@ -66,7 +60,7 @@ func (a *Archiver) recoveryPoint() *sealanev1.RecoveryPoint {
 	case c.position.Round == archive.Name{}:
 		point.Detail += "; no node has read or begun the log archive"
 	default:
-		point.Detail += "; the log archive waits for a new backup as its base"
+		point.Detail += "; the log archive waits for a new backup as its base, which begins within an hour"
 	}
 	return point
 }

@@ -24,6 +24,8 @@ const (
 	stepEvery = time.Second
 	// checkEvery is how often a node compares the location with what it believes.
 	checkEvery = time.Minute
+	// promptWithin is the time for one request with which a new writer does not stall in its turn.
+	promptWithin = 2 * time.Second
 	// finishWithin bounds the last round of a node that stops.
 	finishWithin = 3 * time.Second
 )
@@ -165,6 +167,10 @@ func (w *writer) takeTurn(ctx context.Context, others states) bool {
 	if _, listed := w.listedBase(); !listed {
 		return false
 	}
+	// A writer that waits for the location is best left alone, unless the location is quicker from here.
+	if others.anyWriting() && !w.answersPromptly(ctx, nameOf(others[others.lastWriter()].GetRound())) {
+		return false
+	}
 	// Announce the turn before asking the other nodes. If two nodes take it at once, at least one then sees the other.
 	w.setWriting(true)
 	for _, answer := range w.peers.HelloNow(ctx, config.ScaleTimeout(w.cfg, stepEvery)) {
@@ -175,6 +181,17 @@ func (w *writer) takeTurn(ctx context.Context, others states) bool {
 	}
 	w.loadedAt = time.Time{}
 	return true
+}
+
+// answersPromptly reports whether the location returns a round in good time, or says that it lacks the round.
+func (w *writer) answersPromptly(ctx context.Context, round archive.Name) bool {
+	ctx, cancel := context.WithTimeout(ctx, promptWithin)
+	defer cancel()
+	err := w.connect()
+	if err == nil {
+		_, err = w.archive.Read(ctx, round, archive.Front)
+	}
+	return err == nil || errors.Is(err, location.ErrDamaged)
 }
 
 func (w *writer) setWriting(writing bool) {
