@@ -169,7 +169,7 @@ func backupRestore(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			defer useOneArena()()
+			defer limitRestore()()
 			r, err := point.Restore(ctx, backup.RestoreOptions{
 				DataDir: dir, NodeID: node, CreatedBy: "sealane " + server.Version, Progress: backupProgress(a),
 				Logger: slog.New(slog.DiscardHandler), FS: a.DataFS,

@@ -37,7 +37,7 @@ func backupDrill(a *cli.App) *cobra.Command {
 			o.ClusterKey = cmp.Or(o.ClusterKey, defaultClusterKey())
 			o.Point = point
 			o.Progress = backupProgress(a)
-			defer useOneArena()()
+			defer limitRestore()()
 			r, err := server.Drill(ctx, point.Backup, o)
 			a.StatusLine("")
 			switch {

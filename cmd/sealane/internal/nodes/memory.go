@@ -1,6 +1,7 @@
 package nodes
 
 import (
+	"math"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -58,6 +59,19 @@ func limitMalloc(limit int64) (stop func()) {
 func useOneArena() (stop func()) {
 	runtime.LockOSThread()
 	return runtime.UnlockOSThread
+}
+
+// limitRestore is useOneArena for a restore. A replay of the log archive works on several threads, so their arenas must
+// also return what is free. It reads rounds ahead, which must not double the heap.
+func limitRestore() (stop func()) {
+	stopTuning := limitHeap(math.MaxInt64)
+	stopTrimming := limitMalloc(0)
+	unlock := useOneArena()
+	return func() {
+		unlock()
+		stopTrimming()
+		stopTuning()
+	}
 }
 
 // tuneHeap sets the heap goal of the next garbage collection. The runtime's own rule, to collect when the heap has

@@ -45,7 +45,6 @@ var procedures = []procedure{
 	{"recovering-access", recoveringAccess, writes{40, 7}},
 	{"adding-shards", addingShards, writes{400, 20}},
 	{"setting-replicas", settingReplicas, writes{800, 20}},
-	{"replaying", replaying, writes{1500, 280}},
 }
 
 func TestMain(m *testing.M) {
@@ -64,12 +63,25 @@ func TestPowerCuts(t *testing.T) {
 			if seed%2 == 0 {
 				testscale.Nightly(t) // make check has time for every other procedure
 			}
-			t.Parallel()
-			testnode.SimulateSeeded(t, seed, func(t *testnode.T) { p.run(t, seed) })
-			if t.Failed() {
-				t.Log(testscale.Repeat(t, seed))
-			}
+			p.simulate(t, seed)
 		})
+	}
+}
+
+// The replay has its own seeds, because one more entry in procedures would give every seed another procedure.
+func TestPowerCutsInAReplay(t *testing.T) {
+	testscale.Check(t)
+	p := procedure{"replaying", replaying, writes{1500, 280}}
+	for _, seed := range testscale.Seeds(t, 1, 12) {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { p.simulate(t, seed) })
+	}
+}
+
+func (p procedure) simulate(t *testing.T, seed uint64) {
+	t.Parallel()
+	testnode.SimulateSeeded(t, seed, func(t *testnode.T) { p.run(t, seed) })
+	if t.Failed() {
+		t.Log(testscale.Repeat(t, seed))
 	}
 }
 
