@@ -242,8 +242,8 @@ func (s *pointSearch) noteRegistrations(r *archive.Round, found map[string]*foun
 	}
 }
 
-// namesOperation reports whether an operator's ID may mean a registered one. That has its namespace and a slash before it,
-// except in the default namespace.
+// namesOperation reports whether an operator's ID may mean a registered one. That has its namespace and a slash before
+// it, except in the default namespace.
 func namesOperation(given, registered string) bool {
 	return registered == strings.TrimPrefix(given, catalog.DefaultNamespace+"/") ||
 		strings.HasSuffix(registered, "/"+given)
@@ -279,7 +279,8 @@ func (s *pointSearch) pointOf(candidate Listed, location string) *Point {
 		base := slices.IndexFunc(s.backups, func(b Listed) bool { return b.Location == p.Backup })
 		for _, b := range s.backups[base+1:] {
 			if b.Status != Complete && b.Began.Before(s.best.Began) {
-				p.badBases = append(p.badBases, Problem{File: b.Location, Text: b.Problem})
+				text := strings.TrimPrefix(b.Problem, ErrDamaged.Error()+": ")
+				p.badBases = append(p.badBases, Problem{File: b.Location, Text: text})
 			}
 		}
 	}

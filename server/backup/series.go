@@ -27,6 +27,8 @@ type Series struct {
 	Ancestors []Ancestor
 	// Archiving says that the cluster writes a log archive. Otherwise Prune removes the archive with its last base.
 	Archiving bool
+	// Chain is that archive's newest chain, or 0. If the series has no base of it, Contents looks for one made by hand.
+	Chain uint64
 
 	folder      folder
 	incarnation string
@@ -81,7 +83,7 @@ func (s *Series) Newest(ctx context.Context, limit time.Time) (time.Time, error)
 type Contents struct {
 	// Scheduled and Extra are when the newest backup of each kind began, or zero.
 	Scheduled, Extra time.Time
-	// Round is the newest Manifest.Round of those two.
+	// Round is the newest Manifest.Round of those two, or else that of a base of Series.Chain that was made by hand.
 	Round string
 	// OtherArchives are the incarnations of the other clusters that have a log archive in the location.
 	OtherArchives []string
@@ -116,9 +118,22 @@ func (s *Series) Contents(ctx context.Context, limit time.Time) (c Contents, err
 			round = slices.MaxFunc([]archive.Name{round, b.manifest.round()}, archive.Name.Compare)
 		}
 	}
+	if round.Chain < s.Chain {
+		byHand, err := inspectChildren(ctx, s.folder, isByHand)
+		if err != nil {
+			return Contents{}, err
+		}
+		for _, b := range byHand {
+			if b.Status == Complete && b.Incarnation == s.incarnation && b.manifest.round().Chain == s.Chain {
+				round = b.manifest.round()
+			}
+		}
+	}
 	c.Round = round.String()
 	return c, nil
 }
+
+func isByHand(folder string) bool { return mayBeBackup(folder) && !scheduledName.MatchString(folder) }
 
 // OtherClusters returns the incarnations of the other clusters that have finished backups in the location, sorted.
 func (s *Series) OtherClusters(ctx context.Context) (others []string, err error) {

@@ -132,7 +132,8 @@ const maxRoundProblems = 100
 
 // VerifyRounds reads every round that follows a backup of the point's cluster. It checks the checksums, that each round
 // continues the one before, and that the rounds continue the backups. It goes on after a problem, and err is then
-// ErrDamaged. A damaged backup that the point steps over is a problem too. The result is nil if there is no log archive. progress may be nil.
+// ErrDamaged. A damaged backup that the point steps over is a problem too. The result is nil if there is no log
+// archive. progress may be nil.
 func (p *Point) VerifyRounds(ctx context.Context, progress func(Progress)) (v *VerifiedRounds, err error) {
 	if len(p.stored) == 0 {
 		return nil, nil

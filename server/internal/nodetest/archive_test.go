@@ -300,11 +300,19 @@ func TestArchiveGapAndExpiry(t *testing.T) {
 		t.Pause(50 * time.Minute)
 		s.equal("extra backups within the hour", len(c.files("extra-*")), 1)
 		point := c.awaitFindings("n1", "archive_behind").RecoveryPoint
-		if age := point.Age.AsDuration(); point.Continuous || age < 50*time.Minute || age > 52*time.Minute {
+		if age := point.Age.AsDuration(); point.Continuous || age < 50*time.Minute || age > 51*time.Minute {
 			t.Errorf("the recovery point of a chain without a base: %v", point)
 		}
 		c.wantMessages(backup.Goal{}, beforeTheSecond)
-		t.Pause(11 * time.Minute)
+
+		// A backup by hand is a base, for as long as it is there.
+		byHand := filepath.Join(c.Path, "by-hand")
+		_, err := backup.Take(t.Context(), s.node().cluster, byHand, backup.TakeOptions{})
+		t.Must(err)
+		t.Pause(2 * time.Minute)
+		s.equal("continuous with a base by hand", c.awaitFindings("n1").RecoveryPoint.Continuous, true)
+		t.Must(os.RemoveAll(byHand))
+		t.Pause(9 * time.Minute)
 		c.awaitArchive("n1")
 		s.equal("scheduled and extra backups", []int{len(c.files("scheduled-*")), len(c.files("extra-*"))}, "[1 1]")
 		c.wantMessages(backup.Goal{}, ids)

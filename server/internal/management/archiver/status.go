@@ -73,6 +73,9 @@ func (a *Archiver) newestBackup() (began time.Time, scheduled bool) {
 	for _, node := range a.members {
 		schedules = append(schedules, hellos[node].Answer.GetBackupSchedule())
 	}
+	if a.contents != nil {
+		began = a.contents.Extra
+	}
 	for _, s := range schedules {
 		scheduled = scheduled || s != nil
 		if at := time.Unix(0, s.GetNewestUnixNanos()); s.GetNewestUnixNanos() != 0 && at.After(began) {

@@ -193,6 +193,7 @@ func (s *Scheduler) withSeries(ctx context.Context, use func(*backup.Series) err
 	}
 	defer series.Close()
 	series.Archiving = s.archiver.Wanted()
+	series.Chain = s.groups.ArchiveRound().Chain
 	for _, r := range s.groups.Cluster.Restores {
 		series.Ancestors = append(series.Ancestors, backup.Ancestor{
 			Incarnation: fmt.Sprintf("%016x", r.From), RestoredAt: time.Unix(0, int64(r.RestoredAt)).UTC(),
