@@ -54,6 +54,9 @@ func TestRequestsAreDescribedWithoutSecrets(t *testing.T) {
 		{"api_key", &sealanev1.RevokeApiKeyRequest{}, `id: "` + key + `"`, "api_key/slk_…", `{"id":"slk_…"}`},
 		{"operation", &sealanev1.CreateOperationRequest{}, `operation_id: "o" purge {filter {destination: "a"} dry_run: true}`,
 			"operation/o", `{"operation_id":"o","purge":{"filter":{"destination":"a"},"dry_run":true}}`},
+		{"operation", &sealanev1.CreateOperationRequest{},
+			`confirms: "dry" purge {filter {error: "bad ` + key + `" event_type: "t" selector: "s"}}`, "operation",
+			`{"confirms":"dry","purge":{"filter":{"error":"bad slk_…","event_type":"t","selector":"s"}}}`},
 		{"node", &sealanev1.CreateInvitationRequest{}, `node_id: "n2" reason: "for slt_0123456789abcdefghijklmnopqrstuvwxyz"`,
 			"node/n2", `{"node_id":"n2","reason":"for slt_…"}`},
 		{"operation", &sealanev1.CreateOperationRequest{}, `upgrade_cluster {}`, "operation", `{"upgrade_cluster":{}}`},
@@ -67,6 +70,20 @@ func TestRequestsAreDescribedWithoutSecrets(t *testing.T) {
 		shown, err := json.Marshal(describe(c.request))
 		if object := objectOf(c.kind, c.request, nil); err != nil || object != c.object || string(shown) != c.shown {
 			t.Errorf("%s: object %s with %s (%v), want %s with %s", c.text, object, shown, err, c.object, c.shown)
+		}
+	}
+}
+
+// A line that left out a field of a filter would look like that of an operation on everything.
+func TestEveryNarrowingIsShown(t *testing.T) {
+	for _, m := range []proto.Message{
+		&sealanev1.DeadLetterFilter{}, &sealanev1.UncertainFilter{}, &sealanev1.CancelMessages{}, &sealanev1.Recover{},
+	} {
+		fields := m.ProtoReflect().Descriptor().Fields()
+		for i := range fields.Len() {
+			if f := fields.Get(i); f.Kind() == protoreflect.StringKind && !slices.Contains(shownTexts, f.Name()) {
+				t.Errorf("the audit log leaves out %s", f.FullName())
+			}
 		}
 	}
 }
