@@ -13,7 +13,7 @@ const seedVariable = "SEALANE_TEST_SEED"
 
 // failedSeeds holds each seed that has ever failed, by the name of the test that calls Seeds. Add a seed with its fix.
 var failedSeeds = map[string][]uint64{
-	"TestArchive":   {2},      // a round took its log version from a shard without a replica
+	"TestArchive":   {2, 15},  // a shard had no replica; a delay passed for skew, and a stale head for a gap
 	"TestGrowth":    {43},     // a restarted node took itself to be at the oldest apply version
 	"TestLosses":    {31},     // a pause reached its shard after a later resume
 	"TestPowerCuts": {59},     // an invited node gave up on a member that was behind

@@ -27,6 +27,7 @@ import (
 
 // An operator purges the wrong dead letters, and the cluster goes on for an hour.
 func TestRestoreToBeforeAMistake(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
 		key := t.WithClusterKey()

@@ -192,6 +192,7 @@ func TestArchiveOutlivesItsCluster(t *testing.T) {
 }
 
 func TestArchiveOfAnIdleClusterWritesNothing(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startArchived(t, 3)
@@ -232,6 +233,7 @@ func TestArchiveOfAnIdleClusterWritesNothing(t *testing.T) {
 }
 
 func TestArchiveKeepsTheLogsThroughAnOutage(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startArchived(t, 3, shortLogs)
@@ -370,6 +372,7 @@ func TestArchiveBeginsAnewWhenItsLocationIsChanged(t *testing.T) {
 }
 
 func TestArchiveRefusesADirectoryThatIsNotShared(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
 		dir := t.TempDir()
@@ -401,6 +404,7 @@ func TestArchiveRefusesADirectoryThatIsNotShared(t *testing.T) {
 }
 
 func TestArchiveBeginsWithTheUpgrade(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
 		plain := rest(newStreamer(t, t.StartNode()), &sealanev1.Cluster{}, "GET cluster", "")

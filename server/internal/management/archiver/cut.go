@@ -183,7 +183,11 @@ func (a *Archiver) clusterTime() time.Time {
 	skews := []time.Duration{0}
 	steps := a.proc.Stamper.State().Steps
 	for _, hello := range a.peers.LastHellos() {
-		if hello.Reachable() && hello.Steps == steps {
+		switch {
+		case !hello.Reachable() || hello.Steps != steps:
+		case hello.Skew.Abs() <= hello.Took/2: // a delay in one direction explains it, and must not move a good clock
+			skews = append(skews, 0)
+		default:
 			skews = append(skews, hello.Skew)
 		}
 	}

@@ -22,11 +22,16 @@ func (w *writer) writeRound(ctx context.Context) error {
 		return err
 	}
 	if w.head != nil {
-		err := (&packer{writer: w, cut: c}).pack(ctx)
-		if _, ended := errors.AsType[gap](err); !ended {
+		why := (&packer{writer: w, cut: c}).pack(ctx)
+		if _, ended := errors.AsType[gap](why); !ended {
+			return why
+		}
+		// The replicas also remove what another writer has archived, while this node was cut off.
+		last := w.head.Name()
+		if err := w.load(ctx); err != nil || w.head == nil || w.head.Name() != last {
 			return err
 		}
-		w.endChain(err)
+		w.endChain(why)
 	}
 	if !c.hasLeaders() {
 		return nil // no base could be taken either

@@ -26,7 +26,8 @@ func (a *Archiver) RecoveryPoint() *sealanev1.RecoveryPoint {
 	defer a.mu.Unlock()
 	point := a.recoveryPoint()
 	if a.contents != nil && len(a.contents.OtherArchives) > 0 && !a.groups.Paused.Load() {
-		point.Detail += "; archives of other clusters, which never expire: " + strings.Join(a.contents.OtherArchives, ", ")
+		others := strings.Join(a.contents.OtherArchives, ", ")
+		point.Detail += "; archives of other clusters, which never expire: " + others
 	}
 	return point
 }

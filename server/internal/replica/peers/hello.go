@@ -38,6 +38,7 @@ type HelloResult struct {
 	Answer *peerv1.HelloResponse
 	Steps  uint64        // how often this node's wall clock had jumped when Skew was measured
 	Skew   time.Duration // its wall clock minus this node's, at the middle of the call
+	Took   time.Duration // by the call; Skew may be wrong by half of that
 }
 
 // Reachable reports whether the node has answered recently.
@@ -135,7 +136,8 @@ func (p *Peers) Hello(ctx context.Context, node string, m *peerv1.HelloRequest) 
 	took := time.Since(began)
 	most := policy.Time(answer.GetWallUnixNanos()).Sub(wall)
 	p.noteSkew(node, skew{at: time.Now(), steps: steps, least: most - took, most: most})
-	return HelloResult{until: time.Now().Add(p.HeardWithin()), Answer: answer, Steps: steps, Skew: most - took/2}, nil
+	until := time.Now().Add(p.HeardWithin())
+	return HelloResult{until: until, Answer: answer, Steps: steps, Skew: most - took/2, Took: took}, nil
 }
 
 // helloRequest builds the request of this node's periodic Hello calls.
