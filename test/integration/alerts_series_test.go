@@ -26,6 +26,7 @@ var causes = map[string]string{
 	"CertificateEnds":               "finding 1 kind=certificate_ending severity=warning",
 	"BackupOverdue":                 "finding 1 kind=backup_overdue severity=warning",
 	"BackupFails":                   "finding 1 kind=backup_failed severity=warning",
+	"ArchiveBehind":                 "finding 1 kind=archive_behind severity=warning",
 	"UrgentProblem":                 "finding 1 kind=disk_frozen severity=problem",
 	"Problem":                       "finding 1 kind=link_broken severity=problem",
 	"Warning":                       "finding 1 kind=file_refused severity=warning",
