@@ -86,10 +86,15 @@ func TestLosses(t *testing.T)    { simulate(t, "losses") }
 func TestGrowth(t *testing.T)    { simulate(t, "growth") }
 func TestClocks(t *testing.T)    { simulate(t, "clocks") }
 func TestBugs(t *testing.T)      { simulate(t, "bugs") }
-func TestArchive(t *testing.T)   { simulate(t, "archive") }
 func TestAll(t *testing.T)       { simulate(t, "all") }
 
 func TestNotifications(t *testing.T) { simulate(t, "notifications") }
+
+// TestArchive runs fewer seeds than the other kinds, because each seed restores and audits every round.
+func TestArchive(t *testing.T) {
+	testscale.Check(t)
+	runSeeds(t, "archive", testscale.Seeds(t, 1, 8))
+}
 
 // TestSpace runs more seeds than the other kinds, because its customers differ more than their loads do.
 func TestSpace(t *testing.T) {
@@ -101,7 +106,7 @@ func TestSpace(t *testing.T) {
 func simulate(t *testing.T, kind string) {
 	switch kind {
 	case "calm", "notifications":
-	case "all", "archive":
+	case "all":
 		testscale.Check(t)
 	default:
 		testscale.Nightly(t) // TestAll has its faults too
