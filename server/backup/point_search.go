@@ -189,6 +189,10 @@ func (s *pointSearch) noteDamage(at archive.Name, err error) {
 
 // findOperation searches the control group's entries for the registration of an operation, newest first.
 func (s *pointSearch) findOperation(ctx context.Context) error {
+	// A registered ID has its namespace and a slash before it. That of the cluster has only the slash, and that of the
+	// default namespace has neither.
+	exact, suffix := strings.TrimPrefix(s.BeforeOperation, catalog.DefaultNamespace+"/"), "/"+s.BeforeOperation
+	mayBeMeant := func(id string) bool { return id == exact || strings.HasSuffix(id, suffix) }
 	unread := ""
 	found := map[string]*foundOperation{} // the newest registration of each ID that may be meant
 	for _, c := range slices.Backward(s.chains) {
@@ -202,11 +206,9 @@ func (s *pointSearch) findOperation(ctx context.Context) error {
 			case step.Err != nil:
 				return step.Err
 			default:
-				s.noteRegistrations(step.Round, found)
+				s.noteRegistrations(step.Round, mayBeMeant, found)
 			}
-			// The default namespace's IDs are registered as they are, and the cluster's with a slash before them.
-			given := strings.TrimPrefix(s.BeforeOperation, catalog.DefaultNamespace+"/")
-			s.operation = cmp.Or(found[given], found["/"+s.BeforeOperation])
+			s.operation = cmp.Or(found[exact], found[suffix])
 			if s.operation != nil {
 				return nil
 			}
@@ -226,7 +228,9 @@ func (s *pointSearch) findOperation(ctx context.Context) error {
 }
 
 // noteRegistrations adds the operations of a round that the goal may mean, unless found has them from a later round.
-func (s *pointSearch) noteRegistrations(r *archive.Round, found map[string]*foundOperation) {
+func (s *pointSearch) noteRegistrations(
+	r *archive.Round, mayBeMeant func(id string) bool, found map[string]*foundOperation,
+) {
 	for i, e := range r.Entries[catalog.ControlGroup] {
 		index := r.Groups[catalog.ControlGroup].After.Index + 1 + uint64(i)
 		commands, _ := group.ControlCommands(e.Data) // an entry that cannot be decoded has registered nothing
@@ -235,18 +239,11 @@ func (s *pointSearch) noteRegistrations(r *archive.Round, found map[string]*foun
 			if !ok || found[c.ID] != nil || s.registeredAt != 0 && s.registeredAt != index {
 				continue
 			}
-			if namesOperation(s.BeforeOperation, c.ID) {
+			if mayBeMeant(c.ID) {
 				found[c.ID] = &foundOperation{id: c.ID, round: r.Name(), index: index}
 			}
 		}
 	}
-}
-
-// namesOperation reports whether an operator's ID may mean a registered one. That has its namespace and a slash before
-// it, except in the default namespace.
-func namesOperation(given, registered string) bool {
-	return registered == strings.TrimPrefix(given, catalog.DefaultNamespace+"/") ||
-		strings.HasSuffix(registered, "/"+given)
 }
 
 // whyNone explains a search without candidates.
