@@ -534,14 +534,15 @@ func TestErasureWaitsForTheArchive(t *testing.T) {
 		s.eraseEntry("e1", `"entry_id":"0-1","urgent":true`)
 		t.Pause(2 * time.Minute)
 		c.Mend()
-		s.awaitFiles("e1", 2*time.Minute)
+		s.awaitFiles("e1", catalog.EraseFilesUrgentlyWithin-2*time.Minute)
 		c.awaitArchive("n1")
 		c.wantOneChain()
 
-		// The replay has the content, and then erases it. The restored node removes it from its files.
+		// The replay has the content, and then erases it. The restored node removes it from its files. If the content
+		// has reached a blob file, that takes over a minute, because Pebble rewrites no younger one.
 		m, _ := t.RestoreTo(c.Path, backup.Goal{}, "new")
 		restored := newStreamer(t, m.Start())
-		restored.awaitFiles("e1", time.Minute)
+		restored.awaitFiles("e1", catalog.EraseFilesUrgentlyWithin)
 		synctest.Wait()
 		holding := func(text string) []string {
 			return storagetest.FilesWith(t, vfs.Default, m.Config.DataDir, []byte(text))
