@@ -70,7 +70,7 @@ func TestLogCommandNumbers(t *testing.T) {
 			"raise_version": 15, "publish": 16, "lease": 17, "settle": 18, "own": 19, "relay": 20, "save_relay": 21,
 			"advance_health": 38, "report_health": 39, "wake_relay": 40, "reset_clock": 41,
 			"trim_entries": 22, "hold_entries": 23, "note_consumers": 24, "drop_payloads": 25, "remove_versions": 26,
-			"erase_definitions": 27, "reencrypt": 42, "tally_messages": 43,
+			"erase_definitions": 27, "reencrypt": 42, "tally_messages": 43, "set_pauses": 44,
 		}},
 		{(&logv1.CatalogCommand{}).ProtoReflect().Descriptor(), map[protoreflect.Name]protoreflect.FieldNumber{
 			"found_cluster": 1, "apply_destination": 2, "delete_destination": 3, "create_namespace": 4, "register_node": 5, "set_node_state": 6,
@@ -79,7 +79,7 @@ func TestLogCommandNumbers(t *testing.T) {
 			"index_definitions": 18, "begin_erasure": 19, "finish_erasure": 20, "remove_versions": 21,
 			"update_namespace": 28, "clear_namespace": 29, "set_clock_back": 32, "choose_key": 33, "reencrypt": 34,
 			"invite": 35, "redeem": 36, "set_platform": 37, "forget_changes": 38,
-			"revoke_file_key": 39, "withdraw_invitation": 40, "found_shards": 41,
+			"revoke_file_key": 39, "withdraw_invitation": 40, "found_shards": 41, "reach_pauses": 42, "age_graces": 43,
 		}},
 	} {
 		kinds := c.of.Oneofs().ByName("kind")

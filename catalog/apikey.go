@@ -76,6 +76,8 @@ func createAPIKey(st State, m *meta, c *CreateAPIKey) (Result, error) {
 		return Result{Err: fmt.Errorf("%w: %q; create it first", ErrNamespaceNotFound, c.Namespace)}, nil
 	case n.Deletion != "":
 		return Result{Err: n.beingDeleted()}, nil
+	case n.Suspended():
+		return Result{Err: m.errSuspended(&n)}, nil
 	case !n.Active():
 		return Result{Err: fmt.Errorf("%w: %q", ErrNamespaceRevoked, c.Namespace)}, nil
 	}

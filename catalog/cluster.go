@@ -77,6 +77,9 @@ type Cluster struct {
 	Unopened uint32 `json:"unopened,omitempty"`
 	// ReplicasSet means that a set_replicas operation has chosen ReplicationFactor.
 	ReplicasSet bool `json:"replicas_set,omitempty"`
+
+	// Pauses is from apply version 13. It is about the Pause records, and not about the field Paused.
+	Pauses Pauses `json:"pauses,omitzero"`
 }
 
 // FoundingShards returns the number of shards with which the cluster was founded. It places every definition that does

@@ -42,6 +42,9 @@ type Destination struct {
 	FollowNewest bool `json:"follow_newest,omitempty"`
 	// SwitchedOff refuses new messages and holds the waiting ones. It needs apply version 11.
 	SwitchedOff bool `json:"switched_off,omitempty"`
+	// SetByEndpoint lists the settings that an endpoint has set itself, and that new defaults therefore leave alone
+	// even if they equal the present ones. It needs apply version 13.
+	SetByEndpoint []string `json:"set_by_endpoint,omitempty"`
 }
 
 // HTTPTarget is a webhook. Secrets are references, never values.

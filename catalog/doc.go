@@ -41,6 +41,6 @@
 //
 // Start with destination.go for definitions and machine.go for Apply. cluster.go, node.go, replica.go and operation.go
 // hold the cluster's records, and placement.go maps a destination's lanes to shards. namespace*.go and quota.go hold
-// the tenants, their limits and their deletion. growth.go adds shards and replicas, and shard_index.go says which
-// shards hold what.
+// the tenants, their limits and their deletion, and pause.go stops them. growth.go adds shards and replicas, and
+// shard_index.go says which shards hold what.
 package catalog

@@ -9,6 +9,6 @@ func Errors() []error {
 		ErrOperationNotFound, ErrOperationConflict, ErrTooManyOperations, ErrAddressConflict, ErrIllegalTransition,
 		ErrNotPaused, ErrUpgradeRequired, ErrBeingRemoved, ErrStreamInUse, ErrSubscribed, ErrCycle,
 		ErrNamespaceNotFound, ErrNamespaceRevoked, ErrAPIKeyNotFound, ErrAPIKeyExists, ErrTooManyAPIKeys,
-		ErrConcurrentEdit, ErrNamespaceDeleted, ErrQuota, ErrOwned, ErrInvitation,
+		ErrConcurrentEdit, ErrNamespaceDeleted, ErrQuota, ErrOwned, ErrInvitation, ErrNotSuspended,
 	}
 }

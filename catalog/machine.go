@@ -124,6 +124,8 @@ type Result struct {
 	Reencrypted []Version `json:",omitempty"`
 	// Platform is the version that a SetPlatform made, without its Spec.
 	Platform *Platform `json:",omitempty"`
+	// Deleted are the namespaces whose deletions an AgeGraces has begun.
+	Deleted []string `json:",omitempty"`
 }
 
 // meta is the control group's own record: its clock and its counters. Apply reads it before the commands of an entry,
@@ -160,6 +162,8 @@ type meta struct {
 	// complete, or 0 while they are not.
 	ShardIndexFrom string `json:"shard_index_from,omitempty"`
 	ShardIndexAt   uint64 `json:"shard_index_at,omitempty"`
+	// Graces is the clock by which deleted namespaces wait.
+	Graces graceClock `json:"graces,omitzero"`
 	// index is the log index of the entry that is being applied. It is not stored.
 	index uint64
 	// version selects the rules of the command being applied. It is stored as Cluster.ApplyVersion.
@@ -310,6 +314,14 @@ func apply(st State, m *meta, c Command) (Result, error) {
 	case *RevokeFileKey:
 		if m.version.Has(rules.FileKeyRevocation) {
 			return revokeFileKey(st, m, c)
+		}
+	case *ReachPauses:
+		if m.version.Has(rules.Pauses) {
+			return reachPauses(st, m, c)
+		}
+	case *AgeGraces:
+		if m.version.Has(rules.Pauses) {
+			return ageGraces(st, m, c)
 		}
 	case *FoundShards:
 		if m.version.Has(rules.Growth) {
@@ -483,7 +495,7 @@ func saveVersion(st State, m *meta, last *Version, v Version) error {
 // bytes.
 type storedValue interface {
 	meta | *meta | Cluster | Version | Namespace | APIKey | Node | Placement | *Operation | Named |
-		Invitations | KeyRotation | Platform | Change | Audit | namespaceShards
+		Invitations | KeyRotation | Platform | Change | Audit | namespaceShards | Pause
 }
 
 func put[V storedValue](st State, key []byte, v V) error {

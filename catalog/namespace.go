@@ -21,8 +21,11 @@ var ErrNamespaceNotFound = errors.New("catalog: namespace not found")
 // ErrNamespaceRevoked means that the namespace was revoked and has not been reopened.
 var ErrNamespaceRevoked = errors.New("catalog: namespace is revoked")
 
-// ErrNamespaceDeleted means that the namespace is being deleted, or was deleted a moment ago.
+// ErrNamespaceDeleted means that the namespace waits for its deletion, is being deleted, or was deleted a moment ago.
 var ErrNamespaceDeleted = errors.New("catalog: namespace is deleted")
+
+// ErrNotSuspended means that a namespace cannot be restored, because it is not deleted.
+var ErrNotSuspended = errors.New("catalog: namespace is not deleted")
 
 const (
 	// DefaultNamespace always exists and is not stored.
@@ -52,12 +55,14 @@ type Namespace struct {
 	CreatedIndex uint64 `json:"created_index,omitempty"`
 	// Deletion is the ID of the operation that is deleting the namespace, if there is such an operation.
 	Deletion string `json:"deletion,omitempty"`
+	// Grace is from apply version 13.
+	Grace Grace `json:"grace,omitzero"`
 }
 
-// Active reports whether the namespace can have API keys: it is neither revoked nor being deleted.
-func (n Namespace) Active() bool {
-	return n.Deletion == "" && (n.Revoked.IsZero() || !n.Reopened.IsZero())
-}
+// Active reports whether the namespace can use API keys: it is not revoked, suspended or being deleted.
+func (n Namespace) Active() bool { return n.Deletion == "" && !n.revoked() && !n.Suspended() }
+
+func (n Namespace) revoked() bool { return !n.Revoked.IsZero() && n.Reopened.IsZero() }
 
 // CreationID tells apart namespaces that had the same name at different times. It combines the time and the log index
 // of the creation, because a cluster that was restored from a backup may reach the same index again. It is empty for a
@@ -120,6 +125,8 @@ func createNamespace(st State, m *meta, c *CreateNamespace) (Result, error) {
 		return Result{Namespace: &n}, nil
 	case n.Deletion != "":
 		return Result{Err: n.beingDeleted()}, nil
+	case n.Suspended():
+		return Result{Err: m.errSuspended(&n)}, nil
 	case ok && !c.Reopen:
 		return Result{
 			Err: fmt.Errorf("%w: %q still has its data; set reopen to use it again", ErrNamespaceRevoked, c.Name),
@@ -170,7 +177,7 @@ func revokeNamespace(st State, m *meta, c *RevokeNamespace) (Result, error) {
 		return Result{Err: fmt.Errorf("%w: %q", ErrNamespaceNotFound, c.Name)}, nil
 	case c.Name == DefaultNamespace:
 		return Result{Err: fmt.Errorf("%w: the default namespace cannot be revoked", ErrInvalid)}, nil
-	case !n.Active():
+	case n.Deletion != "" || n.revoked():
 		return Result{Namespace: &n}, nil
 	}
 	keys, err := APIKeys(st, c.Name, "", MaxAPIKeys)

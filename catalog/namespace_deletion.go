@@ -159,14 +159,11 @@ func registerDeletion(st State, m *meta, o *Operation) (Result, error) {
 	// filed under a pseudo-namespace that is unique to this creation of the namespace. There it is not removed with the
 	// namespace's other records, and is not mistaken for a later deletion with the same operation ID.
 	o.Work.Namespace = deletionsOwner + n.CreationID()
-	m.LastOperation++
-	m.Operations++
-	o.Sequence = m.LastOperation
 	n.Deletion = o.ID
-	if err := put(st, namespaceKey(name), n); err != nil {
+	if err := setGrace(st, &n, Grace{}); err != nil {
 		return Result{}, err
 	}
-	if err := st.Set(sequenceKey(keyOperationOrder, o.Sequence), []byte(o.ID)); err != nil {
+	if err := numberOperation(st, m, o); err != nil {
 		return Result{}, err
 	}
 	if _, err := clearNamespace(st, m, &ClearNamespace{name}); err != nil {
@@ -207,6 +204,9 @@ func indexDeletion(st State, m *meta, o *Operation) error {
 		return err
 	}
 	if err := deleteKeys(st, append(expired, namespaceKey(o.Work.Destination))...); err != nil {
+		return err
+	}
+	if err := forgetPause(st, m, o.Work.Destination); err != nil {
 		return err
 	}
 	m.Namespaces--

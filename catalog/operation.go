@@ -3,6 +3,7 @@ package catalog
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/policy"
@@ -89,44 +90,66 @@ const (
 	// one target of both is the control group.
 	AddShards   OperationKind = 32
 	SetReplicas OperationKind = 33
+
+	// The kinds below are from apply version 13. The one target of each is the control group.
+
+	// These kinds change the Pause of the cluster or of Params.Namespace, as ResumeCluster may.
+	PauseCluster     OperationKind = 34
+	PauseNamespace   OperationKind = 35
+	ResumeNamespace  OperationKind = 36
+	SuspendNamespace OperationKind = 37 // a deletion with Params.Grace
+	RestoreNamespace OperationKind = 38
+	// A sweep runs Params.Each for every destination of Params.Namespace, or of all namespaces. Each such part is an
+	// operation of its own.
+	CancelSweep  OperationKind = 39
+	RecoverSweep OperationKind = 40
 )
 
 var kindNames = [...]string{
 	"none", "add_node", "remove_node", "move_replica", "transfer_leadership", "snapshot", "verify_digests",
 	"drain_node", "activate_node", "resume_cluster",
+
+	CancelOperation:       "cancel_operation",
+	UpgradeCluster:        "upgrade_cluster",
+	RepairReplicas:        "repair_replicas",
+	ResetClock:            "reset_clock",
+	RotateKeys:            "rotate_keys",
+	ApplyEndpointDefaults: "apply_endpoint_defaults",
+	AddShards:             "add_shards",
+	SetReplicas:           "set_replicas",
+	PauseCluster:          "pause_cluster",
+	PauseNamespace:        "pause_namespace",
+	ResumeNamespace:       "resume_namespace",
+	SuspendNamespace:      "delete_namespace",
+	RestoreNamespace:      "restore_namespace",
+	CancelSweep:           "cancel_messages",
+	RecoverSweep:          "recover",
 }
 
 // String returns the kind's name, which is also the name of its parameter field in the public API.
 func (k OperationKind) String() string {
 	switch {
-	case k == CancelOperation:
-		return "cancel_operation"
-	case k == UpgradeCluster:
-		return "upgrade_cluster"
-	case k == RepairReplicas:
-		return "repair_replicas"
-	case k == ResetClock:
-		return "reset_clock"
-	case k == RotateKeys:
-		return "rotate_keys"
-	case k == ApplyEndpointDefaults:
-		return "apply_endpoint_defaults"
-	case k == AddShards:
-		return "add_shards"
-	case k == SetReplicas:
-		return "set_replicas"
 	case k.control():
 		return controlops.Kind(k).String()
-	}
-	if int(k) < len(kindNames) {
+	case int(k) < len(kindNames):
 		return kindNames[k]
 	}
 	return fmt.Sprintf("OperationKind(%d)", uint8(k))
 }
 
-func (k OperationKind) known() bool {
-	return k >= AddNode && k <= ResumeCluster || k == CancelOperation || k == ResetClock || k == RotateKeys ||
-		k == ApplyEndpointDefaults || k.grows() || k.maintenance() || k.control()
+func (k OperationKind) known() bool { return k >= AddNode && int(k) < len(kindNames) }
+
+func (k OperationKind) pauses() bool { return k >= PauseCluster && k <= RestoreNamespace }
+
+// Sweeps reports whether an operation of the kind runs another operation for every destination.
+func (k OperationKind) Sweeps() bool { return k == CancelSweep || k == RecoverSweep }
+
+// Swept returns the kind of a sweep's parts.
+func (k OperationKind) Swept() controlops.Kind {
+	if k == CancelSweep {
+		return controlops.CancelMessages
+	}
+	return controlops.Recover
 }
 
 func (k OperationKind) grows() bool { return k == AddShards || k == SetReplicas }
@@ -185,12 +208,19 @@ type OperationParams struct {
 	Operation string `json:"operation,omitempty"`
 	// Authority makes rotate_keys replace the certificate authority too.
 	Authority bool `json:"authority,omitempty"`
-	// Namespace limits apply_endpoint_defaults to one namespace. If it is empty, the operation covers all namespaces.
+	// Namespace is the namespace that is paused, resumed, suspended or restored. It also limits a sweep or
+	// apply_endpoint_defaults, which otherwise cover all namespaces.
 	Namespace string `json:"namespace,omitempty"`
 	// DryRun makes apply_endpoint_defaults count the endpoints that it would change, without changing them.
 	DryRun bool `json:"dry_run,omitempty"`
 	// Count is the number of shards for add_shards, and the number of replicas for set_replicas.
 	Count uint32 `json:"count,omitempty"`
+	// Grace is how long a suspended namespace waits for its deletion.
+	Grace time.Duration `json:"grace,omitempty"`
+	// Each is the work of a sweep's parts, without a destination.
+	Each *controlops.Work `json:"each,omitempty"`
+	// DryRunIndex is the RegisteredIndex of the dry run that a sweep confirms, which identifies that run's parts.
+	DryRunIndex uint64 `json:"dry_run_index,omitempty"`
 }
 
 // OperationTarget is an operation's progress in one Raft group. The set of groups is fixed when the operation is
@@ -217,6 +247,15 @@ type OperationTarget struct {
 	Reason string `json:"reason,omitempty"`
 	// Replicas holds the result of verify_digests for each replica, sorted by replica ID.
 	Replicas []ReplicaResult `json:"replicas,omitempty"`
+	// Sweep is how far a sweep has come. The counts above are the sums over its parts.
+	Sweep Sweep `json:"sweep,omitzero"`
+}
+
+// Sweep is the progress from which the next leader continues a sweep.
+type Sweep struct {
+	Through      string `json:"through,omitempty"`      // the last definition that was passed, as namespace/name
+	Destinations uint64 `json:"destinations,omitempty"` // those in which a part has found something
+	Left         string `json:"left,omitempty"`         // what the first incomplete part has left undone
 }
 
 // ReplicaResult is what verify_digests found at one replica.
@@ -278,6 +317,9 @@ type Operation struct {
 	// ErasedIndex is the control group's log index at which an erase operation ended; see Erased. It is set from apply
 	// version 10.
 	ErasedIndex uint64 `json:"erased_index,omitempty"`
+	// ChangesPause means that the operation has changed a Pause, and is done when every shard has that change. It is
+	// set from apply version 13.
+	ChangesPause bool `json:"changes_pause,omitempty"`
 }
 
 // Target returns the operation's progress in one Raft group, or nil if the operation does not work on that group.

@@ -47,7 +47,7 @@ func Operations(r Reader, before uint64, limit int) ([]Operation, error) {
 }
 
 // OpenOperations returns the operations that are not done, oldest first. There are at most MaxOpenOperations. It leaves
-// out queued operations, cancellations and deletions of namespaces.
+// out queued operations, cancellations, changes of pauses and deletions of namespaces.
 func OpenOperations(r Reader) ([]Operation, error) {
 	return readOperations(r, []byte{keyOperationOpen}, []byte{keyOperationOpen + 1}, false, MaxOpenOperations)
 }
@@ -99,6 +99,9 @@ func saveOperation(st State, m *meta, o *Operation) (Result, error) {
 	o.Detail = truncateDetail(o.Detail)
 	recordErasureEnd(m, o)
 	open := sequenceKey(keyOperationOpen, o.Sequence)
+	if o.ChangesPause {
+		open = sequenceKey(keyPauseOperation, o.Sequence)
+	}
 	var err error
 	switch {
 	case o.Queued:
@@ -188,6 +191,7 @@ func advanceOperation(st State, m *meta, c *AdvanceOperation) (Result, error) {
 		}
 		*t = *c.Target
 		t.Detail = truncateDetail(t.Detail)
+		t.Sweep.Left = truncateDetail(t.Sweep.Left)
 	}
 	after, err := json.Marshal(next)
 	if err != nil {
@@ -202,7 +206,7 @@ func advanceOperation(st State, m *meta, c *AdvanceOperation) (Result, error) {
 		}
 	}
 	if next.Kind == ResumeCluster {
-		if err := resume(st, &next); err != nil {
+		if err := resume(st, m, &next); err != nil {
 			return Result{}, err
 		}
 	}

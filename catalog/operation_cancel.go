@@ -28,6 +28,8 @@ func checkCancel(r Reader, id string) (verdict, err error) {
 		return fmt.Errorf("%w: operation %q is %s already", ErrIllegalTransition, id, o.State), nil
 	case o.DeletesNamespace():
 		return fmt.Errorf("%w: the deletion of a namespace cannot be cancelled", ErrInvalid), nil
+	case o.ChangesPause:
+		return fmt.Errorf("%w: a %s has taken effect at once, and cannot be cancelled", ErrInvalid, o.Kind), nil
 	case o.StoppedBy != "":
 		return fmt.Errorf("%w: operation %q is being cancelled already, by operation %q", ErrIllegalTransition, id,
 			o.StoppedBy), nil

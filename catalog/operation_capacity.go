@@ -2,19 +2,22 @@ package catalog
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
 )
 
 // owner returns the namespace whose limits an operation counts against. It returns "" for a cluster operation, and
-// deletionsOwner for the deletion of a namespace.
+// deletionsOwner for an operation that deletes, pauses or restores a namespace.
 func (o *Operation) owner() string {
-	if o.Work == nil {
-		return o.Owner
-	}
-	if o.DeletesNamespace() {
+	switch {
+	case o.DeletesNamespace(), o.ChangesPause && o.Params.Namespace != "":
 		return deletionsOwner
+	case o.Kind.Sweeps():
+		return o.Params.Namespace
+	case o.Work == nil:
+		return o.Owner
 	}
 	return o.Work.Namespace
 }
@@ -56,20 +59,21 @@ func (c *RegisterOperation) checkOpenLimits(open []Operation) error {
 	if c.Kind == CancelOperation {
 		return nil // a cancellation ends an open operation, so no limit may refuse it
 	}
-	if c.Work == nil {
+	own := cmp.Or(c.Work, c.Params.Each)
+	if own == nil {
 		return full(len(open), MaxOpenOperations, "together")
 	}
-	lanes := c.Work.Kind.OnLanes()
+	lanes := own.Kind.OnLanes()
 	work, sameClass, inNamespace := 0, 0, 0
 	for i := range open {
-		w := open[i].Work
+		w := cmp.Or(open[i].Work, open[i].Params.Each)
 		if w == nil {
 			continue
 		}
 		work++
 		if w.Kind.OnLanes() == lanes {
 			sameClass++
-			if w.Namespace == c.Work.Namespace {
+			if w.Namespace == own.Namespace {
 				inNamespace++
 			}
 		}

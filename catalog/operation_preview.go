@@ -18,6 +18,7 @@ func checkPreviewRules(m *meta, w *controlops.Work) (verdict error) {
 		{"confirms", w.Confirms != "", rules.ConfirmedPreviews},
 		{"include_held", w.IncludeHeld, rules.CancelHeld},
 		{"include_restored", w.IncludeRestored, rules.CancelRestored},
+		{"a part of a sweep", w.Part, rules.Sweeps},
 	} {
 		if field.set && !m.version.Has(field.rule) {
 			return fmt.Errorf("%w: %s needs apply version %d", ErrUpgradeRequired, field.name, field.rule)

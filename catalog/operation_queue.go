@@ -79,6 +79,12 @@ func QueuedOperationsOf(r Reader, namespace string, before uint64, limit int) (o
 	return out, err
 }
 
+// QueueHistoryFull reports whether a namespace has so many queued operations that each new one evicts another.
+func QueueHistoryFull(r Reader, namespace string) (bool, error) {
+	kept, err := firstKeys(r, append(append([]byte{keyQueueOf}, namespace...), 0), MaxOperations)
+	return len(kept) == MaxOperations, err
+}
+
 // openQueuedOf returns the queued operations of a namespace that are not done, without cancellations.
 func openQueuedOf(r Reader, namespace string) (out []Operation, err error) {
 	err = scanQueueOf(r, namespace, endOfSequences, func(stage queueStage, id []byte) (bool, error) {

@@ -57,7 +57,7 @@ func OperationHash(kind OperationKind, p OperationParams, reason string) [32]byt
 	if p.Authority {
 		flag(true)
 	}
-	if kind == ApplyEndpointDefaults {
+	if kind == ApplyEndpointDefaults || kind.pauses() {
 		text(p.Namespace)
 		flag(p.DryRun)
 	}
@@ -93,25 +93,31 @@ func registerOperation(st State, m *meta, c *RegisterOperation) (Result, error) 
 			return Result{Err: verdict}, err
 		}
 	}
-	targets, work, verdict, err := c.targets(st, m)
-	if verdict != nil || err != nil {
-		return Result{Err: verdict}, err
-	}
-	if verdict, err := c.checkExposure(st, m); verdict != nil || err != nil {
-		return Result{Err: verdict}, err
-	}
 	next := Operation{
 		ID:              c.ID,
 		Hash:            hash,
 		Kind:            c.Kind,
 		Params:          c.Params,
-		Work:            work,
 		Actor:           c.Actor,
 		Reason:          c.Reason,
 		State:           OperationRegistered,
 		RegisteredIndex: m.index,
 		RegisteredAt:    m.Clock,
-		Targets:         targets,
+	}
+	pauses, err := c.changesPause(st, m)
+	if err != nil {
+		return Result{}, err
+	}
+	if pauses {
+		return registerPause(st, m, &next)
+	}
+	var verdict error
+	next.Targets, next.Work, verdict, err = c.targets(st, m)
+	if verdict != nil || err != nil {
+		return Result{Err: verdict}, err
+	}
+	if verdict, err := c.checkExposure(st, m); verdict != nil || err != nil {
+		return Result{Err: verdict}, err
 	}
 	if next.DeletesNamespace() {
 		return registerDeletion(st, m, &next)
@@ -126,16 +132,11 @@ func registerOperation(st State, m *meta, c *RegisterOperation) (Result, error) 
 	if first.Err != nil {
 		return first, nil
 	}
-	m.LastOperation++
-	next.Sequence = m.LastOperation
 	if first.Operation != nil {
 		next.trackCancellation(first.Operation)
 	}
-	if !next.Queued {
-		m.Operations++
-		if err := st.Set(sequenceKey(keyOperationOrder, next.Sequence), []byte(c.ID)); err != nil {
-			return Result{}, err
-		}
+	if err := numberOperation(st, m, &next); err != nil {
+		return Result{}, err
 	}
 	if c.Work != nil && len(c.Work.Messages) > 0 {
 		if err := st.Set(messagesKey(c.ID), controlops.PackIDs(c.Work.Messages)); err != nil {
@@ -149,6 +150,17 @@ func registerOperation(st State, m *meta, c *RegisterOperation) (Result, error) 
 	r.Version = first.Version
 	r.Subscriptions = first.Subscriptions
 	return r, err
+}
+
+// numberOperation gives a new operation its place in the order of registration.
+func numberOperation(st State, m *meta, o *Operation) error {
+	m.LastOperation++
+	o.Sequence = m.LastOperation
+	if o.Queued {
+		return nil
+	}
+	m.Operations++
+	return st.Set(sequenceKey(keyOperationOrder, o.Sequence), []byte(o.ID))
 }
 
 // applyAtRegistration applies the part of an operation that takes effect in the registering command itself: cancelling
@@ -182,6 +194,12 @@ func (c *RegisterOperation) check() error {
 		return bad("kind", "%d is not known", c.Kind)
 	case c.Kind.control() != (c.Work != nil) || c.Work != nil && OperationKind(c.Work.Kind) != c.Kind:
 		return bad("kind", "%s does not go with its parameters", c.Kind)
+	case c.Kind.Sweeps() != (c.Params.Each != nil) || c.Kind.Sweeps() && c.Params.Each.Kind != c.Kind.Swept():
+		return bad("kind", "%s does not go with its parameters", c.Kind)
+	case c.Kind.pauses() && (c.Kind == PauseCluster) != (c.Params.Namespace == ""):
+		return bad("namespace", "does not go with %s", c.Kind)
+	case (c.Kind.pauses() || c.Kind.Sweeps()) && len(c.Params.Namespace) > MaxNameBytes:
+		return bad("namespace", "must be at most %d bytes", MaxNameBytes)
 	case len(c.Params.PeerAddress) > MaxAddressBytes || !utf8.ValidString(c.Params.PeerAddress):
 		return bad("peer_address", "must be at most %d bytes of UTF-8", MaxAddressBytes)
 	}
@@ -226,7 +244,7 @@ func targetsOf(r Reader, kind OperationKind, p *OperationParams) (targets []Oper
 	case RotateKeys:
 		verdict, err = checkNoRotation(r)
 		return []OperationTarget{{Group: ControlGroup, State: TargetPending}}, verdict, err
-	case UpgradeCluster, ApplyEndpointDefaults:
+	case UpgradeCluster, ApplyEndpointDefaults, CancelSweep, RecoverSweep:
 		return []OperationTarget{{Group: ControlGroup, State: TargetPending}}, nil, nil
 	case AddShards, SetReplicas:
 		verdict, err = checkCount(r, kind, p.Count)

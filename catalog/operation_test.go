@@ -83,6 +83,9 @@ func TestOperationHash(t *testing.T) {
 	add("reason", catalog.AddNode, catalog.OperationParams{}, "x")
 	v := reflect.TypeFor[catalog.OperationParams]()
 	for i := range v.NumField() {
+		if slices.Contains([]string{"Grace", "Each", "DryRunIndex"}, v.Field(i).Name) {
+			continue // they follow from a request whose hash is that of its controlops.Work
+		}
 		var p catalog.OperationParams
 		switch f := reflect.ValueOf(&p).Elem().Field(i); f.Kind() {
 		case reflect.String:

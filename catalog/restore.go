@@ -10,8 +10,7 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// ErrNotPaused means that there is nothing to resume, because the cluster was never restored from a backup or has
-// already been resumed.
+// ErrNotPaused means that there is nothing to resume: neither a restore nor an operator has paused the cluster.
 var ErrNotPaused = errors.New("catalog: the cluster is not paused")
 
 // RestoreCluster turns the control state of a backup into the initial state of a new cluster. What clients registered
@@ -142,6 +141,9 @@ func Restore(st State, e *Entry, c *RestoreCluster) error {
 		restored.LaterChanges = c.LaterChanges
 	}
 	next.Restores = append(next.Restores, restored)
+	if next.Pauses.Version != 0 { // a shard may have been copied before the last change of a pause
+		next.Pauses = Pauses{Version: c.First}
+	}
 	if next.ReplicationFactor == 0 {
 		next.ReplicationFactor = DefaultReplicationFactor
 	}
@@ -206,6 +208,8 @@ func endOperations(st State, m *meta, c *RestoreCluster) error {
 			continue
 		case o.DeletesNamespace():
 			o.restartDeletion()
+		case o.ChangesPause:
+			continue // its change is in the restored state, and reaches the shards like any other
 		case !o.State.Done():
 			for k := range o.Targets {
 				if t := &o.Targets[k]; !t.State.Done() {
@@ -276,7 +280,7 @@ func checkPaused(r Reader) (verdict, err error) {
 
 // resume ends the pause of a restored cluster once the target of the resume_cluster operation o is COMPLETED. It runs
 // in the same command that records the target.
-func resume(st State, o *Operation) error {
+func resume(st State, m *meta, o *Operation) error {
 	c, ok, err := GetCluster(st)
 	if err != nil {
 		return err
@@ -285,5 +289,16 @@ func resume(st State, o *Operation) error {
 		return nil
 	}
 	c.Paused = false
+	remaining, err := o.remainingPauses(st, &Pause{})
+	if err != nil {
+		return err
+	}
+	graces, err := restartGraces(st, m)
+	if err != nil {
+		return err
+	}
+	if notes := slices.DeleteFunc([]string{remaining, graces}, func(s string) bool { return s == "" }); len(notes) > 0 {
+		o.Targets[0].Detail = truncateDetail(strings.Join(notes, "; "))
+	}
 	return put(st, []byte{keyCluster}, c)
 }

@@ -19,7 +19,7 @@ import (
 // storedTypes has one value for each type in storedValue, and for each definition that a Target holds as JSON.
 var storedTypes = []any{
 	meta{}, Cluster{}, Version{}, Namespace{}, APIKey{}, Node{}, Placement{}, Operation{}, Named{}, KeyRotation{}, Invitations{},
-	stream.Stream{}, stream.Subscription{}, Platform{}, Change{}, Audit{}, namespaceShards{},
+	stream.Stream{}, stream.Subscription{}, Platform{}, Change{}, Audit{}, namespaceShards{}, Pause{},
 }
 
 // awkward has every class of character that JSON encoders write differently.

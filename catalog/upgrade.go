@@ -117,6 +117,12 @@ func (k OperationKind) checkAvailable(v rules.Version) error {
 	if k.grows() {
 		rule = rules.Growth
 	}
+	if k.pauses() {
+		rule = rules.Pauses
+	}
+	if k.Sweeps() {
+		rule = rules.Sweeps
+	}
 	if !v.Has(rule) {
 		return fmt.Errorf("%w: %s needs apply version %d, the cluster is at %d", ErrUpgradeRequired, k, rule, v)
 	}

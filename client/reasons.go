@@ -63,6 +63,7 @@ const (
 	ReasonMethodNotAllowed         = "METHOD_NOT_ALLOWED"
 	ReasonNamespaceDeleted         = "NAMESPACE_DELETED"
 	ReasonNamespaceExists          = "NAMESPACE_EXISTS"
+	ReasonNamespaceNotDeleted      = "NAMESPACE_NOT_DELETED"
 	ReasonNamespaceNotFound        = "NAMESPACE_NOT_FOUND"
 	ReasonNamespaceRevoked         = "NAMESPACE_REVOKED"
 	ReasonNodeConflict             = "NODE_CONFLICT"

@@ -74,6 +74,9 @@ func (w *Work) Hash(reason string) [32]byte {
 		number(w.Filter.ErrorHash)
 		number(w.Filter.CauseHash)
 	}
+	if w.Part {
+		text("part")
+	}
 	if w.Urgent {
 		text("urgent")
 	}

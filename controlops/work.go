@@ -88,6 +88,8 @@ type Work struct {
 	IncludeHeld bool `json:"include_held,omitempty"`
 	// IncludeRestored makes cancel_messages take the messages that the cluster before a restore may have sent.
 	IncludeRestored bool `json:"include_restored,omitempty"`
+	// Part means that the operation is one destination's share of an operation on all destinations.
+	Part bool `json:"part,omitempty"`
 	// Confirms is the registered ID of the dry run that limits the operation. It is not hashed, because a command that
 	// is repeated makes a new dry run, and must still find its first operation.
 	Confirms string `json:"confirms,omitempty"`
@@ -119,10 +121,10 @@ func (w *Work) PerSecond() uint32 {
 }
 
 // Queued reports whether the operation waits in its namespace's own queue, where it does not count towards the
-// cluster's limits on operations. That holds for a recover, and for a replay of a single message. It needs apply
-// version 9.
+// cluster's limits on operations. That holds for a recover, a replay of a single message, and a part. It needs
+// apply version 9.
 func (w *Work) Queued() bool {
-	return w.Kind.traits().queued || w.Kind == Replay && len(w.Messages) == 1
+	return w.Kind.traits().queued || w.Part || w.Kind == Replay && len(w.Messages) == 1
 }
 
 // SelectsByContent reports whether the filter has a field that needs apply version 11.

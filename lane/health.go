@@ -109,6 +109,21 @@ func (h Health) OnSetback(s Setback, cfg policy.Circuit, now policy.Time) Health
 	return h.At(now)
 }
 
+// AfterPause returns the health of a lane that may have been unable to try until a pause was lifted. The time from its
+// next expected try until then counts towards neither disable_after nor disable_after_gone.
+func (h Health) AfterPause(lifted policy.Time) Health {
+	if h.Since == 0 || h.Condition == Disabled || lifted == 0 || lifted <= h.Until {
+		return h
+	}
+	excused := lifted.Sub(h.Until)
+	h.From = h.From.Add(excused)
+	if h.GoneSince != 0 {
+		h.GoneSince = h.GoneSince.Add(excused)
+	}
+	h.Until = lifted
+	return h
+}
+
 // noteGone adds a message to the run of 410 responses. The message 0 stands for any other failure, which ends the run.
 func (h *Health) noteGone(message uint64, now policy.Time) {
 	if message == 0 {

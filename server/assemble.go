@@ -129,6 +129,8 @@ func (n *Node) assemble() {
 // startServices creates the gRPC services of the public API, and starts their background work.
 func (n *Node) startServices() *frontend.Services {
 	control := operationapi.New(n.proc, n.peers, n.groups, n.definitions, n.reader, n.controller, n.upgrader)
+	sweeps := n.controller.Wakes()
+	n.proc.Background.Go(func() { control.RunSweeps(n.proc.Running, sweeps) })
 	logs, subscriptions := streams.New(n.cfg, n.groups, n.definitions, n.reader, n.installer, n.upgrader, control)
 	read.Serve(n.reader, logs.GetStream)
 	read.Serve(n.reader, logs.ListStreams)

@@ -88,3 +88,8 @@ type VersionPlan = control.VersionPlan
 func PlanVersions(r Reader, namespace, name string) (VersionPlan, error) {
 	return control.PlanVersions(r, namespace, name)
 }
+
+// CountEnded counts the generations of a lane and state that ended at or before a time, up to most.
+func CountEnded(r Reader, l LaneID, s GenerationState, by policy.Time, most uint64) (uint64, error) {
+	return query.CountEnded(r, l, s, by, most)
+}

@@ -25,6 +25,7 @@ var storedTimes = map[string][]string{
 		"GenerationInternal: ScheduledAt", "TargetRecordInternal: FailingSince RecoveredAt",
 		"Health: Since From GoneSince DisabledAt", "Notices: Last", "CursorInternal: Added", "SolitaryState: DrainSince",
 		"Departure: Since", "Operation: RegisteredAt", "CursorInternal: ReadableSince KeyReleased",
+		"Pauses: LiftedAt",
 	},
 	"a caller gave it, so it is true": {
 		"Message: DeliverAt ExpireAt", "Generation: ExpireAt", "GenerationInternal: RequestedAt", "Grant: ExpiresAt",
@@ -45,7 +46,7 @@ var storedTimes = map[string][]string{
 	"a period in the future becomes the present one": {
 		"OpenHour: Start Oldest", "OpenDay: Start", "Calendar: HoursFrom UsageFrom Days",
 	},
-	"it is ignored while it lies too far ahead": {"CursorInternal: NextLease"},
+	"it is ignored while it lies too far ahead": {"CursorInternal: NextLease", "graceClock: At"},
 	"it only tells what happened": {
 		"Message: AcceptedAt PayloadRemovedAt ErasedAt", "Generation: CreatedAt RepinnedAt", "Attempt: AdmittedAt NextAt",
 		"Resolution: At", "Evidence: At", "Export: BeganAt", "LateExport: At", "Tombstone: At", "LaneRecord: CreatedAt",

@@ -35,6 +35,7 @@ const (
 	KindResetClock         = record.KindResetClock
 	KindReencrypt          = record.KindReencrypt
 	KindTallyMessages      = record.KindTallyMessages
+	KindSetPauses          = record.KindSetPauses
 	KindPublish            = record.KindPublish
 	KindLease              = record.KindLease
 	KindSettle             = record.KindSettle
@@ -76,6 +77,7 @@ const (
 	EffectStream        = command.EffectStream
 	EffectHealth        = command.EffectHealth
 	EffectRaised        = command.EffectRaised
+	EffectPause         = command.EffectPause
 )
 
 // Submit asks the shard to store a message and deliver it. See [command.Submit] for its fields.

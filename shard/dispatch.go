@@ -80,6 +80,10 @@ func (t *tx) apply(c Command) (Result, error) {
 		if t.Follows(rules.KeyRotation) {
 			return t.Reencrypt(c)
 		}
+	case *SetPauses:
+		if t.Follows(rules.Pauses) {
+			return t.SetPauses(c)
+		}
 	case *ExportAdmit:
 		return t.ExportAdmit(c)
 	case *ExportOutcome:

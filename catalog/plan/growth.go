@@ -135,11 +135,11 @@ func (c *cluster) firstVoters(g *group) (voters []string) {
 	return voters
 }
 
-// openShards opens the newest shards to definitions once they all have leaders and enough voters. It needs no
-// operation, so a cancelled operation or a restore leaves no shard unused.
+// openShards opens the newest shards to definitions once they all have leaders, enough voters and the pauses. It
+// needs no operation, so a cancelled operation or a restore leaves no shard unused.
 func (c *cluster) openShards() {
 	have := &c.v.Cluster
-	if have.Unopened == 0 || c.unopenedLackVoters() {
+	if have.Unopened == 0 || c.unopenedLackVoters() || have.PausesPending() {
 		return
 	}
 	for number := have.OpenShards() + 1; number <= have.Shards; number++ {

@@ -48,7 +48,8 @@ func (c *cluster) operation(o *catalog.Operation) {
 	case catalog.ActivateNode:
 		c.activateNode(o)
 	case catalog.ResumeCluster:
-		if t := o.Targets[0]; !t.State.Done() {
+		// A shard whose backup is older than a pause would send as soon as the cluster is resumed.
+		if t := o.Targets[0]; !t.State.Done() && !c.v.Cluster.PausesPending() {
 			c.advance(o, done(t), "the record of it is its effect")
 		}
 	case catalog.UpgradeCluster:
@@ -58,6 +59,7 @@ func (c *cluster) operation(o *catalog.Operation) {
 	case catalog.SetReplicas:
 		c.setReplicas(o)
 	case catalog.RotateKeys, catalog.ApplyEndpointDefaults: // packages keyrotation and platformapi record the progress
+	case catalog.CancelSweep, catalog.RecoverSweep: // package operationapi records the progress
 	}
 	c.finish(o)
 }
@@ -126,9 +128,13 @@ func (c *cluster) finish(o *catalog.Operation) {
 		if t.State == catalog.TargetRejected {
 			rejected++
 		}
-		// Skipped items are outstanding work, except in apply_endpoint_defaults, which skips the endpoints that need no
+		// Skipped items are outstanding work, except in apply_endpoint_defaults and sweeps, which skip what needs no
 		// change.
-		left := t.Skipped > 0 && o.Kind != catalog.ApplyEndpointDefaults
+		left := t.Skipped > 0 && o.Kind != catalog.ApplyEndpointDefaults && !o.Kind.Sweeps()
+		if o.Kind.Sweeps() && t.Sweep.Left != "" {
+			c.end(o, catalog.OperationOutstanding, t.Sweep.Left)
+			return
+		}
 		if t.State != catalog.TargetCompleted || t.Failed > 0 || left {
 			state = catalog.OperationOutstanding
 			if detail == "" {

@@ -285,6 +285,16 @@ const (
 	LogArchive Rule = 13
 	// CancelRestored lets a cancellation by filter take the messages that were restored from a backup.
 	CancelRestored Rule = 13
+	// Pauses lets an operator pause the cluster or a namespace, and lets a deleted namespace wait for its deletion.
+	Pauses Rule = 13
+	// Sweeps adds the operations that cancel or recover the messages of every destination.
+	Sweeps Rule = 13
+	// SeekMoves records where a seek has found each cursor.
+	SeekMoves Rule = 13
+	// PreviewsCountOnce lets all confirmations of one dry run together take no more than it has counted.
+	PreviewsCountOnce Rule = 13
+	// OwnSettings records which settings an endpoint has set itself.
+	OwnSettings Rule = 13
 )
 
 // Has reports whether a Raft group at this version follows the rule.

@@ -235,8 +235,16 @@ func (t *table) expired(c *credential, now time.Time) bool {
 	return !k.expires.IsZero() && !now.Before(k.expires)
 }
 
-// May returns ErrRole unless the caller has at least one of the roles.
+// May returns ErrRole unless the caller has at least one of the roles. It also refuses most changes to a suspended
+// namespace.
 func (c *Caller) May(roles Roles) error {
+	if err := c.hasRole(roles); err != nil {
+		return err
+	}
+	return c.checkSuspended(roles)
+}
+
+func (c *Caller) hasRole(roles Roles) error {
 	if c.Roles&roles != 0 {
 		return nil
 	}

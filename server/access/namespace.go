@@ -30,6 +30,8 @@ type visit struct {
 	home     string
 	store    NamespaceStore // nil if the namespace has no record that could be deleted
 	creation string
+	// suspended means that the namespace was waiting for its deletion when the call entered it.
+	suspended bool
 }
 
 // Home returns the namespace of the caller's credential, whichever namespace the call names.
@@ -60,12 +62,32 @@ func (c *Caller) Enter(namespace string, store NamespaceStore) error {
 	case n != nil:
 		v.store = store
 		v.creation = n.CreationID()
+		v.suspended = n.Suspended()
 	case !inFile:
 		return fmt.Errorf("%w: %q", catalog.ErrNamespaceNotFound, namespace)
 	}
 	c.Namespace = namespace
 	c.visit = v
 	return nil
+}
+
+// checkSuspended refuses a call in a suspended namespace, unless it only reads or acts for the platform. The error is
+// that for a namespace which is gone, so that a publisher behaves the same with and without a grace.
+func (c *Caller) checkSuspended(roles Roles) error {
+	if !c.visit.suspended || roles&(Reader|Monitor|Cluster|Platform) != 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: %q is deleted, and can only be read, erased from, or restored", catalog.ErrNamespaceNotFound,
+		c.Namespace)
+}
+
+// MayOperate returns an error unless the caller may create a kind of operation. Data can be erased from a suspended
+// namespace, because a legal request cannot wait for the end of the grace.
+func (c *Caller) MayOperate(kind string) error {
+	if kind == "erase" || kind == "purge" {
+		return c.hasRole(OfOperation(kind))
+	}
+	return c.May(OfOperation(kind))
 }
 
 // Leave makes the rest of a unary call act in the namespace of its credential again.
@@ -98,7 +120,8 @@ func (c *Caller) stillVisiting() error {
 		return nil
 	}
 	n, err := c.visit.store.ReadNamespace(c.Namespace)
-	if err == nil && (n == nil || n.Deletion != "" || n.CreationID() != c.visit.creation) {
+	if err == nil && (n == nil || n.Deletion != "" || n.CreationID() != c.visit.creation ||
+		n.Suspended() && !c.visit.suspended) {
 		return fmt.Errorf("%w: %q was deleted", catalog.ErrNamespaceNotFound, c.Namespace)
 	}
 	return nil

@@ -194,7 +194,11 @@ var operations = map[string]Roles{
 	"rotate_keys":             Cluster,
 	"add_shards":              Cluster,
 	"set_replicas":            Cluster,
+	"pause_cluster":           Cluster,
+	"pause_namespace":         Cluster | Platform,
+	"resume_namespace":        Cluster | Platform,
 	"delete_namespace":        Cluster | Platform,
+	"restore_namespace":       Cluster | Platform,
 	"apply_endpoint_defaults": Platform,
 }
 

@@ -205,6 +205,7 @@ func (s *laterSearch) note(command catalog.Command) error {
 		if c.Work != nil && !c.Work.DryRun {
 			s.noteOperation(c.ID, c.Work)
 		}
+		s.notePause(c)
 	}
 	return nil
 }
@@ -241,6 +242,19 @@ func (s *laterSearch) noteOperation(id string, w *controlops.Work) {
 		s.add("cancellation", w.Namespace, "messages of %s, by operation %s", name, id)
 	case controlops.Purge:
 		s.add("purge", w.Namespace, "dead letters, by operation %s", id)
+	}
+}
+
+func (s *laterSearch) notePause(c *catalog.RegisterOperation) {
+	switch c.Kind {
+	case catalog.PauseCluster:
+		s.add("pause", "", "the cluster")
+	case catalog.PauseNamespace:
+		s.add("pause", c.Params.Namespace, wholeNamespace)
+	case catalog.SuspendNamespace:
+		s.add("deletion", c.Params.Namespace, wholeNamespace)
+	case catalog.RestoreNamespace:
+		s.add("change", c.Params.Namespace, "the namespace was restored after its deletion")
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 type laneState struct {
 	id             shard.LaneID
 	name           LaneName
-	gate           lane.Gate // also paused while the destination is switched off
+	gate           lane.Gate // also paused if the destination is switched off, or its namespace is paused
 	controlVersion uint64    // counts the operator's actions that have taken effect on the lane
 	targets        []*target // the targets for which this Host has seen work, ordered by ID
 
@@ -171,7 +171,12 @@ func (h *Host) updateLane(l *laneState, rec *shard.LaneRecord) {
 	if !ok {
 		d.Circuit = policy.DefaultCircuit()
 	}
-	if d.SwitchedOff && l.gate == lane.GateOpen {
+	stopped, err := shard.Stopped(h.opt.Store.Reader(), l.name.Namespace)
+	if err != nil {
+		h.fail(err)
+		return
+	}
+	if (d.SwitchedOff || stopped) && l.gate == lane.GateOpen {
 		l.gate = lane.GatePaused
 	}
 	lanes, slot := d.Spread, l.name.Slot
@@ -275,6 +280,17 @@ func (h *Host) reloadLanes() {
 		}
 	}
 	h.reload = h.reload[:0]
+}
+
+// pauseChanged reads the lanes of a namespace again, or all lanes if the name is empty. A lane that is not in memory
+// has no work, and reads the pause when it gets some.
+func (h *Host) pauseChanged(namespace string) {
+	for id, l := range h.lanes {
+		if namespace == "" || l.name.Namespace == namespace {
+			h.reloadLane(id)
+		}
+	}
+	h.trimmer.namespaceChanged(namespace)
 }
 
 // destinationInstalled handles a new version of a destination. The lanes take their limits from that version, and new

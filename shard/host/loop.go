@@ -233,6 +233,8 @@ func (h *Host) handleEffect(e *shard.Effect, at time.Duration) {
 		h.trimmer.sweepSoon()
 	case shard.EffectLane:
 		h.reloadLane(e.Lane)
+	case shard.EffectPause:
+		h.pauseChanged(e.Namespace)
 	case shard.EffectInstalled:
 		name := destinationName{namespace: e.Namespace, name: e.Destination}
 		if e.Redefined {

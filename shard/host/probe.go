@@ -94,6 +94,15 @@ func (p *probeScheduler) step() {
 	}
 }
 
+// paused reports whether a lane's namespace or the cluster is paused. Unlike the pause of one lane, that stops probes.
+func (p *probeScheduler) paused(id shard.LaneID) (bool, error) {
+	l, _, err := shard.GetLane(p.store.Reader(), id)
+	if err != nil {
+		return false, err
+	}
+	return shard.Stopped(p.store.Reader(), l.Namespace)
+}
+
 // becameUnknown schedules an immediate probe for a generation whose attempt has just ended UNKNOWN.
 func (p *probeScheduler) becameUnknown(ref shard.Ref) {
 	if p.loop.leading == 0 {
@@ -228,6 +237,15 @@ func (p *probeScheduler) sendProbe(s *probeState) {
 	if g.OpenInFlight > 0 || p.owner.isClaimed(s.ref) {
 		// A newer attempt is under way. The receiver's answer could be about that attempt and not the UNKNOWN one.
 		p.queue.schedule(s, p.loop.mono+probeRecheck)
+		return
+	}
+	stopped, err := p.paused(g.Lane)
+	if err != nil {
+		p.owner.fail(err)
+		return
+	}
+	if stopped {
+		p.queue.schedule(s, p.loop.mono+probeScanBusy)
 		return
 	}
 	opened, err := p.owner.openTargetOf(g)

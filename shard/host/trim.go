@@ -117,6 +117,14 @@ func (tr *trimmer) destinationChanged(d destinationName) {
 	tr.sweepSoon()
 }
 
+// namespaceChanged drops the pending work of a namespace whose pause may have begun or ceased to keep its messages.
+func (tr *trimmer) namespaceChanged(namespace string) {
+	for i := range tr.pending {
+		tr.pending[i].stale = tr.pending[i].stale || tr.pending[i].destination.namespace == namespace
+	}
+	tr.sweepSoon()
+}
+
 // sweepSoon makes the next sweep begin after the shortest pause.
 func (tr *trimmer) sweepSoon() {
 	if tr.betweenSweeps() {
@@ -227,9 +235,14 @@ func (tr *trimmer) scanLane(reader shard.Reader, l *shard.LaneRecord) error {
 		tr.early = true // no effect announces the end of the backup, so the trimmer polls
 		return nil
 	}
+	pause, err := shard.GetPause(reader, l.Namespace)
+	if err != nil {
+		return err
+	}
 	name := destinationName{namespace: l.Namespace, name: l.Destination}
 	for s := lastTrimState; s >= firstTrimState; s-- {
-		if l.Counts.Terminal[s-firstTrimState] == 0 {
+		kept := pause.Keeps && (s == shard.StateDeadLettered || s == shard.StateExpired)
+		if kept || l.Counts.Terminal[s-firstTrimState] == 0 {
 			continue
 		}
 		for _, keep := range trimAges(&d, s) {

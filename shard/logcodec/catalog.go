@@ -45,6 +45,12 @@ func AppendCatalog(dst []byte, c catalog.Command) ([]byte, error) {
 		}}
 	case *catalog.ForgetChanges:
 		m.Kind = &logv1.CatalogCommand_ForgetChanges{ForgetChanges: &logv1.ForgetChanges{Through: c.Through}}
+	case *catalog.ReachPauses:
+		m.Kind = &logv1.CatalogCommand_ReachPauses{ReachPauses: &logv1.ReachPauses{
+			Version: c.Version, Shards: c.Shards, Waiting: c.Waiting,
+		}}
+	case *catalog.AgeGraces:
+		m.Kind = &logv1.CatalogCommand_AgeGraces{AgeGraces: &logv1.AgeGraces{Elapsed: int64(c.Elapsed)}}
 	default:
 		if !clusterToLog(m, c) && !operationToLog(m, c) && !accessToLog(m, c) && !catalogCleanupToLog(m, c) {
 			return dst, fmt.Errorf("%w: %T", ErrUnknown, c)
@@ -119,6 +125,11 @@ func DecodeCatalog(b []byte) (catalog.Command, error) {
 		return &catalog.SetPlatform{Replaces: v.Replaces, Spec: v.Spec, Actor: v.Actor, Delete: v.Delete}, known(v)
 	case *logv1.CatalogCommand_ForgetChanges:
 		return &catalog.ForgetChanges{Through: k.ForgetChanges.Through}, known(k.ForgetChanges)
+	case *logv1.CatalogCommand_ReachPauses:
+		v := k.ReachPauses
+		return &catalog.ReachPauses{Version: v.Version, Shards: v.Shards, Waiting: v.Waiting}, known(v)
+	case *logv1.CatalogCommand_AgeGraces:
+		return &catalog.AgeGraces{Elapsed: duration(k.AgeGraces.Elapsed)}, known(k.AgeGraces)
 	case *logv1.CatalogCommand_OpenFeatures:
 		return &catalog.OpenFeatures{Version: k.OpenFeatures.Version}, known(k.OpenFeatures)
 	case *logv1.CatalogCommand_RegisterOperation:

@@ -28,6 +28,9 @@ func operationToLog(m *logv1.CatalogCommand, c catalog.Command) bool {
 				Namespace:   p.Namespace,
 				DryRun:      p.DryRun,
 				Count:       p.Count,
+				Grace:       int64(p.Grace),
+				Each:        workToLog(p.Each),
+				DryRunIndex: p.DryRunIndex,
 			},
 			Work: workToLog(c.Work), Accepted: exposureToLog(c.Accepted),
 		}}
@@ -60,6 +63,10 @@ func registerOperationFromLog(m *logv1.RegisterOperation) (*catalog.RegisterOper
 	if err != nil {
 		return nil, err
 	}
+	each, err := workFromLog(catalog.OperationKind(m.Kind).Swept(), p.GetEach())
+	if err != nil {
+		return nil, err
+	}
 	work, err := workFromLog(controlops.Kind(m.Kind), m.Work)
 	return &catalog.RegisterOperation{
 		ID: m.Id, Hash: hash, Kind: catalog.OperationKind(m.Kind), Actor: m.Actor, Reason: m.Reason,
@@ -76,6 +83,9 @@ func registerOperationFromLog(m *logv1.RegisterOperation) (*catalog.RegisterOper
 			Namespace:   p.GetNamespace(),
 			DryRun:      p.GetDryRun(),
 			Count:       p.GetCount(),
+			Grace:       duration(p.GetGrace()),
+			Each:        each,
+			DryRunIndex: p.GetDryRunIndex(),
 		},
 		Work: work, Accepted: exposureFromLog(m.Accepted),
 	}, err
@@ -105,6 +115,10 @@ func targetToLog(t *catalog.OperationTarget) *logv1.OperationTarget {
 		Node:       t.Node,
 		Detail:     t.Detail,
 		Reason:     t.Reason,
+
+		Through:      t.Sweep.Through,
+		Destinations: t.Sweep.Destinations,
+		Left:         t.Sweep.Left,
 	}
 	for _, r := range t.Replicas {
 		m.Replicas = append(m.Replicas, &logv1.ReplicaResult{Replica: r.Replica, Result: r.Result, Digest: r.Digest})
@@ -131,6 +145,7 @@ func targetFromOperationLog(m *logv1.OperationTarget) (*catalog.OperationTarget,
 		Node:       m.Node,
 		Detail:     m.Detail,
 		Reason:     m.Reason,
+		Sweep:      catalog.Sweep{Through: m.Through, Destinations: m.Destinations, Left: m.Left},
 	}
 	for _, r := range m.Replicas {
 		if err := known(r); err != nil {

@@ -115,6 +115,9 @@ var catalogUpgradeSamples = map[string]catalog.Command{
 	"\xaa\x02\x0a\x08\x01\x12\x01s\x1a\x01a\x20\x01": &catalog.SetPlatform{Replaces: 1, Spec: []byte("s"), Actor: "a", Delete: true},
 	"\xb2\x02\x02\x08\x03":                           &catalog.ForgetChanges{Through: 3},
 
+	"\xd2\x02\x07\x08\x01\x10\x02\x1a\x01w": &catalog.ReachPauses{Version: 1, Shards: 2, Waiting: "w"},
+	"\xda\x02\x02\x08\x03":                  &catalog.AgeGraces{Elapsed: 3},
+
 	"\x8a\x02\x0b\x0a\x01o\x12\x01b\x18\x01\x22\x01a": &catalog.ChooseKey{Operation: "o", Key: "b", Adopt: true, Retired: []string{"a"}},
 	"\x92\x02\x10\x0a\x0e\x0a\x01n\x12\x01d\x18\x02\x22\x01a\x2a\x01b": &catalog.Reencrypt{
 		Replacements: []catalog.Replacement{{Namespace: "n", Name: "d", Version: 2, Old: "a", New: "b"}},
@@ -198,6 +201,7 @@ func TestCatalogRoundTrip(t *testing.T) {
 		placement.State %= catalog.ReplicaTombstone + 1
 		register.Kind %= catalog.ActivateNode + 1
 		normalWork(register.Kind, register.Work)
+		normalWork(catalog.OperationKind(register.Kind.Swept()), register.Params.Each)
 		record := rapid.Make[catalog.RecordTargets]().Draw(t, "record")
 		for i := range record.Targets {
 			record.Targets[i].State %= catalog.TargetCancelled + 1
@@ -283,6 +287,7 @@ func normal(d *catalog.Destination) {
 		d.Retry.Schedule = nil
 	}
 	d.SetByProfile = append([]string(nil), d.SetByProfile...)
+	d.SetByEndpoint = append([]string(nil), d.SetByEndpoint...)
 	if to := d.Subscribe; to != nil {
 		to.EventTypes, to.Attributes = append([]string(nil), to.EventTypes...), append([]catalog.AttributeChoice(nil), to.Attributes...)
 		for i := range to.Attributes {

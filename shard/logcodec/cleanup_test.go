@@ -43,7 +43,7 @@ func catalogCleanupSamples() []catalog.Command {
 func endpointSample() catalog.Destination {
 	return catalog.Destination{
 		PayloadRetention: 6, Description: "d", Labels: "a=b\n", Profile: "customer", SetByProfile: []string{"f"}, FollowNewest: true,
-		Defaults: []byte("e"), SwitchedOff: true, DeadLetter: catalog.DeadLetter{ExportExpired: true},
+		SetByEndpoint: []string{"g"}, Defaults: []byte("e"), SwitchedOff: true, DeadLetter: catalog.DeadLetter{ExportExpired: true},
 		HTTP:      &catalog.HTTPTarget{HeadersAsTyped: true},
 		Subscribe: &catalog.Subscribe{Stream: "s", EventTypes: []string{"t"}, Attributes: []catalog.AttributeChoice{{Name: "n", Values: []string{"v"}}}},
 	}

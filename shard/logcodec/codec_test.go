@@ -74,6 +74,7 @@ func samples() []shard.Command {
 		&shard.ResetClock{Order: 1, To: 2},
 		&shard.Reencrypt{Epoch: 1, Replacements: []shard.Replacement{{Namespace: "ns", Name: "d", Version: 2, Old: "a", New: "b"}}},
 		&shard.TallyMessages{Lane: 1, Max: 2},
+		&shard.SetPauses{Revision: 1, Changes: []shard.Pause{{Namespace: "ns", Stops: true, Keeps: true}}},
 	})...)
 }
 

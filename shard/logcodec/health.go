@@ -10,10 +10,13 @@ import (
 	logv1 "github.com/sealane/sealane/api/gen/sealane/log/v1"
 )
 
-// healthToLog encodes the commands about lane health and notifications, and passes any other command to streamToLog.
+// healthToLog encodes the commands about pauses, lane health and notifications. It passes any other command to
+// streamToLog.
 func healthToLog(c shard.Command) (*logv1.Command, error) {
 	m := &logv1.Command{}
 	switch c := c.(type) {
+	case *shard.SetPauses:
+		m.Kind = &logv1.Command_SetPauses{SetPauses: pausesToLog(c)}
 	case *shard.AdvanceHealth:
 		m.Kind = &logv1.Command_AdvanceHealth{AdvanceHealth: &logv1.AdvanceHealth{
 			Lane: uint32(c.Lane), Audience: uint32(c.Audience), Notification: int64(c.Notification), Refused: c.Refused,
@@ -43,6 +46,8 @@ func healthToLog(c shard.Command) (*logv1.Command, error) {
 
 func healthFromLog(m *logv1.Command) (shard.Command, error) {
 	switch k := m.Kind.(type) {
+	case *logv1.Command_SetPauses:
+		return pausesFromLog(k.SetPauses)
 	case *logv1.Command_AdvanceHealth:
 		v := k.AdvanceHealth
 		return &shard.AdvanceHealth{

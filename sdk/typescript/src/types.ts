@@ -348,6 +348,10 @@ export interface CancelMessages {
   accepted_after?: Date | string;
   /** Only what was submitted or published before this time. */
   accepted_before?: Date | string;
+  /** Every destination of the namespace, in place of destination. Consumer groups are not included. Each destination that has something to cancel gets an operation of its own, at rate_per_second. Needs apply version 13. */
+  all_destinations?: boolean;
+  /** The same for every namespace. Needs the role platform too. */
+  all_namespaces?: boolean;
   /** Only messages whose deliver_at is this time or a later one. */
   deliver_after?: Date | string;
   /** Name of the destination; either this or subscription. */
@@ -372,6 +376,10 @@ export interface CancelMessagesOutput {
   accepted_after?: string;
   /** Only what was submitted or published before this time. */
   accepted_before?: string;
+  /** Every destination of the namespace, in place of destination. Consumer groups are not included. Each destination that has something to cancel gets an operation of its own, at rate_per_second. Needs apply version 13. */
+  all_destinations: boolean;
+  /** The same for every namespace. Needs the role platform too. */
+  all_namespaces: boolean;
   /** Only messages whose deliver_at is this time or a later one. */
   deliver_after?: string;
   /** Name of the destination; either this or subscription. */
@@ -563,6 +571,8 @@ export interface Cluster {
   nodes: Node[];
   /** The cluster was restored from a backup. Nothing is sent, expired or removed until a resume_cluster operation. */
   paused: boolean;
+  /** An operator has paused the cluster with pause_cluster. A finding says who and why. */
+  paused_by_operator: boolean;
   /** What a loss of the whole cluster would lose now. Absent for callers with neither role monitor nor cluster. */
   recovery_point?: RecoveryPoint;
   /** The target number of voters per shard. With fewer ACTIVE nodes a shard has fewer voters and reports that in `trouble`, except in a cluster of one node. */
@@ -579,7 +589,7 @@ export interface Cluster {
   upgrade_status: string;
 }
 
-/** The choices. - CLUSTER_HEALTH_UNSPECIFIED: The node runs release 0.9 or an earlier one, and lists no findings. - HEALTHY: There is no problem. There may be warnings. - DEGRADED: There is a problem, and every shard accepts messages. - PAUSED: It was restored from a backup, and has not been resumed. - UNAVAILABLE: A shard or the control group has no leader, or no majority. */
+/** The choices. - CLUSTER_HEALTH_UNSPECIFIED: The node runs release 0.9 or an earlier one, and lists no findings. - HEALTHY: There is no problem. There may be warnings. - DEGRADED: There is a problem, and every shard accepts messages. - PAUSED: It was restored from a backup or paused by an operator, and has not been resumed. - UNAVAILABLE: A shard or the control group has no leader, or no majority. */
 export type ClusterHealth = "CLUSTER_HEALTH_UNSPECIFIED" | "HEALTHY" | "DEGRADED" | "PAUSED" | "UNAVAILABLE";
 
 /** The progress of an event_store subscription. Any commit renews the owner's lease. */
@@ -755,8 +765,12 @@ export interface CreateOperationRequest {
   move_replica?: MoveReplica;
   /** An ID chosen by the caller, 1 to 255 bytes, `[A-Za-z0-9._:-]`. It is the idempotency key: never reuse it for a different operation. */
   operation_id?: string;
+  /** Stops all sending. */
+  pause_cluster?: PauseCluster;
   /** Stops sending. */
   pause_lane?: PauseLane;
+  /** Stops the sending of one namespace. */
+  pause_namespace?: PauseNamespace;
   /** Removes payloads and listings, and keeps tombstones. */
   purge?: Purge;
   /** Why, for the audit, 1 to 256 bytes. */
@@ -777,10 +791,14 @@ export interface CreateOperationRequest {
   reset_clock?: ResetClock;
   /** Decides about an unknown attempt. */
   resolve?: Resolve;
-  /** Lets a restored cluster send. */
+  /** Takes back the deletion of a namespace during its grace. */
+  restore_namespace?: RestoreNamespace;
+  /** Lets a paused or restored cluster send. */
   resume_cluster?: ResumeCluster;
   /** Sends again. */
   resume_lane?: ResumeLane;
+  /** Lifts the pause of a namespace. */
+  resume_namespace?: ResumeNamespace;
   /** Encrypt all stored secrets again with the newest cluster key. */
   rotate_keys?: RotateKeys;
   /** Moves the cursor of a subscription. */
@@ -829,6 +847,16 @@ export interface CreatePortalLinkResponse {
   url: string;
   /** What is legal and probably not intended. */
   warnings: string[];
+}
+
+/** How a seek moves the cursor of one partition. */
+export interface CursorMove {
+  /** The entries that are skipped, whether or not the filter selects them. Negative: those that are read again. */
+  entries: string;
+  /** The ID of the next entry before the seek. A seek to it goes back. */
+  from: string;
+  /** The same after the seek. */
+  to: string;
 }
 
 /** The durable record of a generation that failed (DEAD_LETTERED) or ran out of time (EXPIRED). Only possible_duplicate, attempts_unknown, export and replayed_as change after it is written. */
@@ -1074,6 +1102,8 @@ export interface DefinitionRequest {
   apply_stream?: ApplyStreamRequest;
   /** As for ApplySubscription. */
   apply_subscription?: ApplySubscriptionRequest;
+  /** As for UpdateDestination. */
+  update_destination?: UpdateDestinationRequest;
 }
 
 /** The parameters of DeleteDestination. */
@@ -1094,6 +1124,8 @@ export interface DeleteDestinationResponse {
 
 /** The parameters of DeleteNamespace. */
 export interface DeleteNamespaceQuery {
+  /** Delete at once, in spite of the platform's deletion_grace. Needs apply version 13. */
+  now?: boolean;
   /** The ID of the control operation, which makes the call safe to repeat. Empty: one is generated. */
   operation_id?: string;
   /** Why, for the audit, up to 256 bytes. */
@@ -3083,12 +3115,14 @@ export interface NackResponse {
 
 /** A tenant. */
 export interface Namespace {
-  /** It is not revoked. */
+  /** It is neither revoked nor deleted. */
   active: boolean;
   /** Absent for `default`, and for a namespace that only the file names. */
   created?: AuditRecord;
   /** Differs for each creation of the name. Empty where `created` is absent. */
   creation_id: string;
+  /** The earliest time at which that grace ends. Time for which the cluster does not run is added. */
+  delete_at?: string;
   /** The ID of the operation that is deleting it, if any. */
   deletion_id: string;
   /** What it is for. */
@@ -3099,12 +3133,16 @@ export interface Namespace {
   labels: Record<string, string>;
   /** Its name. */
   name: string;
+  /** Set while an operator has paused it. */
+  paused?: AuditRecord;
   /** Its limits; absent if it has none. */
   quota?: QuotaOutput;
   /** Set if it was reopened after that. */
   reopened?: AuditRecord;
   /** The latest revocation, if any. */
   revoked?: AuditRecord;
+  /** Set while it is deleted and can still be restored. */
+  suspended?: AuditRecord;
   /** The latest change of its description, labels or quota. */
   updated?: AuditRecord;
   /** What it uses now. Only GetNamespace sets it. */
@@ -3307,8 +3345,12 @@ export interface Operation {
   namespace: string;
   /** The caller's id. */
   operation_id: string;
+  /** Stops all sending. */
+  pause_cluster?: PauseClusterOutput;
   /** Stops sending. */
   pause_lane?: PauseLaneOutput;
+  /** Stops the sending of one namespace. */
+  pause_namespace?: PauseNamespaceOutput;
   /** The sum over all targets. */
   progress?: OperationProgress;
   /** Removes payloads and listings, and keeps tombstones. */
@@ -3335,10 +3377,14 @@ export interface Operation {
   reset_clock?: ResetClockOutput;
   /** Decides about an unknown attempt. */
   resolve?: ResolveOutput;
-  /** Lets a restored cluster send. */
+  /** Takes back the deletion of a namespace during its grace. */
+  restore_namespace?: RestoreNamespaceOutput;
+  /** Lets a paused or restored cluster send. */
   resume_cluster?: ResumeClusterOutput;
   /** Sends again. */
   resume_lane?: ResumeLaneOutput;
+  /** Lifts the pause of a namespace. */
+  resume_namespace?: ResumeNamespaceOutput;
   /** Encrypt all stored secrets again with the newest cluster key. */
   rotate_keys?: RotateKeysOutput;
   /** Moves the cursor of a subscription. */
@@ -3359,6 +3405,8 @@ export interface Operation {
   upgrade_cluster?: UpgradeClusterOutput;
   /** Compares the digests of all replicas. */
   verify_digests?: VerifyDigestsOutput;
+  /** What it removes that the caller may not expect, for people to read. Only the call that creates it sets this. */
+  warnings: string[];
 }
 
 /** The number of items that share a reason. */
@@ -3373,6 +3421,8 @@ export interface OperationCount {
 export interface OperationProgress {
   /** Changed. With dry_run: would have been changed. */
   applied: string;
+  /** With all_destinations or all_namespaces: in how many destinations something was found. The other counts then include the entries that wait in streams. */
+  destinations: string;
   /** Refused individually, for example because allow_duplicate was not set. */
   failed: string;
   /** cancel_messages with include_held: the held entries that the destination will not receive. They are not part of applied. With dry_run: would not. */
@@ -3385,6 +3435,8 @@ export interface OperationProgress {
   matched: string;
   /** resume_lane with skip_missed: how many entries the destination will not receive. */
   missed_skipped: string;
+  /** Seek: the cursors that it moves. Absent in a listing, once the shards no longer keep the details, and before apply version 13. */
+  moves: CursorMove[];
   /** Recover: what it sent and what it left out. Absent in a listing, and once the shards no longer keep the details. */
   recover?: RecoverResult;
   /** Left alone, since there was nothing to do, expire_at had passed, or the operation had been cancelled. */
@@ -3532,6 +3584,12 @@ export interface PartitionStatusOutput {
   shard: number;
 }
 
+/** Stops all sending until resume_cluster. Once it is COMPLETED, no attempt or lease is admitted. Messages are still accepted, and expire. It changes no lane's own pause, and cannot be cancelled. It needs apply version 13. */
+export type PauseCluster = unknown;
+
+/** Stops all sending until resume_cluster. Once it is COMPLETED, no attempt or lease is admitted. Messages are still accepted, and expire. It changes no lane's own pause, and cannot be cancelled. It needs apply version 13. */
+export type PauseClusterOutput = unknown;
+
 /** Stops sending: what is in flight goes on, nothing new is admitted. Messages still arrive and still expire. */
 export interface PauseLane {
   /** Name of the destination. */
@@ -3548,12 +3606,26 @@ export interface PauseLaneOutput {
   slot?: number;
 }
 
+/** Is pause_cluster for one namespace, until resume_namespace. The namespace's own keys and links cannot lift it. */
+export interface PauseNamespace {
+  /** Its name. */
+  namespace?: string;
+}
+
+/** Is pause_cluster for one namespace, until resume_namespace. The namespace's own keys and links cannot lift it. */
+export interface PauseNamespaceOutput {
+  /** Its name. */
+  namespace: string;
+}
+
 /** What a company says once for all its customers. A cluster has one, of up to 1 MiB, and an apply replaces all of it. */
 export interface Platform {
   /** Output only, ignored in a request. When this version was applied. */
   created_at?: Date | string;
   /** Output only, ignored in a request. Who applied it. */
   created_by?: string;
+  /** For so long, from a second to 366 days, a deleted namespace is only suspended and can be restored. Absent: it is deleted at once. */
+  deletion_grace?: string;
   /** Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, switched_off, http.url or a secret. */
   endpoint_defaults?: Destination;
   /** The catalog: up to 1,000 event types. The types that a stream declares add to it. */
@@ -3576,6 +3648,8 @@ export interface PlatformOutput {
   created_at?: string;
   /** Output only, ignored in a request. Who applied it. */
   created_by: string;
+  /** For so long, from a second to 366 days, a deleted namespace is only suspended and can be restored. Absent: it is deleted at once. */
+  deletion_grace?: string;
   /** Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, switched_off, http.url or a secret. */
   endpoint_defaults?: DestinationOutput;
   /** The catalog: up to 1,000 event types. The types that a stream declares add to it. */
@@ -3903,6 +3977,10 @@ export interface ReceiverKey {
 
 /** Sends what a destination has missed, on its newest version. It enables a disabled destination, resets its circuits, replays dead letters and expired messages, and makes waiting retries due with their ids unchanged. Entries that were published while it was disabled are relayed. Messages with the same ordering key are sent in their original order. It never lifts an operator's pause. It needs apply version 9. */
 export interface Recover {
+  /** Every destination of the namespace, in place of destination. Consumer groups are not included. Each destination that has something to recover gets an operation of its own, at rate_per_second. Needs apply version 13. */
+  all_destinations?: boolean;
+  /** The same for every namespace. Needs the role platform too. */
+  all_namespaces?: boolean;
   /** Also send what the receiver may already have. It is implied if the destination is at-least-once. */
   allow_duplicate?: boolean;
   /** Name of the destination. */
@@ -3941,6 +4019,10 @@ export interface RecoverLeftOut {
 
 /** Sends what a destination has missed, on its newest version. It enables a disabled destination, resets its circuits, replays dead letters and expired messages, and makes waiting retries due with their ids unchanged. Entries that were published while it was disabled are relayed. Messages with the same ordering key are sent in their original order. It never lifts an operator's pause. It needs apply version 9. */
 export interface RecoverOutput {
+  /** Every destination of the namespace, in place of destination. Consumer groups are not included. Each destination that has something to recover gets an operation of its own, at rate_per_second. Needs apply version 13. */
+  all_destinations: boolean;
+  /** The same for every namespace. Needs the role platform too. */
+  all_namespaces: boolean;
   /** Also send what the receiver may already have. It is implied if the destination is at-least-once. */
   allow_duplicate: boolean;
   /** Name of the destination. */
@@ -4307,6 +4389,18 @@ export interface ResponseTimeBucket {
   up_to?: string;
 }
 
+/** Brings back a namespace whose deletion still waits for the end of its grace, with its keys, secrets and messages. It needs apply version 13. */
+export interface RestoreNamespace {
+  /** Its name. */
+  namespace?: string;
+}
+
+/** Brings back a namespace whose deletion still waits for the end of its grace, with its keys, secrets and messages. It needs apply version 13. */
+export interface RestoreNamespaceOutput {
+  /** Its name. */
+  namespace: string;
+}
+
 /** The backup that a cluster was restored from. */
 export interface RestoredBackup {
   /** The round of the log archive that was replayed to; empty if only the backup was restored. With a round, began is when that round began. */
@@ -4323,10 +4417,10 @@ export interface RestoredBackup {
   restored_at?: string;
 }
 
-/** Lets a cluster that was restored from a backup send, expire and remove messages. It was paused since the restore. It cannot be paused again. */
+/** Lifts one pause of the cluster: that of a restore from a backup, or else that of a pause_cluster. The note of its target says which pause remains. */
 export type ResumeCluster = unknown;
 
-/** Lets a cluster that was restored from a backup send, expire and remove messages. It was paused since the restore. It cannot be paused again. */
+/** Lifts one pause of the cluster: that of a restore from a backup, or else that of a pause_cluster. The note of its target says which pause remains. */
 export type ResumeClusterOutput = unknown;
 
 /** Undoes PauseLane. */
@@ -4347,6 +4441,18 @@ export interface ResumeLaneOutput {
   skip_missed: boolean;
   /** The slot. Absent: all of the destination. */
   slot?: number;
+}
+
+/** Lifts the pause of a namespace. The note of its target says which other pause remains. */
+export interface ResumeNamespace {
+  /** Its name. */
+  namespace?: string;
+}
+
+/** Lifts the pause of a namespace. The note of its target says which other pause remains. */
+export interface ResumeNamespaceOutput {
+  /** Its name. */
+  namespace: string;
 }
 
 /** Detail of an error that asks for a pause. */
@@ -4561,6 +4667,8 @@ export interface SecretReferenceOutput {
 
 /** Moves the cursor of a subscription. A group's messages that were never leased are cancelled if their entries will be read again, or if the seek is to the end; other pending messages stay. The owner of an event_store subscription loses ownership. */
 export interface Seek {
+  /** Only report the moves. Needs apply version 13. */
+  dry_run?: boolean;
   /** Its name. */
   subscription?: string;
   /** The next entry to read: `beginning` (also `earliest`), `end` (also `latest` and `now`), a past time in RFC 3339, or an entry ID, which moves only its partition. */
@@ -4569,13 +4677,15 @@ export interface Seek {
 
 /** Moves the cursor of a subscription. A group's messages that were never leased are cancelled if their entries will be read again, or if the seek is to the end; other pending messages stay. The owner of an event_store subscription loses ownership. */
 export interface SeekOutput {
+  /** Only report the moves. Needs apply version 13. */
+  dry_run: boolean;
   /** Its name. */
   subscription: string;
   /** The next entry to read: `beginning` (also `earliest`), `end` (also `latest` and `now`), a past time in RFC 3339, or an entry ID, which moves only its partition. */
   to: string;
 }
 
-/** The causes, in the order in which they are looked for: the first that applies is reported. - HOLD_UNSPECIFIED: Not stated. - SENDING: Nothing holds it up. - NOT_LEADING: The responding node does not lead the shard and cannot tell. - FAILED: The leader could not read the shard's state; the shard is stopping. - DRAINING: The leader drains before its process stops or hands its leadership over. - CLOSED: The gate is CLOSED. - PAUSED: The gate is PAUSED. - NOTHING_DUE: Nothing is due. - ORDER_WAIT: All that is due waits behind the heads of its ordering keys. - RECOVERING: The leader is recovering the attempts that an earlier leader left open. - CLOCK_GATE: The leader's wall clock jumped and is not trusted yet. - CIRCUIT_OPEN: The circuit is open: until its time has passed and the readiness check succeeds. - TRIAL: The circuit is half-open, and its one trial is under way. - BLOCKED: The target is not as the destination says; see BlockedReason. - CONNECTING: A connection is being made, or will be after a pause. - AT_MAX_IN_FLIGHT: Requests or bytes in flight are at their limit. - RATE_LIMITED: rate_per_second is reached. - LOG_BUSY: The log was too busy to record new attempts. They are proposed again after a pause. - DISABLED: The system has disabled the lane, and no operator has paused it. It is reported in place of PAUSED. - SWITCHED_OFF: The destination is switched off. It is reported in place of PAUSED and DISABLED. */
+/** The causes, in the order in which they are looked for: the first that applies is reported. - HOLD_UNSPECIFIED: Not stated. - SENDING: Nothing holds it up. - NOT_LEADING: The responding node does not lead the shard and cannot tell. - FAILED: The leader could not read the shard's state; the shard is stopping. - DRAINING: The leader drains before its process stops or hands its leadership over. - CLOSED: The gate is CLOSED. - PAUSED: The gate is PAUSED, or the namespace or the cluster is paused. - NOTHING_DUE: Nothing is due. - ORDER_WAIT: All that is due waits behind the heads of its ordering keys. - RECOVERING: The leader is recovering the attempts that an earlier leader left open. - CLOCK_GATE: The leader's wall clock jumped and is not trusted yet. - CIRCUIT_OPEN: The circuit is open: until its time has passed and the readiness check succeeds. - TRIAL: The circuit is half-open, and its one trial is under way. - BLOCKED: The target is not as the destination says; see BlockedReason. - CONNECTING: A connection is being made, or will be after a pause. - AT_MAX_IN_FLIGHT: Requests or bytes in flight are at their limit. - RATE_LIMITED: rate_per_second is reached. - LOG_BUSY: The log was too busy to record new attempts. They are proposed again after a pause. - DISABLED: The system has disabled the lane, and no operator has paused it. It is reported in place of PAUSED. - SWITCHED_OFF: The destination is switched off. It is reported in place of PAUSED and DISABLED. */
 export type SendHold = "HOLD_UNSPECIFIED" | "SENDING" | "NOT_LEADING" | "FAILED" | "DRAINING" | "CLOSED" | "PAUSED" | "NOTHING_DUE" | "ORDER_WAIT" | "RECOVERING" | "CLOCK_GATE" | "CIRCUIT_OPEN" | "TRIAL" | "BLOCKED" | "CONNECTING" | "AT_MAX_IN_FLIGHT" | "RATE_LIMITED" | "LOG_BUSY" | "DISABLED" | "SWITCHED_OFF";
 
 /** Sets the number of voters of each shard, and of the control group. While fewer than five nodes are ACTIVE, three of five vote. It needs apply version 11. */
@@ -5371,6 +5481,22 @@ export interface UpdateDestinationQuery {
   update_mask?: string[];
 }
 
+/** What to change in a destination. */
+export interface UpdateDestinationRequest {
+  /** The new values. */
+  destination?: Destination;
+  /** Leave the stream of `subscribe` although entries are not relayed yet. */
+  force?: boolean;
+  /** Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it. */
+  if_version?: number;
+  /** Its name. */
+  name?: string;
+  /** Also moves the waiting messages to the newest version, by a repin_messages operation. */
+  repin?: boolean;
+  /** The fields to change, such as `http.url`, `subscribe` or `labels.team`. One that `destination` does not set is removed. Empty: those that it sets; over REST those that the body names, where null removes. */
+  update_mask?: string[];
+}
+
 /** What was changed. */
 export interface UpdateDestinationResponse {
   /** When that version was made. */
@@ -5482,16 +5608,24 @@ export interface WithdrawInvitationResponse {
 /** The kinds of work. - WORK_UNSPECIFIED: Nothing waits to be sent. - INITIAL: The first attempt of a generation. - RETRY: A retry after NOT_PUBLISHED. - UNCERTAIN_RETRY: A retry after UNKNOWN that the pinned uncertainty policy permits. - OPERATOR_RETRY: A retry after UNKNOWN that a named operator ordered. - EXPORT: The export of a dead letter. */
 export type Work = "WORK_UNSPECIFIED" | "INITIAL" | "RETRY" | "UNCERTAIN_RETRY" | "OPERATOR_RETRY" | "EXPORT";
 
-/** Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9. */
+/** Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9. If the platform has a deletion_grace, the operation only suspends the namespace, and is then COMPLETED. The deletion follows as another operation when the grace ends. */
 export interface DeleteNamespace {
+  /** Output only, ignored in a request. Set if the operation has suspended the namespace, for so long. */
+  grace?: string;
   /** Neither `default` nor that of the caller's credential. */
   namespace?: string;
+  /** Delete at once, in spite of a grace. Needs apply version 13. */
+  now?: boolean;
 }
 
-/** Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9. */
+/** Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9. If the platform has a deletion_grace, the operation only suspends the namespace, and is then COMPLETED. The deletion follows as another operation when the grace ends. */
 export interface DeleteNamespaceOutput {
+  /** Output only, ignored in a request. Set if the operation has suspended the namespace, for so long. */
+  grace?: string;
   /** Neither `default` nor that of the caller's credential. */
   namespace: string;
+  /** Delete at once, in spite of a grace. Needs apply version 13. */
+  now: boolean;
 }
 
 /** Deletes a stream and its entries. */

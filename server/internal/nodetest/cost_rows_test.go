@@ -132,6 +132,10 @@ var writeCosts = []costRow{
 	{constant, byAdmin, "resolve", `{"message_id": "$uncertain", "attempt": 1, "evidence": "e", "verdict": "PUBLISHED"}`},
 	{constant, byAdmin, "erase", `{"stream": "events", "entry_id": "0-2"}`},
 	{constant, byOperator, "snapshot", `{}`},
+	{constant, byOperator, "pause_namespace", `{"namespace": "shop"}`},
+	{constant, byOperator, "resume_namespace", `{"namespace": "shop"}`},
+	{constant, byOperator, "pause_cluster", `{}`},
+	{constant, byOperator, "resume_cluster", `{}`},
 }
 
 // bulkCosts are the requests that use up the history, in an order that leaves each something to do.
@@ -156,9 +160,11 @@ var bulkCosts = []costRow{
 // unmeasuredCosts has what the manual must classify, but what TestCosts does not run.
 var unmeasuredCosts = map[costClass][]string{
 	constant: {
-		// These need other nodes, a cluster's own CA, or a restore.
+		// These need other nodes or a cluster's own CA.
 		"CreateInvitation", "WithdrawInvitation", "transfer_leadership", "activate_node", "rotate_keys",
-		"drain_node", "resume_cluster",
+		"drain_node",
+		// It needs a deletion with a grace, and then does what resume_namespace does.
+		"restore_namespace",
 	},
 	wholePass: {
 		// These copy or hash whole shards, or need a wrong clock.

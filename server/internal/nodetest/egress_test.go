@@ -62,7 +62,7 @@ func TestEgressRules(t *testing.T) {
 
 func egressDeliveries(c *egressCase) {
 	for name, host := range map[string]string{"number": "127.0.0.1", "name": "localhost"} {
-		body := fmt.Sprintf(`{"http": {"url": "%s/%s"}}`, strings.Replace(c.inner.URL, "127.0.0.1", host, 1), name)
+		body := fmt.Sprintf(`{"profile": "none", "http": {"url": "%s/%s"}}`, strings.Replace(c.inner.URL, "127.0.0.1", host, 1), name)
 		c.own.warns(c.own.putDestination(name, body).Warnings)
 		c.own.submitTo(name, "own")
 		c.own.arrives(c.inner, "/"+name, "own")

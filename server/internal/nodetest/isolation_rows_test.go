@@ -134,6 +134,10 @@ var isolationOperations = map[string][]string{
 	"delete_stream":       {`{"stream": "$stream", "force": true}`},
 	"erase":               {`{"stream": "$stream", "entry_id": "0-1"}`},
 	"delete_namespace":    {`{"namespace": "$namespace"}`},
+	"pause_namespace":     {`{"namespace": "$namespace"}`},
+	"resume_namespace":    {`{"namespace": "$namespace"}`},
+	"restore_namespace":   {`{"namespace": "$namespace"}`},
+	"pause_cluster":       {`{}`},
 
 	"add_node": {`{}`}, "remove_node": {`{}`}, "move_replica": {`{}`}, "transfer_leadership": {`{}`}, "snapshot": {`{}`},
 	"rotate_keys":    {`{}`},

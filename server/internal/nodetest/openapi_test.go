@@ -119,7 +119,7 @@ func (d *documented) types() {
 	for version, doc := range d.docs {
 		for name, want := range map[string]string{
 			"PublishRequest": "[stream]", "RevokeApiKeyBody": "[reason]", "ReceiptResult": "[ok repeated]",
-			"Seek": "[]", "SeekOutput": "[subscription to]", "Destination": "[]",
+			"Seek": "[]", "SeekOutput": "[dry_run subscription to]", "Destination": "[]",
 			"SubmitErrorDetail": "[@type acceptance field]", "ErrorInfo": "[@type domain metadata reason]",
 		} {
 			if got := fmt.Sprint(doc.Components.Schemas[name].Value.Required); got != want {

@@ -49,7 +49,7 @@ func run(r record.Reader, x *expectations) ([]string, error) {
 	steps := []func() error{
 		c.noteFreed, c.generations, c.messages, c.leaseRecords, c.openLeases, c.dueIndex, c.deadlineIndex, c.openIndex,
 		c.uncertainIndex, c.terminalIndex, c.deadLetters, c.exports, c.orderIndex, c.dedup, c.keyIndex, c.leftovers,
-		c.replayQueues, c.streams, c.health, c.history, c.compareLanes,
+		c.replayQueues, c.streams, c.health, c.history, c.pauses, c.compareLanes,
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {
@@ -58,6 +58,19 @@ func run(r record.Reader, x *expectations) ([]string, error) {
 		}
 	}
 	return c.problems, c.tickOff()
+}
+
+// pauses compares the stored pauses with their count. With a count of 0, admissions would ignore them.
+func (c *checker) pauses() error {
+	meta, err := record.ReadMeta(c.r)
+	if err != nil {
+		return err
+	}
+	all, err := record.AllPauses(c.r)
+	if count := meta.Internal.Pauses.Count; err == nil && count != uint64(len(all)) {
+		c.report("the shard counts %d pauses, and stores %d", count, len(all))
+	}
+	return err
 }
 
 // maxProblems bounds the report; more would not help with a state this damaged.

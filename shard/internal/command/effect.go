@@ -77,4 +77,6 @@ const (
 	EffectHealth EffectKind = 11
 	// EffectRaised: the apply version has risen to 10 or more, which may give the leader work on old records.
 	EffectRaised EffectKind = 12
+	// EffectPause: the pause of Namespace has changed. An empty Namespace stands for the cluster.
+	EffectPause EffectKind = 13
 )

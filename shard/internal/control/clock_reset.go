@@ -68,6 +68,7 @@ func (t *Tx) ResetClock(c *command.ResetClock) (command.Result, error) {
 	}
 	t.Now = c.To
 	t.Meta.Clock = c.To
+	t.Meta.Internal.Pauses.LiftedAt = min(t.Meta.Internal.Pauses.LiftedAt, c.To)
 	return command.Result{}, nil
 }
 

@@ -1,6 +1,9 @@
 package control
 
-import "github.com/sealane/sealane/shard/internal/record"
+import (
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/shard/internal/record"
+)
 
 // An operation that confirms a dry run must take no more than the dry run has shown. Its cut-off is the dry run's log
 // position, not a time: clocks differ between shards, and an old entry may become a message at any moment. An earlier
@@ -23,6 +26,29 @@ func (t *Tx) readPreview(p *Page) (*record.Rejection, error) {
 	p.op.Internal.Limit = preview.Applied
 	p.op.Internal.Unread = preview.Internal.Unread
 	return nil, nil
+}
+
+// confirmedPage executes the next page. If the operation confirms a dry run, the page gets only what is left of that
+// run's count, because the same dry run may be confirmed more than once.
+func (t *Tx) confirmedPage(p *Page) (*record.Rejection, error) {
+	if p.Confirms == "" || !t.Follows(rules.PreviewsCountOnce) {
+		return t.controlPage(p)
+	}
+	preview, err := record.LoadOperation(t.State, p.Namespace, p.Confirms)
+	if err != nil {
+		return nil, err
+	}
+	if preview == nil || preview.FirstIndex != p.op.Internal.CutOff { // retention has removed it since the first page
+		return t.controlPage(p)
+	}
+	left := preview.Applied - min(preview.Internal.Taken, preview.Applied)
+	p.op.Internal.Limit = p.op.Applied + left
+	if rej, err := t.controlPage(p); rej != nil || err != nil {
+		return rej, err
+	}
+	left = p.op.Internal.Limit - min(p.op.Applied, p.op.Internal.Limit)
+	preview.Internal.Taken = preview.Applied - min(left, preview.Applied)
+	return nil, t.State.Set(record.OperationKey(preview.Namespace, preview.ID), record.EncodeOperation(preview))
 }
 
 // checkPreview refuses an item that the confirmed dry run has not counted. index is where the item came to be.

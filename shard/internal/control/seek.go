@@ -61,6 +61,10 @@ func (t *Tx) moveCursors(p *Page, name record.Part, to stream.Start) error {
 		}
 		c := h.Cursor
 		outside := partition.CheckSeek(offset + 1)
+		if c != nil && !partition.Deleted && outside == nil && t.Follows(rules.SeekMoves) {
+			move := record.CursorMove{Partition: uint64(partition.Partition), From: c.Position(partition), To: offset}
+			p.op.Internal.Moves = append(p.op.Internal.Moves, move)
+		}
 		switch {
 		case c == nil || partition.Deleted:
 			p.note(record.OperationItem{}, name.NotFound())

@@ -56,7 +56,7 @@ func (t *Tx) ControlStep(c *command.ControlStep) (command.Result, error) {
 	if c.End {
 		err = t.cancelOperation(p)
 	} else {
-		rej, err = t.controlPage(p)
+		rej, err = t.confirmedPage(p)
 	}
 	if err != nil || rej != nil {
 		return command.Result{Rejected: rej}, err

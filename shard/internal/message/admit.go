@@ -57,6 +57,9 @@ func (t *Tx) Admit(c *command.Admit) (command.Result, error) {
 	if rej := t.checkAdmit(c, g, l, circuit); rej != nil {
 		return refusedAdmit(c, g, rej), nil
 	}
+	if rej, err := t.CheckNotPaused(l); err != nil || rej != nil {
+		return refusedAdmit(c, g, rej), err
+	}
 	if rej, err := t.checkSwitchedOn(g, l); err != nil || rej != nil {
 		return refusedAdmit(c, g, rej), err
 	}
@@ -102,6 +105,15 @@ func (t *Tx) checkAdmit(
 		return record.ErrStale.With("circuit", "%s", circuit.Phase)
 	}
 	return nil
+}
+
+// CheckNotPaused refuses an attempt or a lease while the lane's namespace or the cluster is paused.
+func (t *Tx) CheckNotPaused(l *record.LaneRecord) (*record.Rejection, error) {
+	stopped, err := t.Meta.Internal.Pauses.Stop(t.State, l.Namespace)
+	if err != nil || !stopped {
+		return nil, err
+	}
+	return record.ErrStale.With("namespace", "paused"), nil
 }
 
 // checkSwitchedOn refuses an admission that the leader proposed before it knew that the destination is off.

@@ -37,6 +37,9 @@ func (t *Tx) ExportAdmit(c *command.ExportAdmit) (command.Result, error) {
 	if rej := t.checkExport(c, x, l, &target.Circuit, d); rej != nil {
 		return command.Result{Ref: ref, Attempt: c.Attempt, Rejected: rej}, nil
 	}
+	if rej, err := t.CheckNotPaused(l); err != nil || rej != nil {
+		return command.Result{Ref: ref, Attempt: c.Attempt, Rejected: rej}, err
+	}
 	return t.admitExport(c, x, l, target, d)
 }
 

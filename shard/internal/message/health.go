@@ -175,7 +175,7 @@ func (t *Tx) setback(l *record.LaneRecord, target record.TargetID, s lane.Setbac
 			cfg.NotifyAfter = max(cfg.NotifyDelay(), calmUntil.Sub(cmp.Or(l.Health.Since, t.Now)))
 		}
 	}
-	t.setHealth(l, l.Health.OnSetback(s, cfg, t.Now))
+	t.setHealth(l, l.Health.AfterPause(t.Meta.Internal.Pauses.LiftedAt).OnSetback(s, cfg, t.Now))
 	return nil
 }
 

@@ -185,3 +185,17 @@ func OldestLeftover(r record.Reader) (since policy.Time, ok bool, err error) {
 	})
 	return since, ok, err
 }
+
+// CountEnded counts the generations of a lane and state that ended at or before a time, up to most.
+func CountEnded(
+	r record.Reader, l record.LaneID, s record.GenerationState, by policy.Time, most uint64,
+) (uint64, error) {
+	var n uint64
+	lower := record.TerminalPrefix(l, s)
+	upper := record.KeyBuilder(record.TerminalPrefix(l, s)).Time(by.Add(1))
+	err := ScanTerminal(r, l, s, lower, upper, false, func(_, _ []byte) (bool, error) {
+		n++
+		return n < most, nil
+	})
+	return n, err
+}

@@ -16,7 +16,11 @@ type GroupView struct {
 	Partition *record.Partition
 	Lane      *record.LaneRecord
 	Limits    *record.Destination // the subscription's definition
+	Paused    bool                // the group's namespace or the cluster is paused
 }
+
+// pausedRecheck is how often a waiting consumer looks for the end of a pause, which no effect on its group announces.
+const pausedRecheck = time.Second
 
 // GroupTarget is the only target of a group's lane.
 const GroupTarget record.TargetID = 1
@@ -108,6 +112,9 @@ func OnPace(c *record.Cursor, now policy.Time) policy.Time {
 func roomInFlight(v *GroupView, now policy.Time) (n uint64, wake policy.Time) {
 	if v.Lane.Target(GroupTarget) == nil || v.Lane.Gate != lane.GateOpen {
 		return 0, policy.MaxTime
+	}
+	if v.Paused {
+		return 0, now.Add(pausedRecheck)
 	}
 	if v.Cursor.Internal.Seeking > now {
 		return 0, v.Cursor.Internal.Seeking

@@ -101,3 +101,28 @@ func endedByDeletion(r record.Reader, m *record.Message, g *record.Generation, s
 	c, err := record.GetCursor(r, record.Part{Namespace: m.Namespace, Key: m.Destination, Partition: m.Slot})
 	return c == nil, err
 }
+
+// keptRecheck is how often a partition is planned again while the pause of its namespace keeps entries.
+const keptRecheck = time.Hour
+
+// ApplyPause shortens a plan to the entries that every subscription has settled, if the pause of the partition's
+// namespace keeps the others.
+func ApplyPause(plan *TrimPlan, r record.Reader, p *record.Partition, n *needs, now policy.Time) error {
+	if plan.Through == p.Trimmed {
+		return nil
+	}
+	pause, err := record.GetPause(r, p.Namespace)
+	if err != nil || !pause.Keeps {
+		return err
+	}
+	settled, _, err := n.Settled(r, p, plan.Through)
+	if err != nil || settled >= plan.Through {
+		return err
+	}
+	plan.Through = settled
+	plan.Overtake = ""
+	plan.OvertakeAll = false
+	plan.Aged = plan.Aged && settled > p.Trimmed
+	plan.Wake = min(plan.Wake, now.Add(keptRecheck))
+	return nil
+}

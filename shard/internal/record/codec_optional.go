@@ -168,6 +168,11 @@ const (
 	tagTallyAttempts    fieldTag = 179 // LaneRecord
 	tagTest             fieldTag = 180 // Generation
 	tagWakeAsked        fieldTag = 181 // TargetRecord
+	tagPauseRevision    fieldTag = 182 // ShardMeta
+	tagPauseCount       fieldTag = 183 // ShardMeta
+	tagPauseLifted      fieldTag = 184 // ShardMeta
+	tagTaken            fieldTag = 185 // OperationRecord
+	tagMoves            fieldTag = 186 // OperationRecord
 )
 
 // Optional adds a field at the current position, unless its value is empty.

@@ -57,3 +57,6 @@ const KindReencrypt Kind = 42
 
 // KindTallyMessages counts what a lane stored before apply version 10.
 const KindTallyMessages Kind = 43
+
+// KindSetPauses pauses and resumes the cluster or namespaces, from apply version 13.
+const KindSetPauses Kind = 44

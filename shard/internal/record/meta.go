@@ -28,7 +28,8 @@ type ShardMetaInternal struct {
 	Epoch        uint64 // the erasure epoch of the last EraseDefinitions or Reencrypt
 	ErasureMarks uint64 // how many are stored, so that a Relay can usually skip the search for them
 
-	Reset ClockReset
+	Reset  ClockReset
+	Pauses Pauses
 }
 
 // ReadMeta reads the shard's own record; an empty shard has a zero clock.
@@ -76,6 +77,9 @@ func EncodeMeta(space []byte, m *ShardMeta) []byte {
 	e.optionalUint(tagErasureEpoch, m.Internal.Epoch)
 	e.optionalUint(tagErasedEntries, m.Internal.ErasureMarks)
 	e.clockReset(&m.Internal.Reset)
+	e.optionalUint(tagPauseRevision, m.Internal.Pauses.Revision)
+	e.optionalUint(tagPauseCount, m.Internal.Pauses.Count)
+	e.optionalUint(tagPauseLifted, uint64(m.Internal.Pauses.LiftedAt))
 	return e.B
 }
 
@@ -97,5 +101,10 @@ func DecodeMeta(b []byte) (ShardMeta, error) {
 	m.Internal.Epoch = d.optionalUint(tagErasureEpoch, maxUint64)
 	m.Internal.ErasureMarks = d.optionalUint(tagErasedEntries, maxUint64)
 	m.Internal.Reset = d.clockReset()
+	m.Internal.Pauses = Pauses{
+		Revision: d.optionalUint(tagPauseRevision, maxUint64),
+		Count:    d.optionalUint(tagPauseCount, maxUint64),
+		LiftedAt: policy.Time(d.optionalUint(tagPauseLifted, uint64(policy.MaxTime))),
+	}
 	return m, d.Finish()
 }

@@ -56,6 +56,32 @@ type OperationRecordInternal struct {
 	// ranges of a group's entries that the dry run of a Cancel has examined. From apply version 12.
 	CutOff, Limit uint64
 	Unread        string
+
+	// From apply version 13. Taken is how much of a dry run's count its confirmations have used.
+	Taken uint64
+	Moves []CursorMove // Seek
+}
+
+// CursorMove is the position of a partition's cursor before and after a seek: the last offset that counts as read.
+type CursorMove struct{ Partition, From, To uint64 }
+
+func encodeMoves(moves []CursorMove) []byte {
+	var e Encoder
+	for _, m := range moves {
+		e.Uints(m.Partition, m.From, m.To)
+	}
+	return e.B
+}
+
+func (d *Decoder) moves() (moves []CursorMove) {
+	f := Decoder{B: d.Optional(tagMoves)}
+	for len(f.B) > 0 && f.err == nil {
+		moves = append(moves, CursorMove{Partition: f.Uint(), From: f.Uint(), To: f.Uint()})
+	}
+	if f.err != nil {
+		d.fail("malformed moves")
+	}
+	return moves
 }
 
 // ReasonCount counts terminal reasons.
@@ -158,6 +184,8 @@ func EncodeOperation(o *OperationRecord) []byte {
 		c.DeadLettered, c.Expired, c.Waiting, c.Uncertain, c.Delivered, c.Erased, c.Enabled, c.Paused)
 	e.optionalUints(tagPreview, o.Internal.CutOff, o.Internal.Limit)
 	e.Optional(tagUnread, []byte(o.Internal.Unread))
+	e.optionalUint(tagTaken, o.Internal.Taken)
+	e.Optional(tagMoves, encodeMoves(o.Internal.Moves))
 	return e.B
 }
 
@@ -212,5 +240,7 @@ func DecodeOperation(b []byte) (*OperationRecord, error) {
 		&c.DeadLettered, &c.Expired, &c.Waiting, &c.Uncertain, &c.Delivered, &c.Erased, &c.Enabled, &c.Paused)
 	d.optionalUints(tagPreview, &o.Internal.CutOff, &o.Internal.Limit)
 	o.Internal.Unread = string(d.Optional(tagUnread))
+	o.Internal.Taken = d.optionalUint(tagTaken, maxUint64)
+	o.Internal.Moves = d.moves()
 	return o, d.Finish()
 }

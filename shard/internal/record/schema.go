@@ -71,6 +71,7 @@ const (
 	KeyHour             byte = 0x50 // lane, hour -> Outcomes
 	KeyUsage            byte = 0x51 // block of days, namespace, day -> Usage
 	KeyCalendar         byte = 0x52 // -> Calendar
+	KeyPause            byte = 0x53 // namespace, empty for the cluster -> Pause
 )
 
 // NewKinds are the first bytes of keys that are nearly always looked up before they are first written: unused

@@ -59,9 +59,13 @@ func (t *Tx) Lease(c *command.Lease) (command.Result, error) {
 	if err != nil {
 		return command.Result{}, err
 	}
+	paused, err := t.CheckNotPaused(l)
+	if err != nil {
+		return command.Result{}, err
+	}
 	w := &leasing{
 		Tx:        t,
-		GroupView: query.GroupView{Cursor: h.Cursor, Partition: p, Lane: l, Limits: d},
+		GroupView: query.GroupView{Cursor: h.Cursor, Partition: p, Lane: l, Limits: d, Paused: paused != nil},
 		c:         c,
 		hash:      record.HashToken(c.Token),
 	}

@@ -81,7 +81,10 @@ func chooseTrim(plan *query.TrimPlan, r record.Reader, p *record.Partition, now 
 	if err := query.ApplyGrace(plan, r, p, s, &n, now); err != nil {
 		return err
 	}
-	return query.PlanByAge(plan, r, p, &n, now, most)
+	if err := query.PlanByAge(plan, r, p, &n, now, most); err != nil {
+		return err
+	}
+	return query.ApplyPause(plan, r, p, &n, now)
 }
 
 // TrimEntries carries out a plan, unless a subscription was added or moved since it was made.

@@ -93,7 +93,7 @@ type Namespace struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its name.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// It is not revoked.
+	// It is neither revoked nor deleted.
 	Active bool `protobuf:"varint,2,opt,name=active,proto3" json:"active,omitempty"`
 	// The namespace appears in the responding node's principals file.
 	InFile bool `protobuf:"varint,3,opt,name=in_file,json=inFile,proto3" json:"in_file,omitempty"`
@@ -116,7 +116,13 @@ type Namespace struct {
 	// The ID of the operation that is deleting it, if any.
 	DeletionId string `protobuf:"bytes,12,opt,name=deletion_id,json=deletionId,proto3" json:"deletion_id,omitempty"`
 	// The latest change of its description, labels or quota.
-	Updated       *AuditRecord `protobuf:"bytes,13,opt,name=updated,proto3" json:"updated,omitempty"`
+	Updated *AuditRecord `protobuf:"bytes,13,opt,name=updated,proto3" json:"updated,omitempty"`
+	// Set while an operator has paused it.
+	Paused *AuditRecord `protobuf:"bytes,14,opt,name=paused,proto3" json:"paused,omitempty"`
+	// Set while it is deleted and can still be restored.
+	Suspended *AuditRecord `protobuf:"bytes,15,opt,name=suspended,proto3" json:"suspended,omitempty"`
+	// The earliest time at which that grace ends. Time for which the cluster does not run is added.
+	DeleteAt      *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=delete_at,json=deleteAt,proto3" json:"delete_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -238,6 +244,27 @@ func (x *Namespace) GetDeletionId() string {
 func (x *Namespace) GetUpdated() *AuditRecord {
 	if x != nil {
 		return x.Updated
+	}
+	return nil
+}
+
+func (x *Namespace) GetPaused() *AuditRecord {
+	if x != nil {
+		return x.Paused
+	}
+	return nil
+}
+
+func (x *Namespace) GetSuspended() *AuditRecord {
+	if x != nil {
+		return x.Suspended
+	}
+	return nil
+}
+
+func (x *Namespace) GetDeleteAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.DeleteAt
 	}
 	return nil
 }
@@ -1140,7 +1167,9 @@ type DeleteNamespaceRequest struct {
 	// The ID of the control operation, which makes the call safe to repeat. Empty: one is generated.
 	OperationId string `protobuf:"bytes,2,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
 	// Why, for the audit, up to 256 bytes.
-	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Delete at once, in spite of the platform's deletion_grace. Needs apply version 13.
+	Now           bool `protobuf:"varint,4,opt,name=now,proto3" json:"now,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1194,6 +1223,13 @@ func (x *DeleteNamespaceRequest) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *DeleteNamespaceRequest) GetNow() bool {
+	if x != nil {
+		return x.Now
+	}
+	return false
 }
 
 // The result of a deletion.
@@ -2168,7 +2204,7 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\vAuditRecord\x12\x14\n" +
 	"\x05actor\x18\x01 \x01(\tR\x05actor\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xcd\x04\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xee\x05\n" +
 	"\tNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06active\x18\x02 \x01(\bR\x06active\x12\x17\n" +
@@ -2185,7 +2221,10 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"creationId\x12\x1f\n" +
 	"\vdeletion_id\x18\f \x01(\tR\n" +
 	"deletionId\x121\n" +
-	"\aupdated\x18\r \x01(\v2\x17.sealane.v1.AuditRecordR\aupdated\x1a9\n" +
+	"\aupdated\x18\r \x01(\v2\x17.sealane.v1.AuditRecordR\aupdated\x12/\n" +
+	"\x06paused\x18\x0e \x01(\v2\x17.sealane.v1.AuditRecordR\x06paused\x125\n" +
+	"\tsuspended\x18\x0f \x01(\v2\x17.sealane.v1.AuditRecordR\tsuspended\x127\n" +
+	"\tdelete_at\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\bdeleteAt\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe3\x02\n" +
@@ -2278,11 +2317,12 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"N\n" +
 	"\x17UpdateNamespaceResponse\x123\n" +
-	"\tnamespace\x18\x01 \x01(\v2\x15.sealane.v1.NamespaceR\tnamespace\"g\n" +
+	"\tnamespace\x18\x01 \x01(\v2\x15.sealane.v1.NamespaceR\tnamespace\"y\n" +
 	"\x16DeleteNamespaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12!\n" +
 	"\foperation_id\x18\x02 \x01(\tR\voperationId\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"N\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x10\n" +
+	"\x03now\x18\x04 \x01(\bR\x03now\"N\n" +
 	"\x17DeleteNamespaceResponse\x123\n" +
 	"\toperation\x18\x01 \x01(\v2\x15.sealane.v1.OperationR\toperation\"D\n" +
 	"\x16RevokeNamespaceRequest\x12\x12\n" +
@@ -2411,34 +2451,37 @@ var file_sealane_v1_access_calls_proto_depIdxs = []int32{
 	2,  // 5: sealane.v1.Namespace.quota:type_name -> sealane.v1.Quota
 	3,  // 6: sealane.v1.Namespace.use:type_name -> sealane.v1.NamespaceUse
 	0,  // 7: sealane.v1.Namespace.updated:type_name -> sealane.v1.AuditRecord
-	32, // 8: sealane.v1.ApiKey.expires_at:type_name -> google.protobuf.Timestamp
-	0,  // 9: sealane.v1.ApiKey.created:type_name -> sealane.v1.AuditRecord
-	0,  // 10: sealane.v1.ApiKey.revoked:type_name -> sealane.v1.AuditRecord
-	30, // 11: sealane.v1.CreateNamespaceRequest.labels:type_name -> sealane.v1.CreateNamespaceRequest.LabelsEntry
-	2,  // 12: sealane.v1.CreateNamespaceRequest.quota:type_name -> sealane.v1.Quota
-	33, // 13: sealane.v1.CreateNamespaceRequest.event_types:type_name -> sealane.v1.EventType
-	1,  // 14: sealane.v1.CreateNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
-	1,  // 15: sealane.v1.ListNamespacesResponse.namespaces:type_name -> sealane.v1.Namespace
-	1,  // 16: sealane.v1.GetNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
-	12, // 17: sealane.v1.UpdateNamespaceRequest.change:type_name -> sealane.v1.NamespaceChange
-	34, // 18: sealane.v1.UpdateNamespaceRequest.update_mask:type_name -> google.protobuf.FieldMask
-	31, // 19: sealane.v1.NamespaceChange.labels:type_name -> sealane.v1.NamespaceChange.LabelsEntry
-	2,  // 20: sealane.v1.NamespaceChange.quota:type_name -> sealane.v1.Quota
-	1,  // 21: sealane.v1.UpdateNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
-	35, // 22: sealane.v1.DeleteNamespaceResponse.operation:type_name -> sealane.v1.Operation
-	1,  // 23: sealane.v1.RevokeNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
-	32, // 24: sealane.v1.CreateApiKeyRequest.expires_at:type_name -> google.protobuf.Timestamp
-	4,  // 25: sealane.v1.CreateApiKeyResponse.api_key:type_name -> sealane.v1.ApiKey
-	4,  // 26: sealane.v1.ListApiKeysResponse.api_keys:type_name -> sealane.v1.ApiKey
-	4,  // 27: sealane.v1.RevokeApiKeyResponse.api_key:type_name -> sealane.v1.ApiKey
-	36, // 28: sealane.v1.RotateSecretRequest.grace:type_name -> google.protobuf.Duration
-	32, // 29: sealane.v1.RotateSecretResponse.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
-	28, // 30: sealane.v1.RevealSecretResponse.secrets:type_name -> sealane.v1.RevealedSecret
-	31, // [31:31] is the sub-list for method output_type
-	31, // [31:31] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	0,  // 8: sealane.v1.Namespace.paused:type_name -> sealane.v1.AuditRecord
+	0,  // 9: sealane.v1.Namespace.suspended:type_name -> sealane.v1.AuditRecord
+	32, // 10: sealane.v1.Namespace.delete_at:type_name -> google.protobuf.Timestamp
+	32, // 11: sealane.v1.ApiKey.expires_at:type_name -> google.protobuf.Timestamp
+	0,  // 12: sealane.v1.ApiKey.created:type_name -> sealane.v1.AuditRecord
+	0,  // 13: sealane.v1.ApiKey.revoked:type_name -> sealane.v1.AuditRecord
+	30, // 14: sealane.v1.CreateNamespaceRequest.labels:type_name -> sealane.v1.CreateNamespaceRequest.LabelsEntry
+	2,  // 15: sealane.v1.CreateNamespaceRequest.quota:type_name -> sealane.v1.Quota
+	33, // 16: sealane.v1.CreateNamespaceRequest.event_types:type_name -> sealane.v1.EventType
+	1,  // 17: sealane.v1.CreateNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
+	1,  // 18: sealane.v1.ListNamespacesResponse.namespaces:type_name -> sealane.v1.Namespace
+	1,  // 19: sealane.v1.GetNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
+	12, // 20: sealane.v1.UpdateNamespaceRequest.change:type_name -> sealane.v1.NamespaceChange
+	34, // 21: sealane.v1.UpdateNamespaceRequest.update_mask:type_name -> google.protobuf.FieldMask
+	31, // 22: sealane.v1.NamespaceChange.labels:type_name -> sealane.v1.NamespaceChange.LabelsEntry
+	2,  // 23: sealane.v1.NamespaceChange.quota:type_name -> sealane.v1.Quota
+	1,  // 24: sealane.v1.UpdateNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
+	35, // 25: sealane.v1.DeleteNamespaceResponse.operation:type_name -> sealane.v1.Operation
+	1,  // 26: sealane.v1.RevokeNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
+	32, // 27: sealane.v1.CreateApiKeyRequest.expires_at:type_name -> google.protobuf.Timestamp
+	4,  // 28: sealane.v1.CreateApiKeyResponse.api_key:type_name -> sealane.v1.ApiKey
+	4,  // 29: sealane.v1.ListApiKeysResponse.api_keys:type_name -> sealane.v1.ApiKey
+	4,  // 30: sealane.v1.RevokeApiKeyResponse.api_key:type_name -> sealane.v1.ApiKey
+	36, // 31: sealane.v1.RotateSecretRequest.grace:type_name -> google.protobuf.Duration
+	32, // 32: sealane.v1.RotateSecretResponse.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
+	28, // 33: sealane.v1.RevealSecretResponse.secrets:type_name -> sealane.v1.RevealedSecret
+	34, // [34:34] is the sub-list for method output_type
+	34, // [34:34] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_access_calls_proto_init() }

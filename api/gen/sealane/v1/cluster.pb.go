@@ -60,8 +60,10 @@ type Cluster struct {
 	ToleratedZones []string `protobuf:"bytes,15,rep,name=tolerated_zones,json=toleratedZones,proto3" json:"tolerated_zones,omitempty"`
 	// What a loss of the whole cluster would lose now. Absent for callers with neither role monitor nor cluster.
 	RecoveryPoint *RecoveryPoint `protobuf:"bytes,16,opt,name=recovery_point,json=recoveryPoint,proto3" json:"recovery_point,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// An operator has paused the cluster with pause_cluster. A finding says who and why.
+	PausedByOperator bool `protobuf:"varint,17,opt,name=paused_by_operator,json=pausedByOperator,proto3" json:"paused_by_operator,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Cluster) Reset() {
@@ -204,6 +206,13 @@ func (x *Cluster) GetRecoveryPoint() *RecoveryPoint {
 		return x.RecoveryPoint
 	}
 	return nil
+}
+
+func (x *Cluster) GetPausedByOperator() bool {
+	if x != nil {
+		return x.PausedByOperator
+	}
+	return false
 }
 
 // How far behind a restore from the location of the scheduled backups would be.
@@ -824,7 +833,7 @@ var File_sealane_v1_cluster_proto protoreflect.FileDescriptor
 const file_sealane_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18sealane/v1/cluster.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15sealane/v1/disk.proto\x1a\x18sealane/v1/finding.proto\x1a\x17sealane/v1/states.proto\"\xd8\x05\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15sealane/v1/disk.proto\x1a\x18sealane/v1/finding.proto\x1a\x17sealane/v1/states.proto\"\x86\x06\n" +
 	"\aCluster\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\tR\vincarnation\x12\x1f\n" +
 	"\vanswered_by\x18\x02 \x01(\tR\n" +
@@ -843,7 +852,8 @@ const file_sealane_v1_cluster_proto_rawDesc = "" +
 	"\x0fmissing_reports\x18\r \x03(\tR\x0emissingReports\x126\n" +
 	"\x17tolerated_node_failures\x18\x0e \x01(\rR\x15toleratedNodeFailures\x12'\n" +
 	"\x0ftolerated_zones\x18\x0f \x03(\tR\x0etoleratedZones\x12@\n" +
-	"\x0erecovery_point\x18\x10 \x01(\v2\x19.sealane.v1.RecoveryPointR\rrecoveryPoint\"t\n" +
+	"\x0erecovery_point\x18\x10 \x01(\v2\x19.sealane.v1.RecoveryPointR\rrecoveryPoint\x12,\n" +
+	"\x12paused_by_operator\x18\x11 \x01(\bR\x10pausedByOperator\"t\n" +
 	"\rRecoveryPoint\x12+\n" +
 	"\x03age\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x1e\n" +
 	"\n" +

@@ -72,6 +72,10 @@ type CreateOperationRequest struct {
 	//	*CreateOperationRequest_ApplyEndpointDefaults
 	//	*CreateOperationRequest_AddShards
 	//	*CreateOperationRequest_SetReplicas
+	//	*CreateOperationRequest_PauseCluster
+	//	*CreateOperationRequest_PauseNamespace
+	//	*CreateOperationRequest_ResumeNamespace
+	//	*CreateOperationRequest_RestoreNamespace
 	Parameters    isCreateOperationRequest_Parameters `protobuf_oneof:"parameters"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -432,6 +436,42 @@ func (x *CreateOperationRequest) GetSetReplicas() *SetReplicas {
 	return nil
 }
 
+func (x *CreateOperationRequest) GetPauseCluster() *PauseCluster {
+	if x != nil {
+		if x, ok := x.Parameters.(*CreateOperationRequest_PauseCluster); ok {
+			return x.PauseCluster
+		}
+	}
+	return nil
+}
+
+func (x *CreateOperationRequest) GetPauseNamespace() *PauseNamespace {
+	if x != nil {
+		if x, ok := x.Parameters.(*CreateOperationRequest_PauseNamespace); ok {
+			return x.PauseNamespace
+		}
+	}
+	return nil
+}
+
+func (x *CreateOperationRequest) GetResumeNamespace() *ResumeNamespace {
+	if x != nil {
+		if x, ok := x.Parameters.(*CreateOperationRequest_ResumeNamespace); ok {
+			return x.ResumeNamespace
+		}
+	}
+	return nil
+}
+
+func (x *CreateOperationRequest) GetRestoreNamespace() *RestoreNamespace {
+	if x != nil {
+		if x, ok := x.Parameters.(*CreateOperationRequest_RestoreNamespace); ok {
+			return x.RestoreNamespace
+		}
+	}
+	return nil
+}
+
 type isCreateOperationRequest_Parameters interface {
 	isCreateOperationRequest_Parameters()
 }
@@ -562,7 +602,7 @@ type CreateOperationRequest_ActivateNode struct {
 }
 
 type CreateOperationRequest_ResumeCluster struct {
-	// Lets a restored cluster send.
+	// Lets a paused or restored cluster send.
 	ResumeCluster *ResumeCluster `protobuf:"bytes,39,opt,name=resume_cluster,json=resumeCluster,proto3,oneof"`
 }
 
@@ -599,6 +639,26 @@ type CreateOperationRequest_AddShards struct {
 type CreateOperationRequest_SetReplicas struct {
 	// Set the number of replicas of each shard.
 	SetReplicas *SetReplicas `protobuf:"bytes,46,opt,name=set_replicas,json=setReplicas,proto3,oneof"`
+}
+
+type CreateOperationRequest_PauseCluster struct {
+	// Stops all sending.
+	PauseCluster *PauseCluster `protobuf:"bytes,47,opt,name=pause_cluster,json=pauseCluster,proto3,oneof"`
+}
+
+type CreateOperationRequest_PauseNamespace struct {
+	// Stops the sending of one namespace.
+	PauseNamespace *PauseNamespace `protobuf:"bytes,48,opt,name=pause_namespace,json=pauseNamespace,proto3,oneof"`
+}
+
+type CreateOperationRequest_ResumeNamespace struct {
+	// Lifts the pause of a namespace.
+	ResumeNamespace *ResumeNamespace `protobuf:"bytes,49,opt,name=resume_namespace,json=resumeNamespace,proto3,oneof"`
+}
+
+type CreateOperationRequest_RestoreNamespace struct {
+	// Takes back the deletion of a namespace during its grace.
+	RestoreNamespace *RestoreNamespace `protobuf:"bytes,70,opt,name=restore_namespace,json=restoreNamespace,proto3,oneof"`
 }
 
 func (*CreateOperationRequest_Replay) isCreateOperationRequest_Parameters() {}
@@ -666,6 +726,14 @@ func (*CreateOperationRequest_ApplyEndpointDefaults) isCreateOperationRequest_Pa
 func (*CreateOperationRequest_AddShards) isCreateOperationRequest_Parameters() {}
 
 func (*CreateOperationRequest_SetReplicas) isCreateOperationRequest_Parameters() {}
+
+func (*CreateOperationRequest_PauseCluster) isCreateOperationRequest_Parameters() {}
+
+func (*CreateOperationRequest_PauseNamespace) isCreateOperationRequest_Parameters() {}
+
+func (*CreateOperationRequest_ResumeNamespace) isCreateOperationRequest_Parameters() {}
+
+func (*CreateOperationRequest_RestoreNamespace) isCreateOperationRequest_Parameters() {}
 
 // The receipt.
 type CreateOperationResponse struct {
@@ -1339,7 +1407,7 @@ var File_sealane_v1_control_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1esealane/v1/control_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\x86\x11\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\xa5\x13\n" +
 	"\x16CreateOperationRequest\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1a\n" +
@@ -1385,7 +1453,11 @@ const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"\x17apply_endpoint_defaults\x18, \x01(\v2!.sealane.v1.ApplyEndpointDefaultsH\x00R\x15applyEndpointDefaults\x126\n" +
 	"\n" +
 	"add_shards\x18- \x01(\v2\x15.sealane.v1.AddShardsH\x00R\taddShards\x12<\n" +
-	"\fset_replicas\x18. \x01(\v2\x17.sealane.v1.SetReplicasH\x00R\vsetReplicasB\f\n" +
+	"\fset_replicas\x18. \x01(\v2\x17.sealane.v1.SetReplicasH\x00R\vsetReplicas\x12?\n" +
+	"\rpause_cluster\x18/ \x01(\v2\x18.sealane.v1.PauseClusterH\x00R\fpauseCluster\x12E\n" +
+	"\x0fpause_namespace\x180 \x01(\v2\x1a.sealane.v1.PauseNamespaceH\x00R\x0epauseNamespace\x12H\n" +
+	"\x10resume_namespace\x181 \x01(\v2\x1b.sealane.v1.ResumeNamespaceH\x00R\x0fresumeNamespace\x12K\n" +
+	"\x11restore_namespace\x18F \x01(\v2\x1c.sealane.v1.RestoreNamespaceH\x00R\x10restoreNamespaceB\f\n" +
 	"\n" +
 	"parametersJ\x04\b#\x10$R\x06backup\"N\n" +
 	"\x17CreateOperationResponse\x123\n" +
@@ -1497,16 +1569,20 @@ var file_sealane_v1_control_calls_proto_goTypes = []any{
 	(*ApplyEndpointDefaults)(nil),   // 41: sealane.v1.ApplyEndpointDefaults
 	(*AddShards)(nil),               // 42: sealane.v1.AddShards
 	(*SetReplicas)(nil),             // 43: sealane.v1.SetReplicas
-	(*Operation)(nil),               // 44: sealane.v1.Operation
-	(OperationState_Value)(0),       // 45: sealane.v1.OperationState.Value
-	(IntendedAction_Value)(0),       // 46: sealane.v1.IntendedAction.Value
-	(Consistency_Value)(0),          // 47: sealane.v1.Consistency.Value
-	(*durationpb.Duration)(nil),     // 48: google.protobuf.Duration
-	(GenerationState_Value)(0),      // 49: sealane.v1.GenerationState.Value
-	(*timestamppb.Timestamp)(nil),   // 50: google.protobuf.Timestamp
-	(*ReadMetadata)(nil),            // 51: sealane.v1.ReadMetadata
-	(PreflightQuestion_Value)(0),    // 52: sealane.v1.PreflightQuestion.Value
-	(PreflightVerdict_Value)(0),     // 53: sealane.v1.PreflightVerdict.Value
+	(*PauseCluster)(nil),            // 44: sealane.v1.PauseCluster
+	(*PauseNamespace)(nil),          // 45: sealane.v1.PauseNamespace
+	(*ResumeNamespace)(nil),         // 46: sealane.v1.ResumeNamespace
+	(*RestoreNamespace)(nil),        // 47: sealane.v1.RestoreNamespace
+	(*Operation)(nil),               // 48: sealane.v1.Operation
+	(OperationState_Value)(0),       // 49: sealane.v1.OperationState.Value
+	(IntendedAction_Value)(0),       // 50: sealane.v1.IntendedAction.Value
+	(Consistency_Value)(0),          // 51: sealane.v1.Consistency.Value
+	(*durationpb.Duration)(nil),     // 52: google.protobuf.Duration
+	(GenerationState_Value)(0),      // 53: sealane.v1.GenerationState.Value
+	(*timestamppb.Timestamp)(nil),   // 54: google.protobuf.Timestamp
+	(*ReadMetadata)(nil),            // 55: sealane.v1.ReadMetadata
+	(PreflightQuestion_Value)(0),    // 56: sealane.v1.PreflightQuestion.Value
+	(PreflightVerdict_Value)(0),     // 57: sealane.v1.PreflightVerdict.Value
 }
 var file_sealane_v1_control_calls_proto_depIdxs = []int32{
 	11, // 0: sealane.v1.CreateOperationRequest.replay:type_name -> sealane.v1.Replay
@@ -1542,25 +1618,29 @@ var file_sealane_v1_control_calls_proto_depIdxs = []int32{
 	41, // 30: sealane.v1.CreateOperationRequest.apply_endpoint_defaults:type_name -> sealane.v1.ApplyEndpointDefaults
 	42, // 31: sealane.v1.CreateOperationRequest.add_shards:type_name -> sealane.v1.AddShards
 	43, // 32: sealane.v1.CreateOperationRequest.set_replicas:type_name -> sealane.v1.SetReplicas
-	44, // 33: sealane.v1.CreateOperationResponse.operation:type_name -> sealane.v1.Operation
-	44, // 34: sealane.v1.GetOperationResponse.operation:type_name -> sealane.v1.Operation
-	45, // 35: sealane.v1.ListOperationsRequest.state:type_name -> sealane.v1.OperationState.Value
-	44, // 36: sealane.v1.ListOperationsResponse.operations:type_name -> sealane.v1.Operation
-	44, // 37: sealane.v1.WatchOperationResponse.operation:type_name -> sealane.v1.Operation
-	46, // 38: sealane.v1.PreflightRequest.action:type_name -> sealane.v1.IntendedAction.Value
-	47, // 39: sealane.v1.PreflightRequest.consistency:type_name -> sealane.v1.Consistency.Value
-	48, // 40: sealane.v1.PreflightRequest.wait:type_name -> google.protobuf.Duration
-	10, // 41: sealane.v1.PreflightResponse.answers:type_name -> sealane.v1.PreflightAnswer
-	49, // 42: sealane.v1.PreflightResponse.state:type_name -> sealane.v1.GenerationState.Value
-	50, // 43: sealane.v1.PreflightResponse.deadline:type_name -> google.protobuf.Timestamp
-	51, // 44: sealane.v1.PreflightResponse.read:type_name -> sealane.v1.ReadMetadata
-	52, // 45: sealane.v1.PreflightAnswer.question:type_name -> sealane.v1.PreflightQuestion.Value
-	53, // 46: sealane.v1.PreflightAnswer.verdict:type_name -> sealane.v1.PreflightVerdict.Value
-	47, // [47:47] is the sub-list for method output_type
-	47, // [47:47] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	44, // 33: sealane.v1.CreateOperationRequest.pause_cluster:type_name -> sealane.v1.PauseCluster
+	45, // 34: sealane.v1.CreateOperationRequest.pause_namespace:type_name -> sealane.v1.PauseNamespace
+	46, // 35: sealane.v1.CreateOperationRequest.resume_namespace:type_name -> sealane.v1.ResumeNamespace
+	47, // 36: sealane.v1.CreateOperationRequest.restore_namespace:type_name -> sealane.v1.RestoreNamespace
+	48, // 37: sealane.v1.CreateOperationResponse.operation:type_name -> sealane.v1.Operation
+	48, // 38: sealane.v1.GetOperationResponse.operation:type_name -> sealane.v1.Operation
+	49, // 39: sealane.v1.ListOperationsRequest.state:type_name -> sealane.v1.OperationState.Value
+	48, // 40: sealane.v1.ListOperationsResponse.operations:type_name -> sealane.v1.Operation
+	48, // 41: sealane.v1.WatchOperationResponse.operation:type_name -> sealane.v1.Operation
+	50, // 42: sealane.v1.PreflightRequest.action:type_name -> sealane.v1.IntendedAction.Value
+	51, // 43: sealane.v1.PreflightRequest.consistency:type_name -> sealane.v1.Consistency.Value
+	52, // 44: sealane.v1.PreflightRequest.wait:type_name -> google.protobuf.Duration
+	10, // 45: sealane.v1.PreflightResponse.answers:type_name -> sealane.v1.PreflightAnswer
+	53, // 46: sealane.v1.PreflightResponse.state:type_name -> sealane.v1.GenerationState.Value
+	54, // 47: sealane.v1.PreflightResponse.deadline:type_name -> google.protobuf.Timestamp
+	55, // 48: sealane.v1.PreflightResponse.read:type_name -> sealane.v1.ReadMetadata
+	56, // 49: sealane.v1.PreflightAnswer.question:type_name -> sealane.v1.PreflightQuestion.Value
+	57, // 50: sealane.v1.PreflightAnswer.verdict:type_name -> sealane.v1.PreflightVerdict.Value
+	51, // [51:51] is the sub-list for method output_type
+	51, // [51:51] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_control_calls_proto_init() }
@@ -1606,6 +1686,10 @@ func file_sealane_v1_control_calls_proto_init() {
 		(*CreateOperationRequest_ApplyEndpointDefaults)(nil),
 		(*CreateOperationRequest_AddShards)(nil),
 		(*CreateOperationRequest_SetReplicas)(nil),
+		(*CreateOperationRequest_PauseCluster)(nil),
+		(*CreateOperationRequest_PauseNamespace)(nil),
+		(*CreateOperationRequest_ResumeNamespace)(nil),
+		(*CreateOperationRequest_RestoreNamespace)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -78,6 +78,7 @@ type DefinitionRequest struct {
 	//	*DefinitionRequest_ApplyStream
 	//	*DefinitionRequest_ApplySubscription
 	//	*DefinitionRequest_ApplyPlatform
+	//	*DefinitionRequest_UpdateDestination
 	Request       isDefinitionRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -156,6 +157,15 @@ func (x *DefinitionRequest) GetApplyPlatform() *ApplyPlatformRequest {
 	return nil
 }
 
+func (x *DefinitionRequest) GetUpdateDestination() *UpdateDestinationRequest {
+	if x != nil {
+		if x, ok := x.Request.(*DefinitionRequest_UpdateDestination); ok {
+			return x.UpdateDestination
+		}
+	}
+	return nil
+}
+
 type isDefinitionRequest_Request interface {
 	isDefinitionRequest_Request()
 }
@@ -180,6 +190,11 @@ type DefinitionRequest_ApplyPlatform struct {
 	ApplyPlatform *ApplyPlatformRequest `protobuf:"bytes,4,opt,name=apply_platform,json=applyPlatform,proto3,oneof"`
 }
 
+type DefinitionRequest_UpdateDestination struct {
+	// As for UpdateDestination.
+	UpdateDestination *UpdateDestinationRequest `protobuf:"bytes,5,opt,name=update_destination,json=updateDestination,proto3,oneof"`
+}
+
 func (*DefinitionRequest_ApplyDestination) isDefinitionRequest_Request() {}
 
 func (*DefinitionRequest_ApplyStream) isDefinitionRequest_Request() {}
@@ -187,6 +202,8 @@ func (*DefinitionRequest_ApplyStream) isDefinitionRequest_Request() {}
 func (*DefinitionRequest_ApplySubscription) isDefinitionRequest_Request() {}
 
 func (*DefinitionRequest_ApplyPlatform) isDefinitionRequest_Request() {}
+
+func (*DefinitionRequest_UpdateDestination) isDefinitionRequest_Request() {}
 
 // The result of a dry run.
 type PreviewApplyResponse struct {
@@ -424,12 +441,13 @@ const file_sealane_v1_definition_calls_proto_rawDesc = "" +
 	"!sealane/v1/definition_calls.proto\x12\n" +
 	"sealane.v1\x1a\"sealane/v1/destination_calls.proto\x1a\x19sealane/v1/platform.proto\x1a\x1dsealane/v1/stream_calls.proto\x1a#sealane/v1/subscription_calls.proto\"V\n" +
 	"\x13PreviewApplyRequest\x12?\n" +
-	"\vdefinitions\x18\x01 \x03(\v2\x1d.sealane.v1.DefinitionRequestR\vdefinitions\"\xd9\x02\n" +
+	"\vdefinitions\x18\x01 \x03(\v2\x1d.sealane.v1.DefinitionRequestR\vdefinitions\"\xb0\x03\n" +
 	"\x11DefinitionRequest\x12R\n" +
 	"\x11apply_destination\x18\x01 \x01(\v2#.sealane.v1.ApplyDestinationRequestH\x00R\x10applyDestination\x12C\n" +
 	"\fapply_stream\x18\x02 \x01(\v2\x1e.sealane.v1.ApplyStreamRequestH\x00R\vapplyStream\x12U\n" +
 	"\x12apply_subscription\x18\x03 \x01(\v2$.sealane.v1.ApplySubscriptionRequestH\x00R\x11applySubscription\x12I\n" +
-	"\x0eapply_platform\x18\x04 \x01(\v2 .sealane.v1.ApplyPlatformRequestH\x00R\rapplyPlatformB\t\n" +
+	"\x0eapply_platform\x18\x04 \x01(\v2 .sealane.v1.ApplyPlatformRequestH\x00R\rapplyPlatform\x12U\n" +
+	"\x12update_destination\x18\x05 \x01(\v2$.sealane.v1.UpdateDestinationRequestH\x00R\x11updateDestinationB\t\n" +
 	"\arequest\"u\n" +
 	"\x14PreviewApplyResponse\x12?\n" +
 	"\vdefinitions\x18\x01 \x03(\v2\x1d.sealane.v1.DefinitionPreviewR\vdefinitions\x12\x1c\n" +
@@ -471,6 +489,7 @@ var file_sealane_v1_definition_calls_proto_goTypes = []any{
 	(*ApplyStreamRequest)(nil),       // 6: sealane.v1.ApplyStreamRequest
 	(*ApplySubscriptionRequest)(nil), // 7: sealane.v1.ApplySubscriptionRequest
 	(*ApplyPlatformRequest)(nil),     // 8: sealane.v1.ApplyPlatformRequest
+	(*UpdateDestinationRequest)(nil), // 9: sealane.v1.UpdateDestinationRequest
 }
 var file_sealane_v1_definition_calls_proto_depIdxs = []int32{
 	1, // 0: sealane.v1.PreviewApplyRequest.definitions:type_name -> sealane.v1.DefinitionRequest
@@ -478,14 +497,15 @@ var file_sealane_v1_definition_calls_proto_depIdxs = []int32{
 	6, // 2: sealane.v1.DefinitionRequest.apply_stream:type_name -> sealane.v1.ApplyStreamRequest
 	7, // 3: sealane.v1.DefinitionRequest.apply_subscription:type_name -> sealane.v1.ApplySubscriptionRequest
 	8, // 4: sealane.v1.DefinitionRequest.apply_platform:type_name -> sealane.v1.ApplyPlatformRequest
-	3, // 5: sealane.v1.PreviewApplyResponse.definitions:type_name -> sealane.v1.DefinitionPreview
-	4, // 6: sealane.v1.DefinitionPreview.changes:type_name -> sealane.v1.FieldChange
-	4, // 7: sealane.v1.DefinitionPreview.kept:type_name -> sealane.v1.FieldChange
-	8, // [8:8] is the sub-list for method output_type
-	8, // [8:8] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	9, // 5: sealane.v1.DefinitionRequest.update_destination:type_name -> sealane.v1.UpdateDestinationRequest
+	3, // 6: sealane.v1.PreviewApplyResponse.definitions:type_name -> sealane.v1.DefinitionPreview
+	4, // 7: sealane.v1.DefinitionPreview.changes:type_name -> sealane.v1.FieldChange
+	4, // 8: sealane.v1.DefinitionPreview.kept:type_name -> sealane.v1.FieldChange
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_definition_calls_proto_init() }
@@ -502,6 +522,7 @@ func file_sealane_v1_definition_calls_proto_init() {
 		(*DefinitionRequest_ApplyStream)(nil),
 		(*DefinitionRequest_ApplySubscription)(nil),
 		(*DefinitionRequest_ApplyPlatform)(nil),
+		(*DefinitionRequest_UpdateDestination)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -32,7 +32,7 @@ const (
 	ClusterHealth_HEALTHY ClusterHealth_Value = 1
 	// There is a problem, and every shard accepts messages.
 	ClusterHealth_DEGRADED ClusterHealth_Value = 2
-	// It was restored from a backup, and has not been resumed.
+	// It was restored from a backup or paused by an operator, and has not been resumed.
 	ClusterHealth_PAUSED ClusterHealth_Value = 3
 	// A shard or the control group has no leader, or no majority.
 	ClusterHealth_UNAVAILABLE ClusterHealth_Value = 4

@@ -10,6 +10,7 @@ import (
 	status "google.golang.org/genproto/googleapis/rpc/status"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -73,6 +74,10 @@ type Operation struct {
 	//	*Operation_ApplyEndpointDefaults
 	//	*Operation_AddShards
 	//	*Operation_SetReplicas
+	//	*Operation_PauseCluster
+	//	*Operation_PauseNamespace
+	//	*Operation_ResumeNamespace
+	//	*Operation_RestoreNamespace
 	Parameters isOperation_Parameters `protobuf_oneof:"parameters"`
 	// Canonical hash of kind, scope, parameters and reason, 64 lower-case hexadecimal digits. Equal for equal operations.
 	CanonicalSha256 string `protobuf:"bytes,50,opt,name=canonical_sha256,json=canonicalSha256,proto3" json:"canonical_sha256,omitempty"`
@@ -97,7 +102,9 @@ type Operation struct {
 	// abandon_export, repin_messages or cancel_messages.
 	Confirmable bool `protobuf:"varint,59,opt,name=confirmable,proto3" json:"confirmable,omitempty"`
 	// The dry run that limits it, if any.
-	Confirms      string `protobuf:"bytes,60,opt,name=confirms,proto3" json:"confirms,omitempty"`
+	Confirms string `protobuf:"bytes,60,opt,name=confirms,proto3" json:"confirms,omitempty"`
+	// What it removes that the caller may not expect, for people to read. Only the call that creates it sets this.
+	Warnings      []string `protobuf:"bytes,61,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -471,6 +478,42 @@ func (x *Operation) GetSetReplicas() *SetReplicas {
 	return nil
 }
 
+func (x *Operation) GetPauseCluster() *PauseCluster {
+	if x != nil {
+		if x, ok := x.Parameters.(*Operation_PauseCluster); ok {
+			return x.PauseCluster
+		}
+	}
+	return nil
+}
+
+func (x *Operation) GetPauseNamespace() *PauseNamespace {
+	if x != nil {
+		if x, ok := x.Parameters.(*Operation_PauseNamespace); ok {
+			return x.PauseNamespace
+		}
+	}
+	return nil
+}
+
+func (x *Operation) GetResumeNamespace() *ResumeNamespace {
+	if x != nil {
+		if x, ok := x.Parameters.(*Operation_ResumeNamespace); ok {
+			return x.ResumeNamespace
+		}
+	}
+	return nil
+}
+
+func (x *Operation) GetRestoreNamespace() *RestoreNamespace {
+	if x != nil {
+		if x, ok := x.Parameters.(*Operation_RestoreNamespace); ok {
+			return x.RestoreNamespace
+		}
+	}
+	return nil
+}
+
 func (x *Operation) GetCanonicalSha256() string {
 	if x != nil {
 		return x.CanonicalSha256
@@ -546,6 +589,13 @@ func (x *Operation) GetConfirms() string {
 		return x.Confirms
 	}
 	return ""
+}
+
+func (x *Operation) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type isOperation_Parameters interface {
@@ -678,7 +728,7 @@ type Operation_ActivateNode struct {
 }
 
 type Operation_ResumeCluster struct {
-	// Lets a restored cluster send.
+	// Lets a paused or restored cluster send.
 	ResumeCluster *ResumeCluster `protobuf:"bytes,39,opt,name=resume_cluster,json=resumeCluster,proto3,oneof"`
 }
 
@@ -715,6 +765,26 @@ type Operation_AddShards struct {
 type Operation_SetReplicas struct {
 	// Set the number of replicas of each shard.
 	SetReplicas *SetReplicas `protobuf:"bytes,46,opt,name=set_replicas,json=setReplicas,proto3,oneof"`
+}
+
+type Operation_PauseCluster struct {
+	// Stops all sending.
+	PauseCluster *PauseCluster `protobuf:"bytes,47,opt,name=pause_cluster,json=pauseCluster,proto3,oneof"`
+}
+
+type Operation_PauseNamespace struct {
+	// Stops the sending of one namespace.
+	PauseNamespace *PauseNamespace `protobuf:"bytes,48,opt,name=pause_namespace,json=pauseNamespace,proto3,oneof"`
+}
+
+type Operation_ResumeNamespace struct {
+	// Lifts the pause of a namespace.
+	ResumeNamespace *ResumeNamespace `protobuf:"bytes,49,opt,name=resume_namespace,json=resumeNamespace,proto3,oneof"`
+}
+
+type Operation_RestoreNamespace struct {
+	// Takes back the deletion of a namespace during its grace.
+	RestoreNamespace *RestoreNamespace `protobuf:"bytes,70,opt,name=restore_namespace,json=restoreNamespace,proto3,oneof"`
 }
 
 func (*Operation_Replay) isOperation_Parameters() {}
@@ -782,6 +852,14 @@ func (*Operation_ApplyEndpointDefaults) isOperation_Parameters() {}
 func (*Operation_AddShards) isOperation_Parameters() {}
 
 func (*Operation_SetReplicas) isOperation_Parameters() {}
+
+func (*Operation_PauseCluster) isOperation_Parameters() {}
+
+func (*Operation_PauseNamespace) isOperation_Parameters() {}
+
+func (*Operation_ResumeNamespace) isOperation_Parameters() {}
+
+func (*Operation_RestoreNamespace) isOperation_Parameters() {}
 
 // How far the nodes are in removing erased bytes from their files. It follows the end of the operation.
 type FileErasure struct {
@@ -1231,7 +1309,13 @@ type OperationProgress struct {
 	// applied. With dry_run: would not.
 	HeldCancelled uint64 `protobuf:"varint,10,opt,name=held_cancelled,json=heldCancelled,proto3" json:"held_cancelled,omitempty"`
 	// cancel_messages: at least so many held entries match and are not cancelled.
-	HeldLeft      uint64 `protobuf:"varint,11,opt,name=held_left,json=heldLeft,proto3" json:"held_left,omitempty"`
+	HeldLeft uint64 `protobuf:"varint,11,opt,name=held_left,json=heldLeft,proto3" json:"held_left,omitempty"`
+	// With all_destinations or all_namespaces: in how many destinations something was found. The other counts then include
+	// the entries that wait in streams.
+	Destinations uint64 `protobuf:"varint,12,opt,name=destinations,proto3" json:"destinations,omitempty"`
+	// Seek: the cursors that it moves. Absent in a listing, once the shards no longer keep the details, and before apply
+	// version 13.
+	Moves         []*CursorMove `protobuf:"bytes,13,rep,name=moves,proto3" json:"moves,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1341,6 +1425,20 @@ func (x *OperationProgress) GetHeldLeft() uint64 {
 		return x.HeldLeft
 	}
 	return 0
+}
+
+func (x *OperationProgress) GetDestinations() uint64 {
+	if x != nil {
+		return x.Destinations
+	}
+	return 0
+}
+
+func (x *OperationProgress) GetMoves() []*CursorMove {
+	if x != nil {
+		return x.Moves
+	}
+	return nil
 }
 
 // Selects failed generations. Fields that are set must all match; a filter without any matches every dead letter of the namespace.
@@ -1866,8 +1964,13 @@ type CancelMessages struct {
 	// Also cancel the waiting messages that were restored from a backup, although the old cluster may have sent them.
 	// They stay marked possible_duplicate. Needs apply version 13.
 	IncludeRestored bool `protobuf:"varint,10,opt,name=include_restored,json=includeRestored,proto3" json:"include_restored,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Every destination of the namespace, in place of destination. Consumer groups are not included. Each destination
+	// that has something to cancel gets an operation of its own, at rate_per_second. Needs apply version 13.
+	AllDestinations bool `protobuf:"varint,11,opt,name=all_destinations,json=allDestinations,proto3" json:"all_destinations,omitempty"`
+	// The same for every namespace. Needs the role platform too.
+	AllNamespaces bool `protobuf:"varint,12,opt,name=all_namespaces,json=allNamespaces,proto3" json:"all_namespaces,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CancelMessages) Reset() {
@@ -1966,6 +2069,20 @@ func (x *CancelMessages) GetIncludeHeld() bool {
 func (x *CancelMessages) GetIncludeRestored() bool {
 	if x != nil {
 		return x.IncludeRestored
+	}
+	return false
+}
+
+func (x *CancelMessages) GetAllDestinations() bool {
+	if x != nil {
+		return x.AllDestinations
+	}
+	return false
+}
+
+func (x *CancelMessages) GetAllNamespaces() bool {
+	if x != nil {
+		return x.AllNamespaces
 	}
 	return false
 }
@@ -2816,7 +2933,8 @@ func (x *ActivateNode) GetNodeId() string {
 	return ""
 }
 
-// Lets a cluster that was restored from a backup send, expire and remove messages. It was paused since the restore. It cannot be paused again.
+// Lifts one pause of the cluster: that of a restore from a backup, or else that of a pause_cluster. The note of its target
+// says which pause remains.
 type ResumeCluster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2853,6 +2971,183 @@ func (*ResumeCluster) Descriptor() ([]byte, []int) {
 	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{28}
 }
 
+// Stops all sending until resume_cluster. Once it is COMPLETED, no attempt or lease is admitted. Messages are still
+// accepted, and expire. It changes no lane's own pause, and cannot be cancelled. It needs apply version 13.
+type PauseCluster struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PauseCluster) Reset() {
+	*x = PauseCluster{}
+	mi := &file_sealane_v1_operation_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PauseCluster) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PauseCluster) ProtoMessage() {}
+
+func (x *PauseCluster) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_operation_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PauseCluster.ProtoReflect.Descriptor instead.
+func (*PauseCluster) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{29}
+}
+
+// Is pause_cluster for one namespace, until resume_namespace. The namespace's own keys and links cannot lift it.
+type PauseNamespace struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Namespace     string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PauseNamespace) Reset() {
+	*x = PauseNamespace{}
+	mi := &file_sealane_v1_operation_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PauseNamespace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PauseNamespace) ProtoMessage() {}
+
+func (x *PauseNamespace) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_operation_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PauseNamespace.ProtoReflect.Descriptor instead.
+func (*PauseNamespace) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *PauseNamespace) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+// Lifts the pause of a namespace. The note of its target says which other pause remains.
+type ResumeNamespace struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Namespace     string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumeNamespace) Reset() {
+	*x = ResumeNamespace{}
+	mi := &file_sealane_v1_operation_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumeNamespace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumeNamespace) ProtoMessage() {}
+
+func (x *ResumeNamespace) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_operation_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumeNamespace.ProtoReflect.Descriptor instead.
+func (*ResumeNamespace) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *ResumeNamespace) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+// Brings back a namespace whose deletion still waits for the end of its grace, with its keys, secrets and messages. It
+// needs apply version 13.
+type RestoreNamespace struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Namespace     string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreNamespace) Reset() {
+	*x = RestoreNamespace{}
+	mi := &file_sealane_v1_operation_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreNamespace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreNamespace) ProtoMessage() {}
+
+func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_operation_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreNamespace.ProtoReflect.Descriptor instead.
+func (*RestoreNamespace) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *RestoreNamespace) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
 // Raises the cluster to the newest apply version, even if nodes run with --hold-upgrade. It cannot be undone. While a
 // member runs an older binary or cannot be reached, it is refused with UPGRADE_REQUIRED.
 type UpgradeCluster struct {
@@ -2863,7 +3158,7 @@ type UpgradeCluster struct {
 
 func (x *UpgradeCluster) Reset() {
 	*x = UpgradeCluster{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[29]
+	mi := &file_sealane_v1_operation_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2875,7 +3170,7 @@ func (x *UpgradeCluster) String() string {
 func (*UpgradeCluster) ProtoMessage() {}
 
 func (x *UpgradeCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[29]
+	mi := &file_sealane_v1_operation_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2888,7 +3183,7 @@ func (x *UpgradeCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeCluster.ProtoReflect.Descriptor instead.
 func (*UpgradeCluster) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{29}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{33}
 }
 
 // Sets the time of each shard, and of the control group, back to the time on which a majority of its voters agrees. It
@@ -2901,7 +3196,7 @@ type ResetClock struct {
 
 func (x *ResetClock) Reset() {
 	*x = ResetClock{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[30]
+	mi := &file_sealane_v1_operation_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2913,7 +3208,7 @@ func (x *ResetClock) String() string {
 func (*ResetClock) ProtoMessage() {}
 
 func (x *ResetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[30]
+	mi := &file_sealane_v1_operation_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2926,7 +3221,7 @@ func (x *ResetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetClock.ProtoReflect.Descriptor instead.
 func (*ResetClock) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{30}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{34}
 }
 
 // Adds shards to the running cluster. New definitions are then placed in the shards that have the fewest. No stored
@@ -2941,7 +3236,7 @@ type AddShards struct {
 
 func (x *AddShards) Reset() {
 	*x = AddShards{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[31]
+	mi := &file_sealane_v1_operation_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2953,7 +3248,7 @@ func (x *AddShards) String() string {
 func (*AddShards) ProtoMessage() {}
 
 func (x *AddShards) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[31]
+	mi := &file_sealane_v1_operation_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2966,7 +3261,7 @@ func (x *AddShards) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddShards.ProtoReflect.Descriptor instead.
 func (*AddShards) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{31}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AddShards) GetTo() uint32 {
@@ -2988,7 +3283,7 @@ type SetReplicas struct {
 
 func (x *SetReplicas) Reset() {
 	*x = SetReplicas{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[32]
+	mi := &file_sealane_v1_operation_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3000,7 +3295,7 @@ func (x *SetReplicas) String() string {
 func (*SetReplicas) ProtoMessage() {}
 
 func (x *SetReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[32]
+	mi := &file_sealane_v1_operation_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3013,7 +3308,7 @@ func (x *SetReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReplicas.ProtoReflect.Descriptor instead.
 func (*SetReplicas) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{32}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SetReplicas) GetReplicas() uint32 {
@@ -3036,7 +3331,7 @@ type RotateKeys struct {
 
 func (x *RotateKeys) Reset() {
 	*x = RotateKeys{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[33]
+	mi := &file_sealane_v1_operation_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3048,7 +3343,7 @@ func (x *RotateKeys) String() string {
 func (*RotateKeys) ProtoMessage() {}
 
 func (x *RotateKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[33]
+	mi := &file_sealane_v1_operation_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3061,7 +3356,7 @@ func (x *RotateKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeys.ProtoReflect.Descriptor instead.
 func (*RotateKeys) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{33}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RotateKeys) GetAuthority() bool {
@@ -3087,7 +3382,7 @@ type RepairReplicas struct {
 
 func (x *RepairReplicas) Reset() {
 	*x = RepairReplicas{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[34]
+	mi := &file_sealane_v1_operation_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3099,7 +3394,7 @@ func (x *RepairReplicas) String() string {
 func (*RepairReplicas) ProtoMessage() {}
 
 func (x *RepairReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[34]
+	mi := &file_sealane_v1_operation_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3112,7 +3407,7 @@ func (x *RepairReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairReplicas.ProtoReflect.Descriptor instead.
 func (*RepairReplicas) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{34}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RepairReplicas) GetShard() uint32 {
@@ -3145,14 +3440,16 @@ type Seek struct {
 	Subscription string `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
 	// The next entry to read: `beginning` (also `earliest`), `end` (also `latest` and `now`), a past time in RFC 3339, or
 	// an entry ID, which moves only its partition.
-	To            string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	To string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	// Only report the moves. Needs apply version 13.
+	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Seek) Reset() {
 	*x = Seek{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[35]
+	mi := &file_sealane_v1_operation_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3164,7 +3461,7 @@ func (x *Seek) String() string {
 func (*Seek) ProtoMessage() {}
 
 func (x *Seek) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[35]
+	mi := &file_sealane_v1_operation_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3177,7 +3474,7 @@ func (x *Seek) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seek.ProtoReflect.Descriptor instead.
 func (*Seek) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{35}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Seek) GetSubscription() string {
@@ -3194,6 +3491,77 @@ func (x *Seek) GetTo() string {
 	return ""
 }
 
+func (x *Seek) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+// How a seek moves the cursor of one partition.
+type CursorMove struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the next entry before the seek. A seek to it goes back.
+	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	// The same after the seek.
+	To string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	// The entries that are skipped, whether or not the filter selects them. Negative: those that are read again.
+	Entries       int64 `protobuf:"varint,3,opt,name=entries,proto3" json:"entries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CursorMove) Reset() {
+	*x = CursorMove{}
+	mi := &file_sealane_v1_operation_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CursorMove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CursorMove) ProtoMessage() {}
+
+func (x *CursorMove) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_operation_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CursorMove.ProtoReflect.Descriptor instead.
+func (*CursorMove) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *CursorMove) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *CursorMove) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *CursorMove) GetEntries() int64 {
+	if x != nil {
+		return x.Entries
+	}
+	return 0
+}
+
 // Deletes a subscription. Its dead letters stay until their retention ends.
 type DeleteSubscription struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3208,7 +3576,7 @@ type DeleteSubscription struct {
 
 func (x *DeleteSubscription) Reset() {
 	*x = DeleteSubscription{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[36]
+	mi := &file_sealane_v1_operation_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3220,7 +3588,7 @@ func (x *DeleteSubscription) String() string {
 func (*DeleteSubscription) ProtoMessage() {}
 
 func (x *DeleteSubscription) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[36]
+	mi := &file_sealane_v1_operation_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3233,7 +3601,7 @@ func (x *DeleteSubscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSubscription.ProtoReflect.Descriptor instead.
 func (*DeleteSubscription) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{36}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeleteSubscription) GetSubscription() string {
@@ -3263,7 +3631,7 @@ type DeleteStream struct {
 
 func (x *DeleteStream) Reset() {
 	*x = DeleteStream{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[37]
+	mi := &file_sealane_v1_operation_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3275,7 +3643,7 @@ func (x *DeleteStream) String() string {
 func (*DeleteStream) ProtoMessage() {}
 
 func (x *DeleteStream) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[37]
+	mi := &file_sealane_v1_operation_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3288,7 +3656,7 @@ func (x *DeleteStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteStream.ProtoReflect.Descriptor instead.
 func (*DeleteStream) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{37}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DeleteStream) GetStream() string {
@@ -3325,7 +3693,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[38]
+	mi := &file_sealane_v1_operation_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3337,7 +3705,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[38]
+	mi := &file_sealane_v1_operation_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3350,7 +3718,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{38}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Erase) GetStream() string {
@@ -3406,13 +3774,18 @@ type Recover struct {
 	MessageId string `protobuf:"bytes,8,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
 	// Also send what is past its expire_at, and give the replayed messages none. Needs apply version 12.
 	IgnoreExpireAt bool `protobuf:"varint,9,opt,name=ignore_expire_at,json=ignoreExpireAt,proto3" json:"ignore_expire_at,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Every destination of the namespace, in place of destination. Consumer groups are not included. Each destination
+	// that has something to recover gets an operation of its own, at rate_per_second. Needs apply version 13.
+	AllDestinations bool `protobuf:"varint,10,opt,name=all_destinations,json=allDestinations,proto3" json:"all_destinations,omitempty"`
+	// The same for every namespace. Needs the role platform too.
+	AllNamespaces bool `protobuf:"varint,11,opt,name=all_namespaces,json=allNamespaces,proto3" json:"all_namespaces,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Recover) Reset() {
 	*x = Recover{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[39]
+	mi := &file_sealane_v1_operation_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3424,7 +3797,7 @@ func (x *Recover) String() string {
 func (*Recover) ProtoMessage() {}
 
 func (x *Recover) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[39]
+	mi := &file_sealane_v1_operation_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3437,7 +3810,7 @@ func (x *Recover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recover.ProtoReflect.Descriptor instead.
 func (*Recover) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{39}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Recover) GetDestination() string {
@@ -3503,6 +3876,20 @@ func (x *Recover) GetIgnoreExpireAt() bool {
 	return false
 }
 
+func (x *Recover) GetAllDestinations() bool {
+	if x != nil {
+		return x.AllDestinations
+	}
+	return false
+}
+
+func (x *Recover) GetAllNamespaces() bool {
+	if x != nil {
+		return x.AllNamespaces
+	}
+	return false
+}
+
 // What a recover has handed back for sending, by the state in which it found each message. With dry_run: would have.
 type RecoverResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3533,7 +3920,7 @@ type RecoverResult struct {
 
 func (x *RecoverResult) Reset() {
 	*x = RecoverResult{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[40]
+	mi := &file_sealane_v1_operation_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3545,7 +3932,7 @@ func (x *RecoverResult) String() string {
 func (*RecoverResult) ProtoMessage() {}
 
 func (x *RecoverResult) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[40]
+	mi := &file_sealane_v1_operation_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3558,7 +3945,7 @@ func (x *RecoverResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResult.ProtoReflect.Descriptor instead.
 func (*RecoverResult) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{40}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RecoverResult) GetDeadLettered() uint64 {
@@ -3653,7 +4040,7 @@ type RecoverLeftOut struct {
 
 func (x *RecoverLeftOut) Reset() {
 	*x = RecoverLeftOut{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[41]
+	mi := &file_sealane_v1_operation_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3665,7 +4052,7 @@ func (x *RecoverLeftOut) String() string {
 func (*RecoverLeftOut) ProtoMessage() {}
 
 func (x *RecoverLeftOut) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[41]
+	mi := &file_sealane_v1_operation_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3678,7 +4065,7 @@ func (x *RecoverLeftOut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverLeftOut.ProtoReflect.Descriptor instead.
 func (*RecoverLeftOut) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{41}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RecoverLeftOut) GetUncertain() uint64 {
@@ -3725,17 +4112,24 @@ func (x *RecoverLeftOut) GetPastExpireAt() uint64 {
 
 // Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it
 // keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9.
+//
+// If the platform has a deletion_grace, the operation only suspends the namespace, and is then COMPLETED. The deletion
+// follows as another operation when the grace ends.
 type DeleteNamespace struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Neither `default` nor that of the caller's credential.
-	Namespace     string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// Delete at once, in spite of a grace. Needs apply version 13.
+	Now bool `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
+	// Output only, ignored in a request. Set if the operation has suspended the namespace, for so long.
+	Grace         *durationpb.Duration `protobuf:"bytes,3,opt,name=grace,proto3" json:"grace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeleteNamespace) Reset() {
 	*x = DeleteNamespace{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[42]
+	mi := &file_sealane_v1_operation_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3747,7 +4141,7 @@ func (x *DeleteNamespace) String() string {
 func (*DeleteNamespace) ProtoMessage() {}
 
 func (x *DeleteNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[42]
+	mi := &file_sealane_v1_operation_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3760,7 +4154,7 @@ func (x *DeleteNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespace.ProtoReflect.Descriptor instead.
 func (*DeleteNamespace) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{42}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DeleteNamespace) GetNamespace() string {
@@ -3768,6 +4162,20 @@ func (x *DeleteNamespace) GetNamespace() string {
 		return x.Namespace
 	}
 	return ""
+}
+
+func (x *DeleteNamespace) GetNow() bool {
+	if x != nil {
+		return x.Now
+	}
+	return false
+}
+
+func (x *DeleteNamespace) GetGrace() *durationpb.Duration {
+	if x != nil {
+		return x.Grace
+	}
+	return nil
 }
 
 // Gives the destinations with the profile `customer` the platform's present endpoint_defaults. What an endpoint sets
@@ -3786,7 +4194,7 @@ type ApplyEndpointDefaults struct {
 
 func (x *ApplyEndpointDefaults) Reset() {
 	*x = ApplyEndpointDefaults{}
-	mi := &file_sealane_v1_operation_proto_msgTypes[43]
+	mi := &file_sealane_v1_operation_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3798,7 +4206,7 @@ func (x *ApplyEndpointDefaults) String() string {
 func (*ApplyEndpointDefaults) ProtoMessage() {}
 
 func (x *ApplyEndpointDefaults) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_operation_proto_msgTypes[43]
+	mi := &file_sealane_v1_operation_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3811,7 +4219,7 @@ func (x *ApplyEndpointDefaults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyEndpointDefaults.ProtoReflect.Descriptor instead.
 func (*ApplyEndpointDefaults) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{43}
+	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ApplyEndpointDefaults) GetNamespace() string {
@@ -3840,7 +4248,7 @@ var File_sealane_v1_operation_proto protoreflect.FileDescriptor
 const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"\x1asealane/v1/operation.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xf6\x15\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xb1\x18\n" +
 	"\tOperation\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
@@ -3888,7 +4296,11 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x17apply_endpoint_defaults\x18, \x01(\v2!.sealane.v1.ApplyEndpointDefaultsH\x00R\x15applyEndpointDefaults\x126\n" +
 	"\n" +
 	"add_shards\x18- \x01(\v2\x15.sealane.v1.AddShardsH\x00R\taddShards\x12<\n" +
-	"\fset_replicas\x18. \x01(\v2\x17.sealane.v1.SetReplicasH\x00R\vsetReplicas\x12)\n" +
+	"\fset_replicas\x18. \x01(\v2\x17.sealane.v1.SetReplicasH\x00R\vsetReplicas\x12?\n" +
+	"\rpause_cluster\x18/ \x01(\v2\x18.sealane.v1.PauseClusterH\x00R\fpauseCluster\x12E\n" +
+	"\x0fpause_namespace\x180 \x01(\v2\x1a.sealane.v1.PauseNamespaceH\x00R\x0epauseNamespace\x12H\n" +
+	"\x10resume_namespace\x181 \x01(\v2\x1b.sealane.v1.ResumeNamespaceH\x00R\x0fresumeNamespace\x12K\n" +
+	"\x11restore_namespace\x18F \x01(\v2\x1c.sealane.v1.RestoreNamespaceH\x00R\x10restoreNamespace\x12)\n" +
 	"\x10canonical_sha256\x182 \x01(\tR\x0fcanonicalSha256\x12?\n" +
 	"\rregistered_at\x183 \x01(\v2\x1a.google.protobuf.TimestampR\fregisteredAt\x12/\n" +
 	"\x13registered_position\x184 \x01(\tR\x12registeredPosition\x129\n" +
@@ -3900,7 +4312,8 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x05error\x189 \x01(\v2\x12.google.rpc.StatusR\x05error\x12:\n" +
 	"\ffile_erasure\x18: \x01(\v2\x17.sealane.v1.FileErasureR\vfileErasure\x12 \n" +
 	"\vconfirmable\x18; \x01(\bR\vconfirmable\x12\x1a\n" +
-	"\bconfirms\x18< \x01(\tR\bconfirmsB\f\n" +
+	"\bconfirms\x18< \x01(\tR\bconfirms\x12\x1a\n" +
+	"\bwarnings\x18= \x03(\tR\bwarningsB\f\n" +
 	"\n" +
 	"parametersJ\x04\b#\x10$R\x06backup\"\x89\x01\n" +
 	"\vFileErasure\x126\n" +
@@ -3938,7 +4351,7 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\tR\bposition\x12\x16\n" +
 	"\x06sha256\x18\x03 \x01(\tR\x06sha256\x12\x14\n" +
-	"\x05state\x18\x04 \x01(\tR\x05state\"\x80\x03\n" +
+	"\x05state\x18\x04 \x01(\tR\x05state\"\xd2\x03\n" +
 	"\x11OperationProgress\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x04R\amatched\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x04R\aapplied\x12\x18\n" +
@@ -3951,7 +4364,9 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x0emissed_skipped\x18\t \x01(\x04R\rmissedSkipped\x12%\n" +
 	"\x0eheld_cancelled\x18\n" +
 	" \x01(\x04R\rheldCancelled\x12\x1b\n" +
-	"\theld_left\x18\v \x01(\x04R\bheldLeft\"\xd5\x03\n" +
+	"\theld_left\x18\v \x01(\x04R\bheldLeft\x12\"\n" +
+	"\fdestinations\x18\f \x01(\x04R\fdestinations\x12,\n" +
+	"\x05moves\x18\r \x03(\v2\x16.sealane.v1.CursorMoveR\x05moves\"\xd5\x03\n" +
 	"\x10DeadLetterFilter\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x128\n" +
 	"\x06reason\x18\x02 \x01(\x0e2 .sealane.v1.TerminalReason.ValueR\x06reason\x12\x1f\n" +
@@ -4000,7 +4415,7 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\vmessage_ids\x18\x02 \x03(\tR\n" +
 	"messageIds\x12&\n" +
 	"\x0frate_per_second\x18\x03 \x01(\rR\rratePerSecond\x12\x17\n" +
-	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"\xcd\x03\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"\x9f\x04\n" +
 	"\x0eCancelMessages\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\"\n" +
 	"\fsubscription\x18\x02 \x01(\tR\fsubscription\x12\x1d\n" +
@@ -4013,7 +4428,9 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\adry_run\x18\b \x01(\bR\x06dryRun\x12!\n" +
 	"\finclude_held\x18\t \x01(\bR\vincludeHeld\x12)\n" +
 	"\x10include_restored\x18\n" +
-	" \x01(\bR\x0fincludeRestored\"\x7f\n" +
+	" \x01(\bR\x0fincludeRestored\x12)\n" +
+	"\x10all_destinations\x18\v \x01(\bR\x0fallDestinations\x12%\n" +
+	"\x0eall_namespaces\x18\f \x01(\bR\rallNamespaces\"\x7f\n" +
 	"\rAbandonExport\x124\n" +
 	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12\x1f\n" +
 	"\vmessage_ids\x18\x02 \x03(\tR\n" +
@@ -4074,7 +4491,14 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"'\n" +
 	"\fActivateNode\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"\x0f\n" +
-	"\rResumeCluster\"\x10\n" +
+	"\rResumeCluster\"\x0e\n" +
+	"\fPauseCluster\".\n" +
+	"\x0ePauseNamespace\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"/\n" +
+	"\x0fResumeNamespace\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"0\n" +
+	"\x10RestoreNamespace\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"\x10\n" +
 	"\x0eUpgradeCluster\"\f\n" +
 	"\n" +
 	"ResetClock\"\x1b\n" +
@@ -4090,10 +4514,16 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\rcontrol_group\x18\x02 \x01(\bR\fcontrolGroup\x12 \n" +
 	"\ffrom_node_id\x18\x03 \x01(\tR\n" +
 	"fromNodeIdB\b\n" +
-	"\x06_shard\":\n" +
+	"\x06_shard\"S\n" +
 	"\x04Seek\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x0e\n" +
-	"\x02to\x18\x02 \x01(\tR\x02to\"N\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"J\n" +
+	"\n" +
+	"CursorMove\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\x12\x18\n" +
+	"\aentries\x18\x03 \x01(\x03R\aentries\"N\n" +
 	"\x12DeleteSubscription\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"<\n" +
@@ -4104,7 +4534,7 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x19\n" +
 	"\bentry_id\x18\x02 \x01(\tR\aentryId\x12\x17\n" +
 	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12\x16\n" +
-	"\x06urgent\x18\x04 \x01(\bR\x06urgent\"\xef\x02\n" +
+	"\x06urgent\x18\x04 \x01(\bR\x06urgent\"\xc1\x03\n" +
 	"\aRecover\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
@@ -4115,7 +4545,10 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\adry_run\x18\a \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\b \x01(\tR\tmessageId\x12(\n" +
-	"\x10ignore_expire_at\x18\t \x01(\bR\x0eignoreExpireAt\"\xce\x02\n" +
+	"\x10ignore_expire_at\x18\t \x01(\bR\x0eignoreExpireAt\x12)\n" +
+	"\x10all_destinations\x18\n" +
+	" \x01(\bR\x0fallDestinations\x12%\n" +
+	"\x0eall_namespaces\x18\v \x01(\bR\rallNamespaces\"\xce\x02\n" +
 	"\rRecoverResult\x12#\n" +
 	"\rdead_lettered\x18\x01 \x01(\x04R\fdeadLettered\x12\x18\n" +
 	"\aexpired\x18\x02 \x01(\x04R\aexpired\x12\x18\n" +
@@ -4134,9 +4567,11 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x06erased\x18\x03 \x01(\x04R\x06erased\x12\x18\n" +
 	"\adropped\x18\x04 \x01(\x04R\adropped\x12\x14\n" +
 	"\x05other\x18\x05 \x01(\x04R\x05other\x12$\n" +
-	"\x0epast_expire_at\x18\x06 \x01(\x04R\fpastExpireAt\"/\n" +
+	"\x0epast_expire_at\x18\x06 \x01(\x04R\fpastExpireAt\"r\n" +
 	"\x0fDeleteNamespace\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"u\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
+	"\x03now\x18\x02 \x01(\bR\x03now\x12/\n" +
+	"\x05grace\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x05grace\"u\n" +
 	"\x15ApplyEndpointDefaults\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12%\n" +
@@ -4154,7 +4589,7 @@ func file_sealane_v1_operation_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_operation_proto_rawDescData
 }
 
-var file_sealane_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_sealane_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_sealane_v1_operation_proto_goTypes = []any{
 	(*Operation)(nil),             // 0: sealane.v1.Operation
 	(*FileErasure)(nil),           // 1: sealane.v1.FileErasure
@@ -4185,31 +4620,37 @@ var file_sealane_v1_operation_proto_goTypes = []any{
 	(*DrainNode)(nil),             // 26: sealane.v1.DrainNode
 	(*ActivateNode)(nil),          // 27: sealane.v1.ActivateNode
 	(*ResumeCluster)(nil),         // 28: sealane.v1.ResumeCluster
-	(*UpgradeCluster)(nil),        // 29: sealane.v1.UpgradeCluster
-	(*ResetClock)(nil),            // 30: sealane.v1.ResetClock
-	(*AddShards)(nil),             // 31: sealane.v1.AddShards
-	(*SetReplicas)(nil),           // 32: sealane.v1.SetReplicas
-	(*RotateKeys)(nil),            // 33: sealane.v1.RotateKeys
-	(*RepairReplicas)(nil),        // 34: sealane.v1.RepairReplicas
-	(*Seek)(nil),                  // 35: sealane.v1.Seek
-	(*DeleteSubscription)(nil),    // 36: sealane.v1.DeleteSubscription
-	(*DeleteStream)(nil),          // 37: sealane.v1.DeleteStream
-	(*Erase)(nil),                 // 38: sealane.v1.Erase
-	(*Recover)(nil),               // 39: sealane.v1.Recover
-	(*RecoverResult)(nil),         // 40: sealane.v1.RecoverResult
-	(*RecoverLeftOut)(nil),        // 41: sealane.v1.RecoverLeftOut
-	(*DeleteNamespace)(nil),       // 42: sealane.v1.DeleteNamespace
-	(*ApplyEndpointDefaults)(nil), // 43: sealane.v1.ApplyEndpointDefaults
-	(OperationState_Value)(0),     // 44: sealane.v1.OperationState.Value
-	(*timestamppb.Timestamp)(nil), // 45: google.protobuf.Timestamp
-	(*status.Status)(nil),         // 46: google.rpc.Status
-	(TargetState_Value)(0),        // 47: sealane.v1.TargetState.Value
-	(GenerationState_Value)(0),    // 48: sealane.v1.GenerationState.Value
-	(TerminalReason_Value)(0),     // 49: sealane.v1.TerminalReason.Value
-	(ResolveVerdict_Value)(0),     // 50: sealane.v1.ResolveVerdict.Value
+	(*PauseCluster)(nil),          // 29: sealane.v1.PauseCluster
+	(*PauseNamespace)(nil),        // 30: sealane.v1.PauseNamespace
+	(*ResumeNamespace)(nil),       // 31: sealane.v1.ResumeNamespace
+	(*RestoreNamespace)(nil),      // 32: sealane.v1.RestoreNamespace
+	(*UpgradeCluster)(nil),        // 33: sealane.v1.UpgradeCluster
+	(*ResetClock)(nil),            // 34: sealane.v1.ResetClock
+	(*AddShards)(nil),             // 35: sealane.v1.AddShards
+	(*SetReplicas)(nil),           // 36: sealane.v1.SetReplicas
+	(*RotateKeys)(nil),            // 37: sealane.v1.RotateKeys
+	(*RepairReplicas)(nil),        // 38: sealane.v1.RepairReplicas
+	(*Seek)(nil),                  // 39: sealane.v1.Seek
+	(*CursorMove)(nil),            // 40: sealane.v1.CursorMove
+	(*DeleteSubscription)(nil),    // 41: sealane.v1.DeleteSubscription
+	(*DeleteStream)(nil),          // 42: sealane.v1.DeleteStream
+	(*Erase)(nil),                 // 43: sealane.v1.Erase
+	(*Recover)(nil),               // 44: sealane.v1.Recover
+	(*RecoverResult)(nil),         // 45: sealane.v1.RecoverResult
+	(*RecoverLeftOut)(nil),        // 46: sealane.v1.RecoverLeftOut
+	(*DeleteNamespace)(nil),       // 47: sealane.v1.DeleteNamespace
+	(*ApplyEndpointDefaults)(nil), // 48: sealane.v1.ApplyEndpointDefaults
+	(OperationState_Value)(0),     // 49: sealane.v1.OperationState.Value
+	(*timestamppb.Timestamp)(nil), // 50: google.protobuf.Timestamp
+	(*status.Status)(nil),         // 51: google.rpc.Status
+	(TargetState_Value)(0),        // 52: sealane.v1.TargetState.Value
+	(GenerationState_Value)(0),    // 53: sealane.v1.GenerationState.Value
+	(TerminalReason_Value)(0),     // 54: sealane.v1.TerminalReason.Value
+	(ResolveVerdict_Value)(0),     // 55: sealane.v1.ResolveVerdict.Value
+	(*durationpb.Duration)(nil),   // 56: google.protobuf.Duration
 }
 var file_sealane_v1_operation_proto_depIdxs = []int32{
-	44, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
+	49, // 0: sealane.v1.Operation.state:type_name -> sealane.v1.OperationState.Value
 	8,  // 1: sealane.v1.Operation.replay:type_name -> sealane.v1.Replay
 	10, // 2: sealane.v1.Operation.resolve:type_name -> sealane.v1.Resolve
 	11, // 3: sealane.v1.Operation.purge:type_name -> sealane.v1.Purge
@@ -4220,13 +4661,13 @@ var file_sealane_v1_operation_proto_depIdxs = []int32{
 	17, // 8: sealane.v1.Operation.reset_circuit:type_name -> sealane.v1.ResetCircuit
 	18, // 9: sealane.v1.Operation.repin_messages:type_name -> sealane.v1.RepinMessages
 	19, // 10: sealane.v1.Operation.cancel_operation:type_name -> sealane.v1.CancelOperation
-	35, // 11: sealane.v1.Operation.seek:type_name -> sealane.v1.Seek
-	36, // 12: sealane.v1.Operation.delete_subscription:type_name -> sealane.v1.DeleteSubscription
-	37, // 13: sealane.v1.Operation.delete_stream:type_name -> sealane.v1.DeleteStream
-	38, // 14: sealane.v1.Operation.erase:type_name -> sealane.v1.Erase
+	39, // 11: sealane.v1.Operation.seek:type_name -> sealane.v1.Seek
+	41, // 12: sealane.v1.Operation.delete_subscription:type_name -> sealane.v1.DeleteSubscription
+	42, // 13: sealane.v1.Operation.delete_stream:type_name -> sealane.v1.DeleteStream
+	43, // 14: sealane.v1.Operation.erase:type_name -> sealane.v1.Erase
 	12, // 15: sealane.v1.Operation.cancel_messages:type_name -> sealane.v1.CancelMessages
-	39, // 16: sealane.v1.Operation.recover:type_name -> sealane.v1.Recover
-	42, // 17: sealane.v1.Operation.delete_namespace:type_name -> sealane.v1.DeleteNamespace
+	44, // 16: sealane.v1.Operation.recover:type_name -> sealane.v1.Recover
+	47, // 17: sealane.v1.Operation.delete_namespace:type_name -> sealane.v1.DeleteNamespace
 	20, // 18: sealane.v1.Operation.add_node:type_name -> sealane.v1.AddNode
 	21, // 19: sealane.v1.Operation.remove_node:type_name -> sealane.v1.RemoveNode
 	22, // 20: sealane.v1.Operation.move_replica:type_name -> sealane.v1.MoveReplica
@@ -4236,52 +4677,58 @@ var file_sealane_v1_operation_proto_depIdxs = []int32{
 	26, // 24: sealane.v1.Operation.drain_node:type_name -> sealane.v1.DrainNode
 	27, // 25: sealane.v1.Operation.activate_node:type_name -> sealane.v1.ActivateNode
 	28, // 26: sealane.v1.Operation.resume_cluster:type_name -> sealane.v1.ResumeCluster
-	29, // 27: sealane.v1.Operation.upgrade_cluster:type_name -> sealane.v1.UpgradeCluster
-	34, // 28: sealane.v1.Operation.repair_replicas:type_name -> sealane.v1.RepairReplicas
-	30, // 29: sealane.v1.Operation.reset_clock:type_name -> sealane.v1.ResetClock
-	33, // 30: sealane.v1.Operation.rotate_keys:type_name -> sealane.v1.RotateKeys
-	43, // 31: sealane.v1.Operation.apply_endpoint_defaults:type_name -> sealane.v1.ApplyEndpointDefaults
-	31, // 32: sealane.v1.Operation.add_shards:type_name -> sealane.v1.AddShards
-	32, // 33: sealane.v1.Operation.set_replicas:type_name -> sealane.v1.SetReplicas
-	45, // 34: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
-	45, // 35: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
-	45, // 36: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
-	2,  // 37: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
-	6,  // 38: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
-	46, // 39: sealane.v1.Operation.error:type_name -> google.rpc.Status
-	1,  // 40: sealane.v1.Operation.file_erasure:type_name -> sealane.v1.FileErasure
-	45, // 41: sealane.v1.FileErasure.deadline:type_name -> google.protobuf.Timestamp
-	47, // 42: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
-	6,  // 43: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
-	46, // 44: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
-	5,  // 45: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
-	3,  // 46: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
-	3,  // 47: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
-	4,  // 48: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
-	48, // 49: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
-	40, // 50: sealane.v1.OperationProgress.recover:type_name -> sealane.v1.RecoverResult
-	49, // 51: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
-	45, // 52: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
-	45, // 53: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
-	48, // 54: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
-	7,  // 55: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
-	45, // 56: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
-	45, // 57: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
-	50, // 58: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
-	9,  // 59: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
-	7,  // 60: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
-	45, // 61: sealane.v1.CancelMessages.accepted_after:type_name -> google.protobuf.Timestamp
-	45, // 62: sealane.v1.CancelMessages.accepted_before:type_name -> google.protobuf.Timestamp
-	45, // 63: sealane.v1.CancelMessages.deliver_after:type_name -> google.protobuf.Timestamp
-	7,  // 64: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
-	45, // 65: sealane.v1.Recover.since:type_name -> google.protobuf.Timestamp
-	45, // 66: sealane.v1.Recover.until:type_name -> google.protobuf.Timestamp
-	41, // 67: sealane.v1.RecoverResult.left_out:type_name -> sealane.v1.RecoverLeftOut
-	68, // [68:68] is the sub-list for method output_type
-	68, // [68:68] is the sub-list for method input_type
-	68, // [68:68] is the sub-list for extension type_name
-	68, // [68:68] is the sub-list for extension extendee
-	0,  // [0:68] is the sub-list for field type_name
+	33, // 27: sealane.v1.Operation.upgrade_cluster:type_name -> sealane.v1.UpgradeCluster
+	38, // 28: sealane.v1.Operation.repair_replicas:type_name -> sealane.v1.RepairReplicas
+	34, // 29: sealane.v1.Operation.reset_clock:type_name -> sealane.v1.ResetClock
+	37, // 30: sealane.v1.Operation.rotate_keys:type_name -> sealane.v1.RotateKeys
+	48, // 31: sealane.v1.Operation.apply_endpoint_defaults:type_name -> sealane.v1.ApplyEndpointDefaults
+	35, // 32: sealane.v1.Operation.add_shards:type_name -> sealane.v1.AddShards
+	36, // 33: sealane.v1.Operation.set_replicas:type_name -> sealane.v1.SetReplicas
+	29, // 34: sealane.v1.Operation.pause_cluster:type_name -> sealane.v1.PauseCluster
+	30, // 35: sealane.v1.Operation.pause_namespace:type_name -> sealane.v1.PauseNamespace
+	31, // 36: sealane.v1.Operation.resume_namespace:type_name -> sealane.v1.ResumeNamespace
+	32, // 37: sealane.v1.Operation.restore_namespace:type_name -> sealane.v1.RestoreNamespace
+	50, // 38: sealane.v1.Operation.registered_at:type_name -> google.protobuf.Timestamp
+	50, // 39: sealane.v1.Operation.updated_at:type_name -> google.protobuf.Timestamp
+	50, // 40: sealane.v1.Operation.completed_at:type_name -> google.protobuf.Timestamp
+	2,  // 41: sealane.v1.Operation.targets:type_name -> sealane.v1.OperationTarget
+	6,  // 42: sealane.v1.Operation.progress:type_name -> sealane.v1.OperationProgress
+	51, // 43: sealane.v1.Operation.error:type_name -> google.rpc.Status
+	1,  // 44: sealane.v1.Operation.file_erasure:type_name -> sealane.v1.FileErasure
+	50, // 45: sealane.v1.FileErasure.deadline:type_name -> google.protobuf.Timestamp
+	52, // 46: sealane.v1.OperationTarget.state:type_name -> sealane.v1.TargetState.Value
+	6,  // 47: sealane.v1.OperationTarget.progress:type_name -> sealane.v1.OperationProgress
+	51, // 48: sealane.v1.OperationTarget.error:type_name -> google.rpc.Status
+	5,  // 49: sealane.v1.OperationTarget.digests:type_name -> sealane.v1.ReplicaDigest
+	3,  // 50: sealane.v1.OperationTarget.matched_reasons:type_name -> sealane.v1.OperationCount
+	3,  // 51: sealane.v1.OperationTarget.refusals:type_name -> sealane.v1.OperationCount
+	4,  // 52: sealane.v1.OperationTarget.sample:type_name -> sealane.v1.OperationSample
+	53, // 53: sealane.v1.OperationSample.state:type_name -> sealane.v1.GenerationState.Value
+	45, // 54: sealane.v1.OperationProgress.recover:type_name -> sealane.v1.RecoverResult
+	40, // 55: sealane.v1.OperationProgress.moves:type_name -> sealane.v1.CursorMove
+	54, // 56: sealane.v1.DeadLetterFilter.reason:type_name -> sealane.v1.TerminalReason.Value
+	50, // 57: sealane.v1.DeadLetterFilter.failed_after:type_name -> google.protobuf.Timestamp
+	50, // 58: sealane.v1.DeadLetterFilter.failed_before:type_name -> google.protobuf.Timestamp
+	53, // 59: sealane.v1.DeadLetterFilter.state:type_name -> sealane.v1.GenerationState.Value
+	7,  // 60: sealane.v1.Replay.filter:type_name -> sealane.v1.DeadLetterFilter
+	50, // 61: sealane.v1.UncertainFilter.since_after:type_name -> google.protobuf.Timestamp
+	50, // 62: sealane.v1.UncertainFilter.since_before:type_name -> google.protobuf.Timestamp
+	55, // 63: sealane.v1.Resolve.verdict:type_name -> sealane.v1.ResolveVerdict.Value
+	9,  // 64: sealane.v1.Resolve.filter:type_name -> sealane.v1.UncertainFilter
+	7,  // 65: sealane.v1.Purge.filter:type_name -> sealane.v1.DeadLetterFilter
+	50, // 66: sealane.v1.CancelMessages.accepted_after:type_name -> google.protobuf.Timestamp
+	50, // 67: sealane.v1.CancelMessages.accepted_before:type_name -> google.protobuf.Timestamp
+	50, // 68: sealane.v1.CancelMessages.deliver_after:type_name -> google.protobuf.Timestamp
+	7,  // 69: sealane.v1.AbandonExport.filter:type_name -> sealane.v1.DeadLetterFilter
+	50, // 70: sealane.v1.Recover.since:type_name -> google.protobuf.Timestamp
+	50, // 71: sealane.v1.Recover.until:type_name -> google.protobuf.Timestamp
+	46, // 72: sealane.v1.RecoverResult.left_out:type_name -> sealane.v1.RecoverLeftOut
+	56, // 73: sealane.v1.DeleteNamespace.grace:type_name -> google.protobuf.Duration
+	74, // [74:74] is the sub-list for method output_type
+	74, // [74:74] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_operation_proto_init() }
@@ -4324,6 +4771,10 @@ func file_sealane_v1_operation_proto_init() {
 		(*Operation_ApplyEndpointDefaults)(nil),
 		(*Operation_AddShards)(nil),
 		(*Operation_SetReplicas)(nil),
+		(*Operation_PauseCluster)(nil),
+		(*Operation_PauseNamespace)(nil),
+		(*Operation_ResumeNamespace)(nil),
+		(*Operation_RestoreNamespace)(nil),
 	}
 	file_sealane_v1_operation_proto_msgTypes[14].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[15].OneofWrappers = []any{}
@@ -4331,14 +4782,14 @@ func file_sealane_v1_operation_proto_init() {
 	file_sealane_v1_operation_proto_msgTypes[17].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[24].OneofWrappers = []any{}
 	file_sealane_v1_operation_proto_msgTypes[25].OneofWrappers = []any{}
-	file_sealane_v1_operation_proto_msgTypes[34].OneofWrappers = []any{}
+	file_sealane_v1_operation_proto_msgTypes[38].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_operation_proto_rawDesc), len(file_sealane_v1_operation_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   44,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

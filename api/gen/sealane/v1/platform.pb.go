@@ -39,6 +39,9 @@ type Platform struct {
 	Portal *PortalSettings `protobuf:"bytes,5,opt,name=portal,proto3" json:"portal,omitempty"`
 	// Lets portal links and the administrators of a namespace see a signing secret again, through RevealSecret.
 	RevealSecrets bool `protobuf:"varint,6,opt,name=reveal_secrets,json=revealSecrets,proto3" json:"reveal_secrets,omitempty"`
+	// For so long, from a second to 366 days, a deleted namespace is only suspended and can be restored. Absent: it is
+	// deleted at once.
+	DeletionGrace *durationpb.Duration `protobuf:"bytes,7,opt,name=deletion_grace,json=deletionGrace,proto3" json:"deletion_grace,omitempty"`
 	// Output only, ignored in a request. From 1; 0 while there is no definition.
 	Version uint32 `protobuf:"varint,30,opt,name=version,proto3" json:"version,omitempty"`
 	// Output only, ignored in a request. When this version was applied.
@@ -119,6 +122,13 @@ func (x *Platform) GetRevealSecrets() bool {
 		return x.RevealSecrets
 	}
 	return false
+}
+
+func (x *Platform) GetDeletionGrace() *durationpb.Duration {
+	if x != nil {
+		return x.DeletionGrace
+	}
+	return nil
 }
 
 func (x *Platform) GetVersion() uint32 {
@@ -790,7 +800,7 @@ var File_sealane_v1_platform_proto protoreflect.FileDescriptor
 const file_sealane_v1_platform_proto_rawDesc = "" +
 	"\n" +
 	"\x19sealane/v1/platform.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dsealane/v1/access_calls.proto\x1a\x1csealane/v1/destination.proto\"\xcb\x03\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dsealane/v1/access_calls.proto\x1a\x1csealane/v1/destination.proto\"\x8d\x04\n" +
 	"\bPlatform\x12=\n" +
 	"\vevent_types\x18\x01 \x03(\v2\x1c.sealane.v1.CatalogEventTypeR\n" +
 	"eventTypes\x12D\n" +
@@ -799,7 +809,8 @@ const file_sealane_v1_platform_proto_rawDesc = "" +
 	"\n" +
 	"https_only\x18\x04 \x01(\bR\thttpsOnly\x122\n" +
 	"\x06portal\x18\x05 \x01(\v2\x1a.sealane.v1.PortalSettingsR\x06portal\x12%\n" +
-	"\x0ereveal_secrets\x18\x06 \x01(\bR\rrevealSecrets\x12\x18\n" +
+	"\x0ereveal_secrets\x18\x06 \x01(\bR\rrevealSecrets\x12@\n" +
+	"\x0edeletion_grace\x18\a \x01(\v2\x19.google.protobuf.DurationR\rdeletionGrace\x12\x18\n" +
 	"\aversion\x18\x1e \x01(\rR\aversion\x129\n" +
 	"\n" +
 	"created_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1d\n" +
@@ -877,8 +888,8 @@ var file_sealane_v1_platform_proto_goTypes = []any{
 	(*FindEventRequest)(nil),       // 10: sealane.v1.FindEventRequest
 	(*FindEventResponse)(nil),      // 11: sealane.v1.FindEventResponse
 	(*Destination)(nil),            // 12: sealane.v1.Destination
-	(*timestamppb.Timestamp)(nil),  // 13: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),    // 14: google.protobuf.Duration
+	(*durationpb.Duration)(nil),    // 13: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),  // 14: google.protobuf.Timestamp
 	(*Quota)(nil),                  // 15: sealane.v1.Quota
 }
 var file_sealane_v1_platform_proto_depIdxs = []int32{
@@ -886,17 +897,18 @@ var file_sealane_v1_platform_proto_depIdxs = []int32{
 	12, // 1: sealane.v1.Platform.endpoint_defaults:type_name -> sealane.v1.Destination
 	2,  // 2: sealane.v1.Platform.namespace_defaults:type_name -> sealane.v1.NamespaceDefaults
 	3,  // 3: sealane.v1.Platform.portal:type_name -> sealane.v1.PortalSettings
-	13, // 4: sealane.v1.Platform.created_at:type_name -> google.protobuf.Timestamp
-	14, // 5: sealane.v1.NamespaceDefaults.retention_max_age:type_name -> google.protobuf.Duration
-	15, // 6: sealane.v1.NamespaceDefaults.quota:type_name -> sealane.v1.Quota
-	0,  // 7: sealane.v1.ApplyPlatformRequest.platform:type_name -> sealane.v1.Platform
-	13, // 8: sealane.v1.ApplyPlatformResponse.created_at:type_name -> google.protobuf.Timestamp
-	0,  // 9: sealane.v1.GetPlatformResponse.platform:type_name -> sealane.v1.Platform
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	13, // 4: sealane.v1.Platform.deletion_grace:type_name -> google.protobuf.Duration
+	14, // 5: sealane.v1.Platform.created_at:type_name -> google.protobuf.Timestamp
+	13, // 6: sealane.v1.NamespaceDefaults.retention_max_age:type_name -> google.protobuf.Duration
+	15, // 7: sealane.v1.NamespaceDefaults.quota:type_name -> sealane.v1.Quota
+	0,  // 8: sealane.v1.ApplyPlatformRequest.platform:type_name -> sealane.v1.Platform
+	14, // 9: sealane.v1.ApplyPlatformResponse.created_at:type_name -> google.protobuf.Timestamp
+	0,  // 10: sealane.v1.GetPlatformResponse.platform:type_name -> sealane.v1.Platform
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_platform_proto_init() }

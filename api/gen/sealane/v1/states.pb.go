@@ -784,7 +784,7 @@ const (
 	SendHold_DRAINING SendHold_Value = 4
 	// The gate is CLOSED.
 	SendHold_CLOSED SendHold_Value = 5
-	// The gate is PAUSED.
+	// The gate is PAUSED, or the namespace or the cluster is paused.
 	SendHold_PAUSED SendHold_Value = 6
 	// Nothing is due.
 	SendHold_NOTHING_DUE SendHold_Value = 7

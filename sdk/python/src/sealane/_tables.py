@@ -65,6 +65,7 @@ class Reason(StrEnum):
     METHOD_NOT_ALLOWED = "METHOD_NOT_ALLOWED"
     NAMESPACE_DELETED = "NAMESPACE_DELETED"
     NAMESPACE_EXISTS = "NAMESPACE_EXISTS"
+    NAMESPACE_NOT_DELETED = "NAMESPACE_NOT_DELETED"
     NAMESPACE_NOT_FOUND = "NAMESPACE_NOT_FOUND"
     NAMESPACE_REVOKED = "NAMESPACE_REVOKED"
     NODE_CONFLICT = "NODE_CONFLICT"
@@ -128,7 +129,7 @@ class Reason(StrEnum):
     WATCHER_TOO_SLOW = "WATCHER_TOO_SLOW"
 
 
-_COUNTS = frozenset({"accepted", "accepted_bytes", "acked", "applied", "attempts", "behind_uncertain", "bytes", "bytes_in_flight", "bytes_written", "cancelled", "count", "created", "dead_lettered", "dead_letters", "delivered", "delivered_bytes", "discarded", "dlq_depth", "dropped", "dropped_unread", "erased", "examined", "expired", "failed", "failed_connections", "free_bytes", "held", "held_cancelled", "held_left", "in_flight", "kept", "lag", "leases_ended", "left_in_streams", "length", "matched", "max_bytes", "max_bytes_in_flight", "max_pending", "max_pending_bytes", "messages", "missed_skipped", "nacked", "not_published", "omitted_objects", "open_attempts", "other", "past_expire_at", "payload_removed", "pending", "pending_bytes", "published", "published_bytes", "replayed", "reserve_bytes", "retention_maxlen", "scheduled", "skipped", "stored_bytes", "succeeded", "superseded", "throttled", "total", "total_bytes", "uncertain", "uncertain_attempts", "unknown", "unrelayed", "waiting"})
+_COUNTS = frozenset({"accepted", "accepted_bytes", "acked", "applied", "attempts", "behind_uncertain", "bytes", "bytes_in_flight", "bytes_written", "cancelled", "count", "created", "dead_lettered", "dead_letters", "delivered", "delivered_bytes", "destinations", "discarded", "dlq_depth", "dropped", "dropped_unread", "entries", "erased", "examined", "expired", "failed", "failed_connections", "free_bytes", "held", "held_cancelled", "held_left", "in_flight", "kept", "lag", "leases_ended", "left_in_streams", "length", "matched", "max_bytes", "max_bytes_in_flight", "max_pending", "max_pending_bytes", "messages", "missed_skipped", "nacked", "not_published", "omitted_objects", "open_attempts", "other", "past_expire_at", "payload_removed", "pending", "pending_bytes", "published", "published_bytes", "replayed", "reserve_bytes", "retention_maxlen", "scheduled", "skipped", "stored_bytes", "succeeded", "superseded", "throttled", "total", "total_bytes", "uncertain", "uncertain_attempts", "unknown", "unrelayed", "waiting"})
 _OPAQUE = frozenset({"attribute_values", "attributes", "details", "extensions", "headers", "labels", "metadata", "params", "sources"})
 
 

@@ -347,6 +347,10 @@ class CancelMessages(TypedDict):
     """Only what was submitted or published at or after this time."""
     accepted_before: NotRequired[datetime | str]
     """Only what was submitted or published before this time."""
+    all_destinations: NotRequired[bool]
+    """Every destination of the namespace, in place of destination. Consumer groups are not included. Each destination that has something to cancel gets an operation of its own, at rate_per_second. Needs apply version 13."""
+    all_namespaces: NotRequired[bool]
+    """The same for every namespace. Needs the role platform too."""
     deliver_after: NotRequired[datetime | str]
     """Only messages whose deliver_at is this time or a later one."""
     destination: NotRequired[str]
@@ -371,6 +375,10 @@ class CancelMessagesOutput(TypedDict):
     """Only what was submitted or published at or after this time."""
     accepted_before: NotRequired[str]
     """Only what was submitted or published before this time."""
+    all_destinations: bool
+    """Every destination of the namespace, in place of destination. Consumer groups are not included. Each destination that has something to cancel gets an operation of its own, at rate_per_second. Needs apply version 13."""
+    all_namespaces: bool
+    """The same for every namespace. Needs the role platform too."""
     deliver_after: NotRequired[str]
     """Only messages whose deliver_at is this time or a later one."""
     destination: str
@@ -562,6 +570,8 @@ class Cluster(TypedDict):
     """All nodes, by id."""
     paused: bool
     """The cluster was restored from a backup. Nothing is sent, expired or removed until a resume_cluster operation."""
+    paused_by_operator: bool
+    """An operator has paused the cluster with pause_cluster. A finding says who and why."""
     recovery_point: NotRequired['RecoveryPoint']
     """What a loss of the whole cluster would lose now. Absent for callers with neither role monitor nor cluster."""
     replication_factor: int
@@ -741,8 +751,12 @@ class CreateOperationRequest(TypedDict):
     """Moves a replica from one node to another."""
     operation_id: NotRequired[str]
     """An ID chosen by the caller, 1 to 255 bytes, `[A-Za-z0-9._:-]`. It is the idempotency key: never reuse it for a different operation."""
+    pause_cluster: NotRequired['PauseCluster']
+    """Stops all sending."""
     pause_lane: NotRequired['PauseLane']
     """Stops sending."""
+    pause_namespace: NotRequired['PauseNamespace']
+    """Stops the sending of one namespace."""
     purge: NotRequired['Purge']
     """Removes payloads and listings, and keeps tombstones."""
     reason: str
@@ -763,10 +777,14 @@ class CreateOperationRequest(TypedDict):
     """Set back the time of the groups that are ahead of the clocks."""
     resolve: NotRequired['Resolve']
     """Decides about an unknown attempt."""
+    restore_namespace: NotRequired['RestoreNamespace']
+    """Takes back the deletion of a namespace during its grace."""
     resume_cluster: NotRequired['ResumeCluster']
-    """Lets a restored cluster send."""
+    """Lets a paused or restored cluster send."""
     resume_lane: NotRequired['ResumeLane']
     """Sends again."""
+    resume_namespace: NotRequired['ResumeNamespace']
+    """Lifts the pause of a namespace."""
     rotate_keys: NotRequired['RotateKeys']
     """Encrypt all stored secrets again with the newest cluster key."""
     seek: NotRequired['Seek']
@@ -815,6 +833,13 @@ class CreatePortalLinkResponse(TypedDict):
     """The page, with the token in its fragment. Whoever has it can act as the customer."""
     warnings: list[str]
     """What is legal and probably not intended."""
+
+
+CursorMove = TypedDict("CursorMove", {
+    "entries": str,
+    "from": str,
+    "to": str,
+})
 
 
 class DeadLetter(TypedDict):
@@ -1060,6 +1085,8 @@ class DefinitionRequest(TypedDict):
     """As for ApplyStream."""
     apply_subscription: NotRequired['ApplySubscriptionRequest']
     """As for ApplySubscription."""
+    update_destination: NotRequired['UpdateDestinationRequest']
+    """As for UpdateDestination."""
 
 
 class DeleteDestinationQuery(TypedDict):
@@ -1080,6 +1107,8 @@ class DeleteDestinationResponse(TypedDict):
 
 class DeleteNamespaceQuery(TypedDict):
     """The parameters of DeleteNamespace."""
+    now: NotRequired[bool]
+    """Delete at once, in spite of the platform's deletion_grace. Needs apply version 13."""
     operation_id: NotRequired[str]
     """The ID of the control operation, which makes the call safe to repeat. Empty: one is generated."""
     reason: NotRequired[str]
@@ -3067,11 +3096,13 @@ class NackResponse(TypedDict):
 class Namespace(TypedDict):
     """A tenant."""
     active: bool
-    """It is not revoked."""
+    """It is neither revoked nor deleted."""
     created: NotRequired['AuditRecord']
     """Absent for `default`, and for a namespace that only the file names."""
     creation_id: str
     """Differs for each creation of the name. Empty where `created` is absent."""
+    delete_at: NotRequired[str]
+    """The earliest time at which that grace ends. Time for which the cluster does not run is added."""
     deletion_id: str
     """The ID of the operation that is deleting it, if any."""
     description: str
@@ -3082,12 +3113,16 @@ class Namespace(TypedDict):
     """The platform's own marks, by which namespaces are listed."""
     name: str
     """Its name."""
+    paused: NotRequired['AuditRecord']
+    """Set while an operator has paused it."""
     quota: NotRequired['QuotaOutput']
     """Its limits; absent if it has none."""
     reopened: NotRequired['AuditRecord']
     """Set if it was reopened after that."""
     revoked: NotRequired['AuditRecord']
     """The latest revocation, if any."""
+    suspended: NotRequired['AuditRecord']
+    """Set while it is deleted and can still be restored."""
     updated: NotRequired['AuditRecord']
     """The latest change of its description, labels or quota."""
     use: NotRequired['NamespaceUse']
@@ -3291,8 +3326,12 @@ class Operation(TypedDict):
     """The tenant; empty for operations on the cluster."""
     operation_id: str
     """The caller's id."""
+    pause_cluster: NotRequired['PauseClusterOutput']
+    """Stops all sending."""
     pause_lane: NotRequired['PauseLaneOutput']
     """Stops sending."""
+    pause_namespace: NotRequired['PauseNamespaceOutput']
+    """Stops the sending of one namespace."""
     progress: NotRequired['OperationProgress']
     """The sum over all targets."""
     purge: NotRequired['PurgeOutput']
@@ -3319,10 +3358,14 @@ class Operation(TypedDict):
     """Set back the time of the groups that are ahead of the clocks."""
     resolve: NotRequired['ResolveOutput']
     """Decides about an unknown attempt."""
+    restore_namespace: NotRequired['RestoreNamespaceOutput']
+    """Takes back the deletion of a namespace during its grace."""
     resume_cluster: NotRequired['ResumeClusterOutput']
-    """Lets a restored cluster send."""
+    """Lets a paused or restored cluster send."""
     resume_lane: NotRequired['ResumeLaneOutput']
     """Sends again."""
+    resume_namespace: NotRequired['ResumeNamespaceOutput']
+    """Lifts the pause of a namespace."""
     rotate_keys: NotRequired['RotateKeysOutput']
     """Encrypt all stored secrets again with the newest cluster key."""
     seek: NotRequired['SeekOutput']
@@ -3343,6 +3386,8 @@ class Operation(TypedDict):
     """Raise the apply version of a cluster whose upgrade is held."""
     verify_digests: NotRequired['VerifyDigestsOutput']
     """Compares the digests of all replicas."""
+    warnings: list[str]
+    """What it removes that the caller may not expect, for people to read. Only the call that creates it sets this."""
 
 
 class OperationCount(TypedDict):
@@ -3357,6 +3402,8 @@ class OperationProgress(TypedDict):
     """Counts of the items (messages, attempts or lanes) that an operation handled. Once it is done, matched is the sum of applied, skipped and failed."""
     applied: str
     """Changed. With dry_run: would have been changed."""
+    destinations: str
+    """With all_destinations or all_namespaces: in how many destinations something was found. The other counts then include the entries that wait in streams."""
     failed: str
     """Refused individually, for example because allow_duplicate was not set."""
     held_cancelled: str
@@ -3369,6 +3416,8 @@ class OperationProgress(TypedDict):
     """Found so far."""
     missed_skipped: str
     """resume_lane with skip_missed: how many entries the destination will not receive."""
+    moves: 'list[CursorMove]'
+    """Seek: the cursors that it moves. Absent in a listing, once the shards no longer keep the details, and before apply version 13."""
     recover: NotRequired['RecoverResult']
     """Recover: what it sent and what it left out. Absent in a listing, and once the shards no longer keep the details."""
     skipped: str
@@ -3516,6 +3565,14 @@ class PartitionStatusOutput(TypedDict):
     """The shard that holds it."""
 
 
+class PauseCluster(TypedDict):
+    """Stops all sending until resume_cluster. Once it is COMPLETED, no attempt or lease is admitted. Messages are still accepted, and expire. It changes no lane's own pause, and cannot be cancelled. It needs apply version 13."""
+
+
+class PauseClusterOutput(TypedDict):
+    """Stops all sending until resume_cluster. Once it is COMPLETED, no attempt or lease is admitted. Messages are still accepted, and expire. It changes no lane's own pause, and cannot be cancelled. It needs apply version 13."""
+
+
 class PauseLane(TypedDict):
     """Stops sending: what is in flight goes on, nothing new is admitted. Messages still arrive and still expire."""
     destination: NotRequired[str]
@@ -3532,12 +3589,26 @@ class PauseLaneOutput(TypedDict):
     """The slot. Absent: all of the destination."""
 
 
+class PauseNamespace(TypedDict):
+    """Is pause_cluster for one namespace, until resume_namespace. The namespace's own keys and links cannot lift it."""
+    namespace: NotRequired[str]
+    """Its name."""
+
+
+class PauseNamespaceOutput(TypedDict):
+    """Is pause_cluster for one namespace, until resume_namespace. The namespace's own keys and links cannot lift it."""
+    namespace: str
+    """Its name."""
+
+
 class Platform(TypedDict):
     """What a company says once for all its customers. A cluster has one, of up to 1 MiB, and an apply replaces all of it."""
     created_at: NotRequired[datetime | str]
     """Output only, ignored in a request. When this version was applied."""
     created_by: NotRequired[str]
     """Output only, ignored in a request. Who applied it."""
+    deletion_grace: NotRequired[str]
+    """For so long, from a second to 366 days, a deleted namespace is only suspended and can be restored. Absent: it is deleted at once."""
     endpoint_defaults: NotRequired['Destination']
     """Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, switched_off, http.url or a secret."""
     event_types: NotRequired['list[CatalogEventType]']
@@ -3560,6 +3631,8 @@ class PlatformOutput(TypedDict):
     """Output only, ignored in a request. When this version was applied."""
     created_by: str
     """Output only, ignored in a request. Who applied it."""
+    deletion_grace: NotRequired[str]
+    """For so long, from a second to 366 days, a deleted namespace is only suspended and can be restored. Absent: it is deleted at once."""
     endpoint_defaults: NotRequired['DestinationOutput']
     """Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, switched_off, http.url or a secret."""
     event_types: 'list[CatalogEventTypeOutput]'
@@ -3887,6 +3960,10 @@ class ReceiverKey(TypedDict):
 
 class Recover(TypedDict):
     """Sends what a destination has missed, on its newest version. It enables a disabled destination, resets its circuits, replays dead letters and expired messages, and makes waiting retries due with their ids unchanged. Entries that were published while it was disabled are relayed. Messages with the same ordering key are sent in their original order. It never lifts an operator's pause. It needs apply version 9."""
+    all_destinations: NotRequired[bool]
+    """Every destination of the namespace, in place of destination. Consumer groups are not included. Each destination that has something to recover gets an operation of its own, at rate_per_second. Needs apply version 13."""
+    all_namespaces: NotRequired[bool]
+    """The same for every namespace. Needs the role platform too."""
     allow_duplicate: NotRequired[bool]
     """Also send what the receiver may already have. It is implied if the destination is at-least-once."""
     destination: NotRequired[str]
@@ -3925,6 +4002,10 @@ class RecoverLeftOut(TypedDict):
 
 class RecoverOutput(TypedDict):
     """Sends what a destination has missed, on its newest version. It enables a disabled destination, resets its circuits, replays dead letters and expired messages, and makes waiting retries due with their ids unchanged. Entries that were published while it was disabled are relayed. Messages with the same ordering key are sent in their original order. It never lifts an operator's pause. It needs apply version 9."""
+    all_destinations: bool
+    """Every destination of the namespace, in place of destination. Consumer groups are not included. Each destination that has something to recover gets an operation of its own, at rate_per_second. Needs apply version 13."""
+    all_namespaces: bool
+    """The same for every namespace. Needs the role platform too."""
     allow_duplicate: bool
     """Also send what the receiver may already have. It is implied if the destination is at-least-once."""
     destination: str
@@ -4293,6 +4374,18 @@ class ResponseTimeBucket(TypedDict):
     """50, 100, 250 or 500 ms, or 1, 2.5 or 10 s. Absent in the last bucket."""
 
 
+class RestoreNamespace(TypedDict):
+    """Brings back a namespace whose deletion still waits for the end of its grace, with its keys, secrets and messages. It needs apply version 13."""
+    namespace: NotRequired[str]
+    """Its name."""
+
+
+class RestoreNamespaceOutput(TypedDict):
+    """Brings back a namespace whose deletion still waits for the end of its grace, with its keys, secrets and messages. It needs apply version 13."""
+    namespace: str
+    """Its name."""
+
+
 class RestoredBackup(TypedDict):
     """The backup that a cluster was restored from."""
     archive_round: str
@@ -4310,11 +4403,11 @@ class RestoredBackup(TypedDict):
 
 
 class ResumeCluster(TypedDict):
-    """Lets a cluster that was restored from a backup send, expire and remove messages. It was paused since the restore. It cannot be paused again."""
+    """Lifts one pause of the cluster: that of a restore from a backup, or else that of a pause_cluster. The note of its target says which pause remains."""
 
 
 class ResumeClusterOutput(TypedDict):
-    """Lets a cluster that was restored from a backup send, expire and remove messages. It was paused since the restore. It cannot be paused again."""
+    """Lifts one pause of the cluster: that of a restore from a backup, or else that of a pause_cluster. The note of its target says which pause remains."""
 
 
 class ResumeLane(TypedDict):
@@ -4335,6 +4428,18 @@ class ResumeLaneOutput(TypedDict):
     """If the destination is disabled, its push subscriptions skip the entries that they have not relayed. Messages that already wait in its lanes are sent. Excludes slot. Needs apply version 9."""
     slot: NotRequired[int]
     """The slot. Absent: all of the destination."""
+
+
+class ResumeNamespace(TypedDict):
+    """Lifts the pause of a namespace. The note of its target says which other pause remains."""
+    namespace: NotRequired[str]
+    """Its name."""
+
+
+class ResumeNamespaceOutput(TypedDict):
+    """Lifts the pause of a namespace. The note of its target says which other pause remains."""
+    namespace: str
+    """Its name."""
 
 
 RetryInfo = TypedDict("RetryInfo", {
@@ -4548,6 +4653,8 @@ class SecretReferenceOutput(TypedDict):
 
 class Seek(TypedDict):
     """Moves the cursor of a subscription. A group's messages that were never leased are cancelled if their entries will be read again, or if the seek is to the end; other pending messages stay. The owner of an event_store subscription loses ownership."""
+    dry_run: NotRequired[bool]
+    """Only report the moves. Needs apply version 13."""
     subscription: NotRequired[str]
     """Its name."""
     to: NotRequired[str]
@@ -4556,6 +4663,8 @@ class Seek(TypedDict):
 
 class SeekOutput(TypedDict):
     """Moves the cursor of a subscription. A group's messages that were never leased are cancelled if their entries will be read again, or if the seek is to the end; other pending messages stay. The owner of an event_store subscription loses ownership."""
+    dry_run: bool
+    """Only report the moves. Needs apply version 13."""
     subscription: str
     """Its name."""
     to: str
@@ -5356,6 +5465,22 @@ class UpdateDestinationQuery(TypedDict):
     """The fields to change, such as `http.url`, `subscribe` or `labels.team`. One that `destination` does not set is removed. Empty: those that it sets; over REST those that the body names, where null removes."""
 
 
+class UpdateDestinationRequest(TypedDict):
+    """What to change in a destination."""
+    destination: NotRequired['Destination']
+    """The new values."""
+    force: NotRequired[bool]
+    """Leave the stream of `subscribe` although entries are not relayed yet."""
+    if_version: NotRequired[int]
+    """Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it."""
+    name: NotRequired[str]
+    """Its name."""
+    repin: NotRequired[bool]
+    """Also moves the waiting messages to the newest version, by a repin_messages operation."""
+    update_mask: NotRequired[list[str]]
+    """The fields to change, such as `http.url`, `subscribe` or `labels.team`. One that `destination` does not set is removed. Empty: those that it sets; over REST those that the body names, where null removes."""
+
+
 class UpdateDestinationResponse(TypedDict):
     """What was changed."""
     created_at: NotRequired[str]
@@ -5470,15 +5595,23 @@ Work: TypeAlias = Literal["WORK_UNSPECIFIED", "INITIAL", "RETRY", "UNCERTAIN_RET
 
 
 class DeleteNamespace(TypedDict):
-    """Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9."""
+    """Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9. If the platform has a deletion_grace, the operation only suspends the namespace, and is then COMPLETED. The deletion follows as another operation when the grace ends."""
+    grace: NotRequired[str]
+    """Output only, ignored in a request. Set if the operation has suspended the namespace, for so long."""
     namespace: NotRequired[str]
     """Neither `default` nor that of the caller's credential."""
+    now: NotRequired[bool]
+    """Delete at once, in spite of a grace. Needs apply version 13."""
 
 
 class DeleteNamespaceOutput(TypedDict):
-    """Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9."""
+    """Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9. If the platform has a deletion_grace, the operation only suspends the namespace, and is then COMPLETED. The deletion follows as another operation when the grace ends."""
+    grace: NotRequired[str]
+    """Output only, ignored in a request. Set if the operation has suspended the namespace, for so long."""
     namespace: str
     """Neither `default` nor that of the caller's credential."""
+    now: bool
+    """Delete at once, in spite of a grace. Needs apply version 13."""
 
 
 class DeleteStream(TypedDict):

@@ -174,6 +174,7 @@ var errorTable = []Row{
 	{err: ErrNamespaceExists, code: codes.AlreadyExists, Reason: "NAMESPACE_EXISTS"},
 	{err: catalog.ErrNamespaceRevoked, code: codes.FailedPrecondition, Reason: "NAMESPACE_REVOKED"},
 	{err: catalog.ErrNamespaceDeleted, code: codes.FailedPrecondition, Reason: "NAMESPACE_DELETED"},
+	{err: catalog.ErrNotSuspended, code: codes.FailedPrecondition, Reason: "NAMESPACE_NOT_DELETED"},
 	{err: catalog.ErrQuota, code: codes.ResourceExhausted, Reason: "QUOTA_EXCEEDED"},
 	{err: catalog.ErrAPIKeyNotFound, code: codes.NotFound, Reason: "API_KEY_NOT_FOUND"},
 	{err: catalog.ErrAPIKeyExists, code: codes.AlreadyExists, Reason: "API_KEY_EXISTS"},

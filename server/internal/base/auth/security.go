@@ -169,7 +169,10 @@ func (s *Security) Enter(c *access.Caller, roles access.Roles, header []string) 
 	case !catalog.ValidObjectName(header[0]):
 		return apierr.Invalid(access.NamespaceHeader, "is %.64q, want %s", header[0], catalog.ObjectNamePattern)
 	}
-	return c.Enter(header[0], s.Namespaces)
+	if err := c.Enter(header[0], s.Namespaces); err != nil {
+		return err
+	}
+	return c.May(roles) // the namespace may be suspended
 }
 
 // NamespaceOf returns the namespace that a call acts in: the namespace of its credential, or the one that its header

@@ -57,6 +57,9 @@ const (
 	TooFewCopies      Kind = "too_few_copies"
 	ReplicasDiffer    Kind = "replicas_differ"
 	Paused            Kind = "paused"
+	PausedByOperator  Kind = "paused_by_operator"
+	NamespacesPaused  Kind = "namespaces_paused"
+	PausePending      Kind = "pause_pending"
 	ZoneHoldsMajority Kind = "zone_holds_majority"
 )
 
@@ -231,6 +234,19 @@ var Rules = map[Kind]Rule{
 	Paused: {
 		Shared: true,
 		Next:   "run `sealane cluster resume --reason TEXT` once the original cluster is stopped",
+	},
+	PausedByOperator: {
+		Shared: true,
+		Next:   "run `sealane cluster resume --reason TEXT` before the waiting messages expire",
+	},
+	NamespacesPaused: {
+		Warning: true,
+		Shared:  true,
+		Next:    "run `sealane namespace resume NAME --reason TEXT` before the waiting messages expire",
+	},
+	PausePending: {
+		Shared: true,
+		Next:   "bring that shard back, as the other findings say; it then takes the change by itself",
 	},
 	ZoneHoldsMajority: {
 		Shared: true,

@@ -189,7 +189,7 @@ func (g *guard) authorized(
 		return g.portal.Serve(ctx, info.FullMethod, req.(proto.Message))
 	}
 	if m, ok := req.(*sealanev1.CreateOperationRequest); ok && m.GetParameters() != nil {
-		if err := access.From(ctx).May(access.OfOperation(request.KindOf(m))); err != nil {
+		if err := access.From(ctx).MayOperate(request.KindOf(m)); err != nil {
 			return nil, apierr.Response(err)
 		}
 	}

@@ -37,6 +37,8 @@ type Controller struct {
 	upgrader  *upgrade.Upgrader
 	reader    *read.Reader
 	rotations <-chan struct{} // wakes the runner of key rotations
+	pauses    <-chan struct{} // wakes the copier of pauses
+	graces    <-chan struct{} // wakes ageGraces
 
 	clearing sync.Mutex // one page of a namespace's deletion at a time
 	starting sync.Mutex // serializes Start, so a late call cannot stop a newer term's driver
@@ -60,6 +62,8 @@ func New(
 		installer: installer, upgrader: upgrader, reader: reader,
 	}
 	s.rotations = s.Wakes()
+	s.pauses = s.Wakes()
+	s.graces = s.Wakes()
 	return s
 }
 
@@ -73,8 +77,8 @@ func (s *Controller) Wakes() <-chan struct{} {
 	return wake
 }
 
-// Start runs the membership driver, the coordinator of operations, the upgrader and the key rotations for one term as
-// the control group's leader, unless that term is already over. It first waits for the previous driver to end.
+// Start runs the package's workers for one term as the control group's leader, unless that term is already over. It
+// first waits for the previous driver to end.
 func (s *Controller) Start(term uint64) {
 	s.starting.Lock()
 	defer s.starting.Unlock()
@@ -132,6 +136,8 @@ func (s *Controller) Start(term uint64) {
 		operating.Go(func() { s.runOperator(ctx, operator) })
 		operating.Go(func() { s.upgrader.Run(ctx) })
 		operating.Go(func() { s.runRotations(ctx) })
+		operating.Go(func() { (&pauseCopier{driverPorts: ports}).run(ctx, s.pauses) })
+		operating.Go(func() { s.ageGraces(ctx, s.graces) })
 		err := driver.Run(ctx)
 		if err != nil && ctx.Err() == nil && !errors.Is(err, membership.ErrNotLeading) {
 			s.log.Warn("the membership driver stopped", "error", err)

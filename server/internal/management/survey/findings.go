@@ -106,6 +106,7 @@ func (c *survey) conclude(out *sealanev1.Cluster) {
 		}
 		c.add(finding.Paused, "", cause)
 	}
+	c.addPauseFindings()
 	for _, f := range c.findings {
 		if !rules.Version(out.GetApplyVersion()).Has(finding.Rules[finding.Kind(f.GetKind())].Needs) {
 			// The remedy needs a newer apply version, and the upgrade procedure waits for a healthy cluster. A problem
@@ -136,7 +137,7 @@ func healthOf(c *sealanev1.Cluster, findings []*sealanev1.Finding) sealanev1.Clu
 	switch {
 	case down(c.GetControlGroup()) || slices.ContainsFunc(c.GetShards(), down):
 		return sealanev1.ClusterHealth_UNAVAILABLE
-	case c.GetPaused():
+	case c.GetPaused() || c.GetPausedByOperator():
 		return sealanev1.ClusterHealth_PAUSED
 	case slices.ContainsFunc(findings, problem):
 		return sealanev1.ClusterHealth_DEGRADED

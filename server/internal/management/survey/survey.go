@@ -41,6 +41,7 @@ type Surveyor struct {
 	history  history
 
 	catchingUp atomic.Pointer[string] // see CatchingUp; nil before the first background survey
+	pauses     atomic.Pointer[pauses]
 }
 
 // New returns the surveyor of a node.
@@ -68,6 +69,10 @@ func (sv *Surveyor) describe(ctx context.Context, withState bool) (*sealanev1.Cl
 		ReplicationFactor: c.record.ReplicationFactor,
 		RecoveryPoint:     sv.archiver.RecoveryPoint(),
 	}
+	if c.paused, err = c.readPauses(); err != nil {
+		return nil, err
+	}
+	out.PausedByOperator = !c.paused.cluster.IsZero()
 	progress := upgrade.Assess(&c.record, c.nodes, c.reports)
 	progress.FailedShards = sv.groups.FailedShards()
 	out.ApplyVersion = uint32(progress.Features)
@@ -110,6 +115,7 @@ func (sv *Surveyor) describe(ctx context.Context, withState bool) (*sealanev1.Cl
 // survey holds the records and reports gathered for one description of the cluster.
 type survey struct {
 	*Surveyor
+	paused     *pauses
 	record     catalog.Cluster
 	nodes      []catalog.Node
 	placements []catalog.Placement

@@ -108,6 +108,8 @@ func (c *Control) apply(b *storage.Batch, e *replication.Entry) ([]any, error) {
 			c.cleared = append(c.cleared, r.Namespace.Name)
 			c.touched = true
 		}
+		c.cleared = append(c.cleared, results[i].Deleted...)
+		c.touched = c.touched || len(results[i].Deleted) > 0
 	}
 	return out, nil
 }

@@ -87,7 +87,8 @@ func (s *Store) current(of *atomic.Pointer[cache], maxAge time.Duration) *cache 
 	return c
 }
 
-// Read returns the API key with an ID, or nil, without catching up with the leader. It implements access.KeyStore.
+// Read returns the API key with an ID, or nil, without catching up with the leader. The keys of a suspended namespace
+// count as unknown. It implements access.KeyStore.
 func (s *Store) Read(id string) (*catalog.APIKey, error) {
 	c := s.current(&s.keys, cacheFor)
 	if k, ok := c.records.Load(id); ok {
@@ -104,6 +105,13 @@ func (s *Store) Read(id string) (*catalog.APIKey, error) {
 		return nil, errUnsure
 	}
 	if !ok {
+		return nil, nil
+	}
+	n, _, err := catalog.GetNamespace(s.control.State, k.Namespace)
+	if err != nil {
+		return nil, errUnsure
+	}
+	if n.Suspended() {
 		return nil, nil
 	}
 	c.records.Store(id, &k)

@@ -21,7 +21,7 @@ func (s *Store) Namespaces(upgrader *upgrade.Upgrader) *Namespaces {
 	return &Namespaces{ctx: s.refresh.ctx, store: s, upgrader: upgrader}
 }
 
-// FindNamespace returns a namespace, and catches up with the leader if it is unknown or being deleted. It fails until
+// FindNamespace returns a namespace, and catches up with the leader if it is unknown or deleted. It fails until
 // the cluster is upgraded, because an older node would ignore the header that selects a namespace. It implements
 // access.NamespaceStore.
 func (n *Namespaces) FindNamespace(name string) (*catalog.Namespace, error) {
@@ -29,7 +29,8 @@ func (n *Namespaces) FindNamespace(name string) (*catalog.Namespace, error) {
 		return nil, err
 	}
 	leads := n.store.control.Ref.Leads()
-	if found, err := n.ReadNamespace(name); found != nil && found.Deletion == "" || err != nil || leads {
+	found, err := n.ReadNamespace(name)
+	if live := found != nil && found.Deletion == "" && !found.Suspended(); live || err != nil || leads {
 		return found, err
 	}
 	if !n.store.refresh.do() {

@@ -312,6 +312,9 @@ func (v *View) Cluster() *catalog.Cluster { return &v.reader.groups.Cluster }
 // Paused reports whether the cluster was restored and has not been resumed.
 func (v *View) Paused() bool { return v.reader.groups.Paused.Load() }
 
+// WhyStopped says which pause of an operator keeps a namespace from sending, or returns "".
+func (v *View) WhyStopped(namespace string) string { return v.reader.groups.WhyStopped(namespace) }
+
 // holders returns the other nodes that have a replica of a group, in the order in which to try them: the leader,
 // reachable voters, other reachable nodes, and then the rest.
 func (rd *Reader) holders(ref *propose.Ref) []string {

@@ -45,7 +45,7 @@ func (s *Service) get(ctx context.Context, name string) (*sealanev1.Namespace, e
 		return nil, fmt.Errorf("%w: %q", catalog.ErrNamespaceNotFound, name)
 	}
 	n.Name = name
-	out := namespaceOf(&n, inFile)
+	out := s.namespaceOf(&n, inFile)
 	if !manages {
 		out = &sealanev1.Namespace{Name: name, Active: out.Active, Quota: out.Quota}
 	}
@@ -84,7 +84,7 @@ func (s *Service) DeleteNamespace(
 		OperationId: cmp.Or(m.GetOperationId(), fmt.Sprintf("delete-%016x", process.RandomID())),
 		Reason:      cmp.Or(m.GetReason(), "no reason was given"),
 		Parameters: &sealanev1.CreateOperationRequest_DeleteNamespace{
-			DeleteNamespace: &sealanev1.DeleteNamespace{Namespace: m.GetName()},
+			DeleteNamespace: &sealanev1.DeleteNamespace{Namespace: m.GetName(), Now: m.GetNow()},
 		},
 	})
 	return &sealanev1.DeleteNamespaceResponse{Operation: out.GetOperation()}, err

@@ -103,7 +103,7 @@ func (s *Service) CreateNamespace(
 		return nil, apierr.Response(err)
 	}
 	return &sealanev1.CreateNamespaceResponse{
-		Namespace: namespaceOf(r.Namespace, s.callers.FileNamespaces()),
+		Namespace: s.namespaceOf(r.Namespace, s.callers.FileNamespaces()),
 		Unchanged: !r.Changed,
 	}, nil
 }
@@ -192,7 +192,7 @@ func (s *Service) RevokeNamespace(
 		s.logChange(ctx, "a namespace was revoked", m.GetReason(), "namespace", m.GetName())
 	}
 	return &sealanev1.RevokeNamespaceResponse{
-		Namespace: namespaceOf(r.Namespace, inFile),
+		Namespace: s.namespaceOf(r.Namespace, inFile),
 		Unchanged: !r.Changed,
 		Warnings:  warnings,
 	}, nil
@@ -215,14 +215,14 @@ func (s *Service) ListNamespaces(
 		})
 	out := &sealanev1.ListNamespacesResponse{NextPageToken: next}
 	for i := range rows {
-		out.Namespaces = append(out.Namespaces, namespaceOf(&rows[i], inFile))
+		out.Namespaces = append(out.Namespaces, s.namespaceOf(&rows[i], inFile))
 	}
 	return apierr.Respond(out, err)
 }
 
-func namespaceOf(n *catalog.Namespace, inFile []string) *sealanev1.Namespace {
+func (s *Service) namespaceOf(n *catalog.Namespace, inFile []string) *sealanev1.Namespace {
 	_, named := slices.BinarySearch(inFile, n.Name)
-	return &sealanev1.Namespace{
+	out := &sealanev1.Namespace{
 		Name:        n.Name,
 		Active:      n.Active(),
 		InFile:      named,
@@ -236,4 +236,15 @@ func namespaceOf(n *catalog.Namespace, inFile []string) *sealanev1.Namespace {
 		CreationId:  n.CreationID(),
 		DeletionId:  convert.PublicOperationID(n.Deletion),
 	}
+	// A call that has changed the namespace must not fail for these notes.
+	if pause, err := catalog.GetPause(s.groups.ControlState(), n.Name); err == nil {
+		out.Paused = auditOf(pause.By)
+	}
+	if n.Suspended() {
+		out.Suspended = auditOf(n.Grace.Deleted)
+		if end, err := catalog.GraceEnd(s.groups.ControlState(), n); err == nil {
+			out.DeleteAt = convert.Timestamp(end)
+		}
+	}
+	return out
 }

@@ -53,7 +53,7 @@ func (s *Service) UpdateNamespace(
 		changes.Note(ctx, maskedSettings(before, update.Mask), maskedSettings(*r.Namespace, update.Mask))
 		s.logChange(ctx, "a namespace was changed", update.Reason, "namespace", m.GetName())
 	}
-	return &sealanev1.UpdateNamespaceResponse{Namespace: namespaceOf(r.Namespace, s.callers.FileNamespaces())}, nil
+	return &sealanev1.UpdateNamespaceResponse{Namespace: s.namespaceOf(r.Namespace, s.callers.FileNamespaces())}, nil
 }
 
 // allSettings selects every setting of a namespace.

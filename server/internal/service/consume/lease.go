@@ -190,7 +190,11 @@ func (r *reading) view(v *read.View, partition uint32, limits *shard.Destination
 		return nil, err
 	}
 	l, _, err := shard.GetLane(v.State, c.Lane)
-	return &shard.GroupView{Cursor: c, Partition: p, Lane: &l, Limits: limits}, err
+	if err != nil {
+		return nil, err
+	}
+	paused, err := shard.Stopped(v.State, l.Namespace)
+	return &shard.GroupView{Cursor: c, Partition: p, Lane: &l, Limits: limits, Paused: paused}, err
 }
 
 // averageBytes returns the mean payload size of the entries and pending messages that a consumer group can lease from a

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"context"
 	"reflect"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/input"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/mapping/changes"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 
@@ -22,6 +24,7 @@ type Adoption struct {
 	Insecure bool     // its URL is not https
 	Changed  bool     // the destination had different defaults before
 	Fields   []string // the settings whose values change
+	Removed  uint64   // the stored messages that a shorter retention removes at once
 }
 
 // AdoptDefaults replaces the defaults of a destination in the caller's namespace.
@@ -48,6 +51,7 @@ func (s *Service) AdoptDefaults(
 		if err != nil {
 			return err
 		}
+		a.Removed = p.removed
 		a.Fields, err = changedFields(&base.last.Spec, &p.cmd.Spec)
 		if err != nil || dryRun {
 			return err
@@ -64,9 +68,32 @@ var defaultedFields = pathsOf([]string{
 	"http.status_verdicts", "http.header_case",
 })
 
-// ownSettings returns the settings that an endpoint sets itself, as opposed to inheriting them. A stored definition
-// does not record which values the request set, so a value counts as the endpoint's own if the endpoint would be
-// different without it. next holds the defaults that the endpoint is about to adopt.
+// setByEndpoint returns the defaultedFields that an endpoint has set itself once d is applied. A value that only
+// repeats the current version is not added, because a definition that was read and applied again spells out every
+// default.
+func (s *Service) setByEndpoint(d *sealanev1.Destination, base *editBase) (own []string) {
+	if !s.upgrader.Available(rules.OwnSettings) {
+		return nil
+	}
+	for _, p := range pathsOf(input.SetPaths(d.ProtoReflect())) {
+		is, _ := p.Get(d.ProtoReflect())
+		was, had := p.Get(base.current.ProtoReflect())
+		repeated := had && is.Equal(was) && !slices.Contains(base.last.Spec.SetByEndpoint, p.String())
+		if !repeated && slices.ContainsFunc(defaultedFields, func(group input.Path) bool { return within(p, group) }) {
+			own = append(own, p.String())
+		}
+	}
+	slices.Sort(own)
+	return own
+}
+
+// within reports whether p is the field group, or one of its parts.
+func within(p, group input.Path) bool { return strings.HasPrefix(p.String()+".", group.String()+".") }
+
+// ownSettings returns the settings that an endpoint sets itself, as opposed to inheriting them. A stored definition has
+// every default filled in, and earlier apply versions did not record what the request set. So a value also counts as
+// the endpoint's own if it took the place of a platform's default, or if the endpoint would be different without it.
+// next holds the defaults that the endpoint is about to adopt.
 func ownSettings(base *editBase, next []byte) (*sealanev1.Destination, error) {
 	defaults, err := decodeDefaults(base.defaults)
 	if err != nil {
@@ -74,7 +101,17 @@ func ownSettings(base *editBase, next []byte) (*sealanev1.Destination, error) {
 	}
 	own := withoutProfileValues(base.current)
 	whole := resolved(own, base.current, defaults)
+	recorded := pathsOf(base.last.Spec.SetByEndpoint)
+	for _, p := range pathsOf(input.SetPaths(defaults.ProtoReflect())) {
+		is, set := p.Get(own.ProtoReflect())
+		if byDefault, _ := p.Get(defaults.ProtoReflect()); set && is.Equal(byDefault) {
+			recorded = append(recorded, p)
+		}
+	}
 	drop := func(p input.Path) bool {
+		if slices.ContainsFunc(recorded, func(field input.Path) bool { return within(field, p) }) {
+			return false
+		}
 		less := proto.CloneOf(own)
 		p.Prune(less.ProtoReflect())
 		same := whole != nil && reflect.DeepEqual(whole, resolved(less, base.current, defaults))
@@ -88,7 +125,7 @@ func ownSettings(base *editBase, next []byte) (*sealanev1.Destination, error) {
 			continue
 		}
 		for _, p := range pathsOf(input.SetPaths(own.ProtoReflect())) {
-			if strings.HasPrefix(p.String(), group.String()+".") {
+			if within(p, group) {
 				drop(p)
 			}
 		}

@@ -217,6 +217,7 @@ type planned struct {
 	cmd       *catalog.ApplyDestination
 	generated string // the signing secret, if there is a new one
 	warnings  []string
+	removed   uint64 // the stored messages that a shorter retention removes at once
 }
 
 // plan fills in the defaults of definition d, encrypts its secrets and validates it, and returns the command that makes
@@ -227,6 +228,7 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 	if err != nil {
 		return nil, err
 	}
+	own := s.setByEndpoint(d, base)
 	byProfile, err := applyProfile(d, base.current, defaults)
 	if err != nil {
 		return nil, err
@@ -252,6 +254,9 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 		return nil, err
 	}
 	cmd.Spec.SetByProfile = byProfile
+	if d.Profile == catalog.ProfileCustomer && len(own) > 0 {
+		cmd.Spec.SetByEndpoint = own
+	}
 	if d.Profile == catalog.ProfileCustomer && len(base.defaults) > 0 {
 		cmd.Spec.Defaults = base.defaults
 	}
@@ -267,7 +272,12 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 		return nil, err
 	}
 	warnings = slices.Concat(sealed.Warnings, warnings, s.changeWarnings(ctx, c, base, &sealed, &cmd.Spec))
-	return &planned{cmd: cmd, generated: sealed.Generated, warnings: warnings}, nil
+	p := &planned{cmd: cmd, generated: sealed.Generated, warnings: warnings}
+	if base.current != nil {
+		warnings, p.removed = s.installer.ShorterLives(ctx, &base.last, &cmd.Spec)
+		p.warnings = append(p.warnings, warnings...)
+	}
+	return p, nil
 }
 
 func isEndpoint(d *sealanev1.Destination) bool {

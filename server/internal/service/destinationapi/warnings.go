@@ -38,8 +38,9 @@ func (s *Service) changeWarnings(
 		}
 		list = append(list, warning)
 	}
+	list = append(list, s.twinWarning(base.Namespace, spec)...)
 	if base.current == nil {
-		return list
+		return slices.Concat(list, s.strayWarning(base.Namespace, next.Destination), newSecretWarning(base, next))
 	}
 	for _, w := range s.retiredWarnings(base, next.Destination) {
 		field, _, _ := strings.Cut(w, " ")

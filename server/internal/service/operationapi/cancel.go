@@ -27,6 +27,8 @@ func (s *Service) cancelWork(ctx context.Context, m *sealanev1.CreateOperationRe
 		DeliverAfter: r.Time(r.field("deliver_after"), p.GetDeliverAfter(), false),
 	}
 	switch {
+	case sweepOf(m) != nil:
+		r.noDestination(p.GetDestination() + p.GetSubscription())
 	case (p.GetDestination() == "") == (p.GetSubscription() == ""):
 		r.Fail(r.field("destination"), "or subscription is required, and they exclude each other")
 	case p.GetDestination() != "":
@@ -54,7 +56,7 @@ func (s *Service) cancelWork(ctx context.Context, m *sealanev1.CreateOperationRe
 			return err
 		}
 	}
-	if v := w.Check(); v != nil {
+	if v := checkWork(*w); v != nil {
 		r.Fail(r.field(v.Field), "%s", v.Text)
 	}
 	return r.Err()
@@ -66,7 +68,7 @@ func (s *Service) findCancelled(ctx context.Context, p *sealanev1.CancelMessages
 	if stream.IsKey(w.Destination) {
 		return s.checkGroup(ctx, w)
 	}
-	if w.Destination != "" {
+	if p.GetSubscription() == "" {
 		return nil
 	}
 	const field = "cancel_messages.subscription"

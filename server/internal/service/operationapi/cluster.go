@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 
 	spb "google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/rules"
@@ -40,6 +42,11 @@ func (s *Service) clusterOperation(
 			return 0, true
 		}
 		return group(field, *number), false
+	}
+	onNamespace := func(kind catalog.OperationKind, name string) {
+		op.Kind = kind
+		op.Params.Namespace = name
+		c.Object(kind.String()+".namespace", name)
 	}
 	switch p := m.GetParameters().(type) {
 	case *sealanev1.CreateOperationRequest_AddNode:
@@ -91,6 +98,14 @@ func (s *Service) clusterOperation(
 		}
 	case *sealanev1.CreateOperationRequest_ResumeCluster:
 		op.Kind = catalog.ResumeCluster
+	case *sealanev1.CreateOperationRequest_PauseCluster:
+		op.Kind = catalog.PauseCluster
+	case *sealanev1.CreateOperationRequest_PauseNamespace:
+		onNamespace(catalog.PauseNamespace, p.PauseNamespace.GetNamespace())
+	case *sealanev1.CreateOperationRequest_ResumeNamespace:
+		onNamespace(catalog.ResumeNamespace, p.ResumeNamespace.GetNamespace())
+	case *sealanev1.CreateOperationRequest_RestoreNamespace:
+		onNamespace(catalog.RestoreNamespace, p.RestoreNamespace.GetNamespace())
 	case *sealanev1.CreateOperationRequest_UpgradeCluster:
 		op.Kind = catalog.UpgradeCluster
 	case *sealanev1.CreateOperationRequest_RepairReplicas:
@@ -175,6 +190,10 @@ var neededRules = map[catalog.OperationKind]rules.Rule{
 	catalog.SetReplicas:    rules.Growth,
 
 	catalog.ApplyEndpointDefaults: rules.PlatformDefinition,
+	catalog.PauseCluster:          rules.Pauses,
+	catalog.PauseNamespace:        rules.Pauses,
+	catalog.ResumeNamespace:       rules.Pauses,
+	catalog.RestoreNamespace:      rules.Pauses,
 }
 
 // registerCluster registers a cluster operation and returns the registered operation.
@@ -203,10 +222,8 @@ func (s *Service) registerCluster(ctx context.Context, op *catalog.RegisterOpera
 			return nil, err
 		}
 	}
-	if name := op.Params.Namespace; name != "" {
-		if err := s.namespaceExists(ctx, name); err != nil {
-			return nil, err
-		}
+	if err := s.checkNamespace(ctx, op); err != nil {
+		return nil, err
 	}
 	r, err := s.groups.Control.Do(ctx, op)
 	if err != nil {
@@ -222,11 +239,29 @@ func (s *Service) registerCluster(ctx context.Context, op *catalog.RegisterOpera
 			return nil, err
 		}
 	}
-	if op.Kind == catalog.UpgradeCluster || op.Kind == catalog.ApplyEndpointDefaults {
+	quick := []catalog.OperationKind{catalog.UpgradeCluster, catalog.ApplyEndpointDefaults, catalog.ResumeCluster}
+	if slices.Contains(quick, op.Kind) || r.Operation.ChangesPause {
 		s.settle(ctx, op.ID)
 		return s.operation(ctx, id, false)
 	}
 	return s.show(r.Operation), nil
+}
+
+// checkNamespace checks the namespace that a cluster operation names, if any.
+func (s *Service) checkNamespace(ctx context.Context, op *catalog.RegisterOperation) error {
+	switch {
+	case op.Params.Namespace == "":
+		return nil
+	case op.Kind == catalog.RestoreNamespace:
+		return s.mayRestoreNamespace(ctx, op.Params.Namespace)
+	case op.Kind == catalog.ResumeNamespace:
+		s.groups.Control.CatchUp(ctx)
+		// A paused namespace may have left the file of principals since.
+		if p, err := catalog.GetPause(s.groups.ControlState(), op.Params.Namespace); err != nil || p.Stops() {
+			return err
+		}
+	}
+	return s.namespaceExists(ctx, op.Params.Namespace)
 }
 
 // beginUpgrade raises the control group's apply version before the upgrade operation is registered, because the old
@@ -247,7 +282,7 @@ func (s *Service) beginUpgrade(ctx context.Context, op *catalog.RegisterOperatio
 
 // mayCancel checks that the caller may cancel an operation, and returns the ID under which the operation is registered.
 // Operators and admins may cancel operations of their own namespace. Cluster operations need the role cluster, or the
-// role platform for a rollout of endpoint defaults.
+// role platform for a rollout of endpoint defaults or a sweep of all namespaces.
 func (s *Service) mayCancel(ctx context.Context, id string) (stored string, err error) {
 	s.groups.Control.TryRefresh(ctx)
 	o, ok, err := s.findOperation(ctx, id)
@@ -258,9 +293,9 @@ func (s *Service) mayCancel(ctx context.Context, id string) (stored string, err 
 		return "", fmt.Errorf("%w: %s", catalog.ErrOperationNotFound, id)
 	}
 	needs := access.Cluster
-	if o.Work != nil {
+	if o.Work != nil || o.Kind.Sweeps() && o.Params.Namespace != "" {
 		needs = access.Operator | access.Admin
-	} else if o.Kind == catalog.ApplyEndpointDefaults {
+	} else if o.Kind == catalog.ApplyEndpointDefaults || o.Kind.Sweeps() {
 		needs |= access.Platform
 	}
 	return o.ID, access.From(ctx).May(needs)
@@ -295,6 +330,9 @@ func OperationOf(o *catalog.Operation) *sealanev1.Operation {
 	}
 	sum(out)
 	showSkipped(out.Progress, o)
+	if o.Kind.Sweeps() {
+		out.Progress.Destinations = o.Targets[0].Sweep.Destinations
+	}
 	if o.State == catalog.OperationRejected && o.Work != nil {
 		out.Error = out.Targets[0].Error
 	} else if o.State == catalog.OperationRejected || o.State == catalog.OperationOutstanding ||
@@ -437,5 +475,25 @@ func setClusterParameters(out *sealanev1.Operation, o *catalog.Operation) {
 		out.Parameters = &sealanev1.Operation_SetReplicas{SetReplicas: &sealanev1.SetReplicas{Replicas: p.Count}}
 	case catalog.ResumeCluster:
 		out.Parameters = &sealanev1.Operation_ResumeCluster{ResumeCluster: &sealanev1.ResumeCluster{}}
+	case catalog.PauseCluster:
+		out.Parameters = &sealanev1.Operation_PauseCluster{PauseCluster: &sealanev1.PauseCluster{}}
+	case catalog.PauseNamespace:
+		out.Parameters = &sealanev1.Operation_PauseNamespace{
+			PauseNamespace: &sealanev1.PauseNamespace{Namespace: p.Namespace},
+		}
+	case catalog.ResumeNamespace:
+		out.Parameters = &sealanev1.Operation_ResumeNamespace{
+			ResumeNamespace: &sealanev1.ResumeNamespace{Namespace: p.Namespace},
+		}
+	case catalog.SuspendNamespace:
+		out.Parameters = &sealanev1.Operation_DeleteNamespace{
+			DeleteNamespace: &sealanev1.DeleteNamespace{Namespace: p.Namespace, Grace: durationpb.New(p.Grace)},
+		}
+	case catalog.RestoreNamespace:
+		out.Parameters = &sealanev1.Operation_RestoreNamespace{
+			RestoreNamespace: &sealanev1.RestoreNamespace{Namespace: p.Namespace},
+		}
+	case catalog.CancelSweep, catalog.RecoverSweep:
+		setSweepParameters(out, p)
 	}
 }

@@ -5,21 +5,27 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
+	"time"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
+	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
+	"github.com/sealane/sealane/server/internal/replica/group"
+	"github.com/sealane/sealane/server/internal/replica/read"
+	"github.com/sealane/sealane/shard"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// deleteNamespace registers the deletion of a namespace. The deletion is a cluster operation, so that its record
-// outlives the namespace. The call waits for the other nodes to refuse the namespace's API keys, and logs the nodes
-// that do not confirm.
+// deleteNamespace registers the deletion of a namespace, or its suspension if the platform has a grace. Either is a
+// cluster operation, so that its record outlives the namespace. The call waits for the other nodes to refuse the
+// namespace's API keys, and logs the nodes that do not confirm.
 func (s *Service) deleteNamespace(
 	ctx context.Context, m *sealanev1.CreateOperationRequest,
 ) (*sealanev1.Operation, error) {
@@ -35,15 +41,27 @@ func (s *Service) deleteNamespace(
 	if err := s.checkIDUnused(ctx, m.GetOperationId(), stored); err != nil {
 		return nil, err
 	}
+	// A suspension has the hash of a deletion, so a repeated request finds its operation whatever the grace is now.
 	w := &controlops.Work{Kind: controlops.DeleteNamespace, Destination: name}
-	r, err := s.groups.Control.Do(ctx, &catalog.RegisterOperation{
-		ID:     stored,
-		Hash:   w.Hash(m.GetReason()),
-		Kind:   catalog.OperationKind(w.Kind),
-		Work:   w,
-		Actor:  caller.Name,
-		Reason: m.GetReason(),
-	})
+	op := &catalog.RegisterOperation{ID: stored, Hash: w.Hash(m.GetReason()), Actor: caller.Name, Reason: m.GetReason()}
+	grace, err := s.graceOf(name, m.GetDeleteNamespace().GetNow())
+	if err != nil {
+		return nil, err
+	}
+	var warnings []string
+	if grace > 0 {
+		op.Kind = catalog.SuspendNamespace
+		op.Params = catalog.OperationParams{Namespace: name, Grace: grace}
+		err = s.upgrader.Require(ctx, rules.Pauses, "deletion_grace")
+	} else {
+		op.Kind = catalog.OperationKind(w.Kind)
+		op.Work = w
+		warnings = s.warnOfWaiting(ctx, name, m.GetDeleteNamespace().GetNow())
+	}
+	if err != nil {
+		return nil, err
+	}
+	r, err := s.groups.Control.Do(ctx, op)
 	switch {
 	case errors.Is(err, catalog.ErrOperationConflict):
 		return nil, apierr.FieldError("operation_id", err)
@@ -52,33 +70,99 @@ func (s *Service) deleteNamespace(
 	case r.Operation == nil:
 		return nil, fmt.Errorf("%w: no receipt", catalog.ErrCorrupt)
 	}
-	if err := s.checkNotRecreated(name, r.Operation); err != nil {
+	if err := s.checkStillDeleted(name, grace, r.Operation); err != nil {
 		return nil, err
 	}
 	s.controller.Poke()
 	if r.Changed {
 		behind, err := s.reader.NodesBehind(r.Index)
 		s.proc.Log.Info("a namespace is being deleted", "namespace", name, "operation", m.GetOperationId(),
-			"actor", caller.Name,
-			"reason", m.GetReason(), "not_confirmed_by", behind)
+			"actor", caller.Name, "reason", m.GetReason(), "grace", grace, "not_confirmed_by", behind)
 		if err != nil {
 			return nil, err
 		}
 	}
 	s.settle(ctx, r.Operation.ID)
-	return s.operation(ctx, convert.PublicOperationID(r.Operation.ID), true)
+	out, err := s.operation(ctx, convert.PublicOperationID(r.Operation.ID), true)
+	if err == nil {
+		out.Warnings = warnings
+	}
+	return out, err
 }
 
-// checkNotRecreated returns a conflict if op deleted an earlier namespace with this name. A request that reuses the
-// operation ID would otherwise appear to have deleted the present namespace.
-func (s *Service) checkNotRecreated(name string, op *catalog.Operation) error {
-	n, exists, err := catalog.GetNamespace(s.groups.ControlState(), name)
-	if err == nil && exists && op.State.Done() && n.CreatedAt >= op.RegisteredAt {
-		err = apierr.FieldError("operation_id",
-			fmt.Errorf("%w: it deleted an earlier namespace %q; use another ID to delete the present one",
-				catalog.ErrOperationConflict, name))
+// graceOf returns how long a namespace that is deleted now waits, or 0. A suspended namespace keeps its grace even if
+// the platform no longer has one.
+func (s *Service) graceOf(name string, now bool) (time.Duration, error) {
+	n, _, err := catalog.GetNamespace(s.groups.ControlState(), name)
+	switch {
+	case err != nil || now || n.Deletion != "":
+		return 0, err
+	case n.Suspended():
+		return n.Grace.Length, nil
 	}
-	return err
+	platform, err := s.definitions.Platform()
+	if err != nil {
+		return 0, err
+	}
+	return platform.Settings.GetDeletionGrace().AsDuration(), nil
+}
+
+// warnOfWaiting returns a warning if the deletion of a namespace is about to remove undelivered messages. A shard that
+// cannot be read in time must not hold the deletion up, so the count may be too low.
+func (s *Service) warnOfWaiting(ctx context.Context, name string, now bool) []string {
+	ctx, cancel := context.WithTimeout(ctx, heldCountTimeout)
+	defer cancel()
+	shards, err := s.reader.ShardsFor(ctx, name, "", read.Linearizable)
+	if err != nil {
+		return nil
+	}
+	var waiting, failed atomic.Uint64
+	_ = wait.Each(shards, func(_ int, sh *group.Shard) error {
+		return s.reader.Confirmed(ctx, sh, true, func(v *read.View) error {
+			return shard.EachLane(v.State, name, func(l *shard.LaneRecord) {
+				dead, expired := l.Counts.Unreplayed()
+				waiting.Add(l.Counts.Pending())
+				failed.Add(dead + expired)
+			})
+		})
+	})
+	if waiting.Load()+failed.Load() == 0 {
+		return nil
+	}
+	text := fmt.Sprintf("the deletion removes %d waiting and %d failed messages for good",
+		waiting.Load(), failed.Load())
+	if !now {
+		text += "; with deletion_grace in the platform's definition, a deleted namespace can be restored"
+	}
+	return []string{text}
+}
+
+// checkStillDeleted returns a conflict if op is an earlier operation with the same ID whose effect is not the one that
+// was asked for. The request would otherwise appear to have deleted the present namespace.
+func (s *Service) checkStillDeleted(name string, grace time.Duration, op *catalog.Operation) error {
+	n, exists, err := catalog.GetNamespace(s.groups.ControlState(), name)
+	var did string
+	switch {
+	case err != nil || !exists || !op.State.Done():
+		return err
+	case n.CreatedAt >= op.RegisteredAt:
+		did = "deleted an earlier namespace %q; use another ID to delete the present one"
+	case op.Kind != catalog.SuspendNamespace || n.Deletion != "" || n.Suspended() && grace > 0:
+		return nil
+	case n.Suspended():
+		did = "suspended %q; use another ID to delete it now"
+	default:
+		did = "deleted %q, which was restored since; use another ID to delete it again"
+	}
+	return apierr.FieldError("operation_id", fmt.Errorf("%w: it "+did, catalog.ErrOperationConflict, name))
+}
+
+// mayRestoreNamespace refuses a caller who could not have deleted the namespace, since its keys would work again.
+func (s *Service) mayRestoreNamespace(ctx context.Context, name string) error {
+	if err := s.groups.Control.Refresh(ctx); err != nil {
+		return err
+	}
+	return access.From(ctx).MayRevokeAll(s.groups.ControlState(), name)
 }
 
 func (s *Service) mayDeleteNamespace(ctx context.Context, name string) error {
@@ -106,8 +190,8 @@ func (s *Service) mayDeleteNamespace(ctx context.Context, name string) error {
 	return cmp.Or(caller.Still(), caller.MayRevokeAll(s.groups.ControlState(), name))
 }
 
-// namespaceExists returns an error for an unknown namespace. A rollout of endpoint defaults to a mistyped name would
-// otherwise succeed, as if the namespace had no endpoints.
+// namespaceExists returns an error for an unknown namespace. A pause or a rollout of endpoint defaults would
+// otherwise succeed for a mistyped name.
 func (s *Service) namespaceExists(ctx context.Context, name string) error {
 	s.groups.Control.CatchUp(ctx)
 	_, ok, err := catalog.GetNamespace(s.groups.ControlState(), name)

@@ -42,7 +42,8 @@ func checkConfirms(c *request.Checker, m *sealanev1.CreateOperationRequest) {
 // confirmable reports whether an operation is a dry run that has counted to its end.
 func confirmable(o *catalog.Operation) bool {
 	finished := o.State.Done() && o.State != catalog.OperationCancelled
-	return finished && o.Work != nil && o.Work.DryRun && o.Work.Kind.Confirmable()
+	w := cmp.Or(o.Work, o.Params.Each)
+	return finished && w != nil && w.DryRun && w.Kind.Confirmable()
 }
 
 // findPreview sets Work.Confirms, and returns the work of that dry run. It returns nil if the request confirms none, or
@@ -73,7 +74,7 @@ func (s *Service) findPreview(
 		return nil, err
 	case !ok:
 		return nil, apierr.FieldError("confirms", fmt.Errorf("%w: %s", catalog.ErrOperationNotFound, m.GetConfirms()))
-	case !confirmable(&o):
+	case !confirmable(&o) || o.Work == nil:
 		return nil, apierr.Invalid("confirms", "must name a finished dry run of %s", w.Kind)
 	}
 	preview, err := catalog.GetWork(control, w.Confirms)

@@ -72,6 +72,11 @@ func (s *Service) show(o *catalog.Operation) *sealanev1.Operation {
 	}
 	out := OperationOf(o)
 	out.Confirmable = confirmable(o) && s.upgrader.Available(rules.ConfirmedPreviews)
+	if (o.ChangesPause || o.Kind == catalog.ResumeCluster) && !o.State.Done() {
+		if cluster, _, err := catalog.GetCluster(s.groups.ControlState()); err == nil {
+			out.Targets[0].Note = cmp.Or(cluster.Pauses.Waiting, out.Targets[0].Note)
+		}
+	}
 	if o.Kind == catalog.RemoveNode && o.State == catalog.OperationCompleted && len(out.Targets) > 0 {
 		out.Targets[0].Note = cmp.Or(s.removalAdvice(o.Params.Node), out.Targets[0].Note)
 	}
@@ -100,7 +105,10 @@ func (s *Service) removalAdvice(node string) string {
 // is.
 func visible(ctx context.Context, o *catalog.Operation) bool {
 	switch {
-	case o.DeletesNamespace(), o.Kind == catalog.ApplyEndpointDefaults:
+	case o.Kind.Sweeps() && o.Params.Namespace != "":
+		return seesOperation(ctx, o.Params.Namespace)
+	case o.DeletesNamespace(), o.Kind == catalog.ApplyEndpointDefaults, o.Kind.Sweeps(),
+		o.ChangesPause && o.Params.Namespace != "":
 		return access.From(ctx).May(access.Platform|access.Monitor|access.Cluster) == nil
 	case o.Work != nil:
 		return seesOperation(ctx, o.Work.Namespace)

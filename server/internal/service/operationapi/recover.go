@@ -29,7 +29,11 @@ func (s *Service) recoverWork(ctx context.Context, m *sealanev1.CreateOperationR
 	w.IncludeDelivered = p.GetIncludeDelivered()
 	w.Rate = p.GetRatePerSecond()
 	w.DryRun = p.GetDryRun()
-	r.Destination(r.field("destination"), w.Destination)
+	if sweepOf(m) != nil {
+		r.noDestination(p.GetDestination() + p.GetMessageId())
+	} else {
+		r.Destination(r.field("destination"), w.Destination)
+	}
 	w.Filter.FailedAfter = r.Time(r.field("since"), p.GetSince(), false)
 	w.Filter.FailedBefore = r.Time(r.field("until"), p.GetUntil(), true)
 	rule := rules.Recovery
@@ -43,7 +47,7 @@ func (s *Service) recoverWork(ctx context.Context, m *sealanev1.CreateOperationR
 		rule = rules.ReplayKeepsTimes
 		what = r.field("ignore_expire_at")
 	}
-	if v := w.Check(); v != nil && r.Err() == nil {
+	if v := checkWork(*w); v != nil && r.Err() == nil {
 		r.Fail(r.field(v.Field), "%s", v.Text)
 	}
 	if err := r.Err(); err != nil {
@@ -57,7 +61,7 @@ func (s *Service) recoverWork(ctx context.Context, m *sealanev1.CreateOperationR
 	if err != nil {
 		return err
 	}
-	if repeated {
+	if repeated || sweepOf(m) != nil {
 		return nil
 	}
 	if len(w.Messages) > 0 {

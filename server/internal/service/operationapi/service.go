@@ -31,7 +31,8 @@ import (
 
 // Service registers control operations in the control group and reports their progress. The control group's leader
 // carries them out: package membership runs cluster operations, and package coordinator runs operations on lanes and
-// messages. Package platformapi does the work of apply_endpoint_defaults.
+// messages. Package platformapi does the work of apply_endpoint_defaults, and RunSweeps that of the operations on all
+// destinations.
 type Service struct {
 	sealanev1.UnimplementedControlServiceServer
 	cfg         *config.Config
@@ -90,6 +91,9 @@ func (s *Service) create(ctx context.Context, m *sealanev1.CreateOperationReques
 	w, err := s.workOf(ctx, m)
 	if err != nil {
 		return nil, err
+	}
+	if p := sweepOf(m); p != nil {
+		return s.registerSweep(ctx, m, w, p.GetAllNamespaces())
 	}
 	preview, err := s.findPreview(ctx, m, w)
 	if err != nil {

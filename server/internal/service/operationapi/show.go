@@ -62,6 +62,7 @@ func (s *Service) AddShardProgress(ctx context.Context, o *catalog.Operation, ou
 	looking.Wait()
 	sum(out)
 	out.FileErasure = s.fileErasure(o)
+	out.Progress.Moves = movesOf(records)
 	if o.Work.Kind == controlops.Recover {
 		showRecovered(out, o, records)
 		if result := out.Progress.Recover; result != nil {

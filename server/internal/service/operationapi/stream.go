@@ -29,6 +29,7 @@ func (s *Service) streamWork(ctx context.Context, m *sealanev1.CreateOperationRe
 		to = r.Start("seek.to", m.GetSeek().GetTo())
 		w.Kind = controlops.Seek
 		w.SeekTo = to.String()
+		w.DryRun = m.GetSeek().GetDryRun()
 		w.Slot = to.Entry.Partition
 		w.AllSlots = to.Entry.Offset == 0
 	case m.GetDeleteStream() != nil:
@@ -37,7 +38,11 @@ func (s *Service) streamWork(ctx context.Context, m *sealanev1.CreateOperationRe
 	default:
 		w.Kind = controlops.DeleteSubscription
 	}
-	if err := cmp.Or(r.Err(), s.upgrader.Require(ctx, rules.Streams, w.Kind.String())); err != nil {
+	rule, what := rules.Streams, w.Kind.String()
+	if w.DryRun {
+		rule, what = rules.SeekMoves, "seek.dry_run"
+	}
+	if err := cmp.Or(r.Err(), s.upgrader.Require(ctx, rule, what)); err != nil {
 		return err
 	}
 	// A retried request must refer to the same stream or subscription as its first try, even if the name has been
@@ -120,7 +125,9 @@ func (s *Service) checkGroup(ctx context.Context, w *controlops.Work) error {
 func setStreamParameters(out *sealanev1.Operation, w *controlops.Work) {
 	switch name := stream.Name(w.Destination); w.Kind {
 	case controlops.Seek:
-		out.Parameters = &sealanev1.Operation_Seek{Seek: &sealanev1.Seek{Subscription: name, To: w.SeekTo}}
+		out.Parameters = &sealanev1.Operation_Seek{
+			Seek: &sealanev1.Seek{Subscription: name, To: w.SeekTo, DryRun: w.DryRun},
+		}
 	case controlops.DeleteSubscription:
 		out.Parameters = &sealanev1.Operation_DeleteSubscription{DeleteSubscription: &sealanev1.DeleteSubscription{
 			Subscription: name,
@@ -131,4 +138,23 @@ func setStreamParameters(out *sealanev1.Operation, w *controlops.Work) {
 			DeleteStream: &sealanev1.DeleteStream{Stream: name, Force: w.Force},
 		}
 	}
+}
+
+// movesOf lists the cursors that a seek has moved in the shards whose records could be read.
+func movesOf(records []*shard.OperationRecord) (moves []*sealanev1.CursorMove) {
+	for _, r := range records {
+		if r == nil {
+			continue
+		}
+		for _, m := range r.Internal.Moves {
+			if m.From != m.To {
+				moves = append(moves, &sealanev1.CursorMove{
+					From:    stream.EntryID{Partition: uint32(m.Partition), Offset: m.From + 1}.String(),
+					To:      stream.EntryID{Partition: uint32(m.Partition), Offset: m.To + 1}.String(),
+					Entries: int64(m.To) - int64(m.From),
+				})
+			}
+		}
+	}
+	return moves
 }

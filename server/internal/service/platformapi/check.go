@@ -9,11 +9,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/sealane/sealane/internal/input"
+	"github.com/sealane/sealane/internal/shorter"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/config"
 	"github.com/sealane/sealane/server/internal/base/wording"
@@ -32,6 +35,7 @@ const (
 	maxOrigins       = 32
 	// maxTypesInWarning is how many dropped event types a warning lists by name.
 	maxTypesInWarning = 5
+	maxGrace          = 366 * 24 * time.Hour
 )
 
 var (
@@ -55,10 +59,12 @@ func (s *Service) validate(ctx context.Context, given *sealanev1.Platform) (*sea
 	if p.Portal != nil {
 		checkPortal(&c, p.Portal)
 	}
+	warnings := checkGrace(&c, p.DeletionGrace)
 	if p.EndpointDefaults == nil {
-		return p, nil, c.Err()
+		return p, warnings, c.Err()
 	}
-	warnings, err := s.endpoints.CheckDefaults(ctx, p.EndpointDefaults)
+	more, err := s.endpoints.CheckDefaults(ctx, p.EndpointDefaults)
+	warnings = append(warnings, more...)
 	c.Violations = append(c.Violations, apierr.ViolationsOf(err)...)
 	export := p.EndpointDefaults.GetDeadLetter().GetExport()
 	target := cmp.Or(export.GetStream(), export.GetDestination())
@@ -67,6 +73,27 @@ func (s *Service) validate(ctx context.Context, given *sealanev1.Platform) (*sea
 		warnings = append(warnings, fmt.Sprintf(text, target))
 	}
 	return p, warnings, cmp.Or(c.Err(), err)
+}
+
+// shorterGrace warns if a definition shortens or drops the time in which a deleted namespace can be restored.
+func shorterGrace(last, next *sealanev1.Platform) []string {
+	from, to := last.GetDeletionGrace().AsDuration(), next.GetDeletionGrace().AsDuration()
+	if to >= from {
+		return nil
+	}
+	const effect = "a namespace that is deleted from now on is gone after that time; earlier deletions keep their grace"
+	return []string{shorter.Warning("deletion_grace", input.FormatDuration(from), input.FormatDuration(to), effect)}
+}
+
+func checkGrace(c *request.Checker, given *durationpb.Duration) (warnings []string) {
+	switch grace := given.AsDuration(); {
+	case given == nil:
+	case grace < time.Second || grace > maxGrace:
+		c.Fail("deletion_grace", "is %s, want 1s to 366d; leave it out to delete at once", grace)
+	case grace < time.Hour:
+		warnings = append(warnings, fmt.Sprintf("deletion_grace is only %s; the unit m means minutes", grace))
+	}
+	return warnings
 }
 
 func checkCatalog(c *request.Checker, types []*sealanev1.CatalogEventType) {

@@ -67,6 +67,7 @@ type rollout struct {
 	platform *definitions.Platform
 
 	seen, changed, failed, insecure uint64
+	removed                         uint64            // stored messages that a shorter retention removes at once
 	fields                          map[string]uint64 // by field: the number of endpoints in which it changes
 	firstFailure                    string
 	recordedAt                      time.Time
@@ -146,6 +147,7 @@ func (r *rollout) count(n catalog.Name, a *destinationapi.Adoption, err error) b
 	if a.Changed {
 		r.changed++
 	}
+	r.removed += a.Removed
 	if a.Insecure {
 		r.insecure++
 	}
@@ -165,6 +167,9 @@ func (r *rollout) result() string {
 	parts := []string{fmt.Sprintf("the defaults of version %d", r.platform.Version)}
 	if r.platform.Version == 0 {
 		parts[0] = "no defaults, since the platform has no definition"
+	}
+	if r.removed > 0 {
+		parts = append(parts, fmt.Sprintf("a shorter retention, which removes %d stored messages at once", r.removed))
 	}
 	if r.insecure > 0 && r.platform.Settings.GetHttpsOnly() {
 		parts = append(parts, fmt.Sprintf("URLs that are not https stay: %d", r.insecure))

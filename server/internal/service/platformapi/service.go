@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -70,6 +71,11 @@ func (s *Service) apply(
 			return nil, err
 		}
 	}
+	if next.GetDeletionGrace() != nil {
+		if err := s.upgrader.Require(ctx, rules.Pauses, "deletion_grace"); err != nil {
+			return nil, err
+		}
+	}
 	if next.GetRevealSecrets() {
 		if err := s.upgrader.Require(ctx, rules.RevealedSecrets, "reveal_secrets"); err != nil {
 			return nil, err
@@ -84,7 +90,7 @@ func (s *Service) apply(
 			return nil, apierr.Violated(apierr.ErrVersionMismatch, "if_version", text)
 		}
 		changes.KeepOrder(next, last.Settings)
-		out.Warnings = append(changeWarnings(last, next), warnings...)
+		out.Warnings = slices.Concat(changeWarnings(last, next), shorterGrace(last.Settings, next), warnings)
 		out.Unchanged = last.Version > 0 && proto.Equal(last.Settings, next)
 		if out.Unchanged {
 			return nil, nil

@@ -141,7 +141,7 @@ func (c *call) listSummaries(
 		}
 		for _, summary := range one.GetDestinations() {
 			if summary.GetName() == d.GetName() { // it may have been deleted since
-				if summary.Lane == nil && c.groups.Paused.Load() { // the pause also holds an endpoint's first event
+				if summary.Lane == nil && c.allPaused() { // the pause also holds an endpoint's first event
 					summary.Lane = &sealanev1.Lane{Destination: d.GetName(), Gate: sealanev1.Gate_OPEN}
 				}
 				c.nameWhoPaused(summary.GetLane())

@@ -75,6 +75,9 @@ func (s *Service) createLink(
 	if err != nil {
 		return nil, err
 	}
+	if namespace.Suspended() {
+		return nil, fmt.Errorf("%w: %q", catalog.ErrNamespaceDeleted, caller.Namespace)
+	}
 	if !namespace.Active() {
 		return nil, fmt.Errorf("%w: %q", catalog.ErrNamespaceRevoked, caller.Namespace)
 	}

@@ -143,7 +143,7 @@ func (c *call) listLanes(m *sealanev1.ListLanesRequest) (*sealanev1.ListLanesRes
 func (c *call) mayLiftPause(name string) error {
 	lanes, err := c.lanes(name, sealanev1.Consistency_linearizable)
 	pausedByOperator := func(l *sealanev1.Lane) bool { return whoPaused(l) == byOperator }
-	if err == nil && (c.groups.Paused.Load() || slices.ContainsFunc(lanes, pausedByOperator)) {
+	if err == nil && (c.allPaused() || slices.ContainsFunc(lanes, pausedByOperator)) {
 		err = denied("the provider has paused this endpoint")
 	}
 	return err
@@ -167,10 +167,15 @@ func whoPaused(l *sealanev1.Lane) string {
 	return byOperator
 }
 
+// allPaused reports whether a restore or an operator has paused all endpoints of the link's namespace.
+func (c *call) allPaused() bool {
+	return c.groups.Paused.Load() || c.groups.WhyStopped(c.link.Namespace) != ""
+}
+
 func (c *call) nameWhoPaused(l *sealanev1.Lane) {
 	switch {
 	case l == nil:
-	case c.groups.Paused.Load(): // a restored cluster sends nothing until its operator resumes it
+	case c.allPaused():
 		l.GateActor = byOperator
 	default:
 		l.GateActor = whoPaused(l)

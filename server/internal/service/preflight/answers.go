@@ -196,7 +196,7 @@ func (p *preflight) laneReady() (*sealanev1.PreflightAnswer, error) {
 	case l.GetGate() != sealanev1.Gate_OPEN:
 		reason := cmp.Or(l.GetGateReason(), "no reason was given")
 		return p.newAnswer(q, no, nil, "The lane is %s: %s.", l.GetGate(), reason), nil
-	case l.GetHold() == sealanev1.SendHold_SWITCHED_OFF, p.v.Paused():
+	case l.GetHold() == sealanev1.SendHold_SWITCHED_OFF, l.GetHold() == sealanev1.SendHold_PAUSED:
 		return p.newAnswer(q, no, nil, "Nothing is sent: %s.", l.GetHoldExplanation()), nil
 	case stream.IsSubscription(p.before.Message.Destination):
 		return p.newAnswer(q, sealanev1.PreflightVerdict_YES, nil, "The lane is open to the group's consumers."), nil

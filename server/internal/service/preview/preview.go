@@ -5,6 +5,7 @@
 package preview
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -127,6 +128,15 @@ func (r *rehearsal) preview(ctx context.Context, d *sealanev1.DefinitionRequest)
 	if m := d.GetApplyDestination(); m != nil {
 		const method = sealanev1.DestinationService_ApplyDestination_FullMethodName
 		return call(ctx, method, r.destinations.ApplyDestination, m, m.GetDestination())
+	}
+	if m := d.GetUpdateDestination(); m != nil {
+		const method = sealanev1.DestinationService_UpdateDestination_FullMethodName
+		given := cmp.Or(m.GetDestination(), &sealanev1.Destination{})
+		out, err := call(ctx, method, r.destinations.UpdateDestination, m, given)
+		if err == nil {
+			out.Kept = nil // an update keeps all that it does not name
+		}
+		return out, err
 	}
 	if m := d.GetApplyStream(); m != nil {
 		const method = sealanev1.StreamService_ApplyStream_FullMethodName

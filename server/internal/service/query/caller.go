@@ -14,7 +14,7 @@ func (s *Service) GetCaller(ctx context.Context, _ *sealanev1.GetCallerRequest) 
 	out := &sealanev1.GetCallerResponse{Name: caller.Name, Namespace: caller.Namespace, Roles: caller.Roles.Names()}
 	kinds := new(sealanev1.CreateOperationRequest).ProtoReflect().Descriptor().Oneofs().ByName("parameters").Fields()
 	for i := range kinds.Len() {
-		if kind := string(kinds.Get(i).Name()); caller.May(access.OfOperation(kind)) == nil {
+		if kind := string(kinds.Get(i).Name()); caller.MayOperate(kind) == nil {
 			out.Operations = append(out.Operations, kind)
 		}
 	}

@@ -103,6 +103,10 @@ func LaneOf(ctx context.Context, v *read.View, l *shard.LaneRecord) (*sealanev1.
 	if l.Leased() {
 		showGroup(out)
 	}
+	if why := v.WhyStopped(l.Namespace); why != "" && l.Gate != lane.GateClosed {
+		out.Hold = sealanev1.SendHold_PAUSED
+		out.HoldExplanation = why
+	}
 	if v.Paused() {
 		out.Hold = sealanev1.SendHold_PAUSED
 		out.HoldExplanation = "the whole cluster is paused since it was restored from a backup, until it is resumed"

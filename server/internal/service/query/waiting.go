@@ -102,9 +102,11 @@ func waitForAttempt(g *shard.Generation) *sealanev1.Waiting {
 
 // waitForPerson returns a wait that lasts until somebody ends it, or nil.
 func waitForPerson(v *read.View, l *definedLane) *sealanev1.Waiting {
-	switch {
+	switch why := v.WhyStopped(l.Namespace); {
 	case v.Paused():
 		return waitAfterRestore()
+	case why != "":
+		return waitWhileStopped(why)
 	case l.PausedByOperator():
 		return waits(sealanev1.WaitCause_PAUSED, 0, "Delivery was paused by %s. Nothing is sent until it is resumed.",
 			l.GateActor)
@@ -122,11 +124,18 @@ func waitAfterRestore() *sealanev1.Waiting {
 		"The cluster was restored from a backup, and sends nothing until it is resumed.")
 }
 
+func waitWhileStopped(why string) *sealanev1.Waiting {
+	return waits(sealanev1.WaitCause_PAUSED, 0, "Nothing is sent, because %s.", why)
+}
+
 // pauseOf returns the pause that keeps a subscription from reading its stream, or nil. A push subscription goes on
 // relaying to a paused lane, so only a group's lane counts.
 func pauseOf(v *read.View, c *shard.Cursor) (*sealanev1.Waiting, error) {
 	if v.Paused() {
 		return waitAfterRestore(), nil
+	}
+	if why := v.WhyStopped(c.Namespace); why != "" && c.Type != stream.Push {
+		return waitWhileStopped(why), nil
 	}
 	if c.Type == stream.Push || c.Type == stream.EventStore {
 		return nil, nil

@@ -146,6 +146,9 @@ func (t *tally) addCursor(p *partition, name shard.Part) error {
 	}
 	out.HoldsRetention = out.HoldsRetention || p.plan.Holder() == name.Key
 	out.Blocked = cmp.Or(out.Blocked, c.Blocked)
+	if why := p.view.WhyStopped(name.Namespace); why != "" && c.Type != stream.Push {
+		out.Blocked = why
+	}
 	if p.view.Paused() {
 		out.Blocked = "the cluster was restored from a backup and has not been resumed"
 	}

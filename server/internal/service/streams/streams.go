@@ -52,6 +52,7 @@ func (s *Streams) apply(ctx context.Context, m *sealanev1.ApplyStreamRequest) (*
 	if err != nil {
 		return nil, err
 	}
+	sooner := s.shorterEntries(ctx, t.last, &spec)
 	cmd := &catalog.ApplyDestination{Namespace: namespace, Spec: spec, Accepted: accepted}
 	v, changed, err := store(ctx, s.service, cmd, showStream)
 	if err != nil {
@@ -66,20 +67,37 @@ func (s *Streams) apply(ctx context.Context, m *sealanev1.ApplyStreamRequest) (*
 		out.Warnings = append(out.Warnings, "notifications: whoever already reads this stream, such as a customer's "+
 			"endpoint, now gets the notifications of all namespaces, with their private labels")
 	}
-	out.Warnings = slices.Concat(out.Warnings, droppedSettings(t.last, given), s.retentionWarnings(ctx, t.name, ""))
+	out.Warnings = slices.Concat(out.Warnings, sooner, droppedSettings(t.last, given, &spec),
+		s.retentionWarnings(ctx, t.name, ""))
 	return out, nil
 }
 
 // droppedSettings warns about the settings that an ApplyStream request removes by omitting them. That is easy to do for
 // streams that were created with their namespace, whose settings the user never wrote down. last is nil for a new
 // stream.
-func droppedSettings(last *definitions.Definition, given *sealanev1.Stream) (warnings []string) {
+func droppedSettings(
+	last *definitions.Definition, given *sealanev1.Stream, next *catalog.Destination,
+) (warnings []string) {
 	if last == nil {
 		return nil
 	}
 	const leftOut = " was left out, and an apply replaces the whole definition: "
 	if was := last.Stream.MaxAge; was > 0 && given.GetRetentionMaxAge() == nil {
 		warnings = append(warnings, "retention_max_age"+leftOut+"entries are no longer removed after "+was.String())
+	}
+	if was := last.Stream.Maxlen; was != nil && given.RetentionMaxlen == nil {
+		warnings = append(warnings,
+			fmt.Sprintf("retention_maxlen%sthe subscriptions decide, in place of %d", leftOut, *was))
+	}
+	if was := last.Stream.MaxBytes; was > 0 && given.GetMaxBytes() == 0 {
+		warnings = append(warnings, fmt.Sprintf("max_bytes%sa partition is no longer full at %d bytes", leftOut, was))
+	}
+	if last.Stream.TrimSettled && given.GetWhenFull() == 0 {
+		warnings = append(warnings, "when_full"+leftOut+"it is refuse, in place of trim_settled")
+	}
+	was, is := last.Spec.IdempotencyWindow, next.IdempotencyWindow
+	if was != is && given.GetIdempotencyWindow() == nil {
+		warnings = append(warnings, fmt.Sprintf("idempotency_window%sit is %s, in place of %s", leftOut, is, was))
 	}
 	if was := len(last.Stream.EventTypes); was > 0 && len(given.GetEventTypes()) == 0 {
 		warnings = append(warnings, fmt.Sprintf("event_types%sthe %d that were declared are gone", leftOut, was))

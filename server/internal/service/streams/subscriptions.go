@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -54,6 +55,10 @@ func (s *Subscriptions) apply(
 	spec, warnings, err := s.spec(ctx, t, given)
 	if err != nil {
 		return nil, err
+	}
+	if t.last != nil {
+		sooner, _ := s.installer.ShorterLives(ctx, &t.last.Version, &spec)
+		warnings = slices.Concat(warnings, sooner, s.shorterEntries(ctx, t.last, &spec))
 	}
 	cmd := &catalog.ApplyDestination{Namespace: auth.NamespaceOf(ctx), Spec: spec}
 	v, changed, err := store(ctx, s.service, cmd, showSubscription)

@@ -61,6 +61,8 @@ type CatalogCommand struct {
 	//	*CatalogCommand_RevokeFileKey
 	//	*CatalogCommand_WithdrawInvitation
 	//	*CatalogCommand_FoundShards
+	//	*CatalogCommand_ReachPauses
+	//	*CatalogCommand_AgeGraces
 	Kind          isCatalogCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -400,6 +402,24 @@ func (x *CatalogCommand) GetFoundShards() *FoundShards {
 	return nil
 }
 
+func (x *CatalogCommand) GetReachPauses() *ReachPauses {
+	if x != nil {
+		if x, ok := x.Kind.(*CatalogCommand_ReachPauses); ok {
+			return x.ReachPauses
+		}
+	}
+	return nil
+}
+
+func (x *CatalogCommand) GetAgeGraces() *AgeGraces {
+	if x != nil {
+		if x, ok := x.Kind.(*CatalogCommand_AgeGraces); ok {
+			return x.AgeGraces
+		}
+	}
+	return nil
+}
+
 type isCatalogCommand_Kind interface {
 	isCatalogCommand_Kind()
 }
@@ -569,6 +589,16 @@ type CatalogCommand_FoundShards struct {
 	FoundShards *FoundShards `protobuf:"bytes,41,opt,name=found_shards,json=foundShards,proto3,oneof"`
 }
 
+type CatalogCommand_ReachPauses struct {
+	// Records that the shards have the pauses. From apply version 13.
+	ReachPauses *ReachPauses `protobuf:"bytes,42,opt,name=reach_pauses,json=reachPauses,proto3,oneof"`
+}
+
+type CatalogCommand_AgeGraces struct {
+	// Lets the graces of deleted namespaces pass. From apply version 13.
+	AgeGraces *AgeGraces `protobuf:"bytes,43,opt,name=age_graces,json=ageGraces,proto3,oneof"`
+}
+
 func (*CatalogCommand_FoundCluster) isCatalogCommand_Kind() {}
 
 func (*CatalogCommand_ApplyDestination) isCatalogCommand_Kind() {}
@@ -634,6 +664,10 @@ func (*CatalogCommand_RevokeFileKey) isCatalogCommand_Kind() {}
 func (*CatalogCommand_WithdrawInvitation) isCatalogCommand_Kind() {}
 
 func (*CatalogCommand_FoundShards) isCatalogCommand_Kind() {}
+
+func (*CatalogCommand_ReachPauses) isCatalogCommand_Kind() {}
+
+func (*CatalogCommand_AgeGraces) isCatalogCommand_Kind() {}
 
 // Sets the cluster's identity and shape. It is the first command of the log.
 type FoundCluster struct {
@@ -1003,7 +1037,7 @@ var File_sealane_log_v1_catalog_command_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\n" +
-	"$sealane/log/v1/catalog_command.proto\x12\x0esealane.log.v1\x1a#sealane/log/v1/catalog_access.proto\x1a$sealane/log/v1/catalog_cluster.proto\x1a&sealane/log/v1/catalog_operation.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/command.proto\x1a sealane/log/v1/destination.proto\x1a\x19sealane/log/v1/keys.proto\x1a\x1dsealane/log/v1/platform.proto\"\xd0\x12\n" +
+	"$sealane/log/v1/catalog_command.proto\x12\x0esealane.log.v1\x1a#sealane/log/v1/catalog_access.proto\x1a$sealane/log/v1/catalog_cluster.proto\x1a&sealane/log/v1/catalog_operation.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/command.proto\x1a sealane/log/v1/destination.proto\x1a\x19sealane/log/v1/keys.proto\x1a\x1asealane/log/v1/pause.proto\x1a\x1dsealane/log/v1/platform.proto\"\xce\x13\n" +
 	"\x0eCatalogCommand\x12C\n" +
 	"\rfound_cluster\x18\x01 \x01(\v2\x1c.sealane.log.v1.FoundClusterH\x00R\ffoundCluster\x12O\n" +
 	"\x11apply_destination\x18\x02 \x01(\v2 .sealane.log.v1.ApplyDestinationH\x00R\x10applyDestination\x12R\n" +
@@ -1039,7 +1073,10 @@ const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\x0eforget_changes\x18& \x01(\v2\x1d.sealane.log.v1.ForgetChangesH\x00R\rforgetChanges\x12D\n" +
 	"\x0frevoke_file_key\x18' \x01(\v2\x1a.sealane.log.v1.RevocationH\x00R\rrevokeFileKey\x12U\n" +
 	"\x13withdraw_invitation\x18( \x01(\v2\".sealane.log.v1.WithdrawInvitationH\x00R\x12withdrawInvitation\x12@\n" +
-	"\ffound_shards\x18) \x01(\v2\x1b.sealane.log.v1.FoundShardsH\x00R\vfoundShardsB\x06\n" +
+	"\ffound_shards\x18) \x01(\v2\x1b.sealane.log.v1.FoundShardsH\x00R\vfoundShards\x12@\n" +
+	"\freach_pauses\x18* \x01(\v2\x1b.sealane.log.v1.ReachPausesH\x00R\vreachPauses\x12:\n" +
+	"\n" +
+	"age_graces\x18+ \x01(\v2\x19.sealane.log.v1.AgeGracesH\x00R\tageGracesB\x06\n" +
 	"\x04kind\"\xb0\x01\n" +
 	"\fFoundCluster\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x16\n" +
@@ -1117,10 +1154,12 @@ var file_sealane_log_v1_catalog_command_proto_goTypes = []any{
 	(*ForgetChanges)(nil),       // 28: sealane.log.v1.ForgetChanges
 	(*WithdrawInvitation)(nil),  // 29: sealane.log.v1.WithdrawInvitation
 	(*FoundShards)(nil),         // 30: sealane.log.v1.FoundShards
-	(*ClusterNode)(nil),         // 31: sealane.log.v1.ClusterNode
-	(*NamespaceSettings)(nil),   // 32: sealane.log.v1.NamespaceSettings
-	(*DestinationSpec)(nil),     // 33: sealane.log.v1.DestinationSpec
-	(*Exposure)(nil),            // 34: sealane.log.v1.Exposure
+	(*ReachPauses)(nil),         // 31: sealane.log.v1.ReachPauses
+	(*AgeGraces)(nil),           // 32: sealane.log.v1.AgeGraces
+	(*ClusterNode)(nil),         // 33: sealane.log.v1.ClusterNode
+	(*NamespaceSettings)(nil),   // 34: sealane.log.v1.NamespaceSettings
+	(*DestinationSpec)(nil),     // 35: sealane.log.v1.DestinationSpec
+	(*Exposure)(nil),            // 36: sealane.log.v1.Exposure
 }
 var file_sealane_log_v1_catalog_command_proto_depIdxs = []int32{
 	1,  // 0: sealane.log.v1.CatalogCommand.found_cluster:type_name -> sealane.log.v1.FoundCluster
@@ -1156,17 +1195,19 @@ var file_sealane_log_v1_catalog_command_proto_depIdxs = []int32{
 	15, // 30: sealane.log.v1.CatalogCommand.revoke_file_key:type_name -> sealane.log.v1.Revocation
 	29, // 31: sealane.log.v1.CatalogCommand.withdraw_invitation:type_name -> sealane.log.v1.WithdrawInvitation
 	30, // 32: sealane.log.v1.CatalogCommand.found_shards:type_name -> sealane.log.v1.FoundShards
-	31, // 33: sealane.log.v1.FoundCluster.founders:type_name -> sealane.log.v1.ClusterNode
-	32, // 34: sealane.log.v1.CreateNamespace.settings:type_name -> sealane.log.v1.NamespaceSettings
-	33, // 35: sealane.log.v1.ApplyDestination.spec:type_name -> sealane.log.v1.DestinationSpec
-	34, // 36: sealane.log.v1.ApplyDestination.accepted:type_name -> sealane.log.v1.Exposure
-	33, // 37: sealane.log.v1.ApplyDestination.subscription:type_name -> sealane.log.v1.DestinationSpec
-	34, // 38: sealane.log.v1.DeleteDestination.accepted:type_name -> sealane.log.v1.Exposure
-	39, // [39:39] is the sub-list for method output_type
-	39, // [39:39] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	31, // 33: sealane.log.v1.CatalogCommand.reach_pauses:type_name -> sealane.log.v1.ReachPauses
+	32, // 34: sealane.log.v1.CatalogCommand.age_graces:type_name -> sealane.log.v1.AgeGraces
+	33, // 35: sealane.log.v1.FoundCluster.founders:type_name -> sealane.log.v1.ClusterNode
+	34, // 36: sealane.log.v1.CreateNamespace.settings:type_name -> sealane.log.v1.NamespaceSettings
+	35, // 37: sealane.log.v1.ApplyDestination.spec:type_name -> sealane.log.v1.DestinationSpec
+	36, // 38: sealane.log.v1.ApplyDestination.accepted:type_name -> sealane.log.v1.Exposure
+	35, // 39: sealane.log.v1.ApplyDestination.subscription:type_name -> sealane.log.v1.DestinationSpec
+	36, // 40: sealane.log.v1.DeleteDestination.accepted:type_name -> sealane.log.v1.Exposure
+	41, // [41:41] is the sub-list for method output_type
+	41, // [41:41] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_catalog_command_proto_init() }
@@ -1181,6 +1222,7 @@ func file_sealane_log_v1_catalog_command_proto_init() {
 	file_sealane_log_v1_command_proto_init()
 	file_sealane_log_v1_destination_proto_init()
 	file_sealane_log_v1_keys_proto_init()
+	file_sealane_log_v1_pause_proto_init()
 	file_sealane_log_v1_platform_proto_init()
 	file_sealane_log_v1_catalog_command_proto_msgTypes[0].OneofWrappers = []any{
 		(*CatalogCommand_FoundCluster)(nil),
@@ -1216,6 +1258,8 @@ func file_sealane_log_v1_catalog_command_proto_init() {
 		(*CatalogCommand_RevokeFileKey)(nil),
 		(*CatalogCommand_WithdrawInvitation)(nil),
 		(*CatalogCommand_FoundShards)(nil),
+		(*CatalogCommand_ReachPauses)(nil),
+		(*CatalogCommand_AgeGraces)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

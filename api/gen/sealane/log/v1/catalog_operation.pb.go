@@ -93,6 +93,20 @@ const (
 	OperationKind_OPERATION_KIND_ADD_SHARDS OperationKind = 32
 	// Sets the number of replicas of each shard. From apply version 11.
 	OperationKind_OPERATION_KIND_SET_REPLICAS OperationKind = 33
+	// Stops all sending. From apply version 13, like the kinds below.
+	OperationKind_OPERATION_KIND_PAUSE_CLUSTER OperationKind = 34
+	// Stops the sending of one namespace.
+	OperationKind_OPERATION_KIND_PAUSE_NAMESPACE OperationKind = 35
+	// Lifts the pause of a namespace.
+	OperationKind_OPERATION_KIND_RESUME_NAMESPACE OperationKind = 36
+	// Deletes a namespace after a grace.
+	OperationKind_OPERATION_KIND_SUSPEND_NAMESPACE OperationKind = 37
+	// Takes such a deletion back.
+	OperationKind_OPERATION_KIND_RESTORE_NAMESPACE OperationKind = 38
+	// Cancels the messages of every destination.
+	OperationKind_OPERATION_KIND_CANCEL_SWEEP OperationKind = 39
+	// Recovers every destination.
+	OperationKind_OPERATION_KIND_RECOVER_SWEEP OperationKind = 40
 )
 
 // Enum value maps for OperationKind.
@@ -132,6 +146,13 @@ var (
 		31: "OPERATION_KIND_APPLY_ENDPOINT_DEFAULTS",
 		32: "OPERATION_KIND_ADD_SHARDS",
 		33: "OPERATION_KIND_SET_REPLICAS",
+		34: "OPERATION_KIND_PAUSE_CLUSTER",
+		35: "OPERATION_KIND_PAUSE_NAMESPACE",
+		36: "OPERATION_KIND_RESUME_NAMESPACE",
+		37: "OPERATION_KIND_SUSPEND_NAMESPACE",
+		38: "OPERATION_KIND_RESTORE_NAMESPACE",
+		39: "OPERATION_KIND_CANCEL_SWEEP",
+		40: "OPERATION_KIND_RECOVER_SWEEP",
 	}
 	OperationKind_value = map[string]int32{
 		"OPERATION_KIND_UNSPECIFIED":             0,
@@ -168,6 +189,13 @@ var (
 		"OPERATION_KIND_APPLY_ENDPOINT_DEFAULTS": 31,
 		"OPERATION_KIND_ADD_SHARDS":              32,
 		"OPERATION_KIND_SET_REPLICAS":            33,
+		"OPERATION_KIND_PAUSE_CLUSTER":           34,
+		"OPERATION_KIND_PAUSE_NAMESPACE":         35,
+		"OPERATION_KIND_RESUME_NAMESPACE":        36,
+		"OPERATION_KIND_SUSPEND_NAMESPACE":       37,
+		"OPERATION_KIND_RESTORE_NAMESPACE":       38,
+		"OPERATION_KIND_CANCEL_SWEEP":            39,
+		"OPERATION_KIND_RECOVER_SWEEP":           40,
 	}
 )
 
@@ -559,8 +587,10 @@ type OperationWork struct {
 	IncludeHeld bool `protobuf:"varint,51,opt,name=include_held,json=includeHeld,proto3" json:"include_held,omitempty"`
 	// Cancel: also the messages that the cluster before a restore may have sent. From apply version 13.
 	IncludeRestored bool `protobuf:"varint,52,opt,name=include_restored,json=includeRestored,proto3" json:"include_restored,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// It is one destination's share of a sweep. From apply version 13.
+	Part          bool `protobuf:"varint,53,opt,name=part,proto3" json:"part,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *OperationWork) Reset() {
@@ -796,6 +826,13 @@ func (x *OperationWork) GetIncludeRestored() bool {
 	return false
 }
 
+func (x *OperationWork) GetPart() bool {
+	if x != nil {
+		return x.Part
+	}
+	return false
+}
+
 // Selects failed generations or UNKNOWN attempts. Fields that are set must all match.
 type OperationFilter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -958,7 +995,13 @@ type OperationParams struct {
 	// The endpoints are only counted.
 	DryRun bool `protobuf:"varint,11,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// The number of shards, or of replicas, that the cluster is to have. From apply version 11.
-	Count         uint32 `protobuf:"varint,12,opt,name=count,proto3" json:"count,omitempty"`
+	Count uint32 `protobuf:"varint,12,opt,name=count,proto3" json:"count,omitempty"`
+	// Nanoseconds that a suspended namespace waits for its deletion. From apply version 13, like the fields below.
+	Grace int64 `protobuf:"varint,13,opt,name=grace,proto3" json:"grace,omitempty"`
+	// The work of a sweep's parts.
+	Each *OperationWork `protobuf:"bytes,14,opt,name=each,proto3" json:"each,omitempty"`
+	// The log index at which the dry run was registered that a sweep confirms.
+	DryRunIndex   uint64 `protobuf:"varint,15,opt,name=dry_run_index,json=dryRunIndex,proto3" json:"dry_run_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1077,6 +1120,27 @@ func (x *OperationParams) GetCount() uint32 {
 	return 0
 }
 
+func (x *OperationParams) GetGrace() int64 {
+	if x != nil {
+		return x.Grace
+	}
+	return 0
+}
+
+func (x *OperationParams) GetEach() *OperationWork {
+	if x != nil {
+		return x.Each
+	}
+	return nil
+}
+
+func (x *OperationParams) GetDryRunIndex() uint64 {
+	if x != nil {
+		return x.DryRunIndex
+	}
+	return 0
+}
+
 // An operation's stage in one group.
 type OperationTarget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1103,7 +1167,13 @@ type OperationTarget struct {
 	// Results by replica.
 	Replicas []*ReplicaResult `protobuf:"bytes,11,rep,name=replicas,proto3" json:"replicas,omitempty"`
 	// Stable reason of a shard's refusal.
-	Reason        string `protobuf:"bytes,12,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,12,opt,name=reason,proto3" json:"reason,omitempty"`
+	// A sweep: the last definition that was passed. From apply version 13, like the fields below.
+	Through string `protobuf:"bytes,20,opt,name=through,proto3" json:"through,omitempty"`
+	// A sweep: the destinations in which something was found.
+	Destinations uint64 `protobuf:"varint,21,opt,name=destinations,proto3" json:"destinations,omitempty"`
+	// A sweep: what the first incomplete part has left.
+	Left          string `protobuf:"bytes,22,opt,name=left,proto3" json:"left,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1218,6 +1288,27 @@ func (x *OperationTarget) GetReplicas() []*ReplicaResult {
 func (x *OperationTarget) GetReason() string {
 	if x != nil {
 		return x.Reason
+	}
+	return ""
+}
+
+func (x *OperationTarget) GetThrough() string {
+	if x != nil {
+		return x.Through
+	}
+	return ""
+}
+
+func (x *OperationTarget) GetDestinations() uint64 {
+	if x != nil {
+		return x.Destinations
+	}
+	return 0
+}
+
+func (x *OperationTarget) GetLeft() string {
+	if x != nil {
+		return x.Left
 	}
 	return ""
 }
@@ -1504,7 +1595,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\bExposure\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06maxlen\x18\x02 \x01(\x04R\x06maxlen\x12\x17\n" +
-	"\amax_age\x18\x03 \x01(\x03R\x06maxAge\"\x96\a\n" +
+	"\amax_age\x18\x03 \x01(\x03R\x06maxAge\"\xaa\a\n" +
 	"\rOperationWork\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
@@ -1538,7 +1629,8 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x06missed\x18) \x03(\v2\x16.sealane.log.v1.MissedR\x06missed\x12\x1a\n" +
 	"\bconfirms\x182 \x01(\tR\bconfirms\x12!\n" +
 	"\finclude_held\x183 \x01(\bR\vincludeHeld\x12)\n" +
-	"\x10include_restored\x184 \x01(\bR\x0fincludeRestored\"\xe2\x02\n" +
+	"\x10include_restored\x184 \x01(\bR\x0fincludeRestored\x12\x12\n" +
+	"\x04part\x185 \x01(\bR\x04part\"\xe2\x02\n" +
 	"\x0fOperationFilter\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\rR\x06reason\x12\x1f\n" +
@@ -1554,7 +1646,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\n" +
 	"error_hash\x18\x14 \x01(\x06R\terrorHash\x12\x1d\n" +
 	"\n" +
-	"cause_hash\x18\x15 \x01(\x06R\tcauseHash\"\xbe\x02\n" +
+	"cause_hash\x18\x15 \x01(\x06R\tcauseHash\"\xab\x03\n" +
 	"\x0fOperationParams\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
 	"\fpeer_address\x18\x02 \x01(\tR\vpeerAddress\x12\x12\n" +
@@ -1569,7 +1661,10 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\tnamespace\x18\n" +
 	" \x01(\tR\tnamespace\x12\x17\n" +
 	"\adry_run\x18\v \x01(\bR\x06dryRun\x12\x14\n" +
-	"\x05count\x18\f \x01(\rR\x05count\"\x88\x03\n" +
+	"\x05count\x18\f \x01(\rR\x05count\x12\x14\n" +
+	"\x05grace\x18\r \x01(\x03R\x05grace\x121\n" +
+	"\x04each\x18\x0e \x01(\v2\x1d.sealane.log.v1.OperationWorkR\x04each\x12\"\n" +
+	"\rdry_run_index\x18\x0f \x01(\x04R\vdryRunIndex\"\xda\x03\n" +
 	"\x0fOperationTarget\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12:\n" +
 	"\x05state\x18\x02 \x01(\x0e2$.sealane.log.v1.OperationTargetStateR\x05state\x12\x1f\n" +
@@ -1585,7 +1680,10 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x06detail\x18\n" +
 	" \x01(\tR\x06detail\x129\n" +
 	"\breplicas\x18\v \x03(\v2\x1d.sealane.log.v1.ReplicaResultR\breplicas\x12\x16\n" +
-	"\x06reason\x18\f \x01(\tR\x06reason\"Y\n" +
+	"\x06reason\x18\f \x01(\tR\x06reason\x12\x18\n" +
+	"\athrough\x18\x14 \x01(\tR\athrough\x12\"\n" +
+	"\fdestinations\x18\x15 \x01(\x04R\fdestinations\x12\x12\n" +
+	"\x04left\x18\x16 \x01(\tR\x04left\"Y\n" +
 	"\rReplicaResult\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12\x16\n" +
 	"\x06result\x18\x02 \x01(\tR\x06result\x12\x16\n" +
@@ -1602,7 +1700,8 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
 	"\x0eexpect_version\x18\x02 \x01(\x04R\rexpectVersion\x122\n" +
 	"\x05state\x18\x03 \x01(\x0e2\x1c.sealane.log.v1.OperationEndR\x05state\x12\x16\n" +
-	"\x06detail\x18\x04 \x01(\tR\x06detail*\xeb\b\n" +
+	"\x06detail\x18\x04 \x01(\tR\x06detail*\xe5\n" +
+	"\n" +
 	"\rOperationKind\x12\x1e\n" +
 	"\x1aOPERATION_KIND_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17OPERATION_KIND_ADD_NODE\x10\x01\x12\x1e\n" +
@@ -1638,7 +1737,14 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x1aOPERATION_KIND_ROTATE_KEYS\x10\x1e\x12*\n" +
 	"&OPERATION_KIND_APPLY_ENDPOINT_DEFAULTS\x10\x1f\x12\x1d\n" +
 	"\x19OPERATION_KIND_ADD_SHARDS\x10 \x12\x1f\n" +
-	"\x1bOPERATION_KIND_SET_REPLICAS\x10!*\xf8\x01\n" +
+	"\x1bOPERATION_KIND_SET_REPLICAS\x10!\x12 \n" +
+	"\x1cOPERATION_KIND_PAUSE_CLUSTER\x10\"\x12\"\n" +
+	"\x1eOPERATION_KIND_PAUSE_NAMESPACE\x10#\x12#\n" +
+	"\x1fOPERATION_KIND_RESUME_NAMESPACE\x10$\x12$\n" +
+	" OPERATION_KIND_SUSPEND_NAMESPACE\x10%\x12$\n" +
+	" OPERATION_KIND_RESTORE_NAMESPACE\x10&\x12\x1f\n" +
+	"\x1bOPERATION_KIND_CANCEL_SWEEP\x10'\x12 \n" +
+	"\x1cOPERATION_KIND_RECOVER_SWEEP\x10(*\xf8\x01\n" +
 	"\x14OperationTargetState\x12&\n" +
 	"\"OPERATION_TARGET_STATE_UNSPECIFIED\x10\x00\x12\"\n" +
 	"\x1eOPERATION_TARGET_STATE_PENDING\x10\x01\x12#\n" +
@@ -1690,16 +1796,17 @@ var file_sealane_log_v1_catalog_operation_proto_depIdxs = []int32{
 	4,  // 3: sealane.log.v1.RegisterOperation.accepted:type_name -> sealane.log.v1.Exposure
 	6,  // 4: sealane.log.v1.OperationWork.filter:type_name -> sealane.log.v1.OperationFilter
 	13, // 5: sealane.log.v1.OperationWork.missed:type_name -> sealane.log.v1.Missed
-	1,  // 6: sealane.log.v1.OperationTarget.state:type_name -> sealane.log.v1.OperationTargetState
-	9,  // 7: sealane.log.v1.OperationTarget.replicas:type_name -> sealane.log.v1.ReplicaResult
-	8,  // 8: sealane.log.v1.AdvanceOperation.target:type_name -> sealane.log.v1.OperationTarget
-	8,  // 9: sealane.log.v1.RecordTargets.targets:type_name -> sealane.log.v1.OperationTarget
-	2,  // 10: sealane.log.v1.FinishOperation.state:type_name -> sealane.log.v1.OperationEnd
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	5,  // 6: sealane.log.v1.OperationParams.each:type_name -> sealane.log.v1.OperationWork
+	1,  // 7: sealane.log.v1.OperationTarget.state:type_name -> sealane.log.v1.OperationTargetState
+	9,  // 8: sealane.log.v1.OperationTarget.replicas:type_name -> sealane.log.v1.ReplicaResult
+	8,  // 9: sealane.log.v1.AdvanceOperation.target:type_name -> sealane.log.v1.OperationTarget
+	8,  // 10: sealane.log.v1.RecordTargets.targets:type_name -> sealane.log.v1.OperationTarget
+	2,  // 11: sealane.log.v1.FinishOperation.state:type_name -> sealane.log.v1.OperationEnd
+	12, // [12:12] is the sub-list for method output_type
+	12, // [12:12] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_catalog_operation_proto_init() }

@@ -61,6 +61,7 @@ type Command struct {
 	//	*Command_ResetClock
 	//	*Command_Reencrypt
 	//	*Command_TallyMessages
+	//	*Command_SetPauses
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -400,6 +401,15 @@ func (x *Command) GetTallyMessages() *TallyMessages {
 	return nil
 }
 
+func (x *Command) GetSetPauses() *SetPauses {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetPauses); ok {
+			return x.SetPauses
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -569,6 +579,11 @@ type Command_TallyMessages struct {
 	TallyMessages *TallyMessages `protobuf:"bytes,43,opt,name=tally_messages,json=tallyMessages,proto3,oneof"`
 }
 
+type Command_SetPauses struct {
+	// Pauses and resumes the cluster or namespaces.
+	SetPauses *SetPauses `protobuf:"bytes,44,opt,name=set_pauses,json=setPauses,proto3,oneof"`
+}
+
 func (*Command_Submit) isCommand_Kind() {}
 
 func (*Command_Cancel) isCommand_Kind() {}
@@ -634,6 +649,8 @@ func (*Command_ResetClock) isCommand_Kind() {}
 func (*Command_Reencrypt) isCommand_Kind() {}
 
 func (*Command_TallyMessages) isCommand_Kind() {}
+
+func (*Command_SetPauses) isCommand_Kind() {}
 
 // Moves the shard clock and nothing else.
 type Tick struct {
@@ -777,7 +794,7 @@ var File_sealane_log_v1_command_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/command.proto\x12\x0esealane.log.v1\x1a\x1csealane/log/v1/attempt.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/control.proto\x1a sealane/log/v1/destination.proto\x1a\x1bsealane/log/v1/health.proto\x1a\x19sealane/log/v1/keys.proto\x1a\x19sealane/log/v1/lane.proto\x1a\x1csealane/log/v1/message.proto\x1a\x1bsealane/log/v1/stream.proto\"\x84\x10\n" +
+	"\x1csealane/log/v1/command.proto\x12\x0esealane.log.v1\x1a\x1csealane/log/v1/attempt.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/control.proto\x1a sealane/log/v1/destination.proto\x1a\x1bsealane/log/v1/health.proto\x1a\x19sealane/log/v1/keys.proto\x1a\x19sealane/log/v1/lane.proto\x1a\x1csealane/log/v1/message.proto\x1a\x1asealane/log/v1/pause.proto\x1a\x1bsealane/log/v1/stream.proto\"\xc0\x10\n" +
 	"\aCommand\x120\n" +
 	"\x06submit\x18\x01 \x01(\v2\x16.sealane.log.v1.SubmitH\x00R\x06submit\x120\n" +
 	"\x06cancel\x18\x02 \x01(\v2\x16.sealane.log.v1.CancelH\x00R\x06cancel\x12<\n" +
@@ -818,7 +835,9 @@ const file_sealane_log_v1_command_proto_rawDesc = "" +
 	"\vreset_clock\x18) \x01(\v2\x1c.sealane.log.v1.SetClockBackH\x00R\n" +
 	"resetClock\x129\n" +
 	"\treencrypt\x18* \x01(\v2\x19.sealane.log.v1.ReencryptH\x00R\treencrypt\x12F\n" +
-	"\x0etally_messages\x18+ \x01(\v2\x1d.sealane.log.v1.TallyMessagesH\x00R\rtallyMessagesB\x06\n" +
+	"\x0etally_messages\x18+ \x01(\v2\x1d.sealane.log.v1.TallyMessagesH\x00R\rtallyMessages\x12:\n" +
+	"\n" +
+	"set_pauses\x18, \x01(\v2\x19.sealane.log.v1.SetPausesH\x00R\tsetPausesB\x06\n" +
 	"\x04kind\"\x06\n" +
 	"\x04Tick\"#\n" +
 	"\x11RaiseShardVersion\x12\x0e\n" +
@@ -875,6 +894,7 @@ var file_sealane_log_v1_command_proto_goTypes = []any{
 	(*WakeRelay)(nil),          // 31: sealane.log.v1.WakeRelay
 	(*Reencrypt)(nil),          // 32: sealane.log.v1.Reencrypt
 	(*TallyMessages)(nil),      // 33: sealane.log.v1.TallyMessages
+	(*SetPauses)(nil),          // 34: sealane.log.v1.SetPauses
 }
 var file_sealane_log_v1_command_proto_depIdxs = []int32{
 	4,  // 0: sealane.log.v1.Command.submit:type_name -> sealane.log.v1.Submit
@@ -910,11 +930,12 @@ var file_sealane_log_v1_command_proto_depIdxs = []int32{
 	3,  // 30: sealane.log.v1.Command.reset_clock:type_name -> sealane.log.v1.SetClockBack
 	32, // 31: sealane.log.v1.Command.reencrypt:type_name -> sealane.log.v1.Reencrypt
 	33, // 32: sealane.log.v1.Command.tally_messages:type_name -> sealane.log.v1.TallyMessages
-	33, // [33:33] is the sub-list for method output_type
-	33, // [33:33] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	34, // 33: sealane.log.v1.Command.set_pauses:type_name -> sealane.log.v1.SetPauses
+	34, // [34:34] is the sub-list for method output_type
+	34, // [34:34] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_command_proto_init() }
@@ -930,6 +951,7 @@ func file_sealane_log_v1_command_proto_init() {
 	file_sealane_log_v1_keys_proto_init()
 	file_sealane_log_v1_lane_proto_init()
 	file_sealane_log_v1_message_proto_init()
+	file_sealane_log_v1_pause_proto_init()
 	file_sealane_log_v1_stream_proto_init()
 	file_sealane_log_v1_command_proto_msgTypes[0].OneofWrappers = []any{
 		(*Command_Submit)(nil),
@@ -965,6 +987,7 @@ func file_sealane_log_v1_command_proto_init() {
 		(*Command_ResetClock)(nil),
 		(*Command_Reencrypt)(nil),
 		(*Command_TallyMessages)(nil),
+		(*Command_SetPauses)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

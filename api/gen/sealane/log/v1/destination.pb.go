@@ -452,8 +452,10 @@ type DestinationSpec struct {
 	SwitchedOff bool `protobuf:"varint,22,opt,name=switched_off,json=switchedOff,proto3" json:"switched_off,omitempty"`
 	// From apply version 12: expired generations are exported too.
 	DeadLetterExportExpired bool `protobuf:"varint,23,opt,name=dead_letter_export_expired,json=deadLetterExportExpired,proto3" json:"dead_letter_export_expired,omitempty"`
-	unknownFields           protoimpl.UnknownFields
-	sizeCache               protoimpl.SizeCache
+	// From apply version 13: the settings that an endpoint has set itself.
+	SetByEndpoint []string `protobuf:"bytes,30,rep,name=set_by_endpoint,json=setByEndpoint,proto3" json:"set_by_endpoint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DestinationSpec) Reset() {
@@ -645,6 +647,13 @@ func (x *DestinationSpec) GetDeadLetterExportExpired() bool {
 		return x.DeadLetterExportExpired
 	}
 	return false
+}
+
+func (x *DestinationSpec) GetSetByEndpoint() []string {
+	if x != nil {
+		return x.SetByEndpoint
+	}
+	return nil
 }
 
 // What an endpoint receives.
@@ -1336,7 +1345,7 @@ const file_sealane_log_v1_destination_proto_rawDesc = "" +
 	"maxPending\x12*\n" +
 	"\x11max_pending_bytes\x18\x04 \x01(\x04R\x0fmaxPendingBytes\x12-\n" +
 	"\x13max_bytes_in_flight\x18\x05 \x01(\x04R\x10maxBytesInFlight\x12&\n" +
-	"\x0frate_per_minute\x18\x06 \x01(\rR\rratePerMinute\"\xfe\a\n" +
+	"\x0frate_per_minute\x18\x06 \x01(\rR\rratePerMinute\"\xa6\b\n" +
 	"\x0fDestinationSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x04http\x18\x02 \x01(\v2\x1a.sealane.log.v1.HttpTargetR\x04http\x12+\n" +
@@ -1361,7 +1370,8 @@ const file_sealane_log_v1_destination_proto_rawDesc = "" +
 	"\rfollow_newest\x18\x14 \x01(\bR\ffollowNewest\x12\x1a\n" +
 	"\bdefaults\x18\x15 \x01(\fR\bdefaults\x12!\n" +
 	"\fswitched_off\x18\x16 \x01(\bR\vswitchedOff\x12;\n" +
-	"\x1adead_letter_export_expired\x18\x17 \x01(\bR\x17deadLetterExportExpired\"\x85\x01\n" +
+	"\x1adead_letter_export_expired\x18\x17 \x01(\bR\x17deadLetterExportExpired\x12&\n" +
+	"\x0fset_by_endpoint\x18\x1e \x03(\tR\rsetByEndpoint\"\x85\x01\n" +
 	"\tSubscribe\x12\x16\n" +
 	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x1f\n" +
 	"\vevent_types\x18\x02 \x03(\tR\n" +

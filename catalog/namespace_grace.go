@@ -1,0 +1,245 @@
+package catalog
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/policy"
+)
+
+// A deletion with a grace only suspends its namespace. The real deletion is registered when the grace ends, unless the
+// namespace was restored before.
+//
+// A grace is not measured by the clock, because a clock that jumps ahead would end it. The leader of the control group
+// proposes AgeGraces with the time that its process has seen pass, and the sum of those times is the graces' own clock.
+// So a grace also stands still while the cluster is down.
+
+// keyGrace is the first byte of the state keys that index the graces: end on the graces' clock, name -> name.
+const keyGrace byte = 0x62
+
+const (
+	// GraceTick is the longest time between two AgeGraces while a namespace has a grace.
+	GraceTick = 10 * time.Minute
+	// keptAfterRestore is how long retention still keeps what a restored namespace has not read or received. Without
+	// that time, what has outlived its retention during the grace would be removed before anybody could recover it.
+	keptAfterRestore = 24 * time.Hour
+	// gracesPerTick bounds the graces that one AgeGraces ends.
+	gracesPerTick = 16
+)
+
+// Grace is the time for which a deleted namespace can be restored, or for which a restored one is still protected from
+// retention.
+type Grace struct {
+	Deleted  Audit         `json:"deleted"`
+	Restored Audit         `json:"restored,omitzero"`
+	From     time.Duration `json:"from"` // on the graces' clock
+	Length   time.Duration `json:"length"`
+}
+
+// graceClock measures the graces.
+type graceClock struct {
+	Lived time.Duration `json:"lived"`
+	At    policy.Time   `json:"at"` // the control group's clock when Lived was last brought up to date
+	// Restart is the reading of Lived from which every earlier grace counts again; see resume.
+	Restart time.Duration `json:"restart,omitempty"`
+}
+
+// AgeGraces advances the graces' clock, and ends the graces that are over.
+type AgeGraces struct {
+	Elapsed time.Duration // on the proposer's monotonic clock, since its last AgeGraces
+}
+
+func (*AgeGraces) command() {}
+
+// Suspended reports whether the namespace was deleted with a grace, and can still be restored.
+func (n Namespace) Suspended() bool { return n.Grace.Length > 0 && n.Grace.Restored.IsZero() }
+
+func (c *graceClock) endOf(g *Grace) time.Duration { return max(g.From, c.Restart) + g.Length }
+
+func graceKey(n *Namespace) []byte {
+	return append(sequenceKey(keyGrace, uint64(n.Grace.From+n.Grace.Length)), n.Name...)
+}
+
+// GraceEnd returns the earliest time at which the grace of a namespace ends.
+func GraceEnd(r Reader, n *Namespace) (policy.Time, error) {
+	m, _, err := get[meta](r, []byte{keyMeta})
+	return m.graceEnd(n), err
+}
+
+func (m *meta) graceEnd(n *Namespace) policy.Time {
+	// A gap of more than a tick since the last one is not counted.
+	counted := min(max(m.Graces.At, m.Clock.Add(-GraceTick)), m.Clock)
+	return counted.Add(m.Graces.endOf(&n.Grace) - m.Graces.Lived)
+}
+
+// NextGrace returns how long after the last AgeGraces the next one is due. ok is false if no namespace has a grace.
+func NextGrace(r Reader) (after time.Duration, ok bool, err error) {
+	first, err := firstGraces(r, 1)
+	if err != nil || len(first) == 0 {
+		return 0, false, err
+	}
+	m, _, err := get[meta](r, []byte{keyMeta})
+	return min(first[0].Grace.From+first[0].Grace.Length-m.Graces.Lived, GraceTick), true, err
+}
+
+// firstGraces returns up to limit namespaces with a grace, in the order of the index.
+func firstGraces(r Reader, limit int) (all []Namespace, err error) {
+	err = r.Scan([]byte{keyGrace}, []byte{keyGrace + 1}, false, func(_, name []byte) (bool, error) {
+		n, _, err := GetNamespace(r, string(name))
+		all = append(all, n)
+		return len(all) < limit, err
+	})
+	return all, err
+}
+
+func (m *meta) errSuspended(n *Namespace) error {
+	until := time.Unix(0, int64(m.graceEnd(n))).UTC().Format(time.RFC3339)
+	return fmt.Errorf("%w: %q can be restored until %s, and its name stays taken; a deletion with now frees it",
+		ErrNamespaceDeleted, n.Name, until)
+}
+
+// setGrace replaces the grace of a namespace, and stores the namespace. The zero Grace removes it.
+func setGrace(st State, n *Namespace, g Grace) error {
+	if n.Grace.Length > 0 {
+		if err := st.Delete(graceKey(n)); err != nil {
+			return err
+		}
+	}
+	n.Grace = g
+	if g.Length > 0 {
+		if err := st.Set(graceKey(n), []byte(n.Name)); err != nil {
+			return err
+		}
+	}
+	return put(st, namespaceKey(n.Name), *n)
+}
+
+// beginGrace gives a namespace a grace that starts now.
+func beginGrace(st State, m *meta, n *Namespace, g Grace) error {
+	others, err := firstKeys(st, []byte{keyGrace}, 1)
+	if err != nil {
+		return err
+	}
+	if len(others) == 0 {
+		m.Graces.At = m.Clock // the clock has stood still, since nothing needed it
+	}
+	// The next tick also counts the time before now.
+	g.From = m.Graces.Lived + min(max(m.Clock.Sub(m.Graces.At), 0), GraceTick)
+	return setGrace(st, n, g)
+}
+
+func suspendNamespace(st State, m *meta, o *Operation, p *Pause) (verdict, err error) {
+	n, ok, err := GetNamespace(st, p.Namespace)
+	switch {
+	case err != nil:
+		return nil, err
+	case !ok:
+		return fmt.Errorf("%w: %q", ErrNamespaceNotFound, p.Namespace), nil
+	case n.Name == DefaultNamespace || o.Params.Grace <= 0:
+		return fmt.Errorf("%w: a suspension needs a grace, and another namespace than the default", ErrInvalid), nil
+	case n.Suspended():
+		return nil, nil // its grace goes on
+	}
+	p.Suspended = true
+	p.Kept = true
+	return nil, beginGrace(st, m, &n, Grace{Deleted: m.audit(o.Actor, o.Reason), Length: o.Params.Grace})
+}
+
+func restoreNamespace(st State, m *meta, o *Operation, p *Pause) (verdict, err error) {
+	n, ok, err := GetNamespace(st, p.Namespace)
+	switch {
+	case err != nil:
+		return nil, err
+	case !ok:
+		return fmt.Errorf("%w: %q; after its deletion, only a backup has it", ErrNamespaceNotFound, p.Namespace), nil
+	case n.Deletion != "":
+		return n.beingDeleted(), nil
+	case !n.Suspended():
+		return fmt.Errorf("%w: %q", ErrNotSuspended, n.Name), nil
+	}
+	p.Suspended = false
+	restored := Grace{Deleted: n.Grace.Deleted, Restored: m.audit(o.Actor, o.Reason), Length: keptAfterRestore}
+	return nil, beginGrace(st, m, &n, restored)
+}
+
+func ageGraces(st State, m *meta, c *AgeGraces) (Result, error) {
+	// The control group's clock limits the step too, so that two leaders cannot both count the same time.
+	m.Graces.Lived += max(min(c.Elapsed, m.Clock.Sub(m.Graces.At), GraceTick), 0)
+	m.Graces.At = m.Clock
+	first, err := firstGraces(st, gracesPerTick)
+	if err != nil {
+		return Result{}, err
+	}
+	var out Result
+	for i := range first {
+		n := &first[i]
+		switch g := n.Grace; {
+		case g.From+g.Length > m.Graces.Lived:
+			return out, nil
+		case g.From < m.Graces.Restart:
+			g.From = m.Graces.Restart
+			err = setGrace(st, n, g)
+		case n.Suspended():
+			err = deleteSuspended(st, m, n, &out)
+		default:
+			err = endKeeping(st, m, n)
+		}
+		if err != nil {
+			return Result{}, err
+		}
+		out.Changed = true
+	}
+	return out, nil
+}
+
+// deleteSuspended registers the deletion of a namespace whose grace is over, and adds its name to out.Deleted. While
+// too many deletions are open, the namespace waits for a later tick.
+func deleteSuspended(st State, m *meta, n *Namespace, out *Result) error {
+	w := &controlops.Work{Kind: controlops.DeleteNamespace, Destination: n.Name}
+	r, err := registerOperation(st, m, &RegisterOperation{
+		ID:     fmt.Sprintf("/delete-%s-%d", n.Name, m.index),
+		Hash:   w.Hash(n.Grace.Deleted.Reason),
+		Kind:   OperationKind(w.Kind),
+		Work:   w,
+		Actor:  n.Grace.Deleted.Actor,
+		Reason: n.Grace.Deleted.Reason,
+	})
+	if r.Changed {
+		out.Deleted = append(out.Deleted, n.Name)
+	}
+	return err
+}
+
+// endKeeping lets retention treat a restored namespace like any other.
+func endKeeping(st State, m *meta, n *Namespace) error {
+	p, err := GetPause(st, n.Name)
+	if err != nil {
+		return err
+	}
+	p.Kept = false
+	return errors.Join(savePause(st, m, p), setGrace(st, n, Grace{}))
+}
+
+// restartGraces lets every grace begin again, and returns a note that names the suspended namespaces. The cluster that
+// was backed up may have restored any of them, and its operator needs the time to do so here.
+func restartGraces(st State, m *meta) (note string, err error) {
+	if m.Graces.At == 0 {
+		return "", nil
+	}
+	m.Graces.Restart = m.Graces.Lived
+	m.Graces.At = m.Clock
+	var names []string
+	err = EachPause(st, func(p *Pause) {
+		if p.Suspended {
+			names = append(names, p.Namespace)
+		}
+	})
+	if len(names) > 0 {
+		const text = "the grace of each deleted namespace starts again (%d): %s"
+		note = fmt.Sprintf(text, len(names), strings.Join(names, ", "))
+	}
+	return note, err
+}

@@ -1,0 +1,42 @@
+package controller
+
+import (
+	"context"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/server/internal/base/wait"
+)
+
+// minGraceTick is the least time between two ticks, for graces that are over but cannot all end at once.
+const minGraceTick = time.Second
+
+// ageGraces lets the graces of deleted namespaces pass, by this process's monotonic clock, until ctx ends. It proposes
+// nothing while no namespace has a grace, or while the cluster is paused after a restore.
+func (s *Controller) ageGraces(ctx context.Context, wake <-chan struct{}) {
+	var since time.Time // the last tick, or when the first grace was seen; zero while there is none
+	for idle := time.Duration(0); wait.Idle(ctx, wake, idle); {
+		after, found, err := catalog.NextGrace(s.groups.ControlState())
+		if err != nil || !found || s.groups.Paused.Load() {
+			since = time.Time{}
+			idle = asleep
+			continue
+		}
+		if since.IsZero() {
+			since = time.Now()
+		}
+		elapsed := time.Since(since)
+		idle = max(after, minGraceTick) - elapsed
+		if idle > 0 {
+			continue
+		}
+		since = time.Now()
+		r, err := s.groups.Control.Do(ctx, &catalog.AgeGraces{Elapsed: elapsed})
+		if err != nil {
+			s.log.Debug("the graces of deleted namespaces were not advanced", "error", err)
+		}
+		for _, name := range r.Deleted {
+			s.log.Info("the grace of a namespace is over, and it is being deleted", "namespace", name)
+		}
+	}
+}

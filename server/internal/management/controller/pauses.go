@@ -1,0 +1,180 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/replication"
+	"github.com/sealane/sealane/server/internal/base/apierr"
+	"github.com/sealane/sealane/server/internal/base/wait"
+	"github.com/sealane/sealane/server/internal/replica/group"
+	"github.com/sealane/sealane/server/internal/replica/propose"
+	"github.com/sealane/sealane/server/internal/replica/read"
+	"github.com/sealane/sealane/shard"
+)
+
+const (
+	// copyWithin bounds one try to give a shard the pauses. A later change waits for no longer than that.
+	copyWithin = 2 * time.Second
+	// copyRetry is the pause after a try has failed.
+	copyRetry = 250 * time.Millisecond
+	// asleep is the wait of a worker that only a change of the control group's state can give work.
+	asleep = 24 * time.Hour
+)
+
+// pauseCopier gives every shard the pauses that the control group records, for one term.
+type pauseCopier struct {
+	*driverPorts
+	copied sync.Map // by shard number: the version of the pauses that this term has given the shard
+
+	mu      sync.Mutex
+	version uint64
+	wanted  map[string]shard.Pause // the records of version, which all shards share
+}
+
+func (p *pauseCopier) run(ctx context.Context, wake <-chan struct{}) {
+	for {
+		idle := asleep
+		if err := p.round(ctx); err != nil {
+			idle = copyRetry
+		}
+		if !wait.Idle(ctx, wake, idle) {
+			return
+		}
+	}
+}
+
+// round copies the pauses to the shards that may lack them, and records the result.
+func (p *pauseCopier) round(ctx context.Context) error {
+	cluster, _, err := catalog.GetCluster(p.groups.ControlState())
+	if err != nil || !cluster.PausesPending() {
+		return err
+	}
+	shards, err := p.groups.CurrentShards()
+	if err != nil {
+		return err
+	}
+	reach := &catalog.ReachPauses{Version: cluster.Pauses.Version, Shards: uint32(len(shards))}
+	errs := make([]error, len(shards))
+	_ = wait.Each(shards, func(i int, sh *group.Shard) error { // errs has the errors
+		if had, _ := p.copied.Load(sh.Number); had != reach.Version {
+			errs[i] = p.copyTo(ctx, sh)
+		}
+		if errs[i] == nil {
+			p.copied.Store(sh.Number, reach.Version)
+		}
+		return nil
+	})
+	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
+		p.log.Debug("a shard did not take the pauses", "shard", i, "error", apierr.Plain(errs[i]))
+		reach.Waiting = fmt.Sprintf("shard %d has not taken the last change of a pause", i)
+		if reach.Waiting == cluster.Pauses.Waiting {
+			return errs[i]
+		}
+	}
+	_, err = p.groups.Control.Do(ctx, reach)
+	return errors.Join(append(errs, err)...)
+}
+
+// copyTo makes a shard's pauses equal those of the control group.
+//
+// It reads the shard first, and the control group after a confirmation of its leader. So it cannot bring a shard back
+// to pauses that are older than the shard's own. It proposes even if nothing differs, because the new revision makes
+// the shard refuse a command that a former leader still has under way.
+func (p *pauseCopier) copyTo(ctx context.Context, sh *group.Shard) error {
+	ctx, cancel := context.WithTimeout(ctx, copyWithin)
+	defer cancel()
+	revision, have, err := p.readShard(ctx, sh)
+	if err != nil {
+		return err
+	}
+	if err := p.groups.Control.Refresh(ctx); err != nil {
+		return err
+	}
+	wanted, err := p.readWanted(ctx)
+	if err != nil {
+		return err
+	}
+	changes := pauseChanges(have, wanted)
+	for {
+		page := changes[:min(len(changes), shard.MaxPauseChanges)]
+		_, err := propose.Accepted(sh.Do(ctx, replication.Engine, &shard.SetPauses{Revision: revision, Changes: page}))
+		changes = changes[len(page):]
+		if err != nil || len(changes) == 0 {
+			return err
+		}
+		revision++
+	}
+}
+
+func (p *pauseCopier) readShard(ctx context.Context, sh *group.Shard) (revision uint64, have []shard.Pause, err error) {
+	if err := sh.Ref.Failure(); err != nil {
+		return 0, nil, err
+	}
+	v, _, err := p.reader.View(ctx, sh, read.Linearizable)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer v.Close()
+	meta, err := shard.ReadMeta(v.State)
+	if err != nil {
+		return 0, nil, err
+	}
+	if !rules.Stored(meta.Internal.Version).Has(rules.Pauses) { // it was restored from before an upgrade
+		return 0, nil, catalog.ErrUpgradeRequired
+	}
+	have, err = shard.AllPauses(v.State)
+	return meta.Internal.Pauses.Revision, have, err
+}
+
+// readWanted returns the control group's pauses in the form that shards store. The result must not be changed.
+func (p *pauseCopier) readWanted(ctx context.Context) (map[string]shard.Pause, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	err := p.Read(ctx, func(r catalog.Reader) error {
+		cluster, _, err := catalog.GetCluster(r)
+		if err != nil || cluster.Pauses.Version == p.version {
+			return err
+		}
+		wanted := map[string]shard.Pause{}
+		err = catalog.EachPause(r, func(one *catalog.Pause) {
+			wanted[one.Namespace] = shard.Pause{Namespace: one.Namespace, Stops: one.Stops(), Keeps: one.Kept}
+		})
+		if err == nil {
+			p.version = cluster.Pauses.Version
+			p.wanted = wanted
+		}
+		return err
+	})
+	return p.wanted, err
+}
+
+// pauseChanges returns the records that turn have into wanted. Those that restrict come first, so that a namespace
+// does not send between two pages when one of its pauses replaces another.
+func pauseChanges(have []shard.Pause, wanted map[string]shard.Pause) (changes []shard.Pause) {
+	missing := maps.Clone(wanted)
+	var lifted []shard.Pause
+	for _, p := range have {
+		next, stays := wanted[p.Namespace]
+		delete(missing, p.Namespace)
+		switch {
+		case !stays:
+			lifted = append(lifted, shard.Pause{Namespace: p.Namespace})
+		case next.Stops && next != p:
+			changes = append(changes, next)
+		case next != p:
+			lifted = append(lifted, next)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(missing)) {
+		changes = append(changes, missing[name])
+	}
+	return append(changes, lifted...)
+}

@@ -1,0 +1,315 @@
+package operationapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/internal/bug"
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/server/internal/base/apierr"
+	"github.com/sealane/sealane/server/internal/base/wait"
+	"github.com/sealane/sealane/server/internal/mapping/convert"
+	"github.com/sealane/sealane/server/internal/replica/read"
+	"github.com/sealane/sealane/shard"
+)
+
+const (
+	// sweepPage is how many definitions a sweep works on at a time.
+	sweepPage = 192
+	// partTimeout bounds one try to register a part, and partRetry is the pause before the next.
+	partTimeout = 30 * time.Second
+	partRetry   = time.Second
+	// partPoll is the first pause between two looks at a running part. It doubles up to partRetry.
+	partPoll = 10 * time.Millisecond
+	// noteEvery is the least time between two notes on what a sweep waits for.
+	noteEvery = 30 * time.Second
+)
+
+// errSweepEnded stops a sweep on this node, because it was cancelled or another node leads the control group.
+var errSweepEnded = errors.New("operationapi: the sweep has ended here")
+
+// RunSweeps carries out the open sweeps until ctx ends. wake is signalled while this node leads the control group.
+// Sweeps run side by side, so that a slow recover does not hold up a cancellation.
+func (s *Service) RunSweeps(ctx context.Context, wake <-chan struct{}) {
+	var running sync.Map // by the sweep's sequence number
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-wake:
+		}
+		open, _ := catalog.OpenOperations(s.groups.ControlState()) // the next wake reads them again
+		for _, o := range open {
+			if !o.Kind.Sweeps() || o.Targets[0].State.Done() {
+				continue
+			}
+			if _, started := running.LoadOrStore(o.Sequence, true); started {
+				continue
+			}
+			s.proc.Background.Go(func() {
+				defer running.Delete(o.Sequence)
+				err := (&sweep{Service: s, op: o}).run(ctx)
+				if err != nil && !errors.Is(err, errSweepEnded) && ctx.Err() == nil {
+					s.proc.Log.Warn("work on an operation stopped and will begin again",
+						"operation", o.ID, "error", err)
+				}
+			})
+		}
+	}
+}
+
+// sweep is one leader's run of a sweep. It records its position and its counts together after a page. The next leader
+// repeats the page after that position, and finds the parts that were registered already by their IDs.
+type sweep struct {
+	*Service
+	op catalog.Operation
+
+	mu       sync.Mutex // guards the fields below
+	target   catalog.OperationTarget
+	recorded time.Time
+}
+
+func (w *sweep) run(ctx context.Context) error {
+	o, err := w.current()
+	if err != nil || o.Targets[0].State.Done() {
+		return err
+	}
+	w.target = o.Targets[0]
+	w.target.State = catalog.TargetApplying
+	for names, err := range catalog.Names(w.groups.ControlState(), o.Params.Namespace, sweepPage) {
+		if err != nil {
+			return err
+		}
+		names = slices.DeleteFunc(names, func(n catalog.Name) bool { return stream.IsKey(n.Name) || w.passed(n) })
+		if len(names) > 0 {
+			if err := w.page(ctx, names); err != nil {
+				return err
+			}
+		}
+	}
+	w.target.State = catalog.TargetCompleted
+	return w.record(ctx, "")
+}
+
+// passed reports whether a definition comes no later than the recorded position, in the order of catalog.Names.
+func (w *sweep) passed(n catalog.Name) bool {
+	namespace, name, _ := strings.Cut(w.target.Sweep.Through, "/")
+	order := cmp.Or(cmp.Compare(len(n.Namespace), len(namespace)), cmp.Compare(n.Namespace, namespace))
+	return cmp.Or(order, cmp.Compare(n.Name, name)) <= 0
+}
+
+// page runs the parts of some destinations to their ends, and adds up their results.
+func (w *sweep) page(ctx context.Context, names []catalog.Name) error {
+	parts := make([]catalog.Operation, len(names))
+	errs := make([]error, len(names))
+	var working bug.Group
+	for i, n := range names {
+		working.Go(func() { parts[i], errs[i] = w.part(ctx, n) })
+	}
+	working.Wait()
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	before := w.target.Sweep
+	for i := range parts {
+		w.add(names[i], &parts[i])
+	}
+	found := w.target.Sweep != before
+	last := names[len(names)-1]
+	w.target.Sweep.Through = last.Namespace + "/" + last.Name
+	if !found && time.Since(w.recorded) < partRetry {
+		return nil
+	}
+	return w.record(ctx, "")
+}
+
+// add counts the result of a part, which is zero if the destination needed none.
+func (w *sweep) add(n catalog.Name, part *catalog.Operation) {
+	t := &w.target
+	done := OperationOf(part).GetProgress()
+	held, left := done.GetHeldCancelled(), part.Detail
+	switch {
+	case part.Work != nil && part.Work.Kind == controlops.Recover:
+		held = part.Work.Unrelayed
+	case done.GetHeldLeft() > 0:
+		left = cmp.Or(left, fmt.Sprintf("%d held events are not cancelled", done.GetHeldLeft()))
+	}
+	t.Matched += done.GetMatched() + held
+	t.Applied += done.GetApplied() + held
+	t.Skipped += done.GetSkipped()
+	t.Failed += done.GetFailed()
+	if done.GetMatched()+held > 0 {
+		t.Sweep.Destinations++
+	}
+	if left != "" && t.Sweep.Left == "" {
+		t.Sweep.Left = fmt.Sprintf("the first destination with something left is %s/%s: %s", n.Namespace, n.Name, left)
+	}
+}
+
+// part runs the operation for one destination, and returns it when done. A part that cannot run has only a Detail.
+func (w *sweep) part(ctx context.Context, n catalog.Name) (catalog.Operation, error) {
+	id := partID(w.op.RegisteredIndex, n)
+	for pause := partPoll; ; pause = min(2*pause, partRetry) {
+		part, exists, err := catalog.GetOperation(w.groups.ControlState(), id)
+		if exists && part.Work == nil {
+			return catalog.Operation{Detail: "another operation has the ID of its part"}, nil
+		}
+		if err != nil || part.State.Done() {
+			return part, err
+		}
+		if sweep, err := w.current(); err != nil {
+			if exists && sweep.State == catalog.OperationCancelled {
+				w.cancelPart(ctx, &part)
+			}
+			return part, err
+		}
+		if !exists {
+			needed, err := w.registerPart(ctx, id, n)
+			switch code := apierr.StatusOf(err).Code(); {
+			case err == nil && !needed, code == codes.NotFound, errors.Is(err, catalog.ErrNamespaceDeleted):
+				return catalog.Operation{}, nil
+			case code == codes.InvalidArgument, code == codes.FailedPrecondition, errors.Is(err, bug.ErrShardFailed):
+				return catalog.Operation{Detail: apierr.Plain(err)}, nil
+			case err != nil:
+				w.noteWaiting(ctx, n, apierr.Plain(err))
+			}
+		} else if pause == partRetry {
+			w.noteWaiting(ctx, n, "operation "+convert.PublicOperationID(id))
+		}
+		if err := wait.Pause(ctx, pause); err != nil {
+			return part, err
+		}
+	}
+}
+
+// partID returns the registered ID of a destination's part of the sweep that was registered at a log index.
+func partID(sweep uint64, n catalog.Name) string {
+	return registeredID(n.Namespace, fmt.Sprintf("part-%d-%s", sweep, n.Name))
+}
+
+// registerPart registers the operation for one destination, unless the destination has nothing that it could take.
+func (w *sweep) registerPart(ctx context.Context, id string, n catalog.Name) (needed bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	work := *w.op.Params.Each
+	work.Namespace = n.Namespace
+	work.Destination = n.Name
+	var preview *controlops.Work
+	if work.Confirms != "" {
+		work.Confirms = partID(w.op.Params.DryRunIndex, n)
+		preview, err = catalog.GetWork(w.groups.ControlState(), work.Confirms)
+		if err != nil {
+			return false, err
+		}
+	}
+	if needed, err := w.needsPart(ctx, &work, preview); !needed || err != nil {
+		return false, err
+	}
+	if work.Confirms != "" && preview == nil {
+		// The dry run has found nothing here, unless the namespace's history has lost its part.
+		full, err := catalog.QueueHistoryFull(w.groups.ControlState(), n.Namespace)
+		if full {
+			err = apierr.Invalid("confirms", "names a dry run that is no longer kept in full; repeat without it")
+		}
+		return false, err
+	}
+	_, err = w.groups.Control.Do(ctx, &catalog.RegisterOperation{
+		ID:     id,
+		Hash:   work.Hash(w.op.Reason),
+		Kind:   catalog.OperationKind(work.Kind),
+		Work:   &work,
+		Actor:  w.op.Actor,
+		Reason: w.op.Reason,
+	})
+	w.controller.Poke()
+	return true, err
+}
+
+// needsPart completes the work for a destination with the entries that wait in its streams, and reports whether the
+// work could find anything. It reads the streams before the lanes, because entries move from there into the lanes.
+func (w *sweep) needsPart(ctx context.Context, work, preview *controlops.Work) (bool, error) {
+	d, _, err := catalog.Newest(w.groups.ControlState(), work.Namespace, work.Destination)
+	if err != nil || d.Version == 0 || d.Deleted {
+		return false, err
+	}
+	recovers := work.Kind == controlops.Recover
+	if recovers {
+		// A cancellation does reach a suspended namespace, which would otherwise get the event after its restore.
+		if p, err := catalog.GetPause(w.groups.ControlState(), work.Namespace); err != nil || p.Suspended {
+			return false, err
+		}
+		err = w.countUnrelayed(ctx, work)
+	} else {
+		err = w.findHeld(ctx, work, preview)
+	}
+	needed := len(work.Missed) > 0 || work.Unrelayed > 0
+	for slot := uint32(0); slot < d.Spec.Lane.Spread && !needed && err == nil; slot++ {
+		var l shard.LaneRecord
+		sh := w.groups.ShardOfSlot(&d, slot)
+		l, _, err = w.reader.LaneIn(ctx, sh, work.Namespace, work.Destination, slot, read.Linearizable)
+		dead, expired := l.Counts.Unreplayed()
+		ended := l.Counts.Terminal[shard.StateCancelled-shard.StateDelivered] + dead + expired
+		missed := ended > 0 || l.Disabled() || work.IncludeDelivered && l.Counts.Terminal[0] > 0
+		needed = l.Counts.Pending() > 0 || recovers && missed
+	}
+	return needed, err
+}
+
+// cancelPart stops a running part of a cancelled sweep. If that fails, the part merely runs to its end.
+func (w *sweep) cancelPart(ctx context.Context, part *catalog.Operation) {
+	const reason = "the operation on all destinations was cancelled"
+	params := catalog.OperationParams{Operation: part.ID}
+	_, _ = w.groups.Control.Do(ctx, &catalog.RegisterOperation{
+		ID:     part.ID + ":cancel",
+		Hash:   catalog.OperationHash(catalog.CancelOperation, params, reason),
+		Kind:   catalog.CancelOperation,
+		Params: params,
+		Actor:  w.op.Actor,
+		Reason: reason,
+	})
+}
+
+// current reads the sweep's record. The error is errSweepEnded if this node must stop working on it.
+func (w *sweep) current() (catalog.Operation, error) {
+	o, _, err := catalog.GetOperation(w.groups.ControlState(), w.op.ID)
+	if err == nil && (o.Sequence != w.op.Sequence || o.State.Done() || !w.groups.Control.Ref.Leads()) {
+		err = errSweepEnded
+	}
+	return o, err
+}
+
+// noteWaiting shows why a page does not end. A note that cannot be recorded is left out.
+func (w *sweep) noteWaiting(ctx context.Context, n catalog.Name, why string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if time.Since(w.recorded) >= noteEvery {
+		_ = w.record(ctx, fmt.Sprintf("waits for %s/%s: %s", n.Namespace, n.Name, why))
+	}
+}
+
+// record stores the sweep's progress. The membership driver ends the operation once its target is done.
+func (w *sweep) record(ctx context.Context, note string) error {
+	w.target.Detail = note
+	for {
+		o, err := w.current()
+		if err != nil {
+			return err
+		}
+		advance := &catalog.AdvanceOperation{ID: o.ID, ExpectVersion: o.Version, Target: &w.target}
+		_, err = w.groups.Control.Do(ctx, advance)
+		if !errors.Is(err, catalog.ErrStale) { // the membership driver may have changed the operation first
+			w.recorded = time.Now()
+			return err
+		}
+	}
+}

@@ -1,0 +1,15 @@
+package command
+
+import "github.com/sealane/sealane/shard/internal/record"
+
+// MaxPauseChanges bounds the records of one SetPauses.
+const MaxPauseChanges = 1024
+
+// SetPauses brings a shard's pauses closer to those of the control group. It is refused unless Revision is the shard's,
+// so a late command of a former leader cannot undo what the present leader has set.
+type SetPauses struct {
+	Revision uint64
+	Changes  []record.Pause // each replaces the record of its namespace
+}
+
+func (*SetPauses) Kind() record.Kind { return record.KindSetPauses }

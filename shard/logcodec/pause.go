@@ -1,0 +1,27 @@
+package logcodec
+
+import (
+	"cmp"
+
+	"github.com/sealane/sealane/shard"
+
+	logv1 "github.com/sealane/sealane/api/gen/sealane/log/v1"
+)
+
+func pausesToLog(c *shard.SetPauses) *logv1.SetPauses {
+	m := &logv1.SetPauses{Revision: c.Revision}
+	for _, p := range c.Changes {
+		m.Changes = append(m.Changes, &logv1.Pause{Namespace: p.Namespace, Stops: p.Stops, Keeps: p.Keeps})
+	}
+	return m
+}
+
+func pausesFromLog(m *logv1.SetPauses) (*shard.SetPauses, error) {
+	c := &shard.SetPauses{Revision: m.Revision}
+	err := known(m)
+	for _, p := range m.Changes {
+		err = cmp.Or(err, known(p))
+		c.Changes = append(c.Changes, shard.Pause{Namespace: p.Namespace, Stops: p.Stops, Keeps: p.Keeps})
+	}
+	return c, err
+}
