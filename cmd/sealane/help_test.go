@@ -99,7 +99,7 @@ func TestCompletionOfKeywords(t *testing.T) {
 		"subscription apply x --max-retries ": "unlimited",
 		"api-key create x --role reader,ad":   "reader,admin",
 		"namespace update x --quota sto":      "stored_bytes=",
-		"operation list --kind pause":         "pause_lane",
+		"operation list --kind pause":         "pause_lane pause_cluster pause_namespace",
 		"operation list --state APP":          "APPLYING",
 		"message preflight x --action rep":    "replay",
 		"lane list --output ":                 "table json",

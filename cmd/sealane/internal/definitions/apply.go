@@ -58,7 +58,7 @@ func applyAllCommand(a *cli.App) *cobra.Command {
 // applyFlags are the options of all apply commands. Each command registers those that fit its kind of definition.
 type applyFlags struct {
 	changeFlags
-	paused, dryRun, exitCode bool
+	paused, dryRun, exitCode, yes bool
 	// The commands for one kind only warn, because scripts use them to copy definitions between namespaces.
 	refuseOtherNamespaces bool
 }
@@ -67,6 +67,7 @@ func (f *applyFlags) registerDryRun(c *cobra.Command) {
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what would change, and change nothing")
 	c.Flags().BoolVar(&f.exitCode, "exit-code", false,
 		fmt.Sprintf("with --dry-run: exit with code %d if something would change", cli.ExitChanges))
+	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask before a shorter retention removes something")
 }
 
 // run applies or previews definitions in order.
@@ -79,6 +80,9 @@ func (f *applyFlags) run(a *cli.App, cmd *cobra.Command, all []proto.Message) er
 	}
 	if f.dryRun {
 		return f.preview(a, cmd, all)
+	}
+	if err := f.confirmRemovals(a, cmd, all); err != nil {
+		return err
 	}
 	return applyEach(a, cmd, all, func(ctx context.Context, c *client.Client, d proto.Message) error {
 		return send(ctx, a, c, f.request(cmd, d))
@@ -98,6 +102,8 @@ func (f *applyFlags) request(cmd *cobra.Command, d proto.Message) *sealanev1.Def
 			Force:       f.force,
 			Paused:      f.paused,
 		}}
+	case *sealanev1.UpdateDestinationRequest:
+		r.Request = &sealanev1.DefinitionRequest_UpdateDestination{UpdateDestination: d}
 	case *sealanev1.Stream:
 		r.Request = &sealanev1.DefinitionRequest_ApplyStream{
 			ApplyStream: &sealanev1.ApplyStreamRequest{Stream: d, Force: f.force},
@@ -119,6 +125,12 @@ func send(ctx context.Context, a *cli.App, c *client.Client, r *sealanev1.Defini
 	switch {
 	case r.GetApplyDestination() != nil:
 		resp, err := c.Destinations().ApplyDestination(ctx, r.GetApplyDestination())
+		if err != nil {
+			return err
+		}
+		return printChanged(a, resp)
+	case r.GetUpdateDestination() != nil:
+		resp, err := c.Destinations().UpdateDestination(ctx, r.GetUpdateDestination())
 		if err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -17,6 +18,7 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/input"
+	"github.com/sealane/sealane/internal/shorter"
 )
 
 // preview prints what applying definitions would change. They go in one call, since each may need those before it.
@@ -24,12 +26,8 @@ func (f *applyFlags) preview(a *cli.App, cmd *cobra.Command, all []proto.Message
 	if len(all) > input.MaxEntries {
 		return cli.Usagef("the files hold %d definitions, and the limit of a dry run is %d", len(all), input.MaxEntries)
 	}
-	req := &sealanev1.PreviewApplyRequest{}
-	for _, d := range all {
-		req.Definitions = append(req.Definitions, f.request(cmd, d))
-	}
 	return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-		resp, err := c.Definitions().PreviewApply(ctx, req)
+		resp, err := c.Definitions().PreviewApply(ctx, f.previewRequest(cmd, all))
 		if err != nil {
 			return previewError(err, all)
 		}
@@ -41,6 +39,36 @@ func (f *applyFlags) preview(a *cli.App, cmd *cobra.Command, all []proto.Message
 		}
 		return nil
 	})
+}
+
+// confirmRemovals asks a person before definitions are applied that shorten the life of something stored. A script is
+// not asked, and gets the same warnings with the result.
+func (f *applyFlags) confirmRemovals(a *cli.App, cmd *cobra.Command, all []proto.Message) error {
+	if f.yes || !a.CanAsk() {
+		return nil
+	}
+	var found int
+	for some := range slices.Chunk(all, input.MaxEntries) {
+		// What fails here fails in the apply too, unless the node is too old for a dry run.
+		_ = a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+			resp, err := c.Definitions().PreviewApply(ctx, f.previewRequest(cmd, some))
+			for _, d := range resp.GetDefinitions() {
+				removals := slices.DeleteFunc(d.GetWarnings(), func(w string) bool { return !shorter.IsWarning(w) })
+				a.PrintWarnings(strings.TrimSpace(d.GetKind()+" "+d.GetName()), removals)
+				found += len(removals)
+			}
+			return err
+		})
+	}
+	return a.Confirm(found == 0, "What is removed cannot be brought back. Apply it?")
+}
+
+func (f *applyFlags) previewRequest(cmd *cobra.Command, all []proto.Message) *sealanev1.PreviewApplyRequest {
+	req := &sealanev1.PreviewApplyRequest{}
+	for _, d := range all {
+		req.Definitions = append(req.Definitions, f.request(cmd, d))
+	}
+	return req
 }
 
 // previewError names the definition that a dry run has refused, as an apply would.

@@ -78,6 +78,8 @@ func (f FieldFlag) set(m protoreflect.Message, value pflag.Value) error {
 	return nil
 }
 
+const forceStreamUsage = "apply it even if retention then removes entries that a subscription has not read"
+
 // ApplyCommand builds the apply command for one kind of definition, which is given as a name with flags or in a file.
 func ApplyCommand(a *cli.App, empty definition, help string, fields []FieldFlag) *cobra.Command {
 	var flags applyFlags
@@ -96,8 +98,7 @@ func ApplyCommand(a *cli.App, empty definition, help string, fields []FieldFlag)
 		f.register(c.Flags(), empty.ProtoReflect())
 	}
 	if _, isStream := empty.(*sealanev1.Stream); isStream {
-		c.Flags().BoolVar(&flags.force, "force", false,
-			"apply it even if retention then removes entries that a subscription has not read")
+		c.Flags().BoolVar(&flags.force, "force", false, forceStreamUsage)
 	}
 	flags.registerDryRun(c)
 	return a.ReasonFlag(c)

@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/proto"
 
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/input"
 )
@@ -65,8 +67,10 @@ func openDefinitions(a *cli.App, paths []string, empty proto.Message) ([]proto.M
 		if err != nil {
 			return nil, err
 		}
-		some, err := readDefinitions(name, r, empty)
+		var text bytes.Buffer
+		some, err := readDefinitions(name, io.TeeReader(r, &text), empty)
 		r.Close()
+		noteOmittedSecrets(text.Bytes(), some)
 		if errors.Is(err, errHoldsNone) && !slices.Contains(paths, path) {
 			continue // a directory may have a file in which all is commented out, or that a template has left empty
 		}
@@ -88,6 +92,20 @@ func openDefinitions(a *cli.App, paths []string, empty proto.Message) ([]proto.M
 		return nil, cli.Usagef("%s: %w %s", strings.Join(paths, ", "), errHoldsNone, nounOf(empty))
 	}
 	return all, nil
+}
+
+// noteOmittedSecrets marks the destinations of a file from which "destination get" has left out a signing secret, so
+// that the node warns if it must make a new one.
+func noteOmittedSecrets(file []byte, all []proto.Message) {
+	const field = "http.signing.standard_webhooks.secret"
+	if !bytes.Contains(file, []byte("#   "+field+": ")) {
+		return
+	}
+	for _, m := range all {
+		if d, ok := m.(*sealanev1.Destination); ok {
+			d.SetByProfile = []string{field}
+		}
+	}
 }
 
 // definitionFiles replaces each directory by its files, in order of name. Editors and mounted ConfigMaps leave hidden

@@ -59,7 +59,7 @@ func commentOutProfile(w io.Writer, d *sealanev1.Destination) *sealanev1.Destina
 
 func profileValue(d *sealanev1.Destination, p input.Path, v protoreflect.Value) string {
 	n := YAMLField(v, p.Field())
-	text := cmp.Or(n.Value, "(the stored one is kept)")
+	text := cmp.Or(n.Value, "(the stored one is kept; without one, an apply makes a new one)")
 	if n.Kind == yaml.SequenceNode {
 		var items []string
 		for _, item := range n.Content {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -69,7 +70,7 @@ const updateHelp = `Changes the named fields of a destination and keeps all othe
 A text is taken as it stands. A list or a mapping is written as in a file, and replaces the whole field.`
 
 func destinationUpdate(a *cli.App) *cobra.Command {
-	var flags changeFlags
+	var flags applyFlags
 	var remove []string
 	c := &cobra.Command{
 		Use:     "update NAME [FIELD=VALUE]... [--remove FIELD]",
@@ -80,32 +81,72 @@ func destinationUpdate(a *cli.App) *cobra.Command {
 			if len(args) == 0 || len(args)+len(remove) == 1 {
 				return cli.Usagef("update needs a NAME, and FIELD=VALUE or --remove FIELD")
 			}
-			req, err := updateOf(args[1:], remove)
+			req := &sealanev1.UpdateDestinationRequest{Name: args[0], Destination: &sealanev1.Destination{}}
+			paths, err := updateOf(req.Destination, args[1:], remove)
 			if err != nil {
 				return err
 			}
-			req.Name = args[0]
+			for _, p := range paths {
+				req.UpdateMask = append(req.UpdateMask, p.String())
+			}
 			req.IfVersion = flags.condition(cmd)
 			req.Repin = flags.repin
 			req.Force = flags.force
-			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-				resp, err := c.Destinations().UpdateDestination(ctx, req)
-				if err != nil {
-					return err
-				}
-				return printChanged(a, resp)
-			})
+			return flags.run(a, cmd, []proto.Message{req})
 		},
 	}
 	flags.register(c)
+	flags.registerDryRun(c)
 	c.Flags().StringSliceVar(&remove, "remove", nil,
 		"a field to remove or return to its default, such as subscribe or labels.plan; may be repeated")
 	return a.ReasonFlag(c)
 }
 
-func updateOf(assignments, remove []string) (*sealanev1.UpdateDestinationRequest, error) {
-	req := &sealanev1.UpdateDestinationRequest{Destination: &sealanev1.Destination{}}
-	m := req.Destination.ProtoReflect()
+const streamUpdateHelp = `Changes the named fields of a stream, and keeps all others. It reads the
+definition and applies it again, so it may undo a change that somebody makes at the same moment.
+
+  sealane stream update orders retention_max_age=90d`
+
+// StreamUpdate builds the command that changes some fields of a stream.
+func StreamUpdate(a *cli.App) *cobra.Command {
+	var flags applyFlags
+	var remove []string
+	run := func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 || len(args)+len(remove) == 1 {
+			return cli.Usagef("update needs a NAME, and FIELD=VALUE or --remove FIELD")
+		}
+		given := &sealanev1.Stream{}
+		paths, err := updateOf(given, args[1:], remove)
+		if err != nil {
+			return err
+		}
+		var stream *sealanev1.Stream
+		err = a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+			resp, err := c.Streams().GetStream(ctx, &sealanev1.GetStreamRequest{Name: args[0]})
+			stream = resp.GetStream()
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		for _, p := range paths {
+			p.Copy(stream.ProtoReflect(), given.ProtoReflect())
+		}
+		return flags.run(a, cmd, []proto.Message{stream})
+	}
+	c := &cobra.Command{
+		Use: "update NAME [FIELD=VALUE]... [--remove FIELD]", Short: "Change some fields of a stream",
+		Long: streamUpdateHelp, RunE: run,
+	}
+	c.Flags().BoolVar(&flags.force, "force", false, forceStreamUsage)
+	c.Flags().StringSliceVar(&remove, "remove", nil, "a field to return to its default; may be repeated")
+	flags.registerDryRun(c)
+	return a.ReasonFlag(c)
+}
+
+// updateOf sets the assigned values in a definition, and returns the fields that are assigned or removed.
+func updateOf(d proto.Message, assignments, remove []string) (paths []input.Path, _ error) {
+	m := d.ProtoReflect()
 	for i, text := range slices.Concat(assignments, remove) {
 		field, value, assigns := strings.Cut(text, "=")
 		p, err := input.ParsePath(m.Descriptor(), field)
@@ -119,11 +160,11 @@ func updateOf(assignments, remove []string) (*sealanev1.UpdateDestinationRequest
 			err = assign(m, p, value)
 		}
 		if err != nil {
-			return nil, &cli.UsageError{Err: err, Try: "`sealane destination get NAME` shows the fields"}
+			return nil, &cli.UsageError{Err: err, Try: "`sealane " + nounOf(d) + " get NAME` shows the fields"}
 		}
-		req.UpdateMask = append(req.UpdateMask, p.String())
+		paths = append(paths, p)
 	}
-	return req, nil
+	return paths, nil
 }
 
 // assign parses value as a definition file would at the path p, and sets it in m.

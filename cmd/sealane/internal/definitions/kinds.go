@@ -27,6 +27,9 @@ func nounOf(d proto.Message) string {
 
 // titleOf returns a definition's kind, with its name if it has one.
 func titleOf(d proto.Message) string {
+	if update, ok := d.(*sealanev1.UpdateDestinationRequest); ok {
+		return "destination " + update.GetName()
+	}
 	if named, ok := d.(definition); ok {
 		return nounOf(d) + " " + named.GetName()
 	}

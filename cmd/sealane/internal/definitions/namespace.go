@@ -15,7 +15,7 @@ import (
 func namespaceCommand(a *cli.App) *cobra.Command {
 	commands := []*cobra.Command{
 		namespaceCreate(a), namespaceGet(a), namespaceList(a), namespaceUpdate(a), namespaceRevoke(a),
-		namespaceDelete(a),
+		namespacePause(a), namespaceResume(a), namespaceDelete(a), namespaceRestore(a),
 	}
 	a.ConnectionFlags(commands...)
 	return cli.Group("namespace", "Manage namespaces, the tenants of a cluster", commands...)
@@ -81,7 +81,15 @@ func namespaceRevoke(a *cli.App) *cobra.Command {
 		}
 		return a.PrintAudited(resp, "namespace "+name, "revoked", resp.GetWarnings())
 	}
-	return a.AuditedCommand("revoke", "NAME", short, run)
+	c := a.AuditedCommand("revoke", "NAME", short, run)
+	return cli.DeletionDryRun(c, func(cmd *cobra.Command, args []string) error {
+		keys := apiKeyList(a)
+		if err := keys.Flags().Set("namespace", args[0]); err != nil {
+			return err
+		}
+		effect := "Revoking " + args[0] + " ends its API keys and portal links for good."
+		return a.PreviewDeletion(cmd, keys, nil, effect)
+	})
 }
 
 func namespaceList(a *cli.App) *cobra.Command {
@@ -96,11 +104,11 @@ func namespaceList(a *cli.App) *cobra.Command {
 		})
 		return resp.GetNamespaces(), resp.GetNextPageToken(), err
 	}
-	head := []string{"NAME", "ACTIVE", "IN FILE", "CHANGED", "BY", "REASON"}
+	head := []string{"NAME", "ACTIVE", "IN FILE", "CHANGED", "BY", "REASON", "STATE"}
 	c := cli.ListCommand(a, "namespaces", page, head, func(n *sealanev1.Namespace) []string {
-		last := cmp.Or(n.GetReopened(), n.GetRevoked(), n.GetCreated())
+		last := cmp.Or(n.GetSuspended(), n.GetPaused(), n.GetReopened(), n.GetRevoked(), n.GetCreated())
 		cells := []string{n.GetName(), cli.YesNo(n.GetActive()), cli.YesNo(n.GetInFile())}
-		return append(cells, cli.AuditCells(last)...)
+		return append(append(cells, cli.AuditCells(last)...), namespaceState(n))
 	})
 	c.Flags().StringArrayVar(&labels, "label", nil, "only those with this label, as KEY=VALUE or KEY; may be repeated")
 	return c

@@ -106,12 +106,17 @@ func namespaceUpdate(a *cli.App) *cobra.Command {
 				return cli.Usagef("there is nothing to change: give --description, --label, --no-labels or --quota")
 			}
 			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				// A failure of this read only costs the warning: the update reports it better.
+				before, _ := c.Access().GetNamespace(ctx, &sealanev1.GetNamespaceRequest{Name: args[0]})
 				resp, err := c.Access().UpdateNamespace(ctx,
 					&sealanev1.UpdateNamespaceRequest{
 						Name:       args[0],
 						Change:     change,
 						UpdateMask: &fieldmaskpb.FieldMask{Paths: paths},
 					})
+				if err == nil {
+					warnOfRemovedLabels(a, before.GetNamespace().GetLabels(), resp.GetNamespace().GetLabels())
+				}
 				return showNamespace(a, resp.GetNamespace(), err)
 			})
 		},
@@ -120,6 +125,15 @@ func namespaceUpdate(a *cli.App) *cobra.Command {
 	c.Flags().BoolVar(&noLabels, "no-labels", false, "remove all labels")
 	c.Flags().StringVar(&reason, "reason", "", "reason to record in the audit trail")
 	return c
+}
+
+// warnOfRemovedLabels prints the labels that an update has dropped, because a namespace has no earlier versions.
+func warnOfRemovedLabels(a *cli.App, before, after map[string]string) {
+	for _, key := range slices.Sorted(maps.Keys(before)) {
+		if _, kept := after[key]; !kept {
+			a.Warnf("the label %s=%s is removed", key, before[key])
+		}
+	}
 }
 
 func namespaceGet(a *cli.App) *cobra.Command {
@@ -159,6 +173,8 @@ func showNamespace(a *cli.App, n *sealanev1.Namespace, err error) error {
 	audit("updated", n.GetUpdated())
 	audit("revoked", n.GetRevoked())
 	audit("reopened", n.GetReopened())
+	audit("paused", n.GetPaused())
+	audit("deleted", n.GetSuspended())
 	t.Print(a.Out)
 	printQuota(a.Out, n)
 	return nil
@@ -168,8 +184,12 @@ func namespaceState(n *sealanev1.Namespace) string {
 	switch {
 	case n.GetDeletionId() != "":
 		return "being deleted by operation " + n.GetDeletionId()
+	case n.GetSuspended() != nil:
+		return "deleted; can be restored until " + cli.Time(n.GetDeleteAt())
 	case !n.GetActive():
 		return "revoked"
+	case n.GetPaused() != nil:
+		return "paused"
 	}
 	return "active"
 }

@@ -18,6 +18,7 @@ operation. A consumer group also skips the matching entries that it has not read
 a destination whose events wait in a stream because it is disabled or full.
 
   sealane message cancel --destination mail --event-type reminder --since 10m --reason "sent by mistake" --dry-run
+  sealane message cancel --all-namespaces --event-type invoice.paid --include-held --reason "wrong totals" --dry-run
 
 A message that the receiver may have is not cancelled, nor one that arrives after the operation has begun. After
 a restore, the receiver may have any message of the old cluster: add --include-restored to cancel those that wait.
@@ -34,7 +35,7 @@ type cancelChoice struct {
 // filterFlags are the flags that go only with a cancellation by filter.
 var filterFlags = []string{
 	"destination", "subscription", "event-type", "accepted-after", "accepted-before", "since", "deliver-after", "rate",
-	"dry-run", "operation-id", "include-held", "include-restored",
+	"dry-run", "operation-id", "include-held", "include-restored", "all-destinations", "all-namespaces",
 }
 
 func messageCancel(a *cli.App) *cobra.Command {
@@ -46,7 +47,7 @@ func messageCancel(a *cli.App) *cobra.Command {
 		Short: "Cancel messages that wait for their first attempt or a retry",
 		Long:  cancelHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 && choice.Destination+choice.Subscription != "" {
+			if len(args) == 0 && choice.scope() != "" {
 				return choice.start(a, cmd, o)
 			}
 			if err := cli.Args("ID")(cmd, args); err != nil {
@@ -66,6 +67,7 @@ func messageCancel(a *cli.App) *cobra.Command {
 	f.Uint32Var(&generation, "generation", 0, "with an ID: fail unless this generation is the current one; 0: any")
 	f.StringVar(&choice.Destination, "destination", "", "cancel the waiting messages of this destination")
 	f.StringVar(&choice.Subscription, "subscription", "", "cancel what waits for this consumer group")
+	operations.SweepFlags(c, &choice.AllDestinations, &choice.AllNamespaces)
 	f.StringVar(&choice.EventType, "event-type", "", "only of this event type, or of a prefix such as order.*")
 	choice.accepted.Register(c, "accepted")
 	f.StringVar(&choice.deliverAfter, "deliver-after", "",
@@ -78,6 +80,17 @@ func messageCancel(a *cli.App) *cobra.Command {
 	f.BoolVar(&choice.DryRun, "dry-run", false, "count, show a sample, and change nothing")
 	f.BoolVarP(&choice.yes, "yes", "y", false, "skip the confirmation prompt")
 	return c
+}
+
+// scope names what the cancellation works on. It is empty if no flag says that.
+func (p *cancelChoice) scope() string {
+	switch {
+	case p.AllNamespaces:
+		return "all namespaces"
+	case p.AllDestinations:
+		return "all destinations"
+	}
+	return p.Destination + p.Subscription
 }
 
 func (p *cancelChoice) start(a *cli.App, cmd *cobra.Command, o operations.Flags) (err error) {
@@ -100,7 +113,7 @@ func (p *cancelChoice) start(a *cli.App, cmd *cobra.Command, o operations.Flags)
 	req := &sealanev1.CreateOperationRequest{
 		Parameters: &sealanev1.CreateOperationRequest_CancelMessages{CancelMessages: &p.CancelMessages},
 	}
-	if err := operations.Confirm(a, cmd, p.yes, req, "Cancel %s of "+p.Destination+p.Subscription+"?"); err != nil {
+	if err := operations.Confirm(a, cmd, p.yes, req, "Cancel %s of "+p.scope()+"?"); err != nil {
 		return err
 	}
 	return operations.Start(a, cmd, o, req)

@@ -25,7 +25,7 @@ func clusterCommand(a *cli.App) *cobra.Command {
 		clusterStatus(a), clusterDisk(a), clusterInvite(a), clusterInvitations(a), clusterWithdraw(a),
 		clusterAdd(a), clusterRemove(a), lockout.Command(a), clusterDrain(a), clusterActivate(a),
 		clusterMove(a), clusterTransfer(a), clusterAddShards(a), clusterSetReplicas(a),
-		clusterSnapshot(a), clusterVerify(a), clusterRepair(a), clusterResume(a), clusterUpgrade(a),
+		clusterSnapshot(a), clusterVerify(a), clusterRepair(a), clusterPause(a), clusterResume(a), clusterUpgrade(a),
 		clusterResetClock(a), clusterRotateKeys(a),
 	}
 	a.ConnectionFlags(commands...)
@@ -211,12 +211,26 @@ func clusterRepair(a *cli.App) *cobra.Command {
 	return c
 }
 
+const pauseHelp = `Stops all deliveries, test events and reads of subscriptions, until "cluster resume". Requests that
+are under way finish. Messages are still accepted, and expire at the end of their lifetime. Backups, retention and the
+outbox go on. The pauses of single destinations and namespaces are not changed.`
+
+func clusterPause(a *cli.App) *cobra.Command {
+	return operations.WaitByDefault(operations.NewCommand(a, "pause", "Stop all sending", pauseHelp, nil,
+		func(_ *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
+			req.Parameters = &sealanev1.CreateOperationRequest_PauseCluster{PauseCluster: &sealanev1.PauseCluster{}}
+			return nil
+		}))
+}
+
+const resumeHelp = `Lifts one pause of the cluster, and says if another remains. The pause of a restore is lifted
+first, then that of "cluster pause". Destinations and namespaces that were paused by themselves stay paused.
+
+A cluster that was restored from a backup does not send, expire or remove messages until you run this command. Check
+its pending messages first: the old cluster may have delivered them since the backup, and may still be running.`
+
 func clusterResume(a *cli.App) *cobra.Command {
-	return operations.NewCommand(a, "resume", "Start deliveries in a cluster that was restored from a backup",
-		`A cluster that was restored from a backup does not send, expire or remove messages until you run this
-command. Check its pending messages first: the old cluster may have delivered them since the backup, and
-may still be running. The cluster cannot be paused again. `+"`sealane lane pause`"+` pauses one destination, and
-also works before resuming.`, nil,
+	return operations.NewCommand(a, "resume", "Send again after a pause or a restore from a backup", resumeHelp, nil,
 		func(_ *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
 			req.Parameters = &sealanev1.CreateOperationRequest_ResumeCluster{ResumeCluster: &sealanev1.ResumeCluster{}}
 			return nil

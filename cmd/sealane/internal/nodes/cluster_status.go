@@ -175,6 +175,9 @@ func healthSummary(c *sealanev1.Cluster) string {
 		return fmt.Sprintf("paused since it was restored to the state of %s; "+
 			"nothing is sent before `sealane cluster resume --reason TEXT`",
 			cli.Time(c.GetRestored().GetBegan())) + because(problems)
+	case c.GetPausedByOperator():
+		return "paused by an operator; nothing is sent before `sealane cluster resume --reason TEXT`" +
+			because(problems)
 	case degraded:
 		return "degraded: " + strings.Join(problems, "; ")
 	}

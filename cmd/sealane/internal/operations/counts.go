@@ -91,6 +91,15 @@ func printCounts(a *cli.App, op *sealanev1.Operation) {
 	if op.GetCloseLane() != nil && op.GetState() == sealanev1.OperationState_COMPLETED_WITH_OUTSTANDING {
 		fmt.Fprintln(w, a.Advice("  messages that are in flight or uncertain remain; see `sealane uncertain list`"))
 	}
+	if deleted := op.GetDeleteNamespace(); deleted.GetGrace() != nil {
+		fmt.Fprintf(w, "  namespace %s is suspended until its grace ends; `sealane namespace restore %[1]s "+
+			"--reason TEXT%s` brings it back\n", deleted.GetNamespace(), a.AddrFlag())
+		return
+	}
+	if op.GetSeek() != nil {
+		printMoves(a, op)
+		return
+	}
 	if op.GetCancelMessages() != nil {
 		printUncancelled(w, op)
 	}
@@ -114,6 +123,9 @@ func printCounts(a *cli.App, op *sealanev1.Operation) {
 	total := p.GetMatched()
 	if cancelled && !p.GetTotalEstimated() {
 		total = max(total, p.GetTotal())
+	}
+	if n := p.GetDestinations(); n > 0 {
+		verb = fmt.Sprintf("in %d %s %s", n, cli.Plural(int(n), "destination"), verb)
 	}
 	fmt.Fprintf(w, "  %d of %d %s %s\n", p.GetApplied(), total, countNoun(op, total), verb)
 	if op.GetApplyEndpointDefaults() != nil {
@@ -237,6 +249,27 @@ func printRollout(w io.Writer, op *sealanev1.Operation) {
 	for i, part := range strings.Split(op.GetTargets()[0].GetNote(), "; ") {
 		fmt.Fprintf(w, "  %-8s %s\n", cli.FirstLabel(i, "with"), cli.Printable(part))
 	}
+}
+
+// printMoves prints where a seek has found each partition's cursor, and the command that puts it back.
+func printMoves(a *cli.App, op *sealanev1.Operation) {
+	for _, m := range op.GetProgress().GetMoves() {
+		fmt.Fprintf(a.Out, "  %-8s from %s to %s, %s\n", "next", m.GetFrom(), m.GetTo(), moveText(m))
+		if !isDryRun(op) {
+			fmt.Fprintf(a.Out, "  %-8s `sealane subscription seek %s --to %s --reason TEXT%s`\n", "undo",
+				op.GetSeek().GetSubscription(), m.GetFrom(), a.AddrFlag())
+		}
+	}
+	if isDryRun(op) {
+		fmt.Fprintln(a.Out, "  nothing was changed")
+	}
+}
+
+func moveText(m *sealanev1.CursorMove) string {
+	if n := m.GetEntries(); n < 0 {
+		return fmt.Sprintf("which reads up to %d again", -n)
+	}
+	return fmt.Sprintf("which skips up to %d", m.GetEntries())
 }
 
 // printUncancelled prints what a cancellation has left because the receiver may have it.

@@ -59,7 +59,7 @@ func parameter(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
 		if err != nil || json.Compact(&text, b) != nil {
 			return "?"
 		}
-		if f.Message().FullName() == "google.protobuf.Timestamp" {
+		if f.Message().ParentFile().Package() == "google.protobuf" { // a time or a duration
 			return strings.Trim(text.String(), `"`)
 		}
 		return cli.Printable(text.String())

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os/signal"
+	"slices"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -90,9 +91,15 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 		req.OperationId = client.NewKey()
 	}
 	return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+		if req.GetResumeCluster() != nil {
+			warnOfLaterChanges(ctx, a, c)
+		}
 		op, err := create(ctx, c, req)
 		if err != nil {
 			return explainCreateError(a, req, err)
+		}
+		for _, w := range op.GetWarnings() {
+			a.Warnf("%s", cli.Printable(w))
 		}
 		if p := req.GetReplay(); p != nil && p.GetVersion() == Pinned {
 			hintNewest(ctx, a, c, op.GetOperationId(), p)
@@ -106,9 +113,6 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 		noteHeldLeft(a, op)
 		if node := req.GetRemoveNode().GetNodeId(); node != "" {
 			warnOfFewerReplicas(ctx, a, c, node)
-		}
-		if req.GetResumeCluster() != nil {
-			warnOfLaterChanges(ctx, a, c)
 		}
 		if ended(op.GetState()) {
 			return finish(a, op)
@@ -267,6 +271,12 @@ func awaitEnd(
 	return op, nil
 }
 
+// notedKinds are the kinds of operation whose first target has a note for the user.
+var notedKinds = []string{
+	"remove_node", "set_replicas", "pause_cluster", "resume_cluster", "pause_namespace", "resume_namespace",
+	"restore_namespace",
+}
+
 // finish prints the result of an operation that has ended, and returns its failure, if any.
 func finish(a *cli.App, op *sealanev1.Operation) error {
 	failed := failureOf(op)
@@ -291,7 +301,7 @@ func finish(a *cli.App, op *sealanev1.Operation) error {
 	}
 	fmt.Fprintf(a.Out, "%s: %s%s (operation %s)\n", describeOperation(op), op.GetState(),
 		cli.Prefixed(": ", cli.Printable(op.GetError().GetMessage())), op.GetOperationId())
-	noted := op.GetRemoveNode() != nil || op.GetSetReplicas() != nil
+	noted := slices.Contains(notedKinds, operationKind(op))
 	if op.GetVerifyDigests() != nil {
 		t, _, _ := digestTable(op.GetTargets())
 		t.Print(a.Out)

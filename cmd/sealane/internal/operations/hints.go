@@ -187,7 +187,8 @@ func warnOfFewerReplicas(ctx context.Context, a *cli.App, c *client.Client, leav
 // warnOfLaterChanges repeats, at the resume, what a restore to an earlier point has undone.
 func warnOfLaterChanges(ctx context.Context, a *cli.App, c *client.Client) {
 	status, _ := c.Cluster().GetCluster(ctx, &sealanev1.GetClusterRequest{}) // the resume is registered regardless
-	if later := status.GetCluster().GetRestored().GetLaterChanges(); later != "" {
+	cluster := status.GetCluster()
+	if later := cluster.GetRestored().GetLaterChanges(); later != "" && cluster.GetPaused() {
 		fmt.Fprintf(a.Err, "warning: the restore has undone %s; what you have not repeated stays undone\n",
 			cli.Printable(later))
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -21,10 +22,18 @@ with --dry-run.
 --since and --until select by the time at which a message was published or submitted. Messages that
 still wait to be sent are included whatever their age.
 
-  sealane recover billing --since 2h --reason "the URL was wrong"`
+  sealane recover billing --since 2h --reason "the URL was wrong"
+  sealane recover --all-namespaces --since 2h --reason "our network was down"`
 
 // IgnoreExpireAtUsage is the help of the flag --ignore-expire-at.
 const IgnoreExpireAtUsage = "lift the expire_at of the replayed messages, so that those past it are sent too"
+
+// SweepFlags adds the flags that apply a command to all destinations.
+func SweepFlags(c *cobra.Command, destinations, namespaces *bool) {
+	c.Flags().BoolVar(destinations, "all-destinations", false, "every destination of the namespace, in place of one")
+	c.Flags().BoolVar(namespaces, "all-namespaces", false,
+		"every destination of every namespace; needs the role platform")
+}
 
 func recoverCommand(a *cli.App) *cobra.Command {
 	var p sealanev1.Recover
@@ -45,11 +54,18 @@ func recoverCommand(a *cli.App) *cobra.Command {
 			if p.Since, err = a.AgoFlag("since", since); err != nil {
 				return err
 			}
-			p.Destination = args[0]
+			p.Destination = strings.Join(args, "")
 			req.Parameters = &sealanev1.CreateOperationRequest_Recover{Recover: &p}
 			p.Until, err = a.AgoFlag("until", until)
 			return err
 		})
+	c.Args = func(cmd *cobra.Command, args []string) error {
+		if p.AllDestinations || p.AllNamespaces {
+			return cli.Args()(cmd, args)
+		}
+		return cli.Args("DESTINATION")(cmd, args)
+	}
+	SweepFlags(c, &p.AllDestinations, &p.AllNamespaces)
 	f := c.Flags()
 	f.StringVar(&since, "since", "", "how long ago, for example 2h, or a time")
 	f.StringVar(&until, "until", "", "only messages from before then, written like --since")

@@ -21,14 +21,14 @@ import (
 func streamCommand(a *cli.App) *cobra.Command {
 	commands := []*cobra.Command{
 		streamApply(a), streamList(a), streamGet(a), streamPublish(a), streamRead(a), streamEntry(a), streamErase(a),
-		streamDelete(a),
+		definitions.StreamUpdate(a), streamDelete(a),
 	}
 	a.ClientFlags(commands...)
 	return cli.Group("stream", "Manage streams, the append-only logs that subscriptions read", commands...)
 }
 
-const streamApplyHelp = `Creates a stream or replaces its definition: an option that is left out goes back to its default. A file holds one
-stream per YAML document, or one in JSON.
+const streamApplyHelp = `Creates a stream or replaces its definition: an option that is left out goes back to its
+default. "stream update" changes single fields. A file holds one stream per YAML document, or one in JSON.
 
   name: orders
   partitions: 4

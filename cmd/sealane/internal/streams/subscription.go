@@ -195,7 +195,8 @@ func profileTable(profiles []*sealanev1.Subscription) *cli.Table {
 
 const seekHelp = `Moves a subscription's cursor, in an audited operation. Moving back delivers entries again, and moving forward skips
 them. Messages that wait behind an ordering key are cancelled if they will be read again, or if the seek is to the end;
-other pending messages stay. An entry ID names the next entry to read, and moves only its own partition.`
+other pending messages stay. An entry ID names the next entry to read, and moves only its own partition. The
+result has the earlier positions, and the commands that go back to them.`
 
 func subscriptionSeek(a *cli.App) *cobra.Command {
 	const places = "beginning, end, an entry ID, a past time in RFC 3339, or a duration from now like -1h"
@@ -224,6 +225,7 @@ func subscriptionSeek(a *cli.App) *cobra.Command {
 			return nil
 		})
 	c.Flags().StringVar(&p.To, "to", "", places+"; required")
+	c.Flags().BoolVar(&p.DryRun, "dry-run", false, "show how far each partition would move, and change nothing")
 	return operations.WaitByDefault(c)
 }
 

@@ -1,0 +1,55 @@
+package definitions
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/cmd/sealane/internal/operations"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// namespaceOperation builds a command that runs an operation on the namespace in its argument, and waits for it.
+func namespaceOperation(
+	a *cli.App, verb, short, long string, set func(req *sealanev1.CreateOperationRequest, name string),
+) *cobra.Command {
+	return operations.WaitByDefault(operations.NewCommand(a, verb+" NAME", short, long, []string{"NAME"},
+		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
+			set(req, args[0])
+			return nil
+		}))
+}
+
+func namespacePause(a *cli.App) *cobra.Command {
+	const long = `Stops all deliveries, test events and reads of subscriptions in a namespace, until
+"namespace resume". Its own keys and portal links cannot lift the pause. Messages are still accepted, and expire at the
+end of their lifetime.`
+	return namespaceOperation(a, "pause", "Stop the sending of a namespace", long,
+		func(req *sealanev1.CreateOperationRequest, name string) {
+			req.Parameters = &sealanev1.CreateOperationRequest_PauseNamespace{
+				PauseNamespace: &sealanev1.PauseNamespace{Namespace: name},
+			}
+		})
+}
+
+func namespaceResume(a *cli.App) *cobra.Command {
+	const long = `Lifts the pause of a namespace. Destinations that were paused by themselves stay paused.`
+	return namespaceOperation(a, "resume", "Let a paused namespace send again", long,
+		func(req *sealanev1.CreateOperationRequest, name string) {
+			req.Parameters = &sealanev1.CreateOperationRequest_ResumeNamespace{
+				ResumeNamespace: &sealanev1.ResumeNamespace{Namespace: name},
+			}
+		})
+}
+
+func namespaceRestore(a *cli.App) *cobra.Command {
+	const long = `Takes back a deletion during the platform's deletion_grace. The same keys, links and secrets work
+again, and waiting messages are sent. "recover --all-destinations" sends those that have expired meanwhile; retention
+keeps them for at least another day.`
+	return namespaceOperation(a, "restore", "Bring a deleted namespace back", long,
+		func(req *sealanev1.CreateOperationRequest, name string) {
+			req.Parameters = &sealanev1.CreateOperationRequest_RestoreNamespace{
+				RestoreNamespace: &sealanev1.RestoreNamespace{Namespace: name},
+			}
+		})
+}
