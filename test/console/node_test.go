@@ -44,6 +44,7 @@ var principals = []testnode.Principal{
 	{Name: "operator", Namespace: "default", Roles: "operator"},
 	{Name: "reader", Namespace: "default", Roles: "reader"},
 	{Name: "monitor", Namespace: "default", Roles: "monitor"},
+	{Name: "cluster", Namespace: "default", Roles: "cluster"},
 }
 
 func trusting() *tls.Config { return &tls.Config{RootCAs: authority.Pool()} }

@@ -7,6 +7,7 @@ import type { Offer } from "../ui/Actions";
 import { openClusterAction, recoverAction } from "./DestinationActions";
 import { laneAction } from "./laneActions";
 import { operationAction } from "./OperationDialog";
+import { resumeClusterAction } from "./pauses";
 import { switchAction } from "./Switch";
 
 // A node's explanations advise actions. These hooks find each action, so that a page can offer it beside the advice.
@@ -36,6 +37,7 @@ const findingOperations: Record<string, keyof typeof clusterTexts> = {
 export function useFindingRemedy() {
   const { may } = useRights();
   return (finding: Finding): Offer => {
+    if (finding.kind === "paused_by_operator") return may("resume_cluster") && resumeClusterAction;
     // A replica can stop for several reasons, and the node advises a repair for only one of them.
     const refillable = finding.kind === "replica_stopped" && finding.next_step.includes("sealane cluster repair");
     const kind = refillable ? "repair_replicas" : findingOperations[finding.kind];
@@ -51,8 +53,8 @@ export function useWaitRemedy() {
   return ({ waiting, destination, id, stream }: Wait): Offer => {
     switch (destination && waiting?.cause) {
       case "PAUSED":
-        // The pause of a restored cluster has the same cause, but resuming a lane does not end it.
-        if (cluster?.paused) return openClusterAction;
+        // The pause of the cluster or a namespace has the same cause, but resuming a lane does not end it.
+        if (cluster?.paused || waiting?.explanation.startsWith("Nothing is sent, because")) return openClusterAction;
         return may("resume_lane") && laneAction("resume_lane", destination);
       case "DISABLED":
         return may("recover") && recoverAction(destination);

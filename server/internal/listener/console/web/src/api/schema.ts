@@ -144,6 +144,8 @@ export type CancelMessages = {
   dry_run: boolean;
   include_held: boolean;
   include_restored: boolean;
+  all_destinations: boolean;
+  all_namespaces: boolean;
 };
 export type CancelOperation = {
   operation_id: string;
@@ -211,6 +213,7 @@ export type Cluster = {
   tolerated_node_failures: number;
   tolerated_zones: string[];
   recovery_point?: RecoveryPoint;
+  paused_by_operator: boolean;
 };
 export type ClusterHealth = "CLUSTER_HEALTH_UNSPECIFIED" | "HEALTHY" | "DEGRADED" | "PAUSED" | "UNAVAILABLE";
 export type CommitBody = {
@@ -302,6 +305,10 @@ export type CreateOperationRequest = {
   apply_endpoint_defaults?: ApplyEndpointDefaults;
   add_shards?: AddShards;
   set_replicas?: SetReplicas;
+  pause_cluster?: PauseCluster;
+  pause_namespace?: PauseNamespace;
+  resume_namespace?: ResumeNamespace;
+  restore_namespace?: RestoreNamespace;
 };
 export type CreateOperationResponse = {
   operation?: Operation;
@@ -319,6 +326,11 @@ export type CreatePortalLinkResponse = {
   token: string;
   expires_at?: string;
   warnings: string[];
+};
+export type CursorMove = {
+  from: string;
+  to: string;
+  entries: string;
 };
 export type DeadLetter = {
   message_id: string;
@@ -418,6 +430,7 @@ export type DefinitionRequest = {
   apply_stream?: ApplyStreamRequest;
   apply_subscription?: ApplySubscriptionRequest;
   apply_platform?: ApplyPlatformRequest;
+  update_destination?: UpdateDestinationRequest;
 };
 export type DeleteDestinationResponse = {
   operation?: Operation;
@@ -1095,6 +1108,9 @@ export type Namespace = {
   creation_id: string;
   deletion_id: string;
   updated?: AuditRecord;
+  paused?: AuditRecord;
+  suspended?: AuditRecord;
+  delete_at?: string;
 };
 export type NamespaceChange = {
   description: string;
@@ -1190,6 +1206,10 @@ export type Operation = {
   apply_endpoint_defaults?: ApplyEndpointDefaults;
   add_shards?: AddShards;
   set_replicas?: SetReplicas;
+  pause_cluster?: PauseCluster;
+  pause_namespace?: PauseNamespace;
+  resume_namespace?: ResumeNamespace;
+  restore_namespace?: RestoreNamespace;
   canonical_sha256: string;
   registered_at?: string;
   registered_position: string;
@@ -1201,6 +1221,7 @@ export type Operation = {
   file_erasure?: FileErasure;
   confirmable: boolean;
   confirms: string;
+  warnings: string[];
 };
 export type OperationCount = {
   reason: string;
@@ -1218,6 +1239,8 @@ export type OperationProgress = {
   missed_skipped: string;
   held_cancelled: string;
   held_left: string;
+  destinations: string;
+  moves: CursorMove[];
 };
 export type OperationSample = {
   message_id: string;
@@ -1277,9 +1300,13 @@ export type PartitionStatus = {
   held_by: string;
   published: string;
 };
+export type PauseCluster = Record<string, unknown>;
 export type PauseLane = {
   destination: string;
   slot: number;
+};
+export type PauseNamespace = {
+  namespace: string;
 };
 export type Platform = {
   event_types: CatalogEventType[];
@@ -1288,6 +1315,7 @@ export type Platform = {
   https_only: boolean;
   portal?: PortalSettings;
   reveal_secrets: boolean;
+  deletion_grace: string;
   version: number;
   created_at?: string;
   created_by: string;
@@ -1424,6 +1452,8 @@ export type Recover = {
   dry_run: boolean;
   message_id: string;
   ignore_expire_at: boolean;
+  all_destinations: boolean;
+  all_namespaces: boolean;
 };
 export type RecoverLeftOut = {
   uncertain: string;
@@ -1549,6 +1579,9 @@ export type ResponseTimeBucket = {
   up_to: string;
   count: string;
 };
+export type RestoreNamespace = {
+  namespace: string;
+};
 export type RestoredBackup = {
   backup_id: string;
   incarnation: string;
@@ -1562,6 +1595,9 @@ export type ResumeLane = {
   destination: string;
   slot: number;
   skip_missed: boolean;
+};
+export type ResumeNamespace = {
+  namespace: string;
 };
 export type RetryPolicy = {
   max_attempts: number;
@@ -1644,6 +1680,7 @@ export type SecretReference = {
 export type Seek = {
   subscription: string;
   to: string;
+  dry_run: boolean;
 };
 export type SendHold = "HOLD_UNSPECIFIED" | "SENDING" | "NOT_LEADING" | "FAILED" | "DRAINING" | "CLOSED" | "PAUSED" | "NOTHING_DUE" | "ORDER_WAIT" | "RECOVERING" | "CLOCK_GATE" | "CIRCUIT_OPEN" | "TRIAL" | "BLOCKED" | "CONNECTING" | "AT_MAX_IN_FLIGHT" | "RATE_LIMITED" | "LOG_BUSY" | "DISABLED" | "SWITCHED_OFF";
 export type SetReplicas = {
@@ -1891,6 +1928,14 @@ export type UncertaintyPolicy = {
   when_exhausted: WhenExhausted;
   probe?: HttpProbe;
 };
+export type UpdateDestinationRequest = {
+  name: string;
+  destination?: Destination;
+  if_version: number;
+  repin: boolean;
+  force: boolean;
+  update_mask: string[];
+};
 export type UpdateDestinationResponse = {
   name: string;
   version: number;
@@ -1941,6 +1986,8 @@ export type WithdrawInvitationResponse = {
 export type Work = "WORK_UNSPECIFIED" | "INITIAL" | "RETRY" | "UNCERTAIN_RETRY" | "OPERATOR_RETRY" | "EXPORT";
 export type v1_DeleteNamespace = {
   namespace: string;
+  now: boolean;
+  grace: string;
 };
 export type v1_DeleteStream = {
   stream: string;

@@ -1,8 +1,10 @@
+import { useClusterPause } from "../actions/pauses";
 import { api } from "../api/client";
 import { useQuery } from "../api/query";
 import type { Cluster, Node, RecoveryPoint, Replica, Shard } from "../api/schema";
 import { count, duration, plural, sentence, words } from "../lib/format";
 import { useRights } from "../shell/session";
+import { ActionButton } from "../ui/Actions";
 import { Badge } from "../ui/Badge";
 import { Card, PageHeader } from "../ui/layout";
 import { Loaded, Notice } from "../ui/states";
@@ -21,6 +23,7 @@ const groupsOf = ({ control_group, shards }: Cluster): Group[] => [
 ];
 
 export function ClusterPage() {
+  const pause = useClusterPause();
   return (
     <Loaded query={useCluster()}>
       {(cluster) => (
@@ -29,7 +32,9 @@ export function ClusterPage() {
             title="Cluster"
             badge={<Health cluster={cluster} />}
             about={`As node ${cluster.answered_by} sees it. Replication factor ${cluster.replication_factor}, apply version ${cluster.apply_version}.`}
-          />
+          >
+            <ActionButton action={pause(cluster)} />
+          </PageHeader>
           <Findings cluster={cluster} />
           {cluster.upgrade_status && <Notice tone="info">{sentence(cluster.upgrade_status)}</Notice>}
           {cluster.recovery_point && <RecoveryCard point={cluster.recovery_point} />}

@@ -1,11 +1,13 @@
 import { useContext, useState } from "preact/hooks";
 import { PortalLinkDialog } from "../actions/PortalLink";
+import { useNamespacePause } from "../actions/pauses";
 import { api, asError, request } from "../api/client";
 import { useQuery } from "../api/query";
 import type { CreatePortalLinkResponse, Namespace, Quota } from "../api/schema";
 import { bytes, count } from "../lib/format";
 import { link } from "../lib/router";
 import { Caller } from "../shell/session";
+import { ActionButton } from "../ui/Actions";
 import { Badge } from "../ui/Badge";
 import { Button } from "../ui/controls";
 import { openDialog } from "../ui/Dialog";
@@ -19,6 +21,7 @@ import { labelsText, NamespaceState } from "./Namespaces";
 export function CustomerPage() {
   const query = useQuery<Namespace>(api(["namespaces", useContext(Caller).namespace]));
   const [error, setError] = useState<Error>();
+  const pause = useNamespacePause();
   const openPortal = () =>
     request<CreatePortalLinkResponse>("POST", api(["portalLinks"]), { return_url: location.href }).then(
       ({ url }) => location.assign(url),
@@ -34,12 +37,28 @@ export function CustomerPage() {
             badge={<NamespaceState namespace={customer} />}
             about={customer.description}
           >
-            <Button onClick={() => openDialog(<PortalLinkDialog />)}>Create a portal link</Button>
-            <Button look="primary" onClick={openPortal}>
-              Open its portal
-            </Button>
+            <ActionButton action={pause(customer)} />
+            {!customer.suspended && (
+              <>
+                <Button onClick={() => openDialog(<PortalLinkDialog />)}>Create a portal link</Button>
+                <Button look="primary" onClick={openPortal}>
+                  Open its portal
+                </Button>
+              </>
+            )}
           </PageHeader>
           {error && <Notice tone="bad">{error.message}</Notice>}
+          {customer.suspended && (
+            <Notice tone="warn">
+              {customer.suspended.actor} has deleted it ({customer.suspended.reason}). It can be restored until{" "}
+              <Time at={customer.delete_at} exact />.
+            </Notice>
+          )}
+          {customer.paused && (
+            <Notice tone="warn">
+              {customer.paused.actor} has paused it ({customer.paused.reason}). Nothing is sent until it is resumed.
+            </Notice>
+          )}
           <Card title="Endpoints">
             <AllDestinations />
           </Card>

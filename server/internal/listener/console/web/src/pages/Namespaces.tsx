@@ -20,9 +20,11 @@ const searchLabel = "Name begins with, or label=value";
 export const namespaceFilter = (text = "") =>
   text.includes("=") ? { label: text.trim() } : { name_prefix: text.trim() };
 
-export function NamespaceState({ namespace: { active, deletion_id } }: { namespace: Namespace }) {
-  if (active && !deletion_id) return null;
-  return <Badge tone="warn">{deletion_id ? "Being deleted" : "Revoked"}</Badge>;
+export function NamespaceState({ namespace: { active, deletion_id, suspended, paused } }: { namespace: Namespace }) {
+  if (deletion_id) return <Badge tone="warn">Being deleted</Badge>;
+  if (suspended) return <Badge tone="warn">Deleted, can be restored</Badge>;
+  if (!active) return <Badge tone="warn">Revoked</Badge>;
+  return paused ? <Badge tone="warn">Paused</Badge> : null;
 }
 
 export const labelsText = ({ labels }: Namespace) =>
