@@ -426,6 +426,10 @@ bench-compare: bench-build ## the manual's comparisons with other systems on loo
 bench-customers: ## what 100,000 customers with two endpoints each cost while most do nothing, and a month's usage; 90 minutes
 	$(GO) test ./test/resources -timeout 2h -run '^$$' -bench Customers -benchtime 1x -v $(BENCH)
 
+.PHONY: bench-pause
+bench-pause: ## pause three nodes with 10,000 customers, withdraw an event from all, and resume; 5 minutes
+	$(GO) test ./test/resources -timeout 1h -run '^$$' -bench Pause -benchtime 1x -v $(BENCH)
+
 # BENCH=-of-release measures the newest release instead. Both binaries are built with the flags of SHARED_BUILD.
 .PHONY: bench-history
 bench-history: ## what each procedure costs with MESSAGES=100000 kept, in bin/history; STEPS='join|backup' runs only those

@@ -42,8 +42,8 @@ type cluster struct {
 	payloads  atomic.Int64    // handed out by nextPayload
 }
 
-// startCluster passes only addresses and the memory limit; 0 is the default.
-func startCluster(t testing.TB, dir string, nodes, limit int) *cluster {
+// startCluster passes only addresses, the memory limit and the given flags. The limit 0 is the default.
+func startCluster(t testing.TB, dir string, nodes, limit int, flags ...string) *cluster {
 	lifetime := deadline
 	if _, ok := t.(*testing.B); ok {
 		lifetime = 2 * time.Hour // signing up the customers alone takes longer than a test may
@@ -55,6 +55,7 @@ func startCluster(t testing.TB, dir string, nodes, limit int) *cluster {
 	for _, n := range c.nodes {
 		n.Dir = filepath.Join(dir, n.ID)
 		n.Flags = []string{c.nodes.Founders(), "--allow-loopback-destinations", fmt.Sprint("--memory-limit=", limit)}
+		n.Flags = append(n.Flags, flags...)
 		t.Cleanup(func() {
 			if !n.Running() {
 				t.Errorf("%s has ended: %v", n.ID, n.Why())

@@ -21,11 +21,27 @@ func (r *run) owners() (steps []func()) {
 			r.t.Pause(time.Second)
 		})
 	}
-	return steps
+	return append(steps, func() {
+		r.t.Pause(2 * time.Second)
+		if r.status().GetPausedByOperator() {
+			_, _ = r.operate("default", "resume_cluster", `{}`) // a random call may have been first
+		}
+	})
 }
 
 func (r *run) provide(random *rand.Rand, namespace string) {
 	found, err := ask[*sealanev1.GetNamespaceResponse](r, "default", `{"name": %q}`, namespace)
+	if found.GetNamespace().GetPaused() != nil {
+		_, _ = r.operate("default", "resume_namespace", `{"namespace": %q}`, namespace) // the next step tries again
+	}
+	if found.GetNamespace().GetSuspended() != nil {
+		if random.IntN(2) == 0 {
+			_, _ = r.operate("default", "restore_namespace", `{"namespace": %q}`, namespace)
+		} else {
+			_, _ = r.operate("default", "delete_namespace", `{"namespace": %q, "now": true}`, namespace)
+		}
+		return
+	}
 	if !found.GetNamespace().GetActive() {
 		const create = `{"name": %q, "reason": "again", "reopen": %t}`
 		if _, err := ask[*sealanev1.CreateNamespaceResponse](r, "default", create, namespace, err == nil); err != nil {
@@ -96,10 +112,15 @@ func (r *run) work(by caller, name string) {
 	}
 }
 
-// undoMaintenance activates the drained nodes, and goes back to the three replicas for which there are enough nodes.
+// undoMaintenance lifts pauses, activates the drained nodes, and goes back to the three replicas for which there are enough nodes.
 func (r *run) undoMaintenance() {
 	r.await("the maintenance is undone", func() error {
 		cluster := r.status()
+		if cluster.GetPausedByOperator() {
+			if _, err := r.operate("default", "resume_cluster", `{}`); err != nil {
+				return err
+			}
+		}
 		for _, node := range cluster.GetNodes() {
 			if node.GetState() != sealanev1.NodeState_DRAINING {
 				continue

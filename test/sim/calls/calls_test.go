@@ -28,6 +28,7 @@ func TestValidCalls(t *testing.T) {
 				for _, namespace := range namespaces {
 					r.checkLedger(namespace)
 				}
+				r.checkRestore(namespaces[len(namespaces)-1])
 				r.playStories()
 				if i == len(seeds)-1 {
 					r.reachRemainingGoals(allGoals())

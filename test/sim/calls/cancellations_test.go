@@ -8,6 +8,7 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"google.golang.org/protobuf/proto"
 )
 
 // checkCancellations requires that no cancelled event arrives, unless an operator has asked for it.
@@ -18,7 +19,11 @@ func (l *ledger) checkCancellations() error {
 				return err
 			}
 		}
-		if p := x.operation().GetCancelMessages(); p.GetDestination() != "" && !p.DryRun {
+		p := proto.CloneOf(x.operation().GetCancelMessages())
+		if p.GetAllDestinations() {
+			p.Destination = "story" // the others may not have existed then
+		}
+		if p.GetDestination() != "" && !p.DryRun {
 			if err := l.checkCancelByFilter(x, p); err != nil {
 				return err
 			}

@@ -115,6 +115,10 @@ func (r *run) healthy() error {
 }
 
 func (r *run) atRest(namespace string) error {
+	found, err := ask[*sealanev1.GetNamespaceResponse](r, "default", `{"name": %q}`, namespace)
+	if n := found.GetNamespace(); err != nil || n.GetPaused() != nil || n.GetSuspended() != nil {
+		return fmt.Errorf("it is %v: %w", n, err)
+	}
 	for _, state := range []string{"REGISTERED", "APPLYING"} {
 		open, err := ask[*sealanev1.ListOperationsResponse](r, namespace, `{"state": %q}`, state)
 		if err != nil {

@@ -10,7 +10,8 @@
 //
 // After the random calls, ledger_test.go holds the receiver's record against the calls: no request is outside its
 // sender's times, no cancelled event arrives, and each traced fate is true. stories_test.go adds the orders of calls
-// that put these checks to the test in every seed.
+// that put these checks to the test in every seed. pauses_test.go checks that nothing is admitted in a pause, and that a
+// restored namespace lacks nothing.
 //
 // dry_run_test.go previews random definitions before it applies them, and compares the answers.
 //

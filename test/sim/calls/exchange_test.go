@@ -133,5 +133,8 @@ func (x *exchange) concernsCluster() bool {
 			roles = access.OfOperation(string(kind.Name()))
 		}
 	}
+	if m := x.operation(); m.GetCancelMessages().GetAllNamespaces() || m.GetRecover().GetAllNamespaces() {
+		return true
+	}
 	return roles&^(access.Cluster|access.Platform|access.Monitor) == 0
 }

@@ -43,7 +43,12 @@ func (l *ledger) checkFate(x *exchange, trace *sealanev1.EventTrace, fate *seala
 	if fate.Message == nil && isShared(fate.Destination) {
 		return nil // the webhooks may be those of an earlier endpoint with this name, or of a purged message
 	}
-	recorded := func(s sighting) bool { return s.accepted && x.began.Sub(s.at) > transit }
+	// A final state never changes, so an ack after the end of its message only marks the message.
+	markedLate := func(s sighting) bool {
+		end := fate.Message.GetEndedAt()
+		return fate.Destination == "" && end != nil && s.at.After(end.AsTime()) && fate.Message.PossibleDuplicate
+	}
+	recorded := func(s sighting) bool { return s.accepted && x.began.Sub(s.at) > transit && !markedLate(s) }
 	if slices.ContainsFunc(seen, recorded) && !deliveredByAnother(trace, fate) {
 		return errors.New("it was accepted")
 	}
@@ -114,7 +119,7 @@ func mayCancel(fate *sealanev1.EventFate) func(*exchange) bool {
 			return cancel.Id == fate.Message.GetId()
 		}
 		if p := x.operation().GetCancelMessages(); p != nil {
-			return !p.DryRun && p.Destination == fate.Destination
+			return !p.DryRun && (p.Destination == fate.Destination || p.AllDestinations || p.AllNamespaces)
 		}
 		return fate.Destination == "" && x.operation().GetSeek() != nil
 	}

@@ -37,8 +37,6 @@ func (g goal) impossible() string {
 		return strings.HasSuffix(g.path, "filter."+field) || g.method == "ListDeadLetters" && g.path == field
 	}
 	switch {
-	case g.call() == "resume_cluster":
-		return "only a restored cluster is paused"
 	case selectsDeadLettersBy("state") && g.value != "DEAD_LETTERED" && g.value != "EXPIRED":
 		return "no dead letter has this state"
 	case selectsDeadLettersBy("reason") && (g.value == "DISCARDED" || g.value == "ERASED"):

@@ -41,6 +41,9 @@ func (r *run) checkLedger(namespace string) {
 	}
 	r.auditMessages(namespace)
 	l := r.ledgerOf(namespace)
+	for _, problem := range pausesOf(r.journal.all(), namespace).arrivals(l.webhooks) {
+		r.t.Errorf("in %s: %s", namespace, problem)
+	}
 	for _, check := range []func() error{l.checkTimes, l.checkCancellations, l.checkFates} {
 		if err := check(); err != nil {
 			r.t.Errorf("in %s: %v", namespace, err)
@@ -51,6 +54,7 @@ func (r *run) checkLedger(namespace string) {
 // auditMessages makes the shared audit's checks of each message that is still kept. Its checks against the receiver do
 // not apply here: random calls purge messages, choose webhook IDs and status rules, and give false verdicts.
 func (r *run) auditMessages(namespace string) {
+	pauses := pausesOf(r.journal.all(), namespace)
 	for token, more := "", true; more; more = token != "" {
 		page, err := ask[*sealanev1.ListMessagesResponse](r, namespace, `{"page_size": 1000, "page_token": %q}`, token)
 		r.must(err)
@@ -60,7 +64,7 @@ func (r *run) auditMessages(namespace string) {
 				continue // its retention has just ended
 			}
 			r.must(err)
-			for _, problem := range audit.Message(read.Message) {
+			for _, problem := range append(audit.Message(read.Message), pauses.admissions(read.Message)...) {
 				r.t.Errorf("in %s: %s: %v", namespace, problem, read.Message)
 			}
 		}
@@ -71,7 +75,8 @@ func (r *run) auditMessages(namespace string) {
 func (r *run) ledgerOf(namespace string) *ledger {
 	l := &ledger{}
 	for _, x := range r.journal.all() {
-		if x.namespace != namespace {
+		everywhere := x.operation().GetRecover().GetAllNamespaces() || x.operation().GetCancelMessages().GetAllNamespaces()
+		if x.namespace != namespace && !everywhere {
 			continue
 		}
 		l.calls = append(l.calls, x)
@@ -162,7 +167,7 @@ func (x *exchange) definition() *sealanev1.Destination {
 // mayResend reports whether a call is a replay or a recover that may select an event's message at a destination.
 func (x *exchange) mayResend(e event, destination string) bool {
 	if p := x.operation().GetRecover(); p != nil {
-		return !p.DryRun && p.Destination == destination
+		return !p.DryRun && (p.Destination == destination || p.Destination == "")
 	}
 	p := x.operation().GetReplay()
 	switch {

@@ -28,6 +28,9 @@ func (r *run) reachRemainingGoals(goals []goal) {
 			err = r.tryMinimal(g, namespace)
 		}
 		r.must(nil)
+		if g.call() == "pause_cluster" {
+			r.undoMaintenance()
+		}
 		if err != nil {
 			r.t.Errorf("the goal %q is never reached: %v", g, err)
 		}
@@ -35,7 +38,10 @@ func (r *run) reachRemainingGoals(goals []goal) {
 }
 
 // undoes has the operations that need another one before them.
-var undoes = map[string]string{"resume_lane": "pause_lane", "activate_node": "drain_node"}
+var undoes = map[string]string{
+	"resume_lane": "pause_lane", "activate_node": "drain_node", "resume_cluster": "pause_cluster",
+	"restore_namespace": "delete_namespace",
+}
 
 // tryMinimal returns nil if a goal's minimal request succeeds or, for an impossible goal, is refused.
 func (r *run) tryMinimal(g goal, namespace string) error {
@@ -56,7 +62,7 @@ func (r *run) tryMinimal(g goal, namespace string) error {
 
 // preparation has the calls that fill a new namespace. reaction is that of the payload.
 var preparation = []struct{ method, request, reaction string }{
-	{method: "ApplyPlatform", request: `{"platform": {"reveal_secrets": true}}`},
+	{method: "ApplyPlatform", request: `{"platform": {"reveal_secrets": true, "deletion_grace": "3600s"}}`},
 	{method: "CreateNamespace", request: `{"name": "$namespace", "reason": "r", "streams": ["events"]}`},
 	{method: "CreateApiKey", request: `{"name": "deploy", "reason": "r", "roles": ["reader"]}`},
 	{method: "CreatePortalLink", request: `{}`},

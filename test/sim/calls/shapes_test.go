@@ -32,7 +32,7 @@ var shapes = byKey(map[string]string{
 
 	// Dry runs. TestDryRunsAgreeWithApplies also previews the platform.
 	"PreviewApplyRequest": `definitions`,
-	"DefinitionRequest":   `apply_stream | apply_destination | apply_subscription`,
+	"DefinitionRequest":   `apply_stream | apply_destination | apply_subscription | update_destination`,
 
 	// Destinations.
 	"ApplyDestinationRequest UpdateDestinationRequest": `destination`,
@@ -106,24 +106,25 @@ var shapes = byKey(map[string]string{
 	"CreateOperationRequest":     `operation_id reason`,
 	"Replay Purge AbandonExport": `filter | message_ids`,
 	"Resolve":                    `verdict evidence filter | verdict evidence message_id attempt generation?`,
-	"CancelMessages":             `destination | subscription`,
+	"CancelMessages":             `destination | subscription | destination | all_destinations | all_namespaces`,
 	"PauseLane ResetCircuit":     `destination | destination | destination="$stream:$subscription"`,
 	"ResumeLane":                 `destination slot? | destination skip_missed`,
 	"CloseLane":                  `destination slot? | destination delete_destination`,
-	"RepinMessages Recover":      `destination`,
+	"RepinMessages":              `destination`,
+	"Recover":                    `destination message_id? | destination message_id? | all_destinations | all_namespaces`,
 	"CancelOperation":            `operation_id`,
 	"Seek":                       `subscription to`,
 	"DeleteSubscription":         `subscription force | subscription`,
 	"DeleteStream":               `stream force | stream`,
 	"Erase":                      `stream`,
-	"DeleteNamespace":            `namespace`,
-	"ApplyEndpointDefaults":      `namespace? | all_namespaces`,
-	"MoveReplica":                `shard from_node_id to_node_id`,
-	"TransferLeadership":         `shard`,
-	"RepairReplicas":             `shard? | control_group | shard from_node_id`,
-	"AddNode":                    `peer_address`,
-	"AddShards":                  `to`,
-	"SetReplicas":                `replicas`,
+	"DeleteNamespace PauseNamespace ResumeNamespace RestoreNamespace": `namespace`,
+	"ApplyEndpointDefaults": `namespace? | all_namespaces`,
+	"MoveReplica":           `shard from_node_id to_node_id`,
+	"TransferLeadership":    `shard`,
+	"RepairReplicas":        `shard? | control_group | shard from_node_id`,
+	"AddNode":               `peer_address`,
+	"AddShards":             `to`,
+	"SetReplicas":           `replicas`,
 })
 
 const groupShape = `stream type? lease retry_delay_seconds profile? messages_per_tick? blocking_timeout_ms? max_retries?

@@ -53,6 +53,16 @@ var stories = map[string]struct {
 		{call: "recover", request: `{"destination": "story"}`},
 		{call: "recover", request: `{"destination": "story", "ignore_expire_at": true}`},
 	}},
+	"paused": {webhooks: 2, steps: []storyStep{
+		{call: "pause_cluster", request: `{}`},
+		{call: "pause_namespace", request: `{"namespace": "$namespace"}`},
+		{call: "Publish", request: `{"stream": "events", "payload": "$payload", "event_type": "promo.sale"}`},
+		{call: "Publish", request: `{"stream": "events", "payload": "$payload", "event_type": "order.paid"}`},
+		{call: "resume_cluster", request: `{}`},
+		{call: "cancel_messages", request: `{"all_destinations": true, "event_type": "promo.*", "include_held": true}`},
+		{call: "Submit", request: `{"destination": "story", "payload": "$payload"}`},
+		{call: "resume_namespace", request: `{"namespace": "$namespace"}`},
+	}},
 	// The lane has room for two events, so the stream holds the others back.
 	"cancelled-promotion": {webhooks: 2, steps: []storyStep{
 		{call: "pause_lane", request: `{"destination": "story"}`, byCustomer: true},

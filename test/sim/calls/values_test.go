@@ -17,6 +17,8 @@ var undrawn = []string{
 	"page_token",
 	// run.followPreviews takes these from the responses.
 	"confirms", "selector",
+	// Output only.
+	"DeleteNamespace.grace",
 }
 
 func isUndrawn(field protoreflect.FieldDescriptor) bool {
@@ -53,7 +55,7 @@ var values = byKey(map[string]string{
 	"namespace in_namespace CreateNamespaceRequest.name":                `"$namespace"`,
 	"GetNamespaceRequest.name UpdateNamespaceRequest.name":              `"$namespace"`,
 	"DeleteNamespaceRequest.name DeleteNamespace.namespace":             `"$customer"`,
-	"RevokeNamespaceRequest.name":                                       `"$customer"`,
+	"RevokeNamespaceRequest.name RestoreNamespace.namespace":            `"$customer"`,
 	"destination Destination.name ApplyDestinationRequest.name":         `"$destination"`,
 	"UpdateDestinationRequest.name GetDestinationRequest.name":          `"$destination"`,
 	"DeleteDestinationRequest.name":                                     `"$destination"`,
@@ -205,6 +207,7 @@ var values = byKey(map[string]string{
 	"sha256":                                               `"${newKey.of}"`,
 	"RevokeApiKeyRequest.id":                               `"$key"`,
 	"roles":                                                `["reader"] | ["admin", "submitter", "consumer"]`,
+	"deletion_grace":                                       `"3s" | "3600s"`,
 	"user":                                                 `"u-17" | "Zoë <zoe@example.com>"`,
 	"theme":                                                `"dark" | "light"`,
 	"example schema":                                       `"{}"`,
