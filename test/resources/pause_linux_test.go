@@ -37,6 +37,9 @@ func BenchmarkPause(b *testing.B) {
 		return out
 	}
 
+	report("pause-s", "cluster", "pause")
+	report("idle-resume-s", "cluster", "resume")
+
 	delivered := int(p.delivered.Load())
 	report("pause-s", "cluster", "pause")
 	p.forEach(p.customers, p.publish)

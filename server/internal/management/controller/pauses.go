@@ -23,6 +23,8 @@ import (
 const (
 	// copyWithin bounds one try to give a shard the pauses. A later change waits for no longer than that.
 	copyWithin = 2 * time.Second
+	// readWithin is how long the shards that have been read wait for the others.
+	readWithin = 250 * time.Millisecond
 	// copyRetry is the pause after a try has failed.
 	copyRetry = 250 * time.Millisecond
 	// asleep is the wait of a worker that only a change of the control group's state can give work.
@@ -63,9 +65,10 @@ func (p *pauseCopier) round(ctx context.Context) error {
 	}
 	reach := &catalog.ReachPauses{Version: cluster.Pauses.Version, Shards: uint32(len(shards))}
 	errs := make([]error, len(shards))
+	ahead := p.readAhead(ctx, shards, reach.Version)
 	_ = wait.Each(shards, func(i int, sh *group.Shard) error { // errs has the errors
-		if had, _ := p.copied.Load(sh.Number); had != reach.Version {
-			errs[i] = p.copyTo(ctx, sh)
+		if !p.has(sh, reach.Version) {
+			errs[i] = p.copyTo(ctx, sh, ahead[i])
 		}
 		if errs[i] == nil {
 			p.copied.Store(sh.Number, reach.Version)
@@ -83,26 +86,61 @@ func (p *pauseCopier) round(ctx context.Context) error {
 	return errors.Join(append(errs, err)...)
 }
 
-// copyTo makes a shard's pauses equal those of the control group.
-//
-// It reads the shard first, and the control group after a confirmation of its leader. So it cannot bring a shard back
-// to pauses that are older than the shard's own. It proposes even if nothing differs, because the new revision makes
-// the shard refuse a command that a former leader still has under way.
-func (p *pauseCopier) copyTo(ctx context.Context, sh *group.Shard) error {
-	ctx, cancel := context.WithTimeout(ctx, copyWithin)
+func (p *pauseCopier) has(sh *group.Shard, version uint64) bool {
+	had, _ := p.copied.Load(sh.Number)
+	return had == version
+}
+
+// pausePlan is what turns one revision of a shard's pauses into those of the control group.
+type pausePlan struct {
+	revision uint64
+	changes  []shard.Pause
+}
+
+// readAhead plans the change of every shard before any is changed. After a resume, the first shards send their whole
+// backlog at once, which would slow the reads of the rest. The plan is nil for a shard that does not answer in time.
+func (p *pauseCopier) readAhead(ctx context.Context, shards []*group.Shard, version uint64) []*pausePlan {
+	ctx, cancel := context.WithTimeout(ctx, readWithin)
 	defer cancel()
+	plans := make([]*pausePlan, len(shards))
+	_ = wait.Each(shards, func(i int, sh *group.Shard) error {
+		if !p.has(sh, version) {
+			plans[i], _ = p.plan(ctx, sh) // copyTo tries again, and reports the error
+		}
+		return nil
+	})
+	return plans
+}
+
+// plan reads the shard first, and the control group after a confirmation of its leader. So its result cannot bring a
+// shard back to pauses that are older than the shard's own.
+func (p *pauseCopier) plan(ctx context.Context, sh *group.Shard) (*pausePlan, error) {
 	revision, have, err := p.readShard(ctx, sh)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := p.groups.Control.Refresh(ctx); err != nil {
-		return err
+		return nil, err
 	}
 	wanted, err := p.readWanted(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	changes := pauseChanges(have, wanted)
+	return &pausePlan{revision: revision, changes: pauseChanges(have, wanted)}, nil
+}
+
+// copyTo makes a shard's pauses equal those of the control group. It makes a plan if it is given none. It proposes even
+// if nothing differs, because the new revision makes the shard refuse a command that a former leader still has under
+// way.
+func (p *pauseCopier) copyTo(ctx context.Context, sh *group.Shard, plan *pausePlan) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, copyWithin)
+	defer cancel()
+	if plan == nil {
+		if plan, err = p.plan(ctx, sh); err != nil {
+			return err
+		}
+	}
+	revision, changes := plan.revision, plan.changes
 	for {
 		page := changes[:min(len(changes), shard.MaxPauseChanges)]
 		_, err := propose.Accepted(sh.Do(ctx, replication.Engine, &shard.SetPauses{Revision: revision, Changes: page}))
