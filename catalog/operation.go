@@ -255,7 +255,8 @@ type OperationTarget struct {
 type Sweep struct {
 	Through      string `json:"through,omitempty"`      // the last definition that was passed, as namespace/name
 	Destinations uint64 `json:"destinations,omitempty"` // those in which a part has found something
-	Left         string `json:"left,omitempty"`         // what the first incomplete part has left undone
+	Incomplete   uint64 `json:"incomplete,omitempty"`   // those in which a part has left something undone
+	Left         string `json:"left,omitempty"`         // what the first of those parts have left
 }
 
 // ReplicaResult is what verify_digests found at one replica.

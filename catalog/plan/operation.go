@@ -132,7 +132,8 @@ func (c *cluster) finish(o *catalog.Operation) {
 		// change.
 		left := t.Skipped > 0 && o.Kind != catalog.ApplyEndpointDefaults && !o.Kind.Sweeps()
 		if o.Kind.Sweeps() && t.Sweep.Left != "" {
-			c.end(o, catalog.OperationOutstanding, t.Sweep.Left)
+			c.end(o, catalog.OperationOutstanding,
+				fmt.Sprintf("something is left in %d of the destinations: %s", t.Sweep.Incomplete, t.Sweep.Left))
 			return
 		}
 		if t.State != catalog.TargetCompleted || t.Failed > 0 || left {

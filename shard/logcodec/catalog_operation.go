@@ -118,6 +118,7 @@ func targetToLog(t *catalog.OperationTarget) *logv1.OperationTarget {
 
 		Through:      t.Sweep.Through,
 		Destinations: t.Sweep.Destinations,
+		Incomplete:   t.Sweep.Incomplete,
 		Left:         t.Sweep.Left,
 	}
 	for _, r := range t.Replicas {
@@ -145,7 +146,7 @@ func targetFromOperationLog(m *logv1.OperationTarget) (*catalog.OperationTarget,
 		Node:       m.Node,
 		Detail:     m.Detail,
 		Reason:     m.Reason,
-		Sweep:      catalog.Sweep{Through: m.Through, Destinations: m.Destinations, Left: m.Left},
+		Sweep:      catalog.Sweep{Through: m.Through, Destinations: m.Destinations, Incomplete: m.Incomplete, Left: m.Left},
 	}
 	for _, r := range m.Replicas {
 		if err := known(r); err != nil {

@@ -30,6 +30,7 @@ func shorterRetention(s *streamer) {
 	r.SetScript(testreceiver.ByBody(map[string]int{"bad": http.StatusUnprocessableEntity, "good": http.StatusOK}))
 	body := func(fields string) string { return fmt.Sprintf(`{"http": {"url": %q}%s}`, r.URL, fields) }
 	s.put("destinations/hook", body(""))
+	s.warns(s.previewHook(body(`, "dead_letter": {"retention": "60s"}`)).Warnings, "there are none yet")
 	s.submitSettled("hook", "bad", 20)
 	s.submitSettled("hook", "good", 3)
 	pass(2 * time.Minute)

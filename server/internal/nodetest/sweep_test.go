@@ -119,3 +119,28 @@ func (p *platformBench) sweepRoles(t *testnode.T) {
 	tenant.refused("GET operations/"+everywhere.OperationId, "", "OPERATION_NOT_FOUND", "")
 	tenant.wantSwept(tenant.operateIn(nil, `"cancel_messages": {"all_destinations": true}`), 0, 0)
 }
+
+func TestWithdrawalSaysWhatItLeaves(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		r := newReceiver(t)
+		r.SetScript(testreceiver.Always(http.StatusGatewayTimeout))
+		s := newStreamer(t, t.StartNode())
+		for _, name := range []string{"a", "b"} {
+			s.publish("events", "x", s.signUp(name, r.URL, "")...)
+		}
+		pass(time.Second)
+		s.noteOf(`"pause_cluster": {}`)
+		as := s.signUp("c", r.URL, "")
+		for range 10 {
+			s.publish("events", "x", as...)
+		}
+		pass(time.Second)
+		rest(s, &sealanev1.Operation{}, "POST operations",
+			`{"operation_id": "slow", "reason": "r", "cancel_messages": {"all_namespaces": true, "rate_per_second": 1}}`)
+		resumed := rest(s, &sealanev1.Operation{}, "POST operations", `{"operation_id": "early", "reason": "r", "resume_cluster": {}}`)
+		s.warns(resumed.Warnings, "operation slow is still cancelling")
+		s.contains("what is left", s.awaitEnd("slow").GetError().GetMessage(),
+			"of the destinations: a/hook: 1 still in flight or uncertain; b/hook: 1 still in flight or uncertain")
+	})
+}

@@ -28,7 +28,7 @@ func (a *App) PreviewDeletion(cmd, show *cobra.Command, args []string, effect st
 	if a.JSON() {
 		return nil
 	}
-	_, err := fmt.Fprintf(a.Out, "\n%s Nothing was changed.\nA deletion also takes whatever is added until it runs.\n",
+	_, err := fmt.Fprintf(a.Out, "\n%s Nothing was changed.\nThe command also takes whatever is added until it runs.\n",
 		a.Advice(effect))
 	return err
 }

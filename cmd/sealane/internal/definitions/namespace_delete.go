@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -39,8 +40,8 @@ func namespaceDelete(a *cli.App) *cobra.Command {
 		// either if the command will be refused anyway.
 		reason, _ := cmd.Flags().GetString("reason")
 		if a.CanAsk() && reason != "" && name != undeletable {
-			question := fmt.Sprintf("Delete the namespace %s with its usage and all the data that it has by then, "+
-				"for good%s?", name, graceText(a, cmd, now))
+			question := fmt.Sprintf("Delete the namespace %s with its usage and all the data that it has by then%s?",
+				name, cmp.Or(graceText(a, cmd, now), ", for good"))
 			if err := a.Confirm(*yes, question); err != nil {
 				return err
 			}

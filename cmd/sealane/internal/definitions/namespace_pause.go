@@ -44,8 +44,8 @@ func namespaceResume(a *cli.App) *cobra.Command {
 
 func namespaceRestore(a *cli.App) *cobra.Command {
 	const long = `Takes back a deletion during the platform's deletion_grace. The same keys, links and secrets work
-again, and waiting messages are sent. "recover --all-destinations" sends those that have expired meanwhile; retention
-keeps them for at least another day.`
+again, and waiting messages are sent. "recover --all-destinations --since 7d" sends those that have expired meanwhile;
+retention keeps them for at least another day.`
 	return namespaceOperation(a, "restore", "Bring a deleted namespace back", long,
 		func(req *sealanev1.CreateOperationRequest, name string) {
 			req.Parameters = &sealanev1.CreateOperationRequest_RestoreNamespace{

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -184,6 +185,8 @@ func namespaceState(n *sealanev1.Namespace) string {
 	switch {
 	case n.GetDeletionId() != "":
 		return "being deleted by operation " + n.GetDeletionId()
+	case n.GetSuspended() != nil && n.GetDeleteAt().AsTime().Before(time.Now()): // only the cluster's running time counts
+		return "deleted; can still be restored"
 	case n.GetSuspended() != nil:
 		return "deleted; can be restored until " + cli.Time(n.GetDeleteAt())
 	case !n.GetActive():

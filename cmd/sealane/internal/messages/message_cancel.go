@@ -74,7 +74,7 @@ func messageCancel(a *cli.App) *cobra.Command {
 		"only what is scheduled for this time or later, or for this long from now")
 	f.Uint32Var(&choice.RatePerSecond, "rate", 0, "messages per second across all shards, up to 100000; 0 means 1000")
 	f.BoolVar(&choice.IncludeHeld, "include-held", false,
-		"also cancel the events that wait in a stream, and keep a portal link from sending any of them again")
+		"also cancel the events that wait in a stream, and keep a portal link from sending the cancelled ones again")
 	f.BoolVar(&choice.IncludeRestored, "include-restored", false,
 		"also cancel the waiting messages from a restore, although the old cluster may have sent them")
 	f.BoolVar(&choice.DryRun, "dry-run", false, "count, show a sample, and change nothing")
@@ -113,6 +113,8 @@ func (p *cancelChoice) start(a *cli.App, cmd *cobra.Command, o operations.Flags)
 	req := &sealanev1.CreateOperationRequest{
 		Parameters: &sealanev1.CreateOperationRequest_CancelMessages{CancelMessages: &p.CancelMessages},
 	}
+	// The resume that follows in a script must not overtake the cancellation.
+	o.Wait = o.Wait || (p.AllDestinations || p.AllNamespaces) && !o.NoWait
 	if err := operations.Confirm(a, cmd, p.yes, req, "Cancel %s of "+p.scope()+"?"); err != nil {
 		return err
 	}

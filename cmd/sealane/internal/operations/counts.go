@@ -133,9 +133,34 @@ func printCounts(a *cli.App, op *sealanev1.Operation) {
 		return
 	}
 	printDetails(a, op)
+	if op.GetState() == sealanev1.OperationState_COMPLETED_WITH_OUTSTANDING && isSweep(op) {
+		printLeftBySweep(a, op)
+	}
 	if isDryRun(op) {
 		printSample(w, op)
 	}
+}
+
+func isSweep(op *sealanev1.Operation) bool {
+	cancel, recovery := op.GetCancelMessages(), op.GetRecover()
+	return cancel.GetAllDestinations() || cancel.GetAllNamespaces() ||
+		recovery.GetAllDestinations() || recovery.GetAllNamespaces()
+}
+
+// printLeftBySweep says where an operation on all destinations has left something, and what to do about it.
+func printLeftBySweep(a *cli.App, op *sealanev1.Operation) {
+	left := op.GetError().GetMessage()
+	fmt.Fprintf(a.Out, "  %s\n", cli.Printable(left))
+	try := "run the command for one of them to see what it leaves"
+	switch {
+	case op.GetCancelMessages() == nil:
+	case op.GetProgress().GetFailed() > 0:
+		try = "after a restore from a backup, add --include-restored"
+	case strings.Contains(left, "uncertain"):
+		try = "a retry may still send those; end them with `sealane uncertain resolve --namespace NAME --destination NAME " +
+			"--verdict dead-letter --reason TEXT`, and repeat this command until it leaves nothing"
+	}
+	fmt.Fprintf(a.Out, "  %-8s %s\n", "try", try)
 }
 
 // printDetails prints the labelled lines below an operation's counts.
@@ -260,8 +285,11 @@ func printMoves(a *cli.App, op *sealanev1.Operation) {
 				op.GetSeek().GetSubscription(), m.GetFrom(), a.AddrFlag())
 		}
 	}
+	goesBack := func(m *sealanev1.CursorMove) bool { return m.GetEntries() < 0 }
 	if isDryRun(op) {
 		fmt.Fprintln(a.Out, "  nothing was changed")
+	} else if slices.ContainsFunc(op.GetProgress().GetMoves(), goesBack) {
+		fmt.Fprintf(a.Out, "  %-8s messages made of those entries meanwhile stay; `sealane message cancel` ends them\n", "note")
 	}
 }
 

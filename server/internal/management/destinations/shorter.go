@@ -72,9 +72,13 @@ func (ins *Installer) ShorterLives(
 			continue
 		}
 		effect := l.things + " that are older are removed at once; they could not be counted"
-		if old, kept, err := ins.countOlder(ctx, last, &l, to); err == nil && kept == 0 {
+		switch old, kept, err := ins.countOlder(ctx, last, &l, to); {
+		case err != nil:
+		case kept == 0 && l.field == "dead_letter.retention" && to < time.Hour: // probably meant as months
+			effect = l.things + " are removed when they are that old; there are none yet"
+		case kept == 0:
 			continue
-		} else if err == nil {
+		default:
 			effect = fmt.Sprintf("all %d %s are removed when they are that old, %s of them at once", kept, l.things,
 				countText(old))
 			removed += old

@@ -241,8 +241,13 @@ func (s *Service) registerCluster(ctx context.Context, op *catalog.RegisterOpera
 	}
 	quick := []catalog.OperationKind{catalog.UpgradeCluster, catalog.ApplyEndpointDefaults, catalog.ResumeCluster}
 	if slices.Contains(quick, op.Kind) || r.Operation.ChangesPause {
+		warnings := s.warnOfCancellations(op)
 		s.settle(ctx, op.ID)
-		return s.operation(ctx, id, false)
+		out, err := s.operation(ctx, id, false)
+		if err == nil {
+			out.Warnings = append(out.Warnings, warnings...)
+		}
+		return out, err
 	}
 	return s.show(r.Operation), nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
+	"github.com/sealane/sealane/server/internal/mapping/convert"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -128,4 +129,20 @@ func setSweepParameters(out *sealanev1.Operation, p *catalog.OperationParams) {
 		r.AllDestinations = p.Namespace != ""
 		r.AllNamespaces = p.Namespace == ""
 	}
+}
+
+// warnOfCancellations warns a resume of the cancellations across destinations that it overtakes.
+func (s *Service) warnOfCancellations(op *catalog.RegisterOperation) (warnings []string) {
+	if op.Kind != catalog.ResumeCluster && op.Kind != catalog.ResumeNamespace {
+		return nil
+	}
+	open, _ := catalog.OpenOperations(s.groups.ControlState()) // a failed read costs only the warning
+	for _, o := range open {
+		covered := o.Params.Namespace == "" || o.Params.Namespace == op.Params.Namespace
+		if o.Kind == catalog.CancelSweep && covered && !o.Params.Each.DryRun {
+			warnings = append(warnings, "operation "+convert.PublicOperationID(o.ID)+" is still cancelling messages, and "+
+				"those that it has not reached are sent now; pause again until it has ended")
+		}
+	}
+	return warnings
 }

@@ -133,6 +133,9 @@ func (w *sweep) page(ctx context.Context, names []catalog.Name) error {
 	return w.record(ctx, "")
 }
 
+// maxLeftBytes bounds the list of what a sweep has left, so that the operation's detail has room for its count.
+const maxLeftBytes = catalog.MaxDetailBytes - 64
+
 // add counts the result of a part, which is zero if the destination needed none.
 func (w *sweep) add(n catalog.Name, part *catalog.Operation) {
 	t := &w.target
@@ -151,8 +154,15 @@ func (w *sweep) add(n catalog.Name, part *catalog.Operation) {
 	if done.GetMatched()+held > 0 {
 		t.Sweep.Destinations++
 	}
-	if left != "" && t.Sweep.Left == "" {
-		t.Sweep.Left = fmt.Sprintf("the first destination with something left is %s/%s: %s", n.Namespace, n.Name, left)
+	if left == "" {
+		return
+	}
+	t.Sweep.Incomplete++
+	switch one := fmt.Sprintf("%s/%s: %s", n.Namespace, n.Name, left); {
+	case t.Sweep.Left == "":
+		t.Sweep.Left = one
+	case len(t.Sweep.Left)+len(one) < maxLeftBytes:
+		t.Sweep.Left += "; " + one
 	}
 }
 

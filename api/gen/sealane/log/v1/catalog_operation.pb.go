@@ -1172,8 +1172,10 @@ type OperationTarget struct {
 	Through string `protobuf:"bytes,20,opt,name=through,proto3" json:"through,omitempty"`
 	// A sweep: the destinations in which something was found.
 	Destinations uint64 `protobuf:"varint,21,opt,name=destinations,proto3" json:"destinations,omitempty"`
-	// A sweep: what the first incomplete part has left.
-	Left          string `protobuf:"bytes,22,opt,name=left,proto3" json:"left,omitempty"`
+	// A sweep: what the first incomplete parts have left.
+	Left string `protobuf:"bytes,22,opt,name=left,proto3" json:"left,omitempty"`
+	// A sweep: the destinations in which something was left.
+	Incomplete    uint64 `protobuf:"varint,23,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1311,6 +1313,13 @@ func (x *OperationTarget) GetLeft() string {
 		return x.Left
 	}
 	return ""
+}
+
+func (x *OperationTarget) GetIncomplete() uint64 {
+	if x != nil {
+		return x.Incomplete
+	}
+	return 0
 }
 
 // What was found at one replica.
@@ -1664,7 +1673,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x05count\x18\f \x01(\rR\x05count\x12\x14\n" +
 	"\x05grace\x18\r \x01(\x03R\x05grace\x121\n" +
 	"\x04each\x18\x0e \x01(\v2\x1d.sealane.log.v1.OperationWorkR\x04each\x12\"\n" +
-	"\rdry_run_index\x18\x0f \x01(\x04R\vdryRunIndex\"\xda\x03\n" +
+	"\rdry_run_index\x18\x0f \x01(\x04R\vdryRunIndex\"\xfa\x03\n" +
 	"\x0fOperationTarget\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12:\n" +
 	"\x05state\x18\x02 \x01(\x0e2$.sealane.log.v1.OperationTargetStateR\x05state\x12\x1f\n" +
@@ -1683,7 +1692,10 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x06reason\x18\f \x01(\tR\x06reason\x12\x18\n" +
 	"\athrough\x18\x14 \x01(\tR\athrough\x12\"\n" +
 	"\fdestinations\x18\x15 \x01(\x04R\fdestinations\x12\x12\n" +
-	"\x04left\x18\x16 \x01(\tR\x04left\"Y\n" +
+	"\x04left\x18\x16 \x01(\tR\x04left\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x17 \x01(\x04R\n" +
+	"incomplete\"Y\n" +
 	"\rReplicaResult\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12\x16\n" +
 	"\x06result\x18\x02 \x01(\tR\x06result\x12\x16\n" +
