@@ -31,6 +31,11 @@ func (c *Client) Definitions() sealanev1.DefinitionServiceClient {
 	return sealanev1.NewDefinitionServiceClient(&router{c: c})
 }
 
+// SignIn returns the generated client by which a program gets a person's token, as `sealane login` does.
+func (c *Client) SignIn() sealanev1.SignInServiceClient {
+	return sealanev1.NewSignInServiceClient(&router{c: c})
+}
+
 // Portal returns the generated client for the links to customers' portals. Its calls are retried on other nodes.
 func (c *Client) Portal() sealanev1.PortalServiceClient {
 	return sealanev1.NewPortalServiceClient(&router{c: c})

@@ -7,10 +7,12 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -70,7 +72,14 @@ func Dial(addr string, o Options) (*Client, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
+	tokens := newTokenSource(o)
+	if tokens != nil {
+		o.DialOptions = append(slices.Clip(o.DialOptions), grpc.WithPerRPCCredentials(tokens))
+	}
 	c := newClient(o, seeds, func(addr string) (link, error) { return dialLink(addr, o) })
+	if tokens != nil {
+		tokens.client = c
+	}
 	// Report options that gRPC rejects now, rather than at the first call.
 	if err := c.nodes.openAll(); err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: DialOptions: %w", ErrOptions, err), c.Close())

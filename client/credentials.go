@@ -64,7 +64,7 @@ func (k apiKey) GetRequestMetadata(context.Context, ...string) (map[string]strin
 // RequireTransportSecurity keeps the API key off unencrypted connections, unless the program has allowed them.
 func (k apiKey) RequireTransportSecurity() bool { return !k.plaintext }
 
-// validKey reports whether the API key is a valid header value.
-func (o Options) validKey() bool {
-	return strings.IndexFunc(o.APIKey, func(c rune) bool { return c <= ' ' || c > '~' }) < 0
+// isHeaderValue reports whether a credential can be sent in a header.
+func isHeaderValue(text string) bool {
+	return strings.IndexFunc(text, func(c rune) bool { return c <= ' ' || c > '~' }) < 0
 }

@@ -68,9 +68,15 @@ type Options struct {
 	// APIKey identifies the caller, and needs TLS or AllowPlaintext. If it is empty, the certificate in TLS does, or
 	// the node has no authentication.
 	APIKey string
-	// AllowPlaintext sends APIKey although TLS is nil. It is for nodes with --api-plaintext, where a service mesh or a
-	// local proxy encrypts the connections. Unless Static is set, the API key also goes to the addresses that nodes
-	// advertise.
+	// Token returns a token of an identity provider that the nodes trust, in place of APIKey. It is called by one
+	// goroutine at a time, when a call finds that half of the last token's remaining life has passed. If it fails, the
+	// last token is used for as long as it lasts.
+	Token func(context.Context) (string, error)
+	// TokenFile is like Token, for a file that another program keeps current, as Kubernetes does.
+	TokenFile string
+	// AllowPlaintext sends APIKey or the token although TLS is nil. It is for nodes with --api-plaintext, where a service
+	// mesh or a local proxy encrypts the connections. Unless Static is set, the credential also goes to the addresses
+	// that nodes advertise.
 	AllowPlaintext bool
 	// NoProxy connects to the nodes directly, whatever HTTPS_PROXY says.
 	NoProxy bool
@@ -115,11 +121,23 @@ func (o Options) validate() error {
 		errs = append(errs,
 			fmt.Errorf("%w: APIKey needs TLS: it must not travel in clear, unless AllowPlaintext is set", ErrOptions))
 	}
-	if !o.validKey() {
+	if !isHeaderValue(o.APIKey) {
 		errs = append(errs,
 			fmt.Errorf("%w: APIKey has a character that keys do not have, perhaps a line break", ErrOptions))
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, o.validateToken())...)
+}
+
+func (o Options) validateToken() error {
+	switch {
+	case o.Token == nil && o.TokenFile == "":
+		return nil
+	case o.APIKey != "" || o.Token != nil && o.TokenFile != "":
+		return fmt.Errorf("%w: only one of APIKey, Token and TokenFile may be set", ErrOptions)
+	case o.TLS == nil && !o.AllowPlaintext:
+		return fmt.Errorf("%w: a token needs TLS: it must not travel in clear, unless AllowPlaintext is set", ErrOptions)
+	}
+	return nil
 }
 
 // addresses parses a comma-separated list of host:port and removes duplicates.

@@ -36,6 +36,7 @@ import (
 	"github.com/sealane/sealane/server/internal/service/portal"
 	"github.com/sealane/sealane/server/internal/service/preview"
 	"github.com/sealane/sealane/server/internal/service/query"
+	"github.com/sealane/sealane/server/internal/service/signin"
 	"github.com/sealane/sealane/server/internal/service/streams"
 	"github.com/sealane/sealane/server/tracing"
 	"github.com/sealane/sealane/shard"
@@ -163,6 +164,7 @@ func (n *Node) startServices() *frontend.Services {
 		Stream:       streamService{logs, n.ingest.Publisher()},
 		Subscription: subscriptionService{subscriptions, consumers},
 		Cluster:      clusterapi.New(n.cfg, n.groups, n.reader, n.surveyor, n.meter, n.gate, n.upgrader),
+		SignIn:       &signin.Service{Security: n.security},
 		OverQuota:    n.intake.Refusal,
 		Failures:     n.failures,
 		Unready:      n.unready,

@@ -36,7 +36,8 @@ func (n *Node) faults() []*peerv1.Fault {
 	return slices.Concat(own, n.keeper.Faults(), n.member.ClockFaults(), n.backups.Faults(), n.archiver.Faults())
 }
 
-// securityFaults returns the faults of the node's certificates, the files that it reloads, and its audit log.
+// securityFaults returns the faults of the node's certificates, the files that it reloads, its issuers and its
+// audit log.
 func (n *Node) securityFaults() (faults []*peerv1.Fault) {
 	add := func(kind finding.Kind, cause string) {
 		if cause == "" {
@@ -63,6 +64,7 @@ func (n *Node) securityFaults() (faults []*peerv1.Fault) {
 	if refused := n.security.RefusedFiles(); refused != "" {
 		add(finding.FileRefused, "a changed file cannot be used: "+refused)
 	}
+	add(finding.IssuerFailing, n.security.IssuerProblems())
 	if err := n.security.Audit.Problem(); err != nil {
 		add(finding.AuditFailing, "the audit log fails: "+err.Error())
 	}

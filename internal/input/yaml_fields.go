@@ -32,8 +32,8 @@ func Message(doc *yaml.Node, m proto.Message, ignored func(protoreflect.FieldDes
 	return errors.Join(f.problems...)
 }
 
-// Struct reads a document into a Go struct of strings, times, slices and structs with yaml tags, and reports problems
-// as Message does. Its errors never quote a value, which could be a credential.
+// Struct reads a document into a Go struct of strings, booleans, times, maps of strings, slices and structs with yaml
+// tags, and reports problems as Message does. Its errors never quote a value, which could be a credential.
 func Struct(doc *yaml.Node, pointer any) error {
 	var f fileReader
 	f.goValue(doc, "", reflect.ValueOf(pointer).Elem())
@@ -226,6 +226,14 @@ func (f *fileReader) goValue(n *yaml.Node, path string, v reflect.Value) {
 		for i, value := range f.fields(n, path, names, names) {
 			f.goValue(value, join(path, names[i]), v.Field(i))
 		}
+	case v.Kind() == reflect.Map:
+		v.Set(reflect.ValueOf(f.texts(n, path)))
+	case v.Kind() == reflect.Bool:
+		on, err := Bool(n.Value)
+		if err != nil {
+			f.problem(n, path, "must be true or false")
+		}
+		v.SetBool(on)
 	case n.Kind == yaml.ScalarNode && n.Decode(target) == nil: // YAML defines a timestamp without a zone as UTC
 	case isTime:
 		var err error
@@ -235,4 +243,27 @@ func (f *fileReader) goValue(n *yaml.Node, path string, v reflect.Value) {
 	default:
 		f.problem(n, path, "must be a single value")
 	}
+}
+
+// texts reads a mapping from names to single values.
+func (f *fileReader) texts(n *yaml.Node, path string) map[string]string {
+	if !isMapping(n) {
+		f.problem(n, path, "must be a mapping from names to texts")
+		return nil
+	}
+	texts := map[string]string{}
+	for key, value := range Pairs(n) {
+		at := join(path, clipKey(key.Value))
+		switch _, seen := texts[key.Value]; {
+		case IsBareKey(n, value):
+			f.problem(key, path, BareKey)
+		case key.Kind != yaml.ScalarNode || value.Kind != yaml.ScalarNode || IsNull(value):
+			f.problem(value, at, "must be a single value")
+		case seen:
+			f.problem(key, at, "stands twice")
+		default:
+			texts[key.Value] = value.Value
+		}
+	}
+	return texts
 }

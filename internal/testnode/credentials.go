@@ -108,6 +108,12 @@ func (c *Credentials) SetPrincipals(principals ...Principal) {
 	c.Write(PrincipalsFile, text)
 }
 
+// AddPrincipals appends YAML to the file of principals: further entries of its list, or its issuers.
+func (c *Credentials) AddPrincipals(format string, args ...any) {
+	c.t.Helper()
+	c.Write(PrincipalsFile, fmt.Appendf(c.Read(PrincipalsFile), format+"\n", args...))
+}
+
 // TLS returns the settings of a client that shows no certificate.
 func (c *Credentials) TLS() *tls.Config { return &tls.Config{RootCAs: c.Roots} }
 

@@ -17,7 +17,7 @@ import (
 func TestFileOfPrincipals(t *testing.T) {
 	k := NewKey()
 	good := "- {name: a, roles: [reader], keys: [{id: \"" + k.ID + "\", sha256: " + k.SHA256 + "}]}\n"
-	if _, err := parse([]byte("principals:\n" + good)); err != nil {
+	if _, err := parse([]byte("principals:\n"+good), ""); err != nil {
 		t.Fatal(err)
 	}
 	for text, want := range map[string]string{
@@ -36,12 +36,12 @@ func TestFileOfPrincipals(t *testing.T) {
 		strings.Replace("principals:\n"+good, k.SHA256, k.Text, 1):                                                   "never the key",
 		strings.Replace("principals:\n"+good, k.ID, k.Text, 1):                                                       "keys[0].id",
 	} {
-		_, err := parse([]byte(text))
+		_, err := parse([]byte(text), "")
 		if !errors.Is(err, ErrFile) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), k.Text[20:40]) {
 			t.Errorf("%s\n%v, want %q", text, err, want)
 		}
 	}
-	if _, err := parse([]byte("principals: [{name: a b, roles: [king], namespace: _a}]")); strings.Count(err.Error(), ErrFile.Error()) != 3 {
+	if _, err := parse([]byte("principals: [{name: a b, roles: [king], namespace: _a}]"), ""); strings.Count(err.Error(), ErrFile.Error()) != 3 {
 		t.Errorf("not all at once: %v", err)
 	}
 }
@@ -77,7 +77,7 @@ func TestExpiry(t *testing.T) {
 
 // A certificate identifies at most one principal, and none after it has expired.
 func TestCertificateNames(t *testing.T) {
-	table, err := parse([]byte(`principals: [{name: a, roles: [reader], certificates: ["CN=a", a.example]}, {name: b, roles: [reader], certificates: [b.example]}]`))
+	table, err := parse([]byte(`principals: [{name: a, roles: [reader], certificates: ["CN=a", a.example]}, {name: b, roles: [reader], certificates: [b.example]}]`), "")
 	if err != nil {
 		t.Fatal(err)
 	}

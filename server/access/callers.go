@@ -7,11 +7,13 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/sealane/sealane/server/files"
+	"github.com/sealane/sealane/server/internal/base/issuer"
 )
 
 // Errors of callers.
@@ -35,10 +37,14 @@ type Principal struct {
 	Roles     Roles
 }
 
+// HidesPayloads reports whether the principal must not see payloads.
+func (p *Principal) HidesPayloads() bool { return p.Roles&HidePayloads != 0 }
+
 // Callers holds the principals of a node, and authenticates calls against them. The principals are replaced as a whole
 // when their file changes.
 type Callers struct {
 	set   *files.Set
+	dir   string // of the file
 	now   atomic.Pointer[table]
 	store KeyStore // nil if only the keys of the principals file are accepted
 	// revoked reports whether a key of the file is revoked; nil means that none is. It is a pointer so that Callers
@@ -50,7 +56,7 @@ type Callers struct {
 
 // Load reads the file of principals for the first time.
 func Load(path string) (*Callers, error) {
-	c := &Callers{set: files.New(path)}
+	c := &Callers{set: files.New(path), dir: filepath.Dir(path)}
 	if _, err := c.Refresh(); err != nil {
 		return nil, err
 	}
@@ -67,10 +73,13 @@ func (c *Callers) Refresh() (changed bool, err error) {
 	if !changed {
 		return false, nil
 	}
-	t, err := parse(b[0])
+	t, err := parse(b[0], c.dir)
 	c.invalid = err
 	if err != nil {
 		return false, err
+	}
+	if before := c.now.Load(); before != nil {
+		t.keepProviders(before)
 	}
 	c.now.Store(t)
 	return true, nil
@@ -93,9 +102,10 @@ type Caller struct {
 
 	from      *Callers // the Callers that authenticated this caller; nil while authentication is off
 	presented credential
+	token     *verifiedToken // replaces presented for the token of an issuer
 	checked   atomic.Pointer[table]
 	stored    bool      // the key is from the store, not the file
-	expires   time.Time // when the key expires; zero for a key without expiry, and for a certificate
+	expires   time.Time // bounds the API keys and portal links that the caller makes; zero if nothing does
 	visit     visit     // set only while the caller acts in a namespace other than its credential's
 }
 
@@ -117,7 +127,7 @@ func Nobody() *Caller { return &Caller{} }
 const bearer = "bearer "
 
 // Caller authenticates a call from its Authorization header and the leaf of its connection's verified chain. If there
-// is an API key, valid or not, the certificate is ignored.
+// is an API key or a token, valid or not, the certificate is ignored.
 func (c *Callers) Caller(authorization []string, certificate *x509.Certificate) (*Caller, error) {
 	presented := credential{certificate: certificate}
 	switch {
@@ -125,10 +135,16 @@ func (c *Callers) Caller(authorization []string, certificate *x509.Certificate) 
 		return nil, ErrCredential
 	case len(authorization) == 1:
 		text := authorization[0]
-		if len(text) != len(bearer)+keyBytes || !strings.EqualFold(text[:len(bearer)], bearer) {
+		if len(text) < len(bearer) || !strings.EqualFold(text[:len(bearer)], bearer) {
 			return nil, ErrCredential
 		}
 		text = text[len(bearer):]
+		if issuer.IsToken(text) {
+			return c.tokenCaller(text)
+		}
+		if len(text) != keyBytes {
+			return nil, ErrCredential
+		}
 		presented = credential{key: keyID(text), sum: sha256.Sum256([]byte(text))}
 	case certificate == nil:
 		return nil, ErrNoCredential
@@ -206,6 +222,9 @@ func (c *Caller) Still() error {
 	if c.from == nil {
 		return nil
 	}
+	if c.token != nil {
+		return c.stillToken()
+	}
 	if c.stored {
 		return c.stillStored()
 	}
@@ -220,7 +239,8 @@ func (c *Caller) Still() error {
 	if err != nil {
 		return err
 	}
-	if who.Name != c.Name || who.Namespace != c.Home() || who.Roles&c.Roles != c.Roles {
+	narrowed := who.Roles&c.Roles != c.Roles || who.HidesPayloads() != c.HidesPayloads()
+	if who.Name != c.Name || who.Namespace != c.Home() || narrowed {
 		return fmt.Errorf("%w: the caller's rights have changed", ErrCredential)
 	}
 	c.checked.Store(t)

@@ -2,11 +2,11 @@ package access
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -31,12 +31,15 @@ const (
 // file is the schema of the principals file.
 type file struct {
 	Principals []struct {
-		Name         string     `yaml:"name"`
-		Namespace    string     `yaml:"namespace"`
-		Roles        []string   `yaml:"roles"`
-		Keys         []keyEntry `yaml:"keys"`
-		Certificates []string   `yaml:"certificates"`
+		Name          string     `yaml:"name"`
+		Namespace     string     `yaml:"namespace"`
+		Roles         []string   `yaml:"roles"`
+		AllNamespaces bool       `yaml:"all_namespaces"`
+		HidePayloads  bool       `yaml:"hide_payloads"`
+		Keys          []keyEntry `yaml:"keys"`
+		Certificates  []string   `yaml:"certificates"`
 	} `yaml:"principals"`
+	Issuers []issuerEntry `yaml:"issuers"`
 }
 
 type keyEntry struct {
@@ -50,7 +53,9 @@ type table struct {
 	keys         map[string]*key
 	certificates map[string]*Principal // by a name in the certificate
 	namespaces   map[string]bool       // the namespaces that have a credential
-	digest       string                // short hash of the file's credentials and rights
+	issuers      []*trustedIssuer
+	digest       string // short hash of the file's credentials and rights
+	verified     tokenCache
 }
 
 type key struct {
@@ -61,8 +66,8 @@ type key struct {
 
 var principalName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,127}$`)
 
-// parse reads a file and reports every problem at once.
-func parse(b []byte) (*table, error) {
+// parse reads a file and reports every problem at once. Relative paths in the file begin at dir.
+func parse(b []byte, dir string) (*table, error) {
 	var f file
 	doc, err := input.Document(bytes.NewReader(b), maxFileItems)
 	if err == nil {
@@ -74,38 +79,23 @@ func parse(b []byte) (*table, error) {
 	if n := len(f.Principals); n > MaxPrincipals {
 		return nil, fmt.Errorf("%w: principals: there are %d, the limit is %d", ErrFile, n, MaxPrincipals)
 	}
-	p := parser{table: &table{
+	p := parser{dir: dir, table: &table{
 		keys:         map[string]*key{},
 		certificates: map[string]*Principal{},
 		namespaces:   map[string]bool{},
 	}}
-	p.check(len(f.Principals) > 0, "principals: there is none, so that nobody could call")
+	p.check(len(f.Principals)+len(f.Issuers) > 0, "principals: there is none, so that nobody could call")
 	seen := map[string]bool{}
 	for i := range f.Principals {
 		e := &f.Principals[i]
-		who := &Principal{Name: e.Name, Namespace: e.Namespace}
-		if who.Namespace == "" {
-			who.Namespace = catalog.DefaultNamespace
-		}
 		at := fmt.Sprintf("principal %q", e.Name)
 		p.check(principalName.MatchString(e.Name) && e.Name != LocalName,
 			"principal %d: name must be 1 to 128 of letters, digits, '.', '_', '@' and '-', "+
 				"beginning with a letter or digit, and not %s", i+1, LocalName)
 		p.check(!seen[e.Name], "%s: stands twice", at)
 		seen[e.Name] = true
-		p.check(catalog.ValidObjectName(who.Namespace), "%s: namespace must match %s", at, catalog.ObjectNamePattern)
-		if len(e.Roles) == 1 {
-			e.Roles = strings.Split(e.Roles[0], ",")
-		}
-		p.check(len(e.Roles) > 0, "%s: roles: at least one of %s", at, strings.Join(roleNames[:], ", "))
-		for _, name := range e.Roles {
-			n := slices.Index(roleNames[:], input.Word(name, roleNames[:]...))
-			if n < 0 {
-				p.check(false, "%s: roles: %.32q is none of %s", at, name, strings.Join(roleNames[:], ", "))
-				continue
-			}
-			who.Roles |= namedRoles[n]
-		}
+		who := p.rights(at, e.Namespace, e.Roles, e.AllNamespaces, e.HidePayloads)
+		who.Name = e.Name
 		p.check(len(e.Keys) <= MaxKeys, "%s: keys: there are %d, the limit is %d", at, len(e.Keys), MaxKeys)
 		p.keys(at, who, e.Keys)
 		p.certificates(at, who, e.Certificates)
@@ -113,12 +103,14 @@ func parse(b []byte) (*table, error) {
 			p.namespaces[who.Namespace] = true
 		}
 	}
+	p.trust(f.Issuers)
 	p.digest = p.computeDigest()
 	return p.table, errors.Join(p.problems...)
 }
 
 type parser struct {
 	*table
+	dir      string
 	problems []error
 }
 
@@ -126,6 +118,30 @@ func (p *parser) check(ok bool, format string, args ...any) {
 	if !ok && len(p.problems) < maxProblems {
 		p.problems = append(p.problems, fmt.Errorf("%w: %s", ErrFile, conceal.Text(fmt.Sprintf(format, args...))))
 	}
+}
+
+// rights reads what a principal or a rule may do.
+func (p *parser) rights(at, namespace string, roles []string, allNamespaces, hidePayloads bool) *Principal {
+	who := &Principal{Namespace: cmp.Or(namespace, catalog.DefaultNamespace)}
+	p.check(catalog.ValidObjectName(who.Namespace), "%s: namespace must match %s", at, catalog.ObjectNamePattern)
+	if len(roles) == 1 {
+		roles = strings.Split(roles[0], ",")
+	}
+	p.check(len(roles) > 0, "%s: roles: at least one of %s", at, strings.Join(roleNames[:], ", "))
+	for _, name := range roles {
+		role := RoleNamed(input.Word(name, roleNames[:]...))
+		p.check(role != 0, "%s: roles: %.32q is none of %s", at, name, strings.Join(roleNames[:], ", "))
+		who.Roles |= role
+	}
+	if hidePayloads {
+		p.check(who.Roles&^blindRoles == 0, "%s: hide_payloads goes only with %s, because %s has other ways to a payload",
+			at, blindRoles, who.Roles&^blindRoles)
+		who.Roles |= HidePayloads
+	}
+	if allNamespaces {
+		who.Roles |= AllNamespaces
+	}
+	return who
 }
 
 // keys adds the keys of a principal. Errors never quote an invalid hash, because it could be the key itself.

@@ -62,5 +62,8 @@ func (t *table) computeDigest() string {
 		who := t.certificates[name]
 		fmt.Fprintf(h, "certificate %q %q %q %d\n", name, who.Name, who.Namespace, who.Roles)
 	}
+	for _, i := range t.issuers {
+		i.describe(h)
+	}
 	return fmt.Sprintf("%.4x", h.Sum(nil))
 }

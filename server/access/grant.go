@@ -17,7 +17,7 @@ func RoleNamed(name string) Roles {
 
 // MayManage returns ErrRole unless the caller may create, list and revoke the API keys of a namespace.
 func (c *Caller) MayManage(namespace string) error {
-	if namespace == c.Namespace {
+	if namespace == c.Namespace || c.Roles&AllNamespaces != 0 {
 		return c.May(Admin | Cluster | Platform)
 	}
 	if c.May(Cluster|Platform) != nil {
@@ -27,7 +27,7 @@ func (c *Caller) MayManage(namespace string) error {
 }
 
 // MayGrant returns ErrRole if a new API key would have more rights than the caller, or would outlive the caller's own
-// key. A zero expires means no expiry.
+// key or token. A zero expires means no expiry.
 func (c *Caller) MayGrant(namespace string, roles Roles, expires time.Time) error {
 	if err := c.MayManage(namespace); err != nil {
 		return err
@@ -41,8 +41,12 @@ func (c *Caller) MayGrant(namespace string, roles Roles, expires time.Time) erro
 			ErrRole, strings.Join(missing.Names(), ", "))
 	}
 	if !c.expires.IsZero() && (expires.IsZero() || expires.After(c.expires)) {
-		return fmt.Errorf("%w: the caller's key expires at %s, so expires_at is required and cannot be later",
-			ErrRole, c.expires.UTC().Format(time.RFC3339))
+		what := "key"
+		if c.token != nil {
+			what = "rule lacks lasting_credentials, and its token"
+		}
+		return fmt.Errorf("%w: the caller's %s expires at %s, so expires_at is required and cannot be later",
+			ErrRole, what, c.expires.UTC().Format(time.RFC3339))
 	}
 	return nil
 }

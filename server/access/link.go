@@ -34,14 +34,16 @@ type Page struct {
 	RenewURL  string `json:"r,omitempty"`
 }
 
-// Maker is the credential that made a link, and the roles that it had then. It has neither a key nor a certificate if
-// authentication was off.
+// Maker is the credential that made a link, and the roles that it had then. For a token it has the issuer's name and
+// the digest of the rule. It has no credential if authentication was off.
 type Maker struct {
 	Name        string `json:"n"`
 	Roles       Roles  `json:"r"`
 	Key         string `json:"k,omitempty"`
 	Sum         []byte `json:"h,omitempty"`
 	Certificate string `json:"c,omitempty"`
+	Issuer      string `json:"i,omitempty"`
+	Rule        string `json:"d,omitempty"`
 }
 
 // Maker describes the caller as the maker of a link, and returns when the caller's credential expires. A zero time
@@ -49,6 +51,9 @@ type Maker struct {
 func (c *Caller) Maker() (Maker, time.Time) {
 	m := Maker{Name: c.Name, Roles: c.Roles & linkRoles}
 	switch presented := &c.presented; {
+	case c.token != nil:
+		m.Issuer = c.token.issuer
+		m.Rule = c.token.rule.digest
 	case presented.certificate != nil:
 		names, known := certificateNames(presented.certificate), c.from.now.Load().certificates
 		if i := slices.IndexFunc(names, func(name string) bool { return known[name] != nil }); i >= 0 {
@@ -76,11 +81,11 @@ func (c *Callers) RolesOf(l *Link) (Roles, error) {
 	if err != nil {
 		return 0, err
 	}
-	if who == nil || who.Name != l.Maker.Name || who.Namespace != l.Namespace && who.Roles&Platform == 0 {
+	if who == nil || who.Name != l.Maker.Name || who.Namespace != l.Namespace && who.Roles&Anywhere == 0 {
 		return 0, ErrCredential
 	}
 	roles := who.Roles & l.Maker.Roles & linkRoles
-	if roles&readRoles == 0 {
+	if roles&readRoles == 0 || who.HidesPayloads() {
 		return 0, ErrCredential
 	}
 	return roles, nil
@@ -91,6 +96,8 @@ func (c *Callers) principalOf(m *Maker) (*Principal, error) {
 	t, presented := c.now.Load(), credential{key: m.Key}
 	copy(presented.sum[:], m.Sum)
 	switch {
+	case m.Issuer != "":
+		return t.principalOfRule(m), nil
 	case m.Key == "":
 		return t.certificates[m.Certificate], nil
 	case t.keys[m.Key] != nil || c.store == nil:

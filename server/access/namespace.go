@@ -38,13 +38,13 @@ type visit struct {
 func (c *Caller) Home() string { return cmp.Or(c.visit.home, c.Namespace) }
 
 // Enter makes the rest of a call act in a namespace. Entering any namespace but the caller's own needs the role
-// platform, and a caller without that role does not learn whether the namespace exists. Enter must be called before the
-// Caller is shared between goroutines.
+// platform or all_namespaces, and another caller does not learn whether the namespace exists. Enter must be called before
+// the Caller is shared between goroutines.
 func (c *Caller) Enter(namespace string, store NamespaceStore) error {
 	if namespace == c.Namespace {
 		return nil
 	}
-	if c.May(Platform) != nil {
+	if c.May(Anywhere) != nil {
 		return fmt.Errorf("%w: acting in another namespace needs platform", ErrRole)
 	}
 	v := visit{home: c.Namespace}

@@ -31,6 +31,20 @@ const (
 	readRoles = Reader | Operator | Admin
 )
 
+// These widen or narrow the roles of a principal or a rule in the principals file. They have no names as roles, and
+// no API key that is created through the API has them.
+const (
+	// AllNamespaces makes the roles hold in every namespace, and lets the caller list the namespaces.
+	AllNamespaces = Portal << (iota + 1)
+	// HidePayloads keeps payloads, and the texts that may quote them, out of every response.
+	HidePayloads
+
+	// Anywhere is what lets a caller use its roles in other namespaces than its own.
+	Anywhere = Platform | AllNamespaces
+	// blindRoles are the roles that have no way to a payload but the responses that HidePayloads filters.
+	blindRoles = Submitter | Reader | Operator | Monitor
+)
+
 var roleNames = [...]string{"submitter", "reader", "operator", "admin", "monitor", "cluster", "consumer", "platform"}
 
 // namedRoles are the roles of roleNames.
@@ -93,7 +107,7 @@ var calls = map[string]Roles{
 	sealanev1.DestinationService_DeleteDestination_FullMethodName: Admin,
 
 	sealanev1.AccessService_CreateNamespace_FullMethodName: Cluster | Platform,
-	sealanev1.AccessService_ListNamespaces_FullMethodName:  Cluster | Platform,
+	sealanev1.AccessService_ListNamespaces_FullMethodName:  Cluster | Anywhere,
 	sealanev1.AccessService_GetNamespace_FullMethodName:    readRoles | Cluster | Platform,
 	sealanev1.AccessService_UpdateNamespace_FullMethodName: Cluster | Platform,
 	sealanev1.AccessService_DeleteNamespace_FullMethodName: Cluster | Platform,
@@ -107,7 +121,7 @@ var calls = map[string]Roles{
 	sealanev1.PlatformService_ApplyPlatform_FullMethodName:  Platform,
 	sealanev1.PlatformService_GetPlatform_FullMethodName:    Platform,
 	sealanev1.PlatformService_DeletePlatform_FullMethodName: Platform,
-	sealanev1.PlatformService_FindEvent_FullMethodName:      Platform,
+	sealanev1.PlatformService_FindEvent_FullMethodName:      Anywhere,
 
 	// Each definition also needs the role of its own apply call.
 	sealanev1.DefinitionService_PreviewApply_FullMethodName: Admin | Platform,
@@ -152,6 +166,10 @@ var calls = map[string]Roles{
 	sealanev1.ClusterService_WithdrawInvitation_FullMethodName: Cluster,
 	// a backup holds the payloads of all namespaces
 	sealanev1.ClusterService_Backup_FullMethodName: Cluster,
+
+	sealanev1.SignInService_ListIssuers_FullMethodName:  Everybody,
+	sealanev1.SignInService_StartSignIn_FullMethodName:  Everybody,
+	sealanev1.SignInService_FinishSignIn_FullMethodName: Everybody,
 
 	"/grpc.health.v1.Health/Check":                                   Everybody,
 	"/grpc.health.v1.Health/List":                                    allRoles,
@@ -217,6 +235,9 @@ var paths = map[string]Roles{
 	"GET /openapi.v3.json":                  allRoles,
 	"GET /portal/{$}":                       Everybody,
 	"GET /portal":                           Everybody,
+	"GET /v1/issuers":                       Everybody,
+	"POST /v1/signIn:start":                 Everybody,
+	"POST /v1/signIn:finish":                Everybody,
 }
 
 // OfCall returns the roles that may call a gRPC method. A method without a rule gets no roles.

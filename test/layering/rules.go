@@ -63,6 +63,7 @@ var rules = []rule{
 	{path: "internal/testwait"},
 	{path: "internal/testreceiver", may: []string{"internal/testwait"}},
 	{path: "internal/testcert"},
+	{path: "internal/testissuer"},
 	{path: "internal/testcheck"},
 	{path: "internal/testfile", may: []string{"internal/testcheck"}},
 	{path: "internal/testapi", may: []string{"internal/testcheck", "internal/testwait", "client", "api/gen/sealane/v1"}},
@@ -109,7 +110,7 @@ var otherModules = []string{"test/bench"}
 
 // testsMayImport is what test files may import in addition to their package's rule.
 var testsMayImport = []string{"internal/bug", "internal/doctest", "internal/testnode/...", "internal/testscale", "internal/testwait",
-	"internal/testapi", "internal/testcert", "internal/testcheck", "internal/testfile", "internal/testreceiver",
+	"internal/testapi", "internal/testcert", "internal/testcheck", "internal/testfile", "internal/testissuer", "internal/testreceiver",
 	"shard/shardtest", "storage/storagetest", "delivery/deliverytest", "replication/peer/peertest", "replication",
 	"server/internal/base/metrics/metricstest", "shard/host", "shard/logcodec", "delivery/http", "server", "internal/outboxrelay",
 	"server/internal/management/autobackup", "server/internal/service/streams", "server/internal/management/usage",

@@ -27,7 +27,7 @@ func serverRules() []rule {
 		// These libraries know nothing of a running node.
 		serverRule("server/files"),
 		serverRule("server/secret", "internal/durable"),
-		serverRule("server/access", "internal/conceal", "internal/input", "server/files"),
+		serverRule("server/access", "internal/conceal", "internal/input", "server/files", "server/internal/base/issuer"),
 		serverRule("server/certificate", "internal/trust", "server/files"),
 		serverRule("server/fault", "shard/host"),
 		serverRule("server/tracing"),

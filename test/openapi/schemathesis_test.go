@@ -22,7 +22,8 @@ import (
 
 // neverSucceed are the calls that get only errors here.
 var neverSucceed = []string{
-	"PortalService_GetPortal", // it needs a portal token
+	"PortalService_GetPortal",                                 // it needs a portal token
+	"SignInService_StartSignIn", "SignInService_FinishSignIn", // these need an issuer
 	// These need a cluster from `sealane init`.
 	"ClusterService_CreateInvitation", "ClusterService_WithdrawInvitation",
 }

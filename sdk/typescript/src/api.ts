@@ -22,7 +22,7 @@ export class Api {
 
   /** The caller's name, namespace and roles. Every role may ask. */
   getCaller(fields: Record<string, never> = {}, options?: CallOptions): Promise<types.GetCallerResponse> {
-    return this.transport.call({ method: "GET", path: "/v1/caller", variables: [], fields, shape: ["name", "namespace", "operations", "roles", "runs_platform"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/caller", variables: [], fields, shape: ["all_namespaces", "hide_payloads", "name", "namespace", "operations", "roles", "runs_platform"], idempotent: true }, options);
   }
 
   /** Nodes and shards as the responding node sees them. */

@@ -1427,6 +1427,8 @@ export interface Entry {
   origin_stream: string;
   /** As published; base64 in JSON. */
   payload: string;
+  /** The payload is left out because the caller has `hide_payloads`. */
+  payload_hidden: boolean;
   /** When it was accepted. */
   published_at?: string;
   /** W3C trace context of the publisher. */
@@ -1648,6 +1650,44 @@ export interface Finding {
   since?: string;
 }
 
+/** Ends a sign-in, or renews its token. Exactly one of code, device_code and refresh_token is needed. */
+export interface FinishSignInRequest {
+  /** As in StartSignInRequest. */
+  cli?: boolean;
+  /** The code that the provider has sent to the redirect_url. */
+  code?: string;
+  /** With code or device_code: the random text of which code_challenge is the hash, 43 to 128 bytes. */
+  code_verifier?: string;
+  /** From StartSignInResponse. */
+  device_code?: string;
+  /** With code: the parameter `iss` that came with it, if any. A code from another provider is refused. */
+  iss?: string;
+  /** Name of the issuer. */
+  issuer?: string;
+  /** With code: as in StartSignInRequest. */
+  nonce?: string;
+  /** With code: as in StartSignInRequest. */
+  redirect_url?: string;
+  /** From an earlier FinishSignInResponse. */
+  refresh_token?: string;
+}
+
+/** A token, or the request to ask again. */
+export interface FinishSignInResponse {
+  /** How long the token is valid from now. */
+  expires_in?: string;
+  /** The actor in audit records. */
+  name: string;
+  /** The person has not yet confirmed the device code. */
+  pending: boolean;
+  /** Gets the next token. Empty if the provider gave none. */
+  refresh_token: string;
+  /** With pending: wait five seconds longer from now on. */
+  slow_down: boolean;
+  /** The ID token, to be sent like an API key. Empty if pending. */
+  token: string;
+}
+
 /** The gate's states. - GATE_UNSPECIFIED: Not stated. - OPEN: Sends may happen. - PAUSED: No sends until resumed; messages still arrive and still expire. - CLOSED: No sends and no new messages, for ever. */
 export type Gate = "GATE_UNSPECIFIED" | "OPEN" | "PAUSED" | "CLOSED";
 
@@ -1729,6 +1769,10 @@ export type GenerationState = "STATE_UNSPECIFIED" | "SCHEDULED" | "IN_FLIGHT" | 
 
 /** The caller and its rights. */
 export interface GetCallerResponse {
+  /** Its roles hold in every namespace, by the setting `all_namespaces`. */
+  all_namespaces: boolean;
+  /** Responses to it have no payloads, by the setting `hide_payloads`. */
+  hide_payloads: boolean;
   /** The actor in audit records; `local` without authentication. */
   name: string;
   /** Its tenant. */
@@ -1737,7 +1781,7 @@ export interface GetCallerResponse {
   operations: string[];
   /** Its roles, for example `reader`. */
   roles: string[];
-  /** It has the role platform, and the platform has a definition. */
+  /** It has the role platform or all_namespaces, and the platform has a definition. */
   runs_platform: boolean;
 }
 
@@ -2721,6 +2765,12 @@ export interface ListInvitationsResponse {
   invitations: Invitation[];
 }
 
+/** The issuers of the principals file that have `sign_in`. */
+export interface ListIssuersResponse {
+  /** Their names, sorted. */
+  names: string[];
+}
+
 /** The parameters of ListLanes. */
 export interface ListLanesQuery {
   /** How fresh the response must be. Unset: position where any are given, else local. - CONSISTENCY_UNSPECIFIED: `position` where the request names one. Otherwise like `local`, but including all that the responding node has acknowledged or reported as done, as long as a replica that has it can be reached. - local: What the responding replica has applied. May be old; the answer says how far it is. - position: At least as new as the position in the request. Any replica can answer. - linearizable: At least as new as the moment the request arrived; confirmed by the leader with a quorum. */
@@ -2973,6 +3023,8 @@ export interface Message {
   ordering_key: string;
   /** The payload, only if the request set include_payload and it has not been removed. */
   payload: string;
+  /** The payload, its hash, the headers and the texts of the receiver are left out because the caller has `hide_payloads`. */
+  payload_hidden: boolean;
   /** When payload_retention or an erasure removed the payload. Its size is still shown, and unless it was erased its hash. Absent: it is kept. */
   payload_removed_at?: string;
   /** SHA-256 of the payload, 64 lower-case hexadecimal digits. */
@@ -4772,6 +4824,40 @@ export interface StandardWebhooksOutput {
   previous_secret_expires_at?: string;
   /** Signs every request. The secret itself is `whsec_` and base64, or raw base64. It should have 24 to 64 bytes. */
   secret?: SecretReferenceOutput;
+}
+
+/** Begins a sign-in with the authorization code flow, or with a device code. */
+export interface StartSignInRequest {
+  /** Use the client of the command line, not that of the console. */
+  cli?: boolean;
+  /** The SHA-256 of a random code_verifier, in base64url without padding. */
+  code_challenge?: string;
+  /** Ask for a device code. Needs cli. */
+  device?: boolean;
+  /** Name of the issuer. */
+  issuer?: string;
+  /** A random text of 16 to 128 bytes, which the provider puts into the token. Not used with device. */
+  nonce?: string;
+  /** The address of the console's page, which must have the origin of the request. The issuer's `redirect_url` replaces it. Not used with cli. */
+  redirect_url?: string;
+  /** The provider must return at once, with an error if it would have to ask the person anything. */
+  silent?: boolean;
+  /** A random text of 16 to 128 bytes, which the provider sends back with the code. Not used with device. */
+  state?: string;
+}
+
+/** Where the person signs in. */
+export interface StartSignInResponse {
+  /** With device: the secret for FinishSignIn. */
+  device_code: string;
+  /** With device: how long to wait before each FinishSignIn. */
+  interval?: string;
+  /** Where the provider sends the browser afterwards. Empty with device. */
+  redirect_url: string;
+  /** The provider's page. */
+  url: string;
+  /** With device: the code that the person enters or confirms on the page. */
+  user_code: string;
 }
 
 export interface Status {

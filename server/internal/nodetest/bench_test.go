@@ -3,10 +3,15 @@ package nodetest
 import (
 	"errors"
 	"io"
+	"net/http"
+	"strings"
 	"testing"
+	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/testissuer"
 	"github.com/sealane/sealane/internal/testnode"
+	"github.com/sealane/sealane/server"
 )
 
 // BenchmarkSubmitStream measures a submit through the gRPC listener over loopback. The store is in memory, since the
@@ -59,4 +64,42 @@ func BenchmarkSubmitStream(b *testing.B) {
 		b.Fatalf("%d of %d", got, b.N)
 	}
 	b.ReportMetric(float64(got)/b.Elapsed().Seconds(), "submits/s")
+}
+
+// BenchmarkCredential compares a submit of 2 KB with an API key to one with a token of about 1 KB. The two alternate, so
+// that both meet the same machine and the same history. token/key is the ratio of their times.
+func BenchmarkCredential(b *testing.B) {
+	t := testnode.OnSockets(b)
+	s, issuer := tenancyFiles(t), testissuer.New("https://id.example.com")
+	s.Write("keys.json", issuer.KeySet())
+	s.AddPrincipals("issuers: [{name: a, issuer: %q, audience: sealane, jwks_file: keys.json, rules: [%s]}]", issuer.URL, ruleSRE)
+	s.nodes = []*server.Node{openNode(t, t.Logger(""), s.configure)}
+	key := s.with(t, "all")
+	token := s.with(t, issuer.Token(time.Hour, claims{"groups": "sre", "profile": strings.Repeat("x", 550)}))
+	key.put("destinations/out", `{"http": {"url": "http://127.0.0.1:1/never"}, "lane": {"max_pending": 100000000}}`)
+	payload := strings.Repeat("x", 2000)
+	for name, submit := range map[string]func(*bench) error{
+		"grpc": func(node *bench) error {
+			_, err := node.delivery.Submit(b.Context(), &sealanev1.SubmitRequest{Destination: "out", Payload: []byte(payload)})
+			return err
+		},
+		"rest": func(node *bench) error {
+			if code, body := node.raw(t, "POST", "/v1/destinations/out/messages", strings.NewReader(payload)); code != http.StatusOK {
+				return errors.New(string(body))
+			}
+			return nil
+		},
+	} {
+		b.Run(name, func(b *testing.B) {
+			var took [2]time.Duration
+			for round := 0; b.Loop(); round++ {
+				began := time.Now()
+				if err := submit([]*streamer{key, token}[round%2].nodes[0]); err != nil {
+					b.Fatal(err)
+				}
+				took[round%2] += time.Since(began)
+			}
+			b.ReportMetric(took[1].Seconds()/took[0].Seconds(), "token/key")
+		})
+	}
 }

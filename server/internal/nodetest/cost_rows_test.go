@@ -15,6 +15,7 @@ var readCosts = []costRow{
 	{onePage, byAdmin, "ListApiKeys", `{}`},
 	{constant, byAdmin | byPortal, "GetCaller", `{}`},
 	{constant, byPortal, "GetPortal", `{}`},
+	{constant, byAdmin, "ListIssuers", `{}`},
 	{constant, byAdmin, "GetOverview", `{}`},
 	{constant, byOperator, "GetOverview", `{"all_namespaces": true}`},
 	{constant, byAdmin | byPortal, "GetDestination", `{"name": "hook"}`},
@@ -165,6 +166,8 @@ var unmeasuredCosts = map[costClass][]string{
 		"drain_node",
 		// It needs a deletion with a grace, and then does what resume_namespace does.
 		"restore_namespace",
+		// These need an issuer, and read nothing that is stored.
+		"StartSignIn", "FinishSignIn",
 	},
 	wholePass: {
 		// These copy or hash whole shards, or need a wrong clock.

@@ -86,6 +86,10 @@ var isolationCalls = map[string][]string{
 	"QueryService/ListHistories":            {`{}`, `{"destination": "$destination"}`, `{"all_namespaces": true}`},
 	"QueryService/SearchNames":              {`{}`, `{"prefix": "$stream"}`},
 
+	"SignInService/ListIssuers":  {`{}`},
+	"SignInService/StartSignIn":  {`{"issuer": "$namespace"}`},
+	"SignInService/FinishSignIn": {`{"issuer": "$namespace"}`},
+
 	"StreamService/ApplyStream":   {`{"name": "everybody", "stream": {"notifications": "cluster"}}`},
 	"StreamService/GetStream":     {`{"name": "$stream"}`, `{"name": "events"}`},
 	"StreamService/ListStreams":   {`{}`},
@@ -157,6 +161,9 @@ var isolationPaths = map[string][]string{
 	"GET /{$}":                              {"GET /"},
 	"GET /portal":                           {"GET /portal"},
 	"GET /portal/{$}":                       {"GET /portal/", "GET /portal/v1/destinations/$destination", "GET /portal/v1/messages/$dead"},
+	"GET /v1/issuers":                       {"GET /v1/issuers"},
+	"POST /v1/signIn:start":                 {"POST /v1/signIn:start"},
+	"POST /v1/signIn:finish":                {"POST /v1/signIn:finish"},
 	"GET /healthz":                          {"GET /healthz"},
 	"GET /readyz":                           {"GET /readyz"},
 	"GET /metrics":                          {"GET /metrics"},

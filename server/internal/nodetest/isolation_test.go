@@ -123,11 +123,14 @@ func (n *neighbour) compare(who string, b *bench, r route, header string, strict
 	if a, b := outline(real.body), outline(n.asReal.Replace(missing.body)); real.code != missing.code || a != b && strings.Contains(r.request, "$") {
 		problem("tells what exists:\n%s %.900s\n%s %.900s", real.code, a, missing.code, b)
 	}
-	public := strings.Contains(r.name, "Health/Check") || access.OfPath(r.name)&access.Everybody != 0
+	public := strings.Contains(r.name, "Health/Check") || signsIn.MatchString(r.name) || access.OfPath(r.name)&access.Everybody != 0
 	if header != "" && !public && real.code != "403" && real.code != "PermissionDenied" {
 		problem("gives %s", real.code)
 	}
 }
+
+// signsIn matches the routes of the calls that need no credential, and so ignore the header.
+var signsIn = regexp.MustCompile(`SignInService|/v1/signIn:|/v1/issuers`)
 
 // differing are the fields in which two answers to equal requests may differ.
 var differing = regexp.MustCompile(`_at$|position$|_sha256$|^(read|reads|operation_id|generated_secret|message_id|event_id|entry_id|shard)$`)

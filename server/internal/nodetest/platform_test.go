@@ -93,6 +93,7 @@ func TestPlatform(t *testing.T) {
 		"a restored customer":            (*platformBench).restoredCustomer,
 		"customers cannot lift a pause":  (*platformBench).customersCannotLiftAPause,
 		"all namespaces":                 (*platformBench).sweepRoles,
+		"roles in all namespaces":        (*platformBench).allNamespaces,
 		"many deletions":                 (*platformBench).manyDeletions,
 		"refusals reach no log":          (*platformBench).refusalsReachNoLog,
 		"a deletion survives a failover": (*platformBench).deletionFailsOver,

@@ -61,6 +61,21 @@ func roleTable(t *testnode.T) map[string][]string {
 	return table
 }
 
+// What the two settings of a principal change in the table, as its page says.
+var (
+	allNamespacesAdds = []string{sealanev1.AccessService_ListNamespaces_FullMethodName, sealanev1.PlatformService_FindEvent_FullMethodName}
+	hidePayloadsTakes = []string{sealanev1.PortalService_CreatePortalLink_FullMethodName}
+)
+
+// extend adds a caller to the table that may do what a role may, with exceptions.
+func extend(table map[string][]string, role, name string, more, less []string) {
+	for call, may := range table {
+		if slices.Contains(may, role) && !slices.Contains(less, call) || slices.Contains(more, call) {
+			table[call] = append(may, name)
+		}
+	}
+}
+
 // cell is one way to make a call.
 type cell struct {
 	call string
@@ -164,6 +179,18 @@ func TestEveryCall(t *testing.T) {
 		benches := map[string]*bench{"nobody": s.showing(t, "", nil)}
 		for _, role := range access.RoleNames() {
 			benches[role] = s.as(t, role)
+		}
+		for _, role := range []string{"submitter", "reader", "operator", "admin", "monitor", "consumer"} {
+			name := role + "-everywhere"
+			s.addLimited(name, role, "all_namespaces: true")
+			benches[name] = s.as(t, name)
+			extend(table, role, name, allNamespacesAdds, nil)
+		}
+		for _, role := range []string{"submitter", "reader", "operator", "monitor"} {
+			name := role + "-hidden"
+			s.addLimited(name, role, "hide_payloads: true")
+			benches[name] = s.as(t, name)
+			extend(table, role, name, nil, hidePayloadsTakes)
 		}
 		seen, cells := map[string]bool{}, 0
 		for _, c := range everyCall(t, s.Node) {

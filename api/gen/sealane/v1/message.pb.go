@@ -198,8 +198,10 @@ type Message struct {
 	// When an earlier generation was first delivered. If this is set, the receiver has the message, and `state` is that
 	// of a resend.
 	EarlierDeliveryAt *timestamppb.Timestamp `protobuf:"bytes,37,opt,name=earlier_delivery_at,json=earlierDeliveryAt,proto3" json:"earlier_delivery_at,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The payload, its hash, the headers and the texts of the receiver are left out because the caller has `hide_payloads`.
+	PayloadHidden bool `protobuf:"varint,38,opt,name=payload_hidden,json=payloadHidden,proto3" json:"payload_hidden,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Message) Reset() {
@@ -489,6 +491,13 @@ func (x *Message) GetEarlierDeliveryAt() *timestamppb.Timestamp {
 		return x.EarlierDeliveryAt
 	}
 	return nil
+}
+
+func (x *Message) GetPayloadHidden() bool {
+	if x != nil {
+		return x.PayloadHidden
+	}
+	return false
 }
 
 // One line of a listing of messages.
@@ -2119,7 +2128,7 @@ var File_sealane_v1_message_proto protoreflect.FileDescriptor
 const file_sealane_v1_message_proto_rawDesc = "" +
 	"\n" +
 	"\x18sealane/v1/message.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xf7\r\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\x9e\x0e\n" +
 	"\aMessage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12 \n" +
@@ -2167,7 +2176,8 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\terased_at\x18\" \x01(\v2\x1a.google.protobuf.TimestampR\berasedAt\x12\x19\n" +
 	"\bevent_id\x18# \x01(\tR\aeventId\x12-\n" +
 	"\awaiting\x18$ \x01(\v2\x13.sealane.v1.WaitingR\awaiting\x12J\n" +
-	"\x13earlier_delivery_at\x18% \x01(\v2\x1a.google.protobuf.TimestampR\x11earlierDeliveryAt\x1a=\n" +
+	"\x13earlier_delivery_at\x18% \x01(\v2\x1a.google.protobuf.TimestampR\x11earlierDeliveryAt\x12%\n" +
+	"\x0epayload_hidden\x18& \x01(\bR\rpayloadHidden\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +

@@ -71,8 +71,12 @@ type GetCallerResponse struct {
 	Roles []string `protobuf:"bytes,3,rep,name=roles,proto3" json:"roles,omitempty"`
 	// The kinds of operation that it may create, for example `replay`.
 	Operations []string `protobuf:"bytes,4,rep,name=operations,proto3" json:"operations,omitempty"`
-	// It has the role platform, and the platform has a definition.
-	RunsPlatform  bool `protobuf:"varint,5,opt,name=runs_platform,json=runsPlatform,proto3" json:"runs_platform,omitempty"`
+	// It has the role platform or all_namespaces, and the platform has a definition.
+	RunsPlatform bool `protobuf:"varint,5,opt,name=runs_platform,json=runsPlatform,proto3" json:"runs_platform,omitempty"`
+	// Its roles hold in every namespace, by the setting `all_namespaces`.
+	AllNamespaces bool `protobuf:"varint,6,opt,name=all_namespaces,json=allNamespaces,proto3" json:"all_namespaces,omitempty"`
+	// Responses to it have no payloads, by the setting `hide_payloads`.
+	HidePayloads  bool `protobuf:"varint,7,opt,name=hide_payloads,json=hidePayloads,proto3" json:"hide_payloads,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -138,6 +142,20 @@ func (x *GetCallerResponse) GetOperations() []string {
 func (x *GetCallerResponse) GetRunsPlatform() bool {
 	if x != nil {
 		return x.RunsPlatform
+	}
+	return false
+}
+
+func (x *GetCallerResponse) GetAllNamespaces() bool {
+	if x != nil {
+		return x.AllNamespaces
+	}
+	return false
+}
+
+func (x *GetCallerResponse) GetHidePayloads() bool {
+	if x != nil {
+		return x.HidePayloads
 	}
 	return false
 }
@@ -871,7 +889,7 @@ const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1fsealane/v1/overview_calls.proto\x12\n" +
 	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15sealane/v1/lane.proto\"\x12\n" +
-	"\x10GetCallerRequest\"\xa0\x01\n" +
+	"\x10GetCallerRequest\"\xec\x01\n" +
 	"\x11GetCallerResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -879,7 +897,9 @@ const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"\n" +
 	"operations\x18\x04 \x03(\tR\n" +
 	"operations\x12#\n" +
-	"\rruns_platform\x18\x05 \x01(\bR\frunsPlatform\"i\n" +
+	"\rruns_platform\x18\x05 \x01(\bR\frunsPlatform\x12%\n" +
+	"\x0eall_namespaces\x18\x06 \x01(\bR\rallNamespaces\x12#\n" +
+	"\rhide_payloads\x18\a \x01(\bR\fhidePayloads\"i\n" +
 	"\x12GetOverviewRequest\x12,\n" +
 	"\x12max_troubled_lanes\x18\x01 \x01(\x05R\x10maxTroubledLanes\x12%\n" +
 	"\x0eall_namespaces\x18\x02 \x01(\bR\rallNamespaces\"\x91\x03\n" +

@@ -397,7 +397,9 @@ type Entry struct {
 	// When it was erased. It then has only its IDs and published_at. Absent: it was not.
 	ErasedAt *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=erased_at,json=erasedAt,proto3" json:"erased_at,omitempty"`
 	// `evt_` and 40 characters. Unlike entry_id, it is not used again by another stream or after a restore.
-	EventId       string `protobuf:"bytes,13,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
+	EventId string `protobuf:"bytes,13,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
+	// The payload is left out because the caller has `hide_payloads`.
+	PayloadHidden bool `protobuf:"varint,14,opt,name=payload_hidden,json=payloadHidden,proto3" json:"payload_hidden,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -523,6 +525,13 @@ func (x *Entry) GetEventId() string {
 	return ""
 }
 
+func (x *Entry) GetPayloadHidden() bool {
+	if x != nil {
+		return x.PayloadHidden
+	}
+	return false
+}
+
 var File_sealane_v1_stream_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_stream_proto_rawDesc = "" +
@@ -565,7 +574,7 @@ const file_sealane_v1_stream_proto_rawDesc = "" +
 	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12)\n" +
 	"\x10retention_maxlen\x18\x06 \x01(\x04R\x0fretentionMaxlen\x12\x17\n" +
 	"\aheld_by\x18\a \x01(\tR\x06heldBy\x12\x1c\n" +
-	"\tpublished\x18\b \x01(\x04R\tpublished\"\xc6\x04\n" +
+	"\tpublished\x18\b \x01(\x04R\tpublished\"\xed\x04\n" +
 	"\x05Entry\x12\x19\n" +
 	"\bentry_id\x18\x01 \x01(\tR\aentryId\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12!\n" +
@@ -585,7 +594,8 @@ const file_sealane_v1_stream_proto_rawDesc = "" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\vpublishedAt\x12'\n" +
 	"\x0fidempotency_key\x18\v \x01(\tR\x0eidempotencyKey\x127\n" +
 	"\terased_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\berasedAt\x12\x19\n" +
-	"\bevent_id\x18\r \x01(\tR\aeventId\x1a=\n" +
+	"\bevent_id\x18\r \x01(\tR\aeventId\x12%\n" +
+	"\x0epayload_hidden\x18\x0e \x01(\bR\rpayloadHidden\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"

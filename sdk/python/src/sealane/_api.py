@@ -11,7 +11,7 @@ from ._transport import Route
 LIST_API_KEYS = Route("GET", "/v1/apiKeys", idempotent=True, shape=("api_keys", "next_page_token",))
 CREATE_API_KEY = Route("POST", "/v1/apiKeys", shape=("api_key", "key", "unchanged", "warnings",))
 REVOKE_API_KEY = Route("POST", "/v1/apiKeys/{id}:revoke", idempotent=True, shape=("api_key", "unchanged", "warnings",))
-GET_CALLER = Route("GET", "/v1/caller", idempotent=True, shape=("name", "namespace", "operations", "roles", "runs_platform",))
+GET_CALLER = Route("GET", "/v1/caller", idempotent=True, shape=("all_namespaces", "hide_payloads", "name", "namespace", "operations", "roles", "runs_platform",))
 GET_CLUSTER = Route("GET", "/v1/cluster", idempotent=True, shape=("answered_by", "apply_version", "control_group", "findings", "health", "incarnation", "missing_reports", "nodes", "paused", "paused_by_operator", "recovery_point", "replication_factor", "restored", "shards", "tolerated_node_failures", "tolerated_zones", "upgrade_status",))
 GET_DISK_USAGE = Route("GET", "/v1/cluster/disk-usage", idempotent=True, shape=("namespaces", "objects", "omitted_objects",))
 LIST_INVITATIONS = Route("GET", "/v1/cluster/invitations", idempotent=True, shape=("invitations",))

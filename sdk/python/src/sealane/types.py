@@ -1410,6 +1410,8 @@ class Entry(TypedDict):
     """As published."""
     payload: str
     """As published; base64 in JSON."""
+    payload_hidden: bool
+    """The payload is left out because the caller has `hide_payloads`."""
     published_at: NotRequired[str]
     """When it was accepted."""
     traceparent: str
@@ -1628,6 +1630,44 @@ class Finding(TypedDict):
     """When the responding node first knew of it."""
 
 
+class FinishSignInRequest(TypedDict):
+    """Ends a sign-in, or renews its token. Exactly one of code, device_code and refresh_token is needed."""
+    cli: NotRequired[bool]
+    """As in StartSignInRequest."""
+    code: NotRequired[str]
+    """The code that the provider has sent to the redirect_url."""
+    code_verifier: NotRequired[str]
+    """With code or device_code: the random text of which code_challenge is the hash, 43 to 128 bytes."""
+    device_code: NotRequired[str]
+    """From StartSignInResponse."""
+    iss: NotRequired[str]
+    """With code: the parameter `iss` that came with it, if any. A code from another provider is refused."""
+    issuer: NotRequired[str]
+    """Name of the issuer."""
+    nonce: NotRequired[str]
+    """With code: as in StartSignInRequest."""
+    redirect_url: NotRequired[str]
+    """With code: as in StartSignInRequest."""
+    refresh_token: NotRequired[str]
+    """From an earlier FinishSignInResponse."""
+
+
+class FinishSignInResponse(TypedDict):
+    """A token, or the request to ask again."""
+    expires_in: NotRequired[str]
+    """How long the token is valid from now."""
+    name: str
+    """The actor in audit records."""
+    pending: bool
+    """The person has not yet confirmed the device code."""
+    refresh_token: str
+    """Gets the next token. Empty if the provider gave none."""
+    slow_down: bool
+    """With pending: wait five seconds longer from now on."""
+    token: str
+    """The ID token, to be sent like an API key. Empty if pending."""
+
+
 Gate: TypeAlias = Literal["GATE_UNSPECIFIED", "OPEN", "PAUSED", "CLOSED"]
 
 
@@ -1709,6 +1749,10 @@ GenerationState: TypeAlias = Literal["STATE_UNSPECIFIED", "SCHEDULED", "IN_FLIGH
 
 class GetCallerResponse(TypedDict):
     """The caller and its rights."""
+    all_namespaces: bool
+    """Its roles hold in every namespace, by the setting `all_namespaces`."""
+    hide_payloads: bool
+    """Responses to it have no payloads, by the setting `hide_payloads`."""
     name: str
     """The actor in audit records; `local` without authentication."""
     namespace: str
@@ -1718,7 +1762,7 @@ class GetCallerResponse(TypedDict):
     roles: list[str]
     """Its roles, for example `reader`."""
     runs_platform: bool
-    """It has the role platform, and the platform has a definition."""
+    """It has the role platform or all_namespaces, and the platform has a definition."""
 
 
 class GetClusterResponse(TypedDict):
@@ -2701,6 +2745,12 @@ class ListInvitationsResponse(TypedDict):
     """By node ID. One that was redeemed is listed after its expiry too, until it is withdrawn or the keys are rotated."""
 
 
+class ListIssuersResponse(TypedDict):
+    """The issuers of the principals file that have `sign_in`."""
+    names: list[str]
+    """Their names, sorted."""
+
+
 class ListLanesQuery(TypedDict):
     """The parameters of ListLanes."""
     consistency: NotRequired['Literal["CONSISTENCY_UNSPECIFIED", "local", "position", "linearizable"]']
@@ -2953,6 +3003,8 @@ class Message(TypedDict):
     """As submitted; up to 255 bytes, empty if none was given."""
     payload: str
     """The payload, only if the request set include_payload and it has not been removed."""
+    payload_hidden: bool
+    """The payload, its hash, the headers and the texts of the receiver are left out because the caller has `hide_payloads`."""
     payload_removed_at: NotRequired[str]
     """When payload_retention or an erasure removed the payload. Its size is still shown, and unless it was erased its hash. Absent: it is kept."""
     payload_sha256: str
@@ -4758,6 +4810,40 @@ class StandardWebhooksOutput(TypedDict):
     """When previous_secret stops signing; a rotation sets it. Absent: when it is removed."""
     secret: NotRequired['SecretReferenceOutput']
     """Signs every request. The secret itself is `whsec_` and base64, or raw base64. It should have 24 to 64 bytes."""
+
+
+class StartSignInRequest(TypedDict):
+    """Begins a sign-in with the authorization code flow, or with a device code."""
+    cli: NotRequired[bool]
+    """Use the client of the command line, not that of the console."""
+    code_challenge: NotRequired[str]
+    """The SHA-256 of a random code_verifier, in base64url without padding."""
+    device: NotRequired[bool]
+    """Ask for a device code. Needs cli."""
+    issuer: NotRequired[str]
+    """Name of the issuer."""
+    nonce: NotRequired[str]
+    """A random text of 16 to 128 bytes, which the provider puts into the token. Not used with device."""
+    redirect_url: NotRequired[str]
+    """The address of the console's page, which must have the origin of the request. The issuer's `redirect_url` replaces it. Not used with cli."""
+    silent: NotRequired[bool]
+    """The provider must return at once, with an error if it would have to ask the person anything."""
+    state: NotRequired[str]
+    """A random text of 16 to 128 bytes, which the provider sends back with the code. Not used with device."""
+
+
+class StartSignInResponse(TypedDict):
+    """Where the person signs in."""
+    device_code: str
+    """With device: the secret for FinishSignIn."""
+    interval: NotRequired[str]
+    """With device: how long to wait before each FinishSignIn."""
+    redirect_url: str
+    """Where the provider sends the browser afterwards. Empty with device."""
+    url: str
+    """The provider's page."""
+    user_code: str
+    """With device: the code that the person enters or confirms on the page."""
 
 
 class Status(TypedDict):

@@ -107,6 +107,7 @@ func Plain(err error) string {
 		s = strings.Replace(s, ": "+string(peerText), "", 1)
 	}
 	for _, prefix := range []string{
+		"issuer: ",
 		"server: ", "access: ", "shard: ", "catalog: ", "replication: ", "storage: ", "delivery: ", "host: ", "lane: ",
 	} {
 		s = strings.ReplaceAll(s, ": "+prefix, ": ")

@@ -13,6 +13,7 @@ import (
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/certificate"
+	"github.com/sealane/sealane/server/internal/base/issuer"
 	"github.com/sealane/sealane/server/secret"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/host"
@@ -118,6 +119,12 @@ var errorTable = []Row{
 	{err: ErrNoRoute, code: codes.NotFound, Reason: "NO_SUCH_PATH"},
 	{err: ErrCrossOrigin, code: codes.PermissionDenied, Reason: "CROSS_ORIGIN"},
 	{err: access.ErrNoCredential, code: codes.Unauthenticated, Reason: "CREDENTIAL_REQUIRED"},
+	{err: access.ErrNoRule, code: codes.Unauthenticated, Reason: "NO_RULE_MATCHES"},
+	// Clients repeat a call after UNAVAILABLE, and the new call carries their renewed token.
+	{err: access.ErrTokenEnded, code: codes.Unavailable, Reason: "TOKEN_ENDED"},
+	{err: issuer.ErrToken, code: codes.Unauthenticated, Reason: "TOKEN_INVALID"},
+	{err: issuer.ErrRefused, code: codes.Unauthenticated, Reason: "SIGN_IN_REFUSED"},
+	{err: issuer.ErrUnavailable, code: codes.Unavailable, Reason: "ISSUER_UNAVAILABLE"},
 	{err: access.ErrCredential, code: codes.Unauthenticated, Reason: "CREDENTIAL_INVALID"},
 	{err: access.ErrRole, code: codes.PermissionDenied, Reason: "ROLE_REQUIRED"},
 	{err: ErrLinkExpired, code: codes.Unauthenticated, Reason: "LINK_EXPIRED"},

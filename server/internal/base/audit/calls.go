@@ -87,6 +87,10 @@ var objects = map[string]string{
 	"QueryService/WaitPosition":             notAudited,
 	"QueryService/WatchMessage":             "message",
 
+	"SignInService/FinishSignIn": notAudited,
+	"SignInService/ListIssuers":  notAudited,
+	"SignInService/StartSignIn":  notAudited,
+
 	"StreamService/ApplyStream":   "stream",
 	"StreamService/DeleteStream":  "stream",
 	"StreamService/GetEntry":      "stream",
@@ -131,6 +135,8 @@ func callName(method string) string { return strings.TrimPrefix(method, "/sealan
 type Caller struct {
 	Actor     string `json:"actor,omitempty"`
 	Namespace string `json:"namespace,omitempty"`
+	// Subject is the claim sub of the caller's token. Unlike an email address, it never passes to another person.
+	Subject string `json:"sub,omitempty"`
 	// KeyID is the ID of an API key that was not accepted.
 	KeyID  string `json:"key_id,omitempty"`
 	Source string `json:"source,omitempty"`
@@ -194,6 +200,7 @@ func (l *Log) Call(by Caller, method string, request, response proto.Message, ma
 	}
 	r := record{Caller: by, Call: callName(method), Changes: made.bounded(), Result: resultOK}
 	r.Actor = text(by.Actor) // the user of a portal link is a caller's text
+	r.Subject = text(by.Subject)
 	r.ForwardedFor = lastHops(by.ForwardedFor)
 	r.Reason = text(by.Reason)
 	if refused { // refusals that differ only in their reasons must be summarized as repeats

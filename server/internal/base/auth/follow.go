@@ -53,13 +53,17 @@ func (s *Security) follow(setting string, refresh func() (bool, error)) {
 	s.followed = append(s.followed, &followed{setting: setting, refresh: refresh})
 }
 
-// FollowFiles reloads changed files until the context ends. An invalid file is logged once, and RefusedFiles lists it.
+// FollowFiles reloads changed files and renews the keys of issuers, until the context ends. An invalid file is logged
+// once, and RefusedFiles lists it.
 func (s *Security) FollowFiles(ctx context.Context, log *slog.Logger) {
 	notices := make([]certificate.Notices, len(s.Validities()))
+	renewals := keyRenewals{dial: s.cfg.Seams.Dial}
+	defer renewals.running.Wait()
 	for {
 		for _, f := range s.followed {
 			f.check(log)
 		}
+		renewals.follow(ctx, log, s.Callers.Issuers())
 		s.noteAccess()
 		for i, v := range s.Validities() {
 			v.logExpiry(log, &notices[i])

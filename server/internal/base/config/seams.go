@@ -18,7 +18,7 @@ type Seams struct {
 	Dial    func(ctx context.Context, address string) (net.Conn, error)
 	Clock   host.Clock
 	Carrier host.Carrier
-	// Webhooks is the network through which the HTTP adapter reaches receivers. Dial is only for peers.
+	// Webhooks is the network through which the HTTP adapter reaches receivers. Dial is for peers and issuers.
 	Webhooks delivery.Network
 	// SnapshotEntries and TrailingEntries make every group take snapshots early and keep a short log; 0 for the node's
 	// own rule.

@@ -83,6 +83,7 @@ const (
 	AccessDiffers     Kind = "access_differs"
 	AuthorityEnding   Kind = "authority_ending"
 	InvitationUnused  Kind = "invitation_unused"
+	IssuerFailing     Kind = "issuer_failing"
 )
 
 // Rule holds the severity, scope and remedy that all findings of a kind share.
@@ -285,6 +286,10 @@ var Rules = map[Kind]Rule{
 	AccessDiffers:    {Warning: true, Shared: true, Next: sameAccess},
 	AuthorityEnding:  {Warning: true, Shared: true, Next: replaceAuthority},
 	InvitationUnused: {Warning: true, Shared: true, Next: startInvited},
+	IssuerFailing: {
+		Warning: true,
+		Next:    "check the identity provider, and the issuer in the principals file; API keys work meanwhile",
+	},
 }
 
 // Fault returns a finding that a node makes about itself.

@@ -61,6 +61,7 @@ func auditCaller(ctx context.Context, caller *access.Caller) (by audit.Caller) {
 	if caller != nil {
 		by.Actor = caller.Name
 		by.Namespace = caller.Namespace
+		by.Subject = caller.Subject()
 	} else if shown := header("authorization"); len(shown) == 1 {
 		if _, key, _ := strings.Cut(shown[0], " "); access.IsKey(key) {
 			by.KeyID = strings.Clone(strings.Split(key, "_")[1])

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -55,6 +56,12 @@ func (s *budgetedStream) RecvMsg(m any) error {
 	if !ok {
 		return s.ServerStream.RecvMsg(m)
 	}
+	if isSignIn(s.info.FullMethod) { // a caller without a credential must not hold a call open
+		late := time.AfterFunc(ReadHeaderTimeout, func() {
+			_ = wire.WriteStatus(status.New(codes.DeadlineExceeded, "the request did not arrive")) // fails if the call is over
+		})
+		defer late.Stop()
+	}
 	err := wire.ReadMessageHeader(s.header[:])
 	if err == io.EOF && s.info.IsClientStream {
 		return err
@@ -88,6 +95,9 @@ func (s *budgetedStream) receive(wire wireStream, m proto.Message) error {
 	size := int64(binary.BigEndian.Uint32(s.header[1:]))
 	if size > maxRequestBytes {
 		return messageTooLarge(size)
+	}
+	if isSignIn(s.info.FullMethod) && (size > maxSignInBytes || s.header[0] != 0) {
+		return apierr.Invalid("request", "of a sign-in must be uncompressed, and have at most %d bytes", maxSignInBytes)
 	}
 	abort := func(err error) { _ = wire.WriteStatus(status.Convert(s.failure(err))) } // fails if the call is over
 	if err := s.call.Expect(s.ctx, size, abort); err != nil {

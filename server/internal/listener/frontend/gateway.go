@@ -69,6 +69,7 @@ func newGateway(cfg *config.Config, s *Services, guard *guard) (http.Handler, er
 		sealanev1.RegisterPortalServiceHandlerClient(ctx, g.rest, sealanev1.NewPortalServiceClient(calls)),
 		sealanev1.RegisterDefinitionServiceHandlerClient(ctx, g.rest, sealanev1.NewDefinitionServiceClient(calls)),
 		sealanev1.RegisterPlatformServiceHandlerClient(ctx, g.rest, sealanev1.NewPlatformServiceClient(calls)),
+		sealanev1.RegisterSignInServiceHandlerClient(ctx, g.rest, sealanev1.NewSignInServiceClient(calls)),
 		sealanev1.RegisterControlServiceHandlerClient(ctx, g.rest, sealanev1.NewControlServiceClient(calls)),
 		sealanev1.RegisterClusterServiceHandlerClient(ctx, g.rest, sealanev1.NewClusterServiceClient(calls)),
 		sealanev1.RegisterStreamServiceHandlerClient(ctx, g.rest,
@@ -83,7 +84,10 @@ func newGateway(cfg *config.Config, s *Services, guard *guard) (http.Handler, er
 	mux.HandleFunc("POST /v1/destinations/{name}/messages", g.submitRaw)
 	mux.HandleFunc("POST /v1/streams/{name}/entries", g.publishRaw)
 	mux.HandleFunc("GET /v1/messages/{id}", g.watchOrRest)
-	mux.Handle("/v1/", g.bodyOnly(keepHeaders(g.destinationEdits(g.rest))))
+	// The calls of a sign-in have patterns of their own, because they need no credential.
+	for _, pattern := range []string{"/v1/", "GET /v1/issuers", "POST /v1/signIn:start", "POST /v1/signIn:finish"} {
+		mux.Handle(pattern, g.bodyOnly(keepHeaders(g.destinationEdits(g.rest))))
+	}
 	mux.HandleFunc("GET /openapi.json", serveOpenAPI2)
 	mux.HandleFunc("GET /openapi.v3.json", serveOpenAPI3)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(guard.metrics.Registry, promhttp.HandlerOpts{}))
@@ -204,6 +208,8 @@ func (g *gateway) bodyLimit(r *http.Request) int64 {
 		return 4 * request.MaxPlatformBytes
 	case r.URL.Path == "/v1/definitions:preview":
 		return preview.MaxRequestBytes
+	case strings.HasPrefix(r.URL.Path, "/v1/signIn:"):
+		return maxSignInBytes
 	}
 	return envelopeBytes
 }
@@ -216,7 +222,7 @@ func isRawSubmit(path string) bool {
 // restHeader forwards the headers of a REST call that the services use.
 func restHeader(name string) (string, bool) {
 	name = strings.ToLower(name)
-	return name, name == "traceparent" || name == "tracestate"
+	return name, name == "traceparent" || name == "tracestate" || name == "origin"
 }
 
 // fail responds with an error of the gateway itself.

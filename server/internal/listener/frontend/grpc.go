@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -23,6 +24,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/descriptors"
 	"github.com/sealane/sealane/server/internal/base/memory"
 	"github.com/sealane/sealane/server/internal/base/metrics"
+	"github.com/sealane/sealane/server/internal/mapping/hide"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/internal/service/portal"
 
@@ -34,6 +36,8 @@ const (
 	// maxRequestBytes bounds one request: the largest batch, or one message with the largest payload, plus its
 	// envelope.
 	maxRequestBytes = request.MaxBatchBytes + 4<<20
+	// maxSignInBytes bounds a request of a sign-in, which anybody can send. It has room for the largest refresh tokens.
+	maxSignInBytes = 32 << 10
 	// maxStreams bounds the gRPC calls of one connection that run at the same time.
 	maxStreams = 1024
 	// connWindow is the flow-control window of a connection, in bytes. It is large enough to let streaming submits run
@@ -56,6 +60,7 @@ type Services struct {
 	Access       sealanev1.AccessServiceServer
 	Platform     sealanev1.PlatformServiceServer
 	Definition   sealanev1.DefinitionServiceServer
+	SignIn       sealanev1.SignInServiceServer
 	Portal       *portal.Service
 
 	// OverQuota returns the error with which any submit or publish in a namespace would be refused now, or nil.
@@ -87,7 +92,7 @@ func (s *Services) all() []served {
 		{&sealanev1.ClusterService_ServiceDesc, s.Cluster}, {&sealanev1.StreamService_ServiceDesc, s.Stream},
 		{&sealanev1.SubscriptionService_ServiceDesc, s.Subscription}, {&sealanev1.AccessService_ServiceDesc, s.Access},
 		{&sealanev1.PortalService_ServiceDesc, s.Portal}, {&sealanev1.PlatformService_ServiceDesc, s.Platform},
-		{&sealanev1.DefinitionService_ServiceDesc, s.Definition},
+		{&sealanev1.DefinitionService_ServiceDesc, s.Definition}, {&sealanev1.SignInService_ServiceDesc, s.SignIn},
 	}
 }
 
@@ -148,7 +153,7 @@ func (g *guard) unaryAsStreams(desc *grpc.ServiceDesc) *grpc.ServiceDesc {
 			StreamName: m.MethodName,
 			Handler: func(srv any, stream grpc.ServerStream) error {
 				// gRPC runs its stream interceptor only for streaming methods, so call the guard directly.
-				return g.stream(srv, stream, info, g.unaryHandler(m))
+				return g.stream(srv, stream, info, g.unaryHandler(m, isSignIn(info.FullMethod)))
 			},
 		})
 	}
@@ -156,11 +161,11 @@ func (g *guard) unaryAsStreams(desc *grpc.ServiceDesc) *grpc.ServiceDesc {
 }
 
 // unaryHandler adapts a unary method to a stream handler, which runs after the caller is authenticated.
-func (g *guard) unaryHandler(m grpc.MethodDesc) grpc.StreamHandler {
+func (g *guard) unaryHandler(m grpc.MethodDesc, signsIn bool) grpc.StreamHandler {
 	return func(srv any, stream grpc.ServerStream) error {
 		read := stream.RecvMsg
-		if access.From(stream.Context()).Name == "" {
-			// An anonymous caller can only check health, so its request is not read.
+		if access.From(stream.Context()).Name == "" && !signsIn {
+			// The only other call that needs no credential is the health check, whose request is not needed.
 			read = func(any) error { return nil }
 		}
 		answer, err := m.Handler(srv, stream.Context(), read, g.request)
@@ -182,19 +187,25 @@ func (g *guard) unary(_ context.Context, _ any, info *grpc.UnaryServerInfo, _ gr
 func (g *guard) authorized(
 	ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
 ) (any, error) {
-	if err := access.From(ctx).Still(); err != nil { // the API key may have been revoked since the headers arrived
+	caller := access.From(ctx)
+	if err := caller.Still(); err != nil { // the API key may have been revoked since the headers arrived
 		return nil, refused(info.FullMethod, err)
 	}
-	if access.From(ctx).Link != nil && access.OfCall(info.FullMethod) != access.Everybody {
+	if caller.Link != nil && (access.OfCall(info.FullMethod) != access.Everybody || isSignIn(info.FullMethod)) {
 		return g.portal.Serve(ctx, info.FullMethod, req.(proto.Message))
 	}
 	if m, ok := req.(*sealanev1.CreateOperationRequest); ok && m.GetParameters() != nil {
-		if err := access.From(ctx).MayOperate(request.KindOf(m)); err != nil {
+		if err := caller.MayOperate(request.KindOf(m)); err != nil {
 			return nil, apierr.Response(err)
 		}
 	}
+	if err := hide.CheckRequest(caller, req.(proto.Message)); err != nil {
+		return nil, apierr.Response(err)
+	}
 	return handler(ctx, req)
 }
+
+func isSignIn(method string) bool { return strings.HasPrefix(method, "/sealane.v1.SignInService/") }
 
 func (g *guard) stream(
 	srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler,
@@ -285,7 +296,7 @@ func (s *admitted) SendMsg(m any) error {
 			return apierr.Response(err)
 		}
 	}
-	return s.ServerStream.SendMsg(m)
+	return s.ServerStream.SendMsg(hide.Response(s.caller, m.(proto.Message)))
 }
 
 // done counts a finished call, and logs failures. Payloads and headers are never logged.

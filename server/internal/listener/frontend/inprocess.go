@@ -10,6 +10,7 @@ import (
 
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
+	"github.com/sealane/sealane/server/internal/mapping/hide"
 )
 
 // inProcessConn is a gRPC client connection that calls the services in process, so that REST goes through the same
@@ -37,7 +38,11 @@ func newInProcessConn(g *guard, s *Services) *inProcessConn {
 
 // allowed checks that the context's caller may call a method.
 func (c *inProcessConn) allowed(ctx context.Context, method string) error {
-	if err := access.From(ctx).May(c.guard.security.RolesOf(method)); err != nil {
+	roles := c.guard.security.RolesOf(method)
+	if roles == access.Everybody {
+		return nil
+	}
+	if err := access.From(ctx).May(roles); err != nil {
 		c.guard.auditRefusal(ctx, access.From(ctx), method, err)
 		return refused(method, err)
 	}
@@ -63,7 +68,7 @@ func (c *inProcessConn) call(ctx context.Context, method string, args any) (prot
 	if err != nil {
 		return nil, err
 	}
-	return out.(proto.Message), nil
+	return hide.Response(access.From(ctx), out.(proto.Message)), nil
 }
 
 // Invoke is call for a generated client. The request is not copied, and the response is copied only shallowly.

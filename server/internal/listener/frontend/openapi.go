@@ -58,7 +58,8 @@ func completeDocument(doc object) {
 	paths["/v1/destinations/{name}/messages"] = object{"post": withRawBody(rawSubmitOperation())}
 	paths["/v1/streams/{name}/entries"].(object)["post"] = withRawBody(rawPublishOperation())
 	doc["securityDefinitions"] = object{"bearer": object{
-		"type": "apiKey", "in": "header", "name": "Authorization", "description": "`Bearer`, a space and an API key.",
+		"type": "apiKey", "in": "header", "name": "Authorization",
+		"description": "`Bearer`, a space, and an API key or the token of an issuer.",
 	}}
 	// The empty entry makes the API key optional: a caller with a client certificate sends none, nor does any caller of
 	// a node without authentication.

@@ -32,7 +32,7 @@ func toVersion3(doc object) object {
 	out["openapi"], out["servers"] = "3.0.3", []any{object{"url": "/"}}
 	out["components"] = object{
 		"schemas":         doc["definitions"],
-		"securitySchemes": object{"bearer": object{"type": "http", "scheme": "bearer", "description": "An API key."}},
+		"securitySchemes": object{"bearer": object{"type": "http", "scheme": "bearer", "description": "An API key or a token."}},
 	}
 	return out
 }

@@ -34,7 +34,7 @@ func (s *Service) get(ctx context.Context, name string) (*sealanev1.Namespace, e
 	}
 	caller := access.From(ctx)
 	inFile := s.callers.FileNamespaces()
-	manages := caller.May(access.Platform|access.Cluster) == nil
+	manages := caller.May(access.Anywhere|access.Cluster) == nil
 	s.groups.Control.CatchUp(ctx)
 	n, ok, err := catalog.GetNamespace(s.groups.ControlState(), name)
 	if err != nil {

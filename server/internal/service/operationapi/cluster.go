@@ -298,7 +298,8 @@ func (s *Service) mayCancel(ctx context.Context, id string) (stored string, err 
 		return "", fmt.Errorf("%w: %s", catalog.ErrOperationNotFound, id)
 	}
 	needs := access.Cluster
-	if o.Work != nil || o.Kind.Sweeps() && o.Params.Namespace != "" {
+	everywhere := access.From(ctx).Roles&(access.Anywhere|access.Cluster) == access.AllNamespaces
+	if o.Work != nil || o.Kind.Sweeps() && (o.Params.Namespace != "" || everywhere) {
 		needs = access.Operator | access.Admin
 	} else if o.Kind == catalog.ApplyEndpointDefaults || o.Kind.Sweeps() {
 		needs |= access.Platform

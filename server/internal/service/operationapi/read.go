@@ -109,7 +109,7 @@ func visible(ctx context.Context, o *catalog.Operation) bool {
 		return seesOperation(ctx, o.Params.Namespace)
 	case o.DeletesNamespace(), o.Kind == catalog.ApplyEndpointDefaults, o.Kind.Sweeps(),
 		o.ChangesPause && o.Params.Namespace != "":
-		return access.From(ctx).May(access.Platform|access.Monitor|access.Cluster) == nil
+		return access.From(ctx).May(access.Anywhere|access.Monitor|access.Cluster) == nil
 	case o.Work != nil:
 		return seesOperation(ctx, o.Work.Namespace)
 	case o.Kind == catalog.CancelOperation:

@@ -55,7 +55,7 @@ func (s *Service) registerSweep(
 ) (*sealanev1.Operation, error) {
 	if allNamespaces {
 		caller := access.From(ctx)
-		if err := caller.May(access.Platform); err != nil {
+		if err := caller.May(access.Anywhere); err != nil {
 			return nil, err
 		}
 		if caller.Namespace != caller.Home() {

@@ -46,6 +46,9 @@ func (s *Service) CreatePortalLink(
 func (s *Service) createLink(
 	ctx context.Context, m *sealanev1.CreatePortalLinkRequest,
 ) (*sealanev1.CreatePortalLinkResponse, error) {
+	if access.From(ctx).HidesPayloads() {
+		return nil, fmt.Errorf("%w: a portal link shows payloads, and the caller has hide_payloads", access.ErrRole)
+	}
 	usual, err := s.defaultStreams(ctx)
 	if err != nil {
 		return nil, err
@@ -188,13 +191,14 @@ func readUser(c *request.Checker, user string) string {
 	return user
 }
 
-// actorOf returns the name under which a link's calls are recorded. No maker's name has a colon, so the user is all
-// that follows the second colon.
+// actorOf returns the name under which a link's calls are recorded. The user is all that follows the second colon, so
+// the colons in the name of a token's holder become slashes.
 func actorOf(link *access.Link) string {
+	maker := strings.ReplaceAll(link.Maker.Name, ":", "/")
 	if link.User == "" {
-		return actorPrefix + link.Maker.Name
+		return actorPrefix + maker
 	}
-	return actorPrefix + link.Maker.Name + ":" + link.User
+	return actorPrefix + maker + ":" + link.User
 }
 
 func (s *Service) warnings(namespace string, maker access.Maker) (warnings []string) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
@@ -59,6 +60,7 @@ func (s *Service) countDeadLetters(
 		return nil, apierr.FieldError("page_token", fmt.Errorf("%w: it is damaged", apierr.ErrPageToken))
 	}
 	by := grouping{request: m, criteria: criteria, hashes: s.upgrader.Available(rules.DeadLetterCauses)}
+	by.classes = access.From(ctx).HidesPayloads()
 	first, scan := uint16(0), shard.FailedScan{Budget: countBudget, Causes: by.causes()}
 	if len(cursor) > 0 {
 		first = binary.BigEndian.Uint16(cursor)
@@ -93,7 +95,7 @@ func (s *Service) countDeadLetters(
 	out.Examined = scan.Examined
 	out.Groups = counts.largestFirst()
 	for _, g := range out.Groups {
-		if g.Destination != others {
+		if g.Destination != others && (!by.classes || g.Error != "") { // no filter selects the empty class alone
 			g.Selector = by.selectorOf(g).Text(selected.Namespace)
 		}
 		if m.GetByCause() {
@@ -109,6 +111,7 @@ type grouping struct {
 	request  *sealanev1.CountDeadLettersRequest
 	criteria request.Selector
 	hashes   bool // operations can select by a hash, and so by a cause
+	classes  bool // the caller may not see the texts of errors, so their classes stand in
 }
 
 func (by *grouping) causes() bool { return by.request.GetByCause() && by.hashes }
@@ -117,9 +120,12 @@ func (by *grouping) keyOf(destination string, it *shard.ListItem) (key groupKey)
 	if !by.request.GetCombined() {
 		key = groupKey{destination: destination, reason: it.Reason}
 	}
-	if by.causes() {
+	switch {
+	case by.classes:
+		key.error = it.ErrorClass
+	case by.causes():
 		key.error = it.Cause()
-	} else {
+	default:
 		key.error = shard.ErrorGroup(it.Error)
 	}
 	return key
@@ -139,6 +145,8 @@ func (by *grouping) selectorOf(row *sealanev1.DeadLetterGroup) request.Selector 
 		}
 	}
 	switch {
+	case by.classes:
+		s.Filter.ErrorClass = row.Error
 	case by.causes():
 		s.CauseHash = shard.TextHash(row.Error)
 	case !by.hashes && (s.Filter.Error == "" || s.Filter.Error[0] == '='):

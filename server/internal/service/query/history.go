@@ -43,7 +43,7 @@ func (s *Service) ListHistories(
 func (s *Service) listHistories(
 	ctx context.Context, m *sealanev1.ListHistoriesRequest,
 ) (*sealanev1.ListHistoriesResponse, error) {
-	notPlatform := access.From(ctx).May(access.Platform)
+	notPlatform := access.From(ctx).May(access.Anywhere)
 	if m.GetAllNamespaces() && notPlatform != nil {
 		return nil, fmt.Errorf("all_namespaces: %w", notPlatform)
 	}

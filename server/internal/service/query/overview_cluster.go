@@ -17,7 +17,7 @@ import (
 // mayViewAllNamespaces refuses the overview of all namespaces to a caller without the role platform. It also refuses
 // while some node may be too old to list the lanes that it suspects of trouble.
 func (s *Service) mayViewAllNamespaces(ctx context.Context) error {
-	if err := access.From(ctx).May(access.Platform); err != nil {
+	if err := access.From(ctx).May(access.Anywhere); err != nil {
 		return fmt.Errorf("all_namespaces: %w", err)
 	}
 	return s.upgrader.Require(ctx, rules.Platform, "all_namespaces")

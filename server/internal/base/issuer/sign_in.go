@@ -1,0 +1,203 @@
+package issuer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"golang.org/x/oauth2"
+	"golang.org/x/oauth2/clientcredentials"
+
+	"github.com/sealane/sealane/server/internal/base/wait"
+)
+
+// Errors of a sign-in.
+var (
+	// ErrRefused means that the provider has refused a step. The person must sign in anew.
+	ErrRefused = errors.New("issuer: the identity provider refused the sign-in")
+	// ErrPending means that the person has not yet confirmed a device's code.
+	ErrPending = errors.New("issuer: the sign-in is not confirmed yet")
+	// ErrSlowDown is ErrPending with a request to ask less often.
+	ErrSlowDown = fmt.Errorf("%w: ask less often", ErrPending)
+)
+
+// maxRequests bounds a provider's concurrent requests for sign-ins, which callers without a credential can cause.
+const maxRequests = 32
+
+// Client is an application that is registered with a provider.
+type Client struct {
+	ID          string
+	SecretFile  string // empty for a public client
+	RedirectURL string // empty: the address of the console's page
+	Scopes      []string
+	Params      map[string]string
+}
+
+// secret reads the client's secret, so that a new one needs no reload. c may be nil.
+func (c *Client) secret() (string, error) {
+	if c == nil {
+		return "", nil
+	}
+	return readSecret("client_secret_file", c.SecretFile)
+}
+
+// config describes a client to the OAuth library.
+func (p *Provider) config(c *Client) (*oauth2.Config, error) {
+	if p.known.Load() == nil {
+		if err := p.await(); err != nil {
+			return nil, err
+		}
+	}
+	secret, err := c.secret()
+	if err != nil {
+		return nil, fmt.Errorf("%w: the node cannot read the client's secret", ErrUnavailable)
+	}
+	config := &oauth2.Config{ClientID: c.ID, ClientSecret: secret, Endpoint: p.known.Load().endpoint, Scopes: c.Scopes}
+	if !slices.Contains(c.Scopes, "openid") {
+		config.Scopes = append([]string{"openid"}, c.Scopes...)
+	}
+	if secret == "" {
+		config.Endpoint.AuthStyle = oauth2.AuthStyleInParams
+	}
+	return config, nil
+}
+
+// options returns the client's own parameters, followed by those of PKCE.
+func (c *Client) options(challenge string) (options []oauth2.AuthCodeOption) {
+	for name, value := range c.Params {
+		options = append(options, oauth2.SetAuthURLParam(name, value))
+	}
+	return append(options, oauth2.SetAuthURLParam("code_challenge", challenge),
+		oauth2.SetAuthURLParam("code_challenge_method", "S256"))
+}
+
+// Visit describes the visit of a browser to the provider.
+type Visit struct {
+	RedirectURL, State, Nonce, Challenge string
+	// Silent asks the provider to return at once if it would have to ask the person anything.
+	Silent bool
+}
+
+// PageURL returns the provider's page at which a sign-in begins.
+func (p *Provider) PageURL(c *Client, v Visit) (string, error) {
+	config, err := p.config(c)
+	if err != nil {
+		return "", err
+	}
+	config.RedirectURL = v.RedirectURL
+	options := append(c.options(v.Challenge), oauth2.SetAuthURLParam("nonce", v.Nonce))
+	if v.Silent {
+		if p.lastProblem() != nil { // the person did not ask to leave the console for a page that does not load
+			return "", fmt.Errorf("%w: `sealane cluster status` says why", ErrUnavailable)
+		}
+		options = append(options, oauth2.SetAuthURLParam("prompt", "none"))
+	}
+	page := config.AuthCodeURL(v.State, options...)
+	return page, p.checkPage(page)
+}
+
+// checkPage checks an address that a person will open. A browser would run one that begins with "javascript:".
+func (p *Provider) checkPage(page string) error {
+	u, err := url.Parse(page)
+	if err != nil || p.checkURL(u) != nil {
+		return fmt.Errorf("%w: it names no https page for the sign-in", ErrRefused)
+	}
+	return nil
+}
+
+// StartDevice asks for a code that a person confirms on another device.
+func (p *Provider) StartDevice(ctx context.Context, c *Client, challenge string) (*oauth2.DeviceAuthResponse, error) {
+	config, err := p.config(c)
+	if err != nil {
+		return nil, err
+	}
+	if config.Endpoint.DeviceAuthURL == "" {
+		return nil, fmt.Errorf("%w: it offers no device codes", ErrRefused)
+	}
+	options := c.options(challenge)
+	if config.ClientSecret != "" { // the library omits the secret in this request
+		options = append(options, oauth2.SetAuthURLParam("client_secret", config.ClientSecret))
+	}
+	var device *oauth2.DeviceAuthResponse
+	err = p.ask(ctx, []string{config.ClientSecret}, func(ctx context.Context) (err error) {
+		device, err = config.DeviceAuth(ctx, options...)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return device, p.checkPage(cmp.Or(device.VerificationURIComplete, device.VerificationURI))
+}
+
+// Redeem presents a grant to the provider, and returns the ID token and the refresh token, which may be empty.
+func (p *Provider) Redeem(ctx context.Context, c *Client, grant url.Values) (idToken, refreshToken string, err error) {
+	config, err := p.config(c)
+	if err != nil {
+		return "", "", err
+	}
+	// This is the library's only way to make a single request with any grant_type.
+	request := clientcredentials.Config{
+		ClientID:       config.ClientID,
+		ClientSecret:   config.ClientSecret,
+		TokenURL:       config.Endpoint.TokenURL,
+		AuthStyle:      config.Endpoint.AuthStyle,
+		EndpointParams: grant,
+	}
+	secrets := []string{config.ClientSecret, grant.Get("code"), grant.Get("device_code"), grant.Get("refresh_token")}
+	var token *oauth2.Token
+	err = p.ask(ctx, secrets, func(ctx context.Context) (err error) {
+		token, err = request.Token(ctx)
+		return err
+	})
+	if err != nil {
+		return "", "", err
+	}
+	idToken, _ = token.Extra("id_token").(string)
+	if idToken == "" {
+		return "", "", fmt.Errorf("%w: it sent no ID token", ErrRefused)
+	}
+	return idToken, token.RefreshToken, nil
+}
+
+// ask makes a request of a sign-in. Its error has none of the secrets, even if the provider quotes them.
+func (p *Provider) ask(ctx context.Context, secrets []string, request func(context.Context) error) error {
+	select {
+	case p.requests <- struct{}{}:
+		defer func() { <-p.requests }()
+	default:
+		return fmt.Errorf("%w: %d sign-ins are waiting for it", ErrUnavailable, maxRequests)
+	}
+	client, err := p.httpClient(p.known.Load().dial, "")
+	if err == nil {
+		err = request(context.WithValue(ctx, oauth2.HTTPClient, client))
+	}
+	if err == nil {
+		return nil
+	}
+	answer, answered := errors.AsType[*oauth2.RetrieveError](err)
+	switch {
+	case answered && answer.ErrorCode == "authorization_pending":
+		return ErrPending
+	case answered && answer.ErrorCode == "slow_down":
+		return ErrSlowDown
+	case !answered, answer.Response.StatusCode >= http.StatusInternalServerError,
+		answer.Response.StatusCode == http.StatusTooManyRequests:
+		wait.Signal(p.wanted) // if the fetch fails too, the outage becomes a finding
+		return fmt.Errorf("%w: it gave no usable answer", ErrUnavailable)
+	}
+	text := cmp.Or(answer.ErrorCode, answer.Response.Status)
+	if answer.ErrorDescription != "" {
+		text += ": " + answer.ErrorDescription
+	}
+	for _, secret := range secrets {
+		if secret != "" {
+			text = strings.ReplaceAll(text, secret, "***")
+		}
+	}
+	return fmt.Errorf("%w: %.300q", ErrRefused, text)
+}
