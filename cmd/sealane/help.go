@@ -26,7 +26,7 @@ var jobs = []struct {
 		[]string{"api-key", "import", "namespace", "platform", "portal", "secret", "usage"},
 	},
 	{"run a cluster", []string{"backup", "cluster", "init", "kubernetes", "serve", "verify"}},
-	{jobShell, []string{"context", "version"}},
+	{jobShell, []string{"context", "login", "logout", "version"}},
 }
 
 // groupByJob puts each of the root's commands into its section of the help.

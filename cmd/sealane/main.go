@@ -12,6 +12,7 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/definitions"
 	"github.com/sealane/sealane/cmd/sealane/internal/history"
 	"github.com/sealane/sealane/cmd/sealane/internal/kubernetes"
+	"github.com/sealane/sealane/cmd/sealane/internal/login"
 	"github.com/sealane/sealane/cmd/sealane/internal/messages"
 	"github.com/sealane/sealane/cmd/sealane/internal/nodes"
 	"github.com/sealane/sealane/cmd/sealane/internal/operations"
@@ -60,6 +61,7 @@ func rootCommand(a *cli.App) *cobra.Command {
 	root.AddCommand(messages.Commands(a)...)
 	root.AddCommand(streams.Commands(a)...)
 	root.AddCommand(history.UsageCommand(a))
+	root.AddCommand(login.Commands(a)...)
 	groupByJob(root)
 	return root
 }

@@ -15,9 +15,14 @@ var adviceByReason = map[string]string{
 	"NOT_IN_PREVIEW": "a new dry run counts what has come since",
 	"DESTINATION_NOT_FOUND": "`sealane destination list` shows what there is; " +
 		"`sealane destination apply -f FILE` registers one",
-	"CREDENTIAL_REQUIRED": "say who calls: --api-key FILE or SEALANE_API_KEY, " +
+	"CREDENTIAL_REQUIRED": "say who calls: `sealane login`, --api-key FILE or SEALANE_API_KEY, " +
 		"or a certificate with --tls-cert and --tls-key",
-	"CREDENTIAL_INVALID": "the key or certificate is unknown, revoked or expired: " +
+	"TOKEN_INVALID":   "`sealane login` gets a person a new token",
+	"SIGN_IN_REFUSED": "`sealane login` signs in again",
+	"NO_RULE_MATCHES": "ask an administrator for the group or the rule that gives access; `sealane login` then signs in again",
+	"ISSUER_UNAVAILABLE": "try again later; an API key works meanwhile, with --api-key FILE, " +
+		"or after `sealane logout` if the context has one",
+	"CREDENTIAL_INVALID": "the key or certificate is unknown, revoked or expired, or its namespace is deleted: " +
 		"an administrator sees that with `sealane api-key list --all-namespaces`, " +
 		"and replaces a lost key of its own with `sealane cluster recover-access`",
 	"ROLE_REQUIRED":       "use the credential of somebody who has that role",

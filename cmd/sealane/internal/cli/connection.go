@@ -40,13 +40,21 @@ func (a *App) ClientFlags(commands ...*cobra.Command) {
 // ConnectionFlags is ClientFlags without --namespace, for a command that names namespaces in its own way.
 func (a *App) ConnectionFlags(commands ...*cobra.Command) {
 	for _, c := range commands {
-		c.Flags().StringVar(&a.Addr, "addr", client.DefaultAddr,
-			"gRPC addresses of nodes, separated by commas (SEALANE_ADDR)")
+		a.clusterFlags(c)
 		c.Flags().DurationVar(&a.Timeout, "timeout", DefaultTimeout, "how long to wait for a response, 1ms to 10m")
-		c.Flags().StringVar(&a.context, "context", "",
-			"context to use in place of the current one, or none ("+envContext+")")
 		a.caller.flags(c)
 	}
+}
+
+// LoginFlags gives a command the flags that select a cluster, without those of a credential.
+func (a *App) LoginFlags(c *cobra.Command) {
+	a.clusterFlags(c)
+	a.caller.transportFlags(c)
+}
+
+func (a *App) clusterFlags(c *cobra.Command) {
+	c.Flags().StringVar(&a.Addr, "addr", client.DefaultAddr, "gRPC addresses of nodes, separated by commas (SEALANE_ADDR)")
+	c.Flags().StringVar(&a.context, "context", "", "context to use in place of the current one, or none ("+envContext+")")
 }
 
 // Call runs f with a client for the cluster, under a context that ends after --timeout.
@@ -75,6 +83,11 @@ func (a *App) Dial(cmd *cobra.Command, f func(c *client.Client) error) error {
 	if err != nil {
 		return err
 	}
+	if target.Login != nil { // an early renewal reports its own error, and no call's timeout cuts it short
+		if target.Login, err = a.renewLogin(cmd.Context(), target); err != nil {
+			return err
+		}
+	}
 	return a.DialTarget(target, func(c *client.Client) error {
 		err := f(a.inNamespace(cmd, c))
 		a.hintAtNamespaces(cmd, c, err)
@@ -91,6 +104,9 @@ func (a *App) Target(cmd *cobra.Command) (Context, error) {
 	}
 	if target, err = a.withOverrides(target, addr); err != nil {
 		return target, err
+	}
+	if target.hasToken() {
+		target.APIKey = ""
 	}
 	a.savedAddr = addr == "" && target.Addr != ""
 	if _, set := a.LookupEnv(envAddr); addr == "" && (set || cmd.Flags().Changed("addr")) {
@@ -126,13 +142,32 @@ func (a *App) givenAddr(cmd *cobra.Command) string {
 }
 
 func (a *App) open(target Context) (*client.Client, error) {
-	secured, err := target.tls()
+	options, err := a.options(target)
 	if err != nil {
 		return nil, err
 	}
+	switch {
+	case target.APIKey != "":
+		options.APIKey = target.APIKey
+	case target.Login != nil:
+		options.Token = a.loginToken(target)
+	case target.token != "":
+		options.Token = func(context.Context) (string, error) { return target.token, nil }
+	default:
+		options.TokenFile = target.TokenFile
+	}
+	return dial(target.Addr, options)
+}
+
+// options returns a client's options without an API key or a token.
+func (a *App) options(target Context) (client.Options, error) {
+	secured, err := target.tls()
+	if err != nil {
+		return client.Options{}, err
+	}
 	options := client.Options{
 		RetryFor: min(max(a.Timeout, time.Millisecond), client.MaxRetryFor), FailFast: true,
-		TLS: secured, APIKey: target.APIKey, AllowPlaintext: target.Plaintext,
+		TLS: secured, AllowPlaintext: target.Plaintext,
 	}
 	if a.Dialer != nil {
 		options.DialOptions = []grpc.DialOption{grpc.WithContextDialer(a.Dialer)}
@@ -140,7 +175,11 @@ func (a *App) open(target Context) (*client.Client, error) {
 	if a.reason != nil {
 		options.DialOptions = append(options.DialOptions, grpc.WithChainUnaryInterceptor(a.reason.intercept))
 	}
-	c, err := client.Dial(target.Addr, options)
+	return options, nil
+}
+
+func dial(addr string, options client.Options) (*client.Client, error) {
+	c, err := client.Dial(addr, options)
 	if err != nil {
 		return nil, &UsageError{err, "for example --addr " + client.DefaultAddr + ", or several separated by commas"}
 	}
@@ -175,10 +214,10 @@ func (a *App) AddrFlag() string {
 	}
 	given := [][2]string{
 		{"context", a.context}, {"tls-ca", c.ca}, {"tls-cert", c.cert}, {"tls-key", c.key}, {"api-key", c.apiKey},
-		{"namespace", a.namespace},
+		{"id-token", c.idToken}, {"namespace", a.namespace},
 	}
 	for _, f := range given {
-		if f[1] != "" && !access.IsKey(f[1]) {
+		if f[1] != "" && !access.IsKey(f[1]) && !looksLikeToken(f[1]) {
 			flags += " --" + f[0] + " " + ShellWord(f[1])
 		}
 	}

@@ -22,6 +22,8 @@ const (
 	NoContext = "none"
 )
 
+var errNoHome = errors.New("contexts need the variable HOME or XDG_CONFIG_HOME")
+
 // Context is a saved set of addresses and credentials for one cluster. The TLS fields are absolute paths rather than
 // contents, so that renewed files are picked up.
 type Context struct {
@@ -31,6 +33,12 @@ type Context struct {
 	Key       string `json:"tls_key,omitempty"`
 	APIKey    string `json:"api_key,omitempty"`
 	Plaintext bool   `json:"plaintext,omitempty"`
+	TokenFile string `json:"id_token_file,omitempty"`
+	// Login goes before the other credentials, which stay saved for the time after `sealane logout`.
+	Login *Login `json:"login,omitempty"`
+
+	name  string // under which it is saved; empty if it is not
+	token string // from the environment; never saved
 }
 
 // Contexts is the content of a user's contexts.json.
@@ -74,7 +82,7 @@ func (a *App) Contexts() (Contexts, error) {
 // SaveContexts writes the user's contexts to a file that nobody else can read.
 func (a *App) SaveContexts(c Contexts) error {
 	if a.ConfigDir() == "" {
-		return errors.New("contexts need the variable HOME or XDG_CONFIG_HOME")
+		return errNoHome
 	}
 	b, err := json.MarshalIndent(c, "", "  ")
 	if err != nil {
@@ -97,6 +105,9 @@ func (c *Contexts) Forget(name string) {
 // find returns a context by its name.
 func (c Contexts) find(name string) (Context, error) {
 	found, ok := c.All[name]
+	if ok {
+		found.name = name
+	}
 	if !ok && name != NoContext {
 		names := cmp.Or(strings.Join(slices.Sorted(maps.Keys(c.All)), ", "), "none")
 		return found, &UsageError{

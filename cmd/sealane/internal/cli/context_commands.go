@@ -61,7 +61,7 @@ func (a *App) contextAdd() *cobra.Command {
 			if saved.Addr == "" {
 				return Usagef("addr is missing: the gRPC addresses of the nodes")
 			}
-			for _, path := range []*string{&saved.CA, &saved.Cert, &saved.Key} {
+			for _, path := range []*string{&saved.CA, &saved.Cert, &saved.Key, &saved.TokenFile} {
 				if *path == "" {
 					continue
 				}
@@ -117,13 +117,16 @@ func (a *App) contextList() *cobra.Command {
 	}
 }
 
-// printContexts lists the contexts without their API keys.
+// printContexts lists the contexts without their API keys and tokens.
 func (a *App) printContexts(contexts Contexts) error {
 	var t Table
 	t.Add("CURRENT", "NAME", "ADDRESSES", "AUTHORITY")
 	for _, name := range slices.Sorted(maps.Keys(contexts.All)) {
 		c := contexts.All[name]
 		c.APIKey = ""
+		if c.Login != nil {
+			c.Login = &Login{Issuer: c.Login.Issuer, Name: c.Login.Name}
+		}
 		contexts.All[name] = c
 		current := ""
 		if name == contexts.Current {

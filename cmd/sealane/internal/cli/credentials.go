@@ -18,8 +18,8 @@ import (
 // credentials holds the flags that identify the caller. Their environment variables differ from the node's own, because
 // one shell may set both.
 type credentials struct {
-	ca, cert, key, apiKey string
-	plaintext             bool
+	ca, cert, key, apiKey, idToken string
+	plaintext                      bool
 }
 
 const (
@@ -29,17 +29,27 @@ const (
 	envPlaintext  = "SEALANE_CLIENT_PLAINTEXT"
 	EnvAPIKey     = "SEALANE_API_KEY"
 	EnvAPIKeyFile = "SEALANE_API_KEY_FILE"
+	envToken      = "SEALANE_CLIENT_ID_TOKEN"
+	envTokenFile  = "SEALANE_CLIENT_ID_TOKEN_FILE"
 )
 
-func (c *credentials) flags(cmd *cobra.Command) {
+// transportFlags adds the flags that secure the connection, without those that identify the caller.
+func (c *credentials) transportFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&c.ca, "tls-ca", "", "PEM file of the CA that signed the nodes' certificates; turns TLS on ("+envCA+")")
+	f.BoolVar(&c.plaintext, "plaintext", false,
+		"send the API key without TLS, to a node with --api-plaintext ("+envPlaintext+"=true)")
+}
+
+func (c *credentials) flags(cmd *cobra.Command) {
+	c.transportFlags(cmd)
+	f := cmd.Flags()
 	f.StringVar(&c.cert, "tls-cert", "", "PEM file of the client certificate ("+envCert+")")
 	f.StringVar(&c.key, "tls-key", "", "PEM file of the private key of --tls-cert ("+envKey+")")
 	f.StringVar(&c.apiKey, "api-key", "",
 		"file that contains the API key ("+EnvAPIKeyFile+", or "+EnvAPIKey+" for the key itself)")
-	f.BoolVar(&c.plaintext, "plaintext", false,
-		"send the API key without TLS, to a node with --api-plaintext ("+envPlaintext+"=true)")
+	f.StringVar(&c.idToken, "id-token", "",
+		"file that contains a token of an issuer ("+envTokenFile+", or "+envToken+" for the token itself)")
 }
 
 // variable returns the value of an environment variable, or "".
@@ -58,6 +68,15 @@ func (a *App) withOverrides(c Context, addr string) (Context, error) {
 	cert := cmp.Or(a.caller.cert, a.variable(envCert))
 	if cert != "" {
 		c.APIKey = "" // the saved API key would take precedence over the certificate
+	}
+	token, tokenFile, err := a.givenToken(apiKey != "")
+	if err != nil {
+		return c, err
+	}
+	if cert+apiKey+token+tokenFile != "" {
+		c.Login = nil
+		c.TokenFile = tokenFile
+		c.token = token
 	}
 	c.Addr = cmp.Or(addr, c.Addr)
 	c.CA = cmp.Or(a.caller.ca, a.variable(envCA), c.CA)
@@ -100,13 +119,37 @@ func (a *App) givenKey() (string, error) {
 	return apiKey, nil
 }
 
-// tls returns the TLS settings, or nil for plaintext. An API key turns TLS on, with the system's authorities.
+// givenToken returns the token in the environment, or the file of one. A flag goes before a variable, and of two
+// variables the API key does.
+func (a *App) givenToken(hasKey bool) (token, file string, err error) {
+	switch file = a.caller.idToken; {
+	case looksLikeToken(file):
+		return "", "", Usagef("id-token names a file, and here stands a token, which others can see. "+
+			"Put it into a file or into %s", envToken)
+	case file != "" && a.caller.apiKey != "":
+		return "", "", Usagef("id-token must not be set together with api-key")
+	case file != "" || hasKey:
+		return "", file, nil
+	}
+	if token = a.variable(envToken); token != "" {
+		return token, "", nil
+	}
+	return "", a.variable(envTokenFile), nil
+}
+
+func looksLikeToken(text string) bool {
+	return strings.HasPrefix(text, "eyJ") && strings.Count(text, ".") == 2
+}
+
+func (c Context) hasToken() bool { return c.Login != nil || c.TokenFile != "" || c.token != "" }
+
+// tls returns the TLS settings, or nil for plaintext. An API key or a token turns TLS on, with the system's authorities.
 func (c Context) tls() (*tls.Config, error) {
 	hasFiles := c.CA != "" || c.Cert != "" || c.Key != ""
 	if hasFiles && c.Plaintext {
 		return nil, Usagef("plaintext must not be set together with tls-ca, tls-cert or tls-key, also of a context")
 	}
-	if !hasFiles && (c.APIKey == "" || c.Plaintext) {
+	if !hasFiles && (c.APIKey == "" && !c.hasToken() || c.Plaintext) {
 		return nil, nil
 	}
 	config, err := client.LoadTLS(c.CA, c.Cert, c.Key)

@@ -3,6 +3,7 @@ package messages
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -144,6 +145,9 @@ func writePayload(a *cli.App, path string, m *sealanev1.Message) error {
 	if m.GetTombstone() != nil {
 		return fmt.Errorf("the payload was removed (%s, %s)", m.GetTombstone().GetReason(),
 			cli.Time(m.GetTombstone().GetRemovedAt()))
+	}
+	if m.GetPayloadHidden() {
+		return errors.New("the payload is hidden, because the caller has hide_payloads")
 	}
 	if at := m.GetErasedAt(); at != nil {
 		return fmt.Errorf("the payload was erased with entry %s of %s (%s)", m.GetEntryId(),

@@ -49,6 +49,9 @@ func entryPreview(e *sealanev1.Entry) string {
 	if e.GetErasedAt() != nil {
 		return "(erased)"
 	}
+	if e.GetPayloadHidden() {
+		return "(hidden)"
+	}
 	return payloadPreview(e.GetPayload())
 }
 
@@ -179,8 +182,12 @@ func entryTable(resp *sealanev1.GetEntryResponse) *cli.Table {
 		row("published", cli.Time(e.GetPublishedAt()))
 		row("erased", cli.Time(e.GetErasedAt()))
 	} else {
-		size := cli.Bytes(uint64(len(e.GetPayload())))
-		row("published", cli.Time(e.GetPublishedAt())+", "+size+cli.Prefixed(", ", e.GetContentType()))
+		size, payload := ", "+cli.Bytes(uint64(len(e.GetPayload()))), payloadText(e.GetPayload())
+		if e.GetPayloadHidden() {
+			size = ""
+			payload = "(hidden)"
+		}
+		row("published", cli.Time(e.GetPublishedAt())+size+cli.Prefixed(", ", e.GetContentType()))
 		row("event type", e.GetEventType())
 		row("origin", e.GetOriginStream())
 		row("key", e.GetIdempotencyKey())
@@ -189,7 +196,7 @@ func entryTable(resp *sealanev1.GetEntryResponse) *cli.Table {
 		for _, name := range slices.Sorted(maps.Keys(e.GetAttributes())) {
 			row("attribute", name+"="+e.GetAttributes()[name])
 		}
-		row("payload", payloadText(e.GetPayload()))
+		row("payload", payload)
 	}
 	for _, m := range resp.GetMessages() {
 		row("message", m.GetMessageId()+" of "+m.GetSubscription())

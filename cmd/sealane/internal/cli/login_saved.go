@@ -1,0 +1,186 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/trust"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// signInWithin bounds a step of a sign-in. The node itself waits for the provider for up to 15 s.
+const signInWithin = 20 * time.Second
+
+// Login is what `sealane login` keeps in a context. Its times are by the local clock.
+type Login struct {
+	Issuer       string    `json:"issuer"`
+	Name         string    `json:"name"`
+	Token        string    `json:"token,omitempty"`
+	RefreshToken string    `json:"refresh_token,omitempty"`
+	RenewAt      time.Time `json:"renew_at,omitzero"`
+	ExpiresAt    time.Time `json:"expires_at,omitzero"`
+}
+
+// NewLogin returns the Login for a finished sign-in.
+func (a *App) NewLogin(issuer string, r *sealanev1.FinishSignInResponse) *Login {
+	now, life := a.Now().Round(0), r.GetExpiresIn().AsDuration()
+	return &Login{
+		Issuer:       issuer,
+		Name:         r.GetName(),
+		Token:        r.GetToken(),
+		RefreshToken: r.GetRefreshToken(),
+		RenewAt:      now.Add(life / 2),
+		ExpiresAt:    now.Add(life),
+	}
+}
+
+func (l *Login) due(now time.Time) bool { return l.RefreshToken != "" && !now.Before(l.RenewAt) }
+
+// DialSignIn returns a client without a credential, for the calls of a sign-in.
+func (a *App) DialSignIn(target Context) (*client.Client, error) {
+	target.Login = &Login{} // turns TLS on
+	options, err := a.options(target)
+	if err != nil {
+		return nil, err
+	}
+	options.Static = true // learning the other nodes needs a credential
+	options.RetryFor = signInWithin
+	options.TryFor = signInWithin
+	return dial(target.Addr, options)
+}
+
+// loginToken returns the source of tokens for a command that may outlast the first.
+func (a *App) loginToken(target Context) func(context.Context) (string, error) {
+	return func(ctx context.Context) (string, error) {
+		login, err := a.renewLogin(ctx, target)
+		if err != nil {
+			return "", err
+		}
+		target.Login = login
+		return login.Token, nil
+	}
+}
+
+// renewLogin returns the target's Login, with a new token if that is due.
+func (a *App) renewLogin(ctx context.Context, target Context) (login *Login, err error) {
+	if !target.Login.due(a.Now()) {
+		return target.Login, nil
+	}
+	// A provider may take a refresh token only once. So the exchange holds the lock, and is not interrupted.
+	err = a.changeContext(ctx, target.name, func(_ *Contexts, saved *Context) error {
+		if saved.Login == nil {
+			return &UsageError{errors.New("you have signed out"), "`sealane login` signs in again"}
+		}
+		login = saved.Login
+		if !login.due(a.Now()) { // another command has renewed it
+			return nil
+		}
+		renewed, err := a.refresh(context.WithoutCancel(ctx), target, login)
+		switch {
+		case err == nil:
+			login = renewed
+			saved.Login = renewed
+		case status.Code(err) == codes.Unauthenticated || !a.Now().Before(login.ExpiresAt):
+			return err
+		}
+		return nil
+	})
+	return login, err
+}
+
+func (a *App) refresh(ctx context.Context, target Context, old *Login) (*Login, error) {
+	c, err := a.DialSignIn(target)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	r, err := c.SignIn().FinishSignIn(ctx,
+		&sealanev1.FinishSignInRequest{Issuer: old.Issuer, Cli: true, RefreshToken: old.RefreshToken})
+	return a.NewLogin(old.Issuer, r), err
+}
+
+// SaveLogin keeps a Login in the target's context, and returns the context's name. A target that is not saved becomes
+// the current context, under the name of its address.
+func (a *App) SaveLogin(ctx context.Context, target Context, login *Login) (name string, err error) {
+	if target.name != "" {
+		return target.name, a.changeContext(ctx, target.name, func(_ *Contexts, saved *Context) error {
+			saved.Login = login
+			return nil
+		})
+	}
+	return target.Addr, a.changeContext(ctx, target.Addr, func(all *Contexts, saved *Context) (err error) {
+		all.Current = target.Addr
+		saved.Addr = target.Addr
+		saved.Plaintext = target.Plaintext
+		saved.Login = login
+		if target.CA != "" {
+			saved.CA, err = filepath.Abs(target.CA)
+		}
+		return err
+	})
+}
+
+// RemoveLogin removes the Login of the context that the flags select, and returns that context as it was.
+func (a *App) RemoveLogin(cmd *cobra.Command) (Context, error) {
+	target, err := a.chooseContext(a.givenAddr(cmd))
+	if err != nil || target.Login == nil {
+		return target, err
+	}
+	_, err = a.SaveLogin(cmd.Context(), target, nil)
+	return target, err
+}
+
+// changeContext changes one saved context, while no other command does.
+func (a *App) changeContext(ctx context.Context, name string, change func(*Contexts, *Context) error) error {
+	if a.ConfigDir() == "" {
+		return errNoHome
+	}
+	if err := trust.MakeDir(a.ConfigDir(), 0o700); err != nil {
+		return err
+	}
+	unlock, err := lockFile(ctx, filepath.Join(a.ConfigDir(), "contexts.lock"))
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	contexts, err := a.Contexts()
+	if err != nil {
+		return err
+	}
+	saved := contexts.All[name]
+	if err := change(&contexts, &saved); err != nil {
+		return err
+	}
+	contexts.All[name] = saved
+	return a.SaveContexts(contexts)
+}
+
+func lockFile(ctx context.Context, path string) (unlock func() error, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*signInWithin)
+	defer cancel()
+	for {
+		lock, err := vfs.Default.Lock(path)
+		if err == nil {
+			return lock.Close, nil
+		}
+		if _, cannotOpen := errors.AsType[*fs.PathError](err); cannotOpen {
+			return nil, err
+		}
+		select {
+		case <-time.After(50 * time.Millisecond):
+		case <-ctx.Done():
+			return nil, fmt.Errorf("another command holds %s: %w", path, ctx.Err())
+		}
+	}
+}
