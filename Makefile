@@ -117,7 +117,7 @@ test: test-build ## every package, simulated clusters, the last release's data a
 	@echo "  make release-check  adds all versions, the packages, the image, systemd, Kubernetes and soaks"
 
 WEB := server/internal/listener/console/web
-NPM_PROJECTS := $(WEB) sdk/typescript test/integration/testdata/verifiers
+NPM_PROJECTS := $(WEB) sdk/typescript test/integration/testdata/verifiers test/console/testdata/provider
 
 %/node_modules/.package-lock.json: %/package-lock.json
 	cd $* && npm ci --ignore-scripts --no-audit --no-fund --loglevel error

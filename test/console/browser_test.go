@@ -18,6 +18,7 @@ import (
 
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/chromium"
+	"github.com/sealane/sealane/test/internal/programs"
 )
 
 //go:embed testdata/user.js
@@ -31,6 +32,7 @@ var (
 
 func TestMain(m *testing.M) {
 	defer func() { stopBrowser() }()
+	programs.PrepareForCheck(programs.Node)
 	m.Run()
 }
 

@@ -2,10 +2,11 @@ import { render } from "preact";
 import { commonHeaders, rememberKey } from "./api/client";
 import { App } from "./shell/App";
 import { chosenNamespace } from "./shell/namespace";
+import { startSso } from "./shell/sso";
 import { restoreTheme } from "./shell/theme";
 
 restoreTheme();
 rememberKey("sealane.key");
 if (chosenNamespace) commonHeaders["Sealane-Namespace"] = encodeURIComponent(chosenNamespace);
 const root = document.getElementById("app");
-if (root) render(<App />, root);
+void startSso().then((reloads) => root && !reloads && render(<App />, root));

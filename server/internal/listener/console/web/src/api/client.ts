@@ -17,6 +17,9 @@ export function rememberKey(item: string) {
   }
 }
 
+/** Gives the credential to send for a key. Single sign-on replaces it, since its token changes during a session. */
+export const bearer = { of: (key: string) => Promise.resolve(key) };
+
 /** Headers that go with every request. */
 export const commonHeaders: Record<string, string> = {};
 
@@ -43,6 +46,18 @@ export const asError = (error: unknown) => (error instanceof Error ? error : new
 export const api = (path: string[], params?: Params) => `v1/${buildUrl(path, params)}`;
 
 export async function request<T>(method: string, url: string, body?: unknown, key = apiKey.value): Promise<T> {
+  try {
+    return await send<T>(method, url, body, await bearer.of(key));
+  } catch (error) {
+    if (error instanceof ApiError && error.status === 401 && key && key === apiKey.value) {
+      keyRefused.set(error);
+      apiKey.set("");
+    }
+    throw error;
+  }
+}
+
+async function send<T>(method: string, url: string, body: unknown, key: string): Promise<T> {
   const response = await fetch(url, {
     method,
     headers: { ...commonHeaders, "Content-Type": "application/json", ...(key && { Authorization: `Bearer ${key}` }) },
@@ -54,14 +69,9 @@ export async function request<T>(method: string, url: string, body?: unknown, ke
   });
   if (response.ok) return response.json();
   const status = await response.json().catch(() => undefined);
-  const error = status?.message
+  throw status?.message
     ? new ApiError(response.status, errorText(status), reasonOf(status), metadataOf(status))
     : new ApiError(response.status, `The server answered with status ${response.status}.`);
-  if (response.status === 401 && key && key === apiKey.value) {
-    keyRefused.set(error);
-    apiKey.set("");
-  }
-  throw error;
 }
 
 export const get = <T>(url: string) => request<T>("GET", url);

@@ -538,6 +538,7 @@ export type Entry = {
   idempotency_key: string;
   erased_at?: string;
   event_id: string;
+  payload_hidden: boolean;
 };
 export type EntryMessage = {
   message_id: string;
@@ -624,6 +625,25 @@ export type Finding = {
   cause: string;
   next_step: string;
 };
+export type FinishSignInRequest = {
+  issuer: string;
+  cli: boolean;
+  code: string;
+  redirect_url: string;
+  nonce: string;
+  iss: string;
+  code_verifier: string;
+  device_code: string;
+  refresh_token: string;
+};
+export type FinishSignInResponse = {
+  token: string;
+  expires_in: string;
+  refresh_token: string;
+  name: string;
+  pending: boolean;
+  slow_down: boolean;
+};
 export type Gate = "GATE_UNSPECIFIED" | "OPEN" | "PAUSED" | "CLOSED";
 export type Generation = {
   number: number;
@@ -668,6 +688,8 @@ export type GetCallerResponse = {
   roles: string[];
   operations: string[];
   runs_platform: boolean;
+  all_namespaces: boolean;
+  hide_payloads: boolean;
 };
 export type GetClusterResponse = {
   cluster?: Cluster;
@@ -970,6 +992,9 @@ export type ListHistoriesResponse = {
 export type ListInvitationsResponse = {
   invitations: Invitation[];
 };
+export type ListIssuersResponse = {
+  names: string[];
+};
 export type ListLanesResponse = {
   lanes: Lane[];
   reads: ReadMetadata[];
@@ -1044,6 +1069,7 @@ export type Message = {
   event_id: string;
   waiting?: Waiting;
   earlier_delivery_at?: string;
+  payload_hidden: boolean;
 };
 export type MessageSummary = {
   id: string;
@@ -1712,6 +1738,23 @@ export type StandardWebhooks = {
   previous_secret?: SecretReference;
   previous_secret_expires_at?: string;
   header_prefix: string;
+};
+export type StartSignInRequest = {
+  issuer: string;
+  cli: boolean;
+  redirect_url: string;
+  state: string;
+  nonce: string;
+  code_challenge: string;
+  silent: boolean;
+  device: boolean;
+};
+export type StartSignInResponse = {
+  url: string;
+  redirect_url: string;
+  user_code: string;
+  device_code: string;
+  interval: string;
 };
 export type Status = {
   code: number;

@@ -6,7 +6,7 @@ import { useQuery } from "../api/query";
 import type { CreatePortalLinkResponse, Namespace, Quota } from "../api/schema";
 import { bytes, count } from "../lib/format";
 import { link } from "../lib/router";
-import { Caller } from "../shell/session";
+import { Caller, useRights } from "../shell/session";
 import { ActionButton } from "../ui/Actions";
 import { Badge } from "../ui/Badge";
 import { Button } from "../ui/controls";
@@ -22,6 +22,7 @@ export function CustomerPage() {
   const query = useQuery<Namespace>(api(["namespaces", useContext(Caller).namespace]));
   const [error, setError] = useState<Error>();
   const pause = useNamespacePause();
+  const { seesPayloads } = useRights();
   const openPortal = () =>
     request<CreatePortalLinkResponse>("POST", api(["portalLinks"]), { return_url: location.href }).then(
       ({ url }) => location.assign(url),
@@ -38,7 +39,7 @@ export function CustomerPage() {
             about={customer.description}
           >
             <ActionButton action={pause(customer)} />
-            {!customer.suspended && (
+            {!customer.suspended && seesPayloads && (
               <>
                 <Button onClick={() => openDialog(<PortalLinkDialog />)}>Create a portal link</Button>
                 <Button look="primary" onClick={openPortal}>

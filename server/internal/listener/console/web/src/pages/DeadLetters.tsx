@@ -67,7 +67,7 @@ export function DeadLettersPage() {
     { ...filter, unreplayed: Boolean(hide_replayed) },
     (response: ListDeadLettersResponse) => response.dead_letters,
   );
-  const { may } = useRights();
+  const { may, seesPayloads } = useRights();
 
   // A selection belongs to the view that it was made in.
   const view = JSON.stringify([filter, hide_replayed, page]);
@@ -118,7 +118,7 @@ export function DeadLettersPage() {
         <Tabs param="state" options={{ "": "Failed", EXPIRED: "Expired" }} />
         <TextFilter param="destination" label="Destination" excludes="subscription" />
         <TextFilter param="subscription" label="Subscription" excludes="destination" />
-        <TextFilter param="error" label="Error contains" />
+        {seesPayloads && <TextFilter param="error" label="Error contains" />}
         <TextFilter param="type" label="Event type" />
         {!expired && <SelectFilter param="reason" all="Any reason" values={deadLetterReasons} />}
         <PeriodFilter event="Failed" />

@@ -3,6 +3,7 @@ import { useQuery } from "../api/query";
 import type { EntryMessage, GetEntryResponse } from "../api/schema";
 import { link } from "../lib/router";
 import { Card, Facts, PageHeader } from "../ui/layout";
+import { HiddenPayload } from "../ui/PayloadCard";
 import { Loaded, Notice } from "../ui/states";
 import { type Column, Table } from "../ui/Table";
 import { Copyable, MessageLink, Payload, Time } from "../ui/values";
@@ -44,7 +45,7 @@ export function EntryPage({ stream, id }: { stream: string; id: string }) {
                     ...entry.attributes,
                   }}
                 />
-                <Payload base64={entry.payload} name={`${stream}-${id}`} />
+                {entry.payload_hidden ? <HiddenPayload /> : <Payload base64={entry.payload} name={`${stream}-${id}`} />}
               </Card>
             ) : (
               <Notice tone="plain">Retention has removed this entry.</Notice>

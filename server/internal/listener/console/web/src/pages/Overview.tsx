@@ -6,7 +6,7 @@ import type { ActivityStep, Cluster, GetOverviewResponse, Lane } from "../api/sc
 import { count, plural, sentence, words } from "../lib/format";
 import { laneLink, link } from "../lib/router";
 import { chosenNamespace, namespaceLink } from "../shell/namespace";
-import { Caller, NamespaceOverview, useRights } from "../shell/session";
+import { anywhere, Caller, NamespaceOverview, useRights } from "../shell/session";
 import { LaneState, type Tone } from "../ui/Badge";
 import { Chart } from "../ui/Chart";
 import { Icon, type IconName } from "../ui/Icon";
@@ -160,7 +160,7 @@ function* customerItems(lanes: Lane[]): Generator<Item> {
 function Attention({ overview, cluster }: Props & { cluster?: Cluster }) {
   const { hasRole } = useRights();
   const { namespace } = useContext(Caller);
-  const seesAll = hasRole("platform") && !chosenNamespace;
+  const seesAll = hasRole(...anywhere) && !chosenNamespace;
   const all = useQuery<GetOverviewResponse>(
     seesAll ? api(["overview"], { all_namespaces: true, max_troubled_lanes: 50 }) : "",
   );

@@ -15,7 +15,7 @@ import { loadTraces } from "../api/traces";
 import { shortId, words } from "../lib/format";
 import { link, useParams } from "../lib/router";
 import { namespaceLink } from "../shell/namespace";
-import { Caller, useRights } from "../shell/session";
+import { anywhere, Caller, useRights } from "../shell/session";
 import { Badge } from "../ui/Badge";
 import { Card, PageHeader } from "../ui/layout";
 import { Empty, Loaded } from "../ui/states";
@@ -131,7 +131,7 @@ export function SearchPage() {
   const direct = useQuery<Result[]>(text, { load: search, live: false });
   const byKey = useQuery<Result[]>(text, { load: searchKeys, live: false });
   const { namespace } = useContext(Caller);
-  const platform = useRights().hasRole("platform");
+  const platform = useRights().hasRole(...anywhere);
   const load = (text: string) =>
     /^(evt|msg)_[\w-]+$/.test(text) ? searchElsewhere(text, namespace) : searchCustomers(text);
   const elsewhere = useQuery<Result[]>(text, { load: platform ? load : async () => [], live: false });

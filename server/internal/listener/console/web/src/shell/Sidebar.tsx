@@ -7,7 +7,8 @@ import { showNamespaceSwitch } from "../pages/Namespaces";
 import { Button } from "../ui/controls";
 import { Icon } from "../ui/Icon";
 import { sections } from "./sections";
-import { Caller, NamespaceOverview, useRights } from "./session";
+import { anywhere, Caller, NamespaceOverview, useRights } from "./session";
+import { signOut } from "./sso";
 
 export const Brand = () => (
   <a class="brand" href="#/">
@@ -24,7 +25,7 @@ export function Sidebar() {
   return (
     <aside class="sidebar">
       <Brand />
-      {hasRole("platform") && (
+      {hasRole(...anywhere) && (
         <button
           type="button"
           class="button switch"
@@ -36,7 +37,7 @@ export function Sidebar() {
         </button>
       )}
       <nav aria-label="Sections">
-        {hasRole("platform") && caller.namespace !== "default" && (
+        {hasRole(...anywhere) && caller.namespace !== "default" && (
           <a href={link(["customer"])} aria-current={current === "customer" && "page"}>
             <Icon name="tenants" />
             Customer
@@ -54,10 +55,10 @@ export function Sidebar() {
       </nav>
       <div class="caller">
         <div title={`Roles: ${caller.roles.join(", ")}`}>
-          <strong>{caller.name}</strong>
+          <strong>{caller.name.split(/(?=[/@])/).flatMap((part) => [part, <wbr key={part} />])}</strong>
           <small>Namespace {caller.namespace}</small>
         </div>
-        {apiKey.value && <Button onClick={() => apiKey.set("")}>Sign out</Button>}
+        {apiKey.value && <Button onClick={signOut}>Sign out</Button>}
       </div>
     </aside>
   );

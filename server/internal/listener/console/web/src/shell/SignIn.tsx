@@ -1,11 +1,46 @@
-import { useState } from "preact/hooks";
-import { api, apiKey, hasStatus, keyRefused, request } from "../api/client";
-import { TextField } from "../ui/controls";
+import { useEffect, useState } from "preact/hooks";
+import { api, apiKey, asError, hasReason, hasStatus, keyRefused, request } from "../api/client";
+import { useQuery } from "../api/query";
+import type { ListIssuersResponse } from "../api/schema";
+import { sentence } from "../lib/format";
+import { Button, TextField } from "../ui/controls";
 import { Form } from "../ui/Form";
 import { Notice } from "../ui/states";
 import { Brand } from "./Sidebar";
+import { resumeSso, visitProvider } from "./sso";
 
 export function SignIn() {
+  // It is undefined until it is known that the page stays.
+  const [failure, setFailure] = useState<string>();
+  useEffect(() => void resumeSso(keyRefused.value).then(setFailure), []);
+  const issuers = useQuery<ListIssuersResponse>(api(["issuers"]), { live: false });
+  if (failure === undefined || !(issuers.data || issuers.error)) return null;
+  const names = issuers.data?.names ?? [];
+  const visit = (name: string) => visitProvider(name).catch((error) => setFailure(asError(error).message));
+  return (
+    <main class="sign-in">
+      <Brand />
+      <div class="card padded">
+        <h1>Sign in</h1>
+        {failure && <Notice tone="bad">{sentence(failure)}</Notice>}
+        {!failure && keyRefused.value && (
+          <Notice tone="warn">
+            You were signed out because your {hasReason(keyRefused.value, "CREDENTIAL_INVALID") ? "key" : "sign-in"} has
+            expired or was revoked.
+          </Notice>
+        )}
+        {names.map((name) => (
+          <Button key={name} look="primary" onClick={() => visit(name)}>
+            Continue with {name}
+          </Button>
+        ))}
+        <KeyForm focused={!names.length} />
+      </div>
+    </main>
+  );
+}
+
+function KeyForm({ focused }: { focused: boolean }) {
   const [text, setText] = useState("");
   async function signIn() {
     const key = text.trim();
@@ -19,25 +54,16 @@ export function SignIn() {
     apiKey.set(key);
   }
   return (
-    <main class="sign-in">
-      <Brand />
-      <div class="card padded">
-        <h1>Sign in</h1>
-        {keyRefused.value && (
-          <Notice tone="warn">You were signed out because your key has expired or was revoked.</Notice>
-        )}
-        <Form label="Sign in" submit={signIn}>
-          <TextField
-            label="API key"
-            type="password"
-            hint="The key is kept in this tab only. Its roles decide what you can see and do."
-            required
-            focused
-            value={text}
-            onValue={setText}
-          />
-        </Form>
-      </div>
-    </main>
+    <Form label="Sign in" submit={signIn}>
+      <TextField
+        label="API key"
+        type="password"
+        hint="The key is kept in this tab only. Its roles decide what you can see and do."
+        required
+        focused={focused}
+        value={text}
+        onValue={setText}
+      />
+    </Form>
   );
 }

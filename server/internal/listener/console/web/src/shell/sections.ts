@@ -1,6 +1,6 @@
 import type { MessageTotals } from "../api/schema";
 import type { IconName } from "../ui/Icon";
-import { readers } from "./session";
+import { anywhere, readers } from "./session";
 
 type Section = {
   path: string;
@@ -20,6 +20,6 @@ export const sections: Section[] = [
   { path: "streams", title: "Streams", icon: "waves", shortcut: "s", roles: readers },
   { path: "subscriptions", title: "Subscriptions", icon: "fork", shortcut: "b", roles: readers },
   { path: "operations", title: "Operations", icon: "clock", shortcut: "p", roles: [...readers, "monitor", "cluster"] },
-  { path: "namespaces", title: "All namespaces", icon: "tenants", shortcut: "n", roles: ["platform"] },
+  { path: "namespaces", title: "All namespaces", icon: "tenants", shortcut: "n", roles: anywhere },
   { path: "cluster", title: "Cluster", icon: "servers", shortcut: "c" },
 ];

@@ -10,16 +10,22 @@ export const Caller = createContext<GetCallerResponse>({
   roles: [],
   operations: [],
   runs_platform: false,
+  all_namespaces: false,
+  hide_payloads: false,
 });
 export const NamespaceOverview = createContext<Query<GetOverviewResponse>>({});
 
 export const readers = ["reader", "operator", "admin"];
+/** For hasRole: the caller can enter every namespace. */
+export const anywhere = ["platform", "all_namespaces"];
 
 /** Tells which controls to offer. The server decides what is allowed. */
 export function useRights() {
-  const { roles, operations } = useContext(Caller);
+  const { roles, operations, all_namespaces, hide_payloads } = useContext(Caller);
+  const held = all_namespaces ? [...roles, "all_namespaces"] : roles;
   return {
-    hasRole: (...wanted: string[]) => wanted.some((role) => roles.includes(role)),
+    hasRole: (...wanted: string[]) => wanted.some((role) => held.includes(role)),
+    seesPayloads: !hide_payloads,
     may: (kind: keyof Order) => operations.includes(kind),
   };
 }

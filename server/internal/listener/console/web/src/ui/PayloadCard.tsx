@@ -6,13 +6,16 @@ import { Card } from "./layout";
 import { Loaded } from "./states";
 import { Payload, Time } from "./values";
 
+export const HiddenPayload = () => <p class="muted">Payloads are hidden from you.</p>;
+
 // The payload never changes and may be large, so it is not part of the refresh.
 export function PayloadCard({
-  message: { id, content_type, payload_size, payload_removed_at, erased_at },
+  message: { id, content_type, payload_size, payload_removed_at, erased_at, payload_hidden },
 }: {
   message: Message;
 }) {
-  const query = useQuery<GetMessageResponse>(api(["messages", id], { include_payload: true }), { live: false });
+  const url = payload_hidden ? "" : api(["messages", id], { include_payload: true });
+  const query = useQuery<GetMessageResponse>(url, { live: false });
   return (
     <Card
       title="Payload"
@@ -28,6 +31,8 @@ export function PayloadCard({
         <p class="muted">
           {erased_at ? "The payload was erased" : "The payload's retention ended"} <Time at={payload_removed_at} />.
         </p>
+      ) : payload_hidden ? (
+        <HiddenPayload />
       ) : (
         <Loaded query={query}>{({ message }) => <Payload base64={message?.payload ?? ""} name={id} />}</Loaded>
       )}

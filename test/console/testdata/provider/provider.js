@@ -1,0 +1,71 @@
+// An identity provider with one person, ann. Usage: node provider.js HOST:PORT CONSOLE_URL CLI_URL [no-refresh]
+// POST /leave takes her out of her group. The pages are its own, because the library's pages load a font from the web.
+import { generateKeyPairSync, randomUUID } from "node:crypto";
+import { createServer } from "node:http";
+import Provider from "oidc-provider";
+
+const [address, consoleUrl, cliUrl, noRefresh] = process.argv.slice(2);
+// Its clock is behind by most of a node's leeway, so that a test need not wait a minute for a token to be refused.
+const behind = 55;
+const realNow = Date.now;
+Date.now = () => realNow() - behind * 1000;
+
+let groups = ["support"];
+const page = (body) => `<!doctype html><html lang="en"><title>Provider</title>${body}</html>`;
+const key = generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey.export({ format: "jwk" });
+const grants = ["authorization_code", "refresh_token"];
+
+const provider = new Provider(`http://${address}`, {
+  clients: [
+    { client_id: "console", client_secret: "console-secret", redirect_uris: [consoleUrl], grant_types: grants },
+    {
+      client_id: "cli",
+      application_type: "native",
+      token_endpoint_auth_method: "none",
+      redirect_uris: [cliUrl],
+      grant_types: [...grants, "urn:ietf:params:oauth:grant-type:device_code"],
+    },
+  ],
+  jwks: { keys: [key] },
+  cookies: { keys: [randomUUID()] },
+  claims: { email: ["email", "email_verified"], groups: ["groups"] },
+  conformIdTokenClaims: false,
+  findAccount: (_, sub) => ({
+    accountId: sub,
+    claims: () => ({ sub, email: "ann@example.com", email_verified: true, groups }),
+  }),
+  issueRefreshToken: () => !noRefresh,
+  rotateRefreshToken: true,
+  ttl: { IdToken: noRefresh ? 6 : behind + 4 },
+  renderError: (context, { error }) => (context.body = page(`<p>${error}</p>`)),
+  features: {
+    devInteractions: { enabled: false },
+    deviceFlow: {
+      enabled: true,
+      userCodeConfirmSource: (context, form) =>
+        (context.body = page(`${form}<button form="op.deviceConfirmForm">Confirm</button>`)),
+      successSource: (context) => (context.body = page("<p>Device Login Successful</p>")),
+    },
+  },
+});
+
+async function interact(request, response) {
+  const { params } = await provider.interactionDetails(request, response);
+  if (request.method === "GET") {
+    response.setHeader("content-type", "text/html");
+    return response.end(page('<form method="post"><button>Sign In</button></form>'));
+  }
+  const grant = new provider.Grant({ accountId: "ann", clientId: params.client_id });
+  grant.addOIDCScope(params.scope);
+  const result = { login: { accountId: "ann" }, consent: { grantId: await grant.save() } };
+  return provider.interactionFinished(request, response, result);
+}
+
+const serve = provider.callback();
+const [host, port] = address.split(":");
+createServer((request, response) => {
+  if (request.url.startsWith("/interaction/")) return interact(request, response);
+  if (request.url !== "/leave") return serve(request, response);
+  groups = [];
+  return response.end();
+}).listen(Number(port), host);
