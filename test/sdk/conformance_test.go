@@ -55,6 +55,7 @@ func TestConformance(t *testing.T) {
 				credentials(c.newScenario(t, l, "tls"), secured)
 			})
 		}
+		t.Run("tokens", c.tokens)
 		c.examples(t, secured)
 		c.pythonOnly(t)
 	})

@@ -5,6 +5,7 @@ import { better, Code, ofCall, SealaneError, transient } from "./errors.js";
 import { directFetch, type Fetch, type Response, type TlsOptions } from "./http.js";
 import { neverSent, on407, problemOf, refusal } from "./refusal.js";
 import { Slots } from "./slots.js";
+import { Tokens, type TokenSource } from "./tokens.js";
 import type { Cluster, ReadMetadata } from "./types.js";
 import { checkOptions, checkRange, newKey, onAbort, respelled, sleep, timestamp, toJson } from "./values.js";
 import { version } from "./version.js";
@@ -32,7 +33,14 @@ const changedNothing = new Set([
 export interface ClientOptions {
   /** Identifies the caller, and needs https. Without it, the certificate in tls does. */
   apiKey?: string | undefined;
-  /** Sends apiKey to http: addresses too, where a service mesh or a local proxy encrypts the connections. */
+  /**
+   * Returns a token of an identity provider that the nodes trust, in place of apiKey. It is called again when half of
+   * the last token's remaining life has passed.
+   */
+  token?: TokenSource | undefined;
+  /** Like token, for a file that another program keeps current, as Kubernetes does. */
+  tokenFile?: string | undefined;
+  /** Sends the credential to http: addresses too, where a service mesh or a local proxy encrypts the connections. */
   allowPlaintext?: boolean;
   tls?: TlsOptions;
   /** Milliseconds for a call with all its retries, up to an hour. Default: 30,000. */
@@ -45,7 +53,17 @@ export interface ClientOptions {
   useProxy?: boolean;
 }
 
-const clientOptions = ["apiKey", "allowPlaintext", "tls", "timeout", "tryTimeout", "fetch", "useProxy"];
+const clientOptions = [
+  "apiKey",
+  "token",
+  "tokenFile",
+  "allowPlaintext",
+  "tls",
+  "timeout",
+  "tryTimeout",
+  "fetch",
+  "useProxy",
+];
 const callOptions = ["signal", "timeout"];
 
 export interface CallOptions {
@@ -68,6 +86,18 @@ interface Call {
   generateId?: boolean;
 }
 
+function tokensOf({ apiKey, token, tokenFile, allowPlaintext }: ClientOptions, urls: string[]): Tokens | undefined {
+  if ([apiKey, token, tokenFile].filter(Boolean).length > 1) {
+    throw new TypeError("only one of apiKey, token and tokenFile may be set");
+  }
+  if (token && typeof token !== "function") throw new TypeError("token must be a function that returns a token");
+  const source = token || tokenFile;
+  if (source && !allowPlaintext && !urls.every((url) => /^https:/i.test(url))) {
+    throw new TypeError("a token needs https; allowPlaintext lets it travel in clear");
+  }
+  return source ? new Tokens(source) : undefined;
+}
+
 /** What all views of a client share. */
 export class Nodes {
   readonly urls: string[];
@@ -78,6 +108,7 @@ export class Nodes {
   readonly timeout: number;
   readonly tryTimeout: number;
   readonly fetch: Fetch;
+  readonly tokens: Tokens | undefined;
   /** Idempotency windows that are too short for the usual submit_by. */
   readonly windows = new Map<string, number>();
   /** Consume and follow bound their own requests, and take no slot: no burst may delay an ack or a renewal. */
@@ -116,6 +147,7 @@ export class Nodes {
     checkRange("timeout", timeout, 1, longestTimeout);
     checkRange("tryTimeout", tryTimeout, 1, longestTimeout);
     if (apiKey) this.headers.authorization = `Bearer ${apiKey}`;
+    this.tokens = tokensOf(options, this.urls);
     this.timeout = timeout;
     this.tryTimeout = tryTimeout;
     const direct = tls || options.useProxy === false;
@@ -389,6 +421,7 @@ export class Transport {
     const { nodes } = this;
     const id = randomUUID();
     const headers: Record<string, string> = { ...nodes.headers, [callIdHeader]: id };
+    if (nodes.tokens) headers.authorization = `Bearer ${await nodes.tokens.get(attempt.timeout, attempt.signal)}`;
     if (namespace) headers["sealane-namespace"] = namespace;
     if (performance.now() < nodes.closeUntil) headers.connection = "close";
     const [response, text] = await this.send(url, attempt, headers);

@@ -2,6 +2,8 @@
 
 import copy
 import dataclasses
+import functools
+import os
 import re
 import ssl
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
@@ -10,6 +12,7 @@ from typing import Any, Self, TypedDict, Unpack
 from . import _proxies
 from ._connections import Connections
 from ._runtime import Tasks, Threads, run_blocking
+from ._tokens import Tokens, TokenSource, read_file
 from ._transport import Nodes, Route, Transport
 from ._values import check_range
 from ._version import __version__
@@ -20,8 +23,13 @@ DEFAULT_URL = "http://127.0.0.1:7451"
 class ClientOptions(TypedDict, total=False):
     api_key: str | None
     """Identifies the caller, and needs https. Without it, the certificate in tls does."""
+    token: TokenSource | None
+    """Returns a token of an identity provider that the nodes trust, in place of api_key. It is called again when half
+    of the last token's remaining life has passed. For an AsyncClient it may be a coroutine function."""
+    token_file: str | os.PathLike[str] | None
+    """Like token, for a file that another program keeps current, as Kubernetes does."""
     allow_plaintext: bool
-    """Sends api_key to http: addresses too, where a service mesh or a local proxy encrypts the connections."""
+    """Sends the credential to http: addresses too, where a service mesh or a local proxy encrypts the connections."""
     tls: ssl.SSLContext | None
     """Has the authority of the nodes' certificates, and a client certificate if one is used."""
     timeout: float
@@ -38,6 +46,21 @@ def _parse_urls(urls: str | Sequence[str]) -> list[str]:
         if not re.fullmatch(r"https?://[^/?#@\s]+(/[^?#\s]*)?", url, re.IGNORECASE):
             raise ValueError(f"each address must be the URL of a node's REST port, such as {DEFAULT_URL}")
     return parsed
+
+
+def _tokens(options: ClientOptions, urls: list[str]) -> Tokens | None:
+    source, path = options.get("token"), options.get("token_file")
+    if sum(map(bool, (options.get("api_key"), source, path))) > 1:
+        raise ValueError("only one of api_key, token and token_file may be set")
+    if path:
+        source = functools.partial(read_file, path)
+    if not source:
+        return None
+    if not callable(source):
+        raise TypeError("token must be a function that returns a token")
+    if not options.get("allow_plaintext") and not all(url.lower().startswith("https:") for url in urls):
+        raise ValueError("a token needs https: it must not travel in clear, unless allow_plaintext is set")
+    return Tokens(source, bool(path))
 
 
 class Base:
@@ -62,7 +85,8 @@ class Base:
         check_range("try_timeout", try_timeout, 0.001, 3600)
         proxies = _proxies.from_environment(nodes.urls) if options.get("trust_env", True) else {}
         self._connections = Connections(options.get("tls"), proxies)
-        self._transport = Transport(self._runtime(self._connections), nodes, headers, "", timeout, try_timeout)
+        tokens = _tokens(options, nodes.urls)
+        self._transport = Transport(self._runtime(self._connections), nodes, headers, "", timeout, try_timeout, tokens)
 
     def _view(self, **changes: Any) -> Self:
         view = copy.copy(self)

@@ -19,6 +19,7 @@ from ._clock import ServerClock, monotonic
 from ._errors import SealaneError
 from ._responses import CALL_ID, Mismatch, Shape, decode, for_receipts, has_list
 from ._runtime import Runtime
+from ._tokens import Tokens
 from ._values import new_key, respelled, timestamp, to_json
 
 FIRST_PAUSE = 0.05
@@ -149,6 +150,7 @@ class Transport:
     namespace: str
     timeout: float
     try_timeout: float
+    tokens: Tokens | None = None
 
     async def call(
         self,
@@ -259,6 +261,8 @@ class Transport:
         content = None if body is None else to_json(body).encode()
         call_id = os.urandom(12).hex()
         headers = {**headers, CALL_ID: call_id}
+        if self.tokens:
+            headers["Authorization"] = f"Bearer {await self.tokens.get(self.runtime, timeout)}"
         limits = {"timeout": httpx.Timeout(timeout).as_dict()}
         request = httpx.Request(method, url + path, headers=headers, content=content, extensions=limits)
         try:
