@@ -68,7 +68,8 @@ func startControlPlane(t *testing.T, version string) *controlPlane {
 	k.start(bin+"/kube-apiserver", "--etcd-servers", etcd, "--bind-address", host, "--advertise-address", host, "--secure-port", port,
 		"--endpoint-reconciler-type=none", "--cert-dir", k.dir, "--service-cluster-ip-range=10.0.0.0/24", "--authorization-mode=RBAC",
 		"--token-auth-file", k.file("tokens", k.token+",admin,1,system:masters\n"),
-		"--service-account-key-file", key, "--service-account-signing-key-file", key, "--service-account-issuer=test")
+		"--service-account-key-file", key, "--service-account-signing-key-file", key,
+		"--service-account-issuer=https://"+k.address)
 	testwait.Until(t, "the API server", func() bool {
 		authority, _ := os.ReadFile(k.dir + "/apiserver.crt")
 		roots := x509.NewCertPool()

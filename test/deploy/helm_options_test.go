@@ -35,6 +35,9 @@ func TestHelmChartOptions(t *testing.T) {
 			"StatefulSet/sealane": {`"configMap":{"name":"sealane-join"}`, `"/etc/sealane-join"`, "!--api-", "!--monitor-", "!--replicas"},
 		},
 		"join=true,replicas=5,replicationFactor=5": {"StatefulSet/sealane": {"--replicas=5"}},
+		"serviceAccountTokens=true": {
+			"StatefulSet/sealane": {`"/etc/sealane-kubernetes"`, `{"serviceAccountToken":{"path":"token"}}`, `"kube-root-ca.crt"`},
+		},
 		// What --reuse-values passes on from a released chart.
 		"join=true,tls=null,monitor=null,networkPolicy=null,zones=null,backup=null,replicationFactor=null": {
 			"StatefulSet/sealane": {"--tls-cert=/etc/sealane/node.pem", "!--api-", "!--monitor-", "!ZONE"},

@@ -45,6 +45,7 @@ func TestChartInKubernetes(t *testing.T) {
 			}
 		})
 		t.Run(version+" volumes", func(t *testing.T) { startControlPlane(t, version).enlargesTheVolumes() })
+		t.Run(version+" tokens", func(t *testing.T) { startControlPlane(t, version).serviceAccountSubmits() })
 	}
 }
 

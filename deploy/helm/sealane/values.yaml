@@ -5,6 +5,9 @@ imagePullSecrets: []
 # The Secret with node.pem, node.key, ca.pem, auth.yaml and cluster.keys. Empty: the release's name.
 # It is mounted at /etc/sealane, so further files, such as a client CA, go in it too.
 credentialsSecret: ""
+# Mount a token and the CA of Kubernetes at /etc/sealane-kubernetes. With them, an issuer in auth.yaml can fetch the keys
+# that verify the tokens of service accounts: see docs/operating/sign-in.md.
+serviceAccountTokens: false
 # Certificates in Secrets of their own, as cert-manager writes them: see docs/reference/own-authority.md.
 tls:
   # The nodes' tls.crt, tls.key and ca.crt, in place of node.pem, node.key and ca.pem.

@@ -193,6 +193,9 @@ spec:
             {{- if (.Values.tls).apiSecret }}
             - {name: api-tls, mountPath: /etc/sealane-api-tls, readOnly: true}
             {{- end }}
+            {{- if .Values.serviceAccountTokens }}
+            - {name: kubernetes, mountPath: /etc/sealane-kubernetes, readOnly: true}
+            {{- end }}
             {{- include "sealane.backupCAMount" . | indent 12 }}
             {{- if (.Values.backup).claim }}
             - {name: backups, mountPath: /backups}
@@ -210,6 +213,14 @@ spec:
         {{- end }}
         {{- with (.Values.tls).apiSecret }}
         - {name: api-tls, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
+        {{- end }}
+        {{- if .Values.serviceAccountTokens }}
+        - name: kubernetes
+          projected:
+            defaultMode: 0440
+            sources:
+              - serviceAccountToken: {path: token}
+              - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
         {{- end }}
         - name: credentials
           secret:
