@@ -142,5 +142,8 @@ func TestWithdrawalSaysWhatItLeaves(t *testing.T) {
 		s.warns(resumed.Warnings, "operation slow is still cancelling")
 		s.contains("what is left", s.awaitEnd("slow").GetError().GetMessage(),
 			"of the destinations: a/hook: 1 still in flight or uncertain; b/hook: 1 still in flight or uncertain")
+		rest(s, &sealanev1.Operation{}, "POST operations",
+			`{"operation_id": "other", "reason": "r", "cancel_messages": {"all_namespaces": true, "event_type": "other"}}`)
+		s.equal("the withdrawal of another type", s.awaitEnd("other").GetState(), "COMPLETED")
 	})
 }

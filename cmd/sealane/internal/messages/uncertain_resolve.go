@@ -141,11 +141,12 @@ func findUncertain(
 		}
 		return found[0], nil
 	}
-	text := ""
+	var choices []string
 	for _, u := range found {
-		text += fmt.Sprintf(" --generation %d --attempt %d", u.GetGeneration(), u.GetAttempt())
+		choices = append(choices, fmt.Sprintf("--generation %d --attempt %d", u.GetGeneration(), u.GetAttempt()))
 	}
-	return nil, cli.Usagef("%d attempts of %s are unknown; name one:%s", len(found), id, text)
+	return nil, cli.Usagef("%d attempts of %s are unknown; name one: %s", len(found), id,
+		strings.Join(choices, ", or "))
 }
 
 func planResolve(a *cli.App, u *sealanev1.UncertainAttempt, v sealanev1.ResolveVerdict_Value) error {

@@ -117,6 +117,11 @@ func printCounts(a *cli.App, op *sealanev1.Operation) {
 		if op.GetCancelMessages() != nil {
 			thing = "waiting " + thing
 		}
+		if sweepLeftSome(op) {
+			fmt.Fprintf(w, "  no %s matched\n", thing)
+			printLeftBySweep(a, op)
+			return
+		}
 		fmt.Fprintf(w, "  there was nothing to do: no %s matched\n", thing)
 		return
 	}
@@ -133,7 +138,7 @@ func printCounts(a *cli.App, op *sealanev1.Operation) {
 		return
 	}
 	printDetails(a, op)
-	if op.GetState() == sealanev1.OperationState_COMPLETED_WITH_OUTSTANDING && isSweep(op) {
+	if sweepLeftSome(op) {
 		printLeftBySweep(a, op)
 	}
 	if isDryRun(op) {
@@ -141,7 +146,11 @@ func printCounts(a *cli.App, op *sealanev1.Operation) {
 	}
 }
 
-func isSweep(op *sealanev1.Operation) bool {
+// sweepLeftSome reports whether an operation on all destinations has ended with something left undone.
+func sweepLeftSome(op *sealanev1.Operation) bool {
+	if op.GetState() != sealanev1.OperationState_COMPLETED_WITH_OUTSTANDING {
+		return false
+	}
 	cancel, recovery := op.GetCancelMessages(), op.GetRecover()
 	return cancel.GetAllDestinations() || cancel.GetAllNamespaces() ||
 		recovery.GetAllDestinations() || recovery.GetAllNamespaces()
@@ -157,8 +166,9 @@ func printLeftBySweep(a *cli.App, op *sealanev1.Operation) {
 	case op.GetProgress().GetFailed() > 0:
 		try = "after a restore from a backup, add --include-restored"
 	case strings.Contains(left, "uncertain"):
-		try = "a retry may still send those; end them with `sealane uncertain resolve --namespace NAME --destination NAME " +
-			"--verdict dead-letter --reason TEXT`, and repeat this command until it leaves nothing"
+		try = "a retry may still send those. Find them with `sealane message list --namespace NAME --state uncertain " +
+			"--event-type TYPE`, end each with `sealane uncertain resolve ID --namespace NAME --verdict dead-letter " +
+			"--reason TEXT`, and repeat this command until it leaves nothing"
 	}
 	fmt.Fprintf(a.Out, "  %-8s %s\n", "try", try)
 }
@@ -289,7 +299,8 @@ func printMoves(a *cli.App, op *sealanev1.Operation) {
 	if isDryRun(op) {
 		fmt.Fprintln(a.Out, "  nothing was changed")
 	} else if slices.ContainsFunc(op.GetProgress().GetMoves(), goesBack) {
-		fmt.Fprintf(a.Out, "  %-8s messages made of those entries meanwhile stay; `sealane message cancel` ends them\n", "note")
+		fmt.Fprintf(a.Out, "  %-8s messages made of those entries meanwhile stay; `sealane message cancel` ends them\n",
+			"note")
 	}
 }
 

@@ -79,3 +79,16 @@ func TestEachKindOfRefusalGetsAdvice(t *testing.T) {
 		}
 	}
 }
+
+func TestWithdrawalThatCancelsNothingSaysWhatItLeaves(t *testing.T) {
+	op := &sealanev1.Operation{
+		State:      sealanev1.OperationState_COMPLETED_WITH_OUTSTANDING,
+		Parameters: &sealanev1.Operation_CancelMessages{CancelMessages: &sealanev1.CancelMessages{AllNamespaces: true}},
+		Error:      &status.Status{Message: "acme/hook: 1 still in flight or uncertain"},
+	}
+	var out strings.Builder
+	printCounts(&cli.App{Out: &out}, op)
+	if text := out.String(); strings.Contains(text, "nothing to do") || !strings.Contains(text, "acme/hook") || failureOf(op) == nil {
+		t.Errorf("%s%v", text, failureOf(op))
+	}
+}
