@@ -13,7 +13,7 @@ import (
 // A new call fails this test until its author has either marked it or listed it here.
 func TestUnmarkedCalls(t *testing.T) {
 	want := strings.Fields(`ApplyDestination ApplyPlatform ApplyStream ApplySubscription Cancel CreateApiKey CreateInvitation
-		DeleteDestination DeleteNamespace DeletePlatform DeleteStream DeleteSubscription Publish PublishBatch Read Reschedule
+		DeleteDestination DeleteNamespace DeletePlatform DeleteStream DeleteSubscription FinishSignIn Publish PublishBatch Read Reschedule
 		RotateSecret Submit SubmitBatch UpdateDestination`)
 	var got []string
 	protoregistry.GlobalFiles.RangeFilesByPackage("sealane.v1", func(file protoreflect.FileDescriptor) bool {

@@ -1226,6 +1226,8 @@ export interface Destination {
   dead_letter?: DeadLetterPolicy;
   /** What it is for. Absent: an apply leaves it as it is. */
   description?: string;
+  /** Output only, ignored in a request. With sqs.role_arn: the external ID that the role's trust policy must demand. */
+  external_id?: string;
   /** Waiting messages and replays move to the newest version. Unset: true in the profile `customer`, otherwise false. */
   follow_newest?: boolean;
   /** A unary gRPC method. */
@@ -1248,7 +1250,7 @@ export interface Destination {
   nats?: NatsTarget;
   /** How long the payload of a delivered message is kept, from 1 s to `retention`. The message and its evidence stay, but it can no longer be replayed. Absent: as long as the message. */
   payload_retention?: string;
-  /** `customer`, which is for HTTP, or `none`. A profile gives values to the fields that are not set. Empty: an apply leaves it as it is, and an HTTP destination with subscribe that has none yet gets `customer`. */
+  /** `customer`, which is for HTTP and SQS, or `none`. A profile gives values to the fields that are not set. Empty: an apply leaves it as it is, and an HTTP or SQS destination with subscribe that has none yet gets `customer`. */
   profile?: string;
   /** A Redis stream. */
   redis?: RedisTarget;
@@ -1266,6 +1268,8 @@ export interface Destination {
   set_by_platform?: string[];
   /** Output only, ignored in a request. The fields whose values the profile set, such as `http.webhook_id`. */
   set_by_profile?: string[];
+  /** A queue of Amazon SQS. */
+  sqs?: SqsTarget;
   /** A stream of this cluster. */
   stream?: StreamTarget;
   /** Makes it an endpoint: it gets a push subscription of its own name, which changes and is deleted with it. Absent: an apply leaves it as it is; UpdateDestination removes it. */
@@ -1274,7 +1278,7 @@ export interface Destination {
   switched_off?: boolean;
   /** Output only, ignored in a request. A description of the target, without credentials. */
   target_description?: string;
-  /** What to do about an UNKNOWN attempt. Absent: hold; for NATS, resend inside a dedup window of 2 min. */
+  /** What to do about an UNKNOWN attempt. Absent: hold; for NATS, resend inside a dedup window of 2 min, and for a FIFO queue of SQS inside one of 5 min. */
   uncertainty?: UncertaintyPolicy;
   /** Output only, ignored in a request. From 1, without gaps. */
   version?: number;
@@ -1300,6 +1304,8 @@ export interface DestinationOutput {
   dead_letter?: DeadLetterPolicyOutput;
   /** What it is for. Absent: an apply leaves it as it is. */
   description?: string;
+  /** Output only, ignored in a request. With sqs.role_arn: the external ID that the role's trust policy must demand. */
+  external_id: string;
   /** Waiting messages and replays move to the newest version. Unset: true in the profile `customer`, otherwise false. */
   follow_newest?: boolean;
   /** A unary gRPC method. */
@@ -1322,7 +1328,7 @@ export interface DestinationOutput {
   nats?: NatsTargetOutput;
   /** How long the payload of a delivered message is kept, from 1 s to `retention`. The message and its evidence stay, but it can no longer be replayed. Absent: as long as the message. */
   payload_retention?: string;
-  /** `customer`, which is for HTTP, or `none`. A profile gives values to the fields that are not set. Empty: an apply leaves it as it is, and an HTTP destination with subscribe that has none yet gets `customer`. */
+  /** `customer`, which is for HTTP and SQS, or `none`. A profile gives values to the fields that are not set. Empty: an apply leaves it as it is, and an HTTP or SQS destination with subscribe that has none yet gets `customer`. */
   profile: string;
   /** A Redis stream. */
   redis?: RedisTargetOutput;
@@ -1340,6 +1346,8 @@ export interface DestinationOutput {
   set_by_platform: string[];
   /** Output only, ignored in a request. The fields whose values the profile set, such as `http.webhook_id`. */
   set_by_profile: string[];
+  /** A queue of Amazon SQS. */
+  sqs?: SqsTargetOutput;
   /** A stream of this cluster. */
   stream?: StreamTargetOutput;
   /** Makes it an endpoint: it gets a push subscription of its own name, which changes and is deleted with it. Absent: an apply leaves it as it is; UpdateDestination removes it. */
@@ -1348,7 +1356,7 @@ export interface DestinationOutput {
   switched_off?: boolean;
   /** Output only, ignored in a request. A description of the target, without credentials. */
   target_description: string;
-  /** What to do about an UNKNOWN attempt. Absent: hold; for NATS, resend inside a dedup window of 2 min. */
+  /** What to do about an UNKNOWN attempt. Absent: hold; for NATS, resend inside a dedup window of 2 min, and for a FIFO queue of SQS inside one of 5 min. */
   uncertainty?: UncertaintyPolicyOutput;
   /** Output only, ignored in a request. From 1, without gaps. */
   version: number;
@@ -1356,7 +1364,7 @@ export interface DestinationOutput {
 
 /** A destination's state without its definition. */
 export interface DestinationSummary {
-  /** It is an endpoint that selects events by their attributes. */
+  /** It is an endpoint that selects events by their attributes. For a portal link, only the platform's filters count. */
   attribute_filter: boolean;
   /** Its first troubled lane, or else its first one. Absent before it has any. */
   lane?: Lane;
@@ -1929,6 +1937,8 @@ export interface GetPortalResponse {
   event_types: CatalogEventTypeOutput[];
   /** When the link stops working. */
   expires_at?: string;
+  /** The external ID that the customer's IAM role must demand. Empty if the link cannot set a role. */
+  external_id: string;
   /** A new URL must be https. */
   https_only: boolean;
   /** The most endpoints that the customer may have. */
@@ -3179,6 +3189,8 @@ export interface Namespace {
   deletion_id: string;
   /** What it is for. */
   description: string;
+  /** The external ID with which the nodes assume the IAM roles of its SQS destinations. It differs for each creation of the name. Empty for a namespace that only the principals file names. */
+  external_id: string;
   /** The namespace appears in the responding node's principals file. */
   in_file: boolean;
   /** The platform's own marks, by which namespaces are listed. */
@@ -3722,12 +3734,16 @@ export interface PlatformOutput {
 export interface PortalSettings {
   /** The colour of buttons and links, such as `#0a7d55`. Text is made lighter or darker until it is readable. */
   accent_color?: string;
+  /** The ARN of the IAM role or user that the nodes have, or of its account, for the trust policy that the portal shows. Empty: a customer's SQS queue needs an access key. */
+  aws_principal?: string;
   /** An http or https link to the company's documentation, up to 1,024 bytes. */
   docs_url?: string;
   /** A PNG, JPEG or WebP image of up to 256 KiB, in JSON as base64. A file for the CLI may have its path instead. */
   logo?: string;
   /** The company's name, up to 100 bytes. */
   name?: string;
+  /** What customers may set up themselves beside a URL and headers: `sqs`, `oauth2`, `client_certificate` and `attribute_filters`. Empty: none of them. */
+  offers?: string[];
   /** Up to 32 origins that may embed the portal and call its API, such as `https://app.example.com`. A host may begin with `*.`. They add to --portal-frame-ancestors. */
   origins?: string[];
 }
@@ -3736,12 +3752,16 @@ export interface PortalSettings {
 export interface PortalSettingsOutput {
   /** The colour of buttons and links, such as `#0a7d55`. Text is made lighter or darker until it is readable. */
   accent_color: string;
+  /** The ARN of the IAM role or user that the nodes have, or of its account, for the trust policy that the portal shows. Empty: a customer's SQS queue needs an access key. */
+  aws_principal: string;
   /** An http or https link to the company's documentation, up to 1,024 bytes. */
   docs_url: string;
   /** A PNG, JPEG or WebP image of up to 256 KiB, in JSON as base64. A file for the CLI may have its path instead. */
   logo: string;
   /** The company's name, up to 100 bytes. */
   name: string;
+  /** What customers may set up themselves beside a URL and headers: `sqs`, `oauth2`, `client_certificate` and `attribute_filters`. Empty: none of them. */
+  offers: string[];
   /** Up to 32 origins that may embed the portal and call its API, such as `https://app.example.com`. A host may begin with `*.`. They add to --portal-frame-ancestors. */
   origins: string[];
 }
@@ -4802,6 +4822,50 @@ export interface SnapshotOutput {
   shard?: number;
 }
 
+/** A queue of Amazon SQS: one SendMessage per attempt. It needs an access key or a role. With neither, the nodes send under their own AWS identity, which only the namespace `default` may use. */
+export interface SqsTarget {
+  /** Up to 128 bytes. It is stored and shown. */
+  access_key_id?: string;
+  /** `base64` sends the payload in that encoding. Empty: the payload is the body, and must be text that SQS accepts. */
+  encoding?: string;
+  /** Required, such as `https://sqs.eu-west-1.amazonaws.com/123456789012/orders`; up to 2,048 bytes. A name that ends in `.fifo` is that of a FIFO queue. */
+  queue_url?: string;
+  /** Such as `eu-west-1`. Empty: the region in queue_url, which is then required. */
+  region?: string;
+  /** An IAM role that the nodes assume with the namespace's external ID, in place of an access key. */
+  role_arn?: string;
+  /** Required with access_key_id: `value`, `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_. */
+  secret_access_key?: SecretReference;
+  /** Only standard_webhooks, without header_prefix. The signature is a message attribute. Absent: no signature. */
+  signing?: HttpSigning;
+  /** Bounds one attempt, 10 ms to 10 min. Absent: 15 s. */
+  timeout?: string;
+  /** What the attribute webhook-id identifies. Unset: generation. */
+  webhook_id?: WebhookId;
+}
+
+/** A queue of Amazon SQS: one SendMessage per attempt. It needs an access key or a role. With neither, the nodes send under their own AWS identity, which only the namespace `default` may use. */
+export interface SqsTargetOutput {
+  /** Up to 128 bytes. It is stored and shown. */
+  access_key_id: string;
+  /** `base64` sends the payload in that encoding. Empty: the payload is the body, and must be text that SQS accepts. */
+  encoding: string;
+  /** Required, such as `https://sqs.eu-west-1.amazonaws.com/123456789012/orders`; up to 2,048 bytes. A name that ends in `.fifo` is that of a FIFO queue. */
+  queue_url: string;
+  /** Such as `eu-west-1`. Empty: the region in queue_url, which is then required. */
+  region: string;
+  /** An IAM role that the nodes assume with the namespace's external ID, in place of an access key. */
+  role_arn: string;
+  /** Required with access_key_id: `value`, `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_. */
+  secret_access_key?: SecretReferenceOutput;
+  /** Only standard_webhooks, without header_prefix. The signature is a message attribute. Absent: no signature. */
+  signing?: HttpSigningOutput;
+  /** Bounds one attempt, 10 ms to 10 min. Absent: 15 s. */
+  timeout?: string;
+  /** What the attribute webhook-id identifies. Unset: generation. */
+  webhook_id: WebhookId;
+}
+
 /** Secrets of the Standard Webhooks scheme. */
 export interface StandardWebhooks {
   /** Also sends the three headers under this prefix, such as `svix`; up to 32 bytes. */
@@ -4838,6 +4902,8 @@ export interface StartSignInRequest {
   issuer?: string;
   /** A random text of 16 to 128 bytes, which the provider puts into the token. Not used with device. */
   nonce?: string;
+  /** The provider must ask who signs in, although it has a session. Not used with silent or device. */
+  other_account?: boolean;
   /** The address of the console's page, which must have the origin of the request. The issuer's `redirect_url` replaces it. Not used with cli. */
   redirect_url?: string;
   /** The provider must return at once, with an error if it would have to ask the person anything. */

@@ -114,7 +114,7 @@ func TestOverviewCallsStayInTheNamespace(t *testing.T) {
 		}
 		for path, want := range map[string]string{
 			"/v1/names?prefix=h": "map[destinations:[hook] streams:[] subscriptions:[]]",
-			"/v1/caller":         "map[name:reader namespace:default operations:[] roles:[reader] runs_platform:false]",
+			"/v1/caller":         "map[all_namespaces:false hide_payloads:false name:reader namespace:default operations:[] roles:[reader] runs_platform:false]",
 		} {
 			if _, got := reader.call(t, "GET", path, ""); fmt.Sprint(got) != want {
 				t.Errorf("%s: got %v, want %s", path, got, want)

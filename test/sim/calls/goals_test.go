@@ -61,6 +61,9 @@ var methods = func() map[string]protoreflect.MethodDescriptor {
 	api := new(sealanev1.SubmitRequest).ProtoReflect().Descriptor().ParentFile().Package()
 	protoregistry.GlobalFiles.RangeFilesByPackage(api, func(file protoreflect.FileDescriptor) bool {
 		for i := range file.Services().Len() {
+			if file.Services().Get(i).Name() == "SignInService" {
+				continue // it changes no state, and needs an identity provider; test/console covers it
+			}
 			list := file.Services().Get(i).Methods()
 			for j := range list.Len() {
 				name := string(list.Get(j).Name())

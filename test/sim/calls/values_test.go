@@ -10,7 +10,7 @@ import (
 // undrawn lists the fields that no drawn request has.
 var undrawn = []string{
 	// These adapters dial real sockets, which a simulation cannot wait for. test/brokers covers them.
-	"Destination.kafka", "Destination.nats", "Destination.redis", "Destination.grpc",
+	"Destination.kafka", "Destination.nats", "Destination.redis", "Destination.grpc", "Destination.sqs",
 	// The receiver has no TLS, and the nodes have no secrets outside their state.
 	"HttpTarget.tls", "SecretReference.env", "SecretReference.file", "SecretReference.encrypted",
 	// run.try follows the tokens that it gets.
@@ -213,9 +213,11 @@ var values = byKey(map[string]string{
 	"example schema":                                       `"{}"`,
 	"PortalSettings.name":                                  `"Shop"`,
 
-	"logo":         `"iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAAAAAA6fptVAAAACklEQVR4nGNgAAAAAgABSK+kcQAAAABJRU5ErkJggg=="`,
-	"accent_color": `"#0a7d55"`,
-	"origins":      `["https://app.example.com"]`,
+	"logo":          `"iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAAAAAA6fptVAAAACklEQVR4nGNgAAAAAgABSK+kcQAAAABJRU5ErkJggg=="`,
+	"accent_color":  `"#0a7d55"`,
+	"offers":        `["oauth2", "attribute_filters"]`,
+	"aws_principal": `"arn:aws:iam::123456789012:root"`,
+	"origins":       `["https://app.example.com"]`,
 
 	// Operations.
 	"Replay.version PreflightRequest.version": `"latest" | "pinned" | "1"`,

@@ -122,7 +122,10 @@ type Namespace struct {
 	// Set while it is deleted and can still be restored.
 	Suspended *AuditRecord `protobuf:"bytes,15,opt,name=suspended,proto3" json:"suspended,omitempty"`
 	// The earliest time at which that grace ends. Time for which the cluster does not run is added.
-	DeleteAt      *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=delete_at,json=deleteAt,proto3" json:"delete_at,omitempty"`
+	DeleteAt *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=delete_at,json=deleteAt,proto3" json:"delete_at,omitempty"`
+	// The external ID with which the nodes assume the IAM roles of its SQS destinations. It differs for each creation of
+	// the name. Empty for a namespace that only the principals file names.
+	ExternalId    string `protobuf:"bytes,17,opt,name=external_id,json=externalId,proto3" json:"external_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -267,6 +270,13 @@ func (x *Namespace) GetDeleteAt() *timestamppb.Timestamp {
 		return x.DeleteAt
 	}
 	return nil
+}
+
+func (x *Namespace) GetExternalId() string {
+	if x != nil {
+		return x.ExternalId
+	}
+	return ""
 }
 
 // The limits of a namespace. An absent field is no limit, and 0 allows nothing. A quota refuses only new definitions,
@@ -2204,7 +2214,7 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\vAuditRecord\x12\x14\n" +
 	"\x05actor\x18\x01 \x01(\tR\x05actor\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xee\x05\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x8f\x06\n" +
 	"\tNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06active\x18\x02 \x01(\bR\x06active\x12\x17\n" +
@@ -2224,7 +2234,9 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\aupdated\x18\r \x01(\v2\x17.sealane.v1.AuditRecordR\aupdated\x12/\n" +
 	"\x06paused\x18\x0e \x01(\v2\x17.sealane.v1.AuditRecordR\x06paused\x125\n" +
 	"\tsuspended\x18\x0f \x01(\v2\x17.sealane.v1.AuditRecordR\tsuspended\x127\n" +
-	"\tdelete_at\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\bdeleteAt\x1a9\n" +
+	"\tdelete_at\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\bdeleteAt\x12\x1f\n" +
+	"\vexternal_id\x18\x11 \x01(\tR\n" +
+	"externalId\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe3\x02\n" +

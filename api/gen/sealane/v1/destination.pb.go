@@ -43,10 +43,12 @@ type Destination struct {
 	//	*Destination_Redis
 	//	*Destination_Grpc
 	//	*Destination_Stream
+	//	*Destination_Sqs
 	Adapter isDestination_Adapter `protobuf_oneof:"adapter"`
 	// When and how often to try again. Absent: the defaults.
 	Retry *RetryPolicy `protobuf:"bytes,10,opt,name=retry,proto3" json:"retry,omitempty"`
-	// What to do about an UNKNOWN attempt. Absent: hold; for NATS, resend inside a dedup window of 2 min.
+	// What to do about an UNKNOWN attempt. Absent: hold; for NATS, resend inside a dedup window of 2 min, and for a FIFO
+	// queue of SQS inside one of 5 min.
 	Uncertainty *UncertaintyPolicy `protobuf:"bytes,11,opt,name=uncertainty,proto3" json:"uncertainty,omitempty"`
 	// Limits of the destination's lanes. Absent: the defaults.
 	Lane *LaneLimits `protobuf:"bytes,12,opt,name=lane,proto3" json:"lane,omitempty"`
@@ -69,8 +71,8 @@ type Destination struct {
 	// Makes it an endpoint: it gets a push subscription of its own name, which changes and is deleted with it. Absent:
 	// an apply leaves it as it is; UpdateDestination removes it.
 	Subscribe *Subscribe `protobuf:"bytes,20,opt,name=subscribe,proto3" json:"subscribe,omitempty"`
-	// `customer`, which is for HTTP, or `none`. A profile gives values to the fields that are not set. Empty: an apply
-	// leaves it as it is, and an HTTP destination with subscribe that has none yet gets `customer`.
+	// `customer`, which is for HTTP and SQS, or `none`. A profile gives values to the fields that are not set. Empty: an
+	// apply leaves it as it is, and an HTTP or SQS destination with subscribe that has none yet gets `customer`.
 	Profile string `protobuf:"bytes,21,opt,name=profile,proto3" json:"profile,omitempty"`
 	// Waiting messages and replays move to the newest version. Unset: true in the profile `customer`, otherwise false.
 	FollowNewest *bool `protobuf:"varint,22,opt,name=follow_newest,json=followNewest,proto3,oneof" json:"follow_newest,omitempty"`
@@ -96,7 +98,9 @@ type Destination struct {
 	// Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults.
 	SetByPlatform []string `protobuf:"bytes,38,rep,name=set_by_platform,json=setByPlatform,proto3" json:"set_by_platform,omitempty"`
 	// Output only, ignored in a request. When a failed delivery is tried again, in sentences for the receiver's owner.
-	RetryPace     string `protobuf:"bytes,39,opt,name=retry_pace,json=retryPace,proto3" json:"retry_pace,omitempty"`
+	RetryPace string `protobuf:"bytes,39,opt,name=retry_pace,json=retryPace,proto3" json:"retry_pace,omitempty"`
+	// Output only, ignored in a request. With sqs.role_arn: the external ID that the role's trust policy must demand.
+	ExternalId    string `protobuf:"bytes,40,opt,name=external_id,json=externalId,proto3" json:"external_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -194,6 +198,15 @@ func (x *Destination) GetStream() *StreamTarget {
 	if x != nil {
 		if x, ok := x.Adapter.(*Destination_Stream); ok {
 			return x.Stream
+		}
+	}
+	return nil
+}
+
+func (x *Destination) GetSqs() *SqsTarget {
+	if x != nil {
+		if x, ok := x.Adapter.(*Destination_Sqs); ok {
+			return x.Sqs
 		}
 	}
 	return nil
@@ -367,6 +380,13 @@ func (x *Destination) GetRetryPace() string {
 	return ""
 }
 
+func (x *Destination) GetExternalId() string {
+	if x != nil {
+		return x.ExternalId
+	}
+	return ""
+}
+
 type isDestination_Adapter interface {
 	isDestination_Adapter()
 }
@@ -401,6 +421,11 @@ type Destination_Stream struct {
 	Stream *StreamTarget `protobuf:"bytes,7,opt,name=stream,proto3,oneof"`
 }
 
+type Destination_Sqs struct {
+	// A queue of Amazon SQS.
+	Sqs *SqsTarget `protobuf:"bytes,8,opt,name=sqs,proto3,oneof"`
+}
+
 func (*Destination_Http) isDestination_Adapter() {}
 
 func (*Destination_Kafka) isDestination_Adapter() {}
@@ -412,6 +437,8 @@ func (*Destination_Redis) isDestination_Adapter() {}
 func (*Destination_Grpc) isDestination_Adapter() {}
 
 func (*Destination_Stream) isDestination_Adapter() {}
+
+func (*Destination_Sqs) isDestination_Adapter() {}
 
 // The entries that an endpoint receives. It starts at the end of the stream.
 type Subscribe struct {
@@ -1476,6 +1503,126 @@ func (x *NatsTarget) GetCredentials() *SecretReference {
 	return nil
 }
 
+// A queue of Amazon SQS: one SendMessage per attempt. It needs an access key or a role. With neither, the nodes send
+// under their own AWS identity, which only the namespace `default` may use.
+type SqsTarget struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Required, such as `https://sqs.eu-west-1.amazonaws.com/123456789012/orders`; up to 2,048 bytes. A name that ends
+	// in `.fifo` is that of a FIFO queue.
+	QueueUrl string `protobuf:"bytes,1,opt,name=queue_url,json=queueUrl,proto3" json:"queue_url,omitempty"`
+	// Such as `eu-west-1`. Empty: the region in queue_url, which is then required.
+	Region string `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
+	// Up to 128 bytes. It is stored and shown.
+	AccessKeyId string `protobuf:"bytes,3,opt,name=access_key_id,json=accessKeyId,proto3" json:"access_key_id,omitempty"`
+	// Required with access_key_id: `value`, `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_.
+	SecretAccessKey *SecretReference `protobuf:"bytes,4,opt,name=secret_access_key,json=secretAccessKey,proto3" json:"secret_access_key,omitempty"`
+	// An IAM role that the nodes assume with the namespace's external ID, in place of an access key.
+	RoleArn string `protobuf:"bytes,5,opt,name=role_arn,json=roleArn,proto3" json:"role_arn,omitempty"`
+	// `base64` sends the payload in that encoding. Empty: the payload is the body, and must be text that SQS accepts.
+	Encoding string `protobuf:"bytes,6,opt,name=encoding,proto3" json:"encoding,omitempty"`
+	// Bounds one attempt, 10 ms to 10 min. Absent: 15 s.
+	Timeout *durationpb.Duration `protobuf:"bytes,7,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	// Only standard_webhooks, without header_prefix. The signature is a message attribute. Absent: no signature.
+	Signing *HttpSigning `protobuf:"bytes,8,opt,name=signing,proto3" json:"signing,omitempty"`
+	// What the attribute webhook-id identifies. Unset: generation.
+	WebhookId     WebhookId_Value `protobuf:"varint,9,opt,name=webhook_id,json=webhookId,proto3,enum=sealane.v1.WebhookId_Value" json:"webhook_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SqsTarget) Reset() {
+	*x = SqsTarget{}
+	mi := &file_sealane_v1_destination_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SqsTarget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SqsTarget) ProtoMessage() {}
+
+func (x *SqsTarget) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_destination_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SqsTarget.ProtoReflect.Descriptor instead.
+func (*SqsTarget) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *SqsTarget) GetQueueUrl() string {
+	if x != nil {
+		return x.QueueUrl
+	}
+	return ""
+}
+
+func (x *SqsTarget) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *SqsTarget) GetAccessKeyId() string {
+	if x != nil {
+		return x.AccessKeyId
+	}
+	return ""
+}
+
+func (x *SqsTarget) GetSecretAccessKey() *SecretReference {
+	if x != nil {
+		return x.SecretAccessKey
+	}
+	return nil
+}
+
+func (x *SqsTarget) GetRoleArn() string {
+	if x != nil {
+		return x.RoleArn
+	}
+	return ""
+}
+
+func (x *SqsTarget) GetEncoding() string {
+	if x != nil {
+		return x.Encoding
+	}
+	return ""
+}
+
+func (x *SqsTarget) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
+	}
+	return nil
+}
+
+func (x *SqsTarget) GetSigning() *HttpSigning {
+	if x != nil {
+		return x.Signing
+	}
+	return nil
+}
+
+func (x *SqsTarget) GetWebhookId() WebhookId_Value {
+	if x != nil {
+		return x.WebhookId
+	}
+	return WebhookId_WEBHOOK_ID_UNSPECIFIED
+}
+
 // A Redis stream. The payload is the entry's field `payload`.
 type RedisTarget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1503,7 +1650,7 @@ type RedisTarget struct {
 
 func (x *RedisTarget) Reset() {
 	*x = RedisTarget{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[13]
+	mi := &file_sealane_v1_destination_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1515,7 +1662,7 @@ func (x *RedisTarget) String() string {
 func (*RedisTarget) ProtoMessage() {}
 
 func (x *RedisTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[13]
+	mi := &file_sealane_v1_destination_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1528,7 +1675,7 @@ func (x *RedisTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedisTarget.ProtoReflect.Descriptor instead.
 func (*RedisTarget) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{13}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RedisTarget) GetUrl() string {
@@ -1602,7 +1749,7 @@ type RedisSentinel struct {
 
 func (x *RedisSentinel) Reset() {
 	*x = RedisSentinel{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[14]
+	mi := &file_sealane_v1_destination_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1614,7 +1761,7 @@ func (x *RedisSentinel) String() string {
 func (*RedisSentinel) ProtoMessage() {}
 
 func (x *RedisSentinel) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[14]
+	mi := &file_sealane_v1_destination_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1627,7 +1774,7 @@ func (x *RedisSentinel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedisSentinel.ProtoReflect.Descriptor instead.
 func (*RedisSentinel) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{14}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RedisSentinel) GetMasterName() string {
@@ -1676,7 +1823,7 @@ type GrpcTarget struct {
 
 func (x *GrpcTarget) Reset() {
 	*x = GrpcTarget{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[15]
+	mi := &file_sealane_v1_destination_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1688,7 +1835,7 @@ func (x *GrpcTarget) String() string {
 func (*GrpcTarget) ProtoMessage() {}
 
 func (x *GrpcTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[15]
+	mi := &file_sealane_v1_destination_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1701,7 +1848,7 @@ func (x *GrpcTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrpcTarget.ProtoReflect.Descriptor instead.
 func (*GrpcTarget) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{15}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GrpcTarget) GetAddress() string {
@@ -1776,7 +1923,7 @@ type GrpcStatusMethod struct {
 
 func (x *GrpcStatusMethod) Reset() {
 	*x = GrpcStatusMethod{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[16]
+	mi := &file_sealane_v1_destination_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1788,7 +1935,7 @@ func (x *GrpcStatusMethod) String() string {
 func (*GrpcStatusMethod) ProtoMessage() {}
 
 func (x *GrpcStatusMethod) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[16]
+	mi := &file_sealane_v1_destination_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1801,7 +1948,7 @@ func (x *GrpcStatusMethod) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrpcStatusMethod.ProtoReflect.Descriptor instead.
 func (*GrpcStatusMethod) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{16}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GrpcStatusMethod) GetMethod() string {
@@ -1836,7 +1983,7 @@ type StreamTarget struct {
 
 func (x *StreamTarget) Reset() {
 	*x = StreamTarget{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[17]
+	mi := &file_sealane_v1_destination_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1848,7 +1995,7 @@ func (x *StreamTarget) String() string {
 func (*StreamTarget) ProtoMessage() {}
 
 func (x *StreamTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[17]
+	mi := &file_sealane_v1_destination_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1861,7 +2008,7 @@ func (x *StreamTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamTarget.ProtoReflect.Descriptor instead.
 func (*StreamTarget) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{17}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *StreamTarget) GetName() string {
@@ -1886,7 +2033,7 @@ type TargetTls struct {
 
 func (x *TargetTls) Reset() {
 	*x = TargetTls{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[18]
+	mi := &file_sealane_v1_destination_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1898,7 +2045,7 @@ func (x *TargetTls) String() string {
 func (*TargetTls) ProtoMessage() {}
 
 func (x *TargetTls) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[18]
+	mi := &file_sealane_v1_destination_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1911,7 +2058,7 @@ func (x *TargetTls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TargetTls.ProtoReflect.Descriptor instead.
 func (*TargetTls) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{18}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TargetTls) GetCa() *SecretReference {
@@ -1956,7 +2103,7 @@ type SecretReference struct {
 
 func (x *SecretReference) Reset() {
 	*x = SecretReference{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[19]
+	mi := &file_sealane_v1_destination_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1968,7 +2115,7 @@ func (x *SecretReference) String() string {
 func (*SecretReference) ProtoMessage() {}
 
 func (x *SecretReference) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[19]
+	mi := &file_sealane_v1_destination_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1981,7 +2128,7 @@ func (x *SecretReference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretReference.ProtoReflect.Descriptor instead.
 func (*SecretReference) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{19}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SecretReference) GetSource() isSecretReference_Source {
@@ -2104,7 +2251,7 @@ type RetryPolicy struct {
 
 func (x *RetryPolicy) Reset() {
 	*x = RetryPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[20]
+	mi := &file_sealane_v1_destination_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2116,7 +2263,7 @@ func (x *RetryPolicy) String() string {
 func (*RetryPolicy) ProtoMessage() {}
 
 func (x *RetryPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[20]
+	mi := &file_sealane_v1_destination_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2129,7 +2276,7 @@ func (x *RetryPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryPolicy.ProtoReflect.Descriptor instead.
 func (*RetryPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{20}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RetryPolicy) GetMaxAttempts() uint32 {
@@ -2211,7 +2358,7 @@ type UncertaintyPolicy struct {
 
 func (x *UncertaintyPolicy) Reset() {
 	*x = UncertaintyPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[21]
+	mi := &file_sealane_v1_destination_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2223,7 +2370,7 @@ func (x *UncertaintyPolicy) String() string {
 func (*UncertaintyPolicy) ProtoMessage() {}
 
 func (x *UncertaintyPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[21]
+	mi := &file_sealane_v1_destination_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2236,7 +2383,7 @@ func (x *UncertaintyPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UncertaintyPolicy.ProtoReflect.Descriptor instead.
 func (*UncertaintyPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{21}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *UncertaintyPolicy) GetOnUncertain() OnUncertain_Value {
@@ -2303,7 +2450,7 @@ type HttpProbe struct {
 
 func (x *HttpProbe) Reset() {
 	*x = HttpProbe{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[22]
+	mi := &file_sealane_v1_destination_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2315,7 +2462,7 @@ func (x *HttpProbe) String() string {
 func (*HttpProbe) ProtoMessage() {}
 
 func (x *HttpProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[22]
+	mi := &file_sealane_v1_destination_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2328,7 +2475,7 @@ func (x *HttpProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpProbe.ProtoReflect.Descriptor instead.
 func (*HttpProbe) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{22}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *HttpProbe) GetUrl() string {
@@ -2393,7 +2540,7 @@ type LaneLimits struct {
 
 func (x *LaneLimits) Reset() {
 	*x = LaneLimits{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[23]
+	mi := &file_sealane_v1_destination_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2405,7 +2552,7 @@ func (x *LaneLimits) String() string {
 func (*LaneLimits) ProtoMessage() {}
 
 func (x *LaneLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[23]
+	mi := &file_sealane_v1_destination_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2418,7 +2565,7 @@ func (x *LaneLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneLimits.ProtoReflect.Descriptor instead.
 func (*LaneLimits) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{23}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LaneLimits) GetMaxInFlight() uint32 {
@@ -2501,7 +2648,7 @@ type CircuitPolicy struct {
 
 func (x *CircuitPolicy) Reset() {
 	*x = CircuitPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[24]
+	mi := &file_sealane_v1_destination_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2513,7 +2660,7 @@ func (x *CircuitPolicy) String() string {
 func (*CircuitPolicy) ProtoMessage() {}
 
 func (x *CircuitPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[24]
+	mi := &file_sealane_v1_destination_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2526,7 +2673,7 @@ func (x *CircuitPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CircuitPolicy.ProtoReflect.Descriptor instead.
 func (*CircuitPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{24}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CircuitPolicy) GetFailureThreshold() uint32 {
@@ -2612,7 +2759,7 @@ type DeadLetterPolicy struct {
 
 func (x *DeadLetterPolicy) Reset() {
 	*x = DeadLetterPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[25]
+	mi := &file_sealane_v1_destination_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2624,7 +2771,7 @@ func (x *DeadLetterPolicy) String() string {
 func (*DeadLetterPolicy) ProtoMessage() {}
 
 func (x *DeadLetterPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[25]
+	mi := &file_sealane_v1_destination_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2637,7 +2784,7 @@ func (x *DeadLetterPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterPolicy.ProtoReflect.Descriptor instead.
 func (*DeadLetterPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{25}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeadLetterPolicy) GetRetention() *durationpb.Duration {
@@ -2672,7 +2819,7 @@ type DeadLetterExportPolicy struct {
 
 func (x *DeadLetterExportPolicy) Reset() {
 	*x = DeadLetterExportPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[26]
+	mi := &file_sealane_v1_destination_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2684,7 +2831,7 @@ func (x *DeadLetterExportPolicy) String() string {
 func (*DeadLetterExportPolicy) ProtoMessage() {}
 
 func (x *DeadLetterExportPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[26]
+	mi := &file_sealane_v1_destination_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2697,7 +2844,7 @@ func (x *DeadLetterExportPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterExportPolicy.ProtoReflect.Descriptor instead.
 func (*DeadLetterExportPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{26}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeadLetterExportPolicy) GetDestination() string {
@@ -2733,7 +2880,7 @@ var File_sealane_v1_destination_proto protoreflect.FileDescriptor
 const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/destination.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xab\f\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xf7\f\n" +
 	"\vDestination\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12,\n" +
 	"\x04http\x18\x02 \x01(\v2\x16.sealane.v1.HttpTargetH\x00R\x04http\x12/\n" +
@@ -2741,7 +2888,8 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\x04nats\x18\x04 \x01(\v2\x16.sealane.v1.NatsTargetH\x00R\x04nats\x12/\n" +
 	"\x05redis\x18\x05 \x01(\v2\x17.sealane.v1.RedisTargetH\x00R\x05redis\x12,\n" +
 	"\x04grpc\x18\x06 \x01(\v2\x16.sealane.v1.GrpcTargetH\x00R\x04grpc\x122\n" +
-	"\x06stream\x18\a \x01(\v2\x18.sealane.v1.StreamTargetH\x00R\x06stream\x12-\n" +
+	"\x06stream\x18\a \x01(\v2\x18.sealane.v1.StreamTargetH\x00R\x06stream\x12)\n" +
+	"\x03sqs\x18\b \x01(\v2\x15.sealane.v1.SqsTargetH\x00R\x03sqs\x12-\n" +
 	"\x05retry\x18\n" +
 	" \x01(\v2\x17.sealane.v1.RetryPolicyR\x05retry\x12?\n" +
 	"\vuncertainty\x18\v \x01(\v2\x1d.sealane.v1.UncertaintyPolicyR\vuncertainty\x12*\n" +
@@ -2771,7 +2919,9 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\x0eset_by_profile\x18% \x03(\tR\fsetByProfile\x12&\n" +
 	"\x0fset_by_platform\x18& \x03(\tR\rsetByPlatform\x12\x1d\n" +
 	"\n" +
-	"retry_pace\x18' \x01(\tR\tretryPace\x1a9\n" +
+	"retry_pace\x18' \x01(\tR\tretryPace\x12\x1f\n" +
+	"\vexternal_id\x18( \x01(\tR\n" +
+	"externalId\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +
@@ -2888,7 +3038,18 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\busername\x18\x06 \x01(\tR\busername\x127\n" +
 	"\bpassword\x18\a \x01(\v2\x1b.sealane.v1.SecretReferenceR\bpassword\x121\n" +
 	"\x05token\x18\b \x01(\v2\x1b.sealane.v1.SecretReferenceR\x05token\x12=\n" +
-	"\vcredentials\x18\t \x01(\v2\x1b.sealane.v1.SecretReferenceR\vcredentials\"\xdd\x02\n" +
+	"\vcredentials\x18\t \x01(\v2\x1b.sealane.v1.SecretReferenceR\vcredentials\"\x88\x03\n" +
+	"\tSqsTarget\x12\x1b\n" +
+	"\tqueue_url\x18\x01 \x01(\tR\bqueueUrl\x12\x16\n" +
+	"\x06region\x18\x02 \x01(\tR\x06region\x12\"\n" +
+	"\raccess_key_id\x18\x03 \x01(\tR\vaccessKeyId\x12G\n" +
+	"\x11secret_access_key\x18\x04 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x0fsecretAccessKey\x12\x19\n" +
+	"\brole_arn\x18\x05 \x01(\tR\aroleArn\x12\x1a\n" +
+	"\bencoding\x18\x06 \x01(\tR\bencoding\x123\n" +
+	"\atimeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\atimeout\x121\n" +
+	"\asigning\x18\b \x01(\v2\x17.sealane.v1.HttpSigningR\asigning\x12:\n" +
+	"\n" +
+	"webhook_id\x18\t \x01(\x0e2\x1b.sealane.v1.WebhookId.ValueR\twebhookId\"\xdd\x02\n" +
 	"\vRedisTarget\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x123\n" +
@@ -3005,7 +3166,7 @@ func file_sealane_v1_destination_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_destination_proto_rawDescData
 }
 
-var file_sealane_v1_destination_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_sealane_v1_destination_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_sealane_v1_destination_proto_goTypes = []any{
 	(*Destination)(nil),            // 0: sealane.v1.Destination
 	(*Subscribe)(nil),              // 1: sealane.v1.Subscribe
@@ -3020,137 +3181,143 @@ var file_sealane_v1_destination_proto_goTypes = []any{
 	(*KafkaTarget)(nil),            // 10: sealane.v1.KafkaTarget
 	(*KafkaSasl)(nil),              // 11: sealane.v1.KafkaSasl
 	(*NatsTarget)(nil),             // 12: sealane.v1.NatsTarget
-	(*RedisTarget)(nil),            // 13: sealane.v1.RedisTarget
-	(*RedisSentinel)(nil),          // 14: sealane.v1.RedisSentinel
-	(*GrpcTarget)(nil),             // 15: sealane.v1.GrpcTarget
-	(*GrpcStatusMethod)(nil),       // 16: sealane.v1.GrpcStatusMethod
-	(*StreamTarget)(nil),           // 17: sealane.v1.StreamTarget
-	(*TargetTls)(nil),              // 18: sealane.v1.TargetTls
-	(*SecretReference)(nil),        // 19: sealane.v1.SecretReference
-	(*RetryPolicy)(nil),            // 20: sealane.v1.RetryPolicy
-	(*UncertaintyPolicy)(nil),      // 21: sealane.v1.UncertaintyPolicy
-	(*HttpProbe)(nil),              // 22: sealane.v1.HttpProbe
-	(*LaneLimits)(nil),             // 23: sealane.v1.LaneLimits
-	(*CircuitPolicy)(nil),          // 24: sealane.v1.CircuitPolicy
-	(*DeadLetterPolicy)(nil),       // 25: sealane.v1.DeadLetterPolicy
-	(*DeadLetterExportPolicy)(nil), // 26: sealane.v1.DeadLetterExportPolicy
-	nil,                            // 27: sealane.v1.Destination.LabelsEntry
-	nil,                            // 28: sealane.v1.Subscribe.AttributesEntry
-	nil,                            // 29: sealane.v1.HttpTarget.HeadersEntry
-	nil,                            // 30: sealane.v1.HttpTarget.SecretHeadersEntry
-	nil,                            // 31: sealane.v1.HttpTarget.StatusRulesEntry
-	nil,                            // 32: sealane.v1.HttpOAuth2.ParamsEntry
-	nil,                            // 33: sealane.v1.KafkaSasl.ExtensionsEntry
-	(*durationpb.Duration)(nil),    // 34: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),  // 35: google.protobuf.Timestamp
-	(StatusVerdicts_Value)(0),      // 36: sealane.v1.StatusVerdicts.Value
-	(WebhookId_Value)(0),           // 37: sealane.v1.WebhookId.Value
-	(HeaderCase_Value)(0),          // 38: sealane.v1.HeaderCase.Value
-	(Jitter_Value)(0),              // 39: sealane.v1.Jitter.Value
-	(RetryPreset_Value)(0),         // 40: sealane.v1.RetryPreset.Value
-	(OnUncertain_Value)(0),         // 41: sealane.v1.OnUncertain.Value
-	(WhenExhausted_Value)(0),       // 42: sealane.v1.WhenExhausted.Value
-	(*structpb.ListValue)(nil),     // 43: google.protobuf.ListValue
-	(StatusRule_Value)(0),          // 44: sealane.v1.StatusRule.Value
+	(*SqsTarget)(nil),              // 13: sealane.v1.SqsTarget
+	(*RedisTarget)(nil),            // 14: sealane.v1.RedisTarget
+	(*RedisSentinel)(nil),          // 15: sealane.v1.RedisSentinel
+	(*GrpcTarget)(nil),             // 16: sealane.v1.GrpcTarget
+	(*GrpcStatusMethod)(nil),       // 17: sealane.v1.GrpcStatusMethod
+	(*StreamTarget)(nil),           // 18: sealane.v1.StreamTarget
+	(*TargetTls)(nil),              // 19: sealane.v1.TargetTls
+	(*SecretReference)(nil),        // 20: sealane.v1.SecretReference
+	(*RetryPolicy)(nil),            // 21: sealane.v1.RetryPolicy
+	(*UncertaintyPolicy)(nil),      // 22: sealane.v1.UncertaintyPolicy
+	(*HttpProbe)(nil),              // 23: sealane.v1.HttpProbe
+	(*LaneLimits)(nil),             // 24: sealane.v1.LaneLimits
+	(*CircuitPolicy)(nil),          // 25: sealane.v1.CircuitPolicy
+	(*DeadLetterPolicy)(nil),       // 26: sealane.v1.DeadLetterPolicy
+	(*DeadLetterExportPolicy)(nil), // 27: sealane.v1.DeadLetterExportPolicy
+	nil,                            // 28: sealane.v1.Destination.LabelsEntry
+	nil,                            // 29: sealane.v1.Subscribe.AttributesEntry
+	nil,                            // 30: sealane.v1.HttpTarget.HeadersEntry
+	nil,                            // 31: sealane.v1.HttpTarget.SecretHeadersEntry
+	nil,                            // 32: sealane.v1.HttpTarget.StatusRulesEntry
+	nil,                            // 33: sealane.v1.HttpOAuth2.ParamsEntry
+	nil,                            // 34: sealane.v1.KafkaSasl.ExtensionsEntry
+	(*durationpb.Duration)(nil),    // 35: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),  // 36: google.protobuf.Timestamp
+	(StatusVerdicts_Value)(0),      // 37: sealane.v1.StatusVerdicts.Value
+	(WebhookId_Value)(0),           // 38: sealane.v1.WebhookId.Value
+	(HeaderCase_Value)(0),          // 39: sealane.v1.HeaderCase.Value
+	(Jitter_Value)(0),              // 40: sealane.v1.Jitter.Value
+	(RetryPreset_Value)(0),         // 41: sealane.v1.RetryPreset.Value
+	(OnUncertain_Value)(0),         // 42: sealane.v1.OnUncertain.Value
+	(WhenExhausted_Value)(0),       // 43: sealane.v1.WhenExhausted.Value
+	(*structpb.ListValue)(nil),     // 44: google.protobuf.ListValue
+	(StatusRule_Value)(0),          // 45: sealane.v1.StatusRule.Value
 }
 var file_sealane_v1_destination_proto_depIdxs = []int32{
 	2,  // 0: sealane.v1.Destination.http:type_name -> sealane.v1.HttpTarget
 	10, // 1: sealane.v1.Destination.kafka:type_name -> sealane.v1.KafkaTarget
 	12, // 2: sealane.v1.Destination.nats:type_name -> sealane.v1.NatsTarget
-	13, // 3: sealane.v1.Destination.redis:type_name -> sealane.v1.RedisTarget
-	15, // 4: sealane.v1.Destination.grpc:type_name -> sealane.v1.GrpcTarget
-	17, // 5: sealane.v1.Destination.stream:type_name -> sealane.v1.StreamTarget
-	20, // 6: sealane.v1.Destination.retry:type_name -> sealane.v1.RetryPolicy
-	21, // 7: sealane.v1.Destination.uncertainty:type_name -> sealane.v1.UncertaintyPolicy
-	23, // 8: sealane.v1.Destination.lane:type_name -> sealane.v1.LaneLimits
-	24, // 9: sealane.v1.Destination.circuit:type_name -> sealane.v1.CircuitPolicy
-	25, // 10: sealane.v1.Destination.dead_letter:type_name -> sealane.v1.DeadLetterPolicy
-	34, // 11: sealane.v1.Destination.retention:type_name -> google.protobuf.Duration
-	34, // 12: sealane.v1.Destination.idempotency_window:type_name -> google.protobuf.Duration
-	34, // 13: sealane.v1.Destination.payload_retention:type_name -> google.protobuf.Duration
-	27, // 14: sealane.v1.Destination.labels:type_name -> sealane.v1.Destination.LabelsEntry
-	1,  // 15: sealane.v1.Destination.subscribe:type_name -> sealane.v1.Subscribe
-	35, // 16: sealane.v1.Destination.created_at:type_name -> google.protobuf.Timestamp
-	34, // 17: sealane.v1.Destination.retry_span:type_name -> google.protobuf.Duration
-	28, // 18: sealane.v1.Subscribe.attributes:type_name -> sealane.v1.Subscribe.AttributesEntry
-	34, // 19: sealane.v1.HttpTarget.timeout:type_name -> google.protobuf.Duration
-	29, // 20: sealane.v1.HttpTarget.headers:type_name -> sealane.v1.HttpTarget.HeadersEntry
-	36, // 21: sealane.v1.HttpTarget.status_verdicts:type_name -> sealane.v1.StatusVerdicts.Value
-	6,  // 22: sealane.v1.HttpTarget.tls:type_name -> sealane.v1.HttpTls
-	7,  // 23: sealane.v1.HttpTarget.signing:type_name -> sealane.v1.HttpSigning
-	30, // 24: sealane.v1.HttpTarget.secret_headers:type_name -> sealane.v1.HttpTarget.SecretHeadersEntry
-	3,  // 25: sealane.v1.HttpTarget.basic_auth:type_name -> sealane.v1.HttpBasicAuth
-	4,  // 26: sealane.v1.HttpTarget.oauth2:type_name -> sealane.v1.HttpOAuth2
-	37, // 27: sealane.v1.HttpTarget.webhook_id:type_name -> sealane.v1.WebhookId.Value
-	31, // 28: sealane.v1.HttpTarget.status_rules:type_name -> sealane.v1.HttpTarget.StatusRulesEntry
-	5,  // 29: sealane.v1.HttpTarget.health_check:type_name -> sealane.v1.HttpHealthCheck
-	38, // 30: sealane.v1.HttpTarget.header_case:type_name -> sealane.v1.HeaderCase.Value
-	19, // 31: sealane.v1.HttpBasicAuth.password:type_name -> sealane.v1.SecretReference
-	19, // 32: sealane.v1.HttpOAuth2.client_secret:type_name -> sealane.v1.SecretReference
-	32, // 33: sealane.v1.HttpOAuth2.params:type_name -> sealane.v1.HttpOAuth2.ParamsEntry
-	19, // 34: sealane.v1.HttpTls.ca:type_name -> sealane.v1.SecretReference
-	19, // 35: sealane.v1.HttpTls.client_cert:type_name -> sealane.v1.SecretReference
-	19, // 36: sealane.v1.HttpTls.client_key:type_name -> sealane.v1.SecretReference
-	9,  // 37: sealane.v1.HttpSigning.standard_webhooks:type_name -> sealane.v1.StandardWebhooks
-	8,  // 38: sealane.v1.HttpSigning.hmac:type_name -> sealane.v1.HmacSigning
-	19, // 39: sealane.v1.HmacSigning.secret:type_name -> sealane.v1.SecretReference
-	19, // 40: sealane.v1.HmacSigning.previous_secret:type_name -> sealane.v1.SecretReference
-	35, // 41: sealane.v1.HmacSigning.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
-	19, // 42: sealane.v1.StandardWebhooks.secret:type_name -> sealane.v1.SecretReference
-	19, // 43: sealane.v1.StandardWebhooks.previous_secret:type_name -> sealane.v1.SecretReference
-	35, // 44: sealane.v1.StandardWebhooks.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
-	34, // 45: sealane.v1.KafkaTarget.timeout:type_name -> google.protobuf.Duration
-	18, // 46: sealane.v1.KafkaTarget.tls:type_name -> sealane.v1.TargetTls
-	11, // 47: sealane.v1.KafkaTarget.sasl:type_name -> sealane.v1.KafkaSasl
-	19, // 48: sealane.v1.KafkaSasl.password:type_name -> sealane.v1.SecretReference
-	4,  // 49: sealane.v1.KafkaSasl.oauth2:type_name -> sealane.v1.HttpOAuth2
-	33, // 50: sealane.v1.KafkaSasl.extensions:type_name -> sealane.v1.KafkaSasl.ExtensionsEntry
-	34, // 51: sealane.v1.NatsTarget.timeout:type_name -> google.protobuf.Duration
-	18, // 52: sealane.v1.NatsTarget.tls:type_name -> sealane.v1.TargetTls
-	19, // 53: sealane.v1.NatsTarget.password:type_name -> sealane.v1.SecretReference
-	19, // 54: sealane.v1.NatsTarget.token:type_name -> sealane.v1.SecretReference
-	19, // 55: sealane.v1.NatsTarget.credentials:type_name -> sealane.v1.SecretReference
-	34, // 56: sealane.v1.RedisTarget.timeout:type_name -> google.protobuf.Duration
-	18, // 57: sealane.v1.RedisTarget.tls:type_name -> sealane.v1.TargetTls
-	19, // 58: sealane.v1.RedisTarget.password:type_name -> sealane.v1.SecretReference
-	34, // 59: sealane.v1.RedisTarget.receipt_ttl:type_name -> google.protobuf.Duration
-	14, // 60: sealane.v1.RedisTarget.sentinel:type_name -> sealane.v1.RedisSentinel
-	19, // 61: sealane.v1.RedisSentinel.password:type_name -> sealane.v1.SecretReference
-	34, // 62: sealane.v1.GrpcTarget.timeout:type_name -> google.protobuf.Duration
-	18, // 63: sealane.v1.GrpcTarget.tls:type_name -> sealane.v1.TargetTls
-	19, // 64: sealane.v1.GrpcTarget.token:type_name -> sealane.v1.SecretReference
-	16, // 65: sealane.v1.GrpcTarget.status:type_name -> sealane.v1.GrpcStatusMethod
-	34, // 66: sealane.v1.GrpcStatusMethod.in_flight_bound:type_name -> google.protobuf.Duration
-	19, // 67: sealane.v1.TargetTls.ca:type_name -> sealane.v1.SecretReference
-	19, // 68: sealane.v1.TargetTls.client_cert:type_name -> sealane.v1.SecretReference
-	19, // 69: sealane.v1.TargetTls.client_key:type_name -> sealane.v1.SecretReference
-	34, // 70: sealane.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	34, // 71: sealane.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
-	39, // 72: sealane.v1.RetryPolicy.jitter:type_name -> sealane.v1.Jitter.Value
-	34, // 73: sealane.v1.RetryPolicy.schedule:type_name -> google.protobuf.Duration
-	34, // 74: sealane.v1.RetryPolicy.lifetime:type_name -> google.protobuf.Duration
-	40, // 75: sealane.v1.RetryPolicy.preset:type_name -> sealane.v1.RetryPreset.Value
-	41, // 76: sealane.v1.UncertaintyPolicy.on_uncertain:type_name -> sealane.v1.OnUncertain.Value
-	34, // 77: sealane.v1.UncertaintyPolicy.receiver_dedup_window:type_name -> google.protobuf.Duration
-	42, // 78: sealane.v1.UncertaintyPolicy.when_exhausted:type_name -> sealane.v1.WhenExhausted.Value
-	22, // 79: sealane.v1.UncertaintyPolicy.probe:type_name -> sealane.v1.HttpProbe
-	34, // 80: sealane.v1.HttpProbe.in_flight_bound:type_name -> google.protobuf.Duration
-	34, // 81: sealane.v1.CircuitPolicy.open_for:type_name -> google.protobuf.Duration
-	34, // 82: sealane.v1.CircuitPolicy.max_open_for:type_name -> google.protobuf.Duration
-	34, // 83: sealane.v1.CircuitPolicy.trial_timeout:type_name -> google.protobuf.Duration
-	34, // 84: sealane.v1.CircuitPolicy.disable_after:type_name -> google.protobuf.Duration
-	34, // 85: sealane.v1.CircuitPolicy.disable_after_gone:type_name -> google.protobuf.Duration
-	34, // 86: sealane.v1.CircuitPolicy.notify_after:type_name -> google.protobuf.Duration
-	34, // 87: sealane.v1.DeadLetterPolicy.retention:type_name -> google.protobuf.Duration
-	26, // 88: sealane.v1.DeadLetterPolicy.export:type_name -> sealane.v1.DeadLetterExportPolicy
-	43, // 89: sealane.v1.Subscribe.AttributesEntry.value:type_name -> google.protobuf.ListValue
-	19, // 90: sealane.v1.HttpTarget.SecretHeadersEntry.value:type_name -> sealane.v1.SecretReference
-	44, // 91: sealane.v1.HttpTarget.StatusRulesEntry.value:type_name -> sealane.v1.StatusRule.Value
-	92, // [92:92] is the sub-list for method output_type
-	92, // [92:92] is the sub-list for method input_type
-	92, // [92:92] is the sub-list for extension type_name
-	92, // [92:92] is the sub-list for extension extendee
-	0,  // [0:92] is the sub-list for field type_name
+	14, // 3: sealane.v1.Destination.redis:type_name -> sealane.v1.RedisTarget
+	16, // 4: sealane.v1.Destination.grpc:type_name -> sealane.v1.GrpcTarget
+	18, // 5: sealane.v1.Destination.stream:type_name -> sealane.v1.StreamTarget
+	13, // 6: sealane.v1.Destination.sqs:type_name -> sealane.v1.SqsTarget
+	21, // 7: sealane.v1.Destination.retry:type_name -> sealane.v1.RetryPolicy
+	22, // 8: sealane.v1.Destination.uncertainty:type_name -> sealane.v1.UncertaintyPolicy
+	24, // 9: sealane.v1.Destination.lane:type_name -> sealane.v1.LaneLimits
+	25, // 10: sealane.v1.Destination.circuit:type_name -> sealane.v1.CircuitPolicy
+	26, // 11: sealane.v1.Destination.dead_letter:type_name -> sealane.v1.DeadLetterPolicy
+	35, // 12: sealane.v1.Destination.retention:type_name -> google.protobuf.Duration
+	35, // 13: sealane.v1.Destination.idempotency_window:type_name -> google.protobuf.Duration
+	35, // 14: sealane.v1.Destination.payload_retention:type_name -> google.protobuf.Duration
+	28, // 15: sealane.v1.Destination.labels:type_name -> sealane.v1.Destination.LabelsEntry
+	1,  // 16: sealane.v1.Destination.subscribe:type_name -> sealane.v1.Subscribe
+	36, // 17: sealane.v1.Destination.created_at:type_name -> google.protobuf.Timestamp
+	35, // 18: sealane.v1.Destination.retry_span:type_name -> google.protobuf.Duration
+	29, // 19: sealane.v1.Subscribe.attributes:type_name -> sealane.v1.Subscribe.AttributesEntry
+	35, // 20: sealane.v1.HttpTarget.timeout:type_name -> google.protobuf.Duration
+	30, // 21: sealane.v1.HttpTarget.headers:type_name -> sealane.v1.HttpTarget.HeadersEntry
+	37, // 22: sealane.v1.HttpTarget.status_verdicts:type_name -> sealane.v1.StatusVerdicts.Value
+	6,  // 23: sealane.v1.HttpTarget.tls:type_name -> sealane.v1.HttpTls
+	7,  // 24: sealane.v1.HttpTarget.signing:type_name -> sealane.v1.HttpSigning
+	31, // 25: sealane.v1.HttpTarget.secret_headers:type_name -> sealane.v1.HttpTarget.SecretHeadersEntry
+	3,  // 26: sealane.v1.HttpTarget.basic_auth:type_name -> sealane.v1.HttpBasicAuth
+	4,  // 27: sealane.v1.HttpTarget.oauth2:type_name -> sealane.v1.HttpOAuth2
+	38, // 28: sealane.v1.HttpTarget.webhook_id:type_name -> sealane.v1.WebhookId.Value
+	32, // 29: sealane.v1.HttpTarget.status_rules:type_name -> sealane.v1.HttpTarget.StatusRulesEntry
+	5,  // 30: sealane.v1.HttpTarget.health_check:type_name -> sealane.v1.HttpHealthCheck
+	39, // 31: sealane.v1.HttpTarget.header_case:type_name -> sealane.v1.HeaderCase.Value
+	20, // 32: sealane.v1.HttpBasicAuth.password:type_name -> sealane.v1.SecretReference
+	20, // 33: sealane.v1.HttpOAuth2.client_secret:type_name -> sealane.v1.SecretReference
+	33, // 34: sealane.v1.HttpOAuth2.params:type_name -> sealane.v1.HttpOAuth2.ParamsEntry
+	20, // 35: sealane.v1.HttpTls.ca:type_name -> sealane.v1.SecretReference
+	20, // 36: sealane.v1.HttpTls.client_cert:type_name -> sealane.v1.SecretReference
+	20, // 37: sealane.v1.HttpTls.client_key:type_name -> sealane.v1.SecretReference
+	9,  // 38: sealane.v1.HttpSigning.standard_webhooks:type_name -> sealane.v1.StandardWebhooks
+	8,  // 39: sealane.v1.HttpSigning.hmac:type_name -> sealane.v1.HmacSigning
+	20, // 40: sealane.v1.HmacSigning.secret:type_name -> sealane.v1.SecretReference
+	20, // 41: sealane.v1.HmacSigning.previous_secret:type_name -> sealane.v1.SecretReference
+	36, // 42: sealane.v1.HmacSigning.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
+	20, // 43: sealane.v1.StandardWebhooks.secret:type_name -> sealane.v1.SecretReference
+	20, // 44: sealane.v1.StandardWebhooks.previous_secret:type_name -> sealane.v1.SecretReference
+	36, // 45: sealane.v1.StandardWebhooks.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
+	35, // 46: sealane.v1.KafkaTarget.timeout:type_name -> google.protobuf.Duration
+	19, // 47: sealane.v1.KafkaTarget.tls:type_name -> sealane.v1.TargetTls
+	11, // 48: sealane.v1.KafkaTarget.sasl:type_name -> sealane.v1.KafkaSasl
+	20, // 49: sealane.v1.KafkaSasl.password:type_name -> sealane.v1.SecretReference
+	4,  // 50: sealane.v1.KafkaSasl.oauth2:type_name -> sealane.v1.HttpOAuth2
+	34, // 51: sealane.v1.KafkaSasl.extensions:type_name -> sealane.v1.KafkaSasl.ExtensionsEntry
+	35, // 52: sealane.v1.NatsTarget.timeout:type_name -> google.protobuf.Duration
+	19, // 53: sealane.v1.NatsTarget.tls:type_name -> sealane.v1.TargetTls
+	20, // 54: sealane.v1.NatsTarget.password:type_name -> sealane.v1.SecretReference
+	20, // 55: sealane.v1.NatsTarget.token:type_name -> sealane.v1.SecretReference
+	20, // 56: sealane.v1.NatsTarget.credentials:type_name -> sealane.v1.SecretReference
+	20, // 57: sealane.v1.SqsTarget.secret_access_key:type_name -> sealane.v1.SecretReference
+	35, // 58: sealane.v1.SqsTarget.timeout:type_name -> google.protobuf.Duration
+	7,  // 59: sealane.v1.SqsTarget.signing:type_name -> sealane.v1.HttpSigning
+	38, // 60: sealane.v1.SqsTarget.webhook_id:type_name -> sealane.v1.WebhookId.Value
+	35, // 61: sealane.v1.RedisTarget.timeout:type_name -> google.protobuf.Duration
+	19, // 62: sealane.v1.RedisTarget.tls:type_name -> sealane.v1.TargetTls
+	20, // 63: sealane.v1.RedisTarget.password:type_name -> sealane.v1.SecretReference
+	35, // 64: sealane.v1.RedisTarget.receipt_ttl:type_name -> google.protobuf.Duration
+	15, // 65: sealane.v1.RedisTarget.sentinel:type_name -> sealane.v1.RedisSentinel
+	20, // 66: sealane.v1.RedisSentinel.password:type_name -> sealane.v1.SecretReference
+	35, // 67: sealane.v1.GrpcTarget.timeout:type_name -> google.protobuf.Duration
+	19, // 68: sealane.v1.GrpcTarget.tls:type_name -> sealane.v1.TargetTls
+	20, // 69: sealane.v1.GrpcTarget.token:type_name -> sealane.v1.SecretReference
+	17, // 70: sealane.v1.GrpcTarget.status:type_name -> sealane.v1.GrpcStatusMethod
+	35, // 71: sealane.v1.GrpcStatusMethod.in_flight_bound:type_name -> google.protobuf.Duration
+	20, // 72: sealane.v1.TargetTls.ca:type_name -> sealane.v1.SecretReference
+	20, // 73: sealane.v1.TargetTls.client_cert:type_name -> sealane.v1.SecretReference
+	20, // 74: sealane.v1.TargetTls.client_key:type_name -> sealane.v1.SecretReference
+	35, // 75: sealane.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	35, // 76: sealane.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	40, // 77: sealane.v1.RetryPolicy.jitter:type_name -> sealane.v1.Jitter.Value
+	35, // 78: sealane.v1.RetryPolicy.schedule:type_name -> google.protobuf.Duration
+	35, // 79: sealane.v1.RetryPolicy.lifetime:type_name -> google.protobuf.Duration
+	41, // 80: sealane.v1.RetryPolicy.preset:type_name -> sealane.v1.RetryPreset.Value
+	42, // 81: sealane.v1.UncertaintyPolicy.on_uncertain:type_name -> sealane.v1.OnUncertain.Value
+	35, // 82: sealane.v1.UncertaintyPolicy.receiver_dedup_window:type_name -> google.protobuf.Duration
+	43, // 83: sealane.v1.UncertaintyPolicy.when_exhausted:type_name -> sealane.v1.WhenExhausted.Value
+	23, // 84: sealane.v1.UncertaintyPolicy.probe:type_name -> sealane.v1.HttpProbe
+	35, // 85: sealane.v1.HttpProbe.in_flight_bound:type_name -> google.protobuf.Duration
+	35, // 86: sealane.v1.CircuitPolicy.open_for:type_name -> google.protobuf.Duration
+	35, // 87: sealane.v1.CircuitPolicy.max_open_for:type_name -> google.protobuf.Duration
+	35, // 88: sealane.v1.CircuitPolicy.trial_timeout:type_name -> google.protobuf.Duration
+	35, // 89: sealane.v1.CircuitPolicy.disable_after:type_name -> google.protobuf.Duration
+	35, // 90: sealane.v1.CircuitPolicy.disable_after_gone:type_name -> google.protobuf.Duration
+	35, // 91: sealane.v1.CircuitPolicy.notify_after:type_name -> google.protobuf.Duration
+	35, // 92: sealane.v1.DeadLetterPolicy.retention:type_name -> google.protobuf.Duration
+	27, // 93: sealane.v1.DeadLetterPolicy.export:type_name -> sealane.v1.DeadLetterExportPolicy
+	44, // 94: sealane.v1.Subscribe.AttributesEntry.value:type_name -> google.protobuf.ListValue
+	20, // 95: sealane.v1.HttpTarget.SecretHeadersEntry.value:type_name -> sealane.v1.SecretReference
+	45, // 96: sealane.v1.HttpTarget.StatusRulesEntry.value:type_name -> sealane.v1.StatusRule.Value
+	97, // [97:97] is the sub-list for method output_type
+	97, // [97:97] is the sub-list for method input_type
+	97, // [97:97] is the sub-list for extension type_name
+	97, // [97:97] is the sub-list for extension extendee
+	0,  // [0:97] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_destination_proto_init() }
@@ -3166,26 +3333,27 @@ func file_sealane_v1_destination_proto_init() {
 		(*Destination_Redis)(nil),
 		(*Destination_Grpc)(nil),
 		(*Destination_Stream)(nil),
+		(*Destination_Sqs)(nil),
 	}
 	file_sealane_v1_destination_proto_msgTypes[7].OneofWrappers = []any{
 		(*HttpSigning_StandardWebhooks)(nil),
 	}
-	file_sealane_v1_destination_proto_msgTypes[19].OneofWrappers = []any{
+	file_sealane_v1_destination_proto_msgTypes[20].OneofWrappers = []any{
 		(*SecretReference_Env)(nil),
 		(*SecretReference_File)(nil),
 		(*SecretReference_Encrypted)(nil),
 		(*SecretReference_Value)(nil),
 		(*SecretReference_Generate)(nil),
 	}
-	file_sealane_v1_destination_proto_msgTypes[24].OneofWrappers = []any{}
-	file_sealane_v1_destination_proto_msgTypes[26].OneofWrappers = []any{}
+	file_sealane_v1_destination_proto_msgTypes[25].OneofWrappers = []any{}
+	file_sealane_v1_destination_proto_msgTypes[27].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_destination_proto_rawDesc), len(file_sealane_v1_destination_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -695,7 +695,7 @@ type DestinationSummary struct {
 	Lane *Lane `protobuf:"bytes,4,opt,name=lane,proto3" json:"lane,omitempty"`
 	// As in Destination.
 	SwitchedOff bool `protobuf:"varint,5,opt,name=switched_off,json=switchedOff,proto3" json:"switched_off,omitempty"`
-	// It is an endpoint that selects events by their attributes.
+	// It is an endpoint that selects events by their attributes. For a portal link, only the platform's filters count.
 	AttributeFilter bool `protobuf:"varint,6,opt,name=attribute_filter,json=attributeFilter,proto3" json:"attribute_filter,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache

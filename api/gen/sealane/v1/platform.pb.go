@@ -320,7 +320,13 @@ type PortalSettings struct {
 	DocsUrl string `protobuf:"bytes,4,opt,name=docs_url,json=docsUrl,proto3" json:"docs_url,omitempty"`
 	// Up to 32 origins that may embed the portal and call its API, such as `https://app.example.com`. A host may begin
 	// with `*.`. They add to --portal-frame-ancestors.
-	Origins       []string `protobuf:"bytes,5,rep,name=origins,proto3" json:"origins,omitempty"`
+	Origins []string `protobuf:"bytes,5,rep,name=origins,proto3" json:"origins,omitempty"`
+	// What customers may set up themselves beside a URL and headers: `sqs`, `oauth2`, `client_certificate` and
+	// `attribute_filters`. Empty: none of them.
+	Offers []string `protobuf:"bytes,6,rep,name=offers,proto3" json:"offers,omitempty"`
+	// The ARN of the IAM role or user that the nodes have, or of its account, for the trust policy that the portal shows.
+	// Empty: a customer's SQS queue needs an access key.
+	AwsPrincipal  string `protobuf:"bytes,7,opt,name=aws_principal,json=awsPrincipal,proto3" json:"aws_principal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -388,6 +394,20 @@ func (x *PortalSettings) GetOrigins() []string {
 		return x.Origins
 	}
 	return nil
+}
+
+func (x *PortalSettings) GetOffers() []string {
+	if x != nil {
+		return x.Offers
+	}
+	return nil
+}
+
+func (x *PortalSettings) GetAwsPrincipal() string {
+	if x != nil {
+		return x.AwsPrincipal
+	}
+	return ""
 }
 
 // The definition to store.
@@ -830,13 +850,15 @@ const file_sealane_v1_platform_proto_rawDesc = "" +
 	"\x05quota\x18\x03 \x01(\v2\x11.sealane.v1.QuotaR\x05quota\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x04 \x01(\rR\n" +
-	"partitions\"\x90\x01\n" +
+	"partitions\"\xcd\x01\n" +
 	"\x0ePortalSettings\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04logo\x18\x02 \x01(\fR\x04logo\x12!\n" +
 	"\faccent_color\x18\x03 \x01(\tR\vaccentColor\x12\x19\n" +
 	"\bdocs_url\x18\x04 \x01(\tR\adocsUrl\x12\x18\n" +
-	"\aorigins\x18\x05 \x03(\tR\aorigins\"{\n" +
+	"\aorigins\x18\x05 \x03(\tR\aorigins\x12\x16\n" +
+	"\x06offers\x18\x06 \x03(\tR\x06offers\x12#\n" +
+	"\raws_principal\x18\a \x01(\tR\fawsPrincipal\"{\n" +
 	"\x14ApplyPlatformRequest\x120\n" +
 	"\bplatform\x18\x01 \x01(\v2\x14.sealane.v1.PlatformR\bplatform\x12\"\n" +
 	"\n" +

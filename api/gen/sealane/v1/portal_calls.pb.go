@@ -252,7 +252,9 @@ type GetPortalResponse struct {
 	// The platform lets a link that may edit see a signing secret again.
 	RevealSecrets bool `protobuf:"varint,11,opt,name=reveal_secrets,json=revealSecrets,proto3" json:"reveal_secrets,omitempty"`
 	// The link has a renew_url, so the page goes on after expires_at.
-	Renews        bool `protobuf:"varint,12,opt,name=renews,proto3" json:"renews,omitempty"`
+	Renews bool `protobuf:"varint,12,opt,name=renews,proto3" json:"renews,omitempty"`
+	// The external ID that the customer's IAM role must demand. Empty if the link cannot set a role.
+	ExternalId    string `protobuf:"bytes,13,opt,name=external_id,json=externalId,proto3" json:"external_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -371,6 +373,13 @@ func (x *GetPortalResponse) GetRenews() bool {
 	return false
 }
 
+func (x *GetPortalResponse) GetExternalId() string {
+	if x != nil {
+		return x.ExternalId
+	}
+	return ""
+}
+
 var File_sealane_v1_portal_calls_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_portal_calls_proto_rawDesc = "" +
@@ -391,7 +400,7 @@ const file_sealane_v1_portal_calls_proto_rawDesc = "" +
 	"\n" +
 	"expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12\x1a\n" +
 	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\x12\n" +
-	"\x10GetPortalRequest\"\xdd\x03\n" +
+	"\x10GetPortalRequest\"\xfe\x03\n" +
 	"\x11GetPortalResponse\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x129\n" +
 	"\n" +
@@ -409,7 +418,9 @@ const file_sealane_v1_portal_calls_proto_rawDesc = "" +
 	"return_url\x18\n" +
 	" \x01(\tR\treturnUrl\x12%\n" +
 	"\x0ereveal_secrets\x18\v \x01(\bR\rrevealSecrets\x12\x16\n" +
-	"\x06renews\x18\f \x01(\bR\x06renewsB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\x06renews\x18\f \x01(\bR\x06renews\x12\x1f\n" +
+	"\vexternal_id\x18\r \x01(\tR\n" +
+	"externalIdB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_portal_calls_proto_rawDescOnce sync.Once

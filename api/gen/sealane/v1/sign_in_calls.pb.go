@@ -124,7 +124,9 @@ type StartSignInRequest struct {
 	// The provider must return at once, with an error if it would have to ask the person anything.
 	Silent bool `protobuf:"varint,7,opt,name=silent,proto3" json:"silent,omitempty"`
 	// Ask for a device code. Needs cli.
-	Device        bool `protobuf:"varint,8,opt,name=device,proto3" json:"device,omitempty"`
+	Device bool `protobuf:"varint,8,opt,name=device,proto3" json:"device,omitempty"`
+	// The provider must ask who signs in, although it has a session. Not used with silent or device.
+	OtherAccount  bool `protobuf:"varint,9,opt,name=other_account,json=otherAccount,proto3" json:"other_account,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -211,6 +213,13 @@ func (x *StartSignInRequest) GetSilent() bool {
 func (x *StartSignInRequest) GetDevice() bool {
 	if x != nil {
 		return x.Device
+	}
+	return false
+}
+
+func (x *StartSignInRequest) GetOtherAccount() bool {
+	if x != nil {
+		return x.OtherAccount
 	}
 	return false
 }
@@ -514,7 +523,7 @@ const file_sealane_v1_sign_in_calls_proto_rawDesc = "" +
 	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\"\x14\n" +
 	"\x12ListIssuersRequest\"+\n" +
 	"\x13ListIssuersResponse\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\xe4\x01\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\x89\x02\n" +
 	"\x12StartSignInRequest\x12\x16\n" +
 	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x10\n" +
 	"\x03cli\x18\x02 \x01(\bR\x03cli\x12!\n" +
@@ -523,7 +532,8 @@ const file_sealane_v1_sign_in_calls_proto_rawDesc = "" +
 	"\x05nonce\x18\x05 \x01(\tR\x05nonce\x12%\n" +
 	"\x0ecode_challenge\x18\x06 \x01(\tR\rcodeChallenge\x12\x16\n" +
 	"\x06silent\x18\a \x01(\bR\x06silent\x12\x16\n" +
-	"\x06device\x18\b \x01(\bR\x06device\"\xbf\x01\n" +
+	"\x06device\x18\b \x01(\bR\x06device\x12#\n" +
+	"\rother_account\x18\t \x01(\bR\fotherAccount\"\xbf\x01\n" +
 	"\x13StartSignInResponse\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12!\n" +
 	"\fredirect_url\x18\x02 \x01(\tR\vredirectUrl\x12\x1b\n" +

@@ -1209,6 +1209,8 @@ class Destination(TypedDict):
     """Retention and export of dead letters. Absent: the defaults."""
     description: NotRequired[str]
     """What it is for. Absent: an apply leaves it as it is."""
+    external_id: NotRequired[str]
+    """Output only, ignored in a request. With sqs.role_arn: the external ID that the role's trust policy must demand."""
     follow_newest: NotRequired[bool]
     """Waiting messages and replays move to the newest version. Unset: true in the profile `customer`, otherwise false."""
     grpc: NotRequired['GrpcTarget']
@@ -1232,7 +1234,7 @@ class Destination(TypedDict):
     payload_retention: NotRequired[str]
     """How long the payload of a delivered message is kept, from 1 s to `retention`. The message and its evidence stay, but it can no longer be replayed. Absent: as long as the message."""
     profile: NotRequired[str]
-    """`customer`, which is for HTTP, or `none`. A profile gives values to the fields that are not set. Empty: an apply leaves it as it is, and an HTTP destination with subscribe that has none yet gets `customer`."""
+    """`customer`, which is for HTTP and SQS, or `none`. A profile gives values to the fields that are not set. Empty: an apply leaves it as it is, and an HTTP or SQS destination with subscribe that has none yet gets `customer`."""
     redis: NotRequired['RedisTarget']
     """A Redis stream."""
     retention: NotRequired[str]
@@ -1249,6 +1251,8 @@ class Destination(TypedDict):
     """Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults."""
     set_by_profile: NotRequired[list[str]]
     """Output only, ignored in a request. The fields whose values the profile set, such as `http.webhook_id`."""
+    sqs: NotRequired['SqsTarget']
+    """A queue of Amazon SQS."""
     stream: NotRequired['StreamTarget']
     """A stream of this cluster."""
     subscribe: NotRequired['Subscribe']
@@ -1258,7 +1262,7 @@ class Destination(TypedDict):
     target_description: NotRequired[str]
     """Output only, ignored in a request. A description of the target, without credentials."""
     uncertainty: NotRequired['UncertaintyPolicy']
-    """What to do about an UNKNOWN attempt. Absent: hold; for NATS, resend inside a dedup window of 2 min."""
+    """What to do about an UNKNOWN attempt. Absent: hold; for NATS, resend inside a dedup window of 2 min, and for a FIFO queue of SQS inside one of 5 min."""
     version: NotRequired[int]
     """Output only, ignored in a request. From 1, without gaps."""
 
@@ -1283,6 +1287,8 @@ class DestinationOutput(TypedDict):
     """Retention and export of dead letters. Absent: the defaults."""
     description: NotRequired[str]
     """What it is for. Absent: an apply leaves it as it is."""
+    external_id: str
+    """Output only, ignored in a request. With sqs.role_arn: the external ID that the role's trust policy must demand."""
     follow_newest: NotRequired[bool]
     """Waiting messages and replays move to the newest version. Unset: true in the profile `customer`, otherwise false."""
     grpc: NotRequired['GrpcTargetOutput']
@@ -1306,7 +1312,7 @@ class DestinationOutput(TypedDict):
     payload_retention: NotRequired[str]
     """How long the payload of a delivered message is kept, from 1 s to `retention`. The message and its evidence stay, but it can no longer be replayed. Absent: as long as the message."""
     profile: str
-    """`customer`, which is for HTTP, or `none`. A profile gives values to the fields that are not set. Empty: an apply leaves it as it is, and an HTTP destination with subscribe that has none yet gets `customer`."""
+    """`customer`, which is for HTTP and SQS, or `none`. A profile gives values to the fields that are not set. Empty: an apply leaves it as it is, and an HTTP or SQS destination with subscribe that has none yet gets `customer`."""
     redis: NotRequired['RedisTargetOutput']
     """A Redis stream."""
     retention: NotRequired[str]
@@ -1323,6 +1329,8 @@ class DestinationOutput(TypedDict):
     """Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults."""
     set_by_profile: list[str]
     """Output only, ignored in a request. The fields whose values the profile set, such as `http.webhook_id`."""
+    sqs: NotRequired['SqsTargetOutput']
+    """A queue of Amazon SQS."""
     stream: NotRequired['StreamTargetOutput']
     """A stream of this cluster."""
     subscribe: NotRequired['SubscribeOutput']
@@ -1332,7 +1340,7 @@ class DestinationOutput(TypedDict):
     target_description: str
     """Output only, ignored in a request. A description of the target, without credentials."""
     uncertainty: NotRequired['UncertaintyPolicyOutput']
-    """What to do about an UNKNOWN attempt. Absent: hold; for NATS, resend inside a dedup window of 2 min."""
+    """What to do about an UNKNOWN attempt. Absent: hold; for NATS, resend inside a dedup window of 2 min, and for a FIFO queue of SQS inside one of 5 min."""
     version: int
     """Output only, ignored in a request. From 1, without gaps."""
 
@@ -1340,7 +1348,7 @@ class DestinationOutput(TypedDict):
 class DestinationSummary(TypedDict):
     """A destination's state without its definition."""
     attribute_filter: bool
-    """It is an endpoint that selects events by their attributes."""
+    """It is an endpoint that selects events by their attributes. For a portal link, only the platform's filters count."""
     lane: NotRequired['Lane']
     """Its first troubled lane, or else its first one. Absent before it has any."""
     name: str
@@ -1909,6 +1917,8 @@ class GetPortalResponse(TypedDict):
     """The platform's catalog, without which the streams have only their own types."""
     expires_at: NotRequired[str]
     """When the link stops working."""
+    external_id: str
+    """The external ID that the customer's IAM role must demand. Empty if the link cannot set a role."""
     https_only: bool
     """A new URL must be https."""
     max_endpoints: int
@@ -3159,6 +3169,8 @@ class Namespace(TypedDict):
     """The ID of the operation that is deleting it, if any."""
     description: str
     """What it is for."""
+    external_id: str
+    """The external ID with which the nodes assume the IAM roles of its SQS destinations. It differs for each creation of the name. Empty for a namespace that only the principals file names."""
     in_file: bool
     """The namespace appears in the responding node's principals file."""
     labels: dict[str, str]
@@ -3705,12 +3717,16 @@ class PortalSettings(TypedDict):
     """The company's portal."""
     accent_color: NotRequired[str]
     """The colour of buttons and links, such as `#0a7d55`. Text is made lighter or darker until it is readable."""
+    aws_principal: NotRequired[str]
+    """The ARN of the IAM role or user that the nodes have, or of its account, for the trust policy that the portal shows. Empty: a customer's SQS queue needs an access key."""
     docs_url: NotRequired[str]
     """An http or https link to the company's documentation, up to 1,024 bytes."""
     logo: NotRequired[str]
     """A PNG, JPEG or WebP image of up to 256 KiB, in JSON as base64. A file for the CLI may have its path instead."""
     name: NotRequired[str]
     """The company's name, up to 100 bytes."""
+    offers: NotRequired[list[str]]
+    """What customers may set up themselves beside a URL and headers: `sqs`, `oauth2`, `client_certificate` and `attribute_filters`. Empty: none of them."""
     origins: NotRequired[list[str]]
     """Up to 32 origins that may embed the portal and call its API, such as `https://app.example.com`. A host may begin with `*.`. They add to --portal-frame-ancestors."""
 
@@ -3719,12 +3735,16 @@ class PortalSettingsOutput(TypedDict):
     """The company's portal."""
     accent_color: str
     """The colour of buttons and links, such as `#0a7d55`. Text is made lighter or darker until it is readable."""
+    aws_principal: str
+    """The ARN of the IAM role or user that the nodes have, or of its account, for the trust policy that the portal shows. Empty: a customer's SQS queue needs an access key."""
     docs_url: str
     """An http or https link to the company's documentation, up to 1,024 bytes."""
     logo: str
     """A PNG, JPEG or WebP image of up to 256 KiB, in JSON as base64. A file for the CLI may have its path instead."""
     name: str
     """The company's name, up to 100 bytes."""
+    offers: list[str]
+    """What customers may set up themselves beside a URL and headers: `sqs`, `oauth2`, `client_certificate` and `attribute_filters`. Empty: none of them."""
     origins: list[str]
     """Up to 32 origins that may embed the portal and call its API, such as `https://app.example.com`. A host may begin with `*.`. They add to --portal-frame-ancestors."""
 
@@ -4788,6 +4808,50 @@ class SnapshotOutput(TypedDict):
     """The shard. Absent: all."""
 
 
+class SqsTarget(TypedDict):
+    """A queue of Amazon SQS: one SendMessage per attempt. It needs an access key or a role. With neither, the nodes send under their own AWS identity, which only the namespace `default` may use."""
+    access_key_id: NotRequired[str]
+    """Up to 128 bytes. It is stored and shown."""
+    encoding: NotRequired[str]
+    """`base64` sends the payload in that encoding. Empty: the payload is the body, and must be text that SQS accepts."""
+    queue_url: NotRequired[str]
+    """Required, such as `https://sqs.eu-west-1.amazonaws.com/123456789012/orders`; up to 2,048 bytes. A name that ends in `.fifo` is that of a FIFO queue."""
+    region: NotRequired[str]
+    """Such as `eu-west-1`. Empty: the region in queue_url, which is then required."""
+    role_arn: NotRequired[str]
+    """An IAM role that the nodes assume with the namespace's external ID, in place of an access key."""
+    secret_access_key: NotRequired['SecretReference']
+    """Required with access_key_id: `value`, `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_."""
+    signing: NotRequired['HttpSigning']
+    """Only standard_webhooks, without header_prefix. The signature is a message attribute. Absent: no signature."""
+    timeout: NotRequired[str]
+    """Bounds one attempt, 10 ms to 10 min. Absent: 15 s."""
+    webhook_id: NotRequired['WebhookId']
+    """What the attribute webhook-id identifies. Unset: generation."""
+
+
+class SqsTargetOutput(TypedDict):
+    """A queue of Amazon SQS: one SendMessage per attempt. It needs an access key or a role. With neither, the nodes send under their own AWS identity, which only the namespace `default` may use."""
+    access_key_id: str
+    """Up to 128 bytes. It is stored and shown."""
+    encoding: str
+    """`base64` sends the payload in that encoding. Empty: the payload is the body, and must be text that SQS accepts."""
+    queue_url: str
+    """Required, such as `https://sqs.eu-west-1.amazonaws.com/123456789012/orders`; up to 2,048 bytes. A name that ends in `.fifo` is that of a FIFO queue."""
+    region: str
+    """Such as `eu-west-1`. Empty: the region in queue_url, which is then required."""
+    role_arn: str
+    """An IAM role that the nodes assume with the namespace's external ID, in place of an access key."""
+    secret_access_key: NotRequired['SecretReferenceOutput']
+    """Required with access_key_id: `value`, `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_."""
+    signing: NotRequired['HttpSigningOutput']
+    """Only standard_webhooks, without header_prefix. The signature is a message attribute. Absent: no signature."""
+    timeout: NotRequired[str]
+    """Bounds one attempt, 10 ms to 10 min. Absent: 15 s."""
+    webhook_id: 'WebhookId'
+    """What the attribute webhook-id identifies. Unset: generation."""
+
+
 class StandardWebhooks(TypedDict):
     """Secrets of the Standard Webhooks scheme."""
     header_prefix: NotRequired[str]
@@ -4824,6 +4888,8 @@ class StartSignInRequest(TypedDict):
     """Name of the issuer."""
     nonce: NotRequired[str]
     """A random text of 16 to 128 bytes, which the provider puts into the token. Not used with device."""
+    other_account: NotRequired[bool]
+    """The provider must ask who signs in, although it has a session. Not used with silent or device."""
     redirect_url: NotRequired[str]
     """The address of the console's page, which must have the origin of the request. The issuer's `redirect_url` replaces it. Not used with cli."""
     silent: NotRequired[bool]
