@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"maps"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -103,10 +104,20 @@ func (i *Issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case i.Down.Load():
 		w.WriteHeader(http.StatusServiceUnavailable)
+	case r.URL.Path == "/token": // the test writes the answer into the grant
+		answer := r.FormValue("code") + r.FormValue("refresh_token")
+		if strings.HasSuffix(answer, "_client") {
+			w.WriteHeader(http.StatusUnauthorized)
+			_ = json.NewEncoder(w).Encode(map[string]string{"error": answer})
+			return
+		}
+		_ = json.NewEncoder(w).Encode(map[string]string{"access_token": "a", "id_token": answer, "refresh_token": "next"})
 	case r.URL.Path == "/keys":
 		i.Fetches.Add(1)
 		_, _ = w.Write(i.KeySet())
 	default:
-		_ = json.NewEncoder(w).Encode(map[string]string{"issuer": i.URL, "jwks_uri": i.URL + "/keys"})
+		_ = json.NewEncoder(w).Encode(map[string]string{
+			"issuer": i.URL, "jwks_uri": i.URL + "/keys", "authorization_endpoint": i.URL + "/page", "token_endpoint": i.URL + "/token",
+		})
 	}
 }

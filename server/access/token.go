@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -36,6 +37,7 @@ type verifiedToken struct {
 	who    Principal
 	issuer string // its name
 	rule   *rule  // nil if none matches
+	claims string // their names, if no rule matches
 }
 
 // tokenCache spares a call the check of a signature. It belongs to one table, so a reload empties it.
@@ -108,7 +110,8 @@ func (t *table) verify(text string, fetch bool) (*verifiedToken, error) {
 	}
 	i := t.issuerAt(parsed.Issuer())
 	if i == nil {
-		return nil, fmt.Errorf("%w: its claim iss is not exactly that of an issuer in the principals file", issuer.ErrToken)
+		return nil, fmt.Errorf("%w: its claim iss is not exactly that of an issuer in the principals file",
+			issuer.ErrToken)
 	}
 	token, claims, err := i.Verify(parsed, fetch)
 	if err != nil {
@@ -118,6 +121,8 @@ func (t *table) verify(text string, fetch bool) (*verifiedToken, error) {
 	if n := slices.IndexFunc(i.rules, func(r *rule) bool { return claims.Match(r.match) }); n >= 0 {
 		v.rule = i.rules[n]
 		v.who = *v.rule.who
+	} else {
+		v.claims = strings.Join(slices.Sorted(maps.Keys(claims)), " ")
 	}
 	v.who.Name = actorName(i.Name, cmp.Or(claims.Text(i.nameClaim), token.Subject))
 	if v.rule != nil { // a stranger's tokens must not push others out
@@ -150,7 +155,7 @@ func (c *Callers) tokenCaller(text string) (*Caller, error) {
 	}
 	caller := &Caller{Principal: v.who, from: c, token: v}
 	if v.rule == nil {
-		return caller, fmt.Errorf("%w: it is that of %s", ErrNoRule, v.who.Name)
+		return caller, fmt.Errorf("%w: it names %s, and has the claims %.300q", ErrNoRule, v.who.Name, v.claims)
 	}
 	if !v.rule.lasting {
 		caller.expires = v.Expires

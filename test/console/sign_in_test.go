@@ -129,7 +129,7 @@ func (c *staff) commandLine() {
 	t := c.t
 	first := c.sealane("login", "--addr", c.server.GRPCAddr(), "--tls-ca", c.files.Path(trust.TrustedFile))
 	first.Env = append(first.Env, "BROWSER=true")
-	c.login(first, func(u *tab) { u.clickUntil("return to the terminal", "Sign In") })
+	c.login(first, func(u *tab) { u.clickUntil("Return to the terminal", "Sign In") })
 	file := filepath.Join(c.home, "sealane/contexts.json")
 	saved := string(must(os.ReadFile(file)))
 	if mode := must(os.Stat(file)).Mode(); mode != 0o600 || strings.Contains(realnode.Run(t, c.sealane("context", "list", "-o", "json")), "eyJ") {

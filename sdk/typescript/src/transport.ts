@@ -148,6 +148,8 @@ export class Nodes {
     checkRange("tryTimeout", tryTimeout, 1, longestTimeout);
     if (apiKey) this.headers.authorization = `Bearer ${apiKey}`;
     this.tokens = tokensOf(options, this.urls);
+    // A client that is logged or serialized must not show its credential.
+    for (const name of ["headers", "tokens"]) Object.defineProperty(this, name, { enumerable: false });
     this.timeout = timeout;
     this.tryTimeout = tryTimeout;
     const direct = tls || options.useProxy === false;

@@ -37,6 +37,7 @@ func TestHiddenPayloads(t *testing.T) {
 				_ = conn.Close()
 				return
 			}
+			w.Header().Set("X-Request-Id", mark)
 			http.Error(w, "cannot parse "+mark, http.StatusUnprocessableEntity)
 		}))
 		marked := map[string]string{}
@@ -90,6 +91,8 @@ func TestHiddenPayloads(t *testing.T) {
 		}
 
 		support, in := s.with(t, "support"), inNamespace("zebra-corp")
+		attempt := rest(support, &sealanev1.GetMessageResponse{}, "GET messages/"+marked["refusing"], "", in...).Message.Generations[0].Attempts[0]
+		support.equal("the request's hash", attempt.RequestSha256, "")
 		support.refused("GET deadLetters?error=quag", "", "ROLE_REQUIRED", "error_class", in...)
 		byText := rest(n.streamer, &sealanev1.CountDeadLettersResponse{}, "GET deadLetterCounts", "").Groups[0].Selector
 		support.refused("POST operations", `{"operation_id": "x", "reason": "r", "replay": {"filter": {"selector": "`+byText+`"}}}`,

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -105,6 +106,7 @@ func TestTokens(t *testing.T) {
 		"streams end":            (*tokenBench).streamsEnd,
 		"the client renews":      (*tokenBench).clientRenews,
 		"credentials of a token": (*tokenBench).credentialsOfAToken,
+		"sign-ins":               (*tokenBench).signIns,
 		"nodes that differ":      (*tokenBench).nodesThatDiffer,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -136,7 +138,7 @@ func (b *tokenBench) badTokens() {
 		"its own key's URL":   {testissuer.Sign(strangers, new(jose.SignerOptions).WithHeader("jku", elsewhere+"/keys"), payload), signature},
 		"another issuer":      {with("iss", elsewhere), "claim iss"},
 		"a further slash":     {with("iss", i.URL+"/"), "claim iss"},
-		"another audience":    {with("aud", []string{"wiki"}), `audience "wiki"`},
+		"another audience":    {with("aud", []string{"wiki"}), `audience is "wiki"`},
 		"no audience":         {with("aud", nil), "audience"},
 		"expired":             {with("exp", time.Now().Unix()-61), "expired at"},
 		"no expiry":           {with("exp", nil), "no expiry"},
@@ -372,4 +374,40 @@ func (b *tokenBench) nodesThatDiffer() {
 	expect(admin, "a finding with equal files", differs(), false)
 	b.trust(slices.Concat(allRules[1:], allRules[:1])...)
 	admin.until("the finding", differs)
+}
+
+func (b *tokenBench) signIns() {
+	b.principals(b.t, everyRole()...)
+	b.AddPrincipals(`issuers: [{name: staff, issuer: %q, audience: sealane, sign_in: {client_id: sealane},
+  rules: [{match: {groups: staff}, roles: reader}]}]`, b.issuer.URL)
+	pass(5 * time.Second)
+	nobody, random := b.with(b.t, ""), strings.Repeat("r", 43)
+	withCode := func(code string) string {
+		return fmt.Sprintf(`{"issuer": "staff", "cli": true, "code": %q, "nonce": %q, "code_verifier": %[2]q}`, code, random)
+	}
+	tokenOf := func(sub, group string) string {
+		return b.issuer.Token(time.Hour, claims{"sub": sub, "groups": group, "nonce": random})
+	}
+	rest(nobody, &sealanev1.FinishSignInResponse{}, "POST signIn:finish", withCode(tokenOf("ann", "staff")))
+	nobody.refused("POST signIn:finish", withCode(tokenOf("bob", "guests")), "NO_RULE_MATCHES", "groups")
+	nobody.refused("POST signIn:finish", withCode(b.issuer.Token(time.Hour, claims{"aud": "other"})), "TOKEN_INVALID", "accepts sealane")
+	for _, want := range []string{`"sub":"ann".*"OK"`, `"sub":"bob".*"NO_RULE_MATCHES"`, `"TOKEN_INVALID","error":".*audience`} {
+		if records := b.records(); !regexp.MustCompile(want).MatchString(records) {
+			b.t.Errorf("%s is not in\n%s", want, records)
+		}
+	}
+
+	renewed := rest(nobody, &sealanev1.FinishSignInResponse{}, "POST signIn:finish",
+		`{"issuer": "staff", "cli": true, "refresh_token": "`+tokenOf("ann", "guests")+`"}`)
+	nobody.equal("the refresh token after a loss of access", renewed.RefreshToken, "next")
+	b.with(b.t, renewed.Token).refused("GET caller", "", "NO_RULE_MATCHES", "")
+
+	nobody.refused("POST signIn:finish", withCode("unauthorized_client"), "ISSUER_UNAVAILABLE", "refuses Sealane's client")
+	admin := b.with(b.t, "all")
+	admin.until("the finding", func() bool { return strings.Contains(admin.text("GET cluster"), "client_secret_file") })
+
+	b.issuer.Down.Store(true)
+	pass(5 * time.Second)
+	nobody.refused("POST signIn:start", fmt.Sprintf(`{"issuer": "staff", "cli": true, "silent": true, "state": %q, "nonce": %[1]q,
+		"code_challenge": %[1]q}`, random), "ISSUER_UNAVAILABLE", "")
 }

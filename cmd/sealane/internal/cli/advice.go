@@ -17,9 +17,10 @@ var adviceByReason = map[string]string{
 		"`sealane destination apply -f FILE` registers one",
 	"CREDENTIAL_REQUIRED": "say who calls: `sealane login`, --api-key FILE or SEALANE_API_KEY, " +
 		"or a certificate with --tls-cert and --tls-key",
-	"TOKEN_INVALID":   "`sealane login` gets a person a new token",
+	"TOKEN_INVALID":   "a person runs `sealane login` again; a service needs a token for the issuer's audience",
 	"SIGN_IN_REFUSED": "`sealane login` signs in again",
-	"NO_RULE_MATCHES": "ask an administrator for the group or the rule that gives access; `sealane login` then signs in again",
+	"NO_RULE_MATCHES": "ask an administrator for the group or the rule that gives access; " +
+		"`sealane login` then signs in again",
 	"ISSUER_UNAVAILABLE": "try again later; an API key works meanwhile, with --api-key FILE, " +
 		"or after `sealane logout` if the context has one",
 	"CREDENTIAL_INVALID": "the key or certificate is unknown, revoked or expired, or its namespace is deleted: " +

@@ -154,6 +154,9 @@ func (a *App) open(target Context) (*client.Client, error) {
 	case target.token != "":
 		options.Token = func(context.Context) (string, error) { return target.token, nil }
 	default:
+		if err := checkTokenFile(target.TokenFile); err != nil {
+			return nil, err
+		}
 		options.TokenFile = target.TokenFile
 	}
 	return dial(target.Addr, options)

@@ -137,6 +137,23 @@ func (a *App) givenToken(hasKey bool) (token, file string, err error) {
 	return "", a.variable(envTokenFile), nil
 }
 
+// checkTokenFile refuses a file that cannot hold a token, for which the client would wait as for a node that is down.
+// path may be empty.
+func checkTokenFile(path string) error {
+	if path == "" {
+		return nil
+	}
+	const maxBytes = 16 << 10
+	info, err := os.Stat(path)
+	if err != nil {
+		return Usagef("id-token: %v", err)
+	}
+	if size := info.Size(); info.Mode().IsRegular() && (size == 0 || size > maxBytes) {
+		return Usagef("id-token: %s has %d bytes, want one token of at most %d", path, size, maxBytes)
+	}
+	return nil
+}
+
 func looksLikeToken(text string) bool {
 	return strings.HasPrefix(text, "eyJ") && strings.Count(text, ".") == 2
 }

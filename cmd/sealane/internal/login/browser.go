@@ -102,7 +102,7 @@ func callback(state string, returned chan<- url.Values) http.Handler {
 			http.Error(w, "This is not the sign-in that sealane login has started.", http.StatusBadRequest)
 			return
 		}
-		const text = "You can close this tab, and return to the terminal.\n"
+		const text = "Return to the terminal, which shows the result. You can close this tab.\n"
 		w.Header().Set("Content-Length", fmt.Sprint(len(text)))
 		fmt.Fprint(w, text)
 		_ = http.NewResponseController(w).Flush() // the server is closed as soon as the answer is passed on

@@ -62,7 +62,10 @@ func loginCommand(a *cli.App) *cobra.Command {
 			return report(a, name, login)
 		},
 	}
-	c.Flags().BoolVar(&s.device, "device", false, "print a code to confirm on another device, although there is a browser")
+	c.Flags().BoolVar(&s.device, "device", false,
+		"print a code to confirm on another device, although there is a browser")
+	c.Flags().BoolVar(&s.otherAccount, "other-account", false,
+		"make the provider ask who signs in, although it has a session")
 	a.LoginFlags(c)
 	return c
 }
@@ -107,8 +110,8 @@ func logoutCommand(a *cli.App) *cobra.Command {
 
 // signIn is one run of `sealane login`.
 type signIn struct {
-	a      *cli.App
-	device bool
+	a                    *cli.App
+	device, otherAccount bool
 
 	node     sealanev1.SignInServiceClient
 	issuer   string
@@ -171,6 +174,7 @@ func (s *signIn) request(device bool) *sealanev1.StartSignInRequest {
 		Issuer:        s.issuer,
 		Cli:           true,
 		Device:        device,
+		OtherAccount:  s.otherAccount,
 		State:         rand.Text(),
 		Nonce:         rand.Text(),
 		CodeChallenge: oauth2.S256ChallengeFromVerifier(s.verifier),

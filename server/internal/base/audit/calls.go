@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sealane/sealane/server/internal/base/apierr"
+	"github.com/sealane/sealane/server/internal/base/issuer"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -146,6 +147,15 @@ type Caller struct {
 	Reason string `json:"reason,omitempty"`
 }
 
+// bounded returns a copy whose texts fit into a line.
+func (c Caller) bounded() Caller {
+	c.Actor = text(c.Actor) // the user of a portal link is a caller's text
+	c.Subject = text(c.Subject)
+	c.ForwardedFor = lastHops(c.ForwardedFor)
+	c.Reason = text(c.Reason)
+	return c
+}
+
 // Changes says what a call has done to a definition.
 type Changes struct {
 	Created bool     `json:"created,omitempty"`
@@ -198,11 +208,7 @@ func (l *Log) Call(by Caller, method string, request, response proto.Message, ma
 	if !refused && (!l.Covers(method) || withoutPayload(request)) {
 		return
 	}
-	r := record{Caller: by, Call: callName(method), Changes: made.bounded(), Result: resultOK}
-	r.Actor = text(by.Actor) // the user of a portal link is a caller's text
-	r.Subject = text(by.Subject)
-	r.ForwardedFor = lastHops(by.ForwardedFor)
-	r.Reason = text(by.Reason)
+	r := record{Caller: by.bounded(), Call: callName(method), Changes: made.bounded(), Result: resultOK}
 	if refused { // refusals that differ only in their reasons must be summarized as repeats
 		r.Reason = ""
 	}
@@ -216,11 +222,21 @@ func (l *Log) Call(by Caller, method string, request, response proto.Message, ma
 	if applied, ok := response.(applyResponse); ok {
 		r.Version = applied.GetVersion()
 	}
-	if err != nil { // the error's text is left out, since it may quote the request
+	if errors.Is(err, issuer.ErrToken) || errors.Is(err, issuer.ErrRefused) { // these quote no token and no secret
+		r.Error = text(err.Error())
+	}
+	if err != nil { // the text of any other error is left out, since it may quote the request
 		st := apierr.StatusOf(err)
 		r.Result = cmp.Or(apierr.ReasonOf(st), strings.ToUpper(st.Code().String()))
 	}
 	l.add(r, refused)
+}
+
+// SignedIn records that somebody has signed in with an identity provider.
+func (l *Log) SignedIn(by Caller, method string) {
+	if l != nil {
+		l.add(record{Caller: by.bounded(), Call: callName(method), Result: resultOK}, false)
+	}
 }
 
 // Handshake records a TLS handshake that failed because the peer's certificate could not be verified, since no call

@@ -57,6 +57,7 @@ type Provider struct {
 	mu      sync.Mutex
 	fetched chan struct{} // closed at the end of the next fetch that begins
 	problem error         // of the last fetch
+	triedAt time.Time     // when that fetch ended
 }
 
 // published is the result of a fetch. It is replaced only when it changes, so its address identifies the keys.
@@ -111,6 +112,7 @@ func (p *Provider) renew(ctx context.Context, log *slog.Logger, dial Dial) error
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.problem = err
+	p.triedAt = time.Now()
 	return err
 }
 
@@ -119,6 +121,17 @@ func (p *Provider) lastProblem() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.problem
+}
+
+// isUp reports whether the provider answers. It asks again unless the last fetch was a moment ago.
+func (p *Provider) isUp() bool {
+	p.mu.Lock()
+	recent := time.Since(p.triedAt) < fetchPause
+	p.mu.Unlock()
+	if recent {
+		return p.lastProblem() == nil
+	}
+	return p.await() == nil
 }
 
 // await asks for a fetch, and waits for one that begins after the call. Its error does not say why the fetch failed,

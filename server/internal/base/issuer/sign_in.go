@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
@@ -24,6 +25,8 @@ var (
 	ErrPending = errors.New("issuer: the sign-in is not confirmed yet")
 	// ErrSlowDown is ErrPending with a request to ask less often.
 	ErrSlowDown = fmt.Errorf("%w: ask less often", ErrPending)
+	// errClient is ErrRefused for a fault of the client, such as a wrong secret.
+	errClient = fmt.Errorf("%w", ErrRefused)
 )
 
 // maxRequests bounds a provider's concurrent requests for sign-ins, which callers without a credential can cause.
@@ -36,6 +39,8 @@ type Client struct {
 	RedirectURL string // empty: the address of the console's page
 	Scopes      []string
 	Params      map[string]string
+
+	refused atomic.Pointer[string] // the secret with which the provider last refused this client
 }
 
 // secret reads the client's secret, so that a new one needs no reload. c may be nil.
@@ -44,6 +49,18 @@ func (c *Client) secret() (string, error) {
 		return "", nil
 	}
 	return readSecret("client_secret_file", c.SecretFile)
+}
+
+// problem says why nobody can sign in with a client, which may be nil.
+func (c *Client) problem() error {
+	secret, err := c.secret()
+	if err != nil || c == nil {
+		return err
+	}
+	if refused := c.refused.Load(); refused != nil && *refused == secret {
+		return fmt.Errorf("the provider refuses the client %s; check its client_id and client_secret_file", c.ID)
+	}
+	return nil
 }
 
 // config describes a client to the OAuth library.
@@ -55,7 +72,7 @@ func (p *Provider) config(c *Client) (*oauth2.Config, error) {
 	}
 	secret, err := c.secret()
 	if err != nil {
-		return nil, fmt.Errorf("%w: the node cannot read the client's secret", ErrUnavailable)
+		return nil, fmt.Errorf("%w to this node, which cannot read client_secret_file", ErrUnavailable)
 	}
 	config := &oauth2.Config{ClientID: c.ID, ClientSecret: secret, Endpoint: p.known.Load().endpoint, Scopes: c.Scopes}
 	if !slices.Contains(c.Scopes, "openid") {
@@ -81,6 +98,8 @@ type Visit struct {
 	RedirectURL, State, Nonce, Challenge string
 	// Silent asks the provider to return at once if it would have to ask the person anything.
 	Silent bool
+	// OtherAccount asks the provider to disregard its session.
+	OtherAccount bool
 }
 
 // PageURL returns the provider's page at which a sign-in begins.
@@ -92,10 +111,12 @@ func (p *Provider) PageURL(c *Client, v Visit) (string, error) {
 	config.RedirectURL = v.RedirectURL
 	options := append(c.options(v.Challenge), oauth2.SetAuthURLParam("nonce", v.Nonce))
 	if v.Silent {
-		if p.lastProblem() != nil { // the person did not ask to leave the console for a page that does not load
+		if !p.isUp() { // the person did not ask to leave the console for a page that does not load
 			return "", fmt.Errorf("%w: `sealane cluster status` says why", ErrUnavailable)
 		}
 		options = append(options, oauth2.SetAuthURLParam("prompt", "none"))
+	} else if v.OtherAccount {
+		options = append(options, oauth2.SetAuthURLParam("prompt", "login"))
 	}
 	page := config.AuthCodeURL(v.State, options...)
 	return page, p.checkPage(page)
@@ -154,9 +175,16 @@ func (p *Provider) Redeem(ctx context.Context, c *Client, grant url.Values) (idT
 		token, err = request.Token(ctx)
 		return err
 	})
+	// Keycloak also answers unauthorized_client for a grant that a client may not use, which any caller can ask for.
+	// Every client may use a code.
+	if errors.Is(err, errClient) && grant.Has("code") {
+		c.refused.Store(&config.ClientSecret)
+		return "", "", fmt.Errorf("%w: it refuses Sealane's client; `sealane cluster status` says more", ErrUnavailable)
+	}
 	if err != nil {
 		return "", "", err
 	}
+	c.refused.Store(nil)
 	idToken, _ = token.Extra("id_token").(string)
 	if idToken == "" {
 		return "", "", fmt.Errorf("%w: it sent no ID token", ErrRefused)
@@ -199,5 +227,9 @@ func (p *Provider) ask(ctx context.Context, secrets []string, request func(conte
 			text = strings.ReplaceAll(text, secret, "***")
 		}
 	}
-	return fmt.Errorf("%w: %.300q", ErrRefused, text)
+	cause := ErrRefused
+	if answer.ErrorCode == "invalid_client" || answer.ErrorCode == "unauthorized_client" {
+		cause = errClient
+	}
+	return fmt.Errorf("%w: %.300q", cause, text)
 }

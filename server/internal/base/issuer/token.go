@@ -53,7 +53,7 @@ func (t *Trusted) Problem() string {
 		return fmt.Sprintf("the keys of the issuer %s cannot be fetched, so %s: %.400s", t.Name, effect, err)
 	}
 	for _, c := range []*Client{t.Console, t.CLI} {
-		if _, err := c.secret(); err != nil {
+		if err := c.problem(); err != nil {
 			return fmt.Sprintf("nobody can sign in with the issuer %s: %s", t.Name, err)
 		}
 	}
@@ -154,7 +154,8 @@ func (t *Trusted) checkClaims(c *jwt.Claims, now time.Time) error {
 	case c.Issuer != t.URL:
 		return refusal("it is of another issuer")
 	case !slices.ContainsFunc(t.Audiences, c.Audience.Contains):
-		return refusal("its audience %.200q is not one of the issuer %s", strings.Join(c.Audience, ", "), t.Name)
+		return refusal("its audience is %.200q, but the issuer %s accepts %s", strings.Join(c.Audience, ", "), t.Name,
+			strings.Join(t.Audiences, ", "))
 	case c.Subject == "":
 		return refusal("it lacks the claim sub")
 	case c.Expiry == nil:

@@ -9,6 +9,8 @@ import (
 	"net/url"
 	"strings"
 
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
@@ -17,6 +19,7 @@ import (
 
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/audit"
+	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/mapping/changes"
 )
 
@@ -84,6 +87,9 @@ func (g *guard) request(
 	ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
 ) (any, error) {
 	log := g.security.Audit
+	if m, ok := req.(*sealanev1.FinishSignInRequest); ok {
+		return g.signIn(ctx, m, info, handler)
+	}
 	if !log.Covers(info.FullMethod) {
 		out, err := g.authorized(ctx, req, info, handler)
 		g.auditRefusal(ctx, access.From(ctx), info.FullMethod, err)
@@ -99,6 +105,20 @@ func (g *guard) request(
 	log.Call(by, info.FullMethod, req.(proto.Message), response, made, err)
 	if err == nil && by.Reason != "" && ctx.Value(httpRequestKey{}) == nil {
 		_ = grpc.SetHeader(ctx, metadata.Pairs(headerReasonRecorded, "true")) // fails only if the caller has left
+	}
+	return out, err
+}
+
+// signIn serves the last call of a sign-in, whose caller is known only afterwards. A renewal that succeeds is not
+// recorded, because every open console makes one every few minutes.
+func (g *guard) signIn(
+	ctx context.Context, m *sealanev1.FinishSignInRequest, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
+) (any, error) {
+	ctx, person := auth.WatchSignIn(ctx)
+	out, err := g.authorized(ctx, m, info, handler)
+	g.auditRefusal(ctx, person(), info.FullMethod, err)
+	if err == nil && person() != nil && m.GetRefreshToken() == "" {
+		g.security.Audit.SignedIn(auditCaller(ctx, person()), info.FullMethod)
 	}
 	return out, err
 }

@@ -45,8 +45,10 @@ func hideIn(part proto.Message) {
 		m.PayloadHidden = true
 	case *sealanev1.Attempt:
 		m.RequestHeaders = nil
+		m.RequestSha256 = "" // everything else that it covers is visible
 	case *sealanev1.Evidence:
 		replace(&m.Detail, &m.ResponseBody)
+		m.Details = nil // the receiver's headers
 	case *sealanev1.UncertainAttempt:
 		if detail := m.GetLedger().GetOutcome().GetEvidence().GetDetail(); detail != "" {
 			m.Known = slices.DeleteFunc(m.Known, func(fact string) bool { return strings.Contains(fact, detail) })
@@ -54,7 +56,7 @@ func hideIn(part proto.Message) {
 	case *sealanev1.ProbeReport:
 		replace(&m.Detail)
 	case *sealanev1.Circuit:
-		replace(&m.LastErrorDetail)
+		m.LastErrorDetail = ""
 	case *sealanev1.DeadLetter:
 		m.Error = m.LastErrorClass
 	case *sealanev1.DeadLetterFilter: // in an operation, which somebody else may have made
@@ -82,7 +84,8 @@ func CheckRequest(caller *access.Caller, m proto.Message) error {
 		}
 		s, err := request.ExpandSelector(caller.Namespace, "", filter)
 		if err == nil && (s.Filter.GetError() != "" || s.ErrorHash != 0 || s.CauseHash != 0) {
-			return fmt.Errorf("%w: with hide_payloads, select by error_class and not by the text of an error", access.ErrRole)
+			return fmt.Errorf("%w: with hide_payloads, select by error_class and not by the text of an error",
+				access.ErrRole)
 		}
 		return err
 	})

@@ -89,7 +89,8 @@ func (s *Service) createLink(
 	expires := time.Now().Add(ttl + time.Second - 1)
 	if !end.IsZero() && end.Before(expires) {
 		expires = end
-		out.Warnings = append(out.Warnings, "ttl is cut short, because the caller's own credential expires sooner")
+		out.Warnings = append(out.Warnings, "the link ends earlier than asked, with the caller's own credential; "+
+			"for a token, lasting_credentials in its rule lifts that limit")
 	}
 	link.Namespace = caller.Namespace
 	link.Creation = creationOf(namespace)

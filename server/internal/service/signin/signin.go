@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/base/issuer"
@@ -114,7 +115,13 @@ func (s *Service) start(ctx context.Context, m *sealanev1.StartSignInRequest) (*
 			Interval:   &durationpb.Duration{Seconds: cmp.Or(device.Interval, defaultInterval)},
 		}, nil
 	}
-	visit := issuer.Visit{State: m.GetState(), Nonce: m.GetNonce(), Challenge: m.GetCodeChallenge(), Silent: m.GetSilent()}
+	visit := issuer.Visit{
+		State:        m.GetState(),
+		Nonce:        m.GetNonce(),
+		Challenge:    m.GetCodeChallenge(),
+		Silent:       m.GetSilent(),
+		OtherAccount: m.GetOtherAccount(),
+	}
 	if visit.RedirectURL, err = redirectURL(ctx, client, m.GetRedirectUrl()); err != nil {
 		return nil, err
 	}
@@ -159,7 +166,11 @@ func (s *Service) finish(
 		return nil, fmt.Errorf("%w: it is from another sign-in", issuer.ErrToken)
 	}
 	caller, err := s.Security.Callers.Caller([]string{"Bearer " + token}, nil)
-	if err != nil {
+	auth.NoteSignIn(ctx, caller)
+	// The provider may have replaced the refresh token. The caller needs the new one, or a passing mistake in a rule
+	// would end its session. Its next call is refused all the same.
+	keepsSession := m.GetRefreshToken() != "" && errors.Is(err, access.ErrNoRule)
+	if err != nil && !keepsSession {
 		return nil, err
 	}
 	return &sealanev1.FinishSignInResponse{

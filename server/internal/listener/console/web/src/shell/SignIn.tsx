@@ -1,3 +1,4 @@
+import { Fragment } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { api, apiKey, asError, hasReason, hasStatus, keyRefused, request } from "../api/client";
 import { useQuery } from "../api/query";
@@ -16,7 +17,8 @@ export function SignIn() {
   const issuers = useQuery<ListIssuersResponse>(api(["issuers"]), { live: false });
   if (failure === undefined || !(issuers.data || issuers.error)) return null;
   const names = issuers.data?.names ?? [];
-  const visit = (name: string) => visitProvider(name).catch((error) => setFailure(asError(error).message));
+  const visit = (name: string, other_account = false) =>
+    visitProvider(name, { other_account }).catch((error) => setFailure(asError(error).message));
   return (
     <main class="sign-in">
       <Brand />
@@ -30,9 +32,12 @@ export function SignIn() {
           </Notice>
         )}
         {names.map((name) => (
-          <Button key={name} look="primary" onClick={() => visit(name)}>
-            Continue with {name}
-          </Button>
+          <Fragment key={name}>
+            <Button look="primary" onClick={() => visit(name)}>
+              Continue with {name}
+            </Button>
+            <Button onClick={() => visit(name, true)}>Use another account{names.length > 1 && ` of ${name}`}</Button>
+          </Fragment>
         ))}
         <KeyForm focused={!names.length} />
       </div>

@@ -33,14 +33,14 @@ const random = () => base64url(crypto.getRandomValues(new Uint8Array(32)));
 const ownAddress = () => location.origin + location.pathname;
 
 /** Leaves for the provider's page. A silent visit returns at once, with or without a code. */
-export async function visitProvider(issuer: string, silent = false) {
+export async function visitProvider(issuer: string, { silent = false, other_account = false } = {}) {
   if (!isSecureContext) throw new Error("Single sign-on needs the console to be served over HTTPS.");
   const page = location.search + location.hash;
   const visit: Visit = { issuer, state: random(), nonce: random(), verifier: random(), page, silent };
   const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(visit.verifier));
   const { state, nonce } = visit;
   const code_challenge = base64url(new Uint8Array(digest));
-  const body = { issuer, redirect_url: ownAddress(), state, nonce, code_challenge, silent };
+  const body = { issuer, redirect_url: ownAddress(), state, nonce, code_challenge, silent, other_account };
   const { url, redirect_url } = await request<StartSignInResponse>("POST", api(["signIn:start"]), body, "");
   // Only a page of this origin can read what the tab remembers.
   if (new URL(redirect_url).origin !== location.origin) throw new Error(`Sign in at ${redirect_url} instead.`);
@@ -144,7 +144,7 @@ export async function resumeSso(refusal?: Error): Promise<string | undefined> {
   // A tab that leaves for a provider which is down could not even sign in with an API key.
   const stranded = Date.now() - Number(localStorage.getItem(leftItem) ?? Date.now()) > returnsWithinMs;
   if (!issuer || stranded) return "";
-  return visitProvider(issuer, true).then(
+  return visitProvider(issuer, { silent: true }).then(
     () => undefined,
     (error) => asError(error).message,
   );

@@ -1,0 +1,22 @@
+package auth
+
+import (
+	"context"
+
+	"github.com/sealane/sealane/server/access"
+)
+
+type signInKey struct{}
+
+// WatchSignIn returns a context for a call of a sign-in, and a function that returns what NoteSignIn was given, or nil.
+func WatchSignIn(ctx context.Context) (context.Context, func() *access.Caller) {
+	var person *access.Caller
+	return context.WithValue(ctx, signInKey{}, &person), func() *access.Caller { return person }
+}
+
+// NoteSignIn tells the audit log whom the identity provider has vouched for.
+func NoteSignIn(ctx context.Context, person *access.Caller) {
+	if slot, ok := ctx.Value(signInKey{}).(**access.Caller); ok {
+		*slot = person
+	}
+}
