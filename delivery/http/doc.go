@@ -18,6 +18,9 @@
 // share a connection only where the destination retries uncertain attempts, since its loss makes them all uncertain
 // (share.go).
 //
+// A target with Spec.API calls a service such as SQS over the same connections, with another request and other rules
+// for the response (api.go).
+//
 // The adapter never resends: a request is bound to one connection, follows no redirect and uses a proxy only as a
 // tunnel. Secrets appear in no error, log or evidence. Private addresses are refused by the address that is actually
 // dialled (for proxies, see delivery/internal/egress). The rules of package delivery apply too.

@@ -31,6 +31,9 @@ var testAttribute = delivery.Attribute{Name: "test-event", Value: "true"}
 // redact truncates text to limit bytes and removes the secrets that the request was sent with. broken says that text
 // was cut off, possibly in the middle of a secret.
 func (rc *reservedConn) redact(text string, limit int, broken bool) string {
+	if rc.call != nil {
+		return redact.Text(text, limit, broken, rc.secrets.hidden, rc.call.Hidden)
+	}
 	if rc.token != nil {
 		return redact.Text(text, limit, broken, rc.secrets.hidden, rc.token.Hidden)
 	}

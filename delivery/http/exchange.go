@@ -84,6 +84,10 @@ func (rc *reservedConn) overHTTP1(ctx context.Context, b *scratch, payload []byt
 	} else {
 		out = rc.headRead(resp, s)
 		switch {
+		case rc.call != nil:
+			b.left = math.MaxInt
+			out = rc.readAPIResponse(resp)
+			rc.broken = rc.broken || !b.reusable(resp)
 		case rest != nil && out.SideEffect == policy.Published:
 			// The 2xx may have arrived before the whole payload was written. The rest must still be sent.
 			if !b.finishEarly(resp, rest, len(payload)) {
@@ -99,8 +103,8 @@ func (rc *reservedConn) overHTTP1(ctx context.Context, b *scratch, payload []byt
 			rc.broken = rc.broken || !b.finish(resp)
 		}
 	}
-	// A 2xx proves delivery only if the whole request was written.
-	if out.SideEffect == policy.Published && s.end.Load() != endDone {
+	// A 2xx proves delivery only if the whole request was written. An API finds its own proof in the response.
+	if out.SideEffect == policy.Published && rc.call == nil && s.end.Load() != endDone {
 		out = cutShort(out, classifyLost(ctx, errCutShort, false))
 	}
 	if rest != nil {

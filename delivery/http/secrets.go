@@ -7,9 +7,10 @@ import (
 	"net/url"
 	"time"
 
+	"golang.org/x/net/http/httpguts"
+
 	"github.com/sealane/sealane/delivery/internal/egress"
 	"github.com/sealane/sealane/delivery/internal/redact"
-	"golang.org/x/net/http/httpguts"
 )
 
 // secrets are a target's resolved secrets.
@@ -23,6 +24,7 @@ type secrets struct {
 
 	hmacKeys      [][]byte // the current HMAC secret, then the previous one if still valid
 	clientSecret  string
+	apiSecret     string
 	certificates  []tls.Certificate     // the client certificate, if any
 	roots         *x509.CertPool        // the destination's own CAs, or nil
 	combinedRoots func() *x509.CertPool // the destination's CAs together with the node's
@@ -82,6 +84,11 @@ func (t *Target) resolveLogin(s *secrets) (err error) {
 		s.headers.Set("Authorization", egress.BasicHeader(b.Username, password))
 		s.hidden.Add(password)
 		s.hidden.Add(b.Username + ":" + password)
+	}
+	if t.spec.APISecret.isSet() {
+		s.apiSecret, err = t.secret(t.spec.APISecret)
+		s.hidden.Add(s.apiSecret)
+		return err
 	}
 	if o := t.spec.OAuth2; o != nil {
 		s.clientSecret, err = t.secret(o.ClientSecret)

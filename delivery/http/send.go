@@ -47,29 +47,18 @@ func (rc *reservedConn) send(ctx context.Context, r *delivery.Request, gate deli
 	}
 	b := scratches.Get().(*scratch)
 	defer b.free()
-	var err error
-	rc.secrets, err = rc.t.resolve(now)
-	if err != nil {
-		return rc.result(classifyUnbuildable(err), nil)
-	}
-	b.fields, err = rc.t.fields(b.fields, r, rc.secrets, now)
-	if err != nil {
-		return rc.result(classifyUnbuildable(err), nil)
-	}
-	if rc.token != nil {
-		if newest, ok := rc.t.tokens.Usable(now); ok {
-			rc.token = newest // the earlier OAuth2 token may have got a 401 since the connection was reserved
-		}
-		b.fields = append(b.fields, Header{"Authorization", rc.token.Header})
+	body, unbuilt := rc.build(b, r, now)
+	if unbuilt != nil {
+		return rc.result(*unbuilt, nil)
 	}
 	s := &sendState{gate: gate, now: rc.t.a.opt.Now, reused: rc.reused}
 	rc.spent = true
 	rc.test = slices.Contains(r.Attributes, testAttribute)
 	var out delivery.Outcome
 	if rc.h2 != nil {
-		out = rc.overHTTP2(ctx, b, r.Payload, s)
+		out = rc.overHTTP2(ctx, b, body, s)
 	} else {
-		out = rc.overHTTP1(ctx, b, r.Payload, s)
+		out = rc.overHTTP1(ctx, b, body, s)
 	}
 	if out.Evidence.Status == http.StatusMisdirectedRequest {
 		// The connection leads to a server that does not serve the URL, and the idle ones probably lead there too.
@@ -83,6 +72,35 @@ func (rc *reservedConn) send(ctx context.Context, r *delivery.Request, gate deli
 		rc.t.noteClosed(rc.conn, now, rc.t.a.opt.Now().Sub(now))
 	}
 	return rc.result(out, s)
+}
+
+// build puts the headers of an attempt's request into b and returns its body. If there can be no request, it returns
+// the attempt's outcome instead.
+func (rc *reservedConn) build(b *scratch, r *delivery.Request, now time.Time) (body []byte, unbuilt *delivery.Outcome) {
+	var err error
+	rc.secrets, err = rc.t.resolve(now)
+	if err != nil {
+		return nil, new(classifyUnbuildable(err))
+	}
+	if rc.t.spec.API != nil {
+		rc.call, unbuilt = rc.buildCall(r, now)
+		if unbuilt != nil {
+			return nil, unbuilt
+		}
+		b.fields = append(b.fields, rc.call.Headers...)
+		return rc.call.Body, nil
+	}
+	b.fields, err = rc.t.fields(b.fields, r, rc.secrets, now)
+	if err != nil {
+		return nil, new(classifyUnbuildable(err))
+	}
+	if rc.token != nil {
+		if newest, ok := rc.t.tokens.Usable(now); ok {
+			rc.token = newest // the earlier OAuth2 token may have got a 401 since the connection was reserved
+		}
+		b.fields = append(b.fields, Header{"Authorization", rc.token.Header})
+	}
+	return r.Payload, nil
 }
 
 // cutShort returns the outcome for a receiver that sent a 2xx and then did not read the rest of the request. The

@@ -157,11 +157,17 @@ type Spec struct {
 	// Egress is set by the server to the egress rules of the destination's namespace. A target shares no connection
 	// with another, so what the rules grant stays with this target.
 	Egress egressrule.Scope
+
+	// API replaces the webhook's request and the rules for its response, and implies HTTP1Only. Of the settings that
+	// shape a request, only Secrets, PreviousUntil, IDPerMessage and IDPerEvent then apply.
+	API API
+	// APISecret is resolved for API, if it is set.
+	APISecret SecretRef
 }
 
 // sendsSecrets reports whether requests hold a secret that a response could echo.
 func (s *Spec) sendsSecrets() bool {
-	return len(s.SecretHeaders) > 0 || s.BasicAuth != nil || s.OAuth2 != nil
+	return len(s.SecretHeaders) > 0 || s.BasicAuth != nil || s.OAuth2 != nil || s.API != nil
 }
 
 // Options are the node's rules for all targets.
@@ -272,7 +278,7 @@ func (a *Adapter) Open(s Spec) (delivery.Target, error) {
 	if s.HeaderPrefix != "" {
 		t.prefixed = new(s.signatureNamesOf(s.HeaderPrefix))
 	}
-	t.http1Only.Store(s.HTTP1Only)
+	t.http1Only.Store(s.HTTP1Only || s.API != nil)
 	if s.Probe != nil {
 		t.spec.Probe = new(*s.Probe)
 	}

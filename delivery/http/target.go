@@ -148,7 +148,8 @@ type reservedConn struct {
 	// The credentials that the request is sent with. They are redacted from its response.
 	token   *oauth.Token
 	secrets *secrets
-	test    bool // the message is a test event, so the evidence keeps more of the response
+	call    *APICall // nil for a webhook
+	test    bool     // the message is a test event, so the evidence keeps more of the response
 }
 
 // TryConn joins a shared connection, or reserves the most recently used idle connection that is still usable. A
@@ -158,8 +159,8 @@ type reservedConn struct {
 func (t *Target) TryConn() (delivery.Conn, bool) {
 	now := t.a.opt.Now()
 	bearer, ok := t.tokens.Usable(now)
-	if !ok {
-		return nil, false // there is no usable OAuth2 token; Connect will fetch one
+	if !ok || t.spec.API != nil && !t.spec.API.Ready(now) {
+		return nil, false // Connect will fetch the OAuth2 token or the API's credentials
 	}
 	if c := t.join(now); c != nil {
 		return &reservedConn{conn: c, joined: true, token: bearer}, true
@@ -224,6 +225,9 @@ func (t *Target) Connect(ctx context.Context) (delivery.Conn, error) {
 	}
 	bearer, err := t.token(ctx, s)
 	if err != nil {
+		return nil, err
+	}
+	if err := t.prepareAPI(ctx); err != nil {
 		return nil, err
 	}
 	shared, done := t.lockDial(ctx)

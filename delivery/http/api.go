@@ -1,0 +1,81 @@
+package webhook
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/delivery/internal/redact"
+)
+
+// API makes a target call a service's HTTP API in place of a webhook. The API builds each request and reads each
+// response. The target still owns the connections, the address guard, the send gate and the outcome of a request that
+// gets no response. An API must be safe for concurrent use.
+type API interface {
+	// Ready reports whether Call has the credentials that it needs. It does not block.
+	Ready(now time.Time) bool
+	// Prepare obtains those credentials. Requests through side pass the address guard, and their connections close
+	// when ctx ends. The error is a *delivery.ConnectError.
+	Prepare(ctx context.Context, side http.RoundTripper, now time.Time) error
+	// Call builds the request of one attempt. If the message cannot be sent, it returns the outcome instead.
+	Call(m *APIMessage) (*APICall, *delivery.Outcome)
+}
+
+// APIMessage is what an API builds a request from.
+type APIMessage struct {
+	*delivery.Request
+	WebhookID string
+	Signature string // as in the header webhook-signature; empty without signing secrets
+	Secret    string // the value of Spec.APISecret
+	Now       time.Time
+}
+
+// APICall is one request to an API.
+type APICall struct {
+	// Headers must be valid, and have neither Host nor Content-Length.
+	Headers []Header
+	Body    []byte
+	// Hidden finds the credentials that the request holds beside Spec.APISecret.
+	Hidden redact.Patterns
+	// Classify returns the outcome of a response. The body may be cut off.
+	Classify func(status int, h http.Header, body []byte) delivery.Outcome
+}
+
+// prepareAPI makes sure that the target's API, if it has one, is ready.
+func (t *Target) prepareAPI(ctx context.Context) error {
+	if t.spec.API == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, sideTimeout)
+	defer cancel()
+	return t.spec.API.Prepare(ctx, &sideTransport{t: t, secrets: noSecrets}, t.a.opt.Now())
+}
+
+// buildCall asks the target's API for the request of an attempt.
+func (rc *reservedConn) buildCall(r *delivery.Request, now time.Time) (*APICall, *delivery.Outcome) {
+	id := rc.t.spec.webhookIDOf(r)
+	return rc.t.spec.API.Call(&APIMessage{
+		Request:   r,
+		WebhookID: id,
+		Signature: rc.secrets.signature(id, now, r.Payload),
+		Secret:    rc.secrets.apiSecret,
+		Now:       now,
+	})
+}
+
+// readAPIResponse reads the body of an API's response, which decides the outcome.
+func (rc *reservedConn) readAPIResponse(resp *http.Response) delivery.Outcome {
+	body, broken := rc.readBody(resp)
+	out := rc.call.Classify(resp.StatusCode, resp.Header, body)
+	for i := range out.Evidence.Headers {
+		h := &out.Evidence.Headers[i]
+		h.Value = delivery.CleanTo(rc.redact(h.Value, maxHeaderShown, false), maxHeaderShown)
+	}
+	// The API's own details identify a delivered message, so storage is spent on more only for a failure or a test.
+	if rc.test || out.Evidence.ErrorClass != "" {
+		out.Evidence.Headers = append(out.Evidence.Headers, rc.evidenceHeaders(resp)...)
+		out.Evidence.Body = rc.bodyText(resp, body, broken)
+	}
+	return out
+}

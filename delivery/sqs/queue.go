@@ -1,0 +1,116 @@
+package sqs
+
+import (
+	"cmp"
+	"errors"
+	"net/url"
+	"regexp"
+	"strings"
+
+	"github.com/sealane/sealane/policy"
+)
+
+const maxURLBytes = 2048
+
+// Queue is a queue's address, checked by ParseQueue.
+type Queue struct {
+	URL    string
+	Region string
+	FIFO   bool
+
+	origin        string // the scheme, host and port of URL
+	onAWS         bool   // the host of URL is one of AWS's
+	account, name string // both empty if the path of URL is not /account/name
+}
+
+var (
+	// regionName has no character that could end a host name, because a region becomes part of one.
+	regionName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}$`)
+	awsRegion  = regexp.MustCompile(`^[a-z]{2,4}(-[a-z]{1,12}){1,2}-[0-9]{1,2}$`)
+	// awsHost matches the usual, FIPS, dual-stack, VPC and legacy hosts of SQS. One of its groups has the region.
+	awsHost = regexp.MustCompile(`^(?:(?:[a-z0-9-]+\.)?sqs(?:-fips)?\.([a-z0-9-]+)(?:\.vpce)?|([a-z0-9-]+)\.queue)` +
+		`\.(?:amazonaws\.com|amazonaws\.com\.cn|amazonaws\.eu|api\.aws)$`)
+	queuePath = regexp.MustCompile(`^/([0-9]{12})/([A-Za-z0-9_-]{1,80}|[A-Za-z0-9_-]{1,75}\.fifo)$`)
+)
+
+// ParseQueue checks a queue's URL and region. An empty region is taken from the URL. asNode says that the target has no
+// access key, in which case the queue must have the form that it has at AWS.
+func ParseQueue(text, region string, asNode bool) (Queue, *policy.Problem) {
+	problem := func(field, reason string) (Queue, *policy.Problem) {
+		return Queue{}, &policy.Problem{Field: field, Reason: reason}
+	}
+	const example = "such as https://sqs.eu-west-1.amazonaws.com/123456789012/orders"
+	if len(text) > maxURLBytes {
+		return problem("queue_url", "must have at most 2048 bytes")
+	}
+	text = strings.TrimRight(text, "/")
+	u, err := parseEndpoint(text)
+	if err != nil || u.Path == "/" {
+		return problem("queue_url", "must be the queue's URL, "+example)
+	}
+	q := Queue{URL: text, FIFO: strings.HasSuffix(u.Path, ".fifo"), origin: u.Scheme + "://" + u.Host}
+	inURL := ""
+	if host := awsHost.FindStringSubmatch(u.Hostname()); host != nil {
+		q.onAWS = true
+		inURL = host[1] + host[2]
+	} else if u.Hostname() == "queue.amazonaws.com" { // the legacy host of the first region
+		q.onAWS = true
+		inURL = "us-east-1"
+	}
+	if path := queuePath.FindStringSubmatch(u.Path); path != nil {
+		q.account = path[1]
+		q.name = path[2]
+	}
+	q.Region = cmp.Or(strings.ToLower(strings.TrimSpace(region)), inURL)
+	switch {
+	case strings.HasSuffix(u.Hostname(), "console.aws.amazon.com"), q.name == "" && (asNode || q.onAWS):
+		return problem("queue_url", "must end with the account's 12 digits and the queue's name, "+example)
+	case q.Region == "":
+		return problem("region", "is required, because queue_url names none")
+	case !regionName.MatchString(q.Region), asNode && !awsRegion.MatchString(q.Region):
+		return problem("region", "must be the name of a region, such as eu-west-1")
+	case q.onAWS && q.Region != inURL:
+		return problem("region", "is "+q.Region+", but queue_url is in "+inURL)
+	}
+	return q, nil
+}
+
+// parseEndpoint parses an http or https URL that has nothing but a host and a path. It drops a default port, as the
+// signer does, because the signed host must be the one that is sent.
+func parseEndpoint(text string) (*url.URL, error) {
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil ||
+		strings.ContainsAny(text, "?#") || strings.ContainsFunc(text, isNotGraphicASCII) {
+		return nil, errors.New("must be an http or https URL without user, query and fragment")
+	}
+	defaultPort := map[string]string{"http": ":80", "https": ":443"}[u.Scheme]
+	u.Host = strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(u.Host), ":"), defaultPort)
+	u.Path = cmp.Or(u.Path, "/")
+	return u, nil
+}
+
+func isNotGraphicASCII(r rune) bool { return r <= ' ' || r > '~' }
+
+// partitionOf returns the name and the domain of the part of AWS that has a region.
+func partitionOf(region string) (name, domain string) {
+	switch {
+	case strings.HasPrefix(region, "cn-"):
+		return "aws-cn", "amazonaws.com.cn"
+	case strings.HasPrefix(region, "eusc-"):
+		return "aws-eusc", "amazonaws.eu"
+	case strings.HasPrefix(region, "us-gov-"):
+		return "aws-us-gov", "amazonaws.com"
+	}
+	return "aws", "amazonaws.com"
+}
+
+// endpointOf returns the URL of a service in a region, unless the operator has set one.
+func endpointOf(service, region, setting string) string {
+	_, domain := partitionOf(region)
+	return cmp.Or(setting, "https://"+service+"."+region+"."+domain)
+}
+
+func (q *Queue) arn() string {
+	partition, _ := partitionOf(q.Region)
+	return "arn:" + partition + ":sqs:" + q.Region + ":" + q.account + ":" + q.name
+}
