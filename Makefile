@@ -78,7 +78,7 @@ $(TOOLS)/nfpm:
 	$(ROOMY) GOBIN=$(TOOLS) $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)
 
 PROGRAMS := chromium curl ip jq promtool nginx node tinyproxy postgres pgbouncer redis-server kcat helm rclone openssl \
-  grpcurl java-libraries kafka-4.4.0 php
+  grpcurl java-libraries kafka-4.4.0 moto-5.2.7 php
 
 .PHONY: test-fast
 test-fast: ## a part of make test for use while editing: the packages' own short tests, with Go's cache of results

@@ -258,7 +258,7 @@ func retryDefaults(r policy.Retry) policy.Retry {
 func (d Destination) Validate(shards uint32) []policy.Problem {
 	v := validator{}
 	v.check(ValidObjectName(d.Name), "name", "must match "+ObjectNamePattern)
-	v.check(d.HTTP != nil || d.Target != nil, "http", "is required, or one of kafka, nats, redis, grpc and stream")
+	v.check(d.HTTP != nil || d.Target != nil, "http", "is required, or one of kafka, nats, redis, grpc, sqs and stream")
 	if d.Target != nil {
 		v.target(&d)
 	}

@@ -114,7 +114,7 @@ func (f *fileReader) field(n *yaml.Node, path string, m protoreflect.Message, fd
 		} else if err != nil {
 			f.problem(n, path, "must be true, false or a mapping")
 		}
-	case IsNull(n) && n.Value == "" && fd.FullName() == "sealane.v1.HttpTarget.signing":
+	case IsNull(n) && n.Value == "" && fd.Name() == "signing":
 		// A bare `signing:` becomes an empty message, of which the node warns. An explicit null leaves the field unset,
 		// as in JSON.
 		m.Mutable(fd)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/md5"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -30,6 +31,7 @@ type counter func() (uint64, error)
 // receiverKinds holds a start function for each destination kind. It starts a server that ends with the process group,
 // and returns the fields of a target that points to it.
 var receiverKinds = map[string]func(ctx context.Context, port int, dir string) (string, counter, error){
+	"sqs":   receiveSQS,
 	"kafka": receiveKafka, "nats": receiveNATS, "redis": receiveRedis, "grpc": receiveGRPC,
 }
 
@@ -121,4 +123,21 @@ func receiveGRPC(_ context.Context, port int, _ string) (string, counter, error)
 	s.RegisterService(&grpc.ServiceDesc{ServiceName: "Bench", Methods: []grpc.MethodDesc{{MethodName: "Take", Handler: take}}}, nil)
 	go s.Serve(l)
 	return fmt.Sprintf(`address: %q method: "/Bench/Take"`, l.Addr()), func() (uint64, error) { return n.Load(), nil }, nil
+}
+
+// receiveSQS answers SendMessage with the digest of the body. It checks no signature, since a real server's work is not
+// done on the sender's machine.
+func receiveSQS(context.Context, int, string) (string, counter, error) {
+	var n atomic.Uint64
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var m struct{ MessageBody string }
+		if err := json.NewDecoder(r.Body).Decode(&m); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		fmt.Fprintf(w, `{"MessageId":"%d","MD5OfMessageBody":"%x"}`, n.Add(1), md5.Sum([]byte(m.MessageBody)))
+	}))
+	const fields = `queue_url: "%s/123456789012/bench" region: "eu-west-1" encoding: "base64" ` +
+		`access_key_id: "a" secret_access_key {value: "b"}`
+	return fmt.Sprintf(fields, s.URL), func() (uint64, error) { return n.Load(), nil }, nil
 }

@@ -97,13 +97,15 @@ func openDefinitions(a *cli.App, paths []string, empty proto.Message) ([]proto.M
 // noteOmittedSecrets marks the destinations of a file from which "destination get" has left out a signing secret, so
 // that the node warns if it must make a new one.
 func noteOmittedSecrets(file []byte, all []proto.Message) {
-	const field = "http.signing.standard_webhooks.secret"
-	if !bytes.Contains(file, []byte("#   "+field+": ")) {
-		return
+	var omitted []string
+	for _, kind := range []string{"http", "sqs"} {
+		if field := kind + ".signing.standard_webhooks.secret"; bytes.Contains(file, []byte("#   "+field+": ")) {
+			omitted = append(omitted, field)
+		}
 	}
 	for _, m := range all {
-		if d, ok := m.(*sealanev1.Destination); ok {
-			d.SetByProfile = []string{field}
+		if d, ok := m.(*sealanev1.Destination); ok && len(omitted) > 0 {
+			d.SetByProfile = omitted
 		}
 	}
 }

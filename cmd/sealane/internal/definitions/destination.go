@@ -36,9 +36,10 @@ Every field is optional but name and http.url. Durations are written 15s, 1h30m,
   nats: {url: "nats://nats-1:4222", subject: orders.new, stream: ORDERS}
   redis: {url: "redis://redis-1:6379", stream: orders}
   grpc: {address: "billing:9000", method: /billing.v1.Billing/Charge}
+  sqs: {queue_url: "https://sqs.eu-west-1.amazonaws.com/123456789012/orders"}
   stream: {name: orders}
 
-With "subscribe: {stream: events, event_types: [invoice.*]}" it is an endpoint: it gets a push subscription and, for http,
+With "subscribe: {stream: events, event_types: [invoice.*]}" it is an endpoint: it gets a push subscription and, for http and sqs,
 the profile customer. A file without subscribe, profile, description, labels or switched_off leaves them as they are.
 
 Without any retry field, a destination gets the preset: 12 attempts over two days. Fields beside the preset replace its

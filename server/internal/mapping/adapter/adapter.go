@@ -20,6 +20,7 @@ import (
 	"github.com/sealane/sealane/shard"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	webhook "github.com/sealane/sealane/delivery/http"
 )
 
 // Kind is one kind of destination. Its methods do no I/O; only the targets that its Opener returns do.
@@ -91,6 +92,8 @@ type Node struct {
 	Egress *egressrule.Set
 	// Network is how brokers and gRPC servers are reached. kinds.Registry sets it.
 	Network *endpoint.Network
+	// HTTP has the connections to webhooks and queues, which share one limit. kinds.Registry sets it.
+	HTTP *webhook.Adapter
 	// Log receives warnings about problems that only the sending node can detect. It may be nil.
 	Log *slog.Logger
 	// Append publishes to a stream of this cluster.

@@ -14,6 +14,7 @@ var sets = []protoreflect.FullName{
 	"sealane.v1.Subscribe.event_types", "sealane.v1.Subscription.event_types", "google.protobuf.ListValue.values",
 	"sealane.v1.HttpTarget.forward_headers", "sealane.v1.HttpOAuth2.scopes", "sealane.v1.KafkaTarget.brokers",
 	"sealane.v1.HttpProbe.found", "sealane.v1.HttpProbe.absent", "sealane.v1.PortalSettings.origins",
+	"sealane.v1.PortalSettings.offers",
 }
 
 // KeepOrder gives each set in the definition next the order that it has in stored, if both have the same items. Stored

@@ -132,9 +132,10 @@ func messageText(m proto.Message) string {
 }
 
 // urlText keeps only the scheme and host of an HTTP URL, since a webhook's token can be in its path as well as in its
-// query. Validation allows no credentials in the URL of a broker.
+// query. Validation allows no credentials in the URL of a broker or a queue.
 func urlText(field protoreflect.FieldDescriptor, text string) string {
-	if owner := field.ContainingMessage().Name(); owner == "NatsTarget" || owner == "RedisTarget" {
+	switch field.ContainingMessage().Name() {
+	case "NatsTarget", "RedisTarget", "SqsTarget":
 		return text
 	}
 	u, err := url.Parse(text)

@@ -31,7 +31,8 @@ func (s Sealer) Rotate(current *sealanev1.Destination, r Rotation, now time.Time
 	case r.Scheme != "" && r.Scheme != standardWebhooks && r.Scheme != hmacScheme:
 		return Sealed{}, apierr.Invalid("scheme", "must be %s or %s", standardWebhooks, hmacScheme)
 	case len(rotated) == 0:
-		missing := scheme{name: cmp.Or(r.Scheme, standardWebhooks)}
+		kind, _ := signingOf(current)
+		missing := scheme{kind: kind, name: cmp.Or(r.Scheme, standardWebhooks)}
 		return Sealed{}, apierr.Invalid("name", "is a destination without %s, so there is nothing to rotate",
 			missing.field())
 	}

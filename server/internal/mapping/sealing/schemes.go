@@ -16,21 +16,36 @@ const (
 
 // scheme points at the secrets of one kind of signature in a definition, so that all kinds rotate by the same code.
 type scheme struct {
+	kind             string // of the destination
 	name             string
 	secret, previous **sealanev1.SecretReference
 	previousUntil    **timestamppb.Timestamp
 }
 
-func (s scheme) field() string { return "http.signing." + s.name + ".secret" }
+func (s scheme) field() string { return s.kind + ".signing." + s.name + ".secret" }
+
+// signingOf returns the signatures of a destination, and the name of the field whose part they are.
+func signingOf(d *sealanev1.Destination) (kind string, signing *sealanev1.HttpSigning) {
+	if queue := d.GetSqs(); queue != nil {
+		return "sqs", queue.GetSigning()
+	}
+	return "http", d.GetHttp().GetSigning()
+}
+
+// SigningField returns the path of a destination's Standard Webhooks secret.
+func SigningField(d *sealanev1.Destination) string {
+	kind, _ := signingOf(d)
+	return scheme{kind: kind, name: standardWebhooks}.field()
+}
 
 // schemes lists the kinds of signature that a destination has. If name is not empty, only that kind is returned.
 func schemes(d *sealanev1.Destination, name string) (list []scheme) {
-	signing := d.GetHttp().GetSigning()
+	kind, signing := signingOf(d)
 	if w := signing.GetStandardWebhooks(); w != nil && (name == "" || name == standardWebhooks) {
-		list = append(list, scheme{standardWebhooks, &w.Secret, &w.PreviousSecret, &w.PreviousSecretExpiresAt})
+		list = append(list, scheme{kind, standardWebhooks, &w.Secret, &w.PreviousSecret, &w.PreviousSecretExpiresAt})
 	}
 	if h := signing.GetHmac(); h != nil && (name == "" || name == hmacScheme) {
-		list = append(list, scheme{hmacScheme, &h.Secret, &h.PreviousSecret, &h.PreviousSecretExpiresAt})
+		list = append(list, scheme{kind, hmacScheme, &h.Secret, &h.PreviousSecret, &h.PreviousSecretExpiresAt})
 	}
 	return list
 }
@@ -63,5 +78,6 @@ func SecretsOf(d *sealanev1.Destination, name string) (list []Secrets) {
 
 // needsStandardForm reports whether the secret at a path must be whsec_ and base64.
 func needsStandardForm(path string) bool {
-	return strings.HasPrefix(path, "http.signing."+standardWebhooks+".")
+	_, inKind, _ := strings.Cut(path, ".")
+	return strings.HasPrefix(inKind, "signing."+standardWebhooks+".")
 }

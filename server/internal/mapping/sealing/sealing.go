@@ -76,7 +76,8 @@ func Needed(d *sealanev1.Destination) bool {
 
 // Signing returns the signing secrets of a destination, or nil.
 func Signing(d *sealanev1.Destination) *sealanev1.StandardWebhooks {
-	return d.GetHttp().GetSigning().GetStandardWebhooks()
+	_, signing := signingOf(d)
+	return signing.GetStandardWebhooks()
 }
 
 // Seal returns a copy of d with its secrets encrypted. current is the newest version, or nil. A secret that is

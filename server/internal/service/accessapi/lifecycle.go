@@ -47,7 +47,7 @@ func (s *Service) get(ctx context.Context, name string) (*sealanev1.Namespace, e
 	n.Name = name
 	out := s.namespaceOf(&n, inFile)
 	if !manages {
-		out = &sealanev1.Namespace{Name: name, Active: out.Active, Quota: out.Quota}
+		out = &sealanev1.Namespace{Name: name, Active: out.Active, Quota: out.Quota, ExternalId: out.ExternalId}
 	}
 	out.Use, err = s.useOf(ctx, &n)
 	return out, err

@@ -14,6 +14,7 @@ import (
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
+	"github.com/sealane/sealane/server/internal/mapping/adapter/sqskind"
 	"github.com/sealane/sealane/server/internal/mapping/changes"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
@@ -234,6 +235,7 @@ func (s *Service) namespaceOf(n *catalog.Namespace, inFile []string) *sealanev1.
 		Quota:       quotaOf(&n.Quota),
 		Updated:     auditOf(n.Updated),
 		CreationId:  n.CreationID(),
+		ExternalId:  sqskind.ExternalID(n),
 		DeletionId:  convert.PublicOperationID(n.Deletion),
 	}
 	// A call that has changed the namespace must not fail for these notes.

@@ -2,6 +2,7 @@ package destinationapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"reflect"
 	"slices"
@@ -65,7 +66,7 @@ func (s *Service) AdoptDefaults(
 // defaultedFields are the fields that a stored definition has even if the request did not set them.
 var defaultedFields = pathsOf([]string{
 	"retry", "uncertainty", "circuit", "lane", "dead_letter", "retention", "idempotency_window", "http.timeout",
-	"http.status_verdicts", "http.header_case",
+	"http.status_verdicts", "http.header_case", "sqs.timeout",
 })
 
 // setByEndpoint returns the defaultedFields that an endpoint has set itself once d is applied. A value that only
@@ -146,7 +147,7 @@ func resolved(own, current, defaults *sealanev1.Destination) *catalog.Destinatio
 		return nil
 	}
 	keepHeaderCase(d, current)
-	d.GetHttp().Signing = current.GetHttp().GetSigning()
+	setSigning(d, cmp.Or(current.GetHttp().GetSigning(), current.GetSqs().GetSigning()))
 	spec, err := convert.DestinationSpec(d)
 	if err != nil {
 		return nil

@@ -19,6 +19,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/base/process"
+	"github.com/sealane/sealane/server/internal/mapping/adapter/sqskind"
 	"github.com/sealane/sealane/server/internal/mapping/changes"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
@@ -236,10 +237,14 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 	if err := s.settleHeaderCase(ctx, d, base.current); err != nil {
 		return nil, err
 	}
-	keepsURL := isEndpoint(base.current) && d.GetHttp().GetUrl() == base.current.GetHttp().GetUrl()
+	field, address := urlOf(d)
+	_, currentAddress := urlOf(base.current)
+	keepsURL := isEndpoint(base.current) && address == currentAddress
 	if base.httpsOnly && isEndpoint(d) && isPlainHTTP(d) && !keepsURL {
-		return nil, apierr.Invalid("http.url",
-			"must begin with https://, since the platform sends events only over TLS")
+		return nil, apierr.Invalid(field, "must begin with https://, since the platform sends events only over TLS")
+	}
+	if err := sqskind.BindIdentity(d, s.groups.ControlState(), base.Namespace); err != nil {
+		return nil, err
 	}
 	sealed := sealing.Sealed{Destination: d}
 	seals := sealing.Needed(d)
@@ -284,8 +289,17 @@ func isEndpoint(d *sealanev1.Destination) bool {
 	return d.GetSubscribe() != nil || d.GetProfile() == catalog.ProfileCustomer
 }
 
+// urlOf returns the URL of a webhook or a queue, and the path of its field.
+func urlOf(d *sealanev1.Destination) (field, address string) {
+	if queue := d.GetSqs(); queue != nil {
+		return "sqs.queue_url", queue.GetQueueUrl()
+	}
+	return "http.url", d.GetHttp().GetUrl()
+}
+
 func isPlainHTTP(d *sealanev1.Destination) bool {
-	return strings.HasPrefix(strings.ToLower(d.GetHttp().GetUrl()), "http://")
+	_, address := urlOf(d)
+	return strings.HasPrefix(strings.ToLower(address), "http://")
 }
 
 // validatedSpec converts a definition whose secrets are already encrypted to its stored form. It refuses a definition

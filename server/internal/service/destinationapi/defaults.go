@@ -67,6 +67,15 @@ func decodeDefaults(stored []byte) (*sealanev1.Destination, error) {
 	return d, nil
 }
 
+// defaultPaths returns the fields that the defaults set and that d can have. Those below http are for webhooks only,
+// and so is a probe.
+func defaultPaths(d, defaults *sealanev1.Destination) []input.Path {
+	return pathsOf(slices.DeleteFunc(input.SetPaths(defaults.ProtoReflect()), func(field string) bool {
+		forWebhooks := strings.HasPrefix(field, "http.") || strings.HasPrefix(field, "uncertainty.probe.")
+		return forWebhooks && d.GetHttp() == nil
+	}))
+}
+
 // applyDefaults fills in the defaults that d neither sets nor contradicts, and returns their paths.
 func applyDefaults(d, defaults *sealanev1.Destination) (set []string) {
 	own := input.SetPaths(d.ProtoReflect())
@@ -86,7 +95,7 @@ func applyDefaults(d, defaults *sealanev1.Destination) (set []string) {
 			return i >= 0 && slices.Contains(own, pair[1-i])
 		})
 	}
-	for _, p := range pathsOf(input.SetPaths(defaults.ProtoReflect())) {
+	for _, p := range defaultPaths(d, defaults) {
 		if field := p.String(); !slices.Contains(own, field) && !contradicted(field) {
 			p.Copy(d.ProtoReflect(), defaults.ProtoReflect())
 			set = append(set, field)
@@ -161,7 +170,7 @@ func checkDefaultFields(c *request.Checker, d *sealanev1.Destination) {
 		case name == "name" || name == "subscribe" || name == "profile" || name == "switched_off":
 			c.Fail(name, "is each endpoint's own")
 		case fd.ContainingOneof() == m.Descriptor().Oneofs().ByName("adapter") && name != "http":
-			c.Fail(name, "cannot be set: an endpoint is a webhook")
+			c.Fail(name, "cannot be set: only http has defaults for its target")
 		}
 	}
 	if d.GetHttp().GetUrl() != "" {

@@ -35,7 +35,7 @@ func (s *Service) twinWarning(namespace string, spec *catalog.Destination) []str
 		if to == nil || other.Deleted || other.Spec.SwitchedOff || other.Spec.Name == spec.Name {
 			continue
 		}
-		if url := urlOf(spec); url != "" && url == urlOf(&other.Spec) && overlap(to, spec.Subscribe) {
+		if url := storedURL(spec); url != "" && url == storedURL(&other.Spec) && overlap(to, spec.Subscribe) {
 			return []string{fmt.Sprintf("endpoint %q has the same URL and selects some of the same events, which then "+
 				"arrive twice; if this one replaces it, delete it", other.Spec.Name)}
 		}
@@ -43,9 +43,10 @@ func (s *Service) twinWarning(namespace string, spec *catalog.Destination) []str
 	return nil
 }
 
-func urlOf(spec *catalog.Destination) string {
+func storedURL(spec *catalog.Destination) string {
 	d, _ := convert.DestinationOf(&catalog.Version{Spec: *spec})
-	return d.GetHttp().GetUrl()
+	_, address := urlOf(d)
+	return address
 }
 
 // overlap reports whether some event passes the filters of both endpoints.
@@ -84,7 +85,8 @@ func (s *Service) strayWarning(namespace string, d *sealanev1.Destination) []str
 // newSecretWarning warns that a destination which is created again has a new signing secret. It may have been deleted
 // here, or its definition was read from a stored destination, perhaps in another cluster.
 func newSecretWarning(base *editBase, next *sealing.Sealed) []string {
-	wasRead := slices.Contains(next.Destination.GetSetByProfile(), signingSecret)
+	field := sealing.SigningField(next.Destination)
+	wasRead := slices.Contains(next.Destination.GetSetByProfile(), field)
 	if next.Generated == "" || base.last.Version == 0 && !wasRead {
 		return nil
 	}
@@ -94,5 +96,5 @@ func newSecretWarning(base *editBase, next *sealing.Sealed) []string {
 	}
 	return []string{fmt.Sprintf("a new signing secret was made, so a receiver that has the earlier one refuses the "+
 		"requests; to keep that one, copy %s from `sealane destination get --output json` %s into the definition",
-		signingSecret, from)}
+		field, from)}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/server/internal/base/apierr"
+	"github.com/sealane/sealane/server/internal/mapping/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/internal/mapping/sealing"
 
@@ -27,11 +28,7 @@ const (
 // customerValues returns the default values that the profile customer gives to definition d, apart from the signing
 // secret.
 func customerValues(d *sealanev1.Destination) *sealanev1.Destination {
-	return &sealanev1.Destination{
-		Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{
-			WebhookId:   sealanev1.WebhookId_event,
-			StatusRules: map[string]sealanev1.StatusRule_Value{"400": sealanev1.StatusRule_lane_or_message},
-		}},
+	values := &sealanev1.Destination{
 		Uncertainty:  atLeastOnce(d),
 		FollowNewest: proto.Bool(true),
 		Circuit: &sealanev1.CircuitPolicy{
@@ -39,19 +36,41 @@ func customerValues(d *sealanev1.Destination) *sealanev1.Destination {
 			DisableAfterGone: durationpb.New(time.Hour),
 		},
 	}
+	if d.GetSqs() != nil {
+		values.Adapter = &sealanev1.Destination_Sqs{Sqs: &sealanev1.SqsTarget{WebhookId: sealanev1.WebhookId_event}}
+		return values
+	}
+	values.Adapter = &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{
+		WebhookId:   sealanev1.WebhookId_event,
+		StatusRules: map[string]sealanev1.StatusRule_Value{"400": sealanev1.StatusRule_lane_or_message},
+	}}
+	return values
+}
+
+// takesProfile reports whether d is of a kind that can have the profile customer.
+func takesProfile(d *sealanev1.Destination) bool { return d.GetHttp() != nil || d.GetSqs() != nil }
+
+// setSigning replaces the signatures of a destination that takes the profile.
+func setSigning(d *sealanev1.Destination, signing *sealanev1.HttpSigning) {
+	if queue := d.GetSqs(); queue != nil {
+		queue.Signing = signing
+		return
+	}
+	d.GetHttp().Signing = signing
 }
 
 // atLeastOnce returns the profile's uncertainty policy, which retries UNKNOWN attempts. It omits values that would
 // contradict the settings of definition d.
 func atLeastOnce(d *sealanev1.Destination) *sealanev1.UncertaintyPolicy {
-	u := d.GetUncertainty()
 	if holdsUncertain(d) {
 		return &sealanev1.UncertaintyPolicy{OnUncertain: sealanev1.OnUncertain_hold}
 	}
+	window := kinds.Uncertainty(d).GetReceiverDedupWindow() // a FIFO queue has one by default
 	return &sealanev1.UncertaintyPolicy{
-		OnUncertain:      sealanev1.OnUncertain_retry,
-		AcceptDuplicates: u.GetReceiverDedupWindow() == nil,
-		WhenExhausted:    sealanev1.WhenExhausted_dead_letter,
+		OnUncertain:         sealanev1.OnUncertain_retry,
+		AcceptDuplicates:    window == nil,
+		ReceiverDedupWindow: window,
+		WhenExhausted:       sealanev1.WhenExhausted_dead_letter,
 	}
 }
 
@@ -65,7 +84,7 @@ func holdsUncertain(d *sealanev1.Destination) bool {
 // overrides.
 func applyProfile(d, current, defaults *sealanev1.Destination) (set []string, err error) {
 	d.Profile = strings.ToLower(d.Profile)
-	if d.Profile == "" && d.Subscribe != nil && d.GetHttp() != nil {
+	if d.Profile == "" && d.Subscribe != nil && takesProfile(d) {
 		d.Profile = catalog.ProfileCustomer
 	}
 	switch {
@@ -74,8 +93,8 @@ func applyProfile(d, current, defaults *sealanev1.Destination) (set []string, er
 		return nil, nil
 	case d.Profile != catalog.ProfileCustomer:
 		return nil, apierr.Invalid("profile", "is %q, want customer or none", request.Clipped(d.Profile))
-	case d.GetHttp() == nil:
-		return nil, apierr.Invalid("profile", "is customer, which is only for http")
+	case !takesProfile(d):
+		return nil, apierr.Invalid("profile", "is customer, which is only for http and sqs")
 	}
 	m := d.ProtoReflect()
 	for _, p := range inherited(current) {
@@ -86,9 +105,10 @@ func applyProfile(d, current, defaults *sealanev1.Destination) (set []string, er
 	}
 	set = applyDefaults(d, defaults)
 	values := customerValues(d)
-	values.GetHttp().Signing = signedWith(keptSecret(sealing.Signing(current).GetSecret()))
-	for _, p := range pathsOf(append(input.SetPaths(values.ProtoReflect()), signingSecret)) {
-		if _, given := p.Get(m); !given && !strings.HasPrefix(p.String(), signingSecret+".") {
+	setSigning(values, signedWith(keptSecret(sealing.Signing(current).GetSecret())))
+	secretField := sealing.SigningField(d)
+	for _, p := range pathsOf(append(input.SetPaths(values.ProtoReflect()), secretField)) {
+		if _, given := p.Get(m); !given && !strings.HasPrefix(p.String(), secretField+".") {
 			p.Copy(m, values.ProtoReflect())
 			set = append(set, p.String())
 		}
@@ -96,7 +116,9 @@ func applyProfile(d, current, defaults *sealanev1.Destination) (set []string, er
 	if signHMAC(d, current, defaults) {
 		set = append(set, hmacSecret)
 	}
-	if u := d.Uncertainty; u.GetAcceptDuplicates() && u.GetMaxRetries() == 0 {
+	u := d.Uncertainty
+	hasDerivedRetries := u.GetAcceptDuplicates() || kinds.Uncertainty(d).GetMaxRetries() > 0
+	if hasDerivedRetries && u.GetMaxRetries() == 0 {
 		set = append(set, uncertainRetries)
 	}
 	slices.Sort(set)
@@ -125,7 +147,7 @@ func withoutProfileValues(current *sealanev1.Destination) *sealanev1.Destination
 	for _, p := range inherited(current) {
 		if slices.Contains(current.GetSetByPlatform(), p.String()) {
 			p.Prune(d.ProtoReflect()) // an empty health_check, for example, would be refused
-		} else if p.String() != signingSecret {
+		} else if p.String() != sealing.SigningField(current) {
 			p.Clear(d.ProtoReflect())
 		}
 	}
@@ -145,6 +167,9 @@ func showOverrides(d, defaults *sealanev1.Destination) {
 		FollowNewest: proto.Bool(false),
 		Circuit:      &sealanev1.CircuitPolicy{DisableAfter: durationpb.New(0), DisableAfterGone: durationpb.New(0)},
 	}
+	if d.GetSqs() != nil {
+		plain.Adapter = &sealanev1.Destination_Sqs{Sqs: &sealanev1.SqsTarget{WebhookId: sealanev1.WebhookId_generation}}
+	}
 	usual := &sealanev1.Destination{
 		Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{
 			Method: "POST",
@@ -156,7 +181,7 @@ func showOverrides(d, defaults *sealanev1.Destination) {
 		}},
 		Circuit: &sealanev1.CircuitPolicy{OnServerErrors: proto.Bool(false)},
 	}
-	for _, p := range pathsOf(input.SetPaths(defaults.ProtoReflect())) {
+	for _, p := range defaultPaths(d, defaults) {
 		if v, ok := p.Get(usual.ProtoReflect()); ok {
 			p.Set(plain.ProtoReflect(), v)
 		}

@@ -31,8 +31,9 @@ func (s *Service) changeWarnings(
 	// A partial update can drop fields by accident too: some JSON libraries write every unset field as null.
 	list = append(droppedWarnings(base.current, next.Destination),
 		droppedSettings(base.current, next.Destination, spec)...)
-	if remedy, refused := kinds.RefusesURL(s.cfg, auth.NamespaceOf(ctx), next.Destination.GetHttp().GetUrl()); refused {
-		warning := "http.url leads to a private address, so nothing is sent"
+	urlField, address := urlOf(next.Destination)
+	if remedy, refused := kinds.RefusesURL(s.cfg, auth.NamespaceOf(ctx), address); refused {
+		warning := urlField + " leads to a private address, so nothing is sent"
 		if remedy != "" {
 			warning += " unless the nodes have " + remedy
 		}

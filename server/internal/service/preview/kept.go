@@ -39,7 +39,8 @@ func destinationKeeps(given *sealanev1.Destination, f *sealanev1.FieldChange) bo
 	if f.Field == "http.header_case" {
 		return f.After != sealanev1.HeaderCase_as_typed.String()
 	}
-	return strings.HasPrefix(f.Field, "http.signing.") && strings.Contains(f.Field, ".previous_secret")
+	_, inKind, _ := strings.Cut(f.Field, ".")
+	return strings.HasPrefix(inKind, "signing.") && strings.Contains(f.Field, ".previous_secret")
 }
 
 func subscriptionKeeps(given *sealanev1.Subscription, f *sealanev1.FieldChange) bool {

@@ -1,7 +1,6 @@
 package brokerkind
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -9,12 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/types/known/durationpb"
-
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/nats"
+	"github.com/sealane/sealane/server/internal/mapping/adapter"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 )
 
@@ -28,31 +26,15 @@ var (
 	streamName  = regexp.MustCompile(`^[^.*>/\\\pZ\pC]+$`)
 )
 
-// Defaults for resending after an UNKNOWN outcome. The window is JetStream's default duplicate window.
-const (
-	natsDedupWindow = 2 * time.Minute
-	natsResends     = 5
-)
+// natsDedupWindow is JetStream's default duplicate window.
+const natsDedupWindow = 2 * time.Minute
 
-// Uncertainty defaults a NATS destination to resending within the duplicate window, unless the destination chooses
-// another policy, or its attempt limit or timeout leaves no opportunity to resend.
+// Uncertainty defaults a NATS destination to resending within the duplicate window.
 func (k Kind) Uncertainty(in *sealanev1.Destination) *sealanev1.UncertaintyPolicy {
-	given := in.GetUncertainty()
-	if k != NATS || given.GetOnUncertain() == sealanev1.OnUncertain_hold || given.GetAcceptDuplicates() {
-		return given
+	if k != NATS {
+		return in.GetUncertainty()
 	}
-	u := &sealanev1.UncertaintyPolicy{
-		OnUncertain: cmp.Or(given.GetOnUncertain(), sealanev1.OnUncertain_retry),
-		MaxRetries: cmp.Or(given.GetMaxRetries(),
-			min(natsResends, cmp.Or(in.GetRetry().GetMaxAttempts(), natsResends+1)-1)),
-		ReceiverDedupWindow: cmp.Or(given.GetReceiverDedupWindow(), durationpb.New(natsDedupWindow)),
-		WhenExhausted:       given.GetWhenExhausted(),
-	}
-	if u.MaxRetries == 0 ||
-		given.GetReceiverDedupWindow() == nil && in.GetNats().GetTimeout().AsDuration() >= natsDedupWindow {
-		return given
-	}
-	return u
+	return adapter.ResendWithin(in, natsDedupWindow, in.GetNats().GetTimeout().AsDuration())
 }
 
 // servers returns the addresses in the target's URL list. If any URL asks for TLS, TLS is used for all servers.

@@ -117,8 +117,13 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
+func openerOf(n adapter.Node) delivery.SourceOpener {
+	n.HTTP = NewAdapter(n)
+	return Kind{}.Opener(n)
+}
+
 func TestNewerCredentialsNeedTheSameURL(t *testing.T) {
-	open := Kind{}.Opener(adapter.Node{
+	open := openerOf(adapter.Node{
 		Config: &config.Config{AllowLoopbackDestinations: true},
 		Secret: func(string, catalog.SecretRef) (string, error) { return "abcd", nil },
 	})
@@ -147,7 +152,7 @@ func TestOpenerUsesTheProxy(t *testing.T) {
 	proxy, r := deliverytest.NewReceiver(t, deliverytest.Answer("403 No")), deliverytest.NewReceiver(t)
 	cfg := &config.Config{AllowLoopbackDestinations: true, EgressProxy: strings.TrimSuffix(proxy.URL(), "/hook")}
 	spec, _ := stored(t, r.URL(), `"tls":{}`)
-	target, err := Kind{}.Opener(adapter.Node{Config: cfg})(delivery.Source{Spec: spec})
+	target, err := openerOf(adapter.Node{Config: cfg})(delivery.Source{Spec: spec})
 	if err != nil {
 		t.Fatal(err)
 	}

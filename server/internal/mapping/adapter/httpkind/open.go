@@ -9,13 +9,10 @@ import (
 	webhook "github.com/sealane/sealane/delivery/http"
 )
 
-// Opener returns the function that opens webhooks. All webhooks of the node share one limit on open connections.
-func (Kind) Opener(n adapter.Node) delivery.SourceOpener {
-	proxy, err := n.Proxy()
-	if err != nil {
-		return func(delivery.Source) (delivery.Target, error) { return nil, err }
-	}
-	shared := webhook.New(webhook.Options{
+// NewAdapter returns the value of adapter.Node.HTTP.
+func NewAdapter(n adapter.Node) *webhook.Adapter {
+	proxy, _ := n.Proxy() // each opener reports the error
+	return webhook.New(webhook.Options{
 		AllowPrivate:  n.Config.AllowPrivateDestinations,
 		AllowLoopback: n.Config.AllowLoopbackDestinations,
 		MaxConns:      n.MaxConns,
@@ -26,6 +23,13 @@ func (Kind) Opener(n adapter.Node) delivery.SourceOpener {
 			return n.Secret(r.Namespace, catalog.SecretRef{Env: r.Env, File: r.File, Encrypted: r.Encrypted})
 		},
 	})
+}
+
+// Opener returns the function that opens webhooks.
+func (Kind) Opener(n adapter.Node) delivery.SourceOpener {
+	if _, err := n.Proxy(); err != nil {
+		return func(delivery.Source) (delivery.Target, error) { return nil, err }
+	}
 	return func(s delivery.Source) (delivery.Target, error) {
 		d, err := decode(s.Spec)
 		if err != nil {
@@ -41,7 +45,7 @@ func (Kind) Opener(n adapter.Node) delivery.SourceOpener {
 		spec := d.spec(s.Namespace)
 		spec.ShareConns = s.RetriesUnknown
 		spec.Egress = n.Egress.For(s.Namespace)
-		return shared.Open(spec)
+		return n.HTTP.Open(spec)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/sealane/sealane/server/internal/mapping/adapter"
 	"github.com/sealane/sealane/server/internal/mapping/adapter/brokerkind"
 	"github.com/sealane/sealane/server/internal/mapping/adapter/httpkind"
+	"github.com/sealane/sealane/server/internal/mapping/adapter/sqskind"
 	"github.com/sealane/sealane/server/internal/mapping/adapter/streamkind"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 
@@ -23,8 +24,8 @@ import (
 
 // all lists every kind of destination. A new adapter is registered here and nowhere else.
 var all = []adapter.Kind{
-	httpkind.Kind{}, brokerkind.Kafka, brokerkind.NATS, brokerkind.Redis, brokerkind.GRPC, streamkind.Stream{},
-	streamkind.Subscription{},
+	httpkind.Kind{}, brokerkind.Kafka, brokerkind.NATS, brokerkind.Redis, brokerkind.GRPC, sqskind.Kind{},
+	streamkind.Stream{}, streamkind.Subscription{},
 }
 
 func find(name string) (adapter.Kind, error) {
@@ -45,6 +46,7 @@ func Registry(n adapter.Node) *delivery.Registry {
 		Proxy:         proxy,
 		MaxConns:      n.MaxBrokerConns,
 	}
+	n.HTTP = httpkind.NewAdapter(n)
 	r := &delivery.Registry{}
 	for _, k := range all {
 		r.RegisterSource(k.Name(), k.Opener(n))
