@@ -188,9 +188,9 @@ func reencrypt(st State, m *meta, c *Reencrypt) (r Result, err error) {
 	return r, nil
 }
 
-// CustomerHeadersLabel is the destination label that lists the secret headers set by the customer, each by its
-// SecretMark. A header whose value anybody else replaces therefore counts as the platform's, and so do all headers if
-// the label is lost.
+// CustomerHeadersLabel is the destination label that lists the secret headers and other credentials set by the
+// customer, each by its SecretMark. A credential that anybody else replaces therefore counts as the platform's, and so
+// do all of them if the label is lost.
 const CustomerHeadersLabel = "sealane.io/portal-headers"
 
 // SecretMark returns a short hash of a ciphertext. A destination's label can use the hash to refer to that secret.

@@ -15,8 +15,13 @@ import (
 
 // IsCustomers reports whether the customer has set a secret of an endpoint. Any other secret is the platform's.
 func IsCustomers(d *sealanev1.Destination, ref *sealanev1.SecretReference) bool {
+	return IsMarked(d, ref.GetEncrypted())
+}
+
+// IsMarked reports whether the customer has set a credential of an endpoint: a ciphertext, or the ARN of a role.
+func IsMarked(d *sealanev1.Destination, credential string) bool {
 	marks := strings.Fields(d.GetLabels()[catalog.CustomerHeadersLabel])
-	return ref.GetEncrypted() != "" && slices.Contains(marks, catalog.SecretMark(ref.GetEncrypted()))
+	return credential != "" && slices.Contains(marks, catalog.SecretMark(credential))
 }
 
 // SameOrigin reports whether two URLs have one scheme, host and port, so that a secret for one may go to the other.

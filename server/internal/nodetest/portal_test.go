@@ -110,7 +110,7 @@ func portalCalls(c *portalCase) {
 	c.admin.must(err)
 	may := map[string]bool{}
 	for _, row := range regexp.MustCompile("(?m)^\\| `(.*)` \\| (yes \\|$|everybody)").FindAllStringSubmatch(string(page), -1) {
-		may[row[1]] = true
+		may[row[1]] = !strings.Contains(row[1], "SignInService") // a link has no use for a sign-in
 	}
 	unseen := maps.Clone(may)
 	for _, call := range everyCall(c.t, c.nodes[0]) {
@@ -181,7 +181,7 @@ func portalFields(c *portalCase) {
 		`{"retry": {"max_attempts": 99}}`: "retry", `{"retry": null}`: "retry", `{"labels": {"tier": null}}`: "labels",
 		`{"http": {"signing": null}}`: "signing", `{"http": {"timeout": "600s"}}`: "timeout", `{"profile": "none"}`: "profile",
 		`{"subscribe": null}`: "subscribe", `{"subscribe": {"stream": "internal"}}`: "subscribe.stream",
-		`{"subscribe": {"attributes": null}}`: "attributes", `{"stream": {"name": "internal"}}`: "stream",
+		`{"subscribe": {"attributes": {"a": "b"}}}`: "attributes", `{"stream": {"name": "internal"}}`: "stream",
 		`{"http": {"secret_headers": {"X-Key": {"env": "SEALANE_SECRET_A"}}}}`:   "env",
 		`{"http": {"secret_headers": {"X-Key": {"file": "/run/secret"}}}}`:       "file",
 		`{"http": {"secret_headers": {"X-Key": {"encrypted": "sealed:00:AA"}}}}`: "encrypted",

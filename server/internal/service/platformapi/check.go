@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/sealane/sealane/internal/credential"
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/internal/shorter"
 	"github.com/sealane/sealane/server/internal/base/apierr"
@@ -39,8 +40,9 @@ const (
 )
 
 var (
-	hexColor  = regexp.MustCompile(`^#?([0-9a-f]{3}|[0-9a-f]{6})$`)
-	logoTypes = []string{"image/png", "image/jpeg", "image/webp"}
+	hexColor     = regexp.MustCompile(`^#?([0-9a-f]{3}|[0-9a-f]{6})$`)
+	awsPrincipal = regexp.MustCompile(`^arn:aws[a-z-]{0,16}:iam::[0-9]{12}:(root|(role|user)/[\w+=,.@/-]{1,576})$`)
+	logoTypes    = []string{"image/png", "image/jpeg", "image/webp"}
 )
 
 // validate checks a platform definition, and returns a normalized copy to store, with warnings.
@@ -122,6 +124,27 @@ func checkDocument(c *request.Checker, field, text string) string {
 	return text
 }
 
+func checkOffers(c *request.Checker, p *sealanev1.PortalSettings) {
+	var offers []string
+	for i, given := range p.Offers {
+		offer := strings.ReplaceAll(strings.ToLower(strings.TrimSpace(given)), "-", "_")
+		if !slices.Contains(credential.Offers, offer) {
+			c.Fail(fmt.Sprintf("portal.offers[%d]", i), "is %q, want one of %s", request.Clipped(given),
+				strings.Join(credential.Offers, ", "))
+			return
+		}
+		if !slices.Contains(offers, offer) {
+			offers = append(offers, offer)
+		}
+	}
+	p.Offers = offers
+	p.AwsPrincipal = strings.TrimSpace(p.AwsPrincipal)
+	if p.AwsPrincipal != "" && !awsPrincipal.MatchString(p.AwsPrincipal) {
+		c.Fail("portal.aws_principal", "must be the ARN of an IAM role, user or account, "+
+			"such as arn:aws:iam::123456789012:role/sealane")
+	}
+}
+
 func checkPortal(c *request.Checker, p *sealanev1.PortalSettings) {
 	p.Name = strings.TrimSpace(p.Name)
 	if len(p.Name) > maxNameBytes || !utf8.ValidString(p.Name) || strings.ContainsFunc(p.Name, request.IsControl) {
@@ -136,6 +159,7 @@ func checkPortal(c *request.Checker, p *sealanev1.PortalSettings) {
 		p.AccentColor = color(c, p.AccentColor)
 	}
 	p.DocsUrl = c.Link("portal.docs_url", p.DocsUrl)
+	checkOffers(c, p)
 	if len(p.Origins) > maxOrigins {
 		c.Fail("portal.origins", "has %d entries, the limit is %d", len(p.Origins), maxOrigins)
 		return

@@ -59,6 +59,7 @@ func (c *call) getPortal(*sealanev1.GetPortalRequest) (*sealanev1.GetPortalRespo
 		ExpiresAt:     &timestamppb.Timestamp{Seconds: c.link.Expires},
 		MaxEndpoints:  c.maxEndpoints(),
 	}
+	out.ExternalId = c.externalID(platform.Settings)
 	for _, name := range c.link.Streams {
 		found, err := c.inner.Stream.GetStream(c.ctx, &sealanev1.GetStreamRequest{Name: name})
 		if err == nil {

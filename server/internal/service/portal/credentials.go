@@ -1,7 +1,6 @@
 package portal
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
@@ -17,59 +16,36 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// secretHeaders returns the secret headers and labels to store for an endpoint. The platform's headers stay unchanged,
-// and the customer's are replaced by the requested ones. A customer's header that is requested without a value keeps
-// its stored value.
-func (c *call) secretHeaders(
-	current *sealanev1.Destination, want *sealanev1.HttpTarget,
-) (headers map[string]*sealanev1.SecretReference, labels map[string]string, err error) {
-	// The catalog checks this limit too, but only after the values have been encrypted.
-	if n := len(want.GetSecretHeaders()); n > catalog.MaxSecretHeaders {
-		return nil, nil, apierr.Invalid("http.secret_headers", "has %d headers, the limit is %d",
-			n, catalog.MaxSecretHeaders)
+// ownSecret returns the reference to store for a secret of one line that the customer gives. A secret that is requested
+// without a value keeps the stored one, which must be the customer's or nil.
+func (d *draft) ownSecret(field string, want, stored *sealanev1.SecretReference) (*sealanev1.SecretReference, error) {
+	if want.GetValue() == "" && stored != nil {
+		d.markOwn(stored.GetEncrypted())
+		return stored, nil
 	}
-	headers, stored := map[string]*sealanev1.SecretReference{}, map[string]*sealanev1.SecretReference{}
-	for name, ref := range current.GetHttp().GetSecretHeaders() {
-		stored[strings.ToLower(name)] = ref
-		if !credential.IsCustomers(current, ref) {
-			headers[name] = ref
-		}
-	}
-	var marks []string
-	for _, name := range slices.Sorted(maps.Keys(want.GetSecretHeaders())) {
-		field := "http.secret_headers." + request.Clipped(name)
-		ref := stored[strings.ToLower(name)]
-		if ref != nil && !credential.IsCustomers(current, ref) {
-			return nil, nil, apierr.Violated(apierr.ErrNotForPortal, field, "is set by the provider")
-		}
-		if value := want.GetSecretHeaders()[name].GetValue(); value != "" || ref == nil {
-			if ref, err = c.encrypt(field, value); err != nil {
-				return nil, nil, err
-			}
-		}
-		headers[name] = ref
-		marks = append(marks, catalog.SecretMark(ref.GetEncrypted()))
-	}
-	labels = map[string]string{}
-	maps.Copy(labels, current.GetLabels())
-	delete(labels, catalog.CustomerHeadersLabel)
-	if len(marks) > 0 {
-		labels[catalog.CustomerHeadersLabel] = strings.Join(marks, " ")
-	}
-	return headers, labels, nil
-}
-
-func (c *call) encrypt(field, value string) (*sealanev1.SecretReference, error) {
-	value = strings.TrimSpace(value)
+	value := strings.TrimSpace(want.GetValue())
 	if value == "" || len(value) > secret.MaxBytes || strings.ContainsFunc(value, request.IsControl) {
 		return nil, apierr.Invalid(field, "needs a value of 1 to %d bytes on one line", secret.MaxBytes)
 	}
-	ring, err := c.inner.Ring(c.ctx, "a secret header")
+	return d.encrypt(value)
+}
+
+// encrypt encrypts a secret of the customer, and marks it as such.
+func (d *draft) encrypt(value string) (*sealanev1.SecretReference, error) {
+	ring, err := d.inner.Ring(d.ctx, "a customer's secret")
 	if err != nil {
 		return nil, err
 	}
-	sealed, err := ring.Seal(c.link.Namespace, value)
+	sealed, err := ring.Seal(d.link.Namespace, value)
+	d.markOwn(sealed)
 	return &sealanev1.SecretReference{Source: &sealanev1.SecretReference_Encrypted{Encrypted: sealed}}, err
+}
+
+// markOwn records that credentials are the customer's. Each is a ciphertext, or the ARN of a role.
+func (d *draft) markOwn(credentials ...string) {
+	for _, text := range credentials {
+		d.marks = append(d.marks, catalog.SecretMark(text))
+	}
 }
 
 // hasPlatformCredentials reports whether requests to the endpoint carry a secret that the customer did not supply.
@@ -78,6 +54,9 @@ func (c *call) encrypt(field, value string) (*sealanev1.SecretReference, error) 
 func hasPlatformCredentials(d *sealanev1.Destination) bool {
 	if d == nil {
 		return false
+	}
+	if d.GetSqs() != nil {
+		return !hasOwnQueueAccess(d)
 	}
 	rest := proto.CloneOf(d)
 	rest.GetHttp().Signing = nil

@@ -9,10 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sealane/sealane/catalog"
-	"github.com/sealane/sealane/internal/credential"
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/server/internal/base/apierr"
-	"github.com/sealane/sealane/server/internal/mapping/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/mapping/changes"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
@@ -23,11 +21,19 @@ import (
 // maxEditTries bounds how often an edit starts again because another call changed the endpoint first.
 const maxEditTries = 8
 
-// settable lists the endpoint fields that a portal link may set, as update mask paths.
-var settable = []string{
-	"description", "http.url", "http.headers", "http.secret_headers", "subscribe.stream", "subscribe.event_types",
-	"switched_off",
-}
+// The endpoint fields that a portal link may set, as update mask paths: the common ones, and those of each kind.
+var (
+	commonPaths = []string{
+		"description", "subscribe.stream", "subscribe.event_types", "subscribe.attributes", "switched_off",
+	}
+	webhookPaths = []string{
+		"http.url", "http.headers", "http.secret_headers", "http.oauth2", "http.tls.client_cert", "http.tls.client_key",
+	}
+	queuePaths = []string{
+		"sqs.queue_url", "sqs.region", "sqs.access_key_id", "sqs.secret_access_key", "sqs.role_arn", "sqs.encoding",
+	}
+	settable = slices.Concat(commonPaths, webhookPaths, queuePaths)
+)
 
 // applyEndpoint creates an endpoint, or replaces its settable fields and keeps all others. As in an ordinary
 // ApplyDestination, an omitted description, subscribe or switched_off keeps its value.
@@ -124,45 +130,14 @@ func patch(want, from *sealanev1.Destination, mask []string) error {
 			return apierr.Invalid("update_mask", "is refused: %v", err)
 		}
 		within := func(field string) bool { return strings.HasPrefix(path.String()+".", field+".") }
-		if !slices.ContainsFunc(settable, within) && !slices.Contains(strings.Fields(endpointFields), path.String()) {
+		whole := slices.Contains(strings.Fields(endpointFields), path.String()) || path.String() == "http.tls"
+		if !slices.ContainsFunc(settable, within) && !whole {
 			return apierr.Violated(apierr.ErrNotForPortal, request.Clipped(path.String()),
 				"cannot be set with a portal link")
 		}
 		path.Copy(want.ProtoReflect(), from.ProtoReflect())
 	}
 	return nil
-}
-
-// settings returns the settable fields of want as they are to be stored. current is nil for a new endpoint.
-func (c *call) settings(current, want *sealanev1.Destination) (*sealanev1.Destination, error) {
-	stream := want.GetSubscribe().GetStream()
-	if !slices.Contains(c.link.Streams, stream) {
-		return nil, apierr.Violated(apierr.ErrNotForPortal, "subscribe.stream",
-			"must be one of the link's: "+strings.Join(c.link.Streams, ", "))
-	}
-	// An endpoint that carries the platform's credentials must keep its URL's origin. Otherwise a customer could point
-	// the endpoint at its own server and read those credentials.
-	if hasPlatformCredentials(current) && !credential.SameOrigin(current.GetHttp().GetUrl(), want.GetHttp().GetUrl()) {
-		return nil, apierr.Violated(apierr.ErrNotForPortal, "http.url",
-			"must keep its scheme, host and port, because the provider has given this endpoint credentials")
-	}
-	to := want.GetHttp().GetUrl()
-	if _, refused := kinds.RefusesURL(c.cfg, c.link.Namespace, to); refused && to != current.GetHttp().GetUrl() {
-		return nil, apierr.Invalid("http.url",
-			"leads to a private address; use one that can be reached from the internet")
-	}
-	secrets, labels, err := c.secretHeaders(current, want.GetHttp())
-	return &sealanev1.Destination{
-		Description: want.Description,
-		Labels:      labels,
-		SwitchedOff: want.SwitchedOff,
-		Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{
-			Url:           want.GetHttp().GetUrl(),
-			Headers:       want.GetHttp().GetHeaders(),
-			SecretHeaders: secrets,
-		}},
-		Subscribe: &sealanev1.Subscribe{Stream: stream, EventTypes: want.GetSubscribe().GetEventTypes()},
-	}, err
 }
 
 func (c *call) change(
@@ -178,16 +153,18 @@ func (c *call) change(
 	// A restored cluster puts earlier events through the filter again when it is resumed. A wider filter would send the
 	// customer events that the endpoint had skipped.
 	changes.KeepOrder(d.Subscribe, current.GetSubscribe())
-	sameTypes := slices.Equal(d.Subscribe.EventTypes, current.GetSubscribe().GetEventTypes())
-	if !sameTypes && c.groups.Paused.Load() {
-		return nil, apierr.Violated(apierr.ErrNotForPortal, "subscribe.event_types",
-			"cannot be changed until the provider resumes deliveries")
+	if field := changedFilter(current.GetSubscribe(), d.Subscribe); field != "" && c.groups.Paused.Load() {
+		return nil, forbidden(field, "cannot be changed until the provider resumes deliveries")
+	}
+	ofKind := webhookPaths
+	if d.GetSqs() != nil {
+		ofKind = queuePaths
 	}
 	return c.inner.Destination.UpdateDestination(c.ctx, &sealanev1.UpdateDestinationRequest{
 		Name:        current.GetName(),
 		Destination: d,
 		IfVersion:   &current.Version,
-		UpdateMask:  append(slices.Clone(settable), "labels"),
+		UpdateMask:  slices.Concat(commonPaths, ofKind, []string{"labels"}),
 	})
 }
 
@@ -201,6 +178,7 @@ func (c *call) create(
 		want.Subscribe = &sealanev1.Subscribe{
 			Stream:     c.link.Streams[0],
 			EventTypes: want.GetSubscribe().GetEventTypes(),
+			Attributes: want.GetSubscribe().GetAttributes(),
 		}
 	}
 	d, err := c.settings(nil, want)

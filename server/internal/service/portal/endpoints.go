@@ -15,7 +15,9 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-func isEndpoint(d *sealanev1.Destination) bool { return d.GetHttp() != nil && d.GetSubscribe() != nil }
+func isEndpoint(d *sealanev1.Destination) bool {
+	return (d.GetHttp() != nil || d.GetSqs() != nil) && d.GetSubscribe() != nil
+}
 
 // sees reports whether a destination is one of the link's endpoints.
 func (c *call) sees(d *sealanev1.Destination) bool {
@@ -49,8 +51,8 @@ func noEndpoint(name string) error {
 	return &notFound{fmt.Errorf("%w: %q", apierr.ErrDestinationNotFound, request.Clipped(name))}
 }
 
-// view returns an endpoint as the customer may see it. The platform's default headers and secret headers are removed,
-// and only the names of the customer's own secret headers remain.
+// view returns an endpoint as the customer may see it. The platform's default headers, credentials and filters are
+// removed. Of the customer's own secrets, only the fact remains that they are set.
 func view(d *sealanev1.Destination) *sealanev1.Destination {
 	out := proto.CloneOf(d)
 	maps.DeleteFunc(out.GetHttp().GetSecretHeaders(), func(_ string, ref *sealanev1.SecretReference) bool {
@@ -59,6 +61,22 @@ func view(d *sealanev1.Destination) *sealanev1.Destination {
 	maps.DeleteFunc(out.GetHttp().GetHeaders(), func(name, _ string) bool {
 		return slices.Contains(d.GetSetByPlatform(), "http.headers."+name)
 	})
+	if h := out.GetHttp(); h != nil {
+		if !credential.IsCustomers(d, h.GetOauth2().GetClientSecret()) {
+			h.Oauth2 = nil
+		}
+		if !hasOwnCertificate(d) {
+			h.Tls = nil
+		}
+	}
+	if queue := out.GetSqs(); queue != nil && !hasOwnQueueAccess(d) {
+		queue.AccessKeyId = ""
+		queue.SecretAccessKey = nil
+		queue.RoleArn = ""
+	}
+	if out.Subscribe != nil {
+		out.Subscribe.Attributes, _ = splitFilters(d)
+	}
 	shown.strip(out.ProtoReflect())
 	return out
 }
@@ -145,6 +163,8 @@ func (c *call) listSummaries(
 					summary.Lane = &sealanev1.Lane{Destination: d.GetName(), Gate: sealanev1.Gate_OPEN}
 				}
 				c.nameWhoPaused(summary.GetLane())
+				_, ofPlatform := splitFilters(d) // the customer sees its own filters in the endpoint
+				summary.AttributeFilter = len(ofPlatform) > 0
 				out.Destinations = append(out.Destinations, summary)
 			}
 		}

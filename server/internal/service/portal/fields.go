@@ -12,7 +12,15 @@ var operationKinds = []string{"pause_lane", "resume_lane", "replay", "recover", 
 
 // endpointFields lists the Destination fields that a token may send and see. It includes output-only fields, so that a
 // definition that was read can be applied again.
-const endpointFields = "name description http subscribe switched_off version created_at retry_pace"
+const endpointFields = "name description http sqs subscribe switched_off version created_at retry_pace"
+
+// The fields of an endpoint's parts that a token may send and see.
+const (
+	httpFields   = "url headers secret_headers oauth2 tls"
+	oauth2Fields = "token_url client_id client_secret scopes params"
+	tlsFields    = "client_cert client_key"
+	sqsFields    = "queue_url region access_key_id secret_access_key role_arn encoding"
+)
 
 // accepted lists, by message type, the request fields that a portal token may set.
 var accepted = fieldsOf(map[protoreflect.Name]string{
@@ -24,9 +32,12 @@ var accepted = fieldsOf(map[protoreflect.Name]string{
 	"RotateSecretRequest":      "name grace reason request_id force",
 	"RevealSecretRequest":      "name",
 	"Destination":              endpointFields,
-	"HttpTarget":               "url headers secret_headers",
+	"HttpTarget":               httpFields,
+	"HttpOAuth2":               oauth2Fields,
+	"HttpTls":                  tlsFields,
+	"SqsTarget":                sqsFields,
 	"SecretReference":          "value",
-	"Subscribe":                "stream event_types",
+	"Subscribe":                "stream event_types attributes",
 
 	"ListDestinationSummariesRequest": "name_prefix page_size page_token",
 	"ListLanesRequest":                "destination",
@@ -52,11 +63,11 @@ var accepted = fieldsOf(map[protoreflect.Name]string{
 // alone.
 var shown = fieldsOf(map[protoreflect.Name]string{
 	"GetPortalResponse": "namespace expires_at streams max_endpoints rights event_types portal https_only " +
-		"theme return_url reveal_secrets renews",
+		"theme return_url reveal_secrets renews external_id",
 	"GetCallerResponse": "name namespace roles operations",
 	"Stream":            "name event_types notifications",
 	"CatalogEventType":  "name description example schema deprecated",
-	"PortalSettings":    "name logo accent_color docs_url",
+	"PortalSettings":    "name logo accent_color docs_url offers aws_principal",
 	"EventType":         "name description",
 
 	"ListDestinationsResponse":  "destinations next_page_token",
@@ -68,8 +79,11 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 	"RevealSecretResponse":      "secret version secrets",
 	"RevealedSecret":            "scheme header secret",
 	"Destination":               endpointFields,
-	"HttpTarget":                "url headers secret_headers",
-	"Subscribe":                 "stream event_types",
+	"HttpTarget":                httpFields,
+	"HttpOAuth2":                oauth2Fields,
+	"HttpTls":                   tlsFields,
+	"SqsTarget":                 sqsFields,
+	"Subscribe":                 "stream event_types attributes",
 
 	"ListDestinationSummariesResponse": "destinations next_page_token",
 	"DestinationSummary":               "name totals lane switched_off attribute_filter",

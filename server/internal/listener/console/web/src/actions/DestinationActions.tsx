@@ -22,7 +22,7 @@ export const recoverAction = (name: string): Action => ({ label: "Recover", open
 export const openClusterAction: Action = { label: "Open the cluster", opens: link(["cluster"]), fits: true };
 
 export function DestinationActions({ destination, lanes }: { destination: Destination; lanes: Lane[] }) {
-  const { name, http, switched_off: off, subscribe, uncertainty } = destination;
+  const { name, http, sqs, switched_off: off, subscribe, uncertainty } = destination;
   const { may, hasRole } = useRights();
   const admin = hasRole("admin");
   const pending = sum(lanes, (lane) => lane.pending);
@@ -52,7 +52,7 @@ export function DestinationActions({ destination, lanes }: { destination: Destin
       !off && { label: "Send a test message", opens: <TestMessageDialog destination={name} />, fits: true },
     may("cancel_messages") && pending > 0 && cancelAction({ destination: name }),
     admin && { label: "Edit", opens: link(["destinations", name, "edit"]) },
-    admin && http?.signing && { label: "Rotate secret", opens: <AuditedRotation name={name} /> },
+    admin && (http ?? sqs)?.signing && { label: "Rotate secret", opens: <AuditedRotation name={name} /> },
     admin && { label: "Delete", opens: <DeleteDialog name={name} pending={pending} />, danger: true },
   ];
   return <Actions offers={offers} />;

@@ -474,6 +474,7 @@ export type Destination = {
   redis?: RedisTarget;
   grpc?: GrpcTarget;
   stream?: StreamTarget;
+  sqs?: SqsTarget;
   retry?: RetryPolicy;
   uncertainty?: UncertaintyPolicy;
   lane?: LaneLimits;
@@ -498,6 +499,7 @@ export type Destination = {
   set_by_profile: string[];
   set_by_platform: string[];
   retry_pace: string;
+  external_id: string;
 };
 export type DestinationCount = {
   destination: string;
@@ -746,6 +748,7 @@ export type GetPortalResponse = {
   return_url: string;
   reveal_secrets: boolean;
   renews: boolean;
+  external_id: string;
 };
 export type GetStreamResponse = {
   stream?: Stream;
@@ -1137,6 +1140,7 @@ export type Namespace = {
   paused?: AuditRecord;
   suspended?: AuditRecord;
   delete_at?: string;
+  external_id: string;
 };
 export type NamespaceChange = {
   description: string;
@@ -1352,6 +1356,8 @@ export type PortalSettings = {
   accent_color: string;
   docs_url: string;
   origins: string[];
+  offers: string[];
+  aws_principal: string;
 };
 export type PreflightAnswer = {
   question: PreflightQuestion;
@@ -1733,6 +1739,17 @@ export type SideEffect = "SIDE_EFFECT_UNSPECIFIED" | "PUBLISHED" | "NOT_PUBLISHE
 export type Snapshot = {
   shard: number;
 };
+export type SqsTarget = {
+  queue_url: string;
+  region: string;
+  access_key_id: string;
+  secret_access_key?: SecretReference;
+  role_arn: string;
+  encoding: string;
+  timeout: string;
+  signing?: HttpSigning;
+  webhook_id: WebhookId;
+};
 export type StandardWebhooks = {
   secret?: SecretReference;
   previous_secret?: SecretReference;
@@ -1748,6 +1765,7 @@ export type StartSignInRequest = {
   code_challenge: string;
   silent: boolean;
   device: boolean;
+  other_account: boolean;
 };
 export type StartSignInResponse = {
   url: string;

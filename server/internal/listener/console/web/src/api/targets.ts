@@ -2,9 +2,12 @@ import { api, find } from "./client";
 import { useQuery } from "./query";
 import type { Attempt, Destination, Generation, MessageSummary } from "./schema";
 
+/** The URL of a webhook or a queue. */
+export const addressOf = (destination?: Destination) => destination?.http?.url ?? destination?.sqs?.queue_url;
+
 async function load(url: string) {
   const destination = await find<Destination>(url);
-  return destination?.http?.url ?? destination?.target_description ?? "";
+  return addressOf(destination) ?? destination?.target_description ?? "";
 }
 
 /** Where a version of a destination sends. A consumer group has no target, and an old version may be gone. */

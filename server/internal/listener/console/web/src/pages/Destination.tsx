@@ -92,7 +92,8 @@ function Totals({ destination, lanes }: { destination: string; lanes: Lane[] }) 
 const schemes: Record<string, string> = { standard_webhooks: "Standard Webhooks", hmac: "HMAC" };
 
 function Settings({ destination }: { destination: Destination }) {
-  const { http, lane, uncertainty, subscribe } = destination;
+  const { lane, uncertainty, subscribe } = destination;
+  const signable = destination.http ?? destination.sqs;
   return (
     <Card
       title="Settings"
@@ -110,8 +111,8 @@ function Settings({ destination }: { destination: Destination }) {
           Profile: destination.profile !== "none" && destination.profile,
           "If uncertain": uncertainty?.on_uncertain === "retry" ? "Send again" : "Hold for a decision",
           Signing:
-            http &&
-            (Object.keys(http.signing ?? {})
+            signable &&
+            (Object.keys(signable.signing ?? {})
               .map((scheme) => schemes[scheme] ?? scheme)
               .join(" and ") ||
               "None"),

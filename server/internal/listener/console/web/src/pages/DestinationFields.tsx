@@ -1,4 +1,4 @@
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { type Draft, isDraft, valueAt, withValue } from "../lib/draft";
 import { words } from "../lib/format";
 import { SelectField, TextField } from "../ui/controls";
@@ -21,6 +21,7 @@ const kinds = {
   nats: "NATS JetStream",
   redis: "Redis stream",
   grpc: "gRPC",
+  sqs: "Amazon SQS",
   stream: "Sealane stream",
 };
 
@@ -37,6 +38,10 @@ const targetFields: Field[] = [
   { path: "redis.stream", label: "Stream key" },
   { path: "grpc.address", label: "Address", placeholder: "host:443" },
   { path: "grpc.method", label: "Method", placeholder: "/package.Service/Method" },
+  { path: "sqs.queue_url", label: "Queue URL", placeholder: "https://sqs.eu-west-1.amazonaws.com/123456789012/orders" },
+  { path: "sqs.region", label: "Region", placeholder: "The one in the URL", required: false },
+  { path: "sqs.role_arn", label: "Role ARN", hint: "Or give an access key.", required: false },
+  { path: "sqs.access_key_id", label: "Access key ID", required: false },
   { path: "stream.name", label: "Stream" },
 ];
 
@@ -84,8 +89,9 @@ export function DestinationFields({ isNew, ...form }: Props & { isNew: boolean }
         {targetFields
           .filter(({ path }) => path.startsWith(`${kind}.`))
           .map((field) => (
-            <Input key={field.path} {...form} {...field} required />
+            <Input key={field.path} {...form} required {...field} />
           ))}
+        {kind === "sqs" && <SecretAccessKey {...form} />}
         {kind === "http" && <Signing {...form} />}
       </Card>
       <Card title="Delivery" padded>
@@ -105,6 +111,29 @@ export function DestinationFields({ isNew, ...form }: Props & { isNew: boolean }
         <Uncertainty {...form} />
       </Card>
     </>
+  );
+}
+
+/** An empty field keeps the stored secret, unless the access key is gone. */
+function SecretAccessKey({ draft, onDraft }: Props) {
+  const path = "sqs.secret_access_key";
+  const [stored] = useState(valueAt(draft, path));
+  const [typed, setTyped] = useState("");
+  const hasKey = Boolean(valueAt(draft, "sqs.access_key_id"));
+  useEffect(() => {
+    const secret = typed ? { value: typed } : stored;
+    onDraft(withValue(draft, path, hasKey ? secret : undefined));
+  }, [typed, hasKey]);
+  if (!hasKey) return null;
+  return (
+    <TextField
+      label="Secret access key"
+      type="password"
+      placeholder={stored ? "Unchanged" : undefined}
+      required={!stored}
+      value={typed}
+      onValue={setTyped}
+    />
   );
 }
 

@@ -1,4 +1,5 @@
 import type { EventFate } from "../api/schema";
+import { addressOf } from "../api/targets";
 import { useTraces } from "../api/traces";
 import { link } from "../lib/router";
 import { State } from "../ui/Badge";
@@ -18,7 +19,7 @@ export function Absences({ idOrKey, endpoint }: { idOrKey: string; endpoint?: st
       title: "Endpoint",
       cell: ({ destination }) => (
         <a href={link(["endpoints", destination])}>
-          {endpoints?.find(({ name }) => name === destination)?.http?.url ?? destination}
+          {addressOf(endpoints?.find(({ name }) => name === destination)) ?? destination}
         </a>
       ),
     },

@@ -4,6 +4,7 @@ import { switchAction } from "../actions/Switch";
 import { api } from "../api/client";
 import { useQuery } from "../api/query";
 import type { Destination, DestinationSummary, ListMessagesResponse } from "../api/schema";
+import { addressOf } from "../api/targets";
 import { History } from "../history/History";
 import { link } from "../lib/router";
 import { Actions } from "../ui/Actions";
@@ -21,6 +22,7 @@ import {
 } from "./dialogs";
 import { eventTypesText, useSummary } from "./Endpoints";
 import { Events } from "./Events";
+import { filterRows } from "./Filters";
 import { KeptEvents } from "./KeptEvents";
 import { Link, reason, useMay } from "./session";
 import { type Health, HealthBadge, hasFailed, healthOf } from "./words";
@@ -40,7 +42,7 @@ export function EndpointPage({ name }: { name: string }) {
       {(endpoint) => (
         <>
           <PageHeader
-            title={endpoint.http?.url ?? name}
+            title={addressOf(endpoint) ?? name}
             parent={toEndpoints}
             badge={health && <HealthBadge health={health} />}
             about={endpoint.description}
@@ -92,12 +94,20 @@ function EndpointActions({ endpoint, health: { state } }: Props & { health: Heal
 }
 
 function Settings({ endpoint, summary }: Props & { summary?: DestinationSummary }) {
-  const { http } = endpoint;
+  const { http, sqs, subscribe } = endpoint;
   return (
     <Card title="Settings" padded>
       <Facts
         of={{
           Receives: eventTypesText(endpoint, summary),
+          Filters: filterRows(subscribe)
+            .map(({ name, values }) => `${name}: ${values}`)
+            .join("; "),
+          "IAM role": sqs?.role_arn,
+          "Access key": sqs?.access_key_id,
+          Encoding: sqs?.encoding,
+          OAuth2: http?.oauth2 && `${http.oauth2.client_id} at ${http.oauth2.token_url}`,
+          "Client certificate": http?.tls?.client_cert && "Set",
           Headers: Object.keys({ ...http?.headers, ...http?.secret_headers })
             .sort()
             .join(", "),

@@ -4,6 +4,7 @@ import { api, hasStatus, request } from "../api/client";
 import { randomHex } from "../api/operations";
 import { useQuery } from "../api/query";
 import type { ApplyDestinationResponse, Destination } from "../api/schema";
+import { addressOf } from "../api/targets";
 import { sentence } from "../lib/format";
 import { link, navigate } from "../lib/router";
 import { CheckField, SelectField, TextField } from "../ui/controls";
@@ -11,15 +12,21 @@ import { openLastingDialog } from "../ui/Dialog";
 import { Form } from "../ui/Form";
 import { Card, PageHeader } from "../ui/layout";
 import { Loaded, Notice } from "../ui/states";
+import { AuthenticationFields, authenticationSettings, authenticationValues } from "./Authentication";
 import { choicesOf, TypeChoice } from "./Catalog";
 import { toEndpoints } from "./Endpoint";
 import { useEndpoints, useSummary } from "./Endpoints";
+import { FilterFields, filterRows, filterSettings } from "./Filters";
 import { HeaderFields, headerRows, headerSettings } from "./Headers";
+import { QueueFields, queueSettings, queueValues } from "./Queue";
 import { useForm } from "./renewal";
-import { Link, useCatalog } from "./session";
+import { Link, useCatalog, useOffer } from "./session";
 
 /** The API's limit for one filter. */
 const maxTypes = 64;
+
+const kinds = { http: "A URL of yours (webhook)", sqs: "A queue in Amazon SQS" };
+const exampleQueue = "https://sqs.eu-west-1.amazonaws.com/123456789012/events";
 
 export const NewEndpointPage = () => <Editor />;
 
@@ -35,6 +42,19 @@ const fieldNames: [RegExp, string][] = [
   [/\bhttp\.url\b/g, "the URL"],
   [/\bhttp\.(secret_)?headers\W?/g, "header "],
   [/\bsubscribe\.event_types(\[\d+\])?/g, "an event type"],
+  [/\bsubscribe\.attributes\./g, "the filter on "],
+  [/\bsubscribe\.attributes\b/g, "the list of filters"],
+  [/\bhttp\.oauth2\.token_url\b/g, "the token URL"],
+  [/\bhttp\.oauth2\.client_id\b/g, "the client ID"],
+  [/\bhttp\.oauth2\.client_secret\b/g, "the client secret"],
+  [/\bhttp\.oauth2(\.\S+)?/g, "OAuth2"],
+  [/\bhttp\.tls\.client_cert\b/g, "the certificate"],
+  [/\bhttp\.tls\.client_key\b/g, "the private key"],
+  [/\b(sqs\.)?queue_url\b/g, "the queue URL"],
+  [/\bsqs\.region\b/g, "the region"],
+  [/\bsqs\.role_arn\b/g, "the role ARN"],
+  [/\bsqs\.access_key_id\b/g, "the access key ID"],
+  [/\bsqs\.secret_access_key\b/g, "the secret access key"],
 ];
 
 /** Rewords a refusal or a warning for someone who sees the form and not the API. */
@@ -54,30 +74,38 @@ const canonical = (url: string) => (URL.canParse(url) ? new URL(url).href : url)
 const sameUrl = (stored: string, typed: string) => canonical(stored) === canonical(withScheme(typed.trim()));
 const listOf = (text: string) => text.split(/[\s,]+/).filter(Boolean);
 
-function initialValues(stream: string, catalog: string[], original?: Destination) {
+function initialValues(stream: string, catalog: string[], offersRole: boolean, original?: Destination) {
   const types = original?.subscribe?.event_types ?? [];
   return {
     name: original?.name ?? `ep-${randomHex()}`,
     version: original?.version ?? 0,
-    url: original?.http?.url ?? "",
+    kind: original?.sqs ? "sqs" : "http",
+    url: addressOf(original) ?? "",
     description: original?.description ?? "",
     stream,
     all: !types.length,
     ticked: types.filter((type) => catalog.includes(type)),
     others: types.filter((type) => !catalog.includes(type)).join(", "),
     headers: headerRows(original?.http),
+    authentication: authenticationValues(original?.http),
+    queue: queueValues(original?.sqs, offersRole),
+    filters: filterRows(original?.subscribe),
     paused: false,
   };
 }
 
 function Editor({ original }: { original?: Destination }) {
-  const { streams, https_only, reveal_secrets } = useContext(Link);
+  const { streams, https_only, reveal_secrets, external_id } = useContext(Link);
+  const offersQueue = useOffer("sqs");
+  const offersFilters = useOffer("attribute_filters");
   const first = original?.subscribe?.stream ?? streams[0]?.name ?? "";
   const known = choicesOf(useCatalog(first));
-  const [values, set] = useForm(() => initialValues(first, known, original));
-  const { name, version, url, description, stream, all, ticked, others, headers, paused } = values;
+  const [values, set] = useForm(() => initialValues(first, known, Boolean(external_id), original));
+  const { name, version, url, description, stream, all, ticked, others, paused } = values;
+  const { kind, headers, authentication, queue, filters } = values;
+  const isQueue = kind === "sqs";
   const catalog = useCatalog(stream);
-  const twin = useEndpoints()?.find((other) => other.name !== name && sameUrl(other.http?.url ?? "", url));
+  const twin = useEndpoints()?.find((other) => other.name !== name && sameUrl(addressOf(other) ?? "", url));
   const filtered = useSummary(original?.name)?.attribute_filter;
   const offered = catalog.filter(
     (type) => !type.deprecated || ticked.includes(type.name) || original?.subscribe?.event_types.includes(type.name),
@@ -91,10 +119,14 @@ function Editor({ original }: { original?: Destination }) {
       throw new Error(
         `Choose at most ${maxTypes} event types, or all events. ${event_types.length} are chosen. “All of” a group counts as one.`,
       );
+    const address = withScheme(url.trim());
+    const settings = isQueue
+      ? queueSettings(address, queue)
+      : { url: address, ...headerSettings(headers), ...authenticationSettings(authentication, original?.http) };
     const endpoint = {
       description,
-      http: { url: withScheme(url.trim()), ...headerSettings(headers) },
-      subscribe: { stream, event_types },
+      [kind]: settings,
+      subscribe: { stream, event_types, attributes: filterSettings(filters) },
     };
     const target = api(["destinations", name], { if_version: String(version), paused });
     const saved = await request<ApplyDestinationResponse>("PUT", target, endpoint).catch((error) =>
@@ -127,9 +159,12 @@ function Editor({ original }: { original?: Destination }) {
       />
       <Form label={original ? "Save" : "Add"} submit={save} cancel={() => navigate(parent.href)}>
         <Card padded>
+          {!original && offersQueue && (
+            <SelectField label="Send to" options={kinds} value={kind} onValue={(kind) => set({ kind })} />
+          )}
           <TextField
-            label="URL"
-            placeholder="https://example.com/webhooks"
+            label={isQueue ? "Queue URL" : "URL"}
+            placeholder={isQueue ? exampleQueue : "https://example.com/webhooks"}
             hint={https_only ? "It must begin with https://." : undefined}
             required
             value={url}
@@ -156,6 +191,9 @@ function Editor({ original }: { original?: Destination }) {
             />
           )}
         </Card>
+        {isQueue && (
+          <QueueFields url={url} values={queue} onValues={(queue) => set({ queue })} stored={original?.sqs} />
+        )}
         <Card title="Events" padded>
           {!original && streams.length > 1 && (
             <SelectField
@@ -187,7 +225,17 @@ function Editor({ original }: { original?: Destination }) {
             />
           )}
         </Card>
-        <HeaderFields rows={headers} onRows={(headers) => set({ headers })} />
+        {(offersFilters || filters.length > 0) && (
+          <FilterFields rows={filters} onRows={(filters) => set({ filters })} />
+        )}
+        {!isQueue && <HeaderFields rows={headers} onRows={(headers) => set({ headers })} />}
+        {!isQueue && (
+          <AuthenticationFields
+            values={authentication}
+            onValues={(authentication) => set({ authentication })}
+            stored={original?.http}
+          />
+        )}
       </Form>
     </div>
   );

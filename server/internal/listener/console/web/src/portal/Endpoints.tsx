@@ -2,6 +2,7 @@ import { useContext } from "preact/hooks";
 import { api, get } from "../api/client";
 import { useQuery } from "../api/query";
 import type { Destination, DestinationSummary, ListDestinationSummariesResponse } from "../api/schema";
+import { addressOf } from "../api/targets";
 import { plural } from "../lib/format";
 import { link } from "../lib/router";
 import { Card, PageHeader } from "../ui/layout";
@@ -30,12 +31,13 @@ async function load(): Promise<Row[]> {
   ]);
   return endpoints
     .map((endpoint) => ({ endpoint, summary: summaries.find(({ name }) => name === endpoint.name) }))
-    .sort((a, b) => (a.endpoint.http?.url ?? "").localeCompare(b.endpoint.http?.url ?? ""));
+    .sort((a, b) => (addressOf(a.endpoint) ?? "").localeCompare(addressOf(b.endpoint) ?? ""));
 }
 
 export function eventTypesText({ subscribe }: Destination, summary?: DestinationSummary) {
   const types = subscribe?.event_types.join(", ");
-  return summary?.attribute_filter ? `${types || "All types"}, with a filter on attributes` : types || "All events";
+  const filtered = summary?.attribute_filter || Object.keys(subscribe?.attributes ?? {}).length > 0;
+  return filtered ? `${types || "All types"}, with a filter on attributes` : types || "All events";
 }
 
 /** Of all names with a prefix, the prefix itself comes first. */
@@ -53,7 +55,7 @@ const columns: Column<Row>[] = [
     title: "Endpoint",
     cell: ({ endpoint }) => (
       <>
-        <a href={link(["endpoints", endpoint.name])}>{endpoint.http?.url}</a>
+        <a href={link(["endpoints", endpoint.name])}>{addressOf(endpoint)}</a>
         <small>{endpoint.description}</small>
       </>
     ),

@@ -18,7 +18,7 @@ import { Loaded, Notice } from "../ui/states";
 import { Code, Copyable, Time } from "../ui/values";
 import { ResendDialog, SendNowDialog } from "./dialogs";
 import { useMay } from "./session";
-import { DeliveryBadge, failureText, laneErrorText, resendText, waitText } from "./words";
+import { answerText, DeliveryBadge, laneErrorText, resendText, waitText } from "./words";
 
 export function EventPage({ id }: { id: string }) {
   return (
@@ -143,7 +143,7 @@ function AttemptStep({ attempt: { number, outcome, admitted_at, request_headers 
   const evidence = outcome?.evidence;
   const answered = Object.entries(evidence?.details ?? {}).map((header) => header.join(": "));
   const redirect = evidence?.details.Location;
-  const what = failureText(evidence?.status ? `HTTP_${evidence.status}` : (evidence?.error_class ?? ""));
+  const what = answerText(evidence?.status, evidence?.error_class);
   return (
     <Step
       tone={toneOf(result)}

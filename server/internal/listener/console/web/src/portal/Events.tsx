@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import { usePage } from "../api/query";
 import type { Destination, DestinationSummary, MessageSummary } from "../api/schema";
-import { useRowTargets } from "../api/targets";
+import { addressOf, useRowTargets } from "../api/targets";
 import { ChosenBar, NoneKept, useBarList } from "../history/ChosenBar";
 import { link, useParams } from "../lib/router";
 import { Badge } from "../ui/Badge";
@@ -85,7 +85,7 @@ export function Events({ endpoint, totals }: { endpoint?: Destination; totals?: 
     rowsOf,
   );
   const targetOf = useRowTargets(query.data?.rows);
-  const columns = columnsFor((row) => (targetOf(row) === endpoint?.http?.url ? undefined : targetOf(row)));
+  const columns = columnsFor((row) => (targetOf(row) === addressOf(endpoint) ? undefined : targetOf(row)));
   // The totals know no filter, so beside one they would contradict the list.
   const counts =
     searching || bar ? {} : { pending: totals?.pending, DEAD_LETTERED: totals?.dead_letters, EXPIRED: totals?.expired };

@@ -13,7 +13,12 @@ export const Link = createContext<GetPortalResponse>({
   return_url: "",
   reveal_secrets: false,
   renews: false,
+  external_id: "",
 });
+
+/** Tells whether the provider lets its customers set something up. */
+export const useOffer = (offer: "sqs" | "oauth2" | "client_certificate" | "attribute_filters") =>
+  useContext(Link).portal?.offers.includes(offer) ?? false;
 
 /** Tells which controls to offer. The server decides what is allowed. */
 export const useMay = (right: "edit" | "operate" | "test") => useContext(Link).rights.includes(right);

@@ -21,13 +21,30 @@ const failures: Record<string, string> = {
   DIAL_UNREACHABLE: "Your server could not be reached",
   DNS: "The host name could not be resolved",
   HEALTH_CHECK: "Your server's health check failed",
+  OAUTH2_TOKEN: "Your OAuth2 server gave no token; check the token URL, the client ID and the secret",
   ORDERING_KEY: "It waited for an earlier event that had to arrive first",
   PAUSED: "The endpoint was paused",
   RECOVERY: "The request was interrupted on the sender's side",
   RESPONSE_GARBLED: "Your server's answer was not valid HTTP",
+  SQS_ACCESS_DENIED: "SQS denied access; the role or the access key needs sqs:SendMessage on the queue",
+  SQS_CREDENTIALS: "SQS did not accept the credentials; check the access key and its secret",
+  SQS_EMPTY_PAYLOAD: "The event is empty, and SQS takes no empty message",
+  SQS_INVALID_CHARACTER: "The event has bytes that SQS does not take; choose base64 for this endpoint",
+  SQS_KMS: "SQS could not use the queue's KMS key; the sender needs kms:GenerateDataKey and kms:Decrypt",
+  SQS_MESSAGE_REFUSED: "SQS refused this event",
+  SQS_NODE_IDENTITY: "The provider's access to AWS is not working",
+  SQS_QUEUE_MISSING: "The queue was not found; check its URL",
+  SQS_REFUSED: "The request was refused; check the queue's URL",
+  SQS_ROLE: "The role could not be assumed; check its ARN and its trust policy",
+  SQS_ROLE_UNGUARDED: "The role is not used, because its trust policy does not demand your external ID",
+  SQS_SERVER_ERROR: "SQS failed, and may have the event",
+  SQS_THROTTLED: "SQS asked for fewer requests",
+  SQS_TOO_LARGE: "The event is larger than SQS allows",
+  SQS_WRONG_DIGEST: "The answer did not confirm the event; check the queue's URL",
   SWITCHED_OFF: "The endpoint was switched off",
   TIMEOUT: "Your server did not answer in time",
   TLS: "The TLS handshake failed; check your server's certificate, TLS version and cipher suites",
+  TLS_CLIENT_CERTIFICATE: "Your server asked for a client certificate, and did not accept what it got",
   TLS_RENEGOTIATION: "Your server asked for TLS renegotiation, which is not supported",
 };
 
@@ -37,6 +54,13 @@ export function failureText(errorClass: string) {
   if (status) return `Your server answered with status ${status}`;
   return failures[errorClass] ?? (errorClass && `The request failed (${words(errorClass).toLowerCase()})`);
 }
+
+/** SQS answers most errors with status 400, so only the class says what is wrong. */
+const isOfQueue = (errorClass: string) => errorClass.startsWith("SQS_");
+
+/** What became of one request. */
+export const answerText = (status = 0, errorClass = "") =>
+  failureText(status && !isOfQueue(errorClass) ? `HTTP_${status}` : errorClass);
 
 /** The classes of an event that expired although nothing had failed. */
 const holds = ["ORDERING_KEY", "PAUSED", "SWITCHED_OFF"];
@@ -123,7 +147,8 @@ export const resendText = ({ state, earlier_delivery_at }: Delivery) =>
 /** Why a listed event has not arrived, unless its status code tells that. */
 export function causeText({ state, lane_error, last_status, last_error_class }: MessageSummary) {
   if (lane_error) return laneErrorText(lane_error);
-  return state === "DELIVERED" || last_status ? "" : failureText(last_error_class);
+  const toldByStatus = last_status && !isOfQueue(last_error_class);
+  return state === "DELIVERED" || toldByStatus ? "" : failureText(last_error_class);
 }
 
 /** Explains a failure that is not among an event's attempts. A status was the answer to another event. */

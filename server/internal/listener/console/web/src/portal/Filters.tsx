@@ -1,0 +1,62 @@
+import { randomHex } from "../api/operations";
+import type { Subscribe } from "../api/schema";
+import { Button, IconButton } from "../ui/controls";
+import { Card } from "../ui/layout";
+
+/** `stored` has the values that the text was made from. One of them may contain a comma. */
+type Row = { id: string; name: string; values: string; stored?: string[] };
+
+export const filterRows = (subscribe?: Subscribe): Row[] =>
+  Object.entries(subscribe?.attributes ?? {}).map(([name, list]) => {
+    const stored = list.map(String);
+    return { id: name, name, values: stored.join(", "), stored };
+  });
+
+function valuesOf({ values, stored }: Row) {
+  if (values === stored?.join(", ")) return stored;
+  return values
+    .split(",")
+    .map((value) => value.trim())
+    .filter(Boolean);
+}
+
+export function filterSettings(rows: Row[]) {
+  const names = rows.map(({ name }) => name.trim());
+  const twice = names.find((name, i) => names.indexOf(name) < i);
+  if (twice) throw new Error(`The attribute ${twice} is listed twice. Put its values in one row.`);
+  return Object.fromEntries(rows.map((row) => [row.name.trim(), valuesOf(row)]));
+}
+
+export function FilterFields({ rows, onRows }: { rows: Row[]; onRows: (rows: Row[]) => void }) {
+  const change = (row: Row, fields: Partial<Row>) =>
+    onRows(rows.map((one) => (one === row ? { ...row, ...fields } : one)));
+  const add = () => onRows([...rows, { id: randomHex(), name: "", values: "" }]);
+  return (
+    <Card title="Filters" aside={<Button onClick={add}>Add filter</Button>} padded>
+      <small>An event is sent only if it has each of these attributes, with one of the values.</small>
+      {rows.map((row, i) => (
+        <div key={row.id} class="header-row">
+          <input
+            aria-label={`Attribute of filter ${i + 1}`}
+            placeholder="Attribute"
+            required
+            value={row.name}
+            onInput={(event) => change(row, { name: event.currentTarget.value })}
+          />
+          <input
+            aria-label={`Values of filter ${i + 1}`}
+            placeholder="Values, separated by commas"
+            required
+            value={row.values}
+            onInput={(event) => change(row, { values: event.currentTarget.value })}
+          />
+          <IconButton
+            icon="close"
+            label={`Remove filter ${i + 1}`}
+            onClick={() => onRows(rows.filter((one) => one !== row))}
+          />
+        </div>
+      ))}
+    </Card>
+  );
+}
