@@ -17,7 +17,7 @@ async function token() {
 
 async function publishUntilRenewed(client) {
   const first = (await client.getCaller()).name;
-  while ((await client.getCaller()).name === first) await client.publish("orders", "x");
+  while ((await client.getCaller()).name === first) await client.publish({ stream: "orders", payload: "x" });
 }
 
 for (const options of [{ tokenFile }, { token }]) {
@@ -28,7 +28,7 @@ assert(asked >= 3, `asked ${asked} times`);
 
 const before = asked;
 const client = new Client(url, { tls, token });
-await Promise.all(Array.from({ length: 20 }, () => client.publish("orders", "x")));
+await Promise.all(Array.from({ length: 20 }, () => client.publish({ stream: "orders", payload: "x" })));
 assert(asked - before < 10, `asked ${asked - before} times`);
 
 const error = await new Client(url, { tls, token: () => "hunter2", timeout: 300 })

@@ -30,12 +30,12 @@ async def source_later() -> str:
 def publish_until_renewed(client: sealane.Client) -> None:
     first = client.get_caller()["name"]
     while client.get_caller()["name"] == first:
-        client.publish("orders", b"x")
+        client.publish(stream="orders", payload=b"x")
 
 
 async def with_tasks() -> None:
     async with sealane.AsyncClient(url, tls=tls, token=source_later) as client:
-        await asyncio.gather(*(client.publish("orders", b"x") for _ in range(20)))
+        await asyncio.gather(*(client.publish(stream="orders", payload=b"x") for _ in range(20)))
 
 
 for options in ({"token_file": path}, {"token": source}):
