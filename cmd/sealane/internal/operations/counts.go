@@ -168,7 +168,8 @@ func printLeftBySweep(a *cli.App, op *sealanev1.Operation) {
 	case strings.Contains(left, "uncertain"):
 		try = "a retry may still send those. Find them with `sealane message list --namespace NAME --state uncertain " +
 			"--event-type TYPE`, end each with `sealane uncertain resolve ID --namespace NAME --verdict dead-letter " +
-			"--reason TEXT`, and repeat this command until it leaves nothing"
+			"--reason TEXT`, and `sealane deadletter purge` it, or a recover would send it. " +
+			"Repeat this command until it leaves nothing"
 	}
 	fmt.Fprintf(a.Out, "  %-8s %s\n", "try", try)
 }
