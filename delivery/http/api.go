@@ -26,9 +26,10 @@ type API interface {
 type APIMessage struct {
 	*delivery.Request
 	WebhookID string
-	Signature string // as in the header webhook-signature; empty without signing secrets
-	Secret    string // the value of Spec.APISecret
-	Now       time.Time
+	// Sign returns the value of webhook-signature for a payload, which is empty without signing secrets.
+	Sign   func(payload []byte) string
+	Secret string // the value of Spec.APISecret
+	Now    time.Time
 }
 
 // APICall is one request to an API.
@@ -58,7 +59,7 @@ func (rc *reservedConn) buildCall(r *delivery.Request, now time.Time) (*APICall,
 	return rc.t.spec.API.Call(&APIMessage{
 		Request:   r,
 		WebhookID: id,
-		Signature: rc.secrets.signature(id, now, r.Payload),
+		Sign:      func(payload []byte) string { return rc.secrets.signature(id, now, payload) },
 		Secret:    rc.secrets.apiSecret,
 		Now:       now,
 	})

@@ -12,12 +12,12 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/internal/exportbody"
 )
 
 // errUnbuildable means that the message's own content cannot be put into an HTTP request (rule HTTP_H2).
@@ -29,7 +29,7 @@ const attributePrefix = "Sealane-Attr-"
 func (s *Spec) WebhookID(messageID string, generation uint32) string {
 	// An export (exp_) always includes the generation. Each dead letter of a message is exported separately, and an
 	// archive that deduplicates by ID would otherwise keep only the first.
-	if (s.IDPerMessage || s.IDPerEvent) && !strings.HasPrefix(messageID, "exp_") {
+	if (s.IDPerMessage || s.IDPerEvent) && !exportbody.IsExport(messageID) {
 		return messageID
 	}
 	b := make([]byte, 0, len(messageID)+11)

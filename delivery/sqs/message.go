@@ -14,6 +14,7 @@ import (
 
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/endpoint"
+	"github.com/sealane/sealane/internal/exportbody"
 
 	webhook "github.com/sealane/sealane/delivery/http"
 )
@@ -47,18 +48,27 @@ type attribute struct {
 
 // newMessage returns the message of an attempt, or the outcome of one that SQS would refuse.
 func newMessage(s *Spec, from *webhook.APIMessage) (*message, *delivery.Outcome) {
-	m := &message{QueueURL: s.Queue.URL, Attributes: attributesOf(from, s.Base64)}
+	m := messageWith(s, from, from.Payload)
+	// An export is retried until it succeeds, and nobody can raise the limit of SQS.
+	if m.size() > maxMessageBytes && exportbody.IsExport(from.MessageID) {
+		m = messageWith(s, from, exportbody.WithoutPayload(from.Payload))
+	}
+	return m, m.check()
+}
+
+func messageWith(s *Spec, from *webhook.APIMessage, payload []byte) *message {
+	m := &message{QueueURL: s.Queue.URL, Attributes: attributesOf(from, from.Sign(payload), s.Base64)}
 	if s.Base64 {
-		m.Body = base64.StdEncoding.EncodeToString(from.Payload)
+		m.Body = base64.StdEncoding.EncodeToString(payload)
 	} else {
-		m.Body = string(from.Payload)
+		m.Body = string(payload)
 	}
 	if s.Queue.FIFO {
 		// The webhook ID may stay the same in a replay, which SQS would then drop as a duplicate.
 		m.DeduplicationID = endpoint.ID(from.MessageID, from.Generation)
 		m.GroupID = groupOf(from.Request)
 	}
-	return m, m.check()
+	return m
 }
 
 // groupOf returns the message group. A message without an ordering key has its own, so that it holds up no other.
@@ -77,7 +87,7 @@ func groupOf(r *delivery.Request) string {
 var promotedNames = []string{"event-type", "test-event"}
 
 // attributesOf returns the attributes that SQS gets: first the adapter's own, then as many of the message's as fit.
-func attributesOf(from *webhook.APIMessage, inBase64 bool) map[string]attribute {
+func attributesOf(from *webhook.APIMessage, signature string, inBase64 bool) map[string]attribute {
 	encoding := ""
 	if inBase64 {
 		encoding = "base64"
@@ -85,7 +95,7 @@ func attributesOf(from *webhook.APIMessage, inBase64 bool) map[string]attribute 
 	own := []delivery.Attribute{
 		{Name: "webhook-id", Value: from.WebhookID},
 		{Name: "webhook-timestamp", Value: strconv.FormatInt(from.Now.Unix(), 10)},
-		{Name: "webhook-signature", Value: from.Signature},
+		{Name: "webhook-signature", Value: signature},
 		{Name: "content-type", Value: from.ContentType},
 		{Name: "content-encoding", Value: encoding},
 		{Name: "traceparent", Value: from.TraceParent},
@@ -155,6 +165,15 @@ func firstInvalid(text string) int {
 	return -1
 }
 
+// size returns the bytes that count against the limit of SQS.
+func (m *message) size() int {
+	size := len(m.Body)
+	for name, a := range m.Attributes {
+		size += len(name) + len(a.DataType) + len(a.StringValue)
+	}
+	return size
+}
+
 // check returns the outcome of a message that SQS would refuse, or nil.
 func (m *message) check() *delivery.Outcome {
 	if m.Body == "" {
@@ -164,11 +183,7 @@ func (m *message) check() *delivery.Outcome {
 		const text = "byte %d of the payload begins no character that SQS takes; set sqs.encoding to base64"
 		return unsendable(classCharacter, fmt.Sprintf(text, at+1))
 	}
-	size := len(m.Body)
-	for name, a := range m.Attributes {
-		size += len(name) + len(a.DataType) + len(a.StringValue)
-	}
-	if size > maxMessageBytes {
+	if size := m.size(); size > maxMessageBytes {
 		const text = "the body and the attributes have %d bytes, and SQS takes at most %d"
 		return unsendable(classTooLarge, fmt.Sprintf(text, size, maxMessageBytes))
 	}

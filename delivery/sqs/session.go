@@ -112,7 +112,7 @@ func (all *sessions) fetch(ctx context.Context, side http.RoundTripper) (*sessio
 	})
 	key, err := all.assume(ctx, client, &all.spec.ExternalID)
 	if err != nil {
-		return nil, roleFailure(err)
+		return nil, all.roleFailure(err)
 	}
 	// The node can assume the roles of all customers, so only the external ID says whose a role is. A role that does
 	// not insist on this ID may be anybody's, and anything but a clear refusal leaves that in doubt.
@@ -123,7 +123,7 @@ func (all *sessions) fetch(ctx context.Context, side http.RoundTripper) (*sessio
 				"its trust policy must demand sts:ExternalId "+all.spec.ExternalID)
 		}
 		if !isDenied(err) {
-			return nil, roleFailure(err)
+			return nil, all.roleFailure(err)
 		}
 	}
 	return &session{key: key, useFor: sessionUse}, nil
@@ -178,7 +178,7 @@ func isDenied(err error) bool {
 }
 
 // roleFailure describes an error of AssumeRole. It quotes no message of STS, which may hold the node's session token.
-func roleFailure(err error) *delivery.ConnectError {
+func (all *sessions) roleFailure(err error) *delivery.ConnectError {
 	if f, ok := errors.AsType[*delivery.ConnectError](err); ok {
 		return egress.During("assuming the role", classRole, f)
 	}
@@ -187,7 +187,7 @@ func roleFailure(err error) *delivery.ConnectError {
 	}
 	if isDenied(err) {
 		return egress.Failure(classRole, "STS refused the role: it must exist, and trust the nodes' AWS identity "+
-			"with the destination's external_id", nil)
+			"with the external ID "+all.spec.ExternalID, nil)
 	}
 	if e, ok := errors.AsType[smithy.APIError](err); ok {
 		return egress.Failure(classRole, "STS answered "+delivery.CleanTo(e.ErrorCode(), 64), nil)

@@ -221,6 +221,17 @@ func TestPayloads(t *testing.T) {
 	}
 }
 
+func TestAnOversizedExportLosesItsPayload(t *testing.T) {
+	queues := &testsqs.Server{}
+	b := newBench(t, queues)
+	r := deliverytest.Message()
+	r.MessageID, r.Payload = "exp_1", []byte(`{"id":"1","payload":"`+strings.Repeat("A", maxMessageBytes)+`"}`)
+	b.want(b.send(b.withKey("a", Spec{}), r), "SQS_SENT")
+	if got := queues.Messages()[0].MessageBody; got != `{"id":"1","payload_omitted":true}` {
+		t.Errorf("the queue has %.80s", got)
+	}
+}
+
 func TestNoAttributeIsLost(t *testing.T) {
 	odd := []delivery.Attribute{
 		{Name: "webhook-signature", Value: "forged"}, {Name: "AWS.x", Value: "1"}, {Name: "a..b", Value: "1"}, {Name: "empty"},
@@ -234,7 +245,7 @@ func TestNoAttributeIsLost(t *testing.T) {
 			}
 			r.Attributes = append(r.Attributes, delivery.Attribute{Name: "event-type", Value: "t"},
 				delivery.Attribute{Name: "test-event", Value: "true"})
-			got := attributesOf(&webhook.APIMessage{Request: r, WebhookID: "id", Signature: "v1,s"}, true)
+			got := attributesOf(&webhook.APIMessage{Request: r, WebhookID: "id"}, "v1,s", true)
 			rest := map[string]string{}
 			_ = json.Unmarshal([]byte(got[restAttribute].StringValue), &rest) // it may be absent
 			for _, a := range r.Attributes {

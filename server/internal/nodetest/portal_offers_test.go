@@ -311,8 +311,9 @@ func (c *offerCase) withdrawnOffers() {
 		target := func(text string) string { return text[:strings.Index(text, `"version"`)] }
 		u.equal(name+" after an edit", target(u.text("GET destinations/"+name)), target(before))
 	}
-	u.refused("PATCH destinations/oauth2", `{"http": {"oauth2": {"client_id": "other"}}}`, "NOT_FOR_PORTAL", "oauth2")
+	u.patchDestination("sqs", `{"sqs": {"secret_access_key": {"value": "not leaked"}}}`)
 	u.patchDestination("oauth2", `{"http": {"oauth2": null}}`)
+	u.refused("PUT destinations/oauth2", definitions["oauth2"], "NOT_FOR_PORTAL", "oauth2")
 }
 
 func (c *offerCase) queueProfile() {
@@ -339,6 +340,13 @@ func (c *offerCase) queueProfile() {
 	policy("[customer event retry 0s true 8]")
 	u.put("destinations/q", c.queue("a.fifo", withKey))
 	policy("[customer event retry 5m0s false 5]")
+
+	// Without the profile, an update keeps the policy.
+	c.admin.put("destinations/plain", strings.Replace(c.queue("a.fifo", withKey), "{", `{"profile": "none", `, 1))
+	move := `{"sqs": {"queue_url": "` + c.awsURL + `/123456789012/a"}`
+	c.admin.refused("PATCH destinations/plain", move+"}", "INVALID_REQUEST", "drops no duplicates")
+	c.admin.patchDestination("plain", move+`, "uncertainty": null}`)
+	u.equal("the policy", rest(c.admin, &sealanev1.Destination{}, "GET destinations/plain", "").Uncertainty.OnUncertain, "hold")
 }
 
 func (c *offerCase) mistakes() {

@@ -30,6 +30,9 @@ func writeDestination(w io.Writer, d *sealanev1.Destination) error {
 	if reason := d.GetRotationReason(); reason != "" {
 		fmt.Fprintf(w, "# the signing secret was rotated: %s\n", cli.Printable(reason))
 	}
+	if id := d.GetExternalId(); id != "" {
+		fmt.Fprintf(w, "# the role's trust policy must demand the external ID %s\n", cli.Printable(id))
+	}
 	if span := d.GetRetrySpan(); span != nil {
 		fmt.Fprintf(w, "# retries last about %s\n", spanText(span))
 	}

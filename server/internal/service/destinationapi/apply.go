@@ -243,6 +243,9 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 	if base.httpsOnly && isEndpoint(d) && isPlainHTTP(d) && !keepsURL {
 		return nil, apierr.Invalid(field, "must begin with https://, since the platform sends events only over TLS")
 	}
+	if err := sqskind.CheckMove(base.current, d); err != nil {
+		return nil, err
+	}
 	if err := sqskind.BindIdentity(d, s.groups.ControlState(), base.Namespace); err != nil {
 		return nil, err
 	}

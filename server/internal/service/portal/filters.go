@@ -60,17 +60,14 @@ func (d *draft) filters(want filterMap) (all filterMap, marks []string, err erro
 	}
 	own, all := splitFilters(d.current)
 	for _, name := range slices.Sorted(maps.Keys(want)) {
-		mark := filterMark(name, want[name])
-		if stored, has := own[name]; !has || filterMark(name, stored) != mark {
-			if err := d.needOffer(credential.OfferFilters, field); err != nil {
-				return nil, nil, err
-			}
+		if err := d.needOffer(credential.OfferFilters, field, len(own) > 0); err != nil {
+			return nil, nil, err
 		}
 		if _, taken := all[name]; taken {
 			return nil, nil, forbidden(field+"."+request.Clipped(name), setByProvider)
 		}
 		all[name] = want[name]
-		marks = append(marks, mark)
+		marks = append(marks, filterMark(name, want[name]))
 	}
 	return all, marks, nil
 }

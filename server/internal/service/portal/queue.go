@@ -44,9 +44,7 @@ func (d *draft) queue(want *sealanev1.SqsTarget) (out *sealanev1.SqsTarget, err 
 	stored := d.current.GetSqs()
 	out = proto.CloneOf(want)
 	out.RoleArn = strings.TrimSpace(want.RoleArn)
-	if stored == nil || !proto.Equal(out, view(d.current).GetSqs()) {
-		err = d.needOffer(credential.OfferSQS, "sqs")
-	}
+	err = d.needOffer(credential.OfferSQS, "sqs", stored != nil)
 	if err := cmp.Or(err, d.checkPublic("sqs.queue_url", want.QueueUrl, stored.GetQueueUrl())); err != nil {
 		return nil, err
 	}

@@ -76,10 +76,10 @@ func setMarks(labels map[string]string, label string, marks []string) {
 	}
 }
 
-// needOffer refuses a new value of a field unless the platform offers it. Callers let a stored value stay, so that an
-// endpoint can still be edited after an offer was withdrawn.
-func (d *draft) needOffer(offer, field string) error {
-	if slices.Contains(d.platform.GetPortal().GetOffers(), offer) {
+// needOffer refuses to add a setting that the platform does not offer. An endpoint that has the setting can still change
+// it after the offer was withdrawn, because its owner must be able to replace a leaked credential.
+func (d *draft) needOffer(offer, field string, hasIt bool) error {
+	if hasIt || slices.Contains(d.platform.GetPortal().GetOffers(), offer) {
 		return nil
 	}
 	return forbidden(field, "cannot be set with a portal link")

@@ -90,12 +90,7 @@ func (d *draft) oauth2(want *sealanev1.HttpOAuth2) (out *sealanev1.HttpOAuth2, e
 		return nil, apierr.Invalid(field+".token_url", "must begin with https://")
 	}
 	out = proto.CloneOf(want)
-	if want.GetClientSecret().GetValue() == "" {
-		out.ClientSecret = stored.GetClientSecret()
-	}
-	if stored == nil || !proto.Equal(out, stored) {
-		err = d.needOffer(credential.OfferOAuth2, field)
-	}
+	err = d.needOffer(credential.OfferOAuth2, field, stored != nil)
 	if err := cmp.Or(err, d.checkPublic(field+".token_url", want.GetTokenUrl(), stored.GetTokenUrl())); err != nil {
 		return nil, err
 	}
@@ -132,7 +127,8 @@ func (d *draft) certificate(want *sealanev1.HttpTls) (out *sealanev1.HttpTls, er
 		d.markOwn(stored.GetClientCert().GetEncrypted(), stored.GetClientKey().GetEncrypted())
 		return stored, nil
 	}
-	if err := cmp.Or(d.needOffer(credential.OfferCertificate, certField), checkKeyPair(chain, key)); err != nil {
+	err = d.needOffer(credential.OfferCertificate, certField, stored.GetClientCert() != nil)
+	if err := cmp.Or(err, checkKeyPair(chain, key)); err != nil {
 		return nil, err
 	}
 	out = &sealanev1.HttpTls{}

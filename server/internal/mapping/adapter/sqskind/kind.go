@@ -6,6 +6,7 @@ package sqskind
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -13,6 +14,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/sqs"
+	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/mapping/adapter"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -58,9 +60,20 @@ func (Kind) Uncertainty(in *sealanev1.Destination) *sealanev1.UncertaintyPolicy 
 	return adapter.ResendWithin(in, fifoWindow, in.GetSqs().GetTimeout().AsDuration())
 }
 
+// CheckMove refuses to carry the dedup window of a FIFO queue over to a standard queue. An update would do that
+// unasked, and the destination would then make duplicates that nobody has accepted. current may be nil.
+func CheckMove(current, next *sealanev1.Destination) error {
+	window := next.GetUncertainty().GetReceiverDedupWindow()
+	moves := isFIFO(current.GetSqs()) && next.GetSqs() != nil && !isFIFO(next.GetSqs())
+	if moves && window.AsDuration() == fifoWindow {
+		return apierr.Invalid("uncertainty.receiver_dedup_window", "is that of the FIFO queue, but a standard queue "+
+			"drops no duplicates; clear uncertainty to hold unknown attempts, or replace the window")
+	}
+	return nil
+}
+
 func isFIFO(t *sealanev1.SqsTarget) bool {
-	q, _ := sqs.ParseQueue(t.GetQueueUrl(), t.GetRegion(), false) // Parse reports the problem
-	return q.FIFO
+	return strings.HasSuffix(strings.TrimRight(t.GetQueueUrl(), "/"), ".fifo")
 }
 
 func (d *definition) Key() string { return d.QueueUrl }
@@ -105,13 +118,16 @@ func (d *definition) Secrets() (list []adapter.Secret) {
 	return list
 }
 
-func (d *definition) Warnings(func(catalog.SecretRef) (string, bool)) []string {
+func (d *definition) Warnings(func(catalog.SecretRef) (string, bool)) (list []string) {
+	if strings.HasPrefix(d.AccessKeyId, "ASIA") {
+		list = append(list, "sqs.access_key_id is that of a temporary key, which needs a session token; use role_arn")
+	}
 	switch window := d.stored.GetUncertainty().GetReceiverDedupWindow().AsDuration(); {
 	case window > 0 && !isFIFO(d.SqsTarget):
-		return []string{"uncertainty.receiver_dedup_window is set, but only a FIFO queue drops duplicates; " +
-			"the queue's consumer must drop them by the attribute webhook-id"}
+		list = append(list, "uncertainty.receiver_dedup_window is set, but only a FIFO queue drops duplicates; "+
+			"the queue's consumer must drop them by the attribute webhook-id")
 	case window > fifoWindow:
-		return []string{"uncertainty.receiver_dedup_window exceeds the 5m in which a FIFO queue drops duplicates"}
+		list = append(list, "uncertainty.receiver_dedup_window exceeds the 5m in which a FIFO queue drops duplicates")
 	}
-	return nil
+	return list
 }

@@ -1,16 +1,15 @@
 package streamkind
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/internal/exportbody"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
@@ -43,7 +42,7 @@ func (t *target) RequestHash(r *delivery.Request) [32]byte {
 // oversizedExport reports whether a request is an export that no stream can hold, whatever its settings. Base64 makes
 // an export a third larger than the dead letter's payload.
 func oversizedExport(r *delivery.Request) bool {
-	return len(r.Payload) > shard.MaxPayloadBytes && strings.HasPrefix(r.MessageID, shard.ExportPrefix)
+	return len(r.Payload) > shard.MaxPayloadBytes && exportbody.IsExport(r.MessageID)
 }
 
 // payloadOf returns the payload of a request's entry. An oversized export loses its last field, the dead letter's
@@ -52,8 +51,7 @@ func payloadOf(r *delivery.Request) []byte {
 	if !oversizedExport(r) {
 		return r.Payload
 	}
-	lastField := bytes.LastIndexByte(r.Payload, ',') + 1 // base64 has no comma
-	return slices.Concat(r.Payload[:lastField], []byte(`"payload_omitted":true}`))
+	return exportbody.WithoutPayload(r.Payload)
 }
 
 // Publish returns the command for a request, without its partition and the payload's hash. It takes the entry's event

@@ -25,6 +25,7 @@ const kinds = {
   stream: "Sealane stream",
 };
 
+const isSigned = (kind: string) => kind === "http" || kind === "sqs";
 export const signedWebhook = { signing: { standard_webhooks: { secret: { generate: true } } } };
 
 const targetFields: Field[] = [
@@ -40,6 +41,7 @@ const targetFields: Field[] = [
   { path: "grpc.method", label: "Method", placeholder: "/package.Service/Method" },
   { path: "sqs.queue_url", label: "Queue URL", placeholder: "https://sqs.eu-west-1.amazonaws.com/123456789012/orders" },
   { path: "sqs.region", label: "Region", placeholder: "The one in the URL", required: false },
+  { path: "sqs.encoding", label: "Encoding", placeholder: "None, or base64", required: false },
   { path: "sqs.role_arn", label: "Role ARN", hint: "Or give an access key.", required: false },
   { path: "sqs.access_key_id", label: "Access key ID", required: false },
   { path: "stream.name", label: "Stream" },
@@ -82,7 +84,7 @@ export function DestinationFields({ isNew, ...form }: Props & { isNew: boolean }
               label="Kind"
               options={kinds}
               value={kind}
-              onValue={(next) => onDraft({ ...draft, [kind]: undefined, [next]: next === "http" ? signedWebhook : {} })}
+              onValue={(next) => onDraft({ ...draft, [kind]: undefined, [next]: isSigned(next) ? signedWebhook : {} })}
             />
           </div>
         )}
@@ -92,7 +94,7 @@ export function DestinationFields({ isNew, ...form }: Props & { isNew: boolean }
             <Input key={field.path} {...form} required {...field} />
           ))}
         {kind === "sqs" && <SecretAccessKey {...form} />}
-        {kind === "http" && <Signing {...form} />}
+        {isSigned(kind) && <Signing key={kind} kind={kind} {...form} />}
       </Card>
       <Card title="Delivery" padded>
         <div class="fields">
@@ -137,15 +139,14 @@ function SecretAccessKey({ draft, onDraft }: Props) {
   );
 }
 
-const secretPath = "http.signing.standard_webhooks.secret";
-
-function Signing(form: Props) {
+function Signing({ kind, ...form }: Props & { kind: string }) {
+  const secretPath = `${kind}.signing.standard_webhooks.secret`;
   const [generates] = useState(Boolean(valueAt(form.draft, `${secretPath}.generate`)));
-  const [before] = useState(generates ? undefined : valueAt(form.draft, "http.signing"));
+  const [before] = useState(generates ? undefined : valueAt(form.draft, `${kind}.signing`));
   const [mode, setMode] = useState(generates ? "generate" : before ? "keep" : "none");
   function choose(next: string) {
     setMode(next);
-    const restored = withValue(form.draft, "http.signing", next === "none" ? undefined : before);
+    const restored = withValue(form.draft, `${kind}.signing`, next === "none" ? undefined : before);
     form.onDraft(
       next === "none" || next === "keep"
         ? restored

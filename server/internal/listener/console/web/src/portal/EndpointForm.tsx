@@ -42,6 +42,7 @@ const fieldNames: [RegExp, string][] = [
   [/\bhttp\.url\b/g, "the URL"],
   [/\bhttp\.(secret_)?headers\W?/g, "header "],
   [/\bsubscribe\.event_types(\[\d+\])?/g, "an event type"],
+  [/must have a name of \[a-z0-9_\]\S+/g, "must have a name of lower-case letters, digits, dashes and underscores"],
   [/\bsubscribe\.attributes\./g, "the filter on "],
   [/\bsubscribe\.attributes\b/g, "the list of filters"],
   [/\bhttp\.oauth2\.token_url\b/g, "the token URL"],

@@ -35,8 +35,9 @@ const failures: Record<string, string> = {
   SQS_NODE_IDENTITY: "The provider's access to AWS is not working",
   SQS_QUEUE_MISSING: "The queue was not found; check its URL",
   SQS_REFUSED: "The request was refused; check the queue's URL",
-  SQS_ROLE: "The role could not be assumed; check its ARN and its trust policy",
-  SQS_ROLE_UNGUARDED: "The role is not used, because its trust policy does not demand your external ID",
+  SQS_ROLE: "The role could not be assumed; check its ARN and its trust policy, which “Edit” shows",
+  SQS_ROLE_UNGUARDED:
+    "The role is not used, because its trust policy does not demand your external ID; “Edit” shows the policy",
   SQS_SERVER_ERROR: "SQS failed, and may have the event",
   SQS_THROTTLED: "SQS asked for fewer requests",
   SQS_TOO_LARGE: "The event is larger than SQS allows",
