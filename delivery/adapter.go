@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"time"
@@ -49,6 +50,16 @@ type Request struct {
 	// Earlier lists the generation's previous attempts, oldest first. It is set only if the connection is a
 	// ResourceConn that gives a checkpoint, never for exports, and only from apply version 9.
 	Earlier []EarlierAttempt
+	// PayloadHash is the SHA-256 of Payload, or zero if the caller does not have it.
+	PayloadHash [32]byte
+}
+
+// PayloadSum returns the SHA-256 of the payload. It computes the hash only if the request does not have it.
+func (r *Request) PayloadSum() [32]byte {
+	if r.PayloadHash != [32]byte{} {
+		return r.PayloadHash
+	}
+	return sha256.Sum256(r.Payload)
 }
 
 // EarlierAttempt is the outcome that was first recorded for a previous attempt. Later evidence does not change it.

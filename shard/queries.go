@@ -65,6 +65,16 @@ func LoadDelivery(r Reader, ref Ref) (d Delivery, ok bool, err error) {
 	return query.LoadDelivery(r, ref)
 }
 
+// LoadEventID returns the event ID of a message without reading its payload. ok is false if the message or its payload
+// was removed.
+func LoadEventID(r Reader, id MessageID) (eventID string, ok bool, err error) {
+	m, err := query.LoadMessage(r, nil, id)
+	if err != nil || m == nil || m.PayloadRemovedAt != 0 {
+		return "", false, err
+	}
+	return m.EventID(), true, nil
+}
+
 // Payload returns a copy of a message's payload.
 func Payload(r Reader, id MessageID) ([]byte, error) {
 	return query.Payload(r, id)

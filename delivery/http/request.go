@@ -207,7 +207,7 @@ func (t *Target) RequestHash(r *delivery.Request) [32]byte {
 		text(a.Name)
 		text(a.Value)
 	}
-	payload := sha256.Sum256(r.Payload)
+	payload := r.PayloadSum()
 	b = append(b, payload[:]...)
 	// These parts come last and only if present, so that hashes stored for requests without them stay valid.
 	if r.TraceState != "" || len(r.Headers) > 0 {

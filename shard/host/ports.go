@@ -103,6 +103,8 @@ type Delivery struct {
 	// Earlier are the generation's attempts so far, oldest first. It is set only where the Conn gives a checkpoint, and
 	// from apply version 9.
 	Earlier []EarlierAttempt
+	// PayloadHash is the SHA-256 of Payload, or zero if it is not known, as in an export.
+	PayloadHash [32]byte
 }
 
 // EarlierAttempt is the first outcome of an attempt. Later evidence does not change it.

@@ -153,7 +153,7 @@ var errMessageGone = errors.New("host: the message was erased before it was sent
 // readEventID completes the request of a message that was admitted with its publish. The event ID depends on the
 // entry's offset and time, which only apply has decided.
 func (h *Host) readEventID(c *claim) error {
-	d, ok, err := shard.LoadDelivery(h.opt.Store.Reader(), c.key().ref)
+	id, ok, err := shard.LoadEventID(h.opt.Store.Reader(), c.key().ref.ID)
 	if err != nil {
 		h.fail(err)
 		return err
@@ -161,6 +161,6 @@ func (h *Host) readEventID(c *claim) error {
 	if !ok {
 		return errMessageGone
 	}
-	c.delivery.EventID = d.Message.EventID()
+	c.delivery.EventID = id
 	return nil
 }

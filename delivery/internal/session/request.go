@@ -53,7 +53,7 @@ func (a *Attempt) Size() int {
 
 // RequestHash covers the resource, the payload and all headers but the attempt number.
 func (t *Target) RequestHash(r *delivery.Request) [32]byte {
-	payload := sha256.Sum256(r.Payload)
+	payload := r.PayloadSum()
 	b := appendText(append(make([]byte, 0, 512), payload[:]...), t.cfg.Resource)
 	for name, value := range (&Attempt{Request: *r}).Fields {
 		if name != AttemptHeader {

@@ -250,6 +250,7 @@ func request(d *host.Delivery) delivery.Request {
 		Generation:  d.Generation,
 		Attempt:     d.Attempt,
 		Payload:     d.Payload,
+		PayloadHash: d.PayloadHash,
 		ContentType: d.ContentType,
 		TraceParent: d.TraceParent,
 		OrderingKey: d.OrderingKey,
