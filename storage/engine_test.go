@@ -85,3 +85,13 @@ func TestDiskBytesAreAllocatedBytes(t *testing.T) {
 		t.Errorf("%d bytes of entries take %d bytes of disk", entries*size, allocated)
 	}
 }
+
+func TestRewrittenBlobsCountAsCompacted(t *testing.T) {
+	s := storagetest.Open(t, storagetest.Options(t, vfs.NewMem()))
+	before, events := s.Metrics().State.CompactedBytes, s.StateListener()
+	events.BlobFileRewriteEnd(pebble.BlobFileRewriteInfo{Output: pebble.BlobFileInfo{Size: 1000}})
+	events.BlobFileRewriteEnd(pebble.BlobFileRewriteInfo{Output: pebble.BlobFileInfo{Size: 7}, Err: errInjected})
+	if got := s.Metrics().State.CompactedBytes - before; got != 1000 {
+		t.Errorf("%d bytes were compacted, want 1000", got)
+	}
+}

@@ -39,6 +39,8 @@ type health struct {
 	background atomic.Int64          // failed flushes and compactions
 	slow       atomic.Int64          // how many file operations Pebble has reported as slow
 
+	rewritten [2]atomic.Uint64 // per instance, the bytes written by rewrites of blob files, which Pebble does not count
+
 	// Per instance, in Unix nanoseconds:
 	errorsSince [2]atomic.Int64 // when the current run of background errors began; 0 if there is none
 	errorsLast  [2]atomic.Int64 // when the latest background error occurred
@@ -112,7 +114,12 @@ func newListener(s *Store, name string) pebble.EventListener {
 				s.fail(fmt.Errorf("%s instance: %d compactions failed in a row: %w", name, compactions.count, info.Err))
 			}
 		},
-		BlobFileRewriteEnd: func(pebble.BlobFileRewriteInfo) { s.replacedFiles(name) },
+		BlobFileRewriteEnd: func(info pebble.BlobFileRewriteInfo) {
+			if info.Err == nil {
+				s.health.rewritten[slot].Add(info.Output.Size)
+			}
+			s.replacedFiles(name)
+		},
 		FlushEnd: func(info pebble.FlushInfo) {
 			succeeded(info.Err)
 			if name == stateName {

@@ -78,6 +78,7 @@ func (s *Store) Metrics() Metrics {
 	m.State = instanceMetrics(state)
 	fs := s.opts.fs()
 	for name, instance := range map[string]*InstanceMetrics{logName: &m.Log, stateName: &m.State} {
+		instance.CompactedBytes += s.health.rewritten[instanceSlot(name)].Load()
 		allocated, err := enginefs.AllocatedBytes(fs, fs.PathJoin(s.opts.Dir, name))
 		if err == nil { // on error keep Pebble's count, which omits preallocated space
 			instance.DiskBytes = allocated
