@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -58,9 +59,12 @@ type spool struct {
 	exportsFailed, receiptsRejected atomic.Int64
 }
 
-func (p *spool) init() {
+func (p *spool) init(restoring bool) {
 	p.exports = make(chan struct{}, MaxExports)
 	p.receives = make(chan struct{}, MaxReceives)
+	if restoring { // no service needs the disk or the cores yet
+		p.receives = make(chan struct{}, max(MaxReceives, runtime.GOMAXPROCS(0)))
+	}
 	p.pending = map[uint32]pendingInstall{}
 	p.tableBytes = defaultTableBytes
 }

@@ -99,7 +99,7 @@ func Open(opts Options) (*Store, error) {
 	s.reclaim.replaced = make(chan struct{}, 1)
 	s.commitsDue = make(chan struct{}, 1)
 	s.kept.added = make(chan struct{}, 1)
-	s.spool.init()
+	s.spool.init(opts.Restoring)
 	s.users.init()
 	if err := s.open(); err != nil {
 		return nil, errors.Join(s.annotate(err), s.release())

@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"runtime"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/policy"
@@ -30,7 +32,7 @@ type RestoreOptions struct {
 	NodeID string
 	// CreatedBy names the program.
 	CreatedBy string
-	// Progress may be nil.
+	// Progress may be nil. It is called by one goroutine at a time.
 	Progress func(Progress)
 	// Logger receives the store's log messages.
 	Logger *slog.Logger
@@ -250,19 +252,27 @@ func (r *restoring) fillAll(ctx context.Context) error {
 	if err := checkLocalFiles(ctx, r.folder, r.m); err != nil {
 		return err
 	}
-	done, total := int64(0), r.m.bytes()
+	progress := &sharedProgress{total: r.m.bytes(), progress: r.Progress}
+	filling, ctx := errgroup.WithContext(ctx)
+	filling.SetLimit(min(runtime.GOMAXPROCS(0), maxFills))
 	for i := range r.m.States {
 		s := &r.m.States[i]
-		if err := r.fill(ctx, s, Progress{File: s.File, Done: done, Total: total}); err != nil {
+		filling.Go(func() error {
+			err := r.fill(ctx, s, progress.part())
 			if errors.Is(err, storage.ErrStream) {
 				err = fmt.Errorf("%w: %w", ErrDamaged, err)
 			}
-			return fmt.Errorf("%s: %w", r.folder.Path(s.File), err)
-		}
-		done += s.Bytes
+			if err != nil {
+				return fmt.Errorf("%s: %w", r.folder.Path(s.File), err)
+			}
+			return nil
+		})
 	}
-	return nil
+	return filling.Wait()
 }
+
+// maxFills bounds how many states are loaded at once, and so the memory of a restore on a machine with many cores.
+const maxFills = 16
 
 // useArchive replays the log archive up to the point, and finds the changes that came later.
 func (r *restoring) useArchive(ctx context.Context) error {
@@ -299,10 +309,12 @@ func (r *restoring) markFormat(group uint32) error {
 
 // fill loads one state file into the store, in the same way as a replica is filled, and compares its index and digest
 // with the manifest.
-func (r *restoring) fill(ctx context.Context, s *State, at Progress) error {
-	if r.Progress != nil {
-		r.Progress(at)
+func (r *restoring) fill(ctx context.Context, s *State, progress func(Progress)) error {
+	if err := ctx.Err(); err != nil {
+		return err
 	}
+	at := Progress{File: s.File}
+	progress(at)
 	file, _, err := r.folder.Open(ctx, s.File)
 	if err != nil {
 		return err
@@ -315,7 +327,7 @@ func (r *restoring) fill(ctx context.Context, s *State, at Progress) error {
 	defer in.Abort()
 	digest := storage.NewDigester()
 	in.Expect(s.Bytes, digest)
-	if _, err := io.Copy(in, &watchedReader{ctx: ctx, in: file, at: at, progress: r.Progress}); err != nil {
+	if _, err := io.Copy(in, &watchedReader{ctx: ctx, in: file, at: at, progress: progress}); err != nil {
 		return err
 	}
 	if err := in.Complete(replication.FoundingMarker(s.Index, r.self)); err != nil {

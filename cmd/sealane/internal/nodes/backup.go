@@ -78,7 +78,8 @@ same DIR is refused. An interrupted command removes only the files that it wrote
 			})
 		},
 	}
-	c.Flags().Uint32Var(&rate, "rate", defaultBackupRate, "maximum MiB to read and send per second; 0: no limit")
+	c.Flags().Uint32Var(&rate, "rate", defaultBackupRate,
+		"maximum MiB of records to read per second, counted before compression; 0: no limit")
 	c.Flags().StringArrayVar(&stopped.DataDirs, "from-data-dir", nil,
 		"data directory of a stopped node; repeat it for each survivor")
 	c.Flags().BoolVar(&stopped.AllowLostShards, "allow-lost-shards", false,
