@@ -101,7 +101,7 @@ func attributesOf(from *webhook.APIMessage, signature string, inBase64 bool) map
 		{Name: "traceparent", Value: from.TraceParent},
 		{Name: restAttribute},
 	}
-	out := make(map[string]attribute, maxAttributes)
+	out := map[string]attribute{}
 	for _, a := range own {
 		if a.Value != "" {
 			out[a.Name] = attribute{stringType, a.Value}

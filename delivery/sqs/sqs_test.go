@@ -36,16 +36,16 @@ const (
 
 // bench opens targets on a clock that a test can move.
 type bench struct {
-	*testing.T
+	testing.TB
 	url     string
 	ahead   atomic.Int64
 	adapter *webhook.Adapter
 }
 
-func newBench(t *testing.T, h http.Handler) *bench {
+func newBench(t testing.TB, h http.Handler) *bench {
 	server := httptest.NewServer(h)
 	t.Cleanup(server.Close)
-	b := &bench{T: t, url: server.URL}
+	b := &bench{TB: t, url: server.URL}
 	b.adapter = webhook.New(webhook.Options{
 		AllowLoopback: true,
 		Now:           func() time.Time { return time.Now().Add(time.Duration(b.ahead.Load())) },
@@ -440,4 +440,20 @@ func FuzzResponse(f *testing.F) {
 			t.Errorf("%+v", o)
 		}
 	})
+}
+
+// BenchmarkSend includes the work of a server that answers without reading the request's JSON.
+func BenchmarkSend(b *testing.B) {
+	r := deliverytest.Message()
+	r.Payload = []byte(strings.Repeat("0123456789abcdef", 16))
+	answer := fmt.Appendf(nil, `{"MessageId":"5fea7756-0ea4-451a-a703-a558b933e274","MD5OfMessageBody":"%x"}`, md5.Sum(r.Payload))
+	target := newBench(b, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(answer) })).withKey("a", Spec{})
+	b.ReportAllocs()
+	for b.Loop() {
+		conn := deliverytest.Claim(b, target)
+		if o := conn.Send(b.Context(), r, func() error { return nil }); o.SideEffect != policy.Published {
+			b.Fatal(o)
+		}
+		conn.Release()
+	}
 }

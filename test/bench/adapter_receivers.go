@@ -1,11 +1,13 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"crypto/md5"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -125,19 +127,21 @@ func receiveGRPC(_ context.Context, port int, _ string) (string, counter, error)
 	return fmt.Sprintf(`address: %q method: "/Bench/Take"`, l.Addr()), func() (uint64, error) { return n.Load(), nil }, nil
 }
 
-// receiveSQS answers SendMessage with the digest of the body. It checks no signature, since a real server's work is not
-// done on the sender's machine.
+// receiveSQS answers SendMessage with the digest of the body. Like the webhook's receiver, it checks and parses
+// nothing, since a real server's work is not done on the sender's machine.
 func receiveSQS(context.Context, int, string) (string, counter, error) {
 	var n atomic.Uint64
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var m struct{ MessageBody string }
-		if err := json.NewDecoder(r.Body).Decode(&m); err != nil {
+		request := make([]byte, r.ContentLength)
+		if _, err := io.ReadFull(r.Body, request); err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		fmt.Fprintf(w, `{"MessageId":"%d","MD5OfMessageBody":"%x"}`, n.Add(1), md5.Sum([]byte(m.MessageBody)))
+		_, rest, _ := bytes.Cut(request, []byte(`"MessageBody":"`))
+		body, _, _ := bytes.Cut(rest, []byte(`"`)) // the payloads are hexadecimal text, which has no escapes
+		w.Header().Set("Content-Type", "application/x-amz-json-1.0")
+		fmt.Fprintf(w, `{"MessageId":"%036d","MD5OfMessageBody":"%x"}`, n.Add(1), md5.Sum(body))
 	}))
-	const fields = `queue_url: "%s/123456789012/bench" region: "eu-west-1" encoding: "base64" ` +
-		`access_key_id: "a" secret_access_key {value: "b"}`
+	const fields = `queue_url: "%s/123456789012/bench" region: "eu-west-1" access_key_id: "a" secret_access_key {value: "b"}`
 	return fmt.Sprintf(fields, s.URL), func() (uint64, error) { return n.Load(), nil }, nil
 }

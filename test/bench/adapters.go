@@ -21,7 +21,7 @@ func (b *bench) adapters(ctx context.Context, _ []*contender) error {
 		{name: "to-nats", title: "Sealane to NATS JetStream", settings: []string{"one server, a stream in memory"}},
 		{name: "to-redis", title: "Sealane to Redis Streams", settings: []string{"no persistence"},
 			absent: needs("redis-server", "redis-server")},
-		{name: "to-sqs", title: "Sealane to SQS", settings: []string{"a stand-in that stores nothing; payloads in base64"}},
+		{name: "to-sqs", title: "Sealane to SQS", settings: []string{"a stand-in that stores nothing"}},
 		{name: "to-grpc", title: "Sealane to gRPC", settings: []string{"the server stores nothing"}},
 	}
 	b.results.addContenders(all)

@@ -30,7 +30,9 @@ var customersSettings = fmt.Sprintf("The lifelike receiver and %d customers, eac
 
 // customers measures the configurations of Sealane that name no way of submitting, since this part has its own.
 func (b *bench) customers(ctx context.Context, systems []*contender) error {
-	systems = slices.DeleteFunc(systems, func(c *contender) bool { return !judged(system{Name: c.name}) })
+	systems = slices.DeleteFunc(systems, func(c *contender) bool {
+		return !judged(system{Name: strings.Replace(c.name, "release", "sealane", 1)})
+	})
 	return b.each(ctx, partCustomers, b.rounds(), systems, func(ctx context.Context, c *contender) (run, error) {
 		return b.closed(ctx, c, true)
 	})
