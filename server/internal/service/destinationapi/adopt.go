@@ -77,6 +77,9 @@ func (s *Service) setByEndpoint(d *sealanev1.Destination, base *editBase) (own [
 		return nil
 	}
 	for _, p := range pathsOf(input.SetPaths(d.ProtoReflect())) {
+		if p.String() == "http.header_case" {
+			continue // an edit keeps the spelling unasked, and a default must still be able to switch all endpoints
+		}
 		is, _ := p.Get(d.ProtoReflect())
 		was, had := p.Get(base.current.ProtoReflect())
 		repeated := had && is.Equal(was) && !slices.Contains(base.last.Spec.SetByEndpoint, p.String())
