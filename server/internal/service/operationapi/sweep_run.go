@@ -300,7 +300,9 @@ func (w *sweep) current() (catalog.Operation, error) {
 
 // noteWaiting shows why a page does not end. A note that cannot be recorded is left out.
 func (w *sweep) noteWaiting(ctx context.Context, n catalog.Name, why string) {
-	w.mu.Lock()
+	if !w.mu.TryLock() { // another part is recording its note, and this part must not wait for that commit
+		return
+	}
 	defer w.mu.Unlock()
 	if time.Since(w.recorded) >= noteEvery {
 		_ = w.record(ctx, fmt.Sprintf("waits for %s/%s: %s", n.Namespace, n.Name, why))
