@@ -149,6 +149,7 @@ func (p *Point) restoreFrom(ctx context.Context, dir string, o RestoreOptions) (
 		salvaged:       m.Salvaged,
 		m:              m,
 		store:          store,
+		installing:     make(chan struct{}, 1),
 		incarnation:    randomID(),
 		boot:           randomID(),
 		now:            policy.Time(o.Now.UnixNano()),
@@ -202,6 +203,7 @@ type restoring struct {
 	now         policy.Time
 	first       uint64         // first log index of the new cluster
 	replays     []*groupReplay // by group; empty without a replay
+	installing  chan struct{}  // held while a loaded state is installed
 	out         Restored
 
 	// These describe the backup, until a replay has gone beyond it.
@@ -330,6 +332,9 @@ func (r *restoring) fill(ctx context.Context, s *State, progress func(Progress))
 	if _, err := io.Copy(in, &watchedReader{ctx: ctx, in: file, at: at, progress: progress}); err != nil {
 		return err
 	}
+	// Installs write the store's shared records and flush it, so they gain nothing from overlapping.
+	r.installing <- struct{}{}
+	defer func() { <-r.installing }()
 	if err := in.Complete(replication.FoundingMarker(s.Index, r.self)); err != nil {
 		return err
 	}
