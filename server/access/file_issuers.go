@@ -146,7 +146,7 @@ func (p *parser) signIn(at string, i *trustedIssuer, e *signInEntry) {
 	}
 	console := issuer.Client{ID: e.ClientID, SecretFile: p.path(e.SecretFile), RedirectURL: e.RedirectURL, Params: e.Params}
 	console.Scopes = strings.Fields(strings.ReplaceAll(strings.Join(e.Scopes, " "), ",", " "))
-	cli := console
+	cli := issuer.Client{ID: console.ID, SecretFile: console.SecretFile, Scopes: console.Scopes, Params: console.Params}
 	cli.RedirectURL = cmp.Or(e.CLI.RedirectURL, defaultCLIRedirect)
 	if e.CLI.ClientID != "" {
 		cli.ID = e.CLI.ClientID

@@ -122,7 +122,7 @@ func (t *Trusted) Verify(u *Unverified, fetch bool) (Token, Claims, error) {
 	}
 	var claims Claims
 	decoder := json.NewDecoder(bytes.NewReader(payload))
-	decoder.UseNumber() // an ID may have more digits than a float holds
+	decoder.SetNumberType(json.UnmarshalJSONNumber) // an ID may have more digits than a float holds
 	if decoder.Decode(&claims) != nil {
 		return Token{}, nil, refusal("its claims cannot be read")
 	}
