@@ -33,6 +33,7 @@ var sampleArguments = map[string]string{
 	"import svix":               "-",
 	"message cancel":            "--destination x --yes --reason x",
 	"cluster lock-out":          "x --new-key x --reason x --dry-run",
+	"stream update":             "x max_bytes=1048576",
 	"apply":                     "-f -",
 	"api-key create":            "x --role reader --reason x",
 	"cluster add":               "x --peer-addr x:1 --reason x",

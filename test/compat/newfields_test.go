@@ -35,6 +35,7 @@ var mayBeIgnored = map[protoreflect.FullName]bool{
 	"sealane.v1.GetMessageRequest.include_request_headers": true,
 	// These are output only. They are in a request when a definition is read and applied again.
 	"sealane.v1.Destination.target_description":        true,
+	"sealane.v1.Destination.external_id":               true,
 	"sealane.v1.Destination.retry_span":                true,
 	"sealane.v1.Destination.retry_pace":                true,
 	"sealane.v1.Destination.rotation_reason":           true,

@@ -109,6 +109,7 @@ func (u shopper) queue(aws *testsqs.Server, url string) {
 	u.edit()
 	u.fill("Secret access key", testsqs.SecretOf(testsqs.CustomerKey))
 	u.click("Save")
+	u.sees("Send a test event") // the form leaves for this page, which must not happen after the next step
 	testwait.Until(u.t, "the waiting event arrives", func() bool { return len(aws.Messages()) == 2 })
 	if all := aws.Messages(); all[0].Sender != role || all[1].Sender != testsqs.CustomerKey {
 		u.t.Errorf("the queues have %v", all)

@@ -27,6 +27,7 @@ var handOvers = map[string]string{
 
 	"server/internal/management/destinations InstallDestination": "the control group is copied last, and a new leader installs what it lacks",
 	"server/internal/management/destinations ControlStep":        "the pause of an export lane is part of an install",
+	"server/internal/management/controller SetPauses":            "the restore counts as a change of the pauses, so every shard gets them again",
 	"server/internal/management/cleanup EraseDefinitions":        "it waits for the backup",
 	"server/internal/management/cleanup RemoveVersions":          "the control group forgets a version only after every shard",
 	"server/internal/management/keyrotation Reencrypt":           "each copy of a secret opens by itself, and the manifest names the keys of all",

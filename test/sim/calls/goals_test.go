@@ -96,6 +96,9 @@ func allGoals() (goals []goal) {
 			if method == "CreateOperation" && len(fields) == 1 && inOneof(fields[0]) {
 				goals = append(goals, g)
 			}
+			if slices.Contains(names, "sqs") {
+				return // the receiver is no queue; TestPortalOffers in nodetest has one
+			}
 			for _, g.value = range enumOf(fields[len(fields)-1]) {
 				goals = append(goals, g)
 			}
