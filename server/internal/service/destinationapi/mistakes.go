@@ -28,6 +28,10 @@ func (s *Service) twinWarning(namespace string, spec *catalog.Destination) []str
 	if err != nil || of.Subscriptions > maxTwinSearch {
 		return nil
 	}
+	url := storedURL(spec)
+	if url == "" {
+		return nil
+	}
 	keys, _ := catalog.SubscriptionsOf(control, namespace, of.Key)
 	for _, key := range keys {
 		other, _, _ := catalog.Newest(control, namespace, stream.Name(key))
@@ -35,7 +39,7 @@ func (s *Service) twinWarning(namespace string, spec *catalog.Destination) []str
 		if to == nil || other.Deleted || other.Spec.SwitchedOff || other.Spec.Name == spec.Name {
 			continue
 		}
-		if url := storedURL(spec); url != "" && url == storedURL(&other.Spec) && overlap(to, spec.Subscribe) {
+		if overlap(to, spec.Subscribe) && url == storedURL(&other.Spec) {
 			return []string{fmt.Sprintf("endpoint %q has the same URL and selects some of the same events, which then "+
 				"arrive twice; if this one replaces it, delete it", other.Spec.Name)}
 		}
