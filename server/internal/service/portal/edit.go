@@ -83,7 +83,7 @@ func customerWarnings(all []string) []string {
 	return slices.DeleteFunc(all, func(w string) bool { return !strings.HasPrefix(w, "subscribe.event_types[") })
 }
 
-var errNameTaken = apierr.Violated(apierr.ErrNotForPortal, "name", "is taken; choose another")
+var errNameTaken = forbidden("name", "is taken; choose another")
 
 func (c *call) updateEndpoint(
 	m *sealanev1.UpdateDestinationRequest,
@@ -132,8 +132,7 @@ func patch(want, from *sealanev1.Destination, mask []string) error {
 		within := func(field string) bool { return strings.HasPrefix(path.String()+".", field+".") }
 		whole := slices.Contains(strings.Fields(endpointFields), path.String()) || path.String() == "http.tls"
 		if !slices.ContainsFunc(settable, within) && !whole {
-			return apierr.Violated(apierr.ErrNotForPortal, request.Clipped(path.String()),
-				"cannot be set with a portal link")
+			return forbidden(request.Clipped(path.String()), notSettable)
 		}
 		path.Copy(want.ProtoReflect(), from.ProtoReflect())
 	}

@@ -59,10 +59,13 @@ func (d *draft) filters(want filterMap) (all filterMap, marks []string, err erro
 		return nil, nil, apierr.Invalid(field, "has %d entries, the limit is %d", len(want), maxOwnFilters)
 	}
 	own, all := splitFilters(d.current)
+	if len(want) == 0 {
+		return all, nil, nil
+	}
+	if err := d.needOffer(credential.OfferFilters, field, len(own) > 0); err != nil {
+		return nil, nil, err
+	}
 	for _, name := range slices.Sorted(maps.Keys(want)) {
-		if err := d.needOffer(credential.OfferFilters, field, len(own) > 0); err != nil {
-			return nil, nil, err
-		}
 		if _, taken := all[name]; taken {
 			return nil, nil, forbidden(field+"."+request.Clipped(name), setByProvider)
 		}

@@ -84,7 +84,7 @@ func (c *call) prepareResend(p *sealanev1.Replay) error {
 		return apierr.Invalid("replay.message_ids", "has %d ids, want 1 with a portal link; recover sends many", n)
 	}
 	if p.GetVersion() != "" && p.GetVersion() != "latest" {
-		return apierr.Violated(apierr.ErrNotForPortal, "replay.version", "can only be latest with a portal link")
+		return forbidden("replay.version", "can only be latest with a portal link")
 	}
 	p.Version = "latest"
 	if _, err := c.getMessage(&sealanev1.GetMessageRequest{Id: p.GetMessageIds()[0]}); err != nil {
@@ -95,8 +95,7 @@ func (c *call) prepareResend(p *sealanev1.Replay) error {
 
 func (c *call) prepareRecover(p *sealanev1.Recover) error {
 	if p.GetRatePerSecond() != 0 && !p.GetDryRun() {
-		return apierr.Violated(apierr.ErrNotForPortal, "recover.rate_per_second",
-			"can be set with a portal link only for a dry run")
+		return forbidden("recover.rate_per_second", "can be set with a portal link only for a dry run")
 	}
 	if _, err := c.endpoint(p.GetDestination()); err != nil || p.GetDryRun() {
 		return err

@@ -126,7 +126,7 @@ func (s *Service) serve(ctx context.Context, method string, m proto.Message) (pr
 		return nil, errMakerLacks
 	}
 	if field := accepted.firstUnlisted(m.ProtoReflect()); field != "" {
-		return nil, apierr.Violated(apierr.ErrNotForPortal, field, "cannot be set with a portal link")
+		return nil, forbidden(field, notSettable)
 	}
 	ctx = metadata.NewIncomingContext(access.With(ctx, caller), nil) // drop headers, which could set forbidden fields
 	return handle(&call{Service: s, ctx: ctx, caller: caller, link: holder.Link, tenant: tenant}, m)

@@ -76,13 +76,13 @@ func setMarks(labels map[string]string, label string, marks []string) {
 	}
 }
 
-// needOffer refuses to add a setting that the platform does not offer. An endpoint that has the setting can still change
-// it after the offer was withdrawn, because its owner must be able to replace a leaked credential.
+// needOffer refuses to add a setting that the platform does not offer. An endpoint that has the setting can still
+// change it after the offer was withdrawn, because its owner must be able to replace a leaked credential.
 func (d *draft) needOffer(offer, field string, hasIt bool) error {
 	if hasIt || slices.Contains(d.platform.GetPortal().GetOffers(), offer) {
 		return nil
 	}
-	return forbidden(field, "cannot be set with a portal link")
+	return forbidden(field, notSettable)
 }
 
 // checkPublic refuses a new URL that the nodes would not connect to.
@@ -95,6 +95,7 @@ func (d *draft) checkPublic(field, url, stored string) error {
 
 // Reasons for forbidden.
 const (
+	notSettable   = "cannot be set with a portal link"
 	setByProvider = "is set by the provider"
 	lockedField   = "cannot be changed, because the provider has given this endpoint credentials"
 )
