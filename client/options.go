@@ -74,9 +74,9 @@ type Options struct {
 	Token func(context.Context) (string, error)
 	// TokenFile is like Token, for a file that another program keeps current, as Kubernetes does.
 	TokenFile string
-	// AllowPlaintext sends APIKey or the token although TLS is nil. It is for nodes with --api-plaintext, where a service
-	// mesh or a local proxy encrypts the connections. Unless Static is set, the credential also goes to the addresses
-	// that nodes advertise.
+	// AllowPlaintext sends APIKey or the token although TLS is nil. It is for nodes with --api-plaintext, where a
+	// service mesh or a local proxy encrypts the connections. Unless Static is set, the credential also goes to the
+	// addresses that nodes advertise.
 	AllowPlaintext bool
 	// NoProxy connects to the nodes directly, whatever HTTPS_PROXY says.
 	NoProxy bool
@@ -135,7 +135,8 @@ func (o Options) validateToken() error {
 	case o.APIKey != "" || o.Token != nil && o.TokenFile != "":
 		return fmt.Errorf("%w: only one of APIKey, Token and TokenFile may be set", ErrOptions)
 	case o.TLS == nil && !o.AllowPlaintext:
-		return fmt.Errorf("%w: a token needs TLS: it must not travel in clear, unless AllowPlaintext is set", ErrOptions)
+		return fmt.Errorf("%w: a token needs TLS: it must not travel in clear, unless AllowPlaintext is set",
+			ErrOptions)
 	}
 	return nil
 }

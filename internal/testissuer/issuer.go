@@ -111,13 +111,17 @@ func (i *Issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			_ = json.NewEncoder(w).Encode(map[string]string{"error": answer})
 			return
 		}
-		_ = json.NewEncoder(w).Encode(map[string]string{"access_token": "a", "id_token": answer, "refresh_token": "next"})
+		tokens := map[string]string{"access_token": "a", "id_token": answer, "refresh_token": "next"}
+		_ = json.NewEncoder(w).Encode(tokens)
 	case r.URL.Path == "/keys":
 		i.Fetches.Add(1)
 		_, _ = w.Write(i.KeySet())
 	default:
 		_ = json.NewEncoder(w).Encode(map[string]string{
-			"issuer": i.URL, "jwks_uri": i.URL + "/keys", "authorization_endpoint": i.URL + "/page", "token_endpoint": i.URL + "/token",
+			"issuer":                 i.URL,
+			"jwks_uri":               i.URL + "/keys",
+			"authorization_endpoint": i.URL + "/page",
+			"token_endpoint":         i.URL + "/token",
 		})
 	}
 }

@@ -1,4 +1,5 @@
-// Package testsqs is a stand-in for SendMessage of SQS and AssumeRole of STS, which checks signatures and trust policies.
+// Package testsqs is a stand-in for SendMessage of SQS and AssumeRole of STS, which checks signatures and trust
+// policies.
 package testsqs
 
 import (
@@ -99,10 +100,11 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	err := json.Unmarshal(body, &m)
 	session := s.sessions[key]
 	queue := m.QueueURL[strings.LastIndexByte(m.QueueURL, '/')+1:]
+	inSession := session != nil && r.Header.Get("X-Amz-Security-Token") == "token-"+key
 	switch {
 	case err != nil || key == "":
 		Refuse(w, http.StatusForbidden, "SignatureDoesNotMatch")
-	case key != NodeKey && key != CustomerKey && (session == nil || r.Header.Get("X-Amz-Security-Token") != "token-"+key):
+	case key != NodeKey && key != CustomerKey && !inSession:
 		Refuse(w, http.StatusForbidden, "ExpiredTokenException")
 	case session != nil && !strings.Contains(session.Get("Policy"), ":"+queue+`"`):
 		Refuse(w, http.StatusForbidden, "AccessDeniedException")
@@ -111,7 +113,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			m.Sender = session.Get("RoleArn")
 		}
 		s.messages = append(s.messages, m)
-		fmt.Fprintf(w, `{"MessageId": "id-%d", "MD5OfMessageBody": "%x"}`, len(s.messages), md5.Sum([]byte(m.MessageBody)))
+		sum := md5.Sum([]byte(m.MessageBody))
+		fmt.Fprintf(w, `{"MessageId": "id-%d", "MD5OfMessageBody": "%x"}`, len(s.messages), sum)
 	}
 }
 
@@ -157,7 +160,8 @@ func signerOf(r *http.Request, body []byte) string {
 		}
 	}
 	key := aws.Credentials{AccessKeyID: parts[1], SecretAccessKey: SecretOf(parts[1])}
-	err = v4.NewSigner().SignHTTP(r.Context(), key, again, fmt.Sprintf("%x", sha256.Sum256(body)), parts[3], parts[2], at)
+	bodyHash := fmt.Sprintf("%x", sha256.Sum256(body))
+	err = v4.NewSigner().SignHTTP(r.Context(), key, again, bodyHash, parts[3], parts[2], at)
 	if err != nil || again.Header.Get("Authorization") != r.Header.Get("Authorization") {
 		return ""
 	}

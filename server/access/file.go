@@ -134,7 +134,8 @@ func (p *parser) rights(at, namespace string, roles []string, allNamespaces, hid
 		who.Roles |= role
 	}
 	if hidePayloads {
-		p.check(who.Roles&^blindRoles == 0, "%s: hide_payloads goes only with %s, because %s has other ways to a payload",
+		p.check(who.Roles&^blindRoles == 0,
+			"%s: hide_payloads goes only with %s, because %s has other ways to a payload",
 			at, blindRoles, who.Roles&^blindRoles)
 		who.Roles |= HidePayloads
 	}

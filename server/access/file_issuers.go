@@ -74,7 +74,8 @@ type rule struct {
 
 var issuerName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,31}$`)
 
-// identifyingClaims lists the issuers from which anybody can get a token, with the claims that a stranger cannot choose.
+// identifyingClaims lists the issuers from which anybody can get a token, with the claims that a stranger cannot
+// choose.
 var identifyingClaims = map[string][]string{
 	"https://accounts.google.com": {"sub", "hd", "email"},
 	"https://token.actions.githubusercontent.com": {
@@ -97,7 +98,8 @@ func (p *parser) trust(entries []issuerEntry) {
 	for n, e := range entries[:min(len(entries), maxIssuers)] {
 		at := fmt.Sprintf("issuer %.32q", e.Name)
 		p.check(issuerName.MatchString(e.Name),
-			"issuer %d: name must be 1 to 32 of letters, digits, '.', '_' and '-', beginning with a letter or digit", n+1)
+			"issuer %d: name must be 1 to 32 of letters, digits, '.', '_' and '-', beginning with a letter or digit",
+			n+1)
 		p.check(p.issuerNamed(e.Name) == nil, "%s: stands twice", at)
 		p.check(isSafeURL(e.Issuer) && !strings.Contains(e.Issuer, "?"),
 			"%s: issuer must be the https URL that its tokens have in the claim iss", at)
@@ -127,7 +129,10 @@ func (p *parser) trust(entries []issuerEntry) {
 // isSafeURL reports whether a URL is HTTPS, or leads to the same machine.
 func isSafeURL(text string) bool {
 	u, err := url.Parse(text)
-	return err == nil && u.Host != "" && u.User == nil && u.Fragment == "" && (u.Scheme == "https" || issuer.IsLoopback(u))
+	if err != nil || u.Host == "" || u.User != nil || u.Fragment != "" {
+		return false
+	}
+	return u.Scheme == "https" || issuer.IsLoopback(u)
 }
 
 func (p *parser) path(text string) string {
@@ -144,7 +149,12 @@ func (p *parser) signIn(at string, i *trustedIssuer, e *signInEntry) {
 		p.check(unused, "%s: sign_in.client_id is missing", at)
 		return
 	}
-	console := issuer.Client{ID: e.ClientID, SecretFile: p.path(e.SecretFile), RedirectURL: e.RedirectURL, Params: e.Params}
+	console := issuer.Client{
+		ID:          e.ClientID,
+		SecretFile:  p.path(e.SecretFile),
+		RedirectURL: e.RedirectURL,
+		Params:      e.Params,
+	}
 	console.Scopes = strings.Fields(strings.ReplaceAll(strings.Join(e.Scopes, " "), ",", " "))
 	cli := issuer.Client{ID: console.ID, SecretFile: console.SecretFile, Scopes: console.Scopes, Params: console.Params}
 	cli.RedirectURL = cmp.Or(e.CLI.RedirectURL, defaultCLIRedirect)
@@ -160,7 +170,8 @@ func (p *parser) signIn(at string, i *trustedIssuer, e *signInEntry) {
 	for _, id := range slices.Compact([]string{console.ID, cli.ID}) {
 		p.check(slices.Contains(i.Audiences, id), "%s: audience must include the client ID %.100q", at, id)
 	}
-	p.check(e.RedirectURL == "" || isSafeURL(e.RedirectURL), "%s: sign_in.redirect_url must be the console's https URL", at)
+	p.check(e.RedirectURL == "" || isSafeURL(e.RedirectURL),
+		"%s: sign_in.redirect_url must be the console's https URL", at)
 	local, err := url.Parse(cli.RedirectURL)
 	p.check(err == nil && issuer.IsLoopback(local) && local.Port() != "",
 		"%s: sign_in.cli.redirect_url must be on 127.0.0.1 or localhost with a port, as is %s", at, defaultCLIRedirect)

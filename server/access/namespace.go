@@ -38,8 +38,8 @@ type visit struct {
 func (c *Caller) Home() string { return cmp.Or(c.visit.home, c.Namespace) }
 
 // Enter makes the rest of a call act in a namespace. Entering any namespace but the caller's own needs the role
-// platform or all_namespaces, and another caller does not learn whether the namespace exists. Enter must be called before
-// the Caller is shared between goroutines.
+// platform or all_namespaces, and another caller does not learn whether the namespace exists. Enter must be called
+// before the Caller is shared between goroutines.
 func (c *Caller) Enter(namespace string, store NamespaceStore) error {
 	if namespace == c.Namespace {
 		return nil

@@ -38,7 +38,8 @@ func (c *Caller) WhileValid(ctx context.Context, stream func(context.Context) er
 
 // Ended reports whether an error means that a caller's access has ended, as Caller.Still reports it.
 func Ended(err error) bool {
-	return errors.Is(err, ErrCredential) || errors.Is(err, ErrTokenEnded) || errors.Is(err, catalog.ErrNamespaceNotFound)
+	return errors.Is(err, ErrCredential) || errors.Is(err, ErrTokenEnded) ||
+		errors.Is(err, catalog.ErrNamespaceNotFound)
 }
 
 // awaitEnd polls Still and returns its error, or nil when ctx ends. It returns one tick after it finds the error, so

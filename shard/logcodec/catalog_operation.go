@@ -146,7 +146,12 @@ func targetFromOperationLog(m *logv1.OperationTarget) (*catalog.OperationTarget,
 		Node:       m.Node,
 		Detail:     m.Detail,
 		Reason:     m.Reason,
-		Sweep:      catalog.Sweep{Through: m.Through, Destinations: m.Destinations, Incomplete: m.Incomplete, Left: m.Left},
+		Sweep: catalog.Sweep{
+			Through:      m.Through,
+			Destinations: m.Destinations,
+			Incomplete:   m.Incomplete,
+			Left:         m.Left,
+		},
 	}
 	for _, r := range m.Replicas {
 		if err := known(r); err != nil {

@@ -53,8 +53,10 @@ func (a *App) LoginFlags(c *cobra.Command) {
 }
 
 func (a *App) clusterFlags(c *cobra.Command) {
-	c.Flags().StringVar(&a.Addr, "addr", client.DefaultAddr, "gRPC addresses of nodes, separated by commas (SEALANE_ADDR)")
-	c.Flags().StringVar(&a.context, "context", "", "context to use in place of the current one, or none ("+envContext+")")
+	c.Flags().StringVar(&a.Addr, "addr", client.DefaultAddr,
+		"gRPC addresses of nodes, separated by commas (SEALANE_ADDR)")
+	c.Flags().StringVar(&a.context, "context", "",
+		"context to use in place of the current one, or none ("+envContext+")")
 }
 
 // Call runs f with a client for the cluster, under a context that ends after --timeout.

@@ -160,7 +160,8 @@ func looksLikeToken(text string) bool {
 
 func (c Context) hasToken() bool { return c.Login != nil || c.TokenFile != "" || c.token != "" }
 
-// tls returns the TLS settings, or nil for plaintext. An API key or a token turns TLS on, with the system's authorities.
+// tls returns the TLS settings, or nil for plaintext. An API key or a token turns TLS on, with the system's
+// authorities.
 func (c Context) tls() (*tls.Config, error) {
 	hasFiles := c.CA != "" || c.Cert != "" || c.Key != ""
 	if hasFiles && c.Plaintext {

@@ -185,7 +185,8 @@ func namespaceState(n *sealanev1.Namespace) string {
 	switch {
 	case n.GetDeletionId() != "":
 		return "being deleted by operation " + n.GetDeletionId()
-	case n.GetSuspended() != nil && n.GetDeleteAt().AsTime().Before(time.Now()): // only the cluster's running time counts
+	case n.GetSuspended() != nil && n.GetDeleteAt().AsTime().Before(time.Now()):
+		// Only the cluster's running time counts, so the grace can outlast its date.
 		return "deleted; can still be restored"
 	case n.GetSuspended() != nil:
 		return "deleted; can be restored until " + cli.Time(n.GetDeleteAt())

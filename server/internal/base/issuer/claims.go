@@ -8,7 +8,8 @@ import (
 	"github.com/go-jose/go-jose/v4/json"
 )
 
-// Claims are the claims of a verified token. A claim is named as it is, or by a JSON pointer, which begins with a slash.
+// Claims are the claims of a verified token. A claim is named as it is, or by a JSON pointer, which begins with a
+// slash.
 type Claims map[string]any
 
 var unescapePointer = strings.NewReplacer("~1", "/", "~0", "~")

@@ -58,7 +58,8 @@ func (s *budgetedStream) RecvMsg(m any) error {
 	}
 	if isSignIn(s.info.FullMethod) { // a caller without a credential must not hold a call open
 		late := time.AfterFunc(ReadHeaderTimeout, func() {
-			_ = wire.WriteStatus(status.New(codes.DeadlineExceeded, "the request did not arrive")) // fails if the call is over
+			late := status.New(codes.DeadlineExceeded, "the request did not arrive")
+			_ = wire.WriteStatus(late) // fails if the call is over
 		})
 		defer late.Stop()
 	}

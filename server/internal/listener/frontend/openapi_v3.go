@@ -31,8 +31,10 @@ func toVersion3(doc object) object {
 	out := extract(doc, "info", "tags", "paths", "security")
 	out["openapi"], out["servers"] = "3.0.3", []any{object{"url": "/"}}
 	out["components"] = object{
-		"schemas":         doc["definitions"],
-		"securitySchemes": object{"bearer": object{"type": "http", "scheme": "bearer", "description": "An API key or a token."}},
+		"schemas": doc["definitions"],
+		"securitySchemes": object{
+			"bearer": object{"type": "http", "scheme": "bearer", "description": "An API key or a token."},
+		},
 	}
 	return out
 }

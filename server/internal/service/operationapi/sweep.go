@@ -140,7 +140,8 @@ func (s *Service) warnOfCancellations(op *catalog.RegisterOperation) (warnings [
 	for _, o := range open {
 		covered := o.Params.Namespace == "" || o.Params.Namespace == op.Params.Namespace
 		if o.Kind == catalog.CancelSweep && covered && !o.Params.Each.DryRun {
-			warnings = append(warnings, "operation "+convert.PublicOperationID(o.ID)+" is still cancelling messages, and "+
+			id := convert.PublicOperationID(o.ID)
+			warnings = append(warnings, "operation "+id+" is still cancelling messages, and "+
 				"those that it has not reached are sent now; pause again until it has ended")
 		}
 	}
