@@ -83,9 +83,10 @@ func (m *Machine) ChangedLanes() []LaneID { return m.workspace.Changed }
 // UncertainChange returns by how much the last log entry changed the number of attempts that ScanUncertain lists.
 func (m *Machine) UncertainChange() int64 { return m.workspace.UncertainChange }
 
-// DiscardLeases tells the Machine whether it may leave the leased messages out of the results of Lease commands. Pass
-// true if nobody waits for the results of the next log entries. The stored state is the same either way.
-func (m *Machine) DiscardLeases(discard bool) { m.workspace.DiscardLeases = discard }
+// DiscardLeases tells the Machine whether it may leave the leased messages out of the results of Lease commands, and
+// Effect.Submit out of the effects. Pass true if nobody waits for the results of the next log entries. The stored state
+// is the same either way.
+func (m *Machine) DiscardLeases(discard bool) { m.workspace.Unheard = discard }
 
 // Recycle hands back the slices that ApplyEntry returned, so that the next entry can reuse their memory. Pass nil for a
 // slice that is still in use.

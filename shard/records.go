@@ -236,6 +236,12 @@ func HotKinds() []byte {
 	return record.HotKinds()
 }
 
+// LastingKinds returns those of HotKinds whose keys are read for every message of a lane or a stream. Their number
+// follows the active customers, and not the messages.
+func LastingKinds() []byte {
+	return record.LastingKinds()
+}
+
 // Why a message was removed.
 const (
 	TombstoneRetention = record.TombstoneRetention

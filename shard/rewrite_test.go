@@ -15,7 +15,7 @@ func rewrite(st shard.State, name shard.Part, change func(*shard.Partition, *sha
 		return err
 	}
 	change(p, c)
-	return errors.Join(st.Set(record.PartitionKey(name.Stream()), record.EncodePartition(nil, p)), st.Set(record.CursorKey(record.KeyCursor, name), record.EncodeCursor(nil, c)))
+	return errors.Join(st.Set(record.PartitionKey(nil, name.Stream()), record.EncodePartition(nil, p)), st.Set(record.CursorKey(nil, record.KeyCursor, name), record.EncodeCursor(nil, c)))
 }
 
 // storeVersion overwrites a state's apply version, as another build or damage might.

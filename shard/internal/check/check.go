@@ -39,6 +39,7 @@ func run(r record.Reader, x *expectations) ([]string, error) {
 		lanes:   map[record.LaneID]*record.LaneCounts{},
 		tallies: map[record.LaneID]*record.Tally{},
 		uses:    map[laneTarget]uint64{},
+		stored:  map[record.LaneID]*record.LaneRecord{},
 
 		attemptBytes: map[record.LaneID]uint64{},
 
@@ -88,9 +89,10 @@ type checker struct {
 
 	attemptBytes map[record.LaneID]uint64 // the recount of each lane's Tally.AttemptBytes
 
-	uses     map[laneTarget]uint64 // pending generations and open attempts of each target
-	pinned   txn.DestinationName   // the last pinned version that was looked up
-	freed    map[uint32]uint64     // by partition ID, the offset through which entries are freed
+	stored   map[record.LaneID]*record.LaneRecord // see lane
+	uses     map[laneTarget]uint64                // pending generations and open attempts of each target
+	pinned   txn.DestinationName                  // the last pinned version that was looked up
+	freed    map[uint32]uint64                    // by partition ID, the offset through which entries are freed
 	expected *expectations
 
 	separatePayloads uint64 // entries whose payload has a record of its own
@@ -113,6 +115,18 @@ func (c *checker) counts(l record.LaneID) *record.LaneCounts {
 		c.lanes[l] = &record.LaneCounts{}
 	}
 	return c.lanes[l]
+}
+
+// lane returns a lane's record, which is empty if there is none. It keeps the record for the lane's other messages.
+func (c *checker) lane(id record.LaneID) (*record.LaneRecord, error) {
+	if c.stored[id] == nil {
+		l, _, err := record.GetLane(c.r, id)
+		if err != nil {
+			return nil, err
+		}
+		c.stored[id] = &l
+	}
+	return c.stored[id], nil
 }
 
 // each calls fn for every record of one kind, and reports records whose format the shard's apply version does not

@@ -61,7 +61,7 @@ func (c *checker) messages() error {
 func (c *checker) tally(m *record.Message) error {
 	t := c.tallies[m.Lane]
 	if t == nil {
-		l, _, err := record.GetLane(c.r, m.Lane)
+		l, err := c.lane(m.Lane)
 		if err != nil {
 			return err
 		}
@@ -155,11 +155,11 @@ func (c *checker) exportsAny(m *record.Message) (bool, error) {
 func (c *checker) findable(m *record.Message) error {
 	ref := record.Ref{ID: m.ID, Generation: m.Current}
 	if m.Internal.KeyIndexed {
-		if err := c.indexed("message by key", ref, record.MessageByKey(m)); err != nil {
+		if err := c.indexed("message by key", ref, record.MessageByKey(nil, m)); err != nil {
 			return err
 		}
 	}
-	l, _, err := record.GetLane(c.r, m.Lane)
+	l, err := c.lane(m.Lane)
 	if err != nil || !query.ListingCovers(l.Internal.Listing, m.ID) {
 		return err
 	}
@@ -172,7 +172,7 @@ func (c *checker) findable(m *record.Message) error {
 	}
 	key := record.DedupKey(nil, l.Namespace, l.Destination, "", m.IdempotencyKey)
 	return c.expect(dedupNames(key, m.ID), func() error {
-		holder, err := query.KeyHolder(c.r, &l, m.IdempotencyKey)
+		holder, err := query.KeyHolder(c.r, l, m.IdempotencyKey)
 		if err == nil && holder != m.ID {
 			c.report("%s: cannot be found by its idempotency key", m.ID)
 		}

@@ -135,7 +135,7 @@ func (e *Erasure) readPartitions(r record.Reader, left *Remains) error {
 			left.Needed = left.Needed || c != nil
 			continue
 		}
-		found, err := AnyKey(r, record.CursorKey(record.KeyCursor, p.Part),
+		found, err := AnyKey(r, record.CursorKey(nil, record.KeyCursor, p.Part),
 			record.KeyInPartition(p, nil, record.KeyKeptEntryKey))
 		if err != nil {
 			return err

@@ -80,7 +80,7 @@ func (t *Tx) skipEntryOf(p *Page, m *record.Message, g *record.Generation) error
 }
 
 func (t *Tx) addRelaySkip(p *Page, l record.LaneID, entries command.Missed, save bool) (fits bool, err error) {
-	key := record.RelayMarkKey(l, record.Part{Key: entries.Subscription, Partition: entries.Partition})
+	key := record.RelayMarkKey(nil, l, record.Part{Key: entries.Subscription, Partition: entries.Partition})
 	mark, err := record.GetRecord(t.State, key, record.DecodeRelayMark)
 	if err != nil {
 		return false, err

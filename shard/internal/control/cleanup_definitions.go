@@ -173,7 +173,7 @@ func (w *definitionEraser) erasePartition(p record.Part) error {
 	if w.Streams != nil && w.Streams.Held[p] != nil {
 		w.Streams.Held[p].Partition = nil
 	}
-	return w.State.Delete(record.PartitionKey(p))
+	return w.State.Delete(record.PartitionKey(nil, p))
 }
 
 // eraseOperation removes the record of a finished operation on lanes before retention would.

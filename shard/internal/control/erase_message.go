@@ -78,7 +78,7 @@ func (w *entryEraser) eraseRecords(m *record.Message, gens []*record.Generation)
 		}
 	}
 	if m.Internal.KeyIndexed {
-		if err := w.State.Delete(record.MessageByKey(m)); err != nil {
+		if err := w.State.Delete(record.MessageByKey(nil, m)); err != nil {
 			return false, err
 		}
 	}

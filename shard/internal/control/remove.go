@@ -65,7 +65,7 @@ func (t *Tx) removeRecords(m *record.Message) error {
 		}
 	}
 	if m.Internal.KeyIndexed {
-		if err := t.State.Delete(record.MessageByKey(m)); err != nil {
+		if err := t.State.Delete(record.MessageByKey(nil, m)); err != nil {
 			return err
 		}
 	}

@@ -53,6 +53,9 @@ func (t *Tx) emitWork(id record.MessageID, g *record.Generation, sub *command.Su
 	if sub != nil && uint64(len(sub.Payload)) != g.PayloadBytes {
 		sub = nil // the payload is shared and was not read
 	}
+	if t.Workspace.Unheard {
+		sub = nil // the command's memory is reused after the entry, and a later leader reads the message from the state
+	}
 	t.Emit(command.Effect{
 		Kind: command.EffectWork, Ref: record.Ref{ID: id, Generation: g.Number}, Lane: g.Lane, Target: g.Target,
 		Due: g.NextAt, Attempt: g.Attempts + 1, Submit: sub,

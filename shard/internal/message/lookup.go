@@ -36,7 +36,7 @@ func (t *Tx) IndexMessage(l *record.LaneRecord, m *record.Message) error {
 
 func (t *Tx) indexKey(m *record.Message) error {
 	m.Internal.KeyIndexed = true
-	return t.State.Set(record.MessageByKey(m), record.IDTail(t.RecordBuf(), m.ID))
+	return t.State.Set(record.MessageByKey(t.KeyBuf(), m), record.IDTail(t.RecordBuf(), m.ID))
 }
 
 // indexDisplaced indexes a message whose dedup record is about to name a newer message, so that its key still finds it.

@@ -9,7 +9,7 @@ import (
 
 // GetPartition reads a partition, also a deleted one; nil if there is none.
 func GetPartition(r record.Reader, p record.Part) (*record.Partition, error) {
-	return record.GetRecord(r, record.PartitionKey(p), record.DecodePartition)
+	return record.GetRecord(r, record.PartitionKey(nil, p), record.DecodePartition)
 }
 
 // OpenPartition reads a partition, or fails with ErrStreamNotFound.

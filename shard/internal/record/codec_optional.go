@@ -211,9 +211,11 @@ func (e *Encoder) optionalBool(tag fieldTag, v bool) {
 func (e *Encoder) optionalUints(tag fieldTag, values ...uint64) {
 	if slices.Max(values) != 0 {
 		var space [4 * binary.MaxVarintLen64]byte
-		field := Encoder{B: space[:0]}
-		field.Uints(values...)
-		e.Optional(tag, field.B)
+		field := space[:0] // an Encoder would move the space to the heap
+		for _, v := range values {
+			field = binary.AppendUvarint(field, v)
+		}
+		e.Optional(tag, field)
 	}
 }
 

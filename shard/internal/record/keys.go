@@ -68,8 +68,8 @@ func LaneMessageKey(space KeyBuilder, l LaneID, id LocalID) []byte {
 func LaneMessagePrefix(l LaneID) []byte { return NewKey(KeyLaneMessage).Lane(l) }
 
 // MessageByKey is a message's key in the index by idempotency key.
-func MessageByKey(m *Message) []byte {
-	return MessageByKeyPrefix(m.Lane, m.IdempotencyKey).Local(m.ID.Local())
+func MessageByKey(space KeyBuilder, m *Message) []byte {
+	return space.kind(KeyMessageByKey).Lane(m.Lane).Text(m.IdempotencyKey).Local(m.ID.Local())
 }
 
 func MessageByKeyPrefix(l LaneID, key string) KeyBuilder {
@@ -214,8 +214,8 @@ func LeftoverKey(since policy.Time, key []byte) []byte {
 
 // Streams and subscriptions.
 
-func PartitionKey(p Part) []byte {
-	return NewKey(KeyPartition).Text(p.Namespace).Text(p.Key).U32(p.Partition)
+func PartitionKey(space KeyBuilder, p Part) []byte {
+	return space.kind(KeyPartition).Text(p.Namespace).Text(p.Key).U32(p.Partition)
 }
 
 // KeyInPartition begins a key of one of the kinds that start with a partition's ID, such as KeyEntry.
@@ -225,9 +225,9 @@ func KeyInPartition(p *Partition, space KeyBuilder, kind byte) KeyBuilder {
 
 // CursorKey returns the key of kind KeyCursor or KeyConsumers for a subscription's Part. For a stream's own Part, the
 // result is the prefix of that key for all its subscriptions.
-func CursorKey(kind byte, p Part) []byte {
+func CursorKey(space KeyBuilder, kind byte, p Part) []byte {
 	streamKey := stream.Of(p.Key)
-	return append(NewKey(kind).Text(p.Namespace).Text(streamKey).U32(p.Partition), p.Key[len(streamKey):]...)
+	return append(space.kind(kind).Text(p.Namespace).Text(streamKey).U32(p.Partition), p.Key[len(streamKey):]...)
 }
 
 func EntryMessageKey(space KeyBuilder, m *Message) []byte {
@@ -245,8 +245,8 @@ func ErasureMarkKey(p Part, offset uint64) KeyBuilder {
 	return NewKey(KeyErasedEntry).Text(p.Namespace).Text(stream.Of(p.Key)).U32(p.Partition).U64(offset)
 }
 
-func RelayMarkKey(l LaneID, p Part) []byte {
-	return NewKey(KeyRelayMark).Lane(l).Text(p.Key).U32(p.Partition)
+func RelayMarkKey(space KeyBuilder, l LaneID, p Part) []byte {
+	return space.kind(KeyRelayMark).Lane(l).Text(p.Key).U32(p.Partition)
 }
 
 func GroupLanePrefix(namespace, streamKey string) KeyBuilder {

@@ -1,6 +1,8 @@
 package record
 
 import (
+	"slices"
+
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
@@ -175,7 +177,7 @@ func DecodeLane(b []byte) (*LaneRecord, error) {
 	return l, DecodeLaneInto(l, b)
 }
 
-// DecodeLaneInto is DecodeLane into a zero record of the caller's.
+// DecodeLaneInto is DecodeLane into a zero record of the caller's. Its Targets may have zeroed spare capacity.
 func DecodeLaneInto(l *LaneRecord, b []byte) error {
 	d := OpenRecord("lane", b)
 	l.ID = LaneID(d.U32())
@@ -188,7 +190,7 @@ func DecodeLaneInto(l *LaneRecord, b []byte) error {
 	l.ControlVersion = d.Uint()
 	l.CreatedAt = d.Time()
 	if n := d.Count(); n > 0 {
-		l.Targets = make([]TargetRecord, n)
+		l.Targets = slices.Grow(l.Targets, n)[:n]
 		for i := range l.Targets {
 			d.target(&l.Targets[i])
 		}

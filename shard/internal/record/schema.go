@@ -80,8 +80,11 @@ func NewKinds() []byte { return []byte{KeyDedup, KeyMessage, KeyEntryDedup} }
 
 // HotKinds are the first bytes of the keys that are read again soon after they were written, on the way from submit to
 // outcome: a store may keep their newest values in memory.
-func HotKinds() []byte {
-	return []byte{keyMeta, KeyLane, KeyNewest, KeyGeneration, KeyPartition, KeyCursor, KeyRelayMark, KeyLeaseRecord}
+func HotKinds() []byte { return append(LastingKinds(), KeyGeneration, KeyLeaseRecord) }
+
+// LastingKinds are those of HotKinds whose records outlive the messages that change them.
+func LastingKinds() []byte {
+	return []byte{keyMeta, KeyLane, KeyNewest, KeyPartition, KeyCursor, KeyRelayMark}
 }
 
 // KeyBuilder appends the parts of a key to a buffer. Numbers and times are encoded so that byte order is numeric order.

@@ -108,7 +108,7 @@ func (c *Cursor) CheckOwner(token Token) *Rejection {
 
 // GetCursor reads a cursor, or returns nil if there is none.
 func GetCursor(r Reader, p Part) (*Cursor, error) {
-	return GetRecord(r, CursorKey(KeyCursor, p), DecodeCursor)
+	return GetRecord(r, CursorKey(nil, KeyCursor, p), DecodeCursor)
 }
 
 func EncodeCursor(space []byte, c *Cursor) []byte {
@@ -142,8 +142,13 @@ func EncodeCursor(space []byte, c *Cursor) []byte {
 }
 
 func DecodeCursor(b []byte) (*Cursor, error) {
-	d := OpenRecord("cursor", b)
 	c := &Cursor{}
+	return c, DecodeCursorInto(c, b)
+}
+
+// DecodeCursorInto is DecodeCursor into a zero record of the caller's.
+func DecodeCursorInto(c *Cursor, b []byte) error {
+	d := OpenRecord("cursor", b)
 	c.Internal.ByAge = d.summaries()
 	c.Part = d.part()
 	c.Type = stream.Type(d.Text())
@@ -184,5 +189,5 @@ func DecodeCursor(b []byte) (*Cursor, error) {
 	c.Internal.ReadableSince = policy.Time(d.optionalUint(tagReadableSince, uint64(policy.MaxTime)))
 	c.Internal.KeyReleased = policy.Time(d.optionalUint(tagKeyReleased, uint64(policy.MaxTime)))
 	c.Internal.ReleasedKey = string(d.Optional(tagReleasedKey))
-	return c, d.Finish()
+	return d.Finish()
 }

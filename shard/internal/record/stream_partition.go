@@ -123,8 +123,14 @@ func EncodePartition(space []byte, p *Partition) []byte {
 }
 
 func DecodePartition(b []byte) (*Partition, error) {
+	p := &Partition{}
+	return p, DecodePartitionInto(p, b)
+}
+
+// DecodePartitionInto is DecodePartition into a record of the caller's.
+func DecodePartitionInto(p *Partition, b []byte) error {
 	d := OpenRecord("partition", b)
-	p := &Partition{
+	*p = Partition{
 		Part:          d.part(),
 		Internal:      PartitionInternal{ID: d.U32()},
 		Head:          d.Uint(),
@@ -150,7 +156,7 @@ func DecodePartition(b []byte) (*Partition, error) {
 	d.optionalUints(tagLabelBytes, &p.Internal.LabelBytes, &p.Internal.LabelsFrom)
 	d.optionalUints(tagMoved, &p.Internal.Moved, &p.Internal.MovedBytes)
 	d.openDay(&p.Internal.Day)
-	return p, d.Finish()
+	return d.Finish()
 }
 
 func (d *Decoder) endpoints() (keys []string) {

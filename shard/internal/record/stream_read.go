@@ -65,7 +65,7 @@ func ScanEntries(
 
 // ScanCursors calls fn for the partition's cursors until fn returns false.
 func (p *Partition) ScanCursors(r Reader, fn func(*Cursor) (bool, error)) error {
-	prefix := CursorKey(KeyCursor, p.Part)
+	prefix := CursorKey(nil, KeyCursor, p.Part)
 	return ScanRecords(r, prefix, PrefixEnd(prefix), DecodeCursor, fn)
 }
 

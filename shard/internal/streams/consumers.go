@@ -56,7 +56,7 @@ func (t *Tx) NoteConsumers(c *command.NoteConsumers) (command.Result, error) {
 	}
 	encoded := encodeConsumers(t.RecordBuf(), seen)
 	t.Streams.Budget -= len(encoded)
-	return command.Result{}, t.State.Set(record.CursorKey(record.KeyConsumers, c.Part), encoded)
+	return command.Result{}, t.State.Set(record.CursorKey(nil, record.KeyConsumers, c.Part), encoded)
 }
 
 func noteConsumer(seen []SeenConsumer, one SeenConsumer) []SeenConsumer {
@@ -80,7 +80,7 @@ func ConsumerHash(name string) uint64 {
 
 // ReadConsumers returns the consumers of a group that were noted lately, through any node.
 func ReadConsumers(r record.Reader, p record.Part, now policy.Time) ([]SeenConsumer, error) {
-	b, ok, err := r.Get(record.CursorKey(record.KeyConsumers, p))
+	b, ok, err := r.Get(record.CursorKey(nil, record.KeyConsumers, p))
 	if err != nil || !ok {
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func ReadAllConsumers(r record.Reader, now policy.Time) (of func(record.Part) []
 		all[string(k)] = seen
 		return true, err
 	})
-	return func(p record.Part) []SeenConsumer { return all[string(record.CursorKey(record.KeyConsumers, p))] }, err
+	return func(p record.Part) []SeenConsumer { return all[string(record.CursorKey(nil, record.KeyConsumers, p))] }, err
 }
 
 // CountConsumers returns how many consumers of a group were noted lately, through any node.

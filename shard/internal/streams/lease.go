@@ -72,7 +72,7 @@ func (t *Tx) Lease(c *command.Lease) (command.Result, error) {
 	if h.Cursor.Internal.ReadableSince == 0 {
 		t.StartLifetimes(h.Cursor) // a group from an earlier apply version has not recorded the time of its last seek
 	}
-	w.out.SizeOnly = t.Workspace.DiscardLeases
+	w.out.SizeOnly = t.Workspace.Unheard
 	room, _ := query.GroupRoom(&w.GroupView, t.Now)
 	w.left = min(room, uint64(c.Count), stream.MaxCount)
 	if c.Recall {

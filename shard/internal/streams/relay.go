@@ -78,7 +78,8 @@ func (t *Tx) openRelay(c *command.Relay) (w relaying, rej *record.Rejection, err
 	if err != nil {
 		return w, nil, err
 	}
-	w.mark, err = record.GetRecord(t.State, record.RelayMarkKey(w.lane.ID, c.Part), record.DecodeRelayMark)
+	key := record.RelayMarkKey(t.KeyBuf(), w.lane.ID, c.Part)
+	w.mark, err = record.GetRecord(t.State, key, record.DecodeRelayMark)
 	if err != nil {
 		return w, nil, err
 	}
@@ -95,7 +96,8 @@ func (t *Tx) openRelay(c *command.Relay) (w relaying, rej *record.Rejection, err
 
 func (w *relaying) saveMark() error {
 	w.mark.Highest = max(w.mark.Highest, w.mark.Offset)
-	return w.State.Set(record.RelayMarkKey(w.lane.ID, w.from.Part), record.EncodeRelayMark(w.RecordBuf(), w.mark))
+	key := record.RelayMarkKey(w.KeyBuf(), w.lane.ID, w.from.Part)
+	return w.State.Set(key, record.EncodeRelayMark(w.RecordBuf(), w.mark))
 }
 
 // takeCopies takes the entries that a batch carries.
@@ -139,7 +141,8 @@ func (w *relaying) take(e *record.StreamEntry, shared *message.SharedPayload) (*
 	if rej, err := w.checkRecover(e); err != nil || rej != nil {
 		return rej, err
 	}
-	c := submitOfRelayed(e)
+	c := w.Workspace.NewSubmit()
+	*c = submitOfRelayed(e)
 	if w.Follows(rules.EventLookups) {
 		c.IdempotencyKey = e.IdempotencyKey
 	}
@@ -186,8 +189,8 @@ func adjustMark(m *record.RelayMark, c *command.Relay, restores int) {
 }
 
 // submitOfRelayed is submitOfEntry with the entry's labels as attributes.
-func submitOfRelayed(e *record.StreamEntry) *command.Submit {
-	c := submitOfEntry(e)
+func submitOfRelayed(e *record.StreamEntry) command.Submit {
+	c := *submitOfEntry(e)
 	labels := [...]record.Attribute{
 		{Name: record.AttributeEventType, Value: e.EventType},
 		{Name: AttributeOrigin, Value: e.Origin},

@@ -75,5 +75,5 @@ func (l *LocalEndpoint) Message(c *command.Publish) *command.Submit {
 	s := submitOfRelayed(&c.Entry)
 	s.Namespace = c.Namespace
 	s.Destination = l.Destination
-	return s
+	return &s
 }

@@ -11,7 +11,7 @@ func markOf(r record.Reader, c *record.Cursor, destination string, slot uint32) 
 	if err != nil || !ok {
 		return nil, err
 	}
-	return record.GetRecord(r, record.RelayMarkKey(l.ID, c.Part), record.DecodeRelayMark)
+	return record.GetRecord(r, record.RelayMarkKey(nil, l.ID, c.Part), record.DecodeRelayMark)
 }
 
 // CancelledInLane returns a test for the entries of a push subscription that a lane drops because they were cancelled.

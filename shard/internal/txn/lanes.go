@@ -21,7 +21,9 @@ func (t *Tx) Lane(id record.LaneID) (*record.LaneRecord, error) {
 	if !ok {
 		return nil, fmt.Errorf("%w: lane %d is named but has no record", record.ErrCorrupt, id)
 	}
-	l := t.Workspace.Scratch.Lanes.Next()
+	space := t.Workspace.Scratch.Lanes.Next()
+	l := &space.LaneRecord
+	l.Targets = space.usualTargets[:0]
 	if err := record.DecodeLaneInto(l, b); err != nil {
 		return nil, err
 	}

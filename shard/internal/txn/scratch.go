@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"github.com/sealane/sealane/shard/internal/command"
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
@@ -10,8 +11,20 @@ type scratch struct {
 	Messages    slab[record.Message]
 	Generations slab[record.Generation]
 	Attempts    slab[record.Attempt]
-	Lanes       slab[record.LaneRecord]
+	Lanes       slab[laneSpace]
 	Parts       slab[HeldPart]
+	Partitions  slab[record.Partition]
+	Cursors     slab[record.Cursor]
+	Submits     slab[command.Submit]
+
+	heldLanes map[record.LaneID]*record.LaneRecord
+	heldParts map[record.Part]*HeldPart
+}
+
+// laneSpace is a lane's record, with room for the one target that nearly every lane has.
+type laneSpace struct {
+	record.LaneRecord
+	usualTargets [1]record.TargetRecord
 }
 
 // Reset zeroes the records that the entry has used, and makes them available again.
@@ -21,6 +34,31 @@ func (s *scratch) Reset() {
 	s.Attempts.reset()
 	s.Lanes.reset()
 	s.Parts.reset()
+	s.Partitions.reset()
+	s.Cursors.reset()
+	s.Submits.reset()
+	emptied(&s.heldLanes)
+	emptied(&s.heldParts)
+}
+
+// emptied empties a reusable map and returns it. It replaces a large map, because emptying one takes as long as the
+// map has ever been large.
+func emptied[K comparable, V any](m *map[K]V) map[K]V {
+	if *m == nil || len(*m) > maxSlab {
+		*m = map[K]V{}
+	}
+	clear(*m)
+	return *m
+}
+
+// loadInto decodes a stored record into a value of the slab. It returns nil if there is no such record.
+func loadInto[T any](s *slab[T], r record.Reader, key []byte, decode func(*T, []byte) error) (*T, error) {
+	b, ok, err := r.Get(key)
+	if err != nil || !ok {
+		return nil, err
+	}
+	v := s.Next()
+	return v, decode(v, b)
 }
 
 // maxSlab bounds the records of one type that a machine keeps. A larger entry allocates the rest.

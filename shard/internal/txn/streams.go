@@ -38,7 +38,7 @@ type HeldPart struct {
 // StreamState returns t.Streams, and creates it on first use.
 func (t *Tx) StreamState() *streamState {
 	if t.Streams == nil {
-		t.Streams = &streamState{Held: map[record.Part]*HeldPart{}, Budget: EntryBudget}
+		t.Streams = &streamState{Held: emptied(&t.Workspace.Scratch.heldParts), Budget: EntryBudget}
 	}
 	return t.Streams
 }
@@ -49,14 +49,17 @@ func (t *Tx) Part(name record.Part) (h *HeldPart, err error) {
 	if h != nil {
 		return h, nil
 	}
-	h = t.Workspace.Scratch.Parts.Next()
+	scratch := &t.Workspace.Scratch
+	h = scratch.Parts.Next()
 	h.Name = name
 	switch {
 	case !ValidPart(name): // it cannot exist
 	case stream.IsStream(name.Key):
-		h.Partition, err = query.GetPartition(t.State, name)
+		key := record.PartitionKey(t.KeyBuf(), name)
+		h.Partition, err = loadInto(&scratch.Partitions, t.State, key, record.DecodePartitionInto)
 	default:
-		h.Cursor, err = record.GetCursor(t.State, name)
+		key := record.CursorKey(t.KeyBuf(), record.KeyCursor, name)
+		h.Cursor, err = loadInto(&scratch.Cursors, t.State, key, record.DecodeCursorInto)
 	}
 	t.Streams.Held[name] = h
 	t.Streams.order = append(t.Streams.order, h)
@@ -169,17 +172,18 @@ func (t *Tx) writePart(h *HeldPart) error {
 		if err := t.ListRetained(h.Partition); err != nil {
 			return err
 		}
-		return t.State.Set(record.PartitionKey(h.Name), record.EncodePartition(t.RecordBuf(), h.Partition))
+		return t.State.Set(record.PartitionKey(t.KeyBuf(), h.Name), record.EncodePartition(t.RecordBuf(), h.Partition))
 	case h.Cursor != nil:
 		if err := t.findOldest(h.Cursor); err != nil {
 			return err
 		}
-		return t.State.Set(record.CursorKey(record.KeyCursor, h.Name), record.EncodeCursor(t.RecordBuf(), h.Cursor))
+		key := record.CursorKey(t.KeyBuf(), record.KeyCursor, h.Name)
+		return t.State.Set(key, record.EncodeCursor(t.RecordBuf(), h.Cursor))
 	}
-	if err := t.State.Delete(record.CursorKey(record.KeyCursor, h.Name)); err != nil {
+	if err := t.State.Delete(record.CursorKey(t.KeyBuf(), record.KeyCursor, h.Name)); err != nil {
 		return err
 	}
-	return t.State.Delete(record.CursorKey(record.KeyConsumers, h.Name))
+	return t.State.Delete(record.CursorKey(t.KeyBuf(), record.KeyConsumers, h.Name))
 }
 
 // FinishStreams ends a log entry. It marks the effects of groups' lanes as Leased, emits one effect for each partition

@@ -46,7 +46,7 @@ type Tx struct {
 func (t *Tx) Begin(w *Workspace, st record.State, e *command.Entry) error {
 	t.Workspace = w
 	t.Entry = e
-	t.Lanes = make(map[record.LaneID]*record.LaneRecord, 8)
+	t.Lanes = emptied(&w.Scratch.heldLanes)
 	t.Effects = reuse(&w.effects, usualEffects(e.Commands))
 	t.gated = gatedState{State: st, meta: &t.Meta, changed: &w.Changed, uncertain: &w.UncertainChange}
 	t.State = &t.gated

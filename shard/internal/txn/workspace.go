@@ -40,7 +40,8 @@ type Workspace struct {
 	keySpace    [256]byte
 	recordSpace [4 << 10]byte
 
-	DiscardLeases bool // nobody waits for the results, so those of a Lease need not hold its messages
+	// Unheard says that nobody waits for the results, so neither those of a Lease nor the effects hold messages.
+	Unheard bool
 
 	Created []record.LaneID // the lane of each generation that the entry created
 	Changed []record.LaneID // the lanes whose records the entry wrote or deleted
@@ -137,6 +138,14 @@ func (w *Workspace) Recycle(results []command.Result, effects []command.Effect) 
 	if cap(effects) <= maxRecycled {
 		w.effects = effects[:0]
 	}
+}
+
+// NewSubmit returns an empty command for a message that apply makes. It outlives the entry only if an effect needs it.
+func (w *Workspace) NewSubmit() *command.Submit {
+	if w.Unheard {
+		return w.Scratch.Submits.Next()
+	}
+	return &command.Submit{}
 }
 
 // NewResults returns n empty results, in the recycled buffer if that is large enough.

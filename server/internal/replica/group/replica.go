@@ -102,13 +102,6 @@ func (r *Replica) apply(b *storage.Batch, e *replication.Entry) ([]any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !own {
-		for i := range effects {
-			// Drop the effect's pointer to the submit, because the decoded command is about to be released. If this
-			// node leads later, it reads the message from the state.
-			effects[i].Submit = nil
-		}
-	}
 	r.pending = append(r.pending, effects...)
 	r.changed = append(r.changed, r.machine.ChangedLanes()...)
 	r.uncertain.note(e.Index, r.machine.UncertainChange())
