@@ -36,6 +36,7 @@ func openStored(b *testing.B) *stored {
 	})
 	s := &stored{Shard: shardtest.NewShard(), state: st.State(1)}
 	s.state.KeepRecent(shard.HotKinds()...)
+	s.state.KeepLasting(shard.LastingKinds()...)
 	if err := s.state.ExpectAbsent(shard.NewKinds()...); err != nil {
 		b.Fatal(err)
 	}

@@ -22,6 +22,10 @@ const allRecentBytes = 8 << 20
 // Call KeepRecent before the first batch. It affects only speed.
 func (s *State) KeepRecent(kinds ...byte) { cacheOf(s).KeepRecent(kinds...) }
 
+// KeepLasting is KeepRecent for kinds with few keys that are read again and again. They get a table of their own, which
+// takes its memory from Options.GroupCacheBytes. For a kind that is passed to both, the later call counts.
+func (s *State) KeepLasting(kinds ...byte) { cacheOf(s).KeepLasting(kinds...) }
+
 // ExpectAbsent declares that keys whose first byte is among kinds are mostly read before they are first written, so
 // that batches can answer such reads without asking Pebble. Call it before the first batch. It affects only speed.
 func (s *State) ExpectAbsent(kinds ...byte) error {
@@ -35,8 +39,8 @@ func (s *State) ExpectAbsent(kinds ...byte) error {
 	return nil
 }
 
-// cacheShare returns the byte limit for each of a group's three caches: the ring of log entries and the two recent
-// tables of the write cache.
+// cacheShare returns the byte limit for each of a group's three caches: the ring of log entries, the young table of the
+// write cache, and its old and lasting tables together.
 func (s *Store) cacheShare() int {
 	if s.opts.GroupCacheBytes == 0 {
 		return math.MaxInt
@@ -110,3 +114,5 @@ func (c *cacheStore) Limit() int {
 	}
 	return limit
 }
+
+func (c *cacheStore) LastingLimit() int { return c.store.cacheShare() / 2 }

@@ -42,6 +42,7 @@ func (r *sharedRun) open() {
 	r.check(err)
 	r.state = r.store.State(1)
 	r.state.KeepRecent('a')
+	r.state.KeepLasting('b')
 	r.check(r.state.ExpectAbsent('b'))
 }
 

@@ -84,7 +84,7 @@ func (b *Batch) load(e *entry) error {
 	}
 	e.was = present
 	e.value = b.over.memory.Copy(value)
-	if c.recent.kinds[e.key[0]] {
+	if c.recent.keptIn[e.key[0]] != nil {
 		b.over.read = append(b.over.read, e)
 	}
 	return closer.Close()

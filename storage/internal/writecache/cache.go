@@ -3,6 +3,7 @@ package writecache
 import (
 	"errors"
 	"io"
+	"math/bits"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -21,8 +22,10 @@ type Store interface {
 	// error, and returns the error that Failed returns from then on.
 	Failed() error
 	Fail(cause error) error
-	// Limit returns the bytes that each of the group's two recent tables may hold at present.
+	// Limit returns the bytes that the group's young table may hold at present. The old table may hold half as much.
 	Limit() int
+	// LastingLimit returns the same for the table of the kinds that were passed to KeepLasting.
+	LastingLimit() int
 }
 
 // Cache is the write cache of one group.
@@ -50,7 +53,11 @@ func (c *Cache) unlockWrites() { <-c.writeLock }
 
 // KeepRecent lets several commits share one write to Pebble, and keeps their keys in memory. Keys of the given kinds
 // stay longer, and are also cached when a batch reads them. Call KeepRecent before the first batch.
-func (c *Cache) KeepRecent(kinds ...byte) { c.recent.enable(kinds) }
+func (c *Cache) KeepRecent(kinds ...byte) { c.recent.enable(kinds, &c.recent.old) }
+
+// KeepLasting is KeepRecent for kinds with few keys that are read again and again. Other kinds do not push them out.
+// For a kind that is passed to both, the later call counts.
+func (c *Cache) KeepLasting(kinds ...byte) { c.recent.enable(kinds, &c.recent.lasting) }
 
 // ExpectAbsent names the kinds of keys that are mostly read before they are first written. applied is the index of the
 // last commit. Call it before the first batch.
@@ -133,7 +140,7 @@ func (c *Cache) commit(b *Batch, applied uint64) error {
 			return err
 		}
 		if full || r.young.bytes() >= reuseFrom {
-			r.rotate(limit)
+			r.rotate(limit/2, min(lastingBytes, c.store.LastingLimit()))
 		}
 	}
 	if !r.enabled || size > limit {
@@ -164,7 +171,9 @@ func (c *Cache) write(size int, applied uint64, fill func(*pebble.Batch) error) 
 	if err := c.store.Failed(); err != nil {
 		return err
 	}
-	b := c.db.NewBatchWithSize(size+64, pebble.WithMaxRetainedSizeBytes(recentBytes))
+	// Pebble reuses the memory of closed batches, but only memory that is large enough. So sizes are rounded up.
+	rounded := max(size+64, min(1<<bits.Len(uint(size+64)), recentBytes))
+	b := c.db.NewBatchWithSize(rounded, pebble.WithMaxRetainedSizeBytes(recentBytes))
 	err := b.Set(c.keys.Prefix, encodeApplied(applied), nil)
 	if err == nil {
 		err = fill(b)

@@ -42,6 +42,7 @@ func (s *testStore) Track(io.Closer)           {}
 func (s *testStore) Release(h io.Closer) error { return h.Close() }
 func (s *testStore) Failed() error             { return nil }
 func (s *testStore) Fail(cause error) error    { return cause }
+func (s *testStore) LastingLimit() int         { return math.MaxInt }
 func (s *testStore) Limit() int                { return math.MaxInt }
 
 func (s *testStore) group(n byte) *Cache {

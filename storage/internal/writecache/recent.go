@@ -10,8 +10,11 @@ import (
 )
 
 const (
-	// recentBytes bounds each of a group's recent tables.
+	// recentBytes bounds a group's young table, and half of it bounds the old table.
 	recentBytes = 4 << 20
+	// lastingBytes bounds a group's lasting table, however much memory the node has. It is enough for about 20,000
+	// active customers in one shard.
+	lastingBytes = 16 << 20
 	// reuseFrom is the size from which the young table is emptied once it has been written out. The table then stays as
 	// small as the load allows, so that its memory stays in the processor's cache.
 	reuseFrom = 256 << 10
@@ -25,10 +28,12 @@ const (
 // that of one applied index, and the Raft log has the rest.
 //
 // Commits go to the young table. When the young table is emptied, its keys of the kinds that were passed to KeepRecent
-// move to the old table, which only serves reads.
+// move to the old table, and those of KeepLasting to the lasting table. Both only serve reads. They are apart because
+// the records of passing messages fill a table again and again, and would push out the records that every message reads.
 type recent struct {
 	enabled bool
-	kinds   [256]bool // kinds of keys that move to old, and are cached even when only read
+	// keptIn is the table that a kind of key moves to, or nil. Such keys are cached even when only read.
+	keptIn [256]*recentTable
 
 	// The following fields are guarded by Cache.writeLock.
 	unwritten [256][]uint32 // cells of young that Pebble lacks, by kind
@@ -37,28 +42,28 @@ type recent struct {
 
 	order cellOrder // the cells of the young table sorted by key, for scans
 
-	mu         sync.RWMutex // for readers; writers also hold Cache.writeLock
-	young, old recentTable
-	behind     [256]bool // for each kind of key, whether young has writes that Pebble lacks
+	mu                  sync.RWMutex // for readers; writers also hold Cache.writeLock
+	young, old, lasting recentTable
+	behind              [256]bool // for each kind of key, whether young has writes that Pebble lacks
 }
 
-func (r *recent) enable(kinds []byte) {
+func (r *recent) enable(kinds []byte, in *recentTable) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.enabled = true
 	for _, kind := range kinds {
-		r.kinds[kind] = true
+		r.keptIn[kind] = in
 	}
 }
 
-// get looks a key up in both tables, and copies its value as copyValue does.
+// get looks a key up in the tables, and copies its value as copyValue does.
 func (r *recent) get(hash uint32, key []byte, memory *arena.Arena) ([]byte, presence) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	t := &r.young
 	n := t.find(hash, key)
-	if n < 0 && r.kinds[Kind(key)] {
-		t = &r.old
+	if kept := r.keptIn[Kind(key)]; n < 0 && kept != nil {
+		t = kept
 		n = t.find(hash, key)
 	}
 	switch {
@@ -105,39 +110,44 @@ func (r *recent) put(e *entry) {
 	}
 }
 
-// rotate moves the young table's keys of the kept kinds to the old table, and empties the young table. Pebble must
-// already have every commit. The old table is emptied only once it has reached half of the limit, because with many
-// lanes a lane's record is read again only after several rotations.
-func (r *recent) rotate(limit int) {
+// rotate moves the young table's keys of the kept kinds to their tables, and empties the young table. Pebble must
+// already have every commit. A table of kept keys is emptied only once it has reached its limit, because a record may
+// be read again only after several rotations.
+func (r *recent) rotate(oldLimit, lastingLimit int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.old.bytes() >= limit/2 {
+	if r.old.bytes() >= oldLimit {
 		r.old.reset()
+	}
+	if r.lasting.bytes() >= lastingLimit {
+		r.lasting.reset()
 	}
 	for n := range r.young.cells {
 		c := &r.young.cells[n]
-		if !r.kinds[c.kind] {
+		to := r.keptIn[c.kind]
+		if to == nil {
 			continue
 		}
 		hash, key := r.young.index.hashes[n], r.young.keyOf(c)
-		kept := r.old.find(hash, key)
+		kept := to.find(hash, key)
 		if kept < 0 && !c.deleted {
-			kept = r.old.add(hash, key)
+			kept = to.add(hash, key)
 		}
 		if kept >= 0 {
-			r.old.set(&r.old.cells[kept], r.young.valueOf(c))
-			r.old.cells[kept].deleted = c.deleted
+			to.set(&to.cells[kept], r.young.valueOf(c))
+			to.cells[kept].deleted = c.deleted
 		}
 	}
 	r.young.reset()
 	r.order.reset()
 }
 
-// forget empties both tables. Pebble must already have every commit.
+// forget empties all tables. Pebble must already have every commit.
 func (r *recent) forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.old.reset()
+	r.lasting.reset()
 	r.young.reset()
 	r.order.reset()
 }

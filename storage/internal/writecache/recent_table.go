@@ -19,14 +19,15 @@ type recentTable struct {
 type cell struct {
 	key, keyLen     uint32
 	value, valueLen uint32
-	kind            byte // the key's first byte
+	valueCap        uint32 // the longest value that fits at the same offset
+	kind            byte   // the key's first byte
 	deleted         bool
 	unwritten       bool // Pebble does not have this value yet
 	stored          bool // Pebble may have the key
 }
 
 // cellBytes is what a key costs beside its own bytes: its cell and its share of the index.
-const cellBytes = 36
+const cellBytes = 40
 
 func (t *recentTable) keyOf(c *cell) []byte   { return t.keys[c.key:][:c.keyLen] }
 func (t *recentTable) valueOf(c *cell) []byte { return t.data[c.value:][:c.valueLen] }
@@ -62,10 +63,11 @@ func (t *recentTable) reserve(more, limit int) {
 }
 
 func (t *recentTable) set(c *cell, value []byte) {
-	if len(value) > int(c.valueLen) {
+	if len(value) > int(c.valueCap) {
 		c.value = t.store(value)
+		c.valueCap = uint32(len(value))
 	} else {
-		copy(t.valueOf(c), value)
+		copy(t.data[c.value:], value)
 	}
 	c.valueLen = uint32(len(value))
 }

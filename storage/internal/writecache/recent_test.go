@@ -17,6 +17,7 @@ func TestKeepRecentChangesNoAnswer(t *testing.T) {
 		rounds = 80
 	}
 	kept.KeepRecent('a', 'b')
+	kept.KeepLasting('b')
 	random := rand.New(rand.NewPCG(1, 2))
 	for round := uint64(1); round <= rounds; round++ {
 		x, y := newBatch(kept), newBatch(plain)
@@ -73,6 +74,33 @@ func TestHotKeysOutlastRotations(t *testing.T) {
 		if value, ok, known := c.Get([]byte(key)); !known || ok != (want != "") || string(value) != want {
 			t.Errorf("%s: %q, found %v, known %v", key, value, ok, known)
 		}
+	}
+}
+
+// The records of messages fill the old table many times over, and the lasting records stay. A value whose length goes
+// up and down takes no more room for that.
+func TestLastingKeysOutlastPassingOnes(t *testing.T) {
+	c := newTestStore(t).group(1)
+	c.KeepRecent('m')
+	c.KeepLasting('l')
+	commit(t, c, 1, func(b *Batch) {
+		b.Set([]byte("l read only"), []byte("kept"))
+		b.Set([]byte("m first"), []byte("dropped"))
+	})
+	for i := range byte(12) {
+		commit(t, c, uint64(i)+2, func(b *Batch) {
+			b.Set([]byte("l changing"), make([]byte, 1000+int(i%2)))
+			b.Set([]byte{'m', i}, make([]byte, recentBytes*2/3)) // no two fit into a table
+		})
+	}
+	if _, _, known := c.Get([]byte("m first")); known {
+		t.Error("the old table was never emptied")
+	}
+	if value, _, known := c.Get([]byte("l read only")); !known || string(value) != "kept" {
+		t.Errorf("the lasting key has %q, known %v", value, known)
+	}
+	if size := c.recent.lasting.bytes(); size > 2200 {
+		t.Errorf("the lasting table has %d bytes for one value in two lengths", size)
 	}
 }
 

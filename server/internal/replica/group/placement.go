@@ -144,6 +144,7 @@ func WriteFirstState(b *storage.Batch, number uint16, cluster *catalog.Cluster, 
 func (gs *Set) openReplica(sh *Shard, voters []string) error {
 	state := gs.store.State(sh.Ref.Number)
 	state.KeepRecent(shard.HotKinds()...)
+	state.KeepLasting(shard.LastingKinds()...)
 	if err := state.ExpectAbsent(shard.NewKinds()...); err != nil {
 		return err
 	}
