@@ -3,6 +3,8 @@ package peer
 import (
 	"encoding/binary"
 	"fmt"
+
+	"google.golang.org/grpc/mem"
 )
 
 // A message on a control or data stream is a sequence of frames. Each frame has this layout:
@@ -58,7 +60,33 @@ type frame struct {
 
 // newFrame allocates a frame with an empty header and capacity for a body of size bytes. The caller appends the body
 // and then calls seal.
-func newFrame(size int) []byte { return make([]byte, frameHeader, frameHeader+size) }
+func newFrame(size int) []byte {
+	if size += frameHeader; isPooled(size) {
+		return (*framePool.Get(size))[:frameHeader]
+	}
+	return make([]byte, frameHeader, size)
+}
+
+// framePool holds the memory of frames with log entries, in powers of two from 4 KiB to 1 MiB. A leader copies every
+// payload into a frame for each follower, which would otherwise be the largest source of garbage.
+var framePool = func() mem.BufferPool {
+	pool, err := mem.NewBinaryTieredBufferPool(12, 13, 14, 15, 16, 17, 18, 19, 20)
+	if err != nil {
+		panic(err) // only invalid sizes fail
+	}
+	return pool
+}()
+
+func isPooled(size int) bool { return !mem.IsBelowBufferPoolingThreshold(size) && size <= 1<<20 }
+
+// handOver gives a frame to gRPC, which returns its memory to the pool once it is sent. Nothing else may use it.
+func handOver(b []byte) mem.Buffer {
+	if isPooled(cap(b)) {
+		pooled := b // only this branch moves the slice's header to the heap
+		return mem.NewBuffer(&pooled, framePool)
+	}
+	return mem.SliceBuffer(b)
+}
 
 // seal fills in the header of the frame b from f, and returns b.
 func seal(b []byte, f frame) []byte {

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -43,8 +44,8 @@ func untilBeat() time.Duration { return beat - time.Duration(time.Now().UnixNano
 // afterBeat returns the time until the heartbeats of the next beat are sent, which is linger after that beat.
 func afterBeat() time.Duration { return untilBeat() + linger }
 
-// push queues a frame, after applying the verdict of Options.Intercept. It fails if the outbox is full or closed. A
-// frame that a simulation drops or delays counts as queued.
+// push takes over a frame and queues it, after applying the verdict of Options.Intercept. It fails if the outbox is
+// full or closed. A frame that a simulation drops or delays counts as queued.
 func (o *outbox) push(b []byte, class Class, urgent bool) error {
 	if o.intercept == nil {
 		return o.add(b, urgent)
@@ -56,6 +57,7 @@ func (o *outbox) push(b []byte, class Class, urgent bool) error {
 	}
 	var err error
 	for range v.Copies + 1 {
+		b := slices.Clone(b) // each queued frame owns its memory
 		if v.Delay > 0 {
 			// A delayed frame is lost if the outbox is closed or full by then.
 			time.AfterFunc(v.Delay, func() { _ = o.add(b, urgent) })
@@ -104,7 +106,7 @@ func (o *outbox) pack() mem.BufferSlice {
 		b := o.frames[0]
 		o.frames[0] = nil
 		o.frames = o.frames[1:]
-		parts = append(parts, mem.SliceBuffer(b))
+		parts = append(parts, handOver(b))
 		size += len(b)
 	}
 	o.bytes -= size
