@@ -115,9 +115,23 @@ func decodeFrequent(b []byte) (shard.Command, bool) {
 	if len(b) > maxShared {
 		return nil, false
 	}
+	return decodeInPlace(bytes.Clone(b))
+}
+
+func decodeInPlace(b []byte) (shard.Command, bool) {
 	f := frequents.Get().(*frequent)
 	defer frequents.Put(f)
-	return f.decode(bytes.Clone(b), &commands{})
+	return f.decode(b, &commands{})
+}
+
+// DecodeInPlace is Decode for bytes that never change. The command's strings and payload may point into them.
+func DecodeInPlace(b []byte) (shard.Command, error) {
+	if len(b) <= maxShared {
+		if c, ok := decodeInPlace(b); ok {
+			return c, nil
+		}
+	}
+	return decodeGeneral(b)
 }
 
 // decode decodes a frequent command. The command is stored in into, and its strings and payloads point into b. decode

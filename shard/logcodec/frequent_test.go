@@ -87,6 +87,9 @@ func TestFrequent(t *testing.T) {
 		if read, err := logcodec.Decode(want); err != nil || !reflect.DeepEqual(read, general) || !reflect.DeepEqual(read, c) {
 			t.Fatalf("%v\n%+v\n%+v", err, read, general)
 		}
+		if read, err := logcodec.DecodeInPlace(want); err != nil || !reflect.DeepEqual(read, c) {
+			t.Fatalf("in place: %v\n%+v\n%+v", err, read, c)
+		}
 	})
 }
 

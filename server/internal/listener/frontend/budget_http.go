@@ -22,7 +22,7 @@ func (g *gateway) budgeted(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, call := g.guard.memory.Begin(r.Context(), isWriteRequest(r), false)
 		defer call.End()
-		r = r.WithContext(ctx)
+		setContext(ctx, r)
 		limited := r.Body.(*limitedBody)
 		body := &budgetedBody{ReadCloser: limited.ReadCloser, ctx: ctx, call: call, w: w, size: r.ContentLength}
 		var err error

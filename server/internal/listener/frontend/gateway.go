@@ -121,9 +121,14 @@ func (g *gateway) admit(mux *http.ServeMux) http.Handler {
 			g.refuseCaller(w, r, caller, err)
 			return
 		}
-		next.ServeHTTP(w, r.WithContext(access.With(r.Context(), caller)))
+		setContext(access.With(r.Context(), caller), r)
+		next.ServeHTTP(w, r)
 	})
 }
+
+// setContext changes a request in place, which saves a copy for each call. Only handlers inside recoverAndLimit may use
+// it, because their request is already a copy.
+func setContext(ctx context.Context, r *http.Request) { *r = *r.WithContext(ctx) }
 
 // sameHost refuses calls whose Host header is neither an IP address nor localhost. A node without authentication binds
 // only loopback, but a web page whose host name resolves to loopback would still count as the same origin (DNS

@@ -125,7 +125,7 @@ func (s *Service) submitHere(p *peerv1.Proposal, a *responseQueue) bool {
 	if err != nil {
 		return false
 	}
-	c, err := logcodec.Decode(p.GetCommands()[0])
+	c, err := logcodec.DecodeInPlace(p.GetCommands()[0])
 	if err != nil {
 		a.refuse(p, propose.Unreadable(err))
 		return true
