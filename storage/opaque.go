@@ -25,6 +25,8 @@ func tablesOf(a *Archive) *archivedTables { return a.tables.(*archivedTables) }
 
 func iteratorOf(e *Export) *pebble.Iterator { return e.it.(*pebble.Iterator) }
 
+func watchOf(s *Snapshot) *scanWatch { return s.watch.(*scanWatch) }
+
 // snapshotOf returns nil for a Snapshot that was taken of a closed store.
 func snapshotOf(s *Snapshot) *pebble.Snapshot {
 	snap, _ := s.snap.(*pebble.Snapshot)

@@ -187,8 +187,8 @@ type Snapshot struct {
 	state    *State
 	snap     opaque // see snapshotOf
 	replaced uint64
-	err      error      // set if the write cache could not be written out, so that recent commits are missing
-	watch    *scanWatch // set by Verify
+	err      error  // set if the write cache could not be written out, so that recent commits are missing
+	watch    opaque // set by Verify; see watchOf
 
 	// Pebble panics if a closed snapshot is asked for an iterator, so mu orders Close and the renewals of a Scan.
 	mu     sync.RWMutex
@@ -222,6 +222,9 @@ func (s *Snapshot) intact() error {
 
 // Get reads one key, as State.Get. Error: ErrStateReplaced.
 func (s *Snapshot) Get(key []byte) (value []byte, ok bool, err error) {
+	if s.watch != nil {
+		return watchOf(s).cursors.get(key)
+	}
 	value, ok, err = getFrom(s.state, snapshotOf(s), key)
 	if err == nil {
 		err = s.intact()
@@ -234,11 +237,10 @@ func (s *Snapshot) Get(key []byte) (value []byte, ok bool, err error) {
 
 // Scan walks a range, as State.Scan. Error: ErrStateReplaced, before the first call of fn.
 func (s *Snapshot) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (more bool, err error)) error {
-	r := guardedReader{Reader: snapshotOf(s), of: s}
 	if s.watch != nil {
-		return scanWatched(r, lower, upper, reverse, fn)
+		return watchOf(s).scan(lower, upper, reverse, fn)
 	}
-	return scanFrom(s.state, r, lower, upper, reverse, fn)
+	return scanFrom(s.state, guardedReader{Reader: snapshotOf(s), of: s}, lower, upper, reverse, fn)
 }
 
 // Applied gives the applied index of exactly this state. Error: ErrStateReplaced.

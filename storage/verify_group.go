@@ -67,17 +67,15 @@ func (v *verifier) checkState(db *pebble.DB, r *GroupReport, at Progress) (err e
 		r.DurableApplied, err = readApplied(db, r.Group)
 		return err
 	}
+	state := &State{store: new(Store), group: r.Group, keys: stateKeys(r.Group)}
 	watch := &scanWatch{ctx: v.ctx, progress: v.progress, at: at}
+	watch.cursors = cursors{db: db, state: state, idle: map[cursorUse]*pebble.Iterator{}}
 	var problems []error
 	failure := catchPanic(func() error {
 		for _, check := range v.checks {
-			snap := &Snapshot{
-				state: &State{store: new(Store), group: r.Group, keys: stateKeys(r.Group)},
-				snap:  db.NewSnapshot(),
-				watch: watch,
-			}
+			snap := &Snapshot{state: state, snap: db.NewSnapshot(), watch: watch}
 			problems = append(problems, check(v.ctx, r.Group, snap)...)
-			if err := snap.Close(); err != nil {
+			if err := errors.Join(watch.cursors.close(), snap.Close()); err != nil {
 				return err
 			}
 		}

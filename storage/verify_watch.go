@@ -10,6 +10,7 @@ import (
 type scanWatch struct {
 	ctx      context.Context
 	progress func(Progress)
+	cursors  cursors
 
 	mu       sync.Mutex // a GroupCheck may scan from several goroutines
 	at       Progress
@@ -18,11 +19,10 @@ type scanWatch struct {
 	keys, bytes uint64 // of the whole state, once a scan has read all of it
 }
 
-func scanWatched(r guardedReader, lower, upper []byte, reverse bool, fn func(k, v []byte) (bool, error)) error {
-	w := r.of.watch
+func (w *scanWatch) scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (bool, error)) error {
 	whole := len(lower) == 0 && len(upper) == 0
 	var keys, bytes uint64
-	err := scanFrom(r.of.state, r, lower, upper, reverse, func(k, v []byte) (bool, error) {
+	err := w.cursors.scan(lower, upper, reverse, func(k, v []byte) (bool, error) {
 		keys++
 		bytes += uint64(len(k) + len(v))
 		if err := w.add(len(k) + len(v)); err != nil {

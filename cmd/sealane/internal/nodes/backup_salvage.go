@@ -31,7 +31,7 @@ the call that failed. With this binary, the same command can stop the restored c
 func salvage(ctx context.Context, a *cli.App, dir string, o backup.SalvageOptions) error {
 	o.CreatedBy = "sealane " + server.Version
 	o.Progress = backupProgress(a)
-	defer useOneArena()()
+	defer limitReading()()
 	s, err := backup.Salvage(ctx, dir, o)
 	a.StatusLine("")
 	if err == nil {

@@ -27,7 +27,7 @@ is checked only against its checksum, which covers every byte.` + newestHelp + s
 			if err != nil {
 				return err
 			}
-			defer useOneArena()()
+			defer limitReading()()
 			report, err := verifyPoint(ctx, a, point)
 			a.StatusLine("")
 			switch {

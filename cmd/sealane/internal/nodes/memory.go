@@ -53,24 +53,29 @@ func limitMalloc(limit int64) (stop func()) {
 	})
 }
 
-// useOneArena keeps the calling goroutine on its thread until stop is called. It is for a command that reads a whole
-// store or backup. The C allocator has an arena for each thread, and every arena that the goroutine visited would grow
-// towards the size of the block cache. A limit on arenas comes too late, because the first threads have theirs already.
-func useOneArena() (stop func()) {
+// limitReading tunes memory for a command that reads a whole store or backup, until stop is called. Such a command
+// makes much garbage on a small heap, so it needs tuneHeap.
+//
+// The calling goroutine stays on its thread. The C allocator has an arena for each thread, and every arena that the
+// goroutine visited would grow towards the size of the block cache. A limit on arenas comes too late, because the first
+// threads have theirs already.
+func limitReading() (stop func()) {
+	stopTuning := limitHeap(math.MaxInt64)
 	runtime.LockOSThread()
-	return runtime.UnlockOSThread
+	return func() {
+		runtime.UnlockOSThread()
+		stopTuning()
+	}
 }
 
-// limitRestore is useOneArena for a restore. A replay of the log archive works on several threads, so their arenas must
-// also return what is free. It reads rounds ahead, which must not double the heap.
+// limitRestore is limitReading for a restore, which works on several threads. Their arenas must also return what is
+// free.
 func limitRestore() (stop func()) {
-	stopTuning := limitHeap(math.MaxInt64)
 	stopTrimming := limitMalloc(0)
-	unlock := useOneArena()
+	stopReading := limitReading()
 	return func() {
-		unlock()
+		stopReading()
 		stopTrimming()
-		stopTuning()
 	}
 }
 

@@ -26,7 +26,7 @@ func verifyCommand(a *cli.App) *cobra.Command {
 				return cli.Usagef("data-dir is required")
 			}
 			show := backupProgress(a)
-			defer useOneArena()()
+			defer limitReading()()
 			report, err := server.Verify(cmd.Context(), dir, func(p server.VerifyProgress) {
 				show(backup.Progress{File: p.String(), Done: p.Bytes})
 			})
