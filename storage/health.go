@@ -120,9 +120,15 @@ func newListener(s *Store, name string) pebble.EventListener {
 			}
 			s.replacedFiles(name)
 		},
+		FlushBegin: func(pebble.FlushInfo) {
+			if name == stateName {
+				engineOf(s).cuts.Flushing(true)
+			}
+		},
 		FlushEnd: func(info pebble.FlushInfo) {
 			succeeded(info.Err)
 			if name == stateName {
+				engineOf(s).cuts.Flushing(false)
 				s.flushed()
 			}
 		},

@@ -130,6 +130,11 @@ func (c *scrubber) tables(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if c.name == stateName {
+		cuts := &engineOf(c.store).cuts
+		cuts.Begin(levels)
+		defer cuts.End()
+	}
 	newest := tombstones.Newest(levels)
 	// Wait for older snapshots to close, because a compaction keeps every key that a snapshot can see.
 	err = c.until(ctx, func() (bool, error) {

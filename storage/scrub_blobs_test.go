@@ -3,6 +3,10 @@ package storage_test
 import (
 	"bytes"
 	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,7 +36,7 @@ func (lowSpaceFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
 // Each flush replaces Pebble's version, and empties the old one under a scrub that reads it without a reference. The
 // flushes must fall into the scrub's walks, which take no fake time.
 func TestScrubBesideFlushes(t *testing.T) {
-	testscale.OnlyFull(t, "it waits a minute of real time for the age of a blob file")
+	testscale.OnlyFull(t, "it waits in real time for the age of a blob file")
 	t.Parallel()
 	f, secret := &filledStore{t: t, opts: storagetest.Options(t, lowSpaceFS{vfs.NewMem()})}, secretOf(5000)
 	f.store = storagetest.Open(t, f.opts)
@@ -80,5 +84,48 @@ func TestScrubOfAFileFromTheFuture(t *testing.T) {
 			t.Errorf("%v hold the value", files)
 		}
 		sameContent(t, "the other value", content(t, f.store, 1), kept)
+	})
+}
+
+// lowBaseFS makes the base level small, so that a few megabytes have a level between the newest tables and the last.
+type lowBaseFS struct{ vfs.FS }
+
+func (lowBaseFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: 1 << 30, TotalBytes: 64 << 20}, nil
+}
+
+// An erasure changes keys before and behind a long history, whose tables need not be rewritten for that.
+func TestScrubLeavesUnchangedTablesAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, secret := &filledStore{t: t, opts: storagetest.Options(t, lowBaseFS{vfs.NewMem()})}, secretOf(100)
+		f.store = storagetest.Open(t, f.opts)
+		noise, value := rand.NewChaCha8([32]byte{1}), make([]byte, 250) // too short for a blob file
+		for part := range 10 {
+			f.change(func(b *storage.Batch) (err error) {
+				for n := range 12_000 {
+					_, _ = noise.Read(value)
+					err = errors.Join(err, b.Set(numbered('m', 12_000*part+n), value))
+				}
+				return err
+			})
+		}
+		first, last := numbered('a', 1), numbered('z', 1)
+		f.change(func(b *storage.Batch) error { return errors.Join(b.Set(first, secret), b.Set(last, secret)) })
+		must(t, f.store.Scrub(t.Context(), always)) // moves everything to the last level
+		tables := func() []string {
+			names, err := f.opts.FS.List(f.opts.FS.PathJoin(f.opts.Dir, "state"))
+			must(t, err)
+			return slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, ".sst") })
+		}
+		before := tables()
+		f.change(func(b *storage.Batch) error { return errors.Join(b.Delete(first), b.Delete(last)) })
+		must(t, f.store.Scrub(t.Context(), always))
+		if files := f.filesWith(secret); len(files) > 0 {
+			t.Errorf("%v hold the deleted value", files)
+		}
+		kept := slices.DeleteFunc(tables(), func(name string) bool { return !slices.Contains(before, name) })
+		if len(before) < 3 || len(kept) < len(before)-2 {
+			t.Errorf("of the tables %v, only %v are unchanged", before, kept)
+		}
 	})
 }

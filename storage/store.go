@@ -18,6 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/sealane/sealane/storage/internal/enginefs"
+	"github.com/sealane/sealane/storage/internal/tombstones"
 )
 
 var (
@@ -76,6 +77,7 @@ type engine struct {
 	files *pebble.FileCache
 	log   *pebble.DB
 	state *pebble.DB
+	cuts  tombstones.Cuts // of the state's tables
 }
 
 // newStore returns a Store that has opened nothing yet.

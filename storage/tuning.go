@@ -23,7 +23,7 @@ const (
 	// Pebble rewrites a blob file with unused values once the file has the given age, provided that the unused share of
 	// all blob files exceeds the given ratio. The log's age is short, because its files become obsolete within seconds
 	// and a quiet group must not keep them all alive.
-	stateBlobAge, stateBlobGarbage = time.Minute, 0.20
+	stateBlobAge, stateBlobGarbage = 10 * time.Second, 0.20
 	logBlobAge, logBlobGarbage     = 2 * time.Second, 0.30
 	urgentBlobGarbage              = 0.05
 
@@ -96,6 +96,7 @@ func stateOptions(s *Store) *pebble.Options {
 	o.Experimental.TombstoneDenseCompactionThreshold = 0.5
 	o.Experimental.ValueSeparationPolicy = blobPolicy(s, &s.reclaim.state, stateBlobAge, stateBlobGarbage)
 	o.CompactionConcurrencyRange = func() (int, int) { return 1, 2 }
+	o.Experimental.SpanPolicyFunc = engineOf(s).cuts.Policy
 	o.Experimental.IngestSplit = func() bool { return true }
 	tuneStateTables(o)
 	return o

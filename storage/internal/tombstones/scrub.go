@@ -10,7 +10,7 @@ import (
 type Step struct {
 	From, To []byte
 	// Touch means that the caller must write something into the range before compacting it, because Pebble rewrites a
-	// table of the last level only to merge another table into it.
+	// table only to merge it with another.
 	Touch bool
 	// Bytes estimates what the compaction writes.
 	Bytes uint64
@@ -34,7 +34,8 @@ func AboveLast(levels [][]pebble.SSTableInfo, newest pebble.SeqNum) (Step, bool)
 		for i := range tables {
 			if t := &tables[i]; t.SmallestSeqNum <= newest {
 				from, to := inside(t)
-				return Step{From: from, To: to, Bytes: rewritten(levels, level, t)}, true
+				// A flushed table that overlaps no other would move down whole, without the scrub's Cuts.
+				return Step{From: from, To: to, Touch: level == 0, Bytes: rewritten(levels, level, t)}, true
 			}
 		}
 	}
