@@ -173,13 +173,16 @@ func (r *Restore) markDuplicates(st State) (done bool, err error) {
 	if r.after != nil {
 		from = append(slices.Clone(r.after), 0)
 	}
+	g, newest := &record.Generation{}, &record.Attempt{}
 	err = st.Scan(from, record.NewKey(record.KeyGeneration+1), false, func(k, v []byte) (bool, error) {
-		g, err := record.DecodeGeneration(v)
+		*g = record.Generation{}
+		*newest = record.Attempt{}
+		err := record.DecodeGenerationInto(g, v, func() *record.Attempt { return newest })
 		if err != nil {
 			return false, err
 		}
 		seen++
-		r.after = slices.Clone(k)
+		r.after = append(r.after[:0], k...)
 		if (!g.State.Terminal() || control.Replayable(g)) && !g.Reached {
 			if !g.PossibleDuplicate {
 				r.Duplicates++

@@ -215,7 +215,8 @@ func (r *Receiver) takeTable(p []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		r.file = file
+		// Written all at once at its sync, a table would hold up the syncs of every group's log.
+		r.file = vfs.NewSyncingFile(file, vfs.SyncingFileOptions{BytesPerSync: 1 << 20, NoSyncOnClose: true})
 		r.crc = 0
 	}
 	n := int(min(uint64(len(p)), r.left, receiveChunk))

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/sealane/sealane/internal/durable"
 	"github.com/sealane/sealane/server/internal/base/location"
 )
@@ -35,14 +37,22 @@ func (d directory) create(_ context.Context, name string, _ int64, again bool) (
 	if again {
 		how = os.O_TRUNC
 	}
-	file, err := os.OpenFile(d.Path(name), how|os.O_WRONLY, 0o600)
+	made, err := os.OpenFile(d.Path(name), how|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	return localFile{file}, nil
+	file, err := vfs.Default.OpenReadWrite(made.Name(), vfs.WriteCategoryUnspecified) // it cannot create exclusively
+	if err := errors.Join(err, made.Close()); err != nil {
+		return nil, errors.Join(err, os.Remove(made.Name()))
+	}
+	return localFile{vfs.NewSyncingFile(file, steadyWrites)}, nil
 }
 
-type localFile struct{ *os.File }
+// steadyWrites sends a file to the disk as it is written. Otherwise the whole file would go at its sync, and a node on
+// the same disk could not sync its log meanwhile.
+var steadyWrites = vfs.SyncingFileOptions{BytesPerSync: 1 << 20, NoSyncOnClose: true}
+
+type localFile struct{ vfs.File }
 
 func (f localFile) Commit() error { return f.Sync() }
 

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/internal/rules"
@@ -64,7 +66,11 @@ func (r *restoring) findMissingEntries(ctx context.Context) ([]*repairer, error)
 		repairers[i] = &repairer{restoring: r, lost: map[catalog.Name]uint64{}}
 	}
 	targets := map[catalog.Name]*target{}
+	searching, ctx := errgroup.WithContext(ctx)
+	searching.SetLimit(workers())
 	compare := func(h shard.HandOver) (err error) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
 		name := catalog.Name{Namespace: h.Namespace, Name: h.Stream}
 		if targets[name] == nil {
 			if targets[name], err = r.findTarget(name); err != nil {
@@ -79,15 +85,22 @@ func (r *restoring) findMissingEntries(ctx context.Context) ([]*repairer, error)
 		return ctx.Err()
 	}
 	for number := range uint16(len(repairers)) {
-		search := &scanProgress{ctx: ctx, at: Progress{File: fileOf(uint32(number) + 1)}, progress: r.Progress}
-		if err := shard.ScanHandOvers(watchedState{r.shardState(number), search}, compare); err != nil {
-			return nil, fmt.Errorf("shard %d: %w", number, err)
-		}
+		search := &scanProgress{ctx: ctx, at: Progress{File: fileOf(uint32(number) + 1)}, progress: r.report}
+		searching.Go(func() error {
+			if err := shard.ScanHandOvers(watchedState{r.shardState(number), search}, compare); err != nil {
+				return fmt.Errorf("shard %d: %w", number, err)
+			}
+			return nil
+		})
+	}
+	if err := searching.Wait(); err != nil {
+		return nil, err
 	}
 	for _, m := range repairers {
 		slices.SortStableFunc(m.missing, func(a, b missingEntry) int {
 			return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Stream, b.Stream),
-				cmp.Compare(a.Entry.Partition, b.Entry.Partition), cmp.Compare(a.Entry.Offset, b.Entry.Offset))
+				cmp.Compare(a.Entry.Partition, b.Entry.Partition), cmp.Compare(a.Entry.Offset, b.Entry.Offset),
+				cmp.Compare(a.Ref.ID.Shard(), b.Ref.ID.Shard()))
 		})
 	}
 	return repairers, nil

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -9,6 +10,8 @@ import (
 	"io"
 	"log/slog"
 	"runtime"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -204,6 +207,7 @@ type restoring struct {
 	first       uint64         // first log index of the new cluster
 	replays     []*groupReplay // by group; empty without a replay
 	installing  chan struct{}  // held while a loaded state is installed
+	mu          sync.Mutex     // held for Progress and for out while several shards are searched or adapted
 	out         Restored
 
 	// These describe the backup, until a replay has gone beyond it.
@@ -224,17 +228,12 @@ func (r *restoring) run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("compare the shards: %w", err)
 	}
+	if err := r.adaptAll(ctx, repairers); err != nil {
+		return err
+	}
 	for group := range uint32(len(r.last)) {
 		if r.Progress != nil {
 			r.Progress(Progress{File: fileOf(group), Done: r.m.bytes(), Total: r.m.bytes()})
-		}
-		if group == catalog.ControlGroup {
-			err = r.control()
-		} else {
-			err = r.shard(ctx, group, repairers[group-1])
-		}
-		if err != nil {
-			return fmt.Errorf("restore %s: %w", catalog.GroupName(group), err)
 		}
 		if err := r.markFormat(group); err != nil {
 			return err
@@ -256,11 +255,12 @@ func (r *restoring) fillAll(ctx context.Context) error {
 	}
 	progress := &sharedProgress{total: r.m.bytes(), progress: r.Progress}
 	filling, ctx := errgroup.WithContext(ctx)
-	filling.SetLimit(min(runtime.GOMAXPROCS(0), maxFills))
-	for i := range r.m.States {
-		s := &r.m.States[i]
+	filling.SetLimit(workers())
+	// A large state that began last would leave the other cores idle until its end.
+	largestFirst := func(a, b State) int { return cmp.Compare(b.Bytes, a.Bytes) }
+	for _, s := range slices.SortedStableFunc(slices.Values(r.m.States), largestFirst) {
 		filling.Go(func() error {
-			err := r.fill(ctx, s, progress.part())
+			err := r.fill(ctx, &s, progress.part())
 			if errors.Is(err, storage.ErrStream) {
 				err = fmt.Errorf("%w: %w", ErrDamaged, err)
 			}
@@ -273,8 +273,39 @@ func (r *restoring) fillAll(ctx context.Context) error {
 	return filling.Wait()
 }
 
-// maxFills bounds how many states are loaded at once, and so the memory of a restore on a machine with many cores.
-const maxFills = 16
+// workers returns how many groups a restore works on at once. The limit bounds its memory on a machine with many cores.
+func workers() int { return min(runtime.GOMAXPROCS(0), 16) }
+
+// adaptAll adapts every group's state to the new cluster.
+func (r *restoring) adaptAll(ctx context.Context, repairers []*repairer) error {
+	if err := r.control(); err != nil {
+		return fmt.Errorf("restore %s: %w", catalog.GroupName(catalog.ControlGroup), err)
+	}
+	adapting, ctx := errgroup.WithContext(ctx)
+	adapting.SetLimit(workers())
+	if slices.ContainsFunc(repairers, func(m *repairer) bool { return len(m.missing) > 0 }) {
+		adapting.SetLimit(1) // a repair reads the shard that sent the entry, which must not change meanwhile
+	}
+	for number, repairs := range repairers {
+		group := uint32(number) + 1
+		adapting.Go(func() error {
+			if err := r.shard(ctx, group, repairs); err != nil {
+				return fmt.Errorf("restore %s: %w", catalog.GroupName(group), err)
+			}
+			return nil
+		})
+	}
+	return adapting.Wait()
+}
+
+// report calls Progress for one of several groups that are worked on at once.
+func (r *restoring) report(at Progress) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.Progress != nil {
+		r.Progress(at)
+	}
+}
 
 // useArchive replays the log archive up to the point, and finds the changes that came later.
 func (r *restoring) useArchive(ctx context.Context) error {
@@ -358,7 +389,7 @@ func (r *restoring) shard(ctx context.Context, group uint32, repairs *repairer) 
 			return r.replays[group].changed[catalog.Name{Namespace: namespace, Name: key}]
 		}
 	}
-	marking := &scanProgress{ctx: ctx, at: Progress{File: fileOf(group)}, progress: r.Progress}
+	marking := &scanProgress{ctx: ctx, at: Progress{File: fileOf(group)}, progress: r.report}
 	for index, done := r.first, false; !done; index++ {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -375,6 +406,8 @@ func (r *restoring) shard(ctx context.Context, group uint32, repairs *repairer) 
 			return err
 		}
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.out.Settled += steps.Settled
 	r.out.Duplicates += steps.Duplicates
 	return nil

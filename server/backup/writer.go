@@ -170,11 +170,22 @@ func (w *writer) Write(p []byte) (int, error) {
 	if w.written > w.state.Bytes && !w.estimated() {
 		return 0, fmt.Errorf("%s: more came than was announced", w.state.File)
 	}
+	w.hash(p)
+	return w.file.Write(p)
+}
+
+// hash adds the next bytes to sum, except for those that may turn out to be the checksum.
+func (w *writer) hash(p []byte) {
+	if body := len(p) - sha256.Size; body > 0 {
+		w.sum.Write(w.tail)
+		w.sum.Write(p[:body])
+		w.tail = w.tail[:0]
+		p = p[body:]
+	}
 	w.tail = append(w.tail, p...)
 	summed := max(len(w.tail)-sha256.Size, 0)
 	w.sum.Write(w.tail[:summed])
 	w.tail = append(w.tail[:0], w.tail[summed:]...)
-	return w.file.Write(p)
 }
 
 // end verifies the current state's checksum and makes its file durable. ErrDamaged means that the state arrived

@@ -72,7 +72,8 @@ func scanKind[T any](r record.Reader, kind byte, decode func([]byte) (*T, error)
 }
 
 func (s *handOvers) destination(d *record.Destination) error {
-	if d.Adapter != stream.KindStream {
+	// A stream's own definition has that kind too. Nothing is delivered to it, so it must not cause a scan.
+	if d.Adapter != stream.KindStream || stream.IsStream(d.Name) {
 		return nil
 	}
 	to, err := stream.Decode[stream.Stream](d.Target)
