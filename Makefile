@@ -387,13 +387,18 @@ bench-streams: bench-build ## only consumer groups beside JetStream and Redis St
 	@test/internal/programs/install redis-server
 	PATH=$(CURDIR)/$(BIN)/programs:$$PATH $(BIN)/bench -parts streams -streams consume,handler -run 30s -rounds 3 -shards 16 -only $(STREAM_SYSTEMS) $(BENCH)
 
-BESIDE_RELEASE := $(BIN)/bench -release "$$(test/compat/release binary "$$(test/compat/release names | tail -n 1)")" \
-	-run 10s -warmup 2s -shards 16
+# The tests' binary of a release has other flags than bench-build's, which would count against it.
+.PHONY: bench-build-release
+bench-build-release: bench-build
+	$(ROOMY) $(GO) build -C "$$(test/compat/release source "$$(test/compat/release names | tail -n 1)")" $(QUICK_FLAGS) \
+	  -buildvcs=false -ldflags=-w -o $(CURDIR)/$(BIN)/sealane-release ./cmd/sealane
+
+BESIDE_RELEASE := $(BIN)/bench -release $(BIN)/sealane-release -run 10s -warmup 2s -shards 16
 THREE_NODES := sealane-3,release-3,nats-r3-1
 
 # The part latency runs half as many rounds as -rounds says.
 .PHONY: bench-release
-bench-release: bench-build ## light and full loads beside the newest release and JetStream, three rounds of 10 s; 15 minutes
+bench-release: bench-build-release ## light and full loads beside the newest release and JetStream, three rounds of 10 s; 15 minutes
 	$(BESIDE_RELEASE) -out $(BIN)/bench-release/light -rounds 3 -parts light,light-events -only $(THREE_NODES) $(BENCH)
 	$(BESIDE_RELEASE) -out $(BIN)/bench-release/latency -rounds 6 -parts latency -only $(THREE_NODES) $(BENCH)
 	$(BESIDE_RELEASE) -out $(BIN)/bench-release/full -rounds 3 -parts deliver \
@@ -403,7 +408,7 @@ bench-release: bench-build ## light and full loads beside the newest release and
 DISTANCE := $(BESIDE_RELEASE) -run 4s -warmup 1s -rounds 3
 
 .PHONY: bench-distance
-bench-distance: bench-build ## three nodes far apart and with slow syncs, beside JetStream and the newest release; 5 minutes
+bench-distance: bench-build-release ## three nodes far apart and with slow syncs, beside JetStream and the newest release; 5 minutes
 	$(DISTANCE) -out $(BIN)/bench-distance/latency -parts zones-one,zones-many,regions -only sealane-3,nats-r3-1 $(BENCH)
 	$(DISTANCE) -out $(BIN)/bench-distance/rates -parts zones-key,zones-busy -only $(THREE_NODES) $(BENCH)
 	$(BIN)/bench -from $(BIN)/bench-distance/latency,$(BIN)/bench-distance/rates -out $(BIN)/bench-results

@@ -20,6 +20,7 @@ func kept(r run) *float64         { return &r.KeptBytes }
 func keptState(r run) *float64    { return &r.StateBytes }
 func written(r run) *float64      { return &r.WrittenBytes }
 func syncs(r run) *float64        { return r.Syncs }
+func heap(r run) *float64         { return r.Allocated }
 func flushes(r run) *float64      { return r.Flushes }
 func memory(r run) *float64       { return &r.PeakMemory }
 
@@ -69,7 +70,7 @@ func (r *results) rates(b *strings.Builder, part, title, bound string, number fu
 		"messages/s", "[low, high]", "of " + bound, "[low, high]", "Sealane's ratio", "[low, high]"}}
 	cost := table{title: "  Costs. CPU seconds, syncs and flushes are for 1 000 messages, bytes for one.", head: []string{
 		"all CPU", "client CPU", "engine CPU", "busiest node", "receiver CPU", "bytes written", "bytes kept", "in the state", "syncs", "flushes",
-		"peak MiB", "MiB at the end"}}
+		"bytes allocated", "peak MiB", "MiB at the end"}}
 	for _, s := range r.Systems {
 		if !r.has(part, s.Name) {
 			continue
@@ -83,7 +84,7 @@ func (r *results) rates(b *strings.Builder, part, title, bound string, number fu
 			to.median(), to.interval(), ours.median(), ours.interval())
 		cost.add(s.Title, m("%.3f", allCPU), m("%.3f", clientCPU), m("%.3f", engineCPU), m("%.3f", busiestCPU),
 			m("%.3f", receiverCPU), m("%.0f", written), m("%.0f", kept), m("%.0f", keptState), r.figure(part, s.Name, syncs).orNot(),
-			r.figure(part, s.Name, flushes).orNot(), m("%.0f", memory), m("%.0f", endMemory))
+			r.figure(part, s.Name, flushes).orNot(), r.figure(part, s.Name, heap).orNot(), m("%.0f", memory), m("%.0f", endMemory))
 	}
 	t.write(b)
 	cost.write(b)

@@ -12,7 +12,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// profiled runs a load while each node's CPU is profiled, and then reads what the node allocated and where it waited.
+// profiled runs a load while each node's CPU time and allocations are profiled, and then reads where it waited.
 // Profiling costs a few percent, so the rates of such a run are not valid results.
 func (b *bench) profiled(ctx context.Context, name string, system engine, load func() (run, error)) (run, error) {
 	e, ours := system.(*sealane)
@@ -28,11 +28,13 @@ func (b *bench) profiled(ctx context.Context, name string, system engine, load f
 			return saveProfile(ctx, e.profiles[i], kind+query, file)
 		})
 	}
-	taken := make(chan error, 1)
-	go func() { taken <- take("profile", fmt.Sprintf("?seconds=%d", max(1, int(b.o.run/time.Second)))) }()
+	duringRun := fmt.Sprintf("?seconds=%d", max(1, int(b.o.run/time.Second)))
+	taken := make(chan error, 2)
+	go func() { taken <- take("profile", duringRun) }()
+	go func() { taken <- take("allocs", duringRun) }()
 	out, err := load()
-	err = errors.Join(err, <-taken)
-	for _, kind := range []string{"allocs", "block", "mutex"} {
+	err = errors.Join(err, <-taken, <-taken)
+	for _, kind := range []string{"block", "mutex"} {
 		err = errors.Join(err, take(kind, ""))
 	}
 	return out, errors.Join(err, e.saveLeaders(ctx, filepath.Join(b.o.out, name+"-leaders.txt")))

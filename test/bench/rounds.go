@@ -36,15 +36,16 @@ type run struct {
 	Part         string       `json:"part"`
 	Round        int          `json:"round"`
 	Messages     int          `json:"messages"`
-	Rate         float64      `json:"rate"`              // messages per second, until every result was recorded
-	AcceptedRate float64      `json:"accepted_rate"`     // messages per second, until every submit was acknowledged
-	ClientCPU    float64      `json:"client_cpu_s"`      // seconds per 1 000 messages
-	EngineCPU    float64      `json:"engine_cpu_s"`      // of all processes that do the work, forwarders too
-	BusiestCPU   float64      `json:"busiest_cpu_s"`     // of the one among them that has most to do
-	ReceiverCPU  float64      `json:"receiver_cpu_s"`    //
-	WrittenBytes float64      `json:"written_bytes"`     // disk bytes per message
-	Syncs        *float64     `json:"syncs,omitempty"`   // per 1 000 messages, as the system counts them
-	Flushes      *float64     `json:"flushes,omitempty"` // disk cache flushes by any process, per 1 000 messages
+	Rate         float64      `json:"rate"`                // messages per second, until every result was recorded
+	AcceptedRate float64      `json:"accepted_rate"`       // messages per second, until every submit was acknowledged
+	ClientCPU    float64      `json:"client_cpu_s"`        // seconds per 1 000 messages
+	EngineCPU    float64      `json:"engine_cpu_s"`        // of all processes that do the work, forwarders too
+	BusiestCPU   float64      `json:"busiest_cpu_s"`       // of the one among them that has most to do
+	ReceiverCPU  float64      `json:"receiver_cpu_s"`      //
+	WrittenBytes float64      `json:"written_bytes"`       // disk bytes per message
+	Syncs        *float64     `json:"syncs,omitempty"`     // per 1 000 messages, as the system counts them
+	Flushes      *float64     `json:"flushes,omitempty"`   // disk cache flushes by any process, per 1 000 messages
+	Allocated    *float64     `json:"allocated,omitempty"` // bytes per message that Sealane's nodes took from their heaps
 	PeakMemory   float64      `json:"peak_memory_mib"`
 	EndMemory    float64      `json:"end_memory_mib"`
 	KeptBytes    float64      `json:"kept_bytes"`  // on disk at the end, logs included, per message since the start

@@ -11,10 +11,11 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/bug"
-	"google.golang.org/protobuf/types/known/durationpb"
 )
 
 // Settings of Sealane's runs.
@@ -345,13 +346,24 @@ func (e *sealane) settled(ctx context.Context, n uint64) (bool, error) {
 func (e *sealane) processes() []int { return pids(e.nodes) }
 
 func (e *sealane) syncs(ctx context.Context) (float64, bool, error) {
-	sum := 0.0
+	return e.sumOfNodes(ctx, "sealane_storage_fsync_seconds_count")
+}
+
+// heapAllocated returns the bytes that Sealane's nodes have allocated so far. Of other systems it is not known.
+func heapAllocated(ctx context.Context, system engine) (bytes float64, known bool) {
+	if e, ours := system.(*sealane); ours {
+		bytes, known, _ = e.sumOfNodes(ctx, "go_memstats_alloc_bytes_total") // syncs reports a node that does not answer
+	}
+	return bytes, known
+}
+
+func (e *sealane) sumOfNodes(ctx context.Context, series string) (sum float64, known bool, err error) {
 	for _, addr := range e.http {
 		m, err := metrics(ctx, addr)
 		if err != nil {
 			return 0, false, err
 		}
-		sum += m["sealane_storage_fsync_seconds_count"]
+		sum += m[series]
 	}
 	return sum, true, nil
 }

@@ -256,6 +256,7 @@ func (s *stage) meter(ctx context.Context, fn func() (span, error)) (run, error)
 	if err != nil {
 		return run{}, err
 	}
+	heapBefore, _ := heapAllocated(ctx, s.engine)
 	flushes, _ := s.disk.flushes()
 	had := processorsNow()
 	client, engine, receiver := selfCPU(), usagesOf(roots), usageOf(pids([]*child{s.receiver.child}))
@@ -281,6 +282,9 @@ func (s *stage) meter(ctx context.Context, fn func() (span, error)) (run, error)
 	out.KeptBytes = all / float64(max(s.total, 1))
 	if now, known := s.disk.flushes(); known {
 		out.Flushes = ptr((now - flushes) * perThousand)
+	}
+	if now, known := heapAllocated(ctx, s.engine); known {
+		out.Allocated = ptr((now - heapBefore) / float64(sp.messages))
 	}
 	now, known, err := s.engine.syncs(ctx)
 	if known {

@@ -2,8 +2,10 @@ package nodetest
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -64,6 +66,43 @@ func BenchmarkSubmitStream(b *testing.B) {
 		b.Fatalf("%d of %d", got, b.N)
 	}
 	b.ReportMetric(float64(got)/b.Elapsed().Seconds(), "submits/s")
+}
+
+// BenchmarkEvent measures a customer's event of 2 KB on three nodes, from its REST call until its signed webhook has
+// arrived. One event is under way at a time, so that the allocations do not depend on the machine's speed. They include
+// those of the caller and the receiver.
+func BenchmarkEvent(b *testing.B) {
+	t := testnode.OnSockets(b)
+	arrived := make(chan struct{}, 1)
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		arrived <- struct{}{}
+	}))
+	defer receiver.Close()
+	onDisk := func(cfg *server.Config) { cfg.DataDir = b.TempDir() } // files in memory would count as allocations
+	c := startCluster(t, 3, t.WithClusterKey(), testnode.DefaultSizes, onDisk)
+	s := newStreamer(t, c.Node("n1"), c.Node("n2"), c.Node("n3"))
+	rest(s, &sealanev1.CreateNamespaceResponse{}, "POST namespaces", `{"name": "acme", "reason": "benchmark", "streams": ["events"]}`)
+	rest(s, &sealanev1.ApplyDestinationResponse{}, "PUT destinations/hook", fmt.Sprintf(`{"subscribe": {"stream": "events"},
+		"http": {"url": %q, "signing": {"standard_webhooks": {"secret": {"value": "whsec_%s"}}}}}`, receiver.URL, strings.Repeat("abcd", 8)),
+		"Sealane-Namespace", "acme")
+	payload, sent := strings.Repeat("x", 2000), 0
+	publish := func() {
+		sent++
+		code, body := s.node().raw(t, "POST", "/v1/streams/events/entries", strings.NewReader(payload), "Content-Type", "text/plain",
+			"Sealane-Namespace", "acme", "Sealane-Event-Type", "invoice.paid", "Idempotency-Key", fmt.Sprint(sent))
+		if code != http.StatusOK {
+			b.Fatalf("%d %s", code, body)
+		}
+		<-arrived
+	}
+	for range 300 { // makes the lane, the connections and the reused buffers
+		publish()
+	}
+	b.ReportAllocs()
+	for b.Loop() {
+		publish()
+	}
 }
 
 // BenchmarkCredential compares a submit of 2 KB with an API key to one with a token of about 1 KB. The two alternate, so
