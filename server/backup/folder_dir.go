@@ -7,8 +7,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/sealane/sealane/internal/durable"
 	"github.com/sealane/sealane/server/internal/base/location"
 )
@@ -37,24 +35,34 @@ func (d directory) create(_ context.Context, name string, _ int64, again bool) (
 	if again {
 		how = os.O_TRUNC
 	}
-	made, err := os.OpenFile(d.Path(name), how|os.O_WRONLY, 0o600)
+	file, err := os.OpenFile(d.Path(name), how|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	file, err := vfs.Default.OpenReadWrite(made.Name(), vfs.WriteCategoryUnspecified) // it cannot create exclusively
-	if err := errors.Join(err, made.Close()); err != nil {
-		return nil, errors.Join(err, os.Remove(made.Name()))
-	}
-	return localFile{vfs.NewSyncingFile(file, steadyWrites)}, nil
+	return &localFile{File: file}, nil
 }
 
-// steadyWrites sends a file to the disk as it is written. Otherwise the whole file would go at its sync, and a node on
-// the same disk could not sync its log meanwhile.
-var steadyWrites = vfs.SyncingFileOptions{BytesPerSync: 1 << 20, NoSyncOnClose: true}
+// localFile sends its bytes to the disk as they are written. Otherwise all of them would go at the final sync, and a
+// node on the same disk could not sync its log meanwhile. It does not sync repeatedly, because a mounted bucket may
+// upload the whole file for each sync.
+type localFile struct {
+	*os.File
+	waiting int // bytes that the disk has not been asked to write
+}
 
-type localFile struct{ vfs.File }
+const writeBackBytes = 1 << 20
 
-func (f localFile) Commit() error { return f.Sync() }
+func (f *localFile) Write(p []byte) (int, error) {
+	n, err := f.File.Write(p)
+	f.waiting += n
+	if err != nil || f.waiting < writeBackBytes {
+		return n, err
+	}
+	f.waiting = 0
+	return n, durable.WriteBack(f.File)
+}
+
+func (f *localFile) Commit() error { return f.Sync() }
 
 func (d directory) publish(_ context.Context, _ string, manifest []byte) error {
 	temp, final := d.Path(unfinishedName), d.Path(ManifestName)
