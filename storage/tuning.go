@@ -15,14 +15,16 @@ import (
 const formatMajor = pebble.FormatValueSeparation
 
 const (
-	// Values from this size go to blob files, so that compactions do not rewrite log entries and messages.
+	// Values from this size go to blob files, so that compactions do not rewrite log entries and messages. Some records
+	// that change have that size too, so a scrub rewrites most blob files once. A limit of 1 KiB would avoid that, but
+	// small webhooks would cost a tenth more.
 	separateFrom = 256
 	// blobDepth is how many blob files a table's values may be spread over before a compaction gathers them. It can be
 	// high because keys rise with time, so neighbouring keys share a file at any depth.
 	blobDepth = 100
 	// Pebble rewrites a blob file with unused values once the file has the given age, provided that the unused share of
-	// all blob files exceeds the given ratio. The log's age is short, because its files become obsolete within seconds
-	// and a quiet group must not keep them all alive.
+	// all blob files exceeds the given ratio. An erasure waits for the state's age. The log's age is even shorter,
+	// because its files become obsolete within seconds and a quiet group must not keep them all alive.
 	stateBlobAge, stateBlobGarbage = 10 * time.Second, 0.20
 	logBlobAge, logBlobGarbage     = 2 * time.Second, 0.30
 	urgentBlobGarbage              = 0.05

@@ -19,9 +19,9 @@ const (
 // Cuts tells the compactions of a scrub where to end one table and begin the next. The zero value makes no cuts. It is
 // safe for concurrent use.
 //
-// New keys go to few places, such as the end of each kind's history in each group. A table with keys of two places spans
-// all the history between them, and when it moves down, Pebble rewrites all of that although nothing there has changed.
-// Tables that are cut like those of the last level leave that history alone.
+// New keys go to few places, such as the end of each kind's history in each group. A table with keys of two places
+// spans all the history between them. When it moves down, Pebble rewrites all of that, although nothing there has
+// changed. Tables that are cut like those of the last level leave that history alone.
 //
 // Ordinary compactions are not cut. Pebble never merges tables that do not overlap, so the last level would fill with
 // tiny ones.

@@ -29,7 +29,7 @@ const (
 //
 // Commits go to the young table. When the young table is emptied, its keys of the kinds that were passed to KeepRecent
 // move to the old table, and those of KeepLasting to the lasting table. Both only serve reads. They are apart because
-// the records of passing messages fill a table again and again, and would push out the records that every message reads.
+// the records of passing messages fill a table again and again, and would push out those that every message reads.
 type recent struct {
 	enabled bool
 	// keptIn is the table that a kind of key moves to, or nil. Such keys are cached even when only read.
