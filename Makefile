@@ -422,7 +422,7 @@ bench-compare: bench-build ## the manual's comparisons with other systems on loo
 	$(COMPARE) -out $(COMPARED)/small -run 15s -parts deliver -only sealane-rest,$(WEBHOOK_SYSTEMS) $(BENCH)
 	$(COMPARE) -out $(COMPARED)/lifelike -run 10s -parts lifelike -only $(WEBHOOK_SYSTEMS) $(BENCH)
 	$(COMPARE) -out $(COMPARED)/light -run 4s -parts light -only sealane-3,nats-r3-1 $(BENCH)
-	$(COMPARE) -out $(COMPARED)/latency -run 6s -rounds 6 -parts latency:3 -only sealane,rabbitmq-1,sealane-3,nats-r3-1 $(BENCH)
+	$(COMPARE) -out $(COMPARED)/latency -run 6s -parts latency:3 -only sealane,rabbitmq-1,sealane-3,nats-r3-1 $(BENCH)
 	$(COMPARE) -out $(COMPARED)/groups -run 5s -parts streams -streams consume -only $(STREAM_SYSTEMS) $(BENCH)
 	$(BIN)/bench -out $(BIN)/bench-results \
 		-from $(COMPARED)/small,$(COMPARED)/lifelike,$(COMPARED)/light,$(COMPARED)/latency,$(COMPARED)/groups
