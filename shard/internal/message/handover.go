@@ -46,8 +46,9 @@ func HandsOver(r record.Reader, d *record.Destination) (bool, error) {
 type handOvers struct {
 	r record.Reader
 	// streams has the name of the stream for each version of a destination that publishes to one.
-	streams map[[2]string]map[uint64]string
-	fn      func(HandOver) error
+	streams    map[[2]string]map[uint64]string
+	hasSenders bool // one of those destinations can have messages
+	fn         func(HandOver) error
 }
 
 // ScanHandOvers calls fn for every hand-over in a shard's ledger.
@@ -59,8 +60,10 @@ func ScanHandOvers(r record.Reader, fn func(HandOver) error) error {
 	if len(s.streams) == 0 {
 		return nil
 	}
-	if err := scanKind(r, record.KeyMessage, record.DecodeMessage, s.message); err != nil {
-		return err
+	if s.hasSenders {
+		if err := scanKind(r, record.KeyMessage, record.DecodeMessage, s.message); err != nil {
+			return err
+		}
 	}
 	return scanKind(r, record.KeyExport, record.DecodeExport, s.export)
 }
@@ -72,10 +75,11 @@ func scanKind[T any](r record.Reader, kind byte, decode func([]byte) (*T, error)
 }
 
 func (s *handOvers) destination(d *record.Destination) error {
-	// A stream's own definition has that kind too. Nothing is delivered to it, so it must not cause a scan.
-	if d.Adapter != stream.KindStream || stream.IsStream(d.Name) {
+	if d.Adapter != stream.KindStream {
 		return nil
 	}
+	// A stream's own definition has that kind too. It can be the target of exports, but has no messages.
+	s.hasSenders = s.hasSenders || !stream.IsStream(d.Name)
 	to, err := stream.Decode[stream.Stream](d.Target)
 	if err != nil {
 		return err
