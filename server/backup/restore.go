@@ -230,9 +230,7 @@ func (r *restoring) run(ctx context.Context) error {
 		return err
 	}
 	for group := range uint32(len(r.last)) {
-		if r.Progress != nil {
-			r.Progress(Progress{File: fileOf(group), Done: r.m.bytes(), Total: r.m.bytes()})
-		}
+		r.report(Progress{File: fileOf(group), Done: r.m.bytes(), Total: r.m.bytes()})
 		if err := r.markFormat(group); err != nil {
 			return err
 		}

@@ -176,12 +176,6 @@ func (w *writer) Write(p []byte) (int, error) {
 
 // hash adds the next bytes to sum, except for those that may turn out to be the checksum.
 func (w *writer) hash(p []byte) {
-	if body := len(p) - sha256.Size; body > 0 {
-		w.sum.Write(w.tail)
-		w.sum.Write(p[:body])
-		w.tail = w.tail[:0]
-		p = p[body:]
-	}
 	w.tail = append(w.tail, p...)
 	summed := max(len(w.tail)-sha256.Size, 0)
 	w.sum.Write(w.tail[:summed])
