@@ -29,14 +29,14 @@ func (s *sortedKeys) Scan(lower, upper []byte, _ bool, fn func(key, value []byte
 
 func TestSkipKeyGaps(t *testing.T) {
 	state := &sortedKeys{keys: [][]byte{
-		record.MessageByKeyPrefix(7, "k"), record.MessageByKeyPrefix(8, "a"), record.MessageByKeyPrefix(8, "k"),
-		record.MessageByKeyPrefix(500, "z"),
+		record.MessageByKeyPrefix(nil, 7, "k"), record.MessageByKeyPrefix(nil, 8, "a"), record.MessageByKeyPrefix(nil, 8, "k"),
+		record.MessageByKeyPrefix(nil, 500, "z"),
 	}}
 	r := SkipKeyGaps(state)
 	var found []record.LaneID
 	for i := range record.LaneID(2000) {
 		lane := i % 1000 // the second pass begins before the known gap
-		prefix := record.MessageByKeyPrefix(lane, "k")
+		prefix := record.MessageByKeyPrefix(nil, lane, "k")
 		err := r.Scan(prefix, record.PrefixEnd(prefix), false, func(_, _ []byte) (bool, error) {
 			found = append(found, lane)
 			return true, nil

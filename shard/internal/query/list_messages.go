@@ -91,7 +91,7 @@ func (f *finder) run() error {
 		if err := f.addHolder(record.PrefixEnd(all)); err != nil {
 			return err
 		}
-		return f.walk(record.MessageByKeyPrefix(f.lane.ID, f.IdempotencyKey))
+		return f.walk(record.MessageByKeyPrefix(nil, f.lane.ID, f.IdempotencyKey))
 	case f.byEnd():
 		return f.ended()
 	case wanted > 0:

@@ -69,11 +69,11 @@ func LaneMessagePrefix(l LaneID) []byte { return NewKey(KeyLaneMessage).Lane(l) 
 
 // MessageByKey is a message's key in the index by idempotency key.
 func MessageByKey(space KeyBuilder, m *Message) []byte {
-	return space.kind(KeyMessageByKey).Lane(m.Lane).Text(m.IdempotencyKey).Local(m.ID.Local())
+	return MessageByKeyPrefix(space, m.Lane, m.IdempotencyKey).Local(m.ID.Local())
 }
 
-func MessageByKeyPrefix(l LaneID, key string) KeyBuilder {
-	return NewKey(KeyMessageByKey).Lane(l).Text(key)
+func MessageByKeyPrefix(space KeyBuilder, l LaneID, key string) KeyBuilder {
+	return space.kind(KeyMessageByKey).Lane(l).Text(key)
 }
 
 // DueKey is a generation's key in the due index. The target part also names the generation's DueQueue.
