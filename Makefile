@@ -21,7 +21,8 @@ NOT_INLINED := redis twmb jackc aws minio/minio-go tinylib gogo getsentry nats-i
 BUILD_FLAGS := -tags=pebblegozstd $(foreach owner,$(NOT_INLINED),'-gcflags=github.com/$(owner)/...=-dwarf=false -c=1 -l')
 # These targets compile each package once between them. GOFLAGS also reaches the builds that tests and scripts start.
 SHARED_BUILD := build test test-build test-fast check check-build nightly compat test-compat compat-logs compat-data \
-  docs sdk verify-vet verify-lint verify-go-compat verify-bench bench-history
+  docs sdk verify-vet verify-lint verify-go-compat verify-bench bench-history bench-customers bench-pause \
+  bench-console bench-sdk bench-kafka
 GIVEN_FLAGS := $(shell $(GO) env GOFLAGS)
 $(SHARED_BUILD): export GOFLAGS = $(GIVEN_FLAGS) $(QUICK_FLAGS) $(BUILD_FLAGS)
 
@@ -336,6 +337,7 @@ $(KAFKA_SERVERS:%=test-%): test-%:
 	  -skip EachProtocol -v ./test/brokers
 
 .PHONY: bench-kafka
+bench-kafka: BUILD_FLAGS :=
 bench-kafka: ## messages a second into three Kafka brokers, beside franz-go's producer
 	@test/internal/programs/install kafka-4.4.0
 	$(GO) test ./test/brokers -timeout 28m -run '^$$' -bench Kafka -benchtime 3x -count 3
