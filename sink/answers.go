@@ -25,6 +25,7 @@ type answer struct {
 // choose finds the answer of a path:
 //
 //	/ok                    200
+//	/verify                401 if Options.SecretsFile is set and the signature is not valid, else 200
 //	/status/{code}         that status
 //	/flaky/{n}             503 for the first n requests with a webhook id, then 200
 //	/retry-after/{seconds} 503 with Retry-After for the first request with a webhook id, then 200
@@ -32,12 +33,17 @@ type answer struct {
 //	/hang                  no answer
 //	/drop                  the whole body is read, then the connection is closed without an answer
 //	anything else          200
-func (s *Sink) choose(path, id string) answer {
+func (s *Sink) choose(path, id, verification string) answer {
 	if as, changed := (*s.modes.Load())[path]; changed {
 		path = as
 	}
 	head, rest, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 	switch head {
+	case "verify":
+		// Without secrets this is a path like any other.
+		if verification != "" && verification != valid {
+			return answer{status: http.StatusUnauthorized, text: "sink: " + verification + "\n"}
+		}
 	case "status":
 		code, err := strconv.Atoi(rest)
 		if err != nil || code < 200 || code > 999 {

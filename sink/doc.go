@@ -4,7 +4,7 @@
 // that a node's ledger can be audited against what arrived. It keeps a limited number of records, and reports how many
 // it has dropped. Demos, tests and benchmarks use the package as a library.
 //
-// The package imports no other package of Sealane, knows only the header names of a webhook, and verifies no signature.
+// The package imports no other package of Sealane, and checks signatures with the library that receivers use.
 //
 // Start with New, then the table of paths in answers.go. admin.go serves the recorded requests.
 package sink

@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -39,6 +40,11 @@ type Options struct {
 	// RecordFile, if set, names a file to which one JSON line is appended for each request before it is answered. The
 	// file remains after the sink is closed.
 	RecordFile string
+	// SecretsFile, if set, names a file with signing secrets of Standard Webhooks, among any other text. It is read for
+	// each request, so it may be written after the sink has started.
+	SecretsFile string
+	// Log, if set, gets a few lines for people about each request, with its signature.
+	Log io.Writer
 }
 
 // Record describes one received request. Answered is the status that the sink was about to send, or 0 if it dropped the
@@ -152,10 +158,11 @@ func (s *Sink) SetMode(path, as string) {
 
 // bodySummary holds the size and hash of a request body, and the error that ended reading it.
 type bodySummary struct {
-	size     int
-	sum      [sha256.Size]byte
-	tooLarge bool
-	err      error
+	size         int
+	sum          [sha256.Size]byte
+	tooLarge     bool
+	err          error
+	verification string // the result of verify, or empty without Options.SecretsFile
 }
 
 // scratch holds a pooled buffer and hash for reading a request body.
@@ -202,7 +209,14 @@ func (s *Sink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	keeps := s.opt.Records > 0 || s.file != nil
+	var body bytes.Buffer
+	if s.opt.SecretsFile != "" {
+		r.Body = io.NopCloser(io.TeeReader(r.Body, &body))
+	}
 	got := receive(w, r, keeps)
+	if s.opt.SecretsFile != "" {
+		got.verification = verify(s.opt.SecretsFile, r.Header, body.Bytes())
+	}
 	s.count.Add(1)
 	id := r.Header.Get("Webhook-Id")
 	var a answer
@@ -215,7 +229,10 @@ func (s *Sink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case got.err != nil:
 		a = answer{status: http.StatusBadRequest, text: "sink: the body did not come whole\n"}
 	default:
-		a = s.choose(r.URL.Path, id)
+		a = s.choose(r.URL.Path, id, got.verification)
+	}
+	if s.opt.Log != nil {
+		s.log(r, got)
 	}
 	if keeps {
 		if err := s.record(r, id, got, a.status); err != nil {

@@ -33,6 +33,8 @@ type App struct {
 	Dialer func(ctx context.Context, address string) (net.Conn, error)
 	DataFS vfs.FS
 
+	Verbose Verbosity
+
 	// The flags that every client command has.
 	Addr      string
 	Output    string
@@ -56,7 +58,7 @@ type App struct {
 	relativeTimes map[string]time.Time
 }
 
-// ConfigureRoot gives the root command the App's streams, the --output flag and the wording of flag errors.
+// ConfigureRoot gives the root command the App's streams, the flags for output and the wording of flag errors.
 func (a *App) ConfigureRoot(root *cobra.Command) {
 	root.SetIn(a.In)
 	root.SetOut(a.Out)
@@ -81,6 +83,8 @@ func (a *App) ConfigureRoot(root *cobra.Command) {
 	})
 	root.PersistentFlags().StringVarP(&a.Output, "output", "o", OutputTable,
 		"output format: table, or json for the API's response (SEALANE_OUTPUT)")
+	root.PersistentFlags().BoolVar((*bool)(&a.Verbose), "verbose", false,
+		"also print the engine's details, such as log positions, generations and rules")
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		if err := a.resolveOutput(cmd); err != nil {
 			return err

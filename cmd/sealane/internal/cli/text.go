@@ -95,3 +95,14 @@ func FirstLabel(i int, label string) string {
 func IsUnknown(value protoreflect.Enum) bool {
 	return value.Descriptor().Values().ByNumber(value.Number()) == nil
 }
+
+// Verbosity is the value of --verbose. Without it, the output leaves out the engine's own terms.
+type Verbosity bool
+
+// Detail formats a text that only --verbose prints.
+func (v Verbosity) Detail(format string, args ...any) string {
+	if !v {
+		return ""
+	}
+	return fmt.Sprintf(format, args...)
+}

@@ -21,12 +21,15 @@ const defaultSinkAddr = "127.0.0.1:7460"
 const sinkHelp = `Starts a webhook receiver that simulates failures. The path of a request selects its response:
 
   /ok                     200
+  /verify                 with --secrets: 200 if the signature is valid, else 401
   /status/{code}          that status
   /flaky/{n}              503 for the first n requests with a webhook-id, then 200
   /retry-after/{seconds}  503 with Retry-After for the first request with a webhook-id, then 200
   /slow/{duration}        200 after the duration
   /hang                   no answer
   /drop                   reads the whole body, then closes the connection without an answer
+
+On a terminal, or with --secrets or --verbose, each request is printed with its signature.
 
 Every request is recorded before it is answered:
 
@@ -42,12 +45,18 @@ func sinkCommand(a *cli.App) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
 			defer stop()
+			// A program may read only the first line from a pipe, so further lines would block the sink.
+			if cli.IsTerminal(a.Out) || o.SecretsFile != "" || bool(a.Verbose) {
+				o.Log = a.Out
+			}
 			return runSink(ctx, a, listen, o)
 		},
 	}
 	c.Flags().StringVar(&listen, "listen", defaultSinkAddr, "address to listen on; port 0 takes a free one")
 	c.Flags().StringVar(&o.RecordFile, "record-file", "",
 		"append one JSON line per request to this file, before it is answered")
+	c.Flags().StringVar(&o.SecretsFile, "secrets", "",
+		"verify signatures with each whsec_ secret in this file, which is read for every request")
 	c.Flags().IntVar(&o.Records, "records", sink.DefaultRecords,
 		"requests to keep in memory; -1 keeps none and only counts")
 	return c
