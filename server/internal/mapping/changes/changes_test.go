@@ -32,9 +32,9 @@ func TestShow(t *testing.T) {
 		},
 		{
 			destination, `http {url: "https://a/T0KEN"}`, `http {url: "https://a?k=T0KEN"}`,
-			row{"http.url", "https://a/(hidden)", "https://a/(hidden)"},
+			row{"http.url", "https://a/(hidden)", "https://a?k=(hidden, changed)"},
 		},
-		{destination, ``, `uncertainty {probe {url: "http://a/{webhook_id}?T0KEN"}}`, row{"uncertainty.probe.url", "", "http://a/(hidden)"}},
+		{destination, ``, `uncertainty {probe {url: "http://a/{webhook_id}?T0KEN"}}`, row{"uncertainty.probe.url", "", "http://a/{webhook_id}?(hidden)"}},
 		{destination, ``, `http {oauth2 {params {key: "k" value: "T0KEN"}}}`, row{"http.oauth2.params.k", "", hidden}},
 		{destination, `grpc {token {env: "A"}}`, `grpc {token {encrypted: "T0KEN"}}`, row{"grpc.token", "{env: A}", hidden}},
 		{

@@ -3,7 +3,6 @@ package changes
 import (
 	"fmt"
 	"maps"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -38,8 +37,8 @@ func (c Change) Show(given proto.Message) (list []*sealanev1.FieldChange) {
 	for _, path := range paths {
 		list = append(list, &sealanev1.FieldChange{
 			Field:   path,
-			Before:  before[path].text(),
-			After:   after[path].text(),
+			Before:  before[path].text(value{}),
+			After:   after[path].text(before[path]),
 			Omitted: isSetting && !set[path].IsValid(),
 		})
 	}
@@ -51,25 +50,26 @@ func (c Change) Untouched(given proto.Message) (list []*sealanev1.FieldChange) {
 	before, after, set := settingsOf(c.Before), settingsOf(c.After), settingsOf(given)
 	for _, path := range slices.Sorted(maps.Keys(before)) {
 		if !set[path].IsValid() && before[path].Equal(after[path].Value) {
-			text := before[path].text()
+			text := before[path].text(value{})
 			list = append(list, &sealanev1.FieldChange{Field: path, Before: text, After: text, Omitted: true})
 		}
 	}
 	return list
 }
 
-func (v value) text() string {
+// text shows a value. earlier is the value that it replaces, if any.
+func (v value) text(earlier value) string {
 	if !v.IsValid() {
 		return ""
 	}
-	text := textOf(v.field, v.Value)
+	text := textOf(v.field, v.Value, earlier.Value)
 	if len(text) > maxTextBytes {
 		return strings.ToValidUTF8(text[:maxTextBytes-len("…")], "") + "…"
 	}
 	return text
 }
 
-func textOf(field protoreflect.FieldDescriptor, v protoreflect.Value) string {
+func textOf(field protoreflect.FieldDescriptor, v, earlier protoreflect.Value) string {
 	if slices.Contains(hiddenFields, field.Name()) {
 		return hidden
 	}
@@ -80,7 +80,7 @@ func textOf(field protoreflect.FieldDescriptor, v protoreflect.Value) string {
 	case protoreflect.List:
 		items := make([]string, x.Len())
 		for i := range items {
-			items[i] = textOf(field, x.Get(i))
+			items[i] = textOf(field, x.Get(i), protoreflect.Value{})
 		}
 		return "[" + strings.Join(items, ", ") + "]"
 	case protoreflect.Message:
@@ -99,8 +99,9 @@ func textOf(field protoreflect.FieldDescriptor, v protoreflect.Value) string {
 		if x == "" {
 			return `""`
 		}
-		if strings.HasSuffix(string(field.Name()), "url") {
-			return urlText(field, x)
+		if isWebURL(field) {
+			earlierURL, _ := earlier.Interface().(string)
+			return conceal.URL(x, earlierURL)
 		}
 		return conceal.Text(x)
 	}
@@ -115,7 +116,7 @@ func messageText(m proto.Message) string {
 		return m.AsTime().Format(time.RFC3339Nano)
 	case *structpb.ListValue:
 		field := m.ProtoReflect().Descriptor().Fields().ByName("values")
-		return textOf(field, m.ProtoReflect().Get(field))
+		return textOf(field, m.ProtoReflect().Get(field), protoreflect.Value{})
 	case *structpb.Value:
 		return m.GetStringValue()
 	case eventType:
@@ -131,20 +132,12 @@ func messageText(m proto.Message) string {
 	return hidden
 }
 
-// urlText keeps only the scheme and host of an HTTP URL, since a webhook's token can be in its path as well as in its
-// query. Validation allows no credentials in the URL of a broker or a queue.
-func urlText(field protoreflect.FieldDescriptor, text string) string {
+// isWebURL reports whether a field is an HTTP URL, whose path or query can hold a token. Validation allows no
+// credentials in the URL of a broker or a queue.
+func isWebURL(field protoreflect.FieldDescriptor) bool {
 	switch field.ContainingMessage().Name() {
 	case "NatsTarget", "RedisTarget", "SqsTarget":
-		return text
+		return false
 	}
-	u, err := url.Parse(text)
-	if err != nil {
-		return hidden
-	}
-	origin := u.Scheme + "://" + u.Host
-	if strings.TrimSuffix(text, "/") == origin {
-		return text
-	}
-	return origin + "/" + hidden
+	return strings.HasSuffix(string(field.Name()), "url")
 }
