@@ -95,3 +95,21 @@ func FormatDuration(d time.Duration) string {
 	}
 	return s
 }
+
+// InDays is FormatDuration for a sentence, where several whole days are written as such.
+func InDays(d time.Duration) string {
+	if d > day && d%day == 0 {
+		return fmt.Sprintf("%d days", d/day)
+	}
+	return FormatDuration(d)
+}
+
+// About describes a duration that is not exact, such as how long retries last. It rounds by at most a tenth.
+func About(d time.Duration) string {
+	for _, unit := range []time.Duration{day, time.Hour, time.Minute, time.Second} {
+		if rounded := d.Round(unit); (d - rounded).Abs() <= d/10 {
+			return "about " + InDays(rounded)
+		}
+	}
+	return "about " + FormatDuration(d)
+}

@@ -38,6 +38,7 @@ var mayBeIgnored = map[protoreflect.FullName]bool{
 	"sealane.v1.Destination.external_id":               true,
 	"sealane.v1.Destination.retry_span":                true,
 	"sealane.v1.Destination.retry_pace":                true,
+	"sealane.v1.Destination.verification":              true,
 	"sealane.v1.Destination.rotation_reason":           true,
 	"sealane.v1.Destination.set_by_profile":            true,
 	"sealane.v1.Destination.set_by_platform":           true,

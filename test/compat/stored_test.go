@@ -78,8 +78,11 @@ func checkOpens(t *testing.T, f *fixture, version rules.Version, cli, current pr
 	contents := s.contents()
 	for name, want := range f.Contents {
 		got := contents[name]
+		if !f.version.Has(rules.Pauses) {
+			reword(got, wordsOf12)
+		}
 		if !f.version.Has(rules.History) {
-			undoCorrection(got)
+			reword(got, wordsOf11)
 		}
 		if cli == current {
 			dropNewFields(got, want)
@@ -105,8 +108,14 @@ func checkOpens(t *testing.T, f *fixture, version rules.Version, cli, current pr
 	}
 }
 
-// releasedExplanations maps the explanations of waiting messages to those of 0.11, which named the lane and no error.
-var releasedExplanations = strings.NewReplacer(
+// wordsOf12 maps the explanations of waiting messages to those of 0.12, which named error classes.
+var wordsOf12 = strings.NewReplacer(
+	"so its messages wait until one trial request succeeds", "so the circuit breaker holds its messages until a trial succeeds",
+	"In the last attempt, the receiver answered 401", "The last attempt failed with HTTP_401",
+)
+
+// wordsOf11 maps those of 0.12 to those of 0.11, which named the lane and no error.
+var wordsOf11 = strings.NewReplacer(
 	"The destination keeps failing, so", "Too many attempts have failed, so",
 	" The last attempt failed with HTTP_401.", "",
 	"holds its messages", "holds the lane's messages",
@@ -114,12 +123,12 @@ var releasedExplanations = strings.NewReplacer(
 	". Nothing is sent until it is resumed.", ", and sends nothing until it is resumed.",
 )
 
-// undoCorrection gives a decoded message the explanation that the release gave for the same wait.
-func undoCorrection(got any) {
+// reword gives a decoded message the explanation that a release gave for the same wait.
+func reword(got any, words *strings.Replacer) {
 	message, _ := got.(map[string]any)
 	waiting, _ := message["waiting"].(map[string]any)
 	if text, ok := waiting["explanation"].(string); ok {
-		waiting["explanation"] = releasedExplanations.Replace(text)
+		waiting["explanation"] = words.Replace(text)
 	}
 }
 

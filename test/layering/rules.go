@@ -42,6 +42,7 @@ var rules = []rule{
 	{path: "storage/storagetest", may: []string{"internal/testcheck", "storage", "storage/internal/..."}},
 	{path: "storage/...", may: []string{"internal/bug", "internal/rules", "storage", "storage/internal/..."}},
 	{path: "internal/conceal"},
+	{path: "internal/failure"},
 	{path: "internal/exportbody"},
 	{path: "internal/shorter"},
 	{path: "internal/dialtrace"},
@@ -95,7 +96,7 @@ var rules = []rule{
 	{path: "api/...", may: []string{"api/..."}},
 	{path: "cmd/sealane/internal/powercut", may: []string{"..."}},
 	{path: "cmd/sealane/internal/svix", may: []string{"catalog", "internal/backoff", "internal/credential", "internal/stream", "client", "api/...", "cmd/sealane/internal/cli"}},
-	{path: "cmd/sealane/...", may: []string{"internal/backoff", "internal/conceal", "internal/durable", "internal/input", "internal/shorter", "internal/trust", "outbox", "internal/outboxrelay", "internal/stream", "server/...", "client", "sink", "api/...", "cmd/sealane/..."}},
+	{path: "cmd/sealane/...", may: []string{"internal/backoff", "internal/conceal", "internal/durable", "internal/failure", "internal/input", "internal/shorter", "internal/trust", "outbox", "internal/outboxrelay", "internal/stream", "server/...", "client", "sink", "api/...", "cmd/sealane/..."}},
 	{path: "examples/...", may: []string{"outbox", "client", "api/gen/sealane/v1"}},
 	{path: "test/...", may: []string{"..."}},
 }

@@ -360,7 +360,7 @@ export interface CancelMessages {
   dry_run?: boolean;
   /** Only of this event type, or of a prefix such as `invoice.*`. */
   event_type?: string;
-  /** Also cancel the held entries: those that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12. */
+  /** Also cancel the entries that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12. */
   include_held?: boolean;
   /** Also cancel the waiting messages that were restored from a backup, although the old cluster may have sent them. They stay marked possible_duplicate. Needs apply version 13. */
   include_restored?: boolean;
@@ -388,7 +388,7 @@ export interface CancelMessagesOutput {
   dry_run: boolean;
   /** Only of this event type, or of a prefix such as `invoice.*`. */
   event_type: string;
-  /** Also cancel the held entries: those that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12. */
+  /** Also cancel the entries that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12. */
   include_held: boolean;
   /** Also cancel the waiting messages that were restored from a backup, although the old cluster may have sent them. They stay marked possible_duplicate. Needs apply version 13. */
   include_restored: boolean;
@@ -809,7 +809,7 @@ export interface CreateOperationRequest {
   snapshot?: Snapshot;
   /** Hands the leadership of a shard over. */
   transfer_leadership?: TransferLeadership;
-  /** Raise the apply version of a cluster whose upgrade is held. */
+  /** Raise the apply version of a cluster whose upgrade is on hold. */
   upgrade_cluster?: UpgradeCluster;
   /** Compares the digests of all replicas. */
   verify_digests?: VerifyDigests;
@@ -1280,6 +1280,8 @@ export interface Destination {
   target_description?: string;
   /** What to do about an UNKNOWN attempt. Absent: hold; for NATS, resend inside a dedup window of 2 min, and for a FIFO queue of SQS inside one of 5 min. */
   uncertainty?: UncertaintyPolicy;
+  /** Output only, ignored in a request. How to verify its signatures, in sentences for the receiver's owner. */
+  verification?: string;
   /** Output only, ignored in a request. From 1, without gaps. */
   version?: number;
 }
@@ -1358,6 +1360,8 @@ export interface DestinationOutput {
   target_description: string;
   /** What to do about an UNKNOWN attempt. Absent: hold; for NATS, resend inside a dedup window of 2 min, and for a FIFO queue of SQS inside one of 5 min. */
   uncertainty?: UncertaintyPolicyOutput;
+  /** Output only, ignored in a request. How to verify its signatures, in sentences for the receiver's owner. */
+  verification: string;
   /** Output only, ignored in a request. From 1, without gaps. */
   version: number;
 }
@@ -3465,7 +3469,7 @@ export interface Operation {
   transfer_leadership?: TransferLeadershipOutput;
   /** When its state last changed. */
   updated_at?: string;
-  /** Raise the apply version of a cluster whose upgrade is held. */
+  /** Raise the apply version of a cluster whose upgrade is on hold. */
   upgrade_cluster?: UpgradeClusterOutput;
   /** Compares the digests of all replicas. */
   verify_digests?: VerifyDigestsOutput;
@@ -3489,9 +3493,9 @@ export interface OperationProgress {
   destinations: string;
   /** Refused individually, for example because allow_duplicate was not set. */
   failed: string;
-  /** cancel_messages with include_held: the held entries that the destination will not receive. They are not part of applied. With dry_run: would not. */
+  /** cancel_messages with include_held: the waiting entries that the destination will not receive. They are not part of applied. With dry_run: would not. */
   held_cancelled: string;
-  /** cancel_messages: at least so many held entries match and are not cancelled. */
+  /** cancel_messages: at least so many entries that wait in a stream match and are not cancelled. */
   held_left: string;
   /** Purge: how many of the applied messages were made of entries that their streams may still store. Erase removes those. */
   left_in_streams: string;
@@ -4574,7 +4578,7 @@ export interface RetryPolicyOutput {
   schedule: string[];
 }
 
-/** The choices. - RETRY_PRESET_UNSPECIFIED: None, unless no other retry field is set. - standard: 12 attempts over two days, after 1s, 5s, 30s, 2m, 10m, 30m, 2h, 5h, 10h, 14h and 20h, each plus up to a fifth. */
+/** The choices. - RETRY_PRESET_UNSPECIFIED: None, unless no other retry field is set. - standard: 12 attempts over about 2 days, after 1s, 5s, 30s, 2m, 10m, 30m, 2h, 5h, 10h, 14h and 20h, each plus up to a fifth. */
 export type RetryPreset = "RETRY_PRESET_UNSPECIFIED" | "standard";
 
 /** Whose signing secret to show. */

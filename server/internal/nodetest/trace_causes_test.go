@@ -58,7 +58,7 @@ func traceOfAnExpiryWithoutAFailure(s *streamer, r *receiver) {
 	pass(70 * time.Second)
 	s.setOff("hook", false)
 
-	s.contains("the pause", s.firstFate(paused).Explanation, "because its lane was paused")
+	s.contains("the pause", s.firstFate(paused).Explanation, "because its destination was paused")
 	s.contains("the switch", s.firstFate(off).Explanation, "because its destination was switched off")
 	s.equal("the rows of the count", len(s.counted("filter.state=EXPIRED")), 2)
 }
@@ -70,7 +70,7 @@ func traceOfADuplicate(s *streamer, _ *receiver) {
 	id := s.publish("events", "x").EventId
 	pass(10 * time.Second)
 	fate := s.firstFate(id)
-	s.contains("the retry", fate.Explanation, "more than once. Another attempt ended with HTTP_502.")
+	s.contains("the retry", fate.Explanation, "more than once. In another attempt, the receiver answered 502.")
 
 	s.operate(fmt.Sprintf(`"replay": {"message_ids": [%q], "allow_duplicate": true}`, fate.Message.Id))
 	pass(10 * time.Second)

@@ -607,7 +607,7 @@ type CreateOperationRequest_ResumeCluster struct {
 }
 
 type CreateOperationRequest_UpgradeCluster struct {
-	// Raise the apply version of a cluster whose upgrade is held.
+	// Raise the apply version of a cluster whose upgrade is on hold.
 	UpgradeCluster *UpgradeCluster `protobuf:"bytes,40,opt,name=upgrade_cluster,json=upgradeCluster,proto3,oneof"`
 }
 

@@ -100,7 +100,9 @@ type Destination struct {
 	// Output only, ignored in a request. When a failed delivery is tried again, in sentences for the receiver's owner.
 	RetryPace string `protobuf:"bytes,39,opt,name=retry_pace,json=retryPace,proto3" json:"retry_pace,omitempty"`
 	// Output only, ignored in a request. With sqs.role_arn: the external ID that the role's trust policy must demand.
-	ExternalId    string `protobuf:"bytes,40,opt,name=external_id,json=externalId,proto3" json:"external_id,omitempty"`
+	ExternalId string `protobuf:"bytes,40,opt,name=external_id,json=externalId,proto3" json:"external_id,omitempty"`
+	// Output only, ignored in a request. How to verify its signatures, in sentences for the receiver's owner.
+	Verification  string `protobuf:"bytes,41,opt,name=verification,proto3" json:"verification,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -383,6 +385,13 @@ func (x *Destination) GetRetryPace() string {
 func (x *Destination) GetExternalId() string {
 	if x != nil {
 		return x.ExternalId
+	}
+	return ""
+}
+
+func (x *Destination) GetVerification() string {
+	if x != nil {
+		return x.Verification
 	}
 	return ""
 }
@@ -2239,8 +2248,8 @@ type RetryPolicy struct {
 	Jitter Jitter_Value `protobuf:"varint,5,opt,name=jitter,proto3,enum=sealane.v1.Jitter_Value" json:"jitter,omitempty"`
 	// Explicit delays instead of the backoff: up to 100, each 0 s to 30 days. The last one repeats.
 	Schedule []*durationpb.Duration `protobuf:"bytes,6,rep,name=schedule,proto3" json:"schedule,omitempty"`
-	// How long until the generation is EXPIRED, counted from acceptance or deliver_at, whichever is later. More than 0 s,
-	// up to 366 days. Absent: 72 h.
+	// How long until a message is EXPIRED, from acceptance, deliver_at or its turn under an ordering key, whichever is
+	// latest. More than 0 s, up to 366 days. Absent: 3 days.
 	Lifetime *durationpb.Duration `protobuf:"bytes,7,opt,name=lifetime,proto3" json:"lifetime,omitempty"`
 	// A named policy. A destination that sets no retry field gets `standard`. One that sets other retry fields but no
 	// preset gets the default of each field.
@@ -2880,7 +2889,7 @@ var File_sealane_v1_destination_proto protoreflect.FileDescriptor
 const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/destination.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xf7\f\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\x9b\r\n" +
 	"\vDestination\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12,\n" +
 	"\x04http\x18\x02 \x01(\v2\x16.sealane.v1.HttpTargetH\x00R\x04http\x12/\n" +
@@ -2921,7 +2930,8 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\n" +
 	"retry_pace\x18' \x01(\tR\tretryPace\x12\x1f\n" +
 	"\vexternal_id\x18( \x01(\tR\n" +
-	"externalId\x1a9\n" +
+	"externalId\x12\"\n" +
+	"\fverification\x18) \x01(\tR\fverification\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +

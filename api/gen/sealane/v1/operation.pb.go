@@ -733,7 +733,7 @@ type Operation_ResumeCluster struct {
 }
 
 type Operation_UpgradeCluster struct {
-	// Raise the apply version of a cluster whose upgrade is held.
+	// Raise the apply version of a cluster whose upgrade is on hold.
 	UpgradeCluster *UpgradeCluster `protobuf:"bytes,40,opt,name=upgrade_cluster,json=upgradeCluster,proto3,oneof"`
 }
 
@@ -1305,10 +1305,10 @@ type OperationProgress struct {
 	Recover *RecoverResult `protobuf:"bytes,8,opt,name=recover,proto3" json:"recover,omitempty"`
 	// resume_lane with skip_missed: how many entries the destination will not receive.
 	MissedSkipped uint64 `protobuf:"varint,9,opt,name=missed_skipped,json=missedSkipped,proto3" json:"missed_skipped,omitempty"`
-	// cancel_messages with include_held: the held entries that the destination will not receive. They are not part of
+	// cancel_messages with include_held: the waiting entries that the destination will not receive. They are not part of
 	// applied. With dry_run: would not.
 	HeldCancelled uint64 `protobuf:"varint,10,opt,name=held_cancelled,json=heldCancelled,proto3" json:"held_cancelled,omitempty"`
-	// cancel_messages: at least so many held entries match and are not cancelled.
+	// cancel_messages: at least so many entries that wait in a stream match and are not cancelled.
 	HeldLeft uint64 `protobuf:"varint,11,opt,name=held_left,json=heldLeft,proto3" json:"held_left,omitempty"`
 	// With all_destinations or all_namespaces: in how many destinations something was found. The other counts then include
 	// the entries that wait in streams.
@@ -1958,7 +1958,7 @@ type CancelMessages struct {
 	RatePerSecond uint32 `protobuf:"varint,7,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
 	// Only count.
 	DryRun bool `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// Also cancel the held entries: those that wait in a stream because the destination is disabled or full. A seek
+	// Also cancel the entries that wait in a stream because the destination is disabled or full. A seek
 	// through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12.
 	IncludeHeld bool `protobuf:"varint,9,opt,name=include_held,json=includeHeld,proto3" json:"include_held,omitempty"`
 	// Also cancel the waiting messages that were restored from a backup, although the old cluster may have sent them.

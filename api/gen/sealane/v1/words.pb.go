@@ -484,7 +484,7 @@ type RetryPreset_Value int32
 const (
 	// None, unless no other retry field is set.
 	RetryPreset_RETRY_PRESET_UNSPECIFIED RetryPreset_Value = 0
-	// 12 attempts over two days, after 1s, 5s, 30s, 2m, 10m, 30m, 2h, 5h, 10h, 14h and 20h, each plus up to a fifth.
+	// 12 attempts over about 2 days, after 1s, 5s, 30s, 2m, 10m, 30m, 2h, 5h, 10h, 14h and 20h, each plus up to a fifth.
 	RetryPreset_standard RetryPreset_Value = 1
 )
 

@@ -360,7 +360,7 @@ class CancelMessages(TypedDict):
     event_type: NotRequired[str]
     """Only of this event type, or of a prefix such as `invoice.*`."""
     include_held: NotRequired[bool]
-    """Also cancel the held entries: those that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12."""
+    """Also cancel the entries that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12."""
     include_restored: NotRequired[bool]
     """Also cancel the waiting messages that were restored from a backup, although the old cluster may have sent them. They stay marked possible_duplicate. Needs apply version 13."""
     rate_per_second: NotRequired[int]
@@ -388,7 +388,7 @@ class CancelMessagesOutput(TypedDict):
     event_type: str
     """Only of this event type, or of a prefix such as `invoice.*`."""
     include_held: bool
-    """Also cancel the held entries: those that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12."""
+    """Also cancel the entries that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages. Needs apply version 12."""
     include_restored: bool
     """Also cancel the waiting messages that were restored from a backup, although the old cluster may have sent them. They stay marked possible_duplicate. Needs apply version 13."""
     rate_per_second: int
@@ -796,7 +796,7 @@ class CreateOperationRequest(TypedDict):
     transfer_leadership: NotRequired['TransferLeadership']
     """Hands the leadership of a shard over."""
     upgrade_cluster: NotRequired['UpgradeCluster']
-    """Raise the apply version of a cluster whose upgrade is held."""
+    """Raise the apply version of a cluster whose upgrade is on hold."""
     verify_digests: NotRequired['VerifyDigests']
     """Compares the digests of all replicas."""
 
@@ -1263,6 +1263,8 @@ class Destination(TypedDict):
     """Output only, ignored in a request. A description of the target, without credentials."""
     uncertainty: NotRequired['UncertaintyPolicy']
     """What to do about an UNKNOWN attempt. Absent: hold; for NATS, resend inside a dedup window of 2 min, and for a FIFO queue of SQS inside one of 5 min."""
+    verification: NotRequired[str]
+    """Output only, ignored in a request. How to verify its signatures, in sentences for the receiver's owner."""
     version: NotRequired[int]
     """Output only, ignored in a request. From 1, without gaps."""
 
@@ -1341,6 +1343,8 @@ class DestinationOutput(TypedDict):
     """Output only, ignored in a request. A description of the target, without credentials."""
     uncertainty: NotRequired['UncertaintyPolicyOutput']
     """What to do about an UNKNOWN attempt. Absent: hold; for NATS, resend inside a dedup window of 2 min, and for a FIFO queue of SQS inside one of 5 min."""
+    verification: str
+    """Output only, ignored in a request. How to verify its signatures, in sentences for the receiver's owner."""
     version: int
     """Output only, ignored in a request. From 1, without gaps."""
 
@@ -3447,7 +3451,7 @@ class Operation(TypedDict):
     updated_at: NotRequired[str]
     """When its state last changed."""
     upgrade_cluster: NotRequired['UpgradeClusterOutput']
-    """Raise the apply version of a cluster whose upgrade is held."""
+    """Raise the apply version of a cluster whose upgrade is on hold."""
     verify_digests: NotRequired['VerifyDigestsOutput']
     """Compares the digests of all replicas."""
     warnings: list[str]
@@ -3471,9 +3475,9 @@ class OperationProgress(TypedDict):
     failed: str
     """Refused individually, for example because allow_duplicate was not set."""
     held_cancelled: str
-    """cancel_messages with include_held: the held entries that the destination will not receive. They are not part of applied. With dry_run: would not."""
+    """cancel_messages with include_held: the waiting entries that the destination will not receive. They are not part of applied. With dry_run: would not."""
     held_left: str
-    """cancel_messages: at least so many held entries match and are not cancelled."""
+    """cancel_messages: at least so many entries that wait in a stream match and are not cancelled."""
     left_in_streams: str
     """Purge: how many of the applied messages were made of entries that their streams may still store. Erase removes those."""
     matched: str

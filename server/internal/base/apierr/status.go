@@ -146,7 +146,7 @@ var rejectionTexts = map[shard.Reason]string{
 	shard.ErrMessageNotFound.Reason:      "no such message",
 	shard.ErrLaneNotFound.Reason:         "no such lane",
 	shard.ErrTooLate.Reason:              "too late",
-	shard.ErrAlreadyTerminal.Reason:      "the generation has ended",
+	shard.ErrAlreadyTerminal.Reason:      "the message has ended",
 	shard.ErrVersionConflict.Reason:      "another generation is current",
 	shard.ErrStale.Reason:                "overtaken by an earlier change",
 	shard.ErrAttemptNotUncertain.Reason:  "the attempt is not uncertain",

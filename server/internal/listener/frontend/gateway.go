@@ -309,7 +309,23 @@ func (g *gateway) writeError(w http.ResponseWriter, r *http.Request, err error) 
 		code = http.StatusTooManyRequests
 	}
 	g.log(r, code, err)
-	writeStatus(w, st, code)
+	writeStatus(w, hintAtNamespace(r, st), code)
+}
+
+// hintAtNamespace names the namespace's header in the error about a missing object, if the caller may have forgotten it.
+func hintAtNamespace(r *http.Request, st *status.Status) *status.Status {
+	switch apierr.ReasonOf(st) {
+	case "DESTINATION_NOT_FOUND", "MESSAGE_NOT_FOUND", "STREAM_NOT_FOUND", "SUBSCRIPTION_NOT_FOUND":
+	default:
+		return st
+	}
+	inBrowser := r.Header.Get("Sec-Fetch-Site") != "" // the console has a switch for the namespace
+	if inBrowser || r.Header.Get(access.NamespaceHeader) != "" || access.From(r.Context()).May(access.Anywhere) != nil {
+		return st
+	}
+	hinted := st.Proto()
+	hinted.Message += "; to act in another namespace, set the header " + access.NamespaceHeader
+	return status.FromProto(hinted)
 }
 
 func writeStatus(w http.ResponseWriter, st *status.Status, code int) {

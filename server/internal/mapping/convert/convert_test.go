@@ -167,7 +167,7 @@ func TestDestinationRoundTrip(t *testing.T) {
 		t.Fatal(out)
 	}
 	out.Version, out.Namespace, out.TargetDescription = 0, "", ""
-	out.RetrySpan, out.RetryPace = nil, "" // output only
+	out.RetrySpan, out.RetryPace, out.Verification = nil, "", "" // output only
 	if !proto.Equal(in, out) {
 		t.Fatalf("in  %v\nout %v", in, out)
 	}
@@ -265,7 +265,7 @@ func TestShortageIsShownAsSuch(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 	target.Blocked = BlockedOf(&shard.TargetRecord{}, webhook.ClassRefused+": nobody listens")
-	if got, want := HoldText(l, 0), "no connection to http://x: DIAL_REFUSED nobody listens"; got != want {
+	if got, want := HoldText(l, 0), "no connection to http://x: the receiver refused the connection (nobody listens)"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
@@ -275,7 +275,7 @@ func TestLaneBetweenRetriesNamesItsFailure(t *testing.T) {
 		lane *sealanev1.Lane
 		want string
 	}{
-		{&sealanev1.Lane{Hold: sealanev1.SendHold_NOTHING_DUE, FailingSince: Timestamp(1)}, "; the last failure was HTTP_503"},
+		{&sealanev1.Lane{Hold: sealanev1.SendHold_NOTHING_DUE, FailingSince: Timestamp(1)}, "; at the last try, the receiver answered 503"},
 		{&sealanev1.Lane{Hold: sealanev1.SendHold_CIRCUIT_OPEN, FailingSince: Timestamp(1)}, ""},
 		{&sealanev1.Lane{Hold: sealanev1.SendHold_NOTHING_DUE}, ""},
 	} {

@@ -231,6 +231,7 @@ func DestinationOf(v *catalog.Version) (*sealanev1.Destination, error) {
 	}
 	target.Show(out)
 	showEndpoint(d, out)
+	out.Verification = verification(out)
 	out.TargetDescription = kinds.Describe(target.LaneKey())
 	return out, nil
 }

@@ -1,11 +1,13 @@
 package convert
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/internal/failure"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
@@ -133,7 +135,7 @@ func FailureText(l *sealanev1.Lane, lastClass string) string {
 	if l.FailingSince == nil || l.Hold != sealanev1.SendHold_SENDING && l.Hold != sealanev1.SendHold_NOTHING_DUE {
 		return ""
 	}
-	return "; the last failure was " + lastClass
+	return "; at the last try, " + failure.Text(lastClass)
 }
 
 func rateText(l *sealanev1.LaneShare) string {
@@ -183,10 +185,10 @@ var holdTexts = map[sealanev1.SendHold_Value]string{
 	sealanev1.SendHold_SWITCHED_OFF: "the destination is switched off",
 	sealanev1.SendHold_FAILED:       "a fault has stopped the shard's deliveries; the cluster's status names it",
 	sealanev1.SendHold_DRAINING:     "the node is stopping",
-	sealanev1.SendHold_ORDER_WAIT:   "all that waits is behind the heads of its ordering keys",
+	sealanev1.SendHold_ORDER_WAIT:   "each message waits for an earlier one with its ordering key",
 	sealanev1.SendHold_RECOVERING:   "attempts of an earlier leader are being settled",
 	sealanev1.SendHold_CLOCK_GATE:   "the wall clock of the node made a step and is not trusted yet",
-	sealanev1.SendHold_LOG_BUSY:     "the log refused admissions for lack of room",
+	sealanev1.SendHold_LOG_BUSY:     "the shard's log has no room for more attempts",
 }
 
 func orNobody(s string) string {
@@ -217,18 +219,18 @@ func circuitText(l *sealanev1.Lane, clock policy.Time) string {
 		switch {
 		case t.OldestDueAt == nil && t.InFlight == 0 && len(l.Targets) > 1: // skip a target with no work
 		case c.Phase == sealanev1.CircuitPhase_OPEN && t.Blocked != nil && in(c.OpenUntil.AsTime(), clock) == "":
-			return fmt.Sprintf("the circuit of %s stays open while checks of the receiver fail (last %s)",
-				t.Description, t.Blocked.Class)
+			return fmt.Sprintf("%s; nothing is sent to %s while its checks fail", failure.Text(t.Blocked.Class),
+				t.Description)
 		case c.Phase == sealanev1.CircuitPhase_OPEN && c.OpenUntil != nil:
-			return fmt.Sprintf("the circuit of %s is open (%s, last %s) until %s%s, then it is tried", t.Description,
-				c.Reason, c.LastErrorClass,
+			return fmt.Sprintf("%s; %s is not tried again before %s%s",
+				cmp.Or(failure.Text(c.LastErrorClass), "it keeps failing"), t.Description,
 				c.OpenUntil.AsTime().UTC().Format(time.RFC3339), in(c.OpenUntil.AsTime(), clock))
 		case c.Phase == sealanev1.CircuitPhase_HALF_OPEN:
-			return fmt.Sprintf("the circuit of %s is half-open: one message at a time, %d successes so far",
-				t.Description, c.TrialSuccesses)
+			return fmt.Sprintf("%s; %s now gets one message at a time, and has accepted %d",
+				cmp.Or(failure.Text(c.LastErrorClass), "it kept failing"), t.Description, c.TrialSuccesses)
 		}
 	}
-	return "the circuit is about to open: failures wait to be recorded"
+	return "sending stops until the latest failures are recorded"
 }
 
 func connectText(l *sealanev1.Lane) string {
@@ -238,7 +240,8 @@ func connectText(l *sealanev1.Lane) string {
 				t.Description, t.Blocked.Detail)
 		}
 		if t.Blocked != nil {
-			return fmt.Sprintf("no connection to %s: %s %s", t.Description, t.Blocked.Class, t.Blocked.Detail)
+			return fmt.Sprintf("no connection to %s: %s (%s)", t.Description, failure.Text(t.Blocked.Class),
+				t.Blocked.Detail)
 		}
 	}
 	return "a connection is being made"

@@ -3,7 +3,6 @@ package convert
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/input"
@@ -17,7 +16,7 @@ const maxWaitsShown = 12
 // all show this text.
 func retryPace(d *catalog.Destination) string {
 	r := &d.Retry
-	lifetime := input.FormatDuration(r.Lifetime)
+	lifetime := input.InDays(r.Lifetime)
 	text := []string{scheduleText(r)}
 	if r.Preset == policy.PresetNone {
 		text = append(text, fmt.Sprintf("If the receiver refuses everything, a delivery is retried at least every %s "+
@@ -32,7 +31,7 @@ func retryPace(d *catalog.Destination) string {
 	}
 	switch u := &d.Uncertainty; {
 	case u.OnUncertain != policy.UncertainRetry:
-		text = append(text, "A delivery that gets no definite answer is held.")
+		text = append(text, "A delivery that gets no definite answer waits for an operator.")
 	case u.MaxRetries < r.MaxAttempts-1 || u.ReceiverDedupWindow > 0:
 		limit := fmt.Sprintf("A delivery that gets no definite answer has at most %d retries.", u.MaxRetries)
 		text = append(text, limit)
@@ -45,10 +44,7 @@ func scheduleText(r *policy.Retry) string {
 	if attempts == 1 {
 		return "A failed delivery gets one attempt."
 	}
-	if span >= time.Hour {
-		span = span.Round(time.Minute)
-	}
-	text := fmt.Sprintf("A failed delivery gets %d attempts over about %s", attempts, input.FormatDuration(span))
+	text := fmt.Sprintf("A failed delivery gets %d attempts over %s", attempts, input.About(span))
 	used := min(len(r.Schedule), int(attempts-1))
 	if used == 0 || used > maxWaitsShown {
 		return text + "."

@@ -33,14 +33,14 @@ func TestPaceOfOtherPolicies(t *testing.T) {
 		uncertainty policy.Uncertainty
 		want        []string
 	}{
-		{retry: policy.Retry{MaxAttempts: 1}, want: []string{"gets one attempt.", "at least every 10m", "is held."}},
+		{retry: policy.Retry{MaxAttempts: 1}, want: []string{"gets one attempt.", "at least every 10m", "waits for an operator."}},
 		{
 			retry: policy.Retry{MaxAttempts: 3, Lifetime: time.Hour}, uncertainty: dedup,
 			want: []string{"3 attempts over about 3s.", "expires after 1h", "at most 2 retries"},
 		},
 		{
 			retry: policy.Retry{MaxAttempts: 3, Preset: policy.PresetStandard},
-			want:  []string{"3 attempts over about 6s, with waits of 1s, 5s.", "a last time before it expires after 72h"},
+			want:  []string{"3 attempts over about 6s, with waits of 1s, 5s.", "a last time before it expires after 3 days"},
 		},
 	} {
 		d := catalog.Destination{Retry: c.retry, Uncertainty: c.uncertainty}.WithOutageDefaults(catalog.Given{Retry: true})

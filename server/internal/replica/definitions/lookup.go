@@ -76,7 +76,8 @@ func (l *Lookup) readDestination(ctx context.Context, namespace, name string) (*
 		return nil, err
 	}
 	if !ok || v.Deleted {
-		return nil, fmt.Errorf("%w: %q%s", apierr.ErrDestinationNotFound, name, l.cache.Namesake(namespace, name))
+		return nil, fmt.Errorf("%w: %q in namespace %q%s", apierr.ErrDestinationNotFound, name, namespace,
+			l.cache.Namesake(namespace, name))
 	}
 	return &Definition{Version: v}, nil
 }

@@ -60,7 +60,8 @@ func (k objectName) notFound() error {
 	if k.object == catalog.Subscriptions {
 		key += k.name
 	}
-	return shard.Part{Key: key}.NotFound()
+	missing := shard.Part{Key: key}.NotFound()
+	return missing.With(missing.Field, "%s in namespace %q", missing.Detail, k.namespace)
 }
 
 // Decode returns any stored version of a stream or subscription as a Definition, without caching it.

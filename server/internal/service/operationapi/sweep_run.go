@@ -145,7 +145,7 @@ func (w *sweep) add(n catalog.Name, part *catalog.Operation) {
 	case part.Work != nil && part.Work.Kind == controlops.Recover:
 		held = part.Work.Unrelayed
 	case done.GetHeldLeft() > 0:
-		left = cmp.Or(left, fmt.Sprintf("%d held events are not cancelled", done.GetHeldLeft()))
+		left = cmp.Or(left, fmt.Sprintf("%d events that wait in a stream are not cancelled", done.GetHeldLeft()))
 	}
 	t.Matched += done.GetMatched() + held
 	t.Applied += done.GetApplied() + held

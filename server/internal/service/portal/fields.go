@@ -12,7 +12,7 @@ var operationKinds = []string{"pause_lane", "resume_lane", "replay", "recover", 
 
 // endpointFields lists the Destination fields that a token may send and see. It includes output-only fields, so that a
 // definition that was read can be applied again.
-const endpointFields = "name description http sqs subscribe switched_off version created_at retry_pace"
+const endpointFields = "name description http sqs subscribe switched_off version created_at retry_pace verification"
 
 // The fields of an endpoint's parts that a token may send and see.
 const (

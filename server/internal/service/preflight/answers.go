@@ -114,13 +114,13 @@ func (p *preflight) withinPolicy() (*sealanev1.PreflightAnswer, error) {
 	case g.State.Terminal() && p.action == sealanev1.IntendedAction_replay:
 		return p.replayWithinTimes(), nil
 	case g.State.Terminal():
-		return p.newAnswer(q, sealanev1.PreflightVerdict_NO, []uint64{g.TerminalIndex}, "Generation %d has ended %s.",
+		return p.newAnswer(q, sealanev1.PreflightVerdict_NO, []uint64{g.TerminalIndex}, "Its delivery %d has ended as %s.",
 			g.Number, g.State), nil
 	case !g.HasDeadline() && g.Ordered && !g.OrderHead && !stream.IsSubscription(m.Destination):
 		return p.newAnswer(q, sealanev1.PreflightVerdict_YES, made,
 			"Its lifetime starts when it becomes the head of its ordering key."), nil
 	case g.Deadline <= p.v.Now:
-		return p.newAnswer(q, sealanev1.PreflightVerdict_NO, made, "Its admission window closed at %s.", until), nil
+		return p.newAnswer(q, sealanev1.PreflightVerdict_NO, made, "Its time for attempts ended at %s.", until), nil
 	case known && used >= d.Retry.MaxAttempts:
 		return p.newAnswer(q, sealanev1.PreflightVerdict_NO, made, "All %d attempts that version %d permits are used.",
 			d.Retry.MaxAttempts, d.Version), nil
@@ -195,11 +195,11 @@ func (p *preflight) laneReady() (*sealanev1.PreflightAnswer, error) {
 	switch {
 	case l.GetGate() != sealanev1.Gate_OPEN:
 		reason := cmp.Or(l.GetGateReason(), "no reason was given")
-		return p.newAnswer(q, no, nil, "The lane is %s: %s.", l.GetGate(), reason), nil
+		return p.newAnswer(q, no, nil, "The destination is %s: %s.", l.GetGate(), reason), nil
 	case l.GetHold() == sealanev1.SendHold_SWITCHED_OFF, l.GetHold() == sealanev1.SendHold_PAUSED:
 		return p.newAnswer(q, no, nil, "Nothing is sent: %s.", l.GetHoldExplanation()), nil
 	case stream.IsSubscription(p.before.Message.Destination):
-		return p.newAnswer(q, sealanev1.PreflightVerdict_YES, nil, "The lane is open to the group's consumers."), nil
+		return p.newAnswer(q, sealanev1.PreflightVerdict_YES, nil, "The group's consumers can read it."), nil
 	case t.GetBlocked() != nil:
 		return p.newAnswer(q, no, nil, "The target is not as the destination says: %s %s.", t.GetBlocked().GetClass(),
 			t.GetBlocked().GetDetail()), nil
@@ -208,14 +208,13 @@ func (p *preflight) laneReady() (*sealanev1.PreflightAnswer, error) {
 			cmp.Or(t.GetCircuit().GetLastErrorClass(), "failures")), nil
 	case t.GetReadiness() == sealanev1.Readiness_READY:
 		return p.newAnswer(q, sealanev1.PreflightVerdict_YES, nil,
-			"The lane is open, and its target was reached and verified."), nil
+			"The receiver was reached and verified."), nil
 	case t.GetReadiness() == sealanev1.Readiness_RECOVERING:
 		return p.newAnswer(q, sealanev1.PreflightVerdict_NOT_KNOWN, nil,
-			"The lane is open; its leader has not connected to the target since it leads, "+
-				"or since the lane was last used."), nil
+			"Nothing stops it, but there has been no recent connection to the receiver."), nil
 	}
 	return p.newAnswer(q, sealanev1.PreflightVerdict_NOT_KNOWN, nil,
-		"The lane is open; its leader could not be asked about the target."), nil
+		"Nothing stops it, but the sending node could not be asked about the receiver."), nil
 }
 
 // sends reports whether the action can cause another request to the receiver.
@@ -234,7 +233,7 @@ func (p *preflight) newGeneration() (*sealanev1.PreflightAnswer, error) {
 	next := p.before.Message.Current + 1
 	switch {
 	case makes && p.after == nil:
-		return p.newAnswer(q, verdictOf(true), nil, "It would make generation %d.", next), nil
+		return p.newAnswer(q, verdictOf(true), nil, "It would start delivery %d.", next), nil
 	case makes:
 		g := p.after.Generations[len(p.after.Generations)-1].Generation
 		before, errBefore := query.ReceiverKey(p.v, p.before.Message,
@@ -245,10 +244,10 @@ func (p *preflight) newGeneration() (*sealanev1.PreflightAnswer, error) {
 			effect = "stays the same: a receiver may take it for a repetition"
 		}
 		return p.newAnswer(q, verdictOf(true), nil,
-			"It makes generation %d under version %d of the destination. The %s %s.",
+			"It starts delivery %d under version %d of the destination. The %s %s.",
 			next, g.DestinationVersion, key.GetName(), effect), errors.Join(errBefore, err)
 	}
-	return p.newAnswer(q, verdictOf(false), nil, "The generations stay as they are."), nil
+	return p.newAnswer(q, verdictOf(false), nil, "No new delivery starts."), nil
 }
 
 // duplicate says whether the receiver can end up with the message twice because of the action.

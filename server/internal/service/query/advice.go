@@ -1,12 +1,13 @@
 package query
 
 import (
+	"cmp"
 	"fmt"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/sealane/sealane/internal/failure"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/base/apierr"
@@ -106,7 +107,7 @@ func describeEvidence(g *shard.Generation, a *shard.Attempt) []string {
 		out = append(out, "The sender noted: "+e.Detail)
 	}
 	if g.OpenUnknown > 1 {
-		out = append(out, fmt.Sprintf("%d attempts of this generation are unknown.", g.OpenUnknown))
+		out = append(out, fmt.Sprintf("%d of its attempts are unknown.", g.OpenUnknown))
 	}
 	if g.OpenInFlight > 0 {
 		out = append(out, "Another attempt is in flight.")
@@ -117,29 +118,11 @@ func describeEvidence(g *shard.Generation, a *shard.Attempt) []string {
 		out = append(out, "A recover sends it again when its turn comes.")
 	} else if again {
 		out = append(out,
-			"It is sent again at "+time.Unix(0, int64(g.NextAt)).UTC().Format(time.RFC3339)+" ("+g.NextReason+").")
+			"It is sent again at "+time.Unix(0, int64(g.NextAt)).UTC().Format(time.RFC3339)+".")
 	} else if a.Decision != "" {
-		out = append(out, "Nothing is sent again by itself: "+decisionText(a.Decision)+".")
+		out = append(out, "Nothing is sent again by itself: "+cmp.Or(failure.Reason(a.Decision), a.Decision)+".")
 	}
 	return out
-}
-
-var whyNotResent = map[string]string{
-	policy.WhyHoldPolicy:        "the destination holds unknown outcomes for a decision",
-	policy.WhyRetriesUsed:       "the permitted resends are used up",
-	policy.WhyDedupWindowClosed: "the receiver would no longer recognize a repeat",
-	policy.WhyAttemptsUsed:      "the permitted attempts are used up",
-	policy.WhyDeadline:          "a resend would come after the message's deadline",
-	policy.WhyOrderingNeeds:     "it has an ordering key, and the receiver is not known to ignore repeats",
-}
-
-// decisionText explains in words why a message is not sent again. A recorded decision is a list of codes, of which the
-// last is the reason.
-func decisionText(decision string) string {
-	if text, ok := whyNotResent[decision[strings.LastIndex(decision, " ")+1:]]; ok {
-		return text
-	}
-	return strings.ToLower(strings.ReplaceAll(decision, "_", " "))
 }
 
 // actionsFor returns, for each verdict of a resolve operation, whether the shard would accept the verdict now and what
@@ -156,7 +139,7 @@ func actionsFor(
 	actions := []*sealanev1.SafeAction{
 		{
 			Verdict: sealanev1.ResolveVerdict_PUBLISHED, Override: true,
-			Explanation: "Right if the receiver's own records show the message. Ends the generation DELIVERED.",
+			Explanation: "Right if the receiver's own records show the message. The message counts as delivered.",
 		},
 		{
 			Verdict:           sealanev1.ResolveVerdict_NOT_PUBLISHED,
@@ -171,8 +154,8 @@ func actionsFor(
 		},
 		{
 			Verdict: sealanev1.ResolveVerdict_DEAD_LETTER,
-			Explanation: "Ends the generation as a dead letter that is marked as a possible duplicate. " +
-				"The attempt stays unknown in the ledger.",
+			Explanation: "The message becomes a dead letter that is marked as a possible duplicate. " +
+				"The attempt stays unknown in its history.",
 		},
 	}
 	for _, act := range actions {
@@ -193,7 +176,7 @@ func notPublishedText(g *shard.Generation, clock policy.Time) string {
 		"It is then sent again as the retry policy says; if that is wrong, the receiver gets it twice."
 	if g.Deadline <= clock {
 		s = "Right if the receiver's own records show that it never arrived. " +
-			"The admission window has closed, so it expires."
+			"Its time for attempts is over, so it expires."
 	}
 	return s
 }

@@ -3,6 +3,7 @@ package query
 import (
 	"strings"
 
+	"github.com/sealane/sealane/internal/failure"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
@@ -46,26 +47,19 @@ func (c laneCache) get(v *read.View, id shard.LaneID) (l *definedLane, err error
 	return c[key], err
 }
 
-// holdTexts explains the classes of a lane's error that are not failures.
-var holdTexts = map[string]string{
-	"PAUSED":       " It was not sent, because its lane was paused.",
-	"SWITCHED_OFF": " It was not sent, because its destination was switched off.",
-	"ORDERING_KEY": " It was not sent, because it waited behind an earlier message with the same ordering key.",
-}
-
 // failureText returns a space and a sentence that names the lane's error, or else the error class of the message's last
 // attempt. It returns "" if nothing has failed.
 func failureText(e *sealanev1.LaneError, attemptClass string) string {
 	switch {
-	case holdTexts[e.GetErrorClass()] != "":
-		return holdTexts[e.GetErrorClass()]
 	case e.GetDetail() != "":
 		detail := strings.TrimSuffix(e.GetDetail(), ".")
-		return " The last try to connect failed with " + e.GetErrorClass() + ": " + detail + "."
+		return " The last try to connect failed: " + failure.Text(e.GetErrorClass()) + " (" + detail + ")."
+	case strings.HasPrefix(e.GetErrorClass(), "HTTP_"):
+		return " It was not sent, because " + failure.Text(e.GetErrorClass()) + " to another message."
 	case e != nil:
-		return " It was not sent, because the destination was failing with " + e.GetErrorClass() + "."
+		return " It was not sent, because " + failure.Text(e.GetErrorClass()) + "."
 	case attemptClass != "":
-		return " The last attempt failed with " + attemptClass + "."
+		return " In the last attempt, " + failure.Text(attemptClass) + "."
 	}
 	return ""
 }

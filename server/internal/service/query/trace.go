@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/failure"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
@@ -221,7 +222,7 @@ func (t *tracer) waiting(ctx context.Context, m *sealanev1.MessageSummary) (w *s
 }
 
 func fateOfMessage(m *sealanev1.MessageSummary) (sealanev1.Fate_Value, string) {
-	failure := failureText(m.GetLaneError(), m.GetLastErrorClass())
+	cause := failureText(m.GetLaneError(), m.GetLastErrorClass())
 	doubt := ""
 	if m.GetPossibleDuplicate() && m.GetEarlierDeliveryAt() == nil {
 		doubt = doubtText
@@ -229,7 +230,7 @@ func fateOfMessage(m *sealanev1.MessageSummary) (sealanev1.Fate_Value, string) {
 	if m.GetEarlierDeliveryAt() != nil && m.GetReason() == sealanev1.TerminalReason_UNCERTAINTY_GIVEN_UP {
 		doubt = " The resend may have arrived all the same."
 	}
-	failure += doubt
+	cause += doubt
 	switch state := m.GetState(); {
 	case state == sealanev1.GenerationState_DELIVERED:
 		at := timeText(m.GetEndedAt().AsTime())
@@ -242,9 +243,9 @@ func fateOfMessage(m *sealanev1.MessageSummary) (sealanev1.Fate_Value, string) {
 	case m.GetReason() == sealanev1.TerminalReason_DISCARDED:
 		return sealanev1.Fate_FAILED, "It has failed, and the group keeps no dead letters." + doubt
 	case state == sealanev1.GenerationState_DEAD_LETTERED:
-		return sealanev1.Fate_FAILED, fmt.Sprintf("It is a dead letter (%s).%s", m.GetReason(), failure)
+		return sealanev1.Fate_FAILED, "It is a dead letter: " + failure.Reason(m.GetReason().String()) + "." + cause
 	case state == sealanev1.GenerationState_EXPIRED:
-		return sealanev1.Fate_EXPIRED, "It expired at " + timeText(m.GetEndedAt().AsTime()) + "." + failure
+		return sealanev1.Fate_EXPIRED, "It expired at " + timeText(m.GetEndedAt().AsTime()) + "." + cause
 	case shard.GenerationState(state).Terminal():
 		return sealanev1.Fate_CANCELLED, "It was cancelled at " + timeText(m.GetEndedAt().AsTime()) + "." + doubt
 	}
@@ -258,14 +259,10 @@ func repeatText(m *sealanev1.MessageSummary) string {
 	if m.GetPossibleDuplicate() && m.GetEarlierDeliveryAt() == nil {
 		text = " It may have arrived more than once."
 	}
-	switch class := m.GetLastErrorClass(); {
-	case m.GetAttempts() < 2 || class == "":
+	if m.GetAttempts() < 2 || m.GetLastErrorClass() == "" {
 		return text
-	case class == "RECOVERY":
-		return text + " Another attempt was interrupted on Sealane's side, for example by a change of leader."
-	default:
-		return text + " Another attempt ended with " + class + "."
 	}
+	return text + " In another attempt, " + failure.Text(m.GetLastErrorClass()) + "."
 }
 
 const (

@@ -95,7 +95,8 @@ func waitForAttempt(g *shard.Generation) *sealanev1.Waiting {
 		return waits(sealanev1.WaitCause_ANSWER, g.Newest.Deadline, "It is being sent, and has no answer yet.")
 	case g.Work == shard.WorkNone && g.OpenUnknown > 0:
 		return waits(sealanev1.WaitCause_DECISION, 0,
-			"Nobody knows whether the receiver has it, so it is not sent again until an operator resolves the attempt.")
+			"Nobody knows whether the receiver has it, so it is not sent again until an operator resolves the attempt."+
+				"%s", failureText(nil, g.LastErrorClass))
 	}
 	return nil
 }
@@ -158,6 +159,7 @@ func waitForTime(now policy.Time, l *shard.LaneRecord, g *shard.Generation) *sea
 	if t := l.Target(g.Target); t != nil {
 		circuit = t.Circuit
 	}
+	last := failureText(nil, g.LastErrorClass)
 	switch {
 	case circuit.Phase != lane.CircuitClosed && g.NextAt <= max(now, circuit.OpenUntil):
 		until := circuit.OpenUntil
@@ -168,7 +170,7 @@ func waitForTime(now policy.Time, l *shard.LaneRecord, g *shard.Generation) *sea
 			return waits(sealanev1.WaitCause_CIRCUIT, until, "The receiver has asked for a pause.")
 		}
 		return waits(sealanev1.WaitCause_CIRCUIT, until,
-			"The destination keeps failing, so the circuit breaker holds its messages until a trial succeeds.")
+			"The destination keeps failing, so its messages wait until one trial request succeeds.")
 	case g.NextAt <= now:
 		return nil
 	case g.NextReason == shard.NextHeldByRecover:
@@ -177,10 +179,9 @@ func waitForTime(now policy.Time, l *shard.LaneRecord, g *shard.Generation) *sea
 		return waits(sealanev1.WaitCause_SCHEDULE, g.NextAt, "It is scheduled for a later time.")
 	case g.OpenUnknown > 0:
 		return waits(sealanev1.WaitCause_RETRY, g.NextAt,
-			"The receiver may have it, because an attempt has an unknown outcome. It waits for the next one.")
+			"The receiver may have it, because an attempt has an unknown outcome. It waits for the next one.%s", last)
 	}
-	return waits(sealanev1.WaitCause_RETRY, g.NextAt, "Its last attempt failed with %s, and it waits for the next one.",
-		g.LastErrorClass)
+	return waits(sealanev1.WaitCause_RETRY, g.NextAt, "It waits for its next attempt.%s", last)
 }
 
 // waitForLane explains why a message that is due has not left.

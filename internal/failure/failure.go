@@ -1,0 +1,108 @@
+// Package failure puts error classes, and the reasons for which messages end, into words. The node's explanations and
+// the command line share them.
+package failure
+
+import (
+	"regexp"
+	"strings"
+)
+
+const (
+	checkAddress = "check that the receiver runs, and that the destination has its address"
+	checkLog     = "look at the receiver's log"
+)
+
+var statusClass = regexp.MustCompile(`^HTTP_\d+$`)
+
+// classes has what happened, and what to check.
+var classes = map[string]struct{ text, advice string }{
+	"DNS":              {"the host name could not be resolved", "check the host name in the destination"},
+	"DIAL_REFUSED":     {"the receiver refused the connection", checkAddress},
+	"DIAL_UNREACHABLE": {"the receiver could not be reached", checkAddress},
+	"DIAL_FAILED":      {"the receiver could not be reached", checkAddress},
+	"DIAL_TIMEOUT":     {"the receiver did not accept the connection in time", checkAddress},
+	"PROXY":            {"the proxy made no connection", "check the proxy of the nodes"},
+	"HEALTH_CHECK":     {"the receiver's health check failed", checkLog},
+
+	"ADDRESS_NOT_PERMITTED": {"the receiver has a private address", "use a public one, or permit it in an egress rule"},
+	"CONNECTIONS_EXHAUSTED": {"the node had no connection to spare", "raise the node's limit of open files"},
+
+	"TLS":                    {"the TLS handshake failed", "check the receiver's certificate and TLS version"},
+	"TLS_CLIENT_CERTIFICATE": {"the receiver did not accept the client certificate", "check the destination's tls"},
+	"TLS_IDENTITY_CHANGED":   {"the receiver's key is not the pinned one", "check the destination's tls.pin"},
+	"TLS_RENEGOTIATION":      {"the receiver asked for TLS renegotiation", "turn that off at the receiver"},
+	"SECRET_MISSING":         {"a secret of the destination is unusable", "give every node the variable or file"},
+	"OAUTH2_TOKEN":           {"the OAuth2 server gave no token", "check the token URL, the client ID and the secret"},
+	"AUTHENTICATION":         {"the receiver did not accept the credentials", "check those of the destination"},
+	"RESOURCE_UNUSABLE":      {"the topic or stream is missing or unsuitable", "create or correct it at the receiver"},
+	"MESSAGE_TOO_LARGE":      {"the message is too large for the receiver", "raise the receiver's limit"},
+
+	"TIMEOUT":                       {"the receiver did not answer in time", "speed it up, or raise the timeout"},
+	"CONNECTION_LOST":               {"the connection was lost before an answer came", checkLog},
+	"CONNECTION_CLOSED_BEFORE_SEND": {"the receiver closed the connection before the request was sent", ""},
+	"RESPONSE_GARBLED":              {"the answer was not valid HTTP", checkAddress},
+	"RECOVERY":                      {"Sealane interrupted the attempt, as at a change of leader", ""},
+	"NACK":                          {"a consumer gave it back", ""},
+
+	// A message can expire behind these, although nothing has failed.
+	"PAUSED":       {"its destination was paused", ""},
+	"SWITCHED_OFF": {"its destination was switched off", ""},
+	"ORDERING_KEY": {"it waited behind an earlier message with the same ordering key", ""},
+}
+
+// Text says what happened, in a clause such as "the receiver answered 401". It is empty for an empty class.
+func Text(class string) string {
+	if statusClass.MatchString(class) {
+		return "the receiver answered " + strings.TrimPrefix(class, "HTTP_")
+	}
+	if known, ok := classes[class]; ok || class == "" {
+		return known.text
+	}
+	return "the error was " + class
+}
+
+// Advice says what to check or change, or returns "" if the class suggests nothing.
+func Advice(class string) string {
+	switch strings.TrimPrefix(statusClass.FindString(class), "HTTP_") {
+	case "":
+		return classes[class].advice
+	case "301", "302", "303", "307", "308":
+		return "redirects are not followed, so give the destination the final URL"
+	case "401", "403":
+		return "check that the receiver has the current signing secret, and that the credentials are right"
+	case "404", "405", "410":
+		return "check the destination's URL"
+	case "429":
+		return "lower the destination's lane.rate_per_second"
+	}
+	return checkLog
+}
+
+// reasons has the words for why a message has ended, and for why an attempt is not repeated.
+var reasons = map[string]string{
+	"PUBLISHED":            "the receiver accepted it",
+	"EVIDENCE":             "later evidence showed that it had arrived",
+	"PERMANENT_FAILURE":    "the receiver refused it for good",
+	"EXHAUSTED":            "its attempts were used up",
+	"UNCERTAINTY_GIVEN_UP": "it never got a definite answer",
+	"OPERATOR_GAVE_UP":     "an operator gave up on it",
+	"LANE_CLOSED":          "its destination was closed or deleted",
+	"EXPIRE_AT":            "its expire_at passed",
+	"LIFETIME":             "its retry.lifetime passed",
+	"CANCELLED":            "it was cancelled",
+	"RESCHEDULED":          "it was rescheduled",
+	"REPLAYED":             "it was replayed",
+	"DISCARDED":            "it failed in a consumer group that keeps no dead letters",
+	"ERASED":               "its entry was erased",
+	"HOLD_POLICY":          "the destination does not repeat an attempt that may have arrived",
+	"RETRIES_USED":         "the permitted repetitions were used up",
+	"DEDUP_WINDOW_CLOSED":  "the receiver would no longer recognize a repetition",
+	"ATTEMPTS_USED":        "its attempts were used up",
+	"DEADLINE":             "a repetition would come after its deadline",
+	"ORDERING_NEEDS_DEDUP": "it has an ordering key, and the receiver is not known to ignore repetitions",
+	"RETRY_AFTER":          "the receiver asked for a pause",
+}
+
+// Reason explains a terminal reason, or a decision, which is a list of codes with the reason last. It returns "" for an
+// unknown one.
+func Reason(codes string) string { return reasons[codes[strings.LastIndexByte(codes, ' ')+1:]] }
