@@ -177,7 +177,6 @@ var unstable = []struct {
 	{regexp.MustCompile(`\b\d+ bytes (written|of the request)`), "N bytes $1"},
 	{regexp.MustCompile(`(?m)((read|write) tcp .*|(unexpected )?EOF)$`), "what the network library said"},
 	{regexp.MustCompile(`"bytes_written": "\d+"`), `"bytes_written": "N"`},
-	{regexp.MustCompile(`(?s)(Would switch off .*? OPEN +)\w+( +\w+ +)\w+`), "${1}READINESS${2}SENDING"},
 	{regexp.MustCompile(`page-token \S+`), "page-token TOKEN"},
 	{regexp.MustCompile(`"next_page_token": "[^"]+"`), `"next_page_token": "TOKEN"`},
 	{regexp.MustCompile(`go\d+\.\d+(\.\d+)?\S*?([,"])`), "GO$2"},

@@ -33,11 +33,12 @@ func TestDemo(t *testing.T) {
 		t.Fatalf("%v\n%s", err, &out)
 	}
 	for _, want := range []string{
-		"1. Delivered", "Retry-After 1s", "DEAD_LETTERED, reason PERMANENT_FAILURE", "generation 2 got status 200", "UNCERTAIN: it may be paid or not", "resolved as PUBLISHED",
-		"the circuit is OPEN", "the circuit is CLOSED: all 10 parcels delivered", "SIGKILL after", "exits with 0",
-		"Group mailers: 19 acked, 4 nacked, 1 dead-lettered", "Group analytics: 20 acked, 0 nacked", "of mailers after 3 retries",
-		"export attempt 1 got status 503", "export attempt 2 got status 200", "The export to archive is PUBLISHED",
-		"a Raft group of 3 replicas", "leads it in term", "The follower n", "it answers PENDING",
+		"1. Delivered", "Retry-After 1s", "DEAD_LETTERED, because the receiver refused it", "the replay got status 200",
+		"UNCERTAIN: it may be paid or not", "DELIVERED, by the decision of",
+		"the circuit breaker opens", "all 10 parcels are delivered", "SIGKILL after", "exits with 0",
+		"Group mailers: 19 handled, 4 given back, 1 dead-lettered", "Group analytics: 20 handled, 0 given back", "of mailers after 3 retries",
+		"export attempt 1 got status 503", "export attempt 2 got status 200", "The archive has the copy",
+		"stored 3 times", "has taken over", "The follower n", "it answers PENDING",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the story does not say %q", want)

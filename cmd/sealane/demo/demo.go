@@ -102,12 +102,12 @@ func Run(ctx context.Context, o Options) (err error) {
 		{"Exported: a copy of the dead letter goes to an archive, with evidence", d.exported},
 		{"Replayed: the receiver is corrected, and an operator sends it again", d.replayed},
 		{"Uncertain: the receiver takes the message and drops the connection", d.uncertain},
-		{"A failing destination stops its own lane, and recovers by itself", d.circuit},
+		{"A failing destination delays no other, and recovers by itself", d.circuit},
 		{"A stream: every consumer group gets every entry", d.streamed},
 		{"The node is killed in the middle of its work", d.killed},
 		{"Two more nodes join", d.grown},
 		{"A leader is killed in the middle of its work", d.leaderKilled},
-		{"A follower answers behind a read barrier", d.behindBarrier},
+		{"A node that was away gives no stale answer", d.behindBarrier},
 		{"The audit", d.audit},
 	} {
 		d.out.scene(s.title)

@@ -7,6 +7,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/failure"
 )
 
 // delivered is the scene in which three messages are delivered at their first attempt.
@@ -25,9 +26,7 @@ func (d *demo) delivered(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		t := attempts(m)[0]
-		d.out.tell("%s  %s: attempt 1 got status %d (rule %s)", short(id), m.GetState(), status(t),
-			t.GetOutcome().GetEvidence().GetRule())
+		d.out.tell("%s  %s: the receiver answered %d", short(id), m.GetState(), status(attempts(m)[0]))
 	}
 	return nil
 }
@@ -75,11 +74,9 @@ func (d *demo) deadLettered(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t := attempts(m)[0]
-	d.out.tell("%s  attempt 1 got status %d (rule %s): no repetition would help", short(id), status(t),
-		t.GetOutcome().GetEvidence().GetRule())
-	d.out.tell("%s  %s, reason %s. The record is kept, with the attempt and its evidence.", short(id), m.GetState(),
-		dead.GetReason())
+	d.out.tell("%s  attempt 1 got status %d: no repetition would help", short(id), status(attempts(m)[0]))
+	d.out.tell("%s  %s, because %s. It is kept, with the receiver's answer.", short(id), m.GetState(),
+		failure.Reason(dead.GetReason().String()))
 	return nil
 }
 
@@ -105,13 +102,12 @@ func (d *demo) replayed(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.out.tell("Replay every dead letter of %s: "+
-		"an operation with an id, a reason and a rate, which no crash can make do anything twice.", invoices)
+	d.out.tell("An operator replays every dead letter of %s. No crash can make a replay send one twice.", invoices)
 	m, err := d.await(ctx, d.dead, sealanev1.GenerationState_DELIVERED)
 	if err != nil {
 		return fmt.Errorf("%w; the operation was %s", err, op.GetOperation().GetState())
 	}
-	d.out.tell("%s  generation %d got status %d: %s. Generation 1 stays as it was.", short(d.dead), m.GetGeneration(),
+	d.out.tell("%s  the replay got status %d: %s. Its history still shows the failure.", short(d.dead),
 		status(attempts(m)[0]), m.GetState())
 	return nil
 }
@@ -128,8 +124,7 @@ func (d *demo) uncertain(ctx context.Context) error {
 		return err
 	}
 	e := attempts(m)[0].GetOutcome().GetEvidence()
-	d.out.tell("%s  the connection ended after %d bytes, without an answer (%s, rule %s)", short(id),
-		e.GetBytesWritten(), e.GetErrorClass(), e.GetRule())
+	d.out.tell("%s  %d bytes were sent, and %s", short(id), e.GetBytesWritten(), failure.Text(e.GetErrorClass()))
 	d.out.tell("%s  %s: it may be paid or not. Sealane neither repeats it nor calls it failed.",
 		short(id), m.GetState())
 	seen := d.receiver.requests(paymentsPath)
@@ -147,8 +142,8 @@ func (d *demo) uncertain(ctx context.Context) error {
 	if len(r) == 0 {
 		return fmt.Errorf("%s was resolved, and its attempt does not say so", id)
 	}
-	d.out.tell("%s  resolved as %s by %q: %s, and the record says who decided and why.", short(id),
-		r[0].GetSideEffect(), r[0].GetActor(), m.GetState())
+	d.out.tell("%s  %s, by the decision of %q. Its history says who decided and why.", short(id), m.GetState(),
+		r[0].GetActor())
 	return nil
 }
 

@@ -26,8 +26,8 @@ func (d *demo) grown(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.out.tell("n2 and n3 have joined. Each of the %d shards is now a Raft group of %d replicas. Any node may fail.",
-		len(cluster.GetShards()), cluster.GetReplicationFactor())
+	d.out.tell("n2 and n3 have joined. Every message is now stored %d times, so any one node may fail.",
+		cluster.GetReplicationFactor())
 	return d.connect(ctx)
 }
 
@@ -45,14 +45,13 @@ func (d *demo) leaderKilled(ctx context.Context) error {
 			return err
 		}
 		killed := time.Now()
-		d.out.tell("The client submits events again. %s leads their shard in term %d, and gets SIGKILL.",
-			before.GetLeader(), before.GetTerm())
+		d.out.tell("The client submits events again. %s is the leader that sends them, and gets SIGKILL.",
+			before.GetLeader())
 		after, err := d.awaitLeaderOfEvents(ctx, before.GetLeader())
 		if err != nil {
 			return err
 		}
-		d.out.tell("%s later, %s leads it in term %d.", time.Since(killed).Round(100*time.Millisecond),
-			after.GetLeader(), after.GetTerm())
+		d.out.tell("%s later, %s has taken over.", time.Since(killed).Round(100*time.Millisecond), after.GetLeader())
 		return nil
 	})
 }
@@ -81,8 +80,8 @@ func (d *demo) behindBarrier(ctx context.Context) error {
 		return err
 	}
 	event := d.lastEvent
-	d.out.tell("%s starts again. It has missed %s, which was acknowledged with the log position %s.", returned.id,
-		short(event.MessageID), event.Position)
+	d.out.tell("%s starts again. It has missed %s, whose acknowledgement named its position in the log.", returned.id,
+		short(event.MessageID))
 	// The node may already lead the shard again. Then one of the others is a follower.
 	for _, n := range slices.Concat(d.nodes[killed:], d.nodes[:killed]) {
 		resp, err := d.readAt(ctx, n, event.Position, stepBound/2)
@@ -94,8 +93,8 @@ func (d *demo) behindBarrier(ctx context.Context) error {
 			return fmt.Errorf("%s should reach %s, and is at %s", n.id, event.Position, read.GetAppliedPosition())
 		}
 		if !read.GetLeader() {
-			d.out.tell("A read names that position as its barrier. The follower %s has applied %s, and answers: %s.",
-				read.GetNode(), read.GetAppliedPosition(), resp.GetMessage().GetState())
+			d.out.tell("A read asks for that position. The follower %s answers once it has caught up: %s.",
+				read.GetNode(), resp.GetMessage().GetState())
 			return d.beyondTheLog(ctx, n)
 		}
 	}
@@ -116,7 +115,7 @@ func (d *demo) beyondTheLog(ctx context.Context, n *node) error {
 	if resp.GetMessage() != nil {
 		return fmt.Errorf("%s answered before it had reached %s", n.id, position)
 	}
-	d.out.tell("For %s, which it has not reached, it answers %s and gives no stale data.", position,
+	d.out.tell("For a position that it has not reached, it answers %s and gives no stale data.",
 		resp.GetRead().GetStatus())
 	return nil
 }

@@ -18,11 +18,10 @@ func (d *demo) exported(ctx context.Context) error {
 		return err
 	}
 	for _, t := range export.GetKeptAttempts() {
-		d.out.tell("%s  export attempt %d got status %d (rule %s): %s", short(d.dead), t.GetNumber(), status(t),
-			t.GetOutcome().GetEvidence().GetRule(), t.GetOutcome().GetSideEffect())
+		d.out.tell("%s  export attempt %d got status %d", short(d.dead), t.GetNumber(), status(t))
 	}
-	d.out.tell("The export to %s is %s. Until then, neither retention nor a purge could remove the dead letter.",
-		export.GetDestination(), export.GetState())
+	d.out.tell("The %s has the copy. Until then, neither retention nor a purge could remove the dead letter.",
+		export.GetDestination())
 	return nil
 }
 

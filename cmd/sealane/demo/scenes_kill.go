@@ -75,9 +75,9 @@ func (d *demo) underLoad(ctx context.Context, disrupt func(context.Context) erro
 	if err != nil {
 		return err
 	}
-	d.out.tell("All %d are delivered. %d requests were cut off by the kill, and nobody can know what became of them: "+
-		"they are UNKNOWN,", len(f.accepted), cut)
-	d.out.tell("and were repeated only because this receiver promises to treat a repeated webhook-id as one.")
+	d.out.tell("All %d are delivered. %d requests were cut off by the kill, and nobody can know what became of them.",
+		len(f.accepted), cut)
+	d.out.tell("They were repeated only because this receiver promises to treat a repeated webhook-id as one.")
 	return nil
 }
 

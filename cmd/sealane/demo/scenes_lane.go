@@ -23,12 +23,11 @@ func (d *demo) circuit(ctx context.Context) error {
 	}
 	d.out.tell("The receiver has lost our credentials: it answers 401 to everybody. %d parcels are submitted.",
 		len(ids))
-	opened, err := d.awaitCircuit(ctx, sealanev1.CircuitPhase_OPEN)
-	if err != nil {
+	if err := d.awaitCircuit(ctx, sealanev1.CircuitPhase_OPEN); err != nil {
 		return err
 	}
-	d.out.tell("After %d refusals the circuit is %s. The other parcels wait, and nothing is held against them.",
-		len(d.receiver.requests(shippingPath)), opened.GetPhase())
+	d.out.tell("After %d refusals the circuit breaker opens. The other parcels wait, and lose none of their attempts.",
+		len(d.receiver.requests(shippingPath)))
 	if _, err := d.passThrough(ctx); err != nil {
 		return err
 	}
@@ -45,11 +44,11 @@ func (d *demo) circuit(ctx context.Context) error {
 				n)
 		}
 	}
-	if _, err := d.awaitCircuit(ctx, sealanev1.CircuitPhase_CLOSED); err != nil {
+	if err := d.awaitCircuit(ctx, sealanev1.CircuitPhase_CLOSED); err != nil {
 		return err
 	}
-	d.out.tell("A trial succeeded, then another, and the circuit is CLOSED: "+
-		"all %d parcels delivered, %d refused requests in all, no budget used.", len(ids), refused)
+	d.out.tell("A trial succeeded, then another, and sending goes on: "+
+		"all %d parcels are delivered, after %d refused requests in all.", len(ids), refused)
 	return nil
 }
 
@@ -63,13 +62,14 @@ func (d *demo) passThrough(ctx context.Context) (*sealanev1.Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.out.tell("Meanwhile an order goes through: the other lanes do not notice.")
+	d.out.tell("Meanwhile an order goes through: the other destinations do not notice.")
 	return m, nil
 }
 
 // awaitCircuit waits until the circuit of the destination shipping is in the phase want.
-func (d *demo) awaitCircuit(ctx context.Context, want sealanev1.CircuitPhase_Value) (c *sealanev1.Circuit, err error) {
-	err = d.until(ctx, func(ctx context.Context) (bool, error) {
+func (d *demo) awaitCircuit(ctx context.Context, want sealanev1.CircuitPhase_Value) error {
+	var c *sealanev1.Circuit
+	err := d.until(ctx, func(ctx context.Context) (bool, error) {
 		resp, err := d.client.Query().GetLane(ctx, &sealanev1.GetLaneRequest{
 			Destination: shipping,
 			Consistency: sealanev1.Consistency_linearizable,
@@ -85,7 +85,7 @@ func (d *demo) awaitCircuit(ctx context.Context, want sealanev1.CircuitPhase_Val
 		return c.GetPhase() == want, nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("the circuit should become %s and is %s: %w", want, c.GetPhase(), err)
+		return fmt.Errorf("the circuit should become %s and is %s: %w", want, c.GetPhase(), err)
 	}
-	return c, nil
+	return nil
 }

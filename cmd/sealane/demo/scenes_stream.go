@@ -61,7 +61,7 @@ func (d *demo) streamed(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		d.out.tell("Group %s: %d acked, %d nacked, %d dead-lettered.", group, n.GetAcked(), n.GetNacked(),
+		d.out.tell("Group %s: %d handled, %d given back, %d dead-lettered.", group, n.GetAcked(), n.GetNacked(),
 			n.GetDeadLettered())
 	}
 	req := &sealanev1.ListDeadLettersRequest{Stream: signups, Consistency: sealanev1.Consistency_linearizable}
@@ -69,7 +69,7 @@ func (d *demo) streamed(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		d.out.tell("Entry %s is a dead letter of %s after %d retries. It held up no other entry.",
+		d.out.tell("Entry %s is a dead letter of %s after %d retries. It delayed no other entry.",
 			dead.GetOriginalId(), dead.GetConsumerGroup(), dead.GetRetryCount())
 	}
 	return nil

@@ -91,12 +91,14 @@ func (s *shop) run(ctx context.Context, exited chan error) error {
 	}
 }
 
+func orderPayload(event string, n, cents int) []byte {
+	return fmt.Appendf(nil, `{"type":%q,"order":%d,"customer":"c-%d","total":{"cents":%d,"currency":"EUR"}}`,
+		event, firstOrder+n, 100+n*37%400, cents)
+}
+
 func (s *shop) order(ctx context.Context, n int) {
 	key, total := fmt.Sprint("order-", firstOrder+n), 500+rand.IntN(20_000)
-	payload := func(event string) []byte {
-		return fmt.Appendf(nil, `{"type":%q,"order":%d,"customer":"c-%d","total":{"cents":%d,"currency":"EUR"}}`,
-			event, firstOrder+n, 100+n*37%400, total)
-	}
+	payload := func(event string) []byte { return orderPayload(event, n, total) }
 	batch := &sealanev1.SubmitBatchRequest{}
 	for _, route := range shopRoutes {
 		if n%route.every == 0 {

@@ -22,9 +22,13 @@ const (
 // customers are the partners to which the shop sends webhooks.
 var customers = []string{"harbor", unluckyCustomer, "quay"}
 
-var customerEvents = []*sealanev1.EventType{
-	{Name: "order.created", Description: "Somebody has ordered one of your products."},
-	{Name: "order.shipped", Description: "The parcel has left the warehouse."},
+var customerEvents = []*sealanev1.CatalogEventType{
+	customerEvent("order.created", "Somebody has ordered one of your products."),
+	customerEvent("order.shipped", "The parcel has left the warehouse."),
+}
+
+func customerEvent(name, description string) *sealanev1.CatalogEventType {
+	return &sealanev1.CatalogEventType{Name: name, Description: description, Example: string(orderPayload(name, 0, 4200))}
 }
 
 func customerURL(receivers, customer, path string) string {
@@ -40,6 +44,13 @@ func (s *shop) signUp(ctx context.Context, receivers string) (link string, err e
 	if _, err := s.client.Streams().ApplyStream(ctx, &sealanev1.ApplyStreamRequest{Stream: alerts}); err != nil {
 		return "", err
 	}
+	platform := &sealanev1.Platform{
+		EventTypes: customerEvents,
+		Portal:     &sealanev1.PortalSettings{Name: "Example Shop", AccentColor: "#0a7d55"},
+	}
+	if _, err := s.client.Platform().ApplyPlatform(ctx, &sealanev1.ApplyPlatformRequest{Platform: platform}); err != nil {
+		return "", err
+	}
 	for _, name := range customers {
 		if _, err := s.client.Access().CreateNamespace(ctx, &sealanev1.CreateNamespaceRequest{
 			Name:   name,
@@ -49,7 +60,6 @@ func (s *shop) signUp(ctx context.Context, receivers string) (link string, err e
 		}
 		events := &sealanev1.Stream{
 			Name:              customerStream,
-			EventTypes:        customerEvents,
 			RetentionMaxAge:   hour,
 			IdempotencyWindow: hour,
 		}

@@ -35,7 +35,7 @@ var adviceByReason = map[string]string{
 	"INVALID_ID":            "copy the id whole: msg_ and 48 characters, with its checksum",
 	"NOT_IN_BACKUP":         "the cluster was restored from an older backup; ask the old cluster, if it still runs",
 	"BACKUP_RUNNING":        "wait for the other backup, or name another node with --addr",
-	"CLUSTER_NOT_PAUSED":    "it sends already; `sealane lane list` shows what holds a destination",
+	"CLUSTER_NOT_PAUSED":    "it sends already; `sealane overview` shows what stops a destination",
 	"FOREIGN_INCARNATION":   "the id belongs to another cluster, or to an in-memory node that has ended",
 	"DESTINATION_IN_USE": "wait until its messages have ended, " +
 		"or dead-letter them with `sealane destination delete NAME --force --reason TEXT`; " +
@@ -54,13 +54,13 @@ var adviceByReason = map[string]string{
 		"use a new key, or submit exactly what was submitted first",
 	"SUBMIT_BY_PASSED": "the submit came later than it promised; " +
 		"check this machine's clock, then submit with a new key",
-	"LANE_BACKLOG_FULL": "wait until the lane has delivered some (`sealane lane get NAME`), " +
+	"LANE_BACKLOG_FULL": "wait until some are delivered (`sealane lane get NAME`), " +
 		"then submit again with the same key",
 	"LANE_CLOSED":              "use another destination, or delete this one and apply it again",
 	"SWITCHED_OFF":             "`sealane destination on NAME` switches it on",
 	"SECRET_HIDDEN":            "`sealane secret rotate NAME --reason TEXT` makes a new secret, and shows it",
-	"TOO_LATE":                 "an attempt was admitted already; `sealane message get ID` shows how it went",
-	"ALREADY_TERMINAL":         "nothing to do: the generation has ended; `sealane message get ID` shows how",
+	"TOO_LATE":                 "an attempt has begun already; `sealane message get ID` shows how it went",
+	"ALREADY_TERMINAL":         "nothing to do: the message has ended; `sealane message get ID` shows how",
 	"VERSION_CONFLICT":         "another generation is current; `sealane message get ID` shows which",
 	"ATTEMPT_NOT_UNCERTAIN":    "nothing to decide: `sealane message get ID` shows the attempt's outcome",
 	"OPERATION_NOT_FOUND":      "check the id; `sealane operation list` shows the operations",
@@ -128,7 +128,7 @@ var adviceByCode = map[codes.Code]string{
 
 // advisedCommand matches a command in backquotes that calls a node.
 var advisedCommand = regexp.MustCompile("`sealane " +
-	"(api-key|cluster|deadletter|dlq|destination|lane|message|operation|recover|stream|subscription|trace|uncertain)" +
+	"(api-key|cluster|deadletter|dlq|destination|lane|message|operation|overview|recover|stream|subscription|trace|uncertain)" +
 	" [^`\n]*")
 
 // localCommand matches those of advisedCommand that work on the files of a host, and take no connection flags.

@@ -57,7 +57,7 @@ func flagChoices() choiceTable {
 		"subscription --to":             {"beginning", "end"},
 		"subscription --type":           {"stream", "event_store", "push"},
 		"subscription --when-exhausted": enumNames[sealanev1.WhenExhausted_Value](),
-		"uncertain --verdict":           {"published", "not-published", "retry", "dead-letter"},
+		"uncertain --verdict":           {"delivered", "not-delivered", "retry", "dead-letter"},
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -86,6 +87,16 @@ func (t *Table) Add(cells ...string) {
 
 // Extend appends cells to a row. Row 0 is the heading.
 func (t *Table) Extend(row int, cells ...string) { t.rows[row] = append(t.rows[row], cells...) }
+
+// Omit removes the columns with these headings.
+func (t *Table) Omit(headings ...string) {
+	for _, heading := range headings {
+		column := slices.Index(t.rows[0], heading)
+		for i, row := range t.rows {
+			t.rows[i] = slices.Delete(row, column, column+1)
+		}
+	}
+}
 
 // Len returns the number of rows, including the heading.
 func (t *Table) Len() int { return len(t.rows) }

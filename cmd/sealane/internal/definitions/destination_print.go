@@ -11,7 +11,6 @@ import (
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
@@ -34,7 +33,7 @@ func writeDestination(w io.Writer, d *sealanev1.Destination) error {
 		fmt.Fprintf(w, "# the role's trust policy must demand the external ID %s\n", cli.Printable(id))
 	}
 	if span := d.GetRetrySpan(); span != nil {
-		fmt.Fprintf(w, "# retries last about %s\n", spanText(span))
+		fmt.Fprintf(w, "# retries last %s\n", input.About(span.AsDuration()))
 	}
 	return WriteDefinition(w, commentOutProfile(w, d), nil)
 }
@@ -85,20 +84,12 @@ func noteShortRetries(w io.Writer, rows []*sealanev1.Destination) {
 	var short []string
 	for _, d := range rows {
 		if span := d.GetRetrySpan(); span != nil && span.AsDuration() < shortRetries {
-			short = append(short, fmt.Sprintf("%s (%s)", d.GetName(), spanText(span)))
+			short = append(short, fmt.Sprintf("%s (%s)", d.GetName(), input.About(span.AsDuration())))
 		}
 	}
 	if len(short) > 0 {
 		fmt.Fprintf(w, "retries last less than %s: %s\n", input.FormatDuration(shortRetries), strings.Join(short, ", "))
-		fmt.Fprintln(w, "to retry for two days, apply each again without `retry` and `circuit.open_for`; "+
+		fmt.Fprintln(w, "to retry for about 2 days, apply each again without `retry` and `circuit.open_for`; "+
 			"remove both from what `sealane destination get` prints")
 	}
-}
-
-func spanText(span *durationpb.Duration) string {
-	d := span.AsDuration()
-	if d >= time.Hour {
-		d = d.Round(time.Minute)
-	}
-	return input.FormatDuration(d)
 }

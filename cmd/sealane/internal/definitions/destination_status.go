@@ -28,7 +28,7 @@ func destinationStatus(a *cli.App) *cobra.Command {
 				if a.JSON() {
 					return cli.PrintRowsJSON(a, "destinations", rows, next)
 				}
-				a.PrintRows(summaryTable(rows), len(rows), "no destinations", next)
+				a.PrintRows(summaryTable(rows, a.Verbose), len(rows), "no destinations", next)
 				return nil
 			})
 		},
@@ -72,16 +72,16 @@ func summaries(
 	return rows, "", err
 }
 
-func summaryTable(rows []*sealanev1.DestinationSummary) *cli.Table {
+func summaryTable(rows []*sealanev1.DestinationSummary, verbose cli.Verbosity) *cli.Table {
 	t := &cli.Table{}
-	t.Add("NAME", "PENDING", "UNCERTAIN", "DELIVERED", "DEAD LETTERS", "EXPIRED", "SENDING")
+	t.Add("NAME", "PENDING", "UNCERTAIN", "DELIVERED", "DEAD LETTERS", "EXPIRED", "STATE", "WHY")
 	for _, d := range rows {
-		n, hold := d.GetTotals(), "-"
-		if d.GetLane() != nil {
-			hold = d.GetLane().GetHold().String()
+		n, state := d.GetTotals(), "no messages yet"
+		if l := d.GetLane(); l != nil {
+			state = cli.LaneState(l) + verbose.Detail(" (%s)", l.GetHold())
 		}
 		t.Add(d.GetName(), cli.Number(n.GetPending()), cli.Number(n.GetUncertain()), cli.Number(n.GetDelivered()),
-			cli.Number(n.GetDeadLetters()), cli.Number(n.GetExpired()), hold)
+			cli.Number(n.GetDeadLetters()), cli.Number(n.GetExpired()), state, d.GetLane().GetHoldExplanation())
 	}
 	return t
 }

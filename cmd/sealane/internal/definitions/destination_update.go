@@ -52,7 +52,7 @@ type changed interface {
 func printChanged(a *cli.App, resp changed) error {
 	var notes []string
 	if span := resp.GetRetrySpan(); span != nil {
-		notes = append(notes, "retries last about "+spanText(span))
+		notes = append(notes, "retries last "+input.About(span.AsDuration()))
 	}
 	if op := resp.GetRepin(); op != nil {
 		notes = append(notes, fmt.Sprintf("the repin is %s; `sealane operation get %s` shows what it moved",

@@ -16,7 +16,7 @@ import (
 
 var errUpgrade = errors.New("the cluster's upgrade must finish first. If it waits for a lost node, run " +
 	"`sealane cluster remove NODE --gone --reason TEXT --wait`; " +
-	"if it is held, run `sealane cluster upgrade --reason TEXT`. " +
+	"if it is on hold, run `sealane cluster upgrade --reason TEXT`. " +
 	"Without a key, add one from `sealane api-key new FILE` to a node's auth.yaml")
 
 // listKeys returns every API key of the cluster, and those of the responding node's file of principals.

@@ -50,7 +50,8 @@ func deadLetterGet(a *cli.App) *cobra.Command {
 					MessageId: args[0], Generation: generation, Consistency: level, Position: r.Position,
 					Wait: durationpb.New(r.Wait),
 				})
-				return cli.PrintRead(a, &r, resp.GetDeadLetter(), resp.GetRead(), err, printDeadLetter)
+				show := func(w io.Writer, d *sealanev1.DeadLetter) { printDeadLetter(w, d, a.Verbose) }
+				return cli.PrintRead(a, &r, resp.GetDeadLetter(), resp.GetRead(), err, show)
 			})
 		},
 	}
@@ -59,18 +60,21 @@ func deadLetterGet(a *cli.App) *cobra.Command {
 	return c
 }
 
-func printExport(line func(string, ...any), x *sealanev1.DeadLetterExport) {
+func printExport(line func(string, ...any), x *sealanev1.DeadLetterExport, verbose cli.Verbosity) {
+	if x.GetDestination() == "" && !verbose {
+		return
+	}
 	line("  export     %s%s", x.GetState(), cli.Prefixed(" to ", x.GetDestination()))
 	if x.GetExportId() == "" {
 		return
 	}
-	line("             as %s: %d attempts, %d not published, %d unknown", x.GetExportId(), x.GetAttempts(),
+	line("             as %s: %d attempts, %d not delivered, %d unknown", x.GetExportId(), x.GetAttempts(),
 		x.GetAttemptsNotPublished(), x.GetAttemptsUnknown())
 	if x.GetNextAttemptAt() != nil {
 		line("             next %s", cli.Time(x.GetNextAttemptAt()))
 	}
 	if e := x.GetLastOutcome(); e != nil {
-		line("             last %s %s%s", e.GetSideEffect(), e.GetEvidence().GetRule(),
+		line("             last %s%s%s", outcomeText(e), verbose.Detail(" (%s)", evidence(e)),
 			cli.Prefixed(": ", cli.Printable(e.GetEvidence().GetDetail())))
 	}
 	if x.GetAbandonedBy() != "" {
@@ -79,10 +83,10 @@ func printExport(line func(string, ...any), x *sealanev1.DeadLetterExport) {
 	}
 }
 
-func printDeadLetter(w io.Writer, d *sealanev1.DeadLetter) {
+func printDeadLetter(w io.Writer, d *sealanev1.DeadLetter, verbose cli.Verbosity) {
 	line := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
-	line("%s generation %d to %s (version %d)", d.GetMessageId(), d.GetGeneration(), d.GetDestination(),
-		d.GetDestinationVersion())
+	line("%s to %s%s", d.GetMessageId(), d.GetDestination(),
+		verbose.Detail(" (version %d), generation %d", d.GetDestinationVersion(), d.GetGeneration()))
 	printOrigin(line, d.GetOriginalStream(), d.GetOriginalId(), d.GetConsumerGroup())
 	if d.GetConsumer() != "" {
 		line("  consumer   %s", cli.Printable(d.GetConsumer()))
@@ -91,19 +95,21 @@ func printDeadLetter(w io.Writer, d *sealanev1.DeadLetter) {
 	if d.GetError() != "" {
 		line("  error      %s", cli.Printable(d.GetError()))
 	}
-	line("  why        %s: %s", d.GetReason(), explain(reasonMeans, d.GetReason()))
+	line("  why        %s", endingText(d.GetReason(), verbose))
 	line("  accepted   %s, %s", cli.Time(d.GetAcceptedAt()), cli.Bytes(d.GetPayloadSize()))
 	if at := d.GetErasedAt(); at != nil {
 		line("  payload    erased %s with its entry, so the message cannot be replayed", cli.Time(at))
 	}
-	line("  attempts   %d, %d of them retries that counted, %d unknown", d.GetAttemptCount(), d.GetRetryCount(),
-		d.GetAttemptsUnknown())
-	line("  classes    first %s, last %s", cmp.Or(d.GetFirstErrorClass(), "-"), cmp.Or(d.GetLastErrorClass(), "-"))
-	printExport(line, d.GetExport())
+	if verbose {
+		line("  attempts   %d, %d of them retries that counted, %d unknown", d.GetAttemptCount(), d.GetRetryCount(),
+			d.GetAttemptsUnknown())
+		line("  classes    first %s, last %s", cmp.Or(d.GetFirstErrorClass(), "-"), cmp.Or(d.GetLastErrorClass(), "-"))
+	}
+	printExport(line, d.GetExport(), verbose)
 	if d.GetReplayedAs() != 0 {
 		line("  replayed   as generation %d", d.GetReplayedAs())
 	}
-	s := historyPrinter{w: w}
+	s := historyPrinter{w: w, verbose: verbose}
 	s.ledger(d.GetAttempts())
 	line("")
 	if mayBeDelivered(d) {

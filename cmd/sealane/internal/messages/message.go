@@ -29,8 +29,9 @@ func messageGet(a *cli.App) *cobra.Command {
 	var payload string
 	c := &cobra.Command{
 		Use: "get ID", Short: "Show a message's state and delivery history", Args: cli.Args("ID"),
-		Long: "Shows a message's state, every attempt with its evidence, what happens next and when, " +
-			"and which actions\nare safe. --output json prints the full record.\n\n" +
+		Long: "Shows a message's state, every attempt with its result, what happens next and when, " +
+			"and which actions\nare safe. --verbose adds the evidence for each result, and --output json prints " +
+			"the full record.\n\n" +
 			"ID is a message ID, or the webhook-id that a receiver saw. Every command accepts either.\n" +
 			"For one that begins with evt_, `sealane trace` finds the messages.",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -56,7 +57,7 @@ func messageGet(a *cli.App) *cobra.Command {
 					return a.PrintJSON(resp)
 				}
 				now := readAt(resp.GetRead(), a.Now())
-				history := historyPrinter{w: a.Out, now: now, m: resp.GetMessage(), addr: a.AddrFlag()}
+				history := historyPrinter{w: a.Out, now: now, m: resp.GetMessage(), addr: a.AddrFlag(), verbose: a.Verbose}
 				history.probe = nextProbe(ctx, c, history.m)
 				history.destinationDeleted = lostItsDestination(ctx, c, history.m)
 				history.groupDeleted = lostItsGroup(ctx, c, history.m)
@@ -149,15 +150,15 @@ func messageReschedule(a *cli.App) *cobra.Command {
 				if a.JSON() {
 					return a.PrintJSON(resp)
 				}
+				made := a.Verbose.Detail(" as generation %d at %s", resp.GetGeneration(), resp.GetPosition())
 				// Print no delivery time: the earlier request's time applies, and the response lacks it.
 				if resp.GetDeduplicated() {
-					_, err = fmt.Fprintf(a.Out,
-						"%s: generation %d was made at %s by an earlier request with this ID; nothing changed\n",
-						resp.GetMessageId(), resp.GetGeneration(), resp.GetPosition())
+					_, err = fmt.Fprintf(a.Out, "%s was rescheduled%s by an earlier request with this ID; nothing changed\n",
+						resp.GetMessageId(), made)
 					return err
 				}
-				_, err = fmt.Fprintf(a.Out, "%s: generation %d made at %s, deliver at %s\n", resp.GetMessageId(),
-					resp.GetGeneration(), resp.GetPosition(), cli.Time(req.GetDeliverAt()))
+				_, err = fmt.Fprintf(a.Out, "%s rescheduled%s for %s\n", resp.GetMessageId(), made,
+					cli.Time(req.GetDeliverAt()))
 				return err
 			})
 		},

@@ -130,8 +130,8 @@ func cancelOne(a *cli.App, cmd *cobra.Command, req *sealanev1.CancelRequest) err
 		if a.JSON() {
 			return a.PrintJSON(resp)
 		}
-		_, err = fmt.Fprintf(a.Out, "%s generation %d: cancelled at %s\n", resp.GetMessageId(), resp.GetGeneration(),
-			resp.GetPosition())
+		_, err = fmt.Fprintf(a.Out, "%s cancelled%s\n", resp.GetMessageId(),
+			a.Verbose.Detail(" in generation %d at %s", resp.GetGeneration(), resp.GetPosition()))
 		return err
 	})
 }

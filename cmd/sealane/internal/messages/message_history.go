@@ -1,17 +1,14 @@
 package messages
 
 import (
-	"cmp"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
-	"strings"
 	"time"
-	"unicode/utf8"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/failure"
 )
 
 // historyPrinter prints the history of one message. It only puts the node's response into words.
@@ -21,6 +18,8 @@ type historyPrinter struct {
 	m     *sealanev1.Message
 	addr  string // the connection flags for suggested commands
 	probe string // when the receiver is next probed, or ""
+
+	verbose cli.Verbosity
 
 	destinationDeleted bool
 	groupDeleted       bool
@@ -34,7 +33,8 @@ func (s *historyPrinter) printHistory() {
 		s.removed()
 		return
 	}
-	s.line("%s to %s (version %d)", m.GetId(), cli.Printable(m.GetDestination()), m.GetDestinationVersion())
+	s.line("%s to %s%s", m.GetId(), cli.Printable(m.GetDestination()),
+		s.verbose.Detail(" (version %d)", m.GetDestinationVersion()))
 	printOrigin(s.line, m.GetStream(), m.GetEntryId(), m.GetSubscription())
 	if id := m.GetEventId(); id != "" && id != m.GetId() {
 		s.line("  event      %s", id)
@@ -43,8 +43,8 @@ func (s *historyPrinter) printHistory() {
 		s.line("  event type %s", cli.Printable(t))
 	}
 	s.line("  state      %s: %s", m.GetState(), stateText(m))
-	if why := explain(reasonMeans, m.GetReason()); why != "" {
-		s.line("  why        %s: %s", m.GetReason(), why)
+	if m.GetReason() > sealanev1.TerminalReason_PUBLISHED { // an ordinary delivery needs no reason
+		s.line("  why        %s", endingText(m.GetReason(), s.verbose))
 	}
 	if w := m.GetWaiting(); w != nil {
 		s.line("  waiting    %s", cli.Printable(w.GetExplanation()))
@@ -70,6 +70,9 @@ func (s *historyPrinter) printHistory() {
 	}
 	s.line("")
 	s.next()
+	for i, text := range remedies(m.GetWaiting(), m.GetDestination(), lastErrorClass(m), s.addr) {
+		s.line("%-5s %s", cli.FirstLabel(i, "Try:"), text)
+	}
 	s.safe()
 }
 
@@ -95,14 +98,19 @@ func (s *historyPrinter) removed() {
 }
 
 func (s *historyPrinter) generation(g *sealanev1.Generation) {
-	s.line("")
-	s.line("Generation %d, %s%s, %s", g.GetNumber(), originText(s.m, g),
-		cli.Prefixed(" ", cli.Printable(g.GetOriginId())), s.attempts(g))
+	several := len(s.m.GetGenerations()) > 1
+	if several || bool(s.verbose) {
+		s.line("")
+		s.line("%s %s%s%s", explain(originMeans, g.GetOrigin()), cli.Time(g.GetCreatedAt()),
+			cli.Prefixed(" by the request ", cli.Printable(g.GetOriginId())),
+			s.verbose.Detail(": generation %d, with %d of %d attempts counted towards retry.max_attempts", g.GetNumber(),
+				g.GetAttemptsCounted(), g.GetAttemptsAdmitted()))
+	}
 	if d := g.GetDeliverAt(); d != nil && d.AsTime().After(g.GetCreatedAt().AsTime()) {
 		s.line("  not before %s", cli.Time(d))
 	}
 	if from := g.GetRepinnedFromVersion(); from != 0 {
-		s.line("  repinned   %s from version %d to %d: its destination has follow_newest", cli.Time(g.GetRepinnedAt()),
+		s.line("  moved      %s from version %d to %d: its destination has follow_newest", cli.Time(g.GetRepinnedAt()),
 			from, g.GetDestinationVersion())
 	}
 	if g.GetOrderAfterUnknown() {
@@ -110,146 +118,15 @@ func (s *historyPrinter) generation(g *sealanev1.Generation) {
 	}
 	s.ledger(g.GetAttempts())
 	if e := g.GetLaneError(); e != nil {
-		s.line("  held back  by %s", cli.Printable(e.GetErrorClass()+cli.Prefixed(": ", e.GetDetail())))
+		s.line("  not sent   %s%s", cli.Printable(failure.Text(e.GetErrorClass())+cli.Prefixed(": ", e.GetDetail())),
+			s.verbose.Detail(" (%s)", cli.Printable(e.GetErrorClass())))
 	}
 	if e := g.GetEndedAt(); e != nil {
-		s.line("  ended      %s: %s (%s%s)", cli.Time(e), g.GetState(), g.GetReason(), cli.By(g.GetGivenUpBy()))
-	}
-}
-
-func (s *historyPrinter) attempts(g *sealanev1.Generation) string {
-	n := g.GetAttemptsAdmitted()
-	if n == 0 {
-		return "no attempt"
-	}
-	text := cli.Number(n) + " attempt"
-	if n > 1 {
-		text += "s"
-	}
-	if g.GetState() != sealanev1.GenerationState_DELIVERED {
-		text += fmt.Sprintf(", %d counted towards the budget", g.GetAttemptsCounted())
-	}
-	return text
-}
-
-// ledger prints a generation's attempts, with a line for each gap in their numbers.
-func (s *historyPrinter) ledger(attempts []*sealanev1.Attempt) {
-	for i, t := range attempts {
-		if i > 0 && t.GetNumber() > attempts[i-1].GetNumber()+1 {
-			omitted := t.GetNumber() - attempts[i-1].GetNumber() - 1
-			kind := "throttled attempt"
-			if t.GetConsumer() != "" {
-				kind = "attempt"
-			}
-			s.line("  not kept   %s %s", cli.Number(omitted), cli.Plural(int(omitted), kind))
+		why := ""
+		if several || bool(s.verbose) {
+			why = ": " + endingText(g.GetReason(), s.verbose)
 		}
-		s.attempt(t)
-	}
-}
-
-func (s *historyPrinter) attempt(t *sealanev1.Attempt) {
-	o := t.GetOutcome()
-	if o == nil {
-		s.line("  attempt %d  in flight since %s; its answer is due by %s", t.GetNumber(),
-			cli.Time(t.GetAdmittedAt()), cli.Time(t.GetDeadline()))
-		s.consumer(t)
-		return
-	}
-	e := o.GetEvidence()
-	took := o.GetRecordedAt().AsTime().Sub(t.GetAdmittedAt().AsTime())
-	s.line("  attempt %d  %s, %s", t.GetNumber(), o.GetSideEffect(), outcomeMeans(t))
-	s.line("    began    %s%s, and ended after %s", cli.Time(t.GetAdmittedAt()), workMeans[t.GetWork()],
-		cli.Duration(took))
-	s.consumer(t)
-	s.line("    evidence %s", evidence(e))
-	// The body of a lease is the whole of the error whose beginning is the detail.
-	wholeError := t.GetConsumer() != "" && e.GetResponseBody() != ""
-	if d := cli.Printable(e.GetDetail()); d != "" && !wholeError {
-		s.line("    detail   %s", d)
-	}
-	if wholeError {
-		printQuoted(s.line, "error", e.GetResponseBody())
-	} else {
-		printResponse(s.line, e)
-	}
-	if t.GetExtra() != sealanev1.NextAttemptReason_NEXT_ATTEMPT_REASON_UNSPECIFIED {
-		s.line("    extra    brought forward by %s", cmp.Or(nextMeans[t.GetExtra()], "a rule of a later release"))
-	} else if t.GetFailedAlone() {
-		s.line("    counted  towards its budget: the receiver accepted other messages meanwhile")
-	}
-	if v := t.GetCredentialsVersion(); v != 0 {
-		s.line("    used     the credentials of version %d", v)
-	}
-	if r := o.GetRetryAfter(); r != nil {
-		s.line("    asked    to wait %s", cli.Duration(r.AsDuration()))
-	}
-	if t.GetDecision() != "" {
-		s.line("    then     %s%s", decisionText(t.GetDecision()), cli.Prefixed(", at ", timeOr(t)))
-	}
-	for _, r := range t.GetResolutions() {
-		s.resolution(r)
-	}
-}
-
-func (s *historyPrinter) consumer(t *sealanev1.Attempt) {
-	if name := t.GetConsumer(); name != "" {
-		s.line("    consumer %s", cli.Printable(name))
-	}
-}
-
-// outcomeMeans describes an attempt's outcome in words, and says whether later evidence changed it.
-func outcomeMeans(t *sealanev1.Attempt) string {
-	o := t.GetOutcome()
-	text := explain(dispositionMeans, o.GetDisposition())
-	if o.GetSideEffect() == sealanev1.SideEffect_UNKNOWN {
-		text = "nobody could tell whether the receiver has it"
-	}
-	if t.GetSideEffect() != o.GetSideEffect() {
-		text += "; by later evidence " + t.GetSideEffect().String()
-	}
-	return text
-}
-
-func timeOr(t *sealanev1.Attempt) string {
-	// Show no retry time if none was set, or if later evidence proved delivery and so made the retry unnecessary.
-	if t.GetNextAttemptAt() == nil || strings.HasPrefix(t.GetDecision(), "DELIVERED") {
-		return ""
-	}
-	return cli.Time(t.GetNextAttemptAt())
-}
-
-// evidence formats the evidence for an outcome on one line, with the rule that classified it.
-func evidence(e *sealanev1.Evidence) string {
-	text := cmp.Or(e.GetStatement(), "NONE")
-	if e.GetStatus() != 0 {
-		text += fmt.Sprintf(", status %d", e.GetStatus())
-	}
-	if e.GetErrorClass() != "" {
-		text += ", " + e.GetErrorClass()
-	}
-	text += ", by rule " + cmp.Or(e.GetRule(), "-")
-	if e.GetRemoteAddress() != "" {
-		text += fmt.Sprintf(", %d bytes written to %s", e.GetBytesWritten(), e.GetRemoteAddress())
-	}
-	return cli.Printable(text)
-}
-
-func (s *historyPrinter) resolution(r *sealanev1.Resolution) {
-	kind := "evidence"
-	if r.GetOverride() {
-		kind = "override"
-	}
-	s.line("    later    %s: %s%s, %s", cli.Time(r.GetRecordedAt()), r.GetSideEffect(),
-		cli.By(cli.Printable(r.GetActor())), kind)
-	if r.GetReason() != "" {
-		s.line("             reason: %s", cli.Printable(r.GetReason()))
-	}
-	if d := r.GetEvidence().GetDetail(); d != "" {
-		s.line("             seen: %s", cli.Printable(d))
-	}
-	where := r.GetEvidence().GetDetails()
-	for _, name := range slices.Sorted(maps.Keys(where)) {
-		s.line("             %s: %s", cli.Printable(name), cli.Printable(where[name]))
+		s.line("  ended      %s%s%s", cli.Time(e), why, cli.By(g.GetGivenUpBy()))
 	}
 }
 
@@ -271,20 +148,13 @@ func (s *historyPrinter) next() {
 		s.line("Next: nothing; the message has ended.")
 	case g.GetAttemptsInFlight() > 0:
 		s.line("Next: the answer to the attempt in flight decides.")
+	case g.GetNextAttemptAt() != nil && !g.GetNextAttemptAt().AsTime().After(s.now):
+		s.line("Next: %s, as soon as it can be sent. It has been due since %s.", explain(workNext, g.GetNextWork()),
+			cli.Time(g.GetNextAttemptAt()))
 	case g.GetNextAttemptAt() != nil:
-		due, cause := g.GetNextAttemptAt(), ", because of "+explain(nextMeans, g.GetNextAttemptReason())
-		if g.GetNextAttemptReason() == sealanev1.NextAttemptReason_DELIVER_AT &&
-			!due.AsTime().After(g.GetCreatedAt().AsTime()) {
-			cause = "" // the message was due as soon as it was accepted
-		}
-		s.line("Next: %s %s (%s)%s.", explain(workNext, g.GetNextWork()), cli.Time(due), from(due, s.now), cause)
-		if group := groupOf(s.m.GetDestination()); group != "" {
-			s.line("      Leased when a consumer reads: `sealane subscription status %s%s` says whether one does.",
-				group, s.addr)
-			break
-		}
-		s.line("      Sent when its lane can: `sealane lane get %s%s` says whether it can.",
-			cli.Printable(s.m.GetDestination()), s.addr)
+		due := g.GetNextAttemptAt()
+		s.line("Next: %s %s (in %s), because of %s.", explain(workNext, g.GetNextWork()), cli.Time(due),
+			cli.Duration(due.AsTime().Sub(s.now)), explain(nextMeans, g.GetNextAttemptReason()))
 	case s.probe != "":
 		s.line("Next: the receiver is %s. Its answer may settle the message without an operator.", s.probe)
 	case s.m.GetState() == sealanev1.GenerationState_UNCERTAIN:
@@ -316,10 +186,10 @@ func (s *historyPrinter) safe() {
 	case sealanev1.GenerationState_UNCERTAIN:
 		s.line("Safe: look for %s at the receiver, then tell Sealane what you saw:", receiverKey(id, s.m))
 		for _, n := range s.unknown() {
-			s.line("      sealane uncertain resolve %s --attempt %d --verdict published --reason \"...\"%s", id, n,
+			s.line("      sealane uncertain resolve %s --attempt %d --verdict delivered --reason \"...\"%s", id, n,
 				addr)
 		}
-		s.line("      or with --verdict not-published, if it is not there,")
+		s.line("      or with --verdict not-delivered, if it is not there,")
 		s.line("      %s", cannotArriveLate)
 		s.line("Not safe without looking: --verdict retry, or a new submit. The receiver could get it twice.")
 	case sealanev1.GenerationState_DELIVERED:
@@ -410,32 +280,4 @@ func (s *historyPrinter) mayHaveArrived() bool {
 		}
 	}
 	return s.m.GetTrimmedUnknownAttempts() > 0
-}
-
-// bodyKept is how many bytes of a response body the server records.
-const bodyKept = 2 << 10
-
-// printResponse prints the details and the body of the receiver's response, and how long it took.
-func printResponse(line func(string, ...any), e *sealanev1.Evidence) {
-	for _, name := range slices.Sorted(maps.Keys(e.GetDetails())) {
-		line("    noted    %s: %s", cli.Printable(name), cli.Printable(e.GetDetails()[name]))
-	}
-	if d := e.GetDuration(); d != nil {
-		line("    took     %s", cli.Duration(d.AsDuration()))
-	}
-	printQuoted(line, "response", e.GetResponseBody())
-	if len(e.GetResponseBody()) > bodyKept-utf8.UTFMax {
-		line("             only the first 2 KiB are kept")
-	}
-}
-
-// printQuoted prefixes each line of a receiver's text with a bar, so that it cannot pass for this command's output.
-func printQuoted(line func(string, ...any), label, text string) {
-	text = strings.NewReplacer("\r\n", "\n", "\t", " ").Replace(strings.TrimSpace(text))
-	if text == "" {
-		return
-	}
-	for i, one := range strings.Split(text, "\n") {
-		line("    %-8s | %s", cli.FirstLabel(i, label), cli.Printable(one))
-	}
 }

@@ -78,7 +78,7 @@ func TestHistoryOfAResendThatExpired(t *testing.T) {
 		Generations:       []*sealanev1.Generation{resend},
 	}
 	(&historyPrinter{w: &out, m: m}).printHistory()
-	for _, want := range []string{"the message was delivered at", "TLS: unknown authority", "The receiver has it"} {
+	for _, want := range []string{"the message was delivered at", "the TLS handshake failed: unknown authority", "The receiver has it"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing from\n%s", want, out.String())
 		}

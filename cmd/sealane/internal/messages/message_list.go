@@ -11,9 +11,10 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/failure"
 )
 
-const listHelp = `Lists messages lane by lane, newest first in each, or with --newest-first in one order.
+const listHelp = `Lists messages by destination, newest first in each, or with --newest-first in one order.
 
 --event-id and --idempotency-key show where an event went: one row for each message that was made of it.`
 
@@ -50,7 +51,7 @@ func messageList(a *cli.App) *cobra.Command {
 				if a.JSON() {
 					return cli.PrintRowsJSON(a, "messages", rows, next)
 				}
-				a.PrintRows(messageTable(rows), len(rows), "no messages", next)
+				a.PrintRows(messageTable(rows, a.Verbose), len(rows), "no messages", next)
 				return nil
 			})
 		},
@@ -66,7 +67,7 @@ func messageList(a *cli.App) *cobra.Command {
 		"only those submitted with this key, or pushed from an entry that was published with it")
 	f.StringVar(&req.EventId, "event-id", "", "only those of this event, as a publish returned it or a receiver saw it")
 	f.StringVar(&req.EventType, "event-type", "", "only of this event type, or of a prefix such as order.*")
-	f.BoolVar(&req.NewestFirst, "newest-first", false, "merge the lanes, so that the whole list is newest first")
+	f.BoolVar(&req.NewestFirst, "newest-first", false, "merge the destinations, so that the whole list is newest first")
 	accepted.Register(c, "accepted")
 	attempted.RegisterBounds(c, "attempted")
 	f.BoolVar(&req.AttemptFailed, "attempt-failed", false,
@@ -94,14 +95,20 @@ func completeListing(
 	return err
 }
 
-func messageTable(rows []*sealanev1.MessageSummary) *cli.Table {
+func messageTable(rows []*sealanev1.MessageSummary, verbose cli.Verbosity) *cli.Table {
 	t := &cli.Table{}
 	t.Add("ID", "DESTINATION", "STATE", "REASON", "GEN", "ATTEMPTS", "ACCEPTED", "NEXT ATTEMPT", "LAST ERROR")
 	for _, m := range rows {
+		lastError := cmp.Or(m.GetLaneError().GetErrorClass(), m.GetLastErrorClass())
+		if !verbose {
+			lastError = failure.Text(lastError)
+		}
 		t.Add(m.GetId(), m.GetDestination(), m.GetState().String(), reason(m.GetReason()),
 			cli.Number(m.GetGeneration()), cli.Number(m.GetAttempts()),
-			cli.Time(m.GetAcceptedAt()), cli.Time(m.GetNextAttemptAt()),
-			cmp.Or(m.GetLaneError().GetErrorClass(), m.GetLastErrorClass(), "-"))
+			cli.Time(m.GetAcceptedAt()), cli.Time(m.GetNextAttemptAt()), cmp.Or(lastError, "-"))
+	}
+	if !verbose {
+		t.Omit("REASON", "GEN")
 	}
 	if slices.ContainsFunc(rows, func(m *sealanev1.MessageSummary) bool { return m.GetEarlierDeliveryAt() != nil }) {
 		t.Extend(0, "DELIVERED EARLIER")

@@ -67,8 +67,8 @@ func messagePreflight(a *cli.App) *cobra.Command {
 var questions = map[sealanev1.PreflightQuestion_Value]string{
 	sealanev1.PreflightQuestion_PRIOR_OUTCOME_DEFINITE: "every earlier outcome definite",
 	sealanev1.PreflightQuestion_WITHIN_POLICY:          "still inside policy and lifetime",
-	sealanev1.PreflightQuestion_LANE_READY:             "lane ready, target as declared",
-	sealanev1.PreflightQuestion_MAKES_NEW_GENERATION:   "makes a new generation",
+	sealanev1.PreflightQuestion_LANE_READY:             "destination ready",
+	sealanev1.PreflightQuestion_MAKES_NEW_GENERATION:   "starts a new delivery",
 	sealanev1.PreflightQuestion_DUPLICATE_POSSIBLE:     "duplicate possible",
 	sealanev1.PreflightQuestion_REGISTERED_AND_AUDITED: "registered and audited",
 }
@@ -82,14 +82,14 @@ func printPreflight(a *cli.App, w io.Writer, req *sealanev1.PreflightRequest, p 
 	case p.GetNeedsAllowDuplicate():
 		verdict += ", but only with --allow-duplicate"
 	}
-	fmt.Fprintf(w, "%s of %s generation %d, which is %s: %s\n", action, req.GetId(), p.GetGeneration(), p.GetState(),
-		verdict)
+	fmt.Fprintf(w, "%s of %s%s, which is %s: %s\n", action, req.GetId(),
+		a.Verbose.Detail(" generation %d", p.GetGeneration()), p.GetState(), verdict)
 	t := &cli.Table{}
 	for _, q := range p.GetAnswers() {
 		positions := strings.Join(q.GetPositions(), " ")
 		t.Add("  "+cmp.Or(questions[q.GetQuestion()], q.GetQuestion().String()),
 			strings.ReplaceAll(strings.ToLower(q.GetVerdict().String()), "_", " "),
-			cli.Printable(q.GetExplanation())+cli.Prefixed(" At ", positions))
+			cli.Printable(q.GetExplanation())+a.Verbose.Detail("%s", cli.Prefixed(" At ", positions)))
 	}
 	t.Print(w)
 	if next := nextCommand(req, p); p.GetAllowed() && next != "" {
@@ -109,8 +109,9 @@ func nextCommand(req *sealanev1.PreflightRequest, p *sealanev1.PreflightResponse
 		if req.GetAttempt() != 0 {
 			id += fmt.Sprintf(" --attempt %d", req.GetAttempt())
 		}
+		verdict := sealanev1.ResolveVerdict_Value_value[strings.ToUpper(strings.TrimPrefix(verb, "resolve_"))]
 		return fmt.Sprintf("sealane uncertain resolve %s --verdict %s --reason \"...\"", id,
-			strings.ReplaceAll(strings.TrimPrefix(verb, "resolve_"), "_", "-"))
+			verdictFlag(sealanev1.ResolveVerdict_Value(verdict)))
 	case slices.Contains([]string{"replay", "purge"}, verb):
 		next := "sealane deadletter " + verb + " " + id
 		if verb == "replay" {

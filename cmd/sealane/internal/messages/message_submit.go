@@ -123,7 +123,7 @@ func printAccepted(a *cli.App, s client.Accepted) error {
 	if s.Deduplicated {
 		note = " (this key had been accepted before: no second message was made)"
 	}
-	_, err := fmt.Fprintf(a.Out, "%s accepted at %s%s\n", s.MessageID, s.Position, note)
+	_, err := fmt.Fprintf(a.Out, "%s accepted%s%s\n", s.MessageID, a.Verbose.Detail(" at %s", s.Position), note)
 	if repeatsUnsent(s) {
 		a.Warnf("that message is %s, and this submit does not send it; for a new message, use a new key", state)
 	}

@@ -1,15 +1,15 @@
 package messages
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
-	"time"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/failure"
 )
 
 func terminal(s sealanev1.GenerationState_Value) bool {
@@ -36,7 +36,7 @@ var stateMeans = map[sealanev1.GenerationState_Value]string{
 	sealanev1.GenerationState_DEAD_LETTERED: "it failed for good and is kept as a dead letter",
 	sealanev1.GenerationState_CANCELLED:     "it was cancelled before it was sent",
 	sealanev1.GenerationState_EXPIRED:       "its time ran out before it was delivered",
-	sealanev1.GenerationState_SUPERSEDED:    "a later generation took its place",
+	sealanev1.GenerationState_SUPERSEDED:    "it was rescheduled or replayed",
 }
 
 // groupStateMeans overrides stateMeans for the messages of a consumer group.
@@ -71,46 +71,30 @@ func stateText(m *sealanev1.Message) string {
 	return explain(stateMeans, m.GetState())
 }
 
-var reasonMeans = map[sealanev1.TerminalReason_Value]string{
-	sealanev1.TerminalReason_PUBLISHED:            "the receiver accepted an attempt",
-	sealanev1.TerminalReason_EVIDENCE:             "later evidence showed that an unknown attempt had been accepted",
-	sealanev1.TerminalReason_PERMANENT_FAILURE:    "the receiver refused the message for good",
-	sealanev1.TerminalReason_EXHAUSTED:            "the attempts that the policy allows are used up",
-	sealanev1.TerminalReason_UNCERTAINTY_GIVEN_UP: "the policy gave up on an unknown attempt",
-	sealanev1.TerminalReason_OPERATOR_GAVE_UP:     "an operator gave up on an unknown attempt",
-	sealanev1.TerminalReason_LANE_CLOSED:          "its lane was closed before it was sent",
-	sealanev1.TerminalReason_EXPIRE_AT:            "expire_at passed",
-	sealanev1.TerminalReason_LIFETIME:             "the lifetime of the retry policy passed",
-	sealanev1.TerminalReason_CANCELLED:            "a client cancelled it",
-	sealanev1.TerminalReason_RESCHEDULED:          "a client gave it another time",
-	sealanev1.TerminalReason_REPLAYED:             "a replay made the next generation",
-	sealanev1.TerminalReason_DISCARDED:            "it failed for good in a consumer group that keeps no dead letters",
-	sealanev1.TerminalReason_ERASED:               "the entry that it was made of was erased",
+// endingText says why a message has ended.
+func endingText(reason sealanev1.TerminalReason_Value, verbose cli.Verbosity) string {
+	return cmp.Or(failure.Reason(reason.String()), explain(nil, reason)) + verbose.Detail(" (%s)", reason)
 }
 
-var dispositionMeans = map[sealanev1.Disposition_Value]string{
-	sealanev1.Disposition_DISPOSITION_UNSPECIFIED: "with nothing to say about message or lane",
-	sealanev1.Disposition_OK:                      "the receiver accepted it",
-	sealanev1.Disposition_MESSAGE_RETRIABLE:       "a later attempt may succeed (MESSAGE_RETRIABLE)",
-	sealanev1.Disposition_MESSAGE_PERMANENT:       "no later attempt will succeed (MESSAGE_PERMANENT)",
-	sealanev1.Disposition_LANE_UNAVAILABLE:        "the target would have taken no message (LANE_UNAVAILABLE)",
-	sealanev1.Disposition_LANE_THROTTLED:          "the target asked for a pause (LANE_THROTTLED)",
-	sealanev1.Disposition_FENCED: "the connection had ended, the sender had lost the right to send, " +
-		"or a batch was refused as a whole (FENCED)",
-	sealanev1.Disposition_ADAPTER_BUG: "the adapter reported something impossible (ADAPTER_BUG)",
+var resultMeans = map[sealanev1.SideEffect_Value]string{
+	sealanev1.SideEffect_PUBLISHED:     "delivered",
+	sealanev1.SideEffect_NOT_PUBLISHED: "not delivered",
+	sealanev1.SideEffect_UNKNOWN:       "outcome unknown",
+}
+
+// outcomeText says whether an attempt has delivered the message, and how the receiver answered.
+func outcomeText(o *sealanev1.Outcome) string {
+	class := o.GetEvidence().GetErrorClass()
+	if status := o.GetEvidence().GetStatus(); class == "" && status != 0 {
+		class = fmt.Sprint("HTTP_", status)
+	}
+	return explain(resultMeans, o.GetSideEffect()) + cli.Prefixed(": ", cli.Printable(failure.Text(class)))
 }
 
 var originMeans = map[sealanev1.GenerationOrigin_Value]string{
-	sealanev1.GenerationOrigin_SUBMIT:     "made by its submit",
-	sealanev1.GenerationOrigin_RESCHEDULE: "made by a reschedule",
-	sealanev1.GenerationOrigin_REPLAY:     "made by a replay",
-}
-
-func originText(m *sealanev1.Message, g *sealanev1.Generation) string {
-	if m.GetStream() != "" && g.GetOrigin() == sealanev1.GenerationOrigin_SUBMIT {
-		return "made from its entry"
-	}
-	return explain(originMeans, g.GetOrigin())
+	sealanev1.GenerationOrigin_SUBMIT:     "Accepted",
+	sealanev1.GenerationOrigin_RESCHEDULE: "Rescheduled",
+	sealanev1.GenerationOrigin_REPLAY:     "Replayed",
 }
 
 // workMeans describes what permitted an attempt, unless it was an ordinary first attempt or retry.
@@ -135,11 +119,11 @@ var workNext = map[sealanev1.Work_Value]string{
 var nextMeans = map[sealanev1.NextAttemptReason_Value]string{
 	sealanev1.NextAttemptReason_NEXT_ATTEMPT_REASON_UNSPECIFIED: "no stated reason",
 	sealanev1.NextAttemptReason_DELIVER_AT:                      "its deliver_at",
-	sealanev1.NextAttemptReason_BACKOFF:                         "the policy's backoff",
-	sealanev1.NextAttemptReason_SCHEDULE:                        "the policy's schedule",
+	sealanev1.NextAttemptReason_BACKOFF:                         "the retry backoff",
+	sealanev1.NextAttemptReason_SCHEDULE:                        "the retry schedule",
 	sealanev1.NextAttemptReason_RETRY_AFTER:                     "the receiver's Retry-After",
 	sealanev1.NextAttemptReason_RETRY_AFTER_CAPPED:              "the receiver's Retry-After, cut to max_backoff",
-	sealanev1.NextAttemptReason_LANE:                            "the trouble of its lane",
+	sealanev1.NextAttemptReason_LANE:                            "the trouble of its destination",
 	sealanev1.NextAttemptReason_UNCERTAIN_RETRY:                 "the uncertainty policy",
 	sealanev1.NextAttemptReason_OPERATOR:                        "an operator's order",
 	sealanev1.NextAttemptReason_RECOVER:                         "a recover, which sends it sooner when its turn comes",
@@ -150,7 +134,7 @@ var nextMeans = map[sealanev1.NextAttemptReason_Value]string{
 var deadlineMeans = map[sealanev1.DeadlineReason_Value]string{
 	sealanev1.DeadlineReason_DEADLINE_REASON_UNSPECIFIED: "its deadline",
 	sealanev1.DeadlineReason_EXPIRE_AT:                   "the client's expire_at",
-	sealanev1.DeadlineReason_LIFETIME:                    "the policy's lifetime",
+	sealanev1.DeadlineReason_LIFETIME:                    "its retry.lifetime",
 }
 
 // decisionMeans describes what followed an attempt, by the first code of its decision.
@@ -158,28 +142,12 @@ var decisionMeans = map[string]string{
 	"DELIVERED":               "the message counts as delivered",
 	"RETRY":                   "another attempt is planned",
 	"UNCERTAIN_RETRY":         "it is repeated, although the receiver may have it",
-	"HOLD":                    "it is held until evidence comes or an operator decides",
+	"HOLD":                    "it waits for an operator",
 	"DEAD_LETTER":             "the message became a dead letter",
 	"EXPIRE":                  "the message expired",
 	"CANCEL":                  "the message was cancelled",
 	"ENDED":                   "nothing: the message had ended before",
 	"OTHER_ATTEMPT_IN_FLIGHT": "another attempt, which was in flight, decides",
-}
-
-// decisionCauses describes why, by the last code of a decision.
-var decisionCauses = map[string]string{
-	"HOLD_POLICY":          "the destination does not repeat an attempt that may have arrived",
-	"RETRIES_USED":         "the permitted repetitions are used up",
-	"DEDUP_WINDOW_CLOSED":  "the receiver would no longer recognize a repetition",
-	"ATTEMPTS_USED":        "the permitted attempts are used up",
-	"EXHAUSTED":            "the permitted attempts are used up",
-	"DEADLINE":             "a repetition would come after the message's deadline",
-	"ORDERING_NEEDS_DEDUP": "it has an ordering key, and the receiver is not known to ignore repetitions",
-	"PERMANENT_FAILURE":    "it was refused for good",
-	"LANE_CLOSED":          "its lane is closed",
-	"ERASED":               "its entry was erased",
-	"EVIDENCE":             "later evidence showed that it had arrived",
-	"RETRY_AFTER":          "the receiver asked for a pause",
 }
 
 // decisionText puts the codes of an attempt's decision into words. Codes of a later release are shown as they are.
@@ -188,8 +156,7 @@ func decisionText(decision string) string {
 	if decisionMeans[first] == "" {
 		return cli.Printable(decision)
 	}
-	last := decision[strings.LastIndexByte(decision, ' ')+1:]
-	return decisionMeans[first] + cli.Prefixed(", because ", decisionCauses[last])
+	return decisionMeans[first] + cli.Prefixed(", because ", failure.Reason(decision))
 }
 
 // groupOf returns the subscription in the name of a consumer group's lane, which is stream:subscription. It returns ""
@@ -219,13 +186,4 @@ func receiverKey(id string, of keyed) string {
 		return cli.Printable(k.GetName() + " " + k.GetValue())
 	}
 	return fmt.Sprintf("webhook-id %s-%d", id, of.GetGeneration())
-}
-
-// from formats a time relative to now: `in 3s` or `3s ago`.
-func from(t *timestamppb.Timestamp, now time.Time) string {
-	d := t.AsTime().Sub(now)
-	if d > 0 {
-		return "in " + cli.Duration(d)
-	}
-	return cli.Duration(-d) + " ago"
 }

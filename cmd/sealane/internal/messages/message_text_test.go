@@ -19,8 +19,11 @@ func TestStoryHasWordsForEverything(t *testing.T) {
 		}
 	}
 	check(sealanev1.GenerationState_DELIVERED.Descriptor(), func(n protoreflect.EnumNumber) bool { return stateMeans[sealanev1.GenerationState_Value(n)] != "" })
-	check(sealanev1.TerminalReason_PUBLISHED.Descriptor(), func(n protoreflect.EnumNumber) bool { return reasonMeans[sealanev1.TerminalReason_Value(n)] != "" })
-	check(sealanev1.Disposition_OK.Descriptor(), func(n protoreflect.EnumNumber) bool { return dispositionMeans[sealanev1.Disposition_Value(n)] != "" })
+	check(sealanev1.TerminalReason_PUBLISHED.Descriptor(), func(n protoreflect.EnumNumber) bool {
+		reason := sealanev1.TerminalReason_Value(n)
+		return endingText(reason, false) != ""
+	})
+	check(sealanev1.SideEffect_UNKNOWN.Descriptor(), func(n protoreflect.EnumNumber) bool { return resultMeans[sealanev1.SideEffect_Value(n)] != "" })
 	check(sealanev1.GenerationOrigin_SUBMIT.Descriptor(), func(n protoreflect.EnumNumber) bool { return originMeans[sealanev1.GenerationOrigin_Value(n)] != "" })
 	check(sealanev1.Work_INITIAL.Descriptor(), func(n protoreflect.EnumNumber) bool {
 		_, ok := workMeans[sealanev1.Work_Value(n)]

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,8 +22,8 @@ func messageWatch(a *cli.App) *cobra.Command {
 	var position string
 	c := &cobra.Command{
 		Use: "watch ID", Short: "Follow a message until it reaches a final state", Args: cli.Args("ID"),
-		Long: "Prints a line for the present state and for each change until the message has ended. " +
-			"With --output json each line is one JSON object.",
+		Long: "Prints a line for the present state and for each change until the message has ended. While it waits, " +
+			"standard\nerror says what for. With --output json each line is one JSON object.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.Watch(cmd, limit, func(ctx context.Context, c *client.Client) error {
 				return watch(ctx, a, c, &sealanev1.WatchMessageRequest{Id: args[0], Position: position})
@@ -35,7 +36,10 @@ func messageWatch(a *cli.App) *cobra.Command {
 }
 
 func watch(ctx context.Context, a *cli.App, c *client.Client, req *sealanev1.WatchMessageRequest) error {
+	stopExplaining := func() {}
+	defer func() { stopExplaining() }()
 	for resp, err := range c.Watch(ctx, req) {
+		stopExplaining()
 		if e, ok := client.AsError(err); ok && e.Code == codes.DeadlineExceeded && ctx.Err() != nil {
 			return fmt.Errorf("the message has not ended in the time that --for allows")
 		}
@@ -48,8 +52,51 @@ func watch(ctx context.Context, a *cli.App, c *client.Client, req *sealanev1.Wat
 		if err := printChange(a, resp); err != nil {
 			return err
 		}
+		if !a.JSON() {
+			stopExplaining = startExplaining(ctx, a, c, req.GetId())
+		}
 	}
 	return nil
+}
+
+// explainEvery is long enough that a message which is simply on its way gets no explanation.
+const explainEvery = 2 * time.Second
+
+// startExplaining prints what a message waits for, each time that changes. It polls, because a pause or a receiver
+// that is down changes nothing in the message. Nothing is printed after stop has returned.
+func startExplaining(ctx context.Context, a *cli.App, c *client.Client, id string) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var explaining sync.WaitGroup
+	explaining.Go(func() {
+		for told := ""; ; {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(explainEvery):
+			}
+			resp, _ := c.Query().GetMessage(ctx, &sealanev1.GetMessageRequest{Id: id}) // the watch reports errors
+			if m := resp.GetMessage(); m.GetWaiting() != nil && m.GetWaiting().GetExplanation() != told {
+				told = m.GetWaiting().GetExplanation()
+				printWait(a, m)
+			}
+		}
+	})
+	return func() {
+		cancel()
+		explaining.Wait()
+	}
+}
+
+func printWait(a *cli.App, m *sealanev1.Message) {
+	w := m.GetWaiting()
+	fmt.Fprintf(a.Err, "%s%s\n", cli.Printable(w.GetExplanation()), untilText(w))
+	if w.GetCause() == sealanev1.WaitCause_DECISION {
+		(&historyPrinter{w: a.Err, m: m, addr: a.AddrFlag()}).safe()
+		return
+	}
+	for _, text := range remedies(w, m.GetDestination(), lastErrorClass(m), a.AddrFlag()) {
+		fmt.Fprintf(a.Err, "  try: %s\n", text)
+	}
 }
 
 func printChange(a *cli.App, resp *sealanev1.WatchMessageResponse) error {
@@ -57,10 +104,11 @@ func printChange(a *cli.App, resp *sealanev1.WatchMessageResponse) error {
 		return a.PrintLine(resp)
 	}
 	m := resp.GetMessage()
-	text := fmt.Sprintf("%s  %-13s  %s", resp.GetRead().GetAppliedPosition(), m.GetState(),
-		explain(stateMeans, m.GetState()))
-	if last := lastAttempt(m); last != nil && last.GetOutcome() != nil {
-		text += fmt.Sprintf("; attempt %d: %s", last.GetNumber(), evidence(last.GetOutcome().GetEvidence()))
+	text := a.Verbose.Detail("%s  ", resp.GetRead().GetAppliedPosition())
+	text += fmt.Sprintf("%-13s  %s", m.GetState(), stateText(m))
+	if last := lastAttempt(m); last.GetOutcome() != nil {
+		text += fmt.Sprintf(" (attempt %d, %s)", last.GetNumber(), outcomeText(last.GetOutcome()))
+		text += a.Verbose.Detail("; %s", evidence(last.GetOutcome()))
 	}
 	_, err := fmt.Fprintln(a.Out, text)
 	return err

@@ -28,7 +28,7 @@ func traceCommand(a *cli.App) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.IdOrKey = args[0]
 			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-				resp, err := traceAnywhere(ctx, a, c, req)
+				resp, elsewhere, err := traceAnywhere(ctx, a, c, req)
 				switch {
 				case err != nil:
 					return err
@@ -43,7 +43,7 @@ func traceCommand(a *cli.App) *cobra.Command {
 					if i > 0 {
 						fmt.Fprintln(a.Out)
 					}
-					printTrace(a.Out, e, req.GetDestination())
+					printTrace(a.Out, e, req.GetDestination(), a.AddrFlag()+cli.Prefixed(" --namespace ", elsewhere))
 				}
 				return nil
 			})
@@ -55,28 +55,30 @@ func traceCommand(a *cli.App) *cobra.Command {
 }
 
 // traceAnywhere traces an event in the client's namespace, or else in the one that the cluster names for its ID.
+// elsewhere is that other namespace.
 func traceAnywhere(
 	ctx context.Context, a *cli.App, c *client.Client, req *sealanev1.TraceEventRequest,
-) (*sealanev1.TraceEventResponse, error) {
-	resp, err := c.Query().TraceEvent(ctx, req)
+) (resp *sealanev1.TraceEventResponse, elsewhere string, err error) {
+	resp, err = c.Query().TraceEvent(ctx, req)
 	for err == nil && resp.GetNextPageToken() != "" {
 		req.PageToken = resp.GetNextPageToken()
 		resp, err = c.Query().TraceEvent(ctx, req)
 	}
 	// The destination that is not found may be one of the event's namespace.
 	if err != nil && status.Code(err) != codes.NotFound || len(resp.GetEvents()) > 0 {
-		return resp, err
+		return resp, "", err
 	}
 	owner, unknown := c.Platform().FindEvent(ctx, &sealanev1.FindEventRequest{Id: req.GetIdOrKey()})
 	if unknown != nil { // the text is a key, or the caller may not look into other namespaces
-		return resp, err
+		return resp, "", err
 	}
 	fmt.Fprintf(a.Err, "it is an event of the namespace %s\n", owner.GetNamespace())
 	req.PageToken = ""
-	return c.In(owner.GetNamespace()).Query().TraceEvent(ctx, req)
+	resp, err = c.In(owner.GetNamespace()).Query().TraceEvent(ctx, req)
+	return resp, owner.GetNamespace(), err
 }
 
-func printTrace(w io.Writer, e *sealanev1.EventTrace, destination string) {
+func printTrace(w io.Writer, e *sealanev1.EventTrace, destination, flags string) {
 	line := func(format string, args ...any) { fmt.Fprintln(w, cli.Printable(fmt.Sprintf(format, args...))) }
 	line("%s%s", e.GetEventId(), cli.Prefixed(", ", e.GetEventType()))
 	if e.GetStream() == "" {
@@ -107,11 +109,35 @@ func printTrace(w io.Writer, e *sealanev1.EventTrace, destination string) {
 		if m := f.GetMessage(); m != nil {
 			line("  %s, %d %s", m.GetId(), m.GetAttempts(), cli.Plural(int(m.GetAttempts()), "attempt"))
 		}
+		for _, text := range fateRemedies(e, f, flags) {
+			line("  try: %s", text)
+		}
 	}
 	if e.GetFatesCapped() {
 		line("")
 		line("There are more: name one with --destination.")
 	}
+}
+
+// fateRemedies says what a person can do about an event that a receiver has not got.
+func fateRemedies(e *sealanev1.EventTrace, f *sealanev1.EventFate, flags string) []string {
+	m := f.GetMessage()
+	class := cmp.Or(m.GetLaneError().GetErrorClass(), m.GetLastErrorClass())
+	destination := cmp.Or(f.GetDestination(), e.GetStream()+":"+f.GetSubscription()) // a group has no destination
+	list := remedies(f.GetWaiting(), destination, class, flags)
+	switch fate := f.GetFate(); {
+	case fate == sealanev1.Fate_DELIVERED, fate == sealanev1.Fate_CANCELLED, fate == sealanev1.Fate_ERASED:
+		return nil
+	case m != nil && (terminal(m.GetState()) || f.GetWaiting().GetCause() == sealanev1.WaitCause_DECISION):
+		return append(list, fmt.Sprintf("`sealane message get %s%s` says how to send it again", m.GetId(), flags))
+	case fate == sealanev1.Fate_FILTERED_OUT:
+		return append(list, fmt.Sprintf("`sealane subscription get %s%s` shows the filter", f.GetSubscription(), flags))
+	case e.GetEntryRemoved():
+	case fate == sealanev1.Fate_SWITCHED_OFF, fate == sealanev1.Fate_CREATED_LATER, fate == sealanev1.Fate_SKIPPED:
+		return append(list, fmt.Sprintf("`sealane subscription seek %s --to %s --reason TEXT%s` sends it, "+
+			"and all later events again", f.GetSubscription(), cli.Time(e.GetPublishedAt()), flags))
+	}
+	return list
 }
 
 // receiverOf also names a push subscription, because a destination may have several, and a seek needs that name.

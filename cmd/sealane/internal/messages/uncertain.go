@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +13,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/failure"
 	"github.com/sealane/sealane/internal/stream"
 )
 
@@ -86,7 +87,7 @@ func uncertainList(a *cli.App) *cobra.Command {
 	return c
 }
 
-// cannotArriveLate is the condition for the verdict not-published. A receiver that is frozen or overloaded still has
+// cannotArriveLate is the condition for the verdict not-delivered. A receiver that is frozen or overloaded still has
 // the request in its socket, and carries it out later.
 const cannotArriveLate = "and the receiver has been responding for a while, so that the request cannot arrive late"
 
@@ -99,16 +100,22 @@ func printUncertainList(a *cli.App, all *sealanev1.ListUncertainAttemptsResponse
 			if i > 0 {
 				fmt.Fprintln(a.Out)
 			}
-			printUncertain(a.Out, u)
+			printUncertain(a, u)
 		}
 	} else {
-		t.Add("UNKNOWN SINCE", "DESTINATION", "CAUSE", "MESSAGE", "GEN", "ATTEMPT", "RECEIVER SAYS", "BY ITSELF")
+		t.Add("UNKNOWN SINCE", "DESTINATION", "CAUSE", "MESSAGE", "GEN", "ATTEMPT", "RECEIVER SAYS", "NEXT")
 		for _, u := range rows {
 			t.Add(cli.Duration(u.GetAge().AsDuration())+" ago", u.GetDestination(), cmp.Or(u.GetCause(), "-"),
 				u.GetMessageId(), cli.Number(u.GetGeneration()), cli.Number(u.GetAttempt()),
 				probeSummary(u.GetLastProbe()), automaticNextStep(u))
 		}
 		addKeyColumn(t, rows)
+		if !a.Verbose {
+			t.Omit("GEN")
+		}
+		if !slices.ContainsFunc(rows, func(u *sealanev1.UncertainAttempt) bool { return u.GetLastProbe() != nil }) {
+			t.Omit("RECEIVER SAYS")
+		}
 	}
 	a.PrintRows(t, len(rows), "nothing is uncertain", all.GetNextPageToken())
 	if len(rows) == 0 {
@@ -119,10 +126,10 @@ func printUncertainList(a *cli.App, all *sealanev1.ListUncertainAttemptsResponse
 	}
 	id, attempt, addr := rows[0].GetMessageId(), rows[0].GetAttempt(), a.AddrFlag()
 	fmt.Fprintf(a.Err, "next: look for %s at the receiver. If it is there:\n", receiverKey(id, rows[0]))
-	fmt.Fprintf(a.Err, "  sealane uncertain resolve %s --attempt %d --verdict published --reason \"...\"%s\n", id,
+	fmt.Fprintf(a.Err, "  sealane uncertain resolve %s --attempt %d --verdict delivered --reason \"...\"%s\n", id,
 		attempt, addr)
 	fmt.Fprintf(a.Err, "if it is not, %s:\n", cannotArriveLate)
-	fmt.Fprintf(a.Err, "  sealane uncertain resolve %s --attempt %d --verdict not-published --reason \"...\"%s\n", id,
+	fmt.Fprintf(a.Err, "  sealane uncertain resolve %s --attempt %d --verdict not-delivered --reason \"...\"%s\n", id,
 		attempt, addr)
 	if !full {
 		fmt.Fprintf(a.Err,
@@ -195,7 +202,7 @@ func automaticNextStep(u *sealanev1.UncertainAttempt) string {
 	case u.GetNextAttemptAt() != nil:
 		return "sent again " + cli.Time(u.GetNextAttemptAt())
 	case u.GetLastProbe() == nil:
-		return "nothing"
+		return "waits for you"
 	case u.GetLastProbe().GetNextAt() == nil:
 		return "being asked now"
 	case u.GetLastProbe().GetAskedAt() == nil:
@@ -205,17 +212,18 @@ func automaticNextStep(u *sealanev1.UncertainAttempt) string {
 }
 
 // printUncertain prints one attempt in full: its age and cause, what is known, and the effect of each verdict.
-func printUncertain(w io.Writer, u *sealanev1.UncertainAttempt) {
-	line := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
-	line("%s generation %d attempt %d to %s", u.GetMessageId(), u.GetGeneration(), u.GetAttempt(), u.GetDestination())
+func printUncertain(a *cli.App, u *sealanev1.UncertainAttempt) {
+	line := func(format string, args ...any) { fmt.Fprintf(a.Out, format+"\n", args...) }
+	line("%s%s attempt %d to %s", u.GetMessageId(), a.Verbose.Detail(" generation %d", u.GetGeneration()),
+		u.GetAttempt(), u.GetDestination())
 	line("  age     %s, since %s", cli.Duration(u.GetAge().AsDuration()), cli.Time(u.GetSince()))
-	line("  cause   %s; its message is %s", cmp.Or(u.GetCause(), "-"), u.GetGenerationState())
+	line("  cause   %s; its message is %s", cmp.Or(failure.Text(u.GetCause()), "-"), u.GetGenerationState())
 	line("  at the receiver look for %s", receiverKey(u.GetMessageId(), u))
 	if name := u.GetLedger().GetConsumer(); name != "" {
-		line("  lease   was held by consumer %s", cli.Printable(name))
+		line("  lease   of consumer %s", cli.Printable(name))
 	}
 	if k := u.GetHoldsOrderingKey(); k != "" {
-		line("  holds   everything behind it under ordering key %s", cli.Printable(k))
+		line("  blocks  everything behind it under ordering key %s", cli.Printable(k))
 	}
 	if n := u.GetNextAttemptAt(); n != nil {
 		line("  next    its policy sends it again %s", cli.Time(n))
@@ -235,7 +243,7 @@ func printUncertain(w io.Writer, u *sealanev1.UncertainAttempt) {
 	for i, k := range u.GetKnown() {
 		line("  %-7s %s", cli.FirstLabel(i, "known"), cli.Printable(k))
 	}
-	printResponse(line, u.GetLedger().GetOutcome().GetEvidence())
+	printResponse(line, u.GetLedger().GetOutcome().GetEvidence(), a.Verbose)
 	for i, s := range u.GetActions() {
 		line("  %-7s %s", cli.FirstLabel(i, "may do"), actionText(s))
 	}
@@ -257,11 +265,13 @@ func actionText(s *sealanev1.SafeAction) string {
 	return text + cli.Prefixed("; ", cli.Printable(s.GetExplanation()))
 }
 
-// verdicts maps the values of --verdict to the API's verdicts.
+// verdicts maps the values of --verdict to the API's verdicts. The first word for a verdict is the one that is printed.
 var verdicts = []struct {
 	word    string
 	verdict sealanev1.ResolveVerdict_Value
 }{
+	{"delivered", sealanev1.ResolveVerdict_PUBLISHED},
+	{"not-delivered", sealanev1.ResolveVerdict_NOT_PUBLISHED},
 	{"published", sealanev1.ResolveVerdict_PUBLISHED},
 	{"not-published", sealanev1.ResolveVerdict_NOT_PUBLISHED},
 	{"retry", sealanev1.ResolveVerdict_RETRY},

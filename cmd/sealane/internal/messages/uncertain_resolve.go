@@ -18,10 +18,12 @@ import (
 const resolveHelp = `Resolves an attempt whose outcome is unknown. Check at the receiver first, then give one of these
 verdicts:
 
-  published      the receiver has it: the message counts as delivered
-  not-published  the receiver does not have it: the retry policy continues as after a failure
+  delivered      the receiver has it: the message counts as delivered
+  not-delivered  the receiver does not have it: the retry policy continues as after a failure
   retry          send it again, and accept that the receiver may get it twice
   dead-letter    give up: it becomes a dead letter that is marked as possibly delivered
+
+The API's words for the first two, published and not-published, work too.
 
 To resolve many attempts at once, give --destination, --error-class, --min-age or --all instead of a
 message ID. Preview with --dry-run. With --operation-id the command is safe to repeat; for one message it
@@ -74,7 +76,7 @@ func uncertainResolve(a *cli.App) *cobra.Command {
 	f := c.Flags()
 	f.Uint32Var(&d.attempt, "attempt", 0, "the attempt; may be left out where only one is unknown")
 	f.Uint32Var(&d.generation, "generation", 0, "the generation; may be left out where only one has an unknown attempt")
-	f.StringVar(&d.verdict, "verdict", "", "published, not-published, retry or dead-letter; required")
+	f.StringVar(&d.verdict, "verdict", "", "delivered, not-delivered, retry or dead-letter; required")
 	f.StringVar(&d.evidence, "evidence", "",
 		"what you found at the receiver, to record with the verdict; up to 256 bytes")
 	f.BoolVar(&d.dryRun, "dry-run", false, "show what would happen, and change nothing")
@@ -94,7 +96,7 @@ func (d *resolution) choose() error {
 			return nil
 		}
 	}
-	return cli.Usagef("verdict is %q, want published, not-published, retry or dead-letter", d.verdict)
+	return cli.Usagef("verdict is %q, want delivered, not-delivered, retry or dead-letter", d.verdict)
 }
 
 func (d *resolution) check() error {
@@ -153,7 +155,7 @@ func planResolve(a *cli.App, u *sealanev1.UncertainAttempt, v sealanev1.ResolveV
 	if a.JSON() {
 		return a.PrintJSON(u)
 	}
-	printUncertain(a.Out, u)
+	printUncertain(a, u)
 	for _, s := range u.GetActions() {
 		if s.GetVerdict() == v {
 			_, err := fmt.Fprintf(a.Out, "\nWould do (nothing was changed): %s\n", actionText(s))

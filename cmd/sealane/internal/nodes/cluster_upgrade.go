@@ -20,7 +20,7 @@ func clusterUpgrade(a *cli.App) *cobra.Command {
 upgrades itself. Every node must be reachable and run a binary that supports the version.
 
 This cannot be undone: afterwards older binaries refuse the data directories and new backups.`
-	return operations.NewCommand(a, "upgrade", "Finish an upgrade that is held by --hold-upgrade", long, nil,
+	return operations.NewCommand(a, "upgrade", "Finish an upgrade that --hold-upgrade has put off", long, nil,
 		func(cmd *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
 			req.Parameters = &sealanev1.CreateOperationRequest_UpgradeCluster{
 				UpgradeCluster: &sealanev1.UpgradeCluster{},

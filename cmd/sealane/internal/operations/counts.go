@@ -11,6 +11,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/failure"
 )
 
 // wording has the noun for the items that a kind of operation counts, and the verb for what it does to each.
@@ -142,7 +143,7 @@ func printCounts(a *cli.App, op *sealanev1.Operation) {
 		printLeftBySweep(a, op)
 	}
 	if isDryRun(op) {
-		printSample(w, op)
+		printSample(a, op)
 	}
 }
 
@@ -177,18 +178,13 @@ func printLeftBySweep(a *cli.App, op *sealanev1.Operation) {
 // printDetails prints the labelled lines below an operation's counts.
 func printDetails(a *cli.App, op *sealanev1.Operation) {
 	w, p := a.Out, op.GetProgress()
-	reasons := func(title string, of func(*sealanev1.OperationTarget) []*sealanev1.OperationCount) {
-		for i, c := range counts(op, of) {
-			fmt.Fprintf(w, "  %-8s %d %s\n", cli.FirstLabel(i, title), c.GetCount(), c.GetReason())
-		}
+	for i, c := range counts(op, (*sealanev1.OperationTarget).GetMatchedReasons) {
+		fmt.Fprintf(w, "  %-8s %d: %s\n", cli.FirstLabel(i, "of them"), c.GetCount(),
+			cmp.Or(failure.Reason(c.GetReason()), c.GetReason()))
 	}
-	tense := "were"
-	// Other kinds of operation list why the messages had ended, which is in the past even for a dry run.
-	if isDryRun(op) && op.GetErase() != nil {
-		tense = "would be"
+	for i, c := range counts(op, (*sealanev1.OperationTarget).GetRefusals) {
+		fmt.Fprintf(w, "  %-8s %d %s\n", cli.FirstLabel(i, "left"), c.GetCount(), c.GetReason())
 	}
-	reasons(tense, (*sealanev1.OperationTarget).GetMatchedReasons)
-	reasons("left", (*sealanev1.OperationTarget).GetRefusals)
 	// The advice for a rejected operation is printed with its error.
 	if op.GetState() != sealanev1.OperationState_REJECTED {
 		for i, try := range adviceForRefusals(op) {
@@ -238,13 +234,13 @@ func adviceForRefusals(op *sealanev1.Operation) (list []string) {
 	return list
 }
 
-func printSample(w io.Writer, op *sealanev1.Operation) {
+func printSample(a *cli.App, op *sealanev1.Operation) {
 	row := 0
 	for _, t := range op.GetTargets() {
 		for _, s := range t.GetSample() {
 			if row < maxSample && s.GetMessageId() != "" {
-				fmt.Fprintf(w, "  %-8s %s generation %d%s\n", cli.FirstLabel(row, "sample"), s.GetMessageId(),
-					s.GetGeneration(), cli.Prefixed(": ", s.GetRefused()))
+				fmt.Fprintf(a.Out, "  %-8s %s%s%s\n", cli.FirstLabel(row, "sample"), s.GetMessageId(),
+					a.Verbose.Detail(" generation %d", s.GetGeneration()), cli.Prefixed(": ", s.GetRefused()))
 				row++
 			}
 		}

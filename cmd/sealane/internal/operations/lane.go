@@ -16,6 +16,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/failure"
 )
 
 func laneCommand(a *cli.App) *cobra.Command {
@@ -104,6 +105,14 @@ func slotOf(l *sealanev1.Lane) string {
 		return "exports"
 	}
 	return cli.Number(l.GetSlot())
+}
+
+// omitOnlySlot removes a table's column of slots, unless it tells some of the lanes apart.
+func omitOnlySlot(a *cli.App, t *cli.Table, lanes []*sealanev1.Lane) {
+	isFurther := func(l *sealanev1.Lane) bool { return l.GetSlot() > 0 || l.GetExports() }
+	if !bool(a.Verbose) && !slices.ContainsFunc(lanes, isFurther) {
+		t.Omit("SLOT")
+	}
 }
 
 func readiness(r sealanev1.Readiness_Value) string {
@@ -324,6 +333,9 @@ func printCircuit(line func(string, ...any), c *sealanev1.Circuit, maxInFlight u
 			label = "earlier"
 		}
 		line("    %s  %s%s", label, c.GetLastErrorClass(), cli.Prefixed(": ", cli.Printable(c.GetLastErrorDetail())))
+		if advice := failure.Advice(c.GetLastErrorClass()); advice != "" && label == "trouble" {
+			line("    try      %s", advice)
+		}
 	}
 }
 

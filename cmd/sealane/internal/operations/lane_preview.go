@@ -42,7 +42,12 @@ func PlanGate(ctx context.Context, a *cli.App, c *client.Client, verb, destinati
 		}
 		fmt.Fprintf(a.Out, "Would %s (nothing was changed):\n", verb)
 	}
-	a.PrintRows(laneTable(rows), len(rows), "", "")
+	t := laneTable(rows)
+	if !a.Verbose {
+		t.Omit("SHARD", "GATE", "READINESS", "CIRCUIT", "SENDING")
+	}
+	omitOnlySlot(a, t, rows)
+	a.PrintRows(t, len(rows), "", "")
 	return nil
 }
 

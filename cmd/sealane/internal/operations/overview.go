@@ -11,8 +11,8 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
-const overviewHelp = `Shows the namespace's message counts and its troubled lanes: those that are paused, disabled, closed, blocked or
-failing, the largest backlog first. --all-namespaces shows the troubled lanes of every namespace, and needs the role
+const overviewHelp = `Shows the namespace's message counts, and its destinations that are paused, disabled, closed,
+blocked or failing, the largest backlog first. --all-namespaces shows those of every namespace, and needs the role
 platform.`
 
 func overviewCommand(a *cli.App) *cobra.Command {
@@ -39,8 +39,8 @@ func overviewCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&req.AllNamespaces, "all-namespaces", false, "list the troubled lanes of every namespace")
-	c.Flags().Int32Var(&req.MaxTroubledLanes, "limit", cli.DefaultLimit, "maximum number of lanes, 1 to 500")
+	c.Flags().BoolVar(&req.AllNamespaces, "all-namespaces", false, "list the troubled destinations of every namespace")
+	c.Flags().Int32Var(&req.MaxTroubledLanes, "limit", cli.DefaultLimit, "maximum number of rows, 1 to 500")
 	a.ClientFlags(c)
 	return c
 }
@@ -51,18 +51,23 @@ func printOverview(a *cli.App, o *sealanev1.GetOverviewResponse) {
 			n.GetPending(), n.GetInFlight(), n.GetUncertain(), n.GetDelivered(), n.GetDeadLetters(), n.GetExpired())
 	}
 	t := &cli.Table{}
-	t.Add("NAMESPACE", "DESTINATION", "SLOT", "SENDING", "PENDING", "OLDEST DUE", "WHY")
-	for _, l := range o.GetTroubledLanes() {
+	t.Add("NAMESPACE", "DESTINATION", "SLOT", "STATE", "PENDING", "OLDEST DUE", "WHY")
+	lanes := o.GetTroubledLanes()
+	for _, l := range lanes {
 		why := l.GetHoldExplanation()
 		if l.GetBehindUncertain() > 0 {
 			why = heldKeysText(l)
 		}
-		t.Add(l.GetNamespace(), l.GetDestination(), slotOf(l), l.GetHold().String(), cli.Number(l.GetPending()),
-			cli.Time(l.GetOldestDueAt()), cli.Printable(why))
+		t.Add(l.GetNamespace(), l.GetDestination(), slotOf(l), cli.LaneState(l)+a.Verbose.Detail(" (%s)", l.GetHold()),
+			cli.Number(l.GetPending()), cli.Time(l.GetOldestDueAt()), why)
 	}
-	a.PrintRows(t, len(o.GetTroubledLanes()), "no troubled lanes", "")
+	omitOnlySlot(a, t, lanes)
+	a.PrintRows(t, len(lanes), "no destination is paused, blocked or failing", "")
 	if o.GetTroubledLanesCapped() {
-		fmt.Fprintln(a.Err, "there may be more troubled lanes than these")
+		fmt.Fprintln(a.Err, "more destinations may be in trouble than these")
+	}
+	if o.GetTotals().GetUncertain() > 0 {
+		fmt.Fprintln(a.Err, a.Advice("`sealane uncertain list` shows the messages that got no definite answer"))
 	}
 	if shards := o.GetUnreadableShards(); len(shards) > 0 {
 		a.Warnf("shards %v cannot be read, and are left out", shards)

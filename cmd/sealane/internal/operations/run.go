@@ -48,8 +48,8 @@ func Run(
 	if a.JSON() {
 		return a.PrintJSON(op)
 	}
-	_, err = fmt.Fprintf(a.Out, "%s%s (operation %s %s)\n", done+missedText(op), where(op), op.GetOperationId(),
-		op.GetState())
+	_, err = fmt.Fprintf(a.Out, "%s%s (operation %s %s)\n", done+missedText(op), a.Verbose.Detail("%s", where(op)),
+		op.GetOperationId(), op.GetState())
 	return err
 }
 

@@ -100,7 +100,7 @@ func printStream(a *cli.App, s *sealanev1.Stream) error {
 	fmt.Fprintf(a.Out, "# entries %s, bytes %s, dropped unread %s\n",
 		cli.Optional(s.Length), cli.Optional(s.Bytes), cli.Optional(s.DroppedUnread))
 	t := &cli.Table{}
-	t.Add("PARTITION", "SHARD", "FIRST", "HEAD", "BYTES", "KEEPS", "HELD BY")
+	t.Add("PARTITION", "SHARD", "FIRST", "HEAD", "BYTES", "KEEPS", "KEPT FOR")
 	for _, p := range s.GetPartitionStatus() {
 		t.Add(cli.Number(p.GetPartition()), cli.Number(p.GetShard()), cli.Number(p.GetFirst()), cli.Number(p.GetHead()),
 			cli.Number(p.GetBytes()), keeps(p.GetRetentionMaxlen(), s.GetRetentionMaxAge().AsDuration()),

@@ -70,7 +70,7 @@ func printPublished(a *cli.App, p client.Published) error {
 	if p.Deduplicated {
 		note = " (this key had been accepted before: no second entry was made)"
 	}
-	_, err := fmt.Fprintf(a.Out, "%s published at %s%s%s\n", p.EntryID, p.Position,
+	_, err := fmt.Fprintf(a.Out, "%s published%s%s%s\n", p.EntryID, a.Verbose.Detail(" at %s", p.Position),
 		cli.Prefixed(" as ", p.EventID), note)
 	return err
 }

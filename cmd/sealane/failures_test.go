@@ -1,0 +1,70 @@
+package main
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/sealane/sealane/internal/testwait"
+)
+
+// engineTerms matches what only --verbose may print.
+var engineTerms = regexp.MustCompile(`(?i:generation|circuit|budget|\bslot\b|shard|by rule|not.published)|POS|NOTHING_DUE|LANE_|HTTP_`)
+
+// says repeats a command until its output has all the texts, and then checks that it has no term of the engine.
+func (s *scene) says(t *testing.T, line string, texts ...string) {
+	t.Helper()
+	var out string
+	testwait.NoError(t, line, func() error {
+		out = s.run(t, line)
+		for _, text := range texts {
+			if !strings.Contains(out, text) {
+				return fmt.Errorf("%q is missing from\n%s", text, out)
+			}
+		}
+		return nil
+	})
+	if term := engineTerms.FindString(out); term != "" {
+		t.Errorf("%s prints %q:\n%s", line, term, out)
+	}
+}
+
+// The default output says what has happened to an event, and what to do.
+func TestCommonFailuresAreExplained(t *testing.T) {
+	skipIfShort(t)
+	s := newScene(t)
+	s.says(t, "stream apply events", "applied")
+	for name, http := range map[string]string{
+		"refusing": "url: http://SINK/status/401", "down": "url: http://DEAD/hooks", "slow": "url: http://SINK/hang, timeout: 50ms",
+		"choosy": "url: http://SINK/ok", "paused": "url: http://SINK/ok",
+	} {
+		types := "invoice.*"
+		if name == "choosy" {
+			types = "user.*"
+		}
+		s.stdin = s.real(fmt.Sprintf("{name: %s, profile: none, http: {%s}, subscribe: {stream: events, event_types: [%s]}}",
+			name, http, types))
+		s.says(t, "destination apply -f -", "retries last about 2 days")
+	}
+	s.says(t, "lane pause paused --reason maintenance", "paused")
+	s.says(t, "stream publish events --event-type invoice.paid --idempotency-key k --payload x", "published as evt_1")
+
+	for name, texts := range map[string][]string{
+		"refusing": {"the receiver answered 401", "signing secret"},
+		"down":     {"the receiver refused the connection", "check that the receiver runs"},
+		"slow":     {"the receiver did not answer in time", "raise the timeout"},
+		"paused":   {"paused by local", "`sealane lane resume paused"},
+	} {
+		s.says(t, "trace k --destination "+name, texts...)
+		s.says(t, fmt.Sprint("message get msg_", len(s.ids)), texts...)
+		if name == "slow" {
+			s.says(t, fmt.Sprint("message watch --for 3s msg_", len(s.ids)), "UNCERTAIN", "until an operator", "--verdict delivered")
+		}
+	}
+	s.says(t, "trace k --destination choosy", "invoice.paid", "left out by the filter: user.*")
+	s.says(t, "overview", "refusing  failing", "answered 401", "down  failing", "refused the connection", "paused  paused")
+	s.says(t, "destination status", "failing", "paused")
+	s.says(t, "message list", "the receiver answered 401", "the receiver did not answer in time")
+	s.says(t, "uncertain list", "waits for you")
+}
