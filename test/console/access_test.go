@@ -38,7 +38,7 @@ func TestReaderCannotAct(t *testing.T) {
 	u.rows(2)
 	u.isNotOffered("Replay all", "Purge all")
 	u.open("messages/" + dead)
-	u.sees("Status 422")
+	u.sees("answered with status 422")
 	u.isNotOffered("Replay", "Purge")
 	u.open("destinations/paused")
 	u.sees("maintenance")

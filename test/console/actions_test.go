@@ -50,7 +50,7 @@ func TestReadOnlyLinkHasChartsAndNoActions(t *testing.T) {
 	reader := testnode.OnSockets(t).Client(n.server.GRPCAddr(), options)
 	u := n.browse(must(reader.Portal().CreatePortalLink(t.Context(), &sealanev1.CreatePortalLinkRequest{})).Url)
 	u.click(n.receiver.URL + "/billing")
-	u.seesSoon("Active", "Success rate 100%")
+	u.seesSoon("Active", "delivered (100%)")
 	u.step("leadsWith")
 }
 

@@ -157,7 +157,7 @@ func TestPortalSwitchesADisabledEndpointOffAndOn(t *testing.T) {
 	u.click(n.receiver.URL + "/busy")
 	u.sees("Newer events are kept")
 	u.click("Switch off")
-	u.sees("10 held events will be skipped")
+	u.sees("10 queued events will be skipped")
 	u.checkPortal("switch-dialog")
 	u.click("Switch off")
 	u.click("Switch on")

@@ -37,7 +37,7 @@ func TestCreateASignedDestination(t *testing.T) {
 	u.click("Send a test message")
 	u.fill("Payload", "grüße")
 	u.click("Send")
-	u.sees("Status 200", "grüße")
+	u.sees("answered with status 200", "grüße")
 	if got := n.record.Last(); string(got.Body) != "grüße" || verifier.Verify(got.Body, got.Header) != nil {
 		t.Errorf("the secret that was shown does not verify %q with %v", got.Body, got.Header)
 	}
@@ -51,13 +51,13 @@ func TestRepinAfterCorrectingAURL(t *testing.T) {
 		"retry": {"initial_backoff": "3600s", "max_backoff": "3600s", "jitter": "none"}}}`, n.receiver.URL)))
 	id := n.submit("hook", "", "")
 	u := n.signIn("admin", "destinations/hook")
-	u.sees("The target is failing", "The next message is due")
+	u.sees("The receiver answered with status", "The next message is due")
 	u.isNotOffered("Move to the current target")
 	u.click("Edit")
 	u.fill("URL", n.receiver.URL)
 	u.click("Save")
 	u.click("Done") // the warning that a message stays behind
-	u.sees("An earlier target is failing", "Circuit open")
+	u.sees("At an earlier address", "Failing")
 	u.click("Move to the current target")
 	u.sees("1 message would be moved")
 	u.confirm("Move", "wrong URL")

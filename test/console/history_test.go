@@ -107,7 +107,7 @@ func (c *chartedCompany) openPage(t *testing.T, page, zone string) *tab {
 	return u
 }
 
-// bar is an expression for a bar of the success rate, counted back from the newest.
+// bar is an expression for a bar of the tries, counted back from the newest.
 func bar(back int) string {
 	return fmt.Sprintf(`document.querySelector(".bars > :nth-last-child(%d)")`, back+1)
 }
@@ -116,7 +116,7 @@ func TestCharts(t *testing.T) {
 	c := startChartedCompany(t)
 	t.Run("before the upgrade", func(t *testing.T) {
 		u := c.openPage(t, "console", "UTC")
-		u.sees("Success rate Not recorded", "uncounted")
+		u.sees("Tries Not recorded", "uncounted")
 		u.checkLayout("charts-not-upgraded")
 	})
 	c.skipHours(1)
@@ -136,9 +136,9 @@ func TestCharts(t *testing.T) {
 	for _, page := range []string{"console", "portal"} {
 		t.Run(page, func(t *testing.T) {
 			u := c.openPage(t, page, "Asia/Kolkata")
-			u.sees("Success rate 83.3%", "Mean response time 500 ms", "Median up to 250 ms", "95th percentile up to 2.5 s")
+			u.sees("delivered (83.3%), 1 failed", "Tries 6", "Mean response time 500 ms", "Median up to 250 ms", "95th percentile up to 2.5 s")
 			for back, end := range map[int]string{
-				1: "75%, Succeeded 3, Failed 1", 2: "No attempts", 6: "Partly recorded", 7: "Not recorded",
+				1: "4, Succeeded 3, Failed 1", 2: "None", 6: "Partly recorded", 7: "Not recorded",
 			} {
 				u.until(fmt.Sprintf(`%s.ariaLabel.endsWith(%q)`, bar(back), end))
 			}
@@ -148,7 +148,7 @@ func TestCharts(t *testing.T) {
 			}
 			chooseBars(u, page)
 			u.click("Week")
-			u.sees("Attempts of the last 7 days", "Success rate 83.3%")
+			u.sees("In the last 7 days", "delivered (83.3%)")
 			u.until(`/(12|6):30.*(12|6):30/.test(` + bar(1) + `.ariaLabel)`)
 			u.open(evaluate[string](u, `location.hash.slice(2)`) + "&from=x&to=y")
 			u.sees("invoice.paid", "invoice.overdue")
@@ -166,7 +166,7 @@ func chooseBars(u *tab, page string) {
 
 	u.press(kb.ArrowLeft + kb.Enter)
 	u.rows(4)
-	u.sees("Success rate 75%")
+	u.sees("delivered (75%), 1 failed")
 	u.checkLayout("charts-" + page)
 	u.click("Only unsuccessful attempts")
 	u.rows(1)
@@ -175,9 +175,9 @@ func chooseBars(u *tab, page string) {
 	// Retention has removed this hour's message.
 	removed := evaluate[string](u, `document.activeElement.blur(); `+bar(5)+`.ariaLabel`)
 	u.click(removed)
-	u.sees("Success rate 100%", "with such an attempt is kept")
+	u.sees("delivered (100%)", "with such an attempt is kept")
 	u.click(removed)
-	u.sees("Success rate 83.3%")
+	u.sees("delivered (83.3%)")
 }
 
 // moveTo changes the URL of billing.
@@ -220,10 +220,10 @@ func TestChartsOfRefusedConnections(t *testing.T) {
 	for _, page := range []string{"console", "portal"} {
 		t.Run(page, func(t *testing.T) {
 			u := c.openPage(t, page, "UTC")
-			u.until(`/: 0%, Failed connections \d+$/.test(` + bar(1) + `?.ariaLabel)`)
-			u.until(bar(1) + `.querySelector(".unreached").style.height === "100%"`)
+			u.until(`/: (\d+), Failed connections \1$/.test(` + bar(1) + `?.ariaLabel)`)
+			u.until(bar(1) + `.querySelector(".unreached").offsetHeight > 0`)
 			u.click(evaluate[string](u, bar(1)+".ariaLabel"))
-			u.sees("Success rate 0%", "waited without an attempt")
+			u.sees("was delivered", "waited without an attempt")
 			u.rows(1)
 			u.seesRow("invoice.overdue", "Delivered")
 			u.checkLayout("refused-" + page)
@@ -231,7 +231,7 @@ func TestChartsOfRefusedConnections(t *testing.T) {
 			// The outage began in this hour, after one success.
 			u.click(evaluate[string](u, bar(2)+".ariaLabel"))
 			failures := evaluate[int](u, `Number(`+bar(2)+`.ariaLabel.match(/Failed connections (\d+)/)[1])`)
-			u.sees(fmt.Sprintf("Success rate %g%%", float64(1000/(1+failures))/10), "prompt.before")
+			u.sees(fmt.Sprint("Tries ", 1+failures), "prompt.before")
 			u.click("Only unsuccessful attempts")
 			u.sees("There were none in this period", "waited without an attempt")
 			u.click("Waited")
@@ -239,6 +239,27 @@ func TestChartsOfRefusedConnections(t *testing.T) {
 			u.seesRow("invoice.overdue")
 		})
 	}
+}
+
+// A few failed connections can stand for many lost events.
+func TestChartCountsExpiredEvents(t *testing.T) {
+	c := startChartedCompany(t)
+	c.upgrade(24 * time.Hour)
+	c.skipHours(1)
+	const half = 10
+	for range half {
+		c.send("invoice.paid", http.StatusOK, 0)
+	}
+	c.do(func(t *testnode.T) {
+		must(c.customer.Destinations().ApplyDestination(t.Context(), parse(&sealanev1.ApplyDestinationRequest{},
+			`{"destination": {"name": "billing", "subscribe": {"stream": "events"}, "http": {"url": %q},
+			"retry": {"preset": "standard", "lifetime": "5s"}}}`, "http://"+t.FreeAddress())))
+	})
+	for range half {
+		c.publish("invoice.overdue", "")
+	}
+	c.skip(time.Minute)
+	c.openPage(t, "portal", "UTC").sees("10 events delivered (50%), 10 expired")
 }
 
 // TestChartsOfAWeek makes the manual's pictures. The week has an upgrade, idle hours, an outage and a slow receiver.
@@ -272,10 +293,10 @@ func TestChartsOfAWeek(t *testing.T) {
 	}
 	for _, page := range []string{"console", "portal"} {
 		u := c.openPage(t, page, "UTC")
-		u.sees("Attempts of the last 24 hours", "invoice.paid")
+		u.sees("In the last 24 hours", "invoice.paid")
 		u.checkLayout(page + "-day")
 		u.click("Week")
-		u.sees("Attempts of the last 7 days", "Not recorded")
+		u.sees("In the last 7 days", "Not recorded")
 		u.checkLayout(page + "-week")
 		u.savePictures(page+"-manual", chromedp.CaptureScreenshot())
 		u.click(evaluate[string](u, bar(13)+".ariaLabel"))

@@ -35,7 +35,7 @@ func TestReplay(t *testing.T) {
 	n.await("DELIVERED", ids...)
 	n.await("DEAD_LETTERED", other...)
 	u.open("messages/" + ids[1])
-	u.sees("Generation 2", "Status 200", "Generation 1", "Status 422")
+	u.sees("Delivery 2", "Attempt 1: delivered", "status 200", "Delivery 1", "Attempt 1: not delivered", "status 422")
 
 	u = n.signIn("admin", "dead-letters?destination=refusing")
 	u.click("Purge all")

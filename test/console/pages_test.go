@@ -176,7 +176,7 @@ func TestKeyboardAndTheme(t *testing.T) {
 	u.press("jx")
 	u.sees("Replay 1 selected")
 	u.press(kb.Enter)
-	u.sees("Generation 1")
+	u.sees("For version 1 of the destination")
 	u.press("?")
 	u.sees("Next row")
 	u.press(kb.Escape)

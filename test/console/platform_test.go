@@ -222,7 +222,7 @@ func (u *tab) changeURL(url string) {
 	u.click("Edit")
 	u.fill("URL", url)
 	u.click("Save")
-	u.sees(url, "Success rate")
+	u.sees(url, "Mean response time")
 }
 
 func (c *company) failAndCorrect(u *tab) {

@@ -184,7 +184,7 @@ func operateEndpoint(n *node, u *tab) {
 	u.click("Save")
 	u.sees("Someone else has changed this endpoint")
 	u.click("Cancel")
-	u.sees(markup, "Success rate")
+	u.sees(markup, "Mean response time")
 	u.click("Delete")
 	u.sees("cannot be undone")
 	u.click("Delete")

@@ -79,7 +79,7 @@ func (c *staff) workingDay() {
 
 	// A new tab and another namespace need no answer.
 	u = c.visit("messages/" + id)
-	u.sees("Payloads are hidden from you", "Status 422")
+	u.sees("Payloads are hidden from you", "answered with status 422")
 	u.until(`!user.sees("12345678901234567891") && !user.sees("bold")`)
 	u.checkLayout("hidden-payload")
 	other := c.browse(c.console + "?namespace=acme#/customer")

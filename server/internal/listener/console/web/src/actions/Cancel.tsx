@@ -59,7 +59,7 @@ function CancelDialog({ destination, subscription }: Props) {
       </label>
       {period}
       {destination && <CheckField label="Only those scheduled for later" value={scheduled} onValue={setScheduled} />}
-      {destination && <CheckField label="Include events that are held in a stream" value={held} onValue={setHeld} />}
+      {destination && <CheckField label="Include events that wait in a stream" value={held} onValue={setHeld} />}
       <p>A message that may have been sent is left as it is. Cancelling cannot be undone.</p>
     </OperationDialog>
   );

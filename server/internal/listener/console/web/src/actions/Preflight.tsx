@@ -21,7 +21,7 @@ const questions: Question[][] = [
   [{ id: "WITHIN_POLICY", text: "Is it within its policy and lifetime?", risky: "NO" }],
   [{ id: "LANE_READY", text: "Is the destination ready?", risky: "NO" }],
   [
-    { id: "MAKES_NEW_GENERATION", text: "Does it make a new generation?" },
+    { id: "MAKES_NEW_GENERATION", text: "Does it start a new delivery?" },
     { id: "DUPLICATE_POSSIBLE", text: "Can a duplicate result?", risky: "YES" },
   ],
   [{ id: "REGISTERED_AND_AUDITED", text: "Is it registered and audited?", risky: "NO" }],

@@ -20,7 +20,7 @@ export function progressText(operation: Operation) {
   const { applied, held_cancelled, skipped, failed } = operation.progress ?? {};
   const parts = {
     [appliedLabel(operation)]: applied,
-    "held in a stream and included": held_cancelled,
+    "waiting in a stream and included": held_cancelled,
     skipped,
     refused: failed,
   };
@@ -52,7 +52,7 @@ export function Refusals({ operation }: { operation: Operation }) {
           {count(total(reason))} left out: {refusalText(reason)}
         </small>
       ))}
-      {held > 0 && <small>{count(held)} left out: held in a stream</small>}
+      {held > 0 && <small>{count(held)} left out: waiting in a stream</small>}
     </>
   );
 }

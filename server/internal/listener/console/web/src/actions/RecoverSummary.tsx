@@ -31,7 +31,7 @@ export function RecoverSummary({ result, noun, verb }: { result: RecoverResult; 
   return (
     <Notice tone="info">
       <strong>{plural(total, noun)}</strong> {verb}.{total > 0 && <small>Among them: {listed(sent)}</small>}
-      {Number(result.unrelayed) > 0 && <small>Up to {count(result.unrelayed)} more that were held back follow.</small>}
+      {Number(result.unrelayed) > 0 && <small>Up to {count(result.unrelayed)} more that waited follow.</small>}
       {leftOut && <small>Left out: {leftOut}</small>}
       {result.paused && <small>It is paused, so nothing is sent until it is resumed.</small>}
       {result.switched_off && <small>It is switched off, so nothing is sent until it is switched on.</small>}

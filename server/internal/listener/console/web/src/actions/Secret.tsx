@@ -1,15 +1,32 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { api, hasReason, request } from "../api/client";
-import type { RotateSecretResponse } from "../api/schema";
+import { useQuery } from "../api/query";
+import type { Destination, RotateSecretResponse } from "../api/schema";
 import { Button, CheckField, SelectField } from "../ui/controls";
 import { closeDialog, Dialog, openLastingDialog } from "../ui/Dialog";
 import { Form, type IdFor } from "../ui/Form";
 import { Notice } from "../ui/states";
 import { Copyable, Time } from "../ui/values";
 
+/** How the receiver checks the signatures of a destination. */
+export function Verification({ of: { verification } }: { of: Destination }) {
+  if (!verification) return null;
+  return (
+    <p>
+      {verification}{" "}
+      {verification.includes("Standard Webhooks") && (
+        <a href="https://www.standardwebhooks.com" target="_blank" rel="noreferrer">
+          Find a library for your language
+        </a>
+      )}
+    </p>
+  );
+}
+
 type SecretProps = {
   title: string;
+  destination: string;
   secret?: string;
   /** The reader can have the secret shown again later. */
   revealable?: boolean;
@@ -17,7 +34,8 @@ type SecretProps = {
 };
 
 /** Shows a secret, if there is one, and whatever else the response said. Open it as a lasting dialog. */
-export function SecretDialog({ title, secret, revealable, children }: SecretProps) {
+export function SecretDialog({ title, destination, secret, revealable, children }: SecretProps) {
+  const { data } = useQuery<Destination>(api(["destinations", destination]), { live: false });
   return (
     <Dialog title={title}>
       {secret && (
@@ -29,6 +47,7 @@ export function SecretDialog({ title, secret, revealable, children }: SecretProp
         </Notice>
       )}
       {children}
+      {data && <Verification of={data} />}
       <div class="buttons">
         <Button look="primary" onClick={closeDialog}>
           Done
@@ -61,7 +80,12 @@ export function RotateDialog({ destination, reason, revealable, children }: Prop
       throw new Error("The secret from before the last rotation still signs. Rotating again would stop it.");
     });
     openLastingDialog(
-      <SecretDialog title="The secret was rotated" secret={done.generated_secret} revealable={revealable}>
+      <SecretDialog
+        title="The secret was rotated"
+        destination={destination}
+        secret={done.generated_secret}
+        revealable={revealable}
+      >
         {done.previous_secret_expires_at ? (
           <p>
             The old secret also signs until <Time at={done.previous_secret_expires_at} exact />.

@@ -34,7 +34,7 @@ function SwitchDialog({ name, off, subscribes, noun }: Props) {
           <p>
             Nothing is sent until it is switched on again.
             {subscribes &&
-              " New events are skipped, and so are those held back while it was disabled or full; to have them wait instead, pause it."}
+              " New events are skipped, and so are those that queued up while it was disabled or full; to have them wait instead, pause it."}
             {noun === "destination" && " Submits are refused."} What is already waiting keeps waiting, unless it
             expires.
           </p>
@@ -51,12 +51,12 @@ function HeldEvents({ name }: { name: string }) {
   const { operation, error } = useDryRun({ recover: { destination: name, since, ...counting } });
   const held = operation?.progress?.recover?.unrelayed;
   if (held === undefined && error)
-    return <Notice tone="warn">The events that are held back could not be counted.</Notice>;
-  if (held === undefined) return <Notice tone="plain">Counting the events that are held back…</Notice>;
-  if (!Number(held)) return <Notice tone="plain">No events are held back.</Notice>;
+    return <Notice tone="warn">The events that have queued up could not be counted.</Notice>;
+  if (held === undefined) return <Notice tone="plain">Counting the events that have queued up…</Notice>;
+  if (!Number(held)) return <Notice tone="plain">No events have queued up.</Notice>;
   return (
     <Notice tone="warn">
-      <strong>Up to {plural(held, "held event")}</strong> will be skipped. Switching on or recovering does not send
+      <strong>Up to {plural(held, "queued event")}</strong> will be skipped. Switching on or recovering does not send
       skipped events.
     </Notice>
   );

@@ -500,6 +500,7 @@ export type Destination = {
   set_by_platform: string[];
   retry_pace: string;
   external_id: string;
+  verification: string;
 };
 export type DestinationCount = {
   destination: string;

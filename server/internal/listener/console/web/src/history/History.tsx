@@ -11,9 +11,10 @@ import { axisTop, type LegendItem } from "../ui/Chart";
 import { Tabs } from "../ui/filters";
 import { Loaded, Notice } from "../ui/states";
 import { choosePeriod, useChosenPeriod } from "./ChosenBar";
-import { quartersOfDays, type Summary, successRate, summarize } from "./summary";
+import { endingsText, quartersOfDays, type Summary, summarize } from "./summary";
 
 const refreshMs = 15_000;
+const compact = new Intl.NumberFormat("en", { notation: "compact" });
 
 async function loadHours(destination: string, week: boolean) {
   const read = async (params: Params) =>
@@ -25,7 +26,7 @@ async function loadHours(destination: string, week: boolean) {
   return (await read({ since }))?.periods ?? [];
 }
 
-/** A destination's success rate and response time over a day or a week. */
+/** A destination's results and response time over a day or a week. */
 export function History({ destination, noun }: { destination: string; noun: "message" | "event" }) {
   const week = useParams().span === "week";
   const query = useQuery(`${destination} ${week}`, { load: () => loadHours(destination, week), everyMs: refreshMs });
@@ -56,9 +57,9 @@ type Measure = {
   details: (period: Summary) => LegendItem[];
 };
 
-const success: Measure = {
-  figure: successRate,
-  parts: (period) => outcomes.map(({ field, tone }) => ({ tone, value: (100 * period[field]) / period.tries })),
+const results: Measure = {
+  figure: ({ tries }) => count(tries),
+  parts: (period) => outcomes.map(({ field, tone }) => ({ tone, value: period[field] })),
   details: (period) => [
     ...outcomes
       .filter(({ field }) => period[field])
@@ -79,7 +80,7 @@ const responseTime: Measure = {
 
 function figureOf(measure: Measure, period: Summary) {
   if (!period.recorded) return "Not recorded";
-  return period.tries ? measure.figure(period) : "No attempts";
+  return period.tries ? measure.figure(period) : "None";
 }
 
 function labelOf(measure: Measure, period: Summary) {
@@ -120,22 +121,23 @@ function Charts({ hours, week, noun }: { hours: HistoryPeriod[]; week: boolean; 
         period.tries || period.expired ? () => choosePeriod(period === chosenBar ? undefined : period) : undefined,
     })),
   });
-  const unit = shown.attempts ? [{ name: "Attempts:" }] : [];
   const gaps = shown.complete ? [] : [{ name: "Not recorded", look: "unrecorded" }];
   const slowest = Math.max(0.1, ...periods.map(({ meanSeconds }) => meanSeconds));
+  const busiest = Math.max(2, ...periods.map(({ tries }) => tries));
   return (
     <>
+      <h2>{shown.recorded ? endingsText(shown, noun) : "Not recorded"}</h2>
       <small>
-        {shown === whole ? `Attempts of the last ${week ? "7 days" : "24 hours"}.` : periodText(shown.start, shown.end)}
+        {shown === whole ? `In the last ${week ? "7 days" : "24 hours"}.` : periodText(shown.start, shown.end)}
         {shown === whole && whole.tries > 0 && ` Choose a bar to list its ${noun}s.`}
       </small>
       <div class="charts">
         <BarChart
-          title="Success rate"
-          top={100}
-          format={(percent) => `${percent}%`}
-          legend={[...unit, ...success.details(shown), ...gaps]}
-          {...chartOf(success)}
+          title="Tries"
+          top={axisTop(busiest)}
+          format={compact.format}
+          legend={[...results.details(shown), ...gaps]}
+          {...chartOf(results)}
         />
         <BarChart
           title="Mean response time"

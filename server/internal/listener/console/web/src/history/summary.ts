@@ -1,5 +1,5 @@
 import type { HistoryPeriod, OutcomeCounts } from "../api/schema";
-import { duration, sum } from "../lib/format";
+import { count, duration, plural, sum } from "../lib/format";
 
 export type Summary = ReturnType<typeof summarize>;
 
@@ -27,6 +27,8 @@ export function summarize(hours: HistoryPeriod[]) {
     attempts: attempted,
     failedConnections,
     tries: attempted + failedConnections,
+    delivered: sum(counted, (hour) => hour.delivered),
+    deadLettered: sum(counted, (hour) => hour.dead_lettered),
     expired: sum(counted, (hour) => hour.expired),
     meanSeconds: responses && sum(counted, totalSeconds) / responses,
     median: quantile(counted, 0.5),
@@ -45,10 +47,21 @@ function quantile(hours: OutcomeCounts[], share: number) {
   return "";
 }
 
-/** Rounds so that only a period without a failure shows 100%, and only one without a success 0%. */
-export function successRate({ succeeded, tries }: Summary) {
-  const tenths = Math.floor((1000 * succeeded) / tries);
-  return succeeded && !tenths ? "under 0.1%" : `${tenths / 10}%`;
+/**
+ * Says how the messages of a period have ended. It counts messages and not attempts, because one failed connection can
+ * stand for thousands of messages. Only a period without a loss shows 100%, and only one without a delivery 0%.
+ */
+export function endingsText({ delivered, deadLettered, expired }: Summary, noun: string) {
+  const ended = delivered + deadLettered + expired;
+  if (!ended) return `No ${noun} was delivered`;
+  const tenths = Math.floor((1000 * delivered) / ended);
+  const share = delivered && !tenths ? "under 0.1%" : `${tenths / 10}%`;
+  const parts = [
+    `${plural(delivered, noun)} delivered (${share})`,
+    deadLettered && `${count(deadLettered)} failed`,
+    expired && `${count(expired)} expired`,
+  ];
+  return parts.filter(Boolean).join(", ");
 }
 
 /** Groups hours by the quarter of the local day in which they begin, so that a week's bars line up with its days. */

@@ -105,7 +105,7 @@ export function DestinationFields({ isNew, ...form }: Props & { isNew: boolean }
             onDraft={onDraft}
             path="retry.max_attempts"
             label="Attempts"
-            placeholder="12, over two days"
+            placeholder="12, over about 2 days"
           />
           <Input {...form} path="lane.max_in_flight" label="Requests in flight" placeholder="32" />
           <Input {...form} path="lane.rate_per_second" label="Requests per second" placeholder="No limit" />

@@ -31,6 +31,7 @@ function definitionOf({
   target_description,
   retry_span,
   retry_pace,
+  verification,
   rotation_reason,
   set_by_profile,
   switched_off,
@@ -113,7 +114,7 @@ function Editor({ original }: { original?: Destination }) {
 
 function Saved({ saved }: { saved: ApplyDestinationResponse }) {
   return (
-    <SecretDialog title={`Saved ${saved.name}`} secret={saved.generated_secret}>
+    <SecretDialog title={`Saved ${saved.name}`} destination={saved.name} secret={saved.generated_secret}>
       {saved.warnings.map((warning) => (
         <Notice key={warning} tone="warn">
           {warning}

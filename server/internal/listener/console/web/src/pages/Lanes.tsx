@@ -1,6 +1,7 @@
 import { api } from "../api/client";
 import { useQuery } from "../api/query";
 import type { Lane, LaneTarget, ListLanesResponse } from "../api/schema";
+import { failureSentences } from "../lib/failures";
 import { bytes, count, plural, relativeTime, sentence, words } from "../lib/format";
 import { failingTarget, isClusterPaused, targetsInUse, trialTime } from "../lib/lanes";
 import { link } from "../lib/router";
@@ -19,7 +20,8 @@ export function whyWaiting(lane: Lane) {
     return sentence(lane.hold_explanation);
   const at = trialTime(target);
   const trial = at ? ` Next trial ${relativeTime(at)}.` : "";
-  return `${target.current ? "The" : "An earlier"} target is failing: ${circuit.last_error_detail || circuit.last_error_class || circuit.reason}.${trial}`;
+  const failure = failureSentences(circuit.last_error_class) || "It keeps failing.";
+  return `${target.current ? "" : "At an earlier address: "}${failure}${trial}`;
 }
 
 /** Names the lane and its shard only where that tells it from the destination's other lanes. */
@@ -49,7 +51,7 @@ export function LaneCard({ lane, among }: { lane: Lane; among: Lane[] }) {
           "Failing since": lane.failing_since && <Time at={lane.failing_since} exact />,
           Disabled: lane.disabled && <Time at={lane.disabled.at} exact />,
           "Oldest due": lane.oldest_due_at && <Time at={lane.oldest_due_at} />,
-          "Held up": lane.uncertain_head && (
+          "Needs a decision": lane.uncertain_head && (
             <a href={link(["uncertain"], { message: lane.uncertain_head })}>
               {count(lane.behind_uncertain)} behind an uncertain message
             </a>

@@ -1,6 +1,7 @@
 import { usePage } from "../api/query";
 import type { GenerationState, ListMessagesResponse, MessageSummary } from "../api/schema";
 import { ChosenBar, NoneKept, useBarList } from "../history/ChosenBar";
+import { explainFailure } from "../lib/failures";
 import { link, useParams } from "../lib/router";
 import type { Params } from "../lib/url";
 import { State } from "../ui/Badge";
@@ -38,7 +39,7 @@ const messageColumns: Column<MessageSummary>[] = [
   {
     title: "Last error",
     minor: true,
-    cell: (row) => <code>{row.lane_error?.error_class ?? row.last_error_class}</code>,
+    cell: (row) => <small>{explainFailure(row.lane_error?.error_class ?? row.last_error_class)}</small>,
   },
   { title: "Attempts", numeric: true, minor: true, cell: (row) => row.attempts },
   { title: "Accepted", numeric: true, cell: (row) => <Time at={row.accepted_at} /> },

@@ -1,12 +1,13 @@
-import { useState } from "preact/hooks";
+import { useContext, useState } from "preact/hooks";
 import { api } from "../api/client";
 import { usePage, useQuery } from "../api/query";
 import type { GetOverviewResponse, Lane, ListNamespacesResponse, Namespace } from "../api/schema";
 import { plural } from "../lib/format";
 import { laneLink, link, useParams } from "../lib/router";
 import { namespaceLink } from "../shell/namespace";
-import { readers, useRights } from "../shell/session";
+import { anywhere, Caller, readers, useRights } from "../shell/session";
 import { Badge, LaneState } from "../ui/Badge";
+import { Button } from "../ui/controls";
 import { Dialog, openDialog } from "../ui/Dialog";
 import { LiveInput, TextFilter } from "../ui/filters";
 import { Card, PageHeader } from "../ui/layout";
@@ -33,11 +34,15 @@ export const labelsText = ({ labels }: Namespace) =>
     .join(", ");
 
 /** The default namespace is no customer's, so its link always leads to the overview. */
+const customerView = link(["customer"]);
+
 const nameColumn = (view?: string): Column<Namespace> => ({
   title: "Namespace",
   cell: (row) => (
     <>
-      <a href={namespaceLink(row.name, row.name === "default" ? undefined : view)}>{row.name}</a>{" "}
+      <a href={namespaceLink(row.name, row.name === "default" && view === customerView ? undefined : view)}>
+        {row.name}
+      </a>{" "}
       <NamespaceState namespace={row} />
       <small class="clipped">{row.description}</small>
     </>
@@ -45,7 +50,7 @@ const nameColumn = (view?: string): Column<Namespace> => ({
 });
 
 const columns: Column<Namespace>[] = [
-  nameColumn(link(["customer"])),
+  nameColumn(customerView),
   { title: "Labels", minor: true, cell: (row) => <small class="clipped">{labelsText(row)}</small> },
   { title: "Created", numeric: true, cell: (row) => <Time at={row.created?.at} /> },
 ];
@@ -122,8 +127,24 @@ function Troubled() {
 
 export const showNamespaceSwitch = () => openDialog(<NamespaceSwitch />);
 
+/** Says where a search has looked, and offers to repeat it elsewhere. Only a platform has other namespaces. */
+export function SearchedNamespace() {
+  const { namespace } = useContext(Caller);
+  if (!useRights().hasRole(...anywhere)) return null;
+  return (
+    <Notice tone="plain">
+      <div class="spread">
+        <span>
+          Keys and names were searched only in the namespace <strong>{namespace}</strong>.
+        </span>
+        <Button onClick={() => openDialog(<NamespaceSwitch view={location.hash} />)}>Search another namespace</Button>
+      </div>
+    </Notice>
+  );
+}
+
 /** It asks the server for a few matches, since a cluster may have tens of thousands of namespaces. */
-function NamespaceSwitch() {
+function NamespaceSwitch({ view }: { view?: string }) {
   const [text, setText] = useState("");
   const query = useQuery<ListNamespacesResponse>(api(["namespaces"], { ...namespaceFilter(text), page_size: 8 }), {
     live: false,
@@ -134,7 +155,7 @@ function NamespaceSwitch() {
       <Loaded query={query}>
         {({ namespaces, next_page_token }) => (
           <>
-            <Table rows={namespaces} id={(row) => row.name} columns={[nameColumn()]} empty={noMatch} />
+            <Table rows={namespaces} id={(row) => row.name} columns={[nameColumn(view)]} empty={noMatch} />
             {next_page_token && <small>There are more. Type to narrow the list.</small>}
           </>
         )}

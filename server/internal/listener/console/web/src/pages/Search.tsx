@@ -20,7 +20,7 @@ import { Badge } from "../ui/Badge";
 import { Card, PageHeader } from "../ui/layout";
 import { Empty, Loaded } from "../ui/states";
 import { type Column, Table } from "../ui/Table";
-import { namespaceFilter } from "./Namespaces";
+import { namespaceFilter, SearchedNamespace } from "./Namespaces";
 import { traceLink } from "./Trace";
 
 /** What shortId shows, or only its end. */
@@ -152,6 +152,7 @@ export function SearchPage() {
   return (
     <>
       <PageHeader title="Search" about={text && `Results for “${text}”, with up to ten names of each kind.`} />
+      {text && <SearchedNamespace />}
       <Card>
         {text ? (
           <Loaded query={query}>

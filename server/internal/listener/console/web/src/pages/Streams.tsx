@@ -40,7 +40,7 @@ const partitionColumns: Column<PartitionStatus>[] = [
     cell: ({ partition, held_by }) => (
       <>
         <a href={withParams({ partition, last: undefined })}>Partition {partition}</a>
-        {held_by && <small>Retention is held by {held_by}</small>}
+        {held_by && <small>Kept for {held_by}</small>}
       </>
     ),
   },

@@ -2,6 +2,7 @@ import { Fragment } from "preact";
 import { useState } from "preact/hooks";
 import type { Attempt, Generation, Message, Resolution } from "../api/schema";
 import { useTargets } from "../api/targets";
+import { classOfAnswer, explainFailure, resultText } from "../lib/failures";
 import { bytes, duration, plural, sentence, words } from "../lib/format";
 import { indentJson } from "../lib/payload";
 import { link } from "../lib/router";
@@ -22,7 +23,7 @@ const extraCauses: Record<string, string> = {
 
 export function Timeline({
   generation,
-  message: { destination, history },
+  message: { destination, history, generations },
 }: {
   generation: Generation;
   message: Message;
@@ -32,7 +33,11 @@ export function Timeline({
   const [shown, setShown] = useState(attemptsShown);
   const ender = history.find((entry) => entry.generation === number && entry.event === "ENDED")?.actor;
   return (
-    <Card title={`Generation ${number}`} aside={<State of={state} />} padded>
+    <Card
+      title={number > 1 || generations.length > 1 ? `Delivery ${number}` : "Delivery"}
+      aside={<State of={state} />}
+      padded
+    >
       <ol class="timeline">
         <Step tone="plain" title={origins[origin] ?? "Created"} at={generation.created_at}>
           <small>
@@ -67,14 +72,16 @@ export function Timeline({
         )}
         {lane_error && (
           <Step tone="bad" title="Could not be sent">
-            <p>{lane_error.error_class}</p>
-            <small class="breakable">{lane_error.detail || "This held the message back until it expired."}</small>
+            <p>{explainFailure(lane_error.error_class)}</p>
+            <small class="breakable">
+              {lane_error.detail || "The message waited for this reason until it expired."}
+            </small>
           </Step>
         )}
         {ended_at && (
           <Step tone={toneOf(state)} title={words(state)} at={ended_at}>
             <small>
-              {words(generation.reason)}
+              {generation.reason === "PUBLISHED" ? "The receiver accepted it" : words(generation.reason)}
               {ender && `, by ${ender}`}
             </small>
           </Step>
@@ -89,17 +96,12 @@ function AttemptStep({ attempt, target }: { attempt: Attempt; target?: string })
   const evidence = outcome?.evidence;
   const result = outcome?.side_effect ?? "IN_FLIGHT";
   const summary = [
-    evidence?.status && `Status ${evidence.status}`,
-    evidence?.error_class !== `HTTP_${evidence?.status}` && evidence?.error_class,
+    explainFailure(classOfAnswer(evidence?.status, evidence?.error_class)),
     duration(evidence?.duration),
   ];
   return (
     <>
-      <Step
-        tone={toneOf(result)}
-        title={`Attempt ${attempt.number}: ${words(result).toLowerCase()}`}
-        at={attempt.admitted_at}
-      >
+      <Step tone={toneOf(result)} title={`Attempt ${attempt.number}: ${resultText(result)}`} at={attempt.admitted_at}>
         {target && <code class="muted">{target}</code>}
         <p>{summary.filter(Boolean).join(" · ")}</p>
         {evidence?.response_body ? (
@@ -114,6 +116,7 @@ function AttemptStep({ attempt, target }: { attempt: Attempt; target?: string })
               Decision: words(attempt.decision.replace(" ", ": ")),
               Disposition: words(outcome?.disposition),
               Statement: words(evidence?.statement),
+              "Error class": evidence?.error_class,
               Rule: evidence?.rule,
               Detail: evidence?.detail,
               Address: evidence?.remote_address,
@@ -149,7 +152,7 @@ function ResolutionStep({
   return (
     <Step
       tone={toneOf(side_effect)}
-      title={`${actor ? `Decision by ${actor}` : "Later evidence"}: ${words(side_effect).toLowerCase()}`}
+      title={`${actor ? `Decision by ${actor}` : "Later evidence"}: ${resultText(side_effect)}`}
       at={recorded_at}
     >
       <Facts

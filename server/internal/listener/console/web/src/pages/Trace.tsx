@@ -9,6 +9,7 @@ import { Card, Facts, PageHeader } from "../ui/layout";
 import { Empty, Loaded, Notice } from "../ui/states";
 import { type Column, Table } from "../ui/Table";
 import { Copyable, LaneLink, MessageLink, Time } from "../ui/values";
+import { SearchedNamespace } from "./Namespaces";
 
 export const traceLink = (idOrKey: string) => link(["trace"], { event: idOrKey });
 
@@ -66,6 +67,7 @@ export function TracePage() {
         <TextFilter param="event" label="Event ID or key" />
         <TextFilter param="destination" label="Destination" />
       </div>
+      {query.data?.length === 0 && <SearchedNamespace />}
       {event ? (
         <Loaded query={query}>
           {(traces) => (traces.length ? traces.map((trace) => <Trace key={trace.event_id} trace={trace} />) : nothing)}

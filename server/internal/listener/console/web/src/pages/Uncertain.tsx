@@ -129,7 +129,7 @@ function Known({ attempt: { known, receiver_key, last_probe, holds_ordering_key 
         "What is known": known.map((line) => (line.endsWith(".") ? line : `${line}.`)).join(" "),
         ...(receiver_key && { [receiver_key.name]: <Copyable text={receiver_key.value} /> }),
         "Last probe": last_probe?.meaning,
-        "Holds up the key": holds_ordering_key,
+        "Blocks the key": holds_ordering_key,
       }}
     />
   );

@@ -26,7 +26,8 @@ export function Absences({ idOrKey, endpoint }: { idOrKey: string; endpoint?: st
     { title: "State", cell: ({ fate }) => <State of={fate} /> },
     {
       title: "Why",
-      cell: ({ fate, waiting }) => (waiting ? waitText(waiting) : absenceText(fate, entryRemoved)),
+      cell: ({ fate, waiting, message }) =>
+        waiting ? waitText(waiting, message?.last_error_class) : absenceText(fate, entryRemoved),
     },
   ];
   if (error) return <Notice tone="warn">The endpoints without this event could not be loaded. {error.message}</Notice>;

@@ -1,5 +1,5 @@
 import { useContext } from "preact/hooks";
-import { RotateDialog } from "../actions/Secret";
+import { RotateDialog, Verification } from "../actions/Secret";
 import { switchAction } from "../actions/Switch";
 import { api } from "../api/client";
 import { useQuery } from "../api/query";
@@ -114,6 +114,7 @@ function Settings({ endpoint, summary }: Props & { summary?: DestinationSummary 
           Changed: <Time at={endpoint.created_at} exact />,
         }}
       />
+      <Verification of={endpoint} />
       <p>{endpoint.retry_pace}</p>
     </Card>
   );

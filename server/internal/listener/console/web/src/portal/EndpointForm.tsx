@@ -138,6 +138,7 @@ function Editor({ original }: { original?: Destination }) {
     openLastingDialog(
       <SecretDialog
         title={`The endpoint was ${original ? "saved" : "added"}`}
+        destination={name}
         secret={saved.generated_secret}
         revealable={reveal_secrets}
       >

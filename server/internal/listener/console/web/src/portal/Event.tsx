@@ -4,7 +4,8 @@ import { api } from "../api/client";
 import { useQuery } from "../api/query";
 import type { Attempt, Generation, GetMessageResponse, Message, Waiting } from "../api/schema";
 import { useTargets } from "../api/targets";
-import { duration, plural, words } from "../lib/format";
+import { classOfAnswer, resultText } from "../lib/failures";
+import { duration, plural } from "../lib/format";
 import { indentJson } from "../lib/payload";
 import { link } from "../lib/router";
 import { toneOf } from "../ui/Badge";
@@ -18,7 +19,7 @@ import { Loaded, Notice } from "../ui/states";
 import { Code, Copyable, Time } from "../ui/values";
 import { ResendDialog, SendNowDialog } from "./dialogs";
 import { useMay } from "./session";
-import { answerText, DeliveryBadge, laneErrorText, resendText, waitText } from "./words";
+import { DeliveryBadge, failureText, laneErrorText, resendText, waitText } from "./words";
 
 export function EventPage({ id }: { id: string }) {
   return (
@@ -30,6 +31,7 @@ export function EventPage({ id }: { id: string }) {
 
 function EventView({ message }: { message: Message }) {
   const { id, state, destination, receiver_key, waiting } = message;
+  const lastClass = message.generations.at(-1)?.attempts.at(-1)?.outcome?.evidence?.error_class;
   const resendable = ["DEAD_LETTERED", "EXPIRED", "DELIVERED"].includes(state) && !message.payload_removed_at;
   return (
     <>
@@ -56,7 +58,7 @@ function EventView({ message }: { message: Message }) {
       )}
       {waiting && (
         <Notice tone={waiting.lane_error ? "warn" : "info"}>
-          {waitText(waiting)}{" "}
+          {waitText(waiting, lastClass)}{" "}
           {waiting.behind_message_id && <a href={link(["events", waiting.behind_message_id])}>Open that event</a>}
         </Notice>
       )}
@@ -129,13 +131,6 @@ function NextAttempt({ at }: { at: string }) {
   return <Step tone="info" title={due ? "Waiting" : "Next attempt"} at={due ? undefined : at} />;
 }
 
-const results: Record<string, string> = {
-  PUBLISHED: "delivered",
-  NOT_PUBLISHED: "failed",
-  UNKNOWN: "not confirmed",
-  IN_FLIGHT: "sending",
-};
-
 type AttemptProps = { attempt: Attempt; target?: string; open: boolean };
 
 function AttemptStep({ attempt: { number, outcome, admitted_at, request_headers }, target, open }: AttemptProps) {
@@ -143,13 +138,9 @@ function AttemptStep({ attempt: { number, outcome, admitted_at, request_headers 
   const evidence = outcome?.evidence;
   const answered = Object.entries(evidence?.details ?? {}).map((header) => header.join(": "));
   const redirect = evidence?.details.Location;
-  const what = answerText(evidence?.status, evidence?.error_class);
+  const what = failureText(classOfAnswer(evidence?.status, evidence?.error_class));
   return (
-    <Step
-      tone={toneOf(result)}
-      title={`Attempt ${number}: ${results[result] ?? words(result).toLowerCase()}`}
-      at={admitted_at}
-    >
+    <Step tone={toneOf(result)} title={`Attempt ${number}: ${resultText(result)}`} at={admitted_at}>
       {target && <code class="muted">{target}</code>}
       <p>{[what, duration(evidence?.duration)].filter(Boolean).join(" · ")}</p>
       {redirect && result !== "PUBLISHED" && (

@@ -29,7 +29,7 @@ const columnsFor = (sentTo: (row: MessageSummary) => string | undefined): Column
     cell: (row) => (
       <>
         <a href={link(["events", row.id])}>{row.event_type || "Event"}</a> {row.test && <Badge tone="info">Test</Badge>}
-        <small class="mono minor">{row.event_id || row.id}</small>
+        <small class="mono minor whole-id">{row.event_id || row.id}</small>
         {sentTo(row) && <small class="breakable">To {sentTo(row)}</small>}
       </>
     ),

@@ -165,8 +165,8 @@ export function TestDialog({ endpoint: { name, subscribe } }: { endpoint: Destin
   );
 }
 
-const SecretsDialog = ({ secrets }: { secrets: RevealedSecret[] }) => (
-  <SecretDialog title="The signing secrets">
+const SecretsDialog = ({ name, secrets }: Props & { secrets: RevealedSecret[] }) => (
+  <SecretDialog title="The signing secrets" destination={name}>
     <p>Each signature has its own secret. Use the one for the header that your server checks.</p>
     {secrets.map(({ scheme, header, secret }) => (
       <Notice key={scheme} tone="info">
@@ -189,9 +189,9 @@ export function RevealDialog({ name }: Props) {
     const differ = secrets.some((other) => other.secret !== secret);
     openLastingDialog(
       differ ? (
-        <SecretsDialog secrets={secrets} />
+        <SecretsDialog name={name} secrets={secrets} />
       ) : (
-        <SecretDialog title="The signing secret" secret={secret} revealable />
+        <SecretDialog title="The signing secret" destination={name} secret={secret} revealable />
       ),
     );
   }

@@ -7,61 +7,14 @@ import type {
   WaitCause,
   Waiting,
 } from "../api/schema";
+import { explainFailure, failureSentences, isOfQueue } from "../lib/failures";
 import { exactTime, words } from "../lib/format";
 import { failingTarget, isFailing } from "../lib/lanes";
 import { Badge, type Tone } from "../ui/Badge";
 
-const failures: Record<string, string> = {
-  ADDRESS_NOT_PERMITTED: "The URL leads to a private address, and only public ones are allowed",
-  CONNECTION_CLOSED_BEFORE_SEND: "Your server closed the connection",
-  CONNECTION_LOST: "The connection was lost before your server answered",
-  DIAL_FAILED: "Your server could not be reached",
-  DIAL_REFUSED: "Your server refused the connection",
-  DIAL_TIMEOUT: "Your server did not accept the connection in time",
-  DIAL_UNREACHABLE: "Your server could not be reached",
-  DNS: "The host name could not be resolved",
-  HEALTH_CHECK: "Your server's health check failed",
-  OAUTH2_TOKEN: "Your OAuth2 server gave no token; check the token URL, the client ID and the secret",
-  ORDERING_KEY: "It waited for an earlier event that had to arrive first",
-  PAUSED: "The endpoint was paused",
-  RECOVERY: "The request was interrupted on the sender's side",
-  RESPONSE_GARBLED: "Your server's answer was not valid HTTP",
-  SQS_ACCESS_DENIED: "SQS denied access; the role or the access key needs sqs:SendMessage on the queue",
-  SQS_CREDENTIALS: "SQS did not accept the credentials; check the access key and its secret",
-  SQS_EMPTY_PAYLOAD: "The event is empty, and SQS takes no empty message",
-  SQS_INVALID_CHARACTER: "The event has bytes that SQS does not take; choose base64 for this endpoint",
-  SQS_KMS: "SQS could not use the queue's KMS key; the sender needs kms:GenerateDataKey and kms:Decrypt",
-  SQS_MESSAGE_REFUSED: "SQS refused this event",
-  SQS_NODE_IDENTITY: "The provider's access to AWS is not working",
-  SQS_QUEUE_MISSING: "The queue was not found; check its URL",
-  SQS_REFUSED: "The request was refused; check the queue's URL",
-  SQS_ROLE: "The role could not be assumed; check its ARN and its trust policy, which “Edit” shows",
-  SQS_ROLE_UNGUARDED:
-    "The role is not used, because its trust policy does not demand your external ID; “Edit” shows the policy",
-  SQS_SERVER_ERROR: "SQS failed, and may have the event",
-  SQS_THROTTLED: "SQS asked for fewer requests",
-  SQS_TOO_LARGE: "The event is larger than SQS allows",
-  SQS_WRONG_DIGEST: "The answer did not confirm the event; check the queue's URL",
-  SWITCHED_OFF: "The endpoint was switched off",
-  TIMEOUT: "Your server did not answer in time",
-  TLS: "The TLS handshake failed; check your server's certificate, TLS version and cipher suites",
-  TLS_CLIENT_CERTIFICATE: "Your server asked for a client certificate, and did not accept what it got",
-  TLS_RENEGOTIATION: "Your server asked for TLS renegotiation, which is not supported",
-};
-
 /** Explains an error class to the owner of the receiver. */
-export function failureText(errorClass: string) {
-  const status = /^HTTP_(\d+)$/.exec(errorClass)?.[1];
-  if (status) return `Your server answered with status ${status}`;
-  return failures[errorClass] ?? (errorClass && `The request failed (${words(errorClass).toLowerCase()})`);
-}
-
-/** SQS answers most errors with status 400, so only the class says what is wrong. */
-const isOfQueue = (errorClass: string) => errorClass.startsWith("SQS_");
-
-/** What became of one request. */
-export const answerText = (status = 0, errorClass = "") =>
-  failureText(status && !isOfQueue(errorClass) ? `HTTP_${status}` : errorClass);
+export const failureText = (errorClass: string) =>
+  explainFailure(errorClass, "your server") + (errorClass.startsWith("SQS_ROLE") ? "; “Edit” shows the policy" : "");
 
 /** The classes of an event that expired although nothing had failed. */
 const holds = ["ORDERING_KEY", "PAUSED", "SWITCHED_OFF"];
@@ -88,10 +41,11 @@ export function healthOf(summary?: DestinationSummary, lastFailed?: MessageSumma
     return { state: "Off", tone: "plain", why: "It is switched off. Nothing is sent, and new events are skipped." };
   if (!lane) return { state: "Active", tone: "good" };
   const laneClass = lane.blocked?.class || failingTarget(lane)?.circuit?.last_error_class;
-  const failure = failureText(laneClass || lastFailed?.last_error_class || "");
+  const errorClass = laneClass || lastFailed?.last_error_class || "";
+  const failure = failureSentences(errorClass, failureText(errorClass));
   const resend =
     !laneClass && lastFailed?.earlier_delivery_at ? "That was a resend of an event that it already has. " : "";
-  const last = failure && `Last attempt: ${failure}. ${resend}`;
+  const last = failure && `Last attempt: ${failure} ${resend}`;
   if (lane.disabled) {
     const cause = lane.disabled.cause === "GONE" ? "it kept answering with status 410 (Gone)" : "it kept failing";
     const at = lane.disabled.at ? ` on ${exactTime(lane.disabled.at)}` : "";
@@ -164,15 +118,20 @@ const waitTexts: Partial<Record<WaitCause, string>> = {
   DISABLED: "The endpoint was disabled because it kept failing. It waits until you recover or enable the endpoint.",
   ORDERING_KEY: "It waits for an earlier event that must arrive first.",
   SCHEDULE: "It is scheduled for a later time.",
-  RETRY: "The last attempt was not confirmed by your server, and it waits for the next one.",
+  RETRY: "It waits for its next attempt.",
   CIRCUIT: "The endpoint is tried again from time to time, and the event waits until that succeeds.",
   BLOCKED: "The event waits until the endpoint can be reached.",
   TURN: "It waits for its turn.",
 };
 
-/** What a delivery waits for, in words for the owner of the receiver. */
-export const waitText = ({ cause, lane_error }: Waiting) =>
-  `${lane_error ? `${laneErrorText(lane_error)}. ` : ""}${waitTexts[cause] ?? ""}`;
+const afterFailure: WaitCause[] = ["DECISION", "RETRY", "CIRCUIT", "DISABLED"];
+
+/** What a delivery waits for, in words for the owner of the receiver. `lastClass` is that of its last attempt. */
+export function waitText({ cause, lane_error }: Waiting, lastClass = "") {
+  const own = afterFailure.includes(cause) ? failureSentences(lastClass, failureText(lastClass)) : "";
+  const failure = lane_error ? failureSentences(lane_error.error_class, laneErrorText(lane_error)) : own;
+  return `${failure} ${waitTexts[cause] ?? ""}`.trim();
+}
 
 const absenceTexts: Partial<Record<Fate, string>> = {
   FILTERED_OUT: "The endpoint's filter did not include this event.",

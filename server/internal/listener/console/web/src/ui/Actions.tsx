@@ -15,6 +15,15 @@ export type Action = {
   danger?: boolean;
 };
 
+/** When to use the actions that are easily confused, by their labels. */
+const hints: Record<string, string> = {
+  Recover: "After an outage: sends what has failed or still waits.",
+  "Retry now": "After a repair: sends only what still waits.",
+  "Send earlier events": "To fill a gap: sends all events of a period, delivered or not.",
+  Pause: "For maintenance: new events wait until you resume.",
+  "Switch off": "When events are not wanted: new ones are skipped.",
+};
+
 /** An action, unless the state or the caller's rights rule it out. */
 export type Offer = Action | false | undefined;
 
@@ -96,6 +105,7 @@ function Menu({ label, actions }: { label: string; actions: Action[] }) {
             role="menuitem"
             tabIndex={-1}
             class={action.danger ? "bad" : ""}
+            data-hint={hints[action.label]}
             onClick={() => choose(action)}
           >
             {action.label}

@@ -1,7 +1,7 @@
 import type { ComponentChildren } from "preact";
 import type { Fate, GenerationState, Lane, OperationState, SendHold, SideEffect } from "../api/schema";
 import { words } from "../lib/format";
-import { failingTarget, targetsInUse } from "../lib/lanes";
+import { isFailing, targetsInUse } from "../lib/lanes";
 
 export type Tone = "good" | "bad" | "warn" | "info" | "plain";
 
@@ -46,12 +46,11 @@ export function LaneState({ lane, off }: { lane?: Lane; off?: boolean }) {
   if (!lane) return <Badge tone="plain">No messages yet</Badge>;
   if (lane.disabled) return <Badge tone="bad">Disabled</Badge>;
   if (lane.gate !== "OPEN") return <State of={lane.gate} />;
-  if (lane.blocked) return <State of="BLOCKED" />;
+  if (lane.blocked) return <Badge tone="bad">Failing</Badge>;
   const phases = targetsInUse(lane).map(({ circuit }) => circuit?.phase);
-  if (phases.includes("OPEN")) return <State of="CIRCUIT_OPEN" />;
-  if (phases.includes("HALF_OPEN")) return <State of="TRIAL" />;
-  if (Number(lane.behind_uncertain)) return <Badge tone="warn">Held up</Badge>;
-  if (failingTarget(lane)) return <Badge tone="warn">Failing</Badge>;
+  if (phases.includes("OPEN")) return <Badge tone="bad">Failing</Badge>;
+  if (Number(lane.behind_uncertain)) return <Badge tone="warn">Needs a decision</Badge>;
+  if (phases.includes("HALF_OPEN") || isFailing(lane)) return <Badge tone="warn">Failing</Badge>;
   if (lane.hold === "NOT_LEADING") return <Badge tone="warn">No leader</Badge>;
   // Not every failure counts towards the circuit, so these may be retries.
   if (lane.hold === "NOTHING_DUE" && lane.oldest_due_at) return <Badge tone="plain">Waiting</Badge>;
