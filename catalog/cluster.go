@@ -78,7 +78,7 @@ type Cluster struct {
 	// ReplicasSet means that a set_replicas operation has chosen ReplicationFactor.
 	ReplicasSet bool `json:"replicas_set,omitempty"`
 
-	// Pauses is from apply version 13. It is about the Pause records, and not about the field Paused.
+	// Pauses tracks which shards have the current Pause records, from apply version 13. It is unrelated to Paused.
 	Pauses Pauses `json:"pauses,omitzero"`
 }
 

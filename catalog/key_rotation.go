@@ -189,8 +189,8 @@ func reencrypt(st State, m *meta, c *Reencrypt) (r Result, err error) {
 }
 
 // CustomerHeadersLabel is the destination label that lists the secret headers and other credentials set by the
-// customer, each by its SecretMark. A credential that anybody else replaces therefore counts as the platform's, and so
-// do all of them if the label is lost.
+// customer, each by its SecretMark. A credential that anybody else replaces gets a different mark, and so counts as set
+// by the platform. If the label is lost, all credentials count as set by the platform.
 const CustomerHeadersLabel = "sealane.io/portal-headers"
 
 // SecretMark returns a short hash of a ciphertext. A destination's label can use the hash to refer to that secret.

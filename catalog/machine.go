@@ -124,7 +124,7 @@ type Result struct {
 	Reencrypted []Version `json:",omitempty"`
 	// Platform is the version that a SetPlatform made, without its Spec.
 	Platform *Platform `json:",omitempty"`
-	// Deleted are the namespaces whose deletions an AgeGraces has begun.
+	// Deleted lists the namespaces whose deletion an AgeGraces command has started.
 	Deleted []string `json:",omitempty"`
 }
 
@@ -162,7 +162,7 @@ type meta struct {
 	// complete, or 0 while they are not.
 	ShardIndexFrom string `json:"shard_index_from,omitempty"`
 	ShardIndexAt   uint64 `json:"shard_index_at,omitempty"`
-	// Graces is the clock by which deleted namespaces wait.
+	// Graces is the clock that measures the grace periods of namespaces; see namespace_grace.go.
 	Graces graceClock `json:"graces,omitzero"`
 	// index is the log index of the entry that is being applied. It is not stored.
 	index uint64

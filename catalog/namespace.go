@@ -55,7 +55,7 @@ type Namespace struct {
 	CreatedIndex uint64 `json:"created_index,omitempty"`
 	// Deletion is the ID of the operation that is deleting the namespace, if there is such an operation.
 	Deletion string `json:"deletion,omitempty"`
-	// Grace is from apply version 13.
+	// Grace is the namespace's grace period after a deletion or a restore, if it has one. From apply version 13.
 	Grace Grace `json:"grace,omitzero"`
 }
 

@@ -10,12 +10,12 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// A deletion with a grace only suspends its namespace. The real deletion is registered when the grace ends, unless the
-// namespace was restored before.
+// A grace is the period during which a deleted namespace is only suspended, and can be restored. The real deletion is
+// registered when the grace ends, unless the namespace was restored before then.
 //
-// A grace is not measured by the clock, because a clock that jumps ahead would end it. The leader of the control group
-// proposes AgeGraces with the time that its process has seen pass, and the sum of those times is the graces' own clock.
-// So a grace also stands still while the cluster is down.
+// Graces are not measured by the wall clock, because a jump ahead would end them early. They have their own clock: the
+// leader of the control group regularly proposes AgeGraces (a tick) with the time that has passed in its process, and
+// the graces' clock is the sum of those times. So a grace also stands still while the cluster is down.
 
 // keyGrace is the first byte of the state keys that index the graces: end on the graces' clock, name -> name.
 const keyGrace byte = 0x62
@@ -23,8 +23,8 @@ const keyGrace byte = 0x62
 const (
 	// GraceTick is the longest time between two AgeGraces while a namespace has a grace.
 	GraceTick = 10 * time.Minute
-	// keptAfterRestore is how long retention still keeps what a restored namespace has not read or received. Without
-	// that time, what has outlived its retention during the grace would be removed before anybody could recover it.
+	// keptAfterRestore is how long a restored namespace's unread and undelivered data stays protected from retention.
+	// Otherwise data that passed its retention limit during the grace would be removed before anybody could recover it.
 	keptAfterRestore = 24 * time.Hour
 	// gracesPerTick bounds the graces that one AgeGraces ends.
 	gracesPerTick = 16
@@ -43,7 +43,7 @@ type Grace struct {
 type graceClock struct {
 	Lived time.Duration `json:"lived"`
 	At    policy.Time   `json:"at"` // the control group's clock when Lived was last brought up to date
-	// Restart is the reading of Lived from which every earlier grace counts again; see resume.
+	// Restart is the value of Lived when the cluster was last resumed after a restore. Earlier graces count from it.
 	Restart time.Duration `json:"restart,omitempty"`
 }
 
@@ -70,7 +70,7 @@ func GraceEnd(r Reader, n *Namespace) (policy.Time, error) {
 }
 
 func (m *meta) graceEnd(n *Namespace) policy.Time {
-	// A gap of more than a tick since the last one is not counted.
+	// At most one GraceTick of the time since the last AgeGraces counts towards the grace.
 	counted := min(max(m.Graces.At, m.Clock.Add(-GraceTick)), m.Clock)
 	return counted.Add(m.Graces.endOf(&n.Grace) - m.Graces.Lived)
 }
@@ -124,9 +124,9 @@ func beginGrace(st State, m *meta, n *Namespace, g Grace) error {
 		return err
 	}
 	if len(others) == 0 {
-		m.Graces.At = m.Clock // the clock has stood still, since nothing needed it
+		m.Graces.At = m.Clock // the graces' clock does not tick while no namespace has a grace
 	}
-	// The next tick also counts the time before now.
+	// The next AgeGraces also counts the time from the last tick until now, which must not shorten this grace.
 	g.From = m.Graces.Lived + min(max(m.Clock.Sub(m.Graces.At), 0), GraceTick)
 	return setGrace(st, n, g)
 }
@@ -223,8 +223,8 @@ func endKeeping(st State, m *meta, n *Namespace) error {
 	return errors.Join(savePause(st, m, p), setGrace(st, n, Grace{}))
 }
 
-// restartGraces lets every grace begin again, and returns a note that names the suspended namespaces. The cluster that
-// was backed up may have restored any of them, and its operator needs the time to do so here.
+// restartGraces starts every grace again after a restore of the cluster, and returns a note that names the suspended
+// namespaces. Any of them may have been restored after the backup, and the operator needs time to repeat that here.
 func restartGraces(st State, m *meta) (note string, err error) {
 	if m.Graces.At == 0 {
 		return "", nil

@@ -253,10 +253,10 @@ type OperationTarget struct {
 
 // Sweep is the progress from which the next leader continues a sweep.
 type Sweep struct {
-	Through      string `json:"through,omitempty"`      // the last definition that was passed, as namespace/name
-	Destinations uint64 `json:"destinations,omitempty"` // those in which a part has found something
-	Incomplete   uint64 `json:"incomplete,omitempty"`   // those in which a part has left something undone
-	Left         string `json:"left,omitempty"`         // what the first of those parts have left
+	Through      string `json:"through,omitempty"`      // the last definition visited, as namespace/name
+	Destinations uint64 `json:"destinations,omitempty"` // destinations in which a part found something
+	Incomplete   uint64 `json:"incomplete,omitempty"`   // destinations in which a part left work undone
+	Left         string `json:"left,omitempty"`         // describes the undone work of the first few
 }
 
 // ReplicaResult is what verify_digests found at one replica.

@@ -27,8 +27,8 @@ func checkPreviewRules(m *meta, w *controlops.Work) (verdict error) {
 	return nil
 }
 
-// previewTargets returns the shards of a dry run. A namespace may have reached further shards since, of which the dry
-// run has shown nothing.
+// previewTargets returns the shards that a dry run covered, as the targets of the operation that confirms it. Shards
+// that the namespace has begun to use since then are left out, because the dry run showed nothing of them.
 func previewTargets(r Reader, id string) (targets []OperationTarget, verdict, err error) {
 	preview, ok, err := GetOperation(r, id)
 	if err != nil {

@@ -208,8 +208,8 @@ func (o *Operation) deriveState() {
 			t.Detail = ""
 			t.Reason = ""
 		}
-		// A cancellation takes its held events even if it comes too late for every message, as after a restore.
-		// REJECTED would claim that nothing has changed.
+		// A cancellation with IncludeHeld cancels the held stream entries even if it is too late for every message, as
+		// after a restore. REJECTED would wrongly say that nothing has changed.
 		if t.State == TargetRejected && t.Failed+t.Skipped > 0 && o.Work.IncludeHeld {
 			t.State = TargetCompleted
 		}

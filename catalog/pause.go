@@ -22,7 +22,8 @@ const (
 )
 
 const (
-	// maxOpenPauses bounds the operations that wait for a shard. Those on the cluster may use clusterPauseRoom more.
+	// maxOpenPauses bounds the pause operations that have not reached every shard yet. Operations on the whole cluster
+	// may exceed that limit by clusterPauseRoom.
 	maxOpenPauses    = 1000
 	clusterPauseRoom = 100
 )
@@ -38,7 +39,7 @@ type Pause struct {
 // Stops reports whether the shards must admit no attempt and no lease.
 func (p *Pause) Stops() bool { return p.Suspended || !p.By.IsZero() }
 
-// Pauses says how far the shards have followed the Pause records.
+// Pauses says which version of the Pause records has been copied to the shards.
 type Pauses struct {
 	Version uint64 `json:"version"` // the log index of the last change
 	Reached uint64 `json:"reached"` // the Version that the first Shards shards have
@@ -51,7 +52,8 @@ func (c *Cluster) PausesPending() bool {
 	return c.Pauses.Version != 0 && (c.Pauses.Reached != c.Pauses.Version || c.Pauses.Shards != c.Shards)
 }
 
-// ReachPauses records that the first Shards shards have the pauses of Version. If Waiting is set, it records only that.
+// ReachPauses records that the first Shards shards have the Pause records of Version. If Waiting is set, the command
+// records only that reason for a delay.
 type ReachPauses struct {
 	Version uint64
 	Shards  uint32
@@ -81,7 +83,7 @@ func EachPause(r Reader, fn func(*Pause)) error {
 	})
 }
 
-// savePause stores or removes a record, and makes the shards follow.
+// savePause stores or removes a Pause record, and raises Pauses.Version so that the change is copied to the shards.
 func savePause(st State, m *meta, p Pause) error {
 	c, _, err := GetCluster(st)
 	if err != nil {
@@ -106,8 +108,8 @@ func forgetPause(st State, m *meta, namespace string) error {
 	return savePause(st, m, Pause{Namespace: namespace})
 }
 
-// changesPause reports whether the operation that is being registered changes a Pause. A resume_cluster does so only
-// if the cluster is not paused after a restore, which it would lift first.
+// changesPause reports whether the operation that is being registered changes a Pause. While the cluster is paused
+// after a restore, a resume_cluster lifts only that pause, which is not a Pause record.
 func (c *RegisterOperation) changesPause(r Reader, m *meta) (bool, error) {
 	if c.Kind != ResumeCluster || !m.version.Has(rules.Pauses) {
 		return c.Kind.pauses(), nil
@@ -185,8 +187,8 @@ func (o *Operation) changePause(st State, m *meta, p *Pause) (verdict, err error
 	return nil, nil
 }
 
-// remainingPauses returns the note of an operation that has been applied. It names the pauses that the caller may not
-// expect: those that a resume or a restore leaves, and an earlier one that a pause has found.
+// remainingPauses returns a note for the caller of an applied operation about pauses that the caller may not expect:
+// those still in force after a resume or a restore, or, for a pause, an earlier pause that was already in force.
 func (o *Operation) remainingPauses(r Reader, before *Pause) (string, error) {
 	if o.Kind == SuspendNamespace {
 		return "", nil
@@ -239,7 +241,7 @@ func reachPauses(st State, m *meta, c *ReachPauses) (Result, error) {
 	return Result{Changed: true}, put(st, []byte{keyCluster}, cluster)
 }
 
-// completePauses ends the operations whose changes are part of a version.
+// completePauses completes the open pause operations that were registered up to the given Pauses.Version.
 func completePauses(st State, m *meta, version uint64) error {
 	open, err := readOperations(st, []byte{keyPauseOperation}, []byte{keyPauseOperation + 1}, false, unlimited)
 	for i := 0; i < len(open) && err == nil && open[i].RegisteredIndex <= version; i++ {

@@ -62,7 +62,7 @@ func ChooseShards(r Reader, n Name, slots uint32) ([]uint16, error) {
 	return ChooseShardsAvoiding(r, n, slots, nil)
 }
 
-// ChooseShardsAvoiding is ChooseShards without some shards, unless there are no others.
+// ChooseShardsAvoiding is like ChooseShards, but leaves out the shards in avoid unless no other shard is open.
 func ChooseShardsAvoiding(r Reader, n Name, slots uint32, avoid []uint16) ([]uint16, error) {
 	cluster, _, err := GetCluster(r)
 	if err != nil {
@@ -87,8 +87,8 @@ func ChooseShardsAvoiding(r Reader, n Name, slots uint32, avoid []uint16) ([]uin
 	return chosen, nil
 }
 
-// place sets the shards of the next version of a definition. last is the zero value for a new definition. Until shards
-// are added, they are recorded only if a failed shard keeps them from following the hash of the name.
+// place sets the shards of the next version of a definition. last is the zero value for a new definition. In a cluster
+// that has never grown, the shards follow from the name's hash, and are recorded only to avoid a failed shard.
 func (v *Version) place(r Reader, version rules.Version, last *Version, avoid []uint16) (verdict, err error) {
 	v.Shards = last.Shards
 	cluster, _, err := GetCluster(r)

@@ -46,7 +46,7 @@ type Restored struct {
 	First uint64   `json:"first"`
 
 	// The fields below are from apply version 13. Round is the round of the log archive that was replayed, if any.
-	// LaterChanges counts the changes that the archive has from after the restored point, for people to read.
+	// LaterChanges is a text for operators that counts the changes in the archive after the restored point.
 	Round        string `json:"round,omitempty"`
 	LaterChanges string `json:"later_changes,omitempty"`
 }
@@ -198,7 +198,8 @@ func endOperations(st State, m *meta, c *RestoreCluster) error {
 		lacking := o.shardsPastBackup(c.Last)
 		switch {
 		case o.DeletesNamespace() && o.State == OperationCompleted && c.Round != "" && len(lacking) > 0:
-			// A round cannot make deletions wait, so one may have ended between the cuts of a shard and of this group.
+			// Unlike a backup, a round of the log archive does not make deletions wait. So this deletion may have
+			// finished after a shard's log was archived, and before the control group's log was.
 			if err := reopenDeletion(st, m, o, lacking); err != nil {
 				return err
 			}
@@ -232,9 +233,9 @@ func endOperations(st State, m *meta, c *RestoreCluster) error {
 	return nil
 }
 
-// reopenDeletion takes the name of a deleted namespace again, and has the shards repeat the deletion. If the name was
-// used since, that would delete its new owner's data, and not deleting would give that owner the old data.
-// The round cannot be restored then, and the error is ErrNamespaceDeleted.
+// reopenDeletion reserves the name of a deleted namespace again, and has the shards repeat the deletion. It fails with
+// ErrNamespaceDeleted if the name has been reused, and the round cannot be restored then: repeating the deletion would
+// delete the new owner's data, and skipping it would give the old data to the new owner.
 func reopenDeletion(st State, m *meta, o *Operation, lacking []string) error {
 	name := o.Work.Destination
 	_, exists, err := GetNamespace(st, name)

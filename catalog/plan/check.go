@@ -43,8 +43,8 @@ func (v *View) LastCheck(group uint32) (last Check) {
 // Comparisons returns a CompareDigests step for each group that has a leader, and either several members or a mismatch
 // to clear. The steps belong to no operation, and the caller decides when to run them.
 //
-// While new replicas are being filled, only a mismatch is compared. A comparison would slow the nodes that fill them,
-// and would have to be repeated for the new members.
+// While new replicas are being filled, only groups with a mismatch are compared. A comparison would slow the nodes that
+// fill the replicas, and would have to be repeated for the new members.
 func Comparisons(v *View) (steps []Step) {
 	c := newCluster(v)
 	filling := slices.ContainsFunc(c.groups, c.fillsReplica)
@@ -109,7 +109,7 @@ func (c *cluster) stopped(g *group) (replicas []string) {
 	return replicas
 }
 
-// hasFailed reports whether so many voters have stopped at an entry that the others are no majority.
+// hasFailed reports whether a group has no leader, and at least half of its voters cannot apply a log entry.
 func (c *cluster) hasFailed(g *group) bool {
 	voters := slices.DeleteFunc(c.stopped(g), func(id string) bool { return g.State(id) != catalog.ReplicaVoter })
 	return g.leader == nil && len(voters) > 0 && 2*len(voters) >= g.Count(catalog.ReplicaVoter)

@@ -132,7 +132,7 @@ func (c *cluster) readRunning() {
 	for i := range c.v.Running {
 		s := &c.v.Running[i]
 		if s.Kind == CompareDigests {
-			// It may take hours, during which the group must still be able to change its leader and its members.
+			// A comparison may take hours, so it must not keep the group from changing its leader or its members.
 			c.comparing = append(c.comparing, s.Group)
 			continue
 		}

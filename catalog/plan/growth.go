@@ -57,8 +57,8 @@ func (c *cluster) nextShards(count uint32) (voters [][]string, obstacle string) 
 
 // votersToOpen returns how many voters a new shard needs: the most that any open shard should have.
 //
-// The number of ACTIVE nodes does not tell. An open shard keeps its voter on a drained node, where a new shard cannot
-// get one. It also keeps two voters when three nodes become two, where a new shard would get one.
+// That number cannot be derived from the count of ACTIVE nodes. An open shard keeps its voter on a drained node, but a
+// new shard cannot get one there. When three nodes become two, an open shard keeps two voters, but a new one gets one.
 func (c *cluster) votersToOpen() (most int) {
 	for _, g := range c.groups {
 		if g.Group != catalog.ControlGroup && g.Group <= c.v.Cluster.OpenShards() {
@@ -69,7 +69,7 @@ func (c *cluster) votersToOpen() (most int) {
 	return most
 }
 
-// tooFewNodes returns the end of a progress text if the ACTIVE nodes cannot give a new shard its voters, or else "".
+// tooFewNodes returns advice to append to a progress text if too few nodes are ACTIVE for a new shard, or else "".
 func (c *cluster) tooFewNodes() string {
 	needed := c.votersToOpen()
 	next := &group{Placement: catalog.Placement{Group: c.v.Cluster.Shards + 1}}

@@ -48,7 +48,7 @@ func (c *cluster) operation(o *catalog.Operation) {
 	case catalog.ActivateNode:
 		c.activateNode(o)
 	case catalog.ResumeCluster:
-		// A shard whose backup is older than a pause would send as soon as the cluster is resumed.
+		// Wait until all shards have the pauses. A shard whose backup predates a pause would otherwise start sending.
 		if t := o.Targets[0]; !t.State.Done() && !c.v.Cluster.PausesPending() {
 			c.advance(o, done(t), "the record of it is its effect")
 		}
@@ -303,7 +303,8 @@ func (c *cluster) planLongSteps(o *catalog.Operation, kind StepKind) {
 		case g.leader != nil && running < maxLong && !c.hasStep[t.Group]:
 			s := c.longStep(g, kind)
 			if kind == CompareDigests || kind == Repair {
-				// A stopped replica says so when it is asked, and a repair may have refilled it since its report.
+				// Include the replicas that were reported as stopped. A repair may have refilled one since that report,
+				// and one that is still stopped says so when it is asked.
 				s.Alive = append(s.Alive, c.stopped(g)...)
 			}
 			s.Operation = o.ID
@@ -318,7 +319,7 @@ func (c *cluster) planLongSteps(o *catalog.Operation, kind StepKind) {
 	}
 }
 
-// stuck reports whether an operation should give up on a group. Waiting for its turn behind other groups is no reason.
+// stuck reports whether an operation should give up on a group. A group that only waits for its turn is not stuck.
 func (c *cluster) stuck(o *catalog.Operation, g *group, kind StepKind) bool {
 	// A repair has no time limit. Neither has a reset of the clock, which changes the time by which a limit would be
 	// judged.
@@ -326,7 +327,7 @@ func (c *cluster) stuck(o *catalog.Operation, g *group, kind StepKind) bool {
 		return false
 	}
 	if g.leader == nil {
-		// The group may only be electing a leader, so it can wait for as long as the operation works elsewhere.
+		// The group may only be electing a leader, so keep waiting while the operation makes progress in other groups.
 		rejected := func(t catalog.OperationTarget) bool { return t.State == catalog.TargetRejected }
 		idle := c.v.Now.Sub(o.UpdatedAt) > transferWithin || slices.ContainsFunc(o.Targets, rejected)
 		return idle && len(c.comparing) == 0

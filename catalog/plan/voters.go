@@ -53,9 +53,9 @@ func (c *cluster) wanted(g *group) (copies, votes int) {
 	return copies, votes
 }
 
-// awaitedByRemoval returns the drained nodes without which a shard would lose voters to the removal of a node. Drained
-// nodes take no replicas, so the leaving voter stays until they are activated or removed too. A node that is gone does
-// not wait, because its vote is lost already.
+// awaitedByRemoval returns the drained nodes that a node's removal waits for, because only they could take over its
+// voter of a shard. Drained nodes take no replicas, so the leaving voter stays until they are activated or removed too.
+// The removal of a node that is already gone does not wait, because that node's vote is lost anyway.
 func (c *cluster) awaitedByRemoval(g *group) (drained []string) {
 	leavingVoter := func(n *node) bool {
 		return n.leaving && n.State != catalog.NodeRemoved && g.State(n.Replica) == catalog.ReplicaVoter
