@@ -152,8 +152,8 @@ func (k Kind) OnLanes() bool { return k.traits().scope == onLanes }
 // selects reports whether the kind works on generations or attempts that a filter or their IDs choose.
 func (k Kind) selects() bool { return k.traits().scope == onSelection }
 
-// Confirmable reports whether a dry run can limit an operation of the kind. An erasure must find every copy, and a
-// recover that left messages out would break the order of their keys.
+// Confirmable reports whether an operation of the kind can be limited to what a dry run showed. An erasure cannot, as
+// it must find every copy. Nor can a recover, because leaving messages out would break the order of their keys.
 func (k Kind) Confirmable() bool { return k.selects() || k == RepinMessages || k == CancelMessages }
 
 // Paced reports whether the kind's pages are limited by Work.PerSecond.

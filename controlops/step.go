@@ -118,7 +118,7 @@ func Stage(r *shard.OperationRecord) (state TargetState, detail string, refused 
 	return TargetCompleted, "", ""
 }
 
-// onlyUnpreviewed reports whether an operation has refused only what its dry run did not count, as it was asked to.
+// onlyUnpreviewed reports whether an operation has refused only items that the dry run it confirms did not count.
 func onlyUnpreviewed(r *shard.OperationRecord) bool {
 	return len(r.Refusals) == 1 && r.Refusals[0].Reason == shard.ErrNotInPreview.Reason
 }

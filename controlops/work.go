@@ -22,8 +22,8 @@ type Filter struct {
 	// UNKNOWN.
 	FailedAfter  policy.Time `json:"failed_after,omitempty"`
 	FailedBefore policy.Time `json:"failed_before,omitempty"`
-	// State is shard.StateDeadLettered or shard.StateExpired. 0 means shard.StateDeadLettered, and for
-	// abandon_export both.
+	// State is shard.StateDeadLettered or shard.StateExpired. 0 selects both states for abandon_export, and
+	// shard.StateDeadLettered for any other kind.
 	State shard.GenerationState `json:"state,omitempty"`
 
 	// These fields need apply version 11, and mean the same as in shard.Selection.
@@ -31,7 +31,8 @@ type Filter struct {
 	EventType    string      `json:"event_type,omitempty"`
 	DeliverAfter policy.Time `json:"deliver_after,omitempty"`
 
-	// ErrorHash and CauseHash select one row of a count; see shard.DeadLetterFilter. They need apply version 12.
+	// ErrorHash and CauseHash select one row of a dead-letter count; see shard.DeadLetterFilter. They need apply
+	// version 12.
 	ErrorHash uint64 `json:"error_hash,omitempty"`
 	CauseHash uint64 `json:"cause_hash,omitempty"`
 }
@@ -84,14 +85,14 @@ type Work struct {
 	// as they were found at the time of the request; it is not part of the request itself.
 	SkipMissed bool           `json:"skip_missed,omitempty"`
 	Missed     []shard.Missed `json:"missed,omitempty"`
-	// IncludeHeld makes cancel_messages skip the entries in Missed too. Unrelayed counts those that it leaves.
+	// IncludeHeld makes cancel_messages cancel the entries in Missed too. Unrelayed counts the held entries that stay.
 	IncludeHeld bool `json:"include_held,omitempty"`
-	// IncludeRestored makes cancel_messages take the messages that the cluster before a restore may have sent.
+	// IncludeRestored makes cancel_messages also cancel restored messages, which the old cluster may have sent.
 	IncludeRestored bool `json:"include_restored,omitempty"`
 	// Part means that the operation is one destination's share of an operation on all destinations.
 	Part bool `json:"part,omitempty"`
-	// Confirms is the registered ID of the dry run that limits the operation. It is not hashed, because a command that
-	// is repeated makes a new dry run, and must still find its first operation.
+	// Confirms is the registered ID of the dry run that limits the operation. It is left out of the hash, because a
+	// repeated request comes with a new dry run, and must still match the operation that the first request registered.
 	Confirms string `json:"confirms,omitempty"`
 	// Offset is the offset of the entry to erase.
 	Offset uint64 `json:"offset,omitempty"`
