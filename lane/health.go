@@ -109,8 +109,8 @@ func (h Health) OnSetback(s Setback, cfg policy.Circuit, now policy.Time) Health
 	return h.At(now)
 }
 
-// AfterPause returns the health of a lane that may have been unable to try until a pause was lifted. The time from its
-// next expected try until then counts towards neither disable_after nor disable_after_gone.
+// AfterPause returns a lane's health, adjusted for a pause that ended at lifted. The lane may have been unable to send,
+// so the time from its next expected attempt until lifted counts towards neither disable_after nor disable_after_gone.
 func (h Health) AfterPause(lifted policy.Time) Health {
 	if h.Since == 0 || h.Condition == Disabled || lifted == 0 || lifted <= h.Until {
 		return h
