@@ -18,11 +18,11 @@ import (
 //   - After any other result, or if Raft asks for other entries, all appends that were sent ahead are forgotten. Raft's
 //     own append then goes through every wrapper. So a follower that is full, behind or restarted is handled as ever.
 const (
-	// aheadBytes bounds an append that is sent ahead. Such an append cannot be cut, and is encoded on Raft's main
-	// goroutine.
+	// aheadBytes bounds an append that is sent ahead. Such an append cannot be split into smaller ones, and is encoded
+	// on Raft's main goroutine.
 	aheadBytes = 2 * MaxEntryBytes
-	// aheadResponse is the slowest usual response of a follower that gets appends ahead. An append may wait for two
-	// syncs on the follower, which must stay well within the transport's timeouts.
+	// aheadResponse is the longest average response time at which a follower still gets appends ahead. Such an append
+	// may wait for two syncs on the follower, and that wait must stay well within the transport's timeouts.
 	aheadResponse = 250 * time.Millisecond
 )
 
@@ -149,8 +149,8 @@ func (n *commitNotifier) takeAhead(id raft.ServerID, in *raft.AppendEntriesReque
 	return f, a
 }
 
-// forgetAhead forgets all appends that were sent ahead. A replica that is removed and added again has lost the entries
-// that it once confirmed.
+// forgetAhead forgets all appends that were sent ahead. Their responses may be out of date: a replica that is removed
+// and added again has lost the entries that it once confirmed.
 func (n *commitNotifier) forgetAhead() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -159,7 +159,7 @@ func (n *commitNotifier) forgetAhead() {
 	}
 }
 
-// forgetAhead leaves the follower's appends to end by themselves. The caller holds the notifier's mutex.
+// forgetAhead drops the appends sent ahead to the follower, without waiting. The caller holds the notifier's mutex.
 func (f *followerProgress) forgetAhead() {
 	f.calls -= len(f.ahead)
 	f.ahead = nil

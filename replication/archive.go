@@ -10,7 +10,7 @@ import (
 // returns raft.ErrLogNotFound for an entry that the replica does not know to be committed, or has removed. Of the entry
 // that was removed last it returns only the term; see storage.Removed. Raft's own entries come without their data.
 func (g *Group) CommittedEntry(index uint64) (l raft.Log, err error) {
-	// Raft's commit index is 0 after a restart, and the log's follows it with a delay.
+	// Check both commit indexes: Raft's is 0 after a restart, and the one stored in the log lags behind Raft's.
 	if index > g.log.CommitIndex() && index > g.current().CommitIndex() {
 		return l, raft.ErrLogNotFound
 	}

@@ -276,8 +276,8 @@ func (d *digests) addWaiters(mark *digest, n int) {
 	mark.wantedAt = time.Now()
 }
 
-// unwanted reports whether the comparison that a mark belongs to has been given up. That is also the case for a mark
-// that is replayed after a restart.
+// unwanted reports whether hashing for a mark can stop: no caller waits for it, and either there is a newer mark or
+// digestUnwantedAfter has passed. This also ends the hashing for a mark that is replayed after a restart.
 func (d *digests) unwanted(mark *digest) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

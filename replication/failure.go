@@ -23,8 +23,8 @@ func failureOf(applied uint64, cause error) error {
 	return fmt.Errorf("%w at applied index %d: %w", ErrFailed, applied, cause)
 }
 
-// sealedEntry shows the failure of an entry only to errors.As. Its text may tell of another tenant's command, and a
-// caller could mistake the error that it wraps for a refusal of the caller's own command.
+// sealedEntry hides an entry's error from everything but errors.As. The error's text may reveal another tenant's
+// command, and a caller could mistake the wrapped error for a refusal of the caller's own command.
 type sealedEntry struct{ entry *bug.Entry }
 
 func (s sealedEntry) Error() string { return fmt.Sprintf("entry %d cannot be applied", s.entry.Index) }

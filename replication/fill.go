@@ -42,8 +42,8 @@ type fills struct {
 	outrun []raft.ServerID
 }
 
-// hold keeps the log after an index for a replica, until release is called. The log already has kept bytes after that
-// index. ok is false, and nothing is held, if the log no longer reaches back so far.
+// hold keeps the log after index for a replica, until release is called. kept is the size of the entries already there,
+// which counts towards the limit. ok is false, and nothing is held, if the log does not reach back to index.
 func (all *fills) hold(index, kept uint64) (release func(), ok bool) {
 	all.holds.Add(1) // before the limit is read, which may depend on Group.Filling
 	limit := all.limit()

@@ -8,8 +8,8 @@ import (
 
 // A leader sends its entries while it syncs them, so a commit takes one sync and not two in a row.
 //
-// Raft counts the leader towards the majority as soon as StoreLogs returns. What keeps that safe is that Raft hears of
-// no follower's copy of an entry before the leader's own copy is durable (syncedTransport). So:
+// Raft counts the leader towards the majority as soon as StoreLogs returns. That is safe because syncedTransport
+// withholds each follower's confirmation of an entry from Raft until the leader's own copy is durable. So:
 //   - An entry is committed only when a majority that includes the leader has synced it. A tail that the leader loses
 //     in a power cut was never committed, applied or acknowledged, and the leader restarts into a new term.
 //   - A sole voter needs no follower, and a change of membership may make the leader the sole voter. Both wait for the
@@ -57,7 +57,6 @@ func (l announcingLog) storeAndSync(entries []*raft.Log) error {
 	return nil
 }
 
-// isRaftEntry reports whether Raft itself has made an entry.
 func isRaftEntry(e *raft.Log) bool { return e.Type != raft.LogCommand }
 
 // ledMembers returns the newest configuration if this replica leads, and nil otherwise. The result is exact only on

@@ -199,8 +199,8 @@ func (s stableStore) Set(key, value []byte) error {
 
 // SetUint64 stores a number. If the store has failed, it stops the group and hides the error, because Raft panics when
 // it cannot store a term. That is safe: a failed store also refuses votes and entries, so the replica confirms no entry
-// of the term that was not stored. It may confirm its own unsynced entries of an earlier term, but a leader commits
-// those only together with one of its own.
+// of the term that was not stored. The replica may confirm its own unsynced entries of an earlier term, but a leader
+// commits entries of earlier terms only together with an entry of its own term.
 func (s stableStore) SetUint64(key []byte, value uint64) error {
 	err := s.RaftLog.SetUint64(key, value)
 	if !errors.Is(err, storage.ErrFailed) {

@@ -56,7 +56,7 @@ type followerProgress struct {
 	budgetFullAt time.Time
 	lag          followerLag
 	hold         *hold          // the append that waits because the follower is spare; nil if none does
-	usual        time.Duration  // the moving average of the time that an append of entries takes or waits in vain
+	usual        time.Duration  // the average response time to appends of entries; see also noteFailure
 	ahead        []*aheadAppend // oldest first; calls counts them too
 }
 

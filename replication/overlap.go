@@ -2,9 +2,10 @@ package replication
 
 import "time"
 
-// Entries overlap when one is packed while others are in flight. That saves time where an entry mostly waits for the
-// network and the disks. Where it mostly waits for a processor, more and smaller entries would only add work. The time
-// of flight tells the two cases apart: distance sets its minimum, and load raises its average above that minimum.
+// Entries overlap when a new one is packed while others are in flight, that is, packed but not yet answered. That saves
+// time if entries mostly wait for the network and the disks. If they mostly wait for a processor, more and smaller
+// entries only add work. The times of flight tell the two cases apart: the latency of network and disks sets their
+// minimum, and load raises their average above that minimum.
 const (
 	// overlapFrom is the shortest minimum time of flight at which overlapping is worth its cost.
 	overlapFrom = 2 * time.Millisecond
@@ -40,12 +41,13 @@ func (t *flightTimes) note(now time.Time, took time.Duration) {
 
 func (t *flightTimes) minimum() time.Duration { return min(t.least, t.previous) }
 
-// favorOverlap reports whether entries spend their time on distance and not on load.
+// favorOverlap reports whether the time of flight is long because of network and disk latency, and not because of load.
 func (t *flightTimes) favorOverlap() bool {
 	return t.minimum() >= overlapFrom && t.average <= overlapLoad*t.minimum()
 }
 
-// spacing spreads the slots for entries over a whole flight. A burst would otherwise use them all at once.
+// spacing returns the least time between two overlapping entries. It spreads the MaxEntriesInFlight entries over a
+// whole time of flight, because a burst of commands would otherwise use them all at once.
 func (t *flightTimes) spacing() time.Duration {
 	return max(t.minimum()/MaxEntriesInFlight, overlapSpacing)
 }
@@ -66,7 +68,6 @@ func (q *queue) allowOverlap() bool {
 	return q.overlap.flights.favorOverlap()
 }
 
-// forbidOverlap ends the overlapping of entries, and forgets their times of flight.
 func (q *queue) forbidOverlap() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -74,7 +75,6 @@ func (q *queue) forbidOverlap() {
 	q.overlap.flights = flightTimes{}
 }
 
-// noteFlight records the time of flight of an entry that was committed.
 func (q *queue) noteFlight(packedAt time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -54,7 +54,7 @@ func (b *barrier) settle(index uint64, err error) {
 //
 // Each entry costs a sync on every replica, however little it holds, so the queue avoids small entries in two ways.
 // LowPriority and Deferred commands cause no entry until the delay of their class has passed. And commands that do not
-// fill an entry wait while an earlier entry is in flight, unless distance makes that wait long; see overlap.go.
+// fill an entry wait while an earlier entry is in flight, unless high latency makes that wait long; see overlap.go.
 type queue struct {
 	mu         sync.Mutex
 	class      [classes]fairQueue

@@ -247,8 +247,8 @@ func (s *snapshots) send(to raft.ServerID, m storage.SnapshotMarker) (*exportStr
 // reads that end, the transport must have set Size to the true length.
 const UnknownSize = 1 << 62
 
-// export begins an export for a peer. A framed stream has only an estimate of its size, by which a peer that is short
-// of space may refuse a state that would fit. So a peer that has failed to install a state gets a measured one.
+// export begins an export for a peer, as a framed stream if possible. Such a stream only estimates its size, so a peer
+// that is short of space may refuse a state that would fit. A peer whose last install failed gets a measured stream.
 func (s *snapshots) export(to raft.ServerID) (e *storage.Export, size int64, err error) {
 	if s.mayFrame != nil && s.mayFrame() && !s.resends.failed(to) {
 		e, err = s.store.ExportFramed(s.ctx, s.group, nil)

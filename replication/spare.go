@@ -69,9 +69,9 @@ func (f *followerProgress) noteResponse(took time.Duration) {
 	f.usual += (took - f.usual) / 8
 }
 
-// noteFailure takes the wait for an append that has failed as the follower's usual response time, if that was shorter.
-// On a slow disk the appends time out, and only their quick repetitions succeed. The cap lets a follower that was merely
-// unreachable get appends ahead again soon.
+// noteFailure raises the follower's usual response time to the time that a failed append has waited. Otherwise a slow
+// disk would look fast, because its appends time out and only their quick repetitions are measured. The value is capped
+// so that a follower that was merely unreachable soon gets appends ahead again.
 func (f *followerProgress) noteFailure(waited time.Duration) {
 	f.usual = max(f.usual, min(waited, 3*aheadResponse))
 }

@@ -63,7 +63,7 @@ type Status struct {
 
 // Status returns the replica's current status. It is cheap enough to be polled every second.
 func (g *Group) Status() Status {
-	announced := g.led.Load() // before the commit index, which then covers the entries of earlier terms
+	announced := g.led.Load() // read first, so that the commit index below covers the entries of earlier terms
 	r := g.current()
 	_, leader := r.LeaderWithID()
 	s := Status{

@@ -8,16 +8,16 @@ import (
 	"sync/atomic"
 )
 
-// A member that has missed more than the trailing entries would need the whole state, however short its absence was.
-// So before a replica truncates its log, it asks what the other members have stored, and keeps what they lack while
-// that is cheaper than the state and fits into Options.HoldBytes. Followers do so too, since any of them may lead when
-// the member returns. Nothing is recorded on disk: a silent member may lack any entry that is still in the log, so a
-// restarted replica keeps the same entries again.
+// A member that has missed more than the trailing entries would need the whole state, however short its absence was. So
+// before a replica truncates its log, it asks the other members what they have stored. It keeps the entries that they
+// lack, if those are smaller than the state and fit into Options.HoldBytes. Followers do so too, since any of them may
+// lead when the member returns. Nothing is recorded on disk: a member that does not answer (a silent member) is assumed
+// to lack any entry that is still in the log, so a restarted replica keeps the same entries again.
 //
 // ShrinkLog keeps nothing for these members, because its callers erase data or free a full disk.
 //
-// Both ways of truncation keep the entries that an archive lacks, however small the state is, while they fit into
-// Options.HoldBytes.
+// Both truncateLog and ShrinkLog keep the entries that an archive lacks, however small the state is, as long as those
+// entries fit into Options.HoldBytes.
 
 // leastEntryCost is the least that an entry counts for, in bytes. Even a tiny entry takes time to apply, and the
 // store's estimate leaves out the entries that are not flushed yet.
@@ -63,7 +63,7 @@ func (g *Group) logCost(after, through uint64) uint64 {
 	return max(bytes, (through-after)*leastEntryCost)
 }
 
-// cutToFit returns the lowest index from gone on, after which the entries up to through cost at most limit.
+// cutToFit returns the lowest index, not below gone, such that the later entries up to through cost at most limit.
 func (g *Group) cutToFit(gone, through, limit uint64) uint64 {
 	fits := func(skipped int) bool { return g.logCost(gone+uint64(skipped), through) <= limit }
 	if fits(0) {
@@ -75,7 +75,7 @@ func (g *Group) cutToFit(gone, through, limit uint64) uint64 {
 // truncateLog removes the entries that a snapshot covers, except for the trailing entries and those that are worth
 // keeping for another member.
 func (g *Group) truncateLog() error {
-	// Choose the entries before asking, so that the members' answers are not out of date by the time that they took.
+	// Choose the entries before asking the members, so that their answers are newer than the chosen entries.
 	gone, through := g.removable()
 	if gone == through && !g.kept.unsettled.Load() {
 		return nil
@@ -87,7 +87,7 @@ func (g *Group) truncateLog() error {
 	}
 	affordable := g.cutToFit(gone, through, g.opts.HoldBytes())
 	if affordable > gone {
-		g.log.DropHolds(affordable) // the limit of a fill's hold dates from a time when more may have been free
+		g.log.DropHolds(affordable) // a fill's hold may have been granted when more disk space was free
 	}
 	worthwhile := sync.OnceValue(func() uint64 {
 		last, _ := g.log.LastIndex() // never fails
@@ -153,7 +153,7 @@ func (g *Group) measureKept(through uint64) {
 	gone, removable := g.removable()
 	bytes := g.logCost(gone, min(through, removable))
 	g.kept.bytes.Store(bytes)
-	// A silent member is watched even if nothing is kept for it, so that its next absence is judged afresh.
+	// Keep reviewing while a member is silent, even if nothing is kept, so that silentAt is cleared when it returns.
 	unsettled := bytes > 0 || len(g.kept.silentAt) > 0
 	g.kept.unsettled.Store(unsettled)
 	if unsettled {

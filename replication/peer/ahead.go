@@ -6,11 +6,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// joinedAppendsFrom is the first apply version whose binaries join waiting appends. An older follower would sync each
-// append by itself, while heartbeats wait behind them.
+// joinedAppendsFrom is the first apply version whose binaries merge waiting appends into one (see joinAppends). An
+// older follower would sync each append separately, and heartbeats would wait behind those syncs.
 const joinedAppendsFrom = 12
 
-// sentEntries says where the entries end that were last sent to a replica.
+// sentEntries records the connection, the term and the last index of the entries that were last sent to a replica.
 type sentEntries struct {
 	session    *session
 	term, last uint64
@@ -42,7 +42,7 @@ func (t *Transport) StartAppend(
 	return func() error { return t.awaitAppend(to, c, args, answer) }
 }
 
-// noteSent is called once an append is queued, so that StartAppend cannot overtake that append.
+// noteSent records the entries of an append. Call it after queueing the append, so that StartAppend cannot overtake it.
 func (t *Transport) noteSent(to raft.ServerAddress, c *call, args *raft.AppendEntriesRequest) {
 	if len(args.Entries) == 0 {
 		return

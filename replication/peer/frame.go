@@ -79,7 +79,7 @@ var framePool = func() mem.BufferPool {
 
 func isPooled(size int) bool { return !mem.IsBelowBufferPoolingThreshold(size) && size <= 1<<20 }
 
-// handOver gives a frame to gRPC, which returns its memory to the pool once it is sent. Nothing else may use it.
+// handOver wraps a frame for gRPC, which returns pooled memory to the pool after sending. The caller must not reuse b.
 func handOver(b []byte) mem.Buffer {
 	if isPooled(cap(b)) {
 		pooled := b // only this branch moves the slice's header to the heap

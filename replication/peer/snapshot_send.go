@@ -26,7 +26,7 @@ type snapshotSend struct {
 	l        *link
 	stream   clientStream
 	progress *time.Timer
-	size     atomic.Int64 // replication.UnknownSize until such data has ended
+	size     atomic.Int64 // for a snapshot of unknown size, replication.UnknownSize until its data has ended
 	answered chan error   // capacity 1; gets the result of receive
 }
 

@@ -45,7 +45,7 @@ func (n *Network) serveSnapshot(s grpc.ServerStream) error {
 	if refusal != nil {
 		return sendSnapshotFrame(s, kindSnapshot|kindAnswer, f, refusal)
 	}
-	// Raft reads even a state that the store has no slot for to its end, so refuse that state before Raft sees it.
+	// Take a slot before Raft sees the snapshot. Raft would read all of it even if the store had no slot to receive it.
 	select {
 	case n.receiving <- struct{}{}:
 		defer func() { <-n.receiving }()
@@ -131,8 +131,8 @@ func (t *Transport) install(s grpc.ServerStream, f frame, command *raft.InstallS
 	}
 }
 
-// sizingReader reads a snapshot of unknown size, and sets the request's Size at the end. Raft compares the two only
-// then, on the goroutine that has read.
+// sizingReader reads a snapshot of unknown size, and sets the request's Size when the data ends. That is safe because
+// Raft compares Size with the bytes that it has read only afterwards, and on the goroutine that read them.
 type sizingReader struct {
 	chunks  *chunkReader
 	command *raft.InstallSnapshotRequest

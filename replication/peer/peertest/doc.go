@@ -3,6 +3,6 @@
 // TCP, it neither loses nor reorders bytes while a connection lasts: bytes that were blocked arrive when the network
 // heals. FreeAddress is for tests on the real loopback interface.
 //
-// It is a simple view of the network on which whole nodes are simulated, and imports no other Sealane package. Start
+// It wraps package simnet, the network on which whole nodes are simulated, and imports no other Sealane package. Start
 // reading at Net.
 package peertest
