@@ -8,7 +8,7 @@ import (
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
-// The least times for which a shard keeps its counts.
+// The minimum times for which a shard keeps its hourly outcome counts and its daily usage counts.
 const (
 	HoursKept = record.HoursKept
 	UsageKept = record.UsageKept
@@ -41,8 +41,8 @@ func ReadUsage(r Reader, namespace string, from, to policy.Time, fn func(day pol
 	return query.ReadUsage(r, namespace, from, to, fn)
 }
 
-// CountedSince returns the times from which the shard's hours and days are complete. Earlier counts were never taken,
-// or may have been removed. A time is 0 if nothing is missing, and policy.MaxTime before apply version 12.
+// CountedSince returns the times from which the shard's hourly and daily counts are complete. Earlier ones were never
+// taken, or may have been removed. A time is 0 if nothing is missing, and policy.MaxTime before apply version 12.
 func CountedSince(r Reader) (hours, days policy.Time, err error) { return query.CountedSince(r) }
 
 // UsageDue returns when a Trim without a lane next has work on the shard's usage, or policy.MaxTime.

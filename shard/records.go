@@ -236,8 +236,8 @@ func HotKinds() []byte {
 	return record.HotKinds()
 }
 
-// LastingKinds returns those of HotKinds whose keys are read for every message of a lane or a stream. Their number
-// follows the active customers, and not the messages.
+// LastingKinds returns those of HotKinds whose keys are read for every message of a lane or a stream. The number of
+// such keys grows with the number of active customers, and not with the number of messages.
 func LastingKinds() []byte {
 	return record.LastingKinds()
 }

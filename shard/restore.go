@@ -23,8 +23,8 @@ type Restore struct {
 	Mender Repairer
 	// Salvaged says that the states are those of surviving replicas, so one shard may be any time behind another.
 	Salvaged bool
-	// Unsettled reports whether a subscription was changed so late that another shard may lack messages from before the
-	// change. It may be nil.
+	// Unsettled reports whether a subscription was changed so shortly before the restored point that another shard may
+	// lack messages from before the change. The restore then relays the earlier entries again. It may be nil.
 	Unsettled func(namespace, key string) bool
 
 	// Counts of the work that the steps have done so far.

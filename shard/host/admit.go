@@ -87,7 +87,6 @@ func (h *Host) releaseResources(c *claim) {
 	}
 }
 
-// releaseConn releases the claim's connection, if it still has one.
 func (c *claim) releaseConn() {
 	if conn := c.conn; conn != nil {
 		c.conn = nil

@@ -50,7 +50,7 @@ type claim struct {
 	expires   time.Duration // mono time by which the request must have returned
 	overdue   bool          // the request did not return by then, and UNKNOWN has been reported for it
 	took      time.Duration // how long the request took
-	began     answerMark    // the target's answers when the request began
+	began     answerMark    // the target's answer counters when the request began
 	outcome   shard.Outcome
 	// effect is the outcome's effect on the circuit, which the Host anticipates until the log has applied the outcome;
 	// see charge.

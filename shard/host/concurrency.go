@@ -10,9 +10,9 @@ const (
 	quickCredit = 4
 )
 
-// concurrency searches for the number of requests that a receiver can answer within the timeout. A receiver with few
-// workers queues the others. Once that queue is longer than the timeout, every request times out although the receiver
-// still handles it, and each retry makes the queue longer.
+// concurrency adapts the limit on a target's requests in flight to what the receiver can answer within the timeout. A
+// receiver with few workers queues the other requests. Once the wait in that queue exceeds the timeout, every request
+// times out although the receiver still handles it, and each retry makes the queue longer.
 //
 // The limit is not in the log, so a new leader starts over.
 type concurrency struct {
@@ -23,26 +23,26 @@ type concurrency struct {
 	slow     bool // the last answer is recent, and took at least half of the timeout
 }
 
-// answerMark is a point in the history of a target's answers.
+// answerMark counts a target's answers, and how often its limit was lowered. Each request keeps a copy from its start.
 type answerMark struct {
 	answers   int // requests that have returned before their timeout
 	lowerings int
 }
 
-// reached reports whether another request must wait. A request that has timed out after a slow answer is not replaced
-// until the next answer or the lowering, because its replacement would join the same queue.
+// reached reports whether another request must wait. After a slow answer, a timeout also holds new requests back until
+// the next answer or until the limit is lowered, because they would join the same queue at the receiver.
 func (c *concurrency) reached(inFlight int) bool {
 	return c.limit > 0 && inFlight >= c.limit || c.slow && c.timeouts > 0 && inFlight >= overloadTimeouts
 }
 
-// adjustConcurrency applies a request that has returned, and that t.inFlight still counts.
+// adjustConcurrency updates the limit with the outcome of a returned request, which t.inFlight must still count.
 func (t *target) adjustConcurrency(c *claim) {
 	s, timeout := &t.concurrency, c.timeout()
 	switch side := c.outcome.SideEffect; {
 	case side != policy.Unknown && c.outcome.Disposition != policy.Fenced:
 		s.answered(c.took >= timeout/2, t.inFlight)
 	case c.unknownBefore:
-		// Payloads that hang are retried together, so their timeouts would look like a queue.
+		// Ignore the timeout. Messages that make the receiver hang are retried together, and would look like overload.
 	case c.took >= timeout-timeout/10:
 		s.timedOut(c.began)
 	}
@@ -51,16 +51,16 @@ func (t *target) adjustConcurrency(c *claim) {
 	}
 }
 
-// timedOut lowers the limit to half of what the receiver answered while a request waited in vain, so that the next
-// requests wait for about half of the timeout.
+// timedOut counts a timeout. After overloadTimeouts of them, it lowers the limit to half the number of answers that
+// arrived while this request waited, so that later requests wait for about half of the timeout.
 func (c *concurrency) timedOut(began answerMark) {
 	if began.lowerings != c.lowerings {
 		return // the request was sent under the earlier limit
 	}
 	c.timeouts++
 	inTime := c.answers - began.answers
-	// Without any answer the receiver is down, which the circuit handles. If answers are quick, no queue has held up
-	// these requests, so their payloads hang.
+	// If there was no answer at all, the receiver is down, which the circuit handles. If the answers are quick, the
+	// receiver has no queue, so the timeouts are due to these particular messages.
 	c.slow = c.slow && inTime > 0
 	if c.timeouts < overloadTimeouts || !c.slow {
 		return
@@ -73,8 +73,8 @@ func (c *concurrency) timedOut(began answerMark) {
 	c.credit = 0
 }
 
-// answered raises the limit by one for each round of quick answers. Only answers at the limit count, because others do
-// not show that the receiver can take more.
+// answered counts an answer, and raises the limit by one after as many quick answers as the limit. An answer counts
+// towards that only while the limit is reached, because otherwise it does not show that the receiver can take more.
 func (c *concurrency) answered(slow bool, inFlight int) {
 	c.answers++
 	c.timeouts = 0

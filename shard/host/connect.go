@@ -24,7 +24,7 @@ type openedTarget struct {
 // errAdapterPanic is the result of a dial, a health check or a probe that has panicked.
 var errAdapterPanic = &ConnectFailure{Class: ruleSendPanic, Detail: bug.ErrConfined.Error()}
 
-// panics makes a call of the adapter outside the loop, and reports whether a panic was confined to that call.
+// panics runs a call of the adapter outside the loop, and reports whether the call panicked and was recovered.
 func (c *openedTarget) panics(ctx context.Context, call func()) bool {
 	bugs := bug.HandlerOf(ctx)
 	p := bugs.Catch(call)

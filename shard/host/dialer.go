@@ -100,7 +100,6 @@ func (d *dialer) idleConn(t *target, c *openedTarget) (Conn, bool) {
 	return conn, true
 }
 
-// releaseInHand releases the connection that the loop has just taken, if there is one.
 func (d *dialer) releaseInHand() {
 	if conn := d.inHand; conn != nil {
 		d.inHand = nil
@@ -220,8 +219,8 @@ func (d *dialer) failed(t *target, err error) {
 }
 
 // nextDialPause returns the backoff after a failed dial. Every failure costs a log entry, so in a long outage the pause
-// grows past maxConnectPause, up to max_open_for. That of a BLOCKED target does not, because an operator who repairs
-// the target expects it to be noticed soon.
+// grows past maxConnectPause, up to max_open_for. The pause of a BLOCKED target stays within maxConnectPause, because
+// an operator who repairs the target expects the repair to be noticed soon.
 func (t *target) nextDialPause(outage time.Duration, blocked bool) time.Duration {
 	switch {
 	case !blocked && t.pause >= maxConnectPause:
@@ -234,8 +233,8 @@ func (t *target) nextDialPause(outage time.Duration, blocked bool) time.Duration
 	return backoff.Next(t.pause, minConnectPause, maxConnectPause)
 }
 
-// untilHealthChanges returns the time until a failing lane reaches notify_after or disable_after, or never. Both take
-// effect only through a failure, so a long backoff must end then.
+// untilHealthChanges returns the time until a failing lane reaches notify_after or disable_after, or never. These
+// thresholds are checked only when a failure is recorded, so a long backoff must end in time for another dial.
 func (l *laneState) untilHealthChanges(now policy.Time) time.Duration {
 	until := never
 	for _, at := range []policy.Time{

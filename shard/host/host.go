@@ -92,7 +92,7 @@ type Host struct {
 	sharedLimit  *timeLimit            // the time limit of the requests that the loop is now starting
 	events       []*laneEvent          // lane events to be proposed in this turn
 
-	// The work in hand, which is kept here so that a panic loses none of it.
+	// The work in progress. It is kept here and not in local variables, so that it survives a panic.
 	pending   []message                   // taken from the inbox and not yet handled
 	proposing func([]shard.Result, error) // answers the arrivals that are being passed to the log
 

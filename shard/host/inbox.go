@@ -30,8 +30,8 @@ type droppedWork map[laneTarget]policy.Time
 // inbox carries messages to the loop. Appending never blocks.
 type inbox struct {
 	wake chan struct{} // wakes the loop; has capacity 1
-	// restarts counts the failures of the loop, which ignores the verdicts on its earlier proposals. Only the loop uses
-	// the count.
+	// restarts counts the failures of the loop. The loop uses it to ignore the verdicts on proposals from before its
+	// last failure. No other goroutine uses it.
 	restarts uint64
 
 	mu       sync.Mutex

@@ -51,7 +51,7 @@ func (h *Host) run() {
 		if !h.halt(p) || closing {
 			return
 		}
-		// A bug may strike a halted Host too, so even its next turn waits.
+		// Pause before the next turn. A bug may recur even in a halted Host, and the loop would then spin.
 		select {
 		case <-time.After(minProposePause):
 		case <-h.base.Done():

@@ -13,7 +13,7 @@ const (
 	// minRestartPause and maxRestartPause bound the time for which the Host sends nothing after its loop has failed.
 	minRestartPause = 250 * time.Millisecond
 	maxRestartPause = 30 * time.Second
-	// restartMemory is how long the loop must work before the pause is short again.
+	// restartMemory is how long the loop must run without a failure before the pause returns to minRestartPause.
 	restartMemory = 5 * time.Minute
 )
 
@@ -24,8 +24,9 @@ var errInterrupted = errors.New("host: the loop has failed")
 //
 // The loop's memory may then be inconsistent, so the Host halts: it closes the send gate, drops that memory, and acts
 // as a follower does. Requests that have begun run to their end, and their outcomes are recorded. The Host leads again
-// only after a pause, and after the last request has returned. Until then senderStopped could take a request that the
-// bug has removed from flight for ended, and a probe would prove the absence of a message that is still on its way.
+// only after a pause, and after the last request has returned. The bug may have removed a running request from
+// Host.flight. senderStopped would report that request as ended, and a probe could then wrongly prove that its message
+// never arrived.
 type restart struct {
 	pause    time.Duration
 	resumeAt time.Duration // mono time at which the pause ends
@@ -75,8 +76,8 @@ func (h *Host) takeSuspect() []any {
 	return []any{"namespace", d.Namespace, "destination", d.Name, "message", c.item.ref.ID.String()}
 }
 
-// dropMemory returns what the loop holds of the node's resources, and replaces its state without relying on any of its
-// counters. Only the dialer keeps its count, because its running dials report back as they do after any term.
+// dropMemory releases the node's resources that the loop holds, and replaces the loop's state without relying on any of
+// its counters. Only the dialer keeps its count, because running dials still report back, as they do after any term.
 func (h *Host) dropMemory() {
 	h.inbox.restarts++
 	if answer := h.proposing; answer != nil {
@@ -102,7 +103,7 @@ func (h *Host) dropMemory() {
 		case !c.inherited:
 			h.settleInherited(c)
 		default:
-			// The outcome has been through two failures, and may be their cause. Recovery records UNKNOWN instead.
+			// The claim was pending during two failures, and may be their cause. Drop it; recovery records UNKNOWN.
 		}
 	}
 }

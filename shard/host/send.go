@@ -69,7 +69,6 @@ func (h *Host) handleAdmission(e *shard.Effect, at time.Duration) {
 	h.dispatch(sendJob{claim: c, limit: h.timeLimit(timeout)})
 }
 
-// timeout returns how long the claim's request may take.
 func (c *claim) timeout() time.Duration {
 	if timeout := c.opened.dest.Timeout; timeout > 0 {
 		return timeout

@@ -114,7 +114,7 @@ func (h *Host) proposeVector(batch []arrival, cmds []shard.Command, claimed []*c
 	// admissions go through the inbox.
 	answer := func(results []shard.Result, err error) {
 		if verdict.answered.Swap(true) {
-			return // Propose has panicked, and both the log and dropMemory answer
+			return // after a panic in Propose, both the log and dropMemory may call answer
 		}
 		err = checkAnswer(want, results, err)
 		admissions := answerArrivals(batch, results, err)

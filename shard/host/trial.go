@@ -39,7 +39,7 @@ const (
 	// trialScan is how many entries of the due index chooseLatest reads at a time, and how many chooseTrial reads from
 	// the earliest end if it does not prefer untried messages.
 	trialScan = 128
-	// quietFor is the time between two trials from which a lane with one new message in between counts as quiet.
+	// quietFor is the least time between two trials for a lane to count as quiet despite one new message in between.
 	quietFor = time.Minute
 )
 
@@ -122,10 +122,10 @@ func (h *Host) nextOfLatestPage(t *target) *item {
 
 // chooseTrial picks the message that tests a half-open circuit. The first of five rules that finds a message decides.
 func (h *Host) chooseTrial(t *target) (*item, error) {
-	// A message that has failed is under suspicion whatever the answer was, since a receiver may throttle just one
-	// message too. The preference needs the rule MessagesFailOnce, under which only a message's first refusal counts
-	// towards opening the circuit. A cluster that still runs by the rules of the first release (apply version 7) lacks
-	// it. There rule 4 below is skipped, but rules 1 to 3 still take messages out of the order of their due times.
+	// Prefer untried messages. One that has failed is suspect whatever the answer was, since a receiver may throttle a
+	// single message too. The preference needs the rule MessagesFailOnce, under which only a message's first refusal
+	// counts towards opening the circuit. A cluster at apply version 7, that of the first release, lacks that rule.
+	// There rule 4 below is skipped, but rules 1 to 3 still take messages out of the order of their due times.
 	preferUntried := !t.lane.exports() && h.follows(rules.MessagesFailOnce)
 	limit := trialScan
 	if preferUntried {
@@ -383,8 +383,8 @@ func (s *trialState) noteOutcome(c *claim, refusal policy.Refusal) {
 		s.sampleDue = true
 	case c.trial:
 		// The refusal of a new message points to the receiver. The refusal of an old message leaves open whether a new
-		// one would succeed. The trial's message counts as old if it was refused before. On a quiet lane any message
-		// does, because to try each new one at once costs the receiver at most one more request in quietFor.
+		// one would succeed. The trial's message counts as old if it was refused before. On a quiet lane every message
+		// counts as old, because trying each new one at once costs the receiver at most one more request per quietFor.
 		old := c.refusedBefore || c.quietLane
 		s.blameOld = old && refusal != policy.NoRefusal
 	}

@@ -63,7 +63,7 @@ type trimProgress struct {
 }
 
 // trimWork is one part of a lane's history that is due for removal. With lane 0 it stands for the shard's operation
-// records, tombstones and usage. With a lane and nothing else it stands for the lane's hours.
+// records, tombstones and usage. With a lane and nothing else it stands for the lane's hourly counts.
 type trimWork struct {
 	trimKey
 	destination destinationName
@@ -81,7 +81,7 @@ type trimWork struct {
 // before the generation that superseded it.
 const firstTrimState, lastTrimState = shard.StateDelivered, shard.StateSuperseded
 
-// hoursTrimmedEvery is how long a lane's old hours gather, so that one Trim removes many.
+// hoursTrimmedEvery is how long the removal of a lane's old hourly counts is delayed, so that one Trim removes many.
 const hoursTrimmedEvery = 24 * time.Hour
 
 // reset drops everything that the trimmer has learned in a term.
@@ -117,7 +117,7 @@ func (tr *trimmer) destinationChanged(d destinationName) {
 	tr.sweepSoon()
 }
 
-// namespaceChanged drops the pending work of a namespace whose pause may have begun or ceased to keep its messages.
+// namespaceChanged discards a namespace's pending work after its pause has changed, which may change what must be kept.
 func (tr *trimmer) namespaceChanged(namespace string) {
 	for i := range tr.pending {
 		tr.pending[i].stale = tr.pending[i].stale || tr.pending[i].destination.namespace == namespace
@@ -203,7 +203,7 @@ func (tr *trimmer) scanNextLanes() error {
 	if err != nil {
 		return err
 	}
-	// One Trim serves both, so the usage counts as a leftover that is due at the same time.
+	// The same Trim removes leftovers and old usage, so express the usage's due time as the time of a leftover.
 	oldest := usageDue.Add(-LeftoverRetention)
 	if found {
 		oldest = min(oldest, at)

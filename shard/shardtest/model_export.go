@@ -188,7 +188,7 @@ func (g *modelGeneration) heldForExport() bool {
 		return false
 	}
 	n := len(g.export.attempts)
-	// The state was read before this entry, which may have published the export.
+	// g.export.state was read before this log entry, which may have published the export.
 	published := slices.ContainsFunc(g.export.attempts, func(a *modelAttempt) bool {
 		return a.effect == policy.Published
 	})

@@ -74,7 +74,7 @@ type refCursor struct {
 	totals  shard.GroupTotals
 	refFailures
 
-	// No lifetime of an unread entry starts before readable, and none with releasedKey before keyReleased.
+	// No unread entry's lifetime starts before readable, nor before keyReleased if its ordering key is releasedKey.
 	readable, keyReleased policy.Time
 	releasedKey           string
 

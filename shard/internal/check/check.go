@@ -158,7 +158,8 @@ func (c *checker) has(what string, ref record.Ref, key []byte, want bool) error 
 	return err
 }
 
-// indexed reports a mismatch unless a key is present, in an index whose order is not that of the caller's scan.
+// indexed reports a mismatch unless an index has a key. The index is sorted differently from the caller's scan, so the
+// look-up is deferred; see expect.go.
 func (c *checker) indexed(what string, ref record.Ref, key []byte) error {
 	return c.expect(keyExists(key), func() error { return c.has(what, ref, key, true) })
 }

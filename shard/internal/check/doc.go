@@ -23,7 +23,7 @@
 // # Files
 //
 //	check.go                      Check, Digest, and the helpers that all steps use
-//	expect.go, facts.go           the scans that replace look-ups out of order
+//	expect.go, facts.go           batching random look-ups into sequential scans
 //	generations.go, messages.go   generations with their attempts; messages with their payloads and keys
 //	index.go, order.go            the indexes of generations and attempts; ordering keys
 //	dead_letters.go, export.go    dead letters and their exports

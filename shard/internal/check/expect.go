@@ -5,11 +5,12 @@ import (
 	"slices"
 )
 
-// Records and their index entries are sorted in different orders. In a state that is larger than the cache, looking one
-// up for each of the other would read a whole block of storage every time. So such a check only notes the fingerprint
-// of the fact that it expects. When enough are noted, one scan of each kind of record ticks off the facts that hold.
+// Records and their index entries are sorted in different orders. In a state that is larger than the cache, looking up
+// the index entry of each record, or the reverse, would read a whole block of storage every time. So such a check only
+// notes a fingerprint (a hash) of the fact that it expects, for example that a key exists. When enough fingerprints are
+// noted, one scan of each kind of record ticks off the facts that hold.
 //
-// A fact that is not ticked off proves nothing. Check then runs again, and makes the look-ups for exactly those facts.
+// A fact that is not ticked off may still be true. Check then runs again, and makes the look-ups for those facts.
 
 const (
 	// maxExpected bounds the fingerprints that wait for a scan, to 64 MiB.
@@ -32,7 +33,7 @@ func newFact(kind byte, parts ...[]byte) fact {
 	for _, part := range parts {
 		h.Write(part)
 	}
-	h.Write([]byte{0}) // carries the last byte's lowest bit beyond the bit that is dropped
+	h.Write([]byte{0}) // one more round, so that the bit cleared below also affects the other bits
 	return fact{kind: kind, fingerprint: h.Sum64() &^ ticked}
 }
 
@@ -56,7 +57,7 @@ func (x *expectations) mustLookUp(f fact) bool {
 	return x.secondRun && (x.doubted[f.fingerprint] || len(x.doubted) == maxDoubted)
 }
 
-// expect stands for a call of lookUp, which must report nothing if the fact holds.
+// expect defers lookUp, which the second run calls if no scan confirms f. lookUp must report nothing if f holds.
 func (c *checker) expect(f fact, lookUp func() error) error {
 	x := c.expected
 	if x.mustLookUp(f) {
@@ -73,7 +74,7 @@ func (c *checker) expect(f fact, lookUp func() error) error {
 	return c.tickOff()
 }
 
-// tickOff ends the wait of all expected facts, and remembers those that it does not find.
+// tickOff scans for all waiting facts, and remembers those that it does not find for the second run.
 func (c *checker) tickOff() error {
 	x := c.expected
 	slices.Sort(x.waiting)

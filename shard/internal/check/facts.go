@@ -9,12 +9,12 @@ import (
 // keyExists is the fact that a record has this key.
 func keyExists(key []byte) fact { return newFact(key[0], key) }
 
-// generationHas is the fact that a generation with this work calls for this key in the terminal or the due index.
+// generationHas is the fact that a generation with this work exists, and needs this key in the terminal or due index.
 func generationHas(indexKey []byte, work record.Work) fact {
 	return newFact(record.KeyGeneration, indexKey, []byte{byte(work)})
 }
 
-// messageHas is the fact that a message, or its tombstone, calls for this key in another index.
+// messageHas is the fact that a message, or its tombstone, exists and needs this key in an index.
 func messageHas(indexKey []byte, id record.MessageID) fact {
 	return newFact(record.KeyMessage, indexKey, id[:])
 }
@@ -58,7 +58,7 @@ func (c *checker) scanFacts(kind byte, holds func(fact)) error {
 	})
 }
 
-// factsOf derives the facts of a record's value. A malformed record has none, so a look-up will meet it.
+// factsOf derives the facts of a record's value. A malformed record yields none, so the second run reports it.
 func factsOf(k, v []byte, holds func(fact)) {
 	switch k[0] {
 	case record.KeyGeneration:

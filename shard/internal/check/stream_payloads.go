@@ -7,8 +7,8 @@ import (
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
-// Payloads are most of a state, so the first run reads those of entries only once, in the scan that counts them. If
-// fewer of them match an entry than there are such entries, the second run looks each one up to name the entry.
+// Payloads are most of a state, so the first run reads the payloads of entries only once, in countPayloads. If some
+// entry has no matching payload there, the second run looks up the payload of each entry to find out which one.
 
 // payloadsMatch is the fact that every entry with a separate payload has the right one.
 func payloadsMatch() fact { return newFact(record.KeyEntryPayload) }

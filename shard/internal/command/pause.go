@@ -5,8 +5,8 @@ import "github.com/sealane/sealane/shard/internal/record"
 // MaxPauseChanges bounds the records of one SetPauses.
 const MaxPauseChanges = 1024
 
-// SetPauses brings a shard's pauses closer to those of the control group. It is refused unless Revision is the shard's,
-// so a late command of a former leader cannot undo what the present leader has set.
+// SetPauses copies changed pauses from the control group to a shard. It is refused unless Revision equals the shard's
+// revision, so a late command of a former leader cannot undo what the present leader has set.
 type SetPauses struct {
 	Revision uint64
 	Changes  []record.Pause // each replaces the record of its namespace

@@ -9,8 +9,8 @@ import (
 // abandonStep executes one page of abandoning exports.
 func (t *Tx) abandonStep(p *Page) error { return t.failedStep(p, t.abandonExport) }
 
-// coversExpired reports whether a filter without a state selects expired generations too. It does for exports, so that
-// one operation releases everything that is held.
+// coversExpired reports whether a filter without a state selects expired generations too. That is so for
+// abandon_export, so that one operation releases all generations that are held for an export.
 func (t *Tx) coversExpired(p *Page) bool {
 	return p.Action == record.ActionAbandonExport && t.Follows(rules.ExpiredExports)
 }

@@ -125,13 +125,13 @@ func (t *Tx) cancelWaiting(p *Page, ref record.Ref, ordered, countRefusal bool) 
 	return true, nil
 }
 
-// admitCancel returns why a waiting generation must stay, or nil.
+// admitCancel returns why a waiting generation may not be cancelled, or nil.
 func (p *Page) admitCancel(m *record.Message, g *record.Generation) *record.Rejection {
 	if g.Reached && !p.IncludeRestored {
 		return record.ErrTooLate.With("state", "the cluster that this one was restored from may have sent it")
 	}
 	if p.Confirms != "" && g.CreatedIndex > p.op.Internal.CutOff && p.wasHeld(m) {
-		p.op.Internal.Limit++ // the dry run has shown it as a held entry, which the limit does not include
+		p.op.Internal.Limit++ // the dry run counted this message as a held entry, and Limit leaves those out
 		return nil
 	}
 	return p.checkPreview(g.CreatedIndex)

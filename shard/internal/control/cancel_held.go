@@ -10,8 +10,8 @@ import (
 )
 
 // A held entry waits in its stream because its destination is disabled or full. The stream may be in another shard, so
-// the request lists the held ranges, and each lane notes them in its relay marks. That happens in the log entry that
-// fixes which messages are cancelled, so no batch that is on its way can slip between the two.
+// the request lists the held ranges, and each lane notes them in its relay marks. The same log entry also decides which
+// messages are cancelled, so an entry that is being relayed meanwhile is either skipped or cancelled as a message.
 
 // skipHeld makes the lanes drop the held entries that a cancellation selects.
 func (t *Tx) skipHeld(p *Page) (*record.Rejection, error) {
@@ -22,7 +22,7 @@ func (t *Tx) skipHeld(p *Page) (*record.Rejection, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A refused step must change nothing, so a first pass only looks for a mark without room.
+	// A refused step must change nothing, so a first pass only checks that every relay mark has room for a skip.
 	if rej, err := t.skipHeldIn(p, lanes, false); rej != nil || err != nil || p.DryRun {
 		return rej, err
 	}
@@ -49,8 +49,8 @@ func (t *Tx) skipHeldIn(p *Page, lanes []*record.LaneRecord, save bool) (*record
 	return nil, nil
 }
 
-// withdrawReplay keeps a customer from resending a message whose replay was just cancelled. Such a message is a dead
-// letter again, which the customer's recover would otherwise take.
+// withdrawReplay marks a cancelled replay as withdrawn. The cancellation makes the message a dead letter again, and
+// without the mark a customer's recover would resend it.
 func (t *Tx) withdrawReplay(p *Page, m *record.Message) error {
 	if !p.IncludeHeld {
 		return nil
@@ -63,7 +63,7 @@ func (t *Tx) withdrawReplay(p *Page, m *record.Message) error {
 	return t.SaveGeneration(m.ID, g)
 }
 
-// skipEntryOf keeps a customer's seek from making a new message of a cancelled message's entry.
+// skipEntryOf marks the stream entry of a cancelled message as skipped, so that a customer's seek cannot resend it.
 func (t *Tx) skipEntryOf(p *Page, m *record.Message, g *record.Generation) error {
 	if !p.IncludeHeld || m.Source == nil {
 		return nil
@@ -74,7 +74,7 @@ func (t *Tx) skipEntryOf(p *Page, m *record.Message, g *record.Generation) error
 		After:        m.Source.Entry.Offset - 1,
 		Through:      m.Source.Entry.Offset,
 	}
-	// A mark without room is no reason to let the message be sent.
+	// The message stays cancelled even if the relay mark has no room for the skip.
 	_, err := t.addRelaySkip(p, g.Lane, entry, true)
 	return err
 }
@@ -93,7 +93,7 @@ func (t *Tx) addRelaySkip(p *Page, l record.LaneID, entries command.Missed, save
 		Skip:  p.skipThrough(entries.Through),
 		From:  entries.After + 1,
 		Seeks: entries.Seeks,
-		// Two cancellations may begin in one log entry, and a later one may have the same parameters.
+		// The index alone is not unique, as two cancellations may begin in one log entry. Nor is the parameters' hash.
 		Operation: p.op.FirstIndex ^ binary.BigEndian.Uint64(p.Hash[:]),
 	})
 	if !fits || !save {

@@ -20,8 +20,8 @@ import (
 //
 // Only times that something waits for are changed. A time that records when something happened stays as it was stamped:
 // IDs and the keys of indexes contain such times, and a later time can only lengthen a retention or an idempotency
-// window. TestEveryStoredTimeIsDecided in package shard lists what becomes of each. The periods of the history are an
-// exception: those in the future are added to the present one, so that no report misses them.
+// window. TestEveryStoredTimeIsDecided in package shard lists what becomes of each. Hourly and daily counts are an
+// exception: those of future periods are added to the present period, so that no report misses them.
 
 // resetStage is the walk over the records of one kind.
 type resetStage struct {

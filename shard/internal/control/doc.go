@@ -40,7 +40,7 @@
 // The other commands are not operations, and have no pages:
 //
 //	clock_reset.go                setting the shard clock back
-//	history.go                    removing and folding hours and usage
+//	history.go                    removing hourly and daily counts, and moving them after a clock reset
 //	install.go                    installing a version of a definition
 //	trim*.go, remove.go           retention, and the removal of a message's records
 //	cleanup_*.go                  removing delivered payloads, unused versions and deleted definitions

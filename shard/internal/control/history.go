@@ -9,9 +9,9 @@ import (
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
-// What retention, a reset of the clock and the deletion of a namespace do to hours and usage.
+// This file has what retention, a reset of the clock and the deletion of a namespace do to hourly and daily counts.
 
-// trimHours removes the hours of a lane that ended by the leader's bound.
+// trimHours removes a lane's counts for the hours that ended by c.Before.
 func (t *Tx) trimHours(c *command.Trim) (command.Result, error) {
 	l, err := t.LaneIfKept(c.Lane)
 	if err != nil {
@@ -53,7 +53,8 @@ func (t *Tx) trimHours(c *command.Trim) (command.Result, error) {
 	return command.Result{Removed: uint32(len(old))}, t.DeleteHours(l.ID, old)
 }
 
-// noteHoursFrom records that earlier hours are removed. If a false clock has removed them, they then read as unknown.
+// noteHoursFrom records that the counts before an hour are removed. Counts that were removed too early, because the
+// clock was wrong, are then reported as unknown and not as zero.
 func (t *Tx) noteHoursFrom(hour policy.Time) error {
 	c, err := record.ReadCalendar(t.State)
 	if err != nil || c.HoursFrom >= hour {
@@ -86,7 +87,7 @@ func (t *Tx) trimUsage(most int) (removed int, err error) {
 	return len(days), t.SaveCalendar(c)
 }
 
-// foldUsage adds a saved day that lies in the future to the present one.
+// foldUsage moves a usage record that is dated in the future into today's record.
 func (t *Tx) foldUsage(key, value []byte) error {
 	namespace, day, err := record.ParseUsageKey(key)
 	if err != nil || day <= t.Now {
@@ -102,7 +103,7 @@ func (t *Tx) foldUsage(key, value []byte) error {
 	return t.SaveUsage(namespace, t.Now, u)
 }
 
-// rewindCalendar removes the false time from the calendar.
+// rewindCalendar removes future days and times from the calendar after a reset of the clock.
 func (t *Tx) rewindCalendar(_, _ []byte) error {
 	c, err := t.SeeToday()
 	if err != nil {
@@ -112,8 +113,8 @@ func (t *Tx) rewindCalendar(_, _ []byte) error {
 	return t.SaveCalendar(c)
 }
 
-// removeUsage removes the namespace's days. Each page begins with the oldest block again, because a reset of the clock
-// may meanwhile move a day into a block that an earlier page has passed.
+// removeUsage removes the namespace's daily usage. Each page begins with the oldest block again, because a reset of the
+// clock may meanwhile move a day into a block that an earlier page has passed.
 func (w *namespaceDeleter) removeUsage() (done bool, err error) {
 	held, err := BackupHolds(w.State, w.Now)
 	if err != nil {

@@ -5,10 +5,10 @@ import (
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
-// An operation that confirms a dry run must take no more than the dry run has shown. Its cut-off is the dry run's log
-// position, not a time: clocks differ between shards, and an old entry may become a message at any moment. An earlier
-// item may also have become eligible since, for example because its attempt or its export has ended, so the dry run's
-// count is a limit too.
+// An operation that confirms a dry run must affect no more than the dry run has shown. So it leaves out the items that
+// were created after the dry run's log position, the cut-off. A time would not do: clocks differ between shards, and an
+// old stream entry may become a message at any moment. An older item may also have become eligible since the dry run,
+// for example because its attempt or its export has ended, so the dry run's count is a limit too.
 
 // readPreview copies the cut-off and the limit from the dry run that an operation confirms, before its first page.
 func (t *Tx) readPreview(p *Page) (*record.Rejection, error) {
@@ -51,7 +51,7 @@ func (t *Tx) confirmedPage(p *Page) (*record.Rejection, error) {
 	return nil, t.State.Set(record.OperationKey(preview.Namespace, preview.ID), record.EncodeOperation(preview))
 }
 
-// checkPreview refuses an item that the confirmed dry run has not counted. index is where the item came to be.
+// checkPreview refuses an item that the confirmed dry run has not counted. index is the log index of its creation.
 func (p *Page) checkPreview(index uint64) *record.Rejection {
 	switch {
 	case p.Confirms == "":
@@ -80,7 +80,7 @@ func (p *Page) previewedRange(unread unreadRange) (unreadRange, *record.Rejectio
 		if r.partition != unread.partition {
 			continue
 		}
-		if unread.after < r.after { // a group's skip has no first offset
+		if unread.after < r.after { // a group's skip has only an upper bound, so it would cover unexamined entries
 			return unread, record.ErrNotInPreview.With("confirms",
 				"names a dry run from before a seek of the group; make a new one"), nil
 		}

@@ -11,9 +11,9 @@ import (
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
-// A replay renews what the destination's policy grants: the attempts and the lifetime. deliver_at and expire_at belong
-// to the sender, for whom an early reminder or a late one-time code is worse than none, so a replay keeps both. They
-// come from the replayed generation and not from the message, because a reschedule may have changed them.
+// A replay renews the attempts and the lifetime, which come from the destination's policy. It keeps deliver_at and
+// expire_at, which the sender chose: a reminder that comes early, or a one-time code that comes late, is worse than
+// none. Both are taken from the replayed generation and not from the message, as a reschedule may have changed them.
 
 // senderTimes are the deliver_at and expire_at of a replay's new generation. Zero means none.
 type senderTimes struct{ deliverAt, expireAt policy.Time }
@@ -45,7 +45,7 @@ func (t *Tx) timesOfReplay(p *Page, m *record.Message, g *record.Generation) (se
 
 // asksForExpired reports whether the selection itself shows that the operator wants an expired message sent.
 func (p *Page) asksForExpired(state record.GenerationState) bool {
-	// The selector of a count's row sets the reason too, without the operator having named it.
+	// Selecting a row of a dead-letter count by its hash also sets Reason, although the operator has not named one.
 	bySelector := p.Selection.ErrorHash|p.Selection.CauseHash != 0
 	explicit := len(p.Selection.Messages) > 0 || p.Selection.Reason == record.ReasonExpireAt && !bySelector
 	return p.Action == record.ActionReplay && state == record.StateExpired && explicit
@@ -65,8 +65,8 @@ func (t *Tx) checkTimes(p *Page, m *record.Message, g *record.Generation) (*reco
 	return record.ErrExpireAtPassed.With("expire_at", "%s would be sent too late", m.ID), nil
 }
 
-// skipsLate reports whether a refusal of checkTimes counts as skipped. It does for a filter, which would otherwise fail
-// at every run for as long as the message is kept. Whoever names the message must learn that it was not sent.
+// skipsLate reports whether a message that checkTimes refused counts as skipped instead of failed. That is so if a
+// filter selected it, which would otherwise fail at every run. A caller who names the message must see the failure.
 func (p *Page) skipsLate(why *record.Rejection) bool {
 	return why.Is(record.ErrExpireAtPassed) && len(p.Selection.Messages) == 0
 }
@@ -81,8 +81,8 @@ func (t *Tx) setTimes(next *record.Generation, times senderTimes, lifetime time.
 	next.Deadline, next.DeadlineByLifetime = policy.GenerationDeadline(t.Now, next.DeliverAt, next.ExpireAt, lifetime)
 }
 
-// postponed reports whether a generation is due at a future time other than that of its original place. At that place
-// it would hold up its ordering key until then.
+// postponed reports whether a generation is due at a future time that differs from the time of its original place in
+// the queue of its ordering key. Put back at that place, it would block the later messages until it is due.
 func (t *Tx) postponed(g *record.Generation, place string) bool {
 	return g.DeliverAt > t.Now && !strings.HasPrefix(place, string(record.KeyBuilder(nil).Time(g.DeliverAt)))
 }

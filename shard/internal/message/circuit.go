@@ -127,8 +127,8 @@ func (t *Tx) circuitFailure(l *record.LaneRecord, rec *record.TargetRecord, f la
 		return err
 	}
 	if cfg.Adaptive && t.Follows(rules.QuickTrialAfterHold) {
-		// Under an adaptive policy, a failure uses OpenFor only as the first wait after a held attempt. Most such
-		// attempts are lost in a restart, which is over in a moment.
+		// Under an adaptive policy, a failure uses OpenFor only as the first wait after an attempt whose message is
+		// held as UNCERTAIN. Most such attempts were cut off by a brief restart, so the wait is kept short.
 		cfg.OpenFor = min(cfg.OpenFor, time.Second)
 	}
 	t.SetCircuit(l, rec, rec.Circuit.OnFailure(f, cfg, t.Now))

@@ -42,8 +42,8 @@ func (t *Tx) RewindGeneration(m *record.Message, g *record.Generation) error {
 	return t.SaveGeneration(m.ID, g)
 }
 
-// RequestedAt returns the deliver_at that the caller gave for a generation, or 0. Generation.DeliverAt does not tell,
-// if that time had passed on the shard clock.
+// RequestedAt returns the deliver_at that the caller gave for a generation, or 0. Generation.DeliverAt does not hold
+// that time if it had already passed on the shard clock.
 func RequestedAt(m *record.Message, g *record.Generation) policy.Time {
 	switch {
 	case g.DeliverAt > g.CreatedAt:

@@ -75,7 +75,8 @@ func (t *Tx) keepLaneError(g *record.Generation) error {
 		return err
 	}
 	e := record.LaneErrorOf(l, newest, g, t.Now)
-	// A hold never replaces a failure: an operator who pauses a failing lane later selects its messages by their error.
+	// Record a hold, such as a pause, only if there is no failure. An operator who pauses a failing lane must still be
+	// able to select its expired messages by their error.
 	if e.Class == "" && g.Attempts == 0 && !l.Leased() {
 		e.Class = holdOf(l, newest, g)
 	}

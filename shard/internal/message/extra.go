@@ -6,9 +6,10 @@ import (
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
-// Extra attempts. A preset's later waits last for hours, so a retry is brought forward for two reasons: the target
-// works again (wake.go), or a message queues behind a refused head, where no delivery could show a repair. If such an
-// attempt is not published, it uses no retry, and the generation waits for its earlier time again.
+// An extra attempt is a retry that is made before its scheduled time. A preset's later waits last for hours, so a retry
+// is brought forward in two cases. Either the target works again (wake.go), or a message queues behind the refused head
+// of an ordering key, where the head blocks the deliveries that could show that the receiver was repaired. An extra
+// attempt that is not published uses no retry, and the generation then waits for the time that was scheduled before.
 
 // The NextReason of a retry that was brought forward, which is also the Extra of its attempt.
 const (
@@ -16,12 +17,12 @@ const (
 	nextKeyQueue = "KEY_QUEUE"
 )
 
-// maxKeyExtras bounds the extra attempts that one head gets from its queue, and so the keys that are counted for each.
-// It is twice what a head can use within the default lifetime.
+// maxKeyExtras bounds the extra attempts that the head of an ordering key gets from the messages queued behind it, and
+// so the cost of counting those messages. It is twice what a head can use within the default lifetime.
 const maxKeyExtras = 1024
 
-// hasExtras reports whether a policy allows attempts beyond its max_attempts. A number that somebody has chosen is
-// meant as a limit.
+// hasExtras reports whether a destination allows extra attempts beyond its max_attempts. It does only if max_attempts
+// has the standard value, because a number that a user has chosen is meant as a hard limit.
 func hasExtras(d *record.Destination) bool {
 	return d.Retry.MaxAttempts == policy.StandardRetry().MaxAttempts
 }
@@ -88,8 +89,9 @@ func (t *Tx) planRetry(
 	return err
 }
 
-// grantKeyExtra spends the extra attempt that one queued message grants to the head of its ordering key, if the head
-// waits after a refusal that used no retry. It reports whether it did. The caller saves the head.
+// grantKeyExtra brings forward the retry of an ordering key's head, which gets one extra attempt per queued message.
+// The head must be waiting after a refusal that used no retry. It reports whether the retry has moved. The caller saves
+// the head's generation.
 func (t *Tx) grantKeyExtra(id record.MessageID, head *record.Generation) (bool, error) {
 	if !head.Internal.PacedByAge || !waitsForRetry(head) || head.Internal.KeyExtras >= maxKeyExtras {
 		return false, nil

@@ -78,7 +78,7 @@ func (s *handOvers) destination(d *record.Destination) error {
 	if d.Adapter != stream.KindStream {
 		return nil
 	}
-	// A stream's own definition has that kind too. It can be the target of exports, but has no messages.
+	// A stream's own definition also has the adapter KindStream. It can be the target of exports, but has no messages.
 	s.hasSenders = s.hasSenders || !stream.IsStream(d.Name)
 	to, err := stream.Decode[stream.Stream](d.Target)
 	if err != nil {

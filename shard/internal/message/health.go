@@ -26,8 +26,9 @@ const (
 	ordinaryScan = 32
 	statusGone   = 410
 
-	// On a quiet lane, each retry of a bad message fails for longer than notify_after, until the next good message is
-	// delivered. So for calmFor after a recovery, a lane becomes failing only if outageMessages are held up.
+	// On a quiet lane, a single bad message can fail for longer than notify_after with no delivery in between, and so
+	// look like an outage each time. So for calmFor after a recovery, a lane becomes failing only if at least
+	// outageMessages messages are held up.
 	calmFor        = 24 * time.Hour
 	outageMessages = 3
 )
@@ -55,8 +56,8 @@ func (t *Tx) healthOutcome(ref record.Ref, l *record.LaneRecord, g *record.Gener
 	// The detail of an attempt may quote the message, and a notification could not be erased with it.
 	s := lane.Setback{ErrorClass: cmp.Or(o.Evidence.ErrorClass, o.Evidence.Rule), Next: g.NextAt}
 	if reset := &t.Meta.Internal.Reset; reset.UnderWay() && t.Follows(rules.SetbacksDuringReset) {
-		// A reset rewinds lanes before generations, so this retry may still have the false time. A lane that expected
-		// it then would count all idle time towards disable_after.
+		// A clock reset rewinds lanes before generations, so g.NextAt may still be far in the future. If the lane
+		// expected its next attempt at that time, all idle time until then would count towards disable_after.
 		s.Next = reset.Rewind(s.Next, t.Now)
 	}
 	if o.Disposition == policy.LaneUnavailable && o.Evidence.Status == statusGone {
@@ -77,8 +78,8 @@ func (t *Tx) healthOutcome(ref record.Ref, l *record.LaneRecord, g *record.Gener
 	return t.setback(l, g.Target, s, heldUp)
 }
 
-// newlyHeldUp returns how many messages a failed attempt shows to be held up, up to outageMessages: its own if it is
-// the first attempt, and those behind it in its ordering key.
+// newlyHeldUp returns how many more messages a failed attempt shows to be held up. Its own message counts once, at the
+// first attempt. If enough messages wait behind it in its ordering key, the result is outageMessages.
 func (t *Tx) newlyHeldUp(id record.MessageID, l *record.LaneRecord, g *record.Generation) (uint32, error) {
 	if rec := l.Target(g.Target); g.OrderHead && rec != nil && t.recentlyRecovered(rec) {
 		m, err := t.ExistingMessage(id)

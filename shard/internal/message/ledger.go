@@ -10,10 +10,10 @@ import (
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
-// Some attempts use no retry, so max_attempts does not bound a generation's ledger. Two rules leave attempts out, and
-// both keep the first and the newest, which an export shows. From apply version 9 a group's message loses one run of
-// leases (boundLedger in package streams). From apply version 12 any other message loses its throttled attempts, which
-// may lie between attempts that stay.
+// Some attempts use no retry, so max_attempts does not bound a generation's ledger. Two rules therefore drop attempts
+// from it. Both keep the first and the newest attempts, which an export shows. From apply version 9, a consumer group's
+// message drops one contiguous range of leases (boundLedger in package streams). From apply version 12, any other
+// message drops its throttled attempts, which may lie between attempts that stay.
 
 // omitThrottled is called after an admission. If the attempt that has just ceased to be one of the newest was
 // throttled, its record is replaced by a count. An attempt that was UNKNOWN at first, or has later evidence, stays.

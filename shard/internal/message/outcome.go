@@ -161,7 +161,7 @@ func (t *Tx) decideNotPublished(ref record.Ref, g *record.Generation, a *record.
 	chargeAttempt(g, a, o)
 	goesOn := !g.Permanent && g.OpenInFlight == 0 && l.Gate != lane.GateClosed && t.Now < g.Deadline
 	switch {
-	case a.Extra != "" && goesOn && len(a.Resolutions) == 0: // later evidence finds the policy's plan for an UNKNOWN
+	case a.Extra != "" && goesOn && len(a.Resolutions) == 0: // resolved UNKNOWNs follow the uncertainty policy
 		return t.afterExtra(ref, g, a, d, o)
 	case g.OpenUnknown > 0:
 		return t.uncertainAgain(ref, g, a, d, o)

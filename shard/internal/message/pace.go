@@ -8,9 +8,9 @@ import (
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
-// The pace of a refused message. A refusal that may be the receiver's fault uses no retry, so the count of retries
-// cannot choose the next wait. Under a retry preset the message's age chooses it instead: the message is tried as often
-// as one that uses a retry each time. extra.go has the attempts that make up for the long waits after a repair.
+// This file decides how long a refused message waits. A refusal that may be the receiver's fault uses no retry, so the
+// count of retries cannot determine the next wait. Under a retry preset the message's age determines it instead, so the
+// message is tried as often as if each attempt had used a retry. extra.go cuts the long waits short after a repair.
 
 // paces reports whether a generation's retries follow the rules of this file and of extra.go.
 func (t *Tx) paces(a *record.Attempt, d *record.Destination) bool {
@@ -56,8 +56,8 @@ func (t *Tx) refusalDelay(
 	return policy.RefusalDelay(cfg, at.Sub(g.FirstAdmittedAt)), true, nil
 }
 
-// lastChance returns the time from which a generation can no longer be attempted, and the time for its last attempt.
-// That is one pause of the circuit earlier, so that an open circuit still has a trial in between.
+// lastChance returns the time from which a generation cannot be attempted (end), and the time for its last attempt.
+// last is one trial interval before end, so that even an open circuit allows a trial between the two.
 func (t *Tx) lastChance(g *record.Generation, d *record.Destination) (end, last policy.Time, err error) {
 	l, err := t.Lane(g.Lane)
 	if err != nil {
@@ -75,9 +75,9 @@ func (t *Tx) lastChance(g *record.Generation, d *record.Destination) (end, last 
 	return end, end.Add(-pause), nil
 }
 
-// scheduleIsOver reports whether a generation that is paced by its age has outlived its schedule, and has no time for
-// an attempt at next. Its early refusals used no retry, so it would expire with retries left. If its last failure is
-// its own, it must become a dead letter instead, like a message that used a retry each time.
+// scheduleIsOver reports whether a generation with PacedByAge is older than its whole retry schedule, and its lifetime
+// ends by next. Its early refusals used no retry, so it would expire with retries left. If the message itself caused
+// the last failure, it must become a dead letter instead, as if each attempt had used a retry.
 func (t *Tx) scheduleIsOver(g *record.Generation, d *record.Destination, next policy.Time) bool {
 	if !g.Internal.PacedByAge || !g.DeadlineByLifetime || next < g.Deadline {
 		return false

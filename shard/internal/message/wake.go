@@ -36,14 +36,14 @@ func (t *Tx) noteRetry(g *record.Generation) error {
 	return nil
 }
 
-// noteFailure starts a target's failing time, unless that is running.
+// noteFailure records when a target began to fail, unless an earlier failure since its last delivery is recorded.
 func (t *Tx) noteFailure(rec *record.TargetRecord) {
 	if rec.Internal.FailingSince == 0 && t.Follows(rules.RecoveryWakesRetries) {
 		rec.Internal.FailingSince = t.Now
 	}
 }
 
-// noteDelivery ends a target's failing time, and wakes its retries if that time was long or g is a test message.
+// noteDelivery clears FailingSince, and wakes the target's retries after a long failure or if g is a test message.
 func (t *Tx) noteDelivery(l *record.LaneRecord, rec *record.TargetRecord, g *record.Generation) {
 	if since := rec.Internal.FailingSince; g.Internal.Test || since != 0 && t.Now.Sub(since) >= wakeAfter {
 		t.beginWake(l, rec, g.Internal.Test)
@@ -58,8 +58,8 @@ func (t *Tx) WakeLane(l *record.LaneRecord) {
 	}
 }
 
-// beginWake starts the search for a target's retries. asked says that a person has announced a repair, which may also
-// concern the messages that have failed while the target worked.
+// beginWake starts the search for a target's waiting retries. asked says that a test message or an operator caused the
+// wake. It then also covers messages that failed while the target worked, because the repair may concern them too.
 func (t *Tx) beginWake(l *record.LaneRecord, rec *record.TargetRecord, asked bool) {
 	if rec.Internal.RetriesUntil <= t.Now {
 		return

@@ -23,7 +23,7 @@
 //	message_outline.go        the parts of a message that listings need
 //	lanes.go                  finding and walking lanes; a lane's limits
 //	due.go                    what is due, expiring, in flight, uncertain or old enough to remove
-//	history.go                hours and usage
+//	history.go                hourly outcome counts and daily usage
 //	order.go                  the queues behind ordering keys
 //	stream.go                 partitions, cursors, entries and the messages made of them
 //

@@ -6,7 +6,7 @@ import (
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
-// ReadHours calls fn with the open and the saved hours of a destination's lanes that begin in [from, to).
+// ReadHours calls fn with the counts of a destination's lanes for each open or saved hour that begins in [from, to).
 func ReadHours(
 	r record.Reader, namespace, destination string, from, to policy.Time, fn func(policy.Time, *record.Outcomes),
 ) error {
@@ -142,6 +142,6 @@ func UsageDue(r record.Reader) (policy.Time, error) {
 	if oldest < c.Horizon() || len(c.Days) == 0 {
 		return due, nil
 	}
-	// The shard has not seen enough days yet. One Trim a day lets it see them even without traffic.
+	// The calendar has too few days to allow a removal. Each Trim adds the present day, so one is due every day.
 	return max(due, c.Days[len(c.Days)-1].Add(record.Day)), nil
 }

@@ -5,9 +5,9 @@ import (
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
-// No index has the times of attempts, since it would cost a write for each. A search by them begins at the messages
-// that were accepted when its period ended, where most matches are. It goes on through all older messages, because any
-// of them may have been retried or replayed in the period.
+// Attempts are not indexed by time, since that would cost a write for each attempt. So a search by attempt time walks
+// the messages from newest to oldest. It begins with those accepted at the end of the period, where most matches are,
+// and goes on through all older messages, because any of them may have been retried or replayed in the period.
 
 // byAttempt reports whether the filter has a condition on attempts.
 func (f *MessageFilter) byAttempt() bool {

@@ -29,7 +29,7 @@ type DeadLetterFilter struct {
 // describeCost is how many index entries the reading of one entry's records counts as.
 const describeCost = 8
 
-// needed is what a walk must know of each selected entry, even if the index lacks it.
+// needed says which detail a walk must supply for each selected entry, even if the index entry does not store it.
 type needed uint8
 
 const (

@@ -66,8 +66,8 @@ func (f *finder) inPlaces(prefixLen int) MessagePage {
 // StreamOfEvent returns the key of the stream that an event belongs to, or "" if no message or group of that stream is
 // in this shard. It takes one read for each of the namespace's streams that have some, deleted streams included.
 func StreamOfEvent(r record.Reader, namespace string, id stream.EventID) (string, error) {
-	// Each stream is found by its newest key. To reach its oldest, the store would step over all that retention has
-	// deleted and no compaction has dropped yet.
+	// Scan backwards, and so find each stream by its newest key. A forward scan would step over all the keys that
+	// retention has deleted and no compaction has dropped yet.
 	for _, kind := range []byte{record.KeyGroupLane, record.KeyEntryMessage} {
 		prefix := slices.Clip(record.NewKey(kind).Text(namespace))
 		for upper := record.PrefixEnd(prefix); ; {

@@ -7,11 +7,11 @@ import (
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
-// A lane's list has no states, so a walk that looks for one waiting message reads all the history that is newer. The
-// indexes from which the leader works name only pending generations, but not in the order of their IDs, so a page must
-// read and sort all of the lane's entries there. That suits a few pending messages, and the walk suits a long backlog.
-// A page therefore walks for about as long as the indexes would take, and then turns to the indexes. Both ways give the
-// same order and the same cursors.
+// There are two ways to list pending messages. The first walks the lane's list of messages. That list has no states, so
+// the walk also reads every finished message that is newer. The second uses the indexes from which the leader works.
+// They hold only pending generations, but not in ID order, so each page must read and sort all of the lane's entries.
+// The indexes are cheaper for a few pending messages, and the walk for a long backlog. A page therefore walks for about
+// as long as the indexes would take, and then turns to the indexes. Both ways give the same order and cursors.
 
 // entriesPerRead is how many index entries can be collected and sorted for the cost of reading one message.
 const entriesPerRead = 8
@@ -51,7 +51,7 @@ func (f *finder) pending(wanted int) error {
 		f.cursor = f.More
 		f.More = nil
 	}
-	// Two of the indexes have the entries of other lanes too, so the search may cost no more than the walk would.
+	// Two of the indexes also hold the entries of other lanes, so limit the search to what the walk would cost.
 	allowed := entriesPerRead * int(min(uint64(f.budget), keptGenerations(&f.lane.Counts)))
 	s := newPendingSearch(f.r, f.lane, allowed)
 	complete, err := s.find(f.State)
@@ -75,7 +75,7 @@ func keptGenerations(c *record.LaneCounts) uint64 {
 	return n
 }
 
-// considerAll is like walk for a lane whose list, with the prefix all, has only the given messages.
+// considerAll is like walk, but visits only the given messages. all is the key prefix of the lane's list of messages.
 func (f *finder) considerAll(all []byte, refs []record.Ref) error {
 	covered, old := f.ranges()
 	for _, ref := range refs {
@@ -212,7 +212,6 @@ func (s *pendingSearch) findInFlight() (complete bool, err error) {
 	})
 }
 
-// newestFirst returns what was found, in the order of a listing.
 func (s *pendingSearch) newestFirst() []record.Ref {
 	slices.SortFunc(s.found, func(a, b record.Ref) int {
 		x, y := a.ID.Local(), b.ID.Local()

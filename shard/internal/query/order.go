@@ -93,8 +93,8 @@ type keyQueue struct {
 	behind uint64
 }
 
-// suspectQueues returns queues of a lane, among which are those whose head is held. Every status of the lane needs
-// them, so a long backlog with few UNCERTAIN messages is searched from those messages.
+// suspectQueues returns the ordering-key queues of a lane whose head may be held. It runs for every status of the lane,
+// so if the backlog is long and few messages are UNCERTAIN, it starts from those instead of scanning the backlog.
 func suspectQueues(r record.Reader, l *record.LaneRecord) ([]keyQueue, error) {
 	const shortBacklog = 32
 	queues, seen, err := keyQueues(r, l.ID, nil, shortBacklog)

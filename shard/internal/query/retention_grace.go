@@ -105,8 +105,8 @@ func endedByDeletion(r record.Reader, m *record.Message, g *record.Generation, s
 // keptRecheck is how often a partition is planned again while the pause of its namespace keeps entries.
 const keptRecheck = time.Hour
 
-// ApplyPause shortens a plan to the entries that every subscription has settled, if the pause of the partition's
-// namespace keeps the others.
+// ApplyPause shortens a plan to the entries that every subscription has settled, if the partition's namespace has a
+// Pause with Keeps set, which protects unsettled entries from retention.
 func ApplyPause(plan *TrimPlan, r record.Reader, p *record.Partition, n *needs, now policy.Time) error {
 	if plan.Through == p.Trimmed {
 		return nil

@@ -21,7 +21,7 @@ type Attempt struct {
 	Extra string `json:",omitempty"`
 
 	Settled      bool // has its initial outcome
-	FailedAlone  bool // other messages were published while this one was refused, so it used a retry unless Extra
+	FailedAlone  bool // refused while other messages were published, so it used a retry unless Extra is set
 	Outcome      Outcome
 	OutcomeAt    policy.Time
 	OutcomeIndex uint64

@@ -10,9 +10,9 @@ import (
 	"unicode/utf8"
 )
 
-// A cause is what the dead letters of one row of a count have in common. Operations select by it, so it is part of
-// what apply computes. Its parsers are our own for two reasons: a library's results may change between releases of Go,
-// and evidence often keeps only the beginning of a response.
+// A cause is a normalized error text by which dead letters are grouped when they are counted. Operations select by
+// cause, so every replica must compute the same one during apply. The JSON and HTML parsers are written here because a
+// library's results may change between releases of Go, and evidence often has only the beginning of a response.
 
 const (
 	// maxCauseBytes bounds a cause. A longer text keeps causeHead bytes of its beginning and causeTail of its end.

@@ -16,7 +16,7 @@ var messageMembers = []string{
 // jsonScope is an open object or array.
 type jsonScope struct {
 	object  bool
-	wanted  bool   // every member on the way to it describes the error, so an echo of the request is left out
+	wanted  bool   // it and its parents describe the error; false in, say, an echo of the request
 	byField bool   // it is the object "errors", whose members are named after the invalid fields
 	member  string // of an object: the name of the current member
 	label   string // the invalid field that its strings are about, with a colon

@@ -15,8 +15,8 @@ var (
 		"&apos;", "'", "&#39;", "'", "&#x27;", "'", "&nbsp;", " ")
 )
 
-// pageText returns the phrases of an HTML or XML document, or nothing for a text without an end tag. It leaves out a
-// phrase that no tag ends, because the place at which a long page was cut varies with the IDs before it.
+// pageText returns the phrases of an HTML or XML document, or nothing for a text without an end tag. It leaves out the
+// text after the last tag: a long page is truncated, and where the cut falls varies with the IDs earlier in the page.
 func pageText(page string) (found phraseList) {
 	if !strings.Contains(page, "</") {
 		return nil

@@ -106,14 +106,14 @@ type GenerationInternal struct {
 
 	Withdrawn bool // from apply version 12: this replay was cancelled with include_held, which no portal link can undo
 
-	// AttemptBytes is the size of the attempts before the newest, as they were when they got records of their own. It
-	// leaves out those that got them before apply version 13.
+	// AttemptBytes is the total size of the attempts before the newest, each measured when it was moved to a record of
+	// its own. Attempts that were moved before apply version 13 are not counted.
 	AttemptBytes uint64
 
 	Test bool // from apply version 13: the message has AttributeTest, so its delivery wakes the target's retries
 
 	// The remaining fields are set from apply version 13 on, under a retry preset.
-	PacedByAge  bool        // refusals have used no retry, so the generation's age chooses its waits
+	PacedByAge  bool        // some refusals used no retry, so the waits depend on the generation's age
 	ScheduledAt policy.Time // when the retry was due before it was last brought forward for an extra attempt
 	KeyExtras   uint32      // how many of the messages behind this head have granted it an extra attempt
 }

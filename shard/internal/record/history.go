@@ -9,9 +9,9 @@ import (
 
 // History is the counts that outlive messages: Outcomes for each lane and hour, and Usage for each namespace and day.
 //
-// Counting writes no record of its own. The newest period is open: it lies in the record of the lane or partition,
-// which the command writes anyway. The first count of a later period saves the open one under KeyHour and KeyUsage. So
-// a reader adds the open periods to the saved ones.
+// Counting needs no extra write. The counts of the newest period, the open one, are kept in the record of the lane or
+// partition, which the command writes anyway. When a later period gets its first count, the open period is saved under
+// KeyHour and KeyUsage. So a reader must add the open periods to the saved ones.
 
 const (
 	// Day is the period of Usage.
@@ -148,7 +148,7 @@ func DecodeUsage(b []byte) (*Usage, error) {
 	return u, d.Finish()
 }
 
-// openHour runs for every lane of every log entry, so it builds the field on the stack.
+// openHour encodes a lane's open hour. It runs for every lane of every log entry, so it builds the field on the stack.
 func (e *Encoder) openHour(h *OpenHour) {
 	if h.IsZero() {
 		return

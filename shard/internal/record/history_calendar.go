@@ -8,15 +8,15 @@ import (
 
 // Calendar says for which time a shard's history is complete, and how old its usage really is.
 //
-// Usage is the basis of bills, so its age is not read from the clock, which may jump by years. It is the number of
-// later days that the shard has seen, to which a jump adds only one.
+// Usage is the basis of bills, so a clock that jumps ahead by years must not cause its removal. The age of usage is
+// therefore the number of later days in Days, to which a jump of any length adds only one day.
 type Calendar struct {
 	HoursFrom policy.Time   // earlier Outcomes were never counted, or may have been removed
 	UsageFrom policy.Time   // the same for Usage
 	Days      []policy.Time // the newest days on which usage was saved or trimmed, in ascending order
 }
 
-// calendarDays is the length of a full calendar. The days beyond UsageKept are for today, and for jumps.
+// calendarDays is the length of a full calendar. The days beyond UsageKept are a margin for today and for clock jumps.
 const calendarDays = int(UsageKept/Day) + 10
 
 // See adds the day of a time, and reports whether that has changed the calendar.

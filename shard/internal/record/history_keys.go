@@ -6,8 +6,8 @@ import (
 	"github.com/sealane/sealane/policy"
 )
 
-// UsageBlock is the span of days whose keys lie together. With the namespace first, retention would need an index of
-// the old days. With the day first, a report would need a scan for each day.
+// UsageBlock is the span of days in one block. Usage keys sort by block, namespace and day. With the namespace first,
+// retention would need an index of the old days. With the day first, a report would need a scan for each day.
 const UsageBlock = 32 * Day
 
 func HourPrefix(l LaneID) KeyBuilder { return NewKey(KeyHour).Lane(l) }

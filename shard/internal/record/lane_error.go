@@ -40,7 +40,7 @@ func LaneErrorOf(l *LaneRecord, newest *Destination, g *Generation, now policy.T
 	case current && l.Health.Detail != "":
 		return LaneError{Class: l.Health.ErrorClass, Detail: l.Health.Detail}
 	case g.Attempts > 0:
-		return LaneError{} // the generation's own attempt says more than the class of another's
+		return LaneError{} // the generation's own error is more useful than another message's error class
 	case l.Disabled():
 		return LaneError{Class: l.Health.ErrorClass}
 	case target.Circuit.Phase != lane.CircuitClosed:

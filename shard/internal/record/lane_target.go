@@ -51,9 +51,9 @@ type TargetRecordInternal struct {
 
 	// The remaining fields are set from apply version 13 on.
 	FailingSince  policy.Time // the first failure since the target's last delivery
-	RetriesUntil  policy.Time // no retry that a recovery may wake is due later
-	RecoveryIndex uint64      // log index at which the target worked again, until all waiting retries are due
-	WakeAsked     bool        // a test message or an operator has begun that wake, so it leaves out no message
+	RetriesUntil  policy.Time // the latest due time of any retry that a wake may bring forward
+	RecoveryIndex uint64      // log index at which the target worked again; 0 once the wake has finished
+	WakeAsked     bool        // a test message or an operator began the wake; see beginWake in package message
 	RecoveredAt   policy.Time // when a delivery to the target last ended the lane's condition Failing
 	HeldUp        uint32      // messages held up since the last delivery; counted for a day after RecoveredAt
 }

@@ -70,7 +70,7 @@ func Stopped(r Reader, namespace string) (bool, error) {
 	return meta.Internal.Pauses.Stop(r, namespace)
 }
 
-// Stop is Stopped for a caller that has the shard's record.
+// Stop is like Stopped, for a caller that has already read the shard's ShardMeta.
 func (all *Pauses) Stop(r Reader, namespace string) (bool, error) {
 	if all.Count == 0 {
 		return false, nil

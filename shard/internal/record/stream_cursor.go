@@ -53,9 +53,9 @@ type CursorInternal struct {
 	// version 11.
 	Spacing, Turn time.Duration
 	NextLease     policy.Time
-	// ReadableSince is when the group was created or last moved by a seek. The lifetimes of its unread entries start no
-	// earlier. Those with the ordering key that became free last, whose OrderHash is ReleasedKey, start no earlier than
-	// KeyReleased. From apply version 13.
+	// ReadableSince is when the group was created or last moved by a seek. No unread entry's lifetime starts earlier.
+	// KeyReleased is when an ordering key last became free, and ReleasedKey is that key's OrderHash. The lifetimes of
+	// entries with that key start no earlier than KeyReleased. From apply version 13.
 	ReadableSince, KeyReleased policy.Time
 	ReleasedKey                string
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// RelaySkip selects cancelled entries of a push subscription, of which a lane makes no messages. It outlasts the
-// relay's passing, because a customer may seek back.
+// RelaySkip selects the cancelled entries of a push subscription, which a lane must not turn into messages. It is kept
+// after the relay has passed those entries, because a customer may seek back to them.
 type RelaySkip struct {
 	Skip
 	From      uint64 // the first offset
@@ -20,7 +20,7 @@ type RelaySkips []RelaySkip
 // CustomerPrefix begins the name of a portal link as an actor, and the IDs of its operations.
 const CustomerPrefix = "portal:"
 
-// Have reports whether a cursor passes an entry. An operator's later seek asks for all entries from its position on.
+// Have reports whether an entry must be skipped. A later seek overrides a skip, unless a customer made that seek.
 func (all RelaySkips) Have(c *Cursor, e *StreamEntry) bool {
 	return slices.ContainsFunc(all, func(s RelaySkip) bool {
 		return e.Offset >= s.From && s.Has(e) && (c.Seeks <= s.Seeks || movedByCustomer(c))
@@ -31,8 +31,8 @@ func movedByCustomer(c *Cursor) bool {
 	return strings.HasPrefix(strings.TrimPrefix(c.SeekID, c.Namespace+"/"), CustomerPrefix)
 }
 
-// AddSkip adds a skip, or widens that of the same cancellation. At MaxSkips it replaces the oldest skip whose entries
-// the lane has passed, and reports false if there is none.
+// AddSkip adds a skip, or widens the existing skip of the same cancellation. At MaxSkips it replaces the oldest skip
+// whose entries the lane has passed, and reports false if there is none.
 func (m *RelayMark) AddSkip(s RelaySkip) bool {
 	for i := range m.Skips {
 		if own := &m.Skips[i]; own.Operation == s.Operation {
@@ -43,7 +43,7 @@ func (m *RelayMark) AddSkip(s RelaySkip) bool {
 	}
 	if len(m.Skips) >= MaxSkips {
 		passed := slices.IndexFunc(m.Skips, func(old RelaySkip) bool {
-			// The mark moves only when an entry reaches the lane, so the start of a held range counts too.
+			// m.Offset moves only when an entry reaches the lane, so a skip that ends before s counts as passed too.
 			return old.Through <= m.Offset || old.Through < s.From
 		})
 		if passed < 0 {

@@ -28,8 +28,9 @@ func (w *leasing) waited(e *record.StreamEntry) time.Duration {
 	}
 	since := max(e.At, c.ReadableSince)
 	if e.OrderingKey != "" && c.KeyReleased > since {
-		// The worker of a slow message reads the key's next entry only afterwards. A worker that had been free would
-		// have queued that entry behind the key, where its lifetime does not run.
+		// A consumer that is busy with a slow message reads the key's next entry late. An idle consumer would have
+		// queued that entry behind the key, where its lifetime does not run. So in both cases the entry's lifetime
+		// starts when the key becomes free.
 		if key := record.OrderHash(e.OrderingKey); string(key[:]) == c.ReleasedKey {
 			since = c.KeyReleased
 		}
@@ -49,7 +50,8 @@ func (w *leasing) expireUnread(m *record.Message, g *record.Generation) (head bo
 		return false, nil
 	}
 	err = w.expire(record.Ref{ID: m.ID, Generation: g.Number})
-	// The message was never available. So it must neither give its key's next entry a new lifetime, nor count as due.
+	// The message could never be leased, so it must not count as due. Nor must its expiry restart the lifetime of the
+	// next entry with its ordering key.
 	c.KeyReleased = before.KeyReleased
 	c.ReleasedKey = before.ReleasedKey
 	c.DueFrom = before.DueFrom

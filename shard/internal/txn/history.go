@@ -58,7 +58,7 @@ func responseBucket(micros uint64) int {
 	return len(record.ResponseBounds)
 }
 
-// CountFailedConnection counts a try that led to no attempt. Without it, an outage would look like an idle time.
+// CountFailedConnection counts a failure to connect, which makes no attempt. Otherwise an outage would look idle.
 func (t *Tx) CountFailedConnection(l *record.LaneRecord) error {
 	h, err := t.presentHour(l)
 	if h != nil {

@@ -70,7 +70,7 @@ func (t *Tx) FoldHours(l *record.LaneRecord) error {
 	return t.DeleteHours(l.ID, future)
 }
 
-// DeleteHours removes saved hours of a lane.
+// DeleteHours removes a lane's saved counts for the given hours.
 func (t *Tx) DeleteHours(l record.LaneID, hours []policy.Time) error {
 	for _, hour := range hours {
 		if err := t.State.Delete(record.HourKey(l, hour)); err != nil {

@@ -41,8 +41,8 @@ func (s *scratch) Reset() {
 	emptied(&s.heldParts)
 }
 
-// emptied empties a reusable map and returns it. It replaces a large map, because emptying one takes as long as the
-// map has ever been large.
+// emptied empties a reusable map and returns it. A large map is replaced instead, because the cost of clearing a map
+// depends on the largest size that it has ever had.
 func emptied[K comparable, V any](m *map[K]V) map[K]V {
 	if *m == nil || len(*m) > maxSlab {
 		*m = map[K]V{}

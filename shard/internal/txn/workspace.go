@@ -40,7 +40,7 @@ type Workspace struct {
 	keySpace    [256]byte
 	recordSpace [4 << 10]byte
 
-	// Unheard says that nobody waits for the results, so neither those of a Lease nor the effects hold messages.
+	// Unheard says that nobody waits for the results, so Lease results and effects can leave out the messages.
 	Unheard bool
 
 	Created []record.LaneID // the lane of each generation that the entry created
@@ -140,7 +140,7 @@ func (w *Workspace) Recycle(results []command.Result, effects []command.Effect) 
 	}
 }
 
-// NewSubmit returns an empty command for a message that apply makes. It outlives the entry only if an effect needs it.
+// NewSubmit returns an empty Submit for a message that apply creates. If Unheard is set, it is valid for one entry.
 func (w *Workspace) NewSubmit() *command.Submit {
 	if w.Unheard {
 		return w.Scratch.Submits.Next()
