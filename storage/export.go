@@ -40,7 +40,7 @@ type Export struct {
 	sum     hash.Hash // checksum of the stream so far; nil once the trailer is produced
 	ended   bool      // the last table has been encoded for Read
 
-	visit  func(key, value []byte) // of a framed stream
+	visit  func(key, value []byte) // called for each record of a framed stream
 	framer framer
 }
 
@@ -305,7 +305,6 @@ func (e *Export) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// produce encodes the next part of the stream for Read.
 func (e *Export) produce() (err error) {
 	if e.header.framed {
 		e.pending, e.ended, err = e.encodeFrames()
@@ -331,7 +330,6 @@ func (e *Export) encodeAgain() (data []byte, last bool, err error) {
 	return data, last, err
 }
 
-// encodeFrames is one step of a framed stream.
 func (e *Export) encodeFrames() (data []byte, last bool, err error) {
 	data, finished, last, err := e.step(e.visit)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"io"
 )
 
-// The framed form of a stream says nothing about a table before it has been sent, so one pass can produce it. Its first
-// 32 bytes are those of stream.go, with framedVersion.
+// In the framed form of a stream, the header does not list the tables' sizes and checksums, so one pass over the state
+// can produce the stream. Its first 32 bytes are those of stream.go, with framedVersion.
 //
 //	offset  bytes  content
 //	32      8      estimate of the bytes of all tables
@@ -24,7 +24,7 @@ const (
 	frameBytes    = 64 << 10
 )
 
-// frameKind says what ends with a frame.
+// frameKind says whether a frame is inside a table, ends a table, or ends the whole state.
 type frameKind uint8
 
 const (
@@ -87,8 +87,8 @@ type framer struct {
 	out  []byte
 }
 
-// cut takes the next bytes of a table, and what ends with them. It returns the frames that are complete, which stay
-// valid until the next call.
+// cut takes the next bytes of a table. end says whether they end the table or the state. It returns the frames that are
+// complete, which stay valid until the next call.
 func (f *framer) cut(data []byte, end frameKind) []byte {
 	f.out = f.out[:0]
 	f.rest = append(f.rest, data...)

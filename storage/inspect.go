@@ -45,8 +45,8 @@ func (s *Store) inspect() error {
 	return nil
 }
 
-// checkWhileProgressing runs the check of both instances. A read from a hanging disk cannot be interrupted, so a
-// stalled check is left behind. That is safe because it writes nothing.
+// checkWhileProgressing checks both instances, and gives up after inspectStall without progress. A read from a hanging
+// disk cannot be interrupted, so the stalled goroutine is left running. That is safe because it writes nothing.
 func checkWhileProgressing(s *Store, v *verifier) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

@@ -6,7 +6,7 @@ import (
 	"github.com/sealane/sealane/storage/internal/writecache"
 )
 
-// opaque is a field of an exported type whose value leads to Pebble's types.
+// opaque is the type of a field that hides a value with Pebble's types from the exported struct that holds it.
 //
 // The compiler generates the methods of every generic type that a package can reach through the fields and method
 // signatures of the types that it uses, unexported ones included. Pebble has over a thousand such methods, which would

@@ -35,7 +35,7 @@ type Receiver struct {
 	sum     hash.Hash // over header and tables
 	digest  []byte    // the result of sum, once all tables have arrived
 	table   int       // index of the table that is being received
-	frame   frame     // the newest that has begun
+	frame   frame     // the frame that is being received
 	left    uint64    // bytes of that frame that are still to come
 	crc     uint32
 	file    vfs.File
@@ -77,8 +77,8 @@ func (s *Store) Receiving(group uint32) (received, size uint64) {
 	return 0, 0
 }
 
-// Expect prepares for a stream that was stored, before the first Write. The stream's length replaces the estimate of a
-// framed stream in the check for disk space, and every record is added to digest.
+// Expect prepares for a stored stream of known length. Call it before the first Write. The check for disk space then
+// uses length instead of a framed stream's estimate, and every record is added to digest.
 func (r *Receiver) Expect(length int64, digest *Digester) {
 	r.expected = uint64(length)
 	r.checked.digest = digest
@@ -215,7 +215,7 @@ func (r *Receiver) takeTable(p []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		// Written all at once at its sync, a table would hold up the syncs of every group's log.
+		// Sync the table as it is written. One large sync at its end would delay the syncs of every group's log.
 		r.file = vfs.NewSyncingFile(file, vfs.SyncingFileOptions{BytesPerSync: 1 << 20, NoSyncOnClose: true})
 		r.crc = 0
 	}

@@ -119,7 +119,7 @@ func scanFrom(
 	if err != nil {
 		return s.scanFailed(err)
 	}
-	// The node outlives a panic of fn, and an open iterator would keep Pebble from deleting files.
+	// Deferred because the node survives a panic of fn, and an open iterator would keep Pebble from deleting files.
 	defer func() {
 		if failed := errors.Join(it.Error(), it.Close()); failed != nil {
 			err = s.scanFailed(failed)

@@ -80,7 +80,6 @@ type engine struct {
 	cuts  tombstones.Cuts // of the state's tables
 }
 
-// newStore returns a Store that has opened nothing yet.
 func newStore(opts Options) *Store {
 	return &Store{opts: opts, engine: &engine{}, logs: map[uint32]*RaftLog{}, states: map[uint32]*State{}}
 }

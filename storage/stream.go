@@ -45,10 +45,10 @@ const (
 type streamHeader struct {
 	group   uint32
 	applied uint64
-	tables  []streamTable // of a framed stream, those that have begun
+	tables  []streamTable // in a framed stream, only the tables that have begun so far
 
 	framed   bool
-	estimate uint64 // of tableBytes, in a framed stream
+	estimate uint64 // in a framed stream, the estimated size of all tables
 }
 
 type streamTable struct {

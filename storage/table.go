@@ -26,8 +26,8 @@ type tableWriter struct {
 	written streamTable
 }
 
-// framedBlockBytes is the block size of a framed stream's tables, which is that of blob files. Zstandard has a high
-// cost for each block.
+// framedBlockBytes is the block size of a framed stream's tables, the same as that of blob files. Blocks are large
+// because Zstandard has a high fixed cost for each block.
 const framedBlockBytes = 32 << 10
 
 func newTableWriter(framed bool) *tableWriter {

@@ -23,8 +23,8 @@ const (
 	// high because keys rise with time, so neighbouring keys share a file at any depth.
 	blobDepth = 100
 	// Pebble rewrites a blob file with unused values once the file has the given age, provided that the unused share of
-	// all blob files exceeds the given ratio. An erasure waits for the state's age. The log's age is even shorter,
-	// because its files become obsolete within seconds and a quiet group must not keep them all alive.
+	// all blob files exceeds the given ratio. An erasure waits for stateBlobAge. logBlobAge is even shorter, because
+	// the log's files become obsolete within seconds and a quiet group must not keep them all alive.
 	stateBlobAge, stateBlobGarbage = 10 * time.Second, 0.20
 	logBlobAge, logBlobGarbage     = 2 * time.Second, 0.30
 	urgentBlobGarbage              = 0.05

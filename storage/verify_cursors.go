@@ -10,9 +10,9 @@ import (
 	"github.com/sealane/sealane/storage/internal/writecache"
 )
 
-// cursors serves the reads of a GroupCheck, and keeps their iterators open in between. A recount walks one kind of
-// record and looks up several others, each in about the order of its keys. So an iterator for each kind usually stands
-// just before the next key, where a new iterator would search every level again.
+// cursors serves the reads of a GroupCheck, and keeps one iterator open for each kind of key. A check scans one kind of
+// record and looks up several others, each roughly in key order. So a kept iterator usually stands just before the next
+// key, whereas a new iterator would search every level again.
 //
 // An open iterator pins the files that it began with, so cursors are only for an instance that nothing writes.
 type cursors struct {
@@ -23,13 +23,13 @@ type cursors struct {
 	idle map[cursorUse]*pebble.Iterator
 }
 
-// cursorUse tells the iterators apart. Those of scans have bounds, and those of single keys have none.
+// cursorUse is the key of an idle iterator. Scans and single reads use separate iterators, as only scans set bounds.
 type cursorUse struct {
 	kind byte
 	scan bool
 }
 
-// use calls read with an iterator that nobody else has meanwhile. An iterator that has failed is not used again.
+// use calls read with an iterator for its exclusive use. An iterator that has failed is not used again.
 func (c *cursors) use(use cursorUse, read func(*pebble.Iterator) error) (err error) {
 	c.mu.Lock()
 	it := c.idle[use]

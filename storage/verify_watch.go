@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// scanWatch follows the scans of the GroupChecks of one group. It reports their progress, and ends them with the
-// context. It also counts a scan of the whole state, which spares Verify a pass of its own.
+// scanWatch wraps the scans of one group's GroupChecks. It reports their progress, and stops them when ctx ends. If a
+// scan reads the whole state, it records the number of keys and bytes, so that Verify need not count them again.
 type scanWatch struct {
 	ctx      context.Context
 	progress func(Progress)

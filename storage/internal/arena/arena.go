@@ -13,8 +13,8 @@ const (
 
 // Arena hands out slices that stay valid until Reset, or for ever if Reset is never called. The zero value is ready.
 //
-// It refers to little more memory than Reset would keep. Any other full chunk lives only as long as a slice of it
-// does, so a scan of a whole shard does not hold the shard in memory.
+// An Arena keeps references to little more memory than Reset would keep. Any other full chunk is freed once no slice of
+// it is in use, so a scan of a whole shard does not hold the shard in memory.
 type Arena struct {
 	chunks [][]byte // the first chunks in use, and last the one that slices are cut from
 	spare  [][]byte // empty chunks kept by Reset

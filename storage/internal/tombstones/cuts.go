@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// leastCutBytes is how much of the last level lies between two cuts, so that small tables can merge again.
+	// leastCutBytes is the least size of the last level's data between two cuts, so that small tables can merge again.
 	leastCutBytes = 1 << 20
 	// maxSmallTables is how many tables below leastCutBytes the last level may have. With more, a scrub makes no cuts,
 	// and so merges them.
@@ -19,9 +19,10 @@ const (
 // Cuts tells the compactions of a scrub where to end one table and begin the next. The zero value makes no cuts. It is
 // safe for concurrent use.
 //
-// New keys go to few places, such as the end of each kind's history in each group. A table with keys of two places
-// spans all the history between them. When it moves down, Pebble rewrites all of that, although nothing there has
-// changed. Tables that are cut like those of the last level leave that history alone.
+// New keys are written at only a few places in the key space, such as the end of each kind's range in each group. A
+// table with keys of two such places spans all the old data between them. When that table moves down a level, Pebble
+// rewrites all of the old data, although none of it has changed. Cutting tables where those of the last level begin
+// leaves the old data alone.
 //
 // Ordinary compactions are not cut. Pebble never merges tables that do not overlap, so the last level would fill with
 // tiny ones.
@@ -30,7 +31,7 @@ type Cuts struct {
 	flushing atomic.Bool              // a flush has begun, and has not asked for its policy yet
 }
 
-// Begin takes the cuts from the present tables by level.
+// Begin sets the cuts at boundaries between the tables of the last level. levels lists the present tables by level.
 func (c *Cuts) Begin(levels [][]pebble.SSTableInfo) {
 	var keys [][]byte
 	var since uint64
@@ -54,10 +55,10 @@ func (c *Cuts) Begin(levels [][]pebble.SSTableInfo) {
 func (c *Cuts) End() { c.keys.Store(nil) }
 
 // Flushing must be called with true when a flush begins, and with false when it has ended. A flush is not cut, because
-// it has a few keys for every place and would become hundreds of files.
+// it has a few keys in many ranges, and would become hundreds of files.
 //
-// Pebble does not say who asks for a policy, so the first question after the beginning counts as the flush's. If a
-// compaction asks in that moment, the two are cut the other way round, which costs only some work.
+// Pebble does not tell Policy who is calling, so the first call after a flush begins is taken to be the flush's. If a
+// compaction makes that call instead, the flush is cut and that table of the compaction is not, which only costs work.
 func (c *Cuts) Flushing(begins bool) { c.flushing.Store(begins) }
 
 // Policy is a pebble.SpanPolicyFunc. It returns the first cut after a table's first key, or nil for none.

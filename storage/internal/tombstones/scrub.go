@@ -34,7 +34,7 @@ func AboveLast(levels [][]pebble.SSTableInfo, newest pebble.SeqNum) (Step, bool)
 		for i := range tables {
 			if t := &tables[i]; t.SmallestSeqNum <= newest {
 				from, to := inside(t)
-				// A flushed table that overlaps no other would move down whole, without the scrub's Cuts.
+				// Touch level 0, because a flushed table that overlaps no other would move down without being cut.
 				return Step{From: from, To: to, Touch: level == 0, Bytes: rewritten(levels, level, t)}, true
 			}
 		}

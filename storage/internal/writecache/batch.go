@@ -141,7 +141,7 @@ func (b *Batch) Scan(lower, upper []byte, reverse bool, fn func(k, v []byte) (bo
 			return nil, err
 		}
 	}
-	// The node outlives a panic of fn, and an open iterator would keep Pebble from deleting files.
+	// Deferred because the node survives a panic of fn, and an open iterator would keep Pebble from deleting files.
 	defer func() { err = errors.Join(err, b.returnIterator(it)) }()
 	m := merge{
 		reverse: reverse,

@@ -56,7 +56,7 @@ func (m *merge) walk(fn func(k, v []byte) (bool, error)) (fnErr, err error) {
 	}
 }
 
-// emptyUntil returns a place, at most upper, before which a forward walk will meet no committed key.
+// emptyUntil returns a key, at most upper, such that a forward walk meets no committed key before it.
 func (m *merge) emptyUntil(upper []byte) []byte {
 	recent := m.recent
 	for recent.key() != nil && recent.cell().deleted {

@@ -28,8 +28,8 @@ const (
 // that of one applied index, and the Raft log has the rest.
 //
 // Commits go to the young table. When the young table is emptied, its keys of the kinds that were passed to KeepRecent
-// move to the old table, and those of KeepLasting to the lasting table. Both only serve reads. They are apart because
-// the records of passing messages fill a table again and again, and would push out those that every message reads.
+// move to the old table, and those of KeepLasting to the lasting table. Both only serve reads. They are separate so
+// that the many records of short-lived messages do not evict the few records that are read for every message.
 type recent struct {
 	enabled bool
 	// keptIn is the table that a kind of key moves to, or nil. Such keys are cached even when only read.
@@ -142,7 +142,6 @@ func (r *recent) rotate(oldLimit, lastingLimit int) {
 	r.order.reset()
 }
 
-// forget empties all tables. Pebble must already have every commit.
 func (r *recent) forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
