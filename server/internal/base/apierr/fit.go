@@ -16,10 +16,10 @@ const (
 	// maxTrailerBytes bounds the text and the details of an error on the wire. gRPC's libraries for Python and Java
 	// accept 8 KiB of trailers by default, including their names and what a proxy adds.
 	maxTrailerBytes = 7 << 10
-	// The limit on each text is halved from maxTextBytes to minTextBytes, at which a field's path is still usable.
+	// The limit on each text starts at maxTextBytes and is halved down to minTextBytes, which still fits a field path.
 	maxTextBytes = 2048
 	minTextBytes = 128
-	// maxListed is the number of violations with which the shortening begins.
+	// maxListed is the most violations that a shortened error lists.
 	maxListed = 64
 )
 

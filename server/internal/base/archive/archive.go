@@ -69,7 +69,7 @@ func (a *Archive) Read(ctx context.Context, n Name, extent Extent) (*Round, erro
 	return a.fetch(ctx, n, extent)()
 }
 
-// fetch downloads a round. The function that it returns does the rest of Read. The entries stay compressed until then.
+// fetch downloads a round, and returns a function that decompresses its entries and returns the result of Read.
 func (a *Archive) fetch(ctx context.Context, n Name, extent Extent) (finish func() (*Round, error)) {
 	r, body, err := a.download(ctx, n, extent)
 	return func() (*Round, error) {
@@ -104,7 +104,7 @@ func (a *Archive) download(ctx context.Context, n Name, extent Extent) (r *Round
 	if r.Incarnation != a.Incarnation || r.Name() != n {
 		return nil, nil, faultf("it is round %s of cluster %.16q", r.Name(), r.Incarnation)
 	}
-	// A download that ends early loses its connection, which costs more than a small body does.
+	// A small body is read even if it is not needed, because ending a download early closes its connection.
 	if extent == Whole || bodyBytes < 64<<10 {
 		body = make([]byte, bodyBytes)
 		_, err = io.ReadFull(file, body)
@@ -128,7 +128,7 @@ type Step struct {
 func (a *Archive) Walk(ctx context.Context, first, last Name, extent Extent) iter.Seq[Step] {
 	direction, count := uint64(1), last.Sequence-first.Sequence+1
 	if last.Sequence < first.Sequence {
-		direction, count = ^uint64(0), first.Sequence-last.Sequence+1 // adding this subtracts 1
+		direction, count = ^uint64(0), first.Sequence-last.Sequence+1 // adding ^uint64(0) subtracts 1
 	}
 	return func(yield func(Step) bool) {
 		var downloads sync.WaitGroup

@@ -46,7 +46,7 @@ type codec struct {
 }
 
 func newCodec() codec {
-	// Only invalid options fail. Neither takes its memory before its first use.
+	// These calls fail only for invalid options. The encoder and the decoder allocate their buffers at first use.
 	encoder, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderCRC(false),
 		zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20), zstd.WithZeroFrames(true))
 	decoder, _ := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxSection), zstd.WithDecoderConcurrency(1))
@@ -98,7 +98,7 @@ func appendEntries(to []byte, groups [][]Entry) []byte {
 	return to
 }
 
-// fault is an error in the content of a round. Other errors of reading are the location's.
+// fault is an error in the content of a round, as opposed to a failure to read from the location.
 type fault struct{ error }
 
 func (f fault) Unwrap() error { return f.error }

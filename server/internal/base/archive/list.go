@@ -12,12 +12,13 @@ import (
 	"github.com/sealane/sealane/server/internal/base/location"
 )
 
-// floorName is the file that names the round before which all were removed. A versioned bucket keeps a marker for each
-// removed object, and a listing has to step over those. So listings start at the floor. The file's name sorts before
-// every round, so that a listing of the backup location finds the archive's prefix at its first key.
+// floorName is the file that records the floor: all rounds before the floor have been removed. Listings start at the
+// floor, because a versioned bucket keeps a marker for each removed object, and a listing has to step over those
+// markers. The file's name sorts before every round, so that a listing of the backup location finds the archive's
+// prefix at its first key.
 const floorName = "0.floor"
 
-// floor returns the round before which all were removed. It is only a hint, so a damaged file counts as none.
+// floor returns the name below which all rounds were removed. It is only a hint, so a damaged file counts as missing.
 func (a *Archive) floor(ctx context.Context) (Name, error) {
 	text, err := location.ReadAll(ctx, a.folder, floorName, 64)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, location.ErrDamaged) {
@@ -42,7 +43,6 @@ func (a *Archive) folders(ctx context.Context) (folders []Name, floor Name, err 
 	return folders, floor, err
 }
 
-// listed is a round in a listing.
 type listed struct {
 	Name
 	bytes int64
@@ -151,7 +151,7 @@ func (a *Archive) RemoveBefore(ctx context.Context, keep Name) error {
 			return err
 		}
 	}
-	// The floor hides what lies before it, so it rises only after the removal.
+	// Listings skip the rounds before the floor, so the floor is raised only after those rounds are removed.
 	return a.folder.Put(ctx, floorName, []byte(keep.String()+"\n"))
 }
 

@@ -60,7 +60,7 @@ func parseFolder(folder string) (Name, bool) {
 	return n, ok && n.folder() == folder
 }
 
-// parseFile reads the name of a round's file, or of what an interrupted write of that file has left.
+// parseFile returns the round that a file name belongs to. It also accepts the temporary file of an interrupted write.
 func parseFile(file string) (n Name, ok bool) {
 	parts := fileName.FindStringSubmatch(file)
 	if parts == nil {
@@ -69,7 +69,7 @@ func parseFile(file string) (n Name, ok bool) {
 	return ParseName(parts[1])
 }
 
-// ClusterOf returns the incarnation of the cluster whose archive a folder of the backup location is, or "".
+// ClusterOf returns the cluster incarnation in the name of an archive's folder, or "" for any other folder.
 func ClusterOf(folder string) string {
 	if parts := clusterName.FindStringSubmatch(folder); parts != nil {
 		return parts[1]

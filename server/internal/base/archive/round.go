@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	// RoundBytes is the cost of entries from which a round takes no more.
+	// RoundBytes is the total Entry.Cost at which a round is full.
 	RoundBytes = 8 << 20
-	// BatchBytes is the same for the entries that the writer reads from a replica at once.
+	// BatchBytes is the total Entry.Cost at which a batch is full. The writer reads a replica's log in batches.
 	BatchBytes = 1 << 20
 	// entryOverhead is what an entry costs beyond its data, so that the limits also bound the number of entries.
 	entryOverhead = 64
-	// maxCost bounds a round that has exceeded RoundBytes by a batch, which has exceeded BatchBytes by the largest
-	// entry.
+	// maxCost is the highest possible cost of a round. A round can exceed RoundBytes by one batch, and a batch can
+	// exceed BatchBytes by one entry.
 	maxCost = RoundBytes + BatchBytes + storage.MaxEntryBytes + entryOverhead
 )
 
@@ -51,8 +51,8 @@ type Group struct {
 	// The round has the entries that follow After, up to and including Last.
 	After Mark `json:"after"`
 	Last  Mark `json:"last"`
-	// Settled is an index that was committed before any group was cut. So whatever led to the entries up to there is in
-	// the cut of every other group. Only a restore point has it.
+	// Settled is an index that was committed before any group was cut. Entries of other groups that led to the entries
+	// up to this index are therefore within their groups' cuts. It is set only in a restore point.
 	Settled uint64 `json:"settled,omitempty"`
 	// Partial says that no leader confirmed the cut, so the group may have committed more. Only a restore point has it.
 	Partial bool `json:"partial,omitempty"`
@@ -74,8 +74,8 @@ type Header struct {
 	// that was proposed after Ended.
 	Began time.Time `json:"began"`
 	Ended time.Time `json:"ended"`
-	// SteadySince is the sequence number from which Ended has never gone back. It lets a search by time survive a wrong
-	// clock.
+	// SteadySince is the sequence number of the first round in the current run of rounds whose Ended never decreases. A
+	// search by time uses it to stay correct after a clock was set back.
 	SteadySince uint64 `json:"steady_since"`
 	// LastPoint is the sequence number of the newest restore point, which may be this round.
 	LastPoint  uint64 `json:"last_point"`

@@ -149,7 +149,7 @@ type Caller struct {
 
 // bounded returns a copy whose texts fit into a line.
 func (c Caller) bounded() Caller {
-	c.Actor = text(c.Actor) // the user of a portal link is a caller's text
+	c.Actor = text(c.Actor) // it may include the user of a portal link, which is free text
 	c.Subject = text(c.Subject)
 	c.ForwardedFor = lastHops(c.ForwardedFor)
 	c.Reason = text(c.Reason)
@@ -174,8 +174,8 @@ type applyResponse interface {
 var mapEntry = regexp.MustCompile(
 	`(?s)^(.*?(?:labels|headers|params|extensions|attributes|attribute_values|status_rules|event_types))[.\[].*`)
 
-// bounded returns a copy that fits into a line. Cutting a long list would let a caller hide a change of http.url behind
-// many headers, so the entries of each map are folded into its name.
+// bounded returns a copy that fits into an audit line. If there are too many fields, it lists each map's name instead
+// of its entries. Truncating the list would let a caller hide a change of http.url behind many headers.
 func (c Changes) bounded() Changes {
 	out := Changes{Created: c.Created}
 	for _, path := range c.Fields {

@@ -54,7 +54,7 @@ func shown(m protoreflect.Message) protoreflect.Message {
 			list := out.Mutable(f).List()
 			for i := range min(v.List().Len(), maxItems) {
 				item := text(v.List().Get(i).String())
-				if f.Name() == "update_mask" { // a path ends in whatever the caller gave as the key of a map
+				if f.Name() == "update_mask" { // a path may end in a map key, which can hold a secret
 					item = conceal.Key(item)
 				}
 				list.Append(protoreflect.ValueOfString(item))

@@ -8,7 +8,7 @@ import (
 
 type signInKey struct{}
 
-// WatchSignIn returns a context for a call of a sign-in, and a function that returns what NoteSignIn was given, or nil.
+// WatchSignIn returns a context for a sign-in call, and a function that returns the caller noted by NoteSignIn, or nil.
 func WatchSignIn(ctx context.Context) (context.Context, func() *access.Caller) {
 	var person *access.Caller
 	return context.WithValue(ctx, signInKey{}, &person), func() *access.Caller { return person }

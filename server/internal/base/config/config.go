@@ -114,8 +114,8 @@ type Config struct {
 	// PortalFrameAncestors are the origins that may embed the portal, separated by commas or spaces. Empty: none. Key
 	// portal-frame-ancestors.
 	PortalFrameAncestors string `koanf:"portal-frame-ancestors"`
-	// Shards is the number of shards with which the cluster is founded, 1 to 64. 0 means the default for a new cluster
-	// and the recorded count for an existing one, which may also name the count that it has grown to. Key shards.
+	// Shards is the number of shards with which the cluster is founded, 1 to 64. A cluster that has grown also accepts
+	// its current count. 0 means the default for a new cluster and the recorded count for an existing one. Key shards.
 	Shards uint32 `koanf:"shards"`
 	// Replicas is the number of voters of each shard, 3 or 5, in a cluster in which that has never been set. 0 leaves
 	// the number as it is, which is 3 in a new cluster. Key replicas.

@@ -23,7 +23,7 @@ type Seams struct {
 	// SnapshotEntries and TrailingEntries make every group take snapshots early and keep a short log; 0 for the node's
 	// own rule.
 	SnapshotEntries, TrailingEntries uint64
-	// HoldBytes bounds all logs that the node keeps for other replicas; 0 for the node's own rule.
+	// HoldBytes bounds the total size of the logs that the node keeps for other replicas; 0 for the node's own rule.
 	HoldBytes uint64
 	// CleanupEvery is the pause between two rounds of clean-up; 0 for the default.
 	CleanupEvery time.Duration

@@ -126,14 +126,14 @@ const (
 // CheckLinkMTU replaces the remedy of LinkBroken if the link loses only large packets.
 const CheckLinkMTU = "check the MTU of the path between them with `ping -M do -s 1472` from each to the other"
 
-// EntryAdvice ends a text that names a log entry which cannot be applied.
+// EntryAdvice is the advice at the end of every text about a log entry that cannot be applied.
 const EntryAdvice = `see "An entry cannot be applied" in docs/operating/troubleshooting.md`
 
 // AfterFailure replaces the remedy of NoLeader if all its groups have failed.
 const AfterFailure = "see the finding about the entry that cannot be applied"
 
-// RefillStopped replaces the remedy of ReplicaStopped if the other replicas have applied the entry, and that of
-// InternalError for a record that cannot be read.
+// RefillStopped is the remedy for a fault of a single replica. It is used for ReplicaStopped if the other replicas have
+// applied the entry, and for InternalError if a record cannot be read.
 const RefillStopped = "give it the binary of the others; if it has that, run `sealane cluster repair --reason TEXT`"
 
 // Rules maps every kind of finding to its Rule.

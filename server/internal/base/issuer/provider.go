@@ -46,7 +46,7 @@ type Source struct {
 	TokenFile string
 }
 
-// Provider holds what one identity provider has published. It keeps that through any failure to renew it.
+// Provider caches the keys and endpoints of one identity provider. A failed renewal leaves the cached values in place.
 type Provider struct {
 	Source
 
@@ -60,7 +60,7 @@ type Provider struct {
 	triedAt time.Time     // when that fetch ended
 }
 
-// published is the result of a fetch. It is replaced only when it changes, so its address identifies the keys.
+// published is the result of a fetch. It is replaced only when it changes, so equal pointers mean equal keys.
 type published struct {
 	document []byte
 	keys     []jose.JSONWebKey
@@ -116,7 +116,6 @@ func (p *Provider) renew(ctx context.Context, log *slog.Logger, dial Dial) error
 	return err
 }
 
-// lastProblem returns the error of the last fetch.
 func (p *Provider) lastProblem() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -184,7 +183,8 @@ func (p *Provider) discover(ctx context.Context, dial Dial) (keys []byte, endpoi
 	if err := found.Claims(&config); err != nil {
 		return nil, endpoint, err
 	}
-	// Left to itself, the library repeats each refused request in the other style, and so uses a code twice.
+	// Set AuthStyle explicitly. Otherwise the library retries a refused request with the other style of client
+	// authentication, which would use an authorization code twice.
 	endpoint = found.Endpoint()
 	endpoint.AuthStyle = oauth2.AuthStyleInParams
 	if len(config.AuthMethods) == 0 || slices.Contains(config.AuthMethods, "client_secret_basic") {

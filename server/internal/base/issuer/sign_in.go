@@ -111,7 +111,7 @@ func (p *Provider) PageURL(c *Client, v Visit) (string, error) {
 	config.RedirectURL = v.RedirectURL
 	options := append(c.options(v.Challenge), oauth2.SetAuthURLParam("nonce", v.Nonce))
 	if v.Silent {
-		if !p.isUp() { // the person did not ask to leave the console for a page that does not load
+		if !p.isUp() { // a silent sign-in must not send the browser to a page that does not load
 			return "", fmt.Errorf("%w: `sealane cluster status` says why", ErrUnavailable)
 		}
 		options = append(options, oauth2.SetAuthURLParam("prompt", "none"))
@@ -175,8 +175,8 @@ func (p *Provider) Redeem(ctx context.Context, c *Client, grant url.Values) (idT
 		token, err = request.Token(ctx)
 		return err
 	})
-	// Keycloak also answers unauthorized_client for a grant that a client may not use, which any caller can ask for.
-	// Every client may use a code.
+	// Only the refusal of an authorization code shows that the client is misconfigured, because every client may use
+	// that grant. Keycloak also answers unauthorized_client for other grant types, which any caller can ask for.
 	if errors.Is(err, errClient) && grant.Has("code") {
 		c.refused.Store(&config.ClientSecret)
 		return "", "", fmt.Errorf("%w: it refuses Sealane's client; `sealane cluster status` says more", ErrUnavailable)

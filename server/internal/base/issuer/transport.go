@@ -27,8 +27,8 @@ func IsLoopback(u *url.URL) bool {
 	return u.Scheme == "http" && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())
 }
 
-// checkURL refuses an address of the provider that is not HTTPS. Only a provider that is itself on this machine may
-// name plain addresses there.
+// checkURL refuses a URL of the provider that is not HTTPS. It allows plain HTTP only if both that URL and the
+// provider's own URL are loopback addresses.
 func (p *Provider) checkURL(u *url.URL) error {
 	own, err := url.Parse(p.URL)
 	if u.Scheme == "https" || err == nil && IsLoopback(own) && IsLoopback(u) {

@@ -137,7 +137,7 @@ func (d Directory) create() error {
 		return err
 	}
 	if err := parent.sync(); err != nil {
-		d.RemoveIfEmpty() // the next write would otherwise take the directory for durable
+		d.RemoveIfEmpty() // otherwise the next write would find the directory and skip the sync
 		return err
 	}
 	return nil

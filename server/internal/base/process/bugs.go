@@ -18,7 +18,7 @@ import (
 const (
 	// logBugEvery is the least time between two log lines about errors of the same origin.
 	logBugEvery = time.Minute
-	// showBugFor is how long a finding outlasts the last error. It exceeds the pauses of all work that starts again.
+	// showBugFor is how long the finding stays after the last error. It exceeds every pause before failed work retries.
 	showBugFor = 10 * time.Minute
 )
 

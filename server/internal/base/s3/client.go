@@ -70,7 +70,7 @@ type Entry struct {
 	Modified time.Time
 }
 
-// List returns what is directly under a prefix. It leaves out the keys up to the name after, unless that is empty.
+// List returns what is directly under a prefix. If after is not empty, it lists only the keys that sort after it.
 func (c *Client) List(ctx context.Context, at Address, after string) (entries []Entry, err error) {
 	options := minio.ListObjectsOptions{Prefix: at.below(), FetchOwner: new(false)}
 	if after != "" {
@@ -114,7 +114,8 @@ func (c *Client) PutNew(ctx context.Context, at Address, data []byte) error {
 		if err == nil {
 			return minio.ErrorResponse{StatusCode: http.StatusPreconditionFailed, Message: "the object exists"}
 		}
-		// The response to a HEAD request has no reason, so a lasting refusal is left for the write to explain.
+		// The response to a HEAD request has no body that explains an error. So after a permanent refusal the write is
+		// tried anyway, and its error gives the reason.
 		if response, ok := errors.AsType[minio.ErrorResponse](err); !ok || transientStatus(response.StatusCode) {
 			return err
 		}

@@ -26,7 +26,7 @@ import (
 const (
 	// headerReason gives the reason for an audited call. It is percent-encoded, because gRPC metadata must be ASCII.
 	headerReason = "sealane-reason"
-	// headerReasonRecorded lets a gRPC caller tell this node from one that drops the reason for lack of an audit log.
+	// headerReasonRecorded tells a gRPC caller that its reason was recorded. A node without an audit log omits it.
 	headerReasonRecorded = "sealane-reason-recorded"
 )
 

@@ -16,7 +16,7 @@ import (
 // listItemBytes is the estimated memory for one item of a listing that has no payloads.
 const listItemBytes = 2 << 10
 
-// periodBytes is the same for one day of usage.
+// periodBytes is the estimated memory for one day of usage in a listing of histories.
 const periodBytes = 512
 
 // isWriteMethod reports whether a gRPC method submits or publishes.

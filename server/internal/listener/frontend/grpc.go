@@ -68,7 +68,7 @@ type Services struct {
 
 	// Failures and Unready return the reasons why /healthz and /readyz fail, or nothing if the node is healthy.
 	Failures, Unready func() []string
-	// CatchingUp returns the further reasons why /readyz?caught-up fails.
+	// CatchingUp returns the reasons, in addition to those of Unready, why /readyz?caught-up fails.
 	CatchingUp func() []string
 }
 

@@ -32,7 +32,7 @@ const (
 	// stallAfter is how long a writer may make no progress before another node steps in.
 	stallAfter = 2 * roundEvery
 	// startWithin is how long a due backup waits for the archive's first round. A backup that began before that round
-	// is no base, and a second one would have to follow.
+	// cannot serve as a base, so a second backup would be needed.
 	startWithin = 30 * time.Second
 )
 
@@ -51,7 +51,7 @@ type Archiver struct {
 	mu       sync.Mutex
 	members  []string         // the other nodes of the cluster
 	own      ownState         // what this node's writer has published
-	contents *backup.Contents // of the location; nil until the scheduler has listed it
+	contents *backup.Contents // the listing of the location; nil until the scheduler has made one
 	unpaused time.Time        // when this process first found the cluster not paused
 	cluster  clusterState     // what all nodes together know
 	lag      lagMeter
@@ -61,7 +61,7 @@ type Archiver struct {
 type ownState struct {
 	writing    bool
 	err        error
-	progress   time.Time // when the writer last did its job; zero before it has started
+	progress   time.Time // when the writer last completed a step; zero before it has started
 	round      archive.Name
 	checksum   string
 	archived   []uint64
@@ -81,7 +81,7 @@ type clusterState struct {
 // states holds the reports of nodes with backup-continuous, by node ID.
 type states map[string]*peerv1.ArchiveState
 
-// New returns an archiver. With backup-continuous, the replicas keep their logs from the start.
+// New returns an archiver. With backup-continuous, the replicas keep their whole logs until the archive's end is known.
 func New(proc *process.Process, others *peers.Peers, groups *group.Set) *Archiver {
 	a := &Archiver{
 		cfg:       proc.Config,
@@ -154,7 +154,8 @@ func (a *Archiver) heard() states {
 	return others
 }
 
-// heardLocked is heard. It also says whether any member has backup-continuous, reachable or not.
+// heardLocked is like heard, for a caller that holds mu. It also reports whether any member has backup-continuous,
+// whether or not that member is reachable.
 func (a *Archiver) heardLocked() (others states, wanted bool) {
 	others = states{}
 	hellos := a.peers.LastHellos()
@@ -199,11 +200,11 @@ func nameOf(text string) archive.Name {
 	return name
 }
 
-// holdsTurn reports whether a node writes the archive and gets on with it.
+// holdsTurn reports whether a node is the archive's writer and has not stalled.
 func holdsTurn(s *peerv1.ArchiveState) bool { return s.GetWriting() && !s.GetStalled() }
 
-// lastWriter returns the node that knows the end of the archive best, or "". A node that holds the turn wins over a
-// higher name, because a new location begins with low names.
+// lastWriter returns the node with the best knowledge of the archive's end, or "". It prefers a node that holds the
+// turn to one that reports a later round, because the round numbers start again in a new location.
 func (all states) lastWriter() (best string) {
 	for node, s := range all {
 		switch {
@@ -236,7 +237,7 @@ func (c *clusterState) adopt(all states) {
 	c.position = group.ArchivePosition{Round: round, Indexes: s.GetArchived()}
 }
 
-// measure finds the base and the lag of the whole cluster.
+// measure records whether the newest chain has a base, and the highest lag of any node.
 func (c *clusterState) measure(all states, self string, ownLag time.Duration) {
 	c.hasBase = all.baseOf(c.position.Round.Chain) != archive.Name{}
 	c.lag = ownLag

@@ -35,7 +35,7 @@ type cut struct {
 type groupCut struct {
 	commit  uint64   // the highest index that a replica knows to be committed
 	settled uint64   // commit in the first report
-	leader  string   // the node that has confirmed commit, or "" if there may be more
+	leader  string   // the leader that has confirmed commit, or "" if the group may have committed more
 	holders []string // the nodes that have a replica
 	version rules.Version
 	check   *peerv1.DigestCheck // the newest comparison that has a digest
@@ -86,7 +86,7 @@ func (w *writer) cutCluster(ctx context.Context) (*cut, error) {
 func hasNews(head *archive.Round, cuts map[uint32]groupCut) bool {
 	for number, g := range head.Groups {
 		now := cuts[uint32(number)]
-		// A leader behind the archive is news too: its group has given up entries.
+		// A leader whose commit index is behind the archive also counts, because its group has discarded entries.
 		confirmedNews := now.leader != "" && (now.commit != g.Last.Index || g.Partial)
 		if confirmedNews || now.commit > g.Last.Index || now.check.GetIndex() > g.Compared {
 			return true
@@ -97,7 +97,7 @@ func hasNews(head *archive.Round, cuts map[uint32]groupCut) bool {
 
 // completeCut takes the second and the third report.
 func (w *writer) completeCut(ctx context.Context, nodes []string, first map[uint32]groupCut) (*cut, error) {
-	// The list of shards must include every shard that has acknowledged anything.
+	// Catch up with the control group first, so that the list of shards has every shard that has acknowledged a write.
 	control := first[catalog.ControlGroup]
 	catchingUp, cancel := context.WithTimeout(ctx, config.ScaleTimeout(w.cfg, catchUpWithin))
 	knowsShards := control.leader != "" && w.groups.Control.Group.WaitApplied(catchingUp, control.commit) == nil
@@ -120,7 +120,6 @@ func (w *writer) completeCut(ctx context.Context, nodes []string, first map[uint
 	return c, ctx.Err()
 }
 
-// replicaReport is one replica's report, with its sender.
 type replicaReport struct {
 	*peerv1.GroupReport
 	node, replica string
@@ -178,14 +177,14 @@ func isFollowed(leader replicaReport, replicas []replicaReport) bool {
 	return 2*following > voters
 }
 
-// clusterTime returns the median of the nodes' clocks, so that one wrong clock dates no round.
+// clusterTime returns the median of the nodes' clocks, so that a single wrong clock cannot give a round a wrong time.
 func (a *Archiver) clusterTime() time.Time {
 	skews := []time.Duration{0}
 	steps := a.proc.Stamper.State().Steps
 	for _, hello := range a.peers.LastHellos() {
 		switch {
 		case !hello.Reachable() || hello.Steps != steps:
-		case hello.Skew.Abs() <= hello.Took/2: // a delay in one direction explains it, and must not move a good clock
+		case hello.Skew.Abs() <= hello.Took/2: // network delay alone can explain a skew this small
 			skews = append(skews, 0)
 		default:
 			skews = append(skews, hello.Skew)

@@ -50,7 +50,8 @@ func (w *writer) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// A base that has outlived its rounds must not take a new chain for its own.
+	// Count the base's chain as used even if its rounds are gone. Otherwise a new chain could get the same number, and
+	// the backup would appear to be its base.
 	w.lastChain = max(lastChain, base.Chain)
 	var head *archive.Round
 	switch {
@@ -74,14 +75,14 @@ func (w *writer) load(ctx context.Context) error {
 	return nil
 }
 
-// verifyThrough checks the links of the rounds that this node has written since it last did so, and of all later ones.
-// In a store without conditional writes, a second writer may have replaced one. It returns the newest round.
+// verifyThrough checks that each round continues its predecessor, from this node's first unverified round to the
+// newest, which it returns. In a store without conditional writes, a second writer may have replaced a round.
 func (w *writer) verifyThrough(ctx context.Context, newest archive.Name) (head *archive.Round, err error) {
 	first := newest.Sequence - 1
 	if w.unverified.Chain == newest.Chain {
 		first = min(first, w.unverified.Sequence-1)
 	}
-	// The rounds before a base may have expired, also by another node's hand.
+	// Start no earlier than the newest base of any node, because the rounds before a base may have been removed.
 	bases := w.heard()
 	bases[w.cfg.NodeID] = w.proc.Archive.Load()
 	first = max(first, bases.baseOf(newest.Chain).Sequence)

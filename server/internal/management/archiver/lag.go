@@ -33,7 +33,7 @@ func (m *lagMeter) measure(groups *group.Set, restorable []uint64) {
 	}
 	switch n := len(m.samples); {
 	case n == maxSamples:
-		m.samples[n-1].applied = now.applied // the newer entries count as older than they are
+		m.samples[n-1].applied = now.applied // merge into the last sample, which overstates the lag
 	case n == 0 || !slices.Equal(m.samples[n-1].applied, now.applied):
 		m.samples = append(m.samples, now)
 	}

@@ -33,7 +33,7 @@ func (p *packer) addGroup(ctx context.Context, number uint32) (complete bool, er
 			break
 		}
 	}
-	// A new chain needs every leader. Until then, the other groups are better off in the old one.
+	// A new chain can begin only when every group has a leader. Until then, the other groups continue the old chain.
 	if lost != "" && p.cut.hasLeaders() {
 		return false, gap{fmt.Errorf("%s %s, after index %d", catalog.GroupName(number), lost, p.last(number).Index)}
 	}
@@ -42,7 +42,7 @@ func (p *packer) addGroup(ctx context.Context, number uint32) (complete bool, er
 
 func (p *packer) last(number uint32) archive.Mark { return p.round.Groups[number].Last }
 
-// askHolders adds entries from the first replica that has the next one. If none has, and none ever will, lost says why.
+// askHolders adds entries from the first replica that has the next one. If that entry is gone for good, lost says why.
 func (p *packer) askHolders(ctx context.Context, number uint32) (lost string, err error) {
 	cut := &p.cut.groups[number]
 	last := p.last(number)
@@ -70,7 +70,7 @@ func (p *packer) askHolders(ctx context.Context, number uint32) (lost string, er
 	return lost, nil
 }
 
-// sourcesOf orders the replicas of a group. This node's own costs least, and the leader's has most.
+// sourcesOf lists the nodes to read a log from: this node (cheapest), then the leader (most complete), then the rest.
 func (p *packer) sourcesOf(cut *groupCut) (nodes []string) {
 	for _, node := range slices.Concat([]string{p.cfg.NodeID, cut.leader}, cut.holders) {
 		if slices.Contains(cut.holders, node) && !slices.Contains(nodes, node) {
@@ -100,7 +100,7 @@ func (p *packer) addEntries(ctx context.Context, number uint32, entries []*peerv
 	if err := p.flush(ctx); err != nil {
 		return err
 	}
-	p.succeeded() // a long catching up is no stall
+	p.succeeded() // report progress, so that a long catch-up does not count as a stall
 	return nil
 }
 

@@ -26,7 +26,8 @@ func (w *writer) writeRound(ctx context.Context) error {
 		if _, ended := errors.AsType[gap](why); !ended {
 			return why
 		}
-		// The replicas also remove what another writer has archived, while this node was cut off.
+		// Reload before ending the chain. Another writer may have archived the missing entries while this node was cut
+		// off, and the replicas would then have removed them.
 		last := w.head.Name()
 		if err := w.load(ctx); err != nil || w.head == nil || w.head.Name() != last {
 			return err
@@ -34,7 +35,7 @@ func (w *writer) writeRound(ctx context.Context) error {
 		w.endChain(why)
 	}
 	if !c.hasLeaders() {
-		return nil // no base could be taken either
+		return nil // without all leaders, no backup could be taken as the new chain's base
 	}
 	return w.beginChain(ctx, c)
 }
@@ -76,17 +77,17 @@ type packer struct {
 	*writer
 	cut *cut
 
-	round *archive.Round // is being filled
-	cost  int            // of its entries
+	round *archive.Round // the round that is being filled
+	cost  int            // the total cost of its entries
 	keys  []string       // the cluster keys of its secrets
-	// torn says that the control group has forgotten a definition whose removal a shard's cut may lack. A later
-	// definition of that name would then be mixed up with the old one, so the cut is no restore point.
+	// torn says that the control group has erased a definition whose removal may be missing from a shard's cut. A
+	// restore could then confuse a later definition of that name with the old one, so the cut is not a restore point.
 	torn bool
 }
 
 func (p *packer) pack(ctx context.Context) error {
 	p.nextRound()
-	// The control group's entries come first, because they found the shards that were added.
+	// The control group's entries come first, because they create the shards that were added.
 	hasControl, err := p.addGroup(ctx, catalog.ControlGroup)
 	if err != nil {
 		return err
@@ -117,7 +118,6 @@ func (p *packer) pack(ctx context.Context) error {
 	return nil
 }
 
-// nextRound begins the round that follows the head.
 func (p *packer) nextRound() {
 	r := p.cut.newRound(p.head.Name().Next())
 	r.Previous = p.head.Checksum
@@ -148,7 +148,7 @@ func (p *packer) flush(ctx context.Context) error {
 	return nil
 }
 
-// addShards extends the round by the shards that were added. Their first state follows from the control group's.
+// addShards adds newly created shards to the round. A restore derives their first state from the control group's.
 func (p *packer) addShards() error {
 	for number := len(p.round.Groups); number < len(p.cut.groups); number++ {
 		placement, _, err := catalog.GetPlacement(p.groups.ControlState(), uint32(number))
@@ -165,7 +165,7 @@ func (p *packer) addShards() error {
 	return nil
 }
 
-// makePoint makes the round a restore point, and reports whether that tells a restore more than the head does.
+// makePoint makes the round a restore point, and reports whether it has information that the head lacks.
 func (p *packer) makePoint(complete []bool) (news bool) {
 	p.round.LastPoint = p.round.Sequence
 	news = !p.head.IsPoint()

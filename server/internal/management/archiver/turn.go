@@ -15,16 +15,16 @@ import (
 	"github.com/sealane/sealane/server/internal/base/wait"
 )
 
-// The turn to write goes to the lowest node ID that is not failing, and stays with that node for as long as it gets on.
-// The turn is no lock. It only makes two writers rare: of two, the one that finds a round's name taken reads the
-// location again.
+// The turn to write goes to the node with the lowest ID that is not failing, and stays there while that node makes
+// progress. The turn is not a lock, and only makes two concurrent writers rare. A writer that finds a round's name
+// already taken reads the location again.
 
 const (
 	// stepEvery is about how often a node checks whether it has the turn.
 	stepEvery = time.Second
 	// checkEvery is how often a node compares the location with what it believes.
 	checkEvery = time.Minute
-	// promptWithin is the time for one request with which a new writer does not stall in its turn.
+	// promptWithin is how fast the location must answer this node before it takes the turn from a stalled writer.
 	promptWithin = 2 * time.Second
 	// finishWithin bounds the last round of a node that stops.
 	finishWithin = 3 * time.Second
@@ -155,9 +155,10 @@ func (w *writer) mustYield(others states) bool {
 	return false
 }
 
-// takeTurn makes this node the writer, unless another node is, or precedes it.
+// takeTurn makes this node the writer, unless another node holds the turn or a healthy node has a lower ID.
 func (w *writer) takeTurn(ctx context.Context, others states) bool {
-	// A node counts as stalled until it has started. When all start together, the first is waited for all the same.
+	// A node reports itself as stalled until it has started. So just after its own start, this node also waits for
+	// stalled nodes with a lower ID.
 	patient := time.Since(w.started) < stallAfter
 	for node, s := range others {
 		if holdsTurn(s) || node < w.cfg.NodeID && !s.GetFailing() && (patient || !s.GetStalled()) {
@@ -167,7 +168,8 @@ func (w *writer) takeTurn(ctx context.Context, others states) bool {
 	if _, listed := w.listedBase(); !listed {
 		return false
 	}
-	// A writer that waits for the location is best left alone, unless the location is quicker from here.
+	// The current writer has stalled, perhaps only because the location is slow. Take over only if the location answers
+	// this node quickly.
 	if others.anyWriting() && !w.answersPromptly(ctx, nameOf(others[others.lastWriter()].GetRound())) {
 		return false
 	}
@@ -203,7 +205,7 @@ func (w *writer) setWriting(writing bool) {
 	})
 }
 
-// succeeded publishes that this node does its job.
+// succeeded clears the writer's failure, and publishes that the writer has made progress.
 func (w *writer) succeeded() {
 	if w.failure != nil {
 		w.log.Info("the log can be archived again")
@@ -224,7 +226,7 @@ func (w *writer) standBy(ctx context.Context, others states) error {
 			w.own = ownState{err: w.failure, progress: time.Now()}
 		}
 		wroteLast = w.own.round != archive.Name{}
-		// The refusal lasts while the writer is down, which is when this node would begin a second archive.
+		// Keep refusing to write while the other writer is down, or this node would begin a second archive.
 		stillUnshared = others[w.unshared] == nil && slices.Contains(w.members, w.unshared)
 	})
 	switch {

@@ -208,7 +208,6 @@ func (s *Scheduler) withSeries(ctx context.Context, use func(*backup.Series) err
 	return use(series)
 }
 
-// list records the newest backups in the location.
 func (s *Scheduler) list(ctx context.Context, series *backup.Series) (backup.Contents, error) {
 	found, err := series.Contents(ctx, time.Now().Add(maxAhead))
 	if err != nil {

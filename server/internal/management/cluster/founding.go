@@ -41,7 +41,7 @@ func (mb *Member) founders(ctx context.Context) ([]string, error) {
 		// This node joined a cluster and stopped before it received any state. It must not found a second cluster.
 		return nil, nil
 	case mb.cfg.Shards > config.MaxShards:
-		// Config.Validate has seen a used data directory, but that belongs to no cluster yet.
+		// Config.Validate allows more shards for a used data directory, but this one belongs to no cluster yet.
 		return nil, fmt.Errorf("%w: shards must be from 1 to %d", apierr.ErrConfig, config.MaxShards)
 	case mb.cfg.Join == "" && len(mb.cfg.InitialCluster) == 0:
 		return []string{mb.proc.Replica}, nil
@@ -272,7 +272,7 @@ func (mb *Member) clusterKnown() (bool, error) {
 	if err != nil || !ok {
 		return false, err
 	}
-	if given := mb.cfg.Shards; given != 0 && given < cluster.FoundingShards() { // checkMoreShards has the other case
+	if given := mb.cfg.Shards; given != 0 && given < cluster.FoundingShards() { // checkMoreShards checks a larger count
 		return false, mb.shardCountError(&cluster)
 	}
 	if known := mb.proc.Incarnation.Load(); known != 0 && known != cluster.Incarnation {

@@ -85,7 +85,7 @@ func (mb *Member) ignoredFounders(ctx context.Context) string {
 		strings.Join(unknownFounders, ", "), mb.peers.Address())
 }
 
-// readyToWarn refreshes the control state before a first warning, since the missing record may only be late.
+// readyToWarn refreshes the control state before a first warning, since a record may be missing only because of lag.
 func (mb *Member) readyToWarn(ctx context.Context) bool {
 	if mb.IgnoredSettings() != "" {
 		return true

@@ -39,7 +39,7 @@ type Member struct {
 	// certificate. Both are set before OpenControl.
 	Key              string
 	CheckCertificate func() error
-	// FileNamespaces returns the namespaces of the file of principals. It is set before OpenControl too.
+	// FileNamespaces returns the namespaces that the principals file names. It is set before OpenControl too.
 	FileNamespaces func() []string
 
 	founding     []string          // founders' replica IDs; nil unless this start founds a cluster from initial-cluster

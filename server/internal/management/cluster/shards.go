@@ -16,7 +16,8 @@ func (mb *Member) checkMoreShards(ctx context.Context) error {
 	if mb.cfg.Shards <= mb.groups.Cluster.Shards || len(control.Group.Configured()) != 1 {
 		return nil
 	}
-	// After a crash, the growth may be only in the log. If the log takes long to apply, the finding must do.
+	// After a crash, added shards may be recorded only in the log. If the log takes too long to apply, start anyway,
+	// and let ignoredShards report a difference.
 	if control.Refresh(ctx) != nil {
 		return ctx.Err()
 	}

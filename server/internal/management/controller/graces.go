@@ -8,11 +8,12 @@ import (
 	"github.com/sealane/sealane/server/internal/base/wait"
 )
 
-// minGraceTick is the least time between two ticks, for graces that are over but cannot all end at once.
+// minGraceTick is the least time between two AgeGraces commands. It paces the commands when more grace periods are over
+// than one command can end.
 const minGraceTick = time.Second
 
-// ageGraces lets the graces of deleted namespaces pass, by this process's monotonic clock, until ctx ends. It proposes
-// nothing while no namespace has a grace, or while the cluster is paused after a restore.
+// ageGraces counts down the grace periods of deleted namespaces, by this process's monotonic clock, until ctx ends. It
+// proposes nothing while no namespace has a grace period, or while the cluster is paused after a restore.
 func (s *Controller) ageGraces(ctx context.Context, wake <-chan struct{}) {
 	var since time.Time // the last tick, or when the first grace was seen; zero while there is none
 	for idle := time.Duration(0); wait.Idle(ctx, wake, idle); {

@@ -23,11 +23,11 @@ import (
 const (
 	// copyWithin bounds one try to give a shard the pauses. A later change waits for no longer than that.
 	copyWithin = 2 * time.Second
-	// readWithin is how long the shards that have been read wait for the others.
+	// readWithin bounds readAhead, so that a slow shard does not delay the changes to the other shards.
 	readWithin = 250 * time.Millisecond
 	// copyRetry is the pause after a try has failed.
 	copyRetry = 250 * time.Millisecond
-	// asleep is the wait of a worker that only a change of the control group's state can give work.
+	// asleep is how long a worker waits when it has no work. A change of the control group's state wakes it earlier.
 	asleep = 24 * time.Hour
 )
 
@@ -38,7 +38,7 @@ type pauseCopier struct {
 
 	mu      sync.Mutex
 	version uint64
-	wanted  map[string]shard.Pause // the records of version, which all shards share
+	wanted  map[string]shard.Pause // the pauses at that version, which are the same for all shards
 }
 
 func (p *pauseCopier) run(ctx context.Context, wake <-chan struct{}) {
@@ -91,7 +91,7 @@ func (p *pauseCopier) has(sh *group.Shard, version uint64) bool {
 	return had == version
 }
 
-// pausePlan is what turns one revision of a shard's pauses into those of the control group.
+// pausePlan lists the changes that make a shard's pauses, as read at revision, equal to those of the control group.
 type pausePlan struct {
 	revision uint64
 	changes  []shard.Pause
@@ -112,8 +112,8 @@ func (p *pauseCopier) readAhead(ctx context.Context, shards []*group.Shard, vers
 	return plans
 }
 
-// plan reads the shard first, and the control group after a confirmation of its leader. So its result cannot bring a
-// shard back to pauses that are older than the shard's own.
+// plan returns the changes that a shard needs. It reads the shard first, and then the control group's newest state, so
+// the changes cannot take the shard back to pauses that are older than its own.
 func (p *pauseCopier) plan(ctx context.Context, sh *group.Shard) (*pausePlan, error) {
 	revision, have, err := p.readShard(ctx, sh)
 	if err != nil {

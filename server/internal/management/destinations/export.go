@@ -46,7 +46,7 @@ func (ins *Installer) pauseExports(
 	for slot := range to.Spec.Lane.Spread {
 		holder, need := ins.groups.ShardOfSlot(&to, slot), fresh
 		if holder.Ref.Failure() != nil {
-			need = read.Freshness{} // its last state is all that there is
+			need = read.Freshness{} // a failed shard can only be read at its last state
 		}
 		paused, ok, err = ins.reader.LaneIn(ctx, holder, to.Namespace, name, slot, need)
 		if err != nil || !ok || !paused.PausedByOperator() {

@@ -43,7 +43,6 @@ type secretUses struct {
 	missing  []vitals.MissingSecret
 }
 
-// clone returns a copy that can record the secrets of other definitions.
 func (s *secretUses) clone() secretUses {
 	s.mu.Lock()
 	defer s.mu.Unlock()

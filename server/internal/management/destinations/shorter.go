@@ -18,7 +18,7 @@ import (
 // maxCounted bounds the messages of one lane and state that are read for a warning.
 const maxCounted = 100_000
 
-// life is a setting that says how long something is kept after its message has ended.
+// life describes a retention setting, which says how long something is kept after its message has ended.
 type life struct {
 	field, things string
 	states        []shard.GenerationState
@@ -96,7 +96,7 @@ func (ins *Installer) ShorterLives(
 	return warnings, removed
 }
 
-// longest returns the limit that another setting puts on a life: a payload goes with its message at the latest.
+// longest returns the upper limit that another setting puts on l. A payload is kept no longer than its message.
 func (l *life) longest(d *shard.Destination) time.Duration {
 	if l.field == "payload_retention" {
 		return cmp.Or(d.Retention, host.DefaultRetention)

@@ -33,7 +33,7 @@ func (r *Runner) keptUntil(ctx context.Context, l *shard.LaneRecord, disabled po
 				}
 				e, err := p.Entry(v.State, p.Forward(c.Position(p), 1))
 				if err == nil {
-					oldest = min(oldest, e.At) // entries wait earlier if the lane was full
+					oldest = min(oldest, e.At) // if the lane was full, entries waited before it was disabled
 				}
 				return err
 			})

@@ -192,7 +192,7 @@ func (r *Runner) publish(
 	for _, s := range streams {
 		switch err := r.appendNotification(ctx, s, entry); {
 		case err == nil, errors.Is(err, shard.ErrIdempotencyConflict):
-			// A conflict means that the stream has the notification, with labels or a date that have changed since.
+			// A conflict means that the stream already has this notification, with other labels or another date.
 			taken = true
 		case errors.Is(err, shard.ErrStreamFull), errors.Is(err, shard.ErrInvalidArgument):
 			// ErrInvalidArgument means that the notification is larger than the stream's max_bytes.

@@ -85,7 +85,7 @@ func (t *task) run(woken chan struct{}, stepped func()) {
 		idle, err := t.step(t.ctx)
 		stepped()
 		if errors.Is(err, bug.ErrConfined) {
-			// A good step does not shorten this pause, because it may take several to reach the bug again.
+			// A successful step does not reset this pause, because the bug may recur only after several steps.
 			panicPause = backoff.Next(panicPause, restartPause, maxPanicPause)
 			wait.Idle(t.ctx, nil, panicPause)
 			continue

@@ -40,7 +40,7 @@ func (k *keeper) cutLogs(ctx context.Context) {
 		for number, ref := range k.groups.Refs() {
 			g := ref.Local.Load()
 			if g == nil || g.Failure() != nil || ref.Failure() != nil {
-				continue // a stopped replica needs its log, and a failed shard those of all replicas
+				continue // a stopped replica needs its log, and a failed shard needs the logs of all its replicas
 			}
 			settled, through := before[number], before[number]
 			before[number] = g.Applied()

@@ -18,9 +18,9 @@ import (
 // stepWithin bounds the wait for a shard's leader, and for the replica here to catch up with it.
 const stepWithin = time.Minute
 
-// waitForMembers is how long even an urgent scrub waits for members that lack the entries that it must remove. Without
-// that wait, a node that only restarts would need the state of every shard. It would then scrub again, and do the same
-// to the next node of a rolling restart.
+// waitForMembers is how long even an urgent scrub waits for members that lack the log entries which it must remove.
+// Without this wait, a node that is only restarting would have to be sent the state of every shard. That node would
+// then scrub again, and cause the same transfer for the next node of a rolling restart.
 const waitForMembers = catalog.EraseFilesUrgentlyWithin / 3
 
 // firstMemberPause is short, because a healthy follower is often a moment behind.

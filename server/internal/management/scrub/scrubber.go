@@ -56,8 +56,8 @@ type Scrubber struct {
 	owed, urgent waitTimer
 	doing        atomic.Pointer[string] // what the scrub waits for, or why it has failed
 
-	// waitedForMembers is summed over all groups and failed attempts, until the logs are cut. It belongs to the running
-	// scrub.
+	// waitedForMembers is the time spent in awaitMembers since the logs were last cut, summed over all groups and
+	// failed attempts. Only the running scrub uses it.
 	waitedForMembers time.Duration
 
 	// These belong to the goroutine of Run.

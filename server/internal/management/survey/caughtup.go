@@ -32,8 +32,8 @@ func (c *survey) caughtUp(own, leader *peerv1.GroupReport) bool {
 	return own.GetLastIndex() >= committed && own.GetAppliedIndex()+muchBehind > committed
 }
 
-// CatchingUp returns why no other node should be stopped on account of this one, or nil. It costs nothing, because it
-// repeats the result of the last background survey.
+// CatchingUp returns the reasons why this node has not caught up, or nil. While there is one, no other node should be
+// stopped. The call is cheap, because it returns the result of the last background survey.
 func (sv *Surveyor) CatchingUp() []string {
 	switch why := sv.catchingUp.Load(); {
 	case why == nil:
@@ -46,8 +46,8 @@ func (sv *Surveyor) CatchingUp() []string {
 
 // whyCatchingUp says what a node has to catch up with, or returns "".
 //
-// Kubernetes has one signal for both routing and disruptions, so a node that is catching up gets no traffic there. The
-// function therefore never names all nodes that answer. The others are enough to use up the disruption budget.
+// Kubernetes uses readiness for both routing and disruptions, so a node that is catching up gets no traffic. If every
+// node that answers is catching up, one is therefore reported as ready. The others still use up the disruption budget.
 func (c *survey) whyCatchingUp(node string, out *sealanev1.Cluster) string {
 	if c.inMinority(out) {
 		return "it reaches too few nodes to compare its replicas with theirs"
@@ -57,7 +57,7 @@ func (c *survey) whyCatchingUp(node string, out *sealanev1.Cluster) string {
 	var filling, stopped []string
 	for _, q := range c.quorums {
 		if q.failedAt != nil || len(q.stopped) > 0 && len(q.caughtUp)+len(q.behind) < q.needed {
-			continue // the shard needs the roll to go on, and waiting protects nothing
+			continue // waiting cannot help this shard, and would block the rolling update that may fix it
 		}
 		stopped = append(stopped, q.stopped...)
 		for _, id := range q.behind {
@@ -71,14 +71,15 @@ func (c *survey) whyCatchingUp(node string, out *sealanev1.Cluster) string {
 		}
 	}
 	if len(filling) > 0 {
-		// After the loss of a node, all others may be filling replicas for hours. Name only the emptiest.
+		// After the loss of a node, all other nodes may be filling replicas for hours. Report only the node that has
+		// the fewest caught-up voters.
 		id := slices.MinFunc(filling, func(a, b string) int {
 			return cmp.Or(cmp.Compare(votes[a], votes[b]), cmp.Compare(a, b))
 		})
 		why[id] = cmp.Or(why[id], "it is filling a replica of a group that is short of voters")
 	}
 	if len(stopped) > 0 {
-		// A roll replaces a pod that is not ready only if it is the only such pod, so name one node at a time.
+		// A rolling update replaces an unready pod only if no other pod is unready, so report one node at a time.
 		why[slices.Min(stopped)] = "it cannot apply a log entry, and its shard depends on the other replicas"
 	}
 	if len(why) == len(c.reports) {

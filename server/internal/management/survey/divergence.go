@@ -65,7 +65,7 @@ func (c *survey) describeCheck(out *sealanev1.Shard, p *catalog.Placement) {
 	out.Trouble = strings.Join(troubles, "; ")
 }
 
-// comparisonGrace is the time that comparisons always get: with a short interval, and after the cluster was stopped.
+// comparisonGrace is the least delay after which a comparison of replicas is overdue. It also applies after a start.
 const comparisonGrace = time.Hour
 
 func comparisonOverdue(interval time.Duration, compared, started time.Time) bool {

@@ -8,12 +8,12 @@ import (
 	"github.com/sealane/sealane/server/internal/base/finding"
 )
 
-// pauses sums up the operators' pauses at one version, so that a survey need not read them all again.
+// pauses is a cached summary of the operators' pauses at one version, so that a survey need not read them all again.
 type pauses struct {
 	version    uint64
 	cluster    catalog.Audit
 	namespaces int
-	first      catalog.Pause // of the paused namespaces
+	first      catalog.Pause // the pause of the first paused namespace
 }
 
 func (c *survey) readPauses() (*pauses, error) {

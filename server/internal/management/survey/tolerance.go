@@ -11,7 +11,7 @@ type quorum struct {
 	group  uint32
 	needed int
 	// The nodes that answer, by the state of their replica.
-	caughtUp []string // voters that count
+	caughtUp []string // voters that have caught up
 	behind   []string // other voters
 	adding   []string // replicas that will vote once they are filled
 	stopped  []string // replicas that cannot apply an entry

@@ -25,8 +25,8 @@ type Object struct{ Namespace, Kind, Name string }
 // Size is the estimated number of messages and bytes that an object stores.
 type Size struct {
 	Messages, Bytes uint64
-	// uncharged is the part of Bytes that no quota counts: what rests on samples, which may be wrong by any factor, and
-	// the attempts, which a sender cannot limit.
+	// uncharged is the part of Bytes that no quota counts. It consists of estimates from samples, which may be wrong by
+	// any factor, and of the records of attempts, which a sender cannot limit.
 	uncharged uint64
 }
 

@@ -33,8 +33,8 @@ func Watch(ctx context.Context) (context.Context, *Change) {
 // Watched reports whether Note has any effect, so that a service can skip the reads for it.
 func Watched(ctx context.Context) bool { return ctx.Value(contextKey{}) != nil }
 
-// Note records one step of a call. Later steps extend the Change of the first. Those on another kind of definition,
-// such as the streams of a new namespace, are left out.
+// Note records a definition before and after one step of a call. The Change keeps the first before and the last after.
+// A later step on another kind of definition, such as a stream of a new namespace, is ignored.
 func Note[M proto.Message](ctx context.Context, before, after M) {
 	c, watched := ctx.Value(contextKey{}).(*Change)
 	if !watched {
@@ -54,7 +54,7 @@ func (c Change) Created() bool { return c.Before != nil && !c.Before.ProtoReflec
 // Settings returns the sorted paths of the settings whose values differ.
 func (c Change) Settings() []string { return differing(settingsOf(c.Before), settingsOf(c.After)) }
 
-// Fields is like Settings, but also explains a new version that has the same settings.
+// Fields is like Settings, but if no setting differs, it returns the bookkeeping fields that differ; see bookkeepingOf.
 func (c Change) Fields() []string {
 	paths, _, _ := c.compare()
 	return paths

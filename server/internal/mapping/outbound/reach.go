@@ -60,7 +60,7 @@ func splitReceivers(list []receiver) (addresses, namespaces []string) {
 	return addresses, namespaces
 }
 
-// firstFew returns as many of the receivers as are tried at a time.
+// firstFew returns the first maxTried receivers of a list.
 func firstFew(list []receiver) []receiver { return list[:min(len(list), maxTried)] }
 
 // dialHistory is what a node remembers of its recent connections to receivers. Its methods are safe for concurrent use.

@@ -15,7 +15,7 @@ const MaxPagePeriods = 10_000
 type PeriodUnit struct {
 	length      policy.Time
 	plural      string
-	usual, most int // the periods of a range without a start, and of any range
+	usual, most int // the default and the maximum number of periods in a range
 }
 
 // The units of a destination's outcomes and of a namespace's usage.

@@ -31,7 +31,7 @@ func (s Selector) Text(namespace string) string {
 	b = binary.AppendUvarint(b, s.CauseHash)
 	b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, s.Filter)
 	if err != nil {
-		return "" // only a filter that could not have been received cannot be marshalled
+		return "" // cannot happen for a filter that came from a request
 	}
 	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(b, selectorSum(namespace, b)))
 }

@@ -46,7 +46,7 @@ func (c *Checker) Fail(field, format string, args ...any) {
 	if len(c.Violations) >= maxViolations {
 		return
 	}
-	if strings.Contains(field, "headers.") { // users give a whole line with its credential as the name of a header
+	if strings.Contains(field, "headers.") { // users may put a whole header line, with its secret, in the name
 		field = conceal.Key(field)
 	}
 	reason := conceal.Text(fmt.Sprintf(format, args...))

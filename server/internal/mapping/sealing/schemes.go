@@ -24,7 +24,7 @@ type scheme struct {
 
 func (s scheme) field() string { return s.kind + ".signing." + s.name + ".secret" }
 
-// signingOf returns the signatures of a destination, and the name of the field whose part they are.
+// signingOf returns the signing settings of a destination, and the name of the target field that contains them.
 func signingOf(d *sealanev1.Destination) (kind string, signing *sealanev1.HttpSigning) {
 	if queue := d.GetSqs(); queue != nil {
 		return "sqs", queue.GetSigning()

@@ -47,7 +47,8 @@ func (gs *Set) Archived(number uint32) (index uint64) {
 	return index
 }
 
-// WithholdFromArchive ends the keeping of a shard's entries up to an index, because an erasure can wait no longer.
+// WithholdFromArchive lets a shard's log drop the entries up to an index even if they are not archived yet. It is for
+// an erasure that cannot wait any longer.
 func (gs *Set) WithholdFromArchive(number uint32, through uint64) {
 	gs.Shards()[number-1].erased.Store(through)
 }
@@ -59,7 +60,7 @@ func (gs *Set) ReadLog(m *peerv1.ReadLogRequest) (*peerv1.ReadLogResponse, error
 		return nil, err
 	}
 	if err := g.Failure(); errors.Is(err, storage.ErrContradicted) {
-		return nil, err // its committed entries are not those of its group
+		return nil, err // this replica's committed entries differ from its group's
 	}
 	out := &peerv1.ReadLogResponse{}
 	cost := 0

@@ -251,7 +251,7 @@ func (c *Control) Confirm(ctx context.Context) error {
 // the caller's own context has ended. It does the same for a barrier whose leader stepped down.
 func BarrierError(ctx context.Context, err error, detail string) error {
 	if errors.Is(err, replication.ErrMaybeAccepted) {
-		// That is the fate of the barrier's log entry. It would tell a reader that something may have been written.
+		// The error is about the barrier's own log entry. Passing it on would suggest that the read wrote something.
 		return fmt.Errorf("%w: the leader has stepped down", replication.ErrBarrier)
 	}
 	if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
@@ -311,8 +311,8 @@ func (c *Control) CatchUp(ctx context.Context) {
 	}
 }
 
-// TryRefresh is CatchUp with the barrier of Refresh. It is for linearizable reads and decisions on access that must go
-// on while the control group has no leader.
+// TryRefresh is like Refresh, but gives up silently after catchUpWait. It is for linearizable reads and access checks
+// that must still work while the control group has no leader.
 func (c *Control) TryRefresh(ctx context.Context) {
 	if !c.needsCatchUp(ctx) {
 		return

@@ -51,8 +51,8 @@ func (gs *Set) stopNode(err error) {
 	gs.proc.Fail(err)
 }
 
-// afterOpening calls do in the background, while no replica is being opened. A replica may fail before openReplica has
-// stored it. A node that is stopping does nothing, because its next start meets the same failure.
+// afterOpening calls do in the background once no replica is being opened, because a replica may fail before
+// openReplica has stored it. It does nothing while the node stops, since the next start meets the same failure.
 func (gs *Set) afterOpening(sh *Shard, do func(*Shard)) {
 	if gs.proc.Running.Err() != nil {
 		return

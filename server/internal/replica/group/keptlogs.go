@@ -12,12 +12,13 @@ import (
 )
 
 const (
-	// The logs that a node keeps for other replicas may take 1/keptShare of its space above the reserve. The rest is
-	// for the state, which grows meanwhile, and for what is written until a removed log's space has returned.
+	// The logs that a node keeps for other replicas may take 1/keptShare of its disk space above the reserve. The rest
+	// is left for the growth of the state, and for writes until the space of a truncated log is free again.
 	keptShare = 4
-	// leastKept lets a node with a low disk, which accepts few writes, still fill the replica that is to relieve it.
+	// leastKept is the smallest budget for the logs that a node keeps for other replicas. Without this floor, a node
+	// with little free disk could keep no log, and so could never fill the replica that would take load off it.
 	leastKept = 4 << 20
-	// shareReportsFor is how long one round of reports serves all groups that are about to truncate their logs.
+	// shareReportsFor is how long the nodes' reports are cached, so that groups which truncate their logs share them.
 	shareReportsFor = time.Second
 )
 
@@ -52,10 +53,10 @@ func (gs *Set) holdBytes(number uint32) uint64 {
 	return own.share(cmp.Or(gs.cfg.Seams.HoldBytes, budget), others)
 }
 
-// share returns what the other groups leave of the node's budget.
+// share returns how much of the node's budget this group may use, given what the other groups keep.
 //
-// A group that fills a replica yields only to other such groups. Without its log the fill can never finish, whereas an
-// absent node can be sent the state when it returns. The other groups shorten their logs as the fill's log grows.
+// A group that is filling a replica subtracts only the logs of other such groups. A fill cannot finish without its log,
+// whereas an absent node can be sent the state when it returns. The other groups shorten their logs to make room.
 func (l keptLog) share(budget uint64, others []keptLog) uint64 {
 	for _, other := range others {
 		if other.filling || !l.filling {

@@ -8,7 +8,7 @@ import (
 	"github.com/sealane/sealane/storage"
 )
 
-// plantedBatch carries a bug that a test has planted into the middle of a command, whose earlier writes are made.
+// plantedBatch is a batch with which a test makes a command fail or panic midway, after some of its writes.
 type plantedBatch struct {
 	*storage.Batch
 	panics bool

@@ -77,7 +77,7 @@ func (gs *Set) agreedDigest(g *replication.Group, c *peerv1.DigestCheck) []byte 
 	if c.GetNoMajority() || slices.Contains(c.GetQuarantined(), self) || slices.Contains(c.GetMissed(), self) {
 		return nil
 	}
-	// The digest is finished, because it was compared. The timeout is for a replica that has restarted since.
+	// The digest was compared, so it is normally ready. The timeout covers a replica that has restarted since.
 	ctx, cancel := context.WithTimeout(gs.proc.Running, 100*time.Millisecond)
 	defer cancel()
 	sum, state, _ := g.BackgroundDigestAt(ctx, c.GetIndex())

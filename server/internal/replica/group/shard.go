@@ -39,8 +39,8 @@ func (s *Shard) Here() *Replica {
 	if r == nil || s.leaving.Load() || r.Group.Quarantined() || (r.behind.Load() || !r.filled.Load()) && !r.Leading() {
 		return nil
 	}
-	// A stopped replica falls behind if its shard goes on. Otherwise it still serves, so that one failed shard does not
-	// fail every list.
+	// A stopped replica serves no reads while the rest of its shard goes on, because it falls behind. If the whole
+	// shard has failed, the replica still serves, so that one failed shard does not fail every listing.
 	if r.Group.Failure() != nil && s.Ref.Failure() == nil {
 		return nil
 	}

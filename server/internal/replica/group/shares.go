@@ -6,9 +6,9 @@ import (
 	"github.com/sealane/sealane/catalog"
 )
 
-// Added shards take no work from the others, so a budget that was divided by the number of shards would shrink for the
-// work that exists. These functions divide by where the work is. They read the local control replica, because a Host
-// must not wait for another node. If that replica cannot tell, they assume that all shards have the same work.
+// The functions in this file divide cluster-wide budgets among the shards by where the work is. Existing work does not
+// move to added shards, so dividing by the number of shards would shrink its budget. The functions read the local
+// control replica, because a Host must not wait for another node. If that read fails, they assume equal shares.
 
 // ExportLanes returns how many shards share the limits of an export target, and the rank of one shard among them.
 func (gs *Set) ExportLanes(number uint16, namespace, target string) (lanes uint32, rank uint16) {
@@ -23,7 +23,7 @@ func (gs *Set) ExportLanes(number uint16, namespace, target string) (lanes uint3
 	return uint32(len(shards)), uint16(i)
 }
 
-// sweepScale returns how many definitions the cluster has for each definition of a shard, up to the number of shards.
+// sweepScale returns the ratio of the cluster's definitions to those of one shard, capped at the number of shards.
 func (gs *Set) sweepScale(number uint16) uint32 {
 	shards := gs.Count()
 	counts, err := catalog.DefinitionCounts(gs.Control.Local, shards)

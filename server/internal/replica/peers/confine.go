@@ -13,7 +13,7 @@ import (
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
 
-// confineCalls returns the server options with which a panic fails only the other node's call.
+// confineCalls returns interceptors that turn a panic in a call from another node into an error of that call.
 func confineCalls(bugs bug.Handler) []grpc.ServerOption {
 	unary := func(ctx context.Context, m any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (out any, err error) {
 		err = confineCall(bugs, info.FullMethod, func() (err error) {
@@ -30,7 +30,7 @@ func confineCalls(bugs bug.Handler) []grpc.ServerOption {
 
 func confineCall(bugs bug.Handler, method string, call func() error) (err error) {
 	if !strings.Contains(method, peerv1.PeerService_ServiceDesc.ServiceName) {
-		return call() // the port also carries Raft's messages, which all groups depend on
+		return call() // Raft's calls share this port; all groups depend on them, so their panics are not confined
 	}
 	if p := bugs.Catch(func() { err = call() }); p != nil {
 		bugs.Report(bug.Call, p, "door", "peer", "method", method)

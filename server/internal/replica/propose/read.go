@@ -34,8 +34,8 @@ func (g *Ref) TryReadIndex(ctx context.Context) (uint64, error) {
 	return g.askLeader(ctx, &peerv1.ReadIndexRequest{Group: g.Number})
 }
 
-// TryCommitIndex is TryReadIndex without the log entry that confirms the leadership of another node. Where TryReadIndex
-// would fail because that node has been replaced unnoticed, TryCommitIndex returns an outdated index.
+// TryCommitIndex is like TryReadIndex, but a leader on another node does not confirm its leadership with a log entry.
+// If that leader has been replaced without noticing, the index is outdated, whereas TryReadIndex would fail.
 func (g *Ref) TryCommitIndex(ctx context.Context) (uint64, error) {
 	return g.askLeader(ctx, &peerv1.ReadIndexRequest{Group: g.Number, Unconfirmed: true})
 }

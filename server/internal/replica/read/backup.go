@@ -30,7 +30,7 @@ const (
 	// MinBackupRate is the lowest rate limit of a backup, in bytes per second. A node serves one backup at a time, so a
 	// slower backup could block others for days.
 	MinBackupRate = 64 << 10
-	// maxPacedBytes bounds what one chunk counts for against the rate: about four minutes at MinBackupRate.
+	// maxPacedBytes caps the bytes charged to the rate limit for one chunk. They take four minutes at MinBackupRate.
 	maxPacedBytes = 16 << 20
 	// backupProgress is how often progress is reported while there is no data to send yet.
 	backupProgress = time.Second
@@ -111,7 +111,7 @@ func (p *pacer) waitFor(bytes uint64) {
 	if p.rate == 0 {
 		return
 	}
-	if p.began.IsZero() { // a wait for the export's slot must not be made up for
+	if p.began.IsZero() { // start the clock here, so that waiting for an export slot does not allow a burst
 		p.began = time.Now()
 	}
 	due := p.began.Add(time.Duration(float64(bytes) / float64(p.rate) * float64(time.Second)))

@@ -20,8 +20,8 @@ import (
 type stateSender struct {
 	rd      *Reader
 	replica *replication.Group
-	index   uint64 // the state must include it
-	term    uint64 // of the state's last entry; 0 if not known
+	index   uint64 // the log index that the state must include
+	term    uint64 // the term of the state's last entry; 0 if not known
 	out     backupOut
 	pacer   pacer
 	keys    neededKeys
@@ -35,7 +35,7 @@ func (b *stateSender) sendMeasured(ctx context.Context) error {
 		b.pacer.waitFor(done.Bytes)
 		if time.Since(reportedAt) >= backupProgress {
 			reportedAt = time.Now()
-			_ = b.out.Progress(done.Bytes) // a stream that has ended ends the context too
+			_ = b.out.Progress(done.Bytes) // if the stream has ended, its context ends the export
 		}
 	})
 	if err != nil {
@@ -74,7 +74,7 @@ func (b *stateSender) sendHeader(e *storage.Export, digest []byte) error {
 	if e.Applied() < b.index { // the replica was removed meanwhile, and came back empty
 		return fmt.Errorf("%w: the replica here was replaced", apierr.ErrNoReplica)
 	}
-	if b.replica.Quarantined() { // found during the export
+	if b.replica.Quarantined() { // it may have been quarantined during the export
 		return group.ErrQuarantined
 	}
 	version, err := stateversion.Read(b.rd.store, b.keys.group) // after the export began, so that it is never too low

@@ -107,7 +107,7 @@ func (rd *Reader) nearestView(ctx context.Context, sh *group.Shard, w Need) (*Vi
 	return rd.RemoteView(ctx, sh, w)
 }
 
-// lastView opens the state at which a shard has stopped. It returns failure for a read that would have to wait.
+// lastView opens a view of a failed shard's last state. It returns failure if the read needs a fresher state.
 func (rd *Reader) lastView(ctx context.Context, sh *group.Shard, w Need, failure error) (*View, error) {
 	if w.Linearizable {
 		return nil, failure

@@ -80,7 +80,7 @@ func (rd *Reader) Rehearse(
 		ctx = access.With(ctx, &access.Caller{Principal: access.Principal{Namespace: q.GetNamespace()}})
 		ctx = group.WithoutCatchUp(ctx)
 		ctx = context.WithValue(ctx, rehearsalKey{}, r)
-		// The view is of use without the rehearsal, so a panic does not fail it.
+		// The rehearsal is only an optimization, so the view is still served after a panic.
 		if rd.proc.Bugs.Run(bug.Call, func() { run.(func(context.Context, []byte))(ctx, q.GetRequest()) }) != nil {
 			return nil
 		}

@@ -14,7 +14,7 @@ import (
 type Status struct {
 	// Features is the apply version that all groups have reached, and whose features API calls may therefore use.
 	Features rules.Version
-	// FailedShards cannot be raised. Assess leaves them to its caller.
+	// FailedShards lists the shards that have failed, and so cannot be upgraded. The caller of Assess sets it.
 	FailedShards []uint16
 
 	control rules.Version // the control group's apply version, which the shards must reach whatever the members say

@@ -238,7 +238,7 @@ func (s *Service) namespaceOf(n *catalog.Namespace, inFile []string) *sealanev1.
 		ExternalId:  sqskind.ExternalID(n),
 		DeletionId:  convert.PublicOperationID(n.Deletion),
 	}
-	// A call that has changed the namespace must not fail for these notes.
+	// Errors of the reads below are ignored, because a call that has already changed the namespace must not fail.
 	if pause, err := catalog.GetPause(s.groups.ControlState(), n.Name); err == nil {
 		out.Paused = auditOf(pause.By)
 	}

@@ -41,7 +41,7 @@ func (s *Service) Backup(m *sealanev1.BackupRequest, stream sealanev1.ClusterSer
 		return apierr.Response(apierr.Invalid("bytes_per_second", "is %d, want at least %d, or 0 for no bound", r,
 			read.MinBackupRate))
 	}
-	// A backup that cannot be finished must not suspend the retention of the other shards.
+	// Refuse at once if a shard has failed. The backup could not finish, yet would suspend the other shards' retention.
 	for _, sh := range s.groups.Shards() {
 		if err := sh.Ref.Failure(); err != nil {
 			return apierr.Response(fmt.Errorf("a backup needs every shard, and %w", err))
@@ -72,7 +72,7 @@ type clientBackup struct {
 	groups *group.Set
 	stream sealanev1.ClusterService_BackupServer
 	began  time.Time
-	round  archive.Name // was archived before the state is read, so the state has all its entries
+	round  archive.Name // the newest round before the state was read, so the state has all its entries
 }
 
 func (c *clientBackup) Progress(bytes uint64) error {

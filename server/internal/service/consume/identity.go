@@ -35,8 +35,8 @@ func (s *Service) checkSame(earlier, later *definitions.Definition) error {
 	return s.checkNotErased(versionOf(earlier))
 }
 
-// lateCursor is how long after a version a cursor must have been added to be suspected of belonging to a later
-// subscription. An install usually takes far less, and a deleted namespace's name stays unused for longer.
+// lateCursor is the delay between a version and the creation of a cursor from which the cursor may belong to a later
+// subscription of that name. An install usually takes far less, and a deleted namespace's name stays unused for longer.
 const lateCursor = 3 * time.Second
 
 // checkCursor returns a "not found" rejection if a consumer group's cursor belongs to a later subscription than the
@@ -59,7 +59,7 @@ func (r *reading) checkCursor(ctx context.Context, last *observation, c *shard.C
 }
 
 // checkNotErased returns a "not found" rejection if the catalog no longer has the subscription that a version belongs
-// to. It asks the state, because a node that catches up may never see the time in which the name was free.
+// to. It looks up the version itself, because a node that catches up may never see the name while it is unused.
 func (s *Service) checkNotErased(v versionID) error {
 	state := s.groups.ControlState()
 	stored, ok, err := catalog.GetVersion(state, v.part.Namespace, v.part.Key, v.number)

@@ -150,7 +150,7 @@ func (r *reading) choose(ctx context.Context, fresh bool) (claims []claim, pause
 		partition := (first + i) % partitions
 		seen, now, err := r.observe(ctx, partition, limits, fresh)
 		if errors.Is(err, bug.ErrShardFailed) && slices.ContainsFunc(r.d.Shards, works) {
-			// The failure lasts. Clients back off after an error, which would delay the other partitions' messages.
+			// Skip the failed shard. An error would make clients back off, and delay the other partitions' messages.
 			pause = min(pause, group.FollowEvery)
 			continue
 		}

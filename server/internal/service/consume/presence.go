@@ -91,7 +91,6 @@ func proposeNotes(sh *group.Shard, notes []*shard.NoteConsumers, withNames bool)
 	}
 }
 
-// feedNote is the NoteConsumers command of one feed.
 type feedNote struct {
 	version versionID
 	shard   *group.Shard

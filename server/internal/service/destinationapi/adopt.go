@@ -78,7 +78,7 @@ func (s *Service) setByEndpoint(d *sealanev1.Destination, base *editBase) (own [
 	}
 	for _, p := range pathsOf(input.SetPaths(d.ProtoReflect())) {
 		if p.String() == "http.header_case" {
-			continue // an edit keeps the spelling unasked, and a default must still be able to switch all endpoints
+			continue // every edit carries this field over, and a default must still be able to change it
 		}
 		is, _ := p.Get(d.ProtoReflect())
 		was, had := p.Get(base.current.ProtoReflect())

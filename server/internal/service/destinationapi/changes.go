@@ -25,8 +25,8 @@ func (s *Service) store(ctx context.Context, cmd *catalog.ApplyDestination) (cat
 	return v, changed, err
 }
 
-// noteChange notes nothing if a version cannot be read. The version v is stored, so an error would only keep the caller
-// from a secret that is shown once.
+// noteChange passes the versions before and after a call to changes.Note, unless one cannot be read. It returns no
+// error, because v is already stored, and failing the call would withhold a secret that is shown only once.
 func (s *Service) noteChange(ctx context.Context, base *editBase, v *catalog.Version, changed bool) {
 	after, err := s.show(v)
 	if err != nil {

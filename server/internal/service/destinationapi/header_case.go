@@ -26,8 +26,8 @@ func (s *Service) settleHeaderCase(ctx context.Context, d, current *sealanev1.De
 	if h == nil || current != nil {
 		return nil
 	}
-	// A new or restored cluster gets all its features in one step, which may still be under way. Awaiting one of the
-	// oldest features covers that, and costs nothing while a later upgrade is held.
+	// A new or restored cluster gets all its features in one step, which may still be under way. Waiting for one of the
+	// oldest features waits for that step, but not for a later upgrade that is on hold.
 	if _, err := s.upgrader.Await(ctx, rules.OutagePolicies); err != nil {
 		return err
 	}
@@ -37,8 +37,8 @@ func (s *Service) settleHeaderCase(ctx context.Context, d, current *sealanev1.De
 	return nil
 }
 
-// showHeaderCase names the canonical spelling too, so that a copy of the definition sends the same headers. Before the
-// upgrade the field stays out, because the definition could not be applied again with it.
+// showHeaderCase sets an empty header case to canonical, so that a copy of the definition sends the same headers. Until
+// the cluster is upgraded it leaves the field empty, because an apply would refuse it.
 func (s *Service) showHeaderCase(d *sealanev1.Destination) {
 	if h := d.GetHttp(); h != nil && s.upgrader.Available(rules.HeaderCase) {
 		h.HeaderCase = cmp.Or(h.HeaderCase, sealanev1.HeaderCase_canonical)

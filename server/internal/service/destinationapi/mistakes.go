@@ -15,7 +15,7 @@ import (
 // The warnings in this file are about definitions that are valid, and are probably not what their author wanted. A
 // warning whose data cannot be read is left out.
 
-// maxTwinSearch bounds the subscriptions of a stream among which a twin is looked for. Each costs an apply one read.
+// maxTwinSearch bounds the subscriptions of a stream that twinWarning examines. Each adds one read to an apply.
 const maxTwinSearch = 200
 
 // twinWarning warns if another endpoint sends some of the same events to the same URL, as after a rename in a file.

@@ -43,7 +43,8 @@ func (s *Service) cancelWork(ctx context.Context, m *sealanev1.CreateOperationRe
 	if err := s.findCancelled(ctx, p, w); err != nil {
 		return err
 	}
-	// A group always skips its unread entries, and no entry is scheduled for later.
+	// include_held is ignored for a consumer group, which always skips its unread entries, and for a filter on the
+	// delivery time, which no held entry matches.
 	w.IncludeHeld = p.GetIncludeHeld() && mayHold(w)
 	if w.IncludeHeld {
 		if err := s.upgrader.Require(ctx, rules.CancelHeld, r.field("include_held")); err != nil {

@@ -261,7 +261,7 @@ func (s *Service) checkNamespace(ctx context.Context, op *catalog.RegisterOperat
 		return s.mayRestoreNamespace(ctx, op.Params.Namespace)
 	case op.Kind == catalog.ResumeNamespace:
 		s.groups.Control.CatchUp(ctx)
-		// A paused namespace may have left the file of principals since.
+		// A paused namespace can be resumed even if it has since been removed from the principals file.
 		if p, err := catalog.GetPause(s.groups.ControlState(), op.Params.Namespace); err != nil || p.Stops() {
 			return err
 		}

@@ -23,8 +23,8 @@ func mayHold(w *controlops.Work) bool {
 	return w.Kind == controlops.CancelMessages && !stream.IsKey(w.Destination) && w.Filter.DeliverAfter == 0
 }
 
-// findHeld lists the held entries that a cancellation takes in Work.Missed, and counts those that it leaves in
-// Work.Unrelayed. preview is the dry run that it confirms, or nil.
+// findHeld finds the held entries that match a cancellation. It lists those to cancel in Work.Missed, and counts the
+// rest in Work.Unrelayed. preview is the dry run that the cancellation confirms, or nil.
 func (s *Service) findHeld(ctx context.Context, w, preview *controlops.Work) error {
 	if !mayHold(w) {
 		return nil
@@ -45,13 +45,13 @@ func (s *Service) findHeld(ctx context.Context, w, preview *controlops.Work) err
 	return err
 }
 
-// feed is one partition of a push subscription, with what the lanes of its destination know of it.
+// feed is one partition of a push subscription, with the entries that its destination has received or cancelled.
 type feed struct {
 	state     shard.Reader
 	cursor    *shard.Cursor
 	partition *shard.Partition
 	relayed   uint64                        // the entries after this offset are held
-	cancelled func(*shard.StreamEntry) bool // nil if none is
+	cancelled func(*shard.StreamEntry) bool // nil if no entry is cancelled
 }
 
 // eachFeed calls fn for each partition of each push subscription to an operation's destination.
@@ -95,7 +95,7 @@ func (s *Service) readFeed(
 			return err
 		}
 		f.relayed = max(f.relayed, taken)
-		// Every lane is given the same held ranges, so the first one answers for all.
+		// Every lane records the same cancelled ranges, so reading the first lane is enough.
 		err = s.reader.Confirmed(ctx, s.groups.ShardOfSlot(d, 0), true, func(lane *read.View) (err error) {
 			f.cancelled, err = shard.CancelledInLane(lane.State, c, d.Spec.Name, 0)
 			return err
@@ -157,7 +157,7 @@ func (f *feed) addHeld(ctx context.Context, w, preview *controlops.Work) error {
 		return apierr.Invalid("confirms", "names a dry run from before a change of subscription %q; make a new one",
 			stream.Name(f.cursor.Key))
 	}
-	// A range that was relayed since the dry run tells the lanes which of their new messages were shown.
+	// Keep a range even if it was relayed since the dry run. It tells the lanes which new messages the dry run counted.
 	if held.Entries > 0 || shown > 0 {
 		w.Missed = append(w.Missed, held)
 	}

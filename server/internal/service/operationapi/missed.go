@@ -90,7 +90,8 @@ func showSkipped(p *sealanev1.OperationProgress, o *catalog.Operation) {
 		return
 	}
 	p.HeldLeft = o.Work.Unrelayed
-	// A lane takes the held ranges with its first page. A cancelled operation may have ended without one.
+	// A lane records the held ranges when it applies the operation's first page. A cancelled operation may have ended
+	// before that page, so the count is shown only if every target has applied one.
 	lacksPage := func(t catalog.OperationTarget) bool {
 		return t.FirstIndex == 0 || t.State == catalog.TargetCancelled && t.FirstIndex == t.LastIndex
 	}

@@ -41,7 +41,7 @@ func (s *Service) deleteNamespace(
 	if err := s.checkIDUnused(ctx, m.GetOperationId(), stored); err != nil {
 		return nil, err
 	}
-	// A suspension has the hash of a deletion, so a repeated request finds its operation whatever the grace is now.
+	// A suspension is hashed like a deletion, so a repeated request finds its operation even if the grace has changed.
 	w := &controlops.Work{Kind: controlops.DeleteNamespace, Destination: name}
 	op := &catalog.RegisterOperation{ID: stored, Hash: w.Hash(m.GetReason()), Actor: caller.Name, Reason: m.GetReason()}
 	grace, err := s.graceOf(name, m.GetDeleteNamespace().GetNow())
@@ -157,7 +157,7 @@ func (s *Service) checkStillDeleted(name string, grace time.Duration, op *catalo
 	return apierr.FieldError("operation_id", fmt.Errorf("%w: it "+did, catalog.ErrOperationConflict, name))
 }
 
-// mayRestoreNamespace refuses a caller who could not have deleted the namespace, since its keys would work again.
+// mayRestoreNamespace refuses a caller who may not revoke the namespace's API keys, because a restore reactivates them.
 func (s *Service) mayRestoreNamespace(ctx context.Context, name string) error {
 	if err := s.groups.Control.Refresh(ctx); err != nil {
 		return err

@@ -24,7 +24,7 @@ func (s *Service) readSelector(ctx context.Context, m *sealanev1.CreateOperation
 	return s.upgrader.Require(ctx, rules.DeadLetterCauses, "this selector")
 }
 
-// checkConfirms refuses a confirmation for a kind of operation that a dry run cannot limit.
+// checkConfirms validates the field confirms, which only some kinds of operation accept.
 func checkConfirms(c *request.Checker, m *sealanev1.CreateOperationRequest) {
 	if m.GetConfirms() == "" || m.GetParameters() == nil {
 		return
@@ -46,8 +46,8 @@ func confirmable(o *catalog.Operation) bool {
 	return finished && w != nil && w.DryRun && w.Kind.Confirmable()
 }
 
-// findPreview sets Work.Confirms, and returns the work of that dry run. It returns nil if the request confirms none, or
-// is a repetition, whose dry run may have been forgotten since.
+// findPreview sets Work.Confirms, and returns the work of the dry run that the request confirms. It returns nil if
+// there is none, or if the request repeats a registered operation, whose dry run may have been removed since.
 func (s *Service) findPreview(
 	ctx context.Context, m *sealanev1.CreateOperationRequest, w *controlops.Work,
 ) (*controlops.Work, error) {

@@ -36,7 +36,7 @@ func sweepOf(m *sealanev1.CreateOperationRequest) sweepScope {
 	return nil
 }
 
-// noDestination refuses a sweep that also names what to work on.
+// noDestination refuses a sweep that also names a destination, a subscription or a message.
 func (r *workReader) noDestination(named string) {
 	if named != "" {
 		r.Fail(r.field("all_destinations"), "and all_namespaces exclude a destination, a subscription and a message")
@@ -131,7 +131,7 @@ func setSweepParameters(out *sealanev1.Operation, p *catalog.OperationParams) {
 	}
 }
 
-// warnOfCancellations warns a resume of the cancellations across destinations that it overtakes.
+// warnOfCancellations returns a warning for each cancellation sweep that is still running when sending is resumed.
 func (s *Service) warnOfCancellations(op *catalog.RegisterOperation) (warnings []string) {
 	if op.Kind != catalog.ResumeCluster && op.Kind != catalog.ResumeNamespace {
 		return nil

@@ -221,8 +221,8 @@ func (s *Service) ReadIndex(ctx context.Context, m *peerv1.ReadIndexRequest) (*p
 		return nil, status.Error(codes.NotFound, err.Error())
 	}
 	if m.GetUnconfirmed() {
-		// A new leader is ready only when its commit index covers the entries of earlier terms. The applied index would
-		// not do, because a follower may show an entry to a reader before the leader has applied that entry.
+		// A new leader is ready only when its commit index covers the entries of earlier terms. The applied index is
+		// too low, because a follower may show an entry to a reader before the leader has applied that entry.
 		if now := group.Status(); now.Ready {
 			return &peerv1.ReadIndexResponse{Index: now.CommitIndex}, nil
 		}

@@ -16,8 +16,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// An event must pass every filter on an attribute. A customer adds filters on other attributes than the platform's, and
-// so can only narrow what the platform lets through.
+// An event must pass the filters on all attributes. A customer may filter only on attributes that the platform does not
+// filter on, and so can only narrow what the platform lets through.
 
 const (
 	// customerFiltersLabel lists the filters that the customer has set, each by its filterMark. A filter whose values

@@ -15,8 +15,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// externalID returns the ID that the role of the link's customer must demand, or "" if the link cannot set a role. A
-// link of the namespace default cannot, because the operator's own roles trust that namespace's ID.
+// externalID returns the external ID that the customer's AWS role must require, or "" if the link cannot set a role. A
+// link of the default namespace cannot set one, because the operator's own roles trust that namespace's ID.
 func (c *call) externalID(platform *sealanev1.Platform) string {
 	portal := platform.GetPortal()
 	offered := slices.Contains(portal.GetOffers(), credential.OfferSQS) && portal.GetAwsPrincipal() != ""

@@ -84,7 +84,7 @@ func (d *draft) oauth2(want *sealanev1.HttpOAuth2) (out *sealanev1.HttpOAuth2, e
 		return nil, nil
 	case ofPlatform:
 		return nil, forbidden(field, setByProvider)
-	case newURL && d.locked: // the token endpoint is shown the client certificate
+	case newURL && d.locked: // the platform's client certificate would be presented to the new URL
 		return nil, forbidden(field+".token_url", lockedField)
 	case newURL && d.platform.GetHttpsOnly() && !strings.HasPrefix(strings.ToLower(want.GetTokenUrl()), "https://"):
 		return nil, apierr.Invalid(field+".token_url", "must begin with https://")
@@ -139,7 +139,7 @@ func (d *draft) certificate(want *sealanev1.HttpTls) (out *sealanev1.HttpTls, er
 	return out, err
 }
 
-// checkKeyPair refuses a certificate with which no connection could be made. A link sees no warnings.
+// checkKeyPair refuses an unusable certificate or key. A warning would not do, because portal links get no warnings.
 func checkKeyPair(chain, key string) error {
 	_, err := tls.X509KeyPair([]byte(chain), []byte(key))
 	switch {

@@ -133,8 +133,8 @@ func (p *preflight) withinPolicy() (*sealanev1.PreflightAnswer, error) {
 	}
 }
 
-// replayWithinTimes is withinPolicy for the replay of a generation that has ended. The policy starts afresh, so only
-// the sender's times can speak against it.
+// replayWithinTimes is withinPolicy for the replay of a generation that has ended. A replay restarts the retry policy,
+// so only the sender's expire_at can make the answer negative.
 func (p *preflight) replayWithinTimes() *sealanev1.PreflightAnswer {
 	const q = sealanev1.PreflightQuestion_WITHIN_POLICY
 	g := p.subject.Generation

@@ -83,7 +83,6 @@ func (s *Service) preview(
 	return out, nil
 }
 
-// rehearsal has the services of one dry run.
 type rehearsal struct {
 	destinations  *destinationapi.Service
 	streams       *streams.Streams
@@ -165,7 +164,7 @@ func call[Request any, Response applied](
 	ctx context.Context, method string, apply func(context.Context, Request) (Response, error), request Request,
 	given proto.Message,
 ) (*sealanev1.DefinitionPreview, error) {
-	// "Unchanged" would confirm a guessed secret, so a dry run needs the role that may replace the secret.
+	// A dry run needs the same role as the real call, because the result "unchanged" would confirm a guessed secret.
 	if err := access.From(ctx).May(access.OfCall(method)); err != nil {
 		return nil, err
 	}

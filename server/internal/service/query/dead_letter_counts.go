@@ -26,8 +26,8 @@ import (
 const (
 	// countBudget bounds the dead letters that one page of counts examines, to a fraction of a second.
 	countBudget = 200_000
-	// maxGroups bounds the groups of a page with a destination of their own. As many more have only an error of their
-	// own, so the sums by error stay right with any number of destinations. others stands for what a group lacks.
+	// maxGroups bounds the groups of a page. Beyond it, new groups get the destination others but keep their error, so
+	// that the sums by error stay right with many destinations. Beyond twice maxGroups, the error becomes others too.
 	maxGroups = 1000
 	others    = "(other)"
 )
@@ -95,7 +95,7 @@ func (s *Service) countDeadLetters(
 	out.Examined = scan.Examined
 	out.Groups = counts.largestFirst()
 	for _, g := range out.Groups {
-		if g.Destination != others && (!by.classes || g.Error != "") { // no filter selects the empty class alone
+		if g.Destination != others && (!by.classes || g.Error != "") { // no filter can select only an empty error class
 			g.Selector = by.selectorOf(g).Text(selected.Namespace)
 		}
 		if m.GetByCause() {

@@ -17,7 +17,6 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// historyRequest is a validated ListHistories request.
 type historyRequest struct {
 	mergedPage
 	destination string // empty for usage

@@ -32,7 +32,7 @@ func (c *periodCounts) isZero() bool { return *c == periodCounts{start: c.start}
 // historyGap is a time whose counts are missing. Its end is exclusive.
 type historyGap struct{ start, end policy.Time }
 
-// restoreGaps returns the times between each backup and its restore, in which a namespace may have had traffic.
+// restoreGaps returns the interval from each restored backup to its restore, unless the namespace was created later.
 func restoreGaps(restores []catalog.Restored, n *catalog.Namespace, now policy.Time) (gaps []historyGap) {
 	for _, r := range restores {
 		switch {
@@ -61,7 +61,7 @@ type historySum struct {
 	mu           sync.Mutex
 	counts       []periodCounts // one for each period
 	countedSince policy.Time    // from when every shard's counts are complete
-	now          policy.Time    // the earliest clock, because a period is open while any shard may count in it
+	now          policy.Time    // the earliest of the shards' clocks; a period is open until all have passed it
 }
 
 func newHistorySum(destination string, periods request.Periods, gaps []historyGap, now policy.Time) *historySum {

@@ -55,7 +55,7 @@ func (s *Service) GetOverview(
 	defer read.CloseViews(opened)
 	err = wait.Each(shards, func(i int, sh *group.Shard) (err error) {
 		if sh.Ref.Failure() != nil {
-			return nil // its last state would make a stopped shard look well
+			return nil // leave out a failed shard, because its last state would look healthy
 		}
 		opened[i], _, err = s.reader.View(ctx, sh, defaultFreshness)
 		if errors.Is(err, apierr.ErrNoReplica) { // the overview is needed most during an outage

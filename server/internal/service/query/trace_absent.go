@@ -281,7 +281,7 @@ func (a *absence) otherCauses() (skippedBy string, removable bool, err error) {
 			if a.id.Entry().Offset <= a.cursor.Internal.Origin {
 				skips.note(o)
 			}
-			skips.cancellation = "" // from here, a seek to before the event certainly goes back
+			skips.cancellation = "" // any later seek to before the event moves the cursor back, and ends it
 		case a.maySkip(o):
 			skips.note(o)
 		}

@@ -10,8 +10,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// noteCancelledWhileHeld corrects the fate of a waiting event that its destination's lanes are going to drop. A stream
-// may have many stopped subscriptions, so it reads a lane only if some operation may have skipped the event.
+// noteCancelledWhileHeld marks a waiting event as skipped if it was cancelled while it waited in the stream. A stream
+// may have many stopped subscriptions, so a lane is read only if some operation may have skipped the event.
 func (a *absence) noteCancelledWhileHeld(ctx context.Context) error {
 	destination := a.versions[0].Destination
 	if destination == "" || a.fate.Waiting == nil || a.entry == nil {

@@ -6,7 +6,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// noteResend turns the fate of a resend into that of its event, which the receiver has however the resend ends.
+// noteResend reports a resent event as DELIVERED, because of its earlier delivery, and explains the resend's outcome.
 func noteResend(f *sealanev1.EventFate) {
 	m := f.GetMessage()
 	resend := "failed. " + f.Explanation
@@ -24,8 +24,8 @@ func noteResend(f *sealanev1.EventFate) {
 	f.Explanation = "It was delivered at " + timeText(m.GetEarlierDeliveryAt().AsTime()) + ". A resend " + resend
 }
 
-// noteOtherDeliveries tells a failed message's row that another message has delivered the event, as happens after a
-// seek back. The fate stays, because the other message has a row of its own.
+// noteOtherDeliveries adds a note to a failed message's row if another message has delivered the same event, as happens
+// after a seek back. The row keeps its fate, because the other message has a row of its own.
 func noteOtherDeliveries(fates []*sealanev1.EventFate) {
 	deliveredBy := map[string]string{} // message IDs by destination
 	for _, f := range fates {

@@ -167,8 +167,8 @@ func (s *Service) finish(
 	}
 	caller, err := s.Security.Callers.Caller([]string{"Bearer " + token}, nil)
 	auth.NoteSignIn(ctx, caller)
-	// The provider may have replaced the refresh token. The caller needs the new one, or a passing mistake in a rule
-	// would end its session. Its next call is refused all the same.
+	// A renewal succeeds even if no rule admits the caller, whose next call is still refused. The provider may have
+	// replaced the refresh token, and without the new one a temporary mistake in a rule would end the session.
 	keepsSession := m.GetRefreshToken() != "" && errors.Is(err, access.ErrNoRule)
 	if err != nil && !keepsSession {
 		return nil, err
@@ -195,7 +195,7 @@ func grantOf(
 		}
 		checkRandom(&c, "nonce", m.GetNonce(), minRandomBytes)
 		if m.GetIss() != "" && m.GetIss() != i.URL {
-			c.Fail("iss", "is not that of the issuer %s", i.Name) // this provider must not get another one's code
+			c.Fail("iss", "is not that of the issuer %s", i.Name) // never send a code to the wrong provider
 		}
 		grant.Set("grant_type", "authorization_code")
 		grant.Set("code", code)

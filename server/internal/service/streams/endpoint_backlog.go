@@ -19,11 +19,11 @@ type backlog struct {
 	moving  bool        // the relay may yet pass some of the entries
 }
 
-// backlogWarning names the entries that wait in the stream for an endpoint which is being switched off. A later seek to
-// the time of the switch would miss them.
+// backlogWarning warns about the entries that wait in the stream for an endpoint which is being switched off. A later
+// seek to the time of the switch would miss them.
 //
-// The stored cursor lags behind the relay, so it gets relayWait to pass the entries from before the call. A warning
-// about entries that were relayed would advise a seek that sends them twice.
+// The stored cursor lags behind the relay, so the function waits up to relayWait for the cursor to pass the entries
+// from before the call. A warning about entries that were already relayed would advise a seek that sends them twice.
 func (s Endpoints) backlogWarning(ctx context.Context, subscription *definitions.Definition) []string {
 	heads := map[uint32]uint64{}
 	began := time.Now()
@@ -46,8 +46,8 @@ func (s Endpoints) backlogWarning(ctx context.Context, subscription *definitions
 		"to fetch them later, switch it on and seek its subscription to %s", b.entries, oldest)}
 }
 
-// readBacklog leaves out the partitions whose cursor has reached the offset in heads. The first call fills heads, so
-// that the newest entries of a busy stream do not count as a backlog.
+// readBacklog counts an endpoint's waiting entries, except in partitions whose cursor has reached the offset in heads.
+// The first call fills heads, so that the newest entries of a busy stream do not count as a backlog.
 func (s Endpoints) readBacklog(
 	ctx context.Context, subscription *definitions.Definition, heads map[uint32]uint64,
 ) (b backlog, known bool) {

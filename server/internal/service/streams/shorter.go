@@ -25,7 +25,7 @@ type entryLimit struct {
 	past func(v *read.View, p *shard.Partition) (uint64, error)
 }
 
-// entryLimits returns the limits of a stream, or the one of a subscription. next is the following version of last.
+// entryLimits returns the retention limits of a stream or subscription, with their last and next values.
 func entryLimits(last, next *definitions.Definition) []entryLimit {
 	number := func(n uint64) string { return fmt.Sprint(n) }
 	byLength := entryLimit{field: "retention_maxlen", text: number}

@@ -58,7 +58,7 @@ func NewSurvey(ctx context.Context, reader *read.Reader, of ...*definitions.Defi
 	return s
 }
 
-// closeOnPanic runs work on a Survey that no caller can close yet. Open snapshots would keep disk space from returning.
+// closeOnPanic runs work, and closes the Survey if work panics. Its open snapshots would otherwise hold disk space.
 func (s *Survey) closeOnPanic(work func()) {
 	returned := false
 	defer func() {

@@ -60,8 +60,8 @@ func (Kind) Uncertainty(in *sealanev1.Destination) *sealanev1.UncertaintyPolicy 
 	return adapter.ResendWithin(in, fifoWindow, in.GetSqs().GetTimeout().AsDuration())
 }
 
-// CheckMove refuses to carry the dedup window of a FIFO queue over to a standard queue. An update would do that
-// unasked, and the destination would then make duplicates that nobody has accepted. current may be nil.
+// CheckMove refuses to carry the dedup window of a FIFO queue over to a standard queue, which drops no duplicates. An
+// update would otherwise keep the window silently, and resends would create duplicates. current may be nil.
 func CheckMove(current, next *sealanev1.Destination) error {
 	window := next.GetUncertainty().GetReceiverDedupWindow()
 	moves := isFIFO(current.GetSqs()) && next.GetSqs() != nil && !isFIFO(next.GetSqs())

@@ -69,7 +69,7 @@ func (d *definition) takeCredentials(newer *definition) {
 	if newer.Key() != d.Key() {
 		return
 	}
-	d.Region = newer.Region // it is part of what signs a request
+	d.Region = newer.Region // the region is part of a request's signature
 	d.AccessKeyId = newer.AccessKeyId
 	d.SecretAccessKey = newer.SecretAccessKey
 	d.RoleArn = newer.RoleArn

@@ -19,8 +19,8 @@ import (
 const base64Encoding = "base64"
 
 var (
-	// accessKeyID is wider than the IDs of AWS, because other servers have other forms. It has no slash, so that a
-	// secret key that is pasted here by mistake is often refused instead of stored in clear.
+	// accessKeyID accepts more than AWS's own key IDs, because other servers use other forms. It allows no slash, so
+	// that a secret key that is pasted here by mistake is often refused instead of stored in clear.
 	accessKeyID = regexp.MustCompile(`^[\w.@=-]{1,128}$`)
 	roleARN     = regexp.MustCompile(`^arn:aws[a-z-]{0,16}:iam::[0-9]{12}:role/([!-~]{1,510}/)?[\w+=,.@-]{1,64}$`)
 )
