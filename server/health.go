@@ -18,7 +18,7 @@ func (n *Node) failures() []string {
 		out = append(out, "storage has failed: "+err.Error())
 	}
 	for number, g := range n.namedGroups() {
-		// A restart would only meet the same entry again, and interrupt the other shards.
+		// Ignore a shard that stopped at a log entry. A restart would fail there again, and interrupt other shards.
 		confined := g != n.groups.Control.Group && group.StoppedAt(g) != nil
 		if err := g.Status().Failure; err != nil && !confined {
 			out = append(out, fmt.Sprintf("%s has stopped: %v", number, err))

@@ -61,7 +61,7 @@ func MissingClusterKeys(
 		return nil, err
 	}
 	if failed != nil {
-		// The rest of the log may need more keys, and the caller would take a partial answer as leave to delete them.
+		// Return no partial result. The unapplied entries may need more keys, which the caller might then delete.
 		return nil, fmt.Errorf("control group: %w; %s", failed, finding.EntryAdvice)
 	}
 	return missingKeysOf(store.State(catalog.ControlGroup), ring)

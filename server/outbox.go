@@ -34,7 +34,8 @@ func (n *Node) startOutbox(services *frontend.Services) error {
 	})
 	n.proc.Background.Go(func() {
 		defer db.Close()
-		// A practice restore would mark rows as published that the live cluster then never gets.
+		// Wait until a restored cluster is resumed. Otherwise a trial restore would mark outbox rows as published, and
+		// the live cluster would never get them.
 		if !n.groups.AwaitResume(ctx) {
 			return
 		}

@@ -51,7 +51,8 @@ func rehearse(
 	return ctx.Err()
 }
 
-// isDamage is false for a wrong counter or index, which may well be the reason why an entry fails.
+// isDamage reports whether a problem is damage to the files. A wrong counter or index in a state is not, and may be the
+// reason why an entry fails.
 func isDamage(p storage.Problem) bool {
 	return !p.InGroup || p.Where != "state" || errors.Is(p.Err, storage.ErrCorrupt)
 }

@@ -105,7 +105,7 @@ type Caller struct {
 	token     *verifiedToken // replaces presented for the token of an issuer
 	checked   atomic.Pointer[table]
 	stored    bool      // the key is from the store, not the file
-	expires   time.Time // bounds the API keys and portal links that the caller makes; zero if nothing does
+	expires   time.Time // the latest expiry of API keys and portal links that the caller makes; zero: no limit
 	visit     visit     // set only while the caller acts in a namespace other than its credential's
 }
 

@@ -120,7 +120,7 @@ func (p *parser) check(ok bool, format string, args ...any) {
 	}
 }
 
-// rights reads what a principal or a rule may do.
+// rights checks the namespace and roles of a principal or an issuer's rule, and returns them as a nameless Principal.
 func (p *parser) rights(at, namespace string, roles []string, allNamespaces, hidePayloads bool) *Principal {
 	who := &Principal{Namespace: cmp.Or(namespace, catalog.DefaultNamespace)}
 	p.check(catalog.ValidObjectName(who.Namespace), "%s: namespace must match %s", at, catalog.ObjectNamePattern)

@@ -68,7 +68,7 @@ type rule struct {
 	who   *Principal // without a name
 	// lasting lets API keys and portal links outlive the token that made them.
 	lasting bool
-	// digest identifies the rule in the portal links that were made under it.
+	// digest is a hash of the rule. A portal link stores it to name the rule under which the link was made.
 	digest string
 }
 
@@ -202,7 +202,7 @@ func (p *parser) rule(at, issuerURL string, e *ruleEntry) *rule {
 	return r
 }
 
-// describe writes all that decides who gets in. It leaves out the paths of files, which may differ between nodes.
+// describe writes the issuer's settings that control access. It leaves out file paths, which may differ between nodes.
 func (i *trustedIssuer) describe(w io.Writer) {
 	audiences := slices.Sorted(slices.Values(i.Audiences))
 	fmt.Fprintf(w, "issuer %q %q %q %q %t\n", i.Name, i.URL, audiences, i.nameClaim, i.KeysFile != "")

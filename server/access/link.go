@@ -23,7 +23,7 @@ type Link struct {
 	Expires int64 `json:"e"`
 	Maker   Maker `json:"m"`
 	Page    Page  `json:"p,omitzero"`
-	// User is whom the maker gave the link to, or empty.
+	// User names the person to whom the link was given. It may be empty.
 	User string `json:"u,omitempty"`
 }
 

@@ -71,8 +71,8 @@ func (c *Caller) Enter(namespace string, store NamespaceStore) error {
 	return nil
 }
 
-// checkSuspended refuses a call in a suspended namespace, unless it only reads or acts for the platform. The error is
-// that for a namespace which is gone, so that a publisher behaves the same with and without a grace.
+// checkSuspended refuses a call in a suspended namespace, unless it only reads or acts for the platform. It returns the
+// error of a missing namespace, so that publishers behave the same whether or not a deletion has a grace period.
 func (c *Caller) checkSuspended(roles Roles) error {
 	if !c.visit.suspended || roles&(Reader|Monitor|Cluster|Platform) != 0 {
 		return nil

@@ -31,8 +31,8 @@ const (
 	readRoles = Reader | Operator | Admin
 )
 
-// These widen or narrow the roles of a principal or a rule in the principals file. They have no names as roles, and
-// no API key that is created through the API has them.
+// These flags widen or narrow the roles of a principal or a rule in the principals file. They cannot be listed as
+// roles, and no API key that is created through the API has them.
 const (
 	// AllNamespaces makes the roles hold in every namespace, and lets the caller list the namespaces.
 	AllNamespaces = Portal << (iota + 1)
@@ -41,7 +41,7 @@ const (
 
 	// Anywhere is what lets a caller use its roles in other namespaces than its own.
 	Anywhere = Platform | AllNamespaces
-	// blindRoles are the roles that have no way to a payload but the responses that HidePayloads filters.
+	// blindRoles are the roles that may be combined with HidePayloads. They see payloads only in responses it filters.
 	blindRoles = Submitter | Reader | Operator | Monitor
 )
 

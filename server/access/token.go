@@ -24,9 +24,9 @@ var (
 )
 
 const (
-	// maxActorBytes is the limit of a principal's name, which leaves room for the user of a portal link.
+	// maxActorBytes limits the length of a principal's name, so that the user of a portal link can be appended.
 	maxActorBytes = 128
-	// maxCachedBytes bounds the texts of the verified tokens that are remembered.
+	// maxCachedBytes limits the total length of the tokens in a tokenCache.
 	maxCachedBytes = 8 << 20
 )
 
@@ -35,12 +35,12 @@ type verifiedToken struct {
 	issuer.Token
 	text   string
 	who    Principal
-	issuer string // its name
+	issuer string // the issuer's name
 	rule   *rule  // nil if none matches
-	claims string // their names, if no rule matches
+	claims string // the names of the token's claims; set only if no rule matches
 }
 
-// tokenCache spares a call the check of a signature. It belongs to one table, so a reload empties it.
+// tokenCache holds verified tokens, so that each signature is checked once. Reloading the principals file empties it.
 type tokenCache struct {
 	mu     sync.RWMutex
 	tokens map[string]*verifiedToken
@@ -80,7 +80,7 @@ func (t *table) findIssuer(is func(*trustedIssuer) bool) *trustedIssuer {
 	return nil
 }
 
-// keepProviders takes over the keys that the table before has fetched, so that a reload needs no provider.
+// keepProviders reuses the signing keys that the previous table fetched, so that a reload works if a provider is down.
 func (t *table) keepProviders(before *table) {
 	for _, old := range before.issuers {
 		if i := t.issuerAt(old.URL); i != nil && i.Source == old.Source {
@@ -125,7 +125,7 @@ func (t *table) verify(text string, fetch bool) (*verifiedToken, error) {
 		v.claims = strings.Join(slices.Sorted(maps.Keys(claims)), " ")
 	}
 	v.who.Name = actorName(i.Name, cmp.Or(claims.Text(i.nameClaim), token.Subject))
-	if v.rule != nil { // a stranger's tokens must not push others out
+	if v.rule != nil { // anybody may have a token that matches no rule, and it must not evict valid ones
 		t.verified.add(v)
 	}
 	return v, nil
@@ -179,7 +179,7 @@ func (c *Caller) Subject() string {
 	return c.token.Subject
 }
 
-// principalOfRule returns the principal that the maker of a link is while its rule exists, or nil.
+// principalOfRule returns a link's maker with the rights of the rule that the link names, or nil if that rule is gone.
 func (t *table) principalOfRule(m *Maker) *Principal {
 	if i := t.issuerNamed(m.Issuer); i != nil {
 		if n := slices.IndexFunc(i.rules, func(r *rule) bool { return r.digest == m.Rule }); n >= 0 {

@@ -134,7 +134,7 @@ func newestOf(own []Listed) (newest []Listed) {
 	if last := own[len(own)-1]; last.manifest == nil {
 		return []Listed{last}
 	}
-	// A later chain of the log archive wins over higher indexes, which may be of entries that the cluster has given up.
+	// Skip the backups of earlier archive chains. Their higher indexes may be entries that the cluster discarded.
 	chain := own[len(own)-1].manifest.round().Chain
 	for _, b := range slices.Backward(own) {
 		if b.Round != "" && b.Status != RestorePoint && b.manifest.round().Chain < chain {

@@ -14,7 +14,7 @@ import (
 // (folder_s3.go). Its Remove also deletes any remains of an interrupted write of the file.
 type folder interface {
 	location.Folder
-	// child is Child for the folder of a backup.
+	// child is like Child, but returns this package's folder type.
 	child(name string) folder
 
 	// claim reserves the folder for one backup. It creates the manifest under a temporary name (the unfinished

@@ -31,7 +31,7 @@ type Later struct {
 
 // Change is one of the changes that a restore has undone.
 type Change struct {
-	// At is the time of the round that has the change.
+	// At is when the archive round that contains the change ended.
 	At time.Time `json:"at"`
 	// Kind is erasure, revocation, deletion, reuse, change, pause, cancellation or purge.
 	Kind      string `json:"kind"`
@@ -63,7 +63,7 @@ func (l *Later) Summary() string {
 // laterSearch collects a Later.
 type laterSearch struct {
 	Later
-	control  catalog.Reader // as it is at the point
+	control  catalog.Reader // the control group's state at the restored point
 	applied  uint64         // the index of that state
 	progress func(Progress)
 	at       time.Time // of the round that is being read
@@ -129,7 +129,7 @@ func (s *laterSearch) readArchive(
 // maxUnknown bounds Later.Unknown.
 const maxUnknown = 20
 
-// read takes the changes of one round. isFirst says that no earlier round of its chain was read.
+// read collects the changes in one round. isFirst means that no earlier round of its chain was read.
 func (s *laterSearch) read(step archive.Step, isFirst bool, reached archive.Name) error {
 	if errors.Is(step.Err, ErrDamaged) || errors.Is(step.Err, ErrVersion) {
 		s.noteUnknown(step.Err.Error())
@@ -143,7 +143,8 @@ func (s *laterSearch) read(step archive.Step, isFirst bool, reached archive.Name
 		s.noteUnknown(fmt.Sprintf("the archive has nothing from %s to %s", s.at.UTC().Format(time.RFC3339),
 			step.Round.Began.UTC().Format(time.RFC3339)))
 	}
-	// A backup without a round may be newer than a whole chain. A later chain may use the point's indexes again.
+	// Skip the entries that the restored state has, except in a later chain, which may reuse their indexes. For a
+	// backup without a round, no chain counts as later, because the backup may be newer than a whole chain.
 	isLaterChain := reached.Chain != 0 && step.Name.Chain > reached.Chain
 	for i, e := range step.Round.Entries[catalog.ControlGroup] {
 		if control.After.Index+1+uint64(i) <= s.applied && !isLaterChain {
@@ -258,7 +259,7 @@ func (s *laterSearch) notePause(c *catalog.RegisterOperation) {
 	}
 }
 
-// noteDefinition lists a change of a definition that the restored cluster has. A new definition is merely missing.
+// noteDefinition lists a change to a definition that the restored cluster has. It ignores definitions created later.
 func (s *laterSearch) noteDefinition(c *catalog.ApplyDestination) error {
 	restored, ok, err := catalog.Newest(s.control, c.Namespace, c.Spec.Name)
 	if err != nil || !ok || restored.Deleted {

@@ -32,7 +32,7 @@ const (
 	// Unreadable means that the backup's folder or manifest cannot be read, for example because it is archived. The
 	// backup may be intact.
 	Unreadable Status = "unreadable"
-	// RestorePoint marks a candidate of an AmbiguousError that is a round of a log archive, and no backup.
+	// RestorePoint marks a candidate in an AmbiguousError that is a round of a log archive rather than a backup.
 	RestorePoint Status = "restore_point"
 )
 
@@ -54,7 +54,7 @@ type Listed struct {
 	Scheduled   bool   `json:"scheduled,omitempty"`
 	// ClusterKeys are the manifest's, separated by commas.
 	ClusterKeys string `json:"cluster_keys,omitempty"`
-	// Round is the manifest's. It is set for a base of the log archive.
+	// Round is copied from the manifest. It is set if the log archive can be replayed onto the backup.
 	Round string `json:"archive_round,omitempty"`
 	// Problem explains Damaged, OtherVersion and Unreadable.
 	Problem string `json:"problem,omitempty"`

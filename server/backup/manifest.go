@@ -122,7 +122,7 @@ func (m *Manifest) incarnation() uint64 {
 	return n
 }
 
-// round returns the zero Name for a backup that is no base.
+// round returns Round as an archive.Name, which is zero if the backup is not a base of the log archive.
 func (m *Manifest) round() archive.Name {
 	name, _ := archive.ParseName(m.Round)
 	return name

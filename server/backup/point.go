@@ -39,12 +39,12 @@ type Point struct {
 	Operation string `json:"before_operation,omitempty"`
 
 	location       string         // of the backups and archives; empty if a backup was named
-	cluster        string         // its incarnation
+	cluster        string         // the cluster's incarnation
 	round          *archive.Round // nil without Round
 	olderBases     []string       // may replace Backup, newest first
-	operationIndex uint64         // at which the search has found Operation
+	operationIndex uint64         // the log index at which Operation was registered
 	stored         []storedChain
-	damage         error     // of a round that the goal may include
+	damage         error     // the error of an unreadable round that the goal may include
 	badBases       []Problem // backups that are newer than Backup, and cannot be restored
 	descendants    []string  // the clusters of the location that were restored from this one
 }
@@ -57,7 +57,7 @@ func FindPoint(ctx context.Context, location string, goal Goal, progress func(Pr
 	return findPoint(ctx, location, pointSearch{Goal: goal, progress: progress})
 }
 
-// findPoint runs a copy of a search for each cluster.
+// findPoint implements FindPoint. It runs a separate copy of search for each cluster in the location.
 func findPoint(ctx context.Context, location string, search pointSearch) (*Point, error) {
 	goal := search.Goal
 	f, err := openFolder(location)
@@ -151,7 +151,8 @@ func chainsOf(ctx context.Context, a *archive.Archive, backups []Listed) (stored
 			if b.Status != Complete || b.Incarnation != a.Incarnation || b.manifest.round().Chain != c.First.Chain {
 				continue
 			}
-			// Only a scheduled backup keeps its rounds from expiring. If it lacks them, that is damage.
+			// The rounds after a backup that was made by hand may have expired, and then it is not a base. The rounds
+			// after a scheduled backup are kept, so it stays a base, and missing rounds are reported as damage.
 			if b.Scheduled || b.manifest.round().Next().Compare(c.First) >= 0 {
 				s.bases = append(s.bases, b)
 			}
@@ -175,7 +176,7 @@ func (c *storedChain) basesOf(r *archive.Round) (locations []string) {
 	return locations
 }
 
-// isBaseOf reports whether a later round of the backup's chain has reached the backup in every group.
+// isBaseOf reports whether r is a later round of the backup's chain, and is not behind the backup in any group.
 func (m *Manifest) isBaseOf(r *archive.Round) bool {
 	return m.round().Chain == r.Chain && m.round().Sequence < r.Sequence && manifestOf(r).includes(m)
 }

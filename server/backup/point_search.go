@@ -29,10 +29,10 @@ type pointSearch struct {
 	operation *foundOperation // for BeforeOperation
 	best      *archive.Round  // the restore point that the goal selects, or nil
 	bestChain *storedChain
-	// damage is of the newest round that the goal might have selected, had it been readable.
+	// damage is the error of the newest unreadable round that the goal might have selected.
 	damage   error
 	damageAt archive.Name
-	why      string // the goal selects nothing
+	why      string // the explanation, if the goal selects nothing
 }
 
 // foundOperation says where an operation was registered.
@@ -44,7 +44,7 @@ type foundOperation struct {
 
 // run returns the cluster's candidates for choose.
 func (s *pointSearch) run(ctx context.Context) (_ []Listed, err error) {
-	// Without a base the archive is not read, so that a location without one needs no further permission.
+	// Read the archive only if some backup is a base for it, so that plain backups need no permission to read it.
 	if slices.ContainsFunc(s.backups, func(b Listed) bool { return b.Round != "" }) {
 		if s.chains, err = chainsOf(ctx, s.archive, s.backups); err != nil {
 			return nil, err
@@ -80,7 +80,7 @@ func (s *pointSearch) excludes(b Listed) bool {
 	return b.Began.After(s.Until)
 }
 
-// weigh returns the restore point, unless a backup has more.
+// weigh chooses between the best restore point and the backups. It returns the backups if one of them is newer.
 func (s *pointSearch) weigh(backups []Listed) []Listed {
 	m := manifestOf(s.best)
 	for _, base := range s.bestChain.bases {
@@ -100,7 +100,7 @@ func (s *pointSearch) weigh(backups []Listed) []Listed {
 		switch {
 		case b.manifest != nil && b.manifest.isBaseOf(s.best):
 		case b.manifest != nil && b.manifest.round().Chain != 0 && b.manifest.round().Chain != s.best.Chain:
-			// The later chain wins over higher indexes, which may be of entries that the cluster has given up.
+			// Prefer the later chain. The earlier one's higher indexes may be entries that the cluster discarded.
 			if b.manifest.round().Chain > s.best.Chain {
 				return backups
 			}
@@ -189,8 +189,8 @@ func (s *pointSearch) noteDamage(at archive.Name, err error) {
 
 // findOperation searches the control group's entries for the registration of an operation, newest first.
 func (s *pointSearch) findOperation(ctx context.Context) error {
-	// A registered ID has its namespace and a slash before it. That of the cluster has only the slash, and that of the
-	// default namespace has neither.
+	// Operation IDs are stored as "NAMESPACE/ID". An operation of the cluster is stored as "/ID", and one of the
+	// default namespace as "ID".
 	exact, suffix := strings.TrimPrefix(s.BeforeOperation, catalog.DefaultNamespace+"/"), "/"+s.BeforeOperation
 	mayBeMeant := func(id string) bool { return id == exact || strings.HasSuffix(id, suffix) }
 	unread := ""

@@ -84,7 +84,7 @@ func (r *restoring) replay(ctx context.Context, rounds *archive.Archive) error {
 			r.Progress(at)
 		}
 	}
-	// The control group is cut last, and may have founded shards that the round lacks. They were empty then.
+	// A round reads the control group last, so it may list new shards that the round lacks. They start empty.
 	cluster, _, err := catalog.GetCluster(r.controlState())
 	if err != nil {
 		return err
@@ -193,7 +193,7 @@ func (r *restoring) countRound(round *archive.Round) {
 	}
 }
 
-// checkContinuedBy returns an error if a round of the backup's chain cannot be of the log that the backup was made of.
+// checkContinuedBy returns an error if a round of the backup's chain leaves a gap after the backup or contradicts it.
 func (m *Manifest) checkContinuedBy(r *archive.Round) error {
 	for number, g := range r.Groups[:min(len(r.Groups), len(m.States))] {
 		s := m.States[number]
@@ -283,8 +283,8 @@ func (g *groupReplay) takeDigest(ctx context.Context) error {
 	return err
 }
 
-// registeredEarlier says that a point has the operation that it was meant to precede. A request that is repeated under
-// the same ID stands in the log again, and the search finds the newest. Only the state knows the index of the first.
+// registeredEarlier is the error for a restored state that already has the operation which the restore should precede.
+// A repeated request is logged again, and the search finds the newest copy. index is that of the first copy.
 type registeredEarlier struct{ index uint64 }
 
 func (e registeredEarlier) Error() string {

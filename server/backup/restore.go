@@ -69,8 +69,8 @@ type Restored struct {
 	Replayed *Replayed `json:"replayed,omitempty"`
 	// Later is set if the log archive has changes from after the restored point.
 	Later *Later `json:"later,omitempty"`
-	// SkippedBases has the errors of newer backups that were damaged, one on each line. The result lacks nothing for
-	// it.
+	// SkippedBases has the errors of newer backups that were damaged, one on each line. The restore is still complete,
+	// because it replayed the log archive onto an older backup.
 	SkippedBases string `json:"skipped_bases,omitempty"`
 }
 
@@ -208,10 +208,10 @@ type restoring struct {
 	mu          sync.Mutex     // held for Progress and for out while several shards are searched or adapted
 	out         Restored
 
-	// These describe the backup, until a replay has gone beyond it.
+	// These fields describe the restored state: first the backup, and after a replay its last round.
 	last     []uint64 // newest indexes of the old cluster, by group
 	began    time.Time
-	salvaged bool // a shard may be any time behind another
+	salvaged bool // the shards' states may be from times that are far apart
 }
 
 func (r *restoring) run(ctx context.Context) error {
@@ -245,14 +245,14 @@ func (r *restoring) run(ctx context.Context) error {
 }
 
 func (r *restoring) fillAll(ctx context.Context) error {
-	// A missing or short file would otherwise show only after all before it are restored.
+	// Check all files first, so that a missing or short file is reported before time is spent on the others.
 	if err := checkLocalFiles(ctx, r.folder, r.m); err != nil {
 		return err
 	}
 	progress := &sharedProgress{total: r.m.bytes(), progress: r.Progress}
 	filling, ctx := errgroup.WithContext(ctx)
 	filling.SetLimit(workers())
-	// A large state that began last would leave the other cores idle until its end.
+	// Start with the largest states. If one of them started last, the other cores would be idle until it finished.
 	largestFirst := func(a, b State) int { return cmp.Compare(b.Bytes, a.Bytes) }
 	for _, s := range slices.SortedStableFunc(slices.Values(r.m.States), largestFirst) {
 		filling.Go(func() error {
@@ -337,7 +337,7 @@ func (r *restoring) fill(ctx context.Context, s *State, progress func(Progress))
 	if _, err := io.Copy(in, &watchedReader{ctx: ctx, in: file, at: at, progress: progress}); err != nil {
 		return err
 	}
-	// Installs write the store's shared records and flush it, so they gain nothing from overlapping.
+	// Install one state at a time. Each install writes shared records and flushes, so overlapping gains nothing.
 	r.installing <- struct{}{}
 	defer func() { <-r.installing }()
 	if err := in.Complete(replication.FoundingMarker(s.Index, r.self)); err != nil {

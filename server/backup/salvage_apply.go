@@ -11,8 +11,8 @@ import (
 	"github.com/sealane/sealane/server/internal/replica/group"
 )
 
-// applyShards applies the logs of the shards' survivors. It refuses a loss only at the end, so that the operator reads
-// the loss of every group before accepting any.
+// applyShards applies the log of each shard's chosen replica. If entries are lost and AcceptLoss is not set, it fails
+// only after the last shard, so that the operator sees the losses of all groups before accepting any.
 func (s *salvaging) applyShards(ctx context.Context, chosen []survivor) error {
 	var losses []string
 	for i := range chosen {

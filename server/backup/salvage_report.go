@@ -54,7 +54,7 @@ func (s *Salvaged) completeUntil(founded time.Time) time.Time {
 		return founded
 	}
 	for _, src := range s.Sources {
-		// The shards may have gone on after the control group's first lost entry.
+		// If a group has lost log entries, its state ends at the first of them, and other groups may be newer.
 		if src.Lost != nil && !src.Lost.Since.IsZero() && src.Lost.Since.Before(until) {
 			until = src.Lost.Since
 		}
@@ -121,7 +121,7 @@ func (s *salvaging) warnOfUnknownShards() error {
 // change, because it never replaces a version that it already has.
 func (s *salvaging) compareDefinition(namespace, name string, version uint64) error {
 	if owner, _, err := catalog.GetNamespace(s.control, namespace); err != nil || owner.Deletion != "" {
-		return err // the deletion has removed the definition, and goes on after the restore
+		return err // the namespace's deletion removed the definition, and continues after the restore
 	}
 	known, _, err := catalog.Newest(s.control, namespace, name)
 	if err == nil && known.Version < version {

@@ -25,7 +25,7 @@ import (
 type Series struct {
 	// Ancestors is written to each manifest, so that Find can prefer this cluster to the clusters that it replaced.
 	Ancestors []Ancestor
-	// Archiving says that the cluster writes a log archive. Otherwise Prune removes the archive with its last base.
+	// Archiving means that the cluster writes a log archive. If not, Prune removes the archive with its last base.
 	Archiving bool
 	// Chain is that archive's newest chain, or 0. If the series has no base of it, Contents looks for one made by hand.
 	Chain uint64
@@ -226,13 +226,13 @@ func expiredOf(all []Listed, keep int, latest string) (expired []Listed) {
 	return expired
 }
 
-// pruneArchive removes the rounds that are older than those which the given backups name.
+// pruneArchive removes the rounds of the log archive that are older than the round of each of the given backups.
 func (s *Series) pruneArchive(ctx context.Context, backups []Listed) error {
 	var bases []archive.Name
 	for _, b := range backups {
 		switch {
 		case b.Status == Unreadable || b.Status == OtherVersion:
-			return nil // it may need any round
+			return nil // this backup's round is unknown, so it may need any of them
 		case b.manifest != nil && b.manifest.Round != "":
 			bases = append(bases, b.manifest.round())
 		}

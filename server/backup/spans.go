@@ -14,8 +14,8 @@ import (
 // Span is a period to which a cluster can be restored: one chain of its log archive, from the oldest base on.
 type Span struct {
 	Incarnation string `json:"incarnation"`
-	// From is when the oldest base ended, and To when the newest restore point did that no missing round cuts off. Both
-	// are zero for a chain that cannot be restored.
+	// From is when the oldest base ended. To is when the newest restore point ended that can be reached without a
+	// missing round. Both are zero for a chain that cannot be restored.
 	From time.Time `json:"from,omitzero"`
 	To   time.Time `json:"to,omitzero"`
 	// Round names that restore point, or else the chain's newest round.
@@ -24,7 +24,7 @@ type Span struct {
 	Bytes  int64  `json:"bytes"`
 	// PartialShards had no leader in that restore point, and may lack writes from before it.
 	PartialShards []uint32 `json:"partial_shards,omitempty"`
-	// ClusterKeys are those of the bases, and of the newest secrets in the rounds.
+	// ClusterKeys lists the keys that encrypt the secrets in the bases, and the newest secrets in the rounds.
 	ClusterKeys []string `json:"cluster_keys,omitempty"`
 	// Problems name the rounds that are missing, and a newest round that cannot be read. Only VerifyRounds reads the
 	// other rounds.
@@ -121,7 +121,7 @@ func mergeKeys(a, b []string) []string {
 type VerifiedRounds struct {
 	Rounds uint64 `json:"rounds"`
 	Bytes  int64  `json:"bytes"`
-	// LogVersion is the highest of the rounds. ClusterKeys are all that their secrets are encrypted with.
+	// LogVersion is the highest log version of any round. ClusterKeys lists the keys that encrypt the rounds' secrets.
 	LogVersion  uint32    `json:"log_version"`
 	ClusterKeys []string  `json:"cluster_keys,omitempty"`
 	Problems    []Problem `json:"problems"`

@@ -166,7 +166,7 @@ func (t *taking) state(ctx context.Context, shard *uint32) error {
 			return nil
 		}
 		if apierr.ReasonOf(status.Convert(err)) == apierr.RowOf(bug.ErrShardFailed).Reason {
-			return err // it names the shard, which stays failed until an operator acts
+			return err // do not retry: the shard stays failed until an operator acts, and the error names it
 		}
 		code := status.Code(err)
 		transient := code == codes.Unavailable || code == codes.ResourceExhausted || code == codes.Aborted ||

@@ -147,7 +147,7 @@ func (w *writer) begin(ctx context.Context, group uint32, h *sealanev1.BackupHea
 // estimateMargin is the factor by which a state may exceed its estimated size and still fit the parts of an upload.
 const estimateMargin = 4
 
-// describe takes the fields of a header that, for a framed stream, are final only after the data.
+// describe copies a header's size, digest, log version and keys. In a framed stream they are final only after the data.
 func (w *writer) describe(h *sealanev1.BackupHeader) {
 	m := &w.manifest
 	m.LogVersion = max(m.LogVersion, h.LogVersion)
@@ -156,7 +156,7 @@ func (w *writer) describe(h *sealanev1.BackupHeader) {
 	w.state.Digest = h.Digest
 }
 
-// estimated reports whether the current state's complete header is still to come.
+// estimated reports whether the current state's size is still an estimate, because its final header has not arrived.
 func (w *writer) estimated() bool { return w.state.Digest == "" }
 
 var errNoHeader = errors.New("a state arrived without its header")

@@ -18,7 +18,7 @@ type runningStep struct {
 	cancel context.CancelFunc
 }
 
-// slot is taken by a running step. A Raft group can have a comparison and one other step at a time.
+// slot identifies what a running step occupies. Each Raft group has one slot for a comparison and one for other steps.
 type slot struct {
 	group      uint32
 	comparison bool

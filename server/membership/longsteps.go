@@ -85,7 +85,7 @@ func (d *Driver) endAbandoned(v *plan.View) {
 	d.tries = slices.DeleteFunc(d.tries, func(t failedTries) bool { return ended(&t.step) })
 }
 
-// failingAfter is the number of failed tries from which a step is in plan.View.Failing.
+// failingAfter is the number of failed tries after which a step is listed in plan.View.Failing.
 const failingAfter = 3
 
 // failedTries counts how often an operation's snapshot or comparison of one group has failed.

@@ -29,7 +29,7 @@ func (d *Driver) whileHashing(
 		now := reportOf(d.lastView.Load(), replica, group)
 		if now.Group == group && now.Applied > 0 && now.Failure == "" {
 			now.Applied = min(now.Applied, index)
-			// A release that does not report its hashing is awaited for as long as its replica runs.
+			// An older release does not report hashing progress, so its replica counts as advancing while it runs.
 			unknown := now.HashedUnknown && now.Applied == index
 			if unknown || now.Applied != last.Applied || now.Hashed != last.Hashed {
 				advanced = time.Now()

@@ -55,7 +55,7 @@ func Open(ctx context.Context, o Options) (*Tracer, error) {
 		return nil, nil
 	}
 	if o.Endpoint == "" {
-		// Platforms set these variables for every container, so they alone do not make a node send data anywhere.
+		// Hosting platforms set these variables for every container, so they do not turn tracing on by themselves.
 		for _, name := range []string{"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORTER_OTLP_ENDPOINT"} {
 			if os.Getenv(name) != "" {
 				o.Logger.Warn(name + " is ignored: to send spans by OTLP over gRPC, set --trace-endpoint")
