@@ -37,7 +37,7 @@ type APICall struct {
 	// Headers must be valid, and have neither Host nor Content-Length.
 	Headers []Header
 	Body    []byte
-	// Hidden finds the credentials that the request holds beside Spec.APISecret.
+	// Hidden matches the request's credentials other than Spec.APISecret, so that they are redacted from evidence.
 	Hidden redact.Patterns
 	// Classify returns the outcome of a response. The body may be cut off.
 	Classify func(status int, h http.Header, body []byte) delivery.Outcome
@@ -73,7 +73,7 @@ func (rc *reservedConn) readAPIResponse(resp *http.Response) delivery.Outcome {
 		h := &out.Evidence.Headers[i]
 		h.Value = delivery.CleanTo(rc.redact(h.Value, maxHeaderShown, false), maxHeaderShown)
 	}
-	// The API's own details identify a delivered message, so storage is spent on more only for a failure or a test.
+	// To save storage, keep the response's headers and body only for a failure or a test event.
 	if rc.test || out.Evidence.ErrorClass != "" {
 		out.Evidence.Headers = append(out.Evidence.Headers, rc.evidenceHeaders(resp)...)
 		out.Evidence.Body = rc.bodyText(resp, body, broken)

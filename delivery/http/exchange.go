@@ -103,7 +103,7 @@ func (rc *reservedConn) overHTTP1(ctx context.Context, b *scratch, payload []byt
 			rc.broken = rc.broken || !b.finish(resp)
 		}
 	}
-	// A 2xx proves delivery only if the whole request was written. An API finds its own proof in the response.
+	// A webhook's 2xx proves delivery only if the whole request was written. An API checks its response itself.
 	if out.SideEffect == policy.Published && rc.call == nil && s.end.Load() != endDone {
 		out = cutShort(out, classifyLost(ctx, errCutShort, false))
 	}

@@ -149,8 +149,8 @@ func (k *keepAlive) stillOpen(c *conn, now time.Time) bool {
 	return true
 }
 
-// closed updates the estimate of the idle timeout after the receiver has closed c. The close happened at some time
-// since c was last seen open. If a request met the close, now is when it began, and waited is how long it took.
+// closed updates the estimate of the idle timeout after the receiver has closed c, at some time since c was last seen
+// open. If a request ran into the close, now is the start of that request, and waited is its duration.
 func (k *keepAlive) closed(c *conn, now time.Time, waited time.Duration) {
 	k.singleUse.closed(c, now, waited)
 	idle := now.Sub(c.idle.since)

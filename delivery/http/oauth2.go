@@ -34,8 +34,8 @@ type tokenCaches struct {
 // acquire returns the token cache for a specification. The caller must call release when it no longer needs the cache.
 func (all *tokenCaches) acquire(s *Spec, now func() time.Time) (_ *oauth.Cache, release func()) {
 	o := s.OAuth2
-	// The cache's map key contains the client secret's SecretRef, which includes its namespace, so tenants never share
-	// a token. The egress rules are in it because a cached token would spare a target the check of the token URL.
+	// The map key contains the client secret's SecretRef, which includes its namespace, so tenants never share a token.
+	// It contains the egress rules so that a cached token cannot let a target skip the address check of the token URL.
 	key := fmt.Sprintf("%#v", []any{*o, s.URL, s.TLSPin, s.CA, s.ClientCert, s.ClientKey, s.Egress})
 	all.mu.Lock()
 	defer all.mu.Unlock()

@@ -23,7 +23,7 @@ func (rc *reservedConn) Send(ctx context.Context, r *delivery.Request, gate deli
 	return out
 }
 
-// abort closes the connection after a panic, also for the other requests on it, because half a frame may be written.
+// abort closes the connection after a panic, even if other requests share it, because a frame may be half written.
 func (rc *reservedConn) abort() {
 	rc.wire.discardUnsent()
 	rc.wire.hangUp()

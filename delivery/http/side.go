@@ -106,7 +106,7 @@ func (t *Target) get(ctx context.Context, where string) (status int, remote stri
 	if own {
 		for _, f := range t.spec.commonFields(t.fixed, st.secrets.headers) {
 			if f.is("User-Agent") {
-				f.Name = "User-Agent" // beside any other spelling, net/http would add its own
+				f.Name = "User-Agent" // net/http adds its own User-Agent unless it finds this exact spelling
 			}
 			req.Header[f.Name] = append(req.Header[f.Name], f.Value)
 		}

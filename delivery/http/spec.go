@@ -161,7 +161,7 @@ type Spec struct {
 	// API replaces the webhook's request and the rules for its response, and implies HTTP1Only. Of the settings that
 	// shape a request, only Secrets, PreviousUntil, IDPerMessage and IDPerEvent then apply.
 	API API
-	// APISecret is resolved for API, if it is set.
+	// APISecret, if set, refers to a secret whose value is passed to API as APIMessage.Secret.
 	APISecret SecretRef
 }
 

@@ -24,7 +24,7 @@ func (s *Spec) spell(typed string) string {
 	return http.CanonicalHeaderKey(typed)
 }
 
-// respell is spell for a canonical name that may be one of the destination's fixed or secret headers.
+// respell returns the spelling to send for a canonical name if it is a fixed or secret header, or else the name itself.
 func (s *Spec) respell(canonical string) string {
 	for _, h := range s.SecretHeaders {
 		if strings.EqualFold(h.Name, canonical) {
@@ -39,7 +39,7 @@ func (s *Spec) respell(canonical string) string {
 	return canonical
 }
 
-// is reports whether the header has a name, in any spelling.
+// is reports whether the header has the given name, ignoring case.
 func (f Header) is(name string) bool {
 	return len(f.Name) == len(name) && strings.EqualFold(f.Name, name)
 }

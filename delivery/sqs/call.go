@@ -54,7 +54,7 @@ func (a *api) Call(from *webhook.APIMessage) (*webhook.APICall, *delivery.Outcom
 				return classifySuccess(status, body, m, mayBeDropped)
 			}
 			out := classifyError(status, h, body)
-			// A session that has expired or was revoked is refused in one of these two ways.
+			// SQS refuses an expired or revoked session with one of these two classes, so mark the session for renewal.
 			if class := out.Evidence.ErrorClass; class == classCredentials || class == classDenied {
 				s.refused.Store(true)
 			}

@@ -49,7 +49,7 @@ type attribute struct {
 // newMessage returns the message of an attempt, or the outcome of one that SQS would refuse.
 func newMessage(s *Spec, from *webhook.APIMessage) (*message, *delivery.Outcome) {
 	m := messageWith(s, from, from.Payload)
-	// An export is retried until it succeeds, and nobody can raise the limit of SQS.
+	// Drop the payload of a dead letter's export that is too large for SQS, or the export would be retried forever.
 	if m.size() > maxMessageBytes && exportbody.IsExport(from.MessageID) {
 		m = messageWith(s, from, exportbody.WithoutPayload(from.Payload))
 	}
@@ -64,7 +64,7 @@ func messageWith(s *Spec, from *webhook.APIMessage, payload []byte) *message {
 		m.Body = string(payload)
 	}
 	if s.Queue.FIFO {
-		// The webhook ID may stay the same in a replay, which SQS would then drop as a duplicate.
+		// Do not use the webhook ID: it may stay the same in a replay, which SQS would then drop as a duplicate.
 		m.DeduplicationID = endpoint.ID(from.MessageID, from.Generation)
 		m.GroupID = groupOf(from.Request)
 	}
@@ -83,7 +83,7 @@ func groupOf(r *delivery.Request) string {
 	return r.OrderingKey
 }
 
-// promotedNames are the attributes of a message that always get a place, because consumers choose their code by them.
+// promotedNames are the message attributes that always become SQS attributes, because consumers dispatch on them.
 var promotedNames = []string{"event-type", "test-event"}
 
 // attributesOf returns the attributes that SQS gets: first the adapter's own, then as many of the message's as fit.
@@ -110,7 +110,7 @@ func attributesOf(from *webhook.APIMessage, signature string, inBase64 bool) map
 	var waiting []delivery.Attribute
 	rest := map[string]string{}
 	for _, a := range from.Attributes {
-		// A reserved name stays reserved when the adapter does not use it, or a sender could forge a signature.
+		// The adapter's attribute names are reserved even when unused. Otherwise a sender could forge a signature.
 		reserved := slices.ContainsFunc(own, func(o delivery.Attribute) bool { return o.Name == a.Name })
 		switch {
 		case reserved || !fitsAttribute(a):

@@ -33,8 +33,8 @@ var (
 	queuePath = regexp.MustCompile(`^/([0-9]{12})/([A-Za-z0-9_-]{1,80}|[A-Za-z0-9_-]{1,75}\.fifo)$`)
 )
 
-// ParseQueue checks a queue's URL and region. An empty region is taken from the URL. asNode says that the target has no
-// access key, in which case the queue must have the form that it has at AWS.
+// ParseQueue checks a queue's URL and region. An empty region is taken from the URL. asNode means that the target has
+// no access key and uses the node's identity, in which case the URL must have the form of a queue URL at AWS.
 func ParseQueue(text, region string, asNode bool) (Queue, *policy.Problem) {
 	problem := func(field, reason string) (Queue, *policy.Problem) {
 		return Queue{}, &policy.Problem{Field: field, Reason: reason}

@@ -120,7 +120,7 @@ func classifyError(status int, h http.Header, body []byte) delivery.Outcome {
 	}
 	o := r.outcome(status, class, detail)
 	if r == ruleLane {
-		// With this mark, new credentials end the lane's wait at once.
+		// This detail tells the shard that new credentials may help, so changing them ends the lane's wait at once.
 		o.Evidence.Headers = []delivery.Attribute{{Name: policy.FaultDetail, Value: policy.FaultLaneOrMessage}}
 	}
 	return o

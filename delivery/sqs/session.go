@@ -114,8 +114,8 @@ func (all *sessions) fetch(ctx context.Context, side http.RoundTripper) (*sessio
 	if err != nil {
 		return nil, all.roleFailure(err)
 	}
-	// The node can assume the roles of all customers, so only the external ID says whose a role is. A role that does
-	// not insist on this ID may be anybody's, and anything but a clear refusal leaves that in doubt.
+	// The node can assume every customer's role, so only the external ID ties a role to its customer. Check that the
+	// role refuses both a missing and a wrong ID. Any result other than a clear refusal fails the check.
 	for _, other := range []*string{nil, new(neighbourOf(all.spec.ExternalID))} {
 		_, err := all.assume(ctx, client, other)
 		if err == nil {
@@ -129,8 +129,8 @@ func (all *sessions) fetch(ctx context.Context, side http.RoundTripper) (*sessio
 	return &session{key: key, useFor: sessionUse}, nil
 }
 
-// neighbourOf returns another external ID of the same form, which a policy with a wildcard such as sealane-* accepts
-// too.
+// neighbourOf returns a wrong external ID with the same prefix and length as id. It detects a trust policy that uses a
+// wildcard such as sealane-*.
 func neighbourOf(id string) string {
 	prefix := id[:strings.IndexByte(id, '-')+1]
 	return prefix + strings.Repeat("0", len(id)-len(prefix))

@@ -33,7 +33,7 @@ const (
 // Dialer holds a node's rules for outgoing connections.
 type Dialer struct {
 	AllowPrivate, AllowLoopback bool
-	Scope                       egressrule.Scope // what one namespace may reach besides, and what bypasses Proxy
+	Scope                       egressrule.Scope // one namespace's extra permitted addresses, and the proxy bypasses
 	Proxy                       *url.URL         // nil: destinations are dialled directly
 	Roots                       *x509.CertPool   // for an https proxy; nil is the system's
 	Lookup                      func(ctx context.Context, network, host string) ([]netip.Addr, error)

@@ -51,8 +51,8 @@ func (d *Dialer) route(ctx context.Context, host, portText string) (direct []net
 	return nil, true, nil
 }
 
-// likelyAddresses returns the addresses to which the proxy would connect for a host, as far as this node can tell and
-// needs to know. A name that does not resolve here has none, and is left to the proxy.
+// likelyAddresses resolves a host locally, to predict where the proxy would connect. It returns no addresses if the
+// name does not resolve here, or if the node's settings make them irrelevant.
 func (d *Dialer) likelyAddresses(ctx context.Context, host string) ([]netip.Addr, error) {
 	if addr, err := netip.ParseAddr(host); err == nil {
 		return []netip.Addr{addr}, nil

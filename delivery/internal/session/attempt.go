@@ -172,6 +172,6 @@ func (a *Attempt) settle(v Verdict) {
 	default:
 		e.Statement = delivery.StatementNone
 	}
-	a.settled = true // last, so that a panic above leaves the attempt to be settled again
+	a.settled = true // set last, so that the attempt can be settled again if the code above panics
 	close(a.done)
 }

@@ -41,8 +41,8 @@ func (q *Queue) run() {
 	}
 }
 
-// flush sends a batch. A panic fails all its attempts, since any of them may be the cause. If those that were not
-// written counted as unsent, they would be repeated at once and without end.
+// flush sends a batch. After a panic it fails every attempt in the batch, since any of them may be the cause. That
+// includes the unwritten attempts: if they counted as unsent, they would be retried at once, and could panic forever.
 func (q *Queue) flush(batch []*Attempt) {
 	link := batch[0].link
 	if link.Confine(func() { q.Flush(batch) }) == nil {

@@ -35,8 +35,8 @@ func (r *reader) nextFrame() (http2.Frame, error) {
 	}
 	r.block = headerBlock{FrameHeader: first.FrameHeader}
 	r.decoder.SetEmitEnabled(true)
-	// A block that is too long is still decoded, to keep the HPACK table valid for other streams. The budget ends a
-	// block without end, even one of empty frames.
+	// A block that is too long is still decoded, to keep the HPACK table valid for other streams. budget limits the
+	// bytes read, so that an endless block fails, even if its frames are empty.
 	budget := 4 * r.c.opt.MaxHead
 	for {
 		part := f.(fragment) // within a block, the framer refuses everything but CONTINUATION

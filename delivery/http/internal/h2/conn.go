@@ -126,7 +126,7 @@ func New(ctx context.Context, socket net.Conn, o Options) (*Conn, error) {
 	return c, nil
 }
 
-// confine runs a goroutine of the connection. A panic ends the connection, and becomes the error of its requests.
+// confine runs work for one of the connection's goroutines. A panic ends the connection and fails its requests.
 func (c *Conn) confine(work func()) {
 	if p := c.bugs.Run(bug.Send, work); p != nil {
 		c.mu.Lock()
