@@ -131,7 +131,7 @@ var advisedCommand = regexp.MustCompile("`sealane " +
 	"(api-key|cluster|deadletter|dlq|destination|lane|message|operation|overview|recover|stream|subscription|trace|uncertain)" +
 	" [^`\n]*")
 
-// localCommand matches those of advisedCommand that work on the files of a host, and take no connection flags.
+// localCommand matches the suggested commands that work on local files, and so take no connection flags.
 var localCommand = regexp.MustCompile("^`sealane (api-key new|cluster recover-access)")
 
 // Advice appends connection flags to the sealane commands that a text suggests, so that they reach the same node and

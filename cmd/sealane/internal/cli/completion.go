@@ -21,8 +21,8 @@ const (
 	completionPages = 10
 )
 
-// addCompletions lets a shell complete the flags and arguments of a command tree. Keywords come from the table. That a
-// flag takes the name of an object follows from the flag's name, and for an argument from the command's usage line.
+// addCompletions adds shell completion for the flags and arguments of a command tree. Keywords come from table. The
+// kind of object whose names are completed is derived from a flag's name, or for an argument from the usage line.
 func (a *App) addCompletions(c *cobra.Command, table choiceTable) {
 	for _, sub := range c.Commands() {
 		a.addCompletions(sub, table)

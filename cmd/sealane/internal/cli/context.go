@@ -34,10 +34,10 @@ type Context struct {
 	APIKey    string `json:"api_key,omitempty"`
 	Plaintext bool   `json:"plaintext,omitempty"`
 	TokenFile string `json:"id_token_file,omitempty"`
-	// Login goes before the other credentials, which stay saved for the time after `sealane logout`.
+	// Login takes precedence over the other credentials, which stay saved and apply again after `sealane logout`.
 	Login *Login `json:"login,omitempty"`
 
-	name  string // under which it is saved; empty if it is not
+	name  string // the name under which the context is saved; empty if it is not saved
 	token string // from the environment; never saved
 }
 

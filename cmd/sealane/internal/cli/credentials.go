@@ -119,8 +119,8 @@ func (a *App) givenKey() (string, error) {
 	return apiKey, nil
 }
 
-// givenToken returns the token in the environment, or the file of one. A flag goes before a variable, and of two
-// variables the API key does.
+// givenToken returns the token or the token file that the flag or the environment gives. The flag takes precedence over
+// the variables, which are also ignored if the user has given an API key (hasKey).
 func (a *App) givenToken(hasKey bool) (token, file string, err error) {
 	switch file = a.caller.idToken; {
 	case looksLikeToken(file):
@@ -137,8 +137,8 @@ func (a *App) givenToken(hasKey bool) (token, file string, err error) {
 	return "", a.variable(envTokenFile), nil
 }
 
-// checkTokenFile refuses a file that cannot hold a token, for which the client would wait as for a node that is down.
-// path may be empty.
+// checkTokenFile returns an error if a token file is missing, empty or too large. Without this check, the client would
+// keep retrying as if the node were down. path may be empty.
 func checkTokenFile(path string) error {
 	if path == "" {
 		return nil

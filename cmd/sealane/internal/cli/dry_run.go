@@ -33,7 +33,7 @@ func (a *App) PreviewDeletion(cmd, show *cobra.Command, args []string, effect st
 	return err
 }
 
-// defaultReasonOfDryRun lets a dry run do without --reason. Some dry runs are operations, for which the API needs one.
+// defaultReasonOfDryRun gives --reason a default in a dry run, because the API requires a reason for every operation.
 func defaultReasonOfDryRun(cmd *cobra.Command) error {
 	dryRun, _ := cmd.Flags().GetBool("dry-run") // false for a command without that flag
 	reason := cmd.Flags().Lookup("reason")

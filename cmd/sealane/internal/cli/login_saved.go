@@ -60,7 +60,7 @@ func (a *App) DialSignIn(target Context) (*client.Client, error) {
 	return dial(target.Addr, options)
 }
 
-// loginToken returns the source of tokens for a command that may outlast the first.
+// loginToken returns a function that supplies the login's token and renews it, for commands that outlast one token.
 func (a *App) loginToken(target Context) func(context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
 		login, err := a.renewLogin(ctx, target)
@@ -77,7 +77,7 @@ func (a *App) renewLogin(ctx context.Context, target Context) (login *Login, err
 	if !target.Login.due(a.Now()) {
 		return target.Login, nil
 	}
-	// A provider may take a refresh token only once. So the exchange holds the lock, and is not interrupted.
+	// A refresh token may work only once, so the renewal holds the lock on the saved contexts and is not interrupted.
 	err = a.changeContext(ctx, target.name, func(_ *Contexts, saved *Context) error {
 		if saved.Login == nil {
 			return &UsageError{errors.New("you have signed out"), "`sealane login` signs in again"}

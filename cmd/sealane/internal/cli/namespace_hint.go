@@ -30,7 +30,7 @@ func (a *App) hintAtNamespaces(cmd *cobra.Command, c *client.Client, err error) 
 	if e, ok := client.AsError(err); ok && slices.Contains(missingInNamespace, e.Reason) {
 		a.namespaceHint = a.otherNamespacesHint(cmd.Context(), c)
 	}
-	// An argument names an object. That object was found, so the namespace is the right one.
+	// Give no hint if the command has an argument: the object that it names was found, so the namespace is right.
 	if err == nil && a.emptyList && cmd.Flags().NArg() == 0 {
 		if hint := a.otherNamespacesHint(cmd.Context(), c); hint != "" {
 			fmt.Fprintln(a.Err, hint)

@@ -59,7 +59,8 @@ func applyAllCommand(a *cli.App) *cobra.Command {
 type applyFlags struct {
 	changeFlags
 	paused, dryRun, exitCode, yes bool
-	// The commands for one kind only warn, because scripts use them to copy definitions between namespaces.
+	// refuseOtherNamespaces makes it an error if a file names another namespace. The commands for a single kind only
+	// warn, because scripts use them to copy definitions between namespaces.
 	refuseOtherNamespaces bool
 }
 

@@ -21,7 +21,7 @@ import (
 	"github.com/sealane/sealane/internal/shorter"
 )
 
-// preview prints what applying definitions would change. They go in one call, since each may need those before it.
+// preview prints what applying definitions would change. It sends all in one call, since one may refer to another.
 func (f *applyFlags) preview(a *cli.App, cmd *cobra.Command, all []proto.Message) error {
 	if len(all) > input.MaxEntries {
 		return cli.Usagef("the files hold %d definitions, and the limit of a dry run is %d", len(all), input.MaxEntries)
@@ -41,15 +41,15 @@ func (f *applyFlags) preview(a *cli.App, cmd *cobra.Command, all []proto.Message
 	})
 }
 
-// confirmRemovals asks a person before definitions are applied that shorten the life of something stored. A script is
-// not asked, and gets the same warnings with the result.
+// confirmRemovals asks for confirmation if applying the definitions would make Sealane remove stored data sooner. A
+// script is not asked, and gets the same warnings with the result.
 func (f *applyFlags) confirmRemovals(a *cli.App, cmd *cobra.Command, all []proto.Message) error {
 	if f.yes || !a.CanAsk() {
 		return nil
 	}
 	var found int
 	for some := range slices.Chunk(all, input.MaxEntries) {
-		// What fails here fails in the apply too, unless the node is too old for a dry run.
+		// Ignore errors. The apply reports the same error, or the node is merely too old to support a dry run.
 		_ = a.Call(cmd, func(ctx context.Context, c *client.Client) error {
 			resp, err := c.Definitions().PreviewApply(ctx, f.previewRequest(cmd, some))
 			for _, d := range resp.GetDefinitions() {

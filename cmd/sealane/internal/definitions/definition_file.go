@@ -26,7 +26,7 @@ const (
 	definitionFileUsage = "YAML or JSON file, or a directory of them; may be repeated; - is standard input"
 )
 
-// errHoldsNone is for a file without any definition. The kind of definition follows its text.
+// errHoldsNone reports a file without any definition. Callers append the kind of definition to its text.
 var errHoldsNone = errors.New("holds no")
 
 // noFileArguments refuses arguments that are files. A shell pattern such as -f d/*.yml passes only its first match to

@@ -11,8 +11,8 @@ import (
 	"github.com/sealane/sealane/internal/input"
 )
 
-// kinds has the kinds of definitions. Each refers only to those before it, except that a destination can export its
-// dead letters to another.
+// kinds lists the kinds of definitions in dependency order. A definition refers only to earlier kinds, except that a
+// destination can export its dead letters to another destination.
 var kinds = []proto.Message{
 	&sealanev1.Platform{}, &sealanev1.Stream{}, &sealanev1.Destination{}, &sealanev1.Subscription{},
 }
@@ -71,8 +71,8 @@ func takeKind(doc *yaml.Node, only proto.Message) (empty proto.Message, rest *ya
 	return empty, rest, nil
 }
 
-// inDependencyOrder puts each definition after those that it refers to. Of two with the same name it keeps the later
-// one, since applying both would be a change in every run.
+// inDependencyOrder puts each definition after those that it refers to. Of two definitions with the same kind and name
+// it keeps only the later one, because applying both would create new versions in every run.
 func inDependencyOrder(all []proto.Message) (ordered []proto.Message) {
 	waiting := map[string]proto.Message{}
 	for _, d := range all {

@@ -107,7 +107,7 @@ func namespaceUpdate(a *cli.App) *cobra.Command {
 				return cli.Usagef("there is nothing to change: give --description, --label, --no-labels or --quota")
 			}
 			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-				// A failure of this read only costs the warning: the update reports it better.
+				// This read is only needed for a warning. If it fails, the update below reports the problem.
 				before, _ := c.Access().GetNamespace(ctx, &sealanev1.GetNamespaceRequest{Name: args[0]})
 				resp, err := c.Access().UpdateNamespace(ctx,
 					&sealanev1.UpdateNamespaceRequest{
@@ -186,7 +186,7 @@ func namespaceState(n *sealanev1.Namespace) string {
 	case n.GetDeletionId() != "":
 		return "being deleted by operation " + n.GetDeletionId()
 	case n.GetSuspended() != nil && n.GetDeleteAt().AsTime().Before(time.Now()):
-		// Only the cluster's running time counts, so the grace can outlast its date.
+		// The grace period counts only the time in which the cluster runs, so it can last beyond this date.
 		return "deleted; can still be restored"
 	case n.GetSuspended() != nil:
 		return "deleted; can be restored until " + cli.Time(n.GetDeleteAt())

@@ -41,8 +41,8 @@ func secretReveal(a *cli.App) *cobra.Command {
 	return a.ReasonFlag(c)
 }
 
-// noteOtherSecrets says which signature the printed secret is for, if another has a different one. Scripts take the
-// standard output for one secret, and the standard error ends up in logs, so the other secret is printed on neither.
+// noteOtherSecrets says which header the printed secret signs, if another signature uses a different secret. It never
+// prints that other secret: scripts expect exactly one on standard output, and standard error ends up in logs.
 func noteOtherSecrets(w io.Writer, resp *sealanev1.RevealSecretResponse) {
 	for _, other := range resp.GetSecrets() {
 		if other.GetSecret() != resp.GetSecret() {

@@ -38,7 +38,7 @@ func (q *query) register(c *cobra.Command, unit, usual string) {
 }
 
 func (q *query) parse(a *cli.App, cmd *cobra.Command) (err error) {
-	// With an unset shell variable, the report would cover other periods or namespaces than the script means.
+	// An empty value is probably an unset shell variable, and would select the wrong periods or namespaces.
 	for _, name := range []string{"since", "until", "name-prefix"} {
 		if cmd.Flags().Changed(name) && strings.TrimSpace(cmd.Flag(name).Value.String()) == "" {
 			return cli.Usagef("%s is empty; give a value, or leave the flag out", name)

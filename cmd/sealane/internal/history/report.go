@@ -56,7 +56,7 @@ type report struct {
 	table cli.Table
 
 	count      int
-	incomplete *sealanev1.History // of those with missing counts, the one that was counted from the latest time
+	incomplete *sealanev1.History // the history with missing counts that has the latest CountedSince
 }
 
 func newReport(a *cli.App, columns []column) *report {

@@ -84,8 +84,8 @@ func (o *Options) recoveryKey(a *cli.App) (*newKey, error) {
 	return readOrMakeKey(o.keyFile, occasion)
 }
 
-// remainingKeys returns the API keys that still work and may be the lost one: those of the principals file, and those
-// with the role cluster. Only init names the administrator "admin", so with other files isAdminKey selects nothing.
+// remainingKeys returns the API keys that still work and may be the lost key: those in the principals file, and those
+// with the role cluster. isAdminKey can miss the lost key, because only init names the administrator "admin".
 func remainingKeys(all []*sealanev1.ApiKey, key *newKey, done plan) (remaining []*sealanev1.ApiKey) {
 	for _, k := range all {
 		stays := k.GetActive() && k.GetId() != key.ID && !done.revokes(k.GetId())

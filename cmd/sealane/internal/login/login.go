@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	// within bounds the wait for the person.
+	// within is how long the command waits for the user to sign in.
 	within = 10 * time.Minute
-	// slowDown is how much longer the pause gets when the provider asks for that.
+	// slowDown is added to the polling interval when the provider asks for slower polling.
 	slowDown = 5 * time.Second
 )
 
@@ -153,8 +153,8 @@ func (s *signIn) choose(ctx context.Context, named string) (string, error) {
 	return named, nil
 }
 
-// finish prefers the browser. Without one it asks for a device code, and if the provider has none, it prints the page
-// for a browser that can reach this machine's port.
+// finish completes the sign-in, in a local browser if there is one, and otherwise with a device code. If the provider
+// offers no device codes, it prints the sign-in URL, for any browser that can reach this machine's port.
 func (s *signIn) finish(ctx context.Context) (*sealanev1.FinishSignInResponse, error) {
 	browser := browserOf(s.a)
 	if s.device || browser == "" {

@@ -63,8 +63,8 @@ func deadLetterCount(a *cli.App) *cobra.Command {
 	return c
 }
 
-// countRows prints the counts by cause or by error. JSON always has those by error, because programs give them to
-// --error.
+// countRows prints the counts of dead letters by cause or by error. JSON output always includes the counts by error,
+// because programs pass those errors to --error.
 func countRows(a *cli.App, cmd *cobra.Command, c *client.Client, f *sealanev1.DeadLetterFilter, byCause bool) error {
 	rows, err := sumPages(a, cmd, c, f, byCause)
 	if e, ok := client.AsError(err); ok && byCause && e.Reason == client.ReasonUpgradeRequired {

@@ -97,7 +97,7 @@ func (d *deadLetterChoice) operationFilter(
 		return nil, cli.Usagef("which? name messages, select dead letters with --destination, --subscription, " +
 			"--stream, --error, --event-type, --failed-for, --error-class, --state or --failed-after, or say --all")
 	}
-	// Programs for earlier releases may pass an empty value on purpose, but they use none of the newer filters.
+	// Scripts for earlier releases may pass an empty value on purpose, so only warn unless a newer filter is used.
 	if d.errorText == "" && d.eventType == "" && d.selector == "" {
 		a.WarnOfEmpty(cmd, scopeFlags...)
 	} else if err := cli.RefuseEmpty(cmd, scopeFlags...); err != nil {

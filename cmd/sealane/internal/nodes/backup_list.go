@@ -93,7 +93,7 @@ func printSpans(out io.Writer, spans []backup.Span) {
 	t := &cli.Table{}
 	t.Add("RESTORABLE FROM", "TO", "ROUND", "ROUNDS", "SIZE", "CLUSTER", "KEYS")
 	var notes []string
-	var previous backup.Span // that can be restored
+	var previous backup.Span // the last span so far that can be restored
 	for _, s := range spans {
 		from, to := "-", "-"
 		if s.From.IsZero() && len(s.Problems) == 0 {

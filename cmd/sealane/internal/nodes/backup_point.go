@@ -33,7 +33,7 @@ func (p *pointFlags) register(c *cobra.Command) {
 var roundName = regexp.MustCompile(`^\d+-\d+$`)
 
 func (p *pointFlags) parse(cmd *cobra.Command) (goal backup.Goal, err error) {
-	// An unset variable in a script must not restore the mistake that the script is to undo.
+	// Refuse empty values. An unset shell variable would select the newest point, which includes the mistake to undo.
 	if err := cli.RefuseEmpty(cmd, "until", "before-operation", "cluster"); err != nil {
 		return goal, err
 	}

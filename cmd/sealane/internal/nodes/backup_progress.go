@@ -26,7 +26,7 @@ func backupProgress(a *cli.App) func(backup.Progress) {
 	}
 }
 
-// progressText keeps the total in view during a pass of unknown length over the same file.
+// progressText formats p. sized is the last report that had a total, which is still shown if it is of the same file.
 func progressText(p, sized backup.Progress) string {
 	text := p.File
 	if sized.File == p.File {

@@ -57,7 +57,7 @@ func clusterRecoverAccess(a *cli.App) *cobra.Command {
 	return c
 }
 
-// nodeLocation holds the flags that lead recover-access to the node on its host. They have the names of serve's flags.
+// nodeLocation holds the flags with which recover-access finds the local node. They are named like the flags of serve.
 type nodeLocation struct {
 	config, dataDir, credentialsDir string
 	plaintext                       bool

@@ -68,8 +68,8 @@ func limitReading() (stop func()) {
 	}
 }
 
-// limitRestore is limitReading for a restore, which works on several threads. Their arenas must also return what is
-// free.
+// limitRestore is limitReading for a restore. A restore uses several threads, so limitRestore also makes the C
+// allocator return the free memory of their arenas to the system.
 func limitRestore() (stop func()) {
 	stopTrimming := limitMalloc(0)
 	stopReading := limitReading()

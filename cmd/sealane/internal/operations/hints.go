@@ -118,7 +118,7 @@ func noteReplayed(ctx context.Context, a *cli.App, c *client.Client, f *sealanev
 // NoteExpired says how many expired messages a filter leaves out only because it names no state. After a long outage
 // those may be all that failed. With unreplayed, messages that were replayed are not counted.
 func NoteExpired(ctx context.Context, a *cli.App, c *client.Client, f *sealanev1.DeadLetterFilter, unreplayed bool) {
-	if f.GetState() != sealanev1.GenerationState_STATE_UNSPECIFIED || f.GetSelector() != "" { // which has a state
+	if f.GetState() != sealanev1.GenerationState_STATE_UNSPECIFIED || f.GetSelector() != "" { // a selector has a state
 		return
 	}
 	expired := proto.CloneOf(f)

@@ -59,7 +59,7 @@ func create(
 		}
 		return err
 	})
-	// A later try that reached no leader does not show that the earlier try had no effect.
+	// Report the earlier try's error: it may have registered the operation, even if later tries reached no leader.
 	if undecided != nil && (status.Code(err) == codes.Unavailable || client.NeverSent(err)) {
 		return nil, undecided
 	}

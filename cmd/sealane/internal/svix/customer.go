@@ -92,8 +92,8 @@ func (c *customer) ensureEndpoint(ctx context.Context, e *endpoint, lost *losses
 	ofPlatform := platformHeaders(have, parts.supplied)
 	marks := have.GetLabels()[catalog.CustomerHeadersLabel]
 	if marks != "" && len(d.GetHttp().GetSecretHeaders()) > len(ofPlatform) {
-		// An unchanged header keeps its ciphertext, and so its mark. Dropping the marks and setting them again would
-		// add two versions to an unchanged endpoint.
+		// Keep the label that marks the customer's headers. It stays valid, because an unchanged header keeps its
+		// ciphertext. Dropping the label and setting it again would add two versions to an unchanged endpoint.
 		d.Labels[catalog.CustomerHeadersLabel] = marks
 	}
 	// A cancelled write may still take effect, so an aborted import finishes this endpoint, and counts it.

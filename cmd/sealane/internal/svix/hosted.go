@@ -31,8 +31,8 @@ var connectionSettings = []connectionSetting{
 	{"ca", "its own CA", "http.tls.ca", func(h *sealanev1.HttpTarget) bool { return h.GetTls().GetCa() != nil }},
 }
 
-// tolerate sorts the error of an optional route. A route or setting that does not exist is no error. Any other answer
-// of Svix is returned as hidden, so that the import can name it and go on.
+// tolerate classifies the error of an optional route. A missing route or setting is not an error. Any other response
+// from Svix is returned as hidden, which the import reports before it continues. All other errors are fatal.
 func tolerate(err error) (hidden, fatal error) {
 	r, refused := errors.AsType[*refusal](err)
 	switch {

@@ -16,7 +16,7 @@ import (
 // asymmetricKey matches Svix's public and private keys, such as whpk_ and whsk1_.
 var asymmetricKey = regexp.MustCompile(`^wh[ps]k\d*_`)
 
-// targetOf converts an endpoint's URL, secret and headers. It checks the URL as the cluster will, for a dry run's sake.
+// targetOf converts an endpoint's URL, secret and headers. It validates the URL so that a dry run finds a bad one too.
 func targetOf(e *endpoint, parts *endpointParts, lost *losses) (*sealanev1.HttpTarget, error) {
 	key := parts.Secret.Key
 	if key == "" || asymmetricKey.MatchString(key) {
@@ -78,7 +78,7 @@ func secretOf(value string) *sealanev1.SecretReference {
 	return &sealanev1.SecretReference{Source: &sealanev1.SecretReference_Value{Value: value}}
 }
 
-// addHeaders stores an endpoint's headers as secrets as far as the limit allows, because any of them may be one.
+// addHeaders stores an endpoint's headers as secret headers, up to the limit, because any of them may hold a secret.
 func addHeaders(to *sealanev1.HttpTarget, parts *endpointParts, lost *losses) {
 	supplied := slices.Collect(maps.Keys(parts.supplied))
 	for _, name := range parts.Headers.Sensitive {
