@@ -65,8 +65,8 @@ func readTokenFile(path string) (string, error) {
 
 func (s *tokenSource) RequireTransportSecurity() bool { return !s.plaintext }
 
-// GetRequestMetadata fails as if no node were reachable when there is no token. Nothing was sent then, so the client
-// tries again, and a consumer outlasts an outage of the identity provider.
+// GetRequestMetadata returns the authorization header. If there is no token, it fails as if no node were reachable. The
+// client then retries, since nothing was sent, and so a consumer survives an outage of the identity provider.
 func (s *tokenSource) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
 	header, renewing, err := s.current()
 	for header == "" && renewing != nil {
@@ -102,7 +102,7 @@ func (s *tokenSource) current() (header string, renewing chan struct{}, err erro
 			s.failure = errClosed
 		}
 	}
-	// By a clock that is ahead, even a new token has expired. It is sent all the same, since the node decides.
+	// If the local clock is ahead, even a new token looks expired. Send it anyway, and let the node decide.
 	if now.Before(s.expires) || s.renewing == nil && s.failure == nil {
 		header = s.header
 	}
@@ -136,7 +136,7 @@ func (s *tokenSource) renew() {
 	}
 }
 
-// lifeLeft returns how long a token remains valid. Even by a clock that is behind, that is at most its whole life.
+// lifeLeft returns how long a token remains valid. If the local clock is behind, it counts from the time of issue.
 func lifeLeft(token string, now time.Time) (time.Duration, error) {
 	var claims struct {
 		Issued  float64 `json:"iat"`
