@@ -1,7 +1,7 @@
-// Package bug keeps a programming error to the work that has met it: one send, one call or one shard.
+// Package bug confines a programming error to the work in which it occurs: one send, one call or one shard.
 //
-// Every error that is confined in that way must go to [Log]. The test suites look for that line, and so fail for a bug
-// that a node survives.
+// Every error that is confined in that way must be passed to [Log]. The test suites look for that log line, so they
+// fail even if the node survives the bug.
 package bug
 
 import (
@@ -26,7 +26,7 @@ type Panic struct {
 
 func (p *Panic) Error() string { return fmt.Sprintf("panic in %s: %v", p.Origin, p.Value) }
 
-// Raise continues the panic on the calling goroutine, with its first stack and origin. It does nothing if p is nil.
+// Raise panics again on the calling goroutine, keeping the original stack and origin. It does nothing if p is nil.
 func (p *Panic) Raise() {
 	if p != nil {
 		panic(raised{p})
@@ -38,7 +38,7 @@ type raised struct{ first *Panic }
 
 func (r raised) Error() string { return r.first.Error() + "\n" + r.first.Stack }
 
-// ErrConfined stands for a panic in what clients can read. The panic's own text may hold secrets.
+// ErrConfined replaces a panic in errors that clients can read, because the panic's own text may hold secrets.
 var ErrConfined = errors.New("an internal error; the node's log has the details")
 
 // Catch returns the error of work, or a *Panic if work panics.

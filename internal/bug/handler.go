@@ -71,7 +71,7 @@ func (g *Group) Go(fn func()) {
 	g.running.Go(func() {
 		p := catch(fn)
 		if p != nil && !Confinable(p) {
-			p.Raise() // the other goroutines may hang on a lock, and Wait with them
+			p.Raise() // panic here, because Wait could hang if the panic has left a lock held
 		}
 		g.first.CompareAndSwap(nil, p)
 	})
@@ -83,8 +83,8 @@ func (g *Group) Wait() {
 	g.first.Load().Raise()
 }
 
-// sharedState lists the code, beside the store, that keeps a lock, a cache or a budget for all of a
-// node's shards and calls. All other code must defer the release of a lock under which it can panic.
+// sharedState lists the name prefixes of the code, other than the store, whose locks, caches or budgets serve the whole
+// node. A panic there ends the node. All other code must unlock with defer wherever it can panic under a lock.
 var sharedState = []string{
 	"replication.", "replication/",
 	"internal/trust.Dir.",

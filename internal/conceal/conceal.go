@@ -17,9 +17,9 @@ var (
 	// urlPassword matches the password of a URL, and privateKey a key in PEM that stands where its file's name belongs.
 	urlPassword = regexp.MustCompile(`(://[^\s:/@]+:)(\d*[^\d\s/]\S*|\d+)@`)
 	privateKey  = regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(-----END [A-Z ]*-----|$)`)
-	// valueInKey matches what follows a separator. A short word after a space is more likely a part of the name.
+	// valueInKey matches a value that ran into a name: text after ":" or "=", or 6 or more characters after a space.
 	valueInKey = regexp.MustCompile(`(?s)[:=].*|[\s\pZ].{6,}`)
-	// variableForm matches a conventional name, which has words in upper case. Random tokens have longer runs.
+	// variableForm matches a conventional variable name: short upper-case words. A random token has longer words.
 	variableForm = regexp.MustCompile(`^(SEALANE_SECRET_[A-Z0-9_]*|_*[A-Z0-9]{1,15}(_+[A-Z0-9]{1,15})*_*)$`)
 )
 

@@ -18,7 +18,7 @@ type Rule struct {
 // Bypass names receivers that are dialled without the egress proxy: a domain, or a range of addresses.
 type Bypass struct {
 	domain string       // in lower case; with a leading dot it stands only for the names below it
-	to     addressRange // of a domain, only the port
+	to     addressRange // if domain is set, only the port is used
 }
 
 type addressRange struct {

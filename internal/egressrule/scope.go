@@ -53,7 +53,7 @@ var sensitive = slices.Concat(metadata, translated, []netip.Prefix{
 	netip.MustParsePrefix("::/96"), // loopback, and the obsolete IPv4-compatible addresses
 })
 
-// plain returns an address without a zone, and an IPv4-mapped one as IPv4. No prefix contains either form.
+// plain removes an address's zone and unmaps an IPv4-mapped address, because netip.Prefix.Contains matches neither.
 func plain(a netip.Addr) netip.Addr { return a.Unmap().WithZone("") }
 
 // CanReceive reports whether an address can be a receiver at all. No setting permits any other address.

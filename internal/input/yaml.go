@@ -122,8 +122,8 @@ func jsonAsYAML(data []byte) []byte {
 	})
 }
 
-// knownTags are the YAML tags that a file may have. Other programs give tags such as !env and !include a meaning, and
-// to drop one would silently take the name of a variable for its value.
+// knownTags are the YAML tags that a file may have. Other tags, such as !env and !include, are refused: ignoring the
+// tag in `!env NAME` would silently use the variable's name as the value.
 var knownTags = []string{
 	"!!str", "!!int", "!!float", "!!bool", "!!null", "!!timestamp", "!!binary", "!!map", "!!seq", "!!merge",
 }

@@ -53,7 +53,8 @@ func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 }
 
 // Collect implements prometheus.Collector. While the table cannot be read, the lag gauges are omitted rather than
-// reported as zero. They stay while batches fail, because the relays take turns at such rows and so are down in turns.
+// reported as zero. They are kept while batches fail, because the failing rows pass from relay to relay, and the lag
+// would otherwise vanish from each relay in turn.
 func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	m.rows.Collect(ch)
 	m.flagged.Collect(ch)

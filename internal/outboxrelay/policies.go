@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// PolicyWarning describes policies whose effect is unknown, because a role cannot count the rows that it does not see.
+// PolicyWarning is the warning for a policy that may hide rows. The relay cannot tell whether it really hides any.
 const PolicyWarning = "a row-level security policy of sealane_outbox has a condition for this role; " +
 	"rows that it hides are neither published nor counted"
 

@@ -16,7 +16,7 @@ import (
 	"github.com/sealane/sealane/internal/testwait"
 )
 
-// Services is the way to a cluster. A client.Client repeats calls and chooses among the nodes, and Direct does neither.
+// Services provides a cluster's API clients. A client.Client retries and chooses among the nodes; Direct does neither.
 type Services interface {
 	Cluster() sealanev1.ClusterServiceClient
 	Control() sealanev1.ControlServiceClient

@@ -104,7 +104,7 @@ func (i *Issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case i.Down.Load():
 		w.WriteHeader(http.StatusServiceUnavailable)
-	case r.URL.Path == "/token": // the test writes the answer into the grant
+	case r.URL.Path == "/token": // the test passes the response that it wants as the code or refresh token
 		answer := r.FormValue("code") + r.FormValue("refresh_token")
 		if strings.HasSuffix(answer, "_client") {
 			w.WriteHeader(http.StatusUnauthorized)

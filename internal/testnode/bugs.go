@@ -16,7 +16,7 @@ type bugGuard struct {
 	expected []string
 }
 
-// newBugGuard must be called before any node is made, so that its check follows their clean-ups.
+// newBugGuard must be called before any node is made, so that it checks the logs after the nodes have stopped.
 func newBugGuard(t testing.TB) *bugGuard {
 	g := &bugGuard{}
 	t.Cleanup(func() {

@@ -36,7 +36,7 @@ func (c *Cluster) API(ids ...string) testapi.Caller {
 	return testapi.New(c.t, c.Client(ids...))
 }
 
-// Conn returns a new connection to one node. It has TLS if the cluster has Credentials, and shows no key.
+// Conn returns a new connection to one node. It uses TLS if the cluster has Credentials, but sends no API key.
 func (c *Cluster) Conn(id string) *grpc.ClientConn {
 	c.t.Helper()
 	var options []grpc.DialOption

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Answers other than a status. Those from Late downwards take effect. The last three need HTTP/1.
+// Answers other than a plain status. A request takes effect with Late and those after it. The last three need HTTP/1.
 const (
 	Down      = 1  // 503 without Retry-After, so that the sender's own schedule decides
 	Dropped   = 0  // the connection ends without an answer

@@ -55,7 +55,7 @@ func Seed(t testing.TB) uint64 {
 	return seed
 }
 
-// nightlyShare is the part of a test's full count of seeds that make nightly has time for.
+// nightlyShare divides a test's full count of seeds to give the count that make nightly runs.
 const nightlyShare = 25
 
 // Seeds returns the seeds of a test that runs several, or only the seed that the environment names.

@@ -198,7 +198,7 @@ func (s *Process) Dial(ctx context.Context, address string) (net.Conn, error) {
 		}
 		to := n.hosts[address]
 		if to == nil {
-			to = n.processes[address] // a host that is named by its address is there even while it does not listen
+			to = n.processes[address] // a host whose name is its address can be dialled even while it is not listening
 		}
 		if to == nil {
 			return nil, fmt.Errorf("%w: %s", errRefused, address)
