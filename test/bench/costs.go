@@ -158,7 +158,7 @@ func (b *bench) copies(ctx context.Context, t trial) ([]fact, error) {
 	return []fact{factOf(copies, "copies", "stored payload of an event for five endpoints").atMost(1.1)}, nil
 }
 
-// ordered measures one ordering key. The goal allows a twentieth for the shard's other entries.
+// ordered measures the deliveries of one ordering key. The limit of 1.05 allows 5% for the shard's other log entries.
 func (b *bench) ordered(ctx context.Context, t trial) ([]fact, error) {
 	entriesEach, perSecond, err := b.drainKey(ctx, t)
 	if err != nil {

@@ -19,12 +19,12 @@ const maxDistance = 200 * time.Millisecond
 
 func (d distance) String() string { return fmt.Sprintf("%v + %v", d.RoundTrip, d.Sync) }
 
-// or fills the delays that are not set.
+// or returns d, with each unset delay taken from usual.
 func (d distance) or(usual distance) distance {
 	return distance{RoundTrip: cmp.Or(d.RoundTrip, usual.RoundTrip), Sync: cmp.Or(d.Sync, usual.Sync)}
 }
 
-// check refuses a system that would run without the distance, and so look faster than the others.
+// check validates the delays. It also refuses a system to which they cannot be applied, since it would look faster.
 func (d distance) check(systems []*contender) error {
 	if d == (distance{}) {
 		return nil

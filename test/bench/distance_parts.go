@@ -29,7 +29,7 @@ const busyWindow = 2048
 // stagedRun measures a system that has been started.
 type stagedRun func(*bench, context.Context, *contender, *stage) (run, error)
 
-// onClusters makes a part that runs the systems of several nodes. Sealane uses only so many of its destinations.
+// onClusters returns a part that runs m on each system with several nodes. destinations limits how many Sealane uses.
 func onClusters(destinations int, m stagedRun) func(*bench, context.Context, []*contender) error {
 	return func(b *bench, ctx context.Context, systems []*contender) error {
 		systems = slices.DeleteFunc(holding(systems), func(c *contender) bool {

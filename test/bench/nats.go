@@ -171,7 +171,7 @@ func (e *natsEngine) serve(ctx context.Context, dir string, z *zones) (urls []st
 	err = parallel(e.replicas, e.replicas, func(i int) error {
 		conf := fmt.Sprintf("server_name: n%d\nlisten: \"127.0.0.1:-1\"\njetstream { store_dir: %q, sync_interval: always }\n", i+1, filepath.Join(dir, fmt.Sprintf("n%d", i+1)))
 		if e.replicas > 1 {
-			// A server does not recognize its own relay, and would dial it.
+			// Omit the server's own route. The server would not recognize its relay's address, and would dial itself.
 			others := slices.Concat(routes[:i], routes[i+1:])
 			conf += fmt.Sprintf("cluster { name: bench, listen: \"127.0.0.1:%d\", advertise: %q, routes: [%s] }\n",
 				ports[i], advertised[i], strings.Join(others, ", "))

@@ -21,7 +21,7 @@ type Fault struct {
 	Hold [2]time.Duration
 	// Planned marks an ordinary operator action, which must not make any attempt UNKNOWN.
 	Planned bool
-	// NeedsLeader means that Do waits for a leader, as that of every planned fault does.
+	// NeedsLeader means that Do waits for a leader. Every planned fault does so too.
 	NeedsLeader bool
 	// Alone means that no other fault may be active at the same time.
 	Alone bool
@@ -144,8 +144,8 @@ func (r *Run) round(ctx context.Context, faults []Fault, random *rand.Rand) []Ev
 	return events
 }
 
-// patienceBeside returns how long a fault may wait for a leader in a round of two. The other fault may have removed the
-// majority, and is undone only after this wait, which must not turn a short fault into a long one.
+// patienceBeside returns how long a fault may wait for a leader while other faults are active. They may have removed
+// the majority and are undone only after this wait, so the limit keeps them from lasting much longer than planned.
 func patienceBeside(active []undone) time.Duration {
 	patience := 10 * time.Second
 	for _, other := range active {

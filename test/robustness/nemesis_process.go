@@ -144,10 +144,10 @@ func (c *Cluster) Restart(ctx context.Context, m *Member) error {
 	return c.AwaitCaughtUp(ctx, m)
 }
 
-// leadersPositions returns the highest applied index of each shard, and fails unless the views include its leader's.
-// On five nodes, a majority of the members may have no replica of a shard but the one that is behind.
+// leadersPositions returns the highest applied index of each shard. It fails unless each shard's leader is among the
+// views, because on five nodes a majority of the members may include only a lagging replica of the shard.
 func leadersPositions(views []*sealanev1.Cluster, members int) (map[uint32]uint64, error) {
-	// A leader that is left alone takes a moment to notice.
+	// Require a majority, because a leader that has lost its followers still claims to lead for a moment.
 	if len(views) <= members/2 {
 		return nil, fmt.Errorf("only %d of %d members answer", len(views), members)
 	}

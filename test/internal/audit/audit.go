@@ -17,7 +17,7 @@ import (
 	"github.com/sealane/sealane/internal/testwait"
 )
 
-// auditor checks each message as it is read, and keeps only a few words of it, because a run may have millions.
+// auditor checks each message as it is read, and keeps only a small summary, because a run may have millions.
 type auditor struct {
 	Record
 	nodes []sealanev1.QueryServiceClient
@@ -25,8 +25,8 @@ type auditor struct {
 	mu       sync.Mutex
 	report   *Report
 	submits  map[string]*Submitted // by key
-	requests map[string][]int      // indexes of Requests, by webhook ID; the ledger's generations take theirs out
-	changes  map[string][]Change   // by message; each message takes its own out
+	requests map[string][]int      // indexes of Requests, by webhook ID; removed once matched to the ledger
+	changes  map[string][]Change   // by message; removed when the message is checked
 	idOfKey  map[string]string
 	log      log
 	ordered  map[string][]orderedMessage

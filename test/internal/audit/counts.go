@@ -120,7 +120,7 @@ func (a *auditor) checkCounts(ctx context.Context) error {
 			a.report.wrong("the history of %q is %s, although the cluster has always counted", destination, coverage)
 		}
 		got.addHistory(h)
-		// No ledger has this count. The dials only bound it from above, because those that fail together count once.
+		// The ledger has no failed connections. Failed dials are an upper bound, since concurrent ones count once.
 		counted := h.GetTotal().GetOutcomes().GetFailedConnections()
 		if dials := a.Derived.FailedDials; dials != nil && counted > dials[destination] {
 			a.report.wrong("%s has %d failed connections, but only %d failed", destination, counted, dials[destination])
@@ -146,7 +146,7 @@ func DaysAround(destination string, at time.Time) *sealanev1.ListHistoriesReques
 	}
 }
 
-// fates has the fate of each state but those that wait.
+// fates maps a generation's state to the fate that its trace must show. The waiting states are left out.
 var fates = map[sealanev1.GenerationState_Value]sealanev1.Fate_Value{
 	sealanev1.GenerationState_DELIVERED:     sealanev1.Fate_DELIVERED,
 	sealanev1.GenerationState_DEAD_LETTERED: sealanev1.Fate_FAILED,

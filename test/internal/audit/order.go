@@ -19,7 +19,7 @@ type orderedMessage struct {
 	taken    int    // the index of its first request that took effect, or -1
 	moved    bool   // a reschedule or a replay has given it another place
 	givenUp  bool   // it is a dead letter that may still arrive
-	marked   bool   // an unknown attempt was given up before it, which it may overtake (order_after_unknown)
+	marked   bool   // it may overtake an earlier, abandoned UNKNOWN attempt (order_after_unknown)
 }
 
 // addOrdered notes a message's place behind its ordering key. submit may be nil.
@@ -76,8 +76,8 @@ func overtaker(queue []orderedMessage) string {
 		if m.taken < 0 || m.taken > head.taken || m.marked || m.moved || head.moved {
 			continue
 		}
-		// The attempt of a message that was given up may arrive at any time, and only its successor is marked. The ledger
-		// does not show the order inside a log entry, so there the successor may be any.
+		// The request of an abandoned message may arrive at any time, and only the next message is marked for that. The
+		// ledger does not show the order within a log entry, so any message of the same entry may be the marked one.
 		sameEntry := m.compare(head) == 0
 		marked := behind[0].marked || sameEntry && slices.ContainsFunc(queue, func(m orderedMessage) bool { return m.marked })
 		if announced := head.givenUp && marked; !announced && (!sameEntry || head.sentBefore(m)) {

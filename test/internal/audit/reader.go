@@ -94,7 +94,7 @@ func (r *Reader) remembered(id string) *sealanev1.Message {
 	return r.newest[id]
 }
 
-// Saw takes a message from a linearizable read that began after all of the Reader's own had ended.
+// Saw checks and remembers a message from the caller's own linearizable read, which must follow all reads of r.
 func (r *Reader) Saw(m *sealanev1.Message) { r.compare(r.remembered(m.Id), m) }
 
 // compare requires that a linearizable read shows all that was known before it began, and remembers it.

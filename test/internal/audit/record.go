@@ -30,7 +30,7 @@ type Record struct {
 	Restored bool
 	// RestoredTo, if set, is the point of that restore. What was acknowledged or arrived later may be missing.
 	RestoredTo time.Time
-	// Derived, unless nil, has the audit read the traces and counts. It needs a cluster that has always counted.
+	// Derived, if set, makes the audit check traces and counts. The cluster must have kept counts since its creation.
 	Derived *Derived
 	// Read, unless nil, is called with each message, one at a time.
 	Read func(*sealanev1.Message)
@@ -108,7 +108,7 @@ type Pause struct {
 	Paused, Resumed *sealanev1.Operation
 }
 
-// Derived is the evidence for those counts that no message explains. Each is compared only if it is not nil.
+// Derived is the evidence for counts that cannot be recomputed from the messages. A nil field is not compared.
 type Derived struct {
 	Entries     []*sealanev1.Entry // of all streams
 	FailedDials map[string]uint64  // by destination

@@ -24,7 +24,7 @@ const never = 1 << 62
 type Register struct {
 	Workers int
 	Pause   time.Duration // the longest between two calls of a worker
-	// The history ends at so many operations, or so many writes without a verdict. Few of those keep its check cheap.
+	// Operations and Open limit a history's operations and its writes without a verdict, which are costly to check.
 	Operations, Open int
 }
 

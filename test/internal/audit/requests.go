@@ -19,7 +19,7 @@ var generationRules = []string{"PROBE_FOUND", "NATS_J2", "REDIS_R2"}
 
 func (q Request) name() string { return fmt.Sprintf("%s attempt %d", q.ID, q.Attempt) }
 
-// take returns the requests with a webhook ID, and requires that no attempt made two.
+// take removes and returns the requests that have the given webhook ID. It reports an attempt that made two of them.
 func (a *auditor) take(id string) (seen []Request) {
 	for _, i := range a.requests[id] {
 		q := a.Requests[i]

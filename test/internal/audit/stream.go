@@ -188,7 +188,7 @@ func (r *Report) checkPublishes(published []Publish, entries []*sealanev1.Entry)
 	}
 }
 
-// checkFollower expects each partition without a gap, and no step back beyond what may be uncommitted.
+// checkFollower requires that a follower skips no entry, and repeats only entries whose position may be uncommitted.
 func (a *streamAudit) checkFollower(s *sealanev1.Subscription) {
 	highest := map[string]int{}
 	for _, c := range a.Handled {

@@ -41,7 +41,7 @@ func Prepare(names ...string) {
 	}
 }
 
-// PrepareForCheck is Prepare for programs that make test does without. There the tests that need them are skipped.
+// PrepareForCheck is Prepare for programs that are needed only from make check on. Under make test it builds nothing.
 func PrepareForCheck(names ...string) {
 	if testscale.InCheck() {
 		Prepare(names...)

@@ -11,8 +11,8 @@ import (
 	"github.com/sealane/sealane/internal/testscale"
 )
 
-// Find returns the path of a program. Without it the test is skipped, or fails if CI is true. make test needs
-// Go alone, so there the test is skipped whatever is installed.
+// Find returns the path of a program. If the program is missing, the test is skipped, or fails if CI is true. Under
+// make test, which must need nothing but Go, the test is always skipped.
 func Find(t testing.TB, name string) string {
 	t.Helper()
 	testscale.Check(t)

@@ -30,7 +30,7 @@ http {
 	%[2]s
 }`
 
-// StartNginx starts nginx with some blocks in its http block. The address is the last on which they listen.
+// StartNginx starts nginx with blocks inside its http block, and waits for address, the last one that they listen on.
 func StartNginx(t testing.TB, address, blocks string) {
 	t.Helper()
 	dir := t.TempDir()

@@ -30,7 +30,7 @@ var archiving = []fault{
 	{"comparison", (*nemesis).compare}, {"comparison", (*nemesis).compare},
 }
 
-// changing gets a new version all the time, so that a round which cuts the control group too early lacks one.
+// changing is a destination that keeps getting new versions. A round that reads the control group too early lacks one.
 const changing = "good-changing"
 
 // archiveRun is the part of a run that concerns the log archive.
@@ -38,7 +38,7 @@ type archiveRun struct {
 	*testnode.Location
 
 	mu sync.Mutex
-	// notBefore has a time before which each round was not in the location, by the round's name.
+	// notBefore holds, by round name, a time at which the round was not yet in the location.
 	notBefore map[string]time.Time
 	rounds    []string // in the order of their appearance
 }
@@ -137,7 +137,7 @@ func (n *nemesis) crashWriter() {
 	n.cluster.start(id)
 }
 
-// isolateWriter makes a second writer, because the first still reaches the location.
+// isolateWriter cuts the archive's writer off from the other nodes. It still reaches the location, so two nodes write.
 func (n *nemesis) isolateWriter() {
 	writer, all := []string{n.writer()}, n.cluster.all()
 	n.between(writer, all, n.t.Network.Hold)
@@ -145,7 +145,7 @@ func (n *nemesis) isolateWriter() {
 	n.between(writer, all, n.t.Network.Release)
 }
 
-// distantNode stretches the steps of a cut, while the other nodes go on quickly.
+// distantNode slows one node's links, so that a round takes long to collect while the other nodes keep writing.
 func (n *nemesis) distantNode() {
 	all, writer := n.cluster.all(), n.writer()
 	distant := []string{n.dice.pick(slices.DeleteFunc(slices.Clone(all), func(id string) bool { return id == writer }))}
@@ -155,7 +155,7 @@ func (n *nemesis) distantNode() {
 	n.between(distant, all, func(a, b string) { n.t.Network.Slow(a, b, 0, 0) })
 }
 
-// eraseUrgently has the nodes cut their logs, in a stream of its own.
+// eraseUrgently erases an entry of a separate stream with the urgent option, which makes the nodes truncate their logs.
 func (n *nemesis) eraseUrgently() {
 	ctx, cancel := context.WithTimeout(context.Background(), callWait)
 	defer cancel()
@@ -196,9 +196,9 @@ func (n *nemesis) compare() {
 	n.operateWithin(testapi.Request(n.name("digests"), `"verify_digests": {}`), 5*time.Second)
 }
 
-// auditArchive destroys nothing, but restores as if the cluster had been lost at several moments.
+// auditArchive restores several points of the log archive and audits each one. The running cluster is not affected.
 func (r *Run) auditArchive() {
-	time.Sleep(6 * time.Second) // a round takes the last comparison
+	time.Sleep(6 * time.Second) // lets the archive reach the last comparison of digests
 	r.awaitArchive(func(p *sealanev1.RecoveryPoint) bool { return p.GetContinuous() && p.GetAge().AsDuration() == 0 })
 	all, err := backup.List(context.Background(), r.archive.Path)
 	r.t.Must(err)
@@ -218,7 +218,7 @@ func (r *Run) auditArchive() {
 		record.Read = nil
 		r.auditRestored("the newest point", record, node)
 	})
-	// Of several bases, the newest may be later than the last comparison.
+	// With frequent backups, the newest base may be later than the last comparison, so no digests are required then.
 	if groups := uint64(r.shards) + 1; r.plan.backupEvery > time.Hour && (restored.Replayed == nil || restored.Replayed.Compared < groups) {
 		r.problem("the newest point has passed too few digests for %d groups: %+v", groups, restored.Replayed)
 	}
@@ -229,7 +229,7 @@ func (r *Run) auditArchive() {
 		}
 		r.withRestored(backup.Goal{Round: round}, func(restored *backup.Restored, node testapi.Services) {
 			until := restored.Began
-			if r.plan.clocks { // a round begins after the one before was stored, whatever the clocks say
+			if r.plan.clocks { // clocks may be wrong, so use a true time from before the previous round was stored
 				until = r.archive.notBefore[r.archive.rounds[max(i-1, 0)]]
 			}
 			if len(restored.Replayed.PartialShards) > 0 {

@@ -9,7 +9,7 @@ import (
 // site is the network and the disks of a run while there is no fault.
 type site struct{ roundTrip, sync time.Duration }
 
-// sites are chosen by the seed. There are five, so that each meets every number of nodes.
+// sites are chosen by the seed. There are five, so that over the seeds each is combined with every cluster size.
 var sites = []site{
 	{},
 	{roundTrip: 2 * time.Millisecond, sync: 2 * time.Millisecond},

@@ -13,7 +13,7 @@ import (
 // journal is what the clients of a run were told.
 type journal struct {
 	mu sync.Mutex
-	// Several submits of a key are one entry, from the beginning of the first to the end of the last.
+	// byKey has one entry for all submits of a key, from the beginning of the first to the end of the last.
 	byKey    map[string]*audit.Submitted
 	accepted []*audit.Submitted // in order, without the registers
 	changes  []audit.Change
@@ -22,7 +22,7 @@ type journal struct {
 
 func newJournal() *journal { return &journal{byKey: map[string]*audit.Submitted{}} }
 
-// begin notes that a key is about to be submitted, again perhaps. The key is also the payload.
+// begin records that a key is about to be submitted, possibly not for the first time. The key is also the payload.
 func (j *journal) begin(s audit.Submitted) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

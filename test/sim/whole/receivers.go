@@ -71,7 +71,7 @@ func (r *request) name() string {
 	return fmt.Sprintf("%s-%d attempt %d", r.message, r.generation, r.attempt)
 }
 
-// statuses are the answers of the reactions that have one.
+// statuses maps each reaction that sends a response to its HTTP status.
 var statuses = map[reaction]int{takes: 200, lies: 500, retryable: 500, throttles: 503, refuses: 400}
 
 func (r *request) forAudit() audit.Request {
