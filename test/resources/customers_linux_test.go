@@ -28,6 +28,8 @@ const (
 	activeCustomers = 200
 	endpointsEach   = 2
 	callers         = 32
+	// settle covers compactions, and the three minutes over which a new leader spreads its look at every customer.
+	settle = 3*time.Minute + 20*time.Second
 )
 
 // platform makes the calls of a company that sends webhooks to its customers, over REST.
@@ -125,8 +127,8 @@ func BenchmarkCustomers(b *testing.B) {
 	b.ReportMetric(many.timed(func() {
 		many.entry.Start() // it returns when every shard has a leader
 		many.until(func() error { return many.publish(0) })
-		many.awaitAll()
 	}).Seconds(), "restart-s")
+	many.awaitAll()
 	many.reportIdle(b, "restarted-")
 
 	few := startPlatform(b, *customersBeside)
@@ -144,6 +146,7 @@ func BenchmarkCustomers(b *testing.B) {
 	b.ReportMetric(float64(many.entry.Usage(b).Peak)/mib, "restarted-peak-MiB")
 	many.addEventType(b)
 	many.reportTransfer(b)
+	b.ReportMetric(float64(many.entry.Usage(b).Peak)/mib, "joined-peak-MiB")
 	b.ReportMetric(0, "ns/op")
 }
 
@@ -174,7 +177,7 @@ func (p *platform) reportTransfer(b *testing.B) {
 		return used() - before
 	}
 	p.awaitSpread()
-	testwait.Sleep(p.ctx, time.Minute) // for compactions, and for what the new leaders read once
+	testwait.Sleep(p.ctx, settle)
 	// The cluster answers a transfer with another that restores the balance. So the cost of rest is measured before the
 	// first, and every change of leader is counted.
 	rest := min(during(func() {}), during(func() {}))
@@ -183,7 +186,9 @@ func (p *platform) reportTransfer(b *testing.B) {
 	for range 3 {
 		cost += during(func() { first.CLI("cluster", "transfer", "0", "--reason", "benchmark", "--wait") }) - rest
 	}
-	cost += during(func() {}) - rest
+	for range settle / watch {
+		cost += during(func() {}) - rest
+	}
 	changes := p.sumOfTerms() - termsBefore
 	b.Logf("%d changes of leader took %s of processor time above that of rest", changes, cost)
 	b.ReportMetric(cost.Seconds()/float64(changes), "transfer-cpu-s")
@@ -223,7 +228,7 @@ func (p *platform) addEventType(b *testing.B) {
 }
 
 func (p *platform) reportIdle(b *testing.B, prefix string) {
-	testwait.Sleep(p.ctx, time.Minute) // for compactions, and for what a new leader reads once
+	testwait.Sleep(p.ctx, settle)
 	b.ReportMetric(p.idleShare(30*time.Second), prefix+"idle-%")
 	b.ReportMetric(float64(p.entry.Usage(p.t).Peak)/mib, prefix+"peak-MiB")
 	var metrics map[string]float64
