@@ -20,7 +20,7 @@ const preflightHelp = `Shows what would happen if the action were taken now: whe
 whether the receiver could get the message twice. It runs the same checks as the action itself, and
 changes nothing.
 
-Actions: cancel, reschedule, replay, resolve-published, resolve-not-published, resolve-retry,
+Actions: cancel, reschedule, replay, resolve-delivered, resolve-not-delivered, resolve-retry,
 resolve-dead-letter, purge.`
 
 func messagePreflight(a *cli.App) *cobra.Command {
@@ -35,12 +35,13 @@ func messagePreflight(a *cli.App) *cobra.Command {
 			if req.Consistency, err = r.Level(); err != nil {
 				return err
 			}
-			words := "cancel, reschedule, replay, resolve-published, resolve-not-published, resolve-retry, " +
+			words := "cancel, reschedule, replay, resolve-delivered, resolve-not-delivered, resolve-retry, " +
 				"resolve-dead-letter or purge"
 			if action == "" {
 				return cli.Usagef("action is missing: %s", words)
 			}
-			req.Action, err = cli.EnumFlag[sealanev1.IntendedAction_Value]("action", action, words)
+			apiAction := strings.Replace(action, "-delivered", "-published", 1)
+			req.Action, err = cli.EnumFlag[sealanev1.IntendedAction_Value]("action", apiAction, words)
 			if err != nil {
 				return err
 			}
@@ -74,7 +75,7 @@ var questions = map[sealanev1.PreflightQuestion_Value]string{
 }
 
 func printPreflight(a *cli.App, w io.Writer, req *sealanev1.PreflightRequest, p *sealanev1.PreflightResponse) {
-	action := strings.ReplaceAll(req.GetAction().String(), "_", "-")
+	action := strings.NewReplacer("_", "-", "published", "delivered").Replace(req.GetAction().String())
 	verdict := "would be done"
 	switch {
 	case !p.GetAllowed():

@@ -132,7 +132,7 @@ func targetName(t *sealanev1.OperationTarget) string {
 }
 
 // targetTable lists an operation's targets.
-func targetTable(targets []*sealanev1.OperationTarget) *cli.Table {
+func targetTable(targets []*sealanev1.OperationTarget, verbose cli.Verbosity) *cli.Table {
 	t := &cli.Table{}
 	t.Add("TARGET", "STATE", "POSITION", "MATCHED", "APPLIED", "SKIPPED", "FAILED", "NOTE")
 	for _, x := range targets {
@@ -144,6 +144,9 @@ func targetTable(targets []*sealanev1.OperationTarget) *cli.Table {
 		t.Add(targetName(x), x.GetState().String(), cmp.Or(x.GetPosition(), "-"), cli.Number(p.GetMatched()),
 			cli.Number(p.GetApplied()), cli.Number(p.GetSkipped()),
 			cli.Number(p.GetFailed()), cmp.Or(cli.Printable(note), "-"))
+	}
+	if !verbose {
+		t.Omit("POSITION")
 	}
 	return t
 }

@@ -312,7 +312,7 @@ func finish(a *cli.App, op *sealanev1.Operation) error {
 			fmt.Fprintln(a.Out, cli.Printable(op.GetTargets()[0].GetNote()))
 		}
 	} else if len(op.GetTargets()) > 1 || op.GetProgress().GetFailed() > 0 || op.GetRepairReplicas() != nil {
-		targetTable(op.GetTargets()).Print(a.Out)
+		targetTable(op.GetTargets(), a.Verbose).Print(a.Out)
 	}
 	return failed
 }

@@ -93,20 +93,20 @@ func operationGet(a *cli.App) *cobra.Command {
 				if a.JSON() {
 					return a.PrintJSON(resp.GetOperation())
 				}
-				printOperation(a.Out, resp.GetOperation())
+				printOperation(a.Out, resp.GetOperation(), a.Verbose)
 				return nil
 			})
 		},
 	}
 }
 
-func printOperation(w io.Writer, o *sealanev1.Operation) {
+func printOperation(w io.Writer, o *sealanev1.Operation, verbose cli.Verbosity) {
 	line := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
 	line("%s: %s", describeOperation(o), o.GetState())
 	line("  operation  %s", o.GetOperationId())
 	line("  reason     %s", cli.Printable(o.GetReason()))
-	line("  by         %s, registered %s at %s", cmp.Or(cli.Printable(o.GetActor()), "-"),
-		cli.Time(o.GetRegisteredAt()), cmp.Or(o.GetRegisteredPosition(), "-"))
+	line("  by         %s, registered %s%s", cmp.Or(cli.Printable(o.GetActor()), "-"),
+		cli.Time(o.GetRegisteredAt()), verbose.Detail(" at %s", o.GetRegisteredPosition()))
 	if text := progressText(o); text != "" {
 		line("  progress   %s, in this state since %s", text, cli.Time(o.GetUpdatedAt()))
 	}
@@ -120,7 +120,7 @@ func printOperation(w io.Writer, o *sealanev1.Operation) {
 		line("  why        %s", cli.Printable(e.GetMessage()))
 	}
 	if len(o.GetTargets()) > 0 {
-		targetTable(o.GetTargets()).Print(w)
+		targetTable(o.GetTargets(), verbose).Print(w)
 	}
 	if o.GetVerifyDigests() != nil || o.GetRepairReplicas() != nil {
 		if t, _, _ := digestTable(o.GetTargets()); t.Len() > 1 {
