@@ -148,6 +148,6 @@ func TestStreamDeletionsSayWhatTheyDo(t *testing.T) {
 	s.prints(t, "", "subscription apply push --stream orders --destination d", "push")
 	s.prints(t, "x", "stream publish orders", "0-1")
 	testwait.Until(t, "the entry is relayed", func() bool { return strings.Contains(s.run(t, "message list"), "msg_") })
-	s.prints(t, "", "stream erase orders 0-1 --dry-run --reason test", "would be 1 ERASED")
+	s.prints(t, "", "stream erase orders 0-1 --dry-run --reason test", "1: erasing its entry cancels it")
 	s.prints(t, "", "stream delete orders --force --reason test", "warning: destination d stays", "COMPLETED")
 }

@@ -93,7 +93,7 @@ var reasons = map[string]string{
 	"RESCHEDULED":          "it was rescheduled",
 	"REPLAYED":             "it was replayed",
 	"DISCARDED":            "it failed in a consumer group that keeps no dead letters",
-	"ERASED":               "its entry was erased",
+	"ERASED":               "erasing its entry cancels it",
 	"HOLD_POLICY":          "the destination does not repeat an attempt that may have arrived",
 	"RETRIES_USED":         "the permitted repetitions were used up",
 	"DEDUP_WINDOW_CLOSED":  "the receiver would no longer recognize a repetition",

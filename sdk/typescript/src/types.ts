@@ -4544,7 +4544,7 @@ export interface RetryPolicy {
   initial_backoff?: string;
   /** Randomness of the delay. Unset: full; with a schedule: none. */
   jitter?: Jitter;
-  /** How long until the generation is EXPIRED, counted from acceptance or deliver_at, whichever is later. More than 0 s, up to 366 days. Absent: 72 h. */
+  /** How long until a message is EXPIRED, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. More than 0 s, up to 366 days. Absent: 3 days. */
   lifetime?: string;
   /** Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 8. */
   max_attempts?: number;
@@ -4564,7 +4564,7 @@ export interface RetryPolicyOutput {
   initial_backoff?: string;
   /** Randomness of the delay. Unset: full; with a schedule: none. */
   jitter: Jitter;
-  /** How long until the generation is EXPIRED, counted from acceptance or deliver_at, whichever is later. More than 0 s, up to 366 days. Absent: 72 h. */
+  /** How long until a message is EXPIRED, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. More than 0 s, up to 366 days. Absent: 3 days. */
   lifetime?: string;
   /** Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 8. */
   max_attempts: number;
@@ -5183,7 +5183,7 @@ export interface Subscription {
   lane?: string;
   /** stream: how long a consumer holds a message, default 30s. event_store: how long an owner may be silent, default 10s. From 100ms to 12h. */
   lease?: string;
-  /** stream: a message expires this long after it could first be leased. Default: never. */
+  /** stream: a message expires this long after its entry was published, even while it is unread. Default: never. */
   lifetime?: string;
   /** stream: maximum messages leased at once, split evenly over the partitions, up to 10,000. Default: 1,000. */
   max_in_flight?: number;
@@ -5317,7 +5317,7 @@ export interface SubscriptionOutput {
   lane: string;
   /** stream: how long a consumer holds a message, default 30s. event_store: how long an owner may be silent, default 10s. From 100ms to 12h. */
   lease?: string;
-  /** stream: a message expires this long after it could first be leased. Default: never. */
+  /** stream: a message expires this long after its entry was published, even while it is unread. Default: never. */
   lifetime?: string;
   /** stream: maximum messages leased at once, split evenly over the partitions, up to 10,000. Default: 1,000. */
   max_in_flight?: number;

@@ -73,7 +73,7 @@ type Subscription struct {
 	OnUncertain OnUncertain_Value `protobuf:"varint,19,opt,name=on_uncertain,json=onUncertain,proto3,enum=sealane.v1.OnUncertain_Value" json:"on_uncertain,omitempty"`
 	// stream: what happens when the retries are exhausted and a lease had expired. Default: dead_letter.
 	WhenExhausted WhenExhausted_Value `protobuf:"varint,20,opt,name=when_exhausted,json=whenExhausted,proto3,enum=sealane.v1.WhenExhausted_Value" json:"when_exhausted,omitempty"`
-	// stream: a message expires this long after it could first be leased. Default: never.
+	// stream: a message expires this long after its entry was published, even while it is unread. Default: never.
 	Lifetime *durationpb.Duration `protobuf:"bytes,21,opt,name=lifetime,proto3" json:"lifetime,omitempty"`
 	// stream: stops leasing, apart from trials, when different messages fail with no ack between. Its defaults for a
 	// group are failure_threshold 10, max_open_for 1 min and half_open_successes 1; trial_timeout has no effect. Default:

@@ -13,7 +13,7 @@ import (
 func TestByItself(t *testing.T) {
 	soon := timestamppb.New(time.Unix(0, 0))
 	for want, p := range map[string]*sealanev1.ProbeReport{
-		"nothing": nil, "being asked now": {}, "asked 1970-01-01T00:00:00.000Z": {NextAt: soon},
+		"waits for you": nil, "being asked now": {}, "asked 1970-01-01T00:00:00.000Z": {NextAt: soon},
 		"asked again 1970-01-01T00:00:00.000Z": {AskedAt: soon, NextAt: soon},
 	} {
 		if got := automaticNextStep(&sealanev1.UncertainAttempt{LastProbe: p}); got != want {

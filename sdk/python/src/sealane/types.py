@@ -4531,7 +4531,7 @@ class RetryPolicy(TypedDict):
     jitter: NotRequired['Jitter']
     """Randomness of the delay. Unset: full; with a schedule: none."""
     lifetime: NotRequired[str]
-    """How long until the generation is EXPIRED, counted from acceptance or deliver_at, whichever is later. More than 0 s, up to 366 days. Absent: 72 h."""
+    """How long until a message is EXPIRED, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. More than 0 s, up to 366 days. Absent: 3 days."""
     max_attempts: NotRequired[int]
     """Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 8."""
     max_backoff: NotRequired[str]
@@ -4551,7 +4551,7 @@ class RetryPolicyOutput(TypedDict):
     jitter: 'Jitter'
     """Randomness of the delay. Unset: full; with a schedule: none."""
     lifetime: NotRequired[str]
-    """How long until the generation is EXPIRED, counted from acceptance or deliver_at, whichever is later. More than 0 s, up to 366 days. Absent: 72 h."""
+    """How long until a message is EXPIRED, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. More than 0 s, up to 366 days. Absent: 3 days."""
     max_attempts: int
     """Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 8."""
     max_backoff: NotRequired[str]
@@ -5168,7 +5168,7 @@ class Subscription(TypedDict):
     lease: NotRequired[str]
     """stream: how long a consumer holds a message, default 30s. event_store: how long an owner may be silent, default 10s. From 100ms to 12h."""
     lifetime: NotRequired[str]
-    """stream: a message expires this long after it could first be leased. Default: never."""
+    """stream: a message expires this long after its entry was published, even while it is unread. Default: never."""
     max_in_flight: NotRequired[int]
     """stream: maximum messages leased at once, split evenly over the partitions, up to 10,000. Default: 1,000."""
     max_pending: NotRequired[int | str]
@@ -5302,7 +5302,7 @@ class SubscriptionOutput(TypedDict):
     lease: NotRequired[str]
     """stream: how long a consumer holds a message, default 30s. event_store: how long an owner may be silent, default 10s. From 100ms to 12h."""
     lifetime: NotRequired[str]
-    """stream: a message expires this long after it could first be leased. Default: never."""
+    """stream: a message expires this long after its entry was published, even while it is unread. Default: never."""
     max_in_flight: NotRequired[int]
     """stream: maximum messages leased at once, split evenly over the partitions, up to 10,000. Default: 1,000."""
     max_pending: NotRequired[str]
