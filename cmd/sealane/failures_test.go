@@ -62,9 +62,24 @@ func TestCommonFailuresAreExplained(t *testing.T) {
 			s.says(t, fmt.Sprint("message watch --for 3s msg_", len(s.ids)), "UNCERTAIN", "until an operator", "--verdict delivered")
 		}
 	}
-	s.says(t, "trace k --destination choosy", "invoice.paid", "left out by the filter: user.*")
+	s.says(t, "trace k --destination choosy", "invoice.paid", "left out by the filter, which was user.*", "subscription seek choosy")
 	s.says(t, "overview", "refusing  failing", "answered 401", "down  failing", "refused the connection", "paused  paused")
 	s.says(t, "destination status", "failing", "paused")
 	s.says(t, "message list", "the receiver answered 401", "the receiver did not answer in time")
 	s.says(t, "uncertain list", "waits for you")
+
+	s.says(t, "namespace create acme --stream events --reason test", "created")
+	s.stdin = s.real("{name: hook, http: {url: http://SINK/ok}}")
+	s.says(t, "destination apply -f - --namespace acme", "applied")
+	s.says(t, "namespace pause acme --reason test --wait", "COMPLETED")
+	s.says(t, "message submit hook --payload x --namespace acme", "accepted")
+	get := fmt.Sprint("message get --namespace acme msg_", len(s.ids))
+	s.says(t, get, "`sealane namespace resume acme`")
+	if out := s.run(t, get); strings.Contains(out, "lane resume") {
+		t.Errorf("the pause of a namespace is to be ended for a lane:\n%s", out)
+	}
+	s.says(t, "overview --namespace acme", "PAUSED: an operator has paused the whole namespace")
+	s.says(t, "overview --all-namespaces", "PAUSED: an operator has paused these namespaces: acme")
+	s.says(t, "cluster pause --reason test --wait", "COMPLETED")
+	s.says(t, "overview", "PAUSED", "`sealane cluster resume`")
 }

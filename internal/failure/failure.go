@@ -27,7 +27,7 @@ var classes = map[string]struct{ text, advice string }{
 	"ADDRESS_NOT_PERMITTED": {"the receiver has a private address", "use a public one, or permit it in an egress rule"},
 	"CONNECTIONS_EXHAUSTED": {"the node had no connection to spare", "raise the node's limit of open files"},
 
-	"TLS":                    {"the TLS handshake failed", "check the receiver's certificate and TLS version"},
+	"TLS":                    {"the TLS handshake failed", "check that the port has TLS, and its certificate"},
 	"TLS_CLIENT_CERTIFICATE": {"the receiver did not accept the client certificate", "check the destination's tls"},
 	"TLS_IDENTITY_CHANGED":   {"the receiver's key is not the pinned one", "check the destination's tls.pin"},
 	"TLS_RENEGOTIATION":      {"the receiver asked for TLS renegotiation", "turn that off at the receiver"},
@@ -37,7 +37,7 @@ var classes = map[string]struct{ text, advice string }{
 	"RESOURCE_UNUSABLE":      {"the topic or stream is missing or unsuitable", "create or correct it at the receiver"},
 	"MESSAGE_TOO_LARGE":      {"the message is too large for the receiver", "raise the receiver's limit"},
 
-	"TIMEOUT":                       {"the receiver did not answer in time", "speed it up, or raise the timeout"},
+	"TIMEOUT":                       {"the receiver did not answer in time", "speed it up, or raise the timeout of the destination"},
 	"CONNECTION_LOST":               {"the connection was lost before an answer came", checkLog},
 	"CONNECTION_CLOSED_BEFORE_SEND": {"the receiver closed the connection before the request was sent", ""},
 	"RESPONSE_GARBLED":              {"the answer was not valid HTTP", checkAddress},

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -87,7 +88,7 @@ func VerifyWith(ctx context.Context, location string, o VerifyOptions) (m *Manif
 func verifyFile(ctx context.Context, fs vfs.FS, path string, s *State) []string {
 	problems, err := verifyState(ctx, fs, path, s)
 	if err != nil {
-		problems = append(problems, err.Error())
+		problems = append(problems, strings.TrimPrefix(err.Error(), path+": ")) // a Problem names its file
 	}
 	return problems
 }

@@ -26,6 +26,7 @@ func TestMenuByKeyboard(t *testing.T) {
 	u.click(n.receiver.URL + "/billing")
 	u.click("More")
 	u.hasFocusOn("Recover")
+	u.until(`getComputedStyle(document.activeElement, "::after").content.includes("After an outage")`)
 	u.checkPortal("menu")
 	u.press(kb.Escape)
 	u.hasFocusOn("More")

@@ -43,7 +43,8 @@ func (u *tab) seesSoon(texts ...string) {
 // unreachable is a ticket about a receiver to which no connection can be made.
 type unreachable struct {
 	name, url     string
-	class, detail string // what support reads
+	class, detail string // of the error
+	support       string // what support reads
 	words         string // what the customer reads
 }
 
@@ -52,11 +53,12 @@ func TestWeNeverGotItForARefusedConnection(t *testing.T) {
 	down := httptest.NewServer(nil)
 	down.Close()
 	answerUnreachable(n, unreachable{
-		name:   "refused",
-		url:    down.URL,
-		class:  "DIAL_REFUSED",
-		detail: "connection refused",
-		words:  "Your server refused the connection",
+		name:    "refused",
+		url:     down.URL,
+		class:   "DIAL_REFUSED",
+		detail:  "connection refused",
+		support: "receiver refused the connection",
+		words:   "Your server refused the connection",
 	})
 }
 
@@ -67,12 +69,31 @@ func TestWeNeverGotItForAWrongCertificate(t *testing.T) {
 	untrusted.StartTLS()
 	defer untrusted.Close()
 	answerUnreachable(n, unreachable{
-		name:   "certificate",
-		url:    untrusted.URL,
-		class:  "TLS",
-		detail: "unknown authority",
-		words:  "check your server's certificate",
+		name:    "certificate",
+		url:     untrusted.URL,
+		class:   "TLS",
+		detail:  "unknown authority",
+		support: "TLS handshake failed",
+		words:   "check your server's certificate",
 	})
+}
+
+func TestPortalNamesTheUsualCauseOfA401(t *testing.T) {
+	n := startNode(t, inMemory)
+	n.declareEvents()
+	n.endpoint("billing", "", `, "retry": {"schedule": ["3600s"]}`)
+	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusUnauthorized)
+	}))
+	defer refusing.Close()
+	n.update("billing", `{"http": {"url": %q}}`, refusing.URL)
+	id := n.messageOf(n.publishWithKey("invoice-1"))
+	u := n.browse(n.link("3600s").Url)
+	u.sees(refusing.URL)
+	for _, page := range []string{"endpoints/billing", "events/" + id} {
+		u.open(page)
+		u.seesSoon("Your server answered with status 401. The usual cause is a signing secret")
+	}
 }
 
 // answerUnreachable looks at a test event while it waits, and at an expired event after the endpoint is repaired.
@@ -103,10 +124,10 @@ func answerUnreachable(n *node, c unreachable) {
 	u.checkPortal(c.name + "-expired")
 
 	u = n.signIn("reader", "trace?event=invoice-1")
-	u.seesRow("billing", "Expired", c.class, c.detail)
+	u.seesRow("billing", "Expired", c.support, c.detail)
 	u.checkLayout(c.name + "-trace")
 	u.open("messages/" + expired)
-	u.sees("Could not be sent", c.class, c.detail)
+	u.sees("Could not be sent", c.support, c.detail)
 	u.checkLayout(c.name + "-message")
 	u.open("dead-letters?state=EXPIRED")
 	u.seesRow("invoice-1", c.class, c.detail)
@@ -137,7 +158,7 @@ func TestWeNeverGotItAfterAFailedResend(t *testing.T) {
 	u.checkPortal("resend-list")
 
 	u = n.signIn("reader", "trace?event=invoice-1")
-	u.seesRow("billing", "Delivered", "A resend failed", "HTTP_409")
+	u.seesRow("billing", "Delivered", "A resend failed", "answered 409")
 	u.checkLayout("resend-trace")
 	u.open("messages")
 	u.seesRow("invoice-1", "Resend of a delivered message")

@@ -51,7 +51,7 @@ func TestRepinAfterCorrectingAURL(t *testing.T) {
 		"retry": {"initial_backoff": "3600s", "max_backoff": "3600s", "jitter": "none"}}}`, n.receiver.URL)))
 	id := n.submit("hook", "", "")
 	u := n.signIn("admin", "destinations/hook")
-	u.sees("The receiver answered with status", "The next message is due")
+	u.sees("The receiver answered with status", "When the next message is due")
 	u.isNotOffered("Move to the current target")
 	u.click("Edit")
 	u.fill("URL", n.receiver.URL)
@@ -61,7 +61,7 @@ func TestRepinAfterCorrectingAURL(t *testing.T) {
 	u.click("Move to the current target")
 	u.sees("1 message would be moved")
 	u.confirm("Move", "wrong URL")
-	u.until(`user.sees("Waiting") && !user.sees("earlier target")`)
+	u.until(`user.sees("Nothing is due before") && !user.sees("earlier address")`)
 	if version := n.message(id).Generations[0].DestinationVersion; version != 2 {
 		t.Errorf("the message is pinned to version %d", version)
 	}

@@ -28,11 +28,17 @@ func TestSwitchNamespace(t *testing.T) {
 	u.click("cus_N9 / theirs")
 	u.until(`location.search === "?namespace=cus_N9" && user.sees("Recent messages", "Namespace cus_N9")`)
 
+	u.open("search?q=cus_N9-key")
+	u.sees("searched only in the namespace cus_N9")
+	u.click("Search another namespace")
+	u.click("cus_N1")
+	u.until(`location.search === "?namespace=cus_N1" && user.sees("cus_N9-key", "only in the namespace cus_N1")`)
+
 	const search = "Name begins with, or label=value"
 	matches := func(count int) {
 		u.until(fmt.Sprintf(`document.querySelectorAll("dialog tbody tr").length === %d`, count))
 	}
-	u.click("Switch namespace: cus_N9")
+	u.click("Switch namespace: cus_N1")
 	u.sees("There are more")
 	u.checkLayout("namespace-switch")
 	u.fill(search, "cus_N1")

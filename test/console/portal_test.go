@@ -41,6 +41,7 @@ func (n *node) publish(eventType string) {
 func (u *tab) secret(name string) *webhooks.Webhook {
 	u.t.Helper()
 	u.sees("shown only once")
+	u.until(`document.querySelector("dialog p a")?.href.includes("standardwebhooks")`)
 	u.checkLayout(name)
 	verifier := must(webhooks.NewWebhook(evaluate[string](u, `document.querySelector("dialog code").innerText`)))
 	u.click("Done")

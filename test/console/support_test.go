@@ -80,7 +80,7 @@ func TestWeNeverGotIt(t *testing.T) {
 	u.seesRow("busy-disabled", "Disabled", "recovered")
 	u.seesRow("later", "Created later")
 	u.seesRow("paused", "Waiting", "paused by admin")
-	u.seesRow("refusing", "Failed", "HTTP_422")
+	u.seesRow("refusing", "Failed", "answered 422")
 	u.seesRow("busy-expired", "Expired")
 	u.isNotOffered("Resume", "Recover", "Seek to this event")
 	u.checkLayout("trace")

@@ -207,7 +207,7 @@ export class Api {
 
   /** Totals, troubled lanes and recent traffic of the namespace, or the troubled lanes of all namespaces. */
   getOverview(fields: types.GetOverviewQuery = {}, options?: CallOptions): Promise<types.GetOverviewResponse> {
-    return this.transport.call({ method: "GET", path: "/v1/overview", variables: [], fields, shape: ["activity", "most_dead_letters", "step", "totals", "troubled_lanes", "troubled_lanes_capped", "unreadable_shards"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/overview", variables: [], fields, shape: ["activity", "most_dead_letters", "paused", "step", "totals", "troubled_lanes", "troubled_lanes_capped", "unreadable_shards"], idempotent: true }, options);
   }
 
   /** Removes the platform's definition with all its versions. Endpoints and namespaces keep what it gave them. */

@@ -1911,6 +1911,8 @@ export interface GetOverviewResponse {
   activity: ActivityStep[];
   /** The five destinations or groups with the most dead letters that were not replayed. */
   most_dead_letters: DestinationCount[];
+  /** In words: a pause of the whole cluster or namespace, which troubled_lanes does not show. Empty: there is none. */
+  paused: string;
   /** The length of each step. */
   step?: string;
   /** Sums over all lanes. */

@@ -93,7 +93,7 @@ func reasonsStayTrue(s *streamer, r *receiver) {
 	s.fatesAre(second, "all:SWITCHED_OFF picky:DELIVERED regional:FILTERED_OUT sleepy:DELIVERED young:DELIVERED")
 	pass(2 * time.Minute)
 	s.fatesAre(first, then)
-	s.contains("the old filter", s.traces(first)[0].Fates[1].Explanation, "was left out by the filter: user.*")
+	s.contains("the old filter", s.traces(first)[0].Fates[1].Explanation, "was left out by the filter, which was user.*")
 
 	s.operate(`"seek": {"subscription": "young", "to": "beginning"}`)
 	s.fatesAre(first, strings.Replace(then, "CREATED_LATER", "DELIVERED", 1))

@@ -234,8 +234,10 @@ type GetOverviewResponse struct {
 	Step *durationpb.Duration `protobuf:"bytes,6,opt,name=step,proto3" json:"step,omitempty"`
 	// Shards that could not be read. The numbers leave them out.
 	UnreadableShards []uint32 `protobuf:"varint,7,rep,packed,name=unreadable_shards,json=unreadableShards,proto3" json:"unreadable_shards,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// In words: a pause of the whole cluster or namespace, which troubled_lanes does not show. Empty: there is none.
+	Paused        string `protobuf:"bytes,8,opt,name=paused,proto3" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetOverviewResponse) Reset() {
@@ -315,6 +317,13 @@ func (x *GetOverviewResponse) GetUnreadableShards() []uint32 {
 		return x.UnreadableShards
 	}
 	return nil
+}
+
+func (x *GetOverviewResponse) GetPaused() string {
+	if x != nil {
+		return x.Paused
+	}
+	return ""
 }
 
 // Generations by state.
@@ -902,7 +911,7 @@ const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"\rhide_payloads\x18\a \x01(\bR\fhidePayloads\"i\n" +
 	"\x12GetOverviewRequest\x12,\n" +
 	"\x12max_troubled_lanes\x18\x01 \x01(\x05R\x10maxTroubledLanes\x12%\n" +
-	"\x0eall_namespaces\x18\x02 \x01(\bR\rallNamespaces\"\x91\x03\n" +
+	"\x0eall_namespaces\x18\x02 \x01(\bR\rallNamespaces\"\xa9\x03\n" +
 	"\x13GetOverviewResponse\x121\n" +
 	"\x06totals\x18\x01 \x01(\v2\x19.sealane.v1.MessageTotalsR\x06totals\x127\n" +
 	"\x0etroubled_lanes\x18\x02 \x03(\v2\x10.sealane.v1.LaneR\rtroubledLanes\x122\n" +
@@ -910,7 +919,8 @@ const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"\x11most_dead_letters\x18\x04 \x03(\v2\x1c.sealane.v1.DestinationCountR\x0fmostDeadLetters\x124\n" +
 	"\bactivity\x18\x05 \x03(\v2\x18.sealane.v1.ActivityStepR\bactivity\x12-\n" +
 	"\x04step\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04step\x12+\n" +
-	"\x11unreadable_shards\x18\a \x03(\rR\x10unreadableShards\"\xbf\x01\n" +
+	"\x11unreadable_shards\x18\a \x03(\rR\x10unreadableShards\x12\x16\n" +
+	"\x06paused\x18\b \x01(\tR\x06paused\"\xbf\x01\n" +
 	"\rMessageTotals\x12\x18\n" +
 	"\apending\x18\x01 \x01(\x04R\apending\x12\x1b\n" +
 	"\tin_flight\x18\x02 \x01(\x04R\binFlight\x12\x1c\n" +

@@ -17,6 +17,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/conceal"
+	"github.com/sealane/sealane/server/backup"
 )
 
 // Exit codes, the same for every command. `sealane help exit-codes` shows them.
@@ -176,6 +177,8 @@ func (a *App) Explain(err error) Failure {
 		return f
 	case errors.As(err, &usage):
 		return Failure{Message: usage.Error(), Try: a.Advice(usage.Try), ExitCode: ExitUsage}
+	case errors.Is(err, backup.ErrDamaged):
+		return Failure{Message: err.Error(), Try: "use another backup, or another copy of this one", ExitCode: ExitRefused}
 	case errors.As(err, &pending):
 		return Failure{Message: pending.Error(), Reason: "PENDING", Try: "ask again, or wait longer with --wait",
 			ExitCode: ExitPending}

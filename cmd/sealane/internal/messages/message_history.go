@@ -50,7 +50,7 @@ func (s *historyPrinter) printHistory() {
 		s.line("  waiting    %s", cli.Printable(w.GetExplanation()))
 	}
 	if m.GetPossibleDuplicate() {
-		s.line("  duplicate  possible: an attempt may have taken effect beside what is listed here")
+		s.line("  duplicate  possible: the receiver may have got it more often than the attempts show")
 	}
 	s.line("  accepted   %s, %s%s", cli.Time(m.GetAcceptedAt()),
 		cli.Bytes(m.GetPayloadSize()), cli.Prefixed(", ", cli.Printable(m.GetContentType())))
@@ -184,6 +184,10 @@ func (s *historyPrinter) safe() {
 	case sealanev1.GenerationState_IN_FLIGHT:
 		s.line("Safe: wait. A cancel comes too late, and submitting it again could deliver it twice.")
 	case sealanev1.GenerationState_UNCERTAIN:
+		if s.current().GetNextAttemptAt() != nil {
+			s.line("Safe: wait. It is sent again by itself, so the receiver may get it twice.")
+			return
+		}
 		s.line("Safe: look for %s at the receiver, then tell Sealane what you saw:", receiverKey(id, s.m))
 		for _, n := range s.unknown() {
 			s.line("      sealane uncertain resolve %s --attempt %d --verdict delivered --reason \"...\"%s", id, n,

@@ -3,6 +3,7 @@ package messages
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
@@ -20,8 +21,10 @@ func remedies(w *sealanev1.Waiting, destination, errorClass, flags string) (list
 	}
 	switch w.GetCause() {
 	case sealanev1.WaitCause_PAUSED:
-		suggest("lane resume %s --reason TEXT", destination,
-			"ends the destination's pause; a namespace and the cluster have their own resume")
+		// The explanation of a wider pause has its own command.
+		if !strings.Contains(w.GetExplanation(), "`sealane ") {
+			suggest("lane resume %s --reason TEXT", destination, "ends the pause")
+		}
 	case sealanev1.WaitCause_SWITCHED_OFF:
 		suggest("destination on %s", destination, "switches it on")
 	case sealanev1.WaitCause_DISABLED:
@@ -32,7 +35,7 @@ func remedies(w *sealanev1.Waiting, destination, errorClass, flags string) (list
 		suggest("subscription status %s", groupOf(destination), "says whether a consumer reads")
 	case sealanev1.WaitCause_RETRY, sealanev1.WaitCause_CIRCUIT:
 		if groupOf(destination) == "" {
-			suggest("recover %s --since 0s --reason TEXT", destination, "sends what waits at once, after a repair")
+			suggest("recover %s --since 0s --reason TEXT", destination, "sends only what still waits, at once: use it after a repair")
 		}
 	}
 	return list

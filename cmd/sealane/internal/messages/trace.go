@@ -130,12 +130,10 @@ func fateRemedies(e *sealanev1.EventTrace, f *sealanev1.EventFate, flags string)
 		return nil
 	case m != nil && (terminal(m.GetState()) || f.GetWaiting().GetCause() == sealanev1.WaitCause_DECISION):
 		return append(list, fmt.Sprintf("`sealane message get %s%s` says how to send it again", m.GetId(), flags))
-	case fate == sealanev1.Fate_FILTERED_OUT:
-		return append(list, fmt.Sprintf("`sealane subscription get %s%s` shows the filter", f.GetSubscription(), flags))
-	case e.GetEntryRemoved():
-	case fate == sealanev1.Fate_SWITCHED_OFF, fate == sealanev1.Fate_CREATED_LATER, fate == sealanev1.Fate_SKIPPED:
-		return append(list, fmt.Sprintf("`sealane subscription seek %s --to %s --reason TEXT%s` sends it, "+
-			"and all later events again", f.GetSubscription(), cli.Time(e.GetPublishedAt()), flags))
+	case m == nil && f.GetWaiting() == nil && fate != sealanev1.Fate_NOT_KNOWN && !e.GetEntryRemoved():
+		return append(list, fmt.Sprintf("`sealane subscription seek %s --to %s --dry-run%s` counts this event and all "+
+			"later ones; without --dry-run it sends those that match the present filter, delivered or not",
+			f.GetSubscription(), cli.Time(e.GetPublishedAt()), flags))
 	}
 	return list
 }
@@ -153,5 +151,5 @@ func untilText(w *sealanev1.Waiting) string {
 	if w.GetUntil() == nil {
 		return ""
 	}
-	return " Until " + cli.Time(w.GetUntil()) + "."
+	return " It waits until " + cli.Time(w.GetUntil()) + "."
 }

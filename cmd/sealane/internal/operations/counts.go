@@ -178,8 +178,12 @@ func printLeftBySweep(a *cli.App, op *sealanev1.Operation) {
 // printDetails prints the labelled lines below an operation's counts.
 func printDetails(a *cli.App, op *sealanev1.Operation) {
 	w, p := a.Out, op.GetProgress()
+	label := "of them"
+	if op.GetReplay() != nil {
+		label = "earlier" // these are the reasons from before the replay
+	}
 	for i, c := range counts(op, (*sealanev1.OperationTarget).GetMatchedReasons) {
-		fmt.Fprintf(w, "  %-8s %d: %s\n", cli.FirstLabel(i, "of them"), c.GetCount(),
+		fmt.Fprintf(w, "  %-8s %d: %s\n", cli.FirstLabel(i, label), c.GetCount(),
 			cmp.Or(failure.Reason(c.GetReason()), c.GetReason()))
 	}
 	for i, c := range counts(op, (*sealanev1.OperationTarget).GetRefusals) {

@@ -50,8 +50,11 @@ func printOverview(a *cli.App, o *sealanev1.GetOverviewResponse) {
 		fmt.Fprintf(a.Out, "pending %d (%d in flight, %d uncertain), delivered %d, dead letters %d, expired %d\n",
 			n.GetPending(), n.GetInFlight(), n.GetUncertain(), n.GetDelivered(), n.GetDeadLetters(), n.GetExpired())
 	}
+	if why := o.GetPaused(); why != "" {
+		fmt.Fprintln(a.Out, "PAUSED:", cli.Printable(why))
+	}
 	t := &cli.Table{}
-	t.Add("NAMESPACE", "DESTINATION", "SLOT", "STATE", "PENDING", "OLDEST DUE", "WHY")
+	t.Add("NAMESPACE", "DESTINATION", "SLOT", "STATE", "PENDING", "DUE", "WHY")
 	lanes := o.GetTroubledLanes()
 	for _, l := range lanes {
 		why := l.GetHoldExplanation()
@@ -62,7 +65,7 @@ func printOverview(a *cli.App, o *sealanev1.GetOverviewResponse) {
 			cli.Number(l.GetPending()), cli.Time(l.GetOldestDueAt()), why)
 	}
 	omitOnlySlot(a, t, lanes)
-	a.PrintRows(t, len(lanes), "no destination is paused, blocked or failing", "")
+	a.PrintRows(t, len(lanes), "no destination has trouble of its own", "")
 	if o.GetTroubledLanesCapped() {
 		fmt.Fprintln(a.Err, "more destinations may be in trouble than these")
 	}

@@ -1891,6 +1891,8 @@ class GetOverviewResponse(TypedDict):
     """Up to the last 15 minutes, oldest first; the last step is still filling. Replicas keep this in memory, so it is shorter after a restart, and empty if a shard's cannot be read."""
     most_dead_letters: 'list[DestinationCount]'
     """The five destinations or groups with the most dead letters that were not replayed."""
+    paused: str
+    """In words: a pause of the whole cluster or namespace, which troubled_lanes does not show. Empty: there is none."""
     step: NotRequired[str]
     """The length of each step."""
     totals: NotRequired['MessageTotals']

@@ -104,7 +104,7 @@ func HoldText(l *sealanev1.Lane, clock policy.Time) string {
 		if at := l.OldestDueAt; at != nil {
 			return "nothing is due before " + at.AsTime().UTC().Format(time.RFC3339) + in(at.AsTime(), clock)
 		}
-		return "nothing waits"
+		return "nothing is due"
 	case sealanev1.SendHold_CIRCUIT_OPEN, sealanev1.SendHold_TRIAL:
 		return circuitText(l, clock)
 	case sealanev1.SendHold_BLOCKED, sealanev1.SendHold_CONNECTING:
@@ -219,7 +219,7 @@ func circuitText(l *sealanev1.Lane, clock policy.Time) string {
 		switch {
 		case t.OldestDueAt == nil && t.InFlight == 0 && len(l.Targets) > 1: // skip a target with no work
 		case c.Phase == sealanev1.CircuitPhase_OPEN && t.Blocked != nil && in(c.OpenUntil.AsTime(), clock) == "":
-			return fmt.Sprintf("%s; nothing is sent to %s while its checks fail", failure.Text(t.Blocked.Class),
+			return fmt.Sprintf("%s; nothing is sent to %s until it can be reached", failure.Text(t.Blocked.Class),
 				t.Description)
 		case c.Phase == sealanev1.CircuitPhase_OPEN && c.OpenUntil != nil:
 			return fmt.Sprintf("%s; %s is not tried again before %s%s",

@@ -26,8 +26,8 @@ func retryPace(d *catalog.Destination) string {
 			"its schedule says, and a last time before it expires after %s.", lifetime))
 	}
 	if r.Preset != policy.PresetNone && r.MaxAttempts == policy.StandardRetry().MaxAttempts {
-		text = append(text, "A waiting delivery is tried once more when the receiver works again, and a refused one "+
-			"for each delivery that queues behind its ordering key.")
+		text = append(text, "A waiting delivery is tried once more when the receiver works again. A refused one is "+
+			"also tried when a new one must wait for it.")
 	}
 	switch u := &d.Uncertainty; {
 	case u.OnUncertain != policy.UncertainRetry:

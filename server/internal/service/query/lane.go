@@ -109,7 +109,7 @@ func LaneOf(ctx context.Context, v *read.View, l *shard.LaneRecord) (*sealanev1.
 	}
 	if v.Paused() {
 		out.Hold = sealanev1.SendHold_PAUSED
-		out.HoldExplanation = "the whole cluster is paused since it was restored from a backup, until it is resumed"
+		out.HoldExplanation = pausedByRestore
 	}
 	return out, nil
 }

@@ -59,7 +59,7 @@ func failureText(e *sealanev1.LaneError, attemptClass string) string {
 	case e != nil:
 		return " It was not sent, because " + failure.Text(e.GetErrorClass()) + "."
 	case attemptClass != "":
-		return " In the last attempt, " + failure.Text(attemptClass) + "."
+		return " In its last finished attempt, " + failure.Text(attemptClass) + "."
 	}
 	return ""
 }

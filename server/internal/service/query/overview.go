@@ -8,10 +8,12 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/base/wait"
+	"github.com/sealane/sealane/server/internal/base/wording"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/replica/activity"
 	"github.com/sealane/sealane/server/internal/replica/group"
@@ -67,6 +69,9 @@ func (s *Service) GetOverview(
 		return nil, apierr.Response(err)
 	}
 	out := &sealanev1.GetOverviewResponse{}
+	if out.Paused, err = s.whyPaused(auth.NamespaceOf(ctx), m.GetAllNamespaces()); err != nil {
+		return nil, apierr.Response(err)
+	}
 	var views []*read.View
 	for i, v := range opened {
 		if v == nil {
@@ -79,6 +84,29 @@ func (s *Service) GetOverview(
 		return nil, apierr.Response(err)
 	}
 	return out, nil
+}
+
+const pausedByRestore = "the whole cluster is paused since it was restored from a backup, " +
+	"until `sealane cluster resume`"
+
+// whyPaused names a pause of the cluster or of namespaces. Such a pause does not make their lanes troubled.
+func (s *Service) whyPaused(namespace string, all bool) (string, error) {
+	if s.groups.Paused.Load() {
+		return pausedByRestore, nil
+	}
+	if why := s.groups.WhyStopped(namespace); why != "" || !all {
+		return why, nil
+	}
+	var paused []string
+	err := catalog.EachPause(s.groups.ControlState(), func(p *catalog.Pause) {
+		if !p.By.IsZero() {
+			paused = append(paused, p.Namespace)
+		}
+	})
+	if len(paused) == 0 {
+		return "", err
+	}
+	return "an operator has paused these namespaces: " + wording.List(paused, 10), err
 }
 
 func fillOverview(ctx context.Context, out *sealanev1.GetOverviewResponse, views []*read.View, limit int) (err error) {

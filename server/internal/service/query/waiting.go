@@ -92,7 +92,8 @@ func waitForAttempt(g *shard.Generation) *sealanev1.Waiting {
 	case g.OpenInFlight > 0 && g.Consumer() != "":
 		return waits(sealanev1.WaitCause_ANSWER, g.Newest.Deadline, "Consumer %q is handling it.", g.Consumer())
 	case g.OpenInFlight > 0:
-		return waits(sealanev1.WaitCause_ANSWER, g.Newest.Deadline, "It is being sent, and has no answer yet.")
+		return waits(sealanev1.WaitCause_ANSWER, g.Newest.Deadline, "It is being sent, and has no answer yet.%s",
+			failureText(nil, g.LastErrorClass))
 	case g.Work == shard.WorkNone && g.OpenUnknown > 0:
 		return waits(sealanev1.WaitCause_DECISION, 0,
 			"Nobody knows whether the receiver has it, so it is not sent again until an operator resolves the attempt."+
@@ -122,7 +123,7 @@ func waitForPerson(v *read.View, l *definedLane) *sealanev1.Waiting {
 
 func waitAfterRestore() *sealanev1.Waiting {
 	return waits(sealanev1.WaitCause_PAUSED, 0,
-		"The cluster was restored from a backup, and sends nothing until it is resumed.")
+		"The cluster was restored from a backup, and sends nothing until `sealane cluster resume`.")
 }
 
 func waitWhileStopped(why string) *sealanev1.Waiting {

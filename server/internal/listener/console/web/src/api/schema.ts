@@ -732,6 +732,7 @@ export type GetOverviewResponse = {
   activity: ActivityStep[];
   step: string;
   unreadable_shards: number[];
+  paused: string;
 };
 export type GetPlatformResponse = {
   platform?: Platform;

@@ -73,9 +73,9 @@ function Target({ target }: { target: LaneTarget }) {
       of={{
         "Earlier target": !current && `${description} (version ${destination_version})`,
         Circuit: words(circuit?.phase) + failures,
-        "Open until":
+        "Next trial":
           circuit?.phase === "OPEN" &&
-          (trialTime(target) ? <Time at={circuit.open_until} exact /> : "The next message is due"),
+          (trialTime(target) ? <Time at={circuit.open_until} exact /> : "When the next message is due"),
         "Lowered limit":
           circuit?.ramp_reason === "TIMEOUTS" &&
           `${count(circuit.ramp_limit)} in flight, because several requests timed out together`,

@@ -265,8 +265,8 @@ function Charts({ overview: { activity, step } }: Props) {
         unit="attempts per second"
         times={times}
         series={[
-          { name: "Published", tone: "good", values: rate("published") },
-          { name: "Not published", tone: "bad", values: rate("not_published") },
+          { name: "Delivered", tone: "good", values: rate("published") },
+          { name: "Not delivered", tone: "bad", values: rate("not_published") },
           { name: "Unknown", tone: "warn", values: rate("unknown") },
         ]}
       />
