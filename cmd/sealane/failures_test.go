@@ -74,12 +74,12 @@ func TestCommonFailuresAreExplained(t *testing.T) {
 	s.says(t, "namespace pause acme --reason test --wait", "COMPLETED")
 	s.says(t, "message submit hook --payload x --namespace acme", "accepted")
 	get := fmt.Sprint("message get --namespace acme msg_", len(s.ids))
-	s.says(t, get, "`sealane namespace resume acme`")
+	s.says(t, get, "`sealane namespace resume acme --reason TEXT`")
 	if out := s.run(t, get); strings.Contains(out, "lane resume") {
 		t.Errorf("the pause of a namespace is to be ended for a lane:\n%s", out)
 	}
 	s.says(t, "overview --namespace acme", "PAUSED: an operator has paused the whole namespace")
 	s.says(t, "overview --all-namespaces", "PAUSED: an operator has paused these namespaces: acme")
 	s.says(t, "cluster pause --reason test --wait", "COMPLETED")
-	s.says(t, "overview", "PAUSED", "`sealane cluster resume`")
+	s.says(t, "overview", "PAUSED", "`sealane cluster resume --reason TEXT`")
 }

@@ -37,7 +37,8 @@ var classes = map[string]struct{ text, advice string }{
 	"RESOURCE_UNUSABLE":      {"the topic or stream is missing or unsuitable", "create or correct it at the receiver"},
 	"MESSAGE_TOO_LARGE":      {"the message is too large for the receiver", "raise the receiver's limit"},
 
-	"TIMEOUT":                       {"the receiver did not answer in time", "speed it up, or raise the timeout of the destination"},
+	"TIMEOUT": {"the receiver did not answer in time", "speed it up, or raise the timeout of the destination"},
+
 	"CONNECTION_LOST":               {"the connection was lost before an answer came", checkLog},
 	"CONNECTION_CLOSED_BEFORE_SEND": {"the receiver closed the connection before the request was sent", ""},
 	"RESPONSE_GARBLED":              {"the answer was not valid HTTP", checkAddress},

@@ -85,7 +85,7 @@ func TestDamageIsNamed(t *testing.T) {
 			damaged := bytes.Clone(whole)
 			damaged[at] ^= 1 << (at % 8)
 			testfile.Write(t, path, damaged)
-			if _, _, err := backup.Verify(t.Context(), dir, nil); err == nil || !strings.Contains(err.Error(), name.Name()) {
+			if _, _, err := backup.Verify(t.Context(), dir, nil); err == nil || strings.Count(err.Error(), name.Name()) != 1 {
 				t.Fatalf("%s, byte %d of %d changed: %v", name.Name(), at, len(whole), err)
 			}
 		}

@@ -113,7 +113,7 @@ var wordsOf12 = strings.NewReplacer(
 	"so its messages wait until one trial request succeeds", "so the circuit breaker holds its messages until a trial succeeds",
 	"In its last finished attempt, the receiver answered 401", "The last attempt failed with HTTP_401",
 	" In its last finished attempt, the connection was lost before an answer came.", "",
-	"until `sealane cluster resume`", "until it is resumed",
+	"until `sealane cluster resume --reason TEXT`", "until it is resumed",
 )
 
 // wordsOf11 maps those of 0.12 to those of 0.11, which named the lane and no error.

@@ -28,7 +28,8 @@ var customerEvents = []*sealanev1.CatalogEventType{
 }
 
 func customerEvent(name, description string) *sealanev1.CatalogEventType {
-	return &sealanev1.CatalogEventType{Name: name, Description: description, Example: string(orderPayload(name, 0, 4200))}
+	example := orderPayload(name, 0, 4200)
+	return &sealanev1.CatalogEventType{Name: name, Description: description, Example: string(example)}
 }
 
 func customerURL(receivers, customer, path string) string {
@@ -44,11 +45,11 @@ func (s *shop) signUp(ctx context.Context, receivers string) (link string, err e
 	if _, err := s.client.Streams().ApplyStream(ctx, &sealanev1.ApplyStreamRequest{Stream: alerts}); err != nil {
 		return "", err
 	}
-	platform := &sealanev1.Platform{
+	platform := &sealanev1.ApplyPlatformRequest{Platform: &sealanev1.Platform{
 		EventTypes: customerEvents,
 		Portal:     &sealanev1.PortalSettings{Name: "Example Shop", AccentColor: "#0a7d55"},
-	}
-	if _, err := s.client.Platform().ApplyPlatform(ctx, &sealanev1.ApplyPlatformRequest{Platform: platform}); err != nil {
+	}}
+	if _, err := s.client.Platform().ApplyPlatform(ctx, platform); err != nil {
 		return "", err
 	}
 	for _, name := range customers {

@@ -29,6 +29,9 @@ func (p *platformBench) restoredCustomer(t *testnode.T) {
 	token := rest(s, &sealanev1.CreatePortalLinkResponse{}, "POST portalLinks", `{}`, in...).Token
 	secret := rest(s, &sealanev1.ApplyDestinationResponse{}, "PUT destinations/hook",
 		endpointBody(p.receiver.URL+"/acme", `"stream": "events"`), in...).GeneratedSecret
+	s.refused("POST destinations/hook/messages", "x", "DESTINATION_NOT_FOUND",
+		`in namespace "default"; to act in another namespace, set the header Sealane-Namespace`)
+	s.refused("POST streams/nowhere/entries", "x", "STREAM_NOT_FOUND", `"default"; to act in another namespace`)
 	s.noteOf(`"pause_namespace": {"namespace": "acme"}`)
 	var ids []string
 	for i := range 81 {

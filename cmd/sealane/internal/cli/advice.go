@@ -128,7 +128,8 @@ var adviceByCode = map[codes.Code]string{
 
 // advisedCommand matches a command in backquotes that calls a node.
 var advisedCommand = regexp.MustCompile("`sealane " +
-	"(api-key|cluster|deadletter|dlq|destination|lane|message|operation|overview|recover|stream|subscription|trace|uncertain)" +
+	"(api-key|cluster|deadletter|dlq|destination|lane|message|operation|recover|stream|subscription|trace|uncertain|" +
+	"overview)" +
 	" [^`\n]*")
 
 // localCommand matches the suggested commands that work on local files, and so take no connection flags.

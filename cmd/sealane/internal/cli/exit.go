@@ -178,7 +178,7 @@ func (a *App) Explain(err error) Failure {
 	case errors.As(err, &usage):
 		return Failure{Message: usage.Error(), Try: a.Advice(usage.Try), ExitCode: ExitUsage}
 	case errors.Is(err, backup.ErrDamaged):
-		return Failure{Message: err.Error(), Try: "use another backup, or another copy of this one", ExitCode: ExitRefused}
+		return Failure{Message: err.Error(), Try: "use another backup, or another copy", ExitCode: ExitRefused}
 	case errors.As(err, &pending):
 		return Failure{Message: pending.Error(), Reason: "PENDING", Try: "ask again, or wait longer with --wait",
 			ExitCode: ExitPending}

@@ -42,8 +42,8 @@ Every field is optional but name and http.url. Durations are written 15s, 1h30m,
 With "subscribe: {stream: events, event_types: [invoice.*]}" it is an endpoint: it gets a push subscription and, for http and sqs,
 the profile customer. A file without subscribe, profile, description, labels or switched_off leaves them as they are.
 
-Without any retry field, a destination gets the preset: 12 attempts over about 2 days. Fields beside the preset replace its
-values. Retry fields without the preset start from 8 attempts within about two minutes.`
+Without any retry field, a destination gets the preset: 12 attempts over about 2 days. Fields beside the preset replace
+its values. Retry fields without the preset start from 8 attempts within about two minutes.`
 
 func destinationApply(a *cli.App) *cobra.Command {
 	var paths []string

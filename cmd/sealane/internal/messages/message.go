@@ -57,7 +57,8 @@ func messageGet(a *cli.App) *cobra.Command {
 					return a.PrintJSON(resp)
 				}
 				now := readAt(resp.GetRead(), a.Now())
-				history := historyPrinter{w: a.Out, now: now, m: resp.GetMessage(), addr: a.AddrFlag(), verbose: a.Verbose}
+				history := historyPrinter{w: a.Out, now: now, m: resp.GetMessage(), addr: a.AddrFlag()}
+				history.verbose = a.Verbose
 				history.probe = nextProbe(ctx, c, history.m)
 				history.destinationDeleted = lostItsDestination(ctx, c, history.m)
 				history.groupDeleted = lostItsGroup(ctx, c, history.m)
@@ -153,7 +154,8 @@ func messageReschedule(a *cli.App) *cobra.Command {
 				made := a.Verbose.Detail(" as generation %d at %s", resp.GetGeneration(), resp.GetPosition())
 				// Print no delivery time: the earlier request's time applies, and the response lacks it.
 				if resp.GetDeduplicated() {
-					_, err = fmt.Fprintf(a.Out, "%s was rescheduled%s by an earlier request with this ID; nothing changed\n",
+					_, err = fmt.Fprintf(a.Out,
+						"%s was rescheduled%s by an earlier request with this ID; nothing changed\n",
 						resp.GetMessageId(), made)
 					return err
 				}

@@ -103,7 +103,7 @@ func (s *historyPrinter) generation(g *sealanev1.Generation) {
 		s.line("")
 		s.line("%s %s%s%s", explain(originMeans, g.GetOrigin()), cli.Time(g.GetCreatedAt()),
 			cli.Prefixed(" by the request ", cli.Printable(g.GetOriginId())),
-			s.verbose.Detail(": generation %d, with %d of %d attempts counted towards retry.max_attempts", g.GetNumber(),
+			s.verbose.Detail(": generation %d; %d of %d attempts count towards retry.max_attempts", g.GetNumber(),
 				g.GetAttemptsCounted(), g.GetAttemptsAdmitted()))
 	}
 	if d := g.GetDeliverAt(); d != nil && d.AsTime().After(g.GetCreatedAt().AsTime()) {

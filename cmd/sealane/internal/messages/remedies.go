@@ -35,7 +35,7 @@ func remedies(w *sealanev1.Waiting, destination, errorClass, flags string) (list
 		suggest("subscription status %s", groupOf(destination), "says whether a consumer reads")
 	case sealanev1.WaitCause_RETRY, sealanev1.WaitCause_CIRCUIT:
 		if groupOf(destination) == "" {
-			suggest("recover %s --since 0s --reason TEXT", destination, "sends only what still waits, at once: use it after a repair")
+			suggest("recover %s --since 0s --reason TEXT", destination, "sends what still waits, after a repair")
 		}
 	}
 	return list

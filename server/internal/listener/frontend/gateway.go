@@ -312,7 +312,7 @@ func (g *gateway) writeError(w http.ResponseWriter, r *http.Request, err error) 
 	writeStatus(w, hintAtNamespace(r, st), code)
 }
 
-// hintAtNamespace names the namespace's header in the error about a missing object, if the caller may have forgotten it.
+// hintAtNamespace adds a hint to the error about a missing object, if the caller may have forgotten a header.
 func hintAtNamespace(r *http.Request, st *status.Status) *status.Status {
 	switch apierr.ReasonOf(st) {
 	case "DESTINATION_NOT_FOUND", "MESSAGE_NOT_FOUND", "STREAM_NOT_FOUND", "SUBSCRIPTION_NOT_FOUND":

@@ -82,14 +82,15 @@ func (r *Replica) resume() {
 // the reason, because the namespace's own users read the text. An unreadable pause only goes unexplained.
 func (gs *Set) WhyStopped(namespace string) string {
 	if cluster, _ := catalog.GetPause(gs.ControlState(), ""); cluster.Stops() {
-		return "an operator has paused the whole cluster, until `sealane cluster resume`"
+		return "an operator has paused the whole cluster, until `sealane cluster resume --reason TEXT`"
 	}
 	own, _ := catalog.GetPause(gs.ControlState(), namespace)
+	command := func(verb string) string { return "`sealane namespace " + verb + " " + namespace + " --reason TEXT`" }
 	switch {
 	case own.Suspended:
-		return "the namespace is deleted, and can still be restored with `sealane namespace restore " + namespace + "`"
+		return "the namespace is deleted, and can still be restored with " + command("restore")
 	case own.Stops():
-		return "an operator has paused the whole namespace, until `sealane namespace resume " + namespace + "`"
+		return "an operator has paused the whole namespace, until " + command("resume")
 	}
 	return ""
 }

@@ -114,7 +114,7 @@ func (p *preflight) withinPolicy() (*sealanev1.PreflightAnswer, error) {
 	case g.State.Terminal() && p.action == sealanev1.IntendedAction_replay:
 		return p.replayWithinTimes(), nil
 	case g.State.Terminal():
-		return p.newAnswer(q, sealanev1.PreflightVerdict_NO, []uint64{g.TerminalIndex}, "Its delivery %d has ended as %s.",
+		return p.newAnswer(q, sealanev1.PreflightVerdict_NO, []uint64{g.TerminalIndex}, "Delivery %d has ended: %s.",
 			g.Number, g.State), nil
 	case !g.HasDeadline() && g.Ordered && !g.OrderHead && !stream.IsSubscription(m.Destination):
 		return p.newAnswer(q, sealanev1.PreflightVerdict_YES, made,

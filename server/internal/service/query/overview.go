@@ -87,7 +87,7 @@ func (s *Service) GetOverview(
 }
 
 const pausedByRestore = "the whole cluster is paused since it was restored from a backup, " +
-	"until `sealane cluster resume`"
+	"until `sealane cluster resume --reason TEXT`"
 
 // whyPaused names a pause of the cluster or of namespaces. Such a pause does not make their lanes troubled.
 func (s *Service) whyPaused(namespace string, all bool) (string, error) {

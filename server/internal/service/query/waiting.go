@@ -123,7 +123,7 @@ func waitForPerson(v *read.View, l *definedLane) *sealanev1.Waiting {
 
 func waitAfterRestore() *sealanev1.Waiting {
 	return waits(sealanev1.WaitCause_PAUSED, 0,
-		"The cluster was restored from a backup, and sends nothing until `sealane cluster resume`.")
+		"The cluster was restored from a backup, and sends nothing until `sealane cluster resume --reason TEXT`.")
 }
 
 func waitWhileStopped(why string) *sealanev1.Waiting {
