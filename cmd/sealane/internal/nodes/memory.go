@@ -86,6 +86,8 @@ func limitRestore() (stop func()) {
 func tuneHeap(limit int64) {
 	samples := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/total:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"},
+		{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
 	}
 	metrics.Read(samples)
 	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
@@ -94,7 +96,11 @@ func tuneHeap(limit int64) {
 	debug.SetGCPercent(int(max(100*headroom/live, 10)))
 	// The GC percentage also applies after the next collection, to a heap that may have grown, until tuneHeap runs
 	// again. The memory limit caps that overshoot.
-	debug.SetMemoryLimit(min(limit, (live+headroom)*5/4+stacks))
+	capped := (live+headroom)*5/4 + stacks
+	// The runtime also counts its own tables and the gaps between objects against the limit. After a burst, those gaps
+	// can take all the headroom, and the runtime would then collect without a pause, even on an idle node.
+	overhead := value(3) - value(4) - value(5) - value(6)
+	debug.SetMemoryLimit(min(limit, max(capped, live+headroom+overhead)))
 }
 
 // afterEachCollection calls fn now, and after each garbage collection until stop returns.
