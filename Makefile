@@ -430,7 +430,7 @@ bench-compare: bench-build ## the manual's comparisons with other systems on loo
 		-from $(COMPARED)/small,$(COMPARED)/lifelike,$(COMPARED)/light,$(COMPARED)/latency,$(COMPARED)/groups
 
 .PHONY: bench-customers
-bench-customers: ## what 100,000 customers with two endpoints each cost while most do nothing, and a month's usage; 90 minutes
+bench-customers: ## what 100,000 customers with two endpoints each cost while most do nothing, and a month's usage; an hour
 	$(GO) test ./test/resources -timeout 2h -run '^$$' -bench Customers -benchtime 1x -v $(BENCH)
 
 .PHONY: bench-pause
