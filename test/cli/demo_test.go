@@ -44,7 +44,7 @@ func TestDemo(t *testing.T) {
 			t.Errorf("the story does not say %q", want)
 		}
 	}
-	for _, finding := range []string{"acknowledged messages lost", "requests without an admission in the ledger", "unexplained duplicates"} {
+	for _, finding := range []string{"acknowledged messages lost", "requests that the ledger does not have", "unexplained duplicates"} {
 		if !regexp.MustCompile(finding + ` +0\n`).MatchString(out.String()) {
 			t.Errorf("the audit does not count %q as 0", finding)
 		}

@@ -112,6 +112,8 @@ func checkOpens(t *testing.T, f *fixture, version rules.Version, cli, current pr
 var wordsOf12 = strings.NewReplacer(
 	"so its messages wait until one trial request succeeds", "so the circuit breaker holds its messages until a trial succeeds",
 	"In its last finished attempt, the receiver answered 401", "The last attempt failed with HTTP_401",
+	"It waits for its next attempt. In its last finished attempt, a consumer gave it back.",
+	"Its last attempt failed with NACK, and it waits for the next one.",
 	" In its last finished attempt, the connection was lost before an answer came.", "",
 	"until `sealane cluster resume --reason TEXT`", "until it is resumed",
 )

@@ -28,7 +28,7 @@ func traceOfARefusedConnection(s *streamer, r *receiver) {
 		fate := s.firstFate(id)
 		s.equal("the wait's error", fate.Waiting.GetLaneError().GetErrorClass(), "DIAL_REFUSED")
 		s.equal("the row's error", fate.Message.GetLaneError().GetErrorClass(), "DIAL_REFUSED")
-		s.equal("the errors in "+fate.Explanation, strings.Count(fate.Explanation, "DIAL_REFUSED"), 1)
+		s.equal("the errors in "+fate.Explanation, strings.Count(fate.Explanation, "connection refused"), 1)
 	}
 	pass(10 * time.Second)
 	s.patchDestination("hook", fmt.Sprintf(`{"http": {"url": %q}}`, r.URL))

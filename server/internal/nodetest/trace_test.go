@@ -150,7 +150,7 @@ func firstRefusalCounts(s *streamer, r *receiver) {
 	s.patchDestination("off", `{"subscribe": {"event_types": ["second"]}}`)
 	s.patchDestination("picky", `{"subscribe": {"event_types": ["second"]}}`)
 	s.fatesAre(id, "off:SWITCHED_OFF picky:FILTERED_OUT")
-	s.contains("the filter", s.traces(id)[0].Fates[1].Explanation, "filter: first")
+	s.contains("the filter", s.traces(id)[0].Fates[1].Explanation, "filter, which was first")
 }
 
 func traceOfARecreatedGroup(s *streamer, _ *receiver) {
