@@ -35,7 +35,7 @@ func traceOfARefusedConnection(s *streamer, r *receiver) {
 	s.fatesAre(s.publish("events", "y").EventId, "hook:DELIVERED")
 
 	s.fatesAre(id, "hook:EXPIRED")
-	s.contains("the trace after the repair", s.firstFate(id).Explanation, "DIAL_REFUSED")
+	s.contains("the trace after the repair", s.firstFate(id).Explanation, "the receiver refused the connection")
 	rows := s.counted("filter.state=EXPIRED")
 	s.equal("the rows of the count", len(rows), 1)
 	s.contains("the count", rows[0].text, "DIAL_REFUSED: ")
