@@ -128,9 +128,8 @@ var adviceByCode = map[codes.Code]string{
 
 // advisedCommand matches a command in backquotes that calls a node.
 var advisedCommand = regexp.MustCompile("`sealane " +
-	"(api-key|cluster|deadletter|dlq|destination|lane|message|operation|recover|stream|subscription|trace|uncertain|" +
-	"overview)" +
-	" [^`\n]*")
+	"(api-key|cluster|deadletter|dlq|destination|lane|message|operation|recover|stream|subscription|trace|uncertain)" +
+	" [^`\n]*|`sealane overview[^`\n]*")
 
 // localCommand matches the suggested commands that work on local files, and so take no connection flags.
 var localCommand = regexp.MustCompile("^`sealane (api-key new|cluster recover-access)")
