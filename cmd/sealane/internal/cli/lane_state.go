@@ -7,7 +7,11 @@ import (
 )
 
 // LaneState says in a word or two how a destination is doing, as the console does.
-func LaneState(l *sealanev1.Lane) string {
+func LaneState(l *sealanev1.Lane, verbose Verbosity) string {
+	return stateWords(l) + verbose.Detail(" (%s)", l.GetHold())
+}
+
+func stateWords(l *sealanev1.Lane) string {
 	switch hold := l.GetHold(); {
 	case l.GetGate() != sealanev1.Gate_OPEN, hold == sealanev1.SendHold_SWITCHED_OFF, hold == sealanev1.SendHold_PAUSED:
 	case l.GetFailing() || l.GetBlocked() != nil || l.GetFailingSince() != nil:

@@ -78,7 +78,7 @@ func summaryTable(rows []*sealanev1.DestinationSummary, verbose cli.Verbosity) *
 	for _, d := range rows {
 		n, state := d.GetTotals(), "no messages yet"
 		if l := d.GetLane(); l != nil {
-			state = cli.LaneState(l) + verbose.Detail(" (%s)", l.GetHold())
+			state = cli.LaneState(l, verbose)
 		}
 		t.Add(d.GetName(), cli.Number(n.GetPending()), cli.Number(n.GetUncertain()), cli.Number(n.GetDelivered()),
 			cli.Number(n.GetDeadLetters()), cli.Number(n.GetExpired()), state, d.GetLane().GetHoldExplanation())

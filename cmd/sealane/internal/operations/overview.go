@@ -61,7 +61,7 @@ func printOverview(a *cli.App, o *sealanev1.GetOverviewResponse) {
 		if l.GetBehindUncertain() > 0 {
 			why = heldKeysText(l)
 		}
-		t.Add(l.GetNamespace(), l.GetDestination(), slotOf(l), cli.LaneState(l)+a.Verbose.Detail(" (%s)", l.GetHold()),
+		t.Add(l.GetNamespace(), l.GetDestination(), slotOf(l), cli.LaneState(l, a.Verbose),
 			cli.Number(l.GetPending()), cli.Time(l.GetOldestDueAt()), why)
 	}
 	omitOnlySlot(a, t, lanes)
