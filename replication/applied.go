@@ -1,10 +1,11 @@
 package replication
 
 import (
-	"container/heap"
 	"context"
 	"sync"
 	"sync/atomic"
+
+	"github.com/sealane/sealane/internal/minheap"
 )
 
 // appliedIndex publishes the index of the newest entry that is visible in the state, and wakes the callers that wait
@@ -14,7 +15,7 @@ type appliedIndex struct {
 	waiting atomic.Int64 // the number of waiters, so that publish takes no lock when there are none
 
 	mu      sync.Mutex
-	waiters waiterHeap
+	waiters minheap.Heap[*waiter]
 	ended   error // set when the group has stopped and will apply no further index
 }
 
@@ -24,6 +25,9 @@ type waiter struct {
 	done  chan struct{}
 	err   error // the result of the wait, nil if index was applied; set before done is closed
 }
+
+func (w *waiter) Before(other *waiter) bool { return w.index < other.index }
+func (w *waiter) SetPosition(i int)         { w.at = i }
 
 // publish sets the applied index and wakes the callers that wait for it. Call it after the batch is committed. The
 // index must not decrease.
@@ -35,7 +39,7 @@ func (a *appliedIndex) publish(index uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for len(a.waiters) > 0 && a.waiters[0].index <= index {
-		w := heap.Pop(&a.waiters).(*waiter)
+		w := a.waiters.Remove(0)
 		close(w.done)
 	}
 }
@@ -49,7 +53,7 @@ func (a *appliedIndex) end(err error) {
 	}
 	a.ended = err
 	for len(a.waiters) > 0 {
-		w := heap.Pop(&a.waiters).(*waiter)
+		w := a.waiters.Remove(0)
 		w.err = err
 		close(w.done)
 	}
@@ -74,7 +78,7 @@ func (a *appliedIndex) wait(ctx context.Context, index uint64, blocking func()) 
 		return a.ended
 	}
 	w := &waiter{index: index, done: make(chan struct{})}
-	heap.Push(&a.waiters, w)
+	a.waiters.Push(w)
 	a.mu.Unlock()
 	blocking()
 	select {
@@ -84,36 +88,8 @@ func (a *appliedIndex) wait(ctx context.Context, index uint64, blocking func()) 
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		if w.at >= 0 {
-			heap.Remove(&a.waiters, w.at)
+			a.waiters.Remove(w.at)
 		}
 		return ctx.Err()
 	}
-}
-
-// waiterHeap is a container/heap ordered by index.
-type waiterHeap []*waiter
-
-func (h waiterHeap) Len() int           { return len(h) }
-func (h waiterHeap) Less(i, j int) bool { return h[i].index < h[j].index }
-func (h waiterHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].at = i
-	h[j].at = j
-}
-
-// Push is part of heap.Interface.
-func (h *waiterHeap) Push(x any) {
-	w := x.(*waiter)
-	w.at = len(*h)
-	*h = append(*h, w)
-}
-
-// Pop is part of heap.Interface.
-func (h *waiterHeap) Pop() any {
-	old := *h
-	w := old[len(old)-1]
-	old[len(old)-1] = nil
-	*h = old[:len(old)-1]
-	w.at = -1
-	return w
 }

@@ -339,7 +339,7 @@ func (h *Host) resetTermState() {
 	h.fairIDs = map[lane.ID]*target{}
 	h.windows.reset()
 	h.feeds.forgetUnused(never)
-	h.wakes = nil
+	h.wakes = wakeHeap{}
 	h.poked = nil
 	h.reload = nil
 	h.events = nil

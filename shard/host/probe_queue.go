@@ -1,10 +1,10 @@
 package host
 
 import (
-	"container/heap"
 	"time"
 
 	"github.com/sealane/sealane/internal/backoff"
+	"github.com/sealane/sealane/internal/minheap"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 )
@@ -15,7 +15,7 @@ import (
 type probeQueue struct {
 	states map[shard.Ref]*probeState
 	lanes  map[shard.LaneID]*probeLane
-	order  probeLaneHeap
+	order  minheap.Heap[*probeLane]
 }
 
 // probeState is what the leader remembers of one generation whose UNKNOWN attempts it probes for.
@@ -40,6 +40,9 @@ type probeState struct {
 	retryDue        policy.Time // the due time of the held retry
 }
 
+func (s *probeState) Before(other *probeState) bool { return s.at < other.at }
+func (s *probeState) SetPosition(i int)             { s.pos = i }
+
 // queued reports whether the generation waits for its next probe, which means that no probe or evidence is under way.
 func (s *probeState) queued() bool { return s.pos >= 0 }
 
@@ -49,16 +52,19 @@ func (s *probeState) laneTarget() laneTarget { return laneTarget{lane: s.lane.id
 // The lane's gate and circuit do not affect its probes.
 type probeLane struct {
 	id       shard.LaneID
-	states   int            // generations of the lane that are queued or being probed
-	due      probeStateHeap // the generations that are queued
-	at       time.Duration  // mono time at which the lane's next probe may be sent
-	pos      int            // index in probeQueue.order; -1 once the lane has been removed
-	inFlight int            // probes that have been sent and have not returned
+	states   int                       // generations of the lane that are queued or being probed
+	due      minheap.Heap[*probeState] // the generations that are queued
+	at       time.Duration             // mono time at which the lane's next probe may be sent
+	pos      int                       // index in probeQueue.order; -1 once the lane has been removed
+	inFlight int                       // probes that have been sent and have not returned
 
 	pace      rateLimit
 	pause     time.Duration // the current backoff; 0 while probes are answered
 	notBefore time.Duration // mono time at which the backoff ends
 }
+
+func (l *probeLane) Before(other *probeLane) bool { return l.at < other.at }
+func (l *probeLane) SetPosition(i int)            { l.pos = i }
 
 // backOff doubles the pause before the lane's next probe, after a probe got no answer.
 func (l *probeLane) backOff(now time.Duration) {
@@ -93,7 +99,7 @@ func (q *probeQueue) next() time.Duration {
 
 // pop takes the generation whose probe is due first. The caller must call reorder for the generation's lane, after it
 // has charged the probe to that lane.
-func (q *probeQueue) pop() *probeState { return heap.Pop(&q.order[0].due).(*probeState) }
+func (q *probeQueue) pop() *probeState { return q.order[0].due.Remove(0) }
 
 // add queues a new generation for a probe at the given mono time.
 func (q *probeQueue) add(ref shard.Ref, g *shard.Generation, at time.Duration) *probeState {
@@ -101,7 +107,7 @@ func (q *probeQueue) add(ref shard.Ref, g *shard.Generation, at time.Duration) *
 	if l == nil {
 		l = &probeLane{id: g.Lane, at: never, pace: rateLimit{interval: probeEvery}}
 		q.lanes[g.Lane] = l
-		heap.Push(&q.order, l)
+		q.order.Push(l)
 	}
 	l.states++
 	s := &probeState{ref: ref, lane: l, target: g.Target, pos: -1}
@@ -114,9 +120,9 @@ func (q *probeQueue) add(ref shard.Ref, g *shard.Generation, at time.Duration) *
 func (q *probeQueue) schedule(s *probeState, at time.Duration) {
 	s.at = at
 	if s.queued() {
-		heap.Fix(&s.lane.due, s.pos)
+		s.lane.due.Fix(s.pos)
 	} else {
-		heap.Push(&s.lane.due, s)
+		s.lane.due.Push(s)
 	}
 	q.reorder(s.lane)
 }
@@ -128,7 +134,7 @@ func (q *probeQueue) reorder(l *probeLane) {
 		l.at = max(l.due[0].at, l.pace.ready(), l.notBefore)
 	}
 	if l.pos >= 0 {
-		heap.Fix(&q.order, l.pos)
+		q.order.Fix(l.pos)
 	}
 }
 
@@ -140,69 +146,13 @@ func (q *probeQueue) remove(s *probeState) {
 	delete(q.states, s.ref)
 	l := s.lane
 	if s.queued() {
-		heap.Remove(&l.due, s.pos)
+		l.due.Remove(s.pos)
 	}
 	l.states--
 	if l.states == 0 {
 		delete(q.lanes, l.id)
-		heap.Remove(&q.order, l.pos)
+		q.order.Remove(l.pos)
 		return
 	}
 	q.reorder(l)
-}
-
-// probeStateHeap implements heap.Interface. It orders a lane's generations by the time of their next probe.
-type probeStateHeap []*probeState
-
-func (h probeStateHeap) Len() int           { return len(h) }
-func (h probeStateHeap) Less(i, j int) bool { return h[i].at < h[j].at }
-
-func (h probeStateHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].pos = i
-	h[j].pos = j
-}
-
-func (h *probeStateHeap) Push(x any) {
-	added := x.(*probeState)
-	added.pos = len(*h)
-	*h = append(*h, added)
-}
-
-func (h *probeStateHeap) Pop() any {
-	all := *h
-	last := len(all) - 1
-	removed := all[last]
-	removed.pos = -1
-	all[last] = nil
-	*h = all[:last]
-	return removed
-}
-
-// probeLaneHeap implements heap.Interface. It orders lanes by the time at which they may send a probe.
-type probeLaneHeap []*probeLane
-
-func (h probeLaneHeap) Len() int           { return len(h) }
-func (h probeLaneHeap) Less(i, j int) bool { return h[i].at < h[j].at }
-
-func (h probeLaneHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].pos = i
-	h[j].pos = j
-}
-
-func (h *probeLaneHeap) Push(x any) {
-	added := x.(*probeLane)
-	added.pos = len(*h)
-	*h = append(*h, added)
-}
-
-func (h *probeLaneHeap) Pop() any {
-	all := *h
-	last := len(all) - 1
-	removed := all[last]
-	removed.pos = -1
-	all[last] = nil
-	*h = all[:last]
-	return removed
 }

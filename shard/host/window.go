@@ -1,6 +1,7 @@
 package host
 
 import (
+	"github.com/sealane/sealane/internal/minheap"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 )
@@ -19,15 +20,17 @@ type item struct {
 	pos     int           // index in the window's heap; -1 while claimed
 }
 
-func (it *item) before(o *item) bool {
+func (it *item) Before(o *item) bool {
 	return it.due < o.due || it.due == o.due && it.seq < o.seq
 }
+
+func (it *item) SetPosition(i int) { it.pos = i }
 
 // window holds a bounded part of one target's work, earliest first. Every item that is due before unseen is in the heap
 // or claimed. Unless the window is complete, work that is due at unseen or later may be only in the shard's due index.
 // Items enter and leave through the windowSet, which counts them.
 type window struct {
-	heap     []*item
+	heap     minheap.Heap[*item]
 	complete bool            // all of the target's work is in memory
 	unseen   policy.Time     // unless complete: the earliest due time of work that may be only in the index
 	cursor   shard.DueCursor // where the next refill continues, nil for the start
@@ -43,67 +46,6 @@ func (w *window) next() policy.Time {
 		at = min(at, w.unseen)
 	}
 	return at
-}
-
-func (w *window) push(it *item) {
-	it.pos = len(w.heap)
-	w.heap = append(w.heap, it)
-	w.up(it.pos)
-}
-
-func (w *window) remove(it *item) {
-	last := len(w.heap) - 1
-	i := it.pos
-	w.swap(i, last)
-	w.heap[last] = nil
-	w.heap = w.heap[:last]
-	if i < last {
-		w.fix(i)
-	}
-	it.pos = -1
-}
-
-func (w *window) fix(i int) {
-	if !w.up(i) {
-		w.down(i)
-	}
-}
-
-func (w *window) up(i int) bool {
-	moved := false
-	for i > 0 {
-		p := (i - 1) / 2
-		if !w.heap[i].before(w.heap[p]) {
-			break
-		}
-		w.swap(i, p)
-		i = p
-		moved = true
-	}
-	return moved
-}
-
-func (w *window) down(i int) {
-	for {
-		c := 2*i + 1
-		if c >= len(w.heap) {
-			return
-		}
-		if c+1 < len(w.heap) && w.heap[c+1].before(w.heap[c]) {
-			c++
-		}
-		if !w.heap[c].before(w.heap[i]) {
-			return
-		}
-		w.swap(i, c)
-		i = c
-	}
-}
-
-func (w *window) swap(i, j int) {
-	w.heap[i], w.heap[j] = w.heap[j], w.heap[i]
-	w.heap[i].pos = i
-	w.heap[j].pos = j
 }
 
 // miss records that the due index may have work that is not in memory, due at the given time or later. That work may

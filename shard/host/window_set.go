@@ -58,7 +58,7 @@ func (ws *windowSet) track(it *item) {
 // eviction is spread over many inserts.
 func (ws *windowSet) insert(it *item) {
 	w := &it.target.win
-	w.push(it)
+	w.heap.Push(it)
 	ws.size++
 	if limit := ws.capacity(); len(w.heap) > 2*limit {
 		ws.evict(w, limit)
@@ -68,7 +68,7 @@ func (ws *windowSet) insert(it *item) {
 // take removes an item from its window, and drops the message that the item keeps in memory. The item stays tracked.
 func (ws *windowSet) take(it *item) {
 	if it.pos >= 0 {
-		it.target.win.remove(it)
+		it.target.win.heap.Remove(it.pos)
 		ws.size--
 	}
 	ws.dropSubmit(it)
@@ -128,7 +128,7 @@ func (ws *windowSet) arrive(t *target, e *shard.Effect) bool {
 	case known.target == t:
 		known.due = e.Due
 		known.attempt = e.Attempt
-		t.win.fix(known.pos)
+		t.win.heap.Fix(known.pos)
 		return true
 	default:
 		ws.forget(known) // the job has moved to another target
@@ -224,7 +224,7 @@ func (ws *windowSet) refill(t *target) error {
 		}
 		it := &item{job: j, target: t, due: d.Due, era: t.lane.era}
 		ws.track(it)
-		w.push(it)
+		w.heap.Push(it)
 		ws.size++
 		room--
 	}

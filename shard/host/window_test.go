@@ -161,15 +161,15 @@ func TestHeapProperties(t *testing.T) {
 				}
 			}
 			for j, it := range tg.win.heap {
-				if it.pos != j || ws.get(it.job) != it || j > 0 && it.before(tg.win.heap[(j-1)/2]) {
+				if it.pos != j || ws.get(it.job) != it || j > 0 && it.Before(tg.win.heap[(j-1)/2]) {
 					t.Fatalf("window broken at %d", j)
 				}
 				if !tg.win.complete && it.due > tg.win.unseen && len(tg.win.heap) > 16 {
 					t.Fatal("kept what should be left to the index")
 				}
 			}
-			for j, w := range wakes {
-				if w.wakePos != j || j > 0 && w.wakeAt < wakes[(j-1)/2].wakeAt {
+			for j, w := range wakes.targets {
+				if w.wakePos != j || j > 0 && w.wakeAt < wakes.targets[(j-1)/2].wakeAt {
 					t.Fatalf("wakes broken at %d", j)
 				}
 			}
