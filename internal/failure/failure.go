@@ -10,6 +10,8 @@ import (
 const (
 	checkAddress = "check that the receiver runs, and that the destination has its address"
 	checkLog     = "look at the receiver's log"
+	checkQueue   = "check the destination's queue_url"
+	lowerRate    = "lower the destination's lane.rate_per_second"
 )
 
 var statusClass = regexp.MustCompile(`^HTTP_\d+$`)
@@ -45,6 +47,22 @@ var classes = map[string]struct{ text, advice string }{
 	"RECOVERY":                      {"Sealane interrupted the attempt, as at a change of leader", ""},
 	"NACK":                          {"a consumer gave it back", ""},
 
+	"SQS_ACCESS_DENIED":     {"SQS denied access", "permit sqs:SendMessage on the queue"},
+	"SQS_CREDENTIALS":       {"SQS did not accept the credentials", "check the access key and its secret"},
+	"SQS_EMPTY_PAYLOAD":     {"SQS takes no empty message", ""},
+	"SQS_INVALID_CHARACTER": {"the payload has bytes that SQS does not take", "have the destination send base64"},
+	"SQS_KMS":               {"SQS could not use the queue's KMS key", "permit kms:GenerateDataKey and kms:Decrypt"},
+	"SQS_MESSAGE_REFUSED":   {"SQS refused the message", ""},
+	"SQS_NODE_IDENTITY":     {"the node has no AWS credentials", "look at the node's log"},
+	"SQS_QUEUE_MISSING":     {"the queue was not found", checkQueue},
+	"SQS_REFUSED":           {"the request to SQS was refused", checkQueue},
+	"SQS_ROLE":              {"the role could not be assumed", "check its ARN and its trust policy"},
+	"SQS_ROLE_UNGUARDED":    {"the role does not demand the external ID", "add the ID to its trust policy"},
+	"SQS_SERVER_ERROR":      {"SQS answered with an error of its own", ""},
+	"SQS_THROTTLED":         {"SQS asked for fewer requests", lowerRate},
+	"SQS_TOO_LARGE":         {"the message is larger than SQS allows", ""},
+	"SQS_WRONG_DIGEST":      {"the answer did not confirm the message", checkQueue},
+
 	// A message can expire behind these, although nothing has failed.
 	"PAUSED":       {"its destination was paused", ""},
 	"SWITCHED_OFF": {"its destination was switched off", ""},
@@ -74,7 +92,7 @@ func Advice(class string) string {
 	case "404", "405", "410":
 		return "check the destination's URL"
 	case "429":
-		return "lower the destination's lane.rate_per_second"
+		return lowerRate
 	}
 	return checkLog
 }
