@@ -7,19 +7,28 @@ import (
 	"regexp"
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
+
+	"github.com/sealane/sealane/internal/input"
 )
 
 // valid is the result for a request whose signature is right.
 const valid = "valid"
+
+const maxSecretsBytes = 1 << 20
 
 // secretForm finds secrets in any text, so that their file can be the saved output of a command.
 var secretForm = regexp.MustCompile(`whsec_[A-Za-z0-9+/]+=*`)
 
 // verify checks a request's signature with the library that receivers use. It returns valid, or what is wrong.
 func verify(secretsFile string, h http.Header, body []byte) string {
-	text, err := os.ReadFile(secretsFile)
+	file, err := os.Open(secretsFile)
 	if err != nil {
 		return err.Error()
+	}
+	defer file.Close()
+	text, err := input.Text(file, maxSecretsBytes)
+	if err != nil {
+		return secretsFile + ": " + err.Error()
 	}
 	problem := secretsFile + " has no secret that begins with whsec_"
 	for _, secret := range secretForm.FindAllString(string(text), -1) {

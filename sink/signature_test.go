@@ -43,6 +43,16 @@ func TestSignatures(t *testing.T) {
 	check(signed("/verify", "right", 0), 401, "no such file")
 	must(t, os.WriteFile(file, []byte("nothing"), 0o600))
 	check(signed("/verify", "right", 0), 401, "has no secret")
+	must(t, os.WriteFile(file, make([]byte, maxSecretsBytes+1), 0o600))
+	check(signed("/verify", "right", 0), 401, "has more than 1048576 bytes")
+
+	// Windows PowerShell saves a command's output as UTF-16.
+	wide := []byte{0xff, 0xfe}
+	for _, b := range []byte(secretOf("right")) {
+		wide = append(wide, b, 0)
+	}
+	must(t, os.WriteFile(file, wide, 0o600))
+	check(signed("/verify", "right", 0), 200, `verification: "valid"`)
 
 	must(t, os.WriteFile(file, []byte("\ufeffsecret: "+secretOf("other")+"\r\n{\"s\":\""+secretOf("right")+"\"}"), 0o600))
 	check(signed("/verify", "right", 0), 200, `verification: "valid"`)

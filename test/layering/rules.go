@@ -60,7 +60,7 @@ var rules = []rule{
 	{path: "replication/internal/appends"},
 	{path: "replication/peer", may: []string{"internal/cause", "replication", "replication/internal/appends"}},
 	{path: "replication/...", may: []string{"internal/bug", "internal/minheap", "replication/internal/appends", "storage", "api/gen/sealane/log/v1"}},
-	{path: "sink"},
+	{path: "sink", may: []string{"internal/input"}},
 	{path: "internal/version"},
 	{path: "internal/doctest"},
 	{path: "internal/testbuild"},
