@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -31,27 +30,6 @@ func (p *scanProgress) add(bytes int) error {
 		p.progress(p.at)
 	}
 	return p.ctx.Err()
-}
-
-// sharedProgress adds up the progress of files that are read at the same time.
-type sharedProgress struct {
-	mu          sync.Mutex
-	done, total int64
-	progress    func(Progress) // may be nil
-}
-
-// part returns the function to which one file reports its own bytes.
-func (p *sharedProgress) part() func(Progress) {
-	var reported int64
-	return func(at Progress) {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.done += at.Done - reported
-		reported = at.Done
-		if p.progress != nil {
-			p.progress(Progress{File: at.File, Done: p.done, Total: p.total})
-		}
-	}
 }
 
 // watchedState counts the records of its scans.

@@ -205,7 +205,8 @@ type restoring struct {
 	first       uint64         // first log index of the new cluster
 	replays     []*groupReplay // by group; empty without a replay
 	installing  chan struct{}  // held while a loaded state is installed
-	mu          sync.Mutex     // held for Progress and for out while several shards are searched or adapted
+	mu          sync.Mutex     // held for Progress, read and out while several groups are worked on
+	read        int64          // bytes of all files
 	out         Restored
 
 	// These fields describe the restored state: first the backup, and after a replay its last round.
@@ -249,14 +250,13 @@ func (r *restoring) fillAll(ctx context.Context) error {
 	if err := checkLocalFiles(ctx, r.folder, r.m); err != nil {
 		return err
 	}
-	progress := &sharedProgress{total: r.m.bytes(), progress: r.Progress}
 	filling, ctx := errgroup.WithContext(ctx)
 	filling.SetLimit(workers())
 	// Start with the largest states. If one of them started last, the other cores would be idle until it finished.
 	largestFirst := func(a, b State) int { return cmp.Compare(b.Bytes, a.Bytes) }
 	for _, s := range slices.SortedStableFunc(slices.Values(r.m.States), largestFirst) {
 		filling.Go(func() error {
-			err := r.fill(ctx, &s, progress.part())
+			err := r.fill(ctx, &s, r.fileProgress())
 			if errors.Is(err, storage.ErrStream) {
 				err = fmt.Errorf("%w: %w", ErrDamaged, err)
 			}
@@ -278,6 +278,21 @@ func (r *restoring) report(at Progress) {
 	defer r.mu.Unlock()
 	if r.Progress != nil {
 		r.Progress(at)
+	}
+}
+
+// fileProgress returns the function to which one file reports its own bytes. Progress gets the sum of all files.
+func (r *restoring) fileProgress() func(Progress) {
+	var reported int64
+	total := r.m.bytes()
+	return func(at Progress) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.read += at.Done - reported
+		reported = at.Done
+		if r.Progress != nil {
+			r.Progress(Progress{File: at.File, Done: r.read, Total: total})
+		}
 	}
 }
 
