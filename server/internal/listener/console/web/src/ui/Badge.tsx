@@ -46,9 +46,8 @@ export function LaneState({ lane, off }: { lane?: Lane; off?: boolean }) {
   if (!lane) return <Badge tone="plain">No messages yet</Badge>;
   if (lane.disabled) return <Badge tone="bad">Disabled</Badge>;
   if (lane.gate !== "OPEN") return <State of={lane.gate} />;
-  if (lane.blocked) return <Badge tone="bad">Failing</Badge>;
   const phases = targetsInUse(lane).map(({ circuit }) => circuit?.phase);
-  if (phases.includes("OPEN")) return <Badge tone="bad">Failing</Badge>;
+  if (lane.blocked || phases.includes("OPEN")) return <Badge tone="bad">Failing</Badge>;
   if (Number(lane.behind_uncertain)) return <Badge tone="warn">Needs a decision</Badge>;
   if (phases.includes("HALF_OPEN") || isFailing(lane)) return <Badge tone="warn">Failing</Badge>;
   if (lane.hold === "NOT_LEADING") return <Badge tone="warn">No leader</Badge>;
