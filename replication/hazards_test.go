@@ -49,6 +49,7 @@ import (
 //	     "unexpected command" in an error is a granted pre-vote     no such text                               TestLoopbackHasNoPeers; peer
 //	     truncation overtakes the reading of entries to send        what is gone is marked, and not sent       TestTruncatedEntriesAreNotSent
 //	     a follower applies entries that no append has compared     an append tells of its own commits only    TestAppendLoadsOnlyWhatItSends; peer: TestCommitsStayWithinAnAppend
+//	     a follower truncates entries whose answer was lost         the leader compares the logs' ends         TestFollowerAheadOfItsAnswers
 //	     a shutdown waits for the whole of a state that comes in    Interrupt ends it                          peer: TestInterruptedSnapshots
 //	     nothing promises that a sent request is read again         appends.Cut and extend rely on it          TestRaftRereadsAShortenedAppend, TestRaftRereadsAnExtendedAppend
 

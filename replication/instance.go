@@ -112,7 +112,7 @@ func (g *Group) startInstance() error {
 		inner = restricted
 	}
 	inner = g.sendHistoryFirst(inner)
-	guarded := guardedTransport{inner: inner, stalled: g.stalled}
+	guarded := guardedTransport{inner: inner, stalled: g.stalled, log: g.log}
 	transport := loadingTransport{Transport: guarded, log: log, maxBytes: g.opts.BatchBytes}
 	notifier := newCommitNotifier(transport, g.committedIn)
 	notifier.ahead = g.newAheadSender(guarded)

@@ -275,8 +275,8 @@ type exportStream struct {
 	installed bool
 }
 
-// Close goes on keeping the log if the peer has installed the state. After a failure that is useless, because Raft
-// sends a new state even if only the response was lost.
+// Close goes on keeping the log if the peer has installed the state. After a failure the peer most likely needs a
+// new state, so the log is released.
 func (s *exportStream) Close() error {
 	if s.installed {
 		s.fill.catchUp(s.ctx)

@@ -14,7 +14,7 @@ import (
 // check in guardedTransport, a leader with a hanging disk stays leader (see hashicorp/raft#503).
 func TestStalledLogFallsSilent(t *testing.T) {
 	stalled := time.Duration(0)
-	s := guardedTransport{newLoopback("n1"), func() time.Duration { return stalled }}
+	s := guardedTransport{inner: newLoopback("n1"), stalled: func() time.Duration { return stalled }}
 	calls := map[string]func() error{
 		"append": func() error {
 			return s.AppendEntries("n2", "n2", &raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{})

@@ -87,6 +87,7 @@ func (t *loopback) SetHeartbeatHandler(func(raft.RPC)) {}
 //   - It offers no append pipeline, which would bypass the checks in every wrapper's AppendEntries.
 //   - It exports the state only for a peer that responds. The store allows few exports at a time, and an unreachable
 //     peer would occupy them.
+//   - It finds the entries that a follower has although it never confirmed them; see match.go.
 //
 // While the log's writes or the state machine hang, guardedTransport sends no appends and no vote requests. Raft sends
 // heartbeats from separate goroutines, so a leader whose disk hangs would otherwise stay leader without being able to
@@ -95,6 +96,7 @@ func (t *loopback) SetHeartbeatHandler(func(raft.RPC)) {}
 type guardedTransport struct {
 	inner   Transport
 	stalled func() time.Duration
+	log     *storage.RaftLog
 }
 
 // stallLimit is how long the log's writes may make no progress before this replica stops sending appends and vote
@@ -132,7 +134,11 @@ func (s guardedTransport) AppendEntries(
 	if slices.ContainsFunc(in.Entries, storage.Removed) {
 		return errTruncated
 	}
-	return s.inner.AppendEntries(id, to, in, out)
+	err := s.inner.AppendEntries(id, to, in, out)
+	if err == nil && !out.Success && out.Term == in.Term {
+		s.confirmIfMatched(id, to, in, out)
+	}
+	return err
 }
 
 func (s guardedTransport) RequestVote(
@@ -166,9 +172,15 @@ func (s guardedTransport) InstallSnapshot(
 	}
 	// An export is expensive, so first check with a heartbeat that the peer is reachable.
 	heartbeat := &raft.AppendEntriesRequest{RPCHeader: in.RPCHeader, Term: in.Term}
-	err := s.AppendEntries(id, to, heartbeat, &raft.AppendEntriesResponse{})
+	var answer raft.AppendEntriesResponse
+	err := s.AppendEntries(id, to, heartbeat, &answer)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errSendLater, err)
+	}
+	if s.matchedThrough(id, to, heartbeat, answer.LastLog, in.LastLogIndex) > 0 {
+		o.owner.resends.record(id, 0, true)
+		*out = raft.InstallSnapshotResponse{Term: in.Term, Success: true}
+		return nil
 	}
 	o.exportStream, err = o.owner.send(id, o.marker)
 	if err != nil {

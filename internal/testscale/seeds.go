@@ -20,13 +20,14 @@ var failedSeeds = map[string][]uint64{
 	"TestRestarts":  {34},     // a probe released a retry during the final audit
 	"TestSpace":     {3, 100}, // space returned late; the audit read a replica that had just restarted
 
-	"TestCleanupModel":           {186669006}, // the model missed an export that ended in the entry of its trim
-	"TestGrowthSimulation":       {612519067}, // the test activated a node whose removal had just finished
-	"TestRandomDays":             {359250243}, // a good event waited a whole pause behind a new bad one
-	"TestResetClockUnderTraffic": {135073616}, // a failure between two pages gave a lane the false time
-	"TestSimulationWithZones":    {298750536}, // the model counted the vote of a removed node that had restarted
-	"TestStreamModel":            {219289086}, // an entry that expired unread still counted as due
-	"TestValidCalls":             {10, 21},    // a transfer outlived its replica; a deleted record seemed corrupt
+	"TestCleanupModel":             {186669006}, // the model missed an export that ended in the entry of its trim
+	"TestCommitsUnderRandomFaults": {607289282}, // a follower truncated entries that it had never confirmed
+	"TestGrowthSimulation":         {612519067}, // the test activated a node whose removal had just finished
+	"TestRandomDays":               {359250243}, // a good event waited a whole pause behind a new bad one
+	"TestResetClockUnderTraffic":   {135073616}, // a failure between two pages gave a lane the false time
+	"TestSimulationWithZones":      {298750536}, // the model counted the vote of a removed node that had restarted
+	"TestStreamModel":              {219289086}, // an entry that expired unread still counted as due
+	"TestValidCalls":               {10, 21},    // a transfer outlived its replica; a deleted record seemed corrupt
 }
 
 // Chosen returns the seed in SEALANE_TEST_SEED, if that is set.

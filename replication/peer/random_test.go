@@ -86,12 +86,16 @@ func (w *world) awaitRecovery() {
 	}
 	for !recovered() {
 		if time.Since(healed) > within {
-			for _, h := range w.hosts {
-				w.logf("%s: %+v", h.name, h.running().Status())
-			}
+			w.logStatus()
 			w.t.Fatalf("the group has not recovered within %v", within)
 		}
 		time.Sleep(100 * time.Millisecond)
+	}
+}
+
+func (w *world) logStatus() {
+	for _, h := range w.hosts {
+		w.logf("%s: %+v", h.name, h.running().Status())
 	}
 }
 
@@ -106,6 +110,7 @@ func (w *world) checkStates() {
 	defer w.mu.Unlock()
 	for _, h := range w.members(leader) {
 		if applied, want := h.running().Applied(), leader.running().Applied(); applied != want {
+			w.logStatus()
 			w.t.Fatalf("%s stays at entry %d, and the leader is at %d", h.name, applied, want)
 		}
 		w.wantApplied(h, w.acknowledged, 1)
