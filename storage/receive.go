@@ -96,7 +96,7 @@ func (r *Receiver) Write(p []byte) (int, error) {
 		p = p[n:]
 		if err != nil {
 			r.store.spool.receiptsRejected.Add(1)
-			r.failed = fmt.Errorf("receive a state: %w", r.store.annotate(err))
+			r.failed = fmt.Errorf("receive state of group %d: %w", r.group, r.store.annotate(err))
 		}
 	}
 	if r.failed != nil {
@@ -299,7 +299,7 @@ func (r *Receiver) commit(m SnapshotMarker, fits func() error) error {
 	}
 	if err := r.complete(m, fits); err != nil {
 		r.drop()
-		return fmt.Errorf("receive a state: %w", r.store.annotate(err))
+		return fmt.Errorf("receive state of group %d: %w", r.group, r.store.annotate(err))
 	}
 	r.ended = true
 	r.store.spool.received.Add(1)

@@ -258,7 +258,8 @@ func (r *restoring) fillAll(ctx context.Context) error {
 		filling.Go(func() error {
 			err := r.fill(ctx, &s, r.fileProgress())
 			if errors.Is(err, storage.ErrStream) {
-				err = fmt.Errorf("%w: %w", ErrDamaged, err)
+				// The store's outer error names the Raft group, whose number is not that of the file's shard.
+				err = fmt.Errorf("%w: %w", ErrDamaged, cmp.Or(errors.Unwrap(err), err))
 			}
 			if err != nil {
 				return fmt.Errorf("%s: %w", r.folder.Path(s.File), err)
