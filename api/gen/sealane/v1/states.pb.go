@@ -120,7 +120,7 @@ const (
 	TerminalReason_UNCERTAINTY_GIVEN_UP TerminalReason_Value = 5
 	// A named operator gave up on an uncertainty.
 	TerminalReason_OPERATOR_GAVE_UP TerminalReason_Value = 6
-	// The lane was closed before the generation was admitted. It cannot be replayed.
+	// The lane was closed before the generation was admitted. A replay needs the destination to be created again.
 	TerminalReason_LANE_CLOSED TerminalReason_Value = 7
 	// expire_at passed.
 	TerminalReason_EXPIRE_AT TerminalReason_Value = 8

@@ -200,7 +200,6 @@ func (s *historyPrinter) safe() {
 		s.line("Safe: nothing needs to be done.")
 	default:
 		replay := (state != sealanev1.GenerationState_CANCELLED || s.endedBefore()) &&
-			s.m.GetReason() != sealanev1.TerminalReason_LANE_CLOSED &&
 			s.m.GetPayloadRemovedAt() == nil && !s.groupDeleted
 		if s.groupDeleted {
 			s.line("Its consumer group was deleted, and a new group of that name does not inherit its messages.")
@@ -208,6 +207,8 @@ func (s *historyPrinter) safe() {
 		if s.destinationDeleted && s.m.GetErasedAt() == nil {
 			s.line("Its destination was deleted. Nothing can be sent until you apply %s again.",
 				cli.Printable(s.m.GetDestination()))
+		} else if replay && s.m.GetReason() == sealanev1.TerminalReason_LANE_CLOSED {
+			s.line("A closed destination takes no replay until it has been deleted and applied again.")
 		}
 		if replay {
 			s.noteExpireAt()
