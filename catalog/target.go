@@ -53,7 +53,8 @@ func checkTarget(version rules.Version, last *Version, next *Destination) error 
 		return err
 	}
 	if last.Version > 0 && !last.Deleted && last.Spec.kind() != next.kind() {
-		return fmt.Errorf("%w: the adapter is %s and cannot change", ErrInvalid, last.Spec.kind())
+		return fmt.Errorf("%w: the adapter is %s and cannot change; delete the destination first, or use another name",
+			ErrInvalid, last.Spec.kind())
 	}
 	return nil
 }

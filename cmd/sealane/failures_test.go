@@ -10,7 +10,7 @@ import (
 )
 
 // engineTerms matches what only --verbose may print.
-var engineTerms = regexp.MustCompile(`(?i:generation|circuit|budget|\bslot\b|shard|by rule|not.published)|POS|NOTHING_DUE|LANE_|HTTP_`)
+var engineTerms = regexp.MustCompile(`(?i:generation|circuit|budget|\bslot\b|shard|by rule|not.published)|POS|NOTHING_DUE|LANE_|HTTP_|DIAL_`)
 
 // says repeats a command until its output has all the texts, and then checks that it has no term of the engine.
 func (s *scene) says(t *testing.T, line string, texts ...string) {
@@ -37,7 +37,7 @@ func TestCommonFailuresAreExplained(t *testing.T) {
 	s.says(t, "stream apply events", "applied")
 	for name, http := range map[string]string{
 		"refusing": "url: http://SINK/status/401", "down": "url: http://DEAD/hooks", "slow": "url: http://SINK/hang, timeout: 50ms",
-		"choosy": "url: http://SINK/ok", "paused": "url: http://SINK/ok",
+		"plain": "url: https://SINK/ok", "choosy": "url: http://SINK/ok", "paused": "url: http://SINK/ok",
 	} {
 		types := "invoice.*"
 		if name == "choosy" {
@@ -54,6 +54,7 @@ func TestCommonFailuresAreExplained(t *testing.T) {
 		"refusing": {"the receiver answered 401", "signing secret"},
 		"down":     {"the receiver refused the connection", "check that the receiver runs"},
 		"slow":     {"the receiver did not answer in time", "raise the timeout"},
+		"plain":    {"the TLS handshake failed", "needs http://"},
 		"paused":   {"paused by local", "`sealane lane resume paused"},
 	} {
 		s.says(t, "trace k --destination "+name, texts...)
@@ -62,11 +63,29 @@ func TestCommonFailuresAreExplained(t *testing.T) {
 			s.says(t, fmt.Sprint("message watch --for 3s msg_", len(s.ids)), "UNCERTAIN", "until an operator", "--verdict delivered")
 		}
 	}
-	s.says(t, "trace k --destination choosy", "invoice.paid", "left out by the filter, which was user.*", "subscription seek choosy")
+	s.says(t, "trace k --destination choosy", "invoice.paid", "left out by the filter, which was user.*", "first apply a filter",
+		"subscription seek choosy", "--reason TEXT")
+	s.says(t, "stream publish events --idempotency-key untyped --payload x", "published")
+	s.says(t, "trace untyped --destination choosy", "It has no type, so it was left out by the filter, which was user.*")
+	s.stdin = s.real("{name: choosy, profile: none, http: {url: http://SINK/ok}, subscribe: {stream: events}}")
+	s.says(t, "destination apply -f -", "applied")
+	s.says(t, "subscription seek choosy --to earliest --reason wanted --wait", "reads up to 2 events again")
+	s.says(t, "trace k --destination choosy", "DELIVERED", "A seek, a replay or a restore has sent it")
 	s.says(t, "overview", "refusing  failing", "answered 401", "down  failing", "refused the connection", "paused  paused")
 	s.says(t, "destination status", "failing", "paused")
 	s.says(t, "message list", "the receiver answered 401", "the receiver did not answer in time")
 	s.says(t, "uncertain list", "waits for you")
+
+	s.stdin = s.real("{name: gone, http: {url: http://DEAD/hooks}}")
+	s.says(t, "destination apply -f -", "applied")
+	s.says(t, "message submit gone --payload x", "accepted")
+	closed := fmt.Sprint("msg_", len(s.ids))
+	s.says(t, "destination delete gone --force --reason test", "deleted")
+	s.stdin = s.real("{name: gone, http: {url: http://SINK/ok}}")
+	s.says(t, "destination apply -f -", "applied")
+	s.says(t, "message get "+closed, "sealane deadletter replay "+closed+" --version latest")
+	s.says(t, "deadletter replay "+closed+" --version latest --reason test", "COMPLETED")
+	s.says(t, "message get "+closed, "DELIVERED")
 
 	s.says(t, "namespace create acme --stream events --reason test", "created")
 	s.stdin = s.real("{name: hook, http: {url: http://SINK/ok}}")
@@ -82,4 +101,5 @@ func TestCommonFailuresAreExplained(t *testing.T) {
 	s.says(t, "overview --all-namespaces", "PAUSED: an operator has paused these namespaces: acme")
 	s.says(t, "cluster pause --reason test --wait", "COMPLETED")
 	s.says(t, "overview", "PAUSED", "`sealane cluster resume --reason TEXT`")
+	s.says(t, "overview --all-namespaces", "the whole cluster", "these namespaces: acme, until `sealane namespace resume")
 }

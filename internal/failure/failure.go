@@ -29,7 +29,7 @@ var classes = map[string]struct{ text, advice string }{
 	"ADDRESS_NOT_PERMITTED": {"the receiver has a private address", "use a public one, or permit it in an egress rule"},
 	"CONNECTIONS_EXHAUSTED": {"the node had no connection to spare", "raise the node's limit of open files"},
 
-	"TLS":                    {"the TLS handshake failed", "check that the port has TLS, and its certificate"},
+	"TLS":                    {"the TLS handshake failed", "check the certificate; a port without TLS needs http://"},
 	"TLS_CLIENT_CERTIFICATE": {"the receiver did not accept the client certificate", "check the destination's tls"},
 	"TLS_IDENTITY_CHANGED":   {"the receiver's key is not the pinned one", "check the destination's tls.pin"},
 	"TLS_RENEGOTIATION":      {"the receiver asked for TLS renegotiation", "turn that off at the receiver"},

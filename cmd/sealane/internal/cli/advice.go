@@ -39,7 +39,7 @@ var adviceByReason = map[string]string{
 	"FOREIGN_INCARNATION":   "the id belongs to another cluster, or to an in-memory node that has ended",
 	"DESTINATION_IN_USE": "wait until its messages have ended, " +
 		"or dead-letter them with `sealane destination delete NAME --force --reason TEXT`; " +
-		"a subscription that is named above needs `sealane subscription delete NAME`",
+		"if the error names a subscription, delete that with `sealane subscription delete NAME`",
 	"MESSAGE_HELD": "`sealane message get ID` shows what needs it; " +
 		"an export that will never succeed is given up with `sealane deadletter abandon-export`",
 	"UPGRADE_REQUIRED":   "`sealane cluster status` on a node with the new binary says what the upgrade waits for",

@@ -127,13 +127,13 @@ func (s *historyPrinter) resolution(r *sealanev1.Resolution) {
 // bodyKept is how many bytes of a response body the server records.
 const bodyKept = 2 << 10
 
-// commonHeaders are in most responses, and explain no failure.
-var commonHeaders = []string{"Content-Type", "Date", "Server"}
+// verboseDetails explain no failure: most responses have these headers, and the fault is a term of the engine.
+var verboseDetails = []string{"Content-Type", "Date", "Server", "fault"}
 
 // printResponse prints the details and the body of the receiver's response, and how long it took.
 func printResponse(line func(string, ...any), e *sealanev1.Evidence, verbose cli.Verbosity) {
 	for _, name := range slices.Sorted(maps.Keys(e.GetDetails())) {
-		if bool(verbose) || !slices.Contains(commonHeaders, name) {
+		if bool(verbose) || !slices.Contains(verboseDetails, name) {
 			line("    noted    %s: %s", cli.Printable(name), cli.Printable(e.GetDetails()[name]))
 		}
 	}

@@ -131,8 +131,11 @@ func fateRemedies(e *sealanev1.EventTrace, f *sealanev1.EventFate, flags string)
 	case m != nil && (terminal(m.GetState()) || f.GetWaiting().GetCause() == sealanev1.WaitCause_DECISION):
 		return append(list, fmt.Sprintf("`sealane message get %s%s` says how to send it again", m.GetId(), flags))
 	case m == nil && f.GetWaiting() == nil && fate != sealanev1.Fate_NOT_KNOWN && !e.GetEntryRemoved():
+		if fate == sealanev1.Fate_FILTERED_OUT {
+			list = append(list, "if the event is wanted, first apply a filter that includes it")
+		}
 		return append(list, fmt.Sprintf("`sealane subscription seek %s --to %s --dry-run%s` counts this event and all "+
-			"later ones; without --dry-run it sends those that match the present filter, delivered or not",
+			"later ones; --reason TEXT in place of --dry-run sends those that match the filter, delivered or not",
 			f.GetSubscription(), cli.Time(e.GetPublishedAt()), flags))
 	}
 	return list

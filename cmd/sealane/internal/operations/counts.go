@@ -307,9 +307,9 @@ func printMoves(a *cli.App, op *sealanev1.Operation) {
 
 func moveText(m *sealanev1.CursorMove) string {
 	if n := m.GetEntries(); n < 0 {
-		return fmt.Sprintf("which reads up to %d again", -n)
+		return fmt.Sprintf("which reads up to %d %s again", -n, cli.Plural(int(-n), "event"))
 	}
-	return fmt.Sprintf("which skips up to %d", m.GetEntries())
+	return fmt.Sprintf("which skips up to %d %s", m.GetEntries(), cli.Plural(int(m.GetEntries()), "event"))
 }
 
 // printUncancelled prints what a cancellation has left because the receiver may have it.

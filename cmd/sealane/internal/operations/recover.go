@@ -89,7 +89,7 @@ func printRecovered(a *cli.App, w io.Writer, op *sealanev1.Operation) {
 		verb = "would be " + verb + " (nothing was changed)"
 	}
 	fmt.Fprintf(w, "  %d %s %s\n", total, countNoun(op, total), verb)
-	printGroups(w, "were", []group{
+	printGroups(w, "of them", []group{
 		{r.GetDeadLettered(), "dead-lettered"},
 		{r.GetExpired(), "expired"},
 		{r.GetWaiting(), "waiting"},

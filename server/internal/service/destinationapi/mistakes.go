@@ -99,6 +99,6 @@ func newSecretWarning(base *editBase, next *sealing.Sealed) []string {
 		from = fmt.Sprintf("with --version %d", base.last.Version-1)
 	}
 	return []string{fmt.Sprintf("a new signing secret was made, so a receiver that has the earlier one refuses the "+
-		"requests; to keep that one, copy %s from `sealane destination get --output json` %s into the definition",
-		field, from)}
+		"requests; to keep that one, copy %s from `sealane destination get %s --output json` %s into the definition",
+		field, next.Destination.GetName(), from)}
 }

@@ -52,7 +52,7 @@ func (c laneCache) get(v *read.View, id shard.LaneID) (l *definedLane, err error
 func failureText(e *sealanev1.LaneError, attemptClass string) string {
 	switch {
 	case e.GetDetail() != "":
-		detail := strings.TrimSuffix(e.GetDetail(), ".")
+		detail := strings.TrimPrefix(strings.TrimSuffix(e.GetDetail(), "."), e.GetErrorClass()+": ")
 		return " The last try to connect failed: " + failure.Text(e.GetErrorClass()) + " (" + detail + ")."
 	case strings.HasPrefix(e.GetErrorClass(), "HTTP_"):
 		return " It was not sent, because " + failure.Text(e.GetErrorClass()) + " to another message."

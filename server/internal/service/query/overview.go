@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -94,19 +95,24 @@ func (s *Service) whyPaused(namespace string, all bool) (string, error) {
 	if s.groups.Paused.Load() {
 		return pausedByRestore, nil
 	}
-	if why := s.groups.WhyStopped(namespace); why != "" || !all {
-		return why, nil
+	if !all {
+		return s.groups.WhyStopped(namespace), nil
 	}
-	var paused []string
+	var reasons, paused []string
 	err := catalog.EachPause(s.groups.ControlState(), func(p *catalog.Pause) {
-		if !p.By.IsZero() {
+		switch {
+		case p.By.IsZero():
+		case p.Namespace == "":
+			reasons = append(reasons, s.groups.WhyStopped(namespace))
+		default:
 			paused = append(paused, p.Namespace)
 		}
 	})
-	if len(paused) == 0 {
-		return "", err
+	if len(paused) > 0 {
+		reasons = append(reasons, "an operator has paused these namespaces: "+wording.List(paused, 10)+
+			", until `sealane namespace resume NAME --reason TEXT`")
 	}
-	return "an operator has paused these namespaces: " + wording.List(paused, 10), err
+	return strings.Join(reasons, "; "), err
 }
 
 func fillOverview(ctx context.Context, out *sealanev1.GetOverviewResponse, views []*read.View, limit int) (err error) {

@@ -179,7 +179,11 @@ func (a *absence) refusedBy(v pastVersion, tense string) {
 	}
 	const named = 5
 	types := wording.List(v.Filter.EventTypes, named)
-	a.is(sealanev1.Fate_FILTERED_OUT, "Its type %s left out by the filter, which %[1]s %s.", tense, types)
+	subject := "Its type"
+	if a.entry.EventType == "" {
+		subject = "It has no type, so it"
+	}
+	a.is(sealanev1.Fate_FILTERED_OUT, "%s %s left out by the filter, which %[2]s %s.", subject, tense, types)
 }
 
 // explainUnread explains an event that the cursor has not reached, on which the newest version is going to act.
