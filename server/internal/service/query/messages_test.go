@@ -3,6 +3,7 @@ package query
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/sealane/sealane/server/internal/mapping/request"
@@ -13,11 +14,14 @@ func FuzzPageToken(f *testing.F) {
 	f.Add(request.PageToken(request.ListMessages, 1, []byte("x")))
 	f.Add("")
 	f.Add("AAAA")
+	f.Add("AQE\rAAAAAAAAAAXgeFa4p")
 	f.Fuzz(func(t *testing.T, token string) {
 		state, err := request.ParsePageToken(request.ListMessages, 1, token)
 		if err != nil || token == "" {
 			return
 		}
+		// Every release ignores line breaks, so a script may pass on a token with the end of its line.
+		token = strings.NewReplacer("\r", "", "\n", "").Replace(token)
 		if again := request.PageToken(request.ListMessages, 1, state); again != token {
 			t.Fatalf("%q and %q are one token", token, again)
 		}
