@@ -76,7 +76,7 @@ func TestRoundTripOverABadLine(t *testing.T) {
 		t.Errorf("a flipped bit in a large file: %v, %v", problems, err)
 	}
 	s.refused("damaged.*"+file, nil, "backup", "verify", at(prefix))
-	s.refused(file+".*damaged", nil, "backup", "restore", at(prefix), "--data-dir", filepath.Join(t.TempDir(), "data"))
+	s.refused(file+": backup: damaged: storage: .*\n.*use another backup", nil, "backup", "restore", at(prefix), "--data-dir", filepath.Join(t.TempDir(), "data"))
 }
 
 func TestFailedCreateLeavesNothing(t *testing.T) {

@@ -79,7 +79,9 @@ func newSecretAfterDeletion(s *streamer) {
 	first := s.putDestination("signed", body)
 	s.warns(first.Warnings)
 	s.deleteDestination("signed")
-	s.warns(s.putDestination("signed", body).Warnings, "a new signing secret was made")
+	warnings := s.putDestination("signed", body).Warnings
+	s.warns(warnings, "a new signing secret was made")
+	s.warns(warnings, "`sealane destination get signed --output json` with --version 1")
 	old := rest(s, &sealanev1.Destination{}, "GET destinations/signed?version=1", "").GetHttp().GetSigning().GetStandardWebhooks().GetSecret()
 	s.patchDestination("signed", fmt.Sprintf(`{"http": {"signing": {"standard_webhooks": {"secret": {"encrypted": %q}}}}}`, old.GetEncrypted()))
 	s.publish("secrets", "kept")

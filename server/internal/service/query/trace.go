@@ -259,7 +259,7 @@ func repeatText(m *sealanev1.MessageSummary) string {
 	if m.GetPossibleDuplicate() && m.GetEarlierDeliveryAt() == nil {
 		text = " It may have arrived more than once."
 		if m.GetAttempts() < 2 {
-			text = " A seek, a replay or a restore has sent it, so it may also have arrived before."
+			text = " It was sent after a seek, a replay or a restore, so it may also have arrived before."
 		}
 	}
 	if m.GetAttempts() < 2 || m.GetLastErrorClass() == "" {
