@@ -148,11 +148,15 @@ func (c *growingCluster) killPairsUnderLoad() {
 		_, err := c.Admin.Destinations().ApplyDestination(step(c.t), &sealanev1.ApplyDestinationRequest{Destination: wide})
 		return err
 	})
-	c.repeatSubmit(c.Admin, "wide")
+	// Admin was given only n1, and a client of one node looks for others only twice a minute. Growing can take less.
+	sender, err := c.Client(client.Options{RetryFor: 10 * time.Second})
+	must(c.t, err)
+	defer sender.Close()
+	c.repeatSubmit(sender, "wide")
 	ctx, stop := context.WithCancel(c.t.Context())
 	defer stop()
 	load := &robustness.Load{
-		Pick:    func(*rand.Rand) robustness.Submitter { return c.Admin },
+		Pick:    func(*rand.Rand) robustness.Submitter { return sender },
 		Streams: []robustness.Stream{{Destination: "wide"}}, PerSecond: 40, Workers: 40, Seed: 2,
 	}
 	load.Run(ctx, c.t.Context())
@@ -163,7 +167,7 @@ func (c *growingCluster) killPairsUnderLoad() {
 		}
 		killed := time.Now()
 		testwait.NoError(c.t, "every shard takes a message", func() error { return checkAllWritten(load, killed) })
-		c.repeatSubmit(c.Admin, "wide")
+		c.repeatSubmit(sender, "wide")
 		_, err := c.Recover(c.t.Context(), c.random)
 		must(c.t, err)
 	}
