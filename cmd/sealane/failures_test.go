@@ -83,7 +83,7 @@ func TestCommonFailuresAreExplained(t *testing.T) {
 	s.says(t, "destination delete gone --force --reason test", "deleted")
 	s.stdin = s.real("{name: gone, http: {url: http://SINK/ok}}")
 	s.says(t, "destination apply -f -", "applied")
-	s.says(t, "message get "+closed, "sealane deadletter replay "+closed+" --version latest")
+	s.says(t, "message get "+closed, "sealane deadletter replay "+closed+" --version latest", "If a replay is refused")
 	s.says(t, "deadletter replay "+closed+" --version latest --reason test", "COMPLETED")
 	s.says(t, "message get "+closed, "DELIVERED")
 

@@ -81,7 +81,7 @@ func newSecretAfterDeletion(s *streamer) {
 	s.deleteDestination("signed")
 	warnings := s.putDestination("signed", body).Warnings
 	s.warns(warnings, "a new signing secret was made")
-	s.warns(warnings, "`sealane destination get signed --output json` with --version 1")
+	s.warns(warnings, "`sealane destination get signed --output json --version 1`")
 	old := rest(s, &sealanev1.Destination{}, "GET destinations/signed?version=1", "").GetHttp().GetSigning().GetStandardWebhooks().GetSecret()
 	s.patchDestination("signed", fmt.Sprintf(`{"http": {"signing": {"standard_webhooks": {"secret": {"encrypted": %q}}}}}`, old.GetEncrypted()))
 	s.publish("secrets", "kept")

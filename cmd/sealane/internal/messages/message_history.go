@@ -208,7 +208,7 @@ func (s *historyPrinter) safe() {
 			s.line("Its destination was deleted. Nothing can be sent until you apply %s again.",
 				cli.Printable(s.m.GetDestination()))
 		} else if replay && s.m.GetReason() == sealanev1.TerminalReason_LANE_CLOSED {
-			s.line("A closed destination takes no replay until it has been deleted and applied again.")
+			s.line("If a replay is refused because the destination is still closed, delete that and apply it again.")
 		}
 		if replay {
 			s.noteExpireAt()

@@ -94,11 +94,11 @@ func newSecretWarning(base *editBase, next *sealing.Sealed) []string {
 	if next.Generated == "" || base.last.Version == 0 && !wasRead {
 		return nil
 	}
-	from := "where the definition was read"
+	command := "`sealane destination get " + next.Destination.GetName() + " --output json"
+	from := command + "` where the definition was read"
 	if base.last.Version > 0 {
-		from = fmt.Sprintf("with --version %d", base.last.Version-1)
+		from = fmt.Sprintf("%s --version %d`", command, base.last.Version-1)
 	}
 	return []string{fmt.Sprintf("a new signing secret was made, so a receiver that has the earlier one refuses the "+
-		"requests; to keep that one, copy %s from `sealane destination get %s --output json` %s into the definition",
-		field, next.Destination.GetName(), from)}
+		"requests; to keep that one, copy %s from %s into the definition", field, from)}
 }
