@@ -26,6 +26,7 @@ var failedSeeds = map[string][]uint64{
 	"TestRandomDays":               {359250243}, // a good event waited a whole pause behind a new bad one
 	"TestResetClockUnderTraffic":   {135073616}, // a failure between two pages gave a lane the false time
 	"TestSimulationWithZones":      {298750536}, // the model counted the vote of a removed node that had restarted
+	"TestSlowSyncsCauseNoElection": {173561834}, // both followers answered a heartbeat just after its timeout
 	"TestStreamModel":              {219289086}, // an entry that expired unread still counted as due
 	"TestValidCalls":               {10, 21},    // a transfer outlived its replica; a deleted record seemed corrupt
 }

@@ -179,9 +179,9 @@ func TestLateAnswer(t *testing.T) {
 		answer(r.nodes["n2"].Transport(1), hold)
 		var out raft.AppendEntriesResponse
 		began := time.Now()
-		err := t1.AppendEntries("", raft.ServerAddress(rid("n2")), heartbeat("n1", 1), &out)
+		err := t1.AppendEntries("", raft.ServerAddress(rid("n2")), entries("n1", 1, 5), &out)
 		wantErr(t, err, ErrTimeout, "a call without an answer")
-		if took := time.Since(began); took > controlTimeout+linger {
+		if took := time.Since(began); took > appendTimeout+linger {
 			t.Fatalf("it took %v", took)
 		}
 		close(hold)
@@ -193,6 +193,32 @@ func TestLateAnswer(t *testing.T) {
 			t.Fatalf("%d timed out, want 1", s.TimedOut)
 		}
 	})
+}
+
+// The late answer to a heartbeat stands in for the answer to the next one, once, and only in the same term.
+func TestLateAnswerToAHeartbeat(t *testing.T) {
+	for term, want := range map[uint64]error{1: nil, 2: ErrTimeout} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, "n1", "n2")
+			t1 := r.nodes["n1"].Transport(1)
+			hold := make(chan struct{})
+			defer close(hold)
+			answer(r.nodes["n2"].Transport(1), hold)
+			began := time.Now()
+			_, err := send(t1, "n2", heartbeat("n1", 1))
+			wantErr(t, err, ErrTimeout, "the first heartbeat")
+			if took, s := time.Since(began), statusOf(t, r.nodes["n1"], "n2"); took > controlTimeout+linger || s.TimedOut != 1 {
+				t.Fatalf("it took %v, and %d calls timed out", took, s.TimedOut)
+			}
+			hold <- struct{}{}
+			elapse(beat)
+			if out, err := send(t1, "n2", heartbeat("n1", term)); !errors.Is(err, want) || out.Success != (want == nil) {
+				t.Fatalf("the second heartbeat, in term %d: %+v, %v", term, out, err)
+			}
+			_, err = send(t1, "n2", heartbeat("n1", term))
+			wantErr(t, err, ErrTimeout, "the third heartbeat")
+		})
+	}
 }
 
 // Duplicated frames reach Raft twice, which it tolerates. The caller gets one answer, and the other counts as late.

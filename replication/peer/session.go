@@ -58,11 +58,15 @@ func (s *session) begin(b []byte, f frame, class Class, replica string, into any
 	f.target = targetOf(replica)
 	seal(b, f)
 	timeout := s.l.n.scaleTimeout(controlTimeout)
-	switch class {
-	case ClassAppend:
+	isHeartbeat := class == ClassHeartbeat && f.kind == kindAppend
+	switch {
+	case isHeartbeat:
+		// A late answer is still of use. sendHeartbeat has a shorter timeout of its own, and counts it.
+		timeout = s.l.n.opts.ElectionTimeout
+	case class == ClassAppend:
 		_, queued := s.out.size()
 		timeout = s.l.n.scaleTimeout(appendTimeout + time.Duration(queued+len(b))*appendPerMiB/(1<<20))
-	case ClassVote:
+	case class == ClassVote:
 		// A vote request gets the longer election timeout, because granting a vote takes two disk syncs, and a voter
 		// with a slow disk must still be able to grant one.
 		timeout = s.l.n.opts.ElectionTimeout
@@ -75,7 +79,7 @@ func (s *session) begin(b []byte, f frame, class Class, replica string, into any
 	s.pending[c.number] = c
 	s.underWay.Add(c.size)
 	c.timer = time.AfterFunc(timeout, func() {
-		if s.finish(c.number, nil, ErrTimeout) {
+		if s.finish(c.number, nil, ErrTimeout) && !isHeartbeat {
 			s.l.stats.timedOut.Add(1)
 		}
 	})

@@ -35,6 +35,7 @@ type Transport struct {
 	refusesEntries atomic.Bool
 	admit          atomic.Pointer[func(last, bytes uint64) bool]
 	full           sync.Map // the addresses of replicas that refused the last entries for lack of room
+	overdue        sync.Map // by replica, the first *heartbeatCall without an answer in time
 
 	checkHistory    atomic.Pointer[func(history []byte) error]
 	askedForNotices atomic.Pointer[func(follower raft.ServerAddress, through uint64)]
@@ -133,8 +134,7 @@ func (t *Transport) sendAppend(
 	to raft.ServerAddress, args *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse,
 ) error {
 	if isHeartbeat(args) {
-		b := appendAppend(newFrame(128), args)
-		return t.call(ClassHeartbeat, to, b, frame{kind: kindAppend}, answer)
+		return t.sendHeartbeat(to, args, answer)
 	}
 	b := encodeAppend(args)
 	// Raft sends periodic appends even in an idle group. An append that tells the replica nothing new is held for the
