@@ -88,13 +88,13 @@ func (s *Service) strayWarning(namespace string, d *sealanev1.Destination) []str
 
 // newSecretWarning warns that a destination which is created again has a new signing secret. It may have been deleted
 // here, or its definition was read from a stored destination, perhaps in another cluster.
-func newSecretWarning(base *editBase, next *sealing.Sealed) []string {
+func newSecretWarning(name string, base *editBase, next *sealing.Sealed) []string {
 	field := sealing.SigningField(next.Destination)
 	wasRead := slices.Contains(next.Destination.GetSetByProfile(), field)
 	if next.Generated == "" || base.last.Version == 0 && !wasRead {
 		return nil
 	}
-	command := "`sealane destination get " + next.Destination.GetName() + " --output json"
+	command := "`sealane destination get " + name + " --output json"
 	from := command + "` where the definition was read"
 	if base.last.Version > 0 {
 		from = fmt.Sprintf("%s --version %d`", command, base.last.Version-1)

@@ -41,7 +41,8 @@ func (s *Service) changeWarnings(
 	}
 	list = append(list, s.twinWarning(base.Namespace, spec)...)
 	if base.current == nil {
-		return slices.Concat(list, s.strayWarning(base.Namespace, next.Destination), newSecretWarning(base, next))
+		list = append(list, s.strayWarning(base.Namespace, next.Destination)...)
+		return append(list, newSecretWarning(c.name, base, next)...)
 	}
 	for _, w := range s.retiredWarnings(base, next.Destination) {
 		field, _, _ := strings.Cut(w, " ")
