@@ -11,13 +11,13 @@ import "github.com/hashicorp/raft"
 func (s guardedTransport) matchedThrough(
 	id raft.ServerID, to raft.ServerAddress, sent *raft.AppendEntriesRequest, theirLast, atLeast uint64,
 ) uint64 {
-	if theirLast < atLeast {
-		return 0
-	}
 	last, _ := s.log.LastIndex() // never fails
 	index := min(theirLast, last)
+	if index < atLeast {
+		return 0
+	}
 	entry, err := s.log.Describe(index)
-	if err != nil || index < atLeast {
+	if err != nil {
 		return 0
 	}
 	probe := raft.AppendEntriesRequest{RPCHeader: sent.RPCHeader, Term: sent.Term}

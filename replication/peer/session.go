@@ -58,9 +58,9 @@ func (s *session) begin(b []byte, f frame, class Class, replica string, into any
 	f.target = targetOf(replica)
 	seal(b, f)
 	timeout := s.l.n.scaleTimeout(controlTimeout)
-	isHeartbeat := class == ClassHeartbeat && f.kind == kindAppend
+	ofHeartbeat := class == ClassHeartbeat && f.kind == kindAppend
 	switch {
-	case isHeartbeat:
+	case ofHeartbeat:
 		// A late answer is still of use. sendHeartbeat has a shorter timeout of its own, and counts it.
 		timeout = s.l.n.opts.ElectionTimeout
 	case class == ClassAppend:
@@ -79,7 +79,7 @@ func (s *session) begin(b []byte, f frame, class Class, replica string, into any
 	s.pending[c.number] = c
 	s.underWay.Add(c.size)
 	c.timer = time.AfterFunc(timeout, func() {
-		if s.finish(c.number, nil, ErrTimeout) && !isHeartbeat {
+		if s.finish(c.number, nil, ErrTimeout) && !ofHeartbeat {
 			s.l.stats.timedOut.Add(1)
 		}
 	})
