@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/test/robustness"
@@ -23,14 +24,29 @@ const (
 	stopped  = "stopped"
 	killed   = "killed" // with a log tail
 	backedUp = "backup"
+	archived = "archive" // a backup of the empty cluster, and all else in the rounds of the log archive
 )
+
+func (r release) forms() []string {
+	if r.version.Has(rules.LogArchive) {
+		return []string{stopped, killed, backedUp, archived}
+	}
+	return []string{stopped, killed, backedUp}
+}
+
+func newFixture(t *testing.T, r release, form string) *fixture {
+	return &fixture{
+		IDs: map[string]string{}, WebhookIDs: map[string]string{},
+		version: r.version, backup: form == backedUp || form == archived, archive: form == archived, dir: t.TempDir(),
+	}
+}
 
 // nodeID names the one node of every fixture.
 const nodeID = "n1"
 
 // writeFixture has the released binary write a fixture, and then read a copy of it.
 func writeFixture(t *testing.T, r release, form string) *fixture {
-	f := &fixture{IDs: map[string]string{}, version: r.version, backup: form == backedUp, dir: t.TempDir()}
+	f := newFixture(t, r, form)
 	s := session{fixture: f, t: t, program: r.binary(t), receiver: newReceiver(t)}
 	f.Receiver = s.receiver.Address()
 	if r.version.Has(rules.Streams) {
@@ -49,16 +65,31 @@ func writeFixture(t *testing.T, r release, form string) *fixture {
 	return f
 }
 
-func (s session) newReleasedNode() (*robustness.Cluster, *robustness.Member) {
-	return newSingleNode(s.t, s.program, "--cluster-key", s.path("cluster.keys"), "--drain-timeout", "100ms")
+func (s session) newReleasedNode(flags ...string) (*robustness.Cluster, *robustness.Member) {
+	flags = append(flags, "--cluster-key", s.path("cluster.keys"), "--drain-timeout", "100ms")
+	return newSingleNode(s.t, s.program, flags...)
 }
 
 func (s session) writeData(form string) {
-	c, node := s.newReleasedNode()
+	var flags []string
+	if s.archive {
+		flags = []string{"--backup-to", s.path("data"), "--backup-continuous"}
+	}
+	c, node := s.newReleasedNode(flags...)
 	must(s.t, c.Start(step(s.t)))
 	s = s.at(node.Site.GRPC)
+	if s.archive {
+		s.await("the archive's base", true, func() (any, error) {
+			r, err := s.client.Cluster().GetCluster(s.t.Context(), &sealanev1.GetClusterRequest{})
+			point := r.GetCluster().GetRecoveryPoint()
+			return point.GetContinuous() && point.GetAge() != nil, err
+		})
+	}
 	s.write()
 	switch form {
+	case archived:
+		must(s.t, c.Terminate(step(s.t), node)) // which writes a last round
+		return
 	case backedUp:
 		s.cli("backup", "create", s.path("data"))
 		must(s.t, c.Kill(node))
@@ -94,7 +125,7 @@ func (s session) readCopy() map[string]any {
 
 // loadFixture unpacks what writeFixture has saved.
 func loadFixture(t *testing.T, r release, form string) *fixture {
-	f := &fixture{version: r.version, backup: form == backedUp, dir: t.TempDir()}
+	f := newFixture(t, r, form)
 	unpack(t, r.testdata(form+".zip"), f.dir, f)
 	return f
 }

@@ -38,10 +38,7 @@ func (s *session) prepareNode() *testnode.Machine {
 	if s.backup {
 		// A backup suspends retention for 100 seconds, and its data keeps that hold. The test need not wait for it.
 		now = now.Add(2 * time.Minute)
-		_, err := backup.Restore(step(t), s.path("data"), backup.RestoreOptions{
-			DataDir: cfg.DataDir, NodeID: nodeID, Now: now, Logger: machine.Log,
-		})
-		must(t, err)
+		s.restore(backup.RestoreOptions{DataDir: cfg.DataDir, NodeID: nodeID, Now: now, Logger: machine.Log})
 	} else {
 		must(t, os.CopyFS(cfg.DataDir, os.DirFS(s.path("data"))))
 	}
@@ -55,6 +52,17 @@ func (s *session) prepareNode() *testnode.Machine {
 	}
 	cfg.EgressProxy = startProxy(t, routes)
 	return machine
+}
+
+// restore restores the newest point of the fixture's data.
+func (s *session) restore(o backup.RestoreOptions) {
+	point, err := backup.FindPoint(step(s.t), s.path("data"), backup.Goal{}, nil)
+	must(s.t, err)
+	restored, err := point.Restore(step(s.t), o)
+	must(s.t, err)
+	if s.archive && (restored.Replayed == nil || restored.Replayed.Rounds < 2) {
+		s.t.Fatalf("the restore has replayed %+v, want several rounds", restored.Replayed)
+	}
 }
 
 // resumedClock runs at the machine's pace, from another date.

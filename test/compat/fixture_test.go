@@ -34,8 +34,11 @@ type fixture struct {
 	OwnerToken string // of the projection
 	Disabled   string // the ID of the message that waits for the disabled destination
 
+	WebhookIDs map[string]string // of the first attempts of some messages, by payload
+
 	version rules.Version
-	backup  bool   // otherwise the data is a data directory
+	backup  bool   // the data must be restored; otherwise it is a data directory
+	archive bool   // the backup is a location with a log archive
 	dir     string // has fixture.json, the data, the keys, and the state of the Kafka broker
 }
 
@@ -100,6 +103,9 @@ func (s session) write() {
 	if s.version.Has(rules.History) {
 		s.defineVersion12()
 	}
+	if s.version.Has(rules.Pauses) {
+		s.defineVersion13()
+	}
 	s.operate("cluster", "snapshot", "--wait") // what follows is only in the log when the node is killed
 
 	if s.version.Has(rules.Streams) {
@@ -117,6 +123,9 @@ func (s session) write() {
 	if s.version.Has(rules.History) {
 		s.useVersion12()
 	}
+	if s.version.Has(rules.Pauses) {
+		s.useVersion13()
+	}
 	s.submit("paused", "expired", "EXPIRED", "--expire-at", "3s")
 	s.cli("message", "cancel", s.submit("paused", "cancelled", "SCHEDULED"))
 	s.cli("message", "reschedule", s.submit("paused", "superseded", "SCHEDULED"), "--deliver-at", "1s")
@@ -129,9 +138,7 @@ func (s session) write() {
 	s.awaitOpenCircuits("down", "archive")
 	s.awaitState("retried", "RETRY_WAIT")
 	s.submit("orders", "unanswered", "IN_FLIGHT")
-	s.await("the unanswered request", true, func() (any, error) {
-		return slices.Contains(s.receiver.payloads(), "unanswered"), nil
-	})
+	s.awaitRequest("unanswered")
 }
 
 // applyDestinations applies a file after replacing $URL, $KAFKA and $SECRET in it.

@@ -27,11 +27,11 @@ func TestFreshData(t *testing.T) {
 
 func testData(t *testing.T, source func(t *testing.T, r release, form string) *fixture) {
 	forEach(t, releases, func(t *testing.T, r release) {
-		for _, form := range []string{stopped, killed, backedUp} {
+		for _, form := range r.forms() {
 			t.Run(form, func(t *testing.T) {
 				// make test upgrades the killed directory and the backup of the last release, and make check those of all.
 				leaveOlderToCheck(t, r)
-				if form == stopped {
+				if form == stopped || form == archived {
 					raiseOneLevel(t, r)
 				}
 				t.Parallel()
@@ -187,6 +187,9 @@ func (s session) contents() map[string]any {
 	if s.version.Has(rules.History) {
 		s.addContentsOfVersion12(all)
 	}
+	if s.version.Has(rules.Pauses) {
+		s.addContentsOfVersion13(all)
+	}
 	return all
 }
 
@@ -249,6 +252,9 @@ func (s session) finishWork() {
 	}
 	if s.version.Has(rules.History) {
 		want = append(want, s.finishVersion12()...)
+	}
+	if s.version.Has(rules.Pauses) {
+		want = append(want, s.finishVersion13()...)
 	}
 	for payload := range s.IDs {
 		forReceiver := !strings.HasPrefix(payload, "broker ") && !strings.HasPrefix(payload, "group ")
