@@ -12,7 +12,7 @@ const (
 	// Oldest is the version of the first release, and of every group that was never raised.
 	Oldest Version = 7
 	// Newest is the highest version that this build can apply.
-	Newest Version = 13
+	Newest Version = 14
 )
 
 // Rule is one difference in what apply computes. Its value is the first version that has it.
@@ -264,7 +264,7 @@ const (
 	PortalUsers Rule = 12
 )
 
-// Rules of version 13, which is under development.
+// Rules of version 13, which is release 0.13.
 const (
 	// UnreadEntriesExpire counts the lifetime of a consumer group's message from the time at which its entry became
 	// available to the group, where earlier versions count it from the first read.
@@ -296,6 +296,9 @@ const (
 	// OwnSettings records which settings an endpoint has set itself.
 	OwnSettings Rule = 13
 )
+
+// Rules of version 14, which is under development.
+const ()
 
 // Has reports whether a Raft group at this version follows the rule.
 func (v Version) Has(r Rule) bool { return v >= Version(r) }

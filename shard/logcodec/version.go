@@ -14,7 +14,8 @@ package logcodec
 //	7  reads apply version 11
 //	8  reads apply version 12
 //	9  reads apply version 13
-const Version = 9
+//	10 reads apply version 14
+const Version = 10
 
 // VersionSecrets is the first Version that reads destinations with encrypted secrets, secret headers and their actor.
 //

@@ -178,11 +178,12 @@ func TestRestoreResumesAnUpgrade(t *testing.T) {
 		{"one shard at version 10", raiseShard(10), 6, 10},
 		{"one shard at version 11", raiseShard(11), 7, 11},
 		{"one shard at version 12", raiseShard(12), 8, 12},
-		{"one shard", raiseShard(newestVersion), 9, newestVersion},
+		{"one shard at version 13", raiseShard(13), 9, 13},
+		{"one shard", raiseShard(newestVersion), 10, newestVersion},
 		{"control group", func(ctx context.Context, n *server.Node) error {
 			partsOf(n).Controller.Stop()
 			return partsOf(n).Upgrader.Begin(ctx, "test", "test")
-		}, 9, newestVersion},
+		}, 10, newestVersion},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			testnode.Simulate(t, func(t *testnode.T) {

@@ -30,13 +30,13 @@ func TestAssess(t *testing.T) {
 	held := func(format rules.Version) *peerv1.ReportResponse { return report("n2@a", newest, format, true) }
 	firstRelease := &peerv1.ReportResponse{}
 	const (
-		toNewest   = "version 13 is in progress"
+		toNewest   = "version 14 is in progress"
 		to8        = "version 8 is in progress"
 		to9        = "version 9 is in progress"
 		to10       = "version 10 is in progress"
-		forBinary  = "version 13 waits for a newer binary on n2"
-		forAnswer  = "version 13 waits for a response from n2"
-		forCommand = "version 13 waits for `sealane cluster upgrade` (--hold-upgrade is set on n2)"
+		forBinary  = "version 14 waits for a newer binary on n2"
+		forAnswer  = "version 14 waits for a response from n2"
+		forCommand = "version 14 waits for `sealane cluster upgrade` (--hold-upgrade is set on n2)"
 	)
 	for name, c := range map[string]struct {
 		control, features uint32
