@@ -21,8 +21,8 @@ NOT_INLINED := redis twmb jackc aws minio/minio-go tinylib gogo getsentry nats-i
 BUILD_FLAGS := -tags=pebblegozstd $(foreach owner,$(NOT_INLINED),'-gcflags=github.com/$(owner)/...=-dwarf=false -c=1 -l')
 # These targets compile each package once between them. GOFLAGS also reaches the builds that tests and scripts start.
 SHARED_BUILD := build test test-build test-fast check check-build nightly compat test-compat compat-logs compat-data \
-  docs sdk verify-vet verify-lint verify-go-compat verify-bench bench-history bench-customers bench-pause \
-  bench-console bench-sdk bench-kafka
+  docs sdk verify-vet verify-lint verify-proto-compat verify-go-compat verify-bench bench-history bench-customers \
+  bench-pause bench-console bench-sdk bench-kafka
 GIVEN_FLAGS := $(shell $(GO) env GOFLAGS)
 $(SHARED_BUILD): export GOFLAGS = $(GIVEN_FLAGS) $(QUICK_FLAGS) $(BUILD_FLAGS)
 
@@ -224,13 +224,17 @@ for-releases = for release in $(RELEASES); do \
   released="$$(test/compat/release source $$release)"; \
   if [ -z "$$released" ]; then echo "SKIPPED: $(1) of release $$release"; else (set -x; $(2)); fi; done
 
+# The changelog lists the intended breaks of the last release, so only that one can be compared.
+verify-proto-compat verify-go-compat: RELEASES = $$(test/compat/release names | tail -1)
+APICHECK := $(ROOMY) $(GO) run ./test/compat/internal/apicheck
+
 .PHONY: verify-proto-compat
 verify-proto-compat: $(TOOLS)/buf ## buf breaking against the last release
-	@$(call for-releases,buf breaking,$(TOOLS)/buf breaking --against "$$released")
+	@$(call for-releases,buf breaking,$(APICHECK) -buf $(TOOLS)/buf $$release "$$released")
 
 .PHONY: verify-go-compat
-verify-go-compat: ## apidiff against the last release
-	@$(call for-releases,apidiff,$(ROOMY) $(GO) run ./test/compat/internal/apicheck "$$released" .)
+verify-go-compat: ## apidiff of the promised packages against the last release
+	@$(call for-releases,apidiff,$(APICHECK) $$release "$$released")
 
 .PHONY: compat
 compat: verify-proto-compat verify-go-compat test-compat ## only the checks against the releases; see test/compat/README.md

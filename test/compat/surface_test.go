@@ -1,26 +1,25 @@
 package compat
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/sealane/sealane/internal/testfile"
+	"github.com/sealane/sealane/test/compat/internal/breaks"
 	"github.com/sealane/sealane/test/internal/programs"
 )
 
-// missing returns an error that names each released item that is not among the current ones. The example must be a
-// released item, which shows that the lists were parsed.
-func missing(released, current []string, example string) error {
+// checkRemoved requires the changelog to list exactly the released items that are not among the current ones. The example
+// must be a released item, which shows that the lists were parsed.
+func checkRemoved(t *testing.T, r release, kind breaks.Kind, released, current []string, example string) {
+	t.Helper()
 	if !slices.Contains(released, example) {
-		return fmt.Errorf("%q is not among the released items %q", example, released)
+		t.Fatalf("%q is not among the released items %q", example, released)
 	}
 	gone := slices.DeleteFunc(slices.Clone(released), func(s string) bool { return slices.Contains(current, s) })
-	if len(gone) > 0 {
-		return fmt.Errorf("the release has these, and this build does not:\n%s", strings.Join(gone, "\n"))
-	}
-	return nil
+	must(t, breaks.Check(string(testfile.Read(t, root+"/CHANGELOG.md")), r.name, kind, gone))
 }
 
 var (
@@ -50,25 +49,25 @@ func commandsAndFlags(t *testing.T, p program, path ...string) []string {
 }
 
 func TestCommandsAndFlagsRemain(t *testing.T) {
-	forEach(t, builtReleases(), func(t *testing.T, r release) {
-		released, current := r.binary(t), currentBinary(t)
-		must(t, missing(commandsAndFlags(t, released), commandsAndFlags(t, current), "message submit --file string as -f"))
+	forEach(t, lastRelease, func(t *testing.T, r release) {
+		released, current := commandsAndFlags(t, r.binary(t)), commandsAndFlags(t, currentBinary(t))
+		checkRemoved(t, r, breaks.CLI, released, current, "message submit --file string as -f")
 	})
 }
 
 // TestMetricNamesRemain compares what is registered, since a scrape omits a metric that has no series yet.
 func TestMetricNamesRemain(t *testing.T) {
-	forEach(t, builtReleases(), func(t *testing.T, r release) {
+	forEach(t, lastRelease, func(t *testing.T, r release) {
 		list := func(p program) []string { return strings.Split(p.run(t), "\n") }
 		released := list(r.prepared(t).metricsLister)
 		programs.DependOnSources(t)
-		must(t, missing(released, list(currentLister), "sealane_claims_dropped_total{check}"))
+		checkRemoved(t, r, breaks.Metric, released, list(currentLister), "sealane_claims_dropped_total{check}")
 	})
 }
 
 // TestMetricsAreServed checks that an idle node still serves the metrics that a released one does, with their types.
 func TestMetricsAreServed(t *testing.T) {
-	forEach(t, builtReleases(), func(t *testing.T, r release) {
+	forEach(t, lastRelease, func(t *testing.T, r release) {
 		released, current := r.binary(t), currentBinary(t)
 		// These two depend on whether the node happened to need a step or a retry while it started.
 		incidental := regexp.MustCompile(`membership_steps|proposal_errors`)
@@ -79,6 +78,6 @@ func TestMetricsAreServed(t *testing.T) {
 			must(t, err)
 			return slices.DeleteFunc(regexp.MustCompile(`# TYPE .*`).FindAllString(string(page), -1), incidental.MatchString)
 		}
-		must(t, missing(scrape(released), scrape(current), "# TYPE sealane_submits_total counter"))
+		checkRemoved(t, r, breaks.ServedMetric, scrape(released), scrape(current), "# TYPE sealane_submits_total counter")
 	})
 }

@@ -4,30 +4,50 @@ import (
 	"fmt"
 	"go/types"
 	"maps"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/packages"
+
+	"github.com/sealane/sealane/test/internal/promised"
 )
 
 // allowed matches the changes that apidiff calls incompatible and the compatibility promise permits.
 var allowed = regexp.MustCompile(`^(` + strings.Join([]string{
-	// Constants that state which version this build writes. They are listed because others, such as
-	// shard.NewestVersion, only have a similar name.
-	`(storage: (Newest)?FormatVersion|(client|shard/logcodec): Version|replication: StateVersion): value changed .*`,
+	// The constant that states which version this build is.
+	`client: Version: value changed .*`,
 	// A new RPC. Servers embed the generated Unimplemented type, so they still compile.
 	`api/gen/\S+: \w+Service(Client|Server)\.\w+: added`,
 }, "|") + `)$`)
 
-// compare returns one line for each incompatible change that is not allowed.
+// compare returns one line for each incompatible change of a promised package that is not allowed.
 func compare(releasedDir, currentDir string) ([]string, error) {
-	released, err := load(releasedDir)
+	paths, err := promised.Packages(currentDir)
 	if err != nil {
 		return nil, err
 	}
-	current, err := load(currentDir)
+	if len(paths) == 0 {
+		return nil, fmt.Errorf("%s lists no Go package", promised.Page)
+	}
+	current, err := load(currentDir, paths)
+	if err != nil {
+		return nil, err
+	}
+	for _, path := range paths {
+		if current[path] == nil {
+			return nil, fmt.Errorf("%s lists %s, which is no package", promised.Page, path)
+		}
+	}
+	// With the release's own list, taking a package off the list is a break too.
+	releasedPaths, err := promised.Packages(releasedDir)
+	if err != nil {
+		return nil, err
+	}
+	released, err := load(releasedDir, slices.Concat(paths, releasedPaths))
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +58,7 @@ func compare(releasedDir, currentDir string) ([]string, error) {
 			continue
 		}
 		shared = append(shared, path)
-		moveTypesBack(released[path], current[path])
+		moveTypesBack(released[path], current[path], slices.Collect(maps.Values(released)))
 	}
 	for _, path := range shared {
 		for _, c := range apidiff.Changes(released[path], current[path]).Changes {
@@ -50,35 +70,34 @@ func compare(releasedDir, currentDir string) ([]string, error) {
 	return breaks, nil
 }
 
-// load returns the packages that another module can import, by their path inside the module.
-func load(dir string) (map[string]*types.Package, error) {
+// load returns those of the packages that a tree has, by their path inside the module.
+func load(dir string, paths []string) (map[string]*types.Package, error) {
+	var patterns []string
+	for _, path := range paths {
+		if _, err := os.Stat(filepath.Join(dir, path)); err == nil {
+			patterns = append(patterns, "./"+path)
+		}
+	}
 	mode := packages.NeedName | packages.NeedTypes | packages.NeedModule
 	// The tests build both trees with these tags, so their packages are compiled only once.
 	flags := []string{"-tags=faults,pebblegozstd"}
-	all, err := packages.Load(&packages.Config{Dir: dir, Mode: mode, BuildFlags: flags}, "./...")
+	all, err := packages.Load(&packages.Config{Dir: dir, Mode: mode, BuildFlags: flags}, patterns...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
-	public := map[string]*types.Package{}
+	loaded := map[string]*types.Package{}
 	for _, p := range all {
 		if len(p.Errors) > 0 {
 			return nil, fmt.Errorf("%s: %w", dir, p.Errors[0])
 		}
-		if p.Name != "main" && !isInternal(p.PkgPath) {
-			public[strings.TrimPrefix(p.PkgPath, p.Module.Path+"/")] = p.Types
-		}
+		loaded[strings.TrimPrefix(p.PkgPath, p.Module.Path+"/")] = p.Types
 	}
-	if len(public) == 0 {
-		return nil, fmt.Errorf("%s has no importable package", dir)
-	}
-	return public, nil
+	return loaded, nil
 }
-
-func isInternal(path string) bool { return slices.Contains(strings.Split(path, "/"), "internal") }
 
 // moveTypesBack gives a type that is known by an alias the package and name of that alias. apidiff compares types of
 // other packages by name alone: it would report a move and overlook a removed field.
-func moveTypesBack(released, current *types.Package) {
+func moveTypesBack(released, current *types.Package, compared []*types.Package) {
 	for _, name := range released.Scope().Names() {
 		was, _ := released.Scope().Lookup(name).(*types.TypeName)
 		is, _ := current.Scope().Lookup(name).(*types.TypeName)
@@ -86,8 +105,8 @@ func moveTypesBack(released, current *types.Package) {
 			continue
 		}
 		if was.IsAlias() {
-			// A type of a public package is compared in that package.
-			if moved := behind(was); moved == nil || !isInternal(moved.Obj().Pkg().Path()) {
+			// A type of a promised package is compared in that package.
+			if moved := behind(was); moved == nil || slices.Contains(compared, moved.Obj().Pkg()) {
 				continue
 			}
 			moveBack(was)

@@ -1,22 +1,43 @@
-// Command apicheck compares the exported Go API of two source trees of one module and fails on incompatible changes.
+// Command apicheck compares the promised Go packages, or the protos, of the working directory with those of a release.
+// It fails unless the changelog lists exactly the incompatible changes.
 package main
 
 import (
+	"flag"
 	"log"
 	"os"
-	"strings"
+	"path/filepath"
+
+	"github.com/sealane/sealane/test/compat/internal/breaks"
 )
 
 func main() {
 	log.SetFlags(0)
-	if len(os.Args) != 3 {
-		log.Fatal("usage: apicheck RELEASED-DIRECTORY CURRENT-DIRECTORY")
+	buf := flag.String("buf", "", "compare the protos with this binary of buf, in place of the Go packages")
+	flag.Parse()
+	if flag.NArg() != 2 {
+		log.Fatal("usage: apicheck [-buf PATH] RELEASE RELEASED-DIRECTORY")
 	}
-	breaks, err := compare(os.Args[1], os.Args[2])
-	if err != nil {
+	if err := check(*buf, flag.Arg(0), flag.Arg(1), "."); err != nil {
 		log.Fatal(err)
 	}
-	if len(breaks) > 0 {
-		log.Fatalf("these changes break programs written against the release:\n  %s", strings.Join(breaks, "\n  "))
+}
+
+func check(buf, release, releasedDir, currentDir string) error {
+	changelog, err := os.ReadFile(filepath.Join(currentDir, "CHANGELOG.md"))
+	if err != nil {
+		return err
 	}
+	var found []string
+	kind := breaks.Go
+	if buf == "" {
+		found, err = compare(releasedDir, currentDir)
+	} else {
+		kind = breaks.Proto
+		found, err = compareProtos(buf, releasedDir, currentDir)
+	}
+	if err != nil {
+		return err
+	}
+	return breaks.Check(string(changelog), release, kind, found)
 }
