@@ -56,6 +56,7 @@ type Group struct {
 
 	gate         sync.Mutex // makes starting or ending a leadership transfer atomic with refusing proposals
 	transferring bool
+	sealedUntil  time.Time // see Seal
 	timedOutAt   time.Time // when the last transfer that timed out began; used only during a transfer
 
 	instanceGate sync.Mutex // orders Close against restarts of Raft and against writes to the store

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 )
 
 // Propose queues one command and returns at once. If it returns nil, done is called exactly once: with the machine's
@@ -80,6 +81,24 @@ func (g *Group) Do(ctx context.Context, class Class, command []byte) (result any
 	case <-ctx.Done():
 		// The callback will still write to w, so w must not go back to the pool.
 		return nil, 0, maybeAccepted(ctx.Err())
+	}
+}
+
+// Seal makes this replica refuse every proposal for a time, also if it becomes the leader meanwhile. The refusal is
+// that of a leadership transfer, so callers try again. Seal returns when the entries in flight are answered, or when
+// ctx ends. In the first case, the commit index covers all that this replica will acknowledge until the seal lapses.
+func (g *Group) Seal(ctx context.Context, lapse time.Duration) {
+	var waiting refused
+	g.gate.Lock()
+	g.sealedUntil = time.Now().Add(lapse)
+	if g.led.Load() != nil {
+		waiting = g.queue.refuse(ErrTransferring, false)
+	}
+	g.gate.Unlock()
+	waiting.answer()
+	time.AfterFunc(lapse, g.wakeSupervisor)
+	if held, ok := g.proposer.drain(ctx.Done(), g.stop); ok {
+		g.proposer.giveBack(held)
 	}
 }
 

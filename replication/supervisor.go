@@ -143,11 +143,11 @@ func (g *Group) depose() {
 	g.opts.Machine.Deposed()
 }
 
-// openGate makes the queue accept proposals, unless a leadership transfer is in progress.
+// openGate makes the queue accept proposals, unless a leadership transfer is in progress or the group is sealed.
 func (g *Group) openGate() {
 	g.gate.Lock()
 	defer g.gate.Unlock()
-	if !g.transferring {
+	if !g.transferring && !time.Now().Before(g.sealedUntil) {
 		g.queue.accept()
 	}
 }

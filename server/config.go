@@ -23,7 +23,7 @@ const (
 	// DefaultPayloadBytes bounds a payload; a configuration may raise that to HardPayloadBytes.
 	DefaultPayloadBytes = config.DefaultPayloadBytes
 	HardPayloadBytes    = config.HardPayloadBytes
-	// DefaultDrain is how long a stopping node waits for requests in flight.
+	// DefaultDrain is the longest that a stopping node waits for requests in flight.
 	DefaultDrain = config.DefaultDrain
 	// DefaultMinFreeBytes is the free space below which new messages are refused; MinFreeFloor is its lowest setting.
 	DefaultMinFreeBytes = config.DefaultMinFreeBytes

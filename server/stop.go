@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/sealane/sealane/server/internal/management/shutdown"
 	"github.com/sealane/sealane/server/internal/replica/group"
 )
 
@@ -12,9 +13,10 @@ import (
 const lastSpansTimeout = 2 * time.Second
 
 // Close stops a node gracefully. It transfers its leaderships while the listeners still forward calls, and then stops
-// taking calls. It waits for requests in flight until the drain timeout or the end of ctx, hands their outcomes to the
-// new leaders, and closes the groups and the store. Requests that are still in flight are later recovered as UNKNOWN.
-// It is safe to call more than once.
+// taking calls. It waits for requests in flight until the drain timeout or the end of ctx, and closes the groups and the
+// store. If a group loses its majority with this node, Close also waits for that group's requests on other nodes, and
+// for the log archive. Requests that are still in flight are later recovered as UNKNOWN. It is safe to call more than
+// once.
 func (n *Node) Close(ctx context.Context) error {
 	n.closeOnce.Do(func() { n.closeErr = n.close(ctx) })
 	return n.closeErr
@@ -28,18 +30,28 @@ func (n *Node) close(ctx context.Context) error {
 	if n.groups == nil {
 		return n.closeUnassembled(ctx)
 	}
+	draining, endDrain := context.WithTimeout(ctx, n.cfg.DrainTimeout)
+	defer endDrain()
+	// Calls get time to finish even with a short drain timeout, and never delay the stop beyond a long one.
+	serving, endCalls := context.WithTimeout(ctx, max(n.cfg.DrainTimeout, group.CloseGrace))
+	defer endCalls()
 	n.peers.AnnounceStop(ctx)
-	n.groups.HandOver(ctx)
+	stop := shutdown.Begin(ctx, n.proc, n.peers, n.groups, n.archiver)
+	n.groups.HandOver(ctx, stop.Ending())
 	n.frontend.DismissClients(ctx)
 	close(n.refusing)
-	errs := []error{n.frontend.Close(ctx), n.closeProfiles()}
-	n.groups.Drain(ctx)
+	errs := []error{n.frontend.Close(serving), n.closeProfiles()}
+	stop.AwaitOutcomes(draining)
+	n.groups.HandOver(ctx, stop.Ending()) // a node may have come back, or this one may have won an election
+	archivedTerms := stop.AwaitArchive(ctx)
 	n.archiver.Finish(ctx)
 	// Cancel proc.Running first, so that the controller cannot be started again after it has stopped.
 	n.proc.Stop()
 	n.controller.Stop()
 	n.proc.Background.Wait()
+	n.peers.AnnounceExit(ctx, archivedTerms)
 	running := n.groups.Close(ctx)
+	stop.End()
 	// Wait only after the groups are closed, because until then Member.LeadControl can add to the wait group.
 	n.member.Leading.Wait()
 	errs = append(errs, running, n.peers.Close())

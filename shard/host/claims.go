@@ -49,6 +49,7 @@ type claim struct {
 	applied   time.Duration // mono time at which the admission was applied here
 	expires   time.Duration // mono time by which the request must have returned
 	overdue   bool          // the request did not return by then, and UNKNOWN has been reported for it
+	settleBy  time.Duration // mono time after which a stopping node no longer waits for the log to take the outcome
 	took      time.Duration // how long the request took
 	began     answerMark    // the target's answer counters when the request began
 	outcome   shard.Outcome
@@ -87,13 +88,13 @@ func (c *claim) retriedIfLost() bool {
 // of unsettled outcomes.
 func (c *claim) awaited(o *shard.Outcome) bool {
 	t := c.target
-	return t == nil || o.SideEffect != policy.Published || c.ordered || c.host.draining ||
+	return t == nil || o.SideEffect != policy.Published || c.ordered || c.host.draining() ||
 		t.circuit.Phase != lane.CircuitClosed || t.lane.unsettled >= t.lane.maxInFlight
 }
 
 // admitting reports whether the shard as a whole may start new attempts now, whatever the state of each lane.
 func (h *Host) admitting() bool {
-	return h.leading != 0 && !h.draining && h.clockOpen && !h.recovering() && h.mono >= h.admitAfter
+	return h.leading != 0 && !h.draining() && h.clockOpen && !h.recovering() && h.mono >= h.admitAfter
 }
 
 // claimPass prepares the new attempts of one turn of the loop. It checks the targets that were marked as changed

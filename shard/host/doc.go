@@ -36,6 +36,7 @@
 //	host.go, options.go, ports.go    the API, the limits, and the interfaces that the Host needs
 //	lanes.go                         the lanes and targets in memory
 //	recover.go                       what a new leader does about the attempts that earlier leaders left open
+//	drain.go                         stopping admissions before a node stops or a replica is removed
 //	restart.go                       how the loop starts again after a bug
 //	probe*.go                        asking a receiver whether an UNKNOWN attempt arrived; start with probe.go
 //	health.go                        health checks before a trial

@@ -3,7 +3,6 @@ package host
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -54,7 +53,7 @@ type Host struct {
 	// Only the loop goroutine uses the remaining fields.
 	loopState
 	log       proposer
-	draining  bool          // Drain has been called
+	heldUntil time.Duration // mono time until which nothing is admitted; see Hold and Drain
 	failed    error         // the error that has ended the term; see fail
 	stopped   bool          // the Host does not start again after that error
 	version   rules.Version // the apply version as last read
@@ -233,63 +232,6 @@ func (h *Host) isMine(o shard.Epoch) bool { return o.Boot == h.opt.Boot && o.Nod
 func (h *Host) proposedHere(o shard.Epoch) bool {
 	first := h.firstTerm.Load()
 	return h.isMine(o) && first != 0 && o.Term >= first
-}
-
-// Drained reports what a Drain left behind.
-type Drained struct {
-	InFlight  int // requests still running
-	Unsettled int // outcomes on which the log has not yet given a verdict
-}
-
-// Drain stops new admissions, and waits until no request is in flight and the log has every outcome. If ctx ends first,
-// Drain returns what is left, with an error that wraps the context's. Drain prepares for the exit of the process and
-// cannot be undone.
-func (h *Host) Drain(ctx context.Context) (Drained, error) {
-	d := &drain{done: make(chan Drained, 1)}
-	begin := func() {
-		h.draining = true
-		h.drains = append(h.drains, d)
-	}
-	if !h.inbox.put(message{call: begin}) {
-		return Drained{}, ErrClosed
-	}
-	select {
-	case left := <-d.done:
-		return left, nil
-	case <-h.done:
-		return Drained{}, ErrClosed
-	case <-ctx.Done():
-	}
-	var left Drained
-	if err := h.runOnLoop(context.WithoutCancel(ctx), func() { left = h.unfinished() }); err != nil {
-		return Drained{}, err
-	}
-	return left, fmt.Errorf("host: drain: %d in flight, %d unsettled: %w", left.InFlight, left.Unsettled, ctx.Err())
-}
-
-// drain is one call of Drain that is waiting.
-type drain struct{ done chan Drained }
-
-// unfinished counts the requests and outcomes that Drain waits for.
-func (h *Host) unfinished() Drained {
-	d := Drained{InFlight: h.sending}
-	for _, c := range h.flight {
-		if c.state == claimReturned {
-			d.Unsettled++
-		}
-	}
-	return d
-}
-
-// checkDrains lets the waiting calls of Drain return once no attempt is being admitted, sent or settled.
-func (h *Host) checkDrains() {
-	if len(h.drains) == 0 || h.sending > 0 || len(h.flight) > 0 {
-		return
-	}
-	for _, d := range h.drains {
-		d.done <- Drained{}
-	}
-	h.drains = nil
 }
 
 // runOnLoop runs fn on the loop goroutine, and waits until fn has returned, the Host is closed or ctx ends.

@@ -364,6 +364,9 @@ func (h *Host) sleepTime() time.Duration {
 		if h.admitAfter > h.mono {
 			at = min(at, h.admitAfter)
 		}
+		if h.draining() {
+			at = min(at, h.heldUntil)
+		}
 	}
 	if len(h.flight) > 0 {
 		at = min(at, h.watchAt)

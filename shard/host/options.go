@@ -35,6 +35,8 @@ const (
 	// sendGrace is how long after its timeout a request may take to return. After that, its attempt is recorded as
 	// UNKNOWN.
 	sendGrace = 2 * time.Second
+	// settleGrace is how long after an attempt's deadline a stopping node waits for the log. It covers an election.
+	settleGrace = 5 * time.Second
 
 	// longDedupWindow is the shortest deduplication window of a receiver that is taken to outlast a crash, so that an
 	// attempt that the crash leaves UNKNOWN is retried.

@@ -110,7 +110,7 @@ func (h *Host) resetProbes() {
 // mayProbe reports whether probes may be sent now. None is sent while this node's clock is not trusted, because the
 // time for which a lost request can still arrive could wrongly seem to have passed.
 func (h *Host) mayProbe() bool {
-	return h.leading != 0 && !h.recovering() && !h.draining && h.clockOpen
+	return h.leading != 0 && !h.recovering() && !h.draining() && h.clockOpen
 }
 
 // failure returns the error that has made the Host fail, or nil.

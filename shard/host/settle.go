@@ -53,6 +53,7 @@ func (st *settler) add(c *claim, o shard.Outcome) {
 	if s.claim != nil {
 		s = &settlement{} // the request was overdue, and its UNKNOWN may still be in the log
 	}
+	c.settleBy = max(c.expires, st.loop.mono) + settleGrace
 	s.claim = c
 	s.export = c.export
 	s.class = c.outcomeClass(&o)

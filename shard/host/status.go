@@ -156,7 +156,7 @@ func (h *Host) targetStatus(t *target, scheduled uint64) TargetStatus {
 // shardObstacle returns the reason that holds up every lane of the shard. If there is none, it returns why.
 func (h *Host) shardObstacle(why Why) Why {
 	switch {
-	case h.draining:
+	case h.draining():
 		return WhyDraining
 	case h.recovering():
 		return WhyRecovering
@@ -208,7 +208,7 @@ func (h *Host) Status(ctx context.Context) (Status, error) {
 		st = Status{
 			Leading:    h.leading,
 			Recovering: h.leading != 0 && h.recovering(),
-			Draining:   h.draining,
+			Draining:   h.draining(),
 			InFlight:   left.InFlight,
 			Unsettled:  left.Unsettled,
 			Waiting:    len(h.recovery.waiting),

@@ -11,6 +11,7 @@ package archiver
 
 import (
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -159,11 +160,12 @@ func (a *Archiver) heard() states {
 func (a *Archiver) heardLocked() (others states, wanted bool) {
 	others = states{}
 	hellos := a.peers.LastHellos()
+	heard := a.peers.Heard()
 	for _, node := range a.members {
 		hello := hellos[node]
 		state := a.stateIn(hello.Answer)
 		wanted = wanted || state != nil
-		if state != nil && hello.Reachable() {
+		if state != nil && hello.Reachable() && !heard[node].Vitals.GetExiting() {
 			others[node] = state
 		}
 	}
@@ -264,6 +266,28 @@ func (a *Archiver) Wanted() bool {
 	defer a.mu.Unlock()
 	return a.cluster.wanted || a.cfg.BackupContinuous
 }
+
+// Has reports whether the newest restore point reaches an index in each of some groups. The nodes' reports for a stop
+// may know of that point before this node does.
+func (a *Archiver) Has(indexes map[uint32]uint64, reports map[string]*peerv1.ReportResponse) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	points := [][]uint64{a.cluster.restorable}
+	for _, report := range reports {
+		points = append(points, report.GetArchive().GetRestorable())
+	}
+	return slices.ContainsFunc(points, func(point []uint64) bool {
+		for number, index := range indexes {
+			if int(number) >= len(point) || point[number] < index {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// Writable reports whether a node that is still running has backup-continuous, and may write now.
+func (a *Archiver) Writable() bool { return a.runs() && (a.cfg.BackupContinuous || len(a.heard()) > 0) }
 
 // Starting reports whether the archive's first round is expected in a moment.
 func (a *Archiver) Starting() bool {

@@ -35,7 +35,9 @@ type cut struct {
 type groupCut struct {
 	commit  uint64   // the highest index that a replica knows to be committed
 	settled uint64   // commit in the first report
-	leader  string   // the leader that has confirmed commit, or "" if the group may have committed more
+	term    uint64   // the highest term of a replica
+	leader  string   // the leader that has confirmed commit, or ""
+	stopped bool     // the group has lost its majority in an orderly stop, which archived its whole log
 	holders []string // the nodes that have a replica
 	version rules.Version
 	check   *peerv1.DigestCheck // the newest comparison that has a digest
@@ -49,7 +51,10 @@ const (
 	catchUpWithin = 2 * time.Second
 )
 
-// hasLeaders reports whether the cut of every group is confirmed.
+// confirmed reports whether the group cannot have committed more than the cut has.
+func (g groupCut) confirmed() bool { return g.leader != "" || g.stopped }
+
+// hasLeaders reports whether the cut of every group is confirmed by a leader.
 func (c *cut) hasLeaders() bool {
 	return !slices.ContainsFunc(c.groups, func(g groupCut) bool { return g.leader == "" })
 }
@@ -60,9 +65,9 @@ func (w *writer) cutCluster(ctx context.Context) (*cut, error) {
 	reports := w.groups.Reports(ctx)
 	nodes := slices.Collect(maps.Keys(reports))
 	for try := 1; ; try++ {
-		first := cutsIn(reports)
+		first := w.cutsIn(reports)
 		if w.head != nil && !hasNews(w.head, first) {
-			if first[catalog.ControlGroup].leader != "" {
+			if first[catalog.ControlGroup].confirmed() {
 				w.succeeded()
 			}
 			return nil, nil
@@ -72,7 +77,7 @@ func (w *writer) cutCluster(ctx context.Context) (*cut, error) {
 			return nil, err
 		}
 		c.began = began
-		if c.hasLeaders() || try == cutTries {
+		if !slices.ContainsFunc(c.groups, func(g groupCut) bool { return !g.confirmed() }) || try == cutTries {
 			return c, nil
 		}
 		if err := wait.Pause(ctx, cutPause); err != nil {
@@ -87,7 +92,7 @@ func hasNews(head *archive.Round, cuts map[uint32]groupCut) bool {
 	for number, g := range head.Groups {
 		now := cuts[uint32(number)]
 		// A leader whose commit index is behind the archive also counts, because its group has discarded entries.
-		confirmedNews := now.leader != "" && (now.commit != g.Last.Index || g.Partial)
+		confirmedNews := now.confirmed() && (now.commit != g.Last.Index || g.Partial)
 		if confirmedNews || now.commit > g.Last.Index || now.check.GetIndex() > g.Compared {
 			return true
 		}
@@ -100,14 +105,14 @@ func (w *writer) completeCut(ctx context.Context, nodes []string, first map[uint
 	// Catch up with the control group first, so that the list of shards has every shard that has acknowledged a write.
 	control := first[catalog.ControlGroup]
 	catchingUp, cancel := context.WithTimeout(ctx, config.ScaleTimeout(w.cfg, catchUpWithin))
-	knowsShards := control.leader != "" && w.groups.Control.Group.WaitApplied(catchingUp, control.commit) == nil
+	knowsShards := control.confirmed() && w.groups.Control.Group.WaitApplied(catchingUp, control.commit) == nil
 	cancel()
 	cluster, _, err := catalog.GetCluster(w.groups.ControlState())
 	if err != nil {
 		return nil, err
 	}
-	cuts := cutsIn(w.groups.ReportsOf(ctx, nodes))
-	cuts[catalog.ControlGroup] = cutsIn(w.groups.ReportsOf(ctx, nodes))[catalog.ControlGroup]
+	cuts := w.cutsIn(w.groups.ReportsOf(ctx, nodes))
+	cuts[catalog.ControlGroup] = w.cutsIn(w.groups.ReportsOf(ctx, nodes))[catalog.ControlGroup]
 	c := &cut{ended: w.clusterTime(), cluster: cluster}
 	for number := range cluster.Shards + 1 {
 		g := cuts[number]
@@ -116,6 +121,7 @@ func (w *writer) completeCut(ctx context.Context, nodes []string, first map[uint
 	}
 	if !knowsShards {
 		c.groups[catalog.ControlGroup].leader = ""
+		c.groups[catalog.ControlGroup].stopped = false
 	}
 	return c, ctx.Err()
 }
@@ -126,7 +132,7 @@ type replicaReport struct {
 }
 
 // cutsIn evaluates one report of each node.
-func cutsIn(reports map[string]*peerv1.ReportResponse) map[uint32]groupCut {
+func (w *writer) cutsIn(reports map[string]*peerv1.ReportResponse) map[uint32]groupCut {
 	replicas := map[uint32][]replicaReport{}
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
 		for _, g := range reports[node].GetGroups() {
@@ -140,13 +146,33 @@ func cutsIn(reports map[string]*peerv1.ReportResponse) map[uint32]groupCut {
 	for number, all := range replicas {
 		cuts[number] = cutOf(all)
 	}
+	w.markStopped(cuts)
 	return cuts
+}
+
+// markStopped confirms the cuts of the groups that an exiting node has left archived to their end, unless they have
+// held an election since. In a cluster with more nodes than replicas, other groups go on taking messages. Without this
+// their rounds would be partial, or no restore points at all once the control group has stopped.
+func (w *writer) markStopped(cuts map[uint32]groupCut) {
+	if w.head == nil {
+		return
+	}
+	for _, heard := range w.peers.Heard() {
+		for number, term := range heard.Vitals.GetArchivedTerms() {
+			if g := cuts[number]; g.leader == "" && g.term <= term && int(number) < len(w.head.Groups) {
+				g.stopped = true
+				g.commit = max(g.commit, w.head.Groups[number].Last.Index)
+				cuts[number] = g
+			}
+		}
+	}
 }
 
 func cutOf(replicas []replicaReport) (c groupCut) {
 	for _, r := range replicas {
 		c.holders = append(c.holders, r.node)
 		c.commit = max(c.commit, r.GetCommitIndex(), r.GetAppliedIndex())
+		c.term = max(c.term, r.GetTerm())
 		c.version = max(c.version, rules.Stored(r.GetApplyVersion()))
 		if check := r.GetCheck(); len(check.GetDigest()) > 0 && check.GetIndex() > c.check.GetIndex() {
 			c.check = check

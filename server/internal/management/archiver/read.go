@@ -37,7 +37,7 @@ func (p *packer) addGroup(ctx context.Context, number uint32) (complete bool, er
 	if lost != "" && p.cut.hasLeaders() {
 		return false, gap{fmt.Errorf("%s %s, after index %d", catalog.GroupName(number), lost, p.last(number).Index)}
 	}
-	return cut.leader != "" && p.last(number).Index == cut.commit, nil
+	return cut.confirmed() && p.last(number).Index == cut.commit, nil
 }
 
 func (p *packer) last(number uint32) archive.Mark { return p.round.Groups[number].Last }

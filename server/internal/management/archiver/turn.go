@@ -74,14 +74,28 @@ func (a *Archiver) Start() {
 			if w.writing {
 				pause = min(pause, time.Until(w.due))
 			}
-			wait.Idle(ctx, a.finishing, pause)
+			if w.sleep(ctx, pause) && w.writing {
+				w.due = time.Time{}
+			}
 		}
 		a.update(func() { a.own = ownState{} })
 	})
 }
 
-// Finish has the writer store what has been committed since its last round, so that a cluster which is stopped in order
-// leaves a complete archive. Call it once, after the node has stopped taking calls.
+// sleep waits for a pause or for Finish. It ends early, and returns true, if a stopping node wants a round.
+func (w *writer) sleep(ctx context.Context, pause time.Duration) (roundWanted bool) {
+	select {
+	case <-w.groups.RoundWanted:
+		return true
+	case <-w.finishing:
+	case <-time.After(pause):
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// Finish has the writer store what has been committed since its last round, because no other node may be set up to
+// continue the archive. Call it once, after the node has stopped taking calls.
 func (a *Archiver) Finish(ctx context.Context) {
 	close(a.finishing)
 	if a.proc.Archive.Load().GetWriting() {

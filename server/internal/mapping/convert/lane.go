@@ -184,7 +184,7 @@ var holdTexts = map[sealanev1.SendHold_Value]string{
 	sealanev1.SendHold_NOT_LEADING:  "another node leads the shard",
 	sealanev1.SendHold_SWITCHED_OFF: "the destination is switched off",
 	sealanev1.SendHold_FAILED:       "a fault has stopped the shard's deliveries; the cluster's status names it",
-	sealanev1.SendHold_DRAINING:     "the node is stopping",
+	sealanev1.SendHold_DRAINING:     "the leader is stopping, or a node that the shard's majority needs",
 	sealanev1.SendHold_ORDER_WAIT:   "each message waits for an earlier one with its ordering key",
 	sealanev1.SendHold_RECOVERING:   "attempts of an earlier leader are being settled",
 	sealanev1.SendHold_CLOCK_GATE:   "the wall clock of the node made a step and is not trusted yet",

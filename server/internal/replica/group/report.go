@@ -226,7 +226,14 @@ func (gs *Set) CountingReports(ctx context.Context, nodes []string) map[string]*
 func (gs *Set) reports(ctx context.Context, nodes []string, count []uint32) map[string]*peerv1.ReportResponse {
 	ctx, cancel := context.WithTimeout(ctx, config.ScaleTimeout(gs.cfg, reportWait))
 	defer cancel()
-	out := map[string]*peerv1.ReportResponse{gs.cfg.NodeID: gs.Report()}
+	return gs.gatherReports(ctx, nodes, &peerv1.ReportRequest{Count: count}, gs.Report)
+}
+
+// gatherReports sends a request to the other nodes, and meanwhile calls own for this node's report.
+func (gs *Set) gatherReports(
+	ctx context.Context, nodes []string, m *peerv1.ReportRequest, own func() *peerv1.ReportResponse,
+) map[string]*peerv1.ReportResponse {
+	out := map[string]*peerv1.ReportResponse{}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, node := range nodes {
@@ -238,7 +245,7 @@ func (gs *Set) reports(ctx context.Context, nodes []string, count []uint32) map[
 			if err != nil {
 				return
 			}
-			report, err := l.Peer().Report(ctx, &peerv1.ReportRequest{Count: count})
+			report, err := l.Peer().Report(ctx, m)
 			if err != nil {
 				return
 			}
@@ -247,6 +254,8 @@ func (gs *Set) reports(ctx context.Context, nodes []string, count []uint32) map[
 			mu.Unlock()
 		})
 	}
+	report := own()
 	wg.Wait()
+	out[gs.cfg.NodeID] = report
 	return out
 }

@@ -47,6 +47,8 @@ type Set struct {
 
 	Contention host.Contention // detects whether this node is sending for more than one namespace
 
+	RoundWanted chan struct{} // signalled when a stopping node waits for the archive's next round; capacity 1
+
 	Control *Control
 	// Cluster is the cluster's record as this process first read it; set before shardRefs. Only what never changes may
 	// be taken from it: the incarnation, the restores and the number of shards at founding.
@@ -96,6 +98,8 @@ func NewSet(
 		shared:    sharedReports{turn: make(chan struct{}, 1)},
 		resetsDue: make(chan struct{}, 1),
 		resumed:   make(chan struct{}),
+
+		RoundWanted: make(chan struct{}, 1),
 	}
 	gs.Control = &Control{
 		Ref:                gs.newRef(catalog.ControlGroup),

@@ -11,6 +11,9 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/base/config"
+	"github.com/sealane/sealane/server/internal/base/wait"
+
+	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
 
 // Time limits of a shutdown, in addition to the drain timeout.
@@ -19,6 +22,8 @@ const (
 	CloseGrace = 20 * time.Second
 	// handOverTimeout bounds the transfer of a group's leadership. A healthy transfer takes a fraction of this time.
 	handOverTimeout = 4 * time.Second
+	// holdLapse is how long a StopRequest lasts, so that a stopping node which dies cannot hold a group for ever.
+	holdLapse = 3 * reportWait
 )
 
 // Close stops all groups. After an error some groups may still use the store, so the caller must leave the store open
@@ -37,16 +42,18 @@ func (gs *Set) Close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// HandOver transfers all leaderships to other nodes in parallel. If there is no candidate or a transfer fails, the
-// remaining nodes hold an election.
-func (gs *Set) HandOver(ctx context.Context) {
-	gs.transferAll(ctx, func(ctx context.Context, g *replication.Group) error { return g.TransferLeadership(ctx) })
+// HandOver transfers the leaderships of all groups but some to other nodes, in parallel. If there is no candidate or a
+// transfer fails, the remaining nodes hold an election.
+func (gs *Set) HandOver(ctx context.Context, except []uint32) {
+	gs.transferAll(ctx, except, func(ctx context.Context, g *replication.Group) error {
+		return g.TransferLeadership(ctx)
+	})
 }
 
 // HandOverTo transfers each leadership to a random voter among the nodes for which takes returns true. A group with no
 // such voter keeps its leader.
 func (gs *Set) HandOverTo(ctx context.Context, takes func(node string) bool) {
-	gs.transferAll(ctx, func(ctx context.Context, g *replication.Group) error {
+	gs.transferAll(ctx, nil, func(ctx context.Context, g *replication.Group) error {
 		excluded := func(replica string) bool { return !takes(catalog.NodeOf(replica)) }
 		nextLeaders := slices.DeleteFunc(g.Voters(), excluded)
 		if len(nextLeaders) == 0 {
@@ -56,13 +63,15 @@ func (gs *Set) HandOverTo(ctx context.Context, takes func(node string) bool) {
 	})
 }
 
-func (gs *Set) transferAll(ctx context.Context, transfer func(context.Context, *replication.Group) error) {
+func (gs *Set) transferAll(
+	ctx context.Context, except []uint32, transfer func(context.Context, *replication.Group) error,
+) {
 	ctx, cancel := context.WithTimeout(ctx, config.ScaleTimeout(gs.cfg, handOverTimeout))
 	defer cancel()
 	var wg sync.WaitGroup
 	for number, ref := range gs.Refs() {
 		group := ref.Local.Load()
-		if group == nil || !ref.Leads() {
+		if group == nil || !ref.Leads() || slices.Contains(except, number) {
 			continue
 		}
 		wg.Go(func() {
@@ -76,22 +85,60 @@ func (gs *Set) transferAll(ctx context.Context, transfer func(context.Context, *
 	wg.Wait()
 }
 
-// Drain waits, in all shards at once, until the requests in flight have returned and their outcomes are recorded,
-// either by this node or by the new leaders.
-func (gs *Set) Drain(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, gs.cfg.DrainTimeout)
-	defer cancel()
-	var wg sync.WaitGroup
+// ReportForStop carries out the request of a stopping node, which may be this one, and then reports. Its own request
+// holds all its shards.
+func (gs *Set) ReportForStop(ctx context.Context, m *peerv1.StopRequest, fromSelf bool) *peerv1.ReportResponse {
+	lapse := config.ScaleTimeout(gs.cfg, holdLapse)
+	open := map[string]uint32{}
 	for r := range gs.Replicas() {
-		if r.Ref.Failure() != nil {
-			continue // no outcome can be recorded
+		ends := slices.Contains(m.GetGroups(), r.Ref.Number)
+		if !ends && !fromSelf {
+			continue
 		}
-		wg.Go(func() {
-			if left, err := r.Host.Drain(ctx); err != nil {
-				gs.log.Warn("requests were still in flight at the end; they are recovered as UNKNOWN", "shard", r.Shard,
-					"left", left, "error", err)
+		attempts, err := r.Host.Hold(ctx, lapse)
+		if err != nil || r.Ref.Failure() != nil {
+			continue // no outcome can be recorded, or the caller has given up
+		}
+		for node, count := range attempts {
+			if ends || node == gs.cfg.NodeID {
+				open[node] += uint32(count)
 			}
-		})
+		}
 	}
-	wg.Wait()
+	if m.GetSeal() {
+		var sealing sync.WaitGroup
+		for _, number := range m.GetGroups() {
+			if g, err := gs.Group(number); err == nil {
+				sealing.Go(func() { g.Seal(ctx, lapse) })
+			}
+		}
+		sealing.Wait()
+	}
+	if m.GetRound() {
+		wait.Signal(gs.RoundWanted)
+	}
+	out := gs.Report()
+	out.Stopping = gs.proc.Draining.Load()
+	out.Archive = gs.proc.Archive.Load()
+	out.OpenAttempts = open
+	return out
+}
+
+// ReportsForStop sends this node's request to itself and to some other nodes, and returns their reports by node ID.
+// timedOut says that a node which is missing may only be slow.
+func (gs *Set) ReportsForStop(
+	ctx context.Context, nodes []string, m *peerv1.StopRequest,
+) (reports map[string]*peerv1.ReportResponse, timedOut bool) {
+	ctx, cancel := context.WithTimeout(ctx, config.ScaleTimeout(gs.cfg, reportWait))
+	defer cancel()
+	own := func() *peerv1.ReportResponse { return gs.ReportForStop(ctx, m, true) }
+	reports = gs.gatherReports(ctx, nodes, &peerv1.ReportRequest{Stop: m}, own)
+	deadline, _ := ctx.Deadline()
+	return reports, !time.Now().Before(deadline)
+}
+
+// Stopping reports whether a report for a stop comes from a node that is stopping. Release 0.13 says so only as its
+// reason for refusing submits.
+func Stopping(report *peerv1.ReportResponse) bool {
+	return report.GetStopping() || report.GetSubmitRefusal() == refusedWhileStopping
 }

@@ -173,3 +173,10 @@ func (p *Peers) AnnounceStop(ctx context.Context) {
 	p.Announce(&peerv1.Vitals{Stopping: true})
 	p.HelloNow(ctx, config.ScaleTimeout(p.cfg, announceWithin))
 }
+
+// AnnounceExit tells the other nodes that this node has finished waiting, so that none of them counts on it any longer.
+// archivedTerms is the field of the same name in peerv1.Vitals.
+func (p *Peers) AnnounceExit(ctx context.Context, archivedTerms map[uint32]uint64) {
+	p.Announce(&peerv1.Vitals{Stopping: true, Exiting: true, ArchivedTerms: archivedTerms})
+	p.HelloNow(ctx, config.ScaleTimeout(p.cfg, announceWithin))
+}

@@ -235,8 +235,14 @@ func (s *Service) ReadIndex(ctx context.Context, m *peerv1.ReadIndexRequest) (*p
 }
 
 // Report returns the state of every Raft group on this node.
-func (s *Service) Report(_ context.Context, m *peerv1.ReportRequest) (*peerv1.ReportResponse, error) {
-	return s.groups.ReportCounting(m.GetCount()), nil
+func (s *Service) Report(ctx context.Context, m *peerv1.ReportRequest) (*peerv1.ReportResponse, error) {
+	if m.GetStop() == nil {
+		return s.groups.ReportCounting(m.GetCount()), nil
+	}
+	if from, _ := peer.From(ctx); from.Incarnation == 0 {
+		return nil, status.Error(codes.PermissionDenied, "only a member of the cluster can hold its groups")
+	}
+	return s.groups.ReportForStop(ctx, m.GetStop(), false), nil
 }
 
 // ChangeGroup performs one step of a cluster operation on this node's replica of a Raft group.

@@ -107,7 +107,7 @@ func (x ChangeGroupRequest_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeGroupRequest_Kind.Descriptor instead.
 func (ChangeGroupRequest_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{11, 0}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{12, 0}
 }
 
 // Asks for a read index.
@@ -216,7 +216,9 @@ func (x *ReadIndexResponse) GetIndex() uint64 {
 type ReportRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The shards' groups whose messages the node is to count, if it leads them. Binaries before apply version 11 do not.
-	Count         []uint32 `protobuf:"varint,1,rep,packed,name=count,proto3" json:"count,omitempty"`
+	Count []uint32 `protobuf:"varint,1,rep,packed,name=count,proto3" json:"count,omitempty"`
+	// Set if the caller is stopping. Release 0.13 ignores it.
+	Stop          *StopRequest `protobuf:"bytes,2,opt,name=stop,proto3" json:"stop,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -258,6 +260,77 @@ func (x *ReportRequest) GetCount() []uint32 {
 	return nil
 }
 
+func (x *ReportRequest) GetStop() *StopRequest {
+	if x != nil {
+		return x.Stop
+	}
+	return nil
+}
+
+// What a stopping node needs from the nodes that run. It lapses after a few seconds, unless the caller repeats it.
+type StopRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The groups that lose their majority with the caller. They admit no further attempt.
+	Groups []uint32 `protobuf:"varint,1,rep,packed,name=groups,proto3" json:"groups,omitempty"`
+	// Those groups take no proposal at all, so that the archive can catch up with them.
+	Seal bool `protobuf:"varint,2,opt,name=seal,proto3" json:"seal,omitempty"`
+	// The archive's next round is due at once.
+	Round         bool `protobuf:"varint,3,opt,name=round,proto3" json:"round,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StopRequest) Reset() {
+	*x = StopRequest{}
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StopRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StopRequest) ProtoMessage() {}
+
+func (x *StopRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StopRequest.ProtoReflect.Descriptor instead.
+func (*StopRequest) Descriptor() ([]byte, []int) {
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *StopRequest) GetGroups() []uint32 {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *StopRequest) GetSeal() bool {
+	if x != nil {
+		return x.Seal
+	}
+	return false
+}
+
+func (x *StopRequest) GetRound() bool {
+	if x != nil {
+		return x.Round
+	}
+	return false
+}
+
 // A node's groups.
 type ReportResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -272,14 +345,20 @@ type ReportResponse struct {
 	// Why the node refuses new messages; empty while it accepts them.
 	SubmitRefusal string `protobuf:"bytes,5,opt,name=submit_refusal,json=submitRefusal,proto3" json:"submit_refusal,omitempty"`
 	// Absent if the node does not watch its disk, and from binaries before apply version 9.
-	Disk          *DiskReport `protobuf:"bytes,6,opt,name=disk,proto3" json:"disk,omitempty"`
+	Disk *DiskReport `protobuf:"bytes,6,opt,name=disk,proto3" json:"disk,omitempty"`
+	// The node is stopping. It is set only for a StopRequest.
+	Stopping bool `protobuf:"varint,7,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	// The node's part in the log archive. It is set only for a StopRequest.
+	Archive *ArchiveState `protobuf:"bytes,8,opt,name=archive,proto3" json:"archive,omitempty"`
+	// By node ID, the attempts whose outcomes this node awaits in the groups of a StopRequest.
+	OpenAttempts  map[string]uint32 `protobuf:"bytes,9,rep,name=open_attempts,json=openAttempts,proto3" json:"open_attempts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[3]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -291,7 +370,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[3]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -304,7 +383,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{3}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ReportResponse) GetGroups() []*GroupReport {
@@ -349,6 +428,27 @@ func (x *ReportResponse) GetDisk() *DiskReport {
 	return nil
 }
 
+func (x *ReportResponse) GetStopping() bool {
+	if x != nil {
+		return x.Stopping
+	}
+	return false
+}
+
+func (x *ReportResponse) GetArchive() *ArchiveState {
+	if x != nil {
+		return x.Archive
+	}
+	return nil
+}
+
+func (x *ReportResponse) GetOpenAttempts() map[string]uint32 {
+	if x != nil {
+		return x.OpenAttempts
+	}
+	return nil
+}
+
 // A node's readiness for an upgrade.
 type UpgradeSupport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -366,7 +466,7 @@ type UpgradeSupport struct {
 
 func (x *UpgradeSupport) Reset() {
 	*x = UpgradeSupport{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[4]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -378,7 +478,7 @@ func (x *UpgradeSupport) String() string {
 func (*UpgradeSupport) ProtoMessage() {}
 
 func (x *UpgradeSupport) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[4]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -391,7 +491,7 @@ func (x *UpgradeSupport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeSupport.ProtoReflect.Descriptor instead.
 func (*UpgradeSupport) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{4}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *UpgradeSupport) GetReplica() string {
@@ -433,7 +533,7 @@ type MarkFormatRequest struct {
 
 func (x *MarkFormatRequest) Reset() {
 	*x = MarkFormatRequest{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[5]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -445,7 +545,7 @@ func (x *MarkFormatRequest) String() string {
 func (*MarkFormatRequest) ProtoMessage() {}
 
 func (x *MarkFormatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[5]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -458,7 +558,7 @@ func (x *MarkFormatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkFormatRequest.ProtoReflect.Descriptor instead.
 func (*MarkFormatRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{5}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *MarkFormatRequest) GetVersion() uint32 {
@@ -479,7 +579,7 @@ type MarkFormatResponse struct {
 
 func (x *MarkFormatResponse) Reset() {
 	*x = MarkFormatResponse{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[6]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -491,7 +591,7 @@ func (x *MarkFormatResponse) String() string {
 func (*MarkFormatResponse) ProtoMessage() {}
 
 func (x *MarkFormatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[6]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -504,7 +604,7 @@ func (x *MarkFormatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkFormatResponse.ProtoReflect.Descriptor instead.
 func (*MarkFormatResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{6}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *MarkFormatResponse) GetReplica() string {
@@ -529,7 +629,7 @@ type Contact struct {
 
 func (x *Contact) Reset() {
 	*x = Contact{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[7]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -541,7 +641,7 @@ func (x *Contact) String() string {
 func (*Contact) ProtoMessage() {}
 
 func (x *Contact) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[7]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -554,7 +654,7 @@ func (x *Contact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Contact.ProtoReflect.Descriptor instead.
 func (*Contact) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{7}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Contact) GetReplica() string {
@@ -629,7 +729,7 @@ type GroupReport struct {
 
 func (x *GroupReport) Reset() {
 	*x = GroupReport{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[8]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -641,7 +741,7 @@ func (x *GroupReport) String() string {
 func (*GroupReport) ProtoMessage() {}
 
 func (x *GroupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[8]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -654,7 +754,7 @@ func (x *GroupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReport.ProtoReflect.Descriptor instead.
 func (*GroupReport) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{8}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GroupReport) GetGroup() uint32 {
@@ -817,7 +917,7 @@ type MessageCounts struct {
 
 func (x *MessageCounts) Reset() {
 	*x = MessageCounts{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[9]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -829,7 +929,7 @@ func (x *MessageCounts) String() string {
 func (*MessageCounts) ProtoMessage() {}
 
 func (x *MessageCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[9]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -842,7 +942,7 @@ func (x *MessageCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MessageCounts.ProtoReflect.Descriptor instead.
 func (*MessageCounts) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{9}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *MessageCounts) GetPending() uint64 {
@@ -872,7 +972,7 @@ type GroupMember struct {
 
 func (x *GroupMember) Reset() {
 	*x = GroupMember{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[10]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -884,7 +984,7 @@ func (x *GroupMember) String() string {
 func (*GroupMember) ProtoMessage() {}
 
 func (x *GroupMember) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[10]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -897,7 +997,7 @@ func (x *GroupMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
 func (*GroupMember) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{10}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GroupMember) GetReplica() string {
@@ -940,7 +1040,7 @@ type ChangeGroupRequest struct {
 
 func (x *ChangeGroupRequest) Reset() {
 	*x = ChangeGroupRequest{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[11]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -952,7 +1052,7 @@ func (x *ChangeGroupRequest) String() string {
 func (*ChangeGroupRequest) ProtoMessage() {}
 
 func (x *ChangeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[11]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -965,7 +1065,7 @@ func (x *ChangeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeGroupRequest.ProtoReflect.Descriptor instead.
 func (*ChangeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{11}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ChangeGroupRequest) GetGroup() uint32 {
@@ -1041,7 +1141,7 @@ type ChangeGroupResponse struct {
 
 func (x *ChangeGroupResponse) Reset() {
 	*x = ChangeGroupResponse{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[12]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1053,7 +1153,7 @@ func (x *ChangeGroupResponse) String() string {
 func (*ChangeGroupResponse) ProtoMessage() {}
 
 func (x *ChangeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[12]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1066,7 +1166,7 @@ func (x *ChangeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeGroupResponse.ProtoReflect.Descriptor instead.
 func (*ChangeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{12}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ChangeGroupResponse) GetIndex() uint64 {
@@ -1114,7 +1214,7 @@ type ClockReset struct {
 
 func (x *ClockReset) Reset() {
 	*x = ClockReset{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[13]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1126,7 +1226,7 @@ func (x *ClockReset) String() string {
 func (*ClockReset) ProtoMessage() {}
 
 func (x *ClockReset) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[13]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1139,7 +1239,7 @@ func (x *ClockReset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockReset.ProtoReflect.Descriptor instead.
 func (*ClockReset) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{13}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ClockReset) GetOrder() uint64 {
@@ -1193,7 +1293,7 @@ type DigestCheck struct {
 
 func (x *DigestCheck) Reset() {
 	*x = DigestCheck{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[14]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1205,7 +1305,7 @@ func (x *DigestCheck) String() string {
 func (*DigestCheck) ProtoMessage() {}
 
 func (x *DigestCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[14]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1218,7 +1318,7 @@ func (x *DigestCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DigestCheck.ProtoReflect.Descriptor instead.
 func (*DigestCheck) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{14}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DigestCheck) GetIndex() uint64 {
@@ -1287,7 +1387,7 @@ type DiskReport struct {
 
 func (x *DiskReport) Reset() {
 	*x = DiskReport{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[15]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1299,7 +1399,7 @@ func (x *DiskReport) String() string {
 func (*DiskReport) ProtoMessage() {}
 
 func (x *DiskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[15]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1312,7 +1412,7 @@ func (x *DiskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskReport.ProtoReflect.Descriptor instead.
 func (*DiskReport) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{15}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DiskReport) GetLevel() uint32 {
@@ -1362,7 +1462,7 @@ type FailedEntry struct {
 
 func (x *FailedEntry) Reset() {
 	*x = FailedEntry{}
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[16]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1374,7 +1474,7 @@ func (x *FailedEntry) String() string {
 func (*FailedEntry) ProtoMessage() {}
 
 func (x *FailedEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_peer_v1_group_proto_msgTypes[16]
+	mi := &file_sealane_peer_v1_group_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1387,7 +1487,7 @@ func (x *FailedEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedEntry.ProtoReflect.Descriptor instead.
 func (*FailedEntry) Descriptor() ([]byte, []int) {
-	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{16}
+	return file_sealane_peer_v1_group_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FailedEntry) GetGroup() uint32 {
@@ -1429,14 +1529,19 @@ var File_sealane_peer_v1_group_proto protoreflect.FileDescriptor
 
 const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\n" +
-	"\x1bsealane/peer/v1/group.proto\x12\x0fsealane.peer.v1\"J\n" +
+	"\x1bsealane/peer/v1/group.proto\x12\x0fsealane.peer.v1\x1a\x1dsealane/peer/v1/archive.proto\"J\n" +
 	"\x10ReadIndexRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12 \n" +
 	"\vunconfirmed\x18\x02 \x01(\bR\vunconfirmed\")\n" +
 	"\x11ReadIndexResponse\x12\x14\n" +
-	"\x05index\x18\x01 \x01(\x04R\x05index\"%\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\"W\n" +
 	"\rReportRequest\x12\x14\n" +
-	"\x05count\x18\x01 \x03(\rR\x05count\"\xae\x02\n" +
+	"\x05count\x18\x01 \x03(\rR\x05count\x120\n" +
+	"\x04stop\x18\x02 \x01(\v2\x1c.sealane.peer.v1.StopRequestR\x04stop\"O\n" +
+	"\vStopRequest\x12\x16\n" +
+	"\x06groups\x18\x01 \x03(\rR\x06groups\x12\x12\n" +
+	"\x04seal\x18\x02 \x01(\bR\x04seal\x12\x14\n" +
+	"\x05round\x18\x03 \x01(\bR\x05round\"\x9c\x04\n" +
 	"\x0eReportResponse\x124\n" +
 	"\x06groups\x18\x01 \x03(\v2\x1c.sealane.peer.v1.GroupReportR\x06groups\x12\x1d\n" +
 	"\n" +
@@ -1444,7 +1549,13 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\bcontacts\x18\x03 \x03(\v2\x18.sealane.peer.v1.ContactR\bcontacts\x129\n" +
 	"\aupgrade\x18\x04 \x01(\v2\x1f.sealane.peer.v1.UpgradeSupportR\aupgrade\x12%\n" +
 	"\x0esubmit_refusal\x18\x05 \x01(\tR\rsubmitRefusal\x12/\n" +
-	"\x04disk\x18\x06 \x01(\v2\x1b.sealane.peer.v1.DiskReportR\x04disk\"\x91\x01\n" +
+	"\x04disk\x18\x06 \x01(\v2\x1b.sealane.peer.v1.DiskReportR\x04disk\x12\x1a\n" +
+	"\bstopping\x18\a \x01(\bR\bstopping\x127\n" +
+	"\aarchive\x18\b \x01(\v2\x1d.sealane.peer.v1.ArchiveStateR\aarchive\x12V\n" +
+	"\ropen_attempts\x18\t \x03(\v21.sealane.peer.v1.ReportResponse.OpenAttemptsEntryR\fopenAttempts\x1a?\n" +
+	"\x11OpenAttemptsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\x91\x01\n" +
 	"\x0eUpgradeSupport\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12*\n" +
 	"\x11max_apply_version\x18\x02 \x01(\rR\x0fmaxApplyVersion\x12%\n" +
@@ -1567,44 +1678,50 @@ func file_sealane_peer_v1_group_proto_rawDescGZIP() []byte {
 }
 
 var file_sealane_peer_v1_group_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_sealane_peer_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_sealane_peer_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_sealane_peer_v1_group_proto_goTypes = []any{
 	(ChangeGroupRequest_Kind)(0), // 0: sealane.peer.v1.ChangeGroupRequest.Kind
 	(*ReadIndexRequest)(nil),     // 1: sealane.peer.v1.ReadIndexRequest
 	(*ReadIndexResponse)(nil),    // 2: sealane.peer.v1.ReadIndexResponse
 	(*ReportRequest)(nil),        // 3: sealane.peer.v1.ReportRequest
-	(*ReportResponse)(nil),       // 4: sealane.peer.v1.ReportResponse
-	(*UpgradeSupport)(nil),       // 5: sealane.peer.v1.UpgradeSupport
-	(*MarkFormatRequest)(nil),    // 6: sealane.peer.v1.MarkFormatRequest
-	(*MarkFormatResponse)(nil),   // 7: sealane.peer.v1.MarkFormatResponse
-	(*Contact)(nil),              // 8: sealane.peer.v1.Contact
-	(*GroupReport)(nil),          // 9: sealane.peer.v1.GroupReport
-	(*MessageCounts)(nil),        // 10: sealane.peer.v1.MessageCounts
-	(*GroupMember)(nil),          // 11: sealane.peer.v1.GroupMember
-	(*ChangeGroupRequest)(nil),   // 12: sealane.peer.v1.ChangeGroupRequest
-	(*ChangeGroupResponse)(nil),  // 13: sealane.peer.v1.ChangeGroupResponse
-	(*ClockReset)(nil),           // 14: sealane.peer.v1.ClockReset
-	(*DigestCheck)(nil),          // 15: sealane.peer.v1.DigestCheck
-	(*DiskReport)(nil),           // 16: sealane.peer.v1.DiskReport
-	(*FailedEntry)(nil),          // 17: sealane.peer.v1.FailedEntry
+	(*StopRequest)(nil),          // 4: sealane.peer.v1.StopRequest
+	(*ReportResponse)(nil),       // 5: sealane.peer.v1.ReportResponse
+	(*UpgradeSupport)(nil),       // 6: sealane.peer.v1.UpgradeSupport
+	(*MarkFormatRequest)(nil),    // 7: sealane.peer.v1.MarkFormatRequest
+	(*MarkFormatResponse)(nil),   // 8: sealane.peer.v1.MarkFormatResponse
+	(*Contact)(nil),              // 9: sealane.peer.v1.Contact
+	(*GroupReport)(nil),          // 10: sealane.peer.v1.GroupReport
+	(*MessageCounts)(nil),        // 11: sealane.peer.v1.MessageCounts
+	(*GroupMember)(nil),          // 12: sealane.peer.v1.GroupMember
+	(*ChangeGroupRequest)(nil),   // 13: sealane.peer.v1.ChangeGroupRequest
+	(*ChangeGroupResponse)(nil),  // 14: sealane.peer.v1.ChangeGroupResponse
+	(*ClockReset)(nil),           // 15: sealane.peer.v1.ClockReset
+	(*DigestCheck)(nil),          // 16: sealane.peer.v1.DigestCheck
+	(*DiskReport)(nil),           // 17: sealane.peer.v1.DiskReport
+	(*FailedEntry)(nil),          // 18: sealane.peer.v1.FailedEntry
+	nil,                          // 19: sealane.peer.v1.ReportResponse.OpenAttemptsEntry
+	(*ArchiveState)(nil),         // 20: sealane.peer.v1.ArchiveState
 }
 var file_sealane_peer_v1_group_proto_depIdxs = []int32{
-	9,  // 0: sealane.peer.v1.ReportResponse.groups:type_name -> sealane.peer.v1.GroupReport
-	8,  // 1: sealane.peer.v1.ReportResponse.contacts:type_name -> sealane.peer.v1.Contact
-	5,  // 2: sealane.peer.v1.ReportResponse.upgrade:type_name -> sealane.peer.v1.UpgradeSupport
-	16, // 3: sealane.peer.v1.ReportResponse.disk:type_name -> sealane.peer.v1.DiskReport
-	11, // 4: sealane.peer.v1.GroupReport.members:type_name -> sealane.peer.v1.GroupMember
-	15, // 5: sealane.peer.v1.GroupReport.check:type_name -> sealane.peer.v1.DigestCheck
-	10, // 6: sealane.peer.v1.GroupReport.counts:type_name -> sealane.peer.v1.MessageCounts
-	17, // 7: sealane.peer.v1.GroupReport.failed_entry:type_name -> sealane.peer.v1.FailedEntry
-	0,  // 8: sealane.peer.v1.ChangeGroupRequest.kind:type_name -> sealane.peer.v1.ChangeGroupRequest.Kind
-	15, // 9: sealane.peer.v1.ChangeGroupRequest.check:type_name -> sealane.peer.v1.DigestCheck
-	14, // 10: sealane.peer.v1.ChangeGroupResponse.clock_reset:type_name -> sealane.peer.v1.ClockReset
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	4,  // 0: sealane.peer.v1.ReportRequest.stop:type_name -> sealane.peer.v1.StopRequest
+	10, // 1: sealane.peer.v1.ReportResponse.groups:type_name -> sealane.peer.v1.GroupReport
+	9,  // 2: sealane.peer.v1.ReportResponse.contacts:type_name -> sealane.peer.v1.Contact
+	6,  // 3: sealane.peer.v1.ReportResponse.upgrade:type_name -> sealane.peer.v1.UpgradeSupport
+	17, // 4: sealane.peer.v1.ReportResponse.disk:type_name -> sealane.peer.v1.DiskReport
+	20, // 5: sealane.peer.v1.ReportResponse.archive:type_name -> sealane.peer.v1.ArchiveState
+	19, // 6: sealane.peer.v1.ReportResponse.open_attempts:type_name -> sealane.peer.v1.ReportResponse.OpenAttemptsEntry
+	12, // 7: sealane.peer.v1.GroupReport.members:type_name -> sealane.peer.v1.GroupMember
+	16, // 8: sealane.peer.v1.GroupReport.check:type_name -> sealane.peer.v1.DigestCheck
+	11, // 9: sealane.peer.v1.GroupReport.counts:type_name -> sealane.peer.v1.MessageCounts
+	18, // 10: sealane.peer.v1.GroupReport.failed_entry:type_name -> sealane.peer.v1.FailedEntry
+	0,  // 11: sealane.peer.v1.ChangeGroupRequest.kind:type_name -> sealane.peer.v1.ChangeGroupRequest.Kind
+	16, // 12: sealane.peer.v1.ChangeGroupRequest.check:type_name -> sealane.peer.v1.DigestCheck
+	15, // 13: sealane.peer.v1.ChangeGroupResponse.clock_reset:type_name -> sealane.peer.v1.ClockReset
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_sealane_peer_v1_group_proto_init() }
@@ -1612,15 +1729,16 @@ func file_sealane_peer_v1_group_proto_init() {
 	if File_sealane_peer_v1_group_proto != nil {
 		return
 	}
-	file_sealane_peer_v1_group_proto_msgTypes[8].OneofWrappers = []any{}
-	file_sealane_peer_v1_group_proto_msgTypes[15].OneofWrappers = []any{}
+	file_sealane_peer_v1_archive_proto_init()
+	file_sealane_peer_v1_group_proto_msgTypes[9].OneofWrappers = []any{}
+	file_sealane_peer_v1_group_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_peer_v1_group_proto_rawDesc), len(file_sealane_peer_v1_group_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   17,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

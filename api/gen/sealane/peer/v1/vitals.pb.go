@@ -44,7 +44,11 @@ type Vitals struct {
 	// Its settings that all nodes should share, as key=value, except those at their defaults.
 	Settings []string `protobuf:"bytes,9,rep,name=settings,proto3" json:"settings,omitempty"`
 	// What decides who has access to it, each as setting=value. A file is given as a short hash.
-	Access        []string `protobuf:"bytes,10,rep,name=access,proto3" json:"access,omitempty"`
+	Access []string `protobuf:"bytes,10,rep,name=access,proto3" json:"access,omitempty"`
+	// Its process has finished waiting, and closes its replicas now.
+	Exiting bool `protobuf:"varint,11,opt,name=exiting,proto3" json:"exiting,omitempty"`
+	// The groups that lose their majority with its exit and whose logs are archived to the end, each with its last term.
+	ArchivedTerms map[uint32]uint64 `protobuf:"bytes,12,rep,name=archived_terms,json=archivedTerms,proto3" json:"archived_terms,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -145,6 +149,20 @@ func (x *Vitals) GetSettings() []string {
 func (x *Vitals) GetAccess() []string {
 	if x != nil {
 		return x.Access
+	}
+	return nil
+}
+
+func (x *Vitals) GetExiting() bool {
+	if x != nil {
+		return x.Exiting
+	}
+	return false
+}
+
+func (x *Vitals) GetArchivedTerms() map[uint32]uint64 {
+	if x != nil {
+		return x.ArchivedTerms
 	}
 	return nil
 }
@@ -418,7 +436,7 @@ var File_sealane_peer_v1_vitals_proto protoreflect.FileDescriptor
 
 const file_sealane_peer_v1_vitals_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/peer/v1/vitals.proto\x12\x0fsealane.peer.v1\"\xb1\x02\n" +
+	"\x1csealane/peer/v1/vitals.proto\x12\x0fsealane.peer.v1\"\xe0\x03\n" +
 	"\x06Vitals\x12,\n" +
 	"\x05reach\x18\x01 \x03(\v2\x16.sealane.peer.v1.ReachR\x05reach\x12\x1f\n" +
 	"\vsync_micros\x18\x02 \x01(\x04R\n" +
@@ -431,7 +449,12 @@ const file_sealane_peer_v1_vitals_proto_rawDesc = "" +
 	"\x04keys\x18\b \x03(\aR\x04keys\x12\x1a\n" +
 	"\bsettings\x18\t \x03(\tR\bsettings\x12\x16\n" +
 	"\x06access\x18\n" +
-	" \x03(\tR\x06access\"\xbf\x01\n" +
+	" \x03(\tR\x06access\x12\x18\n" +
+	"\aexiting\x18\v \x01(\bR\aexiting\x12Q\n" +
+	"\x0earchived_terms\x18\f \x03(\v2*.sealane.peer.v1.Vitals.ArchivedTermsEntryR\rarchivedTerms\x1a@\n" +
+	"\x12ArchivedTermsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xbf\x01\n" +
 	"\x05Reach\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12%\n" +
 	"\x0efailing_millis\x18\x02 \x01(\x04R\rfailingMillis\x12&\n" +
@@ -466,22 +489,24 @@ func file_sealane_peer_v1_vitals_proto_rawDescGZIP() []byte {
 	return file_sealane_peer_v1_vitals_proto_rawDescData
 }
 
-var file_sealane_peer_v1_vitals_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_sealane_peer_v1_vitals_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_sealane_peer_v1_vitals_proto_goTypes = []any{
 	(*Vitals)(nil),               // 0: sealane.peer.v1.Vitals
 	(*Reach)(nil),                // 1: sealane.peer.v1.Reach
 	(*Fault)(nil),                // 2: sealane.peer.v1.Fault
 	(*TryReceiversRequest)(nil),  // 3: sealane.peer.v1.TryReceiversRequest
 	(*TryReceiversResponse)(nil), // 4: sealane.peer.v1.TryReceiversResponse
+	nil,                          // 5: sealane.peer.v1.Vitals.ArchivedTermsEntry
 }
 var file_sealane_peer_v1_vitals_proto_depIdxs = []int32{
 	1, // 0: sealane.peer.v1.Vitals.reach:type_name -> sealane.peer.v1.Reach
 	2, // 1: sealane.peer.v1.Vitals.faults:type_name -> sealane.peer.v1.Fault
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	5, // 2: sealane.peer.v1.Vitals.archived_terms:type_name -> sealane.peer.v1.Vitals.ArchivedTermsEntry
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_sealane_peer_v1_vitals_proto_init() }
@@ -496,7 +521,7 @@ func file_sealane_peer_v1_vitals_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_peer_v1_vitals_proto_rawDesc), len(file_sealane_peer_v1_vitals_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

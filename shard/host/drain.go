@@ -1,0 +1,92 @@
+package host
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+// Hold stops new admissions for a time, also if this process becomes the leader meanwhile. It returns, by the node
+// that admitted them, how many attempts have an outcome that is worth waiting for. Leases do not count.
+func (h *Host) Hold(ctx context.Context, lapse time.Duration) (map[string]int, error) {
+	open := map[string]int{}
+	err := h.runOnLoop(ctx, func() {
+		h.heldUntil = max(h.heldUntil, h.mono+lapse)
+		open[h.opt.Node] = h.sending
+		for _, c := range h.flight {
+			if c.state == claimReturned && h.mono < c.settleBy {
+				open[h.opt.Node]++
+			}
+		}
+		for _, a := range h.recovery.waiting {
+			open[a.owner.Node]++
+		}
+		if h.recovery.phase == recoveryOpen {
+			open[h.opt.Node]++ // the attempts of earlier terms are not all known yet
+		}
+	})
+	if err != nil {
+		return nil, err // the loop may still be writing to open
+	}
+	return open, nil
+}
+
+// draining reports whether Hold or Drain has stopped admissions.
+func (h *Host) draining() bool { return h.mono < h.heldUntil }
+
+// Drained reports what a Drain left behind.
+type Drained struct {
+	InFlight  int // requests still running
+	Unsettled int // outcomes on which the log has not yet given a verdict
+}
+
+// Drain stops new admissions, and waits until no request is in flight and the log has every outcome. If ctx ends first,
+// Drain returns what is left, with an error that wraps the context's. Drain prepares for the replica's removal and
+// cannot be undone.
+func (h *Host) Drain(ctx context.Context) (Drained, error) {
+	d := &drain{done: make(chan Drained, 1)}
+	begin := func() {
+		h.heldUntil = never
+		h.drains = append(h.drains, d)
+	}
+	if !h.inbox.put(message{call: begin}) {
+		return Drained{}, ErrClosed
+	}
+	select {
+	case left := <-d.done:
+		return left, nil
+	case <-h.done:
+		return Drained{}, ErrClosed
+	case <-ctx.Done():
+	}
+	var left Drained
+	if err := h.runOnLoop(context.WithoutCancel(ctx), func() { left = h.unfinished() }); err != nil {
+		return Drained{}, err
+	}
+	return left, fmt.Errorf("host: drain: %d in flight, %d unsettled: %w", left.InFlight, left.Unsettled, ctx.Err())
+}
+
+// drain is one call of Drain that is waiting.
+type drain struct{ done chan Drained }
+
+// unfinished counts the requests and outcomes that Drain waits for.
+func (h *Host) unfinished() Drained {
+	d := Drained{InFlight: h.sending}
+	for _, c := range h.flight {
+		if c.state == claimReturned {
+			d.Unsettled++
+		}
+	}
+	return d
+}
+
+// checkDrains lets the waiting calls of Drain return once no attempt is being admitted, sent or settled.
+func (h *Host) checkDrains() {
+	if len(h.drains) == 0 || h.sending > 0 || len(h.flight) > 0 {
+		return
+	}
+	for _, d := range h.drains {
+		d.done <- Drained{}
+	}
+	h.drains = nil
+}
