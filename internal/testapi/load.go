@@ -1,17 +1,22 @@
 package testapi
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 )
 
 // Load submits messages in the background, each of which must be accepted. It is for a cluster that must stay
 // available. Under faults that may fail a submit, use the Load of test/robustness.
 type Load struct {
+	// MayFail lets submits fail, for a cluster that is being stopped. Set it before Add.
+	MayFail bool
+
 	t       testing.TB
 	pause   time.Duration
 	stopped atomic.Bool
@@ -49,6 +54,9 @@ func (l *Load) submit(c *client.Client, destination string) (ok bool) {
 	message := client.Message{Destination: destination, IdempotencyKey: key, Payload: []byte(key)}
 	accepted, err := c.Submit(l.t.Context(), message)
 	if err != nil {
+		if l.MayFail {
+			return true
+		}
 		if l.t.Context().Err() == nil {
 			l.t.Errorf("submit %s to %s: %v", key, destination, err)
 		}
@@ -72,4 +80,21 @@ func (l *Load) Stop() []Sent {
 	l.stopped.Store(true)
 	l.workers.Wait()
 	return l.sent
+}
+
+// AwaitSettled waits until each message of a load is delivered or uncertain. It returns how many of them have had an
+// UNKNOWN outcome, even if a later report has corrected it.
+func (c Caller) AwaitSettled(sent []Sent) (unknown int) {
+	c.t.Helper()
+	settled := func(m *sealanev1.Message) bool {
+		return m.State == sealanev1.GenerationState_DELIVERED || m.State == sealanev1.GenerationState_UNCERTAIN
+	}
+	wasUnknown := func(a *sealanev1.Attempt) bool { return a.GetOutcome().GetSideEffect() == sealanev1.SideEffect_UNKNOWN }
+	for _, s := range sent {
+		m := await(c.t, "the message is settled", func() *sealanev1.Message { return c.Message(s.MessageID) }, settled)
+		if slices.ContainsFunc(m.Generations[0].Attempts, wasUnknown) {
+			unknown++
+		}
+	}
+	return unknown
 }
