@@ -284,7 +284,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}: {{ printf \"%.0f\" $value }} requests were in flight when their process ended."
-          description: Without a crash, `--drain-timeout` is shorter than a destination's timeout. The destination's uncertainty policy decides what follows.
+          description: Without a crash, a request has outlasted a stopping node's `--drain-timeout`. The destination's uncertainty policy decides what follows.
   - name: sealane-node
     rules:
       - alert: SealaneDown

@@ -79,7 +79,7 @@ podAnnotations: {}
 # How long a terminating pod goes on serving before it gets SIGTERM, so that Services and load balancers can drop it first.
 # Before Kubernetes 1.30 it needs an image of release 0.13 or newer.
 stopDelaySeconds: 10
-# The time from SIGTERM to SIGKILL. Keep it well above drain-timeout. The chart adds stopDelaySeconds to it.
+# The time from SIGTERM to SIGKILL. Keep it 10 s above drain-timeout (50 s). The chart adds stopDelaySeconds to it.
 terminationGracePeriodSeconds: 60
 
 # After each change a job replaces the pods, and stops one only while all others are available. It needs a Role.

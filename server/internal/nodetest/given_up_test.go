@@ -53,6 +53,7 @@ func (c *forgetful) submit(id, prefix string, count int) {
 // forget has n1 and n2 acknowledge messages without n3, and then n2 and n3 go on without those. n1 stays down.
 func (c *forgetful) forget(beforeTheKill func()) {
 	c.Machines["n3"].Kill()
+	time.Sleep(2 * time.Second) // the snapshot must have the terms of n3's successors, or those terms are used twice
 	synctest.Wait()
 	snapshot := c.Machines["n2"].Disk.CrashClone(vfs.CrashCloneCfg{})
 	c.submit("n1", "lost-", lostMessages)

@@ -37,7 +37,9 @@ func startStopping(t *testnode.T, size, replicas int) *stopping {
 	}).Crashable(), t}
 	c.StartAll()
 	c.until(t.Context(), "n1", "all voters", replicated(min(size, replicas)))
-	c.API().Define(`{"name": "slow", "lane": {"spread": 4}, "http": {"url": %q}}`, t.NewServer(c.receiver).URL)
+	slow := t.NewServer(c.receiver)
+	t.Cleanup(slow.CloseClientConnections)
+	c.API().Define(`{"name": "slow", "lane": {"spread": 4}, "http": {"url": %q}}`, slow.URL)
 	c.awaitArchive("n1")
 	return c
 }

@@ -29,8 +29,9 @@ A node bootstraps a cluster with the nodes in --initial-cluster, joins one throu
 Once its data directory belongs to a cluster, both flags are ignored and can stay in its settings.
 
 On SIGTERM or SIGINT the node stops accepting calls, waits for requests in flight (--drain-timeout), and
-exits with 0. A second signal stops it at once. Attempts that were in flight then become UNKNOWN at the
-next start.`
+exits with 0. If a shard needs the node for its majority, the node also waits for that shard's requests on
+other nodes and for the log archive, so nodes can be stopped in any order. A second signal stops it at
+once. Attempts that were in flight then become UNKNOWN.`
 
 func serveCommand(a *cli.App) *cobra.Command {
 	cfg := server.DefaultConfig()

@@ -103,7 +103,7 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.BoolVar(&cfg.BackupContinuous, "backup-continuous", false,
 		"also archive the log in backup-to every 5s, for a restore to any point since the oldest backup")
 	f.DurationVar(&cfg.DrainTimeout, "drain-timeout", cfg.DrainTimeout,
-		"how long shutdown waits for requests in flight, 0s to 10m")
+		"longest wait for requests in flight at shutdown, 0s to 10m; allow 10s more before SIGKILL")
 	f.StringVar(&cfg.TraceEndpoint, "trace-endpoint", "",
 		"OpenTelemetry collector (OTLP over gRPC): https://host:port, or http://host:port without TLS; "+
 			"default: no tracing")

@@ -161,7 +161,8 @@ type Config struct {
 	// MinFreeBytes is the free space on the data directory's disk below which new messages are refused: 0 to disable
 	// the check, or at least MinFreeFloor. The default is lowered on a volume below 2 GiB. Key min-free-bytes.
 	MinFreeBytes int64 `koanf:"min-free-bytes"`
-	// DrainTimeout bounds the wait for requests in flight at shutdown, 0 to 10 minutes. Key drain-timeout.
+	// DrainTimeout bounds the wait for requests in flight, from the start of a shutdown: 0 to 10 minutes. Key
+	// drain-timeout.
 	DrainTimeout time.Duration `koanf:"drain-timeout"`
 	// MemoryLimit is the memory that the node sizes its caches, memtables and budgets for, at least MinMemoryLimit.
 	// 0: the limit of the cgroup, else the machine's memory. Key memory-limit.

@@ -6,7 +6,8 @@
 // other nodes learn that end through the periodic Hello calls, and keep their logs from there on (this file). status.go
 // reports what a restore would lack. Package autobackup takes the bases.
 //
-// Nothing here appends to a Raft log or delays a write, and no failure stops the node.
+// Nothing here appends to a Raft log or delays a write, and no failure stops the node. Package shutdown waits for the
+// last round before a group loses its majority.
 package archiver
 
 import (
