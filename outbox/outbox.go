@@ -77,7 +77,7 @@ func InsertTx(ctx context.Context, tx Execer, m Message) (string, error) {
 	// Some libraries give their pool a Commit method that does nothing, so that it has the interface of a transaction.
 	// Others wrap a pool, and do send statements to a transaction. PostgreSQL refuses LOCK outside a transaction, and
 	// the INSERT takes the same lock anyway.
-	if _, ok := tx.(beginner); ok {
+	if !embedsTx(tx) {
 		if _, err := tx.ExecContext(ctx, "LOCK TABLE sealane_outbox IN ROW EXCLUSIVE MODE"); err != nil {
 			return "", fmt.Errorf("outbox: check that %T is a transaction: %w", tx, err)
 		}
@@ -85,9 +85,15 @@ func InsertTx(ctx context.Context, tx Execer, m Message) (string, error) {
 	return insert(ctx, tx.ExecContext, m)
 }
 
-// beginner is implemented by *sql.DB and *sql.Conn, and by the types that embed them, but not by *sql.Tx.
-type beginner interface {
-	BeginTx(ctx context.Context, opts *sql.TxOptions) (*sql.Tx, error)
+// embedsTx reports whether a value has a method that only *sql.Tx has, and lacks one that *sql.DB and *sql.Conn have.
+func embedsTx(value Execer) bool {
+	_, isTx := value.(interface {
+		StmtContext(ctx context.Context, stmt *sql.Stmt) *sql.Stmt
+	})
+	_, isPool := value.(interface {
+		BeginTx(ctx context.Context, opts *sql.TxOptions) (*sql.Tx, error)
+	})
+	return isTx && !isPool
 }
 
 // insertRow has no RETURNING clause, so that the application needs only the INSERT privilege.

@@ -115,6 +115,34 @@ func (p committablePool) ExecContext(ctx context.Context, query string, args ...
 	return p.DB.ExecContext(ctx, query, args...)
 }
 
+// committableExecer hides every other method of the pool, connection or transaction that it wraps.
+type committableExecer struct{ outbox.Execer }
+
+func (committableExecer) Commit() error { return nil }
+
+func TestWrapperInAutocommit(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	db, err := sql.Open("pgx", f.url)
+	check(t, err)
+	defer db.Close()
+	conn, err := db.Conn(t.Context())
+	check(t, err)
+	defer conn.Close()
+	for _, wrapped := range []outbox.Execer{db, conn} {
+		_, err = outbox.InsertTx(t.Context(), committableExecer{wrapped}, order("a", "refused"))
+		contains(t, fmt.Sprint(err), "only be used in transaction blocks")
+	}
+
+	_, err = conn.ExecContext(t.Context(), "BEGIN")
+	check(t, err)
+	_, err = outbox.InsertTx(t.Context(), committableExecer{conn}, order("a", "kept"))
+	check(t, err)
+	_, err = conn.ExecContext(t.Context(), "COMMIT")
+	check(t, err)
+	f.wantOneRowEach([]string{"a"}, "payload = 'kept'")
+}
+
 func TestPoolWithCommitMethod(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

@@ -107,11 +107,15 @@ func insertThroughPythonLibraries(t *testing.T, site *sdks.Site, optional ...str
 	cmd.Env = append(cmd.Env, "SEALANE_OUTBOX_DATABASE="+f.url)
 	realnode.Run(t, cmd)
 	keys := []string{
-		"psycopg with autocommit", "async psycopg", "pooled asyncpg", "django cursor", "django alias",
-		"scoped_session", "AsyncConnection", "wrapper", "async wrapper",
+		"psycopg", "psycopg with autocommit", "psycopg pipeline", "async psycopg", "asyncpg", "pooled asyncpg",
+		"django", "django cursor", "django alias", "wrapper", "async wrapper",
+		"Connection", "Connection with BEGIN", "Session", "scoped_session", "AsyncConnection", "AsyncSession",
 	}
-	for _, key := range append(optional, "psycopg", "asyncpg", "django", "Connection", "Session", "AsyncSession") {
-		keys = append(keys, key, key+" without transaction")
+	for _, library := range optional {
+		keys = append(keys, library, library+" with autocommit")
+	}
+	if n := f.count("ordering_key = 'refused'"); n != 0 {
+		t.Errorf("%d rows were inserted outside a transaction", n)
 	}
 	f.wantOneRowEach(keys, `payload = convert_to('kept é''%s :p1 $1', 'UTF8') AND stream IS NULL
 		AND attributes = '{"a": "b"}' AND deliver_at = '2030-01-02 03:04:05Z' AND expire_at IS NULL`)

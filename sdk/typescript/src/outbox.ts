@@ -1,5 +1,6 @@
 // Writes messages inside the caller's own PostgreSQL transaction, so that they are published only if it commits.
 // `sealane outbox init` creates the table, and `sealane outbox relay` publishes its rows.
+import { checkFields } from "./json.js";
 import { currentTrace, traced } from "./trace.js";
 import type { Payload } from "./types.js";
 import { encodePayload, newKey, timestamp } from "./values.js";
@@ -58,13 +59,19 @@ const casts: Record<string, string> = {
 };
 
 const notNullViolation = "23502"; // PostgreSQL's error code
-const idle = "I"; // PostgreSQL's status of a connection without a transaction
+const inTransaction = "T"; // PostgreSQL's status of a connection after BEGIN
 
 /** How to run statements through the value that the caller passed. */
 interface Driver {
   run(statement: string, values: never[]): unknown;
-  /** Is false if the value may be a pool, or a transaction that has ended. Only the database can tell then. */
+  /** Is true if the next statement is certain to run in a transaction. Otherwise only the database can tell. */
   trusted: boolean;
+}
+
+interface ClientState {
+  readyForQuery?: unknown;
+  pipeline?: unknown;
+  getTransactionStatus?(): unknown;
 }
 
 function outsideTransaction(fix: string, cause?: unknown): TypeError {
@@ -88,15 +95,19 @@ function driverOf(transaction: AnyTransaction): Driver {
   if (can("unsafe")) {
     if (has("reserve")) throw outsideTransaction("the argument of the callback of sql.begin(), not the pool");
     const sql = transaction as PostgresTransaction;
-    const reserved = can("release");
-    return { run: (statement, values) => sql.unsafe(statement, values), trusted: reserved };
+    return { run: (statement, values) => sql.unsafe(statement, values), trusted: false };
   }
   if (has("idleCount")) throw outsideTransaction("the client of pool.connect(), not the pool");
   if (!can("query")) {
     throw new TypeError("the transaction is not one of node-postgres, Knex or postgres.js, and has no method query");
   }
   const client = transaction as Transaction;
-  return { run: (statement, values) => client.query(statement, values), trusted: has("connectionParameters") };
+  return { run: (statement, values) => client.query(statement, values), trusted: waitsInTransaction(members) };
+}
+
+/** A node-postgres client knows the status after its last statement. A ROLLBACK that is under way would end that. */
+function waitsInTransaction(client: ClientState): boolean {
+  return client.readyForQuery === true && !client.pipeline && client.getTransactionStatus?.() === inTransaction;
 }
 
 async function execute(driver: Driver, statement: string, values: unknown[]): Promise<void> {
@@ -128,21 +139,14 @@ async function insertIfInTransaction(driver: Driver, row: object): Promise<void>
   } catch (error) {
     const { code, column, column_name } = Object(error) as Record<string, unknown>;
     if (code !== notNullViolation || (column ?? column_name) !== "id") throw error;
-    throw outsideTransaction("a transaction that is still open, not a pool", error);
+    throw outsideTransaction("a transaction that is still open or a connection after BEGIN, not a pool", error);
   }
 }
 
-/** A single connection without a transaction is not refused, because its program may want the row committed at once. */
-function warnIfCommitted(transaction: AnyTransaction): void {
-  const client = transaction as { getTransactionStatus?(): unknown };
-  if (client.getTransactionStatus?.() !== idle) return;
-  const text = "the outbox row was committed at once, apart from your other changes; send BEGIN first";
-  process.emitWarning(text, "NoTransactionWarning");
-}
-
-/** Adds a row and resolves to its ID. It does not commit. */
+/** Adds a row and resolves to its ID. It does not commit, and it rejects unless a transaction is open. */
 export async function insert(transaction: AnyTransaction, message: Message): Promise<string> {
   const m: Common & Partial<ForStream & ForDestination> = traced(message, currentTrace());
+  checkFields(m);
   const [payload, content_type] = encodePayload(m.payload, m.content_type);
   const row = {
     id: m.id || newKey(), // is the parameter $1
@@ -165,7 +169,6 @@ export async function insert(transaction: AnyTransaction, message: Message): Pro
   const driver = driverOf(transaction);
   if (driver.trusted) {
     await execute(driver, insertStatement(Object.keys(row), "$1"), Object.values(row));
-    warnIfCommitted(transaction);
   } else {
     await insertIfInTransaction(driver, row);
   }

@@ -3,11 +3,12 @@ import { randomUUID } from "node:crypto";
 import { blockedAfter, clearTimeout, performance, setImmediate, setTimeout } from "./clock.js";
 import { better, Code, ofCall, SealaneError, transient } from "./errors.js";
 import { directFetch, type Fetch, type Response, type TlsOptions } from "./http.js";
+import { toJson } from "./json.js";
 import { neverSent, on407, problemOf, refusal } from "./refusal.js";
 import { Slots } from "./slots.js";
 import { Tokens, type TokenSource } from "./tokens.js";
 import type { Cluster, ReadMetadata } from "./types.js";
-import { checkOptions, checkRange, newKey, onAbort, respelled, sleep, timestamp, toJson } from "./values.js";
+import { checkOptions, checkRange, newKey, onAbort, respelled, sleep, timestamp } from "./values.js";
 import { version } from "./version.js";
 
 export const defaultUrl = "http://127.0.0.1:7451";

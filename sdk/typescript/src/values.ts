@@ -3,6 +3,7 @@ import { randomUUID } from "node:crypto";
 import { setMaxListeners } from "node:events";
 import { types } from "node:util";
 import { clearTimeout, setTimeout } from "./clock.js";
+import { toJson } from "./json.js";
 import type { Payload } from "./types.js";
 
 /** Returns a version 7 UUID. Consecutive keys are adjacent in a node's tables, which is cheaper than random ones. */
@@ -22,16 +23,16 @@ export function encodePayload(payload: Payload | undefined, contentType = ""): [
   if (Symbol.toStringTag in Object(payload) && !("toJSON" in payload)) {
     throw new TypeError(`a payload cannot be ${Object.prototype.toString.call(payload)}; pass bytes, text or JSON`);
   }
-  return [Buffer.from(toJson(payload)), contentType || "application/json"];
+  return [Buffer.from(toJson(payload, "payload")), contentType || "application/json"];
 }
 
 const warned = new Set<string>();
 
 /** Reports a mistake that does not stop a call, once in a process. */
-function warnOnce(message: string, detail?: string): void {
+function warnOnce(message: string): void {
   if (warned.has(message)) return;
   warned.add(message);
-  process.emitWarning(message, { type: "SealaneWarning", detail });
+  process.emitWarning(message, "SealaneWarning");
 }
 
 /** Warns of a misspelt option, which no compiler finds in JavaScript. */
@@ -39,22 +40,6 @@ export function checkOptions(options: object, known: readonly string[]): void {
   for (const name of Object.keys(options)) {
     if (!known.includes(name)) warnOnce(`the unknown option ${name} is ignored; there are ${known.join(", ")}`);
   }
-}
-
-/** Throws where JSON.stringify would lose a value: it writes an invalid Date as null, and a Map or a Set as {}. */
-export function toJson(whole: unknown): string {
-  return JSON.stringify(whole, function (this: Record<string, unknown>, key, value: unknown) {
-    if (typeof value === "number" && !Number.isFinite(value)) {
-      warnOnce(`${value} is sent as null, because JSON cannot hold it`, `It was first seen in "${key}".`);
-    }
-    if (typeof value !== "object") return value;
-    if (value === null) return types.isDate(this[key]) ? timestamp(this[key]) : value;
-    if (Symbol.toStringTag in value && !Object.keys(value).length) {
-      const kind = Object.prototype.toString.call(value);
-      throw new TypeError(`"${key}" is ${kind}, which JSON cannot hold; pass a plain object or an array`);
-    }
-    return value;
-  });
 }
 
 /** The fields that the client fills in. A node reads both spellings of a name, and would find these twice. */

@@ -10,10 +10,11 @@ import {
   SealaneError,
   transient,
 } from "./errors.js";
+import { checkFields } from "./json.js";
 import { currentTrace, traced } from "./trace.js";
 import { type CallOptions, hasResults, type Nodes, Pace, type Transport } from "./transport.js";
 import type { PublishRequest, PublishResponse, Status, SubmitRequest, SubmitResponse } from "./types.js";
-import { encodePayload, newKey, respelled, timestamp, toJson } from "./values.js";
+import { encodePayload, newKey, respelled, timestamp } from "./values.js";
 
 const submitBy = 300_000; // leaves room for clocks that differ between client and node
 const maxItems = 1000;
@@ -57,8 +58,8 @@ class Item {
   response?: object;
 
   constructor(fields: Request) {
+    checkFields(fields);
     const [payload, content_type] = encodePayload(fields.payload, fields.content_type);
-    if (fields.attributes || fields.headers) toJson({ attributes: fields.attributes, headers: fields.headers }); // may throw
     this.chosen = !fields.submit_by;
     this.request = {
       ...fields,

@@ -11,8 +11,6 @@ assert.ok(host.startsWith("/"));
 const settings = { host, port: 5432, user, password, database };
 const path = `${host}/.s.PGSQL.5432`;
 
-const warnings = [];
-process.on("warning", (warning) => warning.name === "NoTransactionWarning" && warnings.push(warning));
 const load = async (name) => (await import(name)).default;
 const refuses = (handle, message) => assert.rejects(outbox.insert(handle, message), /outside the transaction/);
 
@@ -60,6 +58,7 @@ function byHand(run, handle) {
 async function throughPool(pool, message, wrap = (handle) => handle) {
   await refuses(wrap(pool), message);
   const client = await pool.connect();
+  await refuses(wrap(client), message);
   await rollBackAndCommit(
     byHand((text) => client.query(text), wrap(client)),
     message,
@@ -84,9 +83,16 @@ const libraries = {
     const pg = await load("pg");
     const client = new pg.Client(settings);
     await client.connect();
-    await outbox.insert(client, message);
+    await refuses(client, message);
+
+    // The client still reports a transaction while its ROLLBACK is under way.
+    await client.query("BEGIN");
+    await Promise.all([client.query("ROLLBACK"), refuses(client, message)]);
+
+    // A BEGIN that is under way counts.
+    await Promise.all([client.query("BEGIN"), outbox.insert(client, message)]);
+    await client.query("COMMIT");
     await client.end();
-    assert.equal(warnings.splice(0).length, client.getTransactionStatus ? 1 : 0);
   },
 
   async knex(message) {
@@ -108,6 +114,7 @@ const libraries = {
   async "postgres.js-reserved"(message) {
     const sql = (await load("postgres"))({ path, user, password, database });
     const reserved = await sql.reserve();
+    await refuses(reserved, message);
     await rollBackAndCommit(
       byHand((text) => reserved.unsafe(text), reserved),
       message,
@@ -172,10 +179,11 @@ for (const name of names) {
     headers: { "x-tenant": "acme" },
     deliver_at: new Date("2030-01-02T05:04:05+02:00"),
   });
-  assert.deepEqual(warnings, [], name);
 }
 
 const message = { stream: "orders" };
 await assert.rejects(outbox.insert(undefined, message), /not one of node-postgres/);
 await assert.rejects(outbox.insert({ query: {} }, message), /not one of node-postgres/); // the shape of Drizzle
 await assert.rejects(outbox.insert({ query: () => ({ run() {} }) }, message), /may never run/);
+await assert.rejects(outbox.insert(undefined, { ...message, payload: { cents: NaN } }), /payload.cents is NaN/);
+await assert.rejects(outbox.insert(undefined, { ...message, attributes: new Map() }), /attributes is .object Map/);

@@ -1,6 +1,6 @@
 """Inserts two rows through each library: one in a transaction that is rolled back, and one that is committed.
 
-A connection without a transaction inserts one row. With the argument psycopg2, that library is tested too.
+A connection without a transaction inserts none. With the argument psycopg2, that library is tested too.
 """
 
 import asyncio
@@ -8,7 +8,6 @@ import contextlib
 import os
 import sys
 import unittest
-import warnings
 from datetime import datetime
 from typing import Any
 
@@ -25,8 +24,6 @@ from sealane import outbox
 url = os.environ["SEALANE_OUTBOX_DATABASE"]
 settings = psycopg.conninfo.conninfo_to_dict(url)
 raises = unittest.TestCase().assertRaisesRegex
-warns = unittest.TestCase().assertWarnsRegex
-warnings.simplefilter("error", outbox.NoTransactionWarning)
 
 
 class Rollback(Exception):
@@ -61,18 +58,24 @@ async def both_async(library: str, target: Any, transaction: Any) -> None:
         await outbox.insert_async(target, **message(library, "kept"))
 
 
-def without_transaction(library: str, target: Any) -> None:
-    raises(outbox.NoTransactionWarning, "at once", outbox.insert, target, **message(library, "refused by the filter"))
-    with warns(outbox.NoTransactionWarning, "at once") as caught:
-        outbox.insert(target, **message(library, "kept"))
-    assert caught.filename == __file__
+def refused(target: Any) -> None:
+    raises(TypeError, "outside your transaction", outbox.insert, target, stream="orders", ordering_key="refused")
 
 
-async def without_transaction_async(library: str, target: Any) -> None:
-    with raises(outbox.NoTransactionWarning, "at once"):
-        await outbox.insert_async(target, **message(library, "refused by the filter"))
-    with warns(outbox.NoTransactionWarning, "at once"):
-        await outbox.insert_async(target, **message(library, "kept"))
+async def refused_async(target: Any) -> None:
+    with raises(TypeError, "outside your transaction"):
+        await outbox.insert_async(target, stream="orders", ordering_key="refused")
+
+
+@contextlib.contextmanager
+def by_hand(execute: Any) -> Any:
+    execute("BEGIN")
+    try:
+        yield
+    except Rollback:
+        execute("ROLLBACK")
+        raise
+    execute("COMMIT")
 
 
 class Wrapper:
@@ -88,13 +91,17 @@ class ConnectionPerStatement:
             db.execute(statement, parameters)
 
 
-raises(TypeError, "outside your transaction", outbox.insert, ConnectionPerStatement(), **message("wrapper", "refused"))
+refused(ConnectionPerStatement())
 with psycopg.connect(url) as db:
     both("wrapper", Wrapper(db), db.transaction)
     both("psycopg", db, db.transaction)
+    raises(ValueError, "payload.cents is nan", outbox.insert, db, stream="orders", payload={"cents": float("nan")})
 with psycopg.connect(url, autocommit=True) as db:
     both("psycopg with autocommit", db, db.transaction)
-    without_transaction("psycopg without transaction", db)
+    refused(db)
+    refused(db.cursor())
+    with db.pipeline():
+        both("psycopg pipeline", db, db.transaction)
 
 if "psycopg2" in sys.argv:
     import psycopg2.pool
@@ -104,7 +111,8 @@ if "psycopg2" in sys.argv:
     db = pool.getconn()
     both("psycopg2", db, lambda: db)
     db.autocommit = True
-    without_transaction("psycopg2 without transaction", db)
+    refused(db)
+    both("psycopg2 with autocommit", db, lambda: db)
 
 driver = "psycopg2" if sqlalchemy.__version__.startswith("1.") else "psycopg"
 engine = sqlalchemy.create_engine(f"postgresql+{driver}://", connect_args=settings)
@@ -116,18 +124,21 @@ with engine.connect() as connection, orm.Session(engine) as session:
 scoped = orm.scoped_session(orm.sessionmaker(engine))
 both("scoped_session", scoped, scoped.begin)
 with orm.Session(engine.execution_options(isolation_level="AUTOCOMMIT")) as session, session.begin():
-    without_transaction("Session without transaction", session)
+    refused(session)
 with engine.connect() as connection:
     if not sqlalchemy.__version__.startswith("1."):  # which commits each statement by default
         connection.execution_options(isolation_level="AUTOCOMMIT")
-    without_transaction("Connection without transaction", connection)
+    refused(connection)
+with engine.execution_options(isolation_level="AUTOCOMMIT").begin() as connection:
+    both("Connection with BEGIN", connection, lambda: by_hand(connection.exec_driver_sql))
 
 database = {"ENGINE": "django.db.backends.postgresql", "NAME": settings["dbname"], "OPTIONS": settings}
 django.conf.settings.configure(DATABASES={"default": database, "other": dict(database)}, DEBUG=True)
 both("django", django.db.connection, django.db.transaction.atomic)
 with django.db.connection.cursor() as cursor:
     both("django cursor", cursor, django.db.transaction.atomic)
-without_transaction("django without transaction", django.db.connection)
+    refused(cursor)
+refused(django.db.connection)
 both("django alias", django.db.connections["other"], lambda: django.db.transaction.atomic(using="other"))
 with django.db.transaction.atomic(using="other"), django.db.connection.cursor() as cursor:
     for target in (django.db.connection, cursor):
@@ -152,16 +163,16 @@ async def main() -> None:
         await both_async("async psycopg", db, db.transaction)
         await both_async("async wrapper", Wrapper(db), db.transaction)
         await db.set_autocommit(True)
-        with raises(TypeError, "outside your transaction"):
-            await outbox.insert_async(Wrapper(db), **message("async wrapper", "refused"))
+        await refused_async(db)
+        await refused_async(Wrapper(db))
 
     async with asyncpg.create_pool(url, min_size=1) as pool, pool.acquire() as pooled:
         await both_async("pooled asyncpg", pooled, pooled.transaction)
-        with raises(TypeError, "outside your transaction"):
-            await outbox.insert_async(pool, stream="orders")
+        await refused_async(pooled)
+        await refused_async(pool)
     db = await asyncpg.connect(url)
     await both_async("asyncpg", db, db.transaction)
-    await without_transaction_async("asyncpg without transaction", db)
+    await refused_async(db)
     await db.close()
 
     engine = sqlalchemy_asyncio.create_async_engine("postgresql+asyncpg://", connect_args={"dsn": url})
@@ -169,9 +180,8 @@ async def main() -> None:
         await both_async("AsyncConnection", connection, connection.begin)
         await both_async("AsyncSession", session, session.begin)
     async with sqlalchemy_asyncio.AsyncSession(engine.execution_options(isolation_level="AUTOCOMMIT")) as session:
-        await without_transaction_async("AsyncSession without transaction", session)
-    with raises(TypeError, "outside your transaction"):
-        await outbox.insert_async(engine, stream="orders")
+        await refused_async(session)
+    await refused_async(engine)
     await engine.dispose()
 
 

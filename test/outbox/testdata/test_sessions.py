@@ -14,7 +14,6 @@ from sqlalchemy.ext.horizontal_shard import ShardedSession
 
 from sealane import outbox
 
-pytestmark = pytest.mark.filterwarnings("error::sealane.outbox.NoTransactionWarning")
 Base = orm.declarative_base()
 
 
@@ -219,6 +218,6 @@ def test_ambiguous_database(shop, other):
 def test_change_in_a_database_without_an_outbox(shop, other):
     with orm.Session(other.engine, binds={Order: shop.engine}) as session:
         session.connection(bind_arguments={"mapper": Order}).exec_driver_sql("DROP TABLE sealane_outbox")
-        with pytest.warns(outbox.NoTransactionWarning, match="default database"):
+        with pytest.raises(TypeError, match="changes in 0 databases"):
             change(session, "paid")
-        assert session.execute(sqlalchemy.text("SELECT event_type FROM sealane_outbox")).scalar() == "paid"
+        assert session.execute(sqlalchemy.text("SELECT count(*) FROM sealane_outbox")).scalar() == 0

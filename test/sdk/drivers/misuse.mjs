@@ -18,13 +18,14 @@ assert.throws(() => client.namespace(undefined), /not the name/);
 await assert.rejects(client.deleteStream(".."), /not a name/);
 await assert.rejects(client.getStream(`${name}/entries`), /not a name/);
 await assert.rejects(client.publish({ stream: name, eventType2: "a" }), /not accepted.*eventType2/);
-await assert.rejects(client.submit({ destination: name, deliver_at: new Date("soon") }), /Invalid time/);
-await assert.rejects(client.createOperation({ reason: "r", recover: { since: new Date("soon") } }), /Invalid time/);
+await assert.rejects(client.submit({ destination: name, deliver_at: new Date("soon") }), /deliver_at is an invalid/);
+await assert.rejects(client.createOperation({ reason: "r", recover: { since: new Date("soon") } }), /recover.since is/);
 await assert.rejects(client.publishBatch([{ stream: name }, { stream: name, payload: new Map() }]), /object Map/);
 await assert.rejects(client.publish({ stream: name }, { signal: AbortSignal.abort() }), { name: "NotAcceptedError" });
 await assert.rejects(client.consume(name, console.log, { concurrency: 0 }), /concurrency is 0/);
 await assert.rejects(client.follow(name, console.log), /has type stream/);
-await assert.rejects(client.publish({ stream: name, payload: { a: [{ b: new Set([1]) }] } }), /"b" is .object Set/);
+await assert.rejects(client.publish({ stream: name, ordering_key: Number.NaN }), /ordering_key is NaN/);
+await assert.rejects(client.applyStream(name, { retention_maxlen: Number.NaN }), /retention_maxlen is NaN/);
 await assert.rejects(client.publish({ stream: name, attributes: new Map([["a", "b"]]) }), /object Map/);
 await assert.rejects(client.applyStream(name, { labels: new Map([["a", "b"]]) }), /object Map/);
 await assert.rejects(client.publish({ stream: name, idempotencyKey: "a", idempotency_key: "b" }), /same field/);
@@ -32,6 +33,37 @@ await assert.rejects(new Client(`${url}/v1`).publish({ stream: name }), /not acc
 const withoutTls = tlsUrl.replace("https", "http");
 await assert.rejects(new Client(withoutTls).getStream(name), { noEffect: true, message: /begin with https/ });
 await client.consume(name, console.log, { signal: AbortSignal.abort() });
+
+class Money {
+  #cents = 5;
+  get cents() {
+    return this.#cents;
+  }
+}
+const invalidMoment = { toJSON: () => null, valueOf: () => Number.NaN };
+for (const [payload, start] of [
+  [{ cents: Number.NaN }, "payload.cents is NaN"],
+  [{ a: null, items: [{}, { cents: -1 / 0 }] }, "payload.items[1].cents is -Infinity"],
+  [{ cents: Object(1 / 0) }, "payload.cents is Infinity"],
+  [{ total: { toJSON: () => ({ cents: Number.NaN }) } }, "payload.total.cents is NaN"],
+  [{ at: new Date("soon") }, "payload.at is an invalid date"],
+  [{ at: invalidMoment }, "payload.at is an invalid date"],
+  [{ a: [{ b: new Set([1]) }] }, "payload.a[0].b is [object Set]"],
+  [{ order: Promise.resolve(1) }, "payload.order is [object Promise]"],
+  [{ cause: new Error("lost") }, "payload.cause is [object Error]"],
+  [{ pattern: /a/ }, "payload.pattern is [object RegExp]"],
+  [{ total: new (class extends Money {})() }, "payload.total is an object with only getters"],
+  [[1, undefined], "payload[1] is undefined"],
+  [[Symbol.iterator], "payload[0] is a symbol"],
+  [() => 1, "payload is a function"],
+  [Number.NaN, "payload is NaN"],
+]) {
+  const named = (error) => error instanceof TypeError && error.message.startsWith(start);
+  await assert.rejects(client.publish({ stream: name, payload }), named);
+  await assert.rejects(client.publishBatch([{ stream: name }, { stream: name, payload }]), named);
+  await assert.rejects(client.submit({ destination: name, payload }), named);
+  await assert.rejects(client.submitBatch([{ destination: name, payload }]), named);
+}
 
 const everything = Uint8Array.from({ length: 256 }, (_, i) => i);
 assert.equal((await client.publish({ stream: name, payload: everything })).entry_id, "0-1"); // nothing above was sent
@@ -44,6 +76,11 @@ for (const [i, answer] of (await client.publishBatch(entries)).entries()) assert
 const listed = [];
 for await (const entry of client.listEntries(name, { page_size: 500, omit_payload: true })) listed.push(entry.entry_id);
 assert.equal(listed.length, 1006);
+
+const lossless = { a: null, b: undefined, c: {}, d: new (class {})(), e: new Date(0), f: { toJSON: () => null } };
+const { entry_id } = await client.publish({ stream: name, payload: lossless });
+const stored = Buffer.from((await client.getEntry(name, entry_id)).entry.payload, "base64").toString();
+assert.equal(stored, '{"a":null,"c":{},"d":{},"e":"1970-01-01T00:00:00.000Z","f":null}');
 
 const other = `${name}-2`;
 await client.applyStream(other, {});

@@ -36,6 +36,10 @@ raises(ValueError, "not a name", client.get_stream, f"{name}/entries")
 raises(sealane.NotAccepted, "evnt_type", client.publish, stream=name, evnt_type="a")
 raises(ValueError, "no zone", client.submit, destination=name, deliver_at=datetime(2030, 1, 1))  # noqa: DTZ001
 raises(TypeError, "type set", client.publish_batch, [{"stream": name}, {"stream": name, "payload": {1}}])
+nested = {"items": [{"at": datetime(2030, 1, 1).date()}, {"cents": float("inf")}]}  # noqa: DTZ001
+raises(ValueError, r"^payload.items\[1\].cents is inf", client.publish, stream=name, payload=nested)
+raises(ValueError, "ordering_key is nan", client.submit, destination=name, ordering_key=float("nan"))
+raises(ValueError, "^retention_maxlen is nan", client.apply_stream, name, {"retention_maxlen": float("nan")})
 raises(ValueError, "concurrency is 0", client.consume, name, print, concurrency=0)
 raises(TypeError, "unknown option standby", client.consume, name, print, standby=True)
 raises(ValueError, "has type stream", client.follow, name, print)

@@ -53,10 +53,10 @@ async function loggers() {
 async function warnings() {
   const seen = [];
   process.on("warning", (warning) => seen.push(warning.message));
-  await group("warnings", [{ price: Number.NaN }, { price: Number.NaN }]);
+  await group("warnings", ["a"]);
   await new Client(url, { timout: 1 }).getStream("warnings", {}, { singal: 1 });
   await client.consume("warnings", () => {}, { limit: 1, concurency: 2 });
-  assert.match(seen.join("\n"), /^NaN is sent as null.*\n.*option timout.*\n.*option singal.*\n.*option concurency.*$/);
+  assert.match(seen.join("\n"), /^.*option timout.*\n.*option singal.*\n.*option concurency.*$/);
 }
 
 async function delays() {

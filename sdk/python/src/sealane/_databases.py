@@ -6,27 +6,19 @@ A library is recognised by the modules of an object's classes, so that none is i
 import functools
 import importlib
 import inspect
-import warnings
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from typing import Any
 
 Row = tuple[str | None, ...]
 
-IDLE = 0  # libpq's status of a connection without a transaction
-AUTOCOMMIT = "the connection has no transaction, so the outbox row is committed at once, apart from your other changes"
+IN_TRANSACTION = 2  # libpq's status of a connection that waits for the next statement of its transaction
+OUTSIDE = "the insert would run outside your transaction; begin one, and pass the connection that has it"
 HAS_WRITTEN = "SELECT pg_current_xact_id_if_assigned() IS NOT NULL"  # locking a row counts as writing
 HAS_OUTBOX = "SELECT to_regclass('sealane_outbox') IS NOT NULL"
 MARK_TRANSACTION = "SELECT set_config('sealane.in_transaction', 'on', true)"
 NULL_UNLESS_MARKED = "CASE current_setting('sealane.in_transaction', true) WHEN 'on' THEN {} END"
 NOT_NULL_VIOLATION = "23502"
-
-
-class NoTransactionWarning(RuntimeWarning):
-    """An outbox row is about to be inserted outside the transaction of the caller's changes.
-
-    It is no error, because the program may want that. A filter of the warnings module can make it one.
-    """
 
 
 def execute(target: Any, template: str, row: Row) -> object:
@@ -40,12 +32,12 @@ def execute(target: Any, template: str, row: Row) -> object:
         return _through_sqlalchemy(target, template, row)
     if _is_from(target, "asyncpg"):
         if not target.is_in_transaction():
-            _warn(AUTOCOMMIT)
+            raise TypeError(OUTSIDE)
         return target.execute(_statement(template, "${}"), *row)
     if hasattr(target, "execute"):
         if hasattr(target, "fetchone") or hasattr(target, "pgconn"):  # a cursor, or a connection of psycopg
             return _through_dbapi(target, target, template, row)
-        return _through_wrapper(target, template, row)
+        return _if_in_transaction(target, template, row)
     if not hasattr(target, "cursor"):
         raise TypeError(f"{type(target).__name__} is not a cursor, a connection or a session")
     with closing(target.cursor()) as cursor:
@@ -63,34 +55,25 @@ def _statement(template: str, placeholder: str) -> str:
     return template.format(*(f"CAST({placeholder.format(n)} AS text)" for n in numbers))
 
 
-def _warn(text: str) -> None:
-    """Attributes the warning to the first caller outside this package."""
-    level = 1
-    frame = inspect.currentframe()
-    while frame is not None and frame.f_globals.get("__package__") == __package__:
-        frame = frame.f_back
-        level += 1
-    warnings.warn(text, NoTransactionWarning, stacklevel=level)
-
-
 def _through_dbapi(target: Any, cursor: Any, template: str, row: Row) -> object:
     """cursor is the target itself, or a cursor of the target."""
     connection = getattr(cursor, "connection", cursor)
     status = getattr(getattr(connection, "info", None), "transaction_status", None)
-    if status == IDLE and connection.autocommit:
-        if _is_from(target, "django"):
-            _refuse_other_django_transaction()
-        _warn(AUTOCOMMIT)
-    return cursor.execute(_statement(template, "%s"), row)
+    if status == IN_TRANSACTION or getattr(connection, "autocommit", None) is False:
+        return cursor.execute(_statement(template, "%s"), row)
+    if _is_from(target, "django"):
+        _refuse_other_django_transaction()
+    # Autocommit alone proves nothing: inside `with connection`, psycopg2 sends BEGIN only with the first statement.
+    return _if_in_transaction(cursor, template, row)
 
 
-def _through_wrapper(wrapper: Any, template: str, row: Row) -> object:
-    """Inserts the row only if two statements of the wrapper share a transaction, which they do not in a pool.
+def _if_in_transaction(wrapper: Any, template: str, row: Row) -> object:
+    """Inserts the row only if two statements of the wrapper share a transaction.
 
-    The first statement makes a setting that ends with its transaction. Without that setting, the second statement has a
-    NULL ID, which the table refuses.
+    They do not in a pool or with autocommit. The first statement makes a setting that ends with its transaction.
+    Without that setting, the second statement has a NULL ID, which the table refuses.
     """
-    statement = _statement(template.replace("{}", NULL_UNLESS_MARKED, 1), "%s")
+    statement = _statement(_needing_mark(template), "%s")
     marked = wrapper.execute(MARK_TRANSACTION, ())
     if not inspect.isawaitable(marked):
         with _explain_null_id():
@@ -104,15 +87,28 @@ def _through_wrapper(wrapper: Any, template: str, row: Row) -> object:
     return finish()
 
 
+def _needing_mark(template: str) -> str:
+    return template.replace("{}", NULL_UNLESS_MARKED, 1)
+
+
 @contextmanager
 def _explain_null_id() -> Iterator[None]:
     try:
         yield
     except Exception as error:
-        details: Any = getattr(error, "diag", None)  # of psycopg and psycopg2
-        if getattr(details, "sqlstate", None) != NOT_NULL_VIOLATION or details.column_name != "id":
-            raise
-        raise TypeError("the insert would run outside your transaction; pass the connection that has it") from error
+        if _is_null_id(error):
+            raise TypeError(OUTSIDE) from error
+        raise
+
+
+def _is_null_id(error: BaseException | None) -> bool:
+    """Django and SQLAlchemy raise their own errors, which have the driver's error as a cause."""
+    if error is None:
+        return False
+    details: Any = getattr(error, "diag", error)  # psycopg and psycopg2 have diag, and asyncpg does not
+    if getattr(details, "sqlstate", None) == NOT_NULL_VIOLATION and getattr(details, "column_name", None) == "id":
+        return True
+    return _is_null_id(error.__cause__)
 
 
 def _refuse_other_django_transaction() -> None:
@@ -128,23 +124,23 @@ def _through_sqlalchemy(target: Any, template: str, row: Row) -> object:
         return target.run_sync(_through_sqlalchemy, template, row)
     if not hasattr(target, "execute"):
         raise TypeError(f"{type(target).__name__} is not a connection or a session")
-    statement = importlib.import_module("sqlalchemy").text(_statement(template, ":p{}"))
+    text = importlib.import_module("sqlalchemy").text
+    statement = text(_statement(template, ":p{}"))
     parameters = {f"p{n}": value for n, value in enumerate(row, 1)}
     connection = target
     if hasattr(target, "get_bind"):
         _flush(target)
         connection = _connection_of_changes(target, statement)
-    if _commits_at_once(connection):
-        _warn(AUTOCOMMIT)
-    return connection.execute(statement, parameters)
-
-
-def _commits_at_once(connection: Any) -> bool:
-    if getattr(connection.connection, "autocommit", False):
-        return True
     # SQLAlchemy 1.4 commits an INSERT outside begin(), unless the engine was created with future=True.
     legacy = hasattr(connection, "should_close_with_result") and not _is_from(connection, "sqlalchemy.future")
-    return legacy and not connection.in_transaction()
+    if legacy and not connection.in_transaction():
+        raise TypeError(OUTSIDE)
+    if not getattr(connection.connection, "autocommit", False):
+        return connection.execute(statement, parameters)
+    # With the isolation level AUTOCOMMIT, begin() sends no BEGIN, but the program may have sent one itself.
+    connection.execute(text(MARK_TRANSACTION))
+    with _explain_null_id():
+        return connection.execute(text(_statement(_needing_mark(template), ":p{}")), parameters)
 
 
 def _flush(session: Any) -> None:
@@ -173,15 +169,12 @@ def _connection_of_changes(session: Any, statement: Any) -> Any:
     if default is not None and (not written or any(connection not in others for connection in written)):
         return session.connection(bind_arguments={"bind": default})
     with_outbox = [connection for connection in written if _is_true(connection, HAS_OUTBOX)]
-    if len(with_outbox) == 1:
-        return with_outbox[0]
-    if default is None:
+    if len(with_outbox) != 1:
         raise TypeError(
             f"the session has changes in {len(with_outbox)} databases with an outbox, want 1; make your change first, "
             "or flush and pass session.connection(bind_arguments={'mapper': YourModel})"
         )
-    _warn("the outbox row goes to the session's default database, but your changes are in the transaction of another")
-    return session.connection(bind_arguments={"bind": default})
+    return with_outbox[0]
 
 
 def _default_bind(session: Any, statement: Any) -> Any:

@@ -6,7 +6,7 @@ import json
 import math
 import os
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -69,8 +69,36 @@ def _plain_in_payload(value: object) -> object:
     return _plain(value)
 
 
-to_json = json.JSONEncoder(separators=(",", ":"), allow_nan=False, default=_plain).encode
-_payload_to_json = json.JSONEncoder(separators=(",", ":"), allow_nan=False, default=_plain_in_payload).encode
+class _Encoder:
+    """Writes JSON. The error for NaN or an infinity has the path of the value, which the json module does not give."""
+
+    def __init__(self, plain: Callable[[object], object]) -> None:
+        self.plain = plain
+        self.encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False, default=plain).encode
+
+    def __call__(self, value: object, path: str = "") -> str:
+        try:
+            return self.encode(value)
+        except ValueError as error:
+            if str(error).startswith("Out of range float"):
+                self._refuse_non_finite(value, path)
+            raise
+
+    def _refuse_non_finite(self, value: object, path: str) -> None:
+        if isinstance(value, float) and not math.isfinite(value):
+            raise ValueError(f"{path.removeprefix('.')} is {value}, which JSON cannot hold") from None
+        if isinstance(value, dict):
+            for key, item in value.items():
+                self._refuse_non_finite(item, f"{path}.{key}")
+        elif isinstance(value, list | tuple):
+            for i, item in enumerate(value):
+                self._refuse_non_finite(item, f"{path}[{i}]")
+        elif not isinstance(value, str | int | float | None):
+            self._refuse_non_finite(self.plain(value), path)
+
+
+to_json = _Encoder(_plain)
+_payload_to_json = _Encoder(_plain_in_payload)
 
 
 def encode_payload(payload: object, content_type: str | None) -> tuple[bytes, str]:
@@ -81,7 +109,7 @@ def encode_payload(payload: object, content_type: str | None) -> tuple[bytes, st
         return bytes(payload), content_type or ""
     if isinstance(payload, str):
         return payload.encode(), content_type or ""
-    return _payload_to_json(payload).encode(), content_type or "application/json"
+    return _payload_to_json(payload, "payload").encode(), content_type or "application/json"
 
 
 def seconds(duration: str | None) -> float:

@@ -9,12 +9,12 @@ from collections.abc import Awaitable, Mapping
 from datetime import datetime
 from typing import Any, Protocol, TypedDict, Unpack
 
-from ._databases import NoTransactionWarning, execute
+from ._databases import execute
 from ._tracing import trace_fields, traced
 from ._values import encode_payload, new_key, timestamp, to_json
 from .types import Payload
 
-__all__ = ["Message", "NoTransactionWarning", "insert", "insert_async"]
+__all__ = ["Message", "insert", "insert_async"]
 
 
 class Message(TypedDict, total=False):
@@ -64,8 +64,8 @@ def insert(cursor: Cursor | Connection, **message: Unpack[Message]) -> str:
     """Adds a row in the transaction that is open on cursor, and returns its ID. It does not commit.
 
     cursor is a SQLAlchemy Session or Connection, a Django connection, or a DB-API connection or cursor with %s
-    parameters, such as psycopg's. A Session is flushed first. A connection that has no transaction, and so commits the
-    row at once, causes a NoTransactionWarning.
+    parameters, such as psycopg's. A Session is flushed first. Outside a transaction, it raises TypeError and inserts
+    nothing.
     """
     row_id, row = _row(message)
     result = execute(cursor, _INSERT, row)
@@ -97,7 +97,7 @@ def _row(message: Mapping[str, Any]) -> tuple[str, tuple[str | None, ...]]:
         message.get("stream") or None,
         message.get("destination") or None,
         payload.hex(),
-        *(to_json(message.get(name) or {}) for name in ("attributes", "headers")),
+        *(to_json(message.get(name) or {}, name) for name in ("attributes", "headers")),
         *(timestamp(message[name]) if message.get(name) else None for name in ("deliver_at", "expire_at")),
         content_type,
         *(message.get(name) or "" for name in texts),
