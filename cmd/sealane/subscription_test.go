@@ -4,16 +4,20 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/testwait"
 )
 
 func TestPrintedDefinitionsApplyAgain(t *testing.T) {
 	addr := startNode(t).GRPCAddr()
+	mustRun(t, addr, idleHook, "destination apply -f -")
 	for _, c := range []struct{ noun, name, flags string }{
 		{"stream", "orders", "--partitions 2 --retention-maxlen 0"},
 		{"subscription", "a", "--stream orders --max-retries 0 --enable-dlq=false --retry-delay-seconds 0.25 --attribute x=1"},
 		{"subscription", "b", "--stream orders --profile projection --event-types order.*,paid"},
+		{"subscription", "c", "--stream orders --destination hook"},
 	} {
 		mustRun(t, addr, "", c.noun+" apply "+c.name+" "+c.flags)
 		get := c.noun + " get " + c.name
@@ -56,4 +60,75 @@ func TestStreamTextCannotControlTheTerminal(t *testing.T) {
 			t.Errorf("printed %q", line)
 		}
 	}
+}
+
+// afterWrite is an output that calls a function after each write.
+type afterWrite func(text string)
+
+func (f afterWrite) Write(p []byte) (int, error) {
+	f(string(p))
+	return len(p), nil
+}
+
+func TestPushSubscriptionWithoutStart(t *testing.T) {
+	addr := startNode(t).GRPCAddr()
+	const file = `
+{kind: stream, name: orders}
+---
+{kind: destination, name: hook, http: {url: "http://127.0.0.1:1/"}}
+---
+{kind: subscription, name: feed, stream: orders, destination: hook}`
+	mustRun(t, addr, file, "apply -f - --dry-run")
+
+	// A publisher that was waiting for the stream uses it before the file's subscription exists.
+	publish := afterWrite(func(text string) {
+		if strings.HasPrefix(text, "stream orders") {
+			mustRun(t, addr, "early", "stream publish orders")
+		}
+	})
+	var errOut strings.Builder
+	app := &cli.App{In: strings.NewReader(file), Out: publish, Err: &errOut, Now: time.Now}
+	if code := run(app, []string{"apply", "-f", "-", "--addr", addr}); code != cli.ExitDone {
+		t.Fatalf("exit %d\n%s", code, &errOut)
+	}
+	testwait.Until(t, "the early entry is relayed", func() bool {
+		return messageIDIn(mustRun(t, addr, "", "message list --destination hook")) != ""
+	})
+	mustRun(t, addr, file, "apply -f - --dry-run --exit-code")
+
+	renamed := strings.Replace(file, "feed", "renamed", 1)
+	for _, line := range []string{"apply -f - --dry-run", "apply -f -"} {
+		_, refusal, code := command(addr, renamed, strings.Fields(line)...)
+		if code == cli.ExitDone || !strings.Contains(refusal, "start is required") {
+			t.Errorf("%s: exit %d, want a refusal that names start\n%s", line, code, refusal)
+		}
+	}
+}
+
+func TestGroupShowsItsDeadLetters(t *testing.T) {
+	addr := startNode(t).GRPCAddr()
+	says := outputChecker(t, addr)
+	mustRun(t, addr, "", "stream apply orders")
+	mustRun(t, addr, "", "subscription apply workers --stream orders")
+	mustRun(t, addr, "x", "stream publish orders")
+	mustRun(t, addr, "", "subscription consume workers --count 1 --permanent --nack broken")
+	const replay = "`sealane deadletter replay --subscription workers --reason TEXT"
+	shown := map[string][]string{
+		"subscription get workers": {"# status dead_letters", "# it has dead letters (1): " + replay},
+		"subscription list":        {"dead_letters", "workers: it has dead letters (1): " + replay},
+		"subscription status":      {"dead_letters", "0 ok, 0 lagging, 1 with dead letters", replay},
+		"overview":                 {"dead letters: 1 in orders:workers", "`sealane deadletter replay --destination NAME"},
+	}
+	check := func(want bool) {
+		t.Helper()
+		for line, texts := range shown {
+			for _, text := range texts {
+				says(line, text, want)
+			}
+		}
+	}
+	check(true)
+	mustRun(t, addr, mustRun(t, addr, "", "subscription get workers"), "subscription apply -f -")
+	mustRun(t, addr, "", "deadletter replay --destination orders:workers --reason fixed --wait")
+	check(false)
 }

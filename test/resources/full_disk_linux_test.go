@@ -192,7 +192,7 @@ func TestRelaysLeaveRoomForARestart(t *testing.T) {
 	c.put("destinations/"+name, destinationWith, c.receiver.URL, `"retention":"1h"`)
 	c.fill(100, 500<<10, c.publishOne)
 	for n := range 5 {
-		c.put(fmt.Sprint("subscriptions/push", n), `{"stream":%q,"destination":%[1]q}`, name)
+		c.put(fmt.Sprint("subscriptions/push", n), `{"stream":%q,"destination":%[1]q,"start":"beginning"}`, name)
 	}
 	c.awaitOutput("takes only what settles work", "cluster", "status")
 	<-time.After(time.Duration(testscale.Pick(2, 30)) * time.Second) // what is under way reaches the disk

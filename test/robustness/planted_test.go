@@ -158,7 +158,7 @@ func (r *plantedRun) trigger() {
 		// The subscription comes last, because a publish may serve existing subscriptions without the relay.
 		r.rest("PUT", "streams/planted", `{}`)
 		r.rest("POST", "streams/planted/entries", bug.Trigger)
-		r.rest("PUT", "subscriptions/planted", `{"stream": "planted", "destination": "`+r.victim+`"}`)
+		r.rest("PUT", "subscriptions/planted", `{"stream": "planted", "start": "beginning", "destination": "`+r.victim+`"}`)
 		r.Include(Submitted{Payload: sha256.Sum256([]byte(bug.Trigger)), Verdict: MaybeAccepted}) // it has no key
 		return
 	}

@@ -3405,7 +3405,7 @@ export interface Operation {
   drain_node?: DrainNodeOutput;
   /** Removes the content of an entry, and of every message that was made of it. */
   erase?: EraseOutput;
-  /** Why it was REJECTED; absent otherwise. */
+  /** Why it was REJECTED or CANCELLED, or what remains if it is COMPLETED_WITH_OUTSTANDING; absent otherwise. */
   error?: Status;
   /** Of an erasure that is done: which nodes have removed the bytes from their files too. Absent for a dry run, and for an erasure that ended before apply version 10. */
   file_erasure?: FileErasure;
@@ -5235,11 +5235,11 @@ export interface Subscription {
   retry_delay_seconds?: number;
   /** Output only. Where each option came from: `explicit`, `profile`, `configured` or `built-in`. */
   sources?: Record<string, string>;
-  /** Where a new subscription begins: `beginning` (the default; also `earliest`), `end` (also `latest` and `now`), or a past time in RFC 3339. */
+  /** Where a new subscription begins: `beginning` (the default; also `earliest`), `end` (also `latest` and `now`), or a past time in RFC 3339. push: required if the stream has entries, and shown only if it was given. */
   start?: string;
-  /** Output only. `ok`, `lagging` or `unknown` (a partition cannot be read, and the numbers are absent). It is lagging if lag is above 0, an entry has waited behind its ordering key for 3 seconds, or a lease has been out for twice `lease`. */
+  /** Output only. `ok`, `lagging`, `dead_letters` (it keeps up, but dlq_depth is above 0) or `unknown` (a partition cannot be read, and the numbers are absent). It is lagging if lag is above 0, an entry has waited behind its ordering key for 3 seconds, or a lease has been out for twice `lease`. */
   status?: string;
-  /** Output only. Why the status is `lagging`, with the consumer or the ordering key if one is the cause. */
+  /** Output only. Why the status is not `ok`: the consumer or the ordering key that holds it up, and its dead letters. */
   status_reason?: string;
   /** The stream. Required, and fixed at creation. */
   stream?: string;
@@ -5369,11 +5369,11 @@ export interface SubscriptionOutput {
   retry_delay_seconds?: number;
   /** Output only. Where each option came from: `explicit`, `profile`, `configured` or `built-in`. */
   sources: Record<string, string>;
-  /** Where a new subscription begins: `beginning` (the default; also `earliest`), `end` (also `latest` and `now`), or a past time in RFC 3339. */
+  /** Where a new subscription begins: `beginning` (the default; also `earliest`), `end` (also `latest` and `now`), or a past time in RFC 3339. push: required if the stream has entries, and shown only if it was given. */
   start: string;
-  /** Output only. `ok`, `lagging` or `unknown` (a partition cannot be read, and the numbers are absent). It is lagging if lag is above 0, an entry has waited behind its ordering key for 3 seconds, or a lease has been out for twice `lease`. */
+  /** Output only. `ok`, `lagging`, `dead_letters` (it keeps up, but dlq_depth is above 0) or `unknown` (a partition cannot be read, and the numbers are absent). It is lagging if lag is above 0, an entry has waited behind its ordering key for 3 seconds, or a lease has been out for twice `lease`. */
   status: string;
-  /** Output only. Why the status is `lagging`, with the consumer or the ordering key if one is the cause. */
+  /** Output only. Why the status is not `ok`: the consumer or the ordering key that holds it up, and its dead letters. */
   status_reason: string;
   /** The stream. Required, and fixed at creation. */
   stream: string;

@@ -100,7 +100,7 @@ func TestPanicOfTheRelay(t *testing.T) {
 		for name, payload := range map[string]string{"bad": bug.Trigger, "good": "fine"} {
 			p.put("streams/"+name, `{}`)
 			p.publish(name, payload)
-			p.push("to-"+name, p.receiver.URL, "", `"stream":"`+name+`"`)
+			p.push("to-"+name, p.receiver.URL, "", `"start":"beginning","stream":"`+name+`"`)
 		}
 		t.Pause(time.Minute)
 		p.wantPanics(bug.Relay, 5, 12)

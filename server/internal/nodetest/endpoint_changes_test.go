@@ -80,8 +80,6 @@ func warningsOfApply(s *streamer, r *receiver) {
 	subscribe := func(name, fields string) []string {
 		return rest(s, &sealanev1.ApplySubscriptionResponse{}, "PUT subscriptions/"+name, `{"stream": "warned", "destination": "warned"`+fields+`}`).Warnings
 	}
-	s.warns(subscribe("warned-all", ""), `the 500 entries that stream "warned" already has are sent`)
-	s.warns(subscribe("warned-all", ""))
 	s.warns(subscribe("warned-some", `, "start": "end", "event_types": ["a"], "attributes": {"x": "1", "y": "2"}`))
 	s.warns(subscribe("warned-some", `, "event_types": ["a"], "attribute_values": {"x": [1, 2]}`), "attributes.y was dropped")
 	s.warns(subscribe("warned-some", `, "attributes": {}`), "event_types was dropped", "attributes.x was dropped")

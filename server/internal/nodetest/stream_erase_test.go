@@ -72,7 +72,7 @@ func entryErasure(s *streamer) {
 
 	s.put("subscriptions/people-view", `{"stream":"people","type":"event_store"}`)
 	s.put("subscriptions/newcomer", `{"stream":"people"}`)
-	s.push("mirror", r.URL, "", `"stream":"people"`)
+	s.push("mirror", r.URL, "", `"stream":"people","start":"beginning"`)
 	s.operate(`"resume_lane":{"destination":"crm"}`)
 	s.equal("event store", payloadsOf(s.read("people-view", `{"consumer":"a"}`).Deliveries), "[next]")
 	s.equal("group", payloadsOf(s.take("newcomer", 1)), "[next]")

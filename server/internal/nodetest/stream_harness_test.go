@@ -254,6 +254,7 @@ func TestStreams(t *testing.T) {
 		"when full":          trimmingWhenFull,
 		"failure options":    failureOptions,
 		"status of failures": statusOfFailures, "solitary": solitaryLeases,
+		"start of a push": startOfAPushSubscription, "status with dead letters": statusWithDeadLetters,
 	})
 }
 

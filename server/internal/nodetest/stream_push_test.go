@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/sealane/sealane/catalog"
 
@@ -56,7 +57,7 @@ func fanOut(s *streamer) {
 			m.EventType, m.OrderingKey = "order.paid", "k"
 		}
 	})
-	s.push("paid", r.URL, "", `"stream":"fan","event_types":["order.*"]`)
+	s.push("paid", r.URL, "", `"stream":"fan","start":"beginning","event_types":["order.*"]`)
 	s.push("late", r.URL, "", `"stream":"fan","start":"end"`)
 	s.caughtUp("all", "paid", "late")
 	s.equal("messages", []uint64{s.accepted("all"), s.accepted("paid"), s.accepted("late")}, "[3000 3 0]")
@@ -179,4 +180,54 @@ func TestRestoreResumesRelaying(t *testing.T) {
 		s.equal("messages of the event, without that of the lost entry 0-4", len(s.listed("event_id="+reused.EventId)), 2)
 		checkShards(t, restored.Node())
 	})
+}
+
+func startOfAPushSubscription(s *streamer) {
+	r := newReceiver(s.t)
+	s.put("streams/sales", `{"partitions":3}`)
+	s.push("first", r.URL, "", `"stream":"sales"`)
+	s.publish("sales", "old")
+	s.arrives(r, "/first", "old")
+
+	const body = `{"stream":"sales","destination":"first"}`
+	const refusal = `start is required, because stream "sales" already has entries (1): want beginning to send them, end`
+	preview := previewBody(`{"apply_subscription":{"name":"renamed","subscription":` + body + `}}`)
+	for range s.nodes {
+		s.refused("PUT subscriptions/renamed", body, "INVALID_REQUEST", refusal)
+	}
+	for range s.nodes {
+		s.refused(previewCall, preview, "INVALID_REQUEST", refusal)
+	}
+	for range s.nodes {
+		again := rest(s, &sealanev1.ApplySubscriptionResponse{}, "PUT subscriptions/first", body)
+		expect(s, "the creating call, repeated, is unchanged", again.Unchanged, true)
+	}
+
+	// A copy of what get shows must not turn the default into a choice.
+	shown := s.subscription("first")
+	shown.Name = "renamed"
+	s.refused("PUT subscriptions/renamed", protojson.Format(shown), "INVALID_REQUEST", refusal)
+	s.refused("GET subscriptions/renamed", "", "SUBSCRIPTION_NOT_FOUND", "renamed")
+
+	s.push("late", r.URL, "", `"stream":"sales","start":"end"`)
+	s.push("whole", r.URL, "", `"stream":"sales","start":"beginning"`)
+	expect(s, "a start that was given", s.subscription("whole").Start, "beginning")
+	s.putDestination("endpoint", `{"profile":"none","subscribe":{"stream":"sales"},"http":{"url":"`+r.URL+`/endpoint"}}`)
+	s.put("subscriptions/group", `{"stream":"sales"}`)
+	expect(s, "what a group reads", payloadsOf(s.take("group", 1)), []string{"old"})
+	s.arrives(r, "/whole", "old")
+	s.publish("sales", "new")
+	s.arrives(r, "/late", "new")
+	s.arrives(r, "/endpoint", "new")
+	s.arrives(r, "/first", "old", "new")
+
+	// A name that is used again is a new subscription, but a stream that is made again has no entries.
+	s.complete("DELETE subscriptions/first?force=true", "")
+	s.refused("PUT subscriptions/first", body, "INVALID_REQUEST", "start is required")
+	s.deleteDestination("endpoint")
+	s.complete("DELETE streams/sales?force=true", "")
+	rest(s, &sealanev1.PreviewApplyResponse{}, previewCall,
+		previewBody(`{"apply_stream":{"name":"sales"}}`, `{"apply_subscription":{"name":"first","subscription":`+body+`}}`))
+	s.put("streams/sales", `{}`)
+	s.put("subscriptions/first", body)
 }

@@ -172,3 +172,36 @@ func TestScrapeOfManyGroups(test *testing.T) {
 	})
 	scrape("leased")
 }
+
+func statusWithDeadLetters(s *streamer) {
+	s.put("streams/tasks", `{"partitions":2}`)
+	s.put("subscriptions/failing", `{"stream":"tasks","circuit":{"disabled":true}}`)
+	s.fill("tasks", 3)
+	for range 4 { // the first delivery and the three default retries
+		s.settle("failing:nack", "", s.take("failing", 3)...)
+	}
+	const advice = "it has dead letters (3): `sealane deadletter replay --subscription failing --reason TEXT`"
+	wantStatus := func(status string, advised bool) {
+		s.t.Helper()
+		now := s.subscription("failing")
+		expect(s, "status", now.Status, status)
+		expect(s, "advice in "+now.StatusReason, strings.HasPrefix(now.StatusReason, advice), advised)
+	}
+	for _, b := range s.nodes {
+		wantStatus("dead_letters", true)
+		_, page := b.raw(s.t, "GET", "/metrics", nil)
+		const series = `sealane_subscription_status{namespace="default",status="dead_letters",stream="tasks",subscription="failing"} 1`
+		expect(s, "status in the metrics", strings.Contains(string(page), series), true)
+	}
+
+	s.publish("tasks", "unread")
+	wantStatus("lagging", true)
+	s.settle("failing:ack", "", s.take("failing", 1)...)
+
+	s.operate(`"replay":{"filter":{"subscription":"failing"}}`)
+	wantStatus("ok", false)
+	s.settle("failing:nack", `"permanent":true,`, s.take("failing", 3)...)
+	wantStatus("dead_letters", true)
+	s.operate(`"purge":{"filter":{"subscription":"failing"}}`)
+	wantStatus("ok", false)
+}

@@ -93,7 +93,7 @@ type Operation struct {
 	Targets []*OperationTarget `protobuf:"bytes,55,rep,name=targets,proto3" json:"targets,omitempty"`
 	// The sum over all targets.
 	Progress *OperationProgress `protobuf:"bytes,56,opt,name=progress,proto3" json:"progress,omitempty"`
-	// Why it was REJECTED; absent otherwise.
+	// Why it was REJECTED or CANCELLED, or what remains if it is COMPLETED_WITH_OUTSTANDING; absent otherwise.
 	Error *status.Status `protobuf:"bytes,57,opt,name=error,proto3" json:"error,omitempty"`
 	// Of an erasure that is done: which nodes have removed the bytes from their files too. Absent for a dry run, and for
 	// an erasure that ended before apply version 10.

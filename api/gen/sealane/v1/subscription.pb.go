@@ -38,7 +38,7 @@ type Subscription struct {
 	// `production`, `fast`, `batch`, `debug` or `projection`.
 	Profile string `protobuf:"bytes,4,opt,name=profile,proto3" json:"profile,omitempty"`
 	// Where a new subscription begins: `beginning` (the default; also `earliest`), `end` (also `latest` and `now`), or a
-	// past time in RFC 3339.
+	// past time in RFC 3339. push: required if the stream has entries, and shown only if it was given.
 	Start string `protobuf:"bytes,5,opt,name=start,proto3" json:"start,omitempty"`
 	// Only these event types, up to 64. `order.*` matches every type that begins with `order.`.
 	EventTypes []string `protobuf:"bytes,6,rep,name=event_types,json=eventTypes,proto3" json:"event_types,omitempty"`
@@ -113,9 +113,9 @@ type Subscription struct {
 	// Output only. stream: the name that the group has wherever a destination is shown or selected, for example
 	// `orders:workers`.
 	Lane string `protobuf:"bytes,44,opt,name=lane,proto3" json:"lane,omitempty"`
-	// Output only. `ok`, `lagging` or `unknown` (a partition cannot be read, and the numbers are absent). It is lagging
-	// if lag is above 0, an entry has waited behind its ordering key for 3 seconds, or a lease has been out for twice
-	// `lease`.
+	// Output only. `ok`, `lagging`, `dead_letters` (it keeps up, but dlq_depth is above 0) or `unknown` (a partition
+	// cannot be read, and the numbers are absent). It is lagging if lag is above 0, an entry has waited behind its
+	// ordering key for 3 seconds, or a lease has been out for twice `lease`.
 	Status string `protobuf:"bytes,45,opt,name=status,proto3" json:"status,omitempty"`
 	// Output only. Entries after the cursor in all partitions, including those that the filter will skip.
 	Lag *uint64 `protobuf:"varint,46,opt,name=lag,proto3,oneof" json:"lag,omitempty"`
@@ -143,7 +143,7 @@ type Subscription struct {
 	// Output only. Consumers that hold leases or called in the last 30 seconds, the one with the oldest lease first. A
 	// list of subscriptions has at most 20 for each.
 	Consumers []*SubscriptionConsumer `protobuf:"bytes,61,rep,name=consumers,proto3" json:"consumers,omitempty"`
-	// Output only. Why the status is `lagging`, with the consumer or the ordering key if one is the cause.
+	// Output only. Why the status is not `ok`: the consumer or the ordering key that holds it up, and its dead letters.
 	StatusReason string `protobuf:"bytes,62,opt,name=status_reason,json=statusReason,proto3" json:"status_reason,omitempty"`
 	// Output only. push: it is the `subscribe` of its destination, and is changed and deleted only through that.
 	OwnedByDestination bool `protobuf:"varint,63,opt,name=owned_by_destination,json=ownedByDestination,proto3" json:"owned_by_destination,omitempty"`

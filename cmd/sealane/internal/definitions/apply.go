@@ -85,8 +85,9 @@ func (f *applyFlags) run(a *cli.App, cmd *cobra.Command, all []proto.Message) er
 	if err := f.confirmRemovals(a, cmd, all); err != nil {
 		return err
 	}
+	newStreams := map[string]bool{}
 	return applyEach(a, cmd, all, func(ctx context.Context, c *client.Client, d proto.Message) error {
-		return send(ctx, a, c, f.request(cmd, d))
+		return send(ctx, a, c, f.request(cmd, d), newStreams)
 	})
 }
 
@@ -121,8 +122,10 @@ func (f *applyFlags) request(cmd *cobra.Command, d proto.Message) *sealanev1.Def
 	return r
 }
 
-// send makes one apply call, and prints its response.
-func send(ctx context.Context, a *cli.App, c *client.Client, r *sealanev1.DefinitionRequest) error {
+// send makes one apply call, and prints its response. newStreams records the streams that the command has created.
+func send(
+	ctx context.Context, a *cli.App, c *client.Client, r *sealanev1.DefinitionRequest, newStreams map[string]bool,
+) error {
 	switch {
 	case r.GetApplyDestination() != nil:
 		resp, err := c.Destinations().ApplyDestination(ctx, r.GetApplyDestination())
@@ -141,9 +144,16 @@ func send(ctx context.Context, a *cli.App, c *client.Client, r *sealanev1.Defini
 		if err != nil {
 			return err
 		}
+		newStreams[resp.GetName()] = resp.GetVersion() == 1 && !resp.GetUnchanged()
 		return printApplied(a, "stream", resp)
 	case r.GetApplySubscription() != nil:
+		s := r.GetApplySubscription().GetSubscription()
 		resp, err := c.Subscriptions().ApplySubscription(ctx, r.GetApplySubscription())
+		if e, ok := client.AsError(err); ok && e.Field == "start" && s.GetStart() == "" && newStreams[s.GetStream()] {
+			// A publisher has used the stream since this command created it. No subscription has sent those entries.
+			s.Start = "beginning"
+			resp, err = c.Subscriptions().ApplySubscription(ctx, r.GetApplySubscription())
+		}
 		if err != nil {
 			return err
 		}

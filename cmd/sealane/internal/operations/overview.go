@@ -3,6 +3,7 @@ package operations
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -11,9 +12,9 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
-const overviewHelp = `Shows the namespace's message counts, and its destinations that are paused, disabled, closed,
-blocked or failing, the largest backlog first. --all-namespaces shows those of every namespace, and needs the role
-platform.`
+const overviewHelp = `Shows the namespace's message counts, where its dead letters are, and its destinations that are
+paused, disabled, closed, blocked or failing, the largest backlog first. --all-namespaces shows such destinations of
+every namespace, and needs the role platform.`
 
 func overviewCommand(a *cli.App) *cobra.Command {
 	req := &sealanev1.GetOverviewRequest{}
@@ -50,6 +51,9 @@ func printOverview(a *cli.App, o *sealanev1.GetOverviewResponse) {
 		fmt.Fprintf(a.Out, "pending %d (%d in flight, %d uncertain), delivered %d, dead letters %d, expired %d\n",
 			n.GetPending(), n.GetInFlight(), n.GetUncertain(), n.GetDelivered(), n.GetDeadLetters(), n.GetExpired())
 	}
+	if owners := deadLetterOwners(o); len(owners) > 0 {
+		fmt.Fprintln(a.Out, "dead letters:", strings.Join(owners, ", "))
+	}
 	if why := o.GetPaused(); why != "" {
 		fmt.Fprintln(a.Out, "PAUSED:", cli.Printable(why))
 	}
@@ -72,7 +76,24 @@ func printOverview(a *cli.App, o *sealanev1.GetOverviewResponse) {
 	if o.GetTotals().GetUncertain() > 0 {
 		fmt.Fprintln(a.Err, a.Advice("`sealane uncertain list` shows the messages that got no definite answer"))
 	}
+	if o.GetTotals().GetDeadLetters() > 0 {
+		fmt.Fprintln(a.Err, a.Advice("`sealane deadletter replay --destination NAME --reason TEXT` delivers "+
+			"dead letters again, and `sealane deadletter purge` removes them"))
+	}
 	if shards := o.GetUnreadableShards(); len(shards) > 0 {
 		a.Warnf("shards %v cannot be read, and are left out", shards)
 	}
+}
+
+// deadLetterOwners describes the destinations and consumer groups with the most dead letters, and counts the rest.
+func deadLetterOwners(o *sealanev1.GetOverviewResponse) (owners []string) {
+	var named uint64
+	for _, d := range o.GetMostDeadLetters() {
+		owners = append(owners, fmt.Sprintf("%d in %s", d.GetCount(), d.GetDestination()))
+		named += d.GetCount()
+	}
+	if total := o.GetTotals().GetDeadLetters(); total > named {
+		owners = append(owners, fmt.Sprintf("%d elsewhere", total-named))
+	}
+	return owners
 }

@@ -44,7 +44,11 @@ var subscriptionFlags = []definitions.FieldFlag{
 	{Field: "stream", Usage: "`name` of the stream; required"},
 	{Field: "type", Usage: "stream, event_store or push (default: push with a destination, else stream)"},
 	{Field: "profile", Usage: "production, fast, batch, debug or projection"},
-	{Field: "start", Usage: "where a new subscription begins: beginning (default), end, or a past time in RFC 3339"},
+	{
+		Field: "start",
+		Usage: "where a new subscription begins: beginning (default), end, or a past time in RFC 3339; " +
+			"push: required if the stream has entries",
+	},
 	{Field: "event_types", Usage: "only these `types`, separated by commas; order.* matches a prefix"},
 	{Field: "origin_stream", Usage: "only entries with this origin; user-* matches a prefix"},
 	{Field: "attributes", Usage: "only entries with this `NAME=VALUE`; may be repeated"},
@@ -94,6 +98,7 @@ func getSubscription(ctx context.Context, c *client.Client, name string) (*seala
 
 func subscriptionList(a *cli.App) *cobra.Command {
 	var req sealanev1.ListSubscriptionsRequest
+	var listed []*sealanev1.Subscription
 	c := cli.ListCommand(a, "subscriptions",
 		func(
 			ctx context.Context, c *client.Client, size int32, token string,
@@ -103,13 +108,19 @@ func subscriptionList(a *cli.App) *cobra.Command {
 			resp, err := c.Subscriptions().ListSubscriptions(ctx, &req)
 			return resp.GetSubscriptions(), resp.GetNextPageToken(), err
 		},
-		[]string{"NAME", "VERSION", "STREAM", "TYPE", "PROFILE", "DESTINATION", "LAG"},
+		[]string{"NAME", "VERSION", "STREAM", "TYPE", "PROFILE", "DESTINATION", "LAG", "STATUS"},
 		func(s *sealanev1.Subscription) []string {
+			listed = append(listed, s)
 			return []string{
 				s.GetName(), cli.Number(s.GetVersion()), s.GetStream(), s.GetType(), cmp.Or(s.GetProfile(), "-"),
-				cmp.Or(s.GetDestination(), cmp.Or(s.GetLane(), "-")), cli.Optional(s.Lag),
+				cmp.Or(s.GetDestination(), cmp.Or(s.GetLane(), "-")), cli.Optional(s.Lag), s.GetStatus(),
 			}
 		})
+	c.PostRun = func(*cobra.Command, []string) {
+		for _, s := range listed {
+			printStatusReason(a.Advising(a.Err), s)
+		}
+	}
 	c.Flags().StringVar(&req.Stream, "stream", "", "filter by stream")
 	c.Flags().StringVar(&req.NameContains, "name-contains", "", "filter by a part of the name, in any case")
 	c.Flags().StringVar(&req.OrderBy, "order-by", "", "name (default), or lag for one page of those furthest behind")
@@ -134,6 +145,9 @@ func subscriptionGet(a *cli.App) *cobra.Command {
 					cli.Time(s.GetCreatedAt()), s.GetNamespace())
 				fmt.Fprintf(a.Out, "# status %s, lag %s%s\n", s.GetStatus(), cli.Optional(s.Lag),
 					cli.Prefixed(", lane ", s.GetLane()))
+				if reason := s.GetStatusReason(); reason != "" {
+					fmt.Fprintf(a.Out, "# %s\n", cli.Printable(a.Advice(reason)))
+				}
 				return definitions.WriteDefinition(a.Out, s, s.GetSources())
 			})
 		},

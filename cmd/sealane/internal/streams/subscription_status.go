@@ -91,12 +91,16 @@ func printLag(w io.Writer, rows []*sealanev1.Subscription) {
 		if s.GetBlocked() != "" {
 			fmt.Fprintf(w, "%s is blocked: %s\n", s.GetName(), cli.Printable(s.GetBlocked()))
 		}
-		if s.GetStatusReason() != "" {
-			fmt.Fprintf(w, "%s is lagging: %s\n", s.GetName(), cli.Printable(s.GetStatusReason()))
-		}
+		printStatusReason(w, s)
 		if s.GetHoldsRetention() {
 			fmt.Fprintf(w, "%s keeps stream %s from being trimmed\n", s.GetName(), s.GetStream())
 		}
+	}
+}
+
+func printStatusReason(w io.Writer, s *sealanev1.Subscription) {
+	if reason := s.GetStatusReason(); reason != "" {
+		fmt.Fprintf(w, "%s: %s\n", s.GetName(), cli.Printable(reason))
 	}
 }
 
@@ -118,8 +122,12 @@ func lagTotals(rows []*sealanev1.Subscription) string {
 		}
 		return "at least " + cli.Number(n)
 	}
-	return fmt.Sprintf("total %d: %d ok, %d lagging, %d unknown; lag %s, pending %s, dead letters %s",
-		len(rows), statuses["ok"], statuses["lagging"], statuses["unknown"], sum(lag), sum(pending), sum(dead))
+	var withDeadLetters string
+	if n := statuses["dead_letters"]; n > 0 {
+		withDeadLetters = fmt.Sprintf(" %d with dead letters,", n)
+	}
+	return fmt.Sprintf("total %d: %d ok, %d lagging,%s %d unknown; lag %s, pending %s, dead letters %s", len(rows),
+		statuses["ok"], statuses["lagging"], withDeadLetters, statuses["unknown"], sum(lag), sum(pending), sum(dead))
 }
 
 func printPositions(w io.Writer, s *sealanev1.Subscription) {

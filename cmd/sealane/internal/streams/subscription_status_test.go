@@ -23,7 +23,7 @@ a     stream  s       -    -       -        -             -          -          
 b     push    s       9    1.5s    -        -             -          7s         lagging
 total 2: 0 ok, 1 lagging, 1 unknown; lag at least 9, pending at least 0, dead letters at least 0
 b is blocked: lane?full
-b is lagging: key?waits
+b: key?waits
 b keeps stream s from being trimmed
 
 CONSUMER  LEASES  OLDEST LEASE  LAST CALL

@@ -3387,7 +3387,7 @@ class Operation(TypedDict):
     erase: NotRequired['EraseOutput']
     """Removes the content of an entry, and of every message that was made of it."""
     error: NotRequired['Status']
-    """Why it was REJECTED; absent otherwise."""
+    """Why it was REJECTED or CANCELLED, or what remains if it is COMPLETED_WITH_OUTSTANDING; absent otherwise."""
     file_erasure: NotRequired['FileErasure']
     """Of an erasure that is done: which nodes have removed the bytes from their files too. Absent for a dry run, and for an erasure that ended before apply version 10."""
     move_replica: NotRequired['MoveReplicaOutput']
@@ -5220,11 +5220,11 @@ class Subscription(TypedDict):
     sources: NotRequired[dict[str, str]]
     """Output only. Where each option came from: `explicit`, `profile`, `configured` or `built-in`."""
     start: NotRequired[str]
-    """Where a new subscription begins: `beginning` (the default; also `earliest`), `end` (also `latest` and `now`), or a past time in RFC 3339."""
+    """Where a new subscription begins: `beginning` (the default; also `earliest`), `end` (also `latest` and `now`), or a past time in RFC 3339. push: required if the stream has entries, and shown only if it was given."""
     status: NotRequired[str]
-    """Output only. `ok`, `lagging` or `unknown` (a partition cannot be read, and the numbers are absent). It is lagging if lag is above 0, an entry has waited behind its ordering key for 3 seconds, or a lease has been out for twice `lease`."""
+    """Output only. `ok`, `lagging`, `dead_letters` (it keeps up, but dlq_depth is above 0) or `unknown` (a partition cannot be read, and the numbers are absent). It is lagging if lag is above 0, an entry has waited behind its ordering key for 3 seconds, or a lease has been out for twice `lease`."""
     status_reason: NotRequired[str]
-    """Output only. Why the status is `lagging`, with the consumer or the ordering key if one is the cause."""
+    """Output only. Why the status is not `ok`: the consumer or the ordering key that holds it up, and its dead letters."""
     stream: NotRequired[str]
     """The stream. Required, and fixed at creation."""
     switched_off: NotRequired[bool]
@@ -5354,11 +5354,11 @@ class SubscriptionOutput(TypedDict):
     sources: dict[str, str]
     """Output only. Where each option came from: `explicit`, `profile`, `configured` or `built-in`."""
     start: str
-    """Where a new subscription begins: `beginning` (the default; also `earliest`), `end` (also `latest` and `now`), or a past time in RFC 3339."""
+    """Where a new subscription begins: `beginning` (the default; also `earliest`), `end` (also `latest` and `now`), or a past time in RFC 3339. push: required if the stream has entries, and shown only if it was given."""
     status: str
-    """Output only. `ok`, `lagging` or `unknown` (a partition cannot be read, and the numbers are absent). It is lagging if lag is above 0, an entry has waited behind its ordering key for 3 seconds, or a lease has been out for twice `lease`."""
+    """Output only. `ok`, `lagging`, `dead_letters` (it keeps up, but dlq_depth is above 0) or `unknown` (a partition cannot be read, and the numbers are absent). It is lagging if lag is above 0, an entry has waited behind its ordering key for 3 seconds, or a lease has been out for twice `lease`."""
     status_reason: str
-    """Output only. Why the status is `lagging`, with the consumer or the ordering key if one is the cause."""
+    """Output only. Why the status is not `ok`: the consumer or the ordering key that holds it up, and its dead letters."""
     stream: str
     """The stream. Required, and fixed at creation."""
     switched_off: bool

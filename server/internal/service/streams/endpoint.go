@@ -1,7 +1,6 @@
 package streams
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +16,6 @@ import (
 	"github.com/sealane/sealane/server/internal/management/usage"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
-	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
 
@@ -199,34 +197,4 @@ func (s *service) refilterWarning(was, next *sealanev1.Subscription) []string {
 	}
 	return []string{"the restored cluster is still paused, so the new filter also selects entries that the old one " +
 		"had skipped; to avoid that, keep the old filter until the cluster is resumed and the lag is 0"}
-}
-
-// historyWarning warns that a new push subscription without a start option will send all entries that the stream
-// already has.
-func (s *service) historyWarning(ctx context.Context, of *definitions.Definition, o *sealanev1.Subscription) []string {
-	var err error
-	var kept uint64
-	for partition, sh := range of.Shards {
-		var here uint64
-		err = cmp.Or(err, s.reader.Confirmed(ctx, sh, true, func(v *read.View) error {
-			p, err := shard.GetPartition(v.State, of.Part(uint32(partition)).Stream())
-			if p != nil {
-				here = p.Len()
-			}
-			return err
-		}))
-		kept += here
-	}
-	if kept == 0 || err != nil { // ApplySubscription itself reports a shard that cannot be reached
-		return nil
-	}
-	what := fmt.Sprintf("the %d entries that stream %q already has are sent", kept, o.Stream)
-	if kept == 1 {
-		what = fmt.Sprintf("the 1 entry that stream %q already has is sent", o.Stream)
-	}
-	var c request.Checker
-	if filter := c.Filter(o); !filter.SelectsAll() {
-		what += " if the filter matches"
-	}
-	return []string{"start is not given, so " + what + "; `start: end` sends only new ones"}
 }

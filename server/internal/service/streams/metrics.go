@@ -44,7 +44,7 @@ var (
 		"Consumers that called in the last 30 seconds.")
 	blockedMetric = subscriptionMetric("sealane_subscription_blocked", "1 if the subscription cannot advance.")
 	statusMetric  = subscriptionMetric("sealane_subscription_status",
-		"1 for its status: ok, lagging or unknown.", "status")
+		"1 for its status: ok, lagging, dead_letters or unknown.", "status")
 	leasesMetric = subscriptionMetric("sealane_subscription_leases_total",
 		"Leases of a group by how they ended.", "result")
 	failedMetric = subscriptionMetric("sealane_subscription_failed_total",

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -29,6 +30,11 @@ func showSubscription(d *definitions.Definition) *sealanev1.Subscription {
 	out := proto.CloneOf(d.Options)
 	out.Version = uint32(d.Version.Version)
 	out.CreatedAt = convert.Timestamp(d.CreatedAt)
+	if out.Destination != "" && out.Sources["start"] == sourceBuiltIn {
+		// In a copy under another name, the default would pass for a choice and send the whole stream again.
+		out.Start = ""
+		delete(out.Sources, "start")
+	}
 	return out
 }
 
@@ -102,8 +108,18 @@ func (t *tally) finish() {
 	out.StatusReason = t.reason()
 	if t.lag > 0 || out.StatusReason != "" || t.pending > 0 && out.Blocked != "" {
 		out.Status = StatusLagging
+	} else if t.dead > 0 {
+		out.Status = StatusDeadLetters
+	}
+	if t.dead > 0 {
+		out.StatusReason = strings.TrimPrefix(out.StatusReason+"; "+t.deadLetterAdvice(), "; ")
 	}
 	out.Consumers = out.Consumers[:min(len(out.Consumers), shard.MaxConsumers)]
+}
+
+func (t *tally) deadLetterAdvice() string {
+	return fmt.Sprintf("it has dead letters (%d): `sealane deadletter replay --subscription %s --reason TEXT` "+
+		"delivers them again, and `sealane deadletter purge` removes them", t.dead, t.out.Name)
 }
 
 // age returns the time that has passed since a given time, or 0 if that time is in the future, as policy.MaxTime is.

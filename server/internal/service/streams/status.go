@@ -21,9 +21,10 @@ import (
 
 // The status of a subscription.
 const (
-	StatusOK      = "ok"
-	StatusLagging = "lagging"
-	StatusUnknown = "unknown"
+	StatusOK          = "ok"
+	StatusLagging     = "lagging"
+	StatusDeadLetters = "dead_letters" // a consumer group keeps up, but has dead letters that were not replayed
+	StatusUnknown     = "unknown"
 )
 
 // confirmWait is how long a Survey waits for a linearizable view of a shard. It is long enough for an election. If the

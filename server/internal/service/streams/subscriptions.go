@@ -16,7 +16,9 @@ import (
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/mapping/changes"
 	"github.com/sealane/sealane/server/internal/mapping/request"
+	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/server/internal/replica/read"
+	"github.com/sealane/sealane/shard"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -129,7 +131,7 @@ func (s *Subscriptions) spec(
 		err = apierr.FieldError("destination", err)
 	}
 	if err == nil && t.last == nil && o.Destination != "" && given.Start == "" {
-		warnings = append(warnings, s.historyWarning(ctx, of, o)...)
+		err = s.requireStart(ctx, of)
 	}
 	warnings = append(warnings, failureWarnings(o)...)
 	warnings = append(warnings, of.FilterWarnings("event_types", o.EventTypes, false)...)
@@ -143,6 +145,31 @@ func (s *Subscriptions) spec(
 	}
 	d.Name = t.named.NextKey(of.Spec.Name, t.name)
 	return d, warnings, err
+}
+
+// requireStart refuses a new push subscription without a start option if its stream has entries. No default is safe:
+// beginning sends a renamed subscription's entries again under new IDs, and end skips entries that nobody has sent.
+func (s *Subscriptions) requireStart(ctx context.Context, of *definitions.Definition) error {
+	var kept uint64
+	for partition, sh := range of.Shards {
+		var here uint64
+		err := s.reader.Confirmed(ctx, sh, true, func(v *read.View) error {
+			p, err := shard.GetPartition(v.State, of.Part(uint32(partition)).Stream())
+			if p != nil && err == nil { // a partition that is not installed yet has no entries
+				here = p.Len()
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		kept += here
+	}
+	if kept == 0 {
+		return nil
+	}
+	return apierr.Invalid("start", "is required, because stream %q already has entries (%d): want beginning to "+
+		"send them, end to send only new ones, or a past time in RFC 3339", of.Stream.Name, kept)
 }
 
 // checkImmutableOptions refuses a change to a subscription's stream, type or destination, and carries the original
