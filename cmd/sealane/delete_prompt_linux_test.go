@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/newernode"
+	"github.com/sealane/sealane/internal/testfile"
 )
 
 // terminalWith returns a pseudo-terminal on which a person has typed a line.
@@ -134,5 +136,18 @@ func TestQuestionIsSeenWhileErrorsAreRedirected(t *testing.T) {
 	shown, _ := io.ReadAll(screen) // it ends with EIO once the terminal is closed
 	if !strings.Contains(string(shown), "Close it? [y/N]") {
 		t.Errorf("the screen shows %q", shown)
+	}
+}
+
+func TestApplyAsksAfterAFailedDryRun(t *testing.T) {
+	addr := startNode(t).GRPCAddr()
+	says := outputChecker(t, addr)
+	// The refusal of the second definition hides what the first one would remove.
+	file := filepath.Join(t.TempDir(), "definitions.yaml")
+	testfile.Write(t, file, "{kind: stream, name: orders}\n---\n{kind: subscription, name: workers, stream: none}")
+	for _, answer := range []string{"n", "y"} {
+		terminal := terminalWith(t, answer)
+		run(&cli.App{In: terminal, Out: io.Discard, Err: terminal, Now: time.Now}, []string{"apply", "-f", file, "--addr", addr})
+		says("stream list", "orders", answer == "y")
 	}
 }

@@ -49,8 +49,7 @@ func (f *applyFlags) confirmRemovals(a *cli.App, cmd *cobra.Command, all []proto
 	}
 	var found int
 	for some := range slices.Chunk(all, input.MaxEntries) {
-		// Ignore errors. The apply reports the same error, or the node is merely too old to support a dry run.
-		_ = a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+		err := a.Call(cmd, func(ctx context.Context, c *client.Client) error {
 			resp, err := c.Definitions().PreviewApply(ctx, f.previewRequest(cmd, some))
 			for _, d := range resp.GetDefinitions() {
 				removals := slices.DeleteFunc(d.GetWarnings(), func(w string) bool { return !shorter.IsWarning(w) })
@@ -59,6 +58,14 @@ func (f *applyFlags) confirmRemovals(a *cli.App, cmd *cobra.Command, all []proto
 			}
 			return err
 		})
+		if e, ok := client.AsError(err); ok && len(all) == 1 && e.Metadata["definition"] != "" {
+			return previewError(err, all) // the apply would be refused too, so there is nothing to ask
+		}
+		if err != nil {
+			// The apply may succeed where the dry run has failed, or get as far as the definition that is refused.
+			a.Warnf("the dry run failed, so it is not known whether this removes anything: %v", err)
+			found++
+		}
 	}
 	return a.Confirm(found == 0, "What is removed cannot be brought back. Apply it?")
 }

@@ -87,6 +87,9 @@ func countUnrelayed(ctx context.Context, a *cli.App, c *client.Client, name stri
 		a.Warnf("the entries that wait in its stream could not be counted: %v", err)
 	}
 	if s := found.GetSubscription(); s.GetDestination() == name {
+		if s.Lag == nil {
+			a.Warnf("the entries that wait in its stream could not be counted: a partition cannot be read")
+		}
 		return s.GetLag()
 	}
 	return 0

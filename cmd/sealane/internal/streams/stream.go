@@ -153,10 +153,9 @@ func streamDelete(a *cli.App) *cobra.Command {
 	})
 }
 
-// warnOfDestinations warns about each destination that a stream feeds and that will outlive it. It ignores errors,
-// since the deletion reports its own.
+// warnOfDestinations warns about each destination that a stream feeds and that will outlive it.
 func warnOfDestinations(a *cli.App, cmd *cobra.Command, stream string) {
-	_ = a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+	err := a.Call(cmd, func(ctx context.Context, c *client.Client) error {
 		page, err := c.Subscriptions().ListSubscriptions(ctx, &sealanev1.ListSubscriptionsRequest{Stream: stream})
 		for _, s := range page.GetSubscriptions() {
 			if s.GetDestination() != "" {
@@ -169,6 +168,9 @@ func warnOfDestinations(a *cli.App, cmd *cobra.Command, stream string) {
 		}
 		return err
 	})
+	if e, ok := client.AsError(err); err != nil && (!ok || e.Reason != client.ReasonStreamNotFound) {
+		a.Warnf("the destinations that the stream feeds could not be listed: %v", err)
+	}
 }
 
 // printComment prints a table as YAML comments.
