@@ -177,6 +177,12 @@ func (u *tab) fill(label, value string) { u.t.Helper(); u.step("fill", label, va
 func (u *tab) press(keys string)        { u.t.Helper(); u.run(chromedp.KeyEvent(keys)) }
 func (u *tab) rows(count int)           { u.t.Helper(); u.step("rows", fmt.Sprint(count)) }
 
+// lacks waits until the page no longer shows a text.
+func (u *tab) lacks(text string) {
+	u.t.Helper()
+	u.until(fmt.Sprintf("!user.sees(%q)", text))
+}
+
 // confirm completes the dialog of an operation.
 func (u *tab) confirm(button, reason string) {
 	u.t.Helper()

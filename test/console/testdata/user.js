@@ -102,6 +102,17 @@ window.user = {
     return true;
   },
 
+  // From now on, also after a reload, requests whose URL contains a text get this status and these fields. With the
+  // status 200, the fields are added to the real response. An empty text ends that.
+  tamper(text, status, fields) {
+    sessionStorage.tampering = JSON.stringify({ text, status: Number(status), fields: JSON.parse(fields) });
+    return true;
+  },
+
+  isDisabled(name) {
+    return this.control(name)?.disabled;
+  },
+
   // From the next load on, user.took is the time at which a frame with this text was drawn.
   timeUntil(text) {
     sessionStorage.awaited = text;
@@ -114,6 +125,23 @@ window.user = {
     this.took = undefined;
     return this.open(path);
   },
+};
+
+const realFetch = fetch;
+user.asked = new Set();
+user.waiting = 0;
+window.fetch = async (url, options) => {
+  const { text, status, fields } = JSON.parse(sessionStorage.tampering ?? "{}");
+  user.asked.add(String(url));
+  user.waiting++;
+  try {
+    if (!text || !String(url).includes(text)) return await realFetch(url, options);
+    const real = status === 200 && (await (await realFetch(url, options)).json());
+    return Response.json({ ...real, ...fields }, { status });
+  } finally {
+    // The page needs a moment to draw the response, and to ask for what depends on it.
+    setTimeout(() => user.waiting--, 100);
+  }
 };
 
 // A test that lets fake time pass moves the page's clock with it.

@@ -21,7 +21,10 @@ export const recoverAction = (name: string): Action => ({ label: "Recover", open
 
 export const openClusterAction: Action = { label: "Open the cluster", opens: link(["cluster"]), fits: true };
 
-export function DestinationActions({ destination, lanes }: { destination: Destination; lanes: Lane[] }) {
+/** `counted` is false if the lanes could not be read, and so are missing or out of date. */
+type ActionsProps = { destination: Destination; lanes: Lane[]; counted: boolean };
+
+export function DestinationActions({ destination, lanes, counted }: ActionsProps) {
   const { name, http, sqs, switched_off: off, subscribe, uncertainty } = destination;
   const { may, hasRole } = useRights();
   const admin = hasRole("admin");
@@ -53,7 +56,11 @@ export function DestinationActions({ destination, lanes }: { destination: Destin
     may("cancel_messages") && pending > 0 && cancelAction({ destination: name }),
     admin && { label: "Edit", opens: link(["destinations", name, "edit"]) },
     admin && (http ?? sqs)?.signing && { label: "Rotate secret", opens: <AuditedRotation name={name} /> },
-    admin && { label: "Delete", opens: <DeleteDialog name={name} pending={pending} />, danger: true },
+    admin && {
+      label: "Delete",
+      opens: <DeleteDialog name={name} pending={counted ? pending : undefined} />,
+      danger: true,
+    },
   ];
   return <Actions offers={offers} />;
 }
@@ -89,7 +96,7 @@ function AuditedRotation({ name }: Props) {
   );
 }
 
-function DeleteDialog({ name, pending }: Props & { pending: number }) {
+function DeleteDialog({ name, pending }: Props & { pending?: number }) {
   const [reason, setReason] = useState("");
   const title = `Delete ${name}`;
   async function submit(idFor: IdFor) {
@@ -101,7 +108,8 @@ function DeleteDialog({ name, pending }: Props & { pending: number }) {
   return (
     <Dialog title={title}>
       <Form label="Delete" danger submit={submit} cancel={closeDialog}>
-        {pending > 0 && <Notice tone="warn">It has {plural(pending, "pending message")}.</Notice>}
+        {pending === undefined && <Notice tone="warn">Its pending messages could not be counted.</Notice>}
+        {!!pending && <Notice tone="warn">It has {plural(pending, "pending message")}.</Notice>}
         <p>
           Nothing more is sent, and pending messages become dead letters, also any that arrive before you confirm. Its
           history stays until its retention ends.

@@ -1,7 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { asError } from "../api/client";
 import { errorText } from "../api/errors";
-import { createOperation, follow, isOpen, newId, type Order } from "../api/operations";
+import { createOperation, follow, isCompleted, isOpen, newId, type Order } from "../api/operations";
 import type { Operation } from "../api/schema";
 import { count, plural, sentence } from "../lib/format";
 import { Notice } from "../ui/states";
@@ -13,10 +13,11 @@ export const counting = { dry_run: true, rate_per_second: 100_000 };
 type Result = { operation?: Operation; error?: Error };
 
 const counted = ({ progress }: Operation) => Number(progress?.applied ?? 0) + Number(progress?.held_cancelled ?? 0);
+const hasRefusals = ({ targets }: Operation) => targets.some(({ refusals }) => refusals.length);
 
 /**
- * Runs a dry run, and cancels it when it is no longer wanted. `total` is 0 until it is done. `confirms` limits the real
- * operation to what was counted. Until a cluster is upgraded, the time `before` has to stand in for it.
+ * Runs a dry run, and cancels it when it is no longer wanted. `total` is 0 unless it has completed. `confirms` limits
+ * the real operation to what was counted. Until a cluster is upgraded, the time `before` has to stand in for it.
  */
 export function useDryRun(order: Order | undefined) {
   const key = JSON.stringify(order);
@@ -43,21 +44,22 @@ export function useDryRun(order: Order | undefined) {
     };
   }, [key]);
   const { operation, error }: Result = state.key === key ? state : {};
-  const total = operation?.state.startsWith("COMPLETED") ? counted(operation) : 0;
+  const total = operation && isCompleted(operation) ? counted(operation) : 0;
   const confirms = operation?.confirmable ? operation.operation_id : undefined;
   return { operation, error, total, confirms, before: confirms ? undefined : operation?.registered_at };
 }
 
 export function DryRun({ result: { operation, error }, noun, verb }: { result: Result; noun: string; verb: string }) {
-  if (operation?.error) {
+  if (operation?.state === "REJECTED") {
     return (
       <Notice tone="warn">
-        <strong>Nothing</strong> would be {verb}.<small>{sentence(errorText(operation.error))}</small>
+        <strong>Nothing</strong> would be {verb}.<Refusals operation={operation} />
+        {operation.error && !hasRefusals(operation) && <small>{sentence(errorText(operation.error))}</small>}
       </Notice>
     );
   }
-  if (error) return <Notice tone="bad">{sentence(error.message)}</Notice>;
   if (operation?.state === "CANCELLED") return <Notice tone="warn">The count was cancelled.</Notice>;
+  if (error) return <Notice tone="bad">The count failed. {sentence(error.message)}</Notice>;
   const applied = operation ? counted(operation) : 0;
   if (!operation || isOpen(operation))
     return (
@@ -65,9 +67,12 @@ export function DryRun({ result: { operation, error }, noun, verb }: { result: R
         Counting… {count(applied)} so far{operation && <ProgressBar operation={operation} />}
       </Notice>
     );
+  // If a shard has refused all its matches, the error only repeats one of the refusals.
+  const remainder = operation.targets.every((target) => !target.error) && operation.error;
   return (
     <Notice tone="info">
       <strong>{plural(applied, noun)}</strong> would be {verb}.<Refusals operation={operation} />
+      {remainder && <small>Left as it is: {errorText(remainder)}</small>}
       {!operation.confirmable && <small>More may match by the time that you confirm.</small>}
     </Notice>
   );

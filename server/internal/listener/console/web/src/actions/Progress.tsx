@@ -45,6 +45,8 @@ export function Refusals({ operation }: { operation: Operation }) {
   const reasons = [...new Set(all.map(({ reason }) => reason))];
   const held = Number(operation.progress?.held_left);
   const total = (reason: string) => sum(all, (refusal) => (refusal.reason === reason ? refusal.count : 0));
+  // The control group has the number of refusals, but only a shard that can be read has their reasons.
+  const unexplained = sum(operation.targets, ({ refusals, progress }) => (refusals.length ? 0 : progress?.failed));
   return (
     <>
       {reasons.map((reason) => (
@@ -52,6 +54,7 @@ export function Refusals({ operation }: { operation: Operation }) {
           {count(total(reason))} left out: {refusalText(reason)}
         </small>
       ))}
+      {unexplained > 0 && <small>{count(unexplained)} left out for reasons that could not be read</small>}
       {held > 0 && <small>{count(held)} left out: waiting in a stream</small>}
     </>
   );

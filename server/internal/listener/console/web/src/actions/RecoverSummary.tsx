@@ -1,3 +1,4 @@
+import { isCompleted } from "../api/operations";
 import type { Operation, RecoverResult } from "../api/schema";
 import { type Count, count, plural } from "../lib/format";
 import { Notice } from "../ui/states";
@@ -9,7 +10,7 @@ const listed = (groups: Record<string, Count>) =>
     .join(", ");
 
 export const recoverResult = (operation: Operation) =>
-  operation.recover && operation.state.startsWith("COMPLETED") ? operation.progress?.recover : undefined;
+  operation.recover && isCompleted(operation) ? operation.progress?.recover : undefined;
 
 export function RecoverSummary({ result, noun, verb }: { result: RecoverResult; noun: string; verb: string }) {
   const sent = {

@@ -1,5 +1,5 @@
 import { api } from "../api/client";
-import { useQuery } from "../api/query";
+import { usePart, useQuery } from "../api/query";
 import type { Cluster, EventFate, EventTrace, Finding, Waiting } from "../api/schema";
 import { link } from "../lib/router";
 import { useRights } from "../shell/session";
@@ -49,7 +49,7 @@ type Wait = { waiting?: Waiting; destination: string; id?: string; stream: strin
 
 export function useWaitRemedy() {
   const { may, hasRole } = useRights();
-  const cluster = useQuery<Cluster>(api(["cluster"]), { live: false }).data;
+  const cluster = usePart(useQuery<Cluster>(api(["cluster"]), { live: false }));
   return ({ waiting, destination, id, stream }: Wait): Offer => {
     switch (destination && waiting?.cause) {
       case "PAUSED":

@@ -32,6 +32,8 @@ export class ApiError extends Error {
     message: string,
     readonly reason = "",
     readonly metadata: Record<string, string> = {},
+    /** The gRPC code. The answer of a proxy has none. */
+    readonly code?: number,
   ) {
     super(message);
   }
@@ -70,12 +72,18 @@ async function send<T>(method: string, url: string, body: unknown, key: string):
   if (response.ok) return response.json();
   const status = await response.json().catch(() => undefined);
   throw status?.message
-    ? new ApiError(response.status, errorText(status), reasonOf(status), metadataOf(status))
+    ? new ApiError(response.status, errorText(status), reasonOf(status), metadataOf(status), status.code)
     : new ApiError(response.status, `The server answered with status ${response.status}.`);
 }
 
 export const get = <T>(url: string) => request<T>("GET", url);
 
+// The HTTP status cannot tell these from a failure: a node that is not ready for a query also answers 400.
+const invalidArgument = 3;
+const notFound = 5;
+const isAbsence = (error: unknown) =>
+  error instanceof ApiError && (error.code === invalidArgument || error.code === notFound);
+
 /** Like get, but a name that does not exist, or could not, gives undefined. */
 export const find = <T>(url: string) =>
-  get<T>(url).catch((error) => (hasStatus(error, 400, 404) ? undefined : Promise.reject(error)));
+  get<T>(url).catch((error) => (isAbsence(error) ? undefined : Promise.reject(error)));

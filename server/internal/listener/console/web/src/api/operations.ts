@@ -15,17 +15,20 @@ export const newId = () => `console-${randomHex()}`;
 
 export const isOpen = (operation: Operation) => operation.state === "REGISTERED" || operation.state === "APPLYING";
 
+/** A completed operation can have an `error` too, which says what it has left undone. */
+export const isCompleted = (operation: Operation) => operation.state.startsWith("COMPLETED");
+
 export const createOperation = (id: string, reason: string, order: Order) =>
   request<Operation>("POST", api(["operations"]), { operation_id: id, reason, ...order });
 
-/** Polls until an operation is done, or `watch` returns false. It throws if the operation is rejected. */
+/** Polls until an operation is done, or `watch` returns false. It throws if it is rejected or cancelled. */
 export async function follow(created: Operation, watch: (operation: Operation) => boolean = () => true) {
   let operation = created;
   while (watch(operation) && isOpen(operation)) {
     await new Promise((resolve) => setTimeout(resolve, pollMs));
     operation = await get<Operation>(api(["operations", operation.operation_id]));
   }
-  if (operation.error) throw new Error(errorText(operation.error));
+  if (operation.error && !isCompleted(operation)) throw new Error(errorText(operation.error));
   return operation;
 }
 

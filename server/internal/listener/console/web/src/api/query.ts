@@ -2,7 +2,7 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { useParams } from "../lib/router";
 import { Store } from "../lib/store";
 import type { Params } from "../lib/url";
-import { api, asError, get } from "./client";
+import { api, asError, get, hasStatus } from "./client";
 
 const refreshMs = 3000;
 export const pageSize = 50;
@@ -65,6 +65,24 @@ export function useQuery<T>(key: string, options: Options<T> = {}): Query<T> {
   }, [key, live, costly, everyMs]);
 
   return state.key === key ? state : {};
+}
+
+/** The failed queries that the view has no other place for. */
+export const partFailures = new Store<{ message: string }[]>([]);
+
+/**
+ * The data of a query that only adds to a view, such as a warning or an action. If it fails, the view says that a part
+ * is missing, so that the gap does not read as "there is none". What the caller's role may not see is no failure.
+ */
+export function usePart<T>({ data, error }: Query<T>) {
+  const message = data === undefined && !hasStatus(error, 403) ? error?.message : undefined;
+  useLayoutEffect(() => {
+    if (message === undefined) return;
+    const failure = { message };
+    partFailures.set([...partFailures.value, failure]);
+    return () => partFailures.set(partFailures.value.filter((other) => other !== failure));
+  }, [message]);
+  return data;
 }
 
 /** `cut` says that the server ended a page for the work it took, before the page was full. */

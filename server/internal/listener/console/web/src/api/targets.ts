@@ -1,5 +1,5 @@
 import { api, find } from "./client";
-import { useQuery } from "./query";
+import { usePart, useQuery } from "./query";
 import type { Attempt, Destination, Generation, MessageSummary } from "./schema";
 
 /** The URL of a webhook or a queue. */
@@ -13,7 +13,7 @@ async function load(url: string) {
 /** Where a version of a destination sends. A consumer group has no target, and an old version may be gone. */
 function useTarget(destination: string, version: number) {
   const known = version > 0 && !destination.includes(":");
-  return useQuery(known ? api(["destinations", destination], { version }) : "", { load, live: false }).data;
+  return usePart(useQuery(known ? api(["destinations", destination], { version }) : "", { load, live: false }));
 }
 
 /** Where each of the messages of a list goes, or went. Each version is loaded once. */
@@ -21,7 +21,7 @@ export function useRowTargets(rows: MessageSummary[] = []) {
   const urlOf = (row: MessageSummary) => api(["destinations", row.destination], { version: row.destination_version });
   const urls = [...new Set(rows.map(urlOf))].sort();
   const loadAll = async () => new Map(await Promise.all(urls.map(async (url) => [url, await load(url)] as const)));
-  const targets = useQuery(urls.join(" "), { load: loadAll, live: false }).data;
+  const targets = usePart(useQuery(urls.join(" "), { load: loadAll, live: false }));
   return (row: MessageSummary) => targets?.get(urlOf(row));
 }
 

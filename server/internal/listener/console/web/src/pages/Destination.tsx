@@ -1,7 +1,7 @@
 import { DestinationActions } from "../actions/DestinationActions";
 import { RepinNotice } from "../actions/Repin";
 import { api } from "../api/client";
-import { useQuery } from "../api/query";
+import { usePart, useQuery } from "../api/query";
 import type { Destination, Lane, TerminalReason } from "../api/schema";
 import { useChosenPeriod } from "../history/ChosenBar";
 import { History } from "../history/History";
@@ -20,7 +20,7 @@ export function DestinationPage({ name }: { name: string }) {
   const query = useQuery<Destination>(api(["destinations", name]));
   const state = useLanes(name);
   const chosenPeriod = useChosenPeriod();
-  const lanes = state.data?.lanes ?? [];
+  const lanes = usePart(state)?.lanes ?? [];
   const own = lanes.filter((lane) => !lane.exports);
   const troubled = own.find(isTroubled) ?? lanes.find(isTroubled);
   return (
@@ -33,7 +33,9 @@ export function DestinationPage({ name }: { name: string }) {
             badge={state.data && <LaneState lane={troubled ?? lanes[0]} off={destination.switched_off} />}
             about={<code>{destination.target_description}</code>}
           >
-            {(state.data || state.error) && <DestinationActions destination={destination} lanes={lanes} />}
+            {(state.data || state.error) && (
+              <DestinationActions destination={destination} lanes={lanes} counted={!state.error} />
+            )}
           </PageHeader>
           {troubled && <Notice tone="warn">{whyWaiting(troubled)}</Notice>}
           <RepinNotice destination={destination} lanes={lanes} />

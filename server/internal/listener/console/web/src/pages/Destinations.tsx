@@ -6,7 +6,7 @@ import { useRights } from "../shell/session";
 import { LaneState } from "../ui/Badge";
 import { Tabs, TextFilter } from "../ui/filters";
 import { Card, PageHeader } from "../ui/layout";
-import { Empty, Loaded, Notice } from "../ui/states";
+import { Empty, LeftOut, Loaded, Notice } from "../ui/states";
 import { type Column, PagedTable, Table } from "../ui/Table";
 import { Amount, LaneLink } from "../ui/values";
 import { laneSuffix, whyWaiting } from "./Lanes";
@@ -94,8 +94,9 @@ function TroubledLanes() {
             rows={overview.troubled_lanes}
             id={(lane) => `${lane.destination}/${lane.slot}`}
             columns={laneColumns(overview.troubled_lanes)}
-            empty={empty}
+            empty={!overview.unreadable_shards.length && empty}
           />
+          <LeftOut count={overview.unreadable_shards.length} noun="shard" />
           {overview.troubled_lanes_capped && (
             <Notice tone="plain">
               There may be more. <code>sealane lane list --troubled</code> examines them all.

@@ -1,5 +1,5 @@
 import { api } from "../api/client";
-import { useQuery } from "../api/query";
+import { usePart, useQuery } from "../api/query";
 import type { CountDeadLettersResponse } from "../api/schema";
 import { plural } from "../lib/format";
 import { withParams } from "../lib/router";
@@ -9,15 +9,17 @@ import { Notice } from "../ui/states";
 /** Points from the dead letters to the expired messages, which after a long outage may be all that failed. */
 export function ExpiredNote({ filter }: { filter: Params }) {
   const params = Object.entries({ ...filter, state: "EXPIRED" }).map(([name, value]) => [`filter.${name}`, value]);
-  const { data } = useQuery<CountDeadLettersResponse>(api(["deadLetterCounts"], Object.fromEntries(params)), {
-    live: false,
-  });
+  const url = api(["deadLetterCounts"], Object.fromEntries(params));
+  const data = usePart(useQuery<CountDeadLettersResponse>(url, { live: false }));
   const unreplayed = data?.groups.reduce((sum, group) => sum + Number(group.kept) - Number(group.replayed), 0);
-  if (!unreplayed) return null;
+  if (!unreplayed && !data?.next_page_token) return null;
   return (
     <Notice tone="info">
-      Not listed here: {data?.next_page_token && "at least "}
-      <a href={withParams({ state: "EXPIRED" })}>{plural(unreplayed, "expired message")}</a>.
+      Not listed here: {data?.next_page_token && (unreplayed ? "at least " : "any ")}
+      <a href={withParams({ state: "EXPIRED" })}>
+        {unreplayed ? plural(unreplayed, "expired message") : "expired messages"}
+      </a>
+      .
     </Notice>
   );
 }

@@ -110,12 +110,12 @@ export function RecentMessages({ destination }: { destination: string }) {
   return (
     <Card title="Recent messages" aside={<a href={link(["messages"], { destination })}>View all</a>}>
       <Loaded query={query}>
-        {({ rows }) => (
+        {({ rows, next }) => (
           <Table
             rows={rows}
             id={(row) => row.id}
             columns={columns}
-            empty={<p class="padded muted">There are none.</p>}
+            empty={<p class="padded muted">{next ? "None were found so far." : "There are none."}</p>}
           />
         )}
       </Loaded>

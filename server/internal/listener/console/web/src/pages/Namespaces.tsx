@@ -2,7 +2,6 @@ import { useContext, useState } from "preact/hooks";
 import { api } from "../api/client";
 import { usePage, useQuery } from "../api/query";
 import type { GetOverviewResponse, Lane, ListNamespacesResponse, Namespace } from "../api/schema";
-import { plural } from "../lib/format";
 import { laneLink, link, useParams } from "../lib/router";
 import { namespaceLink } from "../shell/namespace";
 import { anywhere, Caller, readers, useRights } from "../shell/session";
@@ -11,7 +10,7 @@ import { Button } from "../ui/controls";
 import { Dialog, openDialog } from "../ui/Dialog";
 import { LiveInput, TextFilter } from "../ui/filters";
 import { Card, PageHeader } from "../ui/layout";
-import { Empty, Loaded, Notice } from "../ui/states";
+import { Empty, LeftOut, Loaded, Notice } from "../ui/states";
 import { type Column, PagedTable, Table } from "../ui/Table";
 import { Amount, Time } from "../ui/values";
 import { laneSuffix, whyWaiting } from "./Lanes";
@@ -110,14 +109,12 @@ function Troubled() {
               rows={troubled_lanes}
               id={(lane) => `${lane.namespace}/${lane.destination}/${lane.slot}`}
               columns={laneColumns(troubled_lanes)}
-              empty={<p class="padded muted">No destination is paused, blocked or failing.</p>}
+              empty={
+                !unreadable_shards.length && <p class="padded muted">No destination is paused, blocked or failing.</p>
+              }
             />
             {troubled_lanes_capped && <Notice tone="plain">There may be more. These have the largest backlogs.</Notice>}
-            {unreadable_shards.length > 0 && (
-              <Notice tone="warn">
-                This leaves out {plural(unreadable_shards.length, "shard")} that cannot be read.
-              </Notice>
-            )}
+            <LeftOut count={unreadable_shards.length} noun="shard" />
           </>
         )}
       </Loaded>

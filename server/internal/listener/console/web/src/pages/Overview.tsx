@@ -1,7 +1,7 @@
 import type { ComponentChildren } from "preact";
 import { useContext } from "preact/hooks";
-import { api } from "../api/client";
-import { useQuery } from "../api/query";
+import { api, hasStatus } from "../api/client";
+import { type Query, useQuery } from "../api/query";
 import type { ActivityStep, Cluster, GetOverviewResponse, Lane } from "../api/schema";
 import { count, plural, sentence, words } from "../lib/format";
 import { laneLink, link } from "../lib/router";
@@ -25,15 +25,17 @@ export function OverviewPage() {
       <Loaded query={useContext(NamespaceOverview)}>
         {(overview) => (
           <>
-            <Attention overview={overview} cluster={cluster.data} />
+            <Attention overview={overview} cluster={cluster} />
             <Totals overview={overview} />
-            <Charts overview={overview} />
+            {!overview.unreadable_shards.length && <Charts overview={overview} />}
             <div class="halves">
               <Card title="Most dead letters">
                 <Table
                   rows={overview.most_dead_letters}
                   id={(row) => row.destination}
-                  empty={<p class="padded muted">There are none.</p>}
+                  empty={
+                    <p class="padded muted">{overview.unreadable_shards.length ? "Not known." : "There are none."}</p>
+                  }
                   columns={[
                     {
                       title: "Destination",
@@ -76,11 +78,13 @@ type Item = {
 
 const shownFindings = 3;
 
-function* clusterItems(cluster: Report): Generator<Item> {
+function* clusterItems({ data: cluster = {}, error }: Query<Report>): Generator<Item> {
   const { health = "", findings = [] } = cluster;
   const common = { icon: "servers", href: link(["cluster"]) } as const;
   const more = findings.length - shownFindings;
   const detail = missingReports(cluster);
+  if (error && !hasStatus(error, 403))
+    yield { ...common, tone: "warn", title: "The cluster's health cannot be read", detail: sentence(error.message) };
   if (isImpaired(cluster))
     yield { ...common, tone: "bad", title: `The cluster is ${words(health).toLowerCase()}`, detail };
   else if (detail) yield { ...common, tone: "warn", title: "Reports are missing", detail };
@@ -157,7 +161,7 @@ function* customerItems(lanes: Lane[]): Generator<Item> {
     yield { icon: "tenants", tone: "plain", title: "More in other namespaces", detail: "", href: toAll };
 }
 
-function Attention({ overview, cluster }: Props & { cluster?: Cluster }) {
+function Attention({ overview, cluster }: Props & { cluster: Query<Cluster> }) {
   const { hasRole } = useRights();
   const { namespace } = useContext(Caller);
   const seesAll = hasRole(...anywhere) && !chosenNamespace;
@@ -165,10 +169,17 @@ function Attention({ overview, cluster }: Props & { cluster?: Cluster }) {
     seesAll ? api(["overview"], { all_namespaces: true, max_troubled_lanes: 50 }) : "",
   );
   const elsewhere = all.data?.troubled_lanes.filter((lane) => lane.namespace !== namespace) ?? [];
-  const items = [...clusterItems(cluster ?? {}), ...attentionItems(overview), ...customerItems(elsewhere)];
-  if (all.error)
-    items.push({ icon: "tenants", tone: "warn", title: "Other namespaces cannot be read", detail: "", href: toAll });
-  else if (seesAll && !all.data && !items.length) return null;
+  const items = [...clusterItems(cluster), ...attentionItems(overview), ...customerItems(elsewhere)];
+  if (all.error || all.data?.unreadable_shards.length)
+    items.push({
+      icon: "tenants",
+      tone: "warn",
+      title: "Other namespaces cannot be read",
+      detail: sentence(all.error?.message ?? "Some of their shards do not answer."),
+      href: toAll,
+    });
+  const loading = (seesAll && !all.data) || !(cluster.data || cluster.error);
+  if (loading && !items.length) return null;
   if (!items.length && !Object.values(overview.totals ?? {}).some(Number)) {
     return (
       <Card>
@@ -210,7 +221,7 @@ const itemLink = ({ icon, tone, title, detail, href, badge }: Item, i: number) =
 
 /** What is wrong with the cluster itself, for a page that may be opened in place of the overview. */
 export function ClusterAttention() {
-  const items = [...clusterItems(useCluster().data ?? {})];
+  const items = [...clusterItems(useCluster())];
   return items.length ? <Card title="Needs attention">{items.map(itemLink)}</Card> : null;
 }
 

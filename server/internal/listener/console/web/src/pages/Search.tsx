@@ -1,6 +1,6 @@
 import { useContext } from "preact/hooks";
 import { api, find } from "../api/client";
-import { useQuery } from "../api/query";
+import { usePart, useQuery } from "../api/query";
 import type {
   EventTrace,
   FindEventResponse,
@@ -138,10 +138,9 @@ export function SearchPage() {
   const events = useQuery<Result[]>(text, { load: searchEvents, live: false });
   const parts = [events, direct, byKey, elsewhere];
   const found = parts.flatMap(({ data = [] }) => data);
-  const query = {
-    data: found.length || parts.every(({ data }) => data) ? found : undefined,
-    error: parts.find(({ error }) => error)?.error,
-  };
+  const error = parts.find(({ error }) => error)?.error;
+  usePart({ error: found.length ? error : undefined });
+  const query = found.length || parts.every(({ data }) => data) ? { data: found } : { error };
   const empty = (
     <Empty icon="search" title={text ? "Nothing found" : "Type to search"}>
       {shortenedId.test(text)

@@ -4,7 +4,7 @@ import type { Entry, ListEntriesResponse, ListStreamsResponse, PartitionStatus, 
 import { bytes, count } from "../lib/format";
 import { link, useParams, withParams } from "../lib/router";
 import { Card, PageHeader } from "../ui/layout";
-import { Empty, Loaded } from "../ui/states";
+import { Empty, LeftOut, Loaded } from "../ui/states";
 import { type Column, PagedTable, Table } from "../ui/Table";
 import { Amount, Time } from "../ui/values";
 import { SubscriptionTable } from "./Subscriptions";
@@ -74,6 +74,7 @@ export function StreamPage({ name }: { name: string }) {
                   id={(row) => row.partition}
                   columns={partitionColumns.filter(({ title }) => title !== "Shard" || shards.size > 1)}
                 />
+                <LeftOut count={stream.partitions - stream.partition_status.length} noun="partition" />
               </Card>
               {shown[0] && <Entries stream={name} status={shown[0]} />}
             </div>

@@ -1,7 +1,8 @@
 import { cancelAction } from "../actions/Cancel";
+import { ReplayDialog } from "../actions/deadLetters";
 import { useLaneActions } from "../actions/laneActions";
 import { api } from "../api/client";
-import { pageSize, usePage, useQuery } from "../api/query";
+import { pageSize, usePage, usePart, useQuery } from "../api/query";
 import type {
   ListSubscriptionsResponse,
   Subscription,
@@ -18,6 +19,7 @@ import { Card, Facts, PageHeader, Stat } from "../ui/layout";
 import { Empty, Loaded, Notice } from "../ui/states";
 import { type Column, PagedTable, Table } from "../ui/Table";
 import { Amount, Code, LaneLink, Time } from "../ui/values";
+import { prose } from "./Findings";
 import { useLanes } from "./Lanes";
 import { RecentMessages } from "./Messages";
 
@@ -33,6 +35,7 @@ const age = (seconds?: number) =>
 function statusBadge({ status, blocked, switched_off }: Subscription) {
   if (switched_off) return <State of="SWITCHED_OFF" />;
   if (blocked) return <Badge tone="bad">Blocked</Badge>;
+  if (status === "dead_letters") return <Badge tone="bad">Has dead letters</Badge>;
   return status === "ok" ? <Badge tone="good">Caught up</Badge> : <Badge tone="warn">{sentence(status)}</Badge>;
 }
 
@@ -136,13 +139,20 @@ const consumerColumns: Column<SubscriptionConsumer>[] = [
 
 function SubscriptionView({ subscription }: { subscription: Subscription }) {
   const { name, stream, type, lane, destination, totals, blocked, status_reason, consumers } = subscription;
-  const lanes = useLanes(lane).data?.lanes;
+  const lanes = usePart(useLanes(lane))?.lanes;
   const { may } = useRights();
   const uncertain = lanes?.some((one) => Number(one.uncertain));
   const backlog = type === "stream" && [subscription.lag, subscription.pending].some(Number);
+  const failed = Number(subscription.dlq_depth) > 0;
   const offers = [
     ...useLaneActions(lane, lanes),
     may("resolve") && uncertain && { label: "Resolve", opens: link(["uncertain"], { destination: lane }), fits: true },
+    may("replay") &&
+      failed && {
+        label: "Replay dead letters",
+        opens: <ReplayDialog scope={{ filter: { subscription: name } }} expired={false} />,
+        fits: true,
+      },
     may("cancel_messages") && backlog && cancelAction({ subscription: name }),
   ];
   return (
@@ -160,7 +170,11 @@ function SubscriptionView({ subscription }: { subscription: Subscription }) {
         <Actions offers={offers} />
       </PageHeader>
       {blocked && <Notice tone="warn">{sentence(blocked)}</Notice>}
-      {status_reason && <Notice tone="plain">{sentence(status_reason)}</Notice>}
+      {status_reason && (
+        <Notice tone={failed ? "warn" : "plain"}>
+          <p>{prose(status_reason)}</p>
+        </Notice>
+      )}
       <div class="stats">
         <Stat label="Lag" value={subscription.lag} note={behind(subscription)} />
         <div class="card stat">

@@ -2,7 +2,7 @@ import { useContext } from "preact/hooks";
 import { RotateDialog, Verification } from "../actions/Secret";
 import { switchAction } from "../actions/Switch";
 import { api } from "../api/client";
-import { useQuery } from "../api/query";
+import { usePart, useQuery } from "../api/query";
 import type { Destination, DestinationSummary, ListMessagesResponse } from "../api/schema";
 import { addressOf } from "../api/targets";
 import { History } from "../history/History";
@@ -35,7 +35,7 @@ export function EndpointPage({ name }: { name: string }) {
   const recent = useQuery<ListMessagesResponse>(
     summary?.lane?.failing_since ? api(["messages"], { destination: name, newest_first: true, page_size: 20 }) : "",
   );
-  const lastFailed = recent.data?.messages.find(hasFailed);
+  const lastFailed = usePart(recent)?.messages.find(hasFailed);
   const health = summary && healthOf(summary, lastFailed);
   return (
     <Loaded query={query}>

@@ -1,6 +1,6 @@
 import { useContext } from "preact/hooks";
 import { api, get } from "../api/client";
-import { useQuery } from "../api/query";
+import { usePart, useQuery } from "../api/query";
 import type { Destination, DestinationSummary, ListDestinationSummariesResponse } from "../api/schema";
 import { addressOf } from "../api/targets";
 import { plural } from "../lib/format";
@@ -41,11 +41,12 @@ export function eventTypesText({ subscribe }: Destination, summary?: Destination
 }
 
 /** Of all names with a prefix, the prefix itself comes first. */
-export const useSummary = (name = "") =>
-  useQuery<ListDestinationSummariesResponse>(name && api(["destinationSummaries"], { name_prefix: name, page_size: 1 }))
-    .data?.destinations[0];
+export function useSummary(name = "") {
+  const url = name && api(["destinationSummaries"], { name_prefix: name, page_size: 1 });
+  return usePart(useQuery<ListDestinationSummariesResponse>(url))?.destinations[0];
+}
 
-export const useEndpoints = () => useQuery("destinations", { load: loadAll<Destination>, live: false }).data;
+export const useEndpoints = () => usePart(useQuery("destinations", { load: loadAll<Destination>, live: false }));
 
 const failedCount = (summary?: DestinationSummary) =>
   Number(summary?.totals?.dead_letters ?? 0) + Number(summary?.totals?.expired ?? 0);

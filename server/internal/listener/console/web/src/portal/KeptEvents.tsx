@@ -1,5 +1,5 @@
 import { api, find } from "../api/client";
-import { useQuery } from "../api/query";
+import { usePart, useQuery } from "../api/query";
 import type { Destination } from "../api/schema";
 import { Notice } from "../ui/states";
 import { Time } from "../ui/values";
@@ -19,7 +19,7 @@ async function switchedOnAt(endpoint: Destination, since: string) {
 /** Says which events are kept for a disabled endpoint. Switching it off skips those that were kept until then. */
 export function KeptEvents({ endpoint, disabledAt = "" }: { endpoint: Destination; disabledAt?: string }) {
   const load = () => switchedOnAt(endpoint, disabledAt);
-  const { data: switchedOn } = useQuery(`${endpoint.name} ${endpoint.version} ${disabledAt}`, { load, live: false });
+  const switchedOn = usePart(useQuery(`${endpoint.name} ${endpoint.version} ${disabledAt}`, { load, live: false }));
   if (switchedOn === undefined) return null;
   return (
     <>

@@ -4,7 +4,7 @@ import { usePeriod, useRecover } from "../actions/Recover";
 import { RecoverSummary, recoverResult } from "../actions/RecoverSummary";
 import { SecretDialog } from "../actions/Secret";
 import { api, request } from "../api/client";
-import { refusalText } from "../api/errors";
+import { errorText, refusalText } from "../api/errors";
 import { createOperation, follow, type Order } from "../api/operations";
 import type { Destination, Operation, RevealedSecret, RevealSecretResponse, SubmitResponse } from "../api/schema";
 import { indentJson } from "../lib/payload";
@@ -28,7 +28,14 @@ type ConfirmProps = {
   children: ComponentChildren;
 };
 
-function Confirm({ title, order, onDone = closeDialog, children, ...form }: ConfirmProps) {
+/** An operation can complete although it has left something undone, as a recover can leave out its one event. */
+function closeUnlessLeft(operation: Operation) {
+  if (operation.error) throw new Error(errorText(operation.error));
+  if (Number(recoverResult(operation)?.left_out?.past_expire_at)) throw new Error(refusalText("EXPIRE_AT_PASSED"));
+  closeDialog();
+}
+
+function Confirm({ title, order, onDone = closeUnlessLeft, children, ...form }: ConfirmProps) {
   async function submit(idFor: IdFor) {
     const end = Date.now() + followMs;
     onDone(await follow(await createOperation(idFor(order), reason, order), () => Date.now() < end));
@@ -98,17 +105,10 @@ export const ResendDialog = ({ id }: { id: string }) => (
   </Confirm>
 );
 
-/** A recover completes even if it leaves out its one event. */
-function closeUnlessLate(operation: Operation) {
-  if (Number(recoverResult(operation)?.left_out?.past_expire_at)) throw new Error(refusalText("EXPIRE_AT_PASSED"));
-  closeDialog();
-}
-
 export const SendNowDialog = ({ name, id }: Props & { id: string }) => (
   <Confirm
     title="Send this event now"
     label="Send now"
-    onDone={closeUnlessLate}
     order={{ recover: { destination: name, message_id: id, allow_duplicate: true } }}
   >
     <p>

@@ -1,6 +1,6 @@
 import { useContext } from "preact/hooks";
 import { apiKey } from "../api/client";
-import { count } from "../lib/format";
+import { type Count, count } from "../lib/format";
 import { link, route } from "../lib/router";
 import { useStore } from "../lib/store";
 import { showNamespaceSwitch } from "../pages/Namespaces";
@@ -17,10 +17,17 @@ export const Brand = () => (
   </a>
 );
 
+function Tally({ of, incomplete }: { of: Count; incomplete: boolean }) {
+  if (incomplete) return <span class="tally">{Number(of) ? `${count(of)}+` : "?"}</span>;
+  return Number(of) ? <span class="tally">{count(of)}</span> : null;
+}
+
 export function Sidebar() {
   const [current = ""] = useStore(route).path;
   const caller = useContext(Caller);
-  const totals = useContext(NamespaceOverview).data?.totals;
+  const { data, error } = useContext(NamespaceOverview);
+  const totals = data?.totals;
+  const incomplete = data ? data.unreadable_shards.length > 0 : Boolean(error);
   const { hasRole } = useRights();
   return (
     <aside class="sidebar">
@@ -49,7 +56,7 @@ export function Sidebar() {
             <a key={path} href={link([path])} aria-current={path === current && "page"}>
               <Icon name={icon} />
               {title}
-              {total && Number(totals?.[total]) > 0 && <span class="tally">{count(totals?.[total])}</span>}
+              {total && <Tally of={totals?.[total]} incomplete={incomplete} />}
             </a>
           ))}
       </nav>

@@ -1,12 +1,12 @@
 import { Fragment } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { api, apiKey, asError, hasReason, hasStatus, keyRefused, request } from "../api/client";
-import { useQuery } from "../api/query";
+import { usePart, useQuery } from "../api/query";
 import type { ListIssuersResponse } from "../api/schema";
 import { sentence } from "../lib/format";
 import { Button, TextField } from "../ui/controls";
 import { Form } from "../ui/Form";
-import { Notice } from "../ui/states";
+import { MissingParts, Notice } from "../ui/states";
 import { Brand } from "./Sidebar";
 import { resumeSso, visitProvider } from "./sso";
 
@@ -15,8 +15,8 @@ export function SignIn() {
   const [failure, setFailure] = useState<string>();
   useEffect(() => void resumeSso(keyRefused.value).then(setFailure), []);
   const issuers = useQuery<ListIssuersResponse>(api(["issuers"]), { live: false });
+  const names = usePart(issuers)?.names ?? [];
   if (failure === undefined || !(issuers.data || issuers.error)) return null;
-  const names = issuers.data?.names ?? [];
   const visit = (name: string, other_account = false) =>
     visitProvider(name, { other_account }).catch((error) => setFailure(asError(error).message));
   return (
@@ -24,6 +24,7 @@ export function SignIn() {
       <Brand />
       <div class="card padded">
         <h1>Sign in</h1>
+        <MissingParts />
         {failure && <Notice tone="bad">{sentence(failure)}</Notice>}
         {!failure && keyRefused.value && (
           <Notice tone="warn">

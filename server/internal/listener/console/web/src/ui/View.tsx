@@ -1,7 +1,7 @@
 import type { ComponentChildren } from "preact";
 import { useErrorBoundary, useLayoutEffect } from "preact/hooks";
 import { asError } from "../api/client";
-import { Failure } from "./states";
+import { Failure, MissingParts } from "./states";
 
 /** The main part of a page. `title` is its heading for screen readers while it has none of its own. */
 export function View({ title, page }: { title: string; page: () => ComponentChildren }) {
@@ -13,6 +13,7 @@ export function View({ title, page }: { title: string; page: () => ComponentChil
   return (
     <main tabIndex={-1}>
       <h1 class="stand-in">{title}</h1>
+      <MissingParts />
       {error ? <Failure error={asError(error)} retry={retry} /> : page()}
     </main>
   );

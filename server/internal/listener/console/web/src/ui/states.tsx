@@ -1,7 +1,8 @@
 import type { ComponentChildren } from "preact";
 import { hasStatus } from "../api/client";
-import { type Query, refreshAll } from "../api/query";
-import { sentence } from "../lib/format";
+import { partFailures, type Query, refreshAll } from "../api/query";
+import { plural, sentence } from "../lib/format";
+import { useStore } from "../lib/store";
 import type { Tone } from "./Badge";
 import { Button } from "./controls";
 import { Icon, type IconName } from "./Icon";
@@ -44,6 +45,25 @@ export function Failure({ error, retry }: { error: Error; retry: () => void }) {
       <Button onClick={retry}>Try again</Button>
     </Empty>
   );
+}
+
+/** Reports the failures of usePart. */
+export function MissingParts() {
+  const [failure] = useStore(partFailures);
+  if (!failure) return null;
+  return (
+    <Notice tone="warn">
+      <div class="spread">
+        A part of this page could not be loaded. {sentence(failure.message)}
+        <Button onClick={refreshAll}>Try again</Button>
+      </div>
+    </Notice>
+  );
+}
+
+/** Says that an answer is partial. `count` is the number of shards or partitions that it lacks. */
+export function LeftOut({ count, noun }: { count: number; noun: string }) {
+  return count > 0 ? <Notice tone="warn">This leaves out {plural(count, noun)} that cannot be read.</Notice> : null;
 }
 
 /** Shows a query's data, or that it is loading, has failed or is out of date. */
