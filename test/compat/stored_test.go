@@ -212,6 +212,11 @@ func (s session) subscription(name string) map[string]any {
 	} {
 		delete(subscription, field)
 	}
+	// Releases up to 0.13 showed the start of a push subscription even if it was the default.
+	if sources, ok := subscription["sources"].(map[string]any); ok && subscription["start"] == "" {
+		subscription["start"] = "beginning"
+		sources["start"] = "built-in"
+	}
 	return subscription
 }
 
