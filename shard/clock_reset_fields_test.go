@@ -25,7 +25,7 @@ var storedTimes = map[string][]string{
 		"GenerationInternal: ScheduledAt", "TargetRecordInternal: FailingSince RecoveredAt",
 		"Health: Since From GoneSince DisabledAt", "Notices: Last", "CursorInternal: Added", "SolitaryState: DrainSince",
 		"Departure: Since", "Operation: RegisteredAt", "CursorInternal: ReadableSince KeyReleased",
-		"Pauses: LiftedAt",
+		"Pauses: LiftedAt", "FailureTimes: DeadLettered Discarded Expired", "Partition: DroppedAt",
 	},
 	"a caller gave it, so it is true": {
 		"Message: DeliverAt ExpireAt", "Generation: ExpireAt", "GenerationInternal: RequestedAt", "Grant: ExpiresAt",

@@ -208,6 +208,9 @@ type TargetRecord = record.TargetRecord
 // See [record.LaneCounts] for its fields.
 type LaneCounts = record.LaneCounts
 
+// FailureTimes says when a lane last gave up on a message. See [record.FailureTimes] for its fields.
+type FailureTimes = record.FailureTimes
+
 // DeadLetterCount counts the stored generations of a destination that failed for one reason.
 // See [record.DeadLetterCount] for its fields.
 type DeadLetterCount = record.DeadLetterCount

@@ -2,6 +2,7 @@
 # several clusters: the rules keep them apart by the label cluster_id, which is a cluster's incarnation.
 # If a target has a label namespace or node of its own, as in Kubernetes, Prometheus renames Sealane's label to
 # exported_namespace or exported_node. The rules work with both names.
+# The suggested commands take the cluster's address, or the outbox's database, from the CLI's context or environment.
 # severity: page wakes somebody, ticket waits for the morning. Raise the times where your cluster needs longer.
 groups:
   - name: sealane-cluster
@@ -42,7 +43,7 @@ groups:
         # A pod that is deleted or pending is no target, so it has no series `up` for SealaneDown. A cluster is not gone
         # if it answers under another job, or if its pods now have the new cluster that a restore has made of it.
         expr: |
-          group by (job, cluster_id) (
+          group by (job, cluster_id, namespace) (
             last_over_time(sealane_cluster_info[1d])
             and on (job, instance, cluster_id) sealane:cluster
             unless ignoring (instance, cluster_id) sealane_cluster_info{pod!=""}
@@ -52,7 +53,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}: none of its nodes is a target of Prometheus any more."
-          description: "In Kubernetes its pods are deleted or pending; `kubectl describe pod` says why. If you removed the cluster on purpose, silence this alert for a day."
+          description: "In Kubernetes its pods are deleted or pending; `kubectl describe pod{{ with $labels.namespace }} --namespace {{ . }}{{ end }}` says why. If you removed the cluster on purpose, silence this alert for a day."
       - alert: SealaneNoNodes
         # This takes over when SealaneClusterGone has forgotten the last cluster, and covers one that never started.
         expr: absent(sealane:cluster)
@@ -107,13 +108,13 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}: a replica on node {{ $labels.node }} differs from the majority."
-          description: "It neither leads nor serves reads. Run `sealane cluster repair`, and check that node's binary, memory and disk."
+          description: "It neither leads nor serves reads. Run `sealane cluster repair --reason TEXT`, and check that node's binary, memory and disk."
       - alert: SealaneReplicasDifferWithoutMajority
         expr: max by (job, cluster_id) (sealane:finding{kind="replicas_differ"})
         labels: {severity: page}
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}: the replicas of a group differ, and no majority says which is right."
-          description: They keep serving. Start any node that is down, or choose one with `sealane cluster repair --from`, as docs/operating/cluster.md says.
+          description: They keep serving. Start any node that is down. Otherwise `sealane cluster status` names the group, and the command that chooses a replica to trust.
       - alert: SealaneInternalError
         expr: max by (job, cluster_id, node) (sealane:finding{kind="internal_error"})
         labels: {severity: page}
@@ -312,79 +313,92 @@ groups:
             and on (job, instance) sealane:uptime_seconds < 900
           )
           * on (job, instance) group_left (cluster_id) sealane:cluster
+          * on (job, instance) group_left (node, exported_node)
+          group by (job, instance, node, exported_node) (sealane_build_info)
         labels: {severity: page}
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}: the disk of {{ $labels.instance }} fails or hangs."
-          description: The node stops by itself before it could lose anything. Move its replicas while it still runs, with `sealane cluster drain`.
+          description: "The node stops by itself before it could lose anything. While it still runs, move its replicas to other nodes with `sealane cluster drain {{ or $labels.exported_node $labels.node }} --reason TEXT`."
+  # These use the troubled_destination metrics, because the others combine the same name in all namespaces.
   - name: sealane-delivery
     rules:
       - alert: SealaneUncertainForLong
         expr: |
-          max by (job, cluster_id) (
+          max by (job, cluster_id, namespace, exported_namespace, destination) (
             sealane_uncertain_oldest_seconds * on (job, instance) group_left (cluster_id) sealane:cluster
           ) > 3600
         labels: {severity: ticket}
         annotations:
-          summary: "Cluster {{ $labels.cluster_id }}: an attempt has had no known outcome for over an hour."
-          description: "`sealane uncertain list` shows what is known and what is safe. Resolve it with what the receiver's records say; nothing is sent again by itself."
+          summary: "Cluster {{ $labels.cluster_id }}, namespace {{ or $labels.exported_namespace $labels.namespace }}: an attempt of {{ $labels.destination }} has had no known outcome for over an hour."
+          description: "`sealane uncertain list --namespace {{ or $labels.exported_namespace $labels.namespace }}` shows what is known and what is safe. Resolve it with what the receiver's records say; nothing is sent again by itself."
       - alert: SealaneDestinationDown
         # What a node without egress reports says nothing about the receiver.
         expr: |
-          max by (job, cluster_id, destination) (
-            max_over_time(sealane_destination_circuit_open[1m])
+          max by (job, cluster_id, namespace, exported_namespace, destination) (
+            max_over_time(sealane_troubled_destination{cause="circuit_open"}[1m])
             * on (job, instance) group_left (cluster_id) sealane:cluster
             unless on (job, instance) sealane:own_finding{kind="egress_down"}
           ) == 1
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "Cluster {{ $labels.cluster_id }}: {{ $labels.destination }} has been failing for 15 minutes."
-          description: "`sealane lane get {{ $labels.destination }}` says why. Messages wait and are sent when the receiver recovers."
+          summary: "Cluster {{ $labels.cluster_id }}, namespace {{ or $labels.exported_namespace $labels.namespace }}: {{ $labels.destination }} has been failing for 15 minutes."
+          description: "`sealane lane get {{ $labels.destination }} --namespace {{ or $labels.exported_namespace $labels.namespace }}` says why. Messages wait and are sent when the receiver recovers."
       # A name with a colon is the lane of a consumer group. It waits for consumers, which sealane-streams covers.
       - alert: SealaneDestinationBlocked
         expr: |
-          max by (job, cluster_id, destination) (
-            sealane_destination_blocked{destination!~".*:.*"}
+          max by (job, cluster_id, namespace, exported_namespace, destination) (
+            sealane_troubled_destination{cause="blocked",destination!~".*:.*"}
             * on (job, instance) group_left (cluster_id) sealane:cluster
           ) == 1
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "Cluster {{ $labels.cluster_id }}: nothing can be sent to {{ $labels.destination }} until its settings or secrets are fixed."
-          description: "`sealane lane get {{ $labels.destination }}` names the cause."
+          summary: "Cluster {{ $labels.cluster_id }}, namespace {{ or $labels.exported_namespace $labels.namespace }}: nothing can be sent to {{ $labels.destination }} until its settings or secrets are fixed."
+          description: "`sealane lane get {{ $labels.destination }} --namespace {{ or $labels.exported_namespace $labels.namespace }}` names the cause."
       - alert: SealaneMessagesOverdue
         expr: |
-          max by (job, cluster_id, destination) (
-            sealane_destination_oldest_due_seconds{destination!~".*:.*"}
+          max by (job, cluster_id, namespace, exported_namespace, destination) (
+            sealane_troubled_destination_oldest_due_seconds{destination!~".*:.*"}
             * on (job, instance) group_left (cluster_id) sealane:cluster
             unless on (job, instance) sealane:own_finding{kind="egress_down"}
           ) > 3600
-          unless max by (job, cluster_id, destination) (
-            (sealane_destination_circuit_open + sealane_destination_blocked)
+          unless max by (job, cluster_id, namespace, exported_namespace, destination) (
+            sealane_troubled_destination{cause=~"circuit_open|blocked"}
             * on (job, instance) group_left (cluster_id) sealane:cluster
           ) > 0
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "Cluster {{ $labels.cluster_id }}: a message to {{ $labels.destination }} has been due for over an hour."
-          description: "`sealane lane get {{ $labels.destination }}` shows whether it is paused or at one of its limits."
+          summary: "Cluster {{ $labels.cluster_id }}, namespace {{ or $labels.exported_namespace $labels.namespace }}: a message to {{ $labels.destination }} has been due for over an hour."
+          description: "`sealane lane get {{ $labels.destination }} --namespace {{ or $labels.exported_namespace $labels.namespace }}` shows whether it is paused or at one of its limits."
       - alert: SealaneBacklogGrows
         expr: |
-          sum by (job, cluster_id, destination) (
-            sealane_lane_messages{state="scheduled",destination!~".*:.*"}
+          sum by (job, cluster_id, namespace, exported_namespace, destination) (
+            sealane_troubled_destination_pending{destination!~".*:.*"}
             * on (job, instance) group_left (cluster_id) sealane:cluster
             unless on (job, instance) sealane:own_finding{kind="egress_down"}
           ) > 10000
-          and sum by (job, cluster_id, destination) (
-            deriv(sealane_lane_messages{state="scheduled"}[30m])
+          and sum by (job, cluster_id, namespace, exported_namespace, destination) (
+            deriv(sealane_troubled_destination_pending[30m])
             * on (job, instance) group_left (cluster_id) sealane:cluster
           ) > 0
         for: 30m
         labels: {severity: ticket}
         annotations:
-          summary: "Cluster {{ $labels.cluster_id }}: more is submitted to {{ $labels.destination }} than it takes."
-          description: "`sealane lane get {{ $labels.destination }}` says what holds it up: its own limits, its circuit, or the receiver."
+          summary: "Cluster {{ $labels.cluster_id }}, namespace {{ or $labels.exported_namespace $labels.namespace }}: more is submitted to {{ $labels.destination }} than it takes."
+          description: "`sealane lane get {{ $labels.destination }} --namespace {{ or $labels.exported_namespace $labels.namespace }}` says what holds it up: its own limits, its circuit, or the receiver."
       - alert: SealaneDeadLetters
+        expr: |
+          min by (job, cluster_id, namespace, exported_namespace, destination, state) (
+            sealane_destination_failed_age_seconds * on (job, instance) group_left (cluster_id) sealane:cluster
+          ) < 900
+        labels: {severity: ticket}
+        annotations:
+          summary: "Cluster {{ $labels.cluster_id }}, namespace {{ or $labels.exported_namespace $labels.namespace }}: {{ $labels.destination }} gave up on messages: {{ $labels.state }}."
+          description: "`sealane deadletter list --namespace {{ or $labels.exported_namespace $labels.namespace }} --destination {{ $labels.destination }} --state {{ toUpper $labels.state }}` shows them with their reasons. Once the cause is fixed, `sealane deadletter replay --namespace {{ or $labels.exported_namespace $labels.namespace }} --destination {{ $labels.destination }} --state {{ toUpper $labels.state }} --reason TEXT` sends them again."
+      - alert: SealaneDeadLettersBeforeUpgrade
+        # The shards record when a destination has given up only from apply version 14 on.
         expr: |
           sum by (job, cluster_id) (
             (
@@ -393,21 +407,22 @@ groups:
               or increase(sealane_generations_ended_total{state=~"dead_lettered|expired"}[15m])
             )
             * on (job, instance) group_left (cluster_id) sealane:cluster
+            and on (job, instance) sealane_apply_version < 14
           ) > 0
         labels: {severity: ticket}
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}: {{ printf \"%.0f\" $value }} messages were given up in 15 minutes."
-          description: "`sealane deadletter list` shows them with their reasons; `sealane deadletter replay` sends them again once the cause is fixed."
+          description: "Until the upgrade is finished, no metric names their destinations. `sealane overview --all-namespaces` lists those that still fail."
       - alert: SealaneExportsHeld
         expr: |
-          sum by (job, cluster_id, destination) (
-            sealane_dead_letters_held * on (job, instance) group_left (cluster_id) sealane:cluster
-          ) > 0
+          max by (job, cluster_id, namespace, exported_namespace, destination) (
+            sealane_troubled_destination{cause="exports_held"} * on (job, instance) group_left (cluster_id) sealane:cluster
+          )
         for: 6h
         labels: {severity: ticket}
         annotations:
-          summary: "Cluster {{ $labels.cluster_id }}: dead letters of {{ $labels.destination }} have waited for their export for six hours."
-          description: Their target does not take them. They stay until it does, or until `sealane deadletter abandon-export`.
+          summary: "Cluster {{ $labels.cluster_id }}, namespace {{ or $labels.exported_namespace $labels.namespace }}: dead letters of {{ $labels.destination }} have waited for their export for six hours."
+          description: "Their target does not take them. They stay until it does, or until `sealane deadletter abandon-export --namespace {{ or $labels.exported_namespace $labels.namespace }} {{ if match \":\" $labels.destination }}--subscription{{ else }}--destination{{ end }} {{ reReplaceAll \".*:\" \"\" $labels.destination }} --reason TEXT`."
       - alert: SealaneEvidenceContradicts
         expr: |
           sum by (job, cluster_id) (
@@ -436,7 +451,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}, namespace {{ or $labels.exported_namespace $labels.namespace }}: subscription {{ $labels.subscription }} is over 15 minutes behind."
-          description: "See `sealane subscription get {{ $labels.subscription }}`. Start more consumers, or delete it if it is unused: it may hold back retention."
+          description: "See `sealane subscription get {{ $labels.subscription }} --namespace {{ or $labels.exported_namespace $labels.namespace }}`. Start more consumers, or delete it if it is unused: it may hold back retention."
       - alert: SealaneGroupStuck
         expr: |
           max by (job, cluster_id, namespace, exported_namespace, stream, subscription) (
@@ -452,7 +467,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}, namespace {{ or $labels.exported_namespace $labels.namespace }}: group {{ $labels.subscription }} has read an entry that is over 15 minutes old and has not settled it."
-          description: "`sealane subscription status {{ $labels.subscription }}` names the consumer whose handler hangs, or the ordering key that entries wait behind. Restart that consumer, or fix what the key's first message fails on."
+          description: "`sealane subscription status {{ $labels.subscription }} --namespace {{ or $labels.exported_namespace $labels.namespace }}` names the consumer whose handler hangs, or the ordering key that entries wait behind. Restart that consumer, or fix what the key's first message fails on."
       - alert: SealaneGroupWithoutConsumers
         expr: |
           max by (job, cluster_id, namespace, exported_namespace, stream, subscription) (
@@ -475,7 +490,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}, namespace {{ or $labels.exported_namespace $labels.namespace }}: subscription {{ $labels.subscription }} is blocked."
-          description: "`sealane subscription get {{ $labels.subscription }}` names the cause. Its entries wait in the stream."
+          description: "`sealane subscription get {{ $labels.subscription }} --namespace {{ or $labels.exported_namespace $labels.namespace }}` names the cause. Its entries wait in the stream."
       - alert: SealaneSubscriptionLagUnknown
         expr: |
           max by (job, cluster_id, namespace, exported_namespace, stream, subscription) (
@@ -489,49 +504,47 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}, namespace {{ or $labels.exported_namespace $labels.namespace }}: no node can read the lag of subscription {{ $labels.subscription }}."
           description: "Its other alerts cannot fire. `sealane cluster status` shows which shard is unavailable."
-      # The next two counters are stored in the cluster, so a new pod exports old losses, while a new stream or group may
-      # have losses at its first scrape. The second half of each rule therefore compares the cluster's value with the one
-      # of 15 minutes ago, if any. It waits until Prometheus has known the cluster for longer than that.
+      # A series can begin with a count above 0, which may be old or new: the counts are stored in the cluster, and only
+      # 1,000 streams and groups have series. So the next two rules go by the stored time of the last loss. Their other
+      # parts find a rise of a known series, which covers a long gap in the scrapes and a cluster below apply version 14.
       - alert: SealaneGroupGivesUp
         expr: |
-          max by (job, cluster_id, namespace, exported_namespace, stream, subscription, result) (
+          min by (job, cluster_id, namespace, exported_namespace, stream, subscription, result) (
+            sealane_subscription_failed_age_seconds * on (job, instance) group_left (cluster_id) sealane:cluster
+          ) < 900
+          or max by (job, cluster_id, namespace, exported_namespace, stream, subscription, result) (
             increase(sealane_subscription_failed_total[15m])
             * on (job, instance) group_left (cluster_id) sealane:cluster
           ) > 0
           or max by (job, cluster_id, namespace, exported_namespace, stream, subscription, result) (
             sealane_subscription_failed_total * on (job, instance) group_left (cluster_id) sealane:cluster
-          ) > 0
-          and on (job, cluster_id) sealane_cluster_info offset 20m
-          unless max by (job, cluster_id, namespace, exported_namespace, stream, subscription, result) (
-            sealane_subscription_failed_total * on (job, instance) group_left (cluster_id) sealane:cluster
-          ) <= max by (job, cluster_id, namespace, exported_namespace, stream, subscription, result) (
+          ) > max by (job, cluster_id, namespace, exported_namespace, stream, subscription, result) (
             last_over_time(sealane_subscription_failed_total[1h] offset 15m)
             * on (job, instance) group_left (cluster_id) sealane:cluster
           )
         labels: {severity: ticket}
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}, namespace {{ or $labels.exported_namespace $labels.namespace }}: group {{ $labels.subscription }} gave up on entries: {{ $labels.result }}."
-          description: "Fix the handler, then replay what `sealane deadletter list --subscription {{ $labels.subscription }}` shows. Add `--state EXPIRED` for expired ones. With enable_dlq off there are no dead letters."
+          description: "Fix the handler, then replay what `sealane deadletter list --namespace {{ or $labels.exported_namespace $labels.namespace }} --subscription {{ $labels.subscription }}{{ if eq $labels.result \"expired\" }} --state EXPIRED{{ end }}` shows. With enable_dlq off there are no dead letters."
       - alert: SealaneStreamDropsUnread
         expr: |
-          max by (job, cluster_id, namespace, exported_namespace, stream) (
+          min by (job, cluster_id, namespace, exported_namespace, stream) (
+            sealane_stream_dropped_unread_age_seconds * on (job, instance) group_left (cluster_id) sealane:cluster
+          ) < 900
+          or max by (job, cluster_id, namespace, exported_namespace, stream) (
             increase(sealane_stream_dropped_unread_total[15m])
             * on (job, instance) group_left (cluster_id) sealane:cluster
           ) > 0
           or max by (job, cluster_id, namespace, exported_namespace, stream) (
             sealane_stream_dropped_unread_total * on (job, instance) group_left (cluster_id) sealane:cluster
-          ) > 0
-          and on (job, cluster_id) sealane_cluster_info offset 20m
-          unless max by (job, cluster_id, namespace, exported_namespace, stream) (
-            sealane_stream_dropped_unread_total * on (job, instance) group_left (cluster_id) sealane:cluster
-          ) <= max by (job, cluster_id, namespace, exported_namespace, stream) (
+          ) > max by (job, cluster_id, namespace, exported_namespace, stream) (
             last_over_time(sealane_stream_dropped_unread_total[1h] offset 15m)
             * on (job, instance) group_left (cluster_id) sealane:cluster
           )
         labels: {severity: page}
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}, namespace {{ or $labels.exported_namespace $labels.namespace }}: retention removed unread entries of stream {{ $labels.stream }}."
-          description: "The leader's log names the subscriptions. Add consumers, or raise retention_maxlen or retention_max_age."
+          description: "The leader's log names the subscriptions, and `sealane stream get {{ $labels.stream }} --namespace {{ or $labels.exported_namespace $labels.namespace }}` shows the limits. Add consumers, or raise retention_maxlen or retention_max_age."
   # A relay does not name its cluster, so these name the relay. Every relay of a table reports the same lag.
   - name: sealane-outbox
     rules:
@@ -565,13 +578,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Relay {{ $labels.instance }}: {{ $value }} outbox rows were refused permanently."
-          description: "`sealane outbox status` gives the reasons. Fix the row or its target, then run `sealane outbox retry`."
+          description: "`sealane outbox status` gives the reasons. Fix the row or its target, then run `sealane outbox retry --all`."
       - alert: SealaneOutboxPossibleDuplicates
         # A relay that returns from a long stop flags rows before its first scrape, which increase() does not see.
         expr: |
-          increase(sealane_outbox_possible_duplicates_total[1h]) > 0
-          or sealane_outbox_possible_duplicates_total > 0
-          unless last_over_time(sealane_outbox_possible_duplicates_total[1h] offset 1h)
+          sealane_outbox_possible_duplicate_age_seconds < 3600
+          or increase(sealane_outbox_possible_duplicates_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
           summary: "Relay {{ $labels.instance }}: outbox rows were retried past the idempotency window."

@@ -7,8 +7,8 @@ tests:
     input_series:
       - {series: 'sealane_cluster_info{cluster_id="c1",instance="n1"}', values: '1x60'}
       - {series: 'sealane_cluster_info{cluster_id="c1",instance="n2"}', values: '1x60'}
-      - {series: 'sealane_destination_circuit_open{destination="a",instance="n1"}', values: '1x9 stale'}
-      - {series: 'sealane_destination_circuit_open{destination="a",instance="n2"}', values: '_x10 1x10 0x19'}
+      - {series: 'sealane_troubled_destination{cause="circuit_open",destination="a",instance="n1"}', values: '1x9 stale'}
+      - {series: 'sealane_troubled_destination{cause="circuit_open",destination="a",instance="n2"}', values: '_x10 1x10 stale'}
       - {series: 'sealane_circuits{phase="open",instance="n1"}', values: '1x40'}
     promql_expr_test:
       - eval_time: 10m
@@ -40,7 +40,6 @@ tests:
     interval: 1m
     input_series:
       - {series: 'sealane_cluster_info{cluster_id="c1",instance="n1"}', values: '1x60'}
-      - {series: 'sealane_destination_circuit_open{destination="a",instance="n1"}', values: '0x40'}
       - {series: 'sealane_circuits{phase="half_open",instance="n1"}', values: '1x40'}
     promql_expr_test:
       - eval_time: 30m
@@ -51,9 +50,8 @@ tests:
     interval: 1m
     input_series:
       - {series: 'sealane_cluster_info{cluster_id="c1",instance="n1"}', values: '1x60'}
-      - {series: 'sealane_destination_circuit_open{destination="a",instance="n1"}', values: '0x40'}
-      - {series: 'sealane_destination_blocked{destination="a",instance="n1"}', values: '1x20 0x19'}
-      - {series: 'sealane_destination_oldest_due_seconds{destination="a",instance="n1"}', values: '4000+60x40'}
+      - {series: 'sealane_troubled_destination{cause="blocked",destination="a",instance="n1"}', values: '1x20 stale'}
+      - {series: 'sealane_troubled_destination_oldest_due_seconds{destination="a",instance="n1"}', values: '4000+60x40'}
     promql_expr_test:
       - eval_time: 15m
         expr: count without (alertname, alertstate, severity) (ALERTS{alertname="SealaneDestinationBlocked", alertstate="firing"})
@@ -98,10 +96,10 @@ tests:
     interval: 1m
     input_series:
       - {series: 'sealane_cluster_info{cluster_id="c1",instance="n1"}', values: '1x60'}
-      - {series: 'sealane_destination_oldest_due_seconds{destination="orders:workers",instance="n1"}', values: '4000+60x60'}
-      - {series: 'sealane_destination_blocked{destination="orders:workers",instance="n1"}', values: '1x60'}
-      - {series: 'sealane_lane_messages{state="scheduled",destination="orders:workers",instance="n1"}', values: '20000+10x60'}
-      - {series: 'sealane_lane_messages{state="scheduled",destination="a",instance="n1"}', values: '20000+10x60'}
+      - {series: 'sealane_troubled_destination_oldest_due_seconds{destination="orders:workers",instance="n1"}', values: '4000+60x60'}
+      - {series: 'sealane_troubled_destination{cause="blocked",destination="orders:workers",instance="n1"}', values: '1x60'}
+      - {series: 'sealane_troubled_destination_pending{destination="orders:workers",instance="n1"}', values: '20000+10x60'}
+      - {series: 'sealane_troubled_destination_pending{destination="a",instance="n1"}', values: '20000+10x60'}
     promql_expr_test:
       - eval_time: 50m
         expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
@@ -234,6 +232,7 @@ tests:
     input_series:
       - {series: 'sealane_cluster_info{cluster_id="c1",instance="n1"}', values: '1x80'}
       - {series: 'sealane_outbox_possible_duplicates_total{job="shop"}', values: '2x70 3x10'}
+      - {series: 'sealane_outbox_possible_duplicate_age_seconds{job="shop"}', values: '10+60x70 10+60x10'}
       - {series: 'sealane_outbox_possible_duplicates_total{job="other"}', values: '0x80'}
     promql_expr_test:
       - eval_time: 2m
@@ -308,11 +307,11 @@ tests:
       - {series: 'sealane_build_info{instance="b1",node="n1"}', values: '1x40'}
       - {series: 'sealane_finding{instance="a1",kind="egress_down",node="n1",severity="problem"}', values: '1x40'}
       - {series: 'sealane_finding{instance="a2",kind="egress_down",node="n1",severity="problem"}', values: '1x40'}
-      - {series: 'sealane_destination_circuit_open{instance="a1",destination="sound"}', values: '1x40'}
+      - {series: 'sealane_troubled_destination{cause="circuit_open",instance="a1",destination="sound"}', values: '1x40'}
       - {series: 'sealane_lane_messages{instance="a1",destination="sound",state="scheduled"}', values: '20000+10x40'}
-      - {series: 'sealane_destination_oldest_due_seconds{instance="a1",destination="slow"}', values: '4000x40'}
-      - {series: 'sealane_destination_circuit_open{instance="a2",destination="down"}', values: '1x40'}
-      - {series: 'sealane_destination_circuit_open{instance="b1",destination="down"}', values: '1x40'}
+      - {series: 'sealane_troubled_destination_oldest_due_seconds{instance="a1",destination="slow"}', values: '4000x40'}
+      - {series: 'sealane_troubled_destination{cause="circuit_open",instance="a2",destination="down"}', values: '1x40'}
+      - {series: 'sealane_troubled_destination{cause="circuit_open",instance="b1",destination="down"}', values: '1x40'}
     promql_expr_test:
       - eval_time: 40m
         expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
@@ -347,9 +346,8 @@ tests:
     input_series:
       - {series: 'sealane_build_info{instance="a1",node="n1"}', values: '1x70'}
       - {series: 'sealane_build_info{instance="b1",node="n1"}', values: '1x70'}
-      - {series: 'sealane_destination_circuit_open{instance="a1",destination="d"}', values: '1x70'}
-      - {series: 'sealane_destination_circuit_open{instance="b1",destination="d"}', values: '0x70'}
-      - {series: 'sealane_destination_oldest_due_seconds{instance="b1",destination="d"}', values: '4000x70'}
+      - {series: 'sealane_troubled_destination{cause="circuit_open",instance="a1",destination="d"}', values: '1x70'}
+      - {series: 'sealane_troubled_destination_oldest_due_seconds{instance="b1",destination="d"}', values: '4000x70'}
     promql_expr_test:
       - eval_time: 20m
         expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
@@ -459,6 +457,11 @@ tests:
       - {series: 'sealane_cluster_info{instance="b1",cluster_id="b"}', values: '1x370'}
       - {series: 'sealane_uncertain_oldest_seconds{instance="a1"}', values: '4000x30'}
       - {series: 'sealane_generations_ended_total{instance="a1",state="expired"}', values: '0+1x30'}
+      - {series: 'sealane_destination_failed_age_seconds{instance="a1",destination="d",state="expired"}', values: '30x30'}
+      - {series: 'sealane_apply_version{instance="a1"}', values: '14x30'}
+      - {series: 'sealane_generations_ended_total{instance="b1",state="expired"}', values: '0+1x30'}
+      - {series: 'sealane_apply_version{instance="b1"}', values: '13x30'}
+      - {series: 'sealane_build_info{instance="a1",node="n1"}', values: '1x30'}
       - {series: 'sealane_evidence_contradictions_total{instance="a1"}', values: '0+1x30'}
       - {series: 'sealane_proposals_held{instance="a1"}', values: '1x30'}
       - {series: 'sealane_raft_restarts_total{instance="a1"}', values: '0+1x30'}
@@ -467,18 +470,19 @@ tests:
       - {series: 'sealane_storage_slow_disk_total{instance="a1"}', values: '0x30'}
       - {series: 'sealane_storage_damaged_time_seconds{instance="a1"}', values: '0 60x29'}
       - {series: 'sealane_storage_damaged_time_seconds{instance="b1"}', values: '0x30'}
-      - {series: 'sealane_dead_letters_held{instance="a1",destination="d"}', values: '1x370'}
+      - {series: 'sealane_troubled_destination{cause="exports_held",instance="a1",destination="d"}', values: '1x370'}
     promql_expr_test:
       - eval_time: 20m
         expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
         exp_samples:
           - {labels: '{alertname="SealaneUncertainForLong",cluster_id="a"}', value: 1}
-          - {labels: '{alertname="SealaneDeadLetters",cluster_id="a"}', value: 1}
+          - {labels: '{alertname="SealaneDeadLetters",cluster_id="a",destination="d",state="expired"}', value: 1}
+          - {labels: '{alertname="SealaneDeadLettersBeforeUpgrade",cluster_id="b"}', value: 1}
           - {labels: '{alertname="SealaneEvidenceContradicts",cluster_id="a"}', value: 1}
           - {labels: '{alertname="SealaneCallersWait",cluster_id="a"}', value: 1}
           - {labels: '{alertname="SealaneTransfersHang",cluster_id="a"}', value: 1}
           - {labels: '{alertname="SealaneUnknownAfterFailover",cluster_id="a"}', value: 1}
-          - {labels: '{alertname="SealaneDiskFails",cluster_id="a",instance="a1"}', value: 1}
+          - {labels: '{alertname="SealaneDiskFails",cluster_id="a",instance="a1",node="n1"}', value: 1}
           - {labels: '{alertname="SealaneStorageDamaged",cluster_id="a",instance="a1"}', value: 1}
       - eval_time: 365m
         expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
@@ -504,11 +508,11 @@ tests:
       - eval_time: 8m
         expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
         exp_samples:
-          - {labels: '{alertname="SealaneClusterGone",cluster_id="a",job="pods"}', value: 1}
+          - {labels: '{alertname="SealaneClusterGone",cluster_id="a",job="pods",namespace="apps"}', value: 1}
       - eval_time: 19m
         expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
         exp_samples:
-          - {labels: '{alertname="SealaneClusterGone",cluster_id="a",job="pods"}', value: 1}
+          - {labels: '{alertname="SealaneClusterGone",cluster_id="a",job="pods",namespace="apps"}', value: 1}
       - eval_time: 21m
         expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
         exp_samples: []
@@ -523,7 +527,7 @@ tests:
       - eval_time: 10m
         expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
         exp_samples:
-          - {labels: '{alertname="SealaneClusterGone",cluster_id="a",job="pods"}', value: 1}
+          - {labels: '{alertname="SealaneClusterGone",cluster_id="a",job="pods",namespace="apps"}', value: 1}
 
   - name: a roll with slow starts fires nothing, and neither does the quick restart of a single pod
     interval: 1m
@@ -560,7 +564,7 @@ tests:
       - eval_time: 10m
         expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
         exp_samples:
-          - {labels: '{alertname="SealaneClusterGone",cluster_id="before",job="pods"}', value: 1}
+          - {labels: '{alertname="SealaneClusterGone",cluster_id="before",job="pods",namespace="apps"}', value: 1}
       - eval_time: 20m
         expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
         exp_samples: []
@@ -618,6 +622,8 @@ tests:
     input_series:
       - {series: 'sealane_cluster_info{instance="a1",cluster_id="a"}', values: '1x29 stale _x19 1x50'}
       - {series: 'sealane_cluster_info{instance="a2",cluster_id="a"}', values: '1x100'}
+      - {series: 'sealane_build_info{instance="a1",node="n1"}', values: '1x29 stale _x19 1x50'}
+      - {series: 'sealane_apply_version{instance="a1"}', values: '13x29 stale _x19 13x50'}
       - {series: 'sealane_start_time_seconds{instance="a1"}', values: '-9000x29 stale _x19 -9000x50'}
       - {series: 'sealane_storage_slow_disk_total{instance="a1"}', values: '4x29 stale _x19 4x50'}
       - {series: 'sealane_recovered_unknown_total{instance="a1"}', values: '4x29 stale _x19 4x50'}
@@ -663,3 +669,68 @@ tests:
       - eval_time: 50m
         expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
         exp_samples: []
+
+  - name: a first loss fires at once although its series begins above 0, also in a Prometheus that is new
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{instance="a1",cluster_id="a"}', values: '1x70'}
+      - {series: 'sealane_stream_dropped_unread_total{instance="a1",stream="s"}', values: '_x3 5x67'}
+      - {series: 'sealane_stream_dropped_unread_age_seconds{instance="a1",stream="s"}', values: '_x3 20+60x67'}
+      - {series: 'sealane_subscription_failed_total{instance="a1",subscription="g"}', values: '_x3 5x67'}
+      - {series: 'sealane_subscription_failed_age_seconds{instance="a1",subscription="g"}', values: '_x3 20+60x67'}
+      - {series: 'sealane_destination_failed_age_seconds{instance="a1",destination="d"}', values: '_x3 20+60x59 stale'}
+    promql_expr_test:
+      - eval_time: 3m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneStreamDropsUnread",cluster_id="a",stream="s"}', value: 1}
+          - {labels: '{alertname="SealaneGroupGivesUp",cluster_id="a",subscription="g"}', value: 1}
+          - {labels: '{alertname="SealaneDeadLetters",cluster_id="a",destination="d"}', value: 1}
+      - eval_time: 70m
+        expr: count_over_time(ALERTS{alertstate="firing"}[52m])
+        exp_samples: []
+
+  - name: old losses fire nothing when they get series again after hours, on the same node or on another
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{instance="a1",cluster_id="a"}', values: '1x150'}
+      - {series: 'sealane_cluster_info{instance="a2",cluster_id="a"}', values: '1x150'}
+      - {series: 'sealane_stream_dropped_unread_total{instance="a1",stream="s"}', values: '5x9 stale _x109 5x30'}
+      - {series: 'sealane_stream_dropped_unread_age_seconds{instance="a1",stream="s"}', values: '1000+60x9 stale _x109 8200+60x30'}
+      - {series: 'sealane_subscription_failed_total{instance="a1",subscription="g"}', values: '5x9 stale'}
+      - {series: 'sealane_subscription_failed_total{instance="a2",subscription="g"}', values: '_x120 5x30'}
+      - {series: 'sealane_subscription_failed_age_seconds{instance="a2",subscription="g"}', values: '_x120 8200+60x30'}
+      - {series: 'sealane_destination_failed_age_seconds{instance="a1",destination="d"}', values: '1000+60x9 stale'}
+      - {series: 'sealane_destination_failed_age_seconds{instance="a2",destination="d"}', values: '_x10 1600+60x30 stale'}
+      - {series: 'sealane_outbox_possible_duplicates_total{job="shop"}', values: '2x150'}
+      - {series: 'sealane_outbox_possible_duplicate_age_seconds{job="shop"}', values: '4000+60x150'}
+    promql_expr_test:
+      - eval_time: 150m
+        expr: count_over_time(ALERTS{alertstate="firing"}[150m])
+        exp_samples: []
+
+  - name: a loss early in a long outage of Prometheus fires afterwards
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{instance="a1",cluster_id="a"}', values: '1x9 _x30 1x5'}
+      - {series: 'sealane_stream_dropped_unread_total{instance="a1",stream="s"}', values: '0x9 _x30 5x5'}
+      - {series: 'sealane_stream_dropped_unread_age_seconds{instance="a1",stream="s"}', values: '_x40 1700+60x5'}
+    promql_expr_test:
+      - eval_time: 41m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneStreamDropsUnread",cluster_id="a",stream="s"}', value: 1}
+
+  - name: one customer's open circuit hides no other customer's overdue endpoint of the same name
+    interval: 1m
+    input_series:
+      - {series: 'sealane_cluster_info{instance="a1",cluster_id="a"}', values: '1x20'}
+      - {series: 'sealane_troubled_destination{instance="a1",namespace="acme",destination="main",cause="circuit_open"}', values: '1x20'}
+      - {series: 'sealane_troubled_destination_oldest_due_seconds{instance="a1",namespace="acme",destination="main"}', values: '4000x20'}
+      - {series: 'sealane_troubled_destination_oldest_due_seconds{instance="a1",namespace="globex",destination="main"}', values: '4000x20'}
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="SealaneDestinationDown",cluster_id="a",namespace="acme",destination="main"}', value: 1}
+          - {labels: '{alertname="SealaneMessagesOverdue",cluster_id="a",namespace="globex",destination="main"}', value: 1}

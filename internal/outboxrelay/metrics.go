@@ -13,6 +13,9 @@ var (
 	pendingDesc = prometheus.NewDesc("sealane_outbox_pending", "Unpublished outbox rows that are not parked.", nil, nil)
 	parkedDesc  = prometheus.NewDesc("sealane_outbox_parked", "Outbox rows that were refused permanently.", nil, nil)
 	lagDesc     = prometheus.NewDesc("sealane_outbox_lag_seconds", "Age of the oldest pending outbox row.", nil, nil)
+
+	flaggedAgeDesc = prometheus.NewDesc("sealane_outbox_possible_duplicate_age_seconds",
+		"Time since this relay last retried a row past the idempotency window; absent if it never has.", nil, nil)
 )
 
 // Metrics is a relay's Prometheus collector. The counters are this relay's own; the lag is that of the whole table.
@@ -20,6 +23,8 @@ type Metrics struct {
 	rows    *prometheus.CounterVec
 	flagged prometheus.Counter
 	lag     atomic.Pointer[Lag] // nil while the table cannot be read or changed
+
+	flaggedAt atomic.Pointer[time.Time] // when flagged last rose; nil before
 
 	// downUntil, if set, is the time until which the relay is reported as down because a batch failed in the database.
 	// A batch can fail although checkWritable passes: the disk may be full, or a trigger may refuse the update.
@@ -47,7 +52,7 @@ func NewMetrics() *Metrics {
 func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 	m.rows.Describe(ch)
 	m.flagged.Describe(ch)
-	for _, d := range []*prometheus.Desc{upDesc, pendingDesc, parkedDesc, lagDesc} {
+	for _, d := range []*prometheus.Desc{upDesc, pendingDesc, parkedDesc, lagDesc, flaggedAgeDesc} {
 		ch <- d
 	}
 }
@@ -59,6 +64,9 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	m.rows.Collect(ch)
 	m.flagged.Collect(ch)
 	gauge := func(d *prometheus.Desc, v float64) { ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v) }
+	if at := m.flaggedAt.Load(); at != nil {
+		gauge(flaggedAgeDesc, time.Since(*at).Seconds())
+	}
 	lag := m.lag.Load()
 	if lag == nil || m.batchFailed() {
 		gauge(upDesc, 0)

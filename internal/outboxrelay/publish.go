@@ -73,6 +73,7 @@ func (r *Relay) publish(ctx context.Context, rows []*row) {
 		return
 	}
 	r.metrics.flagged.Add(float64(len(flagged)))
+	r.metrics.flaggedAt.Store(new(time.Now()))
 	r.log.Warn("outbox rows are retried past the idempotency window and may be duplicates",
 		"rows", len(flagged), "first", flagged[0].ID)
 	r.send(ctx, flagged, nil)

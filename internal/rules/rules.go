@@ -298,7 +298,10 @@ const (
 )
 
 // Rules of version 14, which is under development.
-const ()
+const (
+	// LossTimes records when a lane last gave up on a message, and when a partition last dropped an unread entry.
+	LossTimes Rule = 14
+)
 
 // Has reports whether a Raft group at this version follows the rule.
 func (v Version) Has(r Rule) bool { return v >= Version(r) }

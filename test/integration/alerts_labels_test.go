@@ -66,10 +66,18 @@ func (j scrapeJob) troubledCluster(id string) (input []map[string]string) {
 		add("finding", steady, "kind=node_unreachable", "node=down", "severity=problem")
 		add("finding", steady, "kind=link_broken", "node=", "severity=problem")
 		add("finding", steady, "kind=egress_down", "node=far", "severity=problem")
-		add("destination_circuit_open", steady, "destination=hook")
 		for tenant, consumers := range map[string]string{"blue": "0x20", "green": "2x20"} {
+			destination := func(name, metric, values string, labels ...string) {
+				add(metric, values, append(labels, "namespace="+tenant, "destination="+name)...)
+			}
+			destination("hook", "troubled_destination", steady, "cause=circuit_open")
+			destination("unsigned", "troubled_destination", steady, "cause=blocked")
+			destination("hook", "troubled_destination_pending", steady)
+			destination("hook", "troubled_destination_uncertain", steady)
+			destination("slow", "troubled_destination_oldest_due_seconds", "4000x20")
+			destination("hook", "destination_failed_age_seconds", steady, "state=expired")
 			stream := []string{"namespace=" + tenant, "stream=orders"}
-			for _, metric := range []string{"published_total", "dropped_unread_total", "length", "bytes"} {
+			for _, metric := range []string{"published_total", "dropped_unread_total", "dropped_unread_age_seconds", "length", "bytes"} {
 				add("stream_"+metric, rising, stream...)
 			}
 			group := func(name, metric, values string, labels ...string) {
@@ -85,6 +93,7 @@ func (j scrapeJob) troubledCluster(id string) (input []map[string]string) {
 			group("blocked", "blocked", steady)
 			group("unknown", "status", steady, "status=unknown")
 			group("failing", "failed_total", rising, "result=expired")
+			group("failing", "failed_age_seconds", steady, "result=expired")
 		}
 	}
 	return input
@@ -95,13 +104,13 @@ func TestAlertsWithTargetLabels(t *testing.T) {
 	type object = map[string]any
 	firing := []string{
 		`alertname="SealaneGroupWithoutConsumers",namespace="blue"`,
-		`alertname="SealaneDestinationDown"`,
 		`alertname="SealaneNodeOutOfReach",node="down"`,
 		`alertname="SealaneProblem",node="far"`,
 		`alertname="SealaneProblem"`,
 	}
 	for _, alert := range []string{
 		"SubscriptionLagging", "GroupStuck", "SubscriptionBlocked", "SubscriptionLagUnknown", "GroupGivesUp", "StreamDropsUnread",
+		"DestinationDown", "DestinationBlocked", "MessagesOverdue", "DeadLetters",
 	} {
 		for _, tenant := range []string{"blue", "green"} {
 			firing = append(firing, fmt.Sprintf(`alertname="Sealane%s",namespace=%q`, alert, tenant))
@@ -143,6 +152,9 @@ func TestDashboardWithTargetLabels(t *testing.T) {
 	var checks []object
 	for _, panel := range dashboardPanels(t) {
 		for _, target := range panel.Targets {
+			if strings.Contains(target.Expr, "by (destination)") && !strings.Contains(target.LegendFormat, "all namespaces") {
+				t.Errorf("panel %q combines the destinations of different customers, and does not say so", panel.Title)
+			}
 			if !strings.Contains(target.Expr, "namespace") && !strings.Contains(target.Expr, "node") {
 				continue
 			}

@@ -54,7 +54,7 @@ type ruleGroup struct {
 	Rules []struct {
 		Alert, Record, Expr string
 		For                 time.Duration
-		Annotations         struct{ Summary string }
+		Annotations         struct{ Summary, Description string }
 	}
 }
 
@@ -117,7 +117,7 @@ func TestDashboardShowsOneCluster(t *testing.T) {
 
 type dashboardPanel struct {
 	Title   string
-	Targets []struct{ Expr string }
+	Targets []struct{ Expr, LegendFormat string }
 }
 
 func dashboardPanels(t *testing.T) []dashboardPanel {

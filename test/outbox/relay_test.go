@@ -191,7 +191,7 @@ func TestRetryPastTheIdempotencyWindowIsFlagged(t *testing.T) {
 	commit("untried")
 	f.exec(`UPDATE sealane_outbox SET created_at = now() - interval '2 hours'`)
 
-	f.startRelay(quickly, nil)
+	_, metrics := f.startRelayProcess(f.node.GRPC)
 	f.audit()
 	received.Await(t, 1, testreceiver.Carrying("untried"))
 	if n := f.count("possible_duplicate <> (payload = 'outside')"); n != 0 {
@@ -209,6 +209,8 @@ func TestRetryPastTheIdempotencyWindowIsFlagged(t *testing.T) {
 		t.Errorf("want one flagged request:\n%v", received.Requests())
 	}
 	contains(t, f.log.String(), "past the idempotency window")
+	scrape := f.awaitMetric(metrics, "sealane_outbox_possible_duplicates_total 2")
+	contains(t, scrape, "\nsealane_outbox_possible_duplicate_age_seconds ")
 }
 
 func TestCleanUp(t *testing.T) {

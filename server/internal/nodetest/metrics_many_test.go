@@ -81,6 +81,59 @@ func TestMetricsChooseAmongSubscriptions(t *testing.T) {
 	})
 }
 
+// A first loss gets a series with its age, although other streams have lost more and other groups lag more.
+func TestRecentLossesGetSeries(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		b := startNode(t)
+		s := newStreamer(t, b.n)
+		lose := func(stream string, entries int) {
+			s.fill(stream, entries+1)
+			s.awaitLength(stream, 1)
+		}
+		for _, name := range []string{"a", "b", "new"} {
+			s.put("streams/"+name, `{"retention_maxlen":1}`)
+			s.put("subscriptions/"+name+"-group", `{"stream":"`+name+`"}`)
+		}
+		s.put("streams/jobs", `{}`)
+		s.put("subscriptions/discards", `{"stream":"jobs","enable_dlq":false}`)
+		s.put("subscriptions/keeps", `{"stream":"jobs"}`)
+		lose("a", 9)
+		lose("b", 9)
+		t.Pause(time.Hour)
+		lose("new", 1)
+		s.publish("jobs", "x")
+		for _, group := range []string{"discards", "keeps"} {
+			s.equal("nack", s.settle(group+":nack", `"permanent":true,`, s.take(group, 1)...), "ok")
+		}
+		t.Pause(time.Minute)
+
+		registry := prometheus.NewRegistry()
+		registry.MustRegister(&streams.Collector{
+			Groups: partsOf(b.n).Groups, Definitions: partsOf(b.n).Definitions, Reader: partsOf(b.n).Reader,
+			MaxExported: 2, Go: func(choose func()) { choose() }, Running: t.Context(),
+		})
+		families, err := registry.Gather()
+		s.must(err)
+		var ages []string
+		for _, f := range families {
+			for _, m := range f.GetMetric() {
+				if strings.HasSuffix(f.GetName(), "_age_seconds") {
+					var names []string
+					for _, l := range m.GetLabel() {
+						names = append(names, l.GetValue())
+					}
+					ages = append(ages, fmt.Sprintf("%v %.0f min", names, m.GetGauge().GetValue()/60))
+				}
+			}
+		}
+		s.equal("the ages", ages, []string{
+			"[default a] 61 min", "[default new] 1 min",
+			"[default dead_lettered jobs keeps] 1 min", "[default discarded jobs discards] 1 min",
+		})
+	})
+}
+
 func TestEventOptionsNeedVersion9(t *testing.T) {
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {

@@ -256,7 +256,7 @@ func TestOnlyHeldLeasesAgeAsUncertain(t *testing.T) {
 			s.put("subscriptions/"+name, `{"stream":"orders","lease":"0.1s","on_uncertain":"`+name+`"}`)
 			b.await(t, s.take(name, 1)[0].MessageId, sealanev1.GenerationState_UNCERTAIN)
 			_, page := b.raw(t, "GET", "/metrics", nil)
-			s.equal("no age with "+name, strings.Contains(string(page), `sealane_uncertain_oldest_seconds{shard="0"} 0`+"\n"), name == "retry")
+			s.equal("no age with "+name, strings.Contains(string(page), `sealane_uncertain_oldest_seconds{destination="",namespace="",shard="0"} 0`+"\n"), name == "retry")
 		}
 	})
 }

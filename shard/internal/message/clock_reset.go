@@ -250,6 +250,7 @@ func (t *Tx) RewindLane(key, _ []byte) error {
 	h.Until = r.Rewind(h.Until, t.Now)
 	h.NotifyAt = r.Rewind(h.NotifyAt, t.Now)
 	t.NotAfterNow(&h.Since, &h.From, &h.GoneSince, &h.DisabledAt)
+	t.NotAfterNow(&l.FailedAt.DeadLettered, &l.FailedAt.Discarded, &l.FailedAt.Expired)
 	if n := l.Internal.Notices; n != nil {
 		for i := range n.Boxes {
 			b := &n.Boxes[i]

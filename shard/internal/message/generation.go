@@ -144,6 +144,7 @@ func (t *Tx) Terminate(
 			why = record.ReasonDiscarded
 		}
 	}
+	t.recordFailureTime(l, to, why)
 	CountIn(&l.Counts, to)
 	l.Counts.PendingBytes -= g.PayloadBytes
 	if err := t.CountEnd(l, to, g.PayloadBytes); err != nil {
@@ -183,6 +184,19 @@ func (t *Tx) Terminate(
 		return t.leaveOrder(id, g)
 	}
 	return nil
+}
+
+// recordFailureTime notes the time if a generation's end means that its lane has given up on it.
+func (t *Tx) recordFailureTime(l *record.LaneRecord, to record.GenerationState, why record.TerminalReason) {
+	switch {
+	case !t.Follows(rules.LossTimes):
+	case to == record.StateDeadLettered:
+		l.FailedAt.DeadLettered = t.Now
+	case to == record.StateExpired:
+		l.FailedAt.Expired = t.Now
+	case why == record.ReasonDiscarded:
+		l.FailedAt.Discarded = t.Now
+	}
 }
 
 func counterOf(c *record.LaneCounts, s record.GenerationState) *uint64 {

@@ -173,6 +173,8 @@ const (
 	tagPauseLifted      fieldTag = 184 // ShardMeta
 	tagTaken            fieldTag = 185 // OperationRecord
 	tagMoves            fieldTag = 186 // OperationRecord
+	tagFailedAt         fieldTag = 200 // LaneRecord
+	tagDroppedAt        fieldTag = 201 // Partition
 )
 
 // Optional adds a field at the current position, unless its value is empty.

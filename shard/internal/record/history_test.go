@@ -1,6 +1,10 @@
 package record
 
-import "github.com/sealane/sealane/policy"
+import (
+	"strings"
+
+	"github.com/sealane/sealane/policy"
+)
 
 func historyCodecs() []recordCodec {
 	outcomes := Outcomes{
@@ -24,4 +28,21 @@ func historyCodecs() []recordCodec {
 		codecOf("version 12 lane", l, fixLane, own(EncodeLane), DecodeLane),
 		codecOf("version 12 partition", p, fixPartition, own(EncodePartition), DecodePartition),
 	}
+}
+
+// lossTimeCodecs add the times of the last losses to the samples of version 12.
+func lossTimeCodecs() (codecs []recordCodec) {
+	for _, c := range historyCodecs() {
+		switch v := c.full.(type) {
+		case *LaneRecord:
+			v.FailedAt = FailureTimes{DeadLettered: 601, Discarded: 602, Expired: 603}
+		case *Partition:
+			v.DroppedAt = 604
+		default:
+			continue
+		}
+		c.name = strings.Replace(c.name, "version 12", "version 14", 1)
+		codecs = append(codecs, c)
+	}
+	return codecs
 }

@@ -25,6 +25,9 @@ type LaneRecord struct {
 	// From apply version 9.
 	Health lane.Health
 
+	// From apply version 14.
+	FailedAt FailureTimes
+
 	// Internal is not for users, and may change in any release.
 	Internal LaneRecordInternal `json:"-"`
 }
@@ -42,6 +45,10 @@ type LaneRecordInternal struct {
 	Tally Tally    // from apply version 10
 	Hour  OpenHour // from apply version 12
 }
+
+// FailureTimes says when a lane last gave up on a message in each way, or has 0. Alerts rely on these times, because a
+// count does not show whether it has risen before its first scrape.
+type FailureTimes struct{ DeadLettered, Discarded, Expired policy.Time }
 
 // LaneID is the number that a shard gave to a lane (destination, slot) when the lane's first message arrived. It is
 // local to the shard.
@@ -155,6 +162,8 @@ func EncodeLane(space []byte, l *LaneRecord) []byte {
 	e.health(l)
 	e.tally(&l.Internal.Tally)
 	e.openHour(&l.Internal.Hour)
+	at := &l.FailedAt
+	e.optionalUints(tagFailedAt, uint64(at.DeadLettered), uint64(at.Discarded), uint64(at.Expired))
 	c := &l.Counts
 	e.Uint(c.Scheduled)
 	e.Uint(c.InFlight)
@@ -204,6 +213,9 @@ func DecodeLaneInto(l *LaneRecord, b []byte) error {
 	d.health(l)
 	d.tally(&l.Internal.Tally)
 	d.openHour(&l.Internal.Hour)
+	var dead, discarded, expired uint64
+	d.optionalUints(tagFailedAt, &dead, &discarded, &expired)
+	l.FailedAt = FailureTimes{policy.Time(dead), policy.Time(discarded), policy.Time(expired)}
 	c := &l.Counts
 	c.Scheduled = d.Uint()
 	c.InFlight = d.Uint()

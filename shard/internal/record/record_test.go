@@ -91,7 +91,7 @@ func hashFrom(first byte) (h [32]byte) {
 }
 
 var recordCodecs = slices.Concat(plainCodecs, extendedCodecs(), version9Codecs(), version10Codecs(), version11Codecs(),
-	version12Codecs(), version13Codecs(), streamCodecs(), historyCodecs())
+	version12Codecs(), version13Codecs(), streamCodecs(), historyCodecs(), lossTimeCodecs())
 
 var plainCodecs = []recordCodec{
 	codecOf("message", fullMessage(), fixMessage, own(EncodeMessage), DecodeMessage),
@@ -342,7 +342,9 @@ func fixDestination(d *Destination) {
 func TestGoldenSamplesAreFull(t *testing.T) {
 	for _, c := range recordCodecs {
 		if slices.ContainsFunc(recordCodecs, func(x recordCodec) bool {
-			return x.name == "extended "+c.name || x.name == "version 9 "+c.name || x.name == "version 12 "+c.name ||
+			newest := strings.HasPrefix(x.name, "version 14 ") && reflect.TypeOf(x.full) == reflect.TypeOf(c.full)
+			return newest && x.name != c.name || x.name == "extended "+c.name ||
+				x.name == "version 9 "+c.name || x.name == "version 12 "+c.name ||
 				x.name == strings.Replace(c.name, "extended", "version 9", 1) && x.name != c.name ||
 				x.name == strings.Replace(c.name, "version 9", "version 13", 1) && x.name != c.name ||
 				x.name == strings.Replace(c.name, "version 9", "version 10", 1) && x.name != c.name ||

@@ -48,6 +48,9 @@ type Partition struct {
 	// holds.
 	Erasures uint64
 
+	// DroppedAt is when DroppedUnread last rose. From apply version 14.
+	DroppedAt policy.Time
+
 	// Internal is not for users, and may change in any release.
 	Internal PartitionInternal `json:"-"`
 }
@@ -119,6 +122,7 @@ func EncodePartition(space []byte, p *Partition) []byte {
 	e.optionalUints(tagLabelBytes, p.Internal.LabelBytes, p.Internal.LabelsFrom)
 	e.optionalUints(tagMoved, p.Internal.Moved, p.Internal.MovedBytes)
 	e.openDay(&p.Internal.Day)
+	e.optionalUint(tagDroppedAt, uint64(p.DroppedAt))
 	return e.B
 }
 
@@ -156,6 +160,7 @@ func DecodePartitionInto(p *Partition, b []byte) error {
 	d.optionalUints(tagLabelBytes, &p.Internal.LabelBytes, &p.Internal.LabelsFrom)
 	d.optionalUints(tagMoved, &p.Internal.Moved, &p.Internal.MovedBytes)
 	d.openDay(&p.Internal.Day)
+	p.DroppedAt = policy.Time(d.optionalUint(tagDroppedAt, maxUint64))
 	return d.Finish()
 }
 

@@ -71,6 +71,7 @@ func (t *Tx) RewindPartition(_, value []byte) error {
 		t.NotAfterNow(&d.Since)
 		d.Until = min(d.Until, t.Now.Add(query.RetentionGrace))
 	}
+	t.NotAfterNow(&p.DroppedAt)
 	p.Internal.Day.Start = min(p.Internal.Day.Start, record.PeriodOf(t.Now, record.Day))
 	p.Revision++ // a plan to trim may have been made by the false time
 	h.Dirty = true

@@ -169,7 +169,7 @@ func (t *Tx) overtakeStopped(h *txn.HeldPart, s *stream.Stream, size uint64) (fi
 	if err != nil {
 		return false, err
 	}
-	p.DroppedUnread += dropped
+	t.countDropped(p, dropped)
 	h.Dirty = true
 	h.Announce = true
 	return p.Bytes+size <= s.MaxBytes, nil

@@ -3,6 +3,7 @@ package streams
 import (
 	"fmt"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/command"
@@ -138,9 +139,17 @@ func (t *Tx) TrimEntries(c *command.TrimEntries) (command.Result, error) {
 		return command.Result{}, err
 	}
 	query.ForgetDeparted(p, t.Now)
-	p.DroppedUnread += dropped
+	t.countDropped(p, dropped)
 	h.Dirty = true
 	return command.Result{Stream: command.NewStreamResult(record.KindTrimEntries, dropped, nil)}, nil
+}
+
+// countDropped records that retention has removed unread entries.
+func (t *Tx) countDropped(p *record.Partition, dropped uint64) {
+	p.DroppedUnread += dropped
+	if dropped > 0 && t.Follows(rules.LossTimes) {
+		p.DroppedAt = t.Now
+	}
 }
 
 // removeEntries trims the oldest entries, and returns their labels for overtake. It runs after their scan has ended,

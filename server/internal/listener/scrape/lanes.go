@@ -25,11 +25,13 @@ func (sh *scrapeState) lanes() {
 	byName := sumsByName{}
 	healthOf := healthByName{}
 	troubled := troubles{}
+	failed := failures{}
 	var total group.LaneSums
 	for r := range sh.s.groups.Replicas() {
 		if !r.Leading() {
 			continue
 		}
+		now := r.Stamper.Stamp()
 		var active []*shard.LaneRecord
 		sh.failed(r.Census(func(c *group.Census) {
 			active = slices.Collect(maps.Values(c.Active))
@@ -37,10 +39,12 @@ func (sh *scrapeState) lanes() {
 				byName.add(name, sums)
 				total.Add(sums)
 			}
+			for _, l := range c.Failed {
+				failed.add(l, now)
+			}
 		}))
 		blocked, err := blockedLanes(r)
 		sh.failed(err)
-		now := r.Stamper.Stamp()
 		for _, l := range active {
 			h, err := laneHealth(r.Reader(), l, now)
 			sh.failed(err)
@@ -52,6 +56,7 @@ func (sh *scrapeState) lanes() {
 	names := slices.Sorted(maps.Keys(byName))
 	sh.health(healthOf.bounded(names))
 	sh.troubles(troubled)
+	sh.failures(failed)
 	sh.gauge("lanes", float64(total.Lanes))
 	sh.gauge("lanes_not_open", float64(total.Gates[lane.GatePaused]), "paused")
 	sh.gauge("lanes_not_open", float64(total.Gates[lane.GateClosed]), "closed")

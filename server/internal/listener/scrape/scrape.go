@@ -94,8 +94,13 @@ var families = []family{
 	},
 	{"destination_blocked", "1 while a target with pending messages is blocked.", []string{"destination"}},
 	{
+		"destination_failed_age_seconds",
+		"Time since a destination's last dead letter or expired message. The last hour's newest 500 have series.",
+		[]string{"namespace", "destination", "state"},
+	},
+	{
 		"troubled_destination",
-		"1 for each cause of a destination's trouble. Only the 500 with the largest backlogs have series.",
+		"1 for each cause of a destination's trouble. Only the 500 most urgent have series.",
 		[]string{"namespace", "destination", "cause"},
 	},
 	{
@@ -104,6 +109,10 @@ var families = []family{
 	},
 	{
 		"troubled_destination_oldest_due_seconds", "How long the oldest of them that is due has waited.",
+		[]string{"namespace", "destination"},
+	},
+	{
+		"troubled_destination_uncertain", "Uncertain messages of such a destination.",
 		[]string{"namespace", "destination"},
 	},
 	{"troubled_destinations", "Destinations with a troubled lane that this node leads, by cause.", []string{"cause"}},
@@ -117,8 +126,9 @@ var families = []family{
 	},
 	{"circuits", "Targets, by the phase of their circuit.", []string{"phase"}},
 	{
-		"uncertain_oldest_seconds", "Age of the oldest attempt whose outcome is unknown; 0 without one.",
-		[]string{"shard"},
+		"uncertain_oldest_seconds",
+		"Age of the shard's oldest attempt whose outcome is unknown, with its destination; 0 without one.",
+		[]string{"shard", "namespace", "destination"},
 	},
 	{"shard_applied_index", "Newest index that is applied.", []string{"shard"}},
 	{"shard_commit_index", "Newest index that is committed.", []string{"shard"}},
@@ -372,10 +382,13 @@ func (sh *scrapeState) shards() {
 			continue
 		}
 		age := 0.0
+		var of shard.LaneRecord
 		if len(oldest) > 0 {
 			age = max(max(meta.Clock, r.Stamper.Stamp()).Sub(oldest[0].Since), 0).Seconds()
+			of, _, err = shard.GetLane(r.Reader(), oldest[0].Lane)
+			sh.failed(err)
 		}
-		sh.gauge("uncertain_oldest_seconds", age, label)
+		sh.gauge("uncertain_oldest_seconds", age, label, of.Namespace, of.Destination)
 	}
 	sh.gauge("watches", float64(watches))
 }

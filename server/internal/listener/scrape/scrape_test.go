@@ -4,11 +4,15 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sealane/sealane/lane"
+	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/shard"
 )
@@ -61,5 +65,45 @@ func TestTroubledSeriesAreBounded(t *testing.T) {
 	if series["sealane_troubled_destination"] != maxTroubled || sums["sealane_troubled_destination_pending"] != largestBacklogs ||
 		sums["sealane_troubled_destinations"] != 2000 || sums["sealane_troubled_destinations_omitted"] != 1500 {
 		t.Errorf("series %v, sums %v", series, sums)
+	}
+}
+
+func TestNewOutageOutranksLargeBacklogs(t *testing.T) {
+	c := &troubleCollector{Collector{descs: describeFamilies()}, troubles{}}
+	add := func(namespace string, gate lane.Gate, counts shard.LaneCounts, h health) {
+		c.all.add(&shard.LaneRecord{Namespace: namespace, Destination: "main", Gate: gate, Counts: counts}, h)
+	}
+	for i := range 2 * maxTroubled {
+		add(fmt.Sprint("paused", i), lane.GatePaused, shard.LaneCounts{Scheduled: 1000}, health{oldestDue: time.Hour})
+	}
+	add("down", lane.GateOpen, shard.LaneCounts{Scheduled: 1}, health{circuitOpen: true})
+	add("blocked", lane.GateOpen, shard.LaneCounts{Scheduled: 1}, health{blocked: true})
+	add("late", lane.GateOpen, shard.LaneCounts{Scheduled: 1}, health{oldestDue: time.Hour})
+	add("held", lane.GateOpen, shard.LaneCounts{Held: 1}, health{})
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(c)
+	gathered, err := registry.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, namespace := range []string{"down", "blocked", "late", "held"} {
+		if !strings.Contains(fmt.Sprint(gathered), strconv.Quote(namespace)) {
+			t.Errorf("%s has no series", namespace)
+		}
+	}
+}
+
+func TestFailuresKeepTheNewestOfEachDestination(t *testing.T) {
+	now := policy.Time(0).Add(24 * time.Hour)
+	ago := func(d time.Duration) policy.Time { return now.Add(-d) }
+	got := failures{}
+	for _, at := range []shard.FailureTimes{
+		{DeadLettered: ago(time.Second), Expired: ago(failureMemory)},
+		{DeadLettered: ago(time.Minute)},
+	} {
+		got.add(group.FailedLane{Namespace: "acme", Destination: "main", At: at}, now)
+	}
+	if want := (failures{{"acme", "main", "dead_lettered"}: time.Second}); !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -42,7 +42,7 @@ func (c *survey) describeCheck(out *sealanev1.Shard, p *catalog.Placement) {
 		if r.Quarantined {
 			differs := fmt.Sprintf("the replica on node %s differs from the majority and is quarantined", r.NodeId)
 			c.add(finding.ReplicaQuarantined, r.NodeId, differs+upgradeFirst, p.Group)
-			troubles = append(troubles, differs+": run `sealane cluster repair`")
+			troubles = append(troubles, differs+": run `sealane cluster repair --reason TEXT`")
 		}
 	}
 	if last.GetNoMajority() {
@@ -52,7 +52,7 @@ func (c *survey) describeCheck(out *sealanev1.Shard, p *catalog.Placement) {
 		}
 		c.add(finding.ReplicasDiffer, "", "replicas differ and there is no majority"+upgradeFirst, p.Group)
 		troubles = append(troubles, "replicas differ and there is no majority: start any node that is down, "+
-			"or choose the voter to trust with `sealane cluster repair "+which+" --from NODE`")
+			"or choose the voter to trust with `sealane cluster repair "+which+" --from NODE --reason TEXT`")
 	}
 	out.Diverged = len(troubles) > 0
 	if out.Diverged {

@@ -69,8 +69,16 @@ type Census struct {
 	ByName map[string]*LaneSums
 	// Active has the lanes that hold messages or may be troubled. Its records are never changed.
 	Active map[shard.LaneID]*shard.LaneRecord
+	// Failed has the lanes of destinations that have ever given up on a message.
+	Failed map[shard.LaneID]FailedLane
 
 	counted map[shard.LaneID]*countedLane
+}
+
+// FailedLane says when a lane of a destination last gave up on a message.
+type FailedLane struct {
+	Namespace, Destination string
+	At                     shard.FailureTimes
 }
 
 type countedLane struct {
@@ -89,6 +97,7 @@ func (c *Census) set(id shard.LaneID, l *shard.LaneRecord) {
 		}
 	}
 	delete(c.Active, id)
+	delete(c.Failed, id)
 	if l == nil {
 		delete(c.counted, id)
 		return
@@ -99,8 +108,12 @@ func (c *Census) set(id shard.LaneID, l *shard.LaneRecord) {
 		c.ByName[now.name] = &LaneSums{}
 	}
 	c.ByName[now.name].Add(&now.sums)
+	if l.FailedAt != (shard.FailureTimes{}) && !l.Leased() {
+		c.Failed[id] = FailedLane{l.Namespace, l.Destination, l.FailedAt}
+	}
+	holds := l.Counts.Pending() > 0 || l.Counts.Held > 0
 	open := func(t shard.TargetRecord) bool { return t.Circuit.Phase == lane.CircuitOpen || t.Circuit.TrialInFlight }
-	if l.Counts.Pending() > 0 || l.Gate != lane.GateOpen || l.Failing() || slices.ContainsFunc(l.Targets, open) {
+	if holds || l.Gate != lane.GateOpen || l.Failing() || slices.ContainsFunc(l.Targets, open) {
 		c.Active[id] = new(*l) // a copy, since l may point into a whole page of records
 	}
 }
@@ -169,6 +182,7 @@ func (k *censusCache) update(state shard.Reader) error {
 		k.census = Census{
 			ByName:  map[string]*LaneSums{},
 			Active:  map[shard.LaneID]*shard.LaneRecord{},
+			Failed:  map[shard.LaneID]FailedLane{},
 			counted: map[shard.LaneID]*countedLane{},
 		}
 		if err := EachLane(state, func(l *shard.LaneRecord) { k.census.set(l.ID, l) }); err != nil {

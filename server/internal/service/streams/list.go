@@ -97,7 +97,7 @@ func (s *Subscriptions) furthestBehind(
 	defer survey.Close()
 	if len(all) > limit {
 		survey.preload()
-		all = survey.first(all, limit, byLag)
+		all = survey.first(all, limit, func(a, b *tally) int { return byLag(a.out, b.out) })
 		survey.preloaded = nil
 	}
 	var out []*sealanev1.Subscription

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"context"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,6 +22,8 @@ const (
 	// maxExported bounds how many subscriptions, and how many streams, get metric series of their own.
 	maxExported = 1000
 	scrapeWait  = 8 * time.Second
+	// recentLoss is how long a stream or a group ranks first after a loss. It covers the 15 minutes of the alerts.
+	recentLoss = 20 * time.Minute
 )
 
 func subscriptionMetric(name, help string, labels ...string) *prometheus.Desc {
@@ -49,11 +52,15 @@ var (
 		"Leases of a group by how they ended.", "result")
 	failedMetric = subscriptionMetric("sealane_subscription_failed_total",
 		"Messages of a group that failed for good.", "result")
+	failedAgeMetric = subscriptionMetric("sealane_subscription_failed_age_seconds",
+		"Time since a message of a group last failed for good; absent if none has.", "result")
 	lengthMetric    = streamMetric("sealane_stream_length", "Entries that the stream keeps.")
 	bytesMetric     = streamMetric("sealane_stream_bytes", "Payload bytes that the stream keeps.")
 	publishedMetric = streamMetric("sealane_stream_published_total", "Entries that were appended.")
 	droppedMetric   = streamMetric("sealane_stream_dropped_unread_total",
 		"Entries that retention removed before a subscription that selects them read them.")
+	droppedAgeMetric = streamMetric("sealane_stream_dropped_unread_age_seconds",
+		"Time since retention last removed an unread entry; absent if it never has.")
 	omittedMetric = prometheus.NewDesc("sealane_subscriptions_omitted",
 		"Subscriptions beyond the 1,000 most lagging, which have no series.", nil, nil)
 )
@@ -78,7 +85,8 @@ type Collector struct {
 func (*Collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		lagMetric, ageMetric, unsettledMetric, pendingMetric, depthMetric, consumersMetric, blockedMetric, statusMetric,
-		leasesMetric, failedMetric, lengthMetric, bytesMetric, publishedMetric, droppedMetric, omittedMetric,
+		leasesMetric, failedMetric, failedAgeMetric, lengthMetric, bytesMetric, publishedMetric, droppedMetric,
+		droppedAgeMetric, omittedMetric,
 	} {
 		ch <- d
 	}
@@ -100,9 +108,13 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	defer survey.Close()
 	for _, d := range survey.logs {
 		collectStream(ch, survey.Stream(d))
+		if age := survey.sinceDrop(d); age != never {
+			ch <- prometheus.MustNewConstMetric(droppedAgeMetric, prometheus.GaugeValue, age.Seconds(),
+				d.Namespace, d.Stream.Name)
+		}
 	}
 	for _, d := range survey.readers {
-		collectSubscription(ch, survey.tally(d, false).out)
+		collectSubscription(ch, survey.tally(d, false))
 	}
 	if chosen := c.chosen.Load(); chosen != nil {
 		ch <- prometheus.MustNewConstMetric(omittedMetric, prometheus.GaugeValue, float64(chosen.omitted))
@@ -111,8 +123,15 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 
 // urgency ranks a subscription for getting metric series. It is the age of the backlog, plus 60 seconds for all but
 // push subscriptions with a known status. Consumer groups therefore rank ahead of push subscriptions that keep up, of
-// which there may be thousands.
-func urgency(s *sealanev1.Subscription) float64 {
+// which there may be thousands. A group with a recent failure ranks first, because a backlog is still there for a later
+// choice, and the failure's alert is not.
+func urgency(t *tally) float64 {
+	for _, age := range t.sinceFailure {
+		if age < recentLoss {
+			return math.Inf(1)
+		}
+	}
+	s := t.out
 	age := max(s.GetLagSeconds(), s.GetOldestUnsettledSeconds())
 	if s.Type != string(stream.Push) || s.Status == StatusUnknown {
 		return age + 60
@@ -137,7 +156,8 @@ func collectStream(ch chan<- prometheus.Metric, s *sealanev1.Stream) {
 	send(droppedMetric, prometheus.CounterValue, s.GetDroppedUnread())
 }
 
-func collectSubscription(ch chan<- prometheus.Metric, s *sealanev1.Subscription) {
+func collectSubscription(ch chan<- prometheus.Metric, t *tally) {
+	s := t.out
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v,
 			append([]string{s.Namespace, s.Stream, s.Name}, labels...)...)
@@ -159,6 +179,9 @@ func collectSubscription(ch chan<- prometheus.Metric, s *sealanev1.Subscription)
 	gauge(depthMetric, float64(s.GetDlqDepth()))
 	gauge(consumersMetric, float64(s.GetConsumerCount()))
 	gauge(blockedMetric, float64(min(len(s.Blocked), 1)))
+	for result, age := range t.sinceFailure {
+		gauge(failedAgeMetric, age.Seconds(), result)
+	}
 	if t := s.Totals; t != nil {
 		count(leasesMetric, t.Acked, "acked")
 		count(leasesMetric, t.Nacked, "nacked")

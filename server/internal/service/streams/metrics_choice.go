@@ -12,8 +12,6 @@ import (
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/shard"
-
-	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 // Choosing the streams and subscriptions that get metric series means reading all of them. If most are left out, the
@@ -119,9 +117,7 @@ func (c *Collector) chooseBy(ctx context.Context, by *Survey, all choice, began 
 		s.preload()
 	}
 	s.logs = s.mostDropped(logs, most)
-	s.readers = s.first(readers, most, func(a, b *sealanev1.Subscription) int {
-		return cmp.Compare(urgency(b), urgency(a))
-	})
+	s.readers = s.first(readers, most, func(a, b *tally) int { return cmp.Compare(urgency(b), urgency(a)) })
 	chosen := &choice{
 		streams:       keysOf(s.logs),
 		subscriptions: keysOf(s.readers),
@@ -201,7 +197,21 @@ func (s *Survey) candidates(all choice, most int) choice {
 	return choice{streams: keep(all.streams), subscriptions: keep(all.subscriptions)}
 }
 
-// mostDropped returns the streams that have dropped the most unread entries.
+// never is the age of something that has not happened.
+const never = time.Duration(math.MaxInt64)
+
+// sinceDrop returns how long ago a stream last dropped an unread entry, or never.
+func (s *Survey) sinceDrop(d *definitions.Definition) time.Duration {
+	age := never
+	for number := range uint32(len(d.Shards)) {
+		if p := s.partition(d, number); p != nil && p.DroppedAt != 0 {
+			age = min(age, p.age(p.DroppedAt))
+		}
+	}
+	return age
+}
+
+// mostDropped returns the streams that have dropped unread entries recently, and then those that have dropped the most.
 func (s *Survey) mostDropped(all []*definitions.Definition, most int) []*definitions.Definition {
 	if len(all) <= most {
 		return all
@@ -209,6 +219,9 @@ func (s *Survey) mostDropped(all []*definitions.Definition, most int) []*definit
 	dropped := map[*definitions.Definition]uint64{}
 	for _, d := range all {
 		dropped[d] = s.Stream(d).GetDroppedUnread()
+		if age := s.sinceDrop(d); age < recentLoss {
+			dropped[d] = math.MaxUint64 - uint64(age) // above any count, and the newest first
+		}
 	}
 	slices.SortStableFunc(all, func(a, b *definitions.Definition) int { return cmp.Compare(dropped[b], dropped[a]) })
 	return all[:most]

@@ -11,8 +11,6 @@ import (
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
-
-	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 // records holds what a Survey has preloaded from one shard: its partitions and cursors, and the lanes and consumers of
@@ -55,28 +53,24 @@ func (s *Survey) preload() {
 // first returns the limit subscriptions whose status sorts first in the given order. It ranks by estimates that need
 // only preloaded records, so that the leases of the other subscriptions are never read.
 func (s *Survey) first(
-	all []*definitions.Definition, limit int, order func(a, b *sealanev1.Subscription) int,
+	all []*definitions.Definition, limit int, order func(a, b *tally) int,
 ) []*definitions.Definition {
 	if len(all) <= limit {
 		return all
 	}
-	type ranked struct {
-		d      *definitions.Definition
-		status *sealanev1.Subscription
-	}
-	ranking := make([]ranked, len(all))
+	ranking := make([]*tally, len(all))
 	for i, d := range all {
-		ranking[i] = ranked{d, s.tally(d, true).out}
+		ranking[i] = s.tally(d, true)
 	}
-	slices.SortFunc(ranking, func(a, b ranked) int {
-		if by := order(a.status, b.status); by != 0 {
+	slices.SortFunc(ranking, func(a, b *tally) int {
+		if by := order(a, b); by != 0 {
 			return by
 		}
-		return cmp.Or(cmp.Compare(a.d.Namespace, b.d.Namespace), cmp.Compare(a.status.Name, b.status.Name))
+		return cmp.Or(cmp.Compare(a.of.Namespace, b.of.Namespace), cmp.Compare(a.out.Name, b.out.Name))
 	})
 	out := make([]*definitions.Definition, limit)
 	for i := range out {
-		out[i] = ranking[i].d
+		out[i] = ranking[i].of
 	}
 	return out
 }

@@ -53,6 +53,8 @@ type tally struct {
 
 	keyWait time.Duration // the longest wait behind an ordering key, if at least keyWaitThreshold
 	key     string
+
+	sinceFailure map[string]time.Duration // of a group, by the metrics' label result
 }
 
 // tally gathers a subscription's names and status, without its options. With estimate set, the result is cheaper to
@@ -69,6 +71,7 @@ func (s *Survey) tally(d *definitions.Definition, estimate bool) *tally {
 	if d.Subscription.Type == stream.Group {
 		out.Lane = d.Spec.Name
 		out.Totals = &sealanev1.SubscriptionTotals{}
+		t.sinceFailure = map[string]time.Duration{}
 	}
 	for number := range uint32(len(d.Shards)) {
 		p := s.partition(d, number)

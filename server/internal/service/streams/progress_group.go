@@ -16,6 +16,9 @@ import (
 const keyWaitThreshold = 3 * time.Second
 
 func (t *tally) addGroup(p *partition, c *shard.Cursor) error {
+	if err := t.addFailures(p, c); err != nil {
+		return err
+	}
 	if t.estimate && p.preloaded != nil {
 		t.unsettled = max(t.unsettled, p.age(p.preloaded.oldest(c)))
 		return nil
@@ -57,6 +60,26 @@ func (t *tally) addGroup(p *partition, c *shard.Cursor) error {
 		t.out.Blocked, err = p.whyBlocked(group)
 	}
 	return err
+}
+
+// addFailures notes how long ago the group last gave up on a message in each way.
+func (t *tally) addFailures(p *partition, c *shard.Cursor) error {
+	if c.Totals.DeadLettered+c.Totals.Discarded+c.Totals.Expired == 0 {
+		return nil
+	}
+	l, err := p.lane(c.Lane)
+	if err != nil {
+		return err
+	}
+	note := func(result string, at policy.Time) {
+		if known, ok := t.sinceFailure[result]; at != 0 && (!ok || p.age(at) < known) {
+			t.sinceFailure[result] = p.age(at)
+		}
+	}
+	note("dead_lettered", l.FailedAt.DeadLettered)
+	note("discarded", l.FailedAt.Discarded)
+	note("expired", l.FailedAt.Expired)
+	return nil
 }
 
 func (t *tally) addCalls(p *partition, name shard.Part) error {
