@@ -148,9 +148,9 @@ func TestDryRunCountsBesideWhatStays(t *testing.T) {
 
 func TestDryRunOfDeadLettersThatStay(t *testing.T) {
 	n := startNode(t, inMemory)
-	n.send("refusing", 2, "DEAD_LETTERED")
-	// One more dead letter may have arrived, and is held for an export that cannot succeed.
 	n.send("busy-archive", 0, "")
+	n.send("refusing-hook", 2, "DEAD_LETTERED")
+	// One more dead letter may have arrived, and is held for an export that cannot succeed.
 	held := n.webhook("dropping")
 	held.Destination.DeadLetter = parse(&sealanev1.DeadLetterPolicy{}, `{"export": {"destination": "busy-archive"}}`)
 	n.ok(n.Destinations().ApplyDestination(t.Context(), held))
@@ -158,6 +158,12 @@ func TestDryRunOfDeadLettersThatStay(t *testing.T) {
 	n.await("UNCERTAIN", id)
 	n.operate("give-up", `"resolve": {"filter": {"destination": "dropping"}, "verdict": "DEAD_LETTER"}`)
 	n.await("DEAD_LETTERED", id)
+	shardOf := func(name string) uint32 {
+		return must(n.Query().ListLanes(t.Context(), &sealanev1.ListLanesRequest{Destination: name})).Lanes[0].Shard
+	}
+	if shardOf("refusing-hook") == shardOf("dropping") {
+		t.Fatal("the destinations share a shard, so no shard refuses all of its matches")
+	}
 
 	u := n.signIn("admin", "dead-letters")
 	u.rows(3)
