@@ -9,8 +9,12 @@ import (
 	"github.com/sealane/sealane/server/internal/replica/group"
 )
 
-// lastSpansTimeout bounds how long a stopping node waits for the collector to accept the remaining spans.
-const lastSpansTimeout = 2 * time.Second
+const (
+	// lastRoundTimeout bounds the wait for the log archive. A writer of release 0.13 cannot be hurried, and may need 5 s.
+	lastRoundTimeout = 6 * time.Second
+	// lastSpansTimeout bounds how long a stopping node waits for the collector to accept the remaining spans.
+	lastSpansTimeout = 2 * time.Second
+)
 
 // Close stops a node gracefully. It transfers its leaderships while the listeners still forward calls, and then stops
 // taking calls. It waits for requests in flight until the drain timeout or the end of ctx, and closes the groups and the
@@ -42,9 +46,13 @@ func (n *Node) close(ctx context.Context) error {
 	close(n.refusing)
 	errs := []error{n.frontend.Close(serving), n.closeProfiles()}
 	stop.AwaitOutcomes(draining)
-	n.groups.HandOver(ctx, stop.Ending()) // a node may have come back, or this one may have won an election
-	archivedTerms := stop.AwaitArchive(ctx)
-	n.archiver.Finish(ctx)
+	if draining.Err() == nil {
+		n.groups.HandOver(draining, stop.Ending()) // a node may have come back, or this one may have won an election
+	}
+	archiving, endArchiving := context.WithTimeout(ctx, lastRoundTimeout)
+	defer endArchiving()
+	archivedTerms := stop.AwaitArchive(archiving)
+	n.archiver.Finish(archiving)
 	// Cancel proc.Running first, so that the controller cannot be started again after it has stopped.
 	n.proc.Stop()
 	n.controller.Stop()

@@ -3,6 +3,7 @@ package nodetest
 import (
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -27,11 +28,13 @@ type stopping struct {
 	*archived
 	receiver *testreceiver.Slow
 	load     *testapi.Load
+	key      func(*server.Config)
 }
 
 func startStopping(t *testnode.T, size, replicas int) *stopping {
 	c := &stopping{archived: &archived{Location: t.NewLocation(), t: t}, receiver: testreceiver.NewSlow(longRequest)}
-	c.trio = &trio{t.NewCluster(size, c.Continuous, func(cfg *server.Config) {
+	c.key = t.WithClusterKey()
+	c.trio = &trio{t.NewCluster(size, c.Continuous, c.key, func(cfg *server.Config) {
 		cfg.DrainTimeout = server.DefaultDrain
 		cfg.Replicas = uint32(replicas)
 	}).Crashable(), t}
@@ -73,7 +76,7 @@ func (c *stopping) audit() {
 	c.t.Helper()
 	sent := c.load.Stop()
 	c.receiver.Hurry()
-	s, restored := c.restore(backup.Goal{})
+	s, restored := c.restore(backup.Goal{}, c.key)
 	have := map[string]bool{}
 	for _, row := range s.listed("destination=slow") {
 		have[row.Id] = true
@@ -204,6 +207,67 @@ func TestRollingRestartGoesOnSending(t *testing.T) {
 	})
 }
 
+// A submit and a publish can carry their own admissions, and an export begins without a call.
+func TestHeldShardsAcceptButDoNotSend(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := startStopping(t, 3, 3)
+		receiver := testreceiver.Start(t, nil)
+		refusing := t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			t.Pause(5 * time.Second)
+			w.WriteHeader(http.StatusBadRequest)
+		}))
+		c.Stop("n1")
+		s, api := c.through("n3"), c.API("n3")
+		s.put("streams/events", `{}`)
+		s.putDestination("endpoint", endpointBody(receiver.URL, `"stream": "events"`))
+		api.Apply(testapi.Webhook("plain", receiver.URL))
+		api.Define(`{"name": "refused", "http": {"url": %q}, "retry": {"max_attempts": 1},
+			"dead_letter": {"export": {"destination": "plain"}}}`, refusing.URL)
+		sendBoth := func() {
+			api.Send("plain", "message")
+			s.publish("events", "event")
+			t.Pause(100 * time.Millisecond)
+		}
+		for range 3 {
+			sendBoth() // the lanes have idle connections afterwards
+		}
+		receiver.Await(t, 6, testreceiver.Any)
+		refused := api.Send("refused", "")
+		c.beginLoad()
+
+		await := c.inBackground("n2")
+		sendBoth()
+		api.AwaitState(refused, sealanev1.GenerationState_DEAD_LETTERED)
+		await()
+		s.equal("requests at the end of the stop", receiver.Count(), 6)
+		c.Start("n2")
+		receiver.Await(t, 9, testreceiver.Any)
+	})
+}
+
+// The writes never pause, so only a refusal of further ones lets a round have them all.
+func TestArchiveHasTheLastWriteBeforeAStop(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := startStopping(t, 3, 3)
+		c.receiver.Hurry()
+		c.Stop("n1")
+		c.awaitArchive("n2") // n2 is the writer now
+		c.load = testapi.NewLoad(t, time.Millisecond)
+		c.load.MayFail = true
+		t.Network.Delay("n2", "n3", 5*time.Millisecond) // so that time passes between n2's last round and its exit
+		survivor := t.Client(c.Node("n3").GRPCAddr(), client.Options{Static: true, RetryFor: time.Second})
+		for range 4 {
+			c.load.Add(survivor, "slow")
+		}
+		t.Pause(100 * time.Millisecond)
+		c.Stop("n2")
+		c.Stop("n3")
+		c.audit()
+	})
+}
+
 // While n1 is down, the stop of n2 holds every shard. The hold must end when n1 returns, also if n2 has died meanwhile.
 func TestHoldOfAStoppingNodeLapses(t *testing.T) {
 	testscale.Check(t)
@@ -217,11 +281,6 @@ func TestHoldOfAStoppingNodeLapses(t *testing.T) {
 				c.beginLoad()
 				await := c.inBackground("n2")
 				defer await()
-				id := c.API("n3").Send("quick", "")
-				t.Pause(time.Second)
-				if got := c.API("n3").Message(id).State; got != sealanev1.GenerationState_SCHEDULED {
-					t.Errorf("a message that was accepted during the hold is %s", got)
-				}
 				if dies {
 					c.Machines["n2"].Sever()
 				}

@@ -32,8 +32,6 @@ const (
 	pollEvery  = 50 * time.Millisecond
 	renewEvery = 500 * time.Millisecond
 	logEvery   = 5 * time.Second
-	// archiveWithin bounds the wait for the archive. A writer of release 0.13 cannot be hurried, and may need 5 s.
-	archiveWithin = 6 * time.Second
 )
 
 // Stop is one node's orderly stop. Call AwaitOutcomes, AwaitArchive and End in this order.
@@ -96,25 +94,23 @@ func (s *Stop) AwaitOutcomes(ctx context.Context) {
 	}
 }
 
-// AwaitArchive seals the ending groups, and waits until the archive has their entries. It returns the last term of each
-// group for which that is so.
+// AwaitArchive seals the ending groups, and waits until the archive has their entries or ctx ends. It returns the last
+// term of each group whose log is archived to its end.
 func (s *Stop) AwaitArchive(ctx context.Context) map[uint32]uint64 {
 	ending := s.Ending()
 	if len(ending) == 0 || !s.archiver.Writable() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, archiveWithin)
-	defer cancel()
 	s.request.Store(&peerv1.StopRequest{Groups: ending, Seal: true})
 	// The indexes are taken only once, because a leader of release 0.13 ignores the seal and goes on committing.
 	var indexes map[uint32]uint64
 	for ctx.Err() == nil {
 		v := s.ask(ctx, &peerv1.StopRequest{Groups: ending, Seal: true, Round: indexes != nil})
 		if indexes == nil && v.certain {
-			indexes = v.ofLeaders(ending, (*peerv1.GroupReport).GetCommitIndex)
+			indexes = v.commitIndexes(ending)
 		}
 		if indexes != nil && s.archiver.Has(indexes, v.reports) {
-			return v.ofLeaders(ending, (*peerv1.GroupReport).GetTerm)
+			return v.sealedTerms(indexes)
 		}
 		if v.certain && len(v.leaders) == 0 {
 			return nil // another node has ended the majorities
@@ -215,13 +211,25 @@ func workingReplica(report *peerv1.ReportResponse, replica string, number uint32
 	return nil
 }
 
-// ofLeaders returns a field of the leader's report, for each of the given groups that has a leader.
-func (v *view) ofLeaders(groups []uint32, field func(*peerv1.GroupReport) uint64) map[uint32]uint64 {
-	values := map[uint32]uint64{}
+// commitIndexes returns the commit index of each of the given groups that has a leader.
+func (v *view) commitIndexes(groups []uint32) map[uint32]uint64 {
+	indexes := map[uint32]uint64{}
 	for _, number := range groups {
 		if leader := v.leaders[number]; leader != nil {
-			values[number] = field(leader)
+			indexes[number] = leader.GetCommitIndex()
 		}
 	}
-	return values
+	return indexes
+}
+
+// sealedTerms returns the term of each group of indexes whose leader has sealed it.
+func (v *view) sealedTerms(indexes map[uint32]uint64) map[uint32]uint64 {
+	terms := map[uint32]uint64{}
+	for number := range indexes {
+		leader := v.leaders[number]
+		if v.reports[catalog.NodeOf(leader.GetLeader())].GetSealed() {
+			terms[number] = leader.GetTerm()
+		}
+	}
+	return terms
 }

@@ -121,6 +121,7 @@ func (gs *Set) ReportForStop(ctx context.Context, m *peerv1.StopRequest, fromSel
 	out.Stopping = gs.proc.Draining.Load()
 	out.Archive = gs.proc.Archive.Load()
 	out.OpenAttempts = open
+	out.Sealed = m.GetSeal() && ctx.Err() == nil
 	return out
 }
 

@@ -351,7 +351,9 @@ type ReportResponse struct {
 	// The node's part in the log archive. It is set only for a StopRequest.
 	Archive *ArchiveState `protobuf:"bytes,8,opt,name=archive,proto3" json:"archive,omitempty"`
 	// By node ID, the attempts whose outcomes this node awaits in the groups of a StopRequest.
-	OpenAttempts  map[string]uint32 `protobuf:"bytes,9,rep,name=open_attempts,json=openAttempts,proto3" json:"open_attempts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	OpenAttempts map[string]uint32 `protobuf:"bytes,9,rep,name=open_attempts,json=openAttempts,proto3" json:"open_attempts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The node has sealed the groups of a StopRequest.
+	Sealed        bool `protobuf:"varint,10,opt,name=sealed,proto3" json:"sealed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -447,6 +449,13 @@ func (x *ReportResponse) GetOpenAttempts() map[string]uint32 {
 		return x.OpenAttempts
 	}
 	return nil
+}
+
+func (x *ReportResponse) GetSealed() bool {
+	if x != nil {
+		return x.Sealed
+	}
+	return false
 }
 
 // A node's readiness for an upgrade.
@@ -1541,7 +1550,7 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\vStopRequest\x12\x16\n" +
 	"\x06groups\x18\x01 \x03(\rR\x06groups\x12\x12\n" +
 	"\x04seal\x18\x02 \x01(\bR\x04seal\x12\x14\n" +
-	"\x05round\x18\x03 \x01(\bR\x05round\"\x9c\x04\n" +
+	"\x05round\x18\x03 \x01(\bR\x05round\"\xb4\x04\n" +
 	"\x0eReportResponse\x124\n" +
 	"\x06groups\x18\x01 \x03(\v2\x1c.sealane.peer.v1.GroupReportR\x06groups\x12\x1d\n" +
 	"\n" +
@@ -1552,7 +1561,9 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\x04disk\x18\x06 \x01(\v2\x1b.sealane.peer.v1.DiskReportR\x04disk\x12\x1a\n" +
 	"\bstopping\x18\a \x01(\bR\bstopping\x127\n" +
 	"\aarchive\x18\b \x01(\v2\x1d.sealane.peer.v1.ArchiveStateR\aarchive\x12V\n" +
-	"\ropen_attempts\x18\t \x03(\v21.sealane.peer.v1.ReportResponse.OpenAttemptsEntryR\fopenAttempts\x1a?\n" +
+	"\ropen_attempts\x18\t \x03(\v21.sealane.peer.v1.ReportResponse.OpenAttemptsEntryR\fopenAttempts\x12\x16\n" +
+	"\x06sealed\x18\n" +
+	" \x01(\bR\x06sealed\x1a?\n" +
 	"\x11OpenAttemptsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\x91\x01\n" +
