@@ -104,11 +104,14 @@ func (r *stopRun) audit() {
 	}
 }
 
+// The archive's writer, n1, stops last.
 func TestStopOfAllNodes(t *testing.T) {
 	testscale.Check(t)
 	t.Parallel()
 	r := startStopRun(t, 3*time.Second)
-	r.stop(0, r.nodes...)
+	for _, n := range slices.Backward(r.nodes) {
+		r.stop(0, n)
+	}
 	r.audit()
 }
 
