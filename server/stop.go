@@ -10,17 +10,17 @@ import (
 )
 
 const (
-	// lastRoundTimeout bounds the wait for the log archive. A writer of release 0.13 cannot be hurried, and may need 5 s.
+	// lastRoundTimeout bounds the wait for the log archive. A writer of release 0.13 may need 5 s.
 	lastRoundTimeout = 6 * time.Second
 	// lastSpansTimeout bounds how long a stopping node waits for the collector to accept the remaining spans.
 	lastSpansTimeout = 2 * time.Second
 )
 
 // Close stops a node gracefully. It transfers its leaderships while the listeners still forward calls, and then stops
-// taking calls. It waits for requests in flight until the drain timeout or the end of ctx, and closes the groups and the
-// store. If a group loses its majority with this node, Close also waits for that group's requests on other nodes, and
-// for the log archive. Requests that are still in flight are later recovered as UNKNOWN. It is safe to call more than
-// once.
+// taking calls. It waits for requests in flight until the drain timeout or the end of ctx, and closes the groups and
+// the store. If a group loses its majority with this node, Close also waits for that group's requests on other nodes,
+// and for the log archive. Requests that are still in flight are later recovered as UNKNOWN. It is safe to call more
+// than once.
 func (n *Node) Close(ctx context.Context) error {
 	n.closeOnce.Do(func() { n.closeErr = n.close(ctx) })
 	return n.closeErr
@@ -34,8 +34,7 @@ func (n *Node) close(ctx context.Context) error {
 	if n.groups == nil {
 		return n.closeUnassembled(ctx)
 	}
-	draining, endDrain := context.WithTimeout(ctx, n.cfg.DrainTimeout)
-	defer endDrain()
+	drainBy := time.Now().Add(n.cfg.DrainTimeout)
 	// Calls get time to finish even with a short drain timeout, and never delay the stop beyond a long one.
 	serving, endCalls := context.WithTimeout(ctx, max(n.cfg.DrainTimeout, group.CloseGrace))
 	defer endCalls()
@@ -45,9 +44,9 @@ func (n *Node) close(ctx context.Context) error {
 	n.frontend.DismissClients(ctx)
 	close(n.refusing)
 	errs := []error{n.frontend.Close(serving), n.closeProfiles()}
-	stop.AwaitOutcomes(draining)
-	if draining.Err() == nil {
-		n.groups.HandOver(draining, stop.Ending()) // a node may have come back, or this one may have won an election
+	stop.AwaitOutcomes(ctx, drainBy)
+	if time.Now().Before(drainBy) {
+		n.groups.HandOver(ctx, stop.Ending()) // a node may have come back, or this one may have won an election
 	}
 	archiving, endArchiving := context.WithTimeout(ctx, lastRoundTimeout)
 	defer endArchiving()

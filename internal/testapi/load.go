@@ -89,7 +89,9 @@ func (c Caller) AwaitSettled(sent []Sent) (unknown int) {
 	settled := func(m *sealanev1.Message) bool {
 		return m.State == sealanev1.GenerationState_DELIVERED || m.State == sealanev1.GenerationState_UNCERTAIN
 	}
-	wasUnknown := func(a *sealanev1.Attempt) bool { return a.GetOutcome().GetSideEffect() == sealanev1.SideEffect_UNKNOWN }
+	wasUnknown := func(a *sealanev1.Attempt) bool {
+		return a.GetOutcome().GetSideEffect() == sealanev1.SideEffect_UNKNOWN
+	}
 	for _, s := range sent {
 		m := await(c.t, "the message is settled", func() *sealanev1.Message { return c.Message(s.MessageID) }, settled)
 		if slices.ContainsFunc(m.Generations[0].Attempts, wasUnknown) {

@@ -19,8 +19,8 @@ const (
 	// DefaultPayloadBytes and HardPayloadBytes bound a payload: the default and what a configuration may raise it to.
 	DefaultPayloadBytes = 1 << 20
 	HardPayloadBytes    = 16 << 20
-	// DefaultDrain bounds the wait of a stopping node for requests in flight. The service files under deploy allow 60 s,
-	// and the rest of that is for the archive's last round and for closing the store.
+	// DefaultDrain bounds the wait of a stopping node for requests in flight. The service files under deploy allow
+	// 60 s, and the rest of that is for the archive's last round and for closing the store.
 	DefaultDrain = 50 * time.Second
 	// DefaultVerifyInterval is the time between two comparisons of a group's replicas.
 	DefaultVerifyInterval = 24 * time.Hour

@@ -66,31 +66,30 @@ func Begin(
 // Ending returns the groups that lose their majority with this node, as last seen.
 func (s *Stop) Ending() []uint32 { return s.request.Load().GetGroups() }
 
-// AwaitOutcomes waits until no attempt needs this node any longer, or until ctx ends.
-func (s *Stop) AwaitOutcomes(ctx context.Context) {
+// AwaitOutcomes waits until no attempt needs this node any longer, at most until the deadline or the end of ctx.
+func (s *Stop) AwaitOutcomes(ctx context.Context, deadline time.Time) {
 	logged := time.Now()
-	open := 0
-	for ctx.Err() == nil {
+	for {
 		held := s.Ending()
 		v := s.ask(ctx, s.request.Load())
-		if ctx.Err() != nil {
-			break // the view is incomplete
-		}
 		s.request.Store(&peerv1.StopRequest{Groups: v.ending})
-		open = v.open
-		if open == 0 && v.certain && slices.Equal(held, v.ending) {
+		// A group that was not in the request may still be admitting.
+		if v.open == 0 && v.certain && slices.Equal(held, v.ending) {
+			return
+		}
+		left := time.Until(deadline)
+		if left <= 0 || !wait.Idle(ctx, nil, min(pollEvery, left)) {
+			if v.open > 0 {
+				s.proc.Log.Warn("requests were still in flight at the end; they are recovered as UNKNOWN",
+					"attempts", v.open)
+			}
 			return
 		}
 		if time.Since(logged) >= logEvery {
 			logged = time.Now()
-			deadline, _ := ctx.Deadline()
-			s.proc.Log.Info("stopping: waiting for requests in flight; a second signal ends the wait", "attempts", open,
-				"groups_losing_majority", len(v.ending), "at_most", time.Until(deadline).Round(time.Second))
+			s.proc.Log.Info("stopping: waiting for requests in flight; a second signal ends the wait",
+				"attempts", v.open, "groups_losing_majority", len(v.ending), "at_most", left.Round(time.Second))
 		}
-		wait.Idle(ctx, nil, pollEvery)
-	}
-	if open > 0 {
-		s.proc.Log.Warn("requests were still in flight at the end; they are recovered as UNKNOWN", "attempts", open)
 	}
 }
 
