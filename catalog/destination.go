@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -42,9 +43,11 @@ type Destination struct {
 	FollowNewest bool `json:"follow_newest,omitempty"`
 	// SwitchedOff refuses new messages and holds the waiting ones. It needs apply version 11.
 	SwitchedOff bool `json:"switched_off,omitempty"`
-	// SetByEndpoint lists the settings that an endpoint has set itself, and that new defaults therefore leave alone
-	// even if they equal the present ones. It needs apply version 13.
-	SetByEndpoint []string `json:"set_by_endpoint,omitempty"`
+	// Written lists the settings with a default that the definition has set itself, and that new defaults therefore
+	// leave alone even if they equal the present ones. It needs apply version 13.
+	Written []string `json:"set_by_endpoint,omitempty"`
+	// RecordsWritten says that Written is complete. Before apply version 14 only an endpoint had it, and only in part.
+	RecordsWritten bool `json:"records_written,omitempty"`
 }
 
 // HTTPTarget is a webhook. Secrets are references, never values.
@@ -199,7 +202,6 @@ func (d Destination) WithDefaults() Destination {
 
 // Given records which fields a client set explicitly, where a zero value cannot show that.
 type Given struct {
-	Retry          bool // the client set at least one field of the retry policy
 	OnServerErrors bool
 }
 
@@ -207,12 +209,10 @@ type Given struct {
 // outlast an outage of the receiver: the standard retry preset and an adaptive circuit breaker. Call it on the
 // definition as the client gave it, before any other defaults are filled in.
 func (d Destination) WithOutageDefaults(given Given) Destination {
-	if !given.Retry {
-		d.Retry.Preset = policy.PresetStandard
-	}
+	d.Retry.Preset = policy.PresetStandard
 	c := &d.Circuit
 	if !given.OnServerErrors {
-		c.OnServerErrors = d.Retry.Preset != policy.PresetNone
+		c.OnServerErrors = true
 	}
 	if c.OpenFor == 0 {
 		c.Adaptive = true
@@ -240,7 +240,10 @@ func retryDefaults(r policy.Retry) policy.Retry {
 		standard := policy.StandardRetry()
 		def.MaxAttempts = standard.MaxAttempts
 		if len(r.Schedule) == 0 && r.InitialBackoff == 0 && r.Multiplier == 0 {
-			r.Schedule = standard.Schedule
+			longest := cmp.Or(r.MaxBackoff, policy.MaxBackoffLimit)
+			for _, wait := range standard.Schedule {
+				r.Schedule = append(r.Schedule, min(wait, longest))
+			}
 		}
 	}
 	setDefault(&r.MaxAttempts, def.MaxAttempts)

@@ -25,7 +25,6 @@ func TestOutageDefaults(t *testing.T) {
 	u.MaxRetries = 11
 	check(atLeastOnce, catalog.Given{}, u)
 
-	retry, circuit.OnServerErrors = policy.DefaultRetry(), false
 	retry.MaxAttempts = 3
-	check(catalog.Destination{Retry: policy.Retry{MaxAttempts: 3}}, catalog.Given{Retry: true}, policy.Uncertainty{})
+	check(catalog.Destination{Retry: policy.Retry{MaxAttempts: 3}}, catalog.Given{}, policy.Uncertainty{})
 }

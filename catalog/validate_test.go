@@ -299,7 +299,7 @@ func TestValidateReachesEveryField(t *testing.T) {
 			if f.Name == "Target" {
 				continue // it excludes HTTP, on which these rules build; see TestOpaqueTargets
 			}
-			if slices.Contains([]string{"Description", "Labels", "Subscribe", "Profile", "SetByProfile", "SetByEndpoint", "Defaults"}, f.Name) {
+			if slices.Contains([]string{"Description", "Labels", "Subscribe", "Profile", "SetByProfile", "Written", "RecordsWritten", "Defaults"}, f.Name) {
 				continue // the API layer checks these as it converts them; see badEndpointInput in package server
 			}
 			switches := []string{"FollowNewest", "SwitchedOff", "ExportExpired", "OnServerErrors", "Adaptive", "HeadersAsTyped"}

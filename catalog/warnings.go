@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/sealane/sealane/policy"
 )
@@ -12,18 +13,16 @@ func (d Destination) Warnings() (list []string) {
 	r := d.Retry
 	span, attempts := r.Span()
 	if span < policy.ShortRetrySpan {
-		text := fmt.Sprintf("retry: retries end after about %s, so a longer outage can make dead letters", span)
-		if !d.Circuit.OnServerErrors {
-			text += "; a 500 or 503 opens the circuit only with circuit.on_server_errors, " +
-				"which `preset: standard` turns on"
-		}
-		list = append(list, text)
+		list = append(list,
+			fmt.Sprintf("retry: retries end after about %s, so a longer outage can make dead letters", span))
 	}
-	if used := int(r.MaxAttempts) - 1; len(r.Schedule) > max(used, 1) {
+	// Fewer attempts are the ordinary way to shorten the preset, so only a schedule of one's own is a concern.
+	ownSchedule := slices.Contains(d.Written, "retry.schedule")
+	if used := int(r.MaxAttempts) - 1; ownSchedule && len(r.Schedule) > max(used, 1) {
 		list = append(list, fmt.Sprintf("retry.max_attempts: %d attempts use only %d of the schedule's %d waits",
 			r.MaxAttempts, used, len(r.Schedule)))
 	}
-	if attempts < r.MaxAttempts {
+	if attempts < r.MaxAttempts && slices.Contains(d.Written, "retry.max_attempts") {
 		list = append(list, fmt.Sprintf("retry.lifetime: %s leaves time for only about %d of the %d attempts",
 			r.Lifetime, attempts, r.MaxAttempts))
 	}

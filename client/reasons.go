@@ -101,6 +101,7 @@ const (
 	ReasonRoleRequired             = "ROLE_REQUIRED"
 	ReasonRotationInProgress       = "ROTATION_IN_PROGRESS"
 	ReasonSecretHidden             = "SECRET_HIDDEN"
+	ReasonSecretRetired            = "SECRET_RETIRED"
 	ReasonShardFailed              = "SHARD_FAILED"
 	ReasonSignInRefused            = "SIGN_IN_REFUSED"
 	ReasonSpreadFixed              = "SPREAD_FIXED"

@@ -47,6 +47,9 @@ type Request struct {
 	// EventID is shared by all messages that were made from one stream entry. It equals MessageID for a message that
 	// was submitted directly, and is empty for the export of a dead letter.
 	EventID string
+	// StableID asks for a webhook ID without the generation, so that a receiver recognises a replay. The IDs by which
+	// brokers and queues drop duplicates always have the generation.
+	StableID bool
 	// Earlier lists the generation's previous attempts, oldest first. It is set only if the connection is a
 	// ResourceConn that gives a checkpoint, never for exports, and only from apply version 9.
 	Earlier []EarlierAttempt

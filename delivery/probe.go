@@ -17,10 +17,10 @@ type Prober interface {
 	Probe(ctx context.Context, messageID string, generation uint32) ProbeResult
 }
 
-// EventProber is a Prober whose receiver may know messages by Request.EventID.
-type EventProber interface {
-	// ProbesEvents reports whether Probe must be given the event ID in place of the message ID.
-	ProbesEvents() bool
+// NamingProber is a Prober whose receiver may know a message by something other than its message ID and generation.
+type NamingProber interface {
+	// ProbedID returns the ID that a request carries. Probe takes that ID with the generation 0.
+	ProbedID(r *Request) string
 }
 
 // ProbeResult is the receiver's answer to a probe, or the reason why no answer came.

@@ -51,6 +51,13 @@ func (r Retry) Span() (span time.Duration, attempts uint32) {
 	return span, attempts
 }
 
+// FitsLifetime reports whether a message that always fails at once gets all its attempts, whatever the jitter.
+func (r Retry) FitsLifetime() bool {
+	r.Lifetime -= r.Lifetime / 6 // jitter lengthens a wait by up to a fifth
+	_, attempts := r.Span()
+	return attempts == r.MaxAttempts
+}
+
 // wait returns the wait after the n-th failure, without jitter. n counts from 1.
 func (r Retry) wait(n uint64) time.Duration {
 	if len(r.Schedule) == 0 {

@@ -39,6 +39,38 @@ func TestMessagesFollowTheNewestVersion(t *testing.T) {
 	}
 }
 
+func TestMessagesFollowAnotherTarget(t *testing.T) {
+	const (
+		a      = "raise; install d target=A written=1 backoff=1m;"
+		b      = "install d target=B written=1;"
+		policy = "install d target=A written=1 max_attempts=5;"
+		sweep  = "event d target=1 is=wake;"
+		dead   = "submit m; admit m; outcome m is=permanent;"
+		older  = "raise to=13; install d target=A; submit m; install d target=B; raise;"
+	)
+	for name, test := range map[string]struct {
+		story   string
+		version uint64
+	}{
+		"waiting":                    {a + "submit m;" + b + sweep, 2},
+		"in flight":                  {a + "submit m; admit m;" + b + sweep + "outcome m is=retriable", 2},
+		"behind its key":             {a + "submit h order=k; submit m order=k; admit h;" + b + "outcome h is=published", 2},
+		"replayed":                   {a + dead + b + "control m do=replay", 2},
+		"another policy":             {a + "submit m; admit m;" + policy + "outcome m is=retriable", 1},
+		"replayed, another policy":   {a + dead + policy + "control m do=replay", 1},
+		"back at its target":         {a + "submit m; admit m;" + b + policy + sweep + "outcome m is=retriable", 1},
+		"false is written":           {a + "submit m; admit m; install d target=B written=3; outcome m is=retriable", 1},
+		"replayed, false is written": {a + dead + "install d target=B written=3; control m do=replay", 1},
+		"upgraded":                   {older + "admit m; outcome m is=retriable", 1},
+		"upgraded and corrected":     {older + "install d target=C written=1;" + sweep, 3},
+	} {
+		s := story(t, strings.TrimSuffix(test.story, ";"))
+		if got := newest(t, s, "m").Generation.DestinationVersion; got != test.version {
+			t.Errorf("%s: version %d, want %d", name, got, test.version)
+		}
+	}
+}
+
 func TestNothingIsSentUnderAnOlderVersion(t *testing.T) {
 	s := story(t, "raise; install d target=A follow; submit m; submit x; admit x; outcome x is=permanent; install d target=B follow")
 	for line, want := range map[string]string{

@@ -25,13 +25,16 @@ type ledgerRun struct {
 	attempts uint32
 }
 
-func newLedgerRun(t *testing.T, version uint32) *ledgerRun {
+func newLedgerRun(t *testing.T, version uint32, changes ...func(*shard.Destination)) *ledgerRun {
 	r := &ledgerRun{Shard: shardtest.NewShard(), t: t, model: shardtest.NewModel()}
 	d := shardtest.Destination("d")
 	d.ExportTo = "archive"
 	d.Uncertainty = policy.Uncertainty{
 		OnUncertain: policy.UncertainRetry, AcceptDuplicates: true, MaxRetries: 3,
 		WhenExhausted: policy.ExhaustedDeadLetter,
+	}
+	for _, change := range changes {
+		change(&d)
 	}
 	submit := r.Submit("d", "x")
 	r.id = submit.ID

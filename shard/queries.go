@@ -75,6 +75,12 @@ func LoadEventID(r Reader, id MessageID) (eventID string, ok bool, err error) {
 	return m.EventID(), true, nil
 }
 
+// HasStableID reports whether a message keeps its webhook ID in a replay, unless its destination says otherwise.
+func HasStableID(r Reader, m *Message) (bool, error) {
+	meta, err := record.ReadMeta(r)
+	return record.HasStableID(&meta, m.AcceptedIndex), err
+}
+
 // Payload returns a copy of a message's payload.
 func Payload(r Reader, id MessageID) ([]byte, error) {
 	return query.Payload(r, id)

@@ -41,6 +41,16 @@ type LaneError = record.LaneError
 // LaneLimits limit a destination's rate, concurrency and backlog. See [record.LaneLimits] for its fields.
 type LaneLimits = record.LaneLimits
 
+// Written says which settings a destination has written. See [record.Written].
+type Written = record.Written
+
+// The members of Written.
+const (
+	WrittenKnown        = record.WrittenKnown
+	WrittenFollowNewest = record.WrittenFollowNewest
+	WrittenWebhookID    = record.WrittenWebhookID
+)
+
 // Destination is one version of a destination as the shards hold it. See [record.Destination] for its fields.
 type Destination = record.Destination
 

@@ -61,6 +61,8 @@ type Record struct {
 	// Incomplete marks a request whose body was not fully received, because the client disconnected or the body is
 	// larger than MaxBody. Size and SHA256 then describe the part that was read.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// Generation is absent from the requests of a message's first generation.
+	Generation int `json:"generation,omitempty"`
 }
 
 // Sink is the receiver. Make one with New.
@@ -249,7 +251,9 @@ func (s *Sink) record(r *http.Request, id string, got bodySummary, status int) e
 	if err != nil {
 		attempt = 0 // the request did not come from Sealane
 	}
+	generation, _ := strconv.Atoi(r.Header.Get("Sealane-Generation"))
 	rec := Record{
+		Generation: generation,
 		WebhookID:  id,
 		Attempt:    attempt,
 		Path:       r.URL.Path,

@@ -48,6 +48,8 @@ func TestHintsFollowTheDestination(t *testing.T) {
 	mustRun(t, addr, "", "destination on hook")
 	says(replay, "keeps version 1", false)
 	mustRun(t, addr, "", "destination update hook http.url="+receiver.URL+"/new")
+	says(replay, "keeps version 1", false)
+	mustRun(t, addr, "", "destination update hook follow_newest=false")
 	says(replay, "keeps version 1", true)
 
 	mustRun(t, addr, "", "destination delete hook")

@@ -55,7 +55,7 @@ func (t *Target) prepareAPI(ctx context.Context) error {
 
 // buildCall asks the target's API for the request of an attempt.
 func (rc *reservedConn) buildCall(r *delivery.Request, now time.Time) (*APICall, *delivery.Outcome) {
-	id := rc.t.spec.webhookIDOf(r)
+	id := rc.t.spec.WebhookID(r)
 	return rc.t.spec.API.Call(&APIMessage{
 		Request:   r,
 		WebhookID: id,

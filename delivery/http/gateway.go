@@ -7,13 +7,15 @@ import (
 )
 
 // Most gateways answer 502 or 504 when the receiver fails during a request. Those in this file answer 503, which
-// otherwise means that the request was not processed, so only the body tells the two cases apart. The Server header
+// is otherwise the receiver's own request for a retry, so only the body tells the two cases apart. The Server header
 // does not help: a CDN replaces it, and a gateway also sets it on the receiver's own responses.
 //
 // nginx, HAProxy, Caddy, Traefik and IIS are absent, because their own 503 is for a request that they did not forward.
 const (
 	envoyReset  = "upstream connect error or disconnect/reset before headers"
 	envoyReason = "reset reason: "
+	// envoyRetried precedes the reason if Envoy has tried more than once. An earlier try may have reached the receiver.
+	envoyRetried = "retried and the latest "
 )
 
 // gatewayPages are the default pages that a gateway shows both for a receiver that is down and for one that failed
@@ -50,9 +52,9 @@ func forwardingGateway(body []byte) string {
 	if !found {
 		return ""
 	}
-	_, reason, _ := bytes.Cut(rest, []byte(envoyReason))
+	before, reason, _ := bytes.Cut(rest, []byte(envoyReason))
 	isReason := func(known string) bool { return bytes.HasPrefix(reason, []byte(known)) }
-	if slices.ContainsFunc(envoyUnprocessed, isReason) {
+	if slices.ContainsFunc(envoyUnprocessed, isReason) && !bytes.HasSuffix(before, []byte(envoyRetried)) {
 		return ""
 	}
 	return "Envoy"

@@ -27,6 +27,8 @@ var gatewayBodies = map[string][]string{
 		envoyBody + "reset reason: local reset",
 		envoyBody + "reset reason: protocol error, transport failure reason: overflow",
 		envoyBody + "retried and the latest reset reason: connection termination",
+		envoyBody + "retried and the latest reset reason: connection timeout",
+		envoyBody + "retried and the latest reset reason: remote connection failure",
 		`{"message": "` + envoyDied + `"}`,
 		herokuBody + `application-error.html">`,
 		apacheBody,
@@ -41,7 +43,6 @@ var gatewayBodies = map[string][]string{
 		envoyBody + "reset reason: overflow",
 		envoyBody + "reset reason: connection failure",
 		envoyBody + "reset reason: remote connection failure, transport failure reason: delayed connect error: 111",
-		envoyBody + "retried and the latest reset reason: connection timeout",
 		envoyBody + "reset reason: remote refused stream reset",
 		herokuBody + `maintenance-mode.html">`,
 		strings.ReplaceAll(apacheBody, "\n", " "), // Flask's abort(503)

@@ -58,8 +58,8 @@ func (t *Target) Probes() (policy.Probe, bool) {
 	return t.spec.Probe.Rules, true
 }
 
-// ProbesEvents implements delivery.EventProber.
-func (t *Target) ProbesEvents() bool { return t.spec.IDPerEvent }
+// ProbedID implements delivery.NamingProber.
+func (t *Target) ProbedID(r *delivery.Request) string { return t.spec.WebhookID(r) }
 
 // Probe asks the receiver for a message, once. The request is not signed: a signed request without a body could be
 // taken for a delivery.
@@ -71,8 +71,8 @@ func (t *Target) Probe(ctx context.Context, messageID string, generation uint32)
 			At:         t.a.opt.Now(),
 		}
 	}
-	id := url.PathEscape(t.spec.WebhookID(messageID, generation))
-	status, remote, err := t.get(ctx, strings.ReplaceAll(t.spec.Probe.URL, WebhookIDMark, id))
+	id := t.spec.WebhookID(&delivery.Request{MessageID: messageID, Generation: generation, StableID: generation == 0})
+	status, remote, err := t.get(ctx, strings.ReplaceAll(t.spec.Probe.URL, WebhookIDMark, url.PathEscape(id)))
 	r := delivery.ProbeResult{Status: status, RemoteAddr: remote, At: t.a.opt.Now()}
 	if f, ok := errors.AsType[*delivery.ConnectError](err); ok {
 		r.ErrorClass = f.Class

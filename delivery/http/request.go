@@ -26,23 +26,19 @@ var errUnbuildable = errors.New("the request cannot be built")
 const attributePrefix = "Sealane-Attr-"
 
 // WebhookID is the id that the receiver sees. It is stable over the attempts of a generation.
-func (s *Spec) WebhookID(messageID string, generation uint32) string {
-	// An export (exp_) always includes the generation. Each dead letter of a message is exported separately, and an
-	// archive that deduplicates by ID would otherwise keep only the first.
-	if (s.IDPerMessage || s.IDPerEvent) && !exportbody.IsExport(messageID) {
-		return messageID
-	}
-	b := make([]byte, 0, len(messageID)+11)
-	b = append(b, messageID...)
-	b = append(b, '-')
-	return string(strconv.AppendUint(b, uint64(generation), 10))
-}
-
-func (s *Spec) webhookIDOf(r *delivery.Request) string {
+func (s *Spec) WebhookID(r *delivery.Request) string {
 	if s.IDPerEvent && r.EventID != "" {
 		return r.EventID
 	}
-	return s.WebhookID(r.MessageID, r.Generation)
+	// An export (exp_) always includes the generation. Each dead letter of a message is exported separately, and an
+	// archive that deduplicates by ID would otherwise keep only the first.
+	if (s.IDPerMessage || s.IDPerEvent || r.StableID) && !exportbody.IsExport(r.MessageID) {
+		return r.MessageID
+	}
+	b := make([]byte, 0, len(r.MessageID)+11)
+	b = append(b, r.MessageID...)
+	b = append(b, '-')
+	return string(strconv.AppendUint(b, uint64(r.Generation), 10))
 }
 
 // commonFields merges header sets into the list that every request of a target carries, sorted by name. If several sets
@@ -76,13 +72,17 @@ func (t *Target) fields(out []Header, r *delivery.Request, secrets *secrets, now
 			out = append(out, f)
 		}
 	}
-	id := t.spec.webhookIDOf(r)
+	id := t.spec.WebhookID(r)
 	out = append(out,
 		Header{t.standard.id, id},
 		Header{"Idempotency-Key", id},
 		Header{t.standard.timestamp, strconv.FormatInt(now.Unix(), 10)},
 		Header{"Sealane-Attempt", strconv.FormatUint(uint64(r.Attempt), 10)},
 	)
+	// The webhook ID usually stays the same in a replay, so only this header tells a replay from a retry.
+	if r.Generation > 1 && !hasField(common, "Sealane-Generation") {
+		out = append(out, Header{"Sealane-Generation", strconv.FormatUint(uint64(r.Generation), 10)})
+	}
 	if r.ContentType != "" {
 		out = append(out, Header{"Content-Type", r.ContentType})
 	} else if !hasField(common, "Content-Type") {
@@ -199,7 +199,7 @@ func (t *Target) RequestHash(r *delivery.Request) [32]byte {
 		text(h.Name)
 		text(h.Value.String())
 	}
-	text(t.spec.webhookIDOf(r))
+	text(t.spec.WebhookID(r))
 	text(r.ContentType)
 	text(r.TraceParent)
 	count(len(r.Attributes))

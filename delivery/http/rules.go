@@ -105,8 +105,8 @@ func statusRule(status int, retryAfter, strict bool) rule {
 	return rule{"HTTP_H16", policy.Unknown, policy.MessageRetriable}
 }
 
-// serverRule classifies a 5xx. A complete 500, 501, 503, 505, 507 or 508 is the receiver's own statement that it did
-// not accept the message. 502, 504, 52x and any other status from 500 on may come from a gateway, which cannot know.
+// serverRule classifies a 5xx. A complete 500, 501, 503, 505, 507 or 508 is the receiver's own answer, which the shard
+// shows as RECEIVER_ERROR. 502, 504, 52x and any other status from 500 on may come from a gateway, which cannot know.
 // recordBody corrects the rule for a 503 whose body shows such a gateway.
 func serverRule(status int, retryAfter bool) rule {
 	switch status {

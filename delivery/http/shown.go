@@ -28,7 +28,7 @@ func (s *Spec) RequestHeaders(r *delivery.Request) []Header {
 	}
 	if s.HeaderPrefix != "" {
 		p := s.signatureNamesOf(s.HeaderPrefix)
-		out = append(out, Header{p.id, s.webhookIDOf(r)})
+		out = append(out, Header{p.id, s.WebhookID(r)})
 		hidden = append(hidden, p.timestamp, p.signature)
 	}
 	if s.HMAC != nil {

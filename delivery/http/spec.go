@@ -138,7 +138,7 @@ type Spec struct {
 	ForwardHeaders []string
 	// IDPerMessage leaves the generation out of the webhook id, so that a replay keeps it.
 	IDPerMessage bool
-	// IDPerEvent makes Request.EventID the webhook id. WebhookID and Probe then take it in place of the message ID.
+	// IDPerEvent makes Request.EventID the webhook id.
 	IDPerEvent bool
 	// StatusRules overrides the default classification of statuses from 300 to 599.
 	StatusRules map[int]Verdict

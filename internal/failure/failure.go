@@ -102,7 +102,7 @@ var reasons = map[string]string{
 	"PUBLISHED":            "the receiver accepted it",
 	"EVIDENCE":             "later evidence showed that it had arrived",
 	"PERMANENT_FAILURE":    "the receiver refused it for good",
-	"EXHAUSTED":            "its attempts were used up",
+	"EXHAUSTED":            "its retry policy allowed no further attempt",
 	"UNCERTAINTY_GIVEN_UP": "it never got a definite answer",
 	"OPERATOR_GAVE_UP":     "an operator gave up on it",
 	"LANE_CLOSED":          "its destination was closed or deleted",

@@ -299,6 +299,21 @@ const (
 
 // Rules of version 14, which is under development.
 const (
+	// WrittenFields records which settings of a destination were written, as opposed to being defaults.
+	WrittenFields Rule = 14
+	// FollowTarget moves waiting messages and replays to a newest version with another target, unless follow_newest is
+	// written.
+	FollowTarget Rule = 14
+	// StableIDs records where the shard's log reached this version. Messages that are accepted after that keep their
+	// webhook ID in a replay, unless webhook_id is written.
+	StableIDs Rule = 14
+	// ReceiverErrors records that a receiver answered with an error and may have acted, and marks the next request as
+	// a possible duplicate.
+	ReceiverErrors Rule = 14
+	// LongRetryAfter honours a Retry-After up to the longest wait of a schedule, and not only up to max_backoff.
+	LongRetryAfter Rule = 14
+	// RetriesOutlastLifetime makes a dead letter of a failing message whose lifetime cuts its retries short.
+	RetriesOutlastLifetime Rule = 14
 	// LossTimes records when a lane last gave up on a message, and when a partition last dropped an unread entry.
 	LossTimes Rule = 14
 )

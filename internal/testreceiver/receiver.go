@@ -36,6 +36,8 @@ type Request struct {
 	Hash    [32]byte // SHA-256 of the body
 	At      time.Time
 	Answer  int // a status, or a constant such as Dropped
+
+	Generation int // 0 for a message's first
 }
 
 // Took reports whether the request took effect, whatever the sender learned.
@@ -141,8 +143,9 @@ func read(req *http.Request) Request {
 		panic(http.ErrAbortHandler) // a request that is cut short has no effect, so it must not get a 200
 	}
 	attempt, _ := strconv.Atoi(req.Header.Get("Sealane-Attempt")) // a probe has none
+	generation, _ := strconv.Atoi(req.Header.Get("Sealane-Generation"))
 	return Request{
-		ID: req.Header.Get("Idempotency-Key"), Attempt: attempt,
+		ID: req.Header.Get("Idempotency-Key"), Attempt: attempt, Generation: generation,
 		Method: req.Method, Path: req.URL.Path, Query: req.URL.RawQuery,
 		Header: req.Header, Body: body, Hash: sha256.Sum256(body),
 	}

@@ -19,6 +19,7 @@ type openedTarget struct {
 	usedAt  time.Duration // mono time of the last use
 
 	credentials uint64 // the newer version that supplies the credentials; 0 if this version uses its own
+	stableIDs   bool   // the version leaves webhook_id at its default
 }
 
 // errAdapterPanic is the result of a dial, a health check or a probe that has panicked.
@@ -102,6 +103,7 @@ func (h *Host) openTarget(l *laneState, version uint64) (*openedTarget, error) {
 		return nil, err
 	}
 	c := &openedTarget{version: version, dest: d, usedAt: h.mono}
+	c.stableIDs = h.opt.WritesWebhookID == nil || !h.opt.WritesWebhookID(&c.dest)
 	c.adapter, err = h.openWithCredentials(l, c, credentials)
 	if err != nil {
 		// Retrying cannot fix a bad definition, so the target is blocked.

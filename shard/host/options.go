@@ -143,6 +143,8 @@ type Options struct {
 	// ProcessGone reports whether a process is known to have ended, so that its open attempts need not be waited for.
 	// If it is nil, no other node's process is ever known to have ended.
 	ProcessGone func(node string, boot uint64) bool
+	// WritesWebhookID reports whether a destination version has chosen its webhook IDs. If it is nil, none has.
+	WritesWebhookID func(*shard.Destination) bool
 	// Probed is told each result of a probe, for metrics. Called from the loop; it must not block. It may be nil.
 	Probed func(policy.ProbeAnswer)
 	// Blocked is told when a target becomes blocked. Called from the loop; it must not block. It may be nil.

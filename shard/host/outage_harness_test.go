@@ -104,6 +104,7 @@ func response(status int) shard.Outcome {
 		o.Disposition, o.HasRetryAfter = policy.LaneThrottled, true
 	case 500, 503:
 		o.Disposition = policy.MessageRetriable
+		o.Evidence.Rule, o.Evidence.Status = "HTTP_H16", uint32(status)
 	case 502:
 		o.SideEffect, o.Disposition = policy.Unknown, policy.MessageRetriable
 	case 402: // as under the status rule of the profile for customers

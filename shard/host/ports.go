@@ -100,6 +100,9 @@ type Delivery struct {
 	TraceState  string
 	Headers     []shard.Attribute
 	EventID     string // the source entry's event ID, or the message ID if there is no entry; empty in an export
+	// StableID leaves the generation out of the webhook ID. It is set once the admission is applied, and so is not part
+	// of the request's hash.
+	StableID bool
 	// Earlier are the generation's attempts so far, oldest first. It is set only where the Conn gives a checkpoint, and
 	// from apply version 9.
 	Earlier []EarlierAttempt

@@ -262,7 +262,7 @@ func (p *probeScheduler) sendProbe(s *probeState) {
 		p.stopProbing(s)
 		return
 	}
-	id, err := p.probedID(prober, s.ref)
+	id, generation, err := p.probedID(opened, s.ref)
 	if err != nil {
 		p.owner.fail(err)
 		return
@@ -276,7 +276,7 @@ func (p *probeScheduler) sendProbe(s *probeState) {
 	s.lane.inFlight++
 	p.inFlight++
 	opened.users++
-	ask := probeFunc(prober, id, s.ref.Generation, view.Attempts)
+	ask := probeFunc(prober, id, generation, view.Attempts)
 	p.running.Go(func() {
 		ctx, cancel := context.WithTimeout(p.base, probeTimeout)
 		var result ProbeResult
@@ -311,21 +311,25 @@ func (p *probeScheduler) stopProbing(s *probeState) {
 	p.queue.remove(s)
 }
 
-// probedID returns the ID under which the receiver knows a message: its message ID, or its event ID.
-func (p *probeScheduler) probedID(prober Prober, ref shard.Ref) (string, error) {
-	events, ok := prober.(EventProber)
-	if !ok || !events.ProbesEvents() {
-		return ref.ID.String(), nil
+// probedID returns the ID and the generation under which the receiver knows a generation of a message.
+func (p *probeScheduler) probedID(opened *openedTarget, ref shard.Ref) (string, uint32, error) {
+	d := Delivery{MessageID: ref.ID.String(), Generation: ref.Generation}
+	naming, ok := opened.adapter.(NamingProber)
+	if !ok {
+		return d.MessageID, d.Generation, nil
 	}
 	view, err := shard.GetMessage(p.store.Reader(), ref.ID, false)
-	if err != nil {
-		return "", err
+	if err != nil || view == nil {
+		// If the message was removed after its ledger was read, any ID will do, because the answer will be discarded.
+		return d.MessageID, d.Generation, err
 	}
-	if view == nil {
-		// The message was removed after its ledger was read. Any ID will do, because the answer will be discarded.
-		return ref.ID.String(), nil
+	stable, err := shard.HasStableID(p.store.Reader(), view.Message)
+	d.StableID = stable && opened.stableIDs
+	d.EventID = view.Message.EventID()
+	if id := naming.ProbedID(&d); id != "" {
+		return id, 0, err
 	}
-	return view.Message.EventID(), nil
+	return d.MessageID, d.Generation, err
 }
 
 // probeFunc returns the function that probes for a generation, in the form that the adapter supports.

@@ -34,10 +34,11 @@ type AttemptProber interface {
 	ProbeAttempts(ctx context.Context, messageID string, generation uint32, attempts []UnknownAttempt) ProbeResult
 }
 
-// EventProber is a Prober whose receiver may know messages by their event IDs.
-type EventProber interface {
-	// ProbesEvents reports whether Probe takes the event ID in place of the message ID.
-	ProbesEvents() bool
+// NamingProber is a Prober whose receiver may know a message by something other than its message ID and generation.
+type NamingProber interface {
+	// ProbedID returns the ID that a Delivery carries, or "" if the target does not choose one. Probe then takes that
+	// ID with the generation 0.
+	ProbedID(d *Delivery) string
 }
 
 // UnknownAttempt is an attempt whose response was lost, with the checkpoint of its admission.

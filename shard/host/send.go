@@ -52,6 +52,7 @@ func (h *Host) handleAdmission(e *shard.Effect, at time.Duration) {
 	h.windows.forget(it)
 	c.target.claimed--
 	c.applied = at
+	c.delivery.StableID = e.StableID && c.opened.stableIDs
 	h.dialer.busy.note(h.mono-c.claimedAt, h.mono)
 	c.target.sentAt = h.mono
 	c.began = c.target.concurrency.answerMark

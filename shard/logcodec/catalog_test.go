@@ -287,7 +287,7 @@ func normal(d *catalog.Destination) {
 		d.Retry.Schedule = nil
 	}
 	d.SetByProfile = append([]string(nil), d.SetByProfile...)
-	d.SetByEndpoint = append([]string(nil), d.SetByEndpoint...)
+	d.Written = append([]string(nil), d.Written...)
 	if to := d.Subscribe; to != nil {
 		to.EventTypes, to.Attributes = append([]string(nil), to.EventTypes...), append([]catalog.AttributeChoice(nil), to.Attributes...)
 		for i := range to.Attributes {

@@ -39,11 +39,11 @@ func catalogCleanupSamples() []catalog.Command {
 	}
 }
 
-// endpointSample sets the fields that versions 9 to 12 add to a definition.
+// endpointSample sets the fields that versions 9 to 14 add to a definition.
 func endpointSample() catalog.Destination {
 	return catalog.Destination{
 		PayloadRetention: 6, Description: "d", Labels: "a=b\n", Profile: "customer", SetByProfile: []string{"f"}, FollowNewest: true,
-		SetByEndpoint: []string{"g"}, Defaults: []byte("e"), SwitchedOff: true, DeadLetter: catalog.DeadLetter{ExportExpired: true},
+		Written: []string{"g"}, RecordsWritten: true, Defaults: []byte("e"), SwitchedOff: true, DeadLetter: catalog.DeadLetter{ExportExpired: true},
 		HTTP:      &catalog.HTTPTarget{HeadersAsTyped: true},
 		Subscribe: &catalog.Subscribe{Stream: "s", EventTypes: []string{"t"}, Attributes: []catalog.AttributeChoice{{Name: "n", Values: []string{"v"}}}},
 	}

@@ -47,7 +47,8 @@ func endpointToLog(s *catalog.Destination, m *logv1.DestinationSpec) {
 	m.Description = s.Description
 	m.Profile = s.Profile
 	m.SetByProfile = s.SetByProfile
-	m.SetByEndpoint = s.SetByEndpoint
+	m.SetByEndpoint = s.Written
+	m.RecordsWritten = s.RecordsWritten
 	m.FollowNewest = s.FollowNewest
 	m.SwitchedOff = s.SwitchedOff
 	m.Defaults = s.Defaults
@@ -67,7 +68,8 @@ func endpointFromLog(m *logv1.DestinationSpec, s *catalog.Destination) (err erro
 	s.Description = m.GetDescription()
 	s.Profile = m.GetProfile()
 	s.SetByProfile = m.GetSetByProfile()
-	s.SetByEndpoint = m.GetSetByEndpoint()
+	s.Written = m.GetSetByEndpoint()
+	s.RecordsWritten = m.GetRecordsWritten()
 	s.FollowNewest = m.GetFollowNewest()
 	s.SwitchedOff = m.GetSwitchedOff()
 	s.Defaults = m.GetDefaults()

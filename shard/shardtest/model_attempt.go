@@ -186,7 +186,8 @@ func (m *Model) expire(c *shard.Expire, r shard.Result) {
 		return
 	}
 	unknown, inFlight := g.open()
-	if (r.State == shard.StateExpired) != (unknown == 0 && inFlight == 0) {
+	cutShort := r.State == shard.StateDeadLettered && unknown == 0 && g.charged > 0
+	if (r.State == shard.StateExpired || cutShort) != (unknown == 0 && inFlight == 0) {
 		m.fail("expire of %s-%d with %d unknown and %d in flight made it %s (17)", c.ID, g.number, unknown,
 			inFlight, r.State)
 	}

@@ -232,7 +232,8 @@ func (m *Model) checkPermitted(msg *modelMessage, g *modelGeneration, want *mode
 		}
 		g.granted = 0 // an operator's orders to retry do not add up: one attempt uses them all
 	}
-	if window := u.ReceiverDedupWindow; a.DuplicateSafe && (a.Work != shard.WorkUncertainRetry || window == 0 ||
+	repeats := a.Work == shard.WorkUncertainRetry || a.Work == shard.WorkRetry
+	if window := u.ReceiverDedupWindow; a.DuplicateSafe && (!repeats || window == 0 ||
 		a.Deadline > g.attempts[0].at.Add(window)) {
 		m.fail("%s-%d attempt %d is called safe, but may end outside the receiver's window (21)", id,
 			g.number, a.Number)
@@ -294,7 +295,8 @@ func (m *Model) deadLetterJustified(lane modelLane, g *modelGeneration, got *sha
 	case shard.ReasonExhausted:
 		span, _ := g.pinned.Retry.Span()
 		outlivedSchedule := m.paced(g) && g.charged > 0 && got.TerminalAt.Sub(got.FirstAdmittedAt) >= span
-		return g.charged >= g.pinned.Retry.MaxAttempts || outlivedSchedule
+		cutShort := g.charged > 0 && got.TerminalAt >= g.deadline && got.DeadlineByLifetime
+		return g.charged >= g.pinned.Retry.MaxAttempts || outlivedSchedule || cutShort
 	case shard.ReasonUncertaintyGiveUp:
 		return got.PossibleDuplicate && g.pinned.Uncertainty.WhenExhausted == policy.ExhaustedDeadLetter
 	case shard.ReasonLaneClosed:

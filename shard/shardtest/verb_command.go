@@ -85,6 +85,7 @@ func (s *Script) install(a args) (string, error) {
 	d.Limits.MaxPendingBytes = a.num("max_bytes", 0)
 	d.Deleted = a.has("deleted")
 	d.FollowNewest = a.has("follow")
+	d.Written = shard.Written(a.num("written", 0))
 	d.ExportTo = a.text("export", "")
 	d.ExportExpired = a.has("export_expired")
 	d.ExportAttempts = uint32(a.num("export_attempts", 0))

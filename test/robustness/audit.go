@@ -56,6 +56,7 @@ func requestsOf(seen []Seen) []audit.Request {
 	requests := make([]audit.Request, len(seen))
 	for i, s := range seen {
 		q := testreceiver.Request{ID: s.WebhookID, Attempt: s.Attempt, Hash: s.Body, At: s.At, Answer: s.Answer}
+		q.Generation = s.Generation
 		requests[i] = audit.RequestOf(q)
 	}
 	slices.SortStableFunc(requests, func(x, y audit.Request) int { return x.At.Compare(y.At) })

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -119,7 +120,7 @@ func (p *Probe) Gap(from, to time.Time) time.Duration {
 // SentSince returns when the receiver got the first probe that was submitted at or after a time.
 func (p *Probe) SentSince(r *Receiver, t time.Time) (time.Time, bool) {
 	for _, s := range r.Since(t, "/"+p.Destination) {
-		id := s.WebhookID[:max(0, len(s.WebhookID)-2)]
+		id, _, _ := strings.Cut(s.WebhookID, "-")
 		p.mu.Lock()
 		began, ok := p.began[id]
 		p.mu.Unlock()

@@ -29,6 +29,8 @@ type Seen struct {
 	Body      [32]byte
 	At        time.Time
 	Answer    int // a status, or one of the constants above
+
+	Generation int // 0 for a message's first
 }
 
 // Took reports whether the receiver processed the request, whatever the sender learned.
@@ -97,6 +99,7 @@ func (r *Receiver) Since(t time.Time, suffix string) (seen []Seen) {
 		if strings.HasSuffix(q.Path, suffix) {
 			seen = append(seen, Seen{
 				WebhookID: q.ID, Path: q.Path, Attempt: q.Attempt, Body: q.Hash, At: q.At, Answer: q.Answer,
+				Generation: q.Generation,
 			})
 		}
 	}

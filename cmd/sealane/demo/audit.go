@@ -60,16 +60,15 @@ type row struct {
 	requests, afterRefusal, permitted            int
 }
 
-// admission names one admitted attempt: the webhook ID of its generation, and its number.
+// admission names one admitted attempt: its webhook ID, its generation and its number.
 type admission struct {
-	webhookID string
-	attempt   uint32
+	webhookID           string
+	generation, attempt uint32
 }
 
 // ledger is the node's record of all messages, indexed for comparison with the receiver's record.
 type ledger struct {
-	messages map[string]*sealanev1.Message // by id
-	byKey    map[string]*sealanev1.Message // by webhook-id
+	messages map[string]*sealanev1.Message // by id, which is also the webhook-id
 	attempts map[admission]*sealanev1.Attempt
 	listed   map[string]int // how often the listing shows an id
 	export   *sealanev1.DeadLetterExport
@@ -120,7 +119,6 @@ func (d *demo) audit(ctx context.Context) error {
 func (d *demo) readLedger(ctx context.Context) (*ledger, error) {
 	l := &ledger{
 		messages: map[string]*sealanev1.Message{},
-		byKey:    map[string]*sealanev1.Message{},
 		attempts: map[admission]*sealanev1.Attempt{},
 		listed:   map[string]int{},
 	}
@@ -159,10 +157,8 @@ func (d *demo) readLedger(ctx context.Context) (*ledger, error) {
 func (l *ledger) add(m *sealanev1.Message) {
 	l.messages[m.GetId()] = m
 	for _, g := range m.GetGenerations() {
-		key := fmt.Sprintf("%s-%d", m.GetId(), g.GetNumber())
-		l.byKey[key] = m
 		for _, t := range g.GetAttempts() {
-			l.attempts[admission{key, t.GetNumber()}] = t
+			l.attempts[admission{m.GetId(), g.GetNumber(), t.GetNumber()}] = t
 		}
 	}
 }
@@ -171,7 +167,7 @@ func (l *ledger) add(m *sealanev1.Message) {
 func (l *ledger) addExport(x *sealanev1.DeadLetterExport) {
 	l.export = x
 	for _, t := range x.GetKeptAttempts() {
-		l.attempts[admission{x.GetExportId(), t.GetNumber()}] = t
+		l.attempts[admission{x.GetExportId(), 1, t.GetNumber()}] = t
 	}
 }
 
@@ -208,8 +204,8 @@ func judge(all []sent, l *ledger, record []sink.Record, f *findings) map[string]
 
 // judgeRequest looks one request of the receiver up in the ledger.
 func judgeRequest(r sink.Record, l *ledger, seen map[admission]sink.Record, of func(string) *row, f *findings) {
-	at := admission{r.WebhookID, uint32(r.Attempt)}
-	t, m := l.attempts[at], l.byKey[r.WebhookID]
+	at := admission{r.WebhookID, uint32(max(r.Generation, 1)), uint32(r.Attempt)}
+	t, m := l.attempts[at], l.messages[r.WebhookID]
 	if t == nil {
 		f.unadmitted.add("request %d, webhook-id %s, attempt %d", r.Sequence, r.WebhookID, r.Attempt)
 		return
@@ -246,21 +242,23 @@ func judgeRequest(r sink.Record, l *ledger, seen map[admission]sink.Record, of f
 
 // judgeExport checks that the receiver has seen the last attempt of an export that is called PUBLISHED.
 func judgeExport(x *sealanev1.DeadLetterExport, seen map[admission]sink.Record, f *findings) {
-	_, arrived := seen[admission{x.GetExportId(), x.GetAttempts()}]
+	_, arrived := seen[admission{x.GetExportId(), 1, x.GetAttempts()}]
 	if x.GetState() == sealanev1.ExportState_PUBLISHED && !arrived {
 		f.phantom.add("%s to %s", x.GetExportId(), x.GetDestination())
 	}
 }
 
-// explainRetry checks that an ordinary retry was sent only after every earlier attempt had ended NOT_PUBLISHED with
-// evidence.
+// explainRetry checks that an ordinary retry was sent only after every earlier attempt was refused with evidence, and that
+// a retry after a receiver's error is marked as a possible duplicate.
 func explainRetry(at admission, l *ledger, f *findings) {
 	for n := uint32(1); n < at.attempt; n++ {
-		before := l.attempts[admission{at.webhookID, n}]
+		before := l.attempts[admission{at.webhookID, at.generation, n}]
 		e := before.GetOutcome().GetEvidence()
-		if before.GetOutcome().GetSideEffect() != sealanev1.SideEffect_NOT_PUBLISHED || e.GetRule() == "" {
-			f.unexplained.add("%s attempt %d left although attempt %d was %s", at.webhookID, at.attempt, n,
-				before.GetOutcome().GetSideEffect())
+		effect := before.GetOutcome().GetSideEffect()
+		marked := effect == sealanev1.SideEffect_RECEIVER_ERROR && l.messages[at.webhookID].GetPossibleDuplicate()
+		isExport := at.webhookID == l.export.GetExportId() // its receiver drops a repeated export ID
+		if effect != sealanev1.SideEffect_NOT_PUBLISHED && !marked && !isExport || e.GetRule() == "" {
+			f.unexplained.add("%s attempt %d left although attempt %d was %s", at.webhookID, at.attempt, n, effect)
 			return
 		}
 	}
@@ -289,7 +287,7 @@ func judgeMessage(s sent, l *ledger, seen map[admission]sink.Record, w *row, f *
 	}
 	for _, g := range m.GetGenerations() {
 		for _, t := range g.GetAttempts() {
-			_, ok := seen[admission{fmt.Sprintf("%s-%d", s.id, g.GetNumber()), t.GetNumber()}]
+			_, ok := seen[admission{s.id, g.GetNumber(), t.GetNumber()}]
 			if ok && t.GetSideEffect() == sealanev1.SideEffect_PUBLISHED {
 				return
 			}

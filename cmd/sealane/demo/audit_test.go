@@ -24,7 +24,7 @@ func world() ([]sent, *ledger, []sink.Record) {
 		}
 	}
 	l := &ledger{
-		messages: map[string]*sealanev1.Message{}, byKey: map[string]*sealanev1.Message{}, attempts: map[admission]*sealanev1.Attempt{},
+		messages: map[string]*sealanev1.Message{}, attempts: map[admission]*sealanev1.Attempt{},
 		listed: map[string]int{"m1": 1, "m2": 1, "m3": 1},
 	}
 	l.add(message("m1", stock, sealanev1.GenerationState_DELIVERED,
@@ -33,7 +33,7 @@ func world() ([]sent, *ledger, []sink.Record) {
 		attempt(1, sealanev1.Work_INITIAL, sealanev1.SideEffect_UNKNOWN, 0), attempt(2, sealanev1.Work_UNCERTAIN_RETRY, sealanev1.SideEffect_PUBLISHED, 200)))
 	l.add(message("m3", invoices, sealanev1.GenerationState_DEAD_LETTERED, attempt(1, sealanev1.Work_INITIAL, sealanev1.SideEffect_NOT_PUBLISHED, 422)))
 	seen := func(n uint64, id string, attempt, answered int) sink.Record {
-		return sink.Record{Sequence: n, WebhookID: id + "-1", Attempt: attempt, Answered: answered, SHA256: "sha-" + id}
+		return sink.Record{Sequence: n, WebhookID: id, Attempt: attempt, Answered: answered, SHA256: "sha-" + id}
 	}
 	return []sent{{stock, "m1"}, {events, "m2"}, {invoices, "m3"}}, l,
 		[]sink.Record{seen(1, "m1", 1, 503), seen(2, "m2", 1, 200), seen(3, "m1", 2, 200), seen(4, "m2", 2, 200), seen(5, "m3", 1, 422)}
@@ -71,17 +71,20 @@ func TestAuditFindsLies(t *testing.T) {
 		{"delivered and never seen", func(_ *[]sent, _ *ledger, r *[]sink.Record) { *r = append((*r)[:2:2], (*r)[3:]...) },
 			func(f *findings) *finding { return &f.phantom }},
 		{"a request of an attempt that was not admitted", func(_ *[]sent, l *ledger, r *[]sink.Record) {
-			*r = append(*r, sink.Record{Sequence: 6, WebhookID: "m3-1", Attempt: 2, SHA256: "sha-m3"})
+			*r = append(*r, sink.Record{Sequence: 6, WebhookID: "m3", Attempt: 2, SHA256: "sha-m3"})
 		}, func(f *findings) *finding { return &f.unadmitted }},
 		{"a request of a message that is unknown", func(_ *[]sent, l *ledger, r *[]sink.Record) {
-			*r = append(*r, sink.Record{Sequence: 6, WebhookID: "m9-1", Attempt: 1})
+			*r = append(*r, sink.Record{Sequence: 6, WebhookID: "m9", Attempt: 1})
 		}, func(f *findings) *finding { return &f.unadmitted }},
 		{"one admission, two requests", func(_ *[]sent, _ *ledger, r *[]sink.Record) { *r = append(*r, (*r)[4]) }, func(f *findings) *finding { return &f.twice }},
 		{"a retry although the attempt before was unknown", func(_ *[]sent, l *ledger, _ *[]sink.Record) {
-			l.attempts[admission{"m2-1", 2}].Work = sealanev1.Work_RETRY
+			l.attempts[admission{"m2", 1, 2}].Work = sealanev1.Work_RETRY
 		}, func(f *findings) *finding { return &f.unexplained }},
 		{"a retry after a refusal without evidence", func(_ *[]sent, l *ledger, _ *[]sink.Record) {
-			l.attempts[admission{"m1-1", 1}].Outcome.Evidence.Rule = ""
+			l.attempts[admission{"m1", 1, 1}].Outcome.Evidence.Rule = ""
+		}, func(f *findings) *finding { return &f.unexplained }},
+		{"an unmarked retry after a receiver's error", func(_ *[]sent, l *ledger, _ *[]sink.Record) {
+			l.attempts[admission{"m1", 1, 1}].Outcome.SideEffect = sealanev1.SideEffect_RECEIVER_ERROR
 		}, func(f *findings) *finding { return &f.unexplained }},
 		{"another status than the receiver gave", func(_ *[]sent, _ *ledger, r *[]sink.Record) { (*r)[0].Answered = 200 },
 			func(f *findings) *finding { return &f.contradicted }},

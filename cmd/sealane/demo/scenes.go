@@ -47,7 +47,7 @@ func (d *demo) retried(ctx context.Context) error {
 	}
 	first, last := list[0], list[len(list)-1]
 	waited := last.GetAdmittedAt().AsTime().Sub(first.GetOutcome().GetRecordedAt().AsTime())
-	d.out.tell("%s  attempt 1 got status %d, Retry-After %s: the receiver states that it did not take it", short(id),
+	d.out.tell("%s  attempt 1 got status %d, Retry-After %s: the receiver asks for a retry", short(id),
 		status(first), first.GetOutcome().GetRetryAfter().AsDuration())
 	if asked := first.GetOutcome().GetRetryAfter().AsDuration(); waited < asked {
 		return fmt.Errorf("%s was tried again after %s, before the %s that the receiver asked for", id, waited, asked)
@@ -96,7 +96,7 @@ func (d *demo) replayed(ctx context.Context) error {
 		OperationId: client.NewKey(),
 		Reason:      "the URL was corrected",
 		Parameters: &sealanev1.CreateOperationRequest_Replay{Replay: &sealanev1.Replay{
-			Filter: &sealanev1.DeadLetterFilter{Destination: invoices}, Version: "latest",
+			Filter: &sealanev1.DeadLetterFilter{Destination: invoices},
 		}},
 	})
 	if err != nil {
@@ -128,10 +128,10 @@ func (d *demo) uncertain(ctx context.Context) error {
 	d.out.tell("%s  %s: it may be paid or not. Sealane neither repeats it nor calls it failed.",
 		short(id), m.GetState())
 	seen := d.receiver.requests(paymentsPath)
-	if len(seen) != 1 || seen[0].WebhookID != fmt.Sprintf("%s-%d", id, m.GetGeneration()) {
+	if len(seen) != 1 || seen[0].WebhookID != id {
 		return fmt.Errorf("the receiver's record should hold one request for %s and holds %v", id, seen)
 	}
-	d.out.tell("The operator looks at the receiver: it has webhook-id %s-1, all %d bytes.", short(id), seen[0].Size)
+	d.out.tell("The operator looks at the receiver: it has webhook-id %s, all %d bytes.", short(id), seen[0].Size)
 	if err := d.resolve(ctx, m, "record line "+fmt.Sprint(seen[0].Sequence)+", sha256 "+seen[0].SHA256); err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package demo
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strconv"
 	"sync"
 
@@ -122,7 +121,7 @@ func judgeGroups(c *consumed, l *ledger, rows map[string]*row, f *findings) {
 	}
 	for _, call := range c.calls {
 		id, w := call.got.GetMessageId(), rows[call.group]
-		at := admission{fmt.Sprintf("%s-%d", id, call.got.GetGeneration()), call.got.GetAttempt()}
+		at := admission{id, call.got.GetGeneration(), call.got.GetAttempt()}
 		key := [2]string{call.group, call.got.GetEntryId()}
 		before, repeat := last[key]
 		switch t := l.attempts[at]; {

@@ -21,7 +21,7 @@ func TestJudgeGroups(t *testing.T) {
 	} {
 		record := &consumed{entries: []string{"0-1"}}
 		l := &ledger{
-			messages: map[string]*sealanev1.Message{}, byKey: map[string]*sealanev1.Message{},
+			messages: map[string]*sealanev1.Message{},
 			attempts: map[admission]*sealanev1.Attempt{},
 		}
 		for _, group := range groups {

@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"path"
-	"strings"
 	"time"
 
 	"github.com/sealane/sealane/client"
@@ -40,7 +39,7 @@ func shopReceivers(started time.Time) http.HandlerFunc {
 			w.WriteHeader(status)
 			fmt.Fprintf(w, `{"error":%q}`, text)
 		}
-		first := strings.HasSuffix(r.Header.Get("Webhook-Id"), "-1") && r.Header.Get("Sealane-Attempt") == "1"
+		first := r.Header.Get("Sealane-Generation") == "" && r.Header.Get("Sealane-Attempt") == "1"
 		switch name := path.Base(r.URL.Path); {
 		case name == movedPath:
 			refuse(http.StatusMethodNotAllowed, "this address is no longer in use")

@@ -56,7 +56,7 @@ export interface ActivityStep {
   created: string;
   /** Generations that became DELIVERED. */
   delivered: string;
-  /** Attempts whose initial outcome was NOT_PUBLISHED. */
+  /** Attempts whose initial outcome was NOT_PUBLISHED or RECEIVER_ERROR. */
   not_published: string;
   /** Generations that were pending at its end. */
   pending: string;
@@ -122,7 +122,7 @@ export interface ApiKey {
 
 /** The parameters of ApplyDestination. */
 export interface ApplyDestinationQuery {
-  /** Leave the stream of `subscribe` although entries are not relayed yet. */
+  /** Leave the stream of `subscribe` although entries are not relayed yet, or sign with a secret that was replaced. */
   force?: boolean;
   /** Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it. */
   if_version?: number;
@@ -136,7 +136,7 @@ export interface ApplyDestinationQuery {
 export interface ApplyDestinationRequest {
   /** The definition. Required; its output-only fields are ignored. */
   destination?: Destination;
-  /** Leave the stream of `subscribe` although entries are not relayed yet. */
+  /** Leave the stream of `subscribe` although entries are not relayed yet, or sign with a secret that was replaced. */
   force?: boolean;
   /** Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it. */
   if_version?: number;
@@ -276,7 +276,7 @@ export interface Attempt {
   deadline?: string;
   /** What was decided on the outcome, as human-readable text: `DELIVERED`, `RETRY BACKOFF`, `HOLD HOLD_POLICY` and so on. */
   decision: string;
-  /** It repeats an unknown attempt within the receiver's deduplication window. */
+  /** It repeats an UNKNOWN or RECEIVER_ERROR attempt within the receiver's deduplication window. */
   duplicate_safe: boolean;
   /** Set if it was made before its time: WAKE or KEY_QUEUE. Such an attempt uses no retry unless it is UNKNOWN. */
   extra: NextAttemptReason;
@@ -499,7 +499,7 @@ export interface CircuitPolicy {
   max_open_for?: string;
   /** How long it fails with no delivery before `destination.failing` is published, 1 s to 366 days. Absent: 5 min. */
   notify_after?: string;
-  /** A retriable 5xx counts as a failure. Unset: true with a retry preset, false without. */
+  /** A retriable 5xx counts as a failure. Unset: true. */
   on_server_errors?: boolean;
   /** How long the circuit first stays open, 10 ms to max_open_for. The time doubles with each opening. Absent: a fifth of the outage so far, at least 1 s; or 30 s, doubling, if a failed trial would leave a message UNCERTAIN. */
   open_for?: string;
@@ -523,7 +523,7 @@ export interface CircuitPolicyOutput {
   max_open_for?: string;
   /** How long it fails with no delivery before `destination.failing` is published, 1 s to 366 days. Absent: 5 min. */
   notify_after?: string;
-  /** A retriable 5xx counts as a failure. Unset: true with a retry preset, false without. */
+  /** A retriable 5xx counts as a failure. Unset: true. */
   on_server_errors?: boolean;
   /** How long the circuit first stays open, 10 ms to max_open_for. The time doubles with each opening. Absent: a fifth of the outage so far, at least 1 s; or 30 s, doubling, if a failed trial would leave a message UNCERTAIN. */
   open_for?: string;
@@ -630,7 +630,7 @@ export interface CountDeadLettersQuery {
   "filter.reason"?: "REASON_UNSPECIFIED" | "PUBLISHED" | "EVIDENCE" | "PERMANENT_FAILURE" | "EXHAUSTED" | "UNCERTAINTY_GIVEN_UP" | "OPERATOR_GAVE_UP" | "LANE_CLOSED" | "EXPIRE_AT" | "LIFETIME" | "CANCELLED" | "RESCHEDULED" | "REPLAYED" | "DISCARDED" | "ERASED";
   /** Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it. */
   "filter.selector"?: string;
-  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED with evidence; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation. */
+  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED or RECEIVER_ERROR; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation. */
   "filter.state"?: "STATE_UNSPECIFIED" | "SCHEDULED" | "IN_FLIGHT" | "RETRY_WAIT" | "UNCERTAIN" | "DELIVERED" | "DEAD_LETTERED" | "CANCELLED" | "EXPIRED" | "SUPERSEDED";
   /** Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription. */
   "filter.stream"?: string;
@@ -895,6 +895,8 @@ export interface DeadLetter {
   first_error_class: string;
   /** The generation that failed, from 1. */
   generation: number;
+  /** An attempt of this generation ended as RECEIVER_ERROR, so the receiver may have acted on the message. */
+  had_receiver_error: boolean;
   /** Retention and purge skip it, because its export is not finished. */
   held: boolean;
   /** See Message.idempotency_key. */
@@ -913,7 +915,7 @@ export interface DeadLetter {
   original_stream: string;
   /** Size of the payload in bytes. */
   payload_size: number;
-  /** The receiver may have the message even though it failed. Once true, it stays true. */
+  /** The receiver may have the message although no answer said so, or may have acted on two requests. Once true, it stays true. */
   possible_duplicate: boolean;
   /** Why it failed. */
   reason: TerminalReason;
@@ -1214,7 +1216,7 @@ export interface Delivery {
   tracestate: string;
 }
 
-/** A destination, with the same fields as a destination file. A version is immutable: applying a change creates the next version. A message keeps the adapter, timeout, retry and uncertainty settings of the version that accepted it. The other settings follow the newest version. Durations are written `5400s` in JSON (protobuf's form) and `1h30m` in files. */
+/** A destination, with the same fields as a destination file. A version is immutable: applying a change creates the next version. A message keeps the adapter, timeout, retry and uncertainty settings of the version that accepted it, unless it moves as `follow_newest` says. The other settings follow the newest version. Durations are written `5400s` in JSON (protobuf's form) and `1h30m` in files. */
 export interface Destination {
   /** The circuit breaker. Absent: the defaults. */
   circuit?: CircuitPolicy;
@@ -1228,7 +1230,7 @@ export interface Destination {
   description?: string;
   /** Output only, ignored in a request. With sqs.role_arn: the external ID that the role's trust policy must demand. */
   external_id?: string;
-  /** Waiting messages and replays move to the newest version. Unset: true in the profile `customer`, otherwise false. */
+  /** Whether waiting messages and replays move to the newest version. Unset: true in the profile `customer`. Otherwise they move only if the newest version has another target, such as a corrected URL. */
   follow_newest?: boolean;
   /** A unary gRPC method. */
   grpc?: GrpcTarget;
@@ -1264,6 +1266,8 @@ export interface Destination {
   retry_span?: string;
   /** Output only, ignored in a request. The reason of the secret rotation that made this version, if one did. */
   rotation_reason?: string;
+  /** Output only. The fields that nobody has written, and that show a built-in default. If a request repeats this list, those fields remain defaults unless their values were changed. */
+  set_by_default?: string[];
   /** Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults. */
   set_by_platform?: string[];
   /** Output only, ignored in a request. The fields whose values the profile set, such as `http.webhook_id`. */
@@ -1294,7 +1298,7 @@ export interface DestinationCount {
   destination: string;
 }
 
-/** A destination, with the same fields as a destination file. A version is immutable: applying a change creates the next version. A message keeps the adapter, timeout, retry and uncertainty settings of the version that accepted it. The other settings follow the newest version. Durations are written `5400s` in JSON (protobuf's form) and `1h30m` in files. */
+/** A destination, with the same fields as a destination file. A version is immutable: applying a change creates the next version. A message keeps the adapter, timeout, retry and uncertainty settings of the version that accepted it, unless it moves as `follow_newest` says. The other settings follow the newest version. Durations are written `5400s` in JSON (protobuf's form) and `1h30m` in files. */
 export interface DestinationOutput {
   /** The circuit breaker. Absent: the defaults. */
   circuit?: CircuitPolicyOutput;
@@ -1308,7 +1312,7 @@ export interface DestinationOutput {
   description?: string;
   /** Output only, ignored in a request. With sqs.role_arn: the external ID that the role's trust policy must demand. */
   external_id: string;
-  /** Waiting messages and replays move to the newest version. Unset: true in the profile `customer`, otherwise false. */
+  /** Whether waiting messages and replays move to the newest version. Unset: true in the profile `customer`. Otherwise they move only if the newest version has another target, such as a corrected URL. */
   follow_newest?: boolean;
   /** A unary gRPC method. */
   grpc?: GrpcTargetOutput;
@@ -1344,6 +1348,8 @@ export interface DestinationOutput {
   retry_span?: string;
   /** Output only, ignored in a request. The reason of the secret rotation that made this version, if one did. */
   rotation_reason: string;
+  /** Output only. The fields that nobody has written, and that show a built-in default. If a request repeats this list, those fields remain defaults unless their values were changed. */
+  set_by_default: string[];
   /** Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults. */
   set_by_platform: string[];
   /** Output only, ignored in a request. The fields whose values the profile set, such as `http.webhook_id`. */
@@ -1776,7 +1782,7 @@ export interface Generation {
 /** The origins. - ORIGIN_UNSPECIFIED: Not stated; never stored. - SUBMIT: The message's first generation. - RESCHEDULE: A client's reschedule. - REPLAY: A replay operation, from a dead letter, an expired generation or as a deliberate resend. */
 export type GenerationOrigin = "ORIGIN_UNSPECIFIED" | "SUBMIT" | "RESCHEDULE" | "REPLAY";
 
-/** The states. The last five are terminal: a generation in one of them never moves again. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED with evidence; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation. */
+/** The states. The last five are terminal: a generation in one of them never moves again. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED or RECEIVER_ERROR; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation. */
 export type GenerationState = "STATE_UNSPECIFIED" | "SCHEDULED" | "IN_FLIGHT" | "RETRY_WAIT" | "UNCERTAIN" | "DELIVERED" | "DEAD_LETTERED" | "CANCELLED" | "EXPIRED" | "SUPERSEDED";
 
 /** The caller and its rights. */
@@ -2277,7 +2283,7 @@ export interface HttpTarget {
   url?: string;
   /** `1.1` never uses HTTP/2. Empty: HTTP/2 where the receiver offers it over TLS. */
   version?: string;
-  /** What webhook-id and Idempotency-Key identify. Unset: generation. */
+  /** What webhook-id and Idempotency-Key identify. Unset: message. */
   webhook_id?: WebhookId;
 }
 
@@ -2315,7 +2321,7 @@ export interface HttpTargetOutput {
   url: string;
   /** `1.1` never uses HTTP/2. Empty: HTTP/2 where the receiver offers it over TLS. */
   version: string;
-  /** What webhook-id and Idempotency-Key identify. Unset: generation. */
+  /** What webhook-id and Idempotency-Key identify. Unset: message. */
   webhook_id: WebhookId;
 }
 
@@ -2641,7 +2647,7 @@ export interface ListDeadLettersQuery {
   reason?: "REASON_UNSPECIFIED" | "PUBLISHED" | "EVIDENCE" | "PERMANENT_FAILURE" | "EXHAUSTED" | "UNCERTAINTY_GIVEN_UP" | "OPERATOR_GAVE_UP" | "LANE_CLOSED" | "EXPIRE_AT" | "LIFETIME" | "CANCELLED" | "RESCHEDULED" | "REPLAYED" | "DISCARDED" | "ERASED";
   /** Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it. */
   selector?: string;
-  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED with evidence; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation. */
+  /** DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED or RECEIVER_ERROR; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation. */
   state?: "STATE_UNSPECIFIED" | "SCHEDULED" | "IN_FLIGHT" | "RETRY_WAIT" | "UNCERTAIN" | "DELIVERED" | "DEAD_LETTERED" | "CANCELLED" | "EXPIRED" | "SUPERSEDED";
   /** Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription. */
   stream?: string;
@@ -2851,7 +2857,7 @@ export interface ListMessagesQuery {
   pending?: boolean;
   /** `shard:index`, at most one per shard: for each of these shards the response must include this position. */
   positions?: string[];
-  /** Only those whose current generation is in this state. Unset: all. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED with evidence; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation. */
+  /** Only those whose current generation is in this state. Unset: all. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED or RECEIVER_ERROR; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation. */
   state?: "STATE_UNSPECIFIED" | "SCHEDULED" | "IN_FLIGHT" | "RETRY_WAIT" | "UNCERTAIN" | "DELIVERED" | "DEAD_LETTERED" | "CANCELLED" | "EXPIRED" | "SUPERSEDED";
   /** Only those that this consumer group or push subscription made. Empty: all. */
   subscription?: string;
@@ -3025,6 +3031,8 @@ export interface Message {
   generation: number;
   /** All generations that are still kept, oldest first. */
   generations: Generation[];
+  /** An attempt of any generation, even one that is no longer kept, ended as RECEIVER_ERROR. So the receiver may have acted on the message, whatever its state. */
+  had_receiver_error: boolean;
   /** Its own headers, with names in lower case. */
   headers: Record<string, string>;
   /** What happened, with positions, oldest first. At most the newest 1,000 lines. */
@@ -3095,6 +3103,8 @@ export interface MessageSummary {
   event_type: string;
   /** Number of the current generation, from 1. */
   generation: number;
+  /** See Message.had_receiver_error. */
+  had_receiver_error: boolean;
   /** Message id. */
   id: string;
   /** See Message.idempotency_key. */
@@ -3475,7 +3485,7 @@ export interface Operation {
   upgrade_cluster?: UpgradeClusterOutput;
   /** Compares the digests of all replicas. */
   verify_digests?: VerifyDigestsOutput;
-  /** What it removes that the caller may not expect, for people to read. Only the call that creates it sets this. */
+  /** Effects that the caller may not expect, for people to read. Only the call that creates it sets this. */
   warnings: string[];
 }
 
@@ -4540,47 +4550,47 @@ export interface RetryInfo {
   retry_delay: string;
 }
 
-/** When and how often to try again. A delay never exceeds max_backoff, and Retry-After is honoured up to it. */
+/** When and how often to try again. Each field overrides that part of the preset `standard`, and leaves the rest. Retry-After is honoured up to the policy's longest wait. */
 export interface RetryPolicy {
-  /** Delay before the second attempt, 0 s to max_backoff. Absent: 1 s. An explicit zero means no delay. */
+  /** Replaces the preset's schedule by a backoff that begins with this delay, 0 s to max_backoff. An explicit zero means no delay. Absent with a multiplier: 1 s. */
   initial_backoff?: string;
-  /** Randomness of the delay. Unset: full; with a schedule: none. */
+  /** Randomness of the delay. Unset: full. A delay of a schedule gets up to a fifth added, unless this is none. */
   jitter?: Jitter;
-  /** How long until a message is EXPIRED, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. More than 0 s, up to 366 days. Absent: 3 days. */
+  /** How long a message may be attempted, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. It is then EXPIRED, or a dead letter if it has failed and the lifetime cuts its retries short. More than 0 s, up to 366 days. Absent: 3 days. */
   lifetime?: string;
-  /** Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 8. */
+  /** Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 12. */
   max_attempts?: number;
-  /** Longest delay, up to 30 days. Absent: 1 h. */
+  /** Longest delay of a backoff or of the preset's schedule, up to 30 days. Absent: 1 h for a backoff, and no limit for the schedule. */
   max_backoff?: string;
-  /** Factor by which the delay grows with each attempt, 1 to 10. 0 means 2. */
+  /** Replaces the preset's schedule by a backoff that grows by this factor, 1 to 10. 0 with an initial_backoff means 2. */
   multiplier?: number;
-  /** A named policy. A destination that sets no retry field gets `standard`. One that sets other retry fields but no preset gets the default of each field. */
+  /** The policy that the other fields override. Unset: standard. An endpoint that sets it gets no delays and no max_attempts from the platform's defaults. */
   preset?: RetryPreset;
-  /** Explicit delays instead of the backoff: up to 100, each 0 s to 30 days. The last one repeats. */
+  /** Your own delays: up to 100, each 0 s to 30 days. The last one repeats, and max_backoff does not shorten them. */
   schedule?: string[];
 }
 
-/** When and how often to try again. A delay never exceeds max_backoff, and Retry-After is honoured up to it. */
+/** When and how often to try again. Each field overrides that part of the preset `standard`, and leaves the rest. Retry-After is honoured up to the policy's longest wait. */
 export interface RetryPolicyOutput {
-  /** Delay before the second attempt, 0 s to max_backoff. Absent: 1 s. An explicit zero means no delay. */
+  /** Replaces the preset's schedule by a backoff that begins with this delay, 0 s to max_backoff. An explicit zero means no delay. Absent with a multiplier: 1 s. */
   initial_backoff?: string;
-  /** Randomness of the delay. Unset: full; with a schedule: none. */
+  /** Randomness of the delay. Unset: full. A delay of a schedule gets up to a fifth added, unless this is none. */
   jitter: Jitter;
-  /** How long until a message is EXPIRED, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. More than 0 s, up to 366 days. Absent: 3 days. */
+  /** How long a message may be attempted, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. It is then EXPIRED, or a dead letter if it has failed and the lifetime cuts its retries short. More than 0 s, up to 366 days. Absent: 3 days. */
   lifetime?: string;
-  /** Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 8. */
+  /** Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 12. */
   max_attempts: number;
-  /** Longest delay, up to 30 days. Absent: 1 h. */
+  /** Longest delay of a backoff or of the preset's schedule, up to 30 days. Absent: 1 h for a backoff, and no limit for the schedule. */
   max_backoff?: string;
-  /** Factor by which the delay grows with each attempt, 1 to 10. 0 means 2. */
+  /** Replaces the preset's schedule by a backoff that grows by this factor, 1 to 10. 0 with an initial_backoff means 2. */
   multiplier: number;
-  /** A named policy. A destination that sets no retry field gets `standard`. One that sets other retry fields but no preset gets the default of each field. */
+  /** The policy that the other fields override. Unset: standard. An endpoint that sets it gets no delays and no max_attempts from the platform's defaults. */
   preset: RetryPreset;
-  /** Explicit delays instead of the backoff: up to 100, each 0 s to 30 days. The last one repeats. */
+  /** Your own delays: up to 100, each 0 s to 30 days. The last one repeats, and max_backoff does not shorten them. */
   schedule: string[];
 }
 
-/** The choices. - RETRY_PRESET_UNSPECIFIED: None, unless no other retry field is set. - standard: 12 attempts over about 2 days, after 1s, 5s, 30s, 2m, 10m, 30m, 2h, 5h, 10h, 14h and 20h, each plus up to a fifth. */
+/** The choices. - RETRY_PRESET_UNSPECIFIED: The default, standard. - standard: 12 attempts over about 2 days, after 1s, 5s, 30s, 2m, 10m, 30m, 2h, 5h, 10h, 14h and 20h, each plus up to a fifth. */
 export type RetryPreset = "RETRY_PRESET_UNSPECIFIED" | "standard";
 
 /** Whose signing secret to show. */
@@ -4655,7 +4665,7 @@ export interface RotateKeysOutput {
 
 /** The signing secret to replace. */
 export interface RotateSecretBody {
-  /** Rotates although two secrets still sign. The older one stops at once. */
+  /** Rotates although two secrets still sign, or to a secret that was replaced. The older one stops at once. */
   force?: boolean;
   /** How long the old secret still signs, 0 s to 30 days. Absent: 24 h. */
   grace?: string;
@@ -4813,8 +4823,8 @@ export interface Shard {
   verified_at?: string;
 }
 
-/** The side effects. - SIDE_EFFECT_UNSPECIFIED: No outcome yet. - PUBLISHED: The receiver has it, with evidence. - NOT_PUBLISHED: The receiver does not have it, with evidence. - UNKNOWN: The receiver may or may not have it. This is neither a failure nor a success. */
-export type SideEffect = "SIDE_EFFECT_UNSPECIFIED" | "PUBLISHED" | "NOT_PUBLISHED" | "UNKNOWN";
+/** The side effects. - SIDE_EFFECT_UNSPECIFIED: No outcome yet. - PUBLISHED: The receiver has it, with evidence. - NOT_PUBLISHED: The receiver does not have it, with evidence. - UNKNOWN: The receiver may or may not have it. This is neither a failure nor a success. - RECEIVER_ERROR: The receiver got the request and answered with a 5xx, 302 or 303, so it may have acted on it. The message is retried, cancelled and replayed as after NOT_PUBLISHED, but a further request makes it a possible duplicate. */
+export type SideEffect = "SIDE_EFFECT_UNSPECIFIED" | "PUBLISHED" | "NOT_PUBLISHED" | "UNKNOWN" | "RECEIVER_ERROR";
 
 /** Takes a snapshot. */
 export interface Snapshot {
@@ -4846,7 +4856,7 @@ export interface SqsTarget {
   signing?: HttpSigning;
   /** Bounds one attempt, 10 ms to 10 min. Absent: 15 s. */
   timeout?: string;
-  /** What the attribute webhook-id identifies. Unset: generation. */
+  /** What the attribute webhook-id identifies. Unset: message. */
   webhook_id?: WebhookId;
 }
 
@@ -4868,7 +4878,7 @@ export interface SqsTargetOutput {
   signing?: HttpSigningOutput;
   /** Bounds one attempt, 10 ms to 10 min. Absent: 15 s. */
   timeout?: string;
-  /** What the attribute webhook-id identifies. Unset: generation. */
+  /** What the attribute webhook-id identifies. Unset: message. */
   webhook_id: WebhookId;
 }
 
@@ -4941,7 +4951,7 @@ export interface Status {
 /** The choices. - STATUS_RULE_UNSPECIFIED: Not stated; refused. - delivered: The receiver has the message. - retry: The receiver did not take the message; it is retried within its budget. - dead_letter: The receiver will never take the message. - lane: The receiver is unavailable, and the message is not at fault. - uncertain: The receiver may have taken the message. - lane_or_message: As for 404: the lane's fault, unless the message fails while others are delivered. */
 export type StatusRule = "STATUS_RULE_UNSPECIFIED" | "delivered" | "retry" | "dead_letter" | "lane" | "uncertain" | "lane_or_message";
 
-/** The choices. - STATUS_VERDICTS_UNSPECIFIED: The default, receiver. - receiver: A complete 500, 501, 503, 505, 507 or 508 is the receiver's own statement that it did not accept. - strict: Every 5xx is UNKNOWN. */
+/** The choices. - STATUS_VERDICTS_UNSPECIFIED: The default, receiver. - receiver: A complete 500, 501, 503, 505, 507 or 508 is a RECEIVER_ERROR, which needs no operator. Any other 5xx is UNKNOWN. - strict: Every 5xx is UNKNOWN. */
 export type StatusVerdicts = "STATUS_VERDICTS_UNSPECIFIED" | "receiver" | "strict";
 
 /** What one namespace keeps in one replica of each shard. */
@@ -5629,7 +5639,7 @@ export interface UncertaintyPolicyOutput {
 
 /** The parameters of UpdateDestination. */
 export interface UpdateDestinationQuery {
-  /** Leave the stream of `subscribe` although entries are not relayed yet. */
+  /** Leave the stream of `subscribe` although entries are not relayed yet, or sign with a secret that was replaced. */
   force?: boolean;
   /** Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it. */
   if_version?: number;
@@ -5643,7 +5653,7 @@ export interface UpdateDestinationQuery {
 export interface UpdateDestinationRequest {
   /** The new values. */
   destination?: Destination;
-  /** Leave the stream of `subscribe` although entries are not relayed yet. */
+  /** Leave the stream of `subscribe` although entries are not relayed yet, or sign with a secret that was replaced. */
   force?: boolean;
   /** Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it. */
   if_version?: number;
@@ -5740,7 +5750,7 @@ export interface WatchMessageResponse {
   read?: ReadMetadata;
 }
 
-/** The choices. - WEBHOOK_ID_UNSPECIFIED: The default, generation. - generation: Retries keep the id and a replay gets a new one. - message: Replays keep the id too. - event: The event_id of the entry, the same for every destination, retry, replay and seek. A message that was submitted directly has its message id. */
+/** The choices. - WEBHOOK_ID_UNSPECIFIED: The default, message. - generation: Retries keep the id and a replay gets a new one. - message: Replays keep the id too. - event: The event_id of the entry, the same for every destination, retry, replay and seek. A message that was submitted directly has its message id. */
 export type WebhookId = "WEBHOOK_ID_UNSPECIFIED" | "generation" | "message" | "event";
 
 /** The choices. - WHEN_EXHAUSTED_UNSPECIFIED: The default, hold. - hold: It stays UNCERTAIN. - dead_letter: It is dead-lettered, marked as a possible duplicate. */
@@ -5763,7 +5773,7 @@ export interface WithdrawInvitationResponse {
   warnings: string[];
 }
 
-/** The kinds of work. - WORK_UNSPECIFIED: Nothing waits to be sent. - INITIAL: The first attempt of a generation. - RETRY: A retry after NOT_PUBLISHED. - UNCERTAIN_RETRY: A retry after UNKNOWN that the pinned uncertainty policy permits. - OPERATOR_RETRY: A retry after UNKNOWN that a named operator ordered. - EXPORT: The export of a dead letter. */
+/** The kinds of work. - WORK_UNSPECIFIED: Nothing waits to be sent. - INITIAL: The first attempt of a generation. - RETRY: A retry after NOT_PUBLISHED or RECEIVER_ERROR. - UNCERTAIN_RETRY: A retry after UNKNOWN that the pinned uncertainty policy permits. - OPERATOR_RETRY: A retry after UNKNOWN that a named operator ordered. - EXPORT: The export of a dead letter. */
 export type Work = "WORK_UNSPECIFIED" | "INITIAL" | "RETRY" | "UNCERTAIN_RETRY" | "OPERATOR_RETRY" | "EXPORT";
 
 /** Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9. If the platform has a deletion_grace, the operation only suspends the namespace, and is then COMPLETED. The deletion follows as another operation when the grace ends. */

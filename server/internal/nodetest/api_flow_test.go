@@ -62,7 +62,7 @@ func TestRawSubmitHeaders(t *testing.T) {
 		if h.Get("Content-Type") != "application/json" || h.Get("Traceparent") != goodTrace || h.Get("Sealane-Attr-Tenant") != "acme" || h.Get("X-Other") != "" {
 			t.Fatal(h)
 		}
-		if h.Get("Webhook-Id") != m.GetId()+"-1" || h.Get("Idempotency-Key") != h.Get("Webhook-Id") {
+		if h.Get("Webhook-Id") != m.GetId() || h.Get("Idempotency-Key") != h.Get("Webhook-Id") {
 			t.Fatal(h)
 		}
 	})

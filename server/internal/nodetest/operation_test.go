@@ -110,8 +110,8 @@ func TestOperationOverLeaders(t *testing.T) {
 			}
 		}
 		for _, id := range ids {
-			if requests[id+"-2"] != 1 {
-				t.Errorf("%s was sent %d times", id, requests[id+"-2"])
+			if requests[id] != 1 {
+				t.Errorf("%s was sent %d times", id, requests[id])
 			}
 		}
 		if len(requests) != messages {

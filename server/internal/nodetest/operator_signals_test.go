@@ -41,7 +41,7 @@ func TestOperatorIsTold(t *testing.T) {
 		}
 
 		b.submit(t, &sealanev1.SubmitRequest{Destination: "moved"})
-		b.apply(t, "moved", recv.URL+"/ok")
+		b.apply(t, "moved", recv.URL+"/ok", withFields(t, `"follow_newest": false`))
 		gauge("oldest_due_seconds", "moved", true)
 		gauge("circuit_open", "moved", true)
 		c.order(ctx, "n1", testapi.Request("repin", `"repin_messages": {"destination": "moved"}`))

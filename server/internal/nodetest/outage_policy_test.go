@@ -39,11 +39,16 @@ func TestOutageDefaultsSurviveGetAndApply(t *testing.T) {
 			{atLeastOnceFields, twoDays, true, nil},
 			{`"circuit": {"on_server_errors": false, "max_open_for": "5s"}`, twoDays, false, nil},
 			{`"circuit": {"open_for": "30s"}`, twoDays, true, nil},
-			{`"retry": {"jitter": "full"}`, 127 * time.Second, false, []string{"retry"}},
-			{`"retry": {"max_attempts": 12}, "circuit": {"on_server_errors": true}`, 2047 * time.Second, true, nil},
-			{`"retry": {"preset": "standard", "max_attempts": 3}`, 6 * time.Second, true, []string{"retry", "retry.max_attempts"}},
-			{`"retry": {"preset": "standard", "lifetime": "1000s"}`, 756 * time.Second, true, []string{"retry.lifetime"}},
-			{`"retry": {"preset": "standard", "initial_backoff": "1s"}`, 2047 * time.Second, true, nil},
+			{`"retry": {"jitter": "full"}`, twoDays, true, nil},
+			{`"retry": {"lifetime": "604800s"}`, twoDays, true, nil},
+			{`"retry": {"max_attempts": 15}`, twoDays + 20*time.Hour, true, []string{"retry.lifetime"}},
+			{`"retry": {"max_attempts": 3}`, 6 * time.Second, true, []string{"retry"}},
+			{`"retry": {"preset": "standard", "lifetime": "1000s"}`, 756 * time.Second, true, nil},
+			{`"retry": {"initial_backoff": "1s"}`, 2047 * time.Second, true, nil},
+			{`"retry": {"initial_backoff": "0s"}`, 0, true, []string{"retry"}},
+			{`"retry": {"max_backoff": "3600s"}`, 5*time.Hour + 42*time.Minute + 36*time.Second, true, nil},
+			{`"retry": {"max_backoff": "60s", "schedule": ["3600s"]}`, 11 * time.Hour, true, nil},
+			{`"retry": {"max_attempts": 2, "schedule": ["3600s", "7200s"]}`, time.Hour, true, []string{"retry.max_attempts"}},
 		} {
 			applied, err := b.destination.ApplyDestination(t.Context(), definition("out", "https://127.0.0.1/", withFields(t, c.fields)))
 			if err != nil {

@@ -341,9 +341,13 @@ func (c *offerCase) queueProfile() {
 	u.put("destinations/q", c.queue("a.fifo", withKey))
 	policy("[customer event retry 5m0s false 5]")
 
-	// Without the profile, an update keeps the policy.
-	c.admin.put("destinations/plain", strings.Replace(c.queue("a.fifo", withKey), "{", `{"profile": "none", `, 1))
+	// Without the profile, an update drops the queue's default policy, and keeps one that was written.
+	plain := strings.Replace(c.queue("a.fifo", withKey), "{", `{"profile": "none", `, 1)
 	move := `{"sqs": {"queue_url": "` + c.awsURL + `/123456789012/a"}`
+	c.admin.put("destinations/plain", plain)
+	c.admin.patchDestination("plain", move+"}")
+	u.equal("the default", c.admin.getDestination("plain").Uncertainty.OnUncertain, "hold")
+	c.admin.put("destinations/plain", strings.Replace(plain, "{", `{"uncertainty": {"receiver_dedup_window": "300s"}, `, 1))
 	c.admin.refused("PATCH destinations/plain", move+"}", "INVALID_REQUEST", "drops no duplicates")
 	c.admin.patchDestination("plain", move+`, "uncertainty": null}`)
 	u.equal("the policy", rest(c.admin, &sealanev1.Destination{}, "GET destinations/plain", "").Uncertainty.OnUncertain, "hold")

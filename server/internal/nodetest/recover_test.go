@@ -55,7 +55,7 @@ func everythingMissed(s *streamer) {
 	var keyed []string
 	published := 0
 	stage := func(url, settings, key string, n int, what string, ok func(*sealanev1.Lane) bool) {
-		s.put("destinations/billing", fmt.Sprintf(`{%s"http":{"url":%q}}`, settings, url))
+		s.put("destinations/billing", fmt.Sprintf(`{%s"follow_newest":false,"http":{"url":%q}}`, settings, url))
 		s.put("subscriptions/billing", `{"stream":"invoices","destination":"billing"}`)
 		for range n {
 			published++
@@ -67,7 +67,8 @@ func everythingMissed(s *streamer) {
 	}
 	s.put("streams/invoices", `{}`)
 	stage(r.URL+"/refuse", "", "k", 5, "dead", func(l *sealanev1.Lane) bool { return l.Kept.DeadLettered == 5 })
-	stage(broken.URL, `"retry":{"lifetime":"0.05s"},`, "k", 5, "expired", func(l *sealanev1.Lane) bool { return l.Kept.Expired == 5 })
+	refusing := testreceiver.Start(s.t, testreceiver.Always(http.StatusUnauthorized))
+	stage(refusing.URL, `"retry":{"lifetime":"0.05s"},`, "k", 5, "expired", func(l *sealanev1.Lane) bool { return l.Kept.Expired == 5 })
 	stage(r.URL+"/drop", "", "", 3, "uncertain", func(l *sealanev1.Lane) bool { return l.Uncertain == 3 })
 	stage(broken.URL, `"retry":{"schedule":["3600s"]},`, "k", 4, "waiting", func(l *sealanev1.Lane) bool { return l.Scheduled == 4 })
 	const hopeless = `"retry":{"schedule":["0.1s"],"max_attempts":1000},"circuit":{"disable_after":"1s","failure_threshold":1000},`
@@ -86,7 +87,7 @@ func everythingMissed(s *streamer) {
 	s.equal("order of the key", slices.DeleteFunc(r.bodies("/corrected"), func(b string) bool { return !slices.Contains(keyed, b) }), keyed)
 	firstGenerations := 0
 	for _, one := range r.requests() {
-		if one.path == "/corrected" && strings.HasSuffix(one.id, "-1") {
+		if one.path == "/corrected" && one.header.Get("Sealane-Generation") == "" {
 			firstGenerations++
 		}
 	}

@@ -167,7 +167,8 @@ func TestSecretRotation(t *testing.T) {
 		send("after", third.GeneratedSecret)
 
 		given := fmt.Sprintf(`"grace": "0s", "value": %q`, first)
-		tenant.equal("unchanged", []bool{tenant.rotate(given).Unchanged, tenant.rotate(given).Unchanged}, "[false true]")
+		tenant.refused(call, `{"reason": "r", `+given+`}`, "SECRET_RETIRED", "force")
+		tenant.equal("unchanged", []bool{tenant.rotate(given+`, "force": true`).Unchanged, tenant.rotate(given).Unchanged}, "[false true]")
 		send("leaked", first)
 	})
 }

@@ -111,7 +111,7 @@ func preflightWhileOff(s *streamer) {
 
 func expiredAreExported(s *streamer) {
 	r := newReceiver(s.t)
-	down := testreceiver.Start(s.t, testreceiver.Always(testreceiver.Down))
+	down := testreceiver.Start(s.t, testreceiver.Always(http.StatusUnauthorized))
 	s.put("destinations/archive", fmt.Sprintf(`{"http": {"url": %q}}`, r.URL+"/archive"))
 	s.put("destinations/down", fmt.Sprintf(`{"http": {"url": %q}, "retry": {"lifetime": "2s"},
 		"dead_letter": {"export": {"destination": "archive", "include_expired": true}}}`, down.URL))
@@ -132,7 +132,7 @@ func expiredAreExported(s *streamer) {
 	s.equal("state", exported.State, "EXPIRED")
 	s.equal("reason", exported.Reason, "LIFETIME")
 	s.equal("payload", string(exported.Payload), "missed")
-	s.equal("evidence", exported.Attempts[0].Outcome.Evidence.Status, http.StatusServiceUnavailable)
+	s.equal("evidence", exported.Attempts[0].Outcome.Evidence.Status, http.StatusUnauthorized)
 }
 
 func exportHasLaneError(s *streamer) {

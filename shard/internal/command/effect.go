@@ -28,6 +28,7 @@ type Effect struct {
 	Disposition policy.Disposition
 	First       bool
 	Relayed     bool // of EffectStream: the push subscriptions already have the partition's new entries
+	StableID    bool // of EffectAdmitted: see record.HasStableID
 	Submit      *Submit
 	Namespace   string
 	Destination string

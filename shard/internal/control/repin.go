@@ -21,8 +21,8 @@ func (t *Tx) repinStep(p *Page) (*record.Rejection, error) {
 	if err != nil {
 		return nil, err
 	}
-	if rej := message.RefuseOlder(last, p.Version); rej != nil {
-		return rej, nil
+	if rej, err := t.RefuseOlder(last, p.Version); rej != nil || err != nil {
+		return rej, err
 	}
 	d, known, err := record.LoadDestination(t.State, p.Namespace, s.Destination, p.Version)
 	if err != nil {

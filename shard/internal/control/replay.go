@@ -7,7 +7,6 @@ import (
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/shard/internal/command"
-	"github.com/sealane/sealane/shard/internal/message"
 	"github.com/sealane/sealane/shard/internal/query"
 	"github.com/sealane/sealane/shard/internal/record"
 )
@@ -103,15 +102,9 @@ func (t *Tx) mayReplay(
 		}
 		return nil, record.ErrDestinationUnknown.With("destination", "%q was deleted", m.Destination), nil
 	}
-	version := p.Version
-	switch {
-	case version == command.NewestVersion, version == 0 && newest.FollowNewest:
-		version = newest.Version
-	case version == 0:
-		version = g.DestinationVersion
-	}
-	if rej := message.RefuseOlder(newest, version); rej != nil {
-		return nil, rej, nil
+	version, rej, err := t.versionOfReplay(p, g, newest)
+	if err != nil || rej != nil {
+		return nil, rej, err
 	}
 	if version != g.DestinationVersion && t.isOld(version, newest.Version) {
 		return nil, tooOld(m.Destination, version, newest.Version), nil
@@ -128,6 +121,24 @@ func (t *Tx) mayReplay(
 		return d, nil, nil
 	}
 	return d, query.CheckBacklog(l, newest, m.PayloadBytes), nil
+}
+
+// versionOfReplay returns the number of the version that the replay of a generation gets.
+func (t *Tx) versionOfReplay(
+	p *Page, g *record.Generation, newest *record.Destination,
+) (uint64, *record.Rejection, error) {
+	switch p.Version {
+	case command.NewestVersion:
+		return newest.Version, nil, nil
+	case 0:
+		leaves, err := t.Leaves(g.DestinationVersion, newest)
+		if leaves {
+			return newest.Version, nil, err
+		}
+		return g.DestinationVersion, nil, err
+	}
+	rej, err := t.RefuseOlder(newest, p.Version)
+	return p.Version, rej, err
 }
 
 // checkReplayable returns why a message cannot be replayed from ref, whatever its destination is like. g is the

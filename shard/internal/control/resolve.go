@@ -185,7 +185,7 @@ func (t *Tx) resolveAttempt(p *Page, ref record.Ref, number uint32) error {
 // MayResolve returns why the page's verdict on an attempt is refused, or nil. It changes no record.
 func (t *Tx) MayResolve(p *Page, g *record.Generation, a *record.Attempt) (*record.Rejection, error) {
 	if !a.Settled || a.SideEffect != policy.Unknown {
-		return record.ErrAttemptNotUncertain.With("attempt", "%d is %s", a.Number, record.CurrentSideEffect(a)), nil
+		return record.ErrAttemptNotUncertain.With("attempt", "%d is %s", a.Number, a.CurrentSideEffect()), nil
 	}
 	if p.Verdict == command.ResolvePublished || p.Verdict == command.ResolveNotPublished {
 		return nil, nil

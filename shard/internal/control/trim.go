@@ -278,7 +278,12 @@ func (t *Tx) mustStay(ref record.Ref, m *record.Message, g *record.Generation) (
 
 // removeOne removes a generation, and the message with its last generation. The message remembers whether a removed
 // generation may have been delivered.
-func (t *Tx) removeOne(m *record.Message, g *record.Generation) error {
+func (t *Tx) removeOne(m *record.Message, g *record.Generation) (err error) {
+	if m.Kept > 1 && !m.Internal.HadReceiverError {
+		if m.Internal.HadReceiverError, err = t.HadReceiverError(m.ID, g); err != nil {
+			return err
+		}
+	}
 	if err := t.removeGeneration(m, g); err != nil {
 		return err
 	}

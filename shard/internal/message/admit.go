@@ -172,7 +172,7 @@ func (t *Tx) AdmitNow(
 	if g.Work == record.WorkUncertainRetry || g.Work == record.WorkOperatorRetry {
 		g.UncertainRetries++
 	}
-	if err := t.notePossibleDuplicate(ref.ID, g, a); err != nil {
+	if err := t.notePossibleDuplicate(ref.ID, g, a, d); err != nil {
 		return command.Result{}, err
 	}
 	g.Work = record.WorkNone
@@ -199,32 +199,24 @@ func (t *Tx) AdmitNow(
 	if err := t.omitThrottled(ref.ID, g); err != nil {
 		return command.Result{}, err
 	}
+	stableID, err := t.hasStableID(ref.ID, g)
+	if err != nil {
+		return command.Result{}, err
+	}
 	t.Emit(command.Effect{
 		Kind: command.EffectAdmitted, Ref: ref, Lane: g.Lane, Target: g.Target, Attempt: a.Number, Due: a.Deadline,
+		StableID: stableID,
 	})
 	return command.Result{Ref: ref, Attempt: a.Number, State: g.State}, t.SaveGeneration(ref.ID, g)
 }
 
-// notePossibleDuplicate sets g.PossibleDuplicate if an attempt that is being admitted may repeat an earlier request.
-func (t *Tx) notePossibleDuplicate(id record.MessageID, g *record.Generation, a *record.Attempt) error {
-	if g.Number > 1 && g.Attempts == 0 && !g.PossibleDuplicate {
-		// Evidence about an earlier generation may have come since this one was made.
-		m, err := t.Message(id)
-		if err != nil {
-			return err
-		}
-		if m != nil {
-			if g.PossibleDuplicate, err = t.MayBeDelivered(m); err != nil {
-				return err
-			}
-		}
+// hasStableID is record.HasStableID for the message of a generation.
+func (t *Tx) hasStableID(id record.MessageID, g *record.Generation) (bool, error) {
+	if g.Number == 1 {
+		return record.HasStableID(&t.Meta, g.CreatedIndex), nil
 	}
-	// A second request while an earlier one may have taken effect is a possible duplicate, unless the receiver promised
-	// to drop it.
-	if g.OpenUnknown > 0 && !a.DuplicateSafe {
-		g.PossibleDuplicate = true
-	}
-	return nil
+	m, err := t.Message(id)
+	return m != nil && record.HasStableID(&t.Meta, m.AcceptedIndex), err
 }
 
 // indexOpen adds an attempt to the index of open attempts, where the leader finds it if no outcome arrives.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/command"
 	"github.com/sealane/sealane/shard/internal/record"
@@ -35,10 +36,7 @@ func (t *Tx) DisarmDeadline(id record.MessageID, g *record.Generation) error {
 // saves the generation.
 func (t *Tx) DeadlinePassed(ref record.Ref, g *record.Generation) error {
 	if g.OpenUnknown == 0 && g.OpenInFlight == 0 {
-		if err := t.keepLaneError(g); err != nil {
-			return err
-		}
-		return t.Terminate(ref.ID, g, record.StateExpired, ExpiryReason(g))
+		return t.endAtDeadline(ref, g)
 	}
 	retrying := g.Work != record.WorkNone
 	if err := t.ClearWork(ref.ID, g); err != nil {
@@ -58,6 +56,42 @@ func (t *Tx) DeadlinePassed(ref record.Ref, g *record.Generation) error {
 		return t.tallyHeld(ref.ID, g)
 	}
 	return nil
+}
+
+// endAtDeadline ends a generation that has no open attempt.
+func (t *Tx) endAtDeadline(ref record.Ref, g *record.Generation) error {
+	l, err := t.Lane(g.Lane)
+	if err != nil {
+		return err
+	}
+	if g.Counted > 0 {
+		d, err := t.Pinned(g)
+		if err != nil {
+			return err
+		}
+		if t.retriesCutShort(l, g, d, g.NextAt) {
+			return t.Terminate(ref.ID, g, record.StateDeadLettered, record.ReasonExhausted)
+		}
+	}
+	if err := t.keepLaneError(g); err != nil {
+		return err
+	}
+	return t.Terminate(ref.ID, g, record.StateExpired, ExpiryReason(g))
+}
+
+// retriesCutShort reports whether a generation at its deadline has failed, and has retries left only because they
+// outlast its lifetime. It must then become a dead letter, which is exported, just as with fewer retries. next is when
+// its retry is due.
+func (t *Tx) retriesCutShort(l *record.LaneRecord, g *record.Generation, d *record.Destination, next policy.Time) bool {
+	if g.Counted == 0 || !g.DeadlineByLifetime || l.Leased() || !t.Follows(rules.RetriesOutlastLifetime) {
+		return false
+	}
+	if d.Retry.FitsLifetime() && !g.Newest.Outcome.HasRetryAfter {
+		return false // an outage or a pause has taken the time
+	}
+	// An open circuit delays a retry that was due shortly before the deadline.
+	target := l.Target(g.Target)
+	return next >= g.Deadline || target != nil && target.Circuit.Phase != lane.CircuitClosed
 }
 
 // keepLaneError copies into an expiring generation the failure that has held it back, because the lane forgets that

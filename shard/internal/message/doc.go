@@ -13,7 +13,7 @@
 //
 //	SCHEDULED      no attempt yet; begun by Submit, Reschedule, a replay or a subscription
 //	IN_FLIGHT      Admit or a lease has opened an attempt
-//	RETRY_WAIT     outcomes or later evidence have shown that no attempt had an effect
+//	RETRY_WAIT     outcomes or later evidence have shown that each attempt had no effect, or got an error
 //	UNCERTAIN      an attempt is UNKNOWN; the state stays while a retry waits or is in flight
 //	DELIVERED      an outcome or later evidence said PUBLISHED
 //	DEAD_LETTERED  a permanent failure, no retry left, a closed lane, or a policy or operator gave up an UNKNOWN attempt
@@ -39,6 +39,7 @@
 //	payload.go, sharing.go                storing and dropping payloads; the end of a payload that messages share
 //	order.go, order_mark.go               ordering keys; the mark order_after_unknown
 //	uncertain.go, evidence.go             UNKNOWN attempts, and evidence that arrives later
+//	duplicate.go                          the mark possible_duplicate, and receivers' errors
 //	circuit.go, lane_event.go             circuit breakers; what the leader learns without an attempt
 //	refusal.go                            whether the receiver or the message is at fault
 //	pace.go, extra.go, wake.go            how long a refused message waits, and what brings its retry forward

@@ -16,11 +16,16 @@ func (t *Tx) LateOutcome(
 	ref record.Ref, g *record.Generation, a *record.Attempt, o *record.Outcome,
 ) (command.Result, error) {
 	res := command.Result{Ref: ref, Attempt: a.Number, State: g.State, Deduplicated: true}
-	if o.SideEffect == policy.Unknown || o.SideEffect == a.SideEffect || *o == a.Outcome {
+	// A receiver's error is news even if an operator has since declared the attempt not published.
+	isError := a.Outcome.SideEffect == policy.Unknown && t.noteReceiverError(g, a, o)
+	if isError && a.SideEffect == policy.NotPublished && g.Attempts > a.Number {
+		g.PossibleDuplicate = true
+	}
+	if !isError && (o.SideEffect == policy.Unknown || o.SideEffect == a.SideEffect || *o == a.Outcome) {
 		return res, nil
 	}
 	r := record.Resolution{SideEffect: o.SideEffect, Evidence: o.Evidence, Reason: lateReason}
-	if hasResolution(a, &r) {
+	if !isError && hasResolution(a, &r) {
 		return res, nil
 	}
 	if err := t.Resolve(ref, g, a, r, o.Disposition); err != nil {

@@ -157,6 +157,7 @@ func (t *Tx) ExportOutcome(c *command.ExportOutcome) (command.Result, error) {
 func (t *Tx) firstExportOutcome(x *record.Export, o *record.Outcome) error {
 	a := x.Last
 	a.Settled = true
+	a.ReceiverError = t.isReceiverError(o)
 	a.Outcome = *o
 	a.OutcomeAt = t.Now
 	a.OutcomeIndex = t.Entry.Index
@@ -284,6 +285,7 @@ func (t *Tx) lateExportOutcome(x *record.Export, n uint32, o *record.Outcome) er
 			x.Unknown--
 		}
 		a.SideEffect = o.SideEffect
+		a.ReceiverError = a.ReceiverError || t.isReceiverError(o)
 		KeepResolution(&a.Attempt, record.Resolution{
 			SideEffect: o.SideEffect, Evidence: o.Evidence, Reason: lateReason, At: t.Now, Index: t.Entry.Index,
 			Effect: record.EffectResolved,

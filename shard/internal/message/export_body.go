@@ -68,6 +68,9 @@ func exportText(
 ) ([]byte, error) {
 	w, attempts := jsonText{shard: m.ID.Shard()}, rec.Attempts
 	w.deadLetter(m, rec)
+	if g.Internal.HadReceiverError {
+		w.flag("had_receiver_error", true)
+	}
 	if s := m.Source; s != nil {
 		w.text("original_stream", stream.Name(stream.Of(s.Subscription)))
 		w.text("original_id", s.Entry.String())
@@ -152,10 +155,10 @@ func (w *jsonText) attempt(a *record.Attempt) {
 	w.time("admitted_at", a.AdmittedAt)
 	w.position("admitted_position", a.AdmittedIndex)
 	if a.Settled {
-		w.text("side_effect", a.SideEffect.String())
+		w.text("side_effect", a.CurrentSideEffect())
 		w.name("outcome")
 		w.open('{')
-		w.text("side_effect", a.Outcome.SideEffect.String())
+		w.text("side_effect", a.ShownSideEffect(a.Outcome.SideEffect, &a.Outcome.Evidence))
 		w.text("disposition", a.Outcome.Disposition.String())
 		w.evidence(&a.Outcome.Evidence)
 		w.time("recorded_at", a.OutcomeAt)
@@ -167,7 +170,7 @@ func (w *jsonText) attempt(a *record.Attempt) {
 	for i := range a.Resolutions {
 		r := &a.Resolutions[i]
 		w.open('{')
-		w.text("side_effect", r.SideEffect.String())
+		w.text("side_effect", a.ShownSideEffect(r.SideEffect, &r.Evidence))
 		w.evidence(&r.Evidence)
 		w.flag("override", r.Override)
 		w.text("actor", r.Actor)

@@ -131,7 +131,7 @@ func (t *Tx) afterExtra(
 		reason = policy.ReasonSchedule.String()
 	}
 	a.Decision = "RETRY " + reason
-	if err := t.planRetry(ref, g, a, d, policy.NextRetry(d.Retry, in).At, reason); err != nil {
+	if err := t.planRetry(ref, g, a, d, policy.NextRetry(t.retryPolicy(d), in).At, reason); err != nil {
 		return err
 	}
 	return t.settleState(g)

@@ -10,7 +10,8 @@ import (
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
-// While the newest version of a destination has FollowNewest, nothing more is sent under an older one:
+// While the newest version of a destination attracts a generation (record.Destination.Attracts), that generation is
+// not sent under an older one:
 //
 //   - What is in the due index when the version is installed is moved by pages of LaneWake. Until the last page, an
 //     admission moves its generation and is refused.
@@ -22,9 +23,15 @@ import (
 // followPage bounds the entries of the due index that one LaneWake moves.
 const followPage = 256
 
+// Attracts is record.Destination.Attracts under the shard's rules. A restored shard may get a version of apply
+// version 14 before it is raised itself.
+func (t *Tx) Attracts(newest *record.Destination, sameTarget bool) bool {
+	return newest.Attracts(sameTarget) && (newest.FollowNewest || t.Follows(rules.FollowTarget))
+}
+
 // BeginFollowing marks the targets whose due index must be searched. next has become the newest version.
 func (t *Tx) BeginFollowing(next *record.Destination) error {
-	if !next.FollowNewest || next.Deleted {
+	if !t.Attracts(next, false) {
 		return nil
 	}
 	lanes, err := t.LanesOf(next.Namespace, next.Name)
@@ -36,6 +43,9 @@ func (t *Tx) BeginFollowing(next *record.Destination) error {
 			continue
 		}
 		for i := range l.Targets {
+			if !t.Attracts(next, l.Targets[i].ID == l.TargetOf(next.TargetKey)) {
+				continue
+			}
 			l.Targets[i].Internal.FollowCursor = string(record.DuePrefix(l.ID, l.Targets[i].ID))
 			t.Emit(command.Effect{Kind: command.EffectLane, Lane: l.ID, Target: l.Targets[i].ID})
 		}
@@ -95,11 +105,14 @@ func (t *Tx) versionToFollow(g *record.Generation) (*record.Destination, error) 
 	if err != nil {
 		return nil, err
 	}
-	if d == nil || !d.FollowNewest || d.Deleted || d.Version == g.DestinationVersion {
+	if d == nil || d.Version == g.DestinationVersion {
+		return nil, nil
+	}
+	sameTarget := l.TargetOf(d.TargetKey) == g.Target
+	if !t.Attracts(d, sameTarget) {
 		return nil, nil
 	}
 	// A receiver's promise to drop repeats does not cover what another receiver may have taken.
-	sameTarget := l.TargetOf(d.TargetKey) == g.Target
 	permitsRetry := d.Uncertainty.OnUncertain == policy.UncertainRetry && (d.Uncertainty.AcceptDuplicates || sameTarget)
 	if g.Work == record.WorkUncertainRetry && !permitsRetry {
 		return nil, nil
@@ -150,10 +163,22 @@ func (t *Tx) Pin(l *record.LaneRecord, g *record.Generation, d *record.Destinati
 }
 
 // RefuseOlder refuses to put messages on a version that they would leave again at once.
-func RefuseOlder(newest *record.Destination, version uint64) *record.Rejection {
-	if newest == nil || !newest.FollowNewest || version >= newest.Version {
-		return nil
+func (t *Tx) RefuseOlder(newest *record.Destination, version uint64) (*record.Rejection, error) {
+	if newest == nil || version >= newest.Version {
+		return nil, nil
+	}
+	if leaves, err := t.Leaves(version, newest); !leaves || err != nil {
+		return nil, err
 	}
 	return record.ErrInvalidArgument.With("version", "is %d, and the messages of %q follow its newest version, %d",
-		version, newest.Name, newest.Version)
+		version, newest.Name, newest.Version), nil
+}
+
+// Leaves reports whether a message that is pinned to a version moves to the newest.
+func (t *Tx) Leaves(version uint64, newest *record.Destination) (bool, error) {
+	if newest.FollowNewest || version == newest.Version || !t.Attracts(newest, false) {
+		return newest.FollowNewest, nil
+	}
+	d, known, err := record.LoadDestination(t.State, newest.Namespace, newest.Name, version)
+	return known && d.TargetKey != newest.TargetKey, err
 }

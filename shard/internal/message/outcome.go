@@ -37,6 +37,7 @@ func (t *Tx) FirstOutcome(
 	a.OutcomeAt = t.Now
 	a.OutcomeIndex = t.Entry.Index
 	a.SideEffect = o.SideEffect
+	t.noteReceiverError(g, a, &o)
 	if o.SideEffect != policy.Unknown {
 		a.Checkpoint = "" // only an UNKNOWN attempt is probed from its checkpoint
 	}
@@ -148,7 +149,7 @@ func noteError(g *record.Generation, class, rule string) {
 	g.LastErrorClass = class
 }
 
-// decideNotPublished handles an attempt that certainly had no effect.
+// decideNotPublished handles an attempt that had no effect, or that got a receiver's error.
 func (t *Tx) decideNotPublished(ref record.Ref, g *record.Generation, a *record.Attempt, o *record.Outcome) error {
 	d, err := t.Pinned(g)
 	if err != nil {
@@ -204,7 +205,7 @@ func (t *Tx) retryOrEnd(
 		Now: t.Now, Counted: uint64(g.Counted), LaneLevel: budgetOf(a, o) == policy.BudgetNone,
 		RetryAfter: o.RetryAfter, HasRetryAfter: o.HasRetryAfter, MinDelay: minDelay, Key: jitterKey(ref, g, a),
 	}
-	next := policy.NextRetry(d.Retry, in)
+	next := policy.NextRetry(t.retryPolicy(d), in)
 	if next.Reason == policy.ReasonLane && minDelay > 0 && t.paces(a, d) {
 		next.Reason = policy.ReasonSchedule
 	}
@@ -224,6 +225,9 @@ func (t *Tx) retryOrEnd(
 	case l.Gate == lane.GateClosed:
 		a.Decision = "DEAD_LETTER LANE_CLOSED"
 		return t.Terminate(ref.ID, g, record.StateDeadLettered, record.ReasonLaneClosed)
+	case t.Now >= g.Deadline && t.retriesCutShort(l, g, d, next.At):
+		a.Decision = "DEAD_LETTER EXHAUSTED"
+		return t.Terminate(ref.ID, g, record.StateDeadLettered, record.ReasonExhausted)
 	case t.Now >= g.Deadline:
 		a.Decision = "EXPIRE"
 		return t.Terminate(ref.ID, g, record.StateExpired, ExpiryReason(g))

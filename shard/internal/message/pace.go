@@ -1,6 +1,7 @@
 package message
 
 import (
+	"slices"
 	"time"
 
 	"github.com/sealane/sealane/internal/rules"
@@ -15,6 +16,16 @@ import (
 // paces reports whether a generation's retries follow the rules of this file and of extra.go.
 func (t *Tx) paces(a *record.Attempt, d *record.Destination) bool {
 	return t.Follows(rules.RefusalsOnSchedule) && d.Retry.Preset != policy.PresetNone && a.Lease == nil
+}
+
+// retryPolicy returns the policy by which a version's retries are planned. Beside a schedule, MaxBackoff only bounds
+// Retry-After.
+func (t *Tx) retryPolicy(d *record.Destination) policy.Retry {
+	r := d.Retry
+	if len(r.Schedule) > 0 && t.Follows(rules.LongRetryAfter) {
+		r.MaxBackoff = max(r.MaxBackoff, slices.Max(r.Schedule))
+	}
+	return r
 }
 
 // minDelay is the least wait after an outcome: zero, unless the generation was refused again without using a retry.

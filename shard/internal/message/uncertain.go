@@ -55,7 +55,7 @@ func (t *Tx) uncertainAgain(
 	if err != nil {
 		return err
 	}
-	dec := policy.AfterUnknown(d.Uncertainty, d.Retry, policy.UnknownInput{
+	dec := policy.AfterUnknown(d.Uncertainty, t.retryPolicy(d), policy.UnknownInput{
 		Now: t.Now, FirstAdmittedAt: g.FirstAdmittedAt, Deadline: g.Deadline, Timeout: d.Timeout,
 		RetriesUsed: g.UncertainRetries, Attempts: uint64(record.BudgetUsed(g)),
 		RetryAfter: o.RetryAfter, HasRetryAfter: o.HasRetryAfter, MinDelay: minDelay,

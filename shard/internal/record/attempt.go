@@ -15,7 +15,7 @@ type Attempt struct {
 	Deadline      policy.Time // until when its owner may still be waiting for the answer
 	Work          Work        // what permitted the attempt
 	Trial         bool        // the half-open trial of its target
-	DuplicateSafe bool        // repeated an UNKNOWN attempt inside the receiver's dedup window
+	DuplicateSafe bool        // repeated an UNKNOWN attempt, or a receiver's error, inside the dedup window
 	// Extra says why the attempt was made before its time: WAKE or KEY_QUEUE. Such an attempt uses no retry unless it
 	// is UNKNOWN. From apply version 13.
 	Extra string `json:",omitempty"`
@@ -30,6 +30,9 @@ type Attempt struct {
 
 	SideEffect  policy.SideEffect // as known now: the outcome, or what evidence made of it
 	Resolutions []Resolution      // later evidence, oldest first
+	// ReceiverError says that the sender reported a response for which IsReceiverError holds, as the outcome or late.
+	// From apply version 14.
+	ReceiverError bool `json:",omitempty"`
 
 	CredentialsVersion uint64     // the newer version that supplied its credentials; 0: Version did
 	Checkpoint         string     // recorded at admission; dropped by an initial outcome that is not UNKNOWN
@@ -46,9 +49,12 @@ func (a *Attempt) Cause() string {
 
 // CurrentSideEffect names what is known now of an attempt's side effect, or returns IN_FLIGHT if the attempt has no
 // outcome.
-func CurrentSideEffect(a *Attempt) string {
+func (a *Attempt) CurrentSideEffect() string {
 	if !a.Settled {
 		return "IN_FLIGHT"
+	}
+	if a.ReceiverError && a.SideEffect == policy.NotPublished {
+		return SideEffectReceiverError
 	}
 	return a.SideEffect.String()
 }
@@ -153,6 +159,7 @@ func (e *Encoder) attempt(a *Attempt) {
 	e.optionalUint(tagCredentials, a.CredentialsVersion)
 	e.optionalBool(tagFailedAlone, a.FailedAlone)
 	e.Optional(tagExtra, []byte(a.Extra))
+	e.optionalBool(tagReceiverError, a.ReceiverError)
 	e.Optional(tagCheckpoint, []byte(a.Checkpoint))
 	if a.Lease != nil {
 		e.Optional(tagConsumer, []byte(a.Lease.Consumer))
@@ -199,6 +206,7 @@ func (d *Decoder) attempt(a *Attempt) *Attempt {
 	a.CredentialsVersion = d.optionalUint(tagCredentials, maxUint64)
 	a.FailedAlone = d.optionalBool(tagFailedAlone)
 	a.Extra = string(d.Optional(tagExtra))
+	a.ReceiverError = d.optionalBool(tagReceiverError)
 	a.Checkpoint = string(d.Optional(tagCheckpoint))
 	if consumer := d.Optional(tagConsumer); consumer != nil {
 		a.Lease = &LeaseInfo{

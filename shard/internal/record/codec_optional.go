@@ -173,6 +173,10 @@ const (
 	tagPauseLifted      fieldTag = 184 // ShardMeta
 	tagTaken            fieldTag = 185 // OperationRecord
 	tagMoves            fieldTag = 186 // OperationRecord
+	tagWritten          fieldTag = 187 // Destination
+	tagStableIDsAfter   fieldTag = 188 // ShardMeta
+	tagReceiverError    fieldTag = 189 // Attempt
+	tagHadReceiverError fieldTag = 190 // Generation, Message
 	tagFailedAt         fieldTag = 200 // LaneRecord
 	tagDroppedAt        fieldTag = 201 // Partition
 )

@@ -261,3 +261,30 @@ func version13Codecs() (codecs []recordCodec) {
 	}
 	return codecs
 }
+
+// version14Codecs add the optional fields of version 14.
+func version14Codecs() (codecs []recordCodec) {
+	for _, c := range slices.Concat(version12Codecs(), version13Codecs()) {
+		switch v := c.full.(type) {
+		case *Destination:
+			v.Written = WrittenKnown | WrittenWebhookID
+			c.name = "version 14 destination"
+		case *Message:
+			v.Internal.HadReceiverError = true
+			c.name = "version 14 message"
+		case *Attempt:
+			v.ReceiverError = true
+			c.name = "version 14 attempt"
+		case *Generation:
+			if c.name != "version 13 generation" {
+				continue
+			}
+			v.Internal.HadReceiverError = true
+			c.name = "version 14 generation"
+		default:
+			continue
+		}
+		codecs = append(codecs, c)
+	}
+	return codecs
+}

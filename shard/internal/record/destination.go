@@ -41,6 +41,27 @@ type Destination struct {
 	SwitchedOff bool
 	// ExportExpired exports expired generations to ExportTo too. From apply version 12.
 	ExportExpired bool
+	// Written says which settings the definition has written. From apply version 14.
+	Written Written
+}
+
+// Written is a set of those settings whose default differs from every value that can be written.
+type Written uint32
+
+// The members of Written. Numbers are part of the state and log formats.
+const (
+	// WrittenKnown is absent from the versions that were made before apply version 14, which record nothing.
+	WrittenKnown Written = 1 << iota
+	WrittenFollowNewest
+	WrittenWebhookID
+)
+
+// Attracts reports whether a waiting message or a replay moves to d while d is the newest version. sameTarget says that
+// the message already has d's target. A version from before apply version 14 attracts only with FollowNewest, so that
+// an upgrade moves no message.
+func (d *Destination) Attracts(sameTarget bool) bool {
+	byDefault := d.Written&(WrittenKnown|WrittenFollowNewest) == WrittenKnown
+	return !d.Deleted && (d.FollowNewest || byDefault && !sameTarget)
 }
 
 // LaneLimits bound a destination. MaxPending and MaxPendingBytes are those of one lane; the others are split over its
@@ -198,6 +219,7 @@ func EncodeDestination(v *Destination) []byte {
 	e.optionalBool(tagFollowNewest, v.FollowNewest)
 	e.optionalBool(tagSwitchedOff, v.SwitchedOff)
 	e.optionalBool(tagExportExpired, v.ExportExpired)
+	e.optionalUint(tagWritten, uint64(v.Written))
 	return e.B
 }
 
@@ -252,6 +274,7 @@ func DecodeDestination(b []byte) (*Destination, error) {
 	v.FollowNewest = d.optionalBool(tagFollowNewest)
 	v.SwitchedOff = d.optionalBool(tagSwitchedOff)
 	v.ExportExpired = d.optionalBool(tagExportExpired)
+	v.Written = Written(d.optionalUint(tagWritten, maxUint32))
 	return v, d.Finish()
 }
 

@@ -116,6 +116,8 @@ type GenerationInternal struct {
 	PacedByAge  bool        // some refusals used no retry, so the waits depend on the generation's age
 	ScheduledAt policy.Time // when the retry was due before it was last brought forward for an extra attempt
 	KeyExtras   uint32      // how many of the messages behind this head have granted it an extra attempt
+
+	HadReceiverError bool // from apply version 14: an attempt has ReceiverError, even if it is no longer stored
 }
 
 // The values of Generation.Origin, and the Generation.NextReason of a first attempt.
@@ -204,6 +206,7 @@ func EncodeGeneration(space []byte, g *Generation) []byte {
 	e.optionalBool(tagPacedByAge, g.Internal.PacedByAge)
 	e.optionalUint(tagScheduledAt, uint64(g.Internal.ScheduledAt))
 	e.optionalUint(tagKeyExtras, uint64(g.Internal.KeyExtras))
+	e.optionalBool(tagHadReceiverError, g.Internal.HadReceiverError)
 	e.Bool(g.Newest != nil)
 	if g.Newest != nil {
 		e.attempt(g.Newest)
@@ -278,6 +281,7 @@ func DecodeGenerationInto(g *Generation, b []byte, newAttempt func() *Attempt) e
 	g.Internal.PacedByAge = d.optionalBool(tagPacedByAge)
 	g.Internal.ScheduledAt = policy.Time(d.optionalUint(tagScheduledAt, uint64(policy.MaxTime)))
 	g.Internal.KeyExtras = uint32(d.optionalUint(tagKeyExtras, maxUint32))
+	g.Internal.HadReceiverError = d.optionalBool(tagHadReceiverError)
 	if d.Bool() {
 		g.Newest = d.attempt(newAttempt())
 	}

@@ -57,6 +57,8 @@ type MessageInternal struct {
 
 	// DeliveredAt is when a generation was delivered that retention has removed since. From apply version 12.
 	DeliveredAt policy.Time
+	// HadReceiverError is that of the generations that retention has removed. From apply version 14.
+	HadReceiverError bool
 }
 
 // Attribute is one name and value that the client gave with a message. The order of attributes is kept.
@@ -108,6 +110,7 @@ func EncodeMessage(space []byte, m *Message) []byte {
 	e.U32(m.TrimmedUnknown)
 	e.Bool(m.MayBeDelivered)
 	e.optionalUint(tagDeliveredAt, uint64(m.Internal.DeliveredAt))
+	e.optionalBool(tagHadReceiverError, m.Internal.HadReceiverError)
 	e.Bytes(m.Small)
 	e.optionalUint(tagSharedIn, uint64(m.Internal.SharedIn))
 	e.optionalUint(tagPayloadRemoved, uint64(m.PayloadRemovedAt))
@@ -151,6 +154,7 @@ func DecodeMessage(b []byte) (*Message, error) {
 	m.TrimmedUnknown = d.U32()
 	m.MayBeDelivered = d.Bool()
 	m.Internal.DeliveredAt = policy.Time(d.optionalUint(tagDeliveredAt, uint64(policy.MaxTime)))
+	m.Internal.HadReceiverError = d.optionalBool(tagHadReceiverError)
 	if n := d.Uint(); n > 0 {
 		m.Small = d.take(n)
 	}

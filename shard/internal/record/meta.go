@@ -30,6 +30,15 @@ type ShardMetaInternal struct {
 
 	Reset  ClockReset
 	Pauses Pauses
+
+	// StableIDsAfter is the log index at which the shard was raised to apply version 14, or 0.
+	StableIDsAfter uint64
+}
+
+// HasStableID reports whether a message that was accepted at a log index keeps its webhook ID in a replay, unless its
+// destination says otherwise. Earlier messages have the generation in their IDs, which an upgrade must not change.
+func HasStableID(m *ShardMeta, acceptedIndex uint64) bool {
+	return m.Internal.StableIDsAfter != 0 && acceptedIndex > m.Internal.StableIDsAfter
 }
 
 // ReadMeta reads the shard's own record; an empty shard has a zero clock.
@@ -80,6 +89,7 @@ func EncodeMeta(space []byte, m *ShardMeta) []byte {
 	e.optionalUint(tagPauseRevision, m.Internal.Pauses.Revision)
 	e.optionalUint(tagPauseCount, m.Internal.Pauses.Count)
 	e.optionalUint(tagPauseLifted, uint64(m.Internal.Pauses.LiftedAt))
+	e.optionalUint(tagStableIDsAfter, m.Internal.StableIDsAfter)
 	return e.B
 }
 
@@ -106,5 +116,6 @@ func DecodeMeta(b []byte) (ShardMeta, error) {
 		Count:    d.optionalUint(tagPauseCount, maxUint64),
 		LiftedAt: policy.Time(d.optionalUint(tagPauseLifted, uint64(policy.MaxTime))),
 	}
+	m.Internal.StableIDsAfter = d.optionalUint(tagStableIDsAfter, maxUint64)
 	return m, d.Finish()
 }

@@ -91,7 +91,7 @@ func hashFrom(first byte) (h [32]byte) {
 }
 
 var recordCodecs = slices.Concat(plainCodecs, extendedCodecs(), version9Codecs(), version10Codecs(), version11Codecs(),
-	version12Codecs(), version13Codecs(), streamCodecs(), historyCodecs(), lossTimeCodecs())
+	version12Codecs(), version13Codecs(), version14Codecs(), streamCodecs(), historyCodecs(), lossTimeCodecs())
 
 var plainCodecs = []recordCodec{
 	codecOf("message", fullMessage(), fixMessage, own(EncodeMessage), DecodeMessage),
@@ -349,7 +349,9 @@ func TestGoldenSamplesAreFull(t *testing.T) {
 				x.name == strings.Replace(c.name, "version 9", "version 13", 1) && x.name != c.name ||
 				x.name == strings.Replace(c.name, "version 9", "version 10", 1) && x.name != c.name ||
 				x.name == strings.Replace(c.name, "version 10", "version 11", 1) && x.name != c.name ||
-				x.name == strings.Replace(c.name, "version 11", "version 12", 1) && x.name != c.name
+				x.name == strings.Replace(c.name, "version 11", "version 12", 1) && x.name != c.name ||
+				x.name == strings.Replace(c.name, "version 12", "version 14", 1) && x.name != c.name ||
+				x.name == strings.Replace(c.name, "version 13", "version 14", 1) && x.name != c.name
 		}) {
 			continue // that sample has the optional fields too
 		}

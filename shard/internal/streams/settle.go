@@ -62,7 +62,7 @@ func (t *Tx) Settle(c *command.Settle) (command.Result, error) {
 		return r, t.NoteAck(l)
 	}
 	rej := record.ErrLeaseEnded.With("receipt", "is for attempt %d of %s, which is %s",
-		a.Number, ref.ID, record.CurrentSideEffect(a))
+		a.Number, ref.ID, a.CurrentSideEffect())
 	return command.Result{Ref: ref, Rejected: rej}, nil
 }
 

@@ -33,6 +33,9 @@ func (t *Tx) RaiseVersion(c *command.RaiseVersion) (command.Result, error) {
 	}
 	counted := t.Follows(rules.History)
 	t.Meta.Internal.Version = c.To
+	if t.Follows(rules.StableIDs) && t.Meta.Internal.StableIDsAfter == 0 {
+		t.Meta.Internal.StableIDsAfter = t.Entry.Index
+	}
 	if t.Follows(rules.LaneTallies) && t.Meta.NextLane > 1 {
 		t.Emit(command.Effect{Kind: command.EffectRaised})
 	}

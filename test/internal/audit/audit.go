@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -75,7 +76,12 @@ func newAuditor(record Record, nodes []sealanev1.QueryServiceClient) *auditor {
 	for i, s := range a.Submitted {
 		a.submits[s.Key] = &a.Submitted[i]
 	}
-	for i, q := range a.Requests {
+	a.Requests = slices.Clone(a.Requests)
+	for i := range a.Requests {
+		q := &a.Requests[i]
+		if q.stableID = !strings.Contains(q.ID, "-"); q.stableID {
+			q.ID = webhookID(q.ID, max(q.Generation, 1))
+		}
 		a.requests[q.ID] = append(a.requests[q.ID], i)
 	}
 	for _, c := range a.Changes {
@@ -206,6 +212,7 @@ func (a *auditor) check(m *sealanev1.Message) {
 	}
 	a.report.count(m)
 	a.addOrdered(m, submit)
+	a.checkRepeats(m)
 	for _, g := range m.Generations {
 		a.addExport(m, g)
 		a.checkRequests(m, g, payload)

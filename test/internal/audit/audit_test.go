@@ -67,10 +67,16 @@ var legal = map[string]func(*story){
 		s.resolve(notPublished, "PROBE_ABSENT", "0:12")
 	},
 	"lied to": func(s *story) {
-		s.attempts(notPublished, published)
+		s.attempts(sealanev1.SideEffect_RECEIVER_ERROR, published)
 		s.Requests[0].Took = true
+		s.message().PossibleDuplicate = true
+	},
+	"stable ID": func(s *story) {
+		s.attempts(notPublished, published)
+		s.Requests[0].ID, s.Requests[1].ID = "msg_1", "msg_1"
 	},
 	"behind a gateway": func(s *story) {
+		s.message().PossibleDuplicate = true
 		s.attempts(unknown, published)
 		s.generation().Attempts[1].Work = sealanev1.Work_UNCERTAIN_RETRY
 		s.attempt().Outcome.Evidence.Status = 503
@@ -174,7 +180,11 @@ var faults = []struct {
 		s.attempt().SideEffect = notPublished
 		s.attempt().Outcome.SideEffect = notPublished
 	}},
-	{"lied to", "the receiver accepted it", func(s *story) { s.Requests[0].Status = 200 }},
+	{"lied to", "the receiver accepted it", func(s *story) {
+		s.attempt().SideEffect, s.attempt().Outcome.SideEffect = notPublished, notPublished
+	}},
+	{"lied to", "acted on it 2 times", func(s *story) { s.message().PossibleDuplicate = false }},
+	{"stable ID", "with and without the generation", func(s *story) { s.Requests[0].ID = "msg_1-1" }},
 	{"retried", "never to have been sent", func(s *story) { s.attempt().Outcome.Evidence.Statement = beforeOwnership }},
 	{"early by a wrong clock", "came 1s early", func(s *story) { s.ClockFaults = false }},
 	{"simulated", "not the request that was admitted", func(s *story) { s.Requests[0].Sender.RequestHash[0] = 1 }},

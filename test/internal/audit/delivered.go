@@ -36,7 +36,9 @@ func Delivered(t testing.TB, api testapi.Caller, sent []testapi.Sent, receiver *
 
 // RequestOf converts an entry of a receiver's record.
 func RequestOf(q testreceiver.Request) Request {
-	request := Request{ID: q.ID, Attempt: uint32(q.Attempt), Payload: q.Hash, At: q.At, Took: q.Took()}
+	request := Request{
+		ID: q.ID, Generation: uint32(q.Generation), Attempt: uint32(q.Attempt), Payload: q.Hash, At: q.At, Took: q.Took(),
+	}
 	switch {
 	case q.Answer <= testreceiver.Late:
 		request.Status = http.StatusOK

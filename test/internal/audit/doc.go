@@ -18,6 +18,7 @@
 //	requests.go  Requests     every request has an admission, and an admission has at most one request
 //	                          payload, event, request hash and sender are those of the admission; nothing arrives early
 //	                          side effect and status are what the receiver did; omitted attempts were throttled
+//	                          a message that the receiver acted on twice is marked; its webhook ID has one form
 //	             Broker       a generation is stored once if it is delivered and otherwise never, where the ledger says
 //	order.go     Requests     the messages of an ordering key are accepted and taken in order
 //	exports.go   Exporters    each dead letter is exported under one ID, with the same bytes, by admitted attempts

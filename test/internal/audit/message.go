@@ -121,12 +121,13 @@ func (r *Report) checkEvidence(name string, at *sealanev1.Attempt) {
 	}
 }
 
-// checkPermitted requires that an attempt follows only attempts that certainly had no effect, or unknown ones that the
+// checkPermitted requires that an attempt follows only attempts that were refused, or unknown ones that the
 // policy or an operator allowed to be repeated. What counts is what the ledger knew at the admission.
 func (r *Report) checkPermitted(name string, earlier []*sealanev1.Attempt, at *sealanev1.Attempt) {
 	repeat := at.Work == sealanev1.Work_UNCERTAIN_RETRY || at.Work == sealanev1.Work_OPERATOR_RETRY
 	refutedInTime := func(s *sealanev1.Resolution) bool {
-		return s.SideEffect == sealanev1.SideEffect_NOT_PUBLISHED && index(s.Position) <= index(at.AdmittedPosition)
+		refused := s.SideEffect == sealanev1.SideEffect_NOT_PUBLISHED || s.SideEffect == sealanev1.SideEffect_RECEIVER_ERROR
+		return refused && index(s.Position) <= index(at.AdmittedPosition)
 	}
 	for _, e := range earlier {
 		switch side := e.Outcome.GetSideEffect(); {

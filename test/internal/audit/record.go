@@ -78,7 +78,7 @@ type Submitted struct {
 
 // Request is a request that a receiver saw, or a message that a broker has stored.
 type Request struct {
-	ID      string // the webhook ID: the ID of a message or an export, a hyphen, and the generation
+	ID      string // the webhook ID: the ID of a message or an export, and perhaps a hyphen and the generation
 	Attempt uint32
 	Payload [32]byte
 	At      time.Time         // zero for a broker
@@ -86,6 +86,9 @@ type Request struct {
 	Status  int               // of the answer; 0 if there was none, and for a broker
 	Place   map[string]string // where a broker has stored it, as the evidence of an attempt names that
 	Sender  *Sender
+
+	Generation uint32 // if ID lacks it; 0 for the first
+	stableID   bool   // ID lacked the generation, before the audit added that
 }
 
 // Sender is what only a simulated receiver knows of a request.

@@ -26,7 +26,7 @@ type Report struct {
 	Recovered []Recovery
 	Omitted   int // throttled attempts that the ledger only counts
 	Credited  int // PUBLISHED because the receiver has another attempt of the generation
-	Lies      int // NOT_PUBLISHED because the receiver answered falsely
+	Lies      int // RECEIVER_ERROR from a receiver that had acted
 	Exports   int // dead letters that were exported
 	Early     int // requests before deliver_at by the receiver's clock; allowed only if clocks were moved
 
@@ -136,7 +136,7 @@ func (r *Report) String() string {
 	details("certainly not sent: ", r.NotSentBy)
 	details("", map[string]int{"only counted": r.Omitted, "credited for another": r.Credited})
 	line("requests at the receiver", r.Requests)
-	details("", map[string]int{"answered falsely": r.Lies, "exports": r.Exports, "sent before deliver_at": r.Early})
+	details("", map[string]int{"acted and answered with an error": r.Lies, "exports": r.Exports, "sent before deliver_at": r.Early})
 	if r.Stream.Entries > 0 {
 		fmt.Fprintf(&b, "  stream: %+v\n", r.Stream)
 	}

@@ -53,6 +53,30 @@ func (a *auditor) checkUnadmitted() {
 	}
 }
 
+// checkRepeats requires that a message is marked if the receiver has acted on it twice, and that its webhook ID has one
+// form.
+func (a *auditor) checkRepeats(m *sealanev1.Message) {
+	acted, forms := 0, map[bool]bool{}
+	for _, g := range m.Generations {
+		actedHere := 0
+		for _, i := range a.requests[webhookID(m.Id, g.Number)] {
+			q := a.Requests[i]
+			forms[q.stableID] = true
+			dropped := attemptOf(g.Attempts, q.Attempt).GetDuplicateSafe()
+			if q.Took && (actedHere == 0 || !dropped) {
+				actedHere++
+			}
+		}
+		acted += actedHere
+	}
+	if acted > 1 && !m.PossibleDuplicate {
+		a.report.unexplained("%s: the receiver acted on it %d times, and it is no possible duplicate", m.Id, acted)
+	}
+	if len(forms) > 1 {
+		a.report.wrong("%s: was sent both with and without the generation in its webhook ID", m.Id)
+	}
+}
+
 // checkRequests compares the attempts of a generation with the requests that the receiver saw, in both directions.
 func (a *auditor) checkRequests(m *sealanev1.Message, g *sealanev1.Generation, payload [32]byte) {
 	r, id := a.report, webhookID(m.Id, g.Number)
@@ -128,10 +152,10 @@ func (a *auditor) checkOutcome(id string, at *sealanev1.Attempt, seen []Request)
 	case a.Gateway && at.SideEffect == sealanev1.SideEffect_UNKNOWN && evidence.GetStatus() >= 500:
 	case !a.Broker && evidence.GetStatus() != 0 && int(evidence.GetStatus()) != q.Status:
 		r.wrong("%s: the ledger has status %d, and the receiver answered %d", q.name(), evidence.GetStatus(), q.Status)
-	case at.SideEffect != sealanev1.SideEffect_NOT_PUBLISHED || !q.Took:
-	case q.Status >= http.StatusBadRequest:
-		r.Lies++ // the ledger must believe a receiver that takes a request and answers with an error
-	default:
+	case !q.Took:
+	case at.SideEffect == sealanev1.SideEffect_RECEIVER_ERROR:
+		r.Lies++
+	case at.SideEffect == sealanev1.SideEffect_NOT_PUBLISHED:
 		r.wrong("%s: NOT_PUBLISHED (%s), and the receiver accepted it", q.name(), evidence.GetStatement())
 	}
 }

@@ -27,12 +27,14 @@ const (
 	mute                      // accepts it, and the answer is lost
 	swallows                  // drops it without a response
 	lies                      // accepts it but responds with 500
+	liesBusy                  // accepts it but responds with 503 and Retry-After
+	redirects                 // accepts it and responds with 303
 	retryable                 // refuses it for now (500)
-	throttles                 // asks the sender to slow down (503 with Retry-After)
+	throttles                 // asks the sender to slow down (429 with Retry-After)
 	refuses                   // refuses it permanently (400)
 )
 
-func (r reaction) took() bool { return r <= mute || r == lies }
+func (r reaction) took() bool { return r <= mute || r == lies || r == liesBusy || r == redirects }
 
 // temper is how one receiver behaves: the per-mille share of each reaction. The remaining requests are accepted.
 type temper struct {
@@ -41,14 +43,14 @@ type temper struct {
 	down    int           // per mille of attempts to connect that fail
 }
 
-var order = []reaction{mute, swallows, lies, retryable, throttles, refuses}
+var order = []reaction{mute, swallows, lies, liesBusy, redirects, retryable, throttles, refuses}
 
 // tempers maps the first word of a destination's name to its receiver's behaviour.
 var tempers = map[string]temper{
 	"good":  {latency: 10 * time.Millisecond},
 	"slow":  {latency: 2500 * time.Millisecond}, // some beyond the timeout of 2 s
 	"drop":  {latency: 50 * time.Millisecond, shares: map[reaction]int{mute: 200, swallows: 200}},
-	"lying": {latency: 20 * time.Millisecond, shares: map[reaction]int{lies: 250, retryable: 100}},
+	"lying": {latency: 20 * time.Millisecond, shares: map[reaction]int{lies: 190, liesBusy: 30, redirects: 30, retryable: 100}},
 	"sour":  {latency: 20 * time.Millisecond, shares: map[reaction]int{retryable: 250, throttles: 30, refuses: 150}, down: 200},
 }
 
@@ -57,6 +59,7 @@ type request struct {
 	message    string
 	event      string
 	generation uint32
+	stableID   bool
 	attempt    uint32
 	dest       string
 	payload    [32]byte
@@ -72,11 +75,15 @@ func (r *request) name() string {
 }
 
 // statuses maps each reaction that sends a response to its HTTP status.
-var statuses = map[reaction]int{takes: 200, lies: 500, retryable: 500, throttles: 503, refuses: 400}
+var statuses = map[reaction]int{takes: 200, lies: 500, liesBusy: 503, redirects: 303, retryable: 500, throttles: 429, refuses: 400}
 
 func (r *request) forAudit() audit.Request {
+	id := r.message
+	if !r.stableID {
+		id = fmt.Sprint(id, "-", r.generation)
+	}
 	return audit.Request{
-		ID: fmt.Sprint(r.message, "-", r.generation), Attempt: r.attempt, Payload: r.payload, At: r.at,
+		ID: id, Generation: r.generation, Attempt: r.attempt, Payload: r.payload, At: r.at,
 		Took: r.reaction.took(), Status: statuses[r.reaction],
 		Sender: &audit.Sender{Node: r.node, EventID: r.event, RequestHash: r.hash},
 	}
@@ -272,7 +279,7 @@ func (h *hand) Send(ctx context.Context, d *host.Delivery, gate func() error) sh
 	r.mu.Unlock()
 	req := request{
 		message: d.MessageID, generation: d.Generation, attempt: d.Attempt, dest: t.dest, payload: sha256.Sum256(d.Payload),
-		event: d.EventID, hash: requestHash(t.dest, d), node: t.c.node, boot: t.c.boot,
+		stableID: d.StableID, event: d.EventID, hash: requestHash(t.dest, d), node: t.c.node, boot: t.c.boot,
 	}
 	r.run.background.Go(func() { r.arrive(req, travel, answer) })
 	select {
@@ -303,6 +310,9 @@ func (r *receivers) arrive(req request, travel time.Duration, answer chan<- shar
 	}
 	if req.message == r.throttled && req.attempt <= r.throttleThrough {
 		req.reaction = throttles
+		if req.attempt == audit.FirstKept+1 { // the ledger omits this attempt
+			req.reaction = liesBusy
+		}
 	}
 	think := m.latency/10 + time.Duration(r.random.Int64N(int64(m.latency)))
 	req.at = time.Now()
@@ -316,8 +326,12 @@ func (r *receivers) arrive(req request, travel time.Duration, answer chan<- shar
 		answer <- outcome(policy.Published, policy.OK, "HTTP_H4", "RECEIVER_ACCEPTED", "", 200)
 	case lies, retryable:
 		answer <- outcome(policy.NotPublished, policy.MessageRetriable, "HTTP_H16", "RECEIVER_STATEMENT", "HTTP_500", 500)
-	case throttles:
-		o := outcome(policy.NotPublished, policy.LaneThrottled, "HTTP_H15", "RECEIVER_STATEMENT", "HTTP_503", 503)
+	case redirects:
+		answer <- outcome(policy.NotPublished, policy.LaneUnavailable, "HTTP_H7", "RECEIVER_STATEMENT", "HTTP_303", 303)
+	case throttles, liesBusy:
+		status := statuses[req.reaction]
+		class := fmt.Sprint("HTTP_", status)
+		o := outcome(policy.NotPublished, policy.LaneThrottled, "HTTP_H15", "RECEIVER_STATEMENT", class, uint32(status))
 		o.RetryAfter, o.HasRetryAfter = 500*time.Millisecond, true
 		answer <- o
 	case refuses:

@@ -1843,7 +1843,7 @@ type RotateSecretRequest struct {
 	// Up to 255 bytes. The same request with the same id by the same caller rotates once, and for 10 minutes returns the
 	// generated secret again.
 	RequestId string `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// Rotates although two secrets still sign. The older one stops at once.
+	// Rotates although two secrets still sign, or to a secret that was replaced. The older one stops at once.
 	Force bool `protobuf:"varint,6,opt,name=force,proto3" json:"force,omitempty"`
 	// `standard_webhooks` or `hmac`: rotates only that signature. Empty: every signature gets the new secret. Needs apply
 	// version 9.

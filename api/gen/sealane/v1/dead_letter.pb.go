@@ -61,7 +61,8 @@ type DeadLetter struct {
 	RetryCount uint32 `protobuf:"varint,16,opt,name=retry_count,json=retryCount,proto3" json:"retry_count,omitempty"`
 	// Attempts that are UNKNOWN.
 	AttemptsUnknown uint32 `protobuf:"varint,17,opt,name=attempts_unknown,json=attemptsUnknown,proto3" json:"attempts_unknown,omitempty"`
-	// The receiver may have the message even though it failed. Once true, it stays true.
+	// The receiver may have the message although no answer said so, or may have acted on two requests. Once true, it
+	// stays true.
 	PossibleDuplicate bool `protobuf:"varint,18,opt,name=possible_duplicate,json=possibleDuplicate,proto3" json:"possible_duplicate,omitempty"`
 	// Where its export stands.
 	Export *DeadLetterExport `protobuf:"bytes,19,opt,name=export,proto3" json:"export,omitempty"`
@@ -96,9 +97,11 @@ type DeadLetter struct {
 	// The last error in one line of up to 160 bytes: that of the nack, or the error class with the beginning of the
 	// response, or the LaneError with which it expired. Empty if nothing has failed. The receiver wrote it: show it as
 	// text only.
-	Error         string `protobuf:"bytes,34,opt,name=error,proto3" json:"error,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Error string `protobuf:"bytes,34,opt,name=error,proto3" json:"error,omitempty"`
+	// An attempt of this generation ended as RECEIVER_ERROR, so the receiver may have acted on the message.
+	HadReceiverError bool `protobuf:"varint,35,opt,name=had_receiver_error,json=hadReceiverError,proto3" json:"had_receiver_error,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *DeadLetter) Reset() {
@@ -367,6 +370,13 @@ func (x *DeadLetter) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *DeadLetter) GetHadReceiverError() bool {
+	if x != nil {
+		return x.HadReceiverError
+	}
+	return false
 }
 
 // Where a dead letter's export stands.
@@ -1012,7 +1022,7 @@ var File_sealane_v1_dead_letter_proto protoreflect.FileDescriptor
 const file_sealane_v1_dead_letter_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/dead_letter.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/message.proto\x1a\x17sealane/v1/states.proto\"\xcb\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/message.proto\x1a\x17sealane/v1/states.proto\"\xf9\n" +
 	"\n" +
 	"\n" +
 	"DeadLetter\x12\x1d\n" +
@@ -1058,7 +1068,8 @@ const file_sealane_v1_dead_letter_proto_rawDesc = "" +
 	"\n" +
 	"event_type\x18  \x01(\tR\teventType\x127\n" +
 	"\terased_at\x18! \x01(\v2\x1a.google.protobuf.TimestampR\berasedAt\x12\x14\n" +
-	"\x05error\x18\" \x01(\tR\x05error\"\xc2\x04\n" +
+	"\x05error\x18\" \x01(\tR\x05error\x12,\n" +
+	"\x12had_receiver_error\x18# \x01(\bR\x10hadReceiverError\"\xc2\x04\n" +
 	"\x10DeadLetterExport\x123\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1d.sealane.v1.ExportState.ValueR\x05state\x12\x1b\n" +
 	"\texport_id\x18\x02 \x01(\tR\bexportId\x12 \n" +

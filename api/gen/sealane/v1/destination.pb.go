@@ -25,8 +25,8 @@ const (
 )
 
 // A destination, with the same fields as a destination file. A version is immutable: applying a change creates the next
-// version. A message keeps the adapter, timeout, retry and uncertainty settings of the version that accepted it. The
-// other settings follow the newest version.
+// version. A message keeps the adapter, timeout, retry and uncertainty settings of the version that accepted it, unless
+// it moves as `follow_newest` says. The other settings follow the newest version.
 //
 // Durations are written `5400s` in JSON (protobuf's form) and `1h30m` in files.
 type Destination struct {
@@ -74,7 +74,8 @@ type Destination struct {
 	// `customer`, which is for HTTP and SQS, or `none`. A profile gives values to the fields that are not set. Empty: an
 	// apply leaves it as it is, and an HTTP or SQS destination with subscribe that has none yet gets `customer`.
 	Profile string `protobuf:"bytes,21,opt,name=profile,proto3" json:"profile,omitempty"`
-	// Waiting messages and replays move to the newest version. Unset: true in the profile `customer`, otherwise false.
+	// Whether waiting messages and replays move to the newest version. Unset: true in the profile `customer`. Otherwise
+	// they move only if the newest version has another target, such as a corrected URL.
 	FollowNewest *bool `protobuf:"varint,22,opt,name=follow_newest,json=followNewest,proto3,oneof" json:"follow_newest,omitempty"`
 	// While true, nothing is sent, submits are refused, and the events of `subscribe` are skipped. Waiting messages keep
 	// waiting. Absent: an apply leaves it as it is.
@@ -102,7 +103,10 @@ type Destination struct {
 	// Output only, ignored in a request. With sqs.role_arn: the external ID that the role's trust policy must demand.
 	ExternalId string `protobuf:"bytes,40,opt,name=external_id,json=externalId,proto3" json:"external_id,omitempty"`
 	// Output only, ignored in a request. How to verify its signatures, in sentences for the receiver's owner.
-	Verification  string `protobuf:"bytes,41,opt,name=verification,proto3" json:"verification,omitempty"`
+	Verification string `protobuf:"bytes,41,opt,name=verification,proto3" json:"verification,omitempty"`
+	// Output only. The fields that nobody has written, and that show a built-in default. If a request repeats this list,
+	// those fields remain defaults unless their values were changed.
+	SetByDefault  []string `protobuf:"bytes,42,rep,name=set_by_default,json=setByDefault,proto3" json:"set_by_default,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -396,6 +400,13 @@ func (x *Destination) GetVerification() string {
 	return ""
 }
 
+func (x *Destination) GetSetByDefault() []string {
+	if x != nil {
+		return x.SetByDefault
+	}
+	return nil
+}
+
 type isDestination_Adapter interface {
 	isDestination_Adapter()
 }
@@ -546,7 +557,7 @@ type HttpTarget struct {
 	// The headers that a message may set: up to 32 names, or prefixes followed by `*`, such as `ce-*`. Credentials,
 	// connection headers and headers that Sealane or the destination sets never match.
 	ForwardHeaders []string `protobuf:"bytes,12,rep,name=forward_headers,json=forwardHeaders,proto3" json:"forward_headers,omitempty"`
-	// What webhook-id and Idempotency-Key identify. Unset: generation.
+	// What webhook-id and Idempotency-Key identify. Unset: message.
 	WebhookId WebhookId_Value `protobuf:"varint,13,opt,name=webhook_id,json=webhookId,proto3,enum=sealane.v1.WebhookId_Value" json:"webhook_id,omitempty"`
 	// Overrides how statuses from 300 to 599 are handled, by status code.
 	StatusRules map[string]StatusRule_Value `protobuf:"bytes,14,rep,name=status_rules,json=statusRules,proto3" json:"status_rules,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value,enum=sealane.v1.StatusRule_Value"`
@@ -1533,7 +1544,7 @@ type SqsTarget struct {
 	Timeout *durationpb.Duration `protobuf:"bytes,7,opt,name=timeout,proto3" json:"timeout,omitempty"`
 	// Only standard_webhooks, without header_prefix. The signature is a message attribute. Absent: no signature.
 	Signing *HttpSigning `protobuf:"bytes,8,opt,name=signing,proto3" json:"signing,omitempty"`
-	// What the attribute webhook-id identifies. Unset: generation.
+	// What the attribute webhook-id identifies. Unset: message.
 	WebhookId     WebhookId_Value `protobuf:"varint,9,opt,name=webhook_id,json=webhookId,proto3,enum=sealane.v1.WebhookId_Value" json:"webhook_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2233,26 +2244,30 @@ func (*SecretReference_Value) isSecretReference_Source() {}
 
 func (*SecretReference_Generate) isSecretReference_Source() {}
 
-// When and how often to try again. A delay never exceeds max_backoff, and Retry-After is honoured up to it.
+// When and how often to try again. Each field overrides that part of the preset `standard`, and leaves the rest.
+// Retry-After is honoured up to the policy's longest wait.
 type RetryPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 8.
+	// Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 12.
 	MaxAttempts uint32 `protobuf:"varint,1,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
-	// Delay before the second attempt, 0 s to max_backoff. Absent: 1 s. An explicit zero means no delay.
+	// Replaces the preset's schedule by a backoff that begins with this delay, 0 s to max_backoff. An explicit zero means
+	// no delay. Absent with a multiplier: 1 s.
 	InitialBackoff *durationpb.Duration `protobuf:"bytes,2,opt,name=initial_backoff,json=initialBackoff,proto3" json:"initial_backoff,omitempty"`
-	// Factor by which the delay grows with each attempt, 1 to 10. 0 means 2.
+	// Replaces the preset's schedule by a backoff that grows by this factor, 1 to 10. 0 with an initial_backoff means 2.
 	Multiplier uint32 `protobuf:"varint,3,opt,name=multiplier,proto3" json:"multiplier,omitempty"`
-	// Longest delay, up to 30 days. Absent: 1 h.
+	// Longest delay of a backoff or of the preset's schedule, up to 30 days. Absent: 1 h for a backoff, and no limit for
+	// the schedule.
 	MaxBackoff *durationpb.Duration `protobuf:"bytes,4,opt,name=max_backoff,json=maxBackoff,proto3" json:"max_backoff,omitempty"`
-	// Randomness of the delay. Unset: full; with a schedule: none.
+	// Randomness of the delay. Unset: full. A delay of a schedule gets up to a fifth added, unless this is none.
 	Jitter Jitter_Value `protobuf:"varint,5,opt,name=jitter,proto3,enum=sealane.v1.Jitter_Value" json:"jitter,omitempty"`
-	// Explicit delays instead of the backoff: up to 100, each 0 s to 30 days. The last one repeats.
+	// Your own delays: up to 100, each 0 s to 30 days. The last one repeats, and max_backoff does not shorten them.
 	Schedule []*durationpb.Duration `protobuf:"bytes,6,rep,name=schedule,proto3" json:"schedule,omitempty"`
-	// How long until a message is EXPIRED, from acceptance, deliver_at or its turn under an ordering key, whichever is
-	// latest. More than 0 s, up to 366 days. Absent: 3 days.
+	// How long a message may be attempted, from acceptance, deliver_at or its turn under an ordering key, whichever is
+	// latest. It is then EXPIRED, or a dead letter if it has failed and the lifetime cuts its retries short. More than
+	// 0 s, up to 366 days. Absent: 3 days.
 	Lifetime *durationpb.Duration `protobuf:"bytes,7,opt,name=lifetime,proto3" json:"lifetime,omitempty"`
-	// A named policy. A destination that sets no retry field gets `standard`. One that sets other retry fields but no
-	// preset gets the default of each field.
+	// The policy that the other fields override. Unset: standard. An endpoint that sets it gets no delays and no
+	// max_attempts from the platform's defaults.
 	Preset        RetryPreset_Value `protobuf:"varint,8,opt,name=preset,proto3,enum=sealane.v1.RetryPreset_Value" json:"preset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2640,7 +2655,7 @@ type CircuitPolicy struct {
 	HalfOpenSuccesses uint32 `protobuf:"varint,4,opt,name=half_open_successes,json=halfOpenSuccesses,proto3" json:"half_open_successes,omitempty"`
 	// When a half-open trial without an outcome counts as failed, 1 s to 1 h, or the attempt's own timeout if that is later. Absent: 60 s.
 	TrialTimeout *durationpb.Duration `protobuf:"bytes,5,opt,name=trial_timeout,json=trialTimeout,proto3" json:"trial_timeout,omitempty"`
-	// A retriable 5xx counts as a failure. Unset: true with a retry preset, false without.
+	// A retriable 5xx counts as a failure. Unset: true.
 	OnServerErrors *bool `protobuf:"varint,6,opt,name=on_server_errors,json=onServerErrors,proto3,oneof" json:"on_server_errors,omitempty"`
 	// Turns the circuit of a consumer group off. A destination's cannot be turned off.
 	Disabled bool `protobuf:"varint,7,opt,name=disabled,proto3" json:"disabled,omitempty"`
@@ -2889,7 +2904,7 @@ var File_sealane_v1_destination_proto protoreflect.FileDescriptor
 const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/destination.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\x9b\r\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xc1\r\n" +
 	"\vDestination\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12,\n" +
 	"\x04http\x18\x02 \x01(\v2\x16.sealane.v1.HttpTargetH\x00R\x04http\x12/\n" +
@@ -2931,7 +2946,8 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"retry_pace\x18' \x01(\tR\tretryPace\x12\x1f\n" +
 	"\vexternal_id\x18( \x01(\tR\n" +
 	"externalId\x12\"\n" +
-	"\fverification\x18) \x01(\tR\fverification\x1a9\n" +
+	"\fverification\x18) \x01(\tR\fverification\x12$\n" +
+	"\x0eset_by_default\x18* \x03(\tR\fsetByDefault\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +

@@ -200,8 +200,11 @@ type Message struct {
 	EarlierDeliveryAt *timestamppb.Timestamp `protobuf:"bytes,37,opt,name=earlier_delivery_at,json=earlierDeliveryAt,proto3" json:"earlier_delivery_at,omitempty"`
 	// The payload, its hash, the headers and the texts of the receiver are left out because the caller has `hide_payloads`.
 	PayloadHidden bool `protobuf:"varint,38,opt,name=payload_hidden,json=payloadHidden,proto3" json:"payload_hidden,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// An attempt of any generation, even one that is no longer kept, ended as RECEIVER_ERROR. So the receiver may have
+	// acted on the message, whatever its state.
+	HadReceiverError bool `protobuf:"varint,39,opt,name=had_receiver_error,json=hadReceiverError,proto3" json:"had_receiver_error,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Message) Reset() {
@@ -500,6 +503,13 @@ func (x *Message) GetPayloadHidden() bool {
 	return false
 }
 
+func (x *Message) GetHadReceiverError() bool {
+	if x != nil {
+		return x.HadReceiverError
+	}
+	return false
+}
+
 // One line of a listing of messages.
 type MessageSummary struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -550,9 +560,11 @@ type MessageSummary struct {
 	// See Message.earlier_delivery_at.
 	EarlierDeliveryAt *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=earlier_delivery_at,json=earlierDeliveryAt,proto3" json:"earlier_delivery_at,omitempty"`
 	// What keeps it from being sent although it is due, or did so when it expired.
-	LaneError     *LaneError `protobuf:"bytes,24,opt,name=lane_error,json=laneError,proto3" json:"lane_error,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LaneError *LaneError `protobuf:"bytes,24,opt,name=lane_error,json=laneError,proto3" json:"lane_error,omitempty"`
+	// See Message.had_receiver_error.
+	HadReceiverError bool `protobuf:"varint,25,opt,name=had_receiver_error,json=hadReceiverError,proto3" json:"had_receiver_error,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *MessageSummary) Reset() {
@@ -751,6 +763,13 @@ func (x *MessageSummary) GetLaneError() *LaneError {
 		return x.LaneError
 	}
 	return nil
+}
+
+func (x *MessageSummary) GetHadReceiverError() bool {
+	if x != nil {
+		return x.HadReceiverError
+	}
+	return false
 }
 
 // One delivery of a message.
@@ -1164,7 +1183,7 @@ type Attempt struct {
 	Work Work_Value `protobuf:"varint,7,opt,name=work,proto3,enum=sealane.v1.Work_Value" json:"work,omitempty"`
 	// It was the trial of a half-open circuit.
 	HalfOpenTrial bool `protobuf:"varint,8,opt,name=half_open_trial,json=halfOpenTrial,proto3" json:"half_open_trial,omitempty"`
-	// It repeats an unknown attempt within the receiver's deduplication window.
+	// It repeats an UNKNOWN or RECEIVER_ERROR attempt within the receiver's deduplication window.
 	DuplicateSafe bool `protobuf:"varint,9,opt,name=duplicate_safe,json=duplicateSafe,proto3" json:"duplicate_safe,omitempty"`
 	// The initial outcome, exactly one; absent while the attempt is in flight.
 	Outcome *Outcome `protobuf:"bytes,10,opt,name=outcome,proto3" json:"outcome,omitempty"`
@@ -2128,7 +2147,7 @@ var File_sealane_v1_message_proto protoreflect.FileDescriptor
 const file_sealane_v1_message_proto_rawDesc = "" +
 	"\n" +
 	"\x18sealane/v1/message.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\x9e\x0e\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xcc\x0e\n" +
 	"\aMessage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12 \n" +
@@ -2177,13 +2196,14 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\bevent_id\x18# \x01(\tR\aeventId\x12-\n" +
 	"\awaiting\x18$ \x01(\v2\x13.sealane.v1.WaitingR\awaiting\x12J\n" +
 	"\x13earlier_delivery_at\x18% \x01(\v2\x1a.google.protobuf.TimestampR\x11earlierDeliveryAt\x12%\n" +
-	"\x0epayload_hidden\x18& \x01(\bR\rpayloadHidden\x1a=\n" +
+	"\x0epayload_hidden\x18& \x01(\bR\rpayloadHidden\x12,\n" +
+	"\x12had_receiver_error\x18' \x01(\bR\x10hadReceiverError\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x86\b\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb4\b\n" +
 	"\x0eMessageSummary\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
@@ -2216,7 +2236,8 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\x04test\x18\x16 \x01(\bR\x04test\x12J\n" +
 	"\x13earlier_delivery_at\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\x11earlierDeliveryAt\x124\n" +
 	"\n" +
-	"lane_error\x18\x18 \x01(\v2\x15.sealane.v1.LaneErrorR\tlaneError\"\x9c\r\n" +
+	"lane_error\x18\x18 \x01(\v2\x15.sealane.v1.LaneErrorR\tlaneError\x12,\n" +
+	"\x12had_receiver_error\x18\x19 \x01(\bR\x10hadReceiverError\"\x9c\r\n" +
 	"\n" +
 	"Generation\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x127\n" +

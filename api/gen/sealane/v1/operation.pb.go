@@ -103,7 +103,7 @@ type Operation struct {
 	Confirmable bool `protobuf:"varint,59,opt,name=confirmable,proto3" json:"confirmable,omitempty"`
 	// The dry run that limits it, if any.
 	Confirms string `protobuf:"bytes,60,opt,name=confirms,proto3" json:"confirms,omitempty"`
-	// What it removes that the caller may not expect, for people to read. Only the call that creates it sets this.
+	// Effects that the caller may not expect, for people to read. Only the call that creates it sets this.
 	Warnings      []string `protobuf:"bytes,61,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

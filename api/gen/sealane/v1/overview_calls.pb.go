@@ -485,7 +485,7 @@ type ActivityStep struct {
 	Pending uint64 `protobuf:"varint,4,opt,name=pending,proto3" json:"pending,omitempty"`
 	// Attempts whose initial outcome was PUBLISHED.
 	Published uint64 `protobuf:"varint,5,opt,name=published,proto3" json:"published,omitempty"`
-	// Attempts whose initial outcome was NOT_PUBLISHED.
+	// Attempts whose initial outcome was NOT_PUBLISHED or RECEIVER_ERROR.
 	NotPublished uint64 `protobuf:"varint,6,opt,name=not_published,json=notPublished,proto3" json:"not_published,omitempty"`
 	// Attempts whose initial outcome was UNKNOWN.
 	Unknown       uint64 `protobuf:"varint,7,opt,name=unknown,proto3" json:"unknown,omitempty"`

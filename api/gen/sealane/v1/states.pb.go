@@ -31,7 +31,7 @@ const (
 	GenerationState_SCHEDULED GenerationState_Value = 1
 	// An attempt is admitted and has no outcome yet.
 	GenerationState_IN_FLIGHT GenerationState_Value = 2
-	// Every attempt ended NOT_PUBLISHED with evidence; another one is due later.
+	// Every attempt ended NOT_PUBLISHED or RECEIVER_ERROR; another one is due later.
 	GenerationState_RETRY_WAIT GenerationState_Value = 3
 	// At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time.
 	GenerationState_UNCERTAIN GenerationState_Value = 4
@@ -272,6 +272,9 @@ const (
 	SideEffect_NOT_PUBLISHED SideEffect_Value = 2
 	// The receiver may or may not have it. This is neither a failure nor a success.
 	SideEffect_UNKNOWN SideEffect_Value = 3
+	// The receiver got the request and answered with a 5xx, 302 or 303, so it may have acted on it. The message is
+	// retried, cancelled and replayed as after NOT_PUBLISHED, but a further request makes it a possible duplicate.
+	SideEffect_RECEIVER_ERROR SideEffect_Value = 4
 )
 
 // Enum value maps for SideEffect_Value.
@@ -281,12 +284,14 @@ var (
 		1: "PUBLISHED",
 		2: "NOT_PUBLISHED",
 		3: "UNKNOWN",
+		4: "RECEIVER_ERROR",
 	}
 	SideEffect_Value_value = map[string]int32{
 		"SIDE_EFFECT_UNSPECIFIED": 0,
 		"PUBLISHED":               1,
 		"NOT_PUBLISHED":           2,
 		"UNKNOWN":                 3,
+		"RECEIVER_ERROR":          4,
 	}
 )
 
@@ -398,7 +403,7 @@ const (
 	Work_WORK_UNSPECIFIED Work_Value = 0
 	// The first attempt of a generation.
 	Work_INITIAL Work_Value = 1
-	// A retry after NOT_PUBLISHED.
+	// A retry after NOT_PUBLISHED or RECEIVER_ERROR.
 	Work_RETRY Work_Value = 2
 	// A retry after UNKNOWN that the pinned uncertainty policy permits.
 	Work_UNCERTAIN_RETRY Work_Value = 3
@@ -2572,14 +2577,15 @@ const file_sealane_v1_states_proto_rawDesc = "" +
 	"\n" +
 	"RESCHEDULE\x10\x02\x12\n" +
 	"\n" +
-	"\x06REPLAY\x10\x03\"a\n" +
+	"\x06REPLAY\x10\x03\"u\n" +
 	"\n" +
-	"SideEffect\"S\n" +
+	"SideEffect\"g\n" +
 	"\x05Value\x12\x1b\n" +
 	"\x17SIDE_EFFECT_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tPUBLISHED\x10\x01\x12\x11\n" +
 	"\rNOT_PUBLISHED\x10\x02\x12\v\n" +
-	"\aUNKNOWN\x10\x03\"\xb1\x01\n" +
+	"\aUNKNOWN\x10\x03\x12\x12\n" +
+	"\x0eRECEIVER_ERROR\x10\x04\"\xb1\x01\n" +
 	"\vDisposition\"\xa1\x01\n" +
 	"\x05Value\x12\x1b\n" +
 	"\x17DISPOSITION_UNSPECIFIED\x10\x00\x12\x06\n" +

@@ -84,7 +84,8 @@ type StatusVerdicts_Value int32
 const (
 	// The default, receiver.
 	StatusVerdicts_STATUS_VERDICTS_UNSPECIFIED StatusVerdicts_Value = 0
-	// A complete 500, 501, 503, 505, 507 or 508 is the receiver's own statement that it did not accept.
+	// A complete 500, 501, 503, 505, 507 or 508 is a RECEIVER_ERROR, which needs no operator. Any other 5xx is
+	// UNKNOWN.
 	StatusVerdicts_receiver StatusVerdicts_Value = 1
 	// Every 5xx is UNKNOWN.
 	StatusVerdicts_strict StatusVerdicts_Value = 2
@@ -482,7 +483,7 @@ func (IntendedAction_Value) EnumDescriptor() ([]byte, []int) {
 type RetryPreset_Value int32
 
 const (
-	// None, unless no other retry field is set.
+	// The default, standard.
 	RetryPreset_RETRY_PRESET_UNSPECIFIED RetryPreset_Value = 0
 	// 12 attempts over about 2 days, after 1s, 5s, 30s, 2m, 10m, 30m, 2h, 5h, 10h, 14h and 20h, each plus up to a fifth.
 	RetryPreset_standard RetryPreset_Value = 1
@@ -585,7 +586,7 @@ func (HeaderCase_Value) EnumDescriptor() ([]byte, []int) {
 type WebhookId_Value int32
 
 const (
-	// The default, generation.
+	// The default, message.
 	WebhookId_WEBHOOK_ID_UNSPECIFIED WebhookId_Value = 0
 	// Retries keep the id and a replay gets a new one.
 	WebhookId_generation WebhookId_Value = 1

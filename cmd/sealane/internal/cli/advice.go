@@ -59,6 +59,7 @@ var adviceByReason = map[string]string{
 	"LANE_CLOSED":              "use another destination, or delete this one and apply it again",
 	"SWITCHED_OFF":             "`sealane destination on NAME` switches it on",
 	"SECRET_HIDDEN":            "`sealane secret rotate NAME --reason TEXT` makes a new secret, and shows it",
+	"SECRET_RETIRED":           "in a file, `secret: {generate: true}` keeps the current secret",
 	"TOO_LATE":                 "an attempt has begun already; `sealane message get ID` shows how it went",
 	"ALREADY_TERMINAL":         "nothing to do: the message has ended; `sealane message get ID` shows how",
 	"VERSION_CONFLICT":         "another generation is current; `sealane message get ID` shows which",

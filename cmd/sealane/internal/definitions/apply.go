@@ -49,7 +49,8 @@ func applyAllCommand(a *cli.App) *cobra.Command {
 	c.Flags().StringArrayVarP(&paths, "file", "f", nil, definitionFileUsage)
 	c.Flags().BoolVar(&flags.repin, "repin", false,
 		"also move the waiting messages of destinations to the new versions")
-	c.Flags().BoolVar(&flags.force, "force", false, "apply it even if entries that were not read or relayed are lost")
+	c.Flags().BoolVar(&flags.force, "force", false,
+		"apply it even if unread entries are lost, or a replaced signing secret signs again")
 	flags.registerDryRun(c)
 	a.ClientFlags(c)
 	return a.ReasonFlag(c)

@@ -22,12 +22,12 @@ func destinationCommand(a *cli.App) *cobra.Command {
 	return cli.Group("destination", "Manage destinations, the targets that messages are delivered to", commands...)
 }
 
-const applyHelp = `Registers the destinations of a YAML file, one per document. A changed definition makes a new version; messages keep the version under which
-they were accepted, except for its credentials. An unchanged one makes none. "-" reads standard input.
+const applyHelp = `Registers the destinations of a YAML file, one per document. A changed definition makes a new version, and an unchanged one
+makes none. Waiting messages get new credentials, and move to a new URL or other target. "-" reads standard input.
 
   name: billing
   http: {url: https://billing.example.com/hooks, timeout: 15s}
-  retry: {preset: standard}
+  retry: {lifetime: 7d}
   uncertainty: {on_uncertain: hold}
 
 Every field is optional but name and http.url. Durations are written 15s, 1h30m, 7d. In place of http:
@@ -42,8 +42,7 @@ Every field is optional but name and http.url. Durations are written 15s, 1h30m,
 With "subscribe: {stream: events, event_types: [invoice.*]}" it is an endpoint: it gets a push subscription and, for http and sqs,
 the profile customer. A file without subscribe, profile, description, labels or switched_off leaves them as they are.
 
-Without any retry field, a destination gets the preset: 12 attempts over about 2 days. Fields beside the preset replace
-its values. Retry fields without the preset start from 8 attempts within about two minutes.`
+A message gets 12 attempts over about 2 days. Each retry field changes only its own part of that.`
 
 func destinationApply(a *cli.App) *cobra.Command {
 	var paths []string

@@ -35,28 +35,33 @@ func writeDestination(w io.Writer, d *sealanev1.Destination) error {
 	if span := d.GetRetrySpan(); span != nil {
 		fmt.Fprintf(w, "# retries last %s\n", input.About(span.AsDuration()))
 	}
-	return WriteDefinition(w, commentOutProfile(w, d), nil)
+	rest := proto.CloneOf(d)
+	// Beside a schedule these defaults have no effect, but writing them would shorten the retries.
+	if r := rest.GetRetry(); len(r.GetSchedule()) > 0 {
+		commentOut(io.Discard, rest, slices.DeleteFunc([]string{"retry.max_backoff", "retry.multiplier"},
+			func(field string) bool { return !slices.Contains(d.GetSetByDefault(), field) }), "")
+	}
+	commentOut(w, rest, d.GetSetByProfile(), "set by the profile "+cli.Printable(d.GetProfile()))
+	commentOut(w, rest, d.GetSetByDefault(), "defaults")
+	return WriteDefinition(w, rest, nil)
 }
 
-// commentOutProfile prints the fields that the destination's profile has set as comments, and returns the destination
-// without them. Applying the printed file then takes those values from the profile again, instead of fixing them as
-// explicit settings.
-func commentOutProfile(w io.Writer, d *sealanev1.Destination) *sealanev1.Destination {
-	if len(d.GetSetByProfile()) > 0 {
-		fmt.Fprintf(w, "# set by the profile %s:\n", cli.Printable(d.GetProfile()))
+// commentOut prints fields that nobody has written as comments, and removes them from d. Applying the printed file then
+// takes those values from the profile or the defaults again, instead of fixing them as explicit settings.
+func commentOut(w io.Writer, d *sealanev1.Destination, fields []string, heading string) {
+	if len(fields) > 0 {
+		fmt.Fprintf(w, "# %s:\n", heading)
 	}
-	rest := proto.CloneOf(d)
-	for _, field := range d.GetSetByProfile() {
+	for _, field := range fields {
 		p, err := input.ParsePath(d.ProtoReflect().Descriptor(), field)
 		if err != nil {
 			continue // a field of a later release, which is not printed either
 		}
 		if v, set := p.Get(d.ProtoReflect()); set {
 			fmt.Fprintf(w, "#   %s: %s\n", p, profileValue(d, p, v))
-			p.Prune(rest.ProtoReflect())
+			p.Prune(d.ProtoReflect())
 		}
 	}
-	return rest
 }
 
 func profileValue(d *sealanev1.Destination, p input.Path, v protoreflect.Value) string {
@@ -89,7 +94,6 @@ func noteShortRetries(w io.Writer, rows []*sealanev1.Destination) {
 	}
 	if len(short) > 0 {
 		fmt.Fprintf(w, "retries last less than %s: %s\n", input.FormatDuration(shortRetries), strings.Join(short, ", "))
-		fmt.Fprintln(w, "to retry for about 2 days, apply each again without `retry` and `circuit.open_for`; "+
-			"remove both from what `sealane destination get` prints")
+		fmt.Fprintln(w, "to retry for about 2 days, run `sealane destination update NAME --remove retry`")
 	}
 }

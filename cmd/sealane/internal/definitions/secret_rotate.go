@@ -54,7 +54,7 @@ func secretRotate(a *cli.App) *cobra.Command {
 	c.Flags().StringVar(&req.Scheme, "scheme", "",
 		"rotate only standard_webhooks or hmac; without it, both get the new secret")
 	c.Flags().BoolVar(&req.Force, "force", false,
-		"rotate during a grace period; the oldest secret stops signing at once")
+		"rotate during a grace period, or back to a replaced secret; the oldest secret stops signing at once")
 	c.Flags().StringVar(&req.RequestId, "request-id", "", "makes it safe to run the same command again")
 	a.ClientFlags(c)
 	return c

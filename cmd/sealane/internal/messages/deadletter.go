@@ -32,7 +32,7 @@ func replayedAs(d *sealanev1.DeadLetter) string {
 }
 
 func mayBeDelivered(d *sealanev1.DeadLetter) bool {
-	return d.GetPossibleDuplicate() || d.GetAttemptsUnknown() > 0
+	return d.GetPossibleDuplicate() || d.GetAttemptsUnknown() > 0 || d.GetHadReceiverError()
 }
 
 func deadLetterGet(a *cli.App) *cobra.Command {

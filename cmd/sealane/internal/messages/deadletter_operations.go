@@ -18,9 +18,10 @@ again, by its ID. A filter selects expired messages only with --state EXPIRED.
 Messages that are past their expire_at are left out without --ignore-expire-at. An EXPIRED message that
 you select by its ID, or with --state EXPIRED --failed-for EXPIRE_AT, is sent without that flag.
 
-Messages that the receiver may already have are refused without --allow-duplicate. The replay runs at
---rate, continues after a crash or a change of leader, and never replays a message twice. Repeating the
-command with its --operation-id is safe.`
+Messages that were delivered, or whose outcome is unknown, are refused without --allow-duplicate. A replay
+keeps the webhook-id, so a receiver that has seen it may drop the message. The replay runs at --rate,
+continues after a crash or a change of leader, and never replays a message twice. Repeating the command
+with its --operation-id is safe.`
 
 const purgeHelp = `Deletes the payloads of messages in a final state and removes them from lists. A record of who deleted
 them, when and why is kept. Dead letters that wait for export are skipped. This cannot be undone.
@@ -141,7 +142,7 @@ func deadLetterReplay(a *cli.App) *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&p.Version, "version", operations.Pinned,
 		"destination version of the new generations: pinned (the one that failed; "+
-			"with follow_newest, the latest), latest, "+
+			"the latest if that has another target, or with follow_newest), latest, "+
 			"or, with --destination or message IDs, a number")
 	f.Uint32Var(&p.RatePerSecond, "rate", 0, "messages per second across all shards, up to 100000; 0 means 100")
 	f.BoolVar(&p.AllowDuplicate, "allow-duplicate", false, "also replay messages that the receiver may already have")

@@ -20,7 +20,7 @@ a destination whose events wait in a stream because it is disabled or full.
   sealane message cancel --destination mail --event-type reminder --since 10m --reason "sent by mistake" --dry-run
   sealane message cancel --all-namespaces --event-type invoice.paid --include-held --reason "wrong totals" --dry-run
 
-A message that the receiver may have is not cancelled, nor one that arrives after the operation has begun. After
+A message in flight or UNCERTAIN is not cancelled, nor one that arrives after the operation has begun. After
 a restore, the receiver may have any message of the old cluster: add --include-restored to cancel those that wait.
 Delivery goes on meanwhile, so pause the lane first if the messages are due. A cancellation cannot be undone.`
 

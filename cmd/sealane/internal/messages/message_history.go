@@ -49,7 +49,9 @@ func (s *historyPrinter) printHistory() {
 	if w := m.GetWaiting(); w != nil {
 		s.line("  waiting    %s", cli.Printable(w.GetExplanation()))
 	}
-	if m.GetPossibleDuplicate() {
+	if m.GetPossibleDuplicate() && m.GetHadReceiverError() {
+		s.line("  duplicate  possible: it was sent again after an error, before which the receiver may have acted")
+	} else if m.GetPossibleDuplicate() {
 		s.line("  duplicate  possible: the receiver may have got it more often than the attempts show")
 	}
 	s.line("  accepted   %s, %s%s", cli.Time(m.GetAcceptedAt()),
@@ -110,7 +112,7 @@ func (s *historyPrinter) generation(g *sealanev1.Generation) {
 		s.line("  not before %s", cli.Time(d))
 	}
 	if from := g.GetRepinnedFromVersion(); from != 0 {
-		s.line("  moved      %s from version %d to %d: its destination has follow_newest", cli.Time(g.GetRepinnedAt()),
+		s.line("  moved      %s from version %d to %d of its destination", cli.Time(g.GetRepinnedAt()),
 			from, g.GetDestinationVersion())
 	}
 	if g.GetOrderAfterUnknown() {
@@ -118,7 +120,7 @@ func (s *historyPrinter) generation(g *sealanev1.Generation) {
 	}
 	s.ledger(g.GetAttempts())
 	if e := g.GetLaneError(); e != nil {
-		s.line("  not sent   %s%s", cli.Printable(failure.Text(e.GetErrorClass())+cli.Prefixed(": ", e.GetDetail())),
+		s.line("  held back  %s%s", cli.Printable(failure.Text(e.GetErrorClass())+cli.Prefixed(": ", e.GetDetail())),
 			s.verbose.Detail(" (%s)", cli.Printable(e.GetErrorClass())))
 	}
 	if e := g.GetEndedAt(); e != nil {
@@ -175,7 +177,7 @@ func (s *historyPrinter) safe() {
 	id, addr := s.m.GetId(), s.addr
 	switch state := s.m.GetState(); state {
 	case sealanev1.GenerationState_SCHEDULED, sealanev1.GenerationState_RETRY_WAIT:
-		if s.m.GetPossibleDuplicate() {
+		if isDoubtful(s.m) {
 			s.line("Safe: cancel it to prevent a further request. The receiver may already have it.")
 		} else {
 			s.line("Safe: cancel or reschedule it: no request with it has been accepted by the receiver.")
@@ -213,8 +215,11 @@ func (s *historyPrinter) safe() {
 		if replay {
 			s.noteExpireAt()
 		}
-		const replayDuplicate = `sealane deadletter replay %s --version latest --allow-duplicate --reason "..."%s`
-		switch risk := s.m.GetPossibleDuplicate() || s.mayHaveArrived(); {
+		replayDuplicate := `sealane deadletter replay %s --version latest --allow-duplicate --reason "..."%s`
+		if s.m.GetHadReceiverError() && !s.mayHaveArrived() && s.m.GetEarlierDeliveryAt() == nil {
+			replayDuplicate = `sealane deadletter replay %s --version latest --reason "..."%s`
+		}
+		switch risk := isDoubtful(s.m) || s.mayHaveArrived(); {
 		case s.m.GetErasedAt() != nil:
 			s.line("Nothing can be done: its entry was erased.")
 		case s.m.GetEarlierDeliveryAt() != nil:
@@ -279,7 +284,7 @@ func (s *historyPrinter) endedBefore() bool {
 func (s *historyPrinter) mayHaveArrived() bool {
 	for _, g := range s.m.GetGenerations() {
 		for _, t := range g.GetAttempts() {
-			if t.GetSideEffect() != sealanev1.SideEffect_NOT_PUBLISHED {
+			if e := t.GetSideEffect(); e != sealanev1.SideEffect_NOT_PUBLISHED && e != sealanev1.SideEffect_RECEIVER_ERROR {
 				return true
 			}
 		}

@@ -48,11 +48,15 @@ var groupStateMeans = map[sealanev1.GenerationState_Value]string{
 	sealanev1.GenerationState_CANCELLED:  "it ended without being handled",
 }
 
-// doubtfulStateMeans overrides the texts that deny a delivery, for a possible duplicate such as a restored message.
+// doubtfulStateMeans overrides the texts that deny a delivery, for a message that the receiver may have acted on.
 var doubtfulStateMeans = map[sealanev1.GenerationState_Value]string{
 	sealanev1.GenerationState_RETRY_WAIT: "it is tried again, though the receiver may already have it",
 	sealanev1.GenerationState_CANCELLED:  "it is not sent any more, but the receiver may already have it",
 	sealanev1.GenerationState_EXPIRED:    "its time ran out, but the receiver may already have it",
+}
+
+func isDoubtful(m *sealanev1.Message) bool {
+	return m.GetPossibleDuplicate() || m.GetHadReceiverError()
 }
 
 func stateText(m *sealanev1.Message) string {
@@ -62,7 +66,7 @@ func stateText(m *sealanev1.Message) string {
 	if m.GetReason() == sealanev1.TerminalReason_ERASED {
 		return "it is not sent any more; its attempts show whether the receiver may have it"
 	}
-	if text := doubtfulStateMeans[m.GetState()]; text != "" && m.GetPossibleDuplicate() {
+	if text := doubtfulStateMeans[m.GetState()]; text != "" && isDoubtful(m) {
 		return text
 	}
 	if text := groupStateMeans[m.GetState()]; text != "" && groupOf(m.GetDestination()) != "" {
@@ -80,6 +84,8 @@ var resultMeans = map[sealanev1.SideEffect_Value]string{
 	sealanev1.SideEffect_PUBLISHED:     "delivered",
 	sealanev1.SideEffect_NOT_PUBLISHED: "not delivered",
 	sealanev1.SideEffect_UNKNOWN:       "outcome unknown",
+
+	sealanev1.SideEffect_RECEIVER_ERROR: "failed, but may have been acted on",
 }
 
 // outcomeText says whether an attempt has delivered the message, and how the receiver answered.

@@ -38,7 +38,7 @@ func hintNewest(ctx context.Context, a *cli.App, c *client.Client, operation str
 		v := m.GetDestinationVersion()
 		if isOutdated(ctx, c, v, newest[name]) && !replayedByAnother(ctx, c, m, operation) {
 			fmt.Fprintf(a.Err,
-				"%s keeps version %d of %s, and its URL; the newest is %d: replay with --version latest to use that\n",
+				"%s keeps version %d of %s; the newest is %d: replay with --version latest to use that\n",
 				m.GetMessageId(), v, cli.Printable(name), newest[name].GetVersion())
 			return
 		}
@@ -56,6 +56,9 @@ func isOutdated(ctx context.Context, c *client.Client, version uint32, newest *s
 	pinned := found.GetDestination()
 	if pinned == nil {
 		return true
+	}
+	if pinned.GetTargetDescription() != newest.GetTargetDescription() && newest.FollowNewest == nil {
+		return false // a replay follows another target
 	}
 	// Switching a destination off or on makes a version, but changes nothing in the requests.
 	pinned.SwitchedOff = newest.SwitchedOff

@@ -60,7 +60,7 @@ class ActivityStep(TypedDict):
     delivered: str
     """Generations that became DELIVERED."""
     not_published: str
-    """Attempts whose initial outcome was NOT_PUBLISHED."""
+    """Attempts whose initial outcome was NOT_PUBLISHED or RECEIVER_ERROR."""
     pending: str
     """Generations that were pending at its end."""
     published: str
@@ -127,7 +127,7 @@ class ApiKey(TypedDict):
 class ApplyDestinationQuery(TypedDict):
     """The parameters of ApplyDestination."""
     force: NotRequired[bool]
-    """Leave the stream of `subscribe` although entries are not relayed yet."""
+    """Leave the stream of `subscribe` although entries are not relayed yet, or sign with a secret that was replaced."""
     if_version: NotRequired[int]
     """Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it."""
     paused: NotRequired[bool]
@@ -141,7 +141,7 @@ class ApplyDestinationRequest(TypedDict):
     destination: NotRequired['Destination']
     """The definition. Required; its output-only fields are ignored."""
     force: NotRequired[bool]
-    """Leave the stream of `subscribe` although entries are not relayed yet."""
+    """Leave the stream of `subscribe` although entries are not relayed yet, or sign with a secret that was replaced."""
     if_version: NotRequired[int]
     """Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it."""
     name: NotRequired[str]
@@ -281,7 +281,7 @@ class Attempt(TypedDict):
     decision: str
     """What was decided on the outcome, as human-readable text: `DELIVERED`, `RETRY BACKOFF`, `HOLD HOLD_POLICY` and so on."""
     duplicate_safe: bool
-    """It repeats an unknown attempt within the receiver's deduplication window."""
+    """It repeats an UNKNOWN or RECEIVER_ERROR attempt within the receiver's deduplication window."""
     extra: 'NextAttemptReason'
     """Set if it was made before its time: WAKE or KEY_QUEUE. Such an attempt uses no retry unless it is UNKNOWN."""
     failed_alone: bool
@@ -499,7 +499,7 @@ class CircuitPolicy(TypedDict):
     notify_after: NotRequired[str]
     """How long it fails with no delivery before `destination.failing` is published, 1 s to 366 days. Absent: 5 min."""
     on_server_errors: NotRequired[bool]
-    """A retriable 5xx counts as a failure. Unset: true with a retry preset, false without."""
+    """A retriable 5xx counts as a failure. Unset: true."""
     open_for: NotRequired[str]
     """How long the circuit first stays open, 10 ms to max_open_for. The time doubles with each opening. Absent: a fifth of the outage so far, at least 1 s; or 30 s, doubling, if a failed trial would leave a message UNCERTAIN."""
     trial_timeout: NotRequired[str]
@@ -523,7 +523,7 @@ class CircuitPolicyOutput(TypedDict):
     notify_after: NotRequired[str]
     """How long it fails with no delivery before `destination.failing` is published, 1 s to 366 days. Absent: 5 min."""
     on_server_errors: NotRequired[bool]
-    """A retriable 5xx counts as a failure. Unset: true with a retry preset, false without."""
+    """A retriable 5xx counts as a failure. Unset: true."""
     open_for: NotRequired[str]
     """How long the circuit first stays open, 10 ms to max_open_for. The time doubles with each opening. Absent: a fifth of the outage so far, at least 1 s; or 30 s, doubling, if a failed trial would leave a message UNCERTAIN."""
     trial_timeout: NotRequired[str]
@@ -878,6 +878,8 @@ class DeadLetter(TypedDict):
     """Error class of the first attempt that was not published; empty if there was none."""
     generation: int
     """The generation that failed, from 1."""
+    had_receiver_error: bool
+    """An attempt of this generation ended as RECEIVER_ERROR, so the receiver may have acted on the message."""
     held: bool
     """Retention and purge skip it, because its export is not finished."""
     idempotency_key: str
@@ -897,7 +899,7 @@ class DeadLetter(TypedDict):
     payload_size: int
     """Size of the payload in bytes."""
     possible_duplicate: bool
-    """The receiver may have the message even though it failed. Once true, it stays true."""
+    """The receiver may have the message although no answer said so, or may have acted on two requests. Once true, it stays true."""
     reason: 'TerminalReason'
     """Why it failed."""
     receiver_key: NotRequired['ReceiverKey']
@@ -1198,7 +1200,7 @@ class Delivery(TypedDict):
 
 
 class Destination(TypedDict):
-    """A destination, with the same fields as a destination file. A version is immutable: applying a change creates the next version. A message keeps the adapter, timeout, retry and uncertainty settings of the version that accepted it. The other settings follow the newest version. Durations are written `5400s` in JSON (protobuf's form) and `1h30m` in files."""
+    """A destination, with the same fields as a destination file. A version is immutable: applying a change creates the next version. A message keeps the adapter, timeout, retry and uncertainty settings of the version that accepted it, unless it moves as `follow_newest` says. The other settings follow the newest version. Durations are written `5400s` in JSON (protobuf's form) and `1h30m` in files."""
     circuit: NotRequired['CircuitPolicy']
     """The circuit breaker. Absent: the defaults."""
     created_at: NotRequired[datetime | str]
@@ -1212,7 +1214,7 @@ class Destination(TypedDict):
     external_id: NotRequired[str]
     """Output only, ignored in a request. With sqs.role_arn: the external ID that the role's trust policy must demand."""
     follow_newest: NotRequired[bool]
-    """Waiting messages and replays move to the newest version. Unset: true in the profile `customer`, otherwise false."""
+    """Whether waiting messages and replays move to the newest version. Unset: true in the profile `customer`. Otherwise they move only if the newest version has another target, such as a corrected URL."""
     grpc: NotRequired['GrpcTarget']
     """A unary gRPC method."""
     http: NotRequired['HttpTarget']
@@ -1247,6 +1249,8 @@ class Destination(TypedDict):
     """Output only, ignored in a request. How long a message that keeps failing is retried."""
     rotation_reason: NotRequired[str]
     """Output only, ignored in a request. The reason of the secret rotation that made this version, if one did."""
+    set_by_default: NotRequired[list[str]]
+    """Output only. The fields that nobody has written, and that show a built-in default. If a request repeats this list, those fields remain defaults unless their values were changed."""
     set_by_platform: NotRequired[list[str]]
     """Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults."""
     set_by_profile: NotRequired[list[str]]
@@ -1278,7 +1282,7 @@ class DestinationCount(TypedDict):
 
 
 class DestinationOutput(TypedDict):
-    """A destination, with the same fields as a destination file. A version is immutable: applying a change creates the next version. A message keeps the adapter, timeout, retry and uncertainty settings of the version that accepted it. The other settings follow the newest version. Durations are written `5400s` in JSON (protobuf's form) and `1h30m` in files."""
+    """A destination, with the same fields as a destination file. A version is immutable: applying a change creates the next version. A message keeps the adapter, timeout, retry and uncertainty settings of the version that accepted it, unless it moves as `follow_newest` says. The other settings follow the newest version. Durations are written `5400s` in JSON (protobuf's form) and `1h30m` in files."""
     circuit: NotRequired['CircuitPolicyOutput']
     """The circuit breaker. Absent: the defaults."""
     created_at: NotRequired[str]
@@ -1292,7 +1296,7 @@ class DestinationOutput(TypedDict):
     external_id: str
     """Output only, ignored in a request. With sqs.role_arn: the external ID that the role's trust policy must demand."""
     follow_newest: NotRequired[bool]
-    """Waiting messages and replays move to the newest version. Unset: true in the profile `customer`, otherwise false."""
+    """Whether waiting messages and replays move to the newest version. Unset: true in the profile `customer`. Otherwise they move only if the newest version has another target, such as a corrected URL."""
     grpc: NotRequired['GrpcTargetOutput']
     """A unary gRPC method."""
     http: NotRequired['HttpTargetOutput']
@@ -1327,6 +1331,8 @@ class DestinationOutput(TypedDict):
     """Output only, ignored in a request. How long a message that keeps failing is retried."""
     rotation_reason: str
     """Output only, ignored in a request. The reason of the secret rotation that made this version, if one did."""
+    set_by_default: list[str]
+    """Output only. The fields that nobody has written, and that show a built-in default. If a request repeats this list, those fields remain defaults unless their values were changed."""
     set_by_platform: list[str]
     """Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults."""
     set_by_profile: list[str]
@@ -2258,7 +2264,7 @@ class HttpTarget(TypedDict):
     version: NotRequired[str]
     """`1.1` never uses HTTP/2. Empty: HTTP/2 where the receiver offers it over TLS."""
     webhook_id: NotRequired['WebhookId']
-    """What webhook-id and Idempotency-Key identify. Unset: generation."""
+    """What webhook-id and Idempotency-Key identify. Unset: message."""
 
 
 class HttpTargetOutput(TypedDict):
@@ -2296,7 +2302,7 @@ class HttpTargetOutput(TypedDict):
     version: str
     """`1.1` never uses HTTP/2. Empty: HTTP/2 where the receiver offers it over TLS."""
     webhook_id: 'WebhookId'
-    """What webhook-id and Idempotency-Key identify. Unset: generation."""
+    """What webhook-id and Idempotency-Key identify. Unset: message."""
 
 
 class HttpTls(TypedDict):
@@ -2622,7 +2628,7 @@ class ListDeadLettersQuery(TypedDict):
     selector: NotRequired[str]
     """Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it."""
     state: NotRequired['Literal["STATE_UNSPECIFIED", "SCHEDULED", "IN_FLIGHT", "RETRY_WAIT", "UNCERTAIN", "DELIVERED", "DEAD_LETTERED", "CANCELLED", "EXPIRED", "SUPERSEDED"]']
-    """DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED with evidence; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation."""
+    """DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED or RECEIVER_ERROR; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation."""
     stream: NotRequired[str]
     """Only of the consumer groups of this stream, written `orders` or `orders:dlq`. Excludes destination and subscription."""
     subscription: NotRequired[str]
@@ -2832,7 +2838,7 @@ class ListMessagesQuery(TypedDict):
     positions: NotRequired[list[str]]
     """`shard:index`, at most one per shard: for each of these shards the response must include this position."""
     state: NotRequired['Literal["STATE_UNSPECIFIED", "SCHEDULED", "IN_FLIGHT", "RETRY_WAIT", "UNCERTAIN", "DELIVERED", "DEAD_LETTERED", "CANCELLED", "EXPIRED", "SUPERSEDED"]']
-    """Only those whose current generation is in this state. Unset: all. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED with evidence; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation."""
+    """Only those whose current generation is in this state. Unset: all. - STATE_UNSPECIFIED: Not stated; never stored. - SCHEDULED: Waits for its first attempt. - IN_FLIGHT: An attempt is admitted and has no outcome yet. - RETRY_WAIT: Every attempt ended NOT_PUBLISHED or RECEIVER_ERROR; another one is due later. - UNCERTAIN: At least one attempt is UNKNOWN. Only evidence or an operator ends this state, never the passing of time. - DELIVERED: Terminal: an attempt was published, and evidence says so. - DEAD_LETTERED: Terminal: failed for good; there is a dead letter. - CANCELLED: Terminal: cancelled while no attempt was in flight or unknown. - EXPIRED: Terminal: expire_at or the lifetime passed. - SUPERSEDED: Terminal: a reschedule made the next generation."""
     subscription: NotRequired[str]
     """Only those that this consumer group or push subscription made. Empty: all."""
     wait: NotRequired[str]
@@ -3005,6 +3011,8 @@ class Message(TypedDict):
     """Number of the current, newest generation, from 1."""
     generations: 'list[Generation]'
     """All generations that are still kept, oldest first."""
+    had_receiver_error: bool
+    """An attempt of any generation, even one that is no longer kept, ended as RECEIVER_ERROR. So the receiver may have acted on the message, whatever its state."""
     headers: dict[str, str]
     """Its own headers, with names in lower case."""
     history: 'list[HistoryEntry]'
@@ -3075,6 +3083,8 @@ class MessageSummary(TypedDict):
     """See Message.event_type."""
     generation: int
     """Number of the current generation, from 1."""
+    had_receiver_error: bool
+    """See Message.had_receiver_error."""
     id: str
     """Message id."""
     idempotency_key: str
@@ -3457,7 +3467,7 @@ class Operation(TypedDict):
     verify_digests: NotRequired['VerifyDigestsOutput']
     """Compares the digests of all replicas."""
     warnings: list[str]
-    """What it removes that the caller may not expect, for people to read. Only the call that creates it sets this."""
+    """Effects that the caller may not expect, for people to read. Only the call that creates it sets this."""
 
 
 class OperationCount(TypedDict):
@@ -4527,43 +4537,43 @@ RetryInfo = TypedDict("RetryInfo", {
 
 
 class RetryPolicy(TypedDict):
-    """When and how often to try again. A delay never exceeds max_backoff, and Retry-After is honoured up to it."""
+    """When and how often to try again. Each field overrides that part of the preset `standard`, and leaves the rest. Retry-After is honoured up to the policy's longest wait."""
     initial_backoff: NotRequired[str]
-    """Delay before the second attempt, 0 s to max_backoff. Absent: 1 s. An explicit zero means no delay."""
+    """Replaces the preset's schedule by a backoff that begins with this delay, 0 s to max_backoff. An explicit zero means no delay. Absent with a multiplier: 1 s."""
     jitter: NotRequired['Jitter']
-    """Randomness of the delay. Unset: full; with a schedule: none."""
+    """Randomness of the delay. Unset: full. A delay of a schedule gets up to a fifth added, unless this is none."""
     lifetime: NotRequired[str]
-    """How long until a message is EXPIRED, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. More than 0 s, up to 366 days. Absent: 3 days."""
+    """How long a message may be attempted, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. It is then EXPIRED, or a dead letter if it has failed and the lifetime cuts its retries short. More than 0 s, up to 366 days. Absent: 3 days."""
     max_attempts: NotRequired[int]
-    """Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 8."""
+    """Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 12."""
     max_backoff: NotRequired[str]
-    """Longest delay, up to 30 days. Absent: 1 h."""
+    """Longest delay of a backoff or of the preset's schedule, up to 30 days. Absent: 1 h for a backoff, and no limit for the schedule."""
     multiplier: NotRequired[int]
-    """Factor by which the delay grows with each attempt, 1 to 10. 0 means 2."""
+    """Replaces the preset's schedule by a backoff that grows by this factor, 1 to 10. 0 with an initial_backoff means 2."""
     preset: NotRequired['RetryPreset']
-    """A named policy. A destination that sets no retry field gets `standard`. One that sets other retry fields but no preset gets the default of each field."""
+    """The policy that the other fields override. Unset: standard. An endpoint that sets it gets no delays and no max_attempts from the platform's defaults."""
     schedule: NotRequired[list[str]]
-    """Explicit delays instead of the backoff: up to 100, each 0 s to 30 days. The last one repeats."""
+    """Your own delays: up to 100, each 0 s to 30 days. The last one repeats, and max_backoff does not shorten them."""
 
 
 class RetryPolicyOutput(TypedDict):
-    """When and how often to try again. A delay never exceeds max_backoff, and Retry-After is honoured up to it."""
+    """When and how often to try again. Each field overrides that part of the preset `standard`, and leaves the rest. Retry-After is honoured up to the policy's longest wait."""
     initial_backoff: NotRequired[str]
-    """Delay before the second attempt, 0 s to max_backoff. Absent: 1 s. An explicit zero means no delay."""
+    """Replaces the preset's schedule by a backoff that begins with this delay, 0 s to max_backoff. An explicit zero means no delay. Absent with a multiplier: 1 s."""
     jitter: 'Jitter'
-    """Randomness of the delay. Unset: full; with a schedule: none."""
+    """Randomness of the delay. Unset: full. A delay of a schedule gets up to a fifth added, unless this is none."""
     lifetime: NotRequired[str]
-    """How long until a message is EXPIRED, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. More than 0 s, up to 366 days. Absent: 3 days."""
+    """How long a message may be attempted, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. It is then EXPIRED, or a dead letter if it has failed and the lifetime cuts its retries short. More than 0 s, up to 366 days. Absent: 3 days."""
     max_attempts: int
-    """Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 8."""
+    """Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 12."""
     max_backoff: NotRequired[str]
-    """Longest delay, up to 30 days. Absent: 1 h."""
+    """Longest delay of a backoff or of the preset's schedule, up to 30 days. Absent: 1 h for a backoff, and no limit for the schedule."""
     multiplier: int
-    """Factor by which the delay grows with each attempt, 1 to 10. 0 means 2."""
+    """Replaces the preset's schedule by a backoff that grows by this factor, 1 to 10. 0 with an initial_backoff means 2."""
     preset: 'RetryPreset'
-    """A named policy. A destination that sets no retry field gets `standard`. One that sets other retry fields but no preset gets the default of each field."""
+    """The policy that the other fields override. Unset: standard. An endpoint that sets it gets no delays and no max_attempts from the platform's defaults."""
     schedule: list[str]
-    """Explicit delays instead of the backoff: up to 100, each 0 s to 30 days. The last one repeats."""
+    """Your own delays: up to 100, each 0 s to 30 days. The last one repeats, and max_backoff does not shorten them."""
 
 
 RetryPreset: TypeAlias = Literal["RETRY_PRESET_UNSPECIFIED", "standard"]
@@ -4642,7 +4652,7 @@ class RotateKeysOutput(TypedDict):
 class RotateSecretBody(TypedDict):
     """The signing secret to replace."""
     force: NotRequired[bool]
-    """Rotates although two secrets still sign. The older one stops at once."""
+    """Rotates although two secrets still sign, or to a secret that was replaced. The older one stops at once."""
     grace: NotRequired[str]
     """How long the old secret still signs, 0 s to 30 days. Absent: 24 h."""
     reason: str
@@ -4799,7 +4809,7 @@ class Shard(TypedDict):
     """When the digests of its replicas were last compared; absent if never."""
 
 
-SideEffect: TypeAlias = Literal["SIDE_EFFECT_UNSPECIFIED", "PUBLISHED", "NOT_PUBLISHED", "UNKNOWN"]
+SideEffect: TypeAlias = Literal["SIDE_EFFECT_UNSPECIFIED", "PUBLISHED", "NOT_PUBLISHED", "UNKNOWN", "RECEIVER_ERROR"]
 
 
 class Snapshot(TypedDict):
@@ -4833,7 +4843,7 @@ class SqsTarget(TypedDict):
     timeout: NotRequired[str]
     """Bounds one attempt, 10 ms to 10 min. Absent: 15 s."""
     webhook_id: NotRequired['WebhookId']
-    """What the attribute webhook-id identifies. Unset: generation."""
+    """What the attribute webhook-id identifies. Unset: message."""
 
 
 class SqsTargetOutput(TypedDict):
@@ -4855,7 +4865,7 @@ class SqsTargetOutput(TypedDict):
     timeout: NotRequired[str]
     """Bounds one attempt, 10 ms to 10 min. Absent: 15 s."""
     webhook_id: 'WebhookId'
-    """What the attribute webhook-id identifies. Unset: generation."""
+    """What the attribute webhook-id identifies. Unset: message."""
 
 
 class StandardWebhooks(TypedDict):
@@ -5614,7 +5624,7 @@ class UncertaintyPolicyOutput(TypedDict):
 class UpdateDestinationQuery(TypedDict):
     """The parameters of UpdateDestination."""
     force: NotRequired[bool]
-    """Leave the stream of `subscribe` although entries are not relayed yet."""
+    """Leave the stream of `subscribe` although entries are not relayed yet, or sign with a secret that was replaced."""
     if_version: NotRequired[int]
     """Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it."""
     repin: NotRequired[bool]
@@ -5628,7 +5638,7 @@ class UpdateDestinationRequest(TypedDict):
     destination: NotRequired['Destination']
     """The new values."""
     force: NotRequired[bool]
-    """Leave the stream of `subscribe` although entries are not relayed yet."""
+    """Leave the stream of `subscribe` although entries are not relayed yet, or sign with a secret that was replaced."""
     if_version: NotRequired[int]
     """Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it."""
     name: NotRequired[str]

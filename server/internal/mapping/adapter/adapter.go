@@ -60,14 +60,7 @@ type Definition interface {
 	// is in lower case.
 	Forwards(header string) bool
 	// ReceiverKey returns the name and value by which an operator can find a generation of a message at the receiver.
-	ReceiverKey(messageID string, generation uint32) *sealanev1.ReceiverKey
-}
-
-// SendsEventID reports whether a target's receiver knows messages by their event IDs. Its ReceiverKey then takes the
-// event ID in place of the message ID.
-func SendsEventID(d Definition) bool {
-	e, ok := d.(interface{ SendsEventID() bool })
-	return ok && e.SendsEventID()
+	ReceiverKey(*delivery.Request) *sealanev1.ReceiverKey
 }
 
 // RequestHeaders returns the headers of a request to a target, each as `Name: value`, if its kind can show them. d may

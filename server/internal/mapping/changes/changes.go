@@ -109,7 +109,7 @@ func bookkeepingOf(definition proto.Message) values {
 		switch name := string(field.Name()); name {
 		case "sources":
 			all.addField(name, field, v)
-		case "set_by_profile", "event_types":
+		case "set_by_profile", "set_by_default", "event_types":
 			all[name] = value{v, field}
 		}
 	}

@@ -34,6 +34,7 @@ func DeadLetterOf(
 		RetryCount:         d.RetryCount,
 		AttemptsUnknown:    g.Generation.OpenUnknown,
 		PossibleDuplicate:  d.PossibleDuplicate || g.Generation.PossibleDuplicate,
+		HadReceiverError:   generationHadReceiverError(*g),
 		ReplayedAs:         d.ReplayedAs,
 		OrderingKey:        m.OrderingKey,
 		PayloadSize:        uint32(m.PayloadBytes),

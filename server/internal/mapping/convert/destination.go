@@ -231,6 +231,7 @@ func DestinationOf(v *catalog.Version) (*sealanev1.Destination, error) {
 	}
 	target.Show(out)
 	showEndpoint(d, out)
+	showWritten(d, out)
 	out.Verification = verification(out)
 	out.TargetDescription = kinds.Describe(target.LaneKey())
 	return out, nil
@@ -242,10 +243,10 @@ func RetrySpan(d *catalog.Destination) *durationpb.Duration {
 	return durationpb.New(span)
 }
 
-// GivenIn reports whether a definition sets retry and circuit.on_server_errors explicitly.
+// GivenIn reports whether a definition sets circuit.on_server_errors explicitly.
 func GivenIn(d *sealanev1.Destination) catalog.Given {
 	c := d.GetCircuit()
-	return catalog.Given{Retry: proto.Size(d.GetRetry()) > 0, OnServerErrors: c != nil && c.OnServerErrors != nil}
+	return catalog.Given{OnServerErrors: c != nil && c.OnServerErrors != nil}
 }
 
 func retryOf(p *policy.Retry) *sealanev1.RetryPolicy {
@@ -328,6 +329,7 @@ func ShardDestination(v catalog.Version) (shard.Destination, error) {
 		FollowNewest:        s.FollowNewest,
 		SwitchedOff:         s.SwitchedOff,
 		Limits:              LaneLimits(s.Lane),
+		Written:             writtenOf(&s),
 	}
 	return d, nil
 }

@@ -48,6 +48,7 @@ func MessageOf(v *shard.MessageView, number uint16, withPayload bool) *sealanev1
 		EventId:                m.EventID(),
 		EventType:              m.EventType(),
 		EarlierDeliveryAt:      Timestamp(earlierDelivery(v)),
+		HadReceiverError:       HadReceiverError(v),
 	}
 	if s := v.Message.Source; s != nil {
 		out.Stream, out.EntryId, out.Subscription = sourceOf(s)
@@ -82,6 +83,22 @@ func earlierDelivery(v *shard.MessageView) policy.Time {
 		}
 	}
 	return at
+}
+
+// HadReceiverError reports whether any attempt of a message got an error from a receiver that may have acted.
+func HadReceiverError(v *shard.MessageView) bool {
+	return v.Message.Internal.HadReceiverError || slices.ContainsFunc(v.Generations, generationHadReceiverError)
+}
+
+func generationHadReceiverError(v shard.GenerationView) bool {
+	g := v.Generation
+	return g.Internal.HadReceiverError || g.Newest.GotReceiverError() ||
+		slices.ContainsFunc(v.Attempts, (*shard.Attempt).GotReceiverError)
+}
+
+// sideEffectNamed converts the name of a side effect. It returns no value for an attempt in flight.
+func sideEffectNamed(name string) sealanev1.SideEffect_Value {
+	return sealanev1.SideEffect_Value(sealanev1.SideEffect_Value_value[name])
 }
 
 // LaneErrorOf converts a lane's error; the zero value stays absent.
@@ -173,7 +190,7 @@ func AttemptOf(a *shard.Attempt, number uint16) *sealanev1.Attempt {
 		Work:               sealanev1.Work_Value(a.Work),
 		HalfOpenTrial:      a.Trial,
 		DuplicateSafe:      a.DuplicateSafe,
-		SideEffect:         sealanev1.SideEffect_Value(a.SideEffect),
+		SideEffect:         sideEffectNamed(a.CurrentSideEffect()),
 		Decision:           a.Decision,
 		NextAttemptAt:      Timestamp(a.NextAt),
 		CredentialsVersion: uint32(a.CredentialsVersion),
@@ -192,7 +209,7 @@ func AttemptOf(a *shard.Attempt, number uint16) *sealanev1.Attempt {
 	for i := range a.Resolutions {
 		r := &a.Resolutions[i]
 		out.Resolutions = append(out.Resolutions, &sealanev1.Resolution{
-			SideEffect:  sealanev1.SideEffect_Value(r.SideEffect),
+			SideEffect:  sideEffectNamed(a.ShownSideEffect(r.SideEffect, &r.Evidence)),
 			Evidence:    evidenceOf(&r.Evidence),
 			Override:    r.Override,
 			Actor:       r.Actor,
@@ -208,7 +225,7 @@ func AttemptOf(a *shard.Attempt, number uint16) *sealanev1.Attempt {
 
 func outcomeOf(a *shard.Attempt, number uint16) *sealanev1.Outcome {
 	o := &sealanev1.Outcome{
-		SideEffect:  sealanev1.SideEffect_Value(a.Outcome.SideEffect),
+		SideEffect:  sideEffectNamed(a.ShownSideEffect(a.Outcome.SideEffect, &a.Outcome.Evidence)),
 		Disposition: sealanev1.Disposition_Value(a.Outcome.Disposition),
 		Evidence:    evidenceOf(&a.Outcome.Evidence),
 		RecordedAt:  Timestamp(a.OutcomeAt),
@@ -336,7 +353,7 @@ func generationLines(v *shard.GenerationView, add func(line)) {
 				event:      sealanev1.HistoryEvent_EVIDENCE,
 				generation: g.Number,
 				attempt:    a.Number,
-				detail:     resolutionText(r),
+				detail:     resolutionText(a, r),
 				actor:      r.Actor,
 				operation:  r.OperationID,
 			})
@@ -378,7 +395,7 @@ func admissionText(g *shard.Generation, a *shard.Attempt) string {
 
 func outcomeText(a *shard.Attempt) string {
 	e := &a.Outcome.Evidence
-	s := fmt.Sprintf("%s %s by %s", a.Outcome.SideEffect, a.Outcome.Disposition, e.Rule)
+	s := fmt.Sprintf("%s %s by %s", a.ShownSideEffect(a.Outcome.SideEffect, e), a.Outcome.Disposition, e.Rule)
 	if e.Status != 0 {
 		s += fmt.Sprintf(", status %d", e.Status)
 	}
@@ -391,8 +408,8 @@ func outcomeText(a *shard.Attempt) string {
 	return s
 }
 
-func resolutionText(r *shard.Resolution) string {
-	s := fmt.Sprintf("%s %s by %s", r.SideEffect, r.Effect, r.Evidence.Rule)
+func resolutionText(a *shard.Attempt, r *shard.Resolution) string {
+	s := fmt.Sprintf("%s %s by %s", a.ShownSideEffect(r.SideEffect, &r.Evidence), r.Effect, r.Evidence.Rule)
 	if r.Override {
 		s += ", override"
 	}
@@ -434,6 +451,7 @@ func SummaryOf(v *shard.MessageView) *sealanev1.MessageSummary {
 		Test:           slices.Contains(m.Attributes, shard.Attribute{Name: shard.AttributeTest, Value: "true"}),
 	}
 	out.EarlierDeliveryAt = Timestamp(earlierDelivery(v))
+	out.HadReceiverError = HadReceiverError(v)
 	if m.Source != nil {
 		_, _, out.Subscription = sourceOf(m.Source)
 	}

@@ -43,7 +43,7 @@ func TestPaceOfOtherPolicies(t *testing.T) {
 			want:  []string{"3 attempts over about 6s, with waits of 1s, 5s.", "a last time before it expires after 3 days"},
 		},
 	} {
-		d := catalog.Destination{Retry: c.retry, Uncertainty: c.uncertainty}.WithOutageDefaults(catalog.Given{Retry: true})
+		d := catalog.Destination{Retry: c.retry, Uncertainty: c.uncertainty}.WithDefaults()
 		got := retryPace(&d)
 		for _, want := range c.want {
 			if !strings.Contains(got, want) || strings.Contains(got, "once more") {

@@ -255,6 +255,7 @@ func request(d *host.Delivery) delivery.Request {
 		TraceParent: d.TraceParent,
 		OrderingKey: d.OrderingKey,
 		EventID:     d.EventID,
+		StableID:    d.StableID,
 		TraceState:  d.TraceState,
 		Attributes:  attributes(d.Attributes),
 		Headers:     attributes(d.Headers),

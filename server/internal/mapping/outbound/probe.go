@@ -16,10 +16,12 @@ func (c hostTarget) Probes() (policy.Probe, bool) {
 	return policy.Probe{}, false
 }
 
-// ProbesEvents reports whether the receiver is asked by event ID.
-func (c hostTarget) ProbesEvents() bool {
-	p, ok := c.target.(delivery.EventProber)
-	return ok && p.ProbesEvents()
+// ProbedID returns the ID by which the receiver is asked, or "" if that is the message ID with the generation.
+func (c hostTarget) ProbedID(d *host.Delivery) string {
+	if p, ok := c.target.(delivery.NamingProber); ok {
+		return p.ProbedID(new(request(d)))
+	}
+	return ""
 }
 
 // Probe asks the receiver whether it has a generation of a message.

@@ -36,7 +36,6 @@ type Sealed struct {
 	Destination *sealanev1.Destination
 	// Generated is the signing secret, if a new one was generated.
 	Generated string
-	Warnings  []string
 }
 
 // References returns every secret of a destination, of any kind, by the path of its field.
@@ -124,18 +123,15 @@ func (s Sealer) resolveSigning(out *Sealed, given scheme, stored Secrets) {
 			*given.secret = plain(out.Generated)
 		}
 	}
-	switch value := (*given.secret).GetValue(); {
-	case *given.previous != nil || *given.previousUntil != nil || stored.PreviousUntil == nil:
-	case s.Holds(stored.Secret, value):
-		// Keep the previous secret only if it can still be decrypted. Without its cluster key it cannot sign, and the
-		// definition would be refused for a field that the caller never set.
-		if previous := s.reopen(stored.Previous); previous.GetEncrypted() == "" {
-			*given.previous = previous
-			*given.previousUntil = stored.PreviousUntil
-		}
-	case s.Holds(stored.Previous, value):
-		out.Warnings = append(out.Warnings,
-			given.field()+" is the secret from before the last rotation, which is now undone")
+	mentionsRotation := *given.previous != nil || *given.previousUntil != nil
+	if mentionsRotation || stored.PreviousUntil == nil || !s.Holds(stored.Secret, (*given.secret).GetValue()) {
+		return
+	}
+	// Keep the previous secret only if it can still be decrypted. Without its cluster key it cannot sign, and the
+	// definition would be refused for a field that the caller never set.
+	if previous := s.reopen(stored.Previous); previous.GetEncrypted() == "" {
+		*given.previous = previous
+		*given.previousUntil = stored.PreviousUntil
 	}
 }
 

@@ -172,23 +172,25 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 	}
 	r.Activity.Reset(meta.Clock)
 	r.Host, err = host.New(host.Options{
-		Log:          r,
-		Store:        r,
-		Carrier:      gs.carrier,
-		Stamper:      r.Stamper,
-		Observer:     gs.metrics.Host(),
-		Node:         gs.cfg.NodeID,
-		Boot:         gs.proc.Boot,
-		StillLeads:   r.stillLeads,
-		ProcessGone:  gs.processGone,
-		Failed:       gs.proc.Fail,
-		Confined:     gs.proc.BugsOfShard(sh.Number),
-		Probed:       gs.metrics.Probed,
-		MaxInFlight:  config.ShardRequests,
-		Blocked:      gs.notices.Blocked,
-		Contention:   &gs.Contention,
-		Payloads:     gs.proc.Memory.Deliveries,
-		MaxHeldBytes: int(min(gs.perShard(gs.proc.Memory.Plan.HeldPayloads), 32<<20)),
+		Log:         r,
+		Store:       r,
+		Carrier:     gs.carrier,
+		Stamper:     r.Stamper,
+		Observer:    gs.metrics.Host(),
+		Node:        gs.cfg.NodeID,
+		Boot:        gs.proc.Boot,
+		StillLeads:  r.stillLeads,
+		ProcessGone: gs.processGone,
+
+		WritesWebhookID: gs.WritesWebhookID,
+		Failed:          gs.proc.Fail,
+		Confined:        gs.proc.BugsOfShard(sh.Number),
+		Probed:          gs.metrics.Probed,
+		MaxInFlight:     config.ShardRequests,
+		Blocked:         gs.notices.Blocked,
+		Contention:      &gs.Contention,
+		Payloads:        gs.proc.Memory.Deliveries,
+		MaxHeldBytes:    int(min(gs.perShard(gs.proc.Memory.Plan.HeldPayloads), 32<<20)),
 
 		SweepScale: func() uint32 { return gs.sweepScale(sh.Number) },
 		ExportLanes: func(namespace, target string) (uint32, uint16) {
@@ -294,3 +296,14 @@ func (gs *Set) destroy(sh *Shard) error {
 // leaveWithin bounds how long a removed replica waits for its requests in flight, and for the leader to record their
 // outcomes. It covers the longest reasonable timeouts. Attempts still open after it are recovered as UNKNOWN.
 const leaveWithin = 2 * time.Minute
+
+// WritesWebhookID reports whether a destination version has chosen its webhook IDs, so that the default does not apply.
+func (gs *Set) WritesWebhookID(d *shard.Destination) bool {
+	if d.Written&shard.WrittenKnown != 0 {
+		return d.Written&shard.WrittenWebhookID != 0
+	}
+	// An older version stores `generation` in the same way as no choice. Only in an endpoint, whose default was another,
+	// must it have been written. The shard does not know the profile, and a failed read stops the control group.
+	v, _, _ := catalog.GetVersion(gs.ControlState(), d.Namespace, d.Name, d.Version)
+	return v.Spec.Profile == catalog.ProfileCustomer
+}

@@ -309,6 +309,9 @@ func (v *View) LimitsOf(d *shard.Destination, slot uint32) shard.LaneLimits {
 // Cluster describes the cluster that the view's shard belongs to; see group.Set.Cluster.
 func (v *View) Cluster() *catalog.Cluster { return &v.reader.groups.Cluster }
 
+// WritesWebhookID is [group.Set.WritesWebhookID].
+func (v *View) WritesWebhookID(d *shard.Destination) bool { return v.reader.groups.WritesWebhookID(d) }
+
 // Paused reports whether the cluster was restored and has not been resumed.
 func (v *View) Paused() bool { return v.reader.groups.Paused.Load() }
 

@@ -116,7 +116,7 @@ func (s *Service) UpdateDestination(
 		update:     true,
 		setsSwitch: slices.ContainsFunc(paths, isSwitch),
 		next: func(current *sealanev1.Destination) *sealanev1.Destination {
-			d := withoutProfileValues(current)
+			d := ownSettings(current)
 			values := proto.CloneOf(given)
 			for _, p := range paths {
 				p.Copy(d.ProtoReflect(), values.ProtoReflect())
@@ -229,7 +229,7 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 	if err != nil {
 		return nil, err
 	}
-	own := s.setByEndpoint(d, base)
+	d = withoutRepeatedDefaults(d, base.current, defaults, !c.update)
 	byProfile, err := applyProfile(d, base.current, defaults)
 	if err != nil {
 		return nil, err
@@ -250,8 +250,7 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 		return nil, err
 	}
 	sealed := sealing.Sealed{Destination: d}
-	seals := sealing.Needed(d)
-	if seals {
+	if sealing.Needed(d) {
 		if sealed, err = s.seal(ctx, c.name, d, base); err != nil {
 			return nil, err
 		}
@@ -262,24 +261,25 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 		return nil, err
 	}
 	cmd.Spec.SetByProfile = byProfile
-	if d.Profile == catalog.ProfileCustomer && len(own) > 0 {
-		cmd.Spec.SetByEndpoint = own
-	}
 	if d.Profile == catalog.ProfileCustomer && len(base.defaults) > 0 {
 		cmd.Spec.Defaults = base.defaults
 	}
-	// Encrypted secrets, partial updates, if_version and kept fields all depend on the version that was read.
-	// Edit.Version makes the control group refuse such a change if another version is created first.
-	hasHeaderCase := d.GetHttp().GetHeaderCase() != sealanev1.HeaderCase_HEADER_CASE_UNSPECIFIED
-	hasKeptFields := hasHeaderCase || cmd.Spec.HasKeptFields() || base.last.Spec.HasKeptFields()
-	if seals || c.update || c.ifVersion != nil || hasKeptFields {
+	if err := s.recordWritten(&cmd.Spec, d, base); err != nil {
+		return nil, err
+	}
+	if err := s.refuseRetired(base, sealed.Destination, c.force); err != nil {
+		return nil, err
+	}
+	// Secrets, defaults, partial updates, if_version and kept fields all depend on the version that was read.
+	// Edit.Version makes the control group refuse the change if another version is created first.
+	if s.upgrader.Available(rules.Onboarding) {
 		cmd.Edit.Version = base.last.Version + 1
 	}
 	warnings, err := s.endpoints.Plan(ctx, cmd, c.force)
 	if err != nil {
 		return nil, err
 	}
-	warnings = slices.Concat(sealed.Warnings, warnings, s.changeWarnings(ctx, c, base, &sealed, &cmd.Spec))
+	warnings = append(warnings, s.changeWarnings(ctx, c, base, &sealed, &cmd.Spec)...)
 	p := &planned{cmd: cmd, generated: sealed.Generated, warnings: warnings}
 	if base.current != nil {
 		warnings, p.removed = s.installer.ShorterLives(ctx, &base.last, &cmd.Spec)

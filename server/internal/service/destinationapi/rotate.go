@@ -88,6 +88,9 @@ func (s Rotator) rotate(
 	if err != nil {
 		return nil, err
 	}
+	if err := s.destinations.refuseRetired(base, sealed.Destination, r.Force); err != nil {
+		return nil, err
+	}
 	parsed, err := convert.DestinationSpec(sealed.Destination)
 	if err != nil {
 		return nil, err

@@ -199,17 +199,11 @@ func (s *Service) GetDestination(
 // show converts a stored version for the API. It omits subscribe from the newest version if the endpoint's subscription
 // was deleted together with its stream.
 func (s *Service) show(v *catalog.Version) (*sealanev1.Destination, error) {
-	d, err := convert.DestinationOf(v)
+	d, defaults, err := s.showValues(v)
 	if err != nil {
 		return nil, err
 	}
-	defaults, err := decodeDefaults(v.Spec.Defaults)
-	if err != nil {
-		return nil, err
-	}
-	d.SetByPlatform = setByPlatform(d, defaults)
-	showOverrides(d, defaults)
-	s.showHeaderCase(d)
+	d.SetByDefault = setByDefault(&v.Spec, d, defaults)
 	if d.Subscribe == nil {
 		return d, nil
 	}
@@ -222,6 +216,20 @@ func (s *Service) show(v *catalog.Version) (*sealanev1.Destination, error) {
 		d.Subscribe = nil
 	}
 	return d, cmp.Or(errOwned, err)
+}
+
+// showValues returns the values of a stored version, and the platform's defaults that it has.
+func (s *Service) showValues(v *catalog.Version) (d, defaults *sealanev1.Destination, err error) {
+	if d, err = convert.DestinationOf(v); err != nil {
+		return nil, nil, err
+	}
+	if defaults, err = decodeDefaults(v.Spec.Defaults); err != nil {
+		return nil, nil, err
+	}
+	d.SetByPlatform = setByPlatform(d, defaults)
+	showOverrides(d, defaults)
+	s.showHeaderCase(d)
+	return d, defaults, nil
 }
 
 func (s *Service) read(ctx context.Context, namespace, name string, version uint64) (catalog.Version, error) {

@@ -20,9 +20,6 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// retiredVersions is how many earlier versions are searched to warn about the reuse of a retired secret.
-const retiredVersions = 100
-
 // changeWarnings returns warnings about effects of a change that the caller may not have intended, such as a dropped
 // signature.
 func (s *Service) changeWarnings(
@@ -44,14 +41,8 @@ func (s *Service) changeWarnings(
 		list = append(list, s.strayWarning(base.Namespace, next.Destination)...)
 		return append(list, newSecretWarning(c.name, base, next)...)
 	}
-	for _, w := range s.retiredWarnings(base, next.Destination) {
-		field, _, _ := strings.Cut(w, " ")
-		if !slices.ContainsFunc(next.Warnings, func(have string) bool { return strings.HasPrefix(have, field+" ") }) {
-			list = append(list, w)
-		}
-	}
-	if !c.repin && !spec.FollowNewest {
-		list = append(list, s.backlogWarning(ctx, &base.last, spec)...)
+	for _, old := range s.retiredSecrets(base, next.Destination) {
+		list = append(list, old.String()+", and is now in use again; if it was leaked, replace it")
 	}
 	return list
 }
@@ -131,79 +122,6 @@ func hasHeader(h *sealanev1.HttpTarget, name string) bool {
 }
 
 func isPrevious(field string) bool { return strings.HasSuffix(field, ".previous_secret") }
-
-// retiredWarnings warns about encrypted secrets that the next definition brings back from an earlier version. That
-// happens when someone applies a definition that was read before a rotation. Secrets in variables and files are not
-// compared, since their values are unknown here.
-func (s *Service) retiredWarnings(base *editBase, next *sealanev1.Destination) (list []string) {
-	fresh := s.secretValues(base.Namespace, next)
-	stored := s.secretValues(base.Namespace, base.current)
-	maps.DeleteFunc(fresh, func(field, value string) bool {
-		for in, have := range stored {
-			if have == value && (!isPrevious(in) || isPrevious(field)) {
-				return true
-			}
-		}
-		return false
-	})
-	v := base.last
-	for n := 0; n < retiredVersions && len(fresh) > 0; n++ {
-		var known bool
-		v, known, _ = catalog.GetVersion(s.groups.ControlState(), v.Namespace, v.Spec.Name, v.Version-1)
-		if !known {
-			break
-		}
-		earlier, _ := convert.DestinationOf(&v) // a version that cannot be read costs only the warning
-		had := slices.Collect(maps.Values(s.secretValues(base.Namespace, earlier)))
-		for _, field := range slices.Sorted(maps.Keys(fresh)) {
-			if slices.Contains(had, fresh[field]) {
-				list = append(list,
-					fmt.Sprintf("%s is a secret that was retired after version %d, and is now in use again; "+
-						"if it was leaked, replace it", field, v.Version))
-				delete(fresh, field)
-			}
-		}
-	}
-	return list
-}
-
-// secretValues returns the plaintext of a definition's encrypted secrets, by field. It omits secrets that this node
-// cannot decrypt.
-func (s *Service) secretValues(namespace string, d *sealanev1.Destination) map[string]string {
-	values := map[string]string{}
-	for field, ref := range sealing.References(d) {
-		if ref.GetEncrypted() == "" {
-			continue
-		}
-		if value, err := s.decrypt(namespace, catalog.SecretRef{Encrypted: ref.GetEncrypted()}); err == nil {
-			values[field] = value
-		}
-	}
-	return values
-}
-
-// backlogWarning warns, if the next version changes the target, that the waiting messages will still go to the old
-// target.
-func (s *Service) backlogWarning(ctx context.Context, last *catalog.Version, next *catalog.Destination) []string {
-	was, errLast := kinds.TargetOf(&last.Spec)
-	is, err := kinds.TargetOf(next)
-	if errLast != nil || err != nil || was.LaneKey() == is.LaneKey() {
-		return nil
-	}
-	count := "messages may"
-	switch n, err := s.installer.Unfinished(ctx, last); {
-	case err != nil:
-	case n == 0:
-		return nil
-	case n == 1:
-		count = "1 message will"
-	default:
-		count = fmt.Sprintf("%d messages will", n)
-	}
-	const format = "%s: the target has changed, but %s still go to an earlier one, " +
-		"ahead of later messages with the same ordering key; to move what waits, run `%s`, or apply with --repin"
-	return []string{fmt.Sprintf(format, is.Kind, count, repinCommand(next.Name))}
-}
 
 func repinCommand(name string) string {
 	return "sealane destination repin " + name + ` --reason "new target"`

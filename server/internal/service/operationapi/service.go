@@ -67,10 +67,12 @@ func New(
 func (s *Service) CreateOperation(
 	ctx context.Context, m *sealanev1.CreateOperationRequest,
 ) (*sealanev1.CreateOperationResponse, error) {
+	warnings := s.warnOfResend(ctx, m) // before the replay changes the messages
 	out, err := s.create(ctx, m)
 	if err != nil {
 		return nil, apierr.Response(err)
 	}
+	out.Warnings = append(out.Warnings, warnings...)
 	return &sealanev1.CreateOperationResponse{Operation: out}, nil
 }
 

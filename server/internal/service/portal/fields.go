@@ -105,7 +105,7 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 	"ListMessagesResponse": "messages next_page_token",
 	"MessageSummary": "id destination generation state reason attempts accepted_at next_attempt_at " +
 		"ended_at last_error_class event_id event_type destination_version last_status test " +
-		"earlier_delivery_at lane_error payload_size",
+		"earlier_delivery_at lane_error payload_size had_receiver_error",
 	// A trace's page token is left out, because it contains the name of a stream and the keys of another event.
 	"TraceEventResponse": "events",
 	"EventTrace":         "event_id event_type published_at erased_at entry_removed fates",
@@ -116,7 +116,7 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 	"ReadMetadata":       "status",
 	"Message": "id destination content_type payload_size payload accepted_at generation state reason " +
 		"possible_duplicate generations receiver_key event_id event_type payload_removed_at erased_at waiting " +
-		"earlier_delivery_at",
+		"earlier_delivery_at had_receiver_error",
 	"ReceiverKey": "name value",
 	"Generation": "number state reason destination_version origin created_at next_attempt_at ended_at attempts " +
 		"repinned_from_version repinned_at lane_error",

@@ -85,6 +85,9 @@ func (p *preflight) outcomesDefinite() *sealanev1.PreflightAnswer {
 	case unknown > 0 || inFlight > 0:
 		return p.newAnswer(q, sealanev1.PreflightVerdict_NO, open,
 			"Unknown attempts: %d, in flight: %d. The receiver may have the message.", unknown, inFlight)
+	case convert.HadReceiverError(p.before):
+		return p.newAnswer(q, sealanev1.PreflightVerdict_NO, settled,
+			"The receiver answered with an error, and may have acted on the message before that.")
 	case len(settled) == 0:
 		return p.newAnswer(q, sealanev1.PreflightVerdict_YES, nil, "Nothing was ever sent.")
 	}
@@ -241,7 +244,7 @@ func (p *preflight) newGeneration() (*sealanev1.PreflightAnswer, error) {
 		key, err := query.ReceiverKey(p.v, p.before.Message, g)
 		effect := "is new with it: a receiver does not take it for a repetition"
 		if key.GetValue() == before.GetValue() {
-			effect = "stays the same: a receiver may take it for a repetition"
+			effect = "stays the same: a receiver that has seen it may drop it"
 		}
 		return p.newAnswer(q, verdictOf(true), nil,
 			"It starts delivery %d under version %d of the destination. The %s %s.",
@@ -256,7 +259,7 @@ func (p *preflight) duplicate() *sealanev1.PreflightAnswer {
 	var may []uint64
 	for _, g := range p.before.Generations {
 		for _, a := range g.Attempts {
-			if !a.Settled || a.SideEffect != policy.NotPublished {
+			if !a.Settled || a.SideEffect != policy.NotPublished || a.GotReceiverError() {
 				may = append(may, a.AdmittedIndex)
 			}
 		}
@@ -264,7 +267,7 @@ func (p *preflight) duplicate() *sealanev1.PreflightAnswer {
 	switch gone := p.before.Message.TrimmedUnknown; {
 	case !p.sends():
 		return p.newAnswer(q, verdictOf(false), nil, "Nothing is sent because of it.")
-	case len(may) == 0 && gone == 0 && !p.needsAllow && !p.sentElsewhere():
+	case len(may) == 0 && gone == 0 && !p.needsAllow && !p.sentElsewhere() && !convert.HadReceiverError(p.before):
 		return p.newAnswer(q, verdictOf(false), nil, "No earlier attempt can have reached the receiver.")
 	case p.action == sealanev1.IntendedAction_resolve_not_published:
 		return p.newAnswer(q, verdictOf(true), may,

@@ -51,6 +51,29 @@ func Run(
 	return out, nil
 }
 
+// DeliveredWithStableID reports whether a message was delivered, and a replay would reach the receiver under the same
+// ID. It returns false if the message cannot be read.
+func DeliveredWithStableID(ctx context.Context, reader *read.Reader, id string) (same bool) {
+	fresh := func(r *group.Shard) (read.Freshness, error) {
+		return reader.Single(r, sealanev1.Consistency_linearizable, "", nil)
+	}
+	_, err := reader.ReadOne(ctx, "id", id, fresh, func(v *read.View, id shard.MessageID) error {
+		found, err := shard.GetMessage(v.State, id, false)
+		if err != nil || found == nil || found.Message.Namespace != auth.NamespaceOf(ctx) {
+			return err
+		}
+		summary := convert.SummaryOf(found)
+		delivered := summary.State == sealanev1.GenerationState_DELIVERED || summary.EarlierDeliveryAt != nil
+		g := *found.Generations[len(found.Generations)-1].Generation
+		before, errBefore := query.ReceiverKey(v, found.Message, &g)
+		g.Number++
+		after, err := query.ReceiverKey(v, found.Message, &g)
+		same = delivered && before.GetName() == "webhook-id" && before.GetValue() == after.GetValue()
+		return errors.Join(errBefore, err)
+	})
+	return same && err == nil
+}
+
 // intention is the action that the operator is considering.
 type intention struct {
 	action     sealanev1.IntendedAction_Value

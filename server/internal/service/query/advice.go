@@ -7,11 +7,11 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/internal/failure"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/base/apierr"
-	"github.com/sealane/sealane/server/internal/mapping/adapter"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
@@ -184,14 +184,13 @@ func notPublishedText(g *shard.Generation, clock policy.Time) string {
 // ReceiverKey returns the identifier under which the receiver sees a generation, such as its webhook-id. It returns nil
 // if the shard does not have the generation's destination version.
 func ReceiverKey(v *read.View, m *shard.Message, g *shard.Generation) (*sealanev1.ReceiverKey, error) {
-	target, err := targetAt(v, m.Namespace, m.Destination, g.DestinationVersion)
-	if err != nil || target == nil {
+	r := delivery.Request{MessageID: m.ID.String(), Generation: g.Number, EventID: m.EventID()}
+	target, err := targetAt(v, m, g.DestinationVersion)
+	if err != nil || target.Definition == nil {
 		return nil, err
 	}
-	if adapter.SendsEventID(target) {
-		return target.ReceiverKey(m.EventID(), g.Number), nil
-	}
-	return target.ReceiverKey(m.ID.String(), g.Number), nil
+	r.StableID = target.stableID
+	return target.ReceiverKey(&r), nil
 }
 
 func messageOf(v *read.View, mv *shard.MessageView, withPayload bool) (out *sealanev1.Message, err error) {

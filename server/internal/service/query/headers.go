@@ -12,7 +12,11 @@ import (
 
 // addRequestHeaders reconstructs the request headers of each attempt of a message. The headers are not stored, because
 // that would make every attempt's record larger.
-func addRequestHeaders(v *read.View, m *sealanev1.Message) error {
+func addRequestHeaders(v *read.View, id shard.MessageID, m *sealanev1.Message) error {
+	stored, err := shard.GetMessage(v.State, id, false)
+	if err != nil || stored == nil {
+		return err
+	}
 	r := delivery.Request{
 		MessageID:   m.Id,
 		EventID:     m.EventId,
@@ -22,12 +26,12 @@ func addRequestHeaders(v *read.View, m *sealanev1.Message) error {
 		Attributes:  pairs(m.Attributes),
 		Headers:     pairs(m.Headers),
 	}
-	targets := map[uint32]adapter.Definition{}
+	targets := map[uint32]messageTarget{}
 	for _, g := range m.Generations {
 		for _, a := range g.Attempts {
 			version := versionOfAttempt(g, a)
 			if _, read := targets[version]; !read {
-				target, err := targetAt(v, m.Namespace, m.Destination, uint64(version))
+				target, err := targetAt(v, stored.Message, uint64(version))
 				if err != nil {
 					return err
 				}
@@ -35,7 +39,8 @@ func addRequestHeaders(v *read.View, m *sealanev1.Message) error {
 			}
 			r.Generation = g.Number
 			r.Attempt = a.Number
-			a.RequestHeaders = adapter.RequestHeaders(targets[version], &r)
+			r.StableID = targets[version].stableID
+			a.RequestHeaders = adapter.RequestHeaders(targets[version].Definition, &r)
 		}
 	}
 	return nil
@@ -53,13 +58,25 @@ func versionOfAttempt(g *sealanev1.Generation, a *sealanev1.Attempt) uint32 {
 	return 0
 }
 
-// targetAt returns the target of a destination version, or nil if the shard does not have that version.
-func targetAt(v *read.View, namespace, name string, version uint64) (adapter.Definition, error) {
-	d, ok, err := shard.GetDestination(v.State, namespace, name, version)
+// messageTarget is the target of a destination version, as one message is sent to it.
+type messageTarget struct {
+	adapter.Definition
+	stableID bool // see delivery.Request.StableID
+}
+
+// targetAt returns a message's target under a destination version. Its Definition is nil if the shard does not have
+// that version.
+func targetAt(v *read.View, m *shard.Message, version uint64) (t messageTarget, err error) {
+	d, ok, err := shard.GetDestination(v.State, m.Namespace, m.Destination, version)
 	if err != nil || !ok {
-		return nil, err
+		return t, err
 	}
-	return kinds.Decode(d.Adapter, d.Target)
+	if t.Definition, err = kinds.Decode(d.Adapter, d.Target); err != nil {
+		return t, err
+	}
+	stable, err := shard.HasStableID(v.State, m)
+	t.stableID = stable && !v.WritesWebhookID(&d)
+	return t, err
 }
 
 func pairs(m map[string]string) (list []delivery.Attribute) {

@@ -75,7 +75,7 @@ func (s *Service) GetMessage(
 		if err != nil || !m.GetIncludeRequestHeaders() {
 			return err
 		}
-		return addRequestHeaders(v, out.Message)
+		return addRequestHeaders(v, id, out.Message)
 	})
 	if err != nil {
 		return nil, apierr.Response(err)

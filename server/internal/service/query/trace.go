@@ -224,7 +224,7 @@ func (t *tracer) waiting(ctx context.Context, m *sealanev1.MessageSummary) (w *s
 func fateOfMessage(m *sealanev1.MessageSummary) (sealanev1.Fate_Value, string) {
 	cause := failureText(m.GetLaneError(), m.GetLastErrorClass())
 	doubt := ""
-	if m.GetPossibleDuplicate() && m.GetEarlierDeliveryAt() == nil {
+	if (m.GetPossibleDuplicate() || m.GetHadReceiverError()) && m.GetEarlierDeliveryAt() == nil {
 		doubt = doubtText
 	}
 	if m.GetEarlierDeliveryAt() != nil && m.GetReason() == sealanev1.TerminalReason_UNCERTAINTY_GIVEN_UP {

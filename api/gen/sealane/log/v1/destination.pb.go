@@ -124,6 +124,8 @@ type Destination struct {
 	SwitchedOff bool `protobuf:"varint,21,opt,name=switched_off,json=switchedOff,proto3" json:"switched_off,omitempty"`
 	// From apply version 12: expired generations are exported too.
 	ExportExpired bool `protobuf:"varint,22,opt,name=export_expired,json=exportExpired,proto3" json:"export_expired,omitempty"`
+	// From apply version 14: a set of bits that says which settings were written. 0: the version does not record that.
+	Written       uint32 `protobuf:"varint,23,opt,name=written,proto3" json:"written,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -312,6 +314,13 @@ func (x *Destination) GetExportExpired() bool {
 	return false
 }
 
+func (x *Destination) GetWritten() uint32 {
+	if x != nil {
+		return x.Written
+	}
+	return 0
+}
+
 // Limits of one lane.
 type LaneLimits struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -452,10 +461,12 @@ type DestinationSpec struct {
 	SwitchedOff bool `protobuf:"varint,22,opt,name=switched_off,json=switchedOff,proto3" json:"switched_off,omitempty"`
 	// From apply version 12: expired generations are exported too.
 	DeadLetterExportExpired bool `protobuf:"varint,23,opt,name=dead_letter_export_expired,json=deadLetterExportExpired,proto3" json:"dead_letter_export_expired,omitempty"`
-	// From apply version 13: the settings that an endpoint has set itself.
+	// From apply version 13: the settings with a default that were written.
 	SetByEndpoint []string `protobuf:"bytes,30,rep,name=set_by_endpoint,json=setByEndpoint,proto3" json:"set_by_endpoint,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// From apply version 14: set_by_endpoint is complete. Before, only an endpoint had it, and only in part.
+	RecordsWritten bool `protobuf:"varint,31,opt,name=records_written,json=recordsWritten,proto3" json:"records_written,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *DestinationSpec) Reset() {
@@ -654,6 +665,13 @@ func (x *DestinationSpec) GetSetByEndpoint() []string {
 		return x.SetByEndpoint
 	}
 	return nil
+}
+
+func (x *DestinationSpec) GetRecordsWritten() bool {
+	if x != nil {
+		return x.RecordsWritten
+	}
+	return false
 }
 
 // What an endpoint receives.
@@ -1311,7 +1329,7 @@ const file_sealane_log_v1_destination_proto_rawDesc = "" +
 	" sealane/log/v1/destination.proto\x12\x0esealane.log.v1\x1a\x1bsealane/log/v1/policy.proto\"i\n" +
 	"\x12InstallDestination\x12=\n" +
 	"\vdestination\x18\x01 \x01(\v2\x1b.sealane.log.v1.DestinationR\vdestination\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\xac\x06\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\xc6\x06\n" +
 	"\vDestination\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1336,7 +1354,8 @@ const file_sealane_log_v1_destination_proto_rawDesc = "" +
 	"\x11payload_retention\x18\x13 \x01(\x03R\x10payloadRetention\x12#\n" +
 	"\rfollow_newest\x18\x14 \x01(\bR\ffollowNewest\x12!\n" +
 	"\fswitched_off\x18\x15 \x01(\bR\vswitchedOff\x12%\n" +
-	"\x0eexport_expired\x18\x16 \x01(\bR\rexportExpired\"\xfc\x01\n" +
+	"\x0eexport_expired\x18\x16 \x01(\bR\rexportExpired\x12\x18\n" +
+	"\awritten\x18\x17 \x01(\rR\awritten\"\xfc\x01\n" +
 	"\n" +
 	"LaneLimits\x12\"\n" +
 	"\rmax_in_flight\x18\x01 \x01(\rR\vmaxInFlight\x12&\n" +
@@ -1345,7 +1364,7 @@ const file_sealane_log_v1_destination_proto_rawDesc = "" +
 	"maxPending\x12*\n" +
 	"\x11max_pending_bytes\x18\x04 \x01(\x04R\x0fmaxPendingBytes\x12-\n" +
 	"\x13max_bytes_in_flight\x18\x05 \x01(\x04R\x10maxBytesInFlight\x12&\n" +
-	"\x0frate_per_minute\x18\x06 \x01(\rR\rratePerMinute\"\xa6\b\n" +
+	"\x0frate_per_minute\x18\x06 \x01(\rR\rratePerMinute\"\xcf\b\n" +
 	"\x0fDestinationSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x04http\x18\x02 \x01(\v2\x1a.sealane.log.v1.HttpTargetR\x04http\x12+\n" +
@@ -1371,7 +1390,8 @@ const file_sealane_log_v1_destination_proto_rawDesc = "" +
 	"\bdefaults\x18\x15 \x01(\fR\bdefaults\x12!\n" +
 	"\fswitched_off\x18\x16 \x01(\bR\vswitchedOff\x12;\n" +
 	"\x1adead_letter_export_expired\x18\x17 \x01(\bR\x17deadLetterExportExpired\x12&\n" +
-	"\x0fset_by_endpoint\x18\x1e \x03(\tR\rsetByEndpoint\"\x85\x01\n" +
+	"\x0fset_by_endpoint\x18\x1e \x03(\tR\rsetByEndpoint\x12'\n" +
+	"\x0frecords_written\x18\x1f \x01(\bR\x0erecordsWritten\"\x85\x01\n" +
 	"\tSubscribe\x12\x16\n" +
 	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x1f\n" +
 	"\vevent_types\x18\x02 \x03(\tR\n" +

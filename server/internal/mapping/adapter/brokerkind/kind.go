@@ -146,6 +146,6 @@ func (d *definition) Show(out *sealanev1.Destination) { out.Adapter = d.stored.G
 
 func (*definition) Forwards(string) bool { return false }
 
-func (*definition) ReceiverKey(messageID string, generation uint32) *sealanev1.ReceiverKey {
-	return &sealanev1.ReceiverKey{Name: endpoint.IDHeader, Value: endpoint.ID(messageID, generation)}
+func (*definition) ReceiverKey(r *delivery.Request) *sealanev1.ReceiverKey {
+	return &sealanev1.ReceiverKey{Name: endpoint.IDHeader, Value: endpoint.ID(r.MessageID, r.Generation)}
 }

@@ -76,12 +76,10 @@ func (d *definition) Secrets() (list []adapter.Secret) {
 	return append(list, d.credentials()...)
 }
 
-func (d *definition) ReceiverKey(messageID string, generation uint32) *sealanev1.ReceiverKey {
+func (d *definition) ReceiverKey(r *delivery.Request) *sealanev1.ReceiverKey {
 	spec := d.spec("")
-	return &sealanev1.ReceiverKey{Name: "webhook-id", Value: spec.WebhookID(messageID, generation)}
+	return &sealanev1.ReceiverKey{Name: "webhook-id", Value: spec.WebhookID(r)}
 }
-
-func (d *definition) SendsEventID() bool { return d.IDPerEvent }
 
 func (d *definition) RequestHeaders(r *delivery.Request) (lines []string) {
 	spec := d.spec("")

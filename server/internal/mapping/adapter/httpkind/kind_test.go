@@ -163,9 +163,10 @@ func TestOpenerUsesTheProxy(t *testing.T) {
 }
 
 func TestReceiverKey(t *testing.T) {
+	r := &delivery.Request{MessageID: "m", Generation: 2}
 	for word, want := range map[string]string{"generation": "m-2", "message": "m"} {
-		if _, d := stored(t, anyURL, `"webhook_id":"`+word+`"`); d.ReceiverKey("m", 2).GetValue() != want {
-			t.Errorf("%s: %v", word, d.ReceiverKey("m", 2))
+		if _, d := stored(t, anyURL, `"webhook_id":"`+word+`"`); d.ReceiverKey(r).GetValue() != want {
+			t.Errorf("%s: %v", word, d.ReceiverKey(r))
 		}
 	}
 }

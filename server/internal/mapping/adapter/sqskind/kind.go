@@ -85,11 +85,9 @@ func (d *definition) Show(out *sealanev1.Destination) {
 
 func (*definition) Forwards(string) bool { return false }
 
-func (d *definition) SendsEventID() bool { return d.WebhookId == sealanev1.WebhookId_event }
-
-func (d *definition) ReceiverKey(messageID string, generation uint32) *sealanev1.ReceiverKey {
+func (d *definition) ReceiverKey(r *delivery.Request) *sealanev1.ReceiverKey {
 	spec := d.webhookSpec("")
-	return &sealanev1.ReceiverKey{Name: "webhook-id", Value: spec.WebhookID(messageID, generation)}
+	return &sealanev1.ReceiverKey{Name: "webhook-id", Value: spec.WebhookID(r)}
 }
 
 const secretKeyField = "sqs.secret_access_key"

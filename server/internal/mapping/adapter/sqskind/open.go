@@ -106,7 +106,10 @@ func (d *definition) spec(namespace string) (sqs.Spec, error) {
 
 // webhookSpec returns the settings that a queue has in common with a webhook.
 func (d *definition) webhookSpec(namespace string) webhook.Spec {
-	spec := webhook.Spec{IDPerMessage: d.WebhookId == sealanev1.WebhookId_message, IDPerEvent: d.SendsEventID()}
+	spec := webhook.Spec{
+		IDPerMessage: d.WebhookId == sealanev1.WebhookId_message,
+		IDPerEvent:   d.WebhookId == sealanev1.WebhookId_event,
+	}
 	signing := d.Signing.GetStandardWebhooks()
 	for _, ref := range []*sealanev1.SecretReference{signing.GetSecret(), signing.GetPreviousSecret()} {
 		if ref != nil {

@@ -98,11 +98,11 @@ func (definition) Secrets() []adapter.Secret                                { re
 func (definition) Warnings(func(catalog.SecretRef) (string, bool)) []string { return nil }
 func (definition) Forwards(string) bool                                     { return false }
 
-func (d definition) ReceiverKey(messageID string, generation uint32) *sealanev1.ReceiverKey {
+func (d definition) ReceiverKey(r *delivery.Request) *sealanev1.ReceiverKey {
 	if d.name == "" {
-		return &sealanev1.ReceiverKey{Name: "message_id", Value: messageID}
+		return &sealanev1.ReceiverKey{Name: "message_id", Value: r.MessageID}
 	}
-	return &sealanev1.ReceiverKey{Name: "idempotency_key", Value: idempotencyKey(messageID, generation)}
+	return &sealanev1.ReceiverKey{Name: "idempotency_key", Value: idempotencyKey(r.MessageID, r.Generation)}
 }
 
 func idempotencyKey(messageID string, generation uint32) string {

@@ -60,7 +60,7 @@ function CancelDialog({ destination, subscription }: Props) {
       {period}
       {destination && <CheckField label="Only those scheduled for later" value={scheduled} onValue={setScheduled} />}
       {destination && <CheckField label="Include events that wait in a stream" value={held} onValue={setHeld} />}
-      <p>A message that may have been sent is left as it is. Cancelling cannot be undone.</p>
+      <p>A message that is being sent, or whose outcome is unknown, is left as it is. Cancelling cannot be undone.</p>
     </OperationDialog>
   );
 }

@@ -82,6 +82,7 @@ export function useRecover(destination: string, noun: string, { byOperator = fal
       {result && <small>Any {noun}s that match by the time that you confirm are sent too.</small>}
       {offersPeriod.current && period}
       <CheckField label={`Include ${noun}s that were delivered`} value={delivered} onValue={setDelivered} />
+      {delivered && <small>A receiver that drops a repeated webhook-id ignores those that it has.</small>}
       {(duplicates || Number(result?.left_out?.uncertain) > 0) && (
         <CheckField label={`Include ${noun}s that may have arrived`} value={duplicates} onValue={setDuplicates} />
       )}

@@ -36,7 +36,10 @@ function describe(scope: Scope) {
   return `${state === "EXPIRED" ? "expired messages" : "dead letters"} of ${destination || subscription || "all destinations"}`;
 }
 
-const versions = { latest: "The current settings", pinned: "The settings that each message had" };
+const versions = {
+  latest: "The current settings",
+  pinned: "The settings that each message had, unless the target has changed",
+};
 
 export function ReplayDialog({ scope, onCreated, expired }: Props & { expired: boolean }) {
   const [version, setVersion] = useState("latest");
@@ -75,6 +78,7 @@ export function ReplayDialog({ scope, onCreated, expired }: Props & { expired: b
         value={duplicates}
         onValue={setDuplicates}
       />
+      {duplicates && <small>A receiver that drops a repeated webhook-id ignores those that it has.</small>}
       {late.field(dryRun.operation)}
       {expired && "message_ids" in scope && (
         <small>An expired message that you have selected is sent even after its sender's expiry time.</small>

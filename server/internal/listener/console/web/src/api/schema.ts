@@ -367,6 +367,7 @@ export type DeadLetter = {
   event_type: string;
   erased_at?: string;
   error: string;
+  had_receiver_error: boolean;
 };
 export type DeadLetterExport = {
   state: ExportState;
@@ -501,6 +502,7 @@ export type Destination = {
   retry_pace: string;
   external_id: string;
   verification: string;
+  set_by_default: string[];
 };
 export type DestinationCount = {
   destination: string;
@@ -1075,6 +1077,7 @@ export type Message = {
   waiting?: Waiting;
   earlier_delivery_at?: string;
   payload_hidden: boolean;
+  had_receiver_error: boolean;
 };
 export type MessageSummary = {
   id: string;
@@ -1101,6 +1104,7 @@ export type MessageSummary = {
   test: boolean;
   earlier_delivery_at?: string;
   lane_error?: LaneError;
+  had_receiver_error: boolean;
 };
 export type MessageTotals = {
   pending: string;
@@ -1737,7 +1741,7 @@ export type Shard = {
   diverged: boolean;
   counted: boolean;
 };
-export type SideEffect = "SIDE_EFFECT_UNSPECIFIED" | "PUBLISHED" | "NOT_PUBLISHED" | "UNKNOWN";
+export type SideEffect = "SIDE_EFFECT_UNSPECIFIED" | "PUBLISHED" | "NOT_PUBLISHED" | "UNKNOWN" | "RECEIVER_ERROR";
 export type Snapshot = {
   shard: number;
 };

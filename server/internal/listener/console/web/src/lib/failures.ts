@@ -68,6 +68,7 @@ export const classOfAnswer = (status = 0, errorClass = "") =>
 const results: Record<string, string> = {
   PUBLISHED: "delivered",
   NOT_PUBLISHED: "not delivered",
+  RECEIVER_ERROR: "failed, but may have been acted on",
   UNKNOWN: "not confirmed",
   IN_FLIGHT: "sending",
 };

@@ -39,7 +39,7 @@ const columns: Column<DeadLetter>[] = [
           <small>{words(row.reason)}</small>
         </div>
         {row.replayed_as > 0 && <Badge tone="info">Replayed</Badge>}
-        {row.possible_duplicate && <Badge tone="warn">May have arrived</Badge>}
+        {(row.possible_duplicate || row.had_receiver_error) && <Badge tone="warn">May have arrived</Badge>}
         {row.held && <Badge tone="plain">Export pending</Badge>}
       </div>
     ),

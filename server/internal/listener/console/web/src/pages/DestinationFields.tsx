@@ -99,14 +99,7 @@ export function DestinationFields({ isNew, ...form }: Props & { isNew: boolean }
       <Card title="Delivery" padded>
         <div class="fields">
           {kind !== "stream" && <Input {...form} path={`${kind}.timeout`} label="Timeout" placeholder="15s" />}
-          {/* Without the preset, a number of attempts would also select the much shorter default backoff. */}
-          <Input
-            draft={{ retry: { preset: "standard" }, ...draft }}
-            onDraft={onDraft}
-            path="retry.max_attempts"
-            label="Attempts"
-            placeholder="12, over about 2 days"
-          />
+          <Input {...form} path="retry.max_attempts" label="Attempts" placeholder="12, over about 2 days" />
           <Input {...form} path="lane.max_in_flight" label="Requests in flight" placeholder="32" />
           <Input {...form} path="lane.rate_per_second" label="Requests per second" placeholder="No limit" />
         </div>

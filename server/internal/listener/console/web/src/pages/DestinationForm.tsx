@@ -88,7 +88,7 @@ function Editor({ original }: { original?: Destination }) {
         parent="destinations"
         about={
           original
-            ? "Settings that are not shown stay as they are. Pending messages keep their target until you move them."
+            ? "Settings that are not shown stay as they are."
             : "Empty fields take their defaults. The JSON view accepts every setting."
         }
       >

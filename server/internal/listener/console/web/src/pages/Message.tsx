@@ -47,9 +47,12 @@ function MessageView({ message }: Props) {
       {message.waiting && <WaitingNotice message={message} waiting={message.waiting} />}
       {message.possible_duplicate && !resending && (
         <Notice tone="warn">
-          Possible duplicate: an attempt without a definite outcome, or an earlier delivery, may have reached the
-          receiver.
+          Possible duplicate: the receiver may have acted on an attempt that got an error or no definite answer, or on
+          an earlier delivery.
         </Notice>
+      )}
+      {message.had_receiver_error && !message.possible_duplicate && state !== "DELIVERED" && (
+        <Notice tone="warn">The receiver answered with an error, and may have acted on the message before that.</Notice>
       )}
       {tombstone ? (
         <Card>

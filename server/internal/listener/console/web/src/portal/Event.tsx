@@ -56,6 +56,12 @@ function EventView({ message }: { message: Message }) {
           Your server accepted this event on <Time at={message.earlier_delivery_at} exact />. {resendText(message)}.
         </Notice>
       )}
+      {message.had_receiver_error && (
+        <Notice tone="info">
+          Your server answered with an error. If it had already acted on the event, it should drop a request with the
+          same webhook-id.
+        </Notice>
+      )}
       {waiting && (
         <Notice tone={waiting.lane_error ? "warn" : "info"}>
           {waitText(waiting, lastClass)}{" "}

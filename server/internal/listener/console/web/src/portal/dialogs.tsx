@@ -101,7 +101,10 @@ export function RecoverDialog({ name }: Props) {
 
 export const ResendDialog = ({ id }: { id: string }) => (
   <Confirm title="Resend this event" label="Resend" order={{ replay: { message_ids: [id], allow_duplicate: true } }}>
-    <p>It is sent to the endpoint's current URL, even if your server has it already.</p>
+    <p>
+      It is sent to the endpoint's current URL, even if your server has it already. If your server drops a webhook-id
+      that it has seen, it may ignore the event.
+    </p>
   </Confirm>
 );
 

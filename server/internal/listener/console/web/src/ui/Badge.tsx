@@ -17,6 +17,7 @@ const tones: Record<string, Tone> = {
   DEAD_LETTERED: "bad",
   EXPIRED: "bad",
   NOT_PUBLISHED: "bad",
+  RECEIVER_ERROR: "bad",
   REJECTED: "bad",
   CIRCUIT_OPEN: "bad",
   BLOCKED: "bad",
