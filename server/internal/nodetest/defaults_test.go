@@ -144,7 +144,9 @@ func stableWebhookID(s *streamer) {
 
 func writtenFields(s *streamer) {
 	const url = "https://example.com/"
-	isDefault := func(s *streamer, field string) bool { return slices.Contains(s.getDestination("hook").SetByDefault, field) }
+	isDefault := func(s *streamer, field string) bool {
+		return slices.Contains(s.getDestination("hook").SetByDefault, field)
+	}
 	want := func(when string, s *streamer) {
 		s.t.Helper()
 		s.equal("the lifetime is a default "+when, isDefault(s, "retry.lifetime"), false)

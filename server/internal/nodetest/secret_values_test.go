@@ -168,7 +168,7 @@ func TestSecretRotation(t *testing.T) {
 
 		given := fmt.Sprintf(`"grace": "0s", "value": %q`, first)
 		tenant.refused(call, `{"reason": "r", `+given+`}`, "SECRET_RETIRED", "force")
-		tenant.equal("unchanged", []bool{tenant.rotate(given+`, "force": true`).Unchanged, tenant.rotate(given).Unchanged}, "[false true]")
+		tenant.equal("unchanged", []bool{tenant.rotate(given + `, "force": true`).Unchanged, tenant.rotate(given).Unchanged}, "[false true]")
 		send("leaked", first)
 	})
 }
