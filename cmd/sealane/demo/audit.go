@@ -248,8 +248,8 @@ func judgeExport(x *sealanev1.DeadLetterExport, seen map[admission]sink.Record, 
 	}
 }
 
-// explainRetry checks that an ordinary retry was sent only after every earlier attempt was refused with evidence, and that
-// a retry after a receiver's error is marked as a possible duplicate.
+// explainRetry checks that an ordinary retry was sent only after every earlier attempt was refused with evidence, and
+// that a retry after a receiver's error is marked as a possible duplicate.
 func explainRetry(at admission, l *ledger, f *findings) {
 	for n := uint32(1); n < at.attempt; n++ {
 		before := l.attempts[admission{at.webhookID, at.generation, n}]

@@ -22,8 +22,9 @@ func destinationCommand(a *cli.App) *cobra.Command {
 	return cli.Group("destination", "Manage destinations, the targets that messages are delivered to", commands...)
 }
 
-const applyHelp = `Registers the destinations of a YAML file, one per document. A changed definition makes a new version, and an unchanged one
-makes none. Waiting messages get new credentials, and move to a new URL or other target. "-" reads standard input.
+const applyHelp = `Registers the destinations of a YAML file, one per document. A changed definition makes a new version,
+and an unchanged one makes none. Waiting messages get new credentials, and move to a new URL or other target.
+"-" reads standard input.
 
   name: billing
   http: {url: https://billing.example.com/hooks, timeout: 15s}

@@ -284,7 +284,8 @@ func (s *historyPrinter) endedBefore() bool {
 func (s *historyPrinter) mayHaveArrived() bool {
 	for _, g := range s.m.GetGenerations() {
 		for _, t := range g.GetAttempts() {
-			if e := t.GetSideEffect(); e != sealanev1.SideEffect_NOT_PUBLISHED && e != sealanev1.SideEffect_RECEIVER_ERROR {
+			e := t.GetSideEffect()
+			if e != sealanev1.SideEffect_NOT_PUBLISHED && e != sealanev1.SideEffect_RECEIVER_ERROR {
 				return true
 			}
 		}

@@ -302,8 +302,8 @@ func (gs *Set) WritesWebhookID(d *shard.Destination) bool {
 	if d.Written&shard.WrittenKnown != 0 {
 		return d.Written&shard.WrittenWebhookID != 0
 	}
-	// An older version stores `generation` in the same way as no choice. Only in an endpoint, whose default was another,
-	// must it have been written. The shard does not know the profile, and a failed read stops the control group.
+	// An older version stores `generation` in the same way as no choice. An endpoint had another default, so there it
+	// must have been written. The shard does not know the profile, and a failed read stops the control group.
 	v, _, _ := catalog.GetVersion(gs.ControlState(), d.Namespace, d.Name, d.Version)
 	return v.Spec.Profile == catalog.ProfileCustomer
 }

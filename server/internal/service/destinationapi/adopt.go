@@ -63,7 +63,8 @@ func adoptingSettings(base *editBase, next []byte) (*sealanev1.Destination, erro
 		return nil, err
 	}
 	// Every edit carries the header case over, so it is the endpoint's own only if it took the place of a default.
-	if h := own.GetHttp(); h != nil && defaults.GetHttp().GetHeaderCase() == sealanev1.HeaderCase_HEADER_CASE_UNSPECIFIED {
+	h := own.GetHttp()
+	if h != nil && defaults.GetHttp().GetHeaderCase() == sealanev1.HeaderCase_HEADER_CASE_UNSPECIFIED {
 		h.HeaderCase = sealanev1.HeaderCase_HEADER_CASE_UNSPECIFIED
 	}
 	defaults, err = decodeDefaults(next)

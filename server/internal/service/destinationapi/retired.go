@@ -38,8 +38,8 @@ func (r retiredSecret) String() string {
 func (s *Service) refuseRetired(base *editBase, next *sealanev1.Destination, force bool) error {
 	for _, old := range s.retiredSecrets(base, next) {
 		if old.replaced && !force {
-			return apierr.Violated(apierr.ErrSecretRetired, old.field,
-				fmt.Sprintf("was replaced after version %d, and may have leaked; set force to sign with it again", old.version))
+			return apierr.Violated(apierr.ErrSecretRetired, old.field, fmt.Sprintf(
+				"was replaced after version %d, and may have leaked; set force to sign with it again", old.version))
 		}
 	}
 	return nil

@@ -67,7 +67,8 @@ func ownSettings(current *sealanev1.Destination) *sealanev1.Destination {
 func withoutRepeatedDefaults(d, current, defaults *sealanev1.Destination, replaces bool) *sealanev1.Destination {
 	given := defaultedIn(d)
 	omitted := func(field string) bool { return !slices.Contains(given, field) }
-	carried := slices.DeleteFunc(slices.Clone(given), func(f string) bool { return !slices.Contains(d.SetByDefault, f) })
+	unnamed := func(field string) bool { return !slices.Contains(d.SetByDefault, field) }
+	carried := slices.DeleteFunc(slices.Clone(given), unnamed)
 	if len(carried) == 0 && replaces && !slices.ContainsFunc(current.GetSetByDefault(), omitted) {
 		carried = current.GetSetByDefault()
 	}
@@ -97,7 +98,7 @@ func (s *Service) recordWritten(spec *catalog.Destination, given *sealanev1.Dest
 	if err != nil {
 		return err
 	}
-	// A value can be stored in another field than it was written in, such as an initial_backoff of zero in the schedule.
+	// A written value can end up in another field. For example, an initial_backoff of zero is stored in the schedule.
 	own := withoutProfileValues(shown)
 	shown.SetByDefault = needless(own, shown, defaultedIn(own, written), defaults)
 	spec.Written = defaultedIn(own, shown.SetByDefault)
