@@ -7,8 +7,9 @@ import (
 	"github.com/sealane/sealane/internal/trust"
 )
 
-// DevLifetime is how long development certificates are valid.
-const DevLifetime = 365 * 24 * time.Hour
+// DevLifetime is how long development certificates are valid. Nothing renews them, so their expiry would only stop the
+// cluster. It would protect nothing either, because the API keys and the cluster key beside them do not expire.
+const DevLifetime = 100 * 365 * 24 * time.Hour
 
 // Pair is a certificate with its key, both PEM.
 type Pair struct{ Cert, Key []byte }

@@ -1,6 +1,7 @@
 package nodes
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"os"
@@ -21,8 +22,9 @@ const certsHelp = `Generates everything needed to try TLS and authentication: a 
 localhost and each --host, a client certificate, a principals file, an API key for each role, and a
 cluster key. All nodes of a cluster can use the same directory.
 
-The CA's private key is discarded, so it cannot sign anything later. The certificates are valid for a
-year. In production, use certificates from your own CA and keys from ` + "`sealane api-key new`" + `.`
+The CA's private key is discarded, so it cannot sign anything later. The certificates are valid for
+100 years. --renew replaces the CA and both certificates, and keeps the hosts and all other files.
+Running nodes reload them, and every client then needs the new ca.pem.`
 
 // The files that `certs dev` creates.
 const (
@@ -33,12 +35,19 @@ const (
 	devKeys       = "keys"
 )
 
+// devIssuer is the name of the CA.
+const devIssuer = "sealane dev"
+
 func certsCommand(a *cli.App) *cobra.Command {
 	var hosts []string
+	var renew bool
 	dev := &cobra.Command{
 		Use: "dev DIRECTORY", Short: "Generate test certificates, principals and API keys",
 		Long: certsHelp, Args: cli.Args("DIRECTORY"),
 		RunE: func(_ *cobra.Command, args []string) error {
+			if renew {
+				return renewDevCerts(args[0], hosts)
+			}
 			if err := MakeDevCerts(args[0], hosts); err != nil {
 				return err
 			}
@@ -55,6 +64,7 @@ Start a node:
 	}
 	dev.Flags().StringSliceVar(&hosts, "host", nil,
 		"additional host names and IP addresses of the nodes, comma-separated")
+	dev.Flags().BoolVar(&renew, "renew", false, "replace the CA and the certificates in an existing directory")
 	return cli.Group("certs", "Generate certificates for trying out TLS", dev)
 }
 
@@ -73,26 +83,11 @@ func MakeDevCerts(dir string, hosts []string) error {
 	if entries, err := os.ReadDir(dir); err == nil && len(entries) > 0 {
 		return cli.Usagef("%s is not empty: name a new directory, nothing is overwritten", dir)
 	}
-	authority, err := certificate.NewAuthority("sealane dev")
+	contents, err := devCertificates(append([]string{"localhost", "127.0.0.1", "::1"}, hosts...))
 	if err != nil {
 		return err
 	}
-	node, err := authority.Node("sealane node", append([]string{"localhost", "127.0.0.1", "::1"}, hosts...)...)
-	if err != nil {
-		return err
-	}
-	client, err := authority.Client("dev")
-	if err != nil {
-		return err
-	}
-	contents := map[string][]byte{
-		devCA:              authority.PEM,
-		devNode + ".pem":   node.Cert,
-		devNode + ".key":   node.Key,
-		devClient + ".pem": client.Cert,
-		devClient + ".key": client.Key,
-		secret.KeyFileName: []byte(secret.NewKey()),
-	}
+	contents[secret.KeyFileName] = []byte(secret.NewKey())
 	principals := "# Who may call: docs/operating/security.md. A change of this file counts within a second.\n" +
 		"principals:\n"
 	for _, role := range access.RoleNames() {
@@ -104,18 +99,61 @@ func MakeDevCerts(dir string, hosts []string) error {
 	principals += fmt.Sprintf("  - name: dev\n    namespace: default\n    roles: [%s]\n    certificates: [CN=dev]\n",
 		strings.Join(access.RoleNames(), ", "))
 	contents[devPrincipals] = []byte(principals)
-	return writePrivate(dir, contents)
-}
-
-// writePrivate writes files that only their owner can read. The keys directory must not exist yet, so that only one of
-// two concurrent commands proceeds.
-func writePrivate(dir string, contents map[string][]byte) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
+	// The keys directory must not exist yet, so that only one of two concurrent commands proceeds.
 	if err := os.Mkdir(filepath.Join(dir, devKeys), 0o700); err != nil {
 		return err
 	}
+	return writePrivate(dir, contents)
+}
+
+// renewDevCerts replaces the certificates that MakeDevCerts has written. The node's keeps its hosts, and gains more.
+func renewDevCerts(dir string, more []string) error {
+	old, err := tls.LoadX509KeyPair(filepath.Join(dir, devNode+".pem"), filepath.Join(dir, devNode+".key"))
+	if err != nil {
+		return cli.Usagef("renew needs a directory that `sealane certs dev` has filled: %v", err)
+	}
+	if issuer := old.Leaf.Issuer.CommonName; issuer != devIssuer {
+		return cli.Usagef("renew replaces only the certificates of `sealane certs dev`, and these are from %q", issuer)
+	}
+	hosts := slices.Concat(old.Leaf.DNSNames, more)
+	for _, address := range old.Leaf.IPAddresses {
+		hosts = append(hosts, address.String())
+	}
+	contents, err := devCertificates(slices.Compact(slices.Sorted(slices.Values(hosts))))
+	if err != nil {
+		return err
+	}
+	return writePrivate(dir, contents)
+}
+
+// devCertificates returns the files of a new CA, and of a node and a client that it has signed, by name.
+func devCertificates(hosts []string) (map[string][]byte, error) {
+	authority, err := certificate.NewAuthority(devIssuer)
+	if err != nil {
+		return nil, err
+	}
+	node, err := authority.Node("sealane node", hosts...)
+	if err != nil {
+		return nil, err
+	}
+	client, err := authority.Client("dev")
+	if err != nil {
+		return nil, err
+	}
+	return map[string][]byte{
+		devCA:              authority.PEM,
+		devNode + ".pem":   node.Cert,
+		devNode + ".key":   node.Key,
+		devClient + ".pem": client.Cert,
+		devClient + ".key": client.Key,
+	}, nil
+}
+
+// writePrivate writes files that only their owner can read.
+func writePrivate(dir string, contents map[string][]byte) error {
 	var errs []error
 	for name, b := range contents {
 		errs = append(errs, os.WriteFile(filepath.Join(dir, name), b, 0o600))
