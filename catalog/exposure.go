@@ -25,12 +25,13 @@ type Exposure struct {
 	MaxAge time.Duration
 }
 
-// ExposureOfApply returns the exposure of applying the definition next. Only the definition of a stream can have an
-// exposure. Applying a subscription cannot take entries from other subscriptions, because a stream with a second
-// subscription keeps all unread entries.
+// ExposureOfApply returns the exposure of applying the definition next.
 func ExposureOfApply(r Reader, namespace string, next *Destination) (Exposure, error) {
-	if !stream.IsStream(next.Name) || next.Target == nil {
+	if !stream.IsKey(next.Name) || next.Target == nil {
 		return Exposure{}, nil
+	}
+	if !stream.IsStream(next.Name) {
+		return exposureOfSubscription(r, namespace, next)
 	}
 	was, readers, err := readersOf(r, namespace, next.Name)
 	if err != nil {
@@ -53,10 +54,35 @@ func ExposureOfApply(r Reader, namespace string, next *Destination) (Exposure, e
 	if before.Group != "" && e.Maxlen >= before.Maxlen {
 		e = Exposure{}
 	}
-	if was.MaxAge == 0 || is.MaxAge < was.MaxAge {
+	stopsSparing := was.AgeSource == stream.AgeBuiltIn && is.AgeSource != stream.AgeBuiltIn
+	if was.MaxAge == 0 || is.MaxAge < was.MaxAge || stopsSparing {
 		e.MaxAge = is.MaxAge
 	}
 	return e, nil
+}
+
+// exposureOfSubscription returns the exposure of changing a subscription. It can cost only that subscription's own
+// entries, because a stream with a second subscription keeps all unread entries.
+func exposureOfSubscription(r Reader, namespace string, next *Destination) (Exposure, error) {
+	s, readers, err := readersOf(r, namespace, stream.Of(next.Name))
+	if err != nil || !slices.Equal(readers, []string{next.Name}) || s.Maxlen != nil {
+		return Exposure{}, err
+	}
+	last, _, err := Newest(r, namespace, next.Name)
+	if err != nil || last.Spec.Target == nil {
+		return Exposure{}, err
+	}
+	before, err := exposureOfOnly(r, s, &last.Spec)
+	if err != nil {
+		return Exposure{}, err
+	}
+	e, err := exposureOfOnly(r, s, next)
+	// Writing the value that a profile has set is how an operator keeps the limit strict, and needs no force.
+	was, _ := stream.Decode[stream.Subscription](last.Spec.Target.Spec)
+	if e.Maxlen == was.Maxlen || before.Group != "" && e.Maxlen > before.Maxlen {
+		return Exposure{}, err
+	}
+	return e, err
 }
 
 // ExposureOfDelete returns the exposure of deleting a subscription.
@@ -103,11 +129,21 @@ func exposureToMaxlen(r Reader, namespace string, s *stream.Stream, readers []st
 	if v.Spec.Target == nil {
 		return Exposure{}, nil
 	}
-	only, _ := stream.Decode[stream.Subscription](v.Spec.Target.Spec)
+	return exposureOfOnly(r, s, &v.Spec)
+}
+
+// exposureOfOnly is exposureToMaxlen for a stream whose only subscription is d.
+func exposureOfOnly(r Reader, s *stream.Stream, d *Destination) (Exposure, error) {
+	cluster, _, err := GetCluster(r)
+	if err != nil {
+		return Exposure{}, err
+	}
+	only, _ := stream.Decode[stream.Subscription](d.Target.Spec)
 	var sum stream.Readers
 	sum.Add(only.Type, only.Maxlen)
+	sum.DefaultCap = only.HasDefaultCap() && rules.Stored(cluster.ApplyVersion).Has(rules.DefaultsSpareUnread)
 	if rule, maxlen := sum.Retention(s); rule == stream.KeepNewest {
-		return Exposure{Group: readers[0], Maxlen: maxlen}, nil
+		return Exposure{Group: d.Name, Maxlen: maxlen}, nil
 	}
 	return Exposure{}, nil
 }
@@ -118,7 +154,8 @@ func SubscriptionsOf(r Reader, namespace, key string) ([]string, error) {
 }
 
 func (c *ApplyDestination) checkExposure(r Reader, m *meta) (verdict, err error) {
-	if !m.version.Has(rules.GuardedChanges) {
+	if !m.version.Has(rules.GuardedChanges) ||
+		stream.IsSubscription(c.Spec.Name) && !m.version.Has(rules.DefaultsSpareUnread) {
 		return nil, nil
 	}
 	e, err := ExposureOfApply(r, c.Namespace, &c.Spec)

@@ -116,13 +116,16 @@ func (n *Node) assemble() {
 	n.intake = quota.New(bug.WithHandler(n.proc.Running, n.proc.Bugs), quota.Cluster{
 		Namespace:   n.security.Namespaces.ReadNamespace,
 		StoredBytes: n.meter.StoredBytes,
+		MakeRoom:    n.relay.MakeRoom,
 		Share:       n.peers.ShareIntake,
 		Go:          n.proc.Background.Go,
 		Refused:     n.relay.QuotaRefused,
 	})
 	n.ingest.UseQuotas(n.intake)
+	stored := usage.NewCollector(n.proc, n.space, n.meter)
+	n.surveyor.LargestOld = stored.LargestOld
 	n.metrics.Registry.MustRegister(
-		n.proc.ConfineScrapes(usage.NewCollector(n.proc, n.space, n.meter)),
+		n.proc.ConfineScrapes(stored),
 		n.proc.ConfineScrapes(scrape.New(n.proc, n.store, n.security, n.peers, n.groups, n.surveyor)),
 	)
 }

@@ -316,6 +316,14 @@ func PlanTrim(r Reader, p *Partition, now policy.Time, limit uint64) (plan TrimP
 	return streams.PlanTrim(r, p, now, limit)
 }
 
+// PlanRoom returns a command that frees up to about want bytes by removing the unread entries that the built-in age has
+// spared, and the bytes that it frees. sizeOf gives the size of one entry. r must be a snapshot.
+func PlanRoom(
+	r Reader, p *Partition, now policy.Time, want uint64, sizeOf func(payloadBytes int) uint64,
+) (c TrimEntries, freed uint64, err error) {
+	return streams.PlanRoom(r, p, now, want, sizeOf)
+}
+
 // GetCursor reads a subscription's cursor in one partition. It returns nil if the cursor does not exist.
 func GetCursor(r Reader, p Part) (*Cursor, error) {
 	return record.GetCursor(r, p)

@@ -316,6 +316,9 @@ const (
 	RetriesOutlastLifetime Rule = 14
 	// LossTimes records when a lane last gave up on a message, and when a partition last dropped an unread entry.
 	LossTimes Rule = 14
+	// DefaultsSpareUnread keeps a profile's retention_maxlen and the built-in retention_max_age from removing unsettled
+	// entries, guards a subscription's written retention_maxlen, and records how far deleted subscriptions have read.
+	DefaultsSpareUnread Rule = 14
 )
 
 // Has reports whether a Raft group at this version follows the rule.

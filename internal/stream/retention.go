@@ -14,6 +14,8 @@ const (
 type Readers struct {
 	Groups, Pushes, EventStores int
 	Longest                     uint64 // the largest maxlen that a subscription asks for
+	// DefaultCap says that the only subscription is a group whose maxlen comes from a profile. Add does not set it.
+	DefaultCap bool
 }
 
 // Add counts one subscription.
@@ -44,7 +46,7 @@ func (r *Readers) Retention(s *Stream) (Retention, uint64) {
 	switch {
 	case maxlen == 0 || r.EventStores > 0:
 		return KeepAll, 0
-	case r.Pushes == 0 && r.Groups <= 1:
+	case r.Pushes == 0 && r.Groups <= 1 && (s.Maxlen != nil || !r.DefaultCap):
 		return KeepNewest, maxlen
 	}
 	return KeepUnsettled, maxlen

@@ -45,6 +45,8 @@ type Stream struct {
 	EventTypes []EventType `json:"event_types,omitempty"`
 	// Notifications selects the notifications that are published to the stream.
 	Notifications Scope `json:"notifications,omitempty"`
+	// AgeSource says who chose a MaxAge that equals BuiltInAge. It exists from apply version 14.
+	AgeSource AgeSource `json:"age_source,omitempty"`
 }
 
 // EventType is an event type that a stream declares.
@@ -86,7 +88,8 @@ type Subscription struct {
 	// Owned means that the subscription belongs to its destination, and is changed or deleted only with it. It exists
 	// from apply version 9.
 	Owned bool `json:"owned,omitempty"`
-	// Options are the resolved options as the API shows them. The state machine does not read them.
+	// Options are the resolved options as the API shows them. The state machine reads only what HasDefaultCap
+	// needs.
 	Options []byte `json:"options,omitempty"`
 }
 

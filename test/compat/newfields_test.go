@@ -33,6 +33,8 @@ var mayBeIgnored = map[protoreflect.FullName]bool{
 	"sealane.v1.BackupRequest.one_pass": true,
 	// An older node answers without the headers, as it does for an attempt whose headers are not known.
 	"sealane.v1.GetMessageRequest.include_request_headers": true,
+	// An older node refuses nothing that this would allow.
+	"sealane.v1.ApplySubscriptionRequest.force": true,
 	// These are output only. They are in a request when a definition is read and applied again.
 	"sealane.v1.Destination.target_description":        true,
 	"sealane.v1.Destination.external_id":               true,
@@ -40,9 +42,11 @@ var mayBeIgnored = map[protoreflect.FullName]bool{
 	"sealane.v1.Destination.retry_pace":                true,
 	"sealane.v1.Destination.verification":              true,
 	"sealane.v1.Destination.rotation_reason":           true,
+	"sealane.v1.Destination.set_by_default":            true,
 	"sealane.v1.Destination.set_by_profile":            true,
 	"sealane.v1.Destination.set_by_platform":           true,
 	"sealane.v1.PartitionStatus.published":             true,
+	"sealane.v1.Stream.set_by_default":                 true,
 	"sealane.v1.Subscription.owned_by_destination":     true,
 	"sealane.v1.Subscription.switched_off":             true,
 	"sealane.v1.Subscription.consumers":                true,

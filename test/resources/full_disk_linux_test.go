@@ -236,7 +236,7 @@ func TestSmallFollowerKeepsItsFloor(t *testing.T) {
 		sending, refusing.Round(time.Second), leastFree, restart)
 
 	if testscale.Full() { // it takes a minute or two until the leaders have cut their logs and sent their states
-		c.put("streams/"+name, `{"partitions":8,"retention_maxlen":1}`)
+		c.put("streams/"+name+"?force=true", `{"partitions":8,"retention_maxlen":1}`)
 	} else {
 		must(t, syscall.Mount("", small.Dir, "", syscall.MS_REMOUNT, "size=4096m"))
 	}

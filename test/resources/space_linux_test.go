@@ -79,7 +79,7 @@ func TestTrimmedStreamShrinks(t *testing.T) {
 		c.put("streams/"+name, `{}`)
 		c.fill(published*8, 128<<10, paced(c.publishOne))
 		before, _ := c.space(dir)
-		c.put("streams/"+name, `{"retention_maxlen":8}`)
+		c.put("streams/"+name+"?force=true", `{"retention_maxlen":8}`)
 		took := c.timed(func() { c.awaitUsed(dir, published/2+32) }) // the write-ahead logs stay
 		after, _ := c.space(dir)
 		c.t.Logf("from %d MiB to %d MiB in %v", before, after, took)

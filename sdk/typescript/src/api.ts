@@ -32,7 +32,7 @@ export class Api {
 
   /** Estimates what each namespace, destination, stream and subscription keeps on disk. Role: monitor or cluster. */
   getDiskUsage(fields: types.GetDiskUsageQuery = {}, options?: CallOptions): Promise<types.GetDiskUsageResponse> {
-    return this.transport.call({ method: "GET", path: "/v1/cluster/disk-usage", variables: [], fields, shape: ["namespaces", "objects", "omitted_objects"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/cluster/disk-usage", variables: [], fields, shape: ["namespaces", "objects", "old_backlogs", "omitted_objects"], idempotent: true }, options);
   }
 
   /** Lists the invitations of the nodes that have not joined yet. Role: cluster. */
@@ -207,7 +207,7 @@ export class Api {
 
   /** Totals, troubled lanes and recent traffic of the namespace, or the troubled lanes of all namespaces. */
   getOverview(fields: types.GetOverviewQuery = {}, options?: CallOptions): Promise<types.GetOverviewResponse> {
-    return this.transport.call({ method: "GET", path: "/v1/overview", variables: [], fields, shape: ["activity", "most_dead_letters", "paused", "step", "totals", "troubled_lanes", "troubled_lanes_capped", "unreadable_shards"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/overview", variables: [], fields, shape: ["activity", "most_dead_letters", "old_backlogs", "paused", "step", "totals", "troubled_lanes", "troubled_lanes_capped", "unreadable_shards"], idempotent: true }, options);
   }
 
   /** Removes the platform's definition with all its versions. Endpoints and namespaces keep what it gave them. */
@@ -247,7 +247,7 @@ export class Api {
 
   /** Returns a stream with its status. */
   getStream(name: string, fields: Record<string, never> = {}, options?: CallOptions): Promise<types.StreamOutput> {
-    return this.transport.call({ method: "GET", path: "/v1/streams/{name}", variables: [name], fields, shape: ["bytes", "created_at", "dropped_unread", "event_types", "idempotency_window", "length", "max_bytes", "name", "namespace", "notifications", "partition_status", "partitions", "retention_max_age", "retention_maxlen", "version", "when_full"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/streams/{name}", variables: [name], fields, shape: ["bytes", "created_at", "dropped_unread", "event_types", "idempotency_window", "length", "max_bytes", "name", "namespace", "notifications", "partition_status", "partitions", "retention_max_age", "retention_maxlen", "set_by_default", "version", "when_full"], idempotent: true }, options);
   }
 
   /** Creates or changes a stream. Role: admin. */
@@ -286,7 +286,7 @@ export class Api {
   }
 
   /** Creates or changes a subscription, and returns once every partition has it. Role: admin. */
-  applySubscription(name: string, definition: types.Subscription, fields: Record<string, never> = {}, options?: CallOptions): Promise<types.ApplySubscriptionResponse> {
+  applySubscription(name: string, definition: types.Subscription, fields: types.ApplySubscriptionQuery = {}, options?: CallOptions): Promise<types.ApplySubscriptionResponse> {
     return this.transport.call({ method: "PUT", path: "/v1/subscriptions/{name}", variables: [name], definition, fields, shape: ["name", "unchanged", "version", "warnings"] }, options);
   }
 

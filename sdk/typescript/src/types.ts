@@ -242,8 +242,16 @@ export interface ApplyStreamResponse {
   warnings: string[];
 }
 
+/** The parameters of ApplySubscription. */
+export interface ApplySubscriptionQuery {
+  /** Apply it although retention then removes entries that the group has not read, or its dead letters. */
+  force?: boolean;
+}
+
 /** The subscription to create or change. */
 export interface ApplySubscriptionRequest {
+  /** Apply it although retention then removes entries that the group has not read, or its dead letters. */
+  force?: boolean;
   /** Its name. Either this or subscription.name may be empty; if both are set they must be equal. */
   name?: string;
   /** The definition. Output-only fields are ignored. */
@@ -1148,7 +1156,7 @@ export interface DeletePlatformResponse {
 
 /** The parameters of DeleteStream. */
 export interface DeleteStreamQuery {
-  /** Also delete its subscriptions, and dead-letter their unsettled messages. */
+  /** Also delete entries that nobody has read, and its subscriptions, whose unsettled messages become dead letters. */
   force?: boolean;
   /** The ID of the control operation, which makes the call safe to repeat. Empty: one is generated. */
   operation_id?: string;
@@ -1164,7 +1172,7 @@ export interface DeleteStreamResponse {
 
 /** The parameters of DeleteSubscription. */
 export interface DeleteSubscriptionQuery {
-  /** Delete it although work is unsettled, or retention then removes entries that another subscription has not read. Pending messages become dead letters. */
+  /** Delete it although it has unread entries or pending messages, or retention then removes entries that another subscription has not read. Pending messages become dead letters. */
   force?: boolean;
   /** The ID of the control operation, which makes the call safe to repeat. Empty: one is generated. */
   operation_id?: string;
@@ -1855,6 +1863,8 @@ export interface GetDiskUsageResponse {
   namespaces: StoredNamespace[];
   /** The largest objects. */
   objects: StoredObject[];
+  /** The largest backlogs that are older than seven days. */
+  old_backlogs: OldBacklog[];
   /** How many objects keep something and are not listed. */
   omitted_objects: string;
 }
@@ -1917,6 +1927,8 @@ export interface GetOverviewResponse {
   activity: ActivityStep[];
   /** The five destinations or groups with the most dead letters that were not replayed. */
   most_dead_letters: DestinationCount[];
+  /** The ten largest backlogs that are older than seven days. */
+  old_backlogs: OldBacklog[];
   /** In words: a pause of the whole cluster or namespace, which troubled_lanes does not show. Empty: there is none. */
   paused: string;
   /** The length of each step. */
@@ -3373,6 +3385,24 @@ export type NodeState = "NODE_STATE_UNSPECIFIED" | "ACTIVE" | "DRAINING" | "REMO
 export type Notifications = "NOTIFICATIONS_UNSPECIFIED" | "namespace" | "cluster";
 
 export type NullValue = "NULL_VALUE";
+
+/** Undelivered data that has waited for more than seven days, and stays until somebody deals with it. */
+export interface OldBacklog {
+  /** Their estimated size in one replica, before compression. */
+  bytes: string;
+  /** How many wait, including the newer ones. */
+  count: string;
+  /** What waits: `unread_entries`. */
+  kind: string;
+  /** The subscription that has not read the entries. */
+  name: string;
+  /** Its namespace. */
+  namespace: string;
+  /** In words: the command that frees the space. */
+  next_step: string;
+  /** Since when the oldest has waited. */
+  since?: string;
+}
 
 /** The choices. - ON_UNCERTAIN_UNSPECIFIED: The default, hold. - hold: It stays UNCERTAIN until evidence or an operator decides. - retry: It is sent again, within the limits that the policy states. */
 export type OnUncertain = "ON_UNCERTAIN_UNSPECIFIED" | "hold" | "retry";
@@ -5004,10 +5034,12 @@ export interface Stream {
   partition_status?: PartitionStatus[];
   /** 1 to 64, fixed at creation. 0 means 1 for a new stream, and unchanged otherwise. */
   partitions?: number;
-  /** Entries older than this are removed, whatever the subscriptions have read. At least 1s. Absent or 0: no limit. */
+  /** Entries older than this are removed, whatever the subscriptions have read. At least 1s; 0 means no limit. Absent: no limit, but a stream that was created with its namespace keeps its built-in 30 days, which spare unread entries. */
   retention_max_age?: string;
   /** Entries to keep in each partition; 0 keeps all. Absent: the largest among its subscriptions. */
   retention_maxlen?: number | string;
+  /** Output only. Names `retention_max_age` if that is the built-in age, which nobody has written. If a request repeats this list and the value, the age remains a default. */
+  set_by_default?: string[];
   /** Output only. From 1. */
   version?: number;
   /** What a publish does to a partition that holds its max_bytes. Default: refuse. */
@@ -5040,10 +5072,12 @@ export interface StreamOutput {
   partition_status: PartitionStatusOutput[];
   /** 1 to 64, fixed at creation. 0 means 1 for a new stream, and unchanged otherwise. */
   partitions: number;
-  /** Entries older than this are removed, whatever the subscriptions have read. At least 1s. Absent or 0: no limit. */
+  /** Entries older than this are removed, whatever the subscriptions have read. At least 1s; 0 means no limit. Absent: no limit, but a stream that was created with its namespace keeps its built-in 30 days, which spare unread entries. */
   retention_max_age?: string;
   /** Entries to keep in each partition; 0 keeps all. Absent: the largest among its subscriptions. */
   retention_maxlen?: string;
+  /** Output only. Names `retention_max_age` if that is the built-in age, which nobody has written. If a request repeats this list and the value, the age remains a default. */
+  set_by_default: string[];
   /** Output only. From 1. */
   version: number;
   /** What a publish does to a partition that holds its max_bytes. Default: refuse. */
@@ -5237,7 +5271,7 @@ export interface Subscription {
   rate_per_second?: number;
   /** stream: how long acknowledged messages stay in the ledger. Default: 7 days. */
   retention?: string;
-  /** stream, push: turns on retention for a stream that sets none itself. 0 or absent: no cap. */
+  /** stream, push: turns on retention for a stream that sets none itself. 0 or absent: no cap. A profile's cap removes only settled entries. */
   retention_maxlen?: number | string;
   /** stream: each retry waits this many times as long as the one before, 1 to 10. Default: 1. */
   retry_backoff?: number;
@@ -5371,7 +5405,7 @@ export interface SubscriptionOutput {
   rate_per_second?: number;
   /** stream: how long acknowledged messages stay in the ledger. Default: 7 days. */
   retention?: string;
-  /** stream, push: turns on retention for a stream that sets none itself. 0 or absent: no cap. */
+  /** stream, push: turns on retention for a stream that sets none itself. 0 or absent: no cap. A profile's cap removes only settled entries. */
   retention_maxlen?: string;
   /** stream: each retry waits this many times as long as the one before, 1 to 10. Default: 1. */
   retry_backoff?: number;
@@ -5798,7 +5832,7 @@ export interface DeleteNamespaceOutput {
 
 /** Deletes a stream and its entries. */
 export interface DeleteStream {
-  /** Also delete its subscriptions, and dead-letter their unsettled messages. */
+  /** Also delete entries that nobody has read, and its subscriptions, whose unsettled messages become dead letters. */
   force?: boolean;
   /** Its name. */
   stream?: string;
@@ -5806,7 +5840,7 @@ export interface DeleteStream {
 
 /** Deletes a stream and its entries. */
 export interface DeleteStreamOutput {
-  /** Also delete its subscriptions, and dead-letter their unsettled messages. */
+  /** Also delete entries that nobody has read, and its subscriptions, whose unsettled messages become dead letters. */
   force: boolean;
   /** Its name. */
   stream: string;
@@ -5814,7 +5848,7 @@ export interface DeleteStreamOutput {
 
 /** Deletes a subscription. Its dead letters stay until their retention ends. */
 export interface DeleteSubscription {
-  /** Delete it although work is unsettled, or retention then removes entries that another subscription has not read. Pending messages become dead letters. */
+  /** Delete it although it has unread entries or pending messages, or retention then removes entries that another subscription has not read. Pending messages become dead letters. */
   force?: boolean;
   /** Its name. */
   subscription?: string;
@@ -5822,7 +5856,7 @@ export interface DeleteSubscription {
 
 /** Deletes a subscription. Its dead letters stay until their retention ends. */
 export interface DeleteSubscriptionOutput {
-  /** Delete it although work is unsettled, or retention then removes entries that another subscription has not read. Pending messages become dead letters. */
+  /** Delete it although it has unread entries or pending messages, or retention then removes entries that another subscription has not read. Pending messages become dead letters. */
   force: boolean;
   /** Its name. */
   subscription: string;

@@ -61,7 +61,8 @@ func shorterStream(s *streamer) {
 	s.fill("log", 10)
 	pass(2 * time.Minute)
 	s.fill("log", 5)
-	warnings := s.put("streams/log", `{"retention_max_age": "60s"}`)
+	s.refused("PUT streams/log", `{"retention_max_age": "60s"}`, "STREAM_IN_USE", "no subscription has read (10)")
+	warnings := s.put("streams/log?force=true", `{"retention_max_age": "60s"}`)
 	for _, want := range []string{
 		"retention_max_age is shortened from no limit to 1m: up to 10 of the stream's 15 entries",
 		"retention_maxlen was left out", "max_bytes was left out", "when_full was left out", "idempotency_window was left out",
@@ -69,7 +70,7 @@ func shorterStream(s *streamer) {
 		s.contains("the warnings", warnings, want)
 	}
 	s.awaitLength("log", 5)
-	s.contains("a limit on length", s.put("streams/log", `{"retention_max_age": "60s", "retention_maxlen": 2}`), "up to 3 of the stream's 5")
+	s.contains("a limit on length", s.put("streams/log?force=true", `{"retention_max_age": "60s", "retention_maxlen": 2}`), "up to 3 of the stream's 5")
 }
 
 func newSecretAfterDeletion(s *streamer) {

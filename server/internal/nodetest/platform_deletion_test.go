@@ -137,8 +137,7 @@ func (p *platformBench) deletion(t *testnode.T) {
 	s.putIn(name, "destinations/refusing", `{"http": {"url": "`+p.receiver.URL+`/new"}, "subscribe": {"stream": "events"}}`)
 	s.equal("a key of the deleted one", rest(s, &sealanev1.SubmitResponse{}, "POST destinations/refusing/messages", "new",
 		append(in, "Idempotency-Key", "key-1")...).Deduplicated, false)
-	s.warns(rest(s, &sealanev1.ApplyStreamResponse{}, "PUT streams/events", `{"event_types": [{"name": "a"}]}`, in...).Warnings,
-		"retention_max_age was left out")
+	s.warns(rest(s, &sealanev1.ApplyStreamResponse{}, "PUT streams/events", `{"event_types": [{"name": "a"}]}`, in...).Warnings)
 	s.equal("the first entry", s.publish("events", "new", in...).EntryId, "0-1")
 	s.until("the new endpoint gets both", func() bool {
 		return len(slices.DeleteFunc(p.receiver.requests(), func(r received) bool { return r.path != "/new" })) == 2

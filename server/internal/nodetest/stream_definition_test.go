@@ -48,7 +48,8 @@ func publishing(s *streamer) {
 func subscriptionOptions(s *streamer) {
 	s.put("streams/tuned", `{}`)
 	warnings := s.put("subscriptions/tuned", `{"stream":"tuned","profile":"batch","max_retries":0}`)
-	s.equal("warning of the profile's cap", strings.Contains(warnings, "retention_maxlen is 500000"), true)
+	s.equal("warning of the profile's cap", strings.Contains(warnings, "at 500000 entries per partition"), true)
+	s.equal("warning of a loss", strings.Contains(warnings, "even if they are unread"), false)
 	o := s.subscription("tuned")
 	expect(s, "max_retries is set", o.MaxRetries != nil, true)
 	expect(s, "max_retries", o.GetMaxRetries(), 0)

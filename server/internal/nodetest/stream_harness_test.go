@@ -255,6 +255,7 @@ func TestStreams(t *testing.T) {
 		"failure options":    failureOptions,
 		"status of failures": statusOfFailures, "solitary": solitaryLeases,
 		"start of a push": startOfAPushSubscription, "status with dead letters": statusWithDeadLetters,
+		"cap of a profile": capOfAProfile, "unread entries": deletionOfUnreadEntries,
 	})
 }
 

@@ -28,6 +28,8 @@ func (s *streamer) contains(what, text, words string) {
 
 func deletionsAtOnce(s *streamer) {
 	s.behind("race", 3, "a", "b")
+	s.operate(`"seek":{"subscription":"race-a","to":"end"}`)
+	s.operate(`"seek":{"subscription":"race-b","to":"end"}`)
 	codes, texts := make([]int, 2), make([]string, 2)
 	var both sync.WaitGroup
 	for i, name := range []string{"race-a", "race-b"} {
@@ -49,7 +51,8 @@ func deletionNamesEverything(s *streamer) {
 	s.behind("owing", 1, "other")
 	s.take("owing-other", 1)
 	s.refused("DELETE subscriptions/owing-other", "", "SUBSCRIPTION_IN_USE", `"owing-other" has 1 pending messages; force makes them dead letters; `+
-		`without "owing-other", retention_maxlen removes 900 entries of partition 0 that "owing-slow" has not read; its own lag of 999`)
+		`without "owing-other", retention_maxlen removes 900 entries of partition 0 that "owing-slow" has not read; `+
+		`force gives up 999 entries of partition 0 that "owing-other" has not read`)
 	s.refused("DELETE streams/owing", "", "STREAM_IN_USE", `1000 entries of partition 0 that "owing-slow" has not read, `+
 		`999 entries of partition 0 that "owing-other" has not read; 1 pending messages`)
 	s.complete("DELETE subscriptions/owing-other?force=true", "")
@@ -62,7 +65,9 @@ func capOfAStream(s *streamer) {
 	s.put("subscriptions/lowered", `{"stream":"lowered","event_types":["even"]}`)
 	s.fill("lowered", 30, func(i int, m *sealanev1.PublishRequest) { m.EventType = []string{"even", "odd"}[i%2] })
 	const loss = `retention_maxlen removes 10 entries of partition 0 that "lowered" has not read`
-	s.contains("the group's own cap", s.put("subscriptions/lowered", `{"stream":"lowered","event_types":["even"],"retention_maxlen":10}`), loss)
+	const ownCap = `{"stream":"lowered","event_types":["even"],"retention_maxlen":10}`
+	s.refused("PUT subscriptions/lowered", ownCap, "STREAM_IN_USE", loss)
+	s.contains("the group's own cap", s.put("subscriptions/lowered?force=true", ownCap), loss)
 	s.contains("a cap that takes nothing", s.put("streams/lowered", `{"retention_maxlen":30}`), `payload_retention is not set for "lowered"`)
 	s.refused("PUT streams/lowered", `{"retention_maxlen":10}`, "STREAM_IN_USE", loss)
 	s.equal("unchanged", s.stream("lowered").GetRetentionMaxlen(), 30)

@@ -24,6 +24,7 @@ type TrimPlan struct {
 	TrimSettled bool // a publish may trim by itself
 	Aged        bool // entries go for their age, so the plan depends on the clock
 	Delayed     bool // Rule would remove more, but a subscription was added or deleted within RetentionGrace
+	Spared      bool // entries stay beyond the built-in age, because a subscription has not settled them
 
 	// Internal is not for users, and may change in any release.
 	Internal TrimPlanInternal `json:"-"`
@@ -36,7 +37,7 @@ type TrimPlanInternal struct {
 
 // Holder returns the key of the subscription that keeps the partition from being trimmed further, if any.
 func (plan *TrimPlan) Holder() string {
-	if plan.Internal.TooLong && plan.Rule != stream.KeepNewest {
+	if plan.Spared || plan.Internal.TooLong && plan.Rule != stream.KeepNewest {
 		return plan.Oldest
 	}
 	return ""
@@ -47,6 +48,8 @@ type needs struct {
 	Readers    stream.Readers
 	Floor      uint64 // the lowest of their positions
 	Running    uint64 // the same without the push subscriptions that are stopped
+	relaying   uint64 // the same for only the push subscriptions that are not stopped
+	runner     string // the key of a subscription at Running; empty if all are at the head
 	slowest    string // the key of a subscription at Floor; empty if all are at the head
 	eventStore string // the key of an event_store subscription, if there is one
 	pending    bool   // a group may have unsettled messages
@@ -58,15 +61,23 @@ type needs struct {
 
 // NeedsOf sums up the cursors of a partition.
 func NeedsOf(p *record.Partition, r record.Reader) (needs, error) {
-	n := needs{Floor: p.Head, Running: p.Head, CapFrom: policy.MaxTime, departedSince: policy.MaxTime}
+	n := needs{
+		Floor: p.Head, Running: p.Head, relaying: p.Head, CapFrom: policy.MaxTime, departedSince: policy.MaxTime,
+	}
+	var last record.Part
 	err := p.ScanCursors(r, func(c *record.Cursor) (bool, error) {
+		last = c.Part
 		n.Readers.Add(c.Type, c.Maxlen)
 		if at := c.Position(p); at < n.Floor {
 			n.Floor = at
 			n.slowest = c.Key
 		}
-		if !c.Stopped {
-			n.Running = min(n.Running, c.Position(p))
+		if at := c.Position(p); !c.Stopped && at < n.Running {
+			n.Running = at
+			n.runner = c.Key
+		}
+		if !c.Stopped && c.Type == stream.Push {
+			n.relaying = min(n.relaying, c.Position(p))
 		}
 		if c.Maxlen > 0 {
 			n.CapFrom = min(n.CapFrom, graceEnd(c))
@@ -81,6 +92,9 @@ func NeedsOf(p *record.Partition, r record.Reader) (needs, error) {
 		n.pending = l.Counts.Pending() > 0
 		return true, err
 	})
+	if all := &n.Readers; err == nil && all.Longest > 0 && all.Groups == 1 && all.Pushes+all.EventStores == 0 {
+		all.DefaultCap, err = hasDefaultCap(r, last)
+	}
 	return n, err
 }
 
@@ -151,7 +165,9 @@ func (plan *TrimPlan) keepUnsettled(r record.Reader, p *record.Partition, delete
 
 // PlanByAge extends a plan over the entries that are older than retention_max_age, up to most. If the plan removes
 // nothing, it wakes when the oldest entry reaches that age.
-func PlanByAge(plan *TrimPlan, r record.Reader, p *record.Partition, n *needs, now policy.Time, most uint64) error {
+func PlanByAge(
+	plan *TrimPlan, r record.Reader, p *record.Partition, s *stream.Stream, n *needs, now policy.Time, most uint64,
+) error {
 	if plan.MaxAge == 0 || plan.Through == p.Head {
 		return nil
 	}
@@ -160,12 +176,17 @@ func PlanByAge(plan *TrimPlan, r record.Reader, p *record.Partition, n *needs, n
 	if err != nil {
 		return err
 	}
+	if aged > plan.Through && s.HasDefaultAge(p.Namespace) {
+		if aged, err = plan.spareUnsettled(r, p, s, *n, now, aged); err != nil {
+			return err
+		}
+	}
 	if aged > plan.Through {
 		plan.Through = aged
 		plan.Aged = true
 		plan.OvertakeAll = aged > n.Floor
 	}
-	if plan.Through == p.Trimmed {
+	if plan.Through == p.Trimmed && !plan.Spared {
 		next, err := p.Entry(r, p.Forward(p.Trimmed, 1))
 		if err != nil {
 			return err

@@ -177,6 +177,7 @@ const (
 	tagStableIDsAfter   fieldTag = 188 // ShardMeta
 	tagReceiverError    fieldTag = 189 // Attempt
 	tagHadReceiverError fieldTag = 190 // Generation, Message
+	tagReadThrough      fieldTag = 199 // Partition
 	tagFailedAt         fieldTag = 200 // LaneRecord
 	tagDroppedAt        fieldTag = 201 // Partition
 )

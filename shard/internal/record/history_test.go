@@ -38,6 +38,7 @@ func lossTimeCodecs() (codecs []recordCodec) {
 			v.FailedAt = FailureTimes{DeadLettered: 601, Discarded: 602, Expired: 603}
 		case *Partition:
 			v.DroppedAt = 604
+			v.ReadThrough = 605
 		default:
 			continue
 		}

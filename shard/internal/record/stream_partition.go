@@ -51,6 +51,9 @@ type Partition struct {
 	// DroppedAt is when DroppedUnread last rose. From apply version 14.
 	DroppedAt policy.Time
 
+	// ReadThrough is the offset through which deleted subscriptions have read every entry. From apply version 14.
+	ReadThrough uint64
+
 	// Internal is not for users, and may change in any release.
 	Internal PartitionInternal `json:"-"`
 }
@@ -123,6 +126,7 @@ func EncodePartition(space []byte, p *Partition) []byte {
 	e.optionalUints(tagMoved, p.Internal.Moved, p.Internal.MovedBytes)
 	e.openDay(&p.Internal.Day)
 	e.optionalUint(tagDroppedAt, uint64(p.DroppedAt))
+	e.optionalUint(tagReadThrough, p.ReadThrough)
 	return e.B
 }
 
@@ -161,6 +165,7 @@ func DecodePartitionInto(p *Partition, b []byte) error {
 	d.optionalUints(tagMoved, &p.Internal.Moved, &p.Internal.MovedBytes)
 	d.openDay(&p.Internal.Day)
 	p.DroppedAt = policy.Time(d.optionalUint(tagDroppedAt, maxUint64))
+	p.ReadThrough = d.optionalUint(tagReadThrough, maxUint64)
 	return d.Finish()
 }
 

@@ -5,6 +5,8 @@ import (
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/internal/command"
 	"github.com/sealane/sealane/shard/internal/query"
 	"github.com/sealane/sealane/shard/internal/record"
 	"github.com/sealane/sealane/shard/internal/txn"
@@ -42,6 +44,9 @@ func (t *Tx) makeRoom(h *txn.HeldPart, s *stream.Stream, e *record.StreamEntry) 
 		return nil, err
 	}
 	fits, err := t.overtakeStopped(h, s, e.PayloadBytes)
+	if err == nil && !fits {
+		fits, err = t.overtakeOverdue(h, s, e.PayloadBytes)
+	}
 	if err != nil || fits {
 		return nil, err
 	}
@@ -153,8 +158,34 @@ func (t *Tx) overtakeStopped(h *txn.HeldPart, s *stream.Stream, size uint64) (fi
 	if err != nil || through < enough {
 		return false, err
 	}
+	err = t.overtakeThrough(h, through)
+	return p.Bytes+size <= s.MaxBytes, err
+}
+
+// overtakeOverdue makes room in a full partition by removing unread entries that the built-in age has spared, and
+// reports whether the payload fits then. Otherwise a forgotten consumer group would stop the stream's endpoints.
+func (t *Tx) overtakeOverdue(h *txn.HeldPart, s *stream.Stream, size uint64) (fits bool, err error) {
+	if !t.Follows(rules.DefaultsSpareUnread) {
+		return false, nil
+	}
+	p := h.Partition
+	overdue, err := query.Overdue(t.State, p, s, t.Now)
+	if err != nil || overdue == p.Trimmed {
+		return false, err
+	}
+	enough, most, err := t.measureRoom(p, overdue, p.Bytes+size-s.MaxBytes, s.MaxBytes/spareShare)
+	if err != nil || overdue < enough {
+		return false, err
+	}
+	err = t.overtakeThrough(h, min(most, overdue))
+	return p.Bytes+size <= s.MaxBytes, err
+}
+
+// overtakeThrough removes the entries through an offset, and counts those that were unread.
+func (t *Tx) overtakeThrough(h *txn.HeldPart, through uint64) error {
+	p := h.Partition
 	var gone []*stream.Labels
-	err = p.ScanEntries(t.State, 0, func(e *record.StreamEntry) (bool, error) {
+	err := p.ScanEntries(t.State, 0, func(e *record.StreamEntry) (bool, error) {
 		if e.Offset > through {
 			return false, nil
 		}
@@ -163,16 +194,42 @@ func (t *Tx) overtakeStopped(h *txn.HeldPart, s *stream.Stream, size uint64) (fi
 		return true, t.removeEntry(p, e)
 	})
 	if err != nil {
-		return false, err
+		return err
 	}
 	dropped, err := t.overtakeAll(p, gone)
 	if err != nil {
-		return false, err
+		return err
 	}
 	t.countDropped(p, dropped)
 	h.Dirty = true
 	h.Announce = true
-	return p.Bytes+size <= s.MaxBytes, nil
+	return nil
+}
+
+// PlanRoom returns a command that removes entries which the built-in age has spared, oldest first, until their sizes
+// add up to want. It also returns that sum, which is 0 if there are no such entries. r must be a snapshot.
+func PlanRoom(
+	r record.Reader, p *record.Partition, now policy.Time, want uint64, sizeOf func(payloadBytes int) uint64,
+) (c command.TrimEntries, freed uint64, err error) {
+	s, err := record.Definition[stream.Stream](r, p.Part)
+	if err != nil {
+		return c, 0, err
+	}
+	overdue, err := query.Overdue(r, p, s, now)
+	if err != nil || overdue == p.Trimmed {
+		return c, 0, err
+	}
+	last := min(overdue, p.Forward(p.Trimmed, record.MaxTrim))
+	c = command.TrimEntries{Part: p.Part, Revision: p.Revision, OvertakeAll: true}
+	err = p.ScanEntries(r, 0, func(e *record.StreamEntry) (bool, error) {
+		if e.Offset > last {
+			return false, nil
+		}
+		c.Through = e.Offset
+		freed += sizeOf(int(e.PayloadBytes))
+		return freed < want, nil
+	})
+	return c, freed, err
 }
 
 // measureRoom returns two offsets. Removing the entries through enough frees the bytes that are asked for, or uses up

@@ -57,6 +57,7 @@ func (t *Tx) Define(d *record.Destination) error {
 		case d.Deleted || p.Deleted:
 			if h.Cursor != nil && !p.Deleted && t.Follows(rules.GuardedChanges) {
 				query.NoteDeparture(p, h.Cursor, t.Now)
+				t.noteRead(p, h.Cursor)
 			}
 			h.Cursor = nil
 		default:
@@ -64,6 +65,13 @@ func (t *Tx) Define(d *record.Destination) error {
 		}
 		return nil
 	})
+}
+
+// noteRead remembers how far a subscription that is being deleted has read, unless it began after unread entries.
+func (t *Tx) noteRead(p *record.Partition, c *record.Cursor) {
+	if t.Follows(rules.DefaultsSpareUnread) && c.Internal.Origin <= max(p.ReadThrough, p.Trimmed) {
+		p.ReadThrough = max(p.ReadThrough, c.Position(p))
+	}
 }
 
 func (t *Tx) defineCursor(h *txn.HeldPart, p *record.Partition, d *record.Destination) error {

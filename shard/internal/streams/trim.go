@@ -82,7 +82,7 @@ func chooseTrim(plan *query.TrimPlan, r record.Reader, p *record.Partition, now 
 	if err := query.ApplyGrace(plan, r, p, s, &n, now); err != nil {
 		return err
 	}
-	if err := query.PlanByAge(plan, r, p, &n, now, most); err != nil {
+	if err := query.PlanByAge(plan, r, p, s, &n, now, most); err != nil {
 		return err
 	}
 	return query.ApplyPause(plan, r, p, &n, now)

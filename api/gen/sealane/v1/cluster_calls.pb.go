@@ -852,8 +852,10 @@ type GetDiskUsageResponse struct {
 	Objects []*StoredObject `protobuf:"bytes,2,rep,name=objects,proto3" json:"objects,omitempty"`
 	// How many objects keep something and are not listed.
 	OmittedObjects uint64 `protobuf:"varint,3,opt,name=omitted_objects,json=omittedObjects,proto3" json:"omitted_objects,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The largest backlogs that are older than seven days.
+	OldBacklogs   []*OldBacklog `protobuf:"bytes,4,rep,name=old_backlogs,json=oldBacklogs,proto3" json:"old_backlogs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetDiskUsageResponse) Reset() {
@@ -905,6 +907,13 @@ func (x *GetDiskUsageResponse) GetOmittedObjects() uint64 {
 		return x.OmittedObjects
 	}
 	return 0
+}
+
+func (x *GetDiskUsageResponse) GetOldBacklogs() []*OldBacklog {
+	if x != nil {
+		return x.OldBacklogs
+	}
+	return nil
 }
 
 var File_sealane_v1_cluster_calls_proto protoreflect.FileDescriptor
@@ -967,13 +976,14 @@ const file_sealane_v1_cluster_calls_proto_rawDesc = "" +
 	"\rarchive_round\x18\v \x01(\tR\farchiveRound\"N\n" +
 	"\x13GetDiskUsageRequest\x12!\n" +
 	"\fin_namespace\x18\x01 \x01(\tR\vinNamespace\x12\x14\n" +
-	"\x05limit\x18\x02 \x01(\rR\x05limit\"\xb0\x01\n" +
+	"\x05limit\x18\x02 \x01(\rR\x05limit\"\xeb\x01\n" +
 	"\x14GetDiskUsageResponse\x12;\n" +
 	"\n" +
 	"namespaces\x18\x01 \x03(\v2\x1b.sealane.v1.StoredNamespaceR\n" +
 	"namespaces\x122\n" +
 	"\aobjects\x18\x02 \x03(\v2\x18.sealane.v1.StoredObjectR\aobjects\x12'\n" +
-	"\x0fomitted_objects\x18\x03 \x01(\x04R\x0eomittedObjectsB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\x0fomitted_objects\x18\x03 \x01(\x04R\x0eomittedObjects\x129\n" +
+	"\fold_backlogs\x18\x04 \x03(\v2\x16.sealane.v1.OldBacklogR\voldBacklogsB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_cluster_calls_proto_rawDescOnce sync.Once
@@ -1007,6 +1017,7 @@ var file_sealane_v1_cluster_calls_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),      // 15: google.protobuf.Timestamp
 	(*StoredNamespace)(nil),            // 16: sealane.v1.StoredNamespace
 	(*StoredObject)(nil),               // 17: sealane.v1.StoredObject
+	(*OldBacklog)(nil),                 // 18: sealane.v1.OldBacklog
 }
 var file_sealane_v1_cluster_calls_proto_depIdxs = []int32{
 	14, // 0: sealane.v1.GetClusterResponse.cluster:type_name -> sealane.v1.Cluster
@@ -1018,11 +1029,12 @@ var file_sealane_v1_cluster_calls_proto_depIdxs = []int32{
 	15, // 6: sealane.v1.BackupHeader.began:type_name -> google.protobuf.Timestamp
 	16, // 7: sealane.v1.GetDiskUsageResponse.namespaces:type_name -> sealane.v1.StoredNamespace
 	17, // 8: sealane.v1.GetDiskUsageResponse.objects:type_name -> sealane.v1.StoredObject
-	9,  // [9:9] is the sub-list for method output_type
-	9,  // [9:9] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	18, // 9: sealane.v1.GetDiskUsageResponse.old_backlogs:type_name -> sealane.v1.OldBacklog
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_cluster_calls_proto_init() }

@@ -10,6 +10,7 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -349,12 +350,112 @@ func (x *StoredNamespace) GetBytes() uint64 {
 	return 0
 }
 
+// Undelivered data that has waited for more than seven days, and stays until somebody deals with it.
+type OldBacklog struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its namespace.
+	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// What waits: `unread_entries`.
+	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The subscription that has not read the entries.
+	Name string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	// How many wait, including the newer ones.
+	Count uint64 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
+	// Their estimated size in one replica, before compression.
+	Bytes uint64 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// Since when the oldest has waited.
+	Since *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=since,proto3" json:"since,omitempty"`
+	// In words: the command that frees the space.
+	NextStep      string `protobuf:"bytes,7,opt,name=next_step,json=nextStep,proto3" json:"next_step,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OldBacklog) Reset() {
+	*x = OldBacklog{}
+	mi := &file_sealane_v1_disk_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OldBacklog) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OldBacklog) ProtoMessage() {}
+
+func (x *OldBacklog) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_disk_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OldBacklog.ProtoReflect.Descriptor instead.
+func (*OldBacklog) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_disk_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *OldBacklog) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *OldBacklog) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *OldBacklog) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *OldBacklog) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *OldBacklog) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *OldBacklog) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *OldBacklog) GetNextStep() string {
+	if x != nil {
+		return x.NextStep
+	}
+	return ""
+}
+
 var File_sealane_v1_disk_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_disk_proto_rawDesc = "" +
 	"\n" +
 	"\x15sealane/v1/disk.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\"[\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"[\n" +
 	"\tDiskLevel\"N\n" +
 	"\x05Value\x12\x1a\n" +
 	"\x16DISK_LEVEL_UNSPECIFIED\x10\x00\x12\x06\n" +
@@ -379,7 +480,16 @@ const file_sealane_v1_disk_proto_rawDesc = "" +
 	"\x0fStoredNamespace\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x04R\bmessages\x12\x14\n" +
-	"\x05bytes\x18\x03 \x01(\x04R\x05bytesB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\"\xcd\x01\n" +
+	"\n" +
+	"OldBacklog\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x14\n" +
+	"\x05count\x18\x04 \x01(\x04R\x05count\x12\x14\n" +
+	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x120\n" +
+	"\x05since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x1b\n" +
+	"\tnext_step\x18\a \x01(\tR\bnextStepB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_disk_proto_rawDescOnce sync.Once
@@ -394,23 +504,26 @@ func file_sealane_v1_disk_proto_rawDescGZIP() []byte {
 }
 
 var file_sealane_v1_disk_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_sealane_v1_disk_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_sealane_v1_disk_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_sealane_v1_disk_proto_goTypes = []any{
-	(DiskLevel_Value)(0),        // 0: sealane.v1.DiskLevel.Value
-	(*DiskLevel)(nil),           // 1: sealane.v1.DiskLevel
-	(*Disk)(nil),                // 2: sealane.v1.Disk
-	(*StoredObject)(nil),        // 3: sealane.v1.StoredObject
-	(*StoredNamespace)(nil),     // 4: sealane.v1.StoredNamespace
-	(*durationpb.Duration)(nil), // 5: google.protobuf.Duration
+	(DiskLevel_Value)(0),          // 0: sealane.v1.DiskLevel.Value
+	(*DiskLevel)(nil),             // 1: sealane.v1.DiskLevel
+	(*Disk)(nil),                  // 2: sealane.v1.Disk
+	(*StoredObject)(nil),          // 3: sealane.v1.StoredObject
+	(*StoredNamespace)(nil),       // 4: sealane.v1.StoredNamespace
+	(*OldBacklog)(nil),            // 5: sealane.v1.OldBacklog
+	(*durationpb.Duration)(nil),   // 6: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
 }
 var file_sealane_v1_disk_proto_depIdxs = []int32{
 	0, // 0: sealane.v1.Disk.level:type_name -> sealane.v1.DiskLevel.Value
-	5, // 1: sealane.v1.Disk.full_in:type_name -> google.protobuf.Duration
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	6, // 1: sealane.v1.Disk.full_in:type_name -> google.protobuf.Duration
+	7, // 2: sealane.v1.OldBacklog.since:type_name -> google.protobuf.Timestamp
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_disk_proto_init() }
@@ -424,7 +537,7 @@ func file_sealane_v1_disk_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_disk_proto_rawDesc), len(file_sealane_v1_disk_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -3567,8 +3567,8 @@ type DeleteSubscription struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its name.
 	Subscription string `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
-	// Delete it although work is unsettled, or retention then removes entries that another subscription has not read.
-	// Pending messages become dead letters.
+	// Delete it although it has unread entries or pending messages, or retention then removes entries that another
+	// subscription has not read. Pending messages become dead letters.
 	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3623,7 +3623,7 @@ type DeleteStream struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its name.
 	Stream string `protobuf:"bytes,1,opt,name=stream,proto3" json:"stream,omitempty"`
-	// Also delete its subscriptions, and dead-letter their unsettled messages.
+	// Also delete entries that nobody has read, and its subscriptions, whose unsettled messages become dead letters.
 	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -235,7 +235,9 @@ type GetOverviewResponse struct {
 	// Shards that could not be read. The numbers leave them out.
 	UnreadableShards []uint32 `protobuf:"varint,7,rep,packed,name=unreadable_shards,json=unreadableShards,proto3" json:"unreadable_shards,omitempty"`
 	// In words: a pause of the whole cluster or namespace, which troubled_lanes does not show. Empty: there is none.
-	Paused        string `protobuf:"bytes,8,opt,name=paused,proto3" json:"paused,omitempty"`
+	Paused string `protobuf:"bytes,8,opt,name=paused,proto3" json:"paused,omitempty"`
+	// The ten largest backlogs that are older than seven days.
+	OldBacklogs   []*OldBacklog `protobuf:"bytes,9,rep,name=old_backlogs,json=oldBacklogs,proto3" json:"old_backlogs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -324,6 +326,13 @@ func (x *GetOverviewResponse) GetPaused() string {
 		return x.Paused
 	}
 	return ""
+}
+
+func (x *GetOverviewResponse) GetOldBacklogs() []*OldBacklog {
+	if x != nil {
+		return x.OldBacklogs
+	}
+	return nil
 }
 
 // Generations by state.
@@ -897,7 +906,7 @@ var File_sealane_v1_overview_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1fsealane/v1/overview_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15sealane/v1/lane.proto\"\x12\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15sealane/v1/disk.proto\x1a\x15sealane/v1/lane.proto\"\x12\n" +
 	"\x10GetCallerRequest\"\xec\x01\n" +
 	"\x11GetCallerResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
@@ -911,7 +920,7 @@ const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"\rhide_payloads\x18\a \x01(\bR\fhidePayloads\"i\n" +
 	"\x12GetOverviewRequest\x12,\n" +
 	"\x12max_troubled_lanes\x18\x01 \x01(\x05R\x10maxTroubledLanes\x12%\n" +
-	"\x0eall_namespaces\x18\x02 \x01(\bR\rallNamespaces\"\xa9\x03\n" +
+	"\x0eall_namespaces\x18\x02 \x01(\bR\rallNamespaces\"\xe4\x03\n" +
 	"\x13GetOverviewResponse\x121\n" +
 	"\x06totals\x18\x01 \x01(\v2\x19.sealane.v1.MessageTotalsR\x06totals\x127\n" +
 	"\x0etroubled_lanes\x18\x02 \x03(\v2\x10.sealane.v1.LaneR\rtroubledLanes\x122\n" +
@@ -920,7 +929,8 @@ const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"\bactivity\x18\x05 \x03(\v2\x18.sealane.v1.ActivityStepR\bactivity\x12-\n" +
 	"\x04step\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04step\x12+\n" +
 	"\x11unreadable_shards\x18\a \x03(\rR\x10unreadableShards\x12\x16\n" +
-	"\x06paused\x18\b \x01(\tR\x06paused\"\xbf\x01\n" +
+	"\x06paused\x18\b \x01(\tR\x06paused\x129\n" +
+	"\fold_backlogs\x18\t \x03(\v2\x16.sealane.v1.OldBacklogR\voldBacklogs\"\xbf\x01\n" +
 	"\rMessageTotals\x12\x18\n" +
 	"\apending\x18\x01 \x01(\x04R\apending\x12\x1b\n" +
 	"\tin_flight\x18\x02 \x01(\x04R\binFlight\x12\x1c\n" +
@@ -990,7 +1000,8 @@ var file_sealane_v1_overview_calls_proto_goTypes = []any{
 	(*SearchNamesResponse)(nil),              // 11: sealane.v1.SearchNamesResponse
 	(*Lane)(nil),                             // 12: sealane.v1.Lane
 	(*durationpb.Duration)(nil),              // 13: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),            // 14: google.protobuf.Timestamp
+	(*OldBacklog)(nil),                       // 14: sealane.v1.OldBacklog
+	(*timestamppb.Timestamp)(nil),            // 15: google.protobuf.Timestamp
 }
 var file_sealane_v1_overview_calls_proto_depIdxs = []int32{
 	4,  // 0: sealane.v1.GetOverviewResponse.totals:type_name -> sealane.v1.MessageTotals
@@ -998,15 +1009,16 @@ var file_sealane_v1_overview_calls_proto_depIdxs = []int32{
 	5,  // 2: sealane.v1.GetOverviewResponse.most_dead_letters:type_name -> sealane.v1.DestinationCount
 	6,  // 3: sealane.v1.GetOverviewResponse.activity:type_name -> sealane.v1.ActivityStep
 	13, // 4: sealane.v1.GetOverviewResponse.step:type_name -> google.protobuf.Duration
-	14, // 5: sealane.v1.ActivityStep.start:type_name -> google.protobuf.Timestamp
-	9,  // 6: sealane.v1.ListDestinationSummariesResponse.destinations:type_name -> sealane.v1.DestinationSummary
-	4,  // 7: sealane.v1.DestinationSummary.totals:type_name -> sealane.v1.MessageTotals
-	12, // 8: sealane.v1.DestinationSummary.lane:type_name -> sealane.v1.Lane
-	9,  // [9:9] is the sub-list for method output_type
-	9,  // [9:9] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	14, // 5: sealane.v1.GetOverviewResponse.old_backlogs:type_name -> sealane.v1.OldBacklog
+	15, // 6: sealane.v1.ActivityStep.start:type_name -> google.protobuf.Timestamp
+	9,  // 7: sealane.v1.ListDestinationSummariesResponse.destinations:type_name -> sealane.v1.DestinationSummary
+	4,  // 8: sealane.v1.DestinationSummary.totals:type_name -> sealane.v1.MessageTotals
+	12, // 9: sealane.v1.DestinationSummary.lane:type_name -> sealane.v1.Lane
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_overview_calls_proto_init() }
@@ -1014,6 +1026,7 @@ func file_sealane_v1_overview_calls_proto_init() {
 	if File_sealane_v1_overview_calls_proto != nil {
 		return
 	}
+	file_sealane_v1_disk_proto_init()
 	file_sealane_v1_lane_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

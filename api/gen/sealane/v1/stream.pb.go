@@ -36,7 +36,8 @@ type Stream struct {
 	MaxBytes uint64 `protobuf:"varint,4,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
 	// How long an idempotency key is remembered, 1m to 366 days. Absent: 24h.
 	IdempotencyWindow *durationpb.Duration `protobuf:"bytes,5,opt,name=idempotency_window,json=idempotencyWindow,proto3" json:"idempotency_window,omitempty"`
-	// Entries older than this are removed, whatever the subscriptions have read. At least 1s. Absent or 0: no limit.
+	// Entries older than this are removed, whatever the subscriptions have read. At least 1s; 0 means no limit. Absent:
+	// no limit, but a stream that was created with its namespace keeps its built-in 30 days, which spare unread entries.
 	RetentionMaxAge *durationpb.Duration `protobuf:"bytes,6,opt,name=retention_max_age,json=retentionMaxAge,proto3" json:"retention_max_age,omitempty"`
 	// What a publish does to a partition that holds its max_bytes. Default: refuse.
 	WhenFull WhenFull_Value `protobuf:"varint,7,opt,name=when_full,json=whenFull,proto3,enum=sealane.v1.WhenFull_Value" json:"when_full,omitempty"`
@@ -59,8 +60,11 @@ type Stream struct {
 	DroppedUnread *uint64 `protobuf:"varint,35,opt,name=dropped_unread,json=droppedUnread,proto3,oneof" json:"dropped_unread,omitempty"`
 	// Output only. The partitions that could be read.
 	PartitionStatus []*PartitionStatus `protobuf:"bytes,36,rep,name=partition_status,json=partitionStatus,proto3" json:"partition_status,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Output only. Names `retention_max_age` if that is the built-in age, which nobody has written. If a request repeats
+	// this list and the value, the age remains a default.
+	SetByDefault  []string `protobuf:"bytes,37,rep,name=set_by_default,json=setByDefault,proto3" json:"set_by_default,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Stream) Reset() {
@@ -201,6 +205,13 @@ func (x *Stream) GetDroppedUnread() uint64 {
 func (x *Stream) GetPartitionStatus() []*PartitionStatus {
 	if x != nil {
 		return x.PartitionStatus
+	}
+	return nil
+}
+
+func (x *Stream) GetSetByDefault() []string {
+	if x != nil {
+		return x.SetByDefault
 	}
 	return nil
 }
@@ -537,7 +548,7 @@ var File_sealane_v1_stream_proto protoreflect.FileDescriptor
 const file_sealane_v1_stream_proto_rawDesc = "" +
 	"\n" +
 	"\x17sealane/v1/stream.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xae\x06\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xd4\x06\n" +
 	"\x06Stream\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -558,7 +569,8 @@ const file_sealane_v1_stream_proto_rawDesc = "" +
 	"\x06length\x18! \x01(\x04H\x01R\x06length\x88\x01\x01\x12\x19\n" +
 	"\x05bytes\x18\" \x01(\x04H\x02R\x05bytes\x88\x01\x01\x12*\n" +
 	"\x0edropped_unread\x18# \x01(\x04H\x03R\rdroppedUnread\x88\x01\x01\x12F\n" +
-	"\x10partition_status\x18$ \x03(\v2\x1b.sealane.v1.PartitionStatusR\x0fpartitionStatusB\x13\n" +
+	"\x10partition_status\x18$ \x03(\v2\x1b.sealane.v1.PartitionStatusR\x0fpartitionStatus\x12$\n" +
+	"\x0eset_by_default\x18% \x03(\tR\fsetByDefaultB\x13\n" +
 	"\x11_retention_maxlenB\t\n" +
 	"\a_lengthB\b\n" +
 	"\x06_bytesB\x11\n" +

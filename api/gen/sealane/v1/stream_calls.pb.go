@@ -257,7 +257,7 @@ type DeleteStreamRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its name.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Also delete its subscriptions, and dead-letter their unsettled messages.
+	// Also delete entries that nobody has read, and its subscriptions, whose unsettled messages become dead letters.
 	Force bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	// The ID of the control operation, which makes the call safe to repeat. Empty: one is generated.
 	OperationId string `protobuf:"bytes,3,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`

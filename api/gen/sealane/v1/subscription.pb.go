@@ -59,7 +59,8 @@ type Subscription struct {
 	RetryDelaySeconds *float64 `protobuf:"fixed64,13,opt,name=retry_delay_seconds,json=retryDelaySeconds,proto3,oneof" json:"retry_delay_seconds,omitempty"`
 	// stream: whether a message that failed for good is kept as a dead letter. Default: true.
 	EnableDlq *bool `protobuf:"varint,14,opt,name=enable_dlq,json=enableDlq,proto3,oneof" json:"enable_dlq,omitempty"`
-	// stream, push: turns on retention for a stream that sets none itself. 0 or absent: no cap.
+	// stream, push: turns on retention for a stream that sets none itself. 0 or absent: no cap. A profile's cap removes
+	// only settled entries.
 	RetentionMaxlen *uint64 `protobuf:"varint,15,opt,name=retention_maxlen,json=retentionMaxlen,proto3,oneof" json:"retention_maxlen,omitempty"`
 	// stream: how long a consumer holds a message, default 30s. event_store: how long an owner may be silent, default
 	// 10s. From 100ms to 12h.

@@ -29,7 +29,9 @@ type ApplySubscriptionRequest struct {
 	// Its name. Either this or subscription.name may be empty; if both are set they must be equal.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// The definition. Output-only fields are ignored.
-	Subscription  *Subscription `protobuf:"bytes,2,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	Subscription *Subscription `protobuf:"bytes,2,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	// Apply it although retention then removes entries that the group has not read, or its dead letters.
+	Force         bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -76,6 +78,13 @@ func (x *ApplySubscriptionRequest) GetSubscription() *Subscription {
 		return x.Subscription
 	}
 	return nil
+}
+
+func (x *ApplySubscriptionRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 // The result of an apply.
@@ -248,8 +257,8 @@ type DeleteSubscriptionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its name.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Delete it although work is unsettled, or retention then removes entries that another subscription has not read.
-	// Pending messages become dead letters.
+	// Delete it although it has unread entries or pending messages, or retention then removes entries that another
+	// subscription has not read. Pending messages become dead letters.
 	Force bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	// The ID of the control operation, which makes the call safe to repeat. Empty: one is generated.
 	OperationId string `protobuf:"bytes,3,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
@@ -1418,10 +1427,11 @@ var File_sealane_v1_subscription_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_subscription_calls_proto_rawDesc = "" +
 	"\n" +
 	"#sealane/v1/subscription_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17google/rpc/status.proto\x1a\x1asealane/v1/operation.proto\x1a\x1dsealane/v1/subscription.proto\"l\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17google/rpc/status.proto\x1a\x1asealane/v1/operation.proto\x1a\x1dsealane/v1/subscription.proto\"\x82\x01\n" +
 	"\x18ApplySubscriptionRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12<\n" +
-	"\fsubscription\x18\x02 \x01(\v2\x18.sealane.v1.SubscriptionR\fsubscription\"\x83\x01\n" +
+	"\fsubscription\x18\x02 \x01(\v2\x18.sealane.v1.SubscriptionR\fsubscription\x12\x14\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"\x83\x01\n" +
 	"\x19ApplySubscriptionResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1c\n" +

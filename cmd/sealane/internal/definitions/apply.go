@@ -113,7 +113,7 @@ func (f *applyFlags) request(cmd *cobra.Command, d proto.Message) *sealanev1.Def
 		}
 	case *sealanev1.Subscription:
 		r.Request = &sealanev1.DefinitionRequest_ApplySubscription{
-			ApplySubscription: &sealanev1.ApplySubscriptionRequest{Subscription: d},
+			ApplySubscription: &sealanev1.ApplySubscriptionRequest{Subscription: d, Force: f.force},
 		}
 	case *sealanev1.Platform:
 		r.Request = &sealanev1.DefinitionRequest_ApplyPlatform{

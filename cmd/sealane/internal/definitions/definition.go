@@ -10,7 +10,6 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/input"
 )
@@ -97,9 +96,7 @@ func ApplyCommand(a *cli.App, empty definition, help string, fields []FieldFlag)
 	for _, f := range fields {
 		f.register(c.Flags(), empty.ProtoReflect())
 	}
-	if _, isStream := empty.(*sealanev1.Stream); isStream {
-		c.Flags().BoolVar(&flags.force, "force", false, forceStreamUsage)
-	}
+	c.Flags().BoolVar(&flags.force, "force", false, forceStreamUsage)
 	flags.registerDryRun(c)
 	return a.ReasonFlag(c)
 }

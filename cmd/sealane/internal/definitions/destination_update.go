@@ -132,6 +132,7 @@ func StreamUpdate(a *cli.App) *cobra.Command {
 		}
 		for _, p := range paths {
 			p.Copy(stream.ProtoReflect(), given.ProtoReflect())
+			stream.SetByDefault = slices.DeleteFunc(stream.SetByDefault, func(f string) bool { return f == p.String() })
 		}
 		return flags.run(a, cmd, []proto.Message{stream})
 	}

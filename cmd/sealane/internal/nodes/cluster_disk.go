@@ -45,6 +45,9 @@ func clusterDisk(a *cli.App) *cobra.Command {
 					return a.PrintJSON(usage)
 				}
 				printUsage(a.Out, usage)
+				for _, b := range usage.GetOldBacklogs() {
+					fmt.Fprintf(a.Out, "\n%s\n", a.Advice(cli.OldBacklog(b)))
+				}
 				return nil
 			})
 		},

@@ -12,9 +12,9 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
-const overviewHelp = `Shows the namespace's message counts, where its dead letters are, and its destinations that are
-paused, disabled, closed, blocked or failing, the largest backlog first. --all-namespaces shows such destinations of
-every namespace, and needs the role platform.`
+const overviewHelp = `Shows the namespace's message counts, where its dead letters are, what has waited for over
+a week, and its destinations that are paused, disabled, closed, blocked or failing, the largest backlog first.
+--all-namespaces shows such destinations of every namespace, and needs the role platform.`
 
 func overviewCommand(a *cli.App) *cobra.Command {
 	req := &sealanev1.GetOverviewRequest{}
@@ -53,6 +53,10 @@ func printOverview(a *cli.App, o *sealanev1.GetOverviewResponse) {
 	}
 	if owners := deadLetterOwners(o); len(owners) > 0 {
 		fmt.Fprintln(a.Out, "dead letters:", strings.Join(owners, ", "))
+	}
+	for _, b := range o.GetOldBacklogs() {
+		// Advice adds the flags of this command, which already choose the namespace.
+		fmt.Fprintln(a.Out, a.Advice(strings.Replace(cli.OldBacklog(b), " --namespace "+b.GetNamespace(), "", 1)))
 	}
 	if why := o.GetPaused(); why != "" {
 		fmt.Fprintln(a.Out, "PAUSED:", cli.Printable(why))

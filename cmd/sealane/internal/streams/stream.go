@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -110,6 +111,11 @@ func printStream(a *cli.App, s *sealanev1.Stream) error {
 	if missing := int(s.GetPartitions()) - len(s.GetPartitionStatus()); missing > 0 {
 		fmt.Fprintf(a.Out, "# %d %s cannot be read\n", missing, cli.Plural(missing, "partition"))
 	}
+	if slices.Contains(s.GetSetByDefault(), "retention_max_age") {
+		// Applying the printed file must not turn the default into a limit that removes unread entries.
+		fmt.Fprintf(a.Out, "# retention_max_age: %s (built-in)\n", input.FormatDuration(s.RetentionMaxAge.AsDuration()))
+		s.RetentionMaxAge = nil
+	}
 	return definitions.WriteDefinition(a.Out, s, nil)
 }
 
@@ -126,8 +132,8 @@ func keeps(entries uint64, age time.Duration) string {
 }
 
 const streamDeleteHelp = `Deletes a stream and all its entries, in an audited operation. Without --force it is refused while the stream has
-subscriptions. Endpoints and other destinations that it fed stay. A stream that is later given the same name starts
-empty.`
+subscriptions, or entries that no subscription has read. Endpoints and other destinations that it fed stay. A stream
+that is later given the same name starts empty.`
 
 func streamDelete(a *cli.App) *cobra.Command {
 	var p sealanev1.DeleteStream
@@ -141,9 +147,10 @@ func streamDelete(a *cli.App) *cobra.Command {
 			return nil
 		})
 	c.Flags().BoolVar(&p.Force, "force", false,
-		"also delete its subscriptions, and dead-letter their unsettled messages")
+		"also delete unread entries and its subscriptions, and dead-letter their unsettled messages")
 	return cli.DeletionDryRun(operations.WaitByDefault(c), func(cmd *cobra.Command, args []string) error {
-		effect := "Deleting %s removes these entries. Without --force it is refused while the stream has subscriptions"
+		effect := "Deleting %s removes these entries. Without --force it is refused while the stream has\n" +
+			"unread entries or subscriptions"
 		if p.Force {
 			effect = "Deleting %s removes these entries and the stream's subscriptions"
 			warnOfDestinations(a, cmd, args[0])

@@ -148,6 +148,11 @@ func subscriptionGet(a *cli.App) *cobra.Command {
 				if reason := s.GetStatusReason(); reason != "" {
 					fmt.Fprintf(a.Out, "# %s\n", cli.Printable(a.Advice(reason)))
 				}
+				if source := s.GetSources()["retention_maxlen"]; source != "" && source != "explicit" {
+					// Applying the printed file must not turn the cap into one that removes unread entries.
+					fmt.Fprintf(a.Out, "# retention_maxlen: %d (%s)\n", s.GetRetentionMaxlen(), cli.Printable(source))
+					s.RetentionMaxlen = nil
+				}
 				return definitions.WriteDefinition(a.Out, s, s.GetSources())
 			})
 		},
@@ -243,8 +248,8 @@ func subscriptionSeek(a *cli.App) *cobra.Command {
 	return operations.WaitByDefault(c)
 }
 
-const subscriptionDeleteHelp = `Deletes a subscription, in an audited operation. Without --force it is refused while a group has pending messages or a
-push subscription has lag, and if retention would then remove entries that another subscription has not read. Its dead
+const subscriptionDeleteHelp = `Deletes a subscription, in an audited operation. Without --force it is refused while it has unread entries or
+pending messages, and if retention would then remove entries that another subscription has not read. Its dead
 letters stay for their retention.`
 
 func subscriptionDelete(a *cli.App) *cobra.Command {

@@ -13,7 +13,7 @@ CREATE_API_KEY = Route("POST", "/v1/apiKeys", shape=("api_key", "key", "unchange
 REVOKE_API_KEY = Route("POST", "/v1/apiKeys/{id}:revoke", idempotent=True, shape=("api_key", "unchanged", "warnings",))
 GET_CALLER = Route("GET", "/v1/caller", idempotent=True, shape=("all_namespaces", "hide_payloads", "name", "namespace", "operations", "roles", "runs_platform",))
 GET_CLUSTER = Route("GET", "/v1/cluster", idempotent=True, shape=("answered_by", "apply_version", "control_group", "findings", "health", "incarnation", "missing_reports", "nodes", "paused", "paused_by_operator", "recovery_point", "replication_factor", "restored", "shards", "tolerated_node_failures", "tolerated_zones", "upgrade_status",))
-GET_DISK_USAGE = Route("GET", "/v1/cluster/disk-usage", idempotent=True, shape=("namespaces", "objects", "omitted_objects",))
+GET_DISK_USAGE = Route("GET", "/v1/cluster/disk-usage", idempotent=True, shape=("namespaces", "objects", "old_backlogs", "omitted_objects",))
 LIST_INVITATIONS = Route("GET", "/v1/cluster/invitations", idempotent=True, shape=("invitations",))
 CREATE_INVITATION = Route("POST", "/v1/cluster/invitations", shape=("expires_at", "token",))
 WITHDRAW_INVITATION = Route("POST", "/v1/cluster/invitations/{node_id}:withdraw", idempotent=True, shape=("unchanged", "warnings",))
@@ -48,7 +48,7 @@ REVOKE_NAMESPACE = Route("POST", "/v1/namespaces/{name}:revoke", idempotent=True
 LIST_OPERATIONS = Route("GET", "/v1/operations", idempotent=True, shape=("next_page_token", "operations",))
 CREATE_OPERATION = Route("POST", "/v1/operations", idempotent=True, id_field="operation_id", generate_id=True, shape=("abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_messages", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "confirmable", "confirms", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_cluster", "pause_lane", "pause_namespace", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "restore_namespace", "resume_cluster", "resume_lane", "resume_namespace", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests", "warnings",))
 GET_OPERATION = Route("GET", "/v1/operations/{id}", idempotent=True, shape=("abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_messages", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "confirmable", "confirms", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_cluster", "pause_lane", "pause_namespace", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "restore_namespace", "resume_cluster", "resume_lane", "resume_namespace", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests", "warnings",))
-GET_OVERVIEW = Route("GET", "/v1/overview", idempotent=True, shape=("activity", "most_dead_letters", "paused", "step", "totals", "troubled_lanes", "troubled_lanes_capped", "unreadable_shards",))
+GET_OVERVIEW = Route("GET", "/v1/overview", idempotent=True, shape=("activity", "most_dead_letters", "old_backlogs", "paused", "step", "totals", "troubled_lanes", "troubled_lanes_capped", "unreadable_shards",))
 DELETE_PLATFORM = Route("DELETE", "/v1/platform", shape=("unchanged",))
 GET_PLATFORM = Route("GET", "/v1/platform", idempotent=True, shape=("created_at", "created_by", "deletion_grace", "endpoint_defaults", "event_types", "https_only", "namespace_defaults", "portal", "reveal_secrets", "version",))
 APPLY_PLATFORM = Route("PUT", "/v1/platform", shape=("created_at", "unchanged", "version", "warnings",))
@@ -56,7 +56,7 @@ GET_PORTAL = Route("GET", "/v1/portal", idempotent=True, shape=("event_types", "
 CREATE_PORTAL_LINK = Route("POST", "/v1/portalLinks", idempotent=True, shape=("expires_at", "token", "url", "warnings",))
 LIST_STREAMS = Route("GET", "/v1/streams", idempotent=True, shape=("next_page_token", "streams",))
 DELETE_STREAM = Route("DELETE", "/v1/streams/{name}", id_field="operation_id", generate_id=True, shape=("abandon_export", "activate_node", "actor", "add_node", "add_shards", "apply_endpoint_defaults", "cancel_messages", "cancel_operation", "canonical_sha256", "close_lane", "completed_at", "confirmable", "confirms", "delete_namespace", "delete_stream", "delete_subscription", "drain_node", "erase", "error", "file_erasure", "move_replica", "namespace", "operation_id", "pause_cluster", "pause_lane", "pause_namespace", "progress", "purge", "reason", "recover", "registered_at", "registered_position", "remove_node", "repair_replicas", "repin_messages", "replay", "reset_circuit", "reset_clock", "resolve", "restore_namespace", "resume_cluster", "resume_lane", "resume_namespace", "rotate_keys", "seek", "set_replicas", "snapshot", "state", "targets", "transfer_leadership", "updated_at", "upgrade_cluster", "verify_digests", "warnings",))
-GET_STREAM = Route("GET", "/v1/streams/{name}", idempotent=True, shape=("bytes", "created_at", "dropped_unread", "event_types", "idempotency_window", "length", "max_bytes", "name", "namespace", "notifications", "partition_status", "partitions", "retention_max_age", "retention_maxlen", "version", "when_full",))
+GET_STREAM = Route("GET", "/v1/streams/{name}", idempotent=True, shape=("bytes", "created_at", "dropped_unread", "event_types", "idempotency_window", "length", "max_bytes", "name", "namespace", "notifications", "partition_status", "partitions", "retention_max_age", "retention_maxlen", "set_by_default", "version", "when_full",))
 APPLY_STREAM = Route("PUT", "/v1/streams/{name}", shape=("name", "unchanged", "version", "warnings",))
 LIST_ENTRIES = Route("GET", "/v1/streams/{name}/entries", idempotent=True, shape=("entries", "head", "next_after", "next_page_token",))
 GET_ENTRY = Route("GET", "/v1/streams/{name}/entries/{entry_id}", idempotent=True, shape=("entry", "messages", "messages_capped",))
@@ -298,9 +298,9 @@ class Api(BlockingBase):
         """Returns a subscription with its status."""
         return cast("types.SubscriptionOutput", self._call(GET_SUBSCRIPTION, [name], {}))
 
-    def apply_subscription(self, name: str, definition: types.Subscription | types.SubscriptionOutput) -> types.ApplySubscriptionResponse:
+    def apply_subscription(self, name: str, definition: types.Subscription | types.SubscriptionOutput, **fields: Unpack[types.ApplySubscriptionQuery]) -> types.ApplySubscriptionResponse:
         """Creates or changes a subscription, and returns once every partition has it. Role: admin."""
-        return cast("types.ApplySubscriptionResponse", self._call(APPLY_SUBSCRIPTION, [name], {}, definition))
+        return cast("types.ApplySubscriptionResponse", self._call(APPLY_SUBSCRIPTION, [name], fields, definition))
 
     def ack(self, name: str, **fields: Unpack[types.AckBody]) -> types.AckResponse:
         """Acknowledges leases, through any node. A late ack counts as evidence for its attempt."""
@@ -552,9 +552,9 @@ class AsyncApi(AsyncBase):
         """Returns a subscription with its status."""
         return cast("types.SubscriptionOutput", await self._call(GET_SUBSCRIPTION, [name], {}))
 
-    async def apply_subscription(self, name: str, definition: types.Subscription | types.SubscriptionOutput) -> types.ApplySubscriptionResponse:
+    async def apply_subscription(self, name: str, definition: types.Subscription | types.SubscriptionOutput, **fields: Unpack[types.ApplySubscriptionQuery]) -> types.ApplySubscriptionResponse:
         """Creates or changes a subscription, and returns once every partition has it. Role: admin."""
-        return cast("types.ApplySubscriptionResponse", await self._call(APPLY_SUBSCRIPTION, [name], {}, definition))
+        return cast("types.ApplySubscriptionResponse", await self._call(APPLY_SUBSCRIPTION, [name], fields, definition))
 
     async def ack(self, name: str, **fields: Unpack[types.AckBody]) -> types.AckResponse:
         """Acknowledges leases, through any node. A late ack counts as evidence for its attempt."""

@@ -246,8 +246,16 @@ class ApplyStreamResponse(TypedDict):
     """Settings that are valid but probably unintended. Each warning begins with its field."""
 
 
+class ApplySubscriptionQuery(TypedDict):
+    """The parameters of ApplySubscription."""
+    force: NotRequired[bool]
+    """Apply it although retention then removes entries that the group has not read, or its dead letters."""
+
+
 class ApplySubscriptionRequest(TypedDict):
     """The subscription to create or change."""
+    force: NotRequired[bool]
+    """Apply it although retention then removes entries that the group has not read, or its dead letters."""
     name: NotRequired[str]
     """Its name. Either this or subscription.name may be empty; if both are set they must be equal."""
     subscription: NotRequired['Subscription']
@@ -1132,7 +1140,7 @@ class DeletePlatformResponse(TypedDict):
 class DeleteStreamQuery(TypedDict):
     """The parameters of DeleteStream."""
     force: NotRequired[bool]
-    """Also delete its subscriptions, and dead-letter their unsettled messages."""
+    """Also delete entries that nobody has read, and its subscriptions, whose unsettled messages become dead letters."""
     operation_id: NotRequired[str]
     """The ID of the control operation, which makes the call safe to repeat. Empty: one is generated."""
     reason: NotRequired[str]
@@ -1148,7 +1156,7 @@ class DeleteStreamResponse(TypedDict):
 class DeleteSubscriptionQuery(TypedDict):
     """The parameters of DeleteSubscription."""
     force: NotRequired[bool]
-    """Delete it although work is unsettled, or retention then removes entries that another subscription has not read. Pending messages become dead letters."""
+    """Delete it although it has unread entries or pending messages, or retention then removes entries that another subscription has not read. Pending messages become dead letters."""
     operation_id: NotRequired[str]
     """The ID of the control operation, which makes the call safe to repeat. Empty: one is generated."""
     reason: NotRequired[str]
@@ -1835,6 +1843,8 @@ class GetDiskUsageResponse(TypedDict):
     """The largest namespaces."""
     objects: 'list[StoredObject]'
     """The largest objects."""
+    old_backlogs: 'list[OldBacklog]'
+    """The largest backlogs that are older than seven days."""
     omitted_objects: str
     """How many objects keep something and are not listed."""
 
@@ -1897,6 +1907,8 @@ class GetOverviewResponse(TypedDict):
     """Up to the last 15 minutes, oldest first; the last step is still filling. Replicas keep this in memory, so it is shorter after a restart, and empty if a shard's cannot be read."""
     most_dead_letters: 'list[DestinationCount]'
     """The five destinations or groups with the most dead letters that were not replayed."""
+    old_backlogs: 'list[OldBacklog]'
+    """The ten largest backlogs that are older than seven days."""
     paused: str
     """In words: a pause of the whole cluster or namespace, which troubled_lanes does not show. Empty: there is none."""
     step: NotRequired[str]
@@ -3353,6 +3365,24 @@ Notifications: TypeAlias = Literal["NOTIFICATIONS_UNSPECIFIED", "namespace", "cl
 
 
 NullValue: TypeAlias = Literal["NULL_VALUE"]
+
+
+class OldBacklog(TypedDict):
+    """Undelivered data that has waited for more than seven days, and stays until somebody deals with it."""
+    bytes: str
+    """Their estimated size in one replica, before compression."""
+    count: str
+    """How many wait, including the newer ones."""
+    kind: str
+    """What waits: `unread_entries`."""
+    name: str
+    """The subscription that has not read the entries."""
+    namespace: str
+    """Its namespace."""
+    next_step: str
+    """In words: the command that frees the space."""
+    since: NotRequired[str]
+    """Since when the oldest has waited."""
 
 
 OnUncertain: TypeAlias = Literal["ON_UNCERTAIN_UNSPECIFIED", "hold", "retry"]
@@ -4991,9 +5021,11 @@ class Stream(TypedDict):
     partitions: NotRequired[int]
     """1 to 64, fixed at creation. 0 means 1 for a new stream, and unchanged otherwise."""
     retention_max_age: NotRequired[str]
-    """Entries older than this are removed, whatever the subscriptions have read. At least 1s. Absent or 0: no limit."""
+    """Entries older than this are removed, whatever the subscriptions have read. At least 1s; 0 means no limit. Absent: no limit, but a stream that was created with its namespace keeps its built-in 30 days, which spare unread entries."""
     retention_maxlen: NotRequired[int | str]
     """Entries to keep in each partition; 0 keeps all. Absent: the largest among its subscriptions."""
+    set_by_default: NotRequired[list[str]]
+    """Output only. Names `retention_max_age` if that is the built-in age, which nobody has written. If a request repeats this list and the value, the age remains a default."""
     version: NotRequired[int]
     """Output only. From 1."""
     when_full: NotRequired['WhenFull']
@@ -5027,9 +5059,11 @@ class StreamOutput(TypedDict):
     partitions: int
     """1 to 64, fixed at creation. 0 means 1 for a new stream, and unchanged otherwise."""
     retention_max_age: NotRequired[str]
-    """Entries older than this are removed, whatever the subscriptions have read. At least 1s. Absent or 0: no limit."""
+    """Entries older than this are removed, whatever the subscriptions have read. At least 1s; 0 means no limit. Absent: no limit, but a stream that was created with its namespace keeps its built-in 30 days, which spare unread entries."""
     retention_maxlen: NotRequired[str]
     """Entries to keep in each partition; 0 keeps all. Absent: the largest among its subscriptions."""
+    set_by_default: list[str]
+    """Output only. Names `retention_max_age` if that is the built-in age, which nobody has written. If a request repeats this list and the value, the age remains a default."""
     version: int
     """Output only. From 1."""
     when_full: 'WhenFull'
@@ -5222,7 +5256,7 @@ class Subscription(TypedDict):
     retention: NotRequired[str]
     """stream: how long acknowledged messages stay in the ledger. Default: 7 days."""
     retention_maxlen: NotRequired[int | str]
-    """stream, push: turns on retention for a stream that sets none itself. 0 or absent: no cap."""
+    """stream, push: turns on retention for a stream that sets none itself. 0 or absent: no cap. A profile's cap removes only settled entries."""
     retry_backoff: NotRequired[float]
     """stream: each retry waits this many times as long as the one before, 1 to 10. Default: 1."""
     retry_delay_seconds: NotRequired[float]
@@ -5356,7 +5390,7 @@ class SubscriptionOutput(TypedDict):
     retention: NotRequired[str]
     """stream: how long acknowledged messages stay in the ledger. Default: 7 days."""
     retention_maxlen: NotRequired[str]
-    """stream, push: turns on retention for a stream that sets none itself. 0 or absent: no cap."""
+    """stream, push: turns on retention for a stream that sets none itself. 0 or absent: no cap. A profile's cap removes only settled entries."""
     retry_backoff: NotRequired[float]
     """stream: each retry waits this many times as long as the one before, 1 to 10. Default: 1."""
     retry_delay_seconds: NotRequired[float]
@@ -5785,7 +5819,7 @@ class DeleteNamespaceOutput(TypedDict):
 class DeleteStream(TypedDict):
     """Deletes a stream and its entries."""
     force: NotRequired[bool]
-    """Also delete its subscriptions, and dead-letter their unsettled messages."""
+    """Also delete entries that nobody has read, and its subscriptions, whose unsettled messages become dead letters."""
     stream: NotRequired[str]
     """Its name."""
 
@@ -5793,7 +5827,7 @@ class DeleteStream(TypedDict):
 class DeleteStreamOutput(TypedDict):
     """Deletes a stream and its entries."""
     force: bool
-    """Also delete its subscriptions, and dead-letter their unsettled messages."""
+    """Also delete entries that nobody has read, and its subscriptions, whose unsettled messages become dead letters."""
     stream: str
     """Its name."""
 
@@ -5801,7 +5835,7 @@ class DeleteStreamOutput(TypedDict):
 class DeleteSubscription(TypedDict):
     """Deletes a subscription. Its dead letters stay until their retention ends."""
     force: NotRequired[bool]
-    """Delete it although work is unsettled, or retention then removes entries that another subscription has not read. Pending messages become dead letters."""
+    """Delete it although it has unread entries or pending messages, or retention then removes entries that another subscription has not read. Pending messages become dead letters."""
     subscription: NotRequired[str]
     """Its name."""
 
@@ -5809,6 +5843,6 @@ class DeleteSubscription(TypedDict):
 class DeleteSubscriptionOutput(TypedDict):
     """Deletes a subscription. Its dead letters stay until their retention ends."""
     force: bool
-    """Delete it although work is unsettled, or retention then removes entries that another subscription has not read. Pending messages become dead letters."""
+    """Delete it although it has unread entries or pending messages, or retention then removes entries that another subscription has not read. Pending messages become dead letters."""
     subscription: str
     """Its name."""

@@ -26,6 +26,9 @@ type storedBytes struct {
 	at              time.Time     // when the last measurement ended; zero before the first
 	running         chan struct{} // closed when the running measurement ends
 	waitUntil       time.Time     // messages stop waiting for the running measurement then
+
+	freeing     chan struct{} // closed when the running call of MakeRoom ends
+	fruitlessAt time.Time     // when MakeRoom last freed too little
 }
 
 func (b *storedBytes) use() uint64 { return b.measured + b.added }

@@ -5,7 +5,8 @@
 // nothing. A namespace without these limits costs one cached read, and an idle namespace has no state here. Nothing is
 // persisted, so the limits may be exceeded for a few seconds after a restart.
 //
-// Start with intake.go. rate.go enforces the rate across the cluster, and bytes.go measures the stored bytes.
+// Start with intake.go. rate.go enforces the rate across the cluster, bytes.go measures the stored bytes, and room.go
+// frees some before a message is refused.
 package quota
 
 import (
@@ -30,6 +31,9 @@ type Cluster struct {
 	Namespace func(name string) (*catalog.Namespace, error)
 	// StoredBytes measures one namespace in all shards.
 	StoredBytes func(ctx context.Context, namespace string) (uint64, error)
+	// MakeRoom removes up to about want bytes that a namespace keeps only while it has room, and returns how many it
+	// has freed. It may be nil.
+	MakeRoom func(ctx context.Context, namespace string, want uint64) uint64
 	// Share sends the numbers of messages that this node has accepted, by namespace, to Intake.Shared on every other
 	// node that can be reached. It does not wait for those nodes.
 	Share func(ctx context.Context, accepted map[string]uint64)
@@ -106,6 +110,7 @@ func (in *Intake) Admit(ctx context.Context, namespace string, bytes uint64) err
 	}
 	if n.Quota.StoredBytes.Set {
 		in.awaitMeasurement(ctx, n)
+		in.awaitRoom(ctx, n)
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -138,6 +143,9 @@ func (in *Intake) Refusal(namespace string) error {
 	a := in.account(n, now)
 	if n.Quota.StoredBytes.Set {
 		in.measureIfDue(n.Name, &a.bytes, now)
+		if in.makeRoomIfDue(n, &a.bytes, now) != nil {
+			return nil
+		}
 	}
 	return in.refusal(a, n, now)
 }

@@ -71,8 +71,8 @@ func (w *worker) trim(ctx context.Context) (time.Duration, error) {
 	// Under max_age, a new entry needs to wake the task only if the partition is empty. Otherwise the oldest entry has
 	// already set a timer, and newer entries expire later.
 	w.trims.Store(plan.Rule != stream.KeepAll || plan.TrimSettled || plan.MaxAge > 0 && p.Head == p.Trimmed ||
-		keptForEndpoints)
-	w.held.Store((plan.Rule == stream.KeepUnsettled || plan.Delayed) && p.Len() > plan.Maxlen)
+		plan.Spared || keptForEndpoints)
+	w.held.Store(plan.Spared || (plan.Rule == stream.KeepUnsettled || plan.Delayed) && p.Len() > plan.Maxlen)
 	// Planning walks over all subscriptions, so pause long enough that it takes about 5% of the time at most.
 	pause := max(trimEvery, 20*time.Since(began))
 	if plan.cost != nil {

@@ -40,6 +40,9 @@ type Surveyor struct {
 	archiver *archiver.Archiver
 	history  history
 
+	// LargestOld returns the largest backlog that seems forgotten, or nil. It is set before the first survey.
+	LargestOld func() *sealanev1.OldBacklog
+
 	catchingUp atomic.Pointer[string] // see CatchingUp; nil before the first background survey
 	pauses     atomic.Pointer[pauses]
 }

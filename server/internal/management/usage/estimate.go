@@ -51,6 +51,16 @@ func measure(r shard.Reader) (map[Object]Size, error) {
 		func(fn func(*shard.Partition) (bool, error)) error { return shard.ScanPartitions(r, fn) })
 }
 
+// ByNamespace returns the bytes of each namespace that stores data in one shard.
+func ByNamespace(r shard.Reader) (map[string]uint64, error) {
+	sizes, err := measure(r)
+	bytes := map[string]uint64{}
+	for o, size := range sizes {
+		bytes[o.Namespace] += size.Bytes
+	}
+	return bytes, err
+}
+
 // measureOf is like measure, but covers only the lanes and partitions that eachLane and scanPartitions visit.
 func measureOf(
 	r shard.Reader,

@@ -18,6 +18,9 @@ import (
 // shards change. That bounds the CPU time that callers can make the meter use.
 const reuseFactor = 50
 
+// staleAfter is how long the measurement of a shard that does not change is reused. Its backlogs still grow older.
+const staleAfter = time.Hour
+
 // Meter estimates the storage use of the whole cluster, by reading local or remote replicas.
 type Meter struct {
 	groups *group.Set
@@ -31,7 +34,9 @@ type Meter struct {
 // measured holds the sizes in one shard as of an applied index.
 type measured struct {
 	applied uint64
+	at      time.Time
 	sizes   map[Object]Size
+	old     OldBacklogs
 }
 
 // NewMeter returns the meter of a node.
@@ -49,29 +54,39 @@ type Item struct {
 	Size
 }
 
-// Measure returns the namespaces and the objects that keep something, largest first.
-func (m *Meter) Measure(ctx context.Context) (namespaces, objects []Item, err error) {
+// Measurement is what the whole cluster stores.
+type Measurement struct {
+	Namespaces, Objects []Item // those that keep something, largest first
+	Old                 OldBacklogs
+}
+
+// Measure measures all shards, or returns a recent measurement.
+func (m *Meter) Measure(ctx context.Context) (*Measurement, error) {
 	select {
 	case m.turn <- struct{}{}:
 		defer func() { <-m.turn }()
 	case <-ctx.Done():
-		return nil, nil, ctx.Err()
+		return nil, ctx.Err()
 	}
 	if began := time.Now(); !began.Before(m.after) {
 		if err := m.refreshAll(ctx); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		m.after = time.Now().Add(reuseFactor * time.Since(began))
 	}
 	byNamespace, byObject := map[Object]Size{}, map[Object]Size{}
+	old := OldBacklogs{}
 	for _, sh := range m.shards {
+		for o, backlog := range sh.old {
+			old.add(o, backlog)
+		}
 		for o, size := range sh.sizes {
 			namespace := Object{Namespace: o.Namespace}
 			byNamespace[namespace] = byNamespace[namespace].plus(size)
 			byObject[o] = byObject[o].plus(size)
 		}
 	}
-	return largestFirst(byNamespace), largestFirst(byObject), nil
+	return &Measurement{Namespaces: largestFirst(byNamespace), Objects: largestFirst(byObject), Old: old}, nil
 }
 
 // refreshAll measures the shards that have changed. Local replicas are measured in turn, to use only one core.
@@ -101,14 +116,19 @@ func (m *Meter) refresh(ctx context.Context, sh *group.Shard) error {
 		return err
 	}
 	defer v.Close()
-	if m.shards[sh.Number].applied == v.Applied {
+	if last := &m.shards[sh.Number]; last.applied == v.Applied && time.Since(last.at) < staleAfter {
 		return nil
 	}
 	sizes, err := measure(v.State)
-	if err == nil {
-		m.shards[sh.Number] = measured{v.Applied, sizes}
+	if err != nil {
+		return err
 	}
-	return err
+	old := OldBacklogs{}
+	if err := old.Find(v, ""); err != nil {
+		return err
+	}
+	m.shards[sh.Number] = measured{applied: v.Applied, at: time.Now(), sizes: sizes, old: old}
+	return nil
 }
 
 func largestFirst(sizes map[Object]Size) []Item {
@@ -117,8 +137,11 @@ func largestFirst(sizes map[Object]Size) []Item {
 		items = append(items, Item{o, size})
 	}
 	slices.SortFunc(items, func(a, b Item) int {
-		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Kind, b.Kind),
-			cmp.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), compareObjects(a.Object, b.Object))
 	})
 	return items
+}
+
+func compareObjects(a, b Object) int {
+	return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/sealane/sealane/server/internal/base/disk"
 	"github.com/sealane/sealane/server/internal/base/process"
 	"github.com/sealane/sealane/server/internal/base/wait"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 const (
@@ -39,6 +41,9 @@ var (
 	objectMetric = prometheus.NewDesc("sealane_object_stored_bytes",
 		"The same for the 100 largest destinations, streams and subscriptions.",
 		[]string{"namespace", "kind", "name"}, nil)
+	oldMetric = prometheus.NewDesc("sealane_old_backlog_bytes",
+		"The same for the 100 largest backlogs that are older than seven days.",
+		[]string{"namespace", "kind", "name"}, nil)
 )
 
 // Collector exports how full this node's disk is, and what fills it.
@@ -53,6 +58,7 @@ type Collector struct {
 
 type largest struct {
 	namespaces, objects []Item
+	old                 []*sealanev1.OldBacklog
 	// reusedUntil spares scrapes the sorting of all objects, which takes a second if there are several 100,000.
 	reusedUntil time.Time
 }
@@ -66,7 +72,9 @@ func NewCollector(proc *process.Process, space *disk.Monitor, meter *Meter) *Col
 
 // Describe implements prometheus.Collector.
 func (*Collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{levelMetric, reserveMetric, fullMetric, namespaceMetric, objectMetric} {
+	for _, d := range []*prometheus.Desc{
+		levelMetric, reserveMetric, fullMetric, namespaceMetric, objectMetric, oldMetric,
+	} {
 		ch <- d
 	}
 }
@@ -95,6 +103,18 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	for _, o := range last.objects {
 		gauge(objectMetric, float64(o.Bytes), o.Namespace, o.Kind, o.Name)
 	}
+	for _, b := range last.old {
+		gauge(oldMetric, float64(b.Bytes), b.Namespace, b.Kind, b.Name)
+	}
+}
+
+// LargestOld returns the largest old backlog of a recent measurement, or nil. It waits as briefly as a scrape.
+func (c *Collector) LargestOld() *sealanev1.OldBacklog {
+	c.measure()
+	if last := c.last.Load(); last != nil && len(last.old) > 0 {
+		return last.old[0]
+	}
+	return nil
 }
 
 // measure starts a background measurement, unless one is running, and waits up to scrapeWait for it to finish.
@@ -106,12 +126,12 @@ func (c *Collector) measure() {
 	c.measuring.Run(c.proc.Running, c.proc.GoForCall, scrapeWait, func() {
 		ctx, cancel := context.WithTimeout(c.proc.Running, measureLimit)
 		defer cancel()
-		namespaces, objects, err := c.meter.Measure(ctx)
+		m, err := c.meter.Measure(ctx)
 		if err != nil {
 			c.last.Store(nil) // old figures must not pass for current ones
 			return
 		}
 		reusedUntil := time.Now().Add(min(reuseFactor*time.Since(began), longestReuse))
-		c.last.Store(&largest{firstOf(namespaces), firstOf(objects), reusedUntil})
+		c.last.Store(&largest{firstOf(m.Namespaces), firstOf(m.Objects), m.Old.Largest(maxExported), reusedUntil})
 	})
 }

@@ -1,11 +1,9 @@
 package accessapi
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -17,11 +15,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// The limit on the streams that are created together with a namespace, and their default retention.
-const (
-	maxInitialStreams   = 16
-	initialStreamMaxAge = 30 * 24 * time.Hour
-)
+// maxInitialStreams is the limit on the streams that are created together with a namespace.
+const maxInitialStreams = 16
 
 // checkInitialStreams validates the names of the streams that are created with a namespace, and returns them sorted and
 // without duplicates.
@@ -66,15 +61,17 @@ func (s *Service) createStreams(
 	ctx context.Context, namespace string, names []string, partitions uint32, types []*sealanev1.EventType,
 	defaults *sealanev1.NamespaceDefaults,
 ) error {
-	maxAge := cmp.Or(defaults.GetRetentionMaxAge(), durationpb.New(initialStreamMaxAge))
+	initial := &sealanev1.Stream{Partitions: partitions, EventTypes: types}
+	initial.RetentionMaxAge = defaults.GetRetentionMaxAge()
+	if initial.RetentionMaxAge == nil {
+		initial.RetentionMaxAge = durationpb.New(stream.BuiltInAge)
+		initial.SetByDefault = []string{"retention_max_age"}
+	}
 	ctx = access.With(ctx, access.From(ctx).Acting(namespace))
 	for _, name := range names {
 		named, err := catalog.Streams.Lookup(s.groups.ControlState(), namespace, name)
 		if err == nil && !named.Live {
-			_, err = s.others.Streams.ApplyStream(ctx, &sealanev1.ApplyStreamRequest{
-				Name:   name,
-				Stream: &sealanev1.Stream{Partitions: partitions, RetentionMaxAge: maxAge, EventTypes: types},
-			})
+			_, err = s.others.Streams.ApplyStream(ctx, &sealanev1.ApplyStreamRequest{Name: name, Stream: initial})
 		}
 		if err != nil {
 			return err

@@ -3,6 +3,7 @@ package clusterapi
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/sealane/sealane/server/internal/base/apierr"
@@ -23,17 +24,20 @@ func (s *Service) GetDiskUsage(
 	if m.GetLimit() > maxUsageLimit {
 		return nil, apierr.Response(apierr.Invalid("limit", "is %d, at most %d", m.GetLimit(), maxUsageLimit))
 	}
-	namespaces, objects, err := s.meter.Measure(ctx)
+	all, err := s.meter.Measure(ctx)
 	if err != nil {
 		return nil, apierr.Response(err)
 	}
+	namespaces, objects := all.Namespaces, all.Objects
 	if only := m.GetInNamespace(); only != "" {
 		other := func(i usage.Item) bool { return i.Namespace != only }
 		namespaces = slices.DeleteFunc(namespaces, other)
 		objects = slices.DeleteFunc(objects, other)
+		maps.DeleteFunc(all.Old, func(o usage.Object, _ usage.OldBacklog) bool { return o.Namespace != only })
 	}
 	limit := int(cmp.Or(m.GetLimit(), defaultUsageLimit))
 	out := &sealanev1.GetDiskUsageResponse{OmittedObjects: uint64(max(len(objects)-limit, 0))}
+	out.OldBacklogs = all.Old.Largest(limit)
 	for _, n := range namespaces[:min(len(namespaces), limit)] {
 		out.Namespaces = append(out.Namespaces, &sealanev1.StoredNamespace{
 			Namespace: n.Namespace,

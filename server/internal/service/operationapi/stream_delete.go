@@ -36,18 +36,25 @@ func (s *Service) checkDeletion(ctx context.Context, w *controlops.Work) (catalo
 	if verdict != nil || err != nil {
 		return catalog.Exposure{}, errors.Join(verdict, err)
 	}
-	return streams.Deletions{
-		Groups:      s.groups,
-		Definitions: s.definitions,
-		Reader:      s.reader,
-	}.Check(ctx, w.Namespace, w.Destination)
+	return s.streamDeletions().Check(ctx, w.Namespace, w.Destination)
 }
 
-// deleteStream registers the deletion of a stream without force. If the control group refuses because the stream is in
-// use, the error is extended to say what a forced deletion would lose.
+func (s *Service) streamDeletions() streams.Deletions {
+	return streams.Deletions{Groups: s.groups, Definitions: s.definitions, Reader: s.reader}
+}
+
+// deleteStream registers the deletion of a stream without force, unless it has entries that nobody has read. If the
+// control group refuses because the stream is in use, the error is extended to say what a forced deletion would lose.
 func (s *Service) deleteStream(
 	ctx context.Context, m *sealanev1.CreateOperationRequest, w *controlops.Work,
 ) (*sealanev1.Operation, error) {
+	_, repeated, err := catalog.GetOperation(s.groups.ControlState(), registeredID(w.Namespace, m.GetOperationId()))
+	if err == nil && !repeated {
+		err = s.streamDeletions().CheckStream(ctx, w.Namespace, w.Destination)
+	}
+	if err != nil {
+		return nil, err
+	}
 	op, refusal := s.registerWork(ctx, m, w, catalog.Exposure{})
 	if !errors.Is(refusal, catalog.ErrStreamInUse) {
 		return op, refusal

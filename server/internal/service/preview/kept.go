@@ -23,7 +23,7 @@ func keptFields(change *changes.Change, given proto.Message) []*sealanev1.FieldC
 		case *sealanev1.Subscription:
 			return !subscriptionKeeps(given, f)
 		case *sealanev1.Stream:
-			return f.Field != "partitions" || f.After == "1"
+			return f.Field != "retention_max_age" && (f.Field != "partitions" || f.After == "1")
 		}
 		return true
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/base/wording"
+	"github.com/sealane/sealane/server/internal/management/usage"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/replica/activity"
 	"github.com/sealane/sealane/server/internal/replica/group"
@@ -27,6 +28,7 @@ import (
 const (
 	defaultTroubledLanes = 10
 	mostDeadLetters      = 5
+	mostOldBacklogs      = 10
 )
 
 // defaultFreshness is the read consistency for a request that specifies none.
@@ -133,6 +135,7 @@ func fillOverview(ctx context.Context, out *sealanev1.GetOverviewResponse, views
 	var now policy.Time
 	var likely suspects
 	deadLetters := map[string]uint64{}
+	old := usage.OldBacklogs{}
 	for _, v := range views {
 		now = max(now, v.Now)
 		err := shard.EachLane(v.State, namespace, func(l *shard.LaneRecord) {
@@ -145,7 +148,11 @@ func fillOverview(ctx context.Context, out *sealanev1.GetOverviewResponse, views
 		if err != nil {
 			return err
 		}
+		if err := old.Find(v, namespace); err != nil {
+			return err
+		}
 	}
+	out.OldBacklogs = old.Largest(mostOldBacklogs)
 	if len(views) > 0 && !slices.Contains(answered, false) {
 		out.Activity = activitySteps(histories, activity.StepAt(now), out.Totals.Pending)
 	}

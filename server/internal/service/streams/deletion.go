@@ -14,6 +14,7 @@ import (
 	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
+	"github.com/sealane/sealane/shard"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -22,7 +23,7 @@ import (
 // behind the entries that were already relayed.
 const relayWait = time.Second
 
-// Deletions finds out what the deletion of a subscription would lose.
+// Deletions finds out what the deletion of a subscription or a stream would lose.
 type Deletions struct {
 	Groups      *group.Set
 	Definitions *definitions.Cache
@@ -44,18 +45,55 @@ func (s Deletions) Check(ctx context.Context, namespace, key string) (none catal
 	guarded, errVersion := Guarded(s.Groups.ControlState())
 	exposure, errExposure := catalog.ExposureOfDelete(s.Groups.ControlState(), namespace, key)
 	lost, err := Losses(ctx, s.Reader, d, exposure)
-	switch err := cmp.Or(errVersion, errExposure, err); {
+	unread, errUnread := s.unread(ctx, d)
+	switch err := cmp.Or(errVersion, errExposure, errUnread, err); {
 	case err != nil:
 		return none, err
-	case unfinishedWork != "" || lost != "":
-		return none, refuseDeletion(now, unfinishedWork, lost)
+	case unfinishedWork != "" || unread != "" || lost != "":
+		return none, refuseDeletion(now, unfinishedWork, unread, lost)
 	case guarded:
 		return exposure, nil
 	}
 	return none, nil
 }
 
-func refuseDeletion(now *sealanev1.Subscription, unfinishedWork, lost string) error {
+// unread describes the entries that a consumer group or event_store subscription selects and has not read, if any.
+func (s Deletions) unread(ctx context.Context, d *definitions.Definition) (string, error) {
+	if d.Subscription.Type == stream.Push {
+		return "", nil
+	}
+	return unreadOf(ctx, s.Reader, d, func(v *read.View, p *shard.Partition) ([]shard.Loss, error) {
+		return p.Losses(v.State, func(key string) uint64 {
+			if key == d.Spec.Name {
+				return p.Head
+			}
+			return 0
+		})
+	})
+}
+
+// CheckStream refuses the deletion of a stream without subscriptions if it has entries that nobody has read. The
+// control group refuses that of a stream with subscriptions.
+func (s Deletions) CheckStream(ctx context.Context, namespace, key string) error {
+	n, err := catalog.Streams.Lookup(s.Groups.ControlState(), namespace, stream.Name(key))
+	if err != nil || n.Subscriptions > 0 {
+		return err
+	}
+	d, err := s.Definitions.Definition(ctx, catalog.Streams, namespace, stream.Name(key))
+	if err != nil {
+		return err
+	}
+	unread, _, err := countPast(ctx, s.Reader, d, func(_ *read.View, p *shard.Partition) (uint64, error) {
+		return neverRead(p), nil
+	})
+	if err != nil || unread == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: %q has entries that no subscription has read (%d); force deletes them",
+		catalog.ErrStreamInUse, d.Stream.Name, unread)
+}
+
+func refuseDeletion(now *sealanev1.Subscription, unfinishedWork, unread, lost string) error {
 	var all []string
 	if unfinishedWork != "" {
 		all = append(all, unfinishedWork)
@@ -63,8 +101,8 @@ func refuseDeletion(now *sealanev1.Subscription, unfinishedWork, lost string) er
 	if lost != "" {
 		all = append(all, fmt.Sprintf("without %q, %s", now.Name, lost))
 	}
-	if now.Type != string(stream.Push) && now.GetLag() > 0 {
-		all = append(all, fmt.Sprintf("its own lag of %d is given up", now.GetLag()))
+	if unread != "" {
+		all = append(all, "force gives up "+unread)
 	}
 	if now.GetDlqDepth() > 0 {
 		all = append(all, fmt.Sprintf("its %d dead letters can no longer be replayed", now.GetDlqDepth()))

@@ -146,6 +146,12 @@ func resolve(
 		given.Type = string(stream.Push)
 	}
 	profile := profileNamed(given.Profile)
+	// A definition that was read and is applied again must not turn its profile's cap into one that removes unread
+	// entries.
+	source := given.Sources["retention_maxlen"]
+	if source != "" && source != sourceExplicit && given.GetRetentionMaxlen() == profile.GetRetentionMaxlen() {
+		given.RetentionMaxlen = nil
+	}
 	configured := profileNamed(cfg.DefaultSubscriptionProfile)
 	kind := stream.Type(cmp.Or(given.Type, profile.GetType(), cfg.DefaultSubscriptionType, configured.GetType(),
 		string(stream.Group)))

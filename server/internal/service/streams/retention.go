@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -35,10 +36,32 @@ func readRetention(c *request.Checker, m *sealanev1.Stream, s *stream.Stream) {
 	}
 }
 
-// showRetention is the reverse of readRetention. It leaves out the defaults.
+// maxAgeField is the only field of a stream that set_by_default can name.
+const maxAgeField = "retention_max_age"
+
+// chooseAge records who has chosen a stream's retention_max_age. The built-in age stays if the request leaves the field
+// out, or only repeats it from a response. last is nil for a new stream.
+func (s *service) chooseAge(m *sealanev1.Stream, last *definitions.Definition, namespace string, def *stream.Stream) {
+	repeated := def.MaxAge == stream.BuiltInAge && slices.Contains(m.GetSetByDefault(), maxAgeField)
+	switch {
+	case last != nil && last.Stream.HasDefaultAge(namespace) && (repeated || m.GetRetentionMaxAge() == nil):
+		def.MaxAge = last.Stream.MaxAge
+		def.AgeSource = last.Stream.AgeSource
+	case !s.upgrader.Available(rules.DefaultsSpareUnread):
+	case repeated:
+		def.AgeSource = stream.AgeBuiltIn
+	case def.HasDefaultAge(namespace): // without a source, the written value would pass for an older default
+		def.AgeSource = stream.AgeWritten
+	}
+}
+
+// showRetention is the reverse of readRetention. It leaves out the defaults, apart from the built-in age.
 func showRetention(s *stream.Stream, out *sealanev1.Stream) {
 	if s.MaxAge > 0 {
 		out.RetentionMaxAge = durationpb.New(s.MaxAge)
+	}
+	if s.HasDefaultAge(out.Namespace) {
+		out.SetByDefault = []string{maxAgeField}
 	}
 	if s.TrimSettled {
 		out.WhenFull = sealanev1.WhenFull_trim_settled
@@ -75,7 +98,7 @@ func (s *service) retentionWarnings(ctx context.Context, name, subscription stri
 	if n.Subscriptions <= 1 && n.Groups == n.Subscriptions {
 		warnings = s.lossWarning(ctx, of)
 	}
-	if age := of.Stream.MaxAge; age > 0 && subscription != "" {
+	if age := of.Stream.MaxAge; age > 0 && subscription != "" && of.Stream.AgeSource != stream.AgeBuiltIn {
 		warnings = append(warnings,
 			fmt.Sprintf("retention_max_age is %s: stream %q removes older entries even if they are unread", age, name))
 	}
@@ -85,8 +108,8 @@ func (s *service) retentionWarnings(ctx context.Context, name, subscription stri
 	return warnings
 }
 
-// lossWarning warns that retention_maxlen removes unread entries, which it does in a stream with at most one consumer
-// group. It takes the limit from the definitions, which in a dry run have not reached the shards.
+// lossWarning warns that a written retention_maxlen removes unread entries, which it does in a stream with at most one
+// consumer group. It takes the limit from the definitions, which in a dry run have not reached the shards.
 func (s *service) lossWarning(ctx context.Context, of *definitions.Definition) []string {
 	keys, _ := catalog.SubscriptionsOf(s.groups.ControlState(), of.Namespace, of.Spec.Name)
 	var readers stream.Readers
@@ -96,6 +119,7 @@ func (s *service) lossWarning(ctx context.Context, of *definitions.Definition) [
 			return nil
 		}
 		readers.Add(d.Subscription.Type, d.Subscription.Maxlen)
+		readers.DefaultCap = d.Subscription.HasDefaultCap() && s.upgrader.Available(rules.DefaultsSpareUnread)
 	}
 	rule, maxlen := readers.Retention(of.Stream)
 	if rule != stream.KeepNewest {

@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/internal/shorter"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
@@ -25,8 +26,18 @@ type entryLimit struct {
 	past func(v *read.View, p *shard.Partition) (uint64, error)
 }
 
-// entryLimits returns the retention limits of a stream or subscription, with their last and next values.
-func entryLimits(last, next *definitions.Definition) []entryLimit {
+// entryLimits returns the retention limits of a stream or subscription, with their last and next values. last is nil
+// for a new definition, which has none to compare.
+func (s *service) entryLimits(last *definitions.Definition, spec *catalog.Destination) []entryLimit {
+	if last == nil {
+		return nil
+	}
+	version := last.Version
+	version.Spec = *spec
+	next, err := s.definitions.Decode(version)
+	if err != nil {
+		return nil // the apply itself reports a definition that cannot be read
+	}
 	number := func(n uint64) string { return fmt.Sprint(n) }
 	byLength := entryLimit{field: "retention_maxlen", text: number}
 	byLength.past = func(_ *read.View, p *shard.Partition) (uint64, error) {
@@ -53,6 +64,9 @@ func entryLimits(last, next *definitions.Definition) []entryLimit {
 	return []entryLimit{byLength, byAge, bySize}
 }
 
+// stricter reports whether the next value removes entries sooner than the last.
+func (l *entryLimit) stricter() bool { return l.to != 0 && l.to < cmp.Or(l.from, math.MaxUint64) }
+
 // trimmedAt returns the size at which a partition removes entries to make room, or 0 if it never does.
 func trimmedAt(s *stream.Stream) uint64 {
 	if !s.TrimSettled {
@@ -66,24 +80,15 @@ func trimmedAt(s *stream.Stream) uint64 {
 func (s *service) shorterEntries(
 	ctx context.Context, last *definitions.Definition, spec *catalog.Destination,
 ) (warnings []string) {
-	if last == nil {
-		return nil
-	}
-	version := last.Version
-	version.Spec = *spec
-	next, err := s.definitions.Decode(version)
-	if err != nil {
-		return nil // the apply itself reports a definition that cannot be read
-	}
-	for _, l := range entryLimits(last, next) {
-		if l.to == 0 || l.to >= cmp.Or(l.from, math.MaxUint64) {
+	for _, l := range s.entryLimits(last, spec) {
+		if !l.stricter() {
 			continue
 		}
 		from, effect := "no limit", "entries beyond it are removed; they could not be counted"
 		if l.from != 0 {
 			from = l.text(l.from)
 		}
-		if past, kept, err := s.countPast(ctx, last, &l); err == nil && kept == 0 {
+		if past, kept, err := countPast(ctx, s.reader, last, l.past); err == nil && kept == 0 {
 			continue
 		} else if err == nil && past == 0 {
 			effect = "no entry is beyond it yet, and each is removed once it is"
@@ -95,17 +100,42 @@ func (s *service) shorterEntries(
 	return warnings
 }
 
-// countPast counts the entries of a stream, and those of them that are beyond a limit.
-func (s *service) countPast(
-	ctx context.Context, d *definitions.Definition, l *entryLimit,
+// refuseUnread refuses a stricter limit on a stream without subscriptions, if it removes entries that nobody has read.
+func (s *service) refuseUnread(ctx context.Context, t target, spec *catalog.Destination) error {
+	for _, l := range s.entryLimits(t.last, spec) {
+		if !l.stricter() || t.named.Subscriptions > 0 {
+			continue
+		}
+		lost, _, err := countPast(ctx, s.reader, t.last, func(v *read.View, p *shard.Partition) (uint64, error) {
+			past, err := l.past(v, p)
+			return past - min(past, p.Len()-neverRead(p)), err
+		})
+		if err != nil {
+			return err
+		}
+		if lost > 0 {
+			const text = "%w: %s removes entries that no subscription has read (%d); force applies it all the same"
+			return apierr.FieldError(l.field, fmt.Errorf(text, catalog.ErrStreamInUse, l.field, lost))
+		}
+	}
+	return nil
+}
+
+// neverRead counts the entries that nobody has read in a partition without subscriptions.
+func neverRead(p *shard.Partition) uint64 { return p.Count(max(p.ReadThrough, p.Trimmed), p.Head) }
+
+// countPast counts the entries of a stream, and adds up what count finds among them in each partition.
+func countPast(
+	ctx context.Context, reader *read.Reader, d *definitions.Definition,
+	count func(*read.View, *shard.Partition) (uint64, error),
 ) (past, kept uint64, err error) {
 	for i := 0; i < len(d.Shards) && err == nil; i++ {
 		var pastHere, keptHere uint64
-		err = s.reader.Confirmed(ctx, d.Shards[i], true, func(v *read.View) error {
+		err = reader.Confirmed(ctx, d.Shards[i], true, func(v *read.View) error {
 			p, err := shard.GetPartition(v.State, d.Part(uint32(i)).Stream())
 			if p != nil && err == nil { // a partition that is not installed yet has no entries
 				keptHere = p.Len()
-				pastHere, err = l.past(v, p)
+				pastHere, err = count(v, p)
 			}
 			return err
 		})

@@ -49,6 +49,9 @@ func (s *Streams) apply(ctx context.Context, m *sealanev1.ApplyStreamRequest) (*
 		return nil, err
 	}
 	accepted, lost, err := s.exposure(ctx, t, &spec, m.GetForce())
+	if err == nil && !m.GetForce() {
+		err = s.refuseUnread(ctx, t, &spec)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -73,8 +76,7 @@ func (s *Streams) apply(ctx context.Context, m *sealanev1.ApplyStreamRequest) (*
 }
 
 // droppedSettings warns about the settings that an ApplyStream request removes by omitting them. That is easy to do for
-// streams that were created with their namespace, whose settings the user never wrote down. last is nil for a new
-// stream.
+// streams that were created with their namespace from the platform's defaults. last is nil for a new stream.
 func droppedSettings(
 	last *definitions.Definition, given *sealanev1.Stream, next *catalog.Destination,
 ) (warnings []string) {
@@ -82,7 +84,8 @@ func droppedSettings(
 		return nil
 	}
 	const leftOut = " was left out, and an apply replaces the whole definition: "
-	if was := last.Stream.MaxAge; was > 0 && given.GetRetentionMaxAge() == nil {
+	if was := last.Stream.MaxAge; was > 0 && given.GetRetentionMaxAge() == nil &&
+		!last.Stream.HasDefaultAge(last.Namespace) {
 		warnings = append(warnings, "retention_max_age"+leftOut+"entries are no longer removed after "+was.String())
 	}
 	if was := last.Stream.Maxlen; was != nil && given.RetentionMaxlen == nil {
@@ -108,10 +111,10 @@ func droppedSettings(
 	return warnings
 }
 
-// exposure checks whether a stream's next definition would remove unread entries, and refuses it if so. With force it
-// accepts the definition, and lost describes the entries. It checks nothing for a new stream, or before the cluster has
-// rules.GuardedChanges.
-func (s *Streams) exposure(
+// exposure checks whether the next definition of a stream or subscription would remove unread entries, and refuses it
+// if so. With force it accepts the definition, and lost describes the entries. It checks nothing for a new definition,
+// or before the cluster has rules.GuardedChanges.
+func (s *service) exposure(
 	ctx context.Context, t target, next *catalog.Destination, force bool,
 ) (e catalog.Exposure, lost string, err error) {
 	if guarded, err := Guarded(s.groups.ControlState()); err != nil || !guarded || t.last == nil {

@@ -58,11 +58,18 @@ func (s *Subscriptions) apply(
 	if err != nil {
 		return nil, err
 	}
+	accepted, lost, err := s.exposure(ctx, t, &spec, m.GetForce())
+	if err != nil {
+		return nil, err
+	}
+	if lost != "" {
+		warnings = append(warnings, "force was given, so "+lost)
+	}
 	if t.last != nil {
 		sooner, _ := s.installer.ShorterLives(ctx, &t.last.Version, &spec)
 		warnings = slices.Concat(warnings, sooner, s.shorterEntries(ctx, t.last, &spec))
 	}
-	cmd := &catalog.ApplyDestination{Namespace: auth.NamespaceOf(ctx), Spec: spec}
+	cmd := &catalog.ApplyDestination{Namespace: auth.NamespaceOf(ctx), Spec: spec, Accepted: accepted}
 	v, changed, err := store(ctx, s.service, cmd, showSubscription)
 	if err != nil {
 		return nil, err

@@ -1390,8 +1390,10 @@ type DiskReport struct {
 	ReserveBytes uint64 `protobuf:"varint,3,opt,name=reserve_bytes,json=reserveBytes,proto3" json:"reserve_bytes,omitempty"`
 	// When only the reserve will be left; absent unless the free space is shrinking.
 	FullInSeconds *uint64 `protobuf:"varint,4,opt,name=full_in_seconds,json=fullInSeconds,proto3,oneof" json:"full_in_seconds,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The namespaces whose new messages it refuses to leave room for the others.
+	RefusedNamespaces []string `protobuf:"bytes,5,rep,name=refused_namespaces,json=refusedNamespaces,proto3" json:"refused_namespaces,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *DiskReport) Reset() {
@@ -1450,6 +1452,13 @@ func (x *DiskReport) GetFullInSeconds() uint64 {
 		return *x.FullInSeconds
 	}
 	return 0
+}
+
+func (x *DiskReport) GetRefusedNamespaces() []string {
+	if x != nil {
+		return x.RefusedNamespaces
+	}
+	return nil
 }
 
 // A committed log entry at which a shard's replica has stopped, because it cannot apply the entry.
@@ -1660,14 +1669,15 @@ const file_sealane_peer_v1_group_proto_rawDesc = "" +
 	"\vno_majority\x18\x05 \x01(\bR\n" +
 	"noMajority\x12\x16\n" +
 	"\x06missed\x18\x06 \x03(\tR\x06missed\x12\x16\n" +
-	"\x06digest\x18\a \x01(\fR\x06digest\"\xa9\x01\n" +
+	"\x06digest\x18\a \x01(\fR\x06digest\"\xd8\x01\n" +
 	"\n" +
 	"DiskReport\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\x12\x1f\n" +
 	"\vtotal_bytes\x18\x02 \x01(\x04R\n" +
 	"totalBytes\x12#\n" +
 	"\rreserve_bytes\x18\x03 \x01(\x04R\freserveBytes\x12+\n" +
-	"\x0ffull_in_seconds\x18\x04 \x01(\x04H\x00R\rfullInSeconds\x88\x01\x01B\x12\n" +
+	"\x0ffull_in_seconds\x18\x04 \x01(\x04H\x00R\rfullInSeconds\x88\x01\x01\x12-\n" +
+	"\x12refused_namespaces\x18\x05 \x03(\tR\x11refusedNamespacesB\x12\n" +
 	"\x10_full_in_seconds\"\x89\x01\n" +
 	"\vFailedEntry\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x14\n" +

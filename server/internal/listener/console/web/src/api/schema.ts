@@ -89,6 +89,7 @@ export type ApplyStreamResponse = {
 export type ApplySubscriptionRequest = {
   name: string;
   subscription?: Subscription;
+  force: boolean;
 };
 export type ApplySubscriptionResponse = {
   name: string;
@@ -710,6 +711,7 @@ export type GetDiskUsageResponse = {
   namespaces: StoredNamespace[];
   objects: StoredObject[];
   omitted_objects: string;
+  old_backlogs: OldBacklog[];
 };
 export type GetEntryResponse = {
   entry?: Entry;
@@ -735,6 +737,7 @@ export type GetOverviewResponse = {
   step: string;
   unreadable_shards: number[];
   paused: string;
+  old_backlogs: OldBacklog[];
 };
 export type GetPlatformResponse = {
   platform?: Platform;
@@ -1202,6 +1205,15 @@ export type Node = {
 export type NodeState = "NODE_STATE_UNSPECIFIED" | "ACTIVE" | "DRAINING" | "REMOVED";
 export type Notifications = "NOTIFICATIONS_UNSPECIFIED" | "namespace" | "cluster";
 export type NullValue = "NULL_VALUE";
+export type OldBacklog = {
+  namespace: string;
+  kind: string;
+  name: string;
+  count: string;
+  bytes: string;
+  since?: string;
+  next_step: string;
+};
 export type OnUncertain = "ON_UNCERTAIN_UNSPECIFIED" | "hold" | "retry";
 export type Operation = {
   operation_id: string;
@@ -1816,6 +1828,7 @@ export type Stream = {
   bytes: string;
   dropped_unread: string;
   partition_status: PartitionStatus[];
+  set_by_default: string[];
 };
 export type StreamTarget = {
   name: string;

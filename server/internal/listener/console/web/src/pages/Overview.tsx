@@ -2,8 +2,8 @@ import type { ComponentChildren } from "preact";
 import { useContext } from "preact/hooks";
 import { api, hasStatus } from "../api/client";
 import { type Query, useQuery } from "../api/query";
-import type { ActivityStep, Cluster, GetOverviewResponse, Lane } from "../api/schema";
-import { count, plural, sentence, words } from "../lib/format";
+import type { ActivityStep, Cluster, GetOverviewResponse, Lane, OldBacklog } from "../api/schema";
+import { bytes, count, plural, relativeTime, sentence, words } from "../lib/format";
 import { laneLink, link } from "../lib/router";
 import { chosenNamespace, namespaceLink } from "../shell/namespace";
 import { anywhere, Caller, NamespaceOverview, useRights } from "../shell/session";
@@ -110,7 +110,18 @@ function laneItem(lane: Lane, among: Lane[]): Item {
   };
 }
 
-function* attentionItems({ totals, troubled_lanes, unreadable_shards }: GetOverviewResponse): Generator<Item> {
+function oldBacklogItem({ kind, name, since = "", next_step, ...size }: OldBacklog): Item {
+  return {
+    icon: "clock",
+    tone: "warn",
+    title: `${name} has old ${kind.replace("_", " ")}`,
+    detail: prose(`${count(size.count)} take ${bytes(size.bytes)}, the oldest from ${relativeTime(since)}`, next_step),
+    href: link(["subscriptions", name]),
+  };
+}
+
+function* attentionItems(overview: GetOverviewResponse): Generator<Item> {
+  const { totals, troubled_lanes, unreadable_shards, old_backlogs = [] } = overview;
   if (unreadable_shards.length)
     yield {
       icon: "servers",
@@ -144,6 +155,7 @@ function* attentionItems({ totals, troubled_lanes, unreadable_shards }: GetOverv
       detail: "Their lifetime ended before delivery.",
       href: link(["dead-letters"], { state: "EXPIRED" }),
     };
+  yield* old_backlogs.map(oldBacklogItem);
 }
 
 const toAll = link(["namespaces"]);
