@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,8 +42,9 @@ type Monitor struct {
 
 	intake intake
 
-	mu    sync.Mutex
-	trend trend
+	mu      sync.Mutex
+	trend   trend
+	refused []string
 }
 
 // Status is what a Monitor knows at one moment.
@@ -53,6 +55,7 @@ type Status struct {
 	Reserve     uint64 // what must be free for new work, Backlog included
 	Shrinking   bool
 	FullIn      time.Duration // if Shrinking: estimated time until only the reserve is left
+	Refused     []string      // the namespaces that are refused to leave room for the others, while Level is OK
 }
 
 // NewMonitor returns a monitor that reports enough space until Watch is called.
@@ -76,6 +79,9 @@ func (m *Monitor) Status() Status {
 	s.Reserve = m.MinFree + s.Backlog
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if s.Level == OK {
+		s.Refused = m.refused
+	}
 	s.FullIn, s.Shrinking = m.trend.timeToUse(s.Free - min(s.Free, s.Reserve))
 	return s
 }
@@ -96,6 +102,20 @@ func (m *Monitor) MaxBacklog() uint64 { return m.total.Load() / 2 }
 // SetBacklog says how many bytes it will take to drain the backlog. New work is refused that much earlier.
 func (m *Monitor) SetBacklog(bytes uint64) { m.backlog.Store(min(bytes, m.MaxBacklog())) }
 
+// SetRefused records and logs the sorted names of the namespaces that are refused to leave room for the others.
+func (m *Monitor) SetRefused(namespaces []string) {
+	m.mu.Lock()
+	before := m.refused
+	m.refused = namespaces
+	m.mu.Unlock()
+	if slices.Equal(before, namespaces) {
+		return
+	}
+	// A refused namespace waits for space, so deleted data must return it as quickly as on a low disk.
+	m.store.ReclaimUrgently(len(namespaces) > 0 || m.Level() > OK)
+	m.log.Warn("the namespaces that are refused for lack of disk space have changed", "namespaces", namespaces)
+}
+
 // SetLevel changes the disk level, logs the change and signals Changed. A monitor that is Watching calls it after each
 // check.
 func (m *Monitor) SetLevel(level Level) {
@@ -103,9 +123,9 @@ func (m *Monitor) SetLevel(level Level) {
 	if before == level {
 		return
 	}
-	m.store.ReclaimUrgently(level > OK)
-	wait.Signal(m.Changed)
 	s := m.Status()
+	m.store.ReclaimUrgently(level > OK || len(s.Refused) > 0)
+	wait.Signal(m.Changed)
 	log := m.log.With("disk_level", level.String(), "free_bytes", s.Free, "min_free_bytes", m.MinFree,
 		"backlog_bytes", s.Backlog, "data_dir", m.cfg.DataDir)
 	switch {

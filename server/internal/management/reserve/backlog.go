@@ -22,8 +22,8 @@ const (
 // estimate is the number of bytes that delivering one shard's backlog will write, as of an applied log index.
 type estimate struct{ applied, bytes uint64 }
 
-// trackBacklog periodically tells the disk monitor how many bytes delivering this node's backlog will write, until ctx
-// ends.
+// trackBacklog periodically tells the disk monitor how many bytes delivering this node's backlog will write, and
+// refuses the namespaces that grow too much, until ctx ends.
 func (k *keeper) trackBacklog(ctx context.Context) {
 	shards := map[uint16]estimate{}
 	for pause := leastEstimates; wait.Pause(ctx, pause) == nil; {
@@ -38,12 +38,14 @@ func (k *keeper) trackBacklog(ctx context.Context) {
 			reserve = k.space.MinFree + backlog
 		}
 		k.space.SetBacklog(backlog)
-		headroom := s.Free - min(s.Free, reserve)
-		pause = min(time.Duration(headroom/fastestWrites)*time.Second, mostEstimates)
+		s = k.space.Status()
+		taken := k.measureGrowth(s)
+		pause = min(time.Duration(headroomOf(s.Free, reserve)/fastestWrites)*time.Second, mostEstimates)
 		pause = max(pause, leastEstimates, restFactor*time.Since(began))
 		if !changed {
 			pause = max(pause, 5*leastEstimates)
 		}
+		k.refuseGrowth(ctx, s, taken)
 	}
 }
 

@@ -21,6 +21,7 @@ type keeper struct {
 	groups *group.Set
 
 	turnedLow chan struct{} // capacity 1: wakes cutLogs when the disk level changes
+	growth    growth        // used only by trackBacklog
 }
 
 // Start runs the loops that protect the disk reserve in the background, until ctx ends. The control group must be open.

@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/catalog/plan"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/internal/base/finding"
+	"github.com/sealane/sealane/server/internal/base/wording"
 	"github.com/sealane/sealane/server/internal/management/vitals"
 	"github.com/sealane/sealane/server/internal/replica/group"
 
@@ -221,14 +222,26 @@ func (c *survey) addDiskFindings(n *sealanev1.Node) {
 	if cause := c.reports[id].GetSubmitRefusal(); group.RefusesForDisk(cause) {
 		c.add(finding.SubmitsRefused, id, "node "+id+" refuses submits: "+cause)
 	}
+	if names := c.reports[id].GetDisk().GetRefusedNamespaces(); len(names) > 0 {
+		const cause = "node %s is short of space, and refuses submits of the namespaces that have grown most: %s"
+		c.nameOldBacklog(c.add(finding.SubmitsRefused, id, fmt.Sprintf(cause, id, wording.List(names, 10))))
+	}
 	effect, low := diskEffects[d.GetLevel()]
 	switch {
 	case low:
-		c.add(finding.DiskLow, id,
-			fmt.Sprintf("the disk of node %s is nearly full (%d MiB free)%s", id, d.GetFreeBytes()>>20, effect))
+		c.nameOldBacklog(c.add(finding.DiskLow, id,
+			fmt.Sprintf("the disk of node %s is nearly full (%d MiB free)%s", id, d.GetFreeBytes()>>20, effect)))
 	case d.GetFullIn() != nil && d.GetFullIn().AsDuration() < fullSoon:
-		c.add(finding.DiskFilling, id,
-			fmt.Sprintf("at this rate the disk of node %s is full in %s", id, d.GetFullIn().AsDuration()))
+		c.nameOldBacklog(c.add(finding.DiskFilling, id,
+			fmt.Sprintf("at this rate the disk of node %s is full in %s", id, d.GetFullIn().AsDuration())))
+	}
+}
+
+// nameOldBacklog adds the largest forgotten backlog, if there is one, to the advice of a finding about disk space.
+func (c *survey) nameOldBacklog(f *sealanev1.Finding) {
+	if b := c.LargestOld(); b != nil {
+		f.NextStep += fmt.Sprintf("; %s has old %s (%d, about %d MiB): %s", b.Name,
+			strings.ReplaceAll(b.Kind, "_", " "), b.Count, b.Bytes>>20, b.NextStep)
 	}
 }
 

@@ -75,6 +75,7 @@ func (gs *Set) diskReport() (free uint64, report *peerv1.DiskReport) {
 		return 0, nil
 	}
 	report = &peerv1.DiskReport{Level: uint32(s.Level), TotalBytes: s.Total, ReserveBytes: s.Reserve}
+	report.RefusedNamespaces = s.Refused
 	if s.Shrinking {
 		seconds := uint64(s.FullIn.Seconds())
 		report.FullInSeconds = &seconds

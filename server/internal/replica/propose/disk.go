@@ -1,6 +1,8 @@
 package propose
 
 import (
+	"slices"
+
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/disk"
@@ -12,16 +14,36 @@ import (
 // low disk refuses only new work, which is what clients submit or publish. Leases, relays and exports drain messages
 // that were accepted earlier, so they continue until the reserve is exhausted.
 func (g *Ref) CheckDisk(class replication.Class, cmd []byte) error {
-	level := g.DiskLevel()
-	if level == disk.OK {
+	level, refused := g.DiskLevel(), g.overgrown.Load()
+	if level == disk.OK && refused == nil {
 		return nil
 	}
 	kind := logcodec.KindOf(cmd)
 	newWork := class == replication.Client && (kind == shard.KindSubmit || kind == shard.KindPublish)
-	if newWork || level >= disk.Exhausted {
+	if level >= disk.Exhausted || newWork && (level > disk.OK || slices.Contains(*refused, namespaceOf(cmd))) {
 		return apierr.ErrNoSpace
 	}
 	return nil
+}
+
+// RefuseNamespaces makes CheckDisk refuse the new work of these namespaces even before the disk is low.
+func (g *Ref) RefuseNamespaces(names []string) {
+	if len(names) == 0 {
+		g.overgrown.Store(nil)
+		return
+	}
+	g.overgrown.Store(&names)
+}
+
+// namespaceOf returns the namespace of an encoded submit or publish. A command that does not decode is refused later.
+func namespaceOf(cmd []byte) string {
+	switch c, _ := logcodec.DecodeInPlace(cmd); c := c.(type) {
+	case *shard.Submit:
+		return c.Namespace
+	case *shard.Publish:
+		return c.Namespace
+	}
+	return ""
 }
 
 // DiskLevel returns the level by which the group's leader refuses commands, if this node is that leader.

@@ -40,6 +40,7 @@ type Ref struct {
 	// diskLevel returns the disk level that applies to the shard. It is nil for the control group, which refuses
 	// nothing for lack of space.
 	diskLevel func(*Ref) disk.Level
+	overgrown atomic.Pointer[[]string] // see RefuseNamespaces; nil if there are none
 
 	Local         atomic.Pointer[replication.Group]  // this node's replica, nil without one
 	Term          atomic.Uint64                      // the term in which it leads, 0 when it does not
