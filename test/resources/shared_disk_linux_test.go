@@ -14,10 +14,15 @@ func TestOneCustomerFillsTheDisk(t *testing.T) {
 	const others = 3
 	p := &platform{cluster: startOnVolumes(t, 256, 256, 256), http: httpClient}
 	p.awaitOutput("healthy: 3 nodes", "cluster", "status")
-	for i := range others {
-		must(t, p.signUp(i))
+	create := func(customer string) {
+		must(t, p.call("POST", "/v1/namespaces", "", `{"name": "`+customer+`", "reason": "test", "streams": ["events"]}`))
 	}
-	must(t, p.call("POST", "/v1/namespaces", "", `{"name": "large", "reason": "test", "streams": ["events"]}`))
+	create("large")
+	for i := range others {
+		create(customerName(i))
+		const endpoint = `{"http": {"url": %q}, "subscribe": {"stream": "events"}, "profile": "none"}`
+		must(t, p.call("PUT", "/v1/destinations/hook", customerName(i), fmt.Sprintf(endpoint, p.receiver.URL)))
+	}
 	publishLarge := func(size int) error {
 		return p.call("POST", "/v1/streams/events/entries", "large", string(p.nextPayload(size)))
 	}
@@ -36,7 +41,7 @@ func TestOneCustomerFillsTheDisk(t *testing.T) {
 			must(t, p.publish(i))
 		}
 	}
-	p.awaitAll()
+	p.awaitDelivered(int(p.published.Load()))
 	_, free := p.space(p.entry.Dir)
 	t.Logf("the large customer stored %d MiB, and %d MiB are free", accepted*size/mib, free)
 	p.awaitOutput("refuses submits of the namespaces that have grown most: large", "cluster", "status")
