@@ -80,6 +80,8 @@ type Cluster struct {
 
 	// Pauses tracks which shards have the current Pause records, from apply version 13. It is unrelated to Paused.
 	Pauses Pauses `json:"pauses,omitzero"`
+	// UpgradedAt is when the cluster reached apply version 14. It is 0 if the cluster had no definition by then.
+	UpgradedAt policy.Time `json:"upgraded_at,omitempty"`
 }
 
 // FoundingShards returns the number of shards with which the cluster was founded. It places every definition that does

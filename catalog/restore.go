@@ -49,6 +49,8 @@ type Restored struct {
 	// LaterChanges is a text for operators that counts the changes in the archive after the restored point.
 	Round        string `json:"round,omitempty"`
 	LaterChanges string `json:"later_changes,omitempty"`
+	// ResumedAt is when the restored cluster was resumed, from apply version 14.
+	ResumedAt policy.Time `json:"resumed_at,omitempty"`
 }
 
 // LastOf returns a group's last log index in the backup, which is 0 for a shard that was added later.
@@ -290,6 +292,9 @@ func resume(st State, m *meta, o *Operation) error {
 		return nil
 	}
 	c.Paused = false
+	if m.version.Has(rules.BackupDefaults) {
+		c.Restores[len(c.Restores)-1].ResumedAt = m.Clock
+	}
 	remaining, err := o.remainingPauses(st, &Pause{})
 	if err != nil {
 		return err

@@ -69,6 +69,9 @@ func raiseVersion(st State, m *meta, c *RaiseVersion) (Result, error) {
 	if to.Has(rules.ShardIndex) && !m.version.Has(rules.ShardIndex) {
 		m.beginShardIndex()
 	}
+	if m.Destinations > 0 && to.Has(rules.BackupDefaults) && !m.version.Has(rules.BackupDefaults) {
+		cluster.UpgradedAt = m.Clock
+	}
 	cluster.ApplyVersion = c.To
 	m.version = to
 	return Result{Changed: true}, put(st, []byte{keyCluster}, cluster)

@@ -319,6 +319,9 @@ const (
 	// DefaultsSpareUnread keeps a profile's retention_maxlen and the built-in retention_max_age from removing unsettled
 	// entries, guards a subscription's written retention_maxlen, and records how far deleted subscriptions have read.
 	DefaultsSpareUnread Rule = 14
+	// BackupDefaults records when a cluster with definitions reached this version, and when a restored cluster was
+	// resumed. From this version on, the log archive is written unless it is turned off.
+	BackupDefaults Rule = 14
 )
 
 // Has reports whether a Raft group at this version follows the rule.
