@@ -9,8 +9,8 @@
 // Series is the scheduled backups of a cluster, and List and Find search a location for backups.
 //
 // FindPoint also searches the log archive beside the backups (point.go). Point.Restore applies its rounds to a backup
-// (replay.go), and lists the changes that came after the point (later.go). Spans and Point.VerifyRounds describe and
-// check the archive.
+// (replay.go), and lists the changes that came after the point (later.go and later_changes.go). Spans and
+// Point.VerifyRounds describe and check the archive.
 //
 // The package does not decide how a restore changes the state: shard.Restore and catalog.Restore do. It only supplies
 // them with the stream entries that are missing because the groups were copied at different times (repair.go).

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -106,14 +107,13 @@ func choose(location string, all []Listed) (string, error) {
 }
 
 // replacedAll reports whether every backup belongs to the given cluster, or to an ancestor of it and predates the
-// restore. An ancestor with a later backup kept running after the restore, so either cluster may be the one in real
-// use.
+// resume. An ancestor with a later backup kept running beside its descendant, so either may be the one in real use.
 func replacedAll(cluster string, all []Listed) bool {
-	restoredAt := map[string]time.Time{}
+	replacedAt := map[string]time.Time{}
 	for _, b := range all {
 		if b.manifest != nil && b.Incarnation == cluster {
 			for _, a := range b.manifest.Ancestors {
-				restoredAt[a.Incarnation] = a.RestoredAt
+				replacedAt[a.Incarnation] = cmp.Or(a.ResumedAt, a.RestoredAt)
 			}
 		}
 	}
@@ -123,7 +123,7 @@ func replacedAll(cluster string, all []Listed) bool {
 			written = b.manifest.Finished
 		}
 		of := b.cluster()
-		return of != "" && of != cluster && !written.Before(restoredAt[of])
+		return of != "" && of != cluster && !written.Before(replacedAt[of])
 	})
 }
 

@@ -17,8 +17,12 @@ func TestChoose(t *testing.T) {
 	}
 	from := func(b Listed, restoredAt int64, ancestors ...string) Listed {
 		for _, a := range ancestors {
-			b.manifest.Ancestors = append(b.manifest.Ancestors, Ancestor{a, time.Unix(restoredAt, 0)})
+			b.manifest.Ancestors = append(b.manifest.Ancestors, Ancestor{Incarnation: a, RestoredAt: time.Unix(restoredAt, 0)})
 		}
+		return b
+	}
+	resumed := func(b Listed, at int64) Listed {
+		b.manifest.Ancestors[0].ResumedAt = time.Unix(at, 0)
 		return b
 	}
 	const unreadable = "scheduled-20260101T000000.000Z-0123456789abcdef"
@@ -36,6 +40,8 @@ func TestChoose(t *testing.T) {
 		"restored twice":          {[]Listed{a2, restored, from(made("c1", "c", 70, 1, 1), 60, "a", "b")}, "c1"},
 		"restored beside a third": {[]Listed{a2, empty, restored}, "a2 empty b1"},
 		"the ancestor went on":    {[]Listed{made("a3", "a", 45, 6, 9), restored}, "a3 b1"},
+		"it stopped in time":      {[]Listed{made("a3", "a", 45, 6, 9), resumed(from(made("b1", "b", 50, 9), 40, "a"), 46)}, "b1"},
+		"it outlived the resume":  {[]Listed{made("a3", "a", 47, 6, 9), resumed(from(made("b1", "b", 50, 9), 40, "a"), 46)}, "a3 b1"},
 		"a rescue dated early":    {[]Listed{made("rescue", "a", 1, 5, 12), a1, a2}, "rescue"},
 		"a rescue that is behind": {[]Listed{made("rescue", "a", 1, 5, 7), a1, a2}, "a2"},
 		"a rescue with a loss":    {[]Listed{made("rescue", "a", 1, 8, 1), a1, a2}, "rescue a2"},

@@ -1,27 +1,25 @@
 package backup
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
-	"github.com/sealane/sealane/controlops"
-	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/internal/bug"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server/internal/base/archive"
-	"github.com/sealane/sealane/server/internal/mapping/adapter/kinds"
 	"github.com/sealane/sealane/server/internal/replica/group"
 )
 
-// Later lists what a restore to an earlier point has undone: the changes in the log archive that came after the point,
-// and that keep data from being stored, read or sent. It lists what was requested, which the cluster may have refused.
+// Later lists what a restore to an earlier point has undone: the changes of the control group that came after the
+// point. Repeating them in their order gives the definitions, namespaces and pauses that the cluster had at the end of
+// its archive. After a gap, the list may also have requests that the cluster refused.
 type Later struct {
 	// Changes are oldest first.
 	Changes []Change `json:"changes"`
@@ -33,7 +31,7 @@ type Later struct {
 type Change struct {
 	// At is when the archive round that contains the change ended.
 	At time.Time `json:"at"`
-	// Kind is erasure, revocation, deletion, reuse, change, pause, cancellation or purge.
+	// Kind is creation, reuse, change, deletion, revocation, pause, resume, erasure, cancellation or purge.
 	Kind      string `json:"kind"`
 	Namespace string `json:"namespace,omitempty"`
 	// Of says what was changed, and how.
@@ -60,25 +58,28 @@ func (l *Later) Summary() string {
 	return strings.Join(parts, ", ")
 }
 
-// laterSearch collects a Later.
+// laterSearch collects a Later. It applies the later entries to a copy of the control group's state, because only that
+// tells a change from a request that was refused or repeated.
 type laterSearch struct {
-	Later
-	control  catalog.Reader // the control group's state at the restored point
-	applied  uint64         // the index of that state
+	changeList
+	state    *scratchState
+	restored uint64 // the index of the control group's state at the restored point
+	applied  uint64 // the index of the last entry that was read
 	progress func(Progress)
-	at       time.Time // of the round that is being read
-	listed   map[Change]bool
 }
 
 // findLater reads the control group's entries after the point, in the cluster's own archive and in those of the
 // clusters that were restored from it. Call it before the control group's state is changed.
 func (r *restoring) findLater(ctx context.Context, backups folder) error {
 	s := &laterSearch{
-		control:  r.controlState(),
+		state:    newScratchState(r.store.State(catalog.ControlGroup)),
+		restored: r.last[catalog.ControlGroup],
 		applied:  r.last[catalog.ControlGroup],
 		progress: r.Progress,
-		at:       r.began,
-		listed:   map[Change]bool{},
+	}
+	defer s.state.close()
+	if err := s.begin(s.state, r.began); err != nil {
+		return err
 	}
 	reached := r.m.round()
 	if r.point.round != nil {
@@ -147,18 +148,15 @@ func (s *laterSearch) read(step archive.Step, isFirst bool, reached archive.Name
 	// backup without a round, no chain counts as later, because the backup may be newer than a whole chain.
 	isLaterChain := reached.Chain != 0 && step.Name.Chain > reached.Chain
 	for i, e := range step.Round.Entries[catalog.ControlGroup] {
-		if control.After.Index+1+uint64(i) <= s.applied && !isLaterChain {
+		index := control.After.Index + 1 + uint64(i)
+		if index <= s.restored && !isLaterChain {
 			continue
 		}
+		s.inexact = s.inexact || index != s.applied+1
+		s.applied = index
 		s.at = step.Round.Ended
-		commands, err := group.ControlCommands(e.Data)
-		if err != nil {
-			s.noteUnknown(fmt.Sprintf("round %s: %v", step.Name, err))
-		}
-		for _, command := range commands {
-			if err := s.note(command); err != nil {
-				return err
-			}
+		if err := s.readEntry(step.Name, e.Data); err != nil {
+			return err
 		}
 	}
 	if step.Round.Ended.After(s.at) {
@@ -167,135 +165,55 @@ func (s *laterSearch) read(step archive.Step, isFirst bool, reached archive.Name
 	return nil
 }
 
+// readEntry collects the changes in the entry at the index s.applied.
+func (s *laterSearch) readEntry(round archive.Name, data []byte) error {
+	commands, err := group.ControlCommands(data)
+	if err != nil {
+		s.inexact = true
+		s.noteUnknown(fmt.Sprintf("round %s: %v", round, err))
+		return nil
+	}
+	if len(data) == 0 {
+		return nil // the entry is one of Raft's own
+	}
+	decoded, _ := replication.DecodeEntry(data) // ControlCommands has decoded it already
+	entry := catalog.Entry{Index: s.applied, Stamp: policy.Time(decoded.Stamp)}
+	if len(commands) == 0 {
+		s.apply(&entry) // an empty entry moves the clock
+	}
+	for _, command := range commands {
+		before, err := s.definitionBefore(command)
+		if err != nil {
+			return err
+		}
+		entry.Commands = []catalog.Command{command}
+		if result := s.apply(&entry); result.Changed && result.Err == nil {
+			s.note(command, before, &result)
+		}
+	}
+	return s.state.compact()
+}
+
+// apply returns the result of an entry's command. Once the copy of the state lacks an entry, the results can no longer
+// be computed, and every command counts as a change.
+func (s *laterSearch) apply(e *catalog.Entry) catalog.Result {
+	var results []catalog.Result
+	if !s.inexact {
+		// The operator may be restoring this point because a later entry has stopped the control group.
+		err := bug.Catch(func() (err error) {
+			results, err = catalog.Apply(s.state, e)
+			return err
+		})
+		s.inexact = err != nil
+	}
+	if s.inexact || len(results) == 0 {
+		return catalog.Result{Changed: true}
+	}
+	return results[0]
+}
+
 func (s *laterSearch) noteUnknown(text string) {
 	if len(s.Unknown) < maxUnknown {
 		s.Unknown = append(s.Unknown, text)
 	}
-}
-
-func (s *laterSearch) add(kind, namespace, format string, args ...any) {
-	c := Change{Kind: kind, Namespace: namespace, Of: fmt.Sprintf(format, args...)}
-	if !s.listed[c] {
-		s.listed[c] = true
-		c.At = s.at
-		s.Changes = append(s.Changes, c)
-	}
-}
-
-func (s *laterSearch) note(command catalog.Command) error {
-	switch c := command.(type) {
-	case *catalog.RevokeAPIKey:
-		s.add("revocation", "", "API key %s", c.ID)
-	case *catalog.RevokeFileKey:
-		s.add("revocation", "", "API key %s", c.ID)
-	case *catalog.RevokeNamespace:
-		s.add("revocation", c.Name, wholeNamespace)
-	case *catalog.UpdateNamespace:
-		s.add("change", c.Name, wholeNamespace)
-	case *catalog.CreateNamespace:
-		if s.listed[Change{Kind: "deletion", Namespace: c.Name, Of: wholeNamespace}] {
-			s.add("reuse", c.Name, "the name of the namespace")
-		}
-	case *catalog.SetPlatform:
-		s.add("change", "", "the platform")
-	case *catalog.DeleteDestination:
-		s.add("deletion", c.Namespace, "%s", definitionName(c.Name))
-	case *catalog.ApplyDestination:
-		return s.noteDefinition(c)
-	case *catalog.RegisterOperation:
-		if c.Work != nil && !c.Work.DryRun {
-			s.noteOperation(c.ID, c.Work)
-		}
-		s.notePause(c)
-	}
-	return nil
-}
-
-const wholeNamespace = "the namespace"
-
-func definitionName(key string) string {
-	switch {
-	case stream.IsStream(key):
-		return "stream " + stream.Name(key)
-	case stream.IsSubscription(key):
-		return "subscription " + stream.Name(key)
-	}
-	return "destination " + key
-}
-
-func (s *laterSearch) noteOperation(id string, w *controlops.Work) {
-	id = strings.TrimPrefix(id, w.Namespace+"/")
-	name := definitionName(w.Destination)
-	if w.RemovesDestination() {
-		s.add("deletion", w.Namespace, "%s", name)
-		return
-	}
-	switch w.Kind {
-	case controlops.Erase:
-		s.add("erasure", w.Namespace, "entry %d-%d of %s", w.Slot, w.Offset, name)
-	case controlops.DeleteNamespace:
-		s.add("deletion", w.Destination, wholeNamespace)
-	case controlops.CloseLane:
-		s.add("deletion", w.Namespace, "the lanes of %s", name)
-	case controlops.PauseLane:
-		s.add("pause", w.Namespace, "%s", name)
-	case controlops.CancelMessages:
-		s.add("cancellation", w.Namespace, "messages of %s, by operation %s", name, id)
-	case controlops.Purge:
-		s.add("purge", w.Namespace, "dead letters, by operation %s", id)
-	}
-}
-
-func (s *laterSearch) notePause(c *catalog.RegisterOperation) {
-	switch c.Kind {
-	case catalog.PauseCluster:
-		s.add("pause", "", "the cluster")
-	case catalog.PauseNamespace:
-		s.add("pause", c.Params.Namespace, wholeNamespace)
-	case catalog.SuspendNamespace:
-		s.add("deletion", c.Params.Namespace, wholeNamespace)
-	case catalog.RestoreNamespace:
-		s.add("change", c.Params.Namespace, "the namespace was restored after its deletion")
-	}
-}
-
-// noteDefinition lists a change to a definition that the restored cluster has. It ignores definitions created later.
-func (s *laterSearch) noteDefinition(c *catalog.ApplyDestination) error {
-	restored, ok, err := catalog.Newest(s.control, c.Namespace, c.Spec.Name)
-	if err != nil || !ok || restored.Deleted {
-		return err
-	}
-	name := definitionName(c.Spec.Name)
-	if s.listed[Change{Kind: "deletion", Namespace: c.Namespace, Of: name}] {
-		s.add("reuse", c.Namespace, "the name of %s", name)
-	} else if parts := changedParts(restored.Spec, c.Spec); len(parts) > 0 {
-		s.add("change", c.Namespace, "%s: %s", name, strings.Join(parts, ", "))
-	}
-	return nil
-}
-
-// changedParts says how two versions of a definition differ, without showing a URL or a secret.
-func changedParts(before, after catalog.Destination) (parts []string) {
-	if after.SwitchedOff && !before.SwitchedOff {
-		parts = append(parts, "switched off")
-	}
-	if before.SwitchedOff && !after.SwitchedOff {
-		parts = append(parts, "switched on")
-	}
-	oldTarget, errOld := kinds.TargetOf(&before)
-	newTarget, errNew := kinds.TargetOf(&after)
-	if errOld == nil && errNew == nil && !stream.IsKey(after.Name) {
-		if oldTarget.LaneKey() != newTarget.LaneKey() {
-			parts = append(parts, "new URL or address")
-		}
-		if !reflect.DeepEqual(oldTarget.Secrets(), newTarget.Secrets()) {
-			parts = append(parts, "new secret")
-		}
-	}
-	oldText, _ := json.Marshal(before)
-	newText, _ := json.Marshal(after)
-	if len(parts) == 0 && !bytes.Equal(oldText, newText) {
-		parts = append(parts, "other settings")
-	}
-	return parts
 }

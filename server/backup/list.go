@@ -54,6 +54,8 @@ type Listed struct {
 	Scheduled   bool   `json:"scheduled,omitempty"`
 	// ClusterKeys are the manifest's, separated by commas.
 	ClusterKeys string `json:"cluster_keys,omitempty"`
+	// KeyInDataDir is the manifest's.
+	KeyInDataDir bool `json:"key_in_data_dir,omitempty"`
 	// Round is copied from the manifest. It is set if the log archive can be replayed onto the backup.
 	Round string `json:"archive_round,omitempty"`
 	// Problem explains Damaged, OtherVersion and Unreadable.
@@ -192,6 +194,7 @@ func inspect(ctx context.Context, f folder) (b Listed, ok bool, err error) {
 		b.Incarnation = m.Incarnation
 		b.Scheduled = m.Scheduled
 		b.ClusterKeys = strings.Join(m.ClusterKeys, ",")
+		b.KeyInDataDir = m.KeyInDataDir
 		b.Round = m.Round
 		b.manifest = m
 		b.Checked = "manifest_and_sizes"

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strconv"
 	"time"
 
@@ -73,6 +74,8 @@ type Manifest struct {
 	// ClusterKeys are the IDs of the keys with which the backup's secrets are encrypted. Releases up to 0.9 record
 	// none.
 	ClusterKeys []string `json:"cluster_keys,omitempty"`
+	// KeyInDataDir says that the node kept those keys in its data directory, so the operator may have no copy.
+	KeyInDataDir bool `json:"key_in_data_dir,omitempty"`
 	// Round is the newest round that the cluster's log archive had when the backup began, if there was an archive. The
 	// backup is a base for the rounds that follow it.
 	Round string `json:"archive_round,omitempty"`
@@ -84,6 +87,25 @@ type Manifest struct {
 type Ancestor struct {
 	Incarnation string    `json:"incarnation"`
 	RestoredAt  time.Time `json:"restored_at"`
+	// ResumedAt is when a cluster that was restored from it first began to send. Releases up to 0.13 record none.
+	ResumedAt time.Time `json:"resumed_at,omitzero"`
+}
+
+// AncestorsOf returns the ancestors of a cluster, oldest first.
+func AncestorsOf(c *catalog.Cluster) []Ancestor {
+	ancestors := make([]Ancestor, len(c.Restores))
+	var resumed time.Time // a copy that was never resumed has replaced nothing, so the next resume counts
+	for i, r := range slices.Backward(c.Restores) {
+		if r.ResumedAt != 0 {
+			resumed = time.Unix(0, int64(r.ResumedAt)).UTC()
+		}
+		ancestors[i] = Ancestor{
+			Incarnation: fmt.Sprintf("%016x", r.From),
+			RestoredAt:  time.Unix(0, int64(r.RestoredAt)).UTC(),
+			ResumedAt:   resumed,
+		}
+	}
+	return ancestors
 }
 
 // State describes the file that holds one group's state.

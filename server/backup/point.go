@@ -37,7 +37,13 @@ type Point struct {
 	Round string `json:"archive_round,omitempty"`
 	// Operation is the one that Goal.BeforeOperation has named, with its namespace.
 	Operation string `json:"before_operation,omitempty"`
+	// ClusterKeys are the IDs of the keys that the backup and the replayed rounds need. It is empty if the location is
+	// itself the backup, whose manifest has them.
+	ClusterKeys []string `json:"cluster_keys,omitempty"`
+	// LeftOut describes the newer rounds that the goal includes, but that cannot be restored.
+	LeftOut []string `json:"left_out,omitempty"`
 
+	reached        Listed         // the last round, or else the backup
 	location       string         // of the backups and archives; empty if a backup was named
 	cluster        string         // the cluster's incarnation
 	round          *archive.Round // nil without Round
@@ -57,9 +63,17 @@ func FindPoint(ctx context.Context, location string, goal Goal, progress func(Pr
 	return findPoint(ctx, location, pointSearch{Goal: goal, progress: progress})
 }
 
+// maxUntilAhead is how far Goal.Until may be in the future, because the nodes' clocks may be ahead of this machine's.
+const maxUntilAhead = time.Minute
+
 // findPoint implements FindPoint. It runs a separate copy of search for each cluster in the location.
 func findPoint(ctx context.Context, location string, search pointSearch) (*Point, error) {
 	goal := search.Goal
+	// A time ahead would select the newest point, with the mistake that it is meant to leave out.
+	if ahead := time.Until(goal.Until); ahead > maxUntilAhead {
+		return nil, fmt.Errorf("%w: until is %s in the future, and it is now %s; check its zone, since Z means UTC",
+			ErrNoPoint, ahead.Round(time.Minute), time.Now().UTC().Format(time.RFC3339))
+	}
 	f, err := openFolder(location)
 	if err != nil {
 		return nil, err
@@ -124,7 +138,8 @@ func findPoint(ctx context.Context, location string, search pointSearch) (*Point
 			p.descendants = append(p.descendants, b.Incarnation)
 		}
 	}
-	return p, nil
+	p.findLeftOut(ctx, f, goal, all)
+	return p, ctx.Err()
 }
 
 // stoppedAt adds the last good point to the error of a round. lastGood is nil if that point is the backup.

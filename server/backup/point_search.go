@@ -44,11 +44,10 @@ type foundOperation struct {
 
 // run returns the cluster's candidates for choose.
 func (s *pointSearch) run(ctx context.Context) (_ []Listed, err error) {
-	// Read the archive only if some backup is a base for it, so that plain backups need no permission to read it.
-	if slices.ContainsFunc(s.backups, func(b Listed) bool { return b.Round != "" }) {
-		if s.chains, err = chainsOf(ctx, s.archive, s.backups); err != nil {
-			return nil, err
-		}
+	// An unreadable archive matters only if a backup is a base for it, so plain backups need no permission to read it.
+	s.chains, err = chainsOf(ctx, s.archive, s.backups)
+	if err != nil && slices.ContainsFunc(s.backups, func(b Listed) bool { return b.Round != "" }) {
+		return nil, err
 	}
 	if s.BeforeOperation != "" {
 		if err := s.findOperation(ctx); err != nil || s.operation == nil {
@@ -85,6 +84,9 @@ func (s *pointSearch) weigh(backups []Listed) []Listed {
 	m := manifestOf(s.best)
 	for _, base := range s.bestChain.bases {
 		m.Ancestors = append(m.Ancestors, base.manifest.Ancestors...)
+		if base.manifest.isBaseOf(s.best) { // the last such base is the one that a restore loads
+			m.ClusterKeys = mergeKeys(base.manifest.ClusterKeys, s.best.KeysAfter(base.manifest.round()))
+		}
 	}
 	candidates := []Listed{{
 		Location:    s.archive.Location(),
@@ -92,7 +94,7 @@ func (s *pointSearch) weigh(backups []Listed) []Listed {
 		Began:       s.best.Began,
 		Bytes:       s.bestChain.Bytes,
 		Incarnation: s.archive.Incarnation,
-		ClusterKeys: strings.Join(s.best.ClusterKeys, ","),
+		ClusterKeys: strings.Join(m.ClusterKeys, ","),
 		Round:       s.best.Name().String(),
 		manifest:    m,
 	}}
@@ -263,6 +265,10 @@ func (s *pointSearch) whyNone() string {
 // pointOf turns one of the search's candidates into a Point.
 func (s *pointSearch) pointOf(candidate Listed, location string) *Point {
 	p := &Point{Backup: candidate.Location, location: location, cluster: s.archive.Incarnation, stored: s.chains}
+	p.reached = candidate
+	if candidate.manifest != nil {
+		p.ClusterKeys = candidate.manifest.ClusterKeys
+	}
 	if s.operation != nil {
 		p.Operation = s.operation.id
 		p.operationIndex = s.operation.index

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -72,6 +73,8 @@ type Restored struct {
 	// SkippedBases has the errors of newer backups that were damaged, one on each line. The restore is still complete,
 	// because it replayed the log archive onto an older backup.
 	SkippedBases string `json:"skipped_bases,omitempty"`
+	// LeftOut has Point.LeftOut, one on each line.
+	LeftOut string `json:"left_out,omitempty"`
 }
 
 // Restore turns the backup in a directory or at s3://bucket/prefix into the data directory of a new cluster's first
@@ -111,6 +114,7 @@ func (p *Point) Restore(ctx context.Context, o RestoreOptions) (*Restored, error
 		return nil, err
 	}
 	out.SkippedBases = skipped
+	out.LeftOut = strings.Join(p.LeftOut, "\n")
 	return out, nil
 }
 

@@ -80,6 +80,9 @@ func Salvage(ctx context.Context, dir string, o SalvageOptions) (*Salvaged, erro
 	}
 	s := &salvaging{SalvageOptions: o, w: w, work: work}
 	err = s.run(ctx)
+	if err == nil {
+		s.noteKeys()
+	}
 	for _, store := range s.stores {
 		err = errors.Join(err, store.Close())
 	}

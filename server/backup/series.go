@@ -29,6 +29,9 @@ type Series struct {
 	Archiving bool
 	// Chain is that archive's newest chain, or 0. If the series has no base of it, Contents looks for one made by hand.
 	Chain uint64
+	// Emptied has the names of removed backups that a versioned bucket still lists, because they have delete markers.
+	// The series adds to it, and makes no request for these. Pass it on from one Series to the next.
+	Emptied map[string]bool
 
 	folder      folder
 	incarnation string
@@ -51,7 +54,8 @@ func OpenSeries(location string, incarnation uint64, shards uint32) (*Series, er
 	if err != nil {
 		return nil, err
 	}
-	return &Series{folder: f, incarnation: fmt.Sprintf("%016x", incarnation), shards: shards}, nil
+	id := fmt.Sprintf("%016x", incarnation)
+	return &Series{Emptied: map[string]bool{}, folder: f, incarnation: id, shards: shards}, nil
 }
 
 // Close closes the connections.
@@ -59,9 +63,24 @@ func (s *Series) Close() { s.folder.Close() }
 
 // List returns the series, oldest first.
 func (s *Series) List(ctx context.Context) ([]Listed, error) {
-	all, err := inspectChildren(ctx, s.folder, s.named)
-	return slices.DeleteFunc(all, s.foreign), err
+	all, err := inspectChildren(ctx, s.folder, s.inUse)
+	all = slices.DeleteFunc(all, s.foreign)
+	if _, local := s.folder.(directory); local || len(all) == 0 {
+		return all, err
+	}
+	newest := all[len(all)-1].Began.UTC().Format(scheduledTime)
+	return slices.DeleteFunc(all, func(b Listed) bool {
+		name := filepath.Base(b.Location)
+		empty := b.Status == Unfinished && b.Began.IsZero()
+		// A newer folder may only seem empty, in a listing that is out of date.
+		if empty && scheduledName.FindStringSubmatch(name)[1] < newest {
+			s.Emptied[name] = true
+		}
+		return empty
+	}), err
 }
+
+func (s *Series) inUse(folder string) bool { return s.named(folder) && !s.Emptied[folder] }
 
 func (s *Series) named(folder string) bool {
 	name := scheduledName.FindStringSubmatch(folder)
@@ -106,7 +125,7 @@ func (s *Series) Contents(ctx context.Context, limit time.Time) (c Contents, err
 		if strings.HasPrefix(e.Name, extraPrefix) {
 			began = &c.Extra
 		}
-		if !e.IsPrefix || !s.named(e.Name) || !began.IsZero() {
+		if !e.IsPrefix || !s.inUse(e.Name) || !began.IsZero() {
 			continue
 		}
 		b := inspectChild(ctx, s.folder, e)

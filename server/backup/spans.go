@@ -24,7 +24,7 @@ type Span struct {
 	Bytes  int64  `json:"bytes"`
 	// PartialShards had no leader in that restore point, and may lack writes from before it.
 	PartialShards []uint32 `json:"partial_shards,omitempty"`
-	// ClusterKeys lists the keys that encrypt the secrets in the bases, and the newest secrets in the rounds.
+	// ClusterKeys lists the keys that encrypt the secrets in the bases and the rounds.
 	ClusterKeys []string `json:"cluster_keys,omitempty"`
 	// Problems name the rounds that are missing, and a newest round that cannot be read. Only VerifyRounds reads the
 	// other rounds.
@@ -82,7 +82,7 @@ func (c *storedChain) span(ctx context.Context, rounds *archive.Archive) Span {
 		missing = slices.Insert(missing, 0, c.start().Next())
 	}
 	for _, name := range missing {
-		if name.Compare(c.start()) > 0 {
+		if c.needs(ctx, name) {
 			s.Problems = append(s.Problems, rounds.Damaged(name, fs.ErrNotExist).Error())
 		}
 		if name.Compare(newestBase.round()) > 0 {
@@ -109,8 +109,35 @@ func (c *storedChain) span(ctx context.Context, rounds *archive.Archive) Span {
 	s.To = point.Ended
 	s.Round = point.Name().String()
 	s.PartialShards = point.PartialShards()
-	s.ClusterKeys = mergeKeys(s.ClusterKeys, point.ClusterKeys)
+	s.ClusterKeys = mergeKeys(s.ClusterKeys, point.KeysAfter(c.start()))
 	return s
+}
+
+// needs reports whether a round must exist. The cluster removes its oldest backup and then the rounds that only this
+// backup needed, which may happen after the location was listed. A backup that was made by hand keeps no rounds.
+func (c *storedChain) needs(ctx context.Context, round archive.Name) bool {
+	for i, b := range c.bases {
+		keepsRounds := b.Scheduled || i == len(c.bases)-1
+		if keepsRounds && b.manifest.round().Compare(round) < 0 && !isRemoved(ctx, b.folder) {
+			return true
+		}
+	}
+	return false
+}
+
+func isRemoved(ctx context.Context, backup folder) bool {
+	_, err := readManifest(ctx, backup)
+	return errors.Is(err, ErrUnfinished)
+}
+
+// Expired reports whether the point's backup has been removed from its location since the point was found.
+func (p *Point) Expired(ctx context.Context) bool {
+	f, err := openFolder(p.Backup)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return p.location != "" && isRemoved(ctx, f)
 }
 
 func mergeKeys(a, b []string) []string {
@@ -154,6 +181,9 @@ func (p *Point) VerifyRounds(ctx context.Context, progress func(Progress)) (v *V
 			continue
 		}
 		for step := range rounds.Walk(ctx, c.start().Next(), c.Last, archive.Whole) {
+			if errors.Is(step.Err, fs.ErrNotExist) && !c.needs(ctx, step.Name) {
+				continue
+			}
 			if err := v.add(rounds, &c, step); err != nil {
 				return nil, err
 			}

@@ -34,6 +34,8 @@ type TakeOptions struct {
 	Patience time.Duration
 	// Extra has Series.Take make an extra backup instead of a scheduled one.
 	Extra bool
+	// KeyInDataDir, which may be nil, gives Manifest.KeyInDataDir once the states are copied.
+	KeyInDataDir func() bool
 }
 
 // ErrNoState means that no node sent a state within TakeOptions.Patience. The text has the last reason given, if any.
@@ -136,6 +138,7 @@ func (t *taking) run(ctx context.Context) (*Manifest, error) {
 	if err := cmp.Or(err, ctx.Err()); err != nil {
 		return nil, err
 	}
+	t.w.manifest.KeyInDataDir = t.KeyInDataDir != nil && t.KeyInDataDir()
 	return t.w.finish(ctx, time.Now())
 }
 

@@ -74,24 +74,21 @@ func TestRestoreToBeforeAMistake(t *testing.T) {
 		c.wantMessages(backup.Goal{Until: beforeTheMistake}, ids)
 		restored, report := c.restore(backup.Goal{BeforeOperation: "oops"}, key)
 		restored.equal("dead letters", len(restored.deadLetters("")), 1)
-		var listed []string
-		for _, change := range report.Later.Changes {
-			listed = append(listed, fmt.Sprint(change.Kind, " ", change.Namespace, " ", change.Of))
-		}
-		expect(s, "the later changes", listed, []string{
-			"purge default dead letters, by operation oops",
+		expect(s, "the later changes", rowsOf(report.Later), []string{
+			"purge default dead letters (--destination refuses), by operation oops",
 			"change default destination leaked: new secret",
 			"change default destination moved: new URL or address",
 			"change default destination off: switched off",
+			"creation default destination new",
 			"deletion default destination deleted",
 			"deletion default destination forced",
 			"reuse default the name of destination forced",
 			"erasure default entry 0-1 of stream people",
-			"deletion acme the namespace",
+			"deletion acme the namespace, for good",
 			"reuse acme the name of the namespace",
 			"cancellation default messages of destination d, by operation stop",
 		})
-		const counts = "1 cancellation, 3 changes, 3 deletions, 1 erasure, 1 purge, 2 reuses"
+		const counts = "1 cancellation, 3 changes, 1 creation, 3 deletions, 1 erasure, 1 purge, 2 reuses"
 		status := rest(restored, &sealanev1.Cluster{}, "GET cluster", "")
 		s.equal("the counts", status.Restored.LaterChanges, counts)
 		s.contains("the pause", findingOf(status, "paused").Cause, counts)

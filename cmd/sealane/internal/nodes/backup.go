@@ -60,6 +60,7 @@ same DIR is refused. An interrupted command removes only the files that it wrote
 					Progress:       backupProgress(a),
 					Retried:        backupWaits(a),
 					Patience:       a.Timeout,
+					KeyInDataDir:   cluster.warned,
 				})
 				a.StatusLine("")
 				// An unwrapped error means that the partial backup was removed successfully.
@@ -221,9 +222,10 @@ func printRestored(a *cli.App, r *backup.Restored) {
 		fmt.Fprintf(a.Out, "  %d entries that reached their streams during the backup were added from their messages\n",
 			r.Mended)
 	}
-	for line := range strings.Lines(r.Missing) {
-		text := strings.TrimSuffix(line, "\n")
-		fmt.Fprintln(a.Out, "  warning:", cli.Printable(text))
+	for _, warnings := range []string{r.LeftOut, r.Missing} {
+		for line := range strings.Lines(warnings) {
+			fmt.Fprintln(a.Out, "  warning:", cli.Printable(strings.TrimSuffix(line, "\n")))
+		}
 	}
 	for line := range strings.Lines(r.SkippedBases) {
 		text := strings.TrimSuffix(line, "\n")

@@ -2,14 +2,18 @@ package nodes
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/server/backup"
+	"github.com/sealane/sealane/server/files"
 	"github.com/sealane/sealane/server/secret"
 )
 
@@ -32,6 +36,8 @@ func (w *keyWatcher) Backup(
 	return stream, nil
 }
 
+func (w *keyWatcher) warned() bool { return len(w.header.Get(secret.KeyWarningHeader)) > 0 }
+
 func (w *keyWatcher) warn(a *cli.App) {
 	for _, warning := range w.header.Get(secret.KeyWarningHeader) {
 		fmt.Fprintln(a.Err, "warning:", cli.Printable(warning))
@@ -46,4 +52,32 @@ func warnOfKeysIn(a *cli.App, dataDirs []string) {
 			fmt.Fprintln(a.Err, "warning:", cli.Printable(warning))
 		}
 	}
+}
+
+// checkKeys returns an error unless a file has the cluster keys that a backup needs. file may be empty. The default
+// file is used only for a backup whose key was in its node's data directory, which is not good without a copy.
+func checkKeys(m *backup.Manifest, needed []string, file string) (checked string, err error) {
+	if file == "" && m.KeyInDataDir && len(needed) > 0 {
+		if file = defaultClusterKey(); file == "" {
+			return "", errors.New("the secrets need a cluster key that the node kept in its data directory, and " +
+				"that no backup holds; name your copy with --cluster-key")
+		}
+	}
+	if file == "" {
+		return "", nil
+	}
+	text, err := files.Read(file)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", file, cli.Cause(err))
+	}
+	ring, err := secret.Parse(text)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", file, err)
+	}
+	for _, id := range needed {
+		if !slices.Contains(ring.IDs(), id) {
+			return "", fmt.Errorf("the secrets need the cluster key %s, which %s lacks", id, file)
+		}
+	}
+	return file, nil
 }

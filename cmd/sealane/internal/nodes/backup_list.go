@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -50,9 +51,21 @@ if a backup or a round is damaged or unreadable, or there is none.` + s3Help,
 			}
 			printBackups(a.Out, all)
 			printSpans(a.Out, spans)
+			if lacksOwnKey(all, spans) {
+				fmt.Fprintln(a.Out, "warning: the secrets are lost without the cluster key that was in the node's "+
+					"data directory; `sealane backup verify --cluster-key FILE` checks your copy")
+			}
 			return nil
 		},
 	}
+}
+
+// lacksOwnKey reports whether some listed secrets need a key that their node kept in its data directory.
+func lacksOwnKey(all []backup.Listed, spans []backup.Span) bool {
+	return slices.ContainsFunc(all, func(b backup.Listed) bool {
+		hasSecrets := func(s backup.Span) bool { return s.Incarnation == b.Incarnation && len(s.ClusterKeys) > 0 }
+		return b.KeyInDataDir && (b.ClusterKeys != "" || slices.ContainsFunc(spans, hasSecrets))
+	})
 }
 
 func printBackups(out io.Writer, all []backup.Listed) {

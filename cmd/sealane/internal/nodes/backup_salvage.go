@@ -20,7 +20,7 @@ const salvageHelp = `
 If the cluster has lost its majority for good, stop the surviving nodes and name each one's directory with
 --from-data-dir. They are not changed. DIR, or $TMPDIR if DIR is in a bucket, needs room for a temporary
 copy of them. The result is an ordinary backup, and the command says what may be missing from it.
-A cluster with --backup-continuous needs no survivor: give its --backup-to to ` + "`sealane backup restore`."
+A cluster with a log archive needs no survivor: give its --backup-to to ` + "`sealane backup restore`."
 
 const lostEntriesNotice = `
 Lost: the log entries that the warnings name. Have senders repeat those calls with the same idempotency keys, except

@@ -3,6 +3,7 @@ package archive
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/sealane/sealane/catalog"
@@ -83,10 +84,42 @@ type Header struct {
 	// ClusterKeys are the IDs of the keys with which this round's secrets are encrypted. A round without secrets
 	// repeats those of its predecessor.
 	ClusterKeys []string `json:"cluster_keys,omitempty"`
+	// KeyUses lists the keys that the chain's rounds have used so far, the most recently used one last.
+	KeyUses []KeyUse `json:"key_uses,omitempty"`
 	// Groups has the control group, and then the shards in order.
 	Groups []Group `json:"groups"`
 	// BodySHA256 is the checksum of the stored entries of the shards.
 	BodySHA256 string `json:"body_sha256"`
+}
+
+// KeyUse names the newest round of a chain that has a secret under a cluster key.
+type KeyUse struct {
+	Key      string `json:"key"`
+	Sequence uint64 `json:"sequence"`
+}
+
+// maxKeyUses bounds Header.KeyUses in a chain that outlives many rotations.
+const maxKeyUses = 32
+
+// UseKeys records the IDs of the keys with which the round's own secrets are encrypted.
+func (h *Header) UseKeys(keys []string) {
+	h.ClusterKeys = slices.Compact(slices.Sorted(slices.Values(keys)))
+	uses := slices.DeleteFunc(slices.Clone(h.KeyUses), func(u KeyUse) bool { return slices.Contains(keys, u.Key) })
+	for _, key := range h.ClusterKeys {
+		uses = append(uses, KeyUse{Key: key, Sequence: h.Sequence})
+	}
+	h.KeyUses = uses[max(len(uses)-maxKeyUses, 0):]
+}
+
+// KeysAfter returns the IDs of the keys that the rounds after a base's round use, up to this one. It may repeat an ID.
+func (h *Header) KeysAfter(base Name) []string {
+	keys := slices.Clone(h.ClusterKeys) // all that a round of release 0.13 records
+	for _, u := range h.KeyUses {
+		if u.Sequence > base.Sequence {
+			keys = append(keys, u.Key)
+		}
+	}
+	return keys
 }
 
 // Round is one object of the archive.

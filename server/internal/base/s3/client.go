@@ -25,6 +25,8 @@ type Client struct {
 
 	answered  atomic.Bool // the server has sent a response
 	exhausted atomic.Bool // a request has used up its retries, and none has got through since
+	// unconditional means that the server has refused If-None-Match. Asking again would send every object twice.
+	unconditional atomic.Bool
 }
 
 // Connect reads the settings and returns a client. It sends no request. It fails with ErrNoCredentials, or with an
@@ -121,13 +123,15 @@ func (c *Client) PutNew(ctx context.Context, at Address, data []byte) error {
 		}
 		return c.put(ctx, at, data, options)
 	}
-	options.SetMatchETagExcept("*")
-	err := c.do(ctx, "write", at, attempt)
-	if errors.Is(err, errors.ErrUnsupported) {
+	if !c.unconditional.Load() {
+		options.SetMatchETagExcept("*")
+		if err := c.do(ctx, "write", at, attempt); !errors.Is(err, errors.ErrUnsupported) {
+			return err
+		}
+		c.unconditional.Store(true)
 		options = minio.PutObjectOptions{}
-		return c.do(ctx, "write", at, attempt)
 	}
-	return err
+	return c.do(ctx, "write", at, attempt)
 }
 
 func (c *Client) put(ctx context.Context, at Address, data []byte, options minio.PutObjectOptions) error {

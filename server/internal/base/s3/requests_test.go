@@ -234,6 +234,11 @@ func TestUnimplementedRequestsAreLeftOut(t *testing.T) {
 		if err := client.PutNew(t.Context(), at, []byte("x")); (err == nil) != c.tolerated || written != c.tolerated {
 			t.Errorf("%d %s: the object was written: %t: %v", c.status, c.code, written, err)
 		}
+		if c.tolerated { // the refusal is remembered, so this write adds none
+			if err := client.PutNew(t.Context(), at, []byte("y")); err != nil {
+				t.Errorf("%d %s: the second write: %v", c.status, c.code, err)
+			}
+		}
 		if err := client.AbortUploads(t.Context(), at); (err == nil) != c.tolerated {
 			t.Errorf("%d %s: aborting uploads: %v", c.status, c.code, err)
 		}

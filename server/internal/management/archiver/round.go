@@ -128,6 +128,7 @@ func (p *packer) nextRound() {
 		r.SteadySince = r.Sequence
 	}
 	r.ClusterKeys = p.head.ClusterKeys
+	r.KeyUses = p.head.KeyUses
 	for _, g := range p.head.Groups {
 		r.Groups = append(r.Groups, archive.Group{After: g.Last, Last: g.Last, Compared: g.Compared})
 	}
@@ -139,7 +140,7 @@ func (p *packer) nextRound() {
 
 func (p *packer) flush(ctx context.Context) error {
 	if len(p.keys) > 0 {
-		p.round.ClusterKeys = slices.Compact(slices.Sorted(slices.Values(p.keys)))
+		p.round.UseKeys(p.keys)
 	}
 	if err := p.store(ctx, p.round); err != nil {
 		return err
