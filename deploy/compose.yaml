@@ -25,7 +25,6 @@ x-settings: &settings
   SEALANE_ALLOW_PRIVATE_DESTINATIONS: "true"
   # Backups and the log archive, so that losing this machine loses seconds: see docs/operating/backup.md.
   # SEALANE_BACKUP_TO: s3://acme-backups/sealane
-  # SEALANE_BACKUP_CONTINUOUS: "true"
   # AWS_REGION: eu-west-1
   # AWS_ACCESS_KEY_ID: ${AWS_ACCESS_KEY_ID}
   # AWS_SECRET_ACCESS_KEY: ${AWS_SECRET_ACCESS_KEY}

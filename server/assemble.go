@@ -99,7 +99,7 @@ func (n *Node) assemble() {
 		Secrets: n.installer.Secrets,
 		Access:  n.security.Access,
 	})
-	n.archiver = archiver.New(n.proc, n.peers, n.groups)
+	n.archiver = archiver.New(n.proc, n.store, n.peers, n.groups)
 	n.surveyor = survey.New(n.proc, n.peers, n.groups, n.monitor, n.archiver)
 	n.ingest = ingest.New(n.proc, n.metrics, n.tracer, n.groups, n.definitions, n.reader, n.upgrader, n.refusing)
 	n.relay = relay.New(n.proc, n.groups, n.definitions, n.reader)

@@ -21,7 +21,7 @@ func (n *Node) faults() []*peerv1.Fault {
 		own = append(own, finding.Fault(finding.ClientsShed,
 			"node %s closes idle connections to stay within %d open files", n.cfg.NodeID, limit))
 	}
-	own = append(own, n.proc.BugFault())
+	own = append(own, n.proc.BugFault(), n.keyFault())
 	if ignored := n.member.IgnoredSettings(); ignored != "" {
 		own = append(own, finding.Fault(finding.SettingIgnored, "on node %s, %s", n.cfg.NodeID, ignored))
 	}

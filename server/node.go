@@ -225,7 +225,7 @@ func (n *Node) openStore() error {
 		BeforeEntrySync: n.cfg.Seams.BeforeEntrySync,
 	}
 	o.Refillable = peers.Refillable(n.cfg)
-	o.MustExist = n.hasStartedBefore()
+	o.MustExist = n.hasStartedBefore() || n.wouldLoseKey()
 	if n.cfg.InMemory {
 		o.Dir = "memory"
 		if n.cfg.Seams.FS == nil {
@@ -234,6 +234,9 @@ func (n *Node) openStore() error {
 		}
 	}
 	store, err := storage.Open(o)
+	if errors.Is(err, storage.ErrNoStore) && n.wouldLoseKey() {
+		return n.keyRefusal()
+	}
 	if errors.Is(err, storage.ErrNoStore) {
 		return n.missingData()
 	}

@@ -153,7 +153,8 @@ func TestHelmChartBackups(t *testing.T) {
 		{"statefulset.yaml", bucket, "--backup-to=s3://b/p --backup-every=6h --backup-keep=28 " + access},
 		{"statefulset.yaml", "backup: {to: /backups/a, claim: nfs}", "--backup-to=/backups/a --backup-every=24h {/backups}"},
 		{"statefulset.yaml", "backup: {to: 's3://b', instanceRole: true}", "AWS_EC2_METADATA_DISABLED=false"},
-		{"statefulset.yaml", "backup: {to: 's3://b', continuous: true}", "--backup-to=s3://b --backup-continuous"},
+		{"statefulset.yaml", "backup: {to: 's3://b', continuous: true}", "--backup-to=s3://b --backup-continuous=true"},
+		{"statefulset.yaml", "backup: {to: 's3://b', continuous: false}", "--backup-to=s3://b --backup-continuous=false"},
 		{"statefulset.yaml", "backup: null", "serve"},
 		{
 			"recover.yaml", "recover: {pod: sealane-0, backupURL: 's3://b', until: '2027-03-02T14:05:00Z', cluster: '0123456789012345'}",
@@ -174,6 +175,9 @@ func TestHelmChartBackups(t *testing.T) {
 			if !slices.Contains(has, want) {
 				t.Errorf("%s with %s lacks %s: %v", c.template, c.values, want, has)
 			}
+		}
+		if !strings.Contains(c.values, "continuous") && strings.Contains(fmt.Sprint(has), "--backup-continuous") {
+			t.Errorf("%s with %s makes the choice for the nodes: %v", c.template, c.values, has)
 		}
 	}
 }

@@ -372,6 +372,7 @@ func TestFailingBackupsAreAWarning(t *testing.T) {
 		t.Must(os.WriteFile(blocked, nil, 0o600))
 		c := newCluster(t, 3, false, func(cfg *server.Config) { cfg.Shards = 2 })
 		c.Machines["n2"].Config.BackupTo, c.Machines["n2"].Config.BackupEvery = blocked, time.Minute
+		c.Machines["n2"].Config.BackupContinuousOff = true
 		c.StartAll()
 		t.Must(c.call("n1", "PUT", "/v1/streams/alerts", `{"notifications":"cluster"}`, nil))
 		pause(3 * time.Minute)

@@ -32,7 +32,7 @@ func TestDestroyedClusterLosesSeconds(t *testing.T) {
 	leaked, rotated := "whsec_"+strings.Repeat("A", 32), "whsec_"+strings.Repeat("B", 32)
 	s, receiver, keys := startStore(t), testreceiver.Start(t, nil), filepath.Join(t.TempDir(), "cluster.keys")
 	s.run("secret", "new-key", keys)
-	flags := []string{"--backup-to", at("live"), "--backup-continuous", "--cluster-key", keys, "--shards=4"}
+	flags := []string{"--backup-to", at("live"), "--cluster-key", keys, "--shards=4"}
 	nodes := realnode.NewCluster(t, 3, flags...)
 	for _, n := range nodes {
 		s.attach(n)
@@ -99,7 +99,7 @@ func TestDestroyedClusterLosesSeconds(t *testing.T) {
 
 // startArchived starts three nodes under a light load, and waits until their archive has a base.
 func (s *store) startArchived(prefix string) (realnode.Cluster, testapi.Caller) {
-	nodes := realnode.NewCluster(s.t, 3, "--backup-to", at(prefix), "--backup-continuous")
+	nodes := realnode.NewCluster(s.t, 3, "--backup-to", at(prefix))
 	for _, n := range nodes {
 		s.attach(n)
 	}
@@ -194,4 +194,43 @@ func TestRoundsExpireInABucket(t *testing.T) {
 	s.refused(`until is "14:05", want a time with its zone`, nil, "backup", "verify", at("short"), "--until", "14:05")
 	s.refused("until.* empty", nil, "backup", "verify", at("short"), "--until=")
 	s.refused("exclude each other", nil, "backup", "verify", at("short"), "--until=1-1", "--before-operation=x")
+}
+
+func TestRestartsKeepTheAgeOfTheRecoveryPoint(t *testing.T) {
+	t.Parallel()
+	s := startStore(t)
+	nodes, api := s.startArchived("read-only")
+	s.inject(func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+		if r.Method == http.MethodPut {
+			w.WriteHeader(http.StatusForbidden)
+			return
+		}
+		server.ServeHTTP(w, r)
+	})
+	outage := 10 * time.Second
+	if testscale.Full() {
+		outage = 70 * time.Second
+	}
+	testwait.Sleep(t.Context(), outage)
+	api.Send("billing", "in no round")
+	before := api.Status().RecoveryPoint.Age.AsDuration()
+	var restarted time.Time
+	for i, n := range nodes {
+		n.Stop()
+		if i == 0 {
+			restarted = time.Now()
+		}
+		n.Start()
+	}
+	// A node that counted from its own start would never report this age.
+	api.AwaitStatus("the true age", func(now *sealanev1.Cluster) bool {
+		age := now.RecoveryPoint.GetAge().AsDuration()
+		return now.RecoveryPoint.GetContinuous() && age > time.Since(restarted)+before-2*time.Second
+	})
+	if outage > time.Minute {
+		api.AwaitStatus("the finding", func(now *sealanev1.Cluster) bool {
+			return slices.Contains(testapi.Findings(now), "archive_behind")
+		})
+	}
+	s.fault.Store(nil)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/sealane/sealane/internal/testcheck"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server/backup"
+	"github.com/sealane/sealane/server/secret"
 	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
@@ -78,8 +79,15 @@ func (s *store) attach(n *realnode.Node) *realnode.Node {
 	return n
 }
 
+// newNode returns a single node with a cluster key outside its data directory, as scheduled backups require.
+func (s *store) newNode() *realnode.Node {
+	keys, err := secret.EnsureKeyFile(s.t.TempDir())
+	must(s.t, err)
+	return s.attach(realnode.New(s.t, "--cluster-key", keys))
+}
+
 func (s *store) startNode(flags ...string) *realnode.Node {
-	n := s.attach(realnode.New(s.t))
+	n := s.newNode()
 	n.Start(flags...)
 	return n
 }

@@ -1,23 +1,29 @@
 package offsite
 
 import (
+	"fmt"
 	"math"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/server/backup"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
 
+// schedule returns the flags for scheduled backups without the log archive.
 func schedule(to, every, keep string) []string {
-	return []string{"--backup-to", to, "--backup-every", every, "--backup-keep", keep}
+	return []string{"--backup-to", to, "--backup-every", every, "--backup-keep", keep, "--backup-continuous=false"}
 }
 
 // awaitBackup waits until a node has heard of a good backup, after which it takes none that is not due.
@@ -196,5 +202,74 @@ func TestKilledUploadIsNoBackupAndIsRemoved(t *testing.T) {
 	}
 	if s.uploads() != 0 {
 		t.Errorf("%d uploads are left", s.uploads())
+	}
+}
+
+// A versioned bucket goes on listing the folder of a removed backup, which holds delete markers.
+func TestRemovedBackupsCostNothing(t *testing.T) {
+	t.Parallel()
+	s := startStore(t)
+	var mu sync.Mutex
+	removed := map[string]bool{} // the folders whose manifest was deleted
+	var backups []int            // the number of requests since the last backup, for each
+	requests := 0
+	s.inject(func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+		mu.Lock()
+		defer mu.Unlock()
+		key, prefix := strings.TrimPrefix(r.URL.Path, "/"+bucket+"/"), r.URL.Query().Get("prefix")
+		requests++
+		if path.Base(key) == backup.ManifestName && r.Method == http.MethodPut {
+			backups = append(backups, requests)
+			requests = 0
+		}
+		if path.Base(key) == backup.ManifestName && r.Method == http.MethodDelete {
+			removed[path.Dir(key)+"/"] = true
+		}
+		if prefix != "versioned/" {
+			server.ServeHTTP(w, r)
+			return
+		}
+		listing, markers := httptest.NewRecorder(), ""
+		r.Header.Del("Accept-Encoding")
+		server.ServeHTTP(listing, r)
+		for folder := range removed {
+			if !strings.Contains(listing.Body.String(), path.Base(folder)) {
+				markers += "<CommonPrefixes><Prefix>" + folder + "</Prefix></CommonPrefixes>"
+			}
+		}
+		const end = "</ListBucketResult>"
+		fmt.Fprint(w, strings.Replace(listing.Body.String(), end, markers+end, 1))
+	})
+	n := s.startNode(schedule(at("versioned"), "1s", "1")...)
+	testwait.Until(t, "twelve backups", func() bool { return strings.Count(n.Output(), "a scheduled backup is complete") >= 12 })
+	n.Stop()
+	mu.Lock()
+	defer mu.Unlock()
+	if len(removed) < 10 || backups[11] > backups[3] {
+		t.Errorf("%d backups were removed, with these requests for each new one: %v", len(removed), backups)
+	}
+}
+
+func TestInvitedNodesTakeOverTheBackups(t *testing.T) {
+	testscale.Check(t)
+	t.Parallel()
+	dir := t.TempDir()
+	site := realnode.InitCluster(t, 3, "--set", "backup-to="+dir, "--set", "backup-keep=3", "--set", "shards=2")
+	settings, err := os.ReadFile(site.Nodes[2].Config)
+	must(t, err)
+	if !regexp.MustCompile(`backup-keep: "3"\nbackup-to: ` + regexp.QuoteMeta(dir)).Match(settings) {
+		t.Errorf("the settings of n3:\n%s", settings)
+	}
+	site.Nodes[0].Kill()
+	written := regexp.MustCompile(`recovery point: .*log archive, round \S+ by node n[23]`)
+	testwait.Until(t, "another node writes the archive", func() bool {
+		status, _ := site.Command("cluster", "status").Output() // the exit code only says that n1 is down
+		return written.Match(status)
+	})
+
+	without := site.Add(site.Binary)
+	site.Init(without, "--set", "backup-to=")
+	if settings, _ := os.ReadFile(without.Config); strings.Contains(string(settings), "backup-keep") {
+		t.Errorf("the settings of a node that takes no backups:\n%s", settings)
 	}
 }

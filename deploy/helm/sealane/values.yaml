@@ -95,8 +95,9 @@ backup:
   to: ""
   every: 24h
   keep: 7
-  # Also archive the log every 5 s, so that a restore loses seconds. The archive keeps payloads as long as the backups.
-  continuous: false
+  # The log is archived every 5 s, so that a restore loses seconds. The archive keeps payloads as long as the backups.
+  # false turns it off. Unset: see docs/reference/archive.md.
+  # continuous: false
   # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Leave it empty for the role of serviceAccountName.
   secret: ""
   # Use the role of the EC2 instance instead.

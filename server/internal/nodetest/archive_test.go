@@ -34,8 +34,13 @@ type archived struct {
 }
 
 func startArchived(t *testnode.T, size int, change ...func(*server.Config)) *archived {
-	c := &archived{Location: t.NewLocation(), t: t}
-	c.trio = &trio{t.NewCluster(size, append(change, c.Continuous)...).Crashable(), t}
+	at := t.NewLocation()
+	return startAt(t, at, size, append(change, at.Continuous)...)
+}
+
+func startAt(t *testnode.T, at *testnode.Location, size int, change ...func(*server.Config)) *archived {
+	c := &archived{Location: at, t: t}
+	c.trio = &trio{t.NewCluster(size, change...).Crashable(), t}
 	c.StartAll()
 	c.until(t.Context(), "n1", "all voters", replicated(min(size, 3)))
 	s := c.through("n1")
@@ -327,8 +332,9 @@ func TestArchiveGapAndExpiry(t *testing.T) {
 		}
 		c.wantMessages(backup.Goal{}, ids)
 
-		// Without the setting, the archive goes with its last base.
+		// Once it is turned off, the archive goes with its last base.
 		c.Machines["n1"].Config.BackupContinuous = false
+		c.Machines["n1"].Config.BackupContinuousOff = true
 		c.Restart("n1")
 		ids = append(ids, c.send("n1", 4)...)
 		t.Pause(91 * time.Minute)

@@ -6,6 +6,7 @@ import (
 	"crypto/ed25519"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"slices"
@@ -24,8 +25,8 @@ no flag.
 
 Without a token it makes a new cluster: a certificate authority, a cluster key, and the administrator's API
 key, which it prints once and saves in a context. With a token from ` + "`sealane cluster invite`" + ` it fetches
-the authority, the cluster key, the principals and the settings that all nodes share from a member. The
-node's own keys never leave the host.
+the authority, the cluster key, the principals, the backup settings and the settings that all nodes share
+from a member. The node's own keys never leave the host.
 
 As root it writes to /etc/sealane and /var/lib/sealane, and otherwise to ~/.config/sealane and
 ~/.local/state/sealane. It overwrites no earlier set-up. It can be repeated: after an interruption it
@@ -144,6 +145,10 @@ func (o *initOptions) run(ctx context.Context, a *cli.App) error {
 	if err := o.print(a, result, p, o.reachedAt(settings, "http-addr")); err != nil {
 		return err
 	}
+	if to := settings["backup-to"]; to != "" && token != nil && !a.JSON() {
+		fmt.Fprintf(a.Out, "It shares the backups in %s, so give it the same credentials or mount as the others.\n",
+			cli.Printable(to))
+	}
 	// Removing the pending member key's file marks init as finished, which must wait until the administrator's API key
 	// has been printed.
 	return trust.RemoveFile(p.pendingKey())
@@ -257,6 +262,9 @@ func enroll(
 	for _, pair := range e.Settings {
 		key, value, _ := strings.Cut(pair, "=")
 		offered[key] = append(offered[key], value)
+	}
+	if to, given := settings["backup-to"]; given && to == "" { // the other backup settings are invalid without it
+		maps.DeleteFunc(offered, func(key string, _ []string) bool { return strings.HasPrefix(key, "backup-") })
 	}
 	for key, values := range offered {
 		if _, given := settings[key]; !given {

@@ -1,6 +1,8 @@
 package nodes
 
 import (
+	"strconv"
+
 	"github.com/spf13/pflag"
 
 	"github.com/sealane/sealane/server"
@@ -100,8 +102,10 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 		"directory or s3://bucket/prefix to which one node of the cluster writes scheduled backups; default: none")
 	f.DurationVar(&cfg.BackupEvery, "backup-every", cfg.BackupEvery, "time between two scheduled backups, at least 1s")
 	f.IntVar(&cfg.BackupKeep, "backup-keep", cfg.BackupKeep, "number of complete scheduled backups to keep, 1 to 10000")
-	f.BoolVar(&cfg.BackupContinuous, "backup-continuous", false,
-		"also archive the log in backup-to every 5s, for a restore to any point since the oldest backup")
+	continuous := f.VarPF(continuousFlag{cfg}, "backup-continuous", "",
+		"archive the log in backup-to every 5s, for a restore to any point since the oldest backup; "+
+			"default: on for S3, a single node or a shared directory")
+	continuous.NoOptDefVal = "true"
 	f.DurationVar(&cfg.DrainTimeout, "drain-timeout", cfg.DrainTimeout,
 		"longest wait for requests in flight at shutdown, 0s to 10m; allow 10s more before SIGKILL")
 	f.StringVar(&cfg.TraceEndpoint, "trace-endpoint", "",
@@ -113,4 +117,21 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 		"loopback address at which to serve Go profiles (pprof); default: off")
 	f.StringVar(&cfg.LogFormat, "log-format", cfg.LogFormat, "text or json")
 	f.StringVar(&cfg.LogLevel, "log-level", cfg.LogLevel, "debug, info, warn or error")
+}
+
+// continuousFlag is backup-continuous, for which a written false differs from no value.
+type continuousFlag struct{ cfg *server.Config }
+
+func (continuousFlag) Type() string { return "bool" }
+
+func (f continuousFlag) String() string { return strconv.FormatBool(f.cfg.BackupContinuous) }
+
+func (f continuousFlag) Set(text string) error {
+	on, err := strconv.ParseBool(text)
+	if err != nil {
+		return err
+	}
+	f.cfg.BackupContinuous = on
+	f.cfg.BackupContinuousOff = !on
+	return nil
 }

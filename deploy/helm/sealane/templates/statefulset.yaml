@@ -125,8 +125,8 @@ spec:
             - {{ printf "--backup-to=%s" . | quote }}
             - {{ printf "--backup-every=%s" ($.Values.backup.every | default "24h") | quote }}
             - --backup-keep={{ $.Values.backup.keep | default 7 }}
-            {{- if $.Values.backup.continuous }}
-            - --backup-continuous
+            {{- if kindIs "bool" $.Values.backup.continuous }}
+            - --backup-continuous={{ $.Values.backup.continuous }}
             {{- end }}
             {{- end }}
             {{- /* Printed as JSON, a large number does not get an exponent. */}}

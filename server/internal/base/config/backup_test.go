@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,4 +34,23 @@ func TestBackupConfig(t *testing.T) {
 			t.Errorf("%+v: %s", k, got)
 		}
 	}
+}
+
+func TestBackupSettingsOfAnInvitedNode(t *testing.T) {
+	c := DefaultConfig()
+	want := func(settings ...string) {
+		t.Helper()
+		if got := BackupSettings(&c); !slices.Equal(got, settings) {
+			t.Errorf("%q, want %q", got, settings)
+		}
+	}
+	want()
+	c.BackupTo = "s3://bucket/prefix"
+	want("backup-to=s3://bucket/prefix")
+	t.Chdir("/")
+	c.BackupTo = "backups"
+	c.BackupEvery = time.Hour
+	c.BackupKeep = 3
+	c.BackupContinuousOff = true
+	want("backup-to=/backups", "backup-every=1h0m0s", "backup-keep=3", "backup-continuous=false")
 }

@@ -154,8 +154,11 @@ type Config struct {
 	BackupEvery time.Duration `koanf:"backup-every"`
 	// BackupKeep is how many complete scheduled backups are kept, 1 to 10000. Key backup-keep.
 	BackupKeep int `koanf:"backup-keep"`
-	// BackupContinuous archives the committed log in BackupTo every few seconds. Key backup-continuous.
-	BackupContinuous bool `koanf:"backup-continuous"`
+	// BackupContinuous archives the committed log in BackupTo every few seconds, and BackupContinuousOff never does.
+	// With neither, the log is archived where that is safe (docs/reference/archive.md). Key backup-continuous: true
+	// sets the first, and false the second.
+	BackupContinuous    bool `koanf:"backup-continuous"`
+	BackupContinuousOff bool `koanf:"-"`
 	// MaxPayloadBytes bounds a payload, from 1 byte to 16 MiB. Key max-payload-bytes.
 	MaxPayloadBytes int `koanf:"max-payload-bytes"`
 	// MinFreeBytes is the free space on the data directory's disk below which new messages are refused: 0 to disable

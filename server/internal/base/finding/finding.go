@@ -42,6 +42,7 @@ const (
 	EntriesGivenUp     Kind = "entries_given_up"
 	AuditFailing       Kind = "audit_failing"
 	InternalError      Kind = "internal_error"
+	ClusterKeyAtRisk   Kind = "cluster_key_at_risk"
 )
 
 // Problems for which no single node is at fault.
@@ -72,6 +73,8 @@ const (
 	BackupOverdue     Kind = "backup_overdue"
 	ArchiveFailing    Kind = "archive_failing"
 	ArchiveBehind     Kind = "archive_behind"
+	ArchiveUndecided  Kind = "archive_undecided"
+	BackupUnattended  Kind = "backup_unattended"
 	ComparisonOverdue Kind = "comparison_overdue"
 	CertificateEnding Kind = "certificate_ending"
 	ZonesNotSpread    Kind = "zones_not_spread"
@@ -187,6 +190,11 @@ var Rules = map[Kind]Rule{
 	ReplicaQuarantined: {Next: "run `sealane cluster repair --reason TEXT`"},
 	StorageDamaged:     {Next: "keep the other nodes running while they refill it, and check its disk with `dmesg`"},
 	EntriesGivenUp:     {Next: salvageKept},
+	ClusterKeyAtRisk: {
+		Needs: rules.BackupDefaults,
+		Next: "move that file out of the data directory, restart the node with --cluster-key FILE, " +
+			"and keep a copy on another machine",
+	},
 	AuditFailing: {
 		Next: "free or replace the volume of --audit-log; " +
 			"the node writes on by itself, and records how many lines it lost",
@@ -267,6 +275,17 @@ var Rules = map[Kind]Rule{
 	ArchiveBehind:     {Warning: true, Shared: true, Next: takeBase},
 	ComparisonOverdue: {Warning: true, Shared: true, Next: compareNow},
 	CertificateEnding: {Warning: true, Next: replaceTLS},
+	ArchiveUndecided: {
+		Warning: true,
+		Shared:  true,
+		Next: "start every node with --backup-continuous=true and a location that all share, so that a restore " +
+			"lacks only seconds; or with --backup-continuous=false, so that it lacks all since the last backup",
+	},
+	BackupUnattended: {
+		Warning: true,
+		Shared:  true,
+		Next:    "give the running nodes the same backup settings and credentials, and restart them one at a time",
+	},
 	ZonesNotSpread: {
 		Warning: true,
 		Shared:  true,

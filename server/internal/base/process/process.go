@@ -48,7 +48,7 @@ type Process struct {
 	// BackupSchedule is the state of scheduled backups that this node reports to the other nodes. It is nil without
 	// backup-to.
 	BackupSchedule atomic.Pointer[peerv1.BackupSchedule]
-	// Archive is the log archive's state as this node reports it to the others. It is nil without backup-continuous.
+	// Archive is the log archive's state as this node reports it to the others. It is nil if the node writes none.
 	Archive atomic.Pointer[peerv1.ArchiveState]
 	// Scrubbed is the index in the control group's log up to which all erased data has been removed from this node's
 	// files.

@@ -106,7 +106,7 @@ func (g *Gate) useToken(c *catalog.Redeem) (node string, e trust.Enrollment, err
 			return node, e, err
 		}
 	}
-	e.Settings = config.SharedSettings(g.cfg)
+	e.Settings = append(config.SharedSettings(g.cfg), config.BackupSettings(g.cfg)...)
 	ctx, cancel := context.WithTimeout(g.proc.Running, trust.EnrollTimeout/2)
 	defer cancel()
 	_, err = g.groups.Control.Do(ctx, c)

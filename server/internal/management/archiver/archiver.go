@@ -1,10 +1,11 @@
 // Package archiver writes the log archive of a cluster, and measures the cluster's recovery point.
 //
-// Every node has an Archiver. Of the nodes with backup-continuous, one at a time writes (turn.go). Every few seconds
-// the writer asks how far each Raft group has committed (cut.go), and stores the new entries as a round (round.go). It
-// takes the end of the archive from the location itself (head.go), so a new writer needs nothing from the last one. The
-// other nodes learn that end through the periodic Hello calls, and keep their logs from there on (this file). status.go
-// reports what a restore would lack. Package autobackup takes the bases.
+// Every node has an Archiver. Of the nodes that take part (choice.go), one at a time writes (turn.go). Every few
+// seconds the writer asks how far each Raft group has committed (cut.go), and stores the new entries as a round
+// (round.go). It takes the end of the archive from the location itself (head.go), so a new writer needs nothing from
+// the last one. The other nodes learn that end through the periodic Hello calls, and keep their logs from there on
+// (this file). status.go reports what a restore would lack, and duties.go the work that no running node will do.
+// Package autobackup takes the bases.
 //
 // Nothing here appends to a Raft log or delays a write, and no failure stops the node. Package shutdown waits for the
 // last round before a group loses its majority.
@@ -25,6 +26,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/process"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/peers"
+	"github.com/sealane/sealane/storage"
 
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 )
@@ -38,11 +40,12 @@ const (
 	startWithin = 30 * time.Second
 )
 
-// Archiver is one node's part in the log archive. Without backup-continuous it only follows the other nodes' archive.
+// Archiver is one node's part in the log archive. On a node that does not write, it only follows the others' archive.
 type Archiver struct {
 	cfg    *config.Config
 	log    *slog.Logger
 	proc   *process.Process
+	notes  *storage.Store
 	peers  *peers.Peers
 	groups *group.Set
 
@@ -51,6 +54,8 @@ type Archiver struct {
 	finishing, finished     chan struct{} // see Finish
 
 	mu       sync.Mutex
+	choice   choice           // whether this node takes part
+	undone   string           // the work that no running node will do, or ""
 	members  []string         // the other nodes of the cluster
 	own      ownState         // what this node's writer has published
 	contents *backup.Contents // the listing of the location; nil until the scheduler has made one
@@ -72,7 +77,7 @@ type ownState struct {
 
 // clusterState is the archive as this node and the others report it.
 type clusterState struct {
-	wanted     bool // some node has backup-continuous
+	wanted     bool // some node takes part
 	writer     string
 	position   group.ArchivePosition
 	restorable []uint64
@@ -80,21 +85,23 @@ type clusterState struct {
 	lag        time.Duration // the highest of all nodes
 }
 
-// states holds the reports of nodes with backup-continuous, by node ID.
+// states holds the reports of the nodes that take part, by node ID.
 type states map[string]*peerv1.ArchiveState
 
-// New returns an archiver. With backup-continuous, the replicas keep their whole logs until the archive's end is known.
-func New(proc *process.Process, others *peers.Peers, groups *group.Set) *Archiver {
+// New returns an archiver. If the node may take part, the replicas keep their logs until the archive's end is known.
+func New(proc *process.Process, store *storage.Store, others *peers.Peers, groups *group.Set) *Archiver {
 	a := &Archiver{
 		cfg:       proc.Config,
 		log:       proc.Log.With("backup_to", proc.Config.BackupTo),
 		proc:      proc,
+		notes:     store,
+		choice:    firstChoice(proc.Config),
 		peers:     others,
 		groups:    groups,
 		finishing: make(chan struct{}),
 		finished:  make(chan struct{}),
 	}
-	if a.cfg.BackupContinuous {
+	if a.choice.mode != off {
 		groups.SetArchivePosition(&group.ArchivePosition{})
 		proc.Archive.Store(&peerv1.ArchiveState{Stalled: true})
 	}
@@ -117,6 +124,7 @@ func (a *Archiver) Follow(members []string) {
 		if a.unpaused.IsZero() && !a.groups.Paused.Load() {
 			a.unpaused = time.Now()
 		}
+		a.lag.backdate(a.proc, a.groups, a.cluster.restorable)
 	})
 }
 
@@ -132,19 +140,26 @@ func (a *Archiver) update(change func()) {
 	change()
 	all, wanted := a.heardLocked()
 	all[a.cfg.NodeID] = a.reportLocked()
-	wanted = wanted || a.cfg.BackupContinuous
+	takesPart := a.choice.mode != off
+	wanted = wanted || takesPart
 	if wanted && a.runs() {
 		a.cluster.adopt(all)
 		a.groups.SetArchivePosition(new(a.cluster.position))
 		a.lag.measure(a.groups, a.cluster.restorable)
 		a.cluster.measure(all, a.cfg.NodeID, a.lag.value())
+		// If the nodes that take part are all down, their archive is still as they last reported it.
+		if takesPart || len(all) > 1 {
+			a.cluster.hasBase = all.baseOf(a.cluster.position.Round.Chain) != archive.Name{}
+		}
 	} else {
 		a.cluster = clusterState{}
 		a.groups.SetArchivePosition(nil)
 	}
 	a.cluster.wanted = wanted
-	if a.cfg.BackupContinuous {
+	if takesPart {
 		a.proc.Archive.Store(a.reportLocked())
+	} else {
+		a.proc.Archive.Store(nil)
 	}
 }
 
@@ -156,8 +171,8 @@ func (a *Archiver) heard() states {
 	return others
 }
 
-// heardLocked is like heard, for a caller that holds mu. It also reports whether any member has backup-continuous,
-// whether or not that member is reachable.
+// heardLocked is like heard, for a caller that holds mu. It also reports whether any member takes part, whether or
+// not that member is reachable.
 func (a *Archiver) heardLocked() (others states, wanted bool) {
 	others = states{}
 	hellos := a.peers.LastHellos()
@@ -240,9 +255,8 @@ func (c *clusterState) adopt(all states) {
 	c.position = group.ArchivePosition{Round: round, Indexes: s.GetArchived()}
 }
 
-// measure records whether the newest chain has a base, and the highest lag of any node.
+// measure records the highest lag of any node.
 func (c *clusterState) measure(all states, self string, ownLag time.Duration) {
-	c.hasBase = all.baseOf(c.position.Round.Chain) != archive.Name{}
 	c.lag = ownLag
 	for node, s := range all {
 		if node != self {
@@ -261,11 +275,11 @@ func (all states) baseOf(chain uint64) (newest archive.Name) {
 	return newest
 }
 
-// Wanted reports whether any node of the cluster has backup-continuous.
+// Wanted reports whether any node of the cluster takes part in the archive.
 func (a *Archiver) Wanted() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.cluster.wanted || a.cfg.BackupContinuous
+	return a.cluster.wanted || a.choice.mode != off
 }
 
 // Has reports whether the newest restore point reaches an index in each of some groups. The nodes' reports for a stop
@@ -287,14 +301,15 @@ func (a *Archiver) Has(indexes map[uint32]uint64, reports map[string]*peerv1.Rep
 	})
 }
 
-// Writable reports whether a node that is still running has backup-continuous, and may write now.
-func (a *Archiver) Writable() bool { return a.runs() && (a.cfg.BackupContinuous || len(a.heard()) > 0) }
+// Writable reports whether a node that is still running takes part, and may write now.
+func (a *Archiver) Writable() bool { return a.runs() && (a.chosen().mode == on || len(a.heard()) > 0) }
 
 // Starting reports whether the archive's first round is expected in a moment.
 func (a *Archiver) Starting() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	unknown := a.cfg.BackupContinuous && a.cluster.position.Round == archive.Name{}
+	expected := a.choice.mode != off || a.choice == awaitsUpgrade // a new cluster is upgraded just after its start
+	unknown := expected && a.cluster.position.Round == archive.Name{}
 	return unknown && (a.unpaused.IsZero() || time.Since(a.unpaused) < startWithin)
 }
 

@@ -1,6 +1,7 @@
 package archiver
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strings"
@@ -37,7 +38,7 @@ func (a *Archiver) recoveryPoint() *sealanev1.RecoveryPoint {
 	newest, scheduled := a.newestBackup()
 	switch {
 	case !scheduled:
-		return &sealanev1.RecoveryPoint{Detail: "no backups are scheduled; set --backup-to and --backup-continuous"}
+		return &sealanev1.RecoveryPoint{Detail: cmp.Or(a.undone, "no backups are scheduled; set --backup-to")}
 	case a.groups.Paused.Load():
 		return &sealanev1.RecoveryPoint{Detail: "the first backup of this cluster follows its resume"}
 	case c.hasBase:
@@ -54,8 +55,10 @@ func (a *Archiver) recoveryPoint() *sealanev1.RecoveryPoint {
 		point.Age = durationpb.New(max(time.Since(newest), 0).Round(time.Millisecond))
 	}
 	switch {
+	case a.undone != "":
+		point.Detail += "; " + a.undone
 	case !c.wanted:
-		point.Detail += "; --backup-continuous shortens it to seconds"
+		point.Detail += "; " + cmp.Or(a.choice.why, "--backup-continuous shortens it to seconds")
 	case !a.runs():
 		point.Detail += fmt.Sprintf("; the log archive begins with apply version %d", rules.LogArchive)
 	case c.position.Round == archive.Name{}:
@@ -90,17 +93,27 @@ func (a *Archiver) newestBackup() (began time.Time, scheduled bool) {
 func (a *Archiver) Faults() (faults []*peerv1.Fault) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if !a.cfg.BackupContinuous || a.unpaused.IsZero() {
+	if a.unpaused.IsZero() {
 		return nil
+	}
+	if a.undone != "" {
+		faults = append(faults, finding.Fault(finding.BackupUnattended, "%s", a.undone))
+	}
+	if a.choice.asks {
+		faults = append(faults, finding.Fault(finding.ArchiveUndecided, "%s", a.choice.why))
+	}
+	if a.choice.mode == off {
+		return faults
 	}
 	if a.own.err != nil {
 		faults = append(faults, finding.Fault(finding.ArchiveFailing,
 			"node %s cannot write the log archive: %.500v", a.cfg.NodeID, a.own.err))
 	}
+	failing := a.proc.BackupSchedule.Load().GetFailing()
 	point := a.recoveryPoint()
 	age := point.GetAge().AsDuration().Round(time.Second)
 	switch {
-	case time.Since(a.unpaused) <= behindAfter: // the first base may be under way
+	case !point.GetContinuous() && !failing && time.Since(a.unpaused) <= behindAfter: // a base may be under way
 	case point.GetAge() == nil:
 		faults = append(faults, finding.Fault(finding.ArchiveBehind, "there is no recovery point: %s", point.Detail))
 	case age > behindAfter:
@@ -113,7 +126,7 @@ func (a *Archiver) Faults() (faults []*peerv1.Fault) {
 var (
 	pointMetric = prometheus.NewDesc("sealane_recovery_point_seconds",
 		"Age of the oldest committed log entry that a restore would lack; +Inf if there is nothing to restore. "+
-			"Absent without backup-continuous, and while the cluster is paused.", nil, nil)
+			"Absent if the node writes no log archive, and while the cluster is paused.", nil, nil)
 	roundsMetric   = prometheus.NewDesc("sealane_archive_rounds_total", "Rounds that this node has archived.", nil, nil)
 	bytesMetric    = prometheus.NewDesc("sealane_archive_bytes_total", "Stored bytes of those rounds.", nil, nil)
 	failuresMetric = prometheus.NewDesc("sealane_archive_failures_total",
@@ -129,7 +142,7 @@ func (*Archiver) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (a *Archiver) Collect(ch chan<- prometheus.Metric) {
-	if !a.cfg.BackupContinuous || a.groups.Paused.Load() {
+	if a.chosen().mode == off || a.groups.Paused.Load() {
 		return
 	}
 	seconds := math.Inf(1)

@@ -54,7 +54,8 @@ type writer struct {
 
 // Start writes the archive whenever it is this node's turn, until the node stops.
 func (a *Archiver) Start() {
-	if !a.cfg.BackupContinuous {
+	a.proc.Background.Go(func() { a.watchDuties(a.proc.Running) })
+	if a.chosen().mode == off {
 		return
 	}
 	a.proc.Background.Go(func() {
@@ -62,11 +63,14 @@ func (a *Archiver) Start() {
 		ctx := a.proc.Running
 		w := &writer{Archiver: a, started: time.Now()}
 		defer w.disconnect()
+		chooser := &chooser{Archiver: a}
 		for last := false; !last && ctx.Err() == nil; {
 			if last = wait.IsClosed(a.finishing); last && w.writing {
 				w.due = time.Time{}
 			}
-			if a.runs() && (w.writing || !last) {
+			if chooser.choose(ctx) != on {
+				w.withdraw()
+			} else if a.runs() && (w.writing || !last) {
 				w.step(ctx)
 			}
 			// The jitter breaks the tie between two nodes that have just yielded the turn to each other.
@@ -80,6 +84,13 @@ func (a *Archiver) Start() {
 		}
 		a.update(func() { a.own = ownState{} })
 	})
+}
+
+// withdraw makes the writer forget the archive, in which this node no longer takes part.
+func (w *writer) withdraw() {
+	w.disconnect()
+	*w = writer{Archiver: w.Archiver, started: time.Now()}
+	w.update(func() { w.own = ownState{} })
 }
 
 // sleep waits for a pause or for Finish. It ends early, and returns true, if a stopping node wants a round.

@@ -18,16 +18,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/backoff"
 	"github.com/sealane/sealane/server/backup"
-	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/base/config"
 	"github.com/sealane/sealane/server/internal/base/process"
 	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/management/archiver"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/peers"
-	"github.com/sealane/sealane/server/secret"
 
 	peerv1 "github.com/sealane/sealane/api/gen/sealane/peer/v1"
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -66,10 +65,11 @@ type Scheduler struct {
 	// These belong to the goroutine of Start.
 	source   backup.Exporter
 	known    backupTracker
-	extra    time.Time // when the newest extra backup began
-	checked  bool      // the location has been searched for other clusters
-	foreign  []string  // the other clusters that were found
-	dueSince time.Time // since when a backup has been due and no node has worked on it
+	emptied  map[string]bool // see backup.Series.Emptied
+	extra    time.Time       // when the newest extra backup began
+	checked  bool            // the location has been searched for other clusters
+	foreign  []string        // the other clusters that were found
+	dueSince time.Time       // since when a backup has been due and no node has worked on it
 	running  bool
 	backoff  time.Duration // pause before a failed backup is tried again; 0 if the last attempt did not fail
 	retryAt  time.Time
@@ -88,6 +88,7 @@ func New(proc *process.Process, others *peers.Peers, groups *group.Set, a *archi
 	s := &Scheduler{cfg: proc.Config, proc: proc, peers: others, groups: groups, archiver: a}
 	if s.cfg.BackupTo != "" {
 		s.log = proc.Log.With("backup_to", s.cfg.BackupTo)
+		s.emptied = map[string]bool{}
 		s.known = backupTracker{
 			self:    s.cfg.NodeID,
 			shared:  strings.HasPrefix(s.cfg.BackupTo, "s3://"),
@@ -194,11 +195,12 @@ func (s *Scheduler) withSeries(ctx context.Context, use func(*backup.Series) err
 	defer series.Close()
 	series.Archiving = s.archiver.Wanted()
 	series.Chain = s.groups.ArchiveRound().Chain
-	for _, r := range s.groups.Cluster.Restores {
-		series.Ancestors = append(series.Ancestors, backup.Ancestor{
-			Incarnation: fmt.Sprintf("%016x", r.From), RestoredAt: time.Unix(0, int64(r.RestoredAt)).UTC(),
-		})
+	series.Emptied = s.emptied
+	cluster, _, err := catalog.GetCluster(s.groups.ControlState())
+	if err != nil {
+		return err
 	}
+	series.Ancestors = backup.AncestorsOf(&cluster)
 	if _, err := s.list(ctx, series); err != nil {
 		return err
 	}
@@ -283,6 +285,7 @@ func (s *Scheduler) take(ctx context.Context, series *backup.Series) error {
 	s.log.Info("a scheduled backup begins")
 	m, location, err := series.Take(ctx, s.source, backup.TakeOptions{
 		CreatedBy: "sealane " + s.proc.Version, BytesPerSecond: bytesPerSecond, Progress: s.progress(), Extra: extra,
+		KeyInDataDir: func() bool { return config.KeyInDataDir(s.cfg) },
 	})
 	if err != nil {
 		return err
@@ -300,9 +303,6 @@ func (s *Scheduler) take(ctx context.Context, series *backup.Series) error {
 	s.dueSince = time.Time{}
 	s.announce()
 	s.log.Info("a scheduled backup is complete", "location", location, "took", m.Finished.Sub(m.Began))
-	if warning := secret.KeyWarning(auth.ClusterKeyFile(s.cfg), s.cfg.DataDir); warning != "" {
-		s.log.Warn(warning)
-	}
 	pruneErr := s.prune(ctx, series, location)
 	if err := cmp.Or(pruneErr, tidyErr); err != nil && ctx.Err() == nil {
 		s.failures.Add(1)

@@ -14,8 +14,8 @@ import (
 // cluster key.
 func (s *Service) warnAboutClusterKey(ctx context.Context) {
 	if warning := secret.KeyWarning(auth.ClusterKeyFile(s.cfg), s.cfg.DataDir); warning != "" {
-		// SetHeader fails when the backup scheduler is the caller, since it does not use gRPC. The scheduler logs the
-		// warning itself.
+		// SetHeader fails when the backup scheduler is the caller, since it does not use gRPC. A node with scheduled
+		// backups reports a finding instead.
 		_ = grpc.SetHeader(ctx, metadata.Pairs(secret.KeyWarningHeader, warning))
 	}
 }
