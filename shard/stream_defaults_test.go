@@ -120,6 +120,19 @@ func TestPauseKeepsEntriesFromTheBuiltInAge(t *testing.T) {
 	written.wantKept("a written age", pastTheAge, 0, 10)
 }
 
+func TestBuiltInAgeOvertakesOnlyACustomersPause(t *testing.T) {
+	for actor, kept := range map[string]uint64{"portal:backend": 0, "operator": 10} {
+		s := retaining(t, builtInAge, pushToD())
+		s.must(keyed("", 10)...)
+		pause := s.operation(shard.ActionPauseLane, "d")
+		pause.Actor = actor
+		pause.Selection.Slots = []uint32{0}
+		s.must(pause)
+		s.saveRelay(shard.RelayProgress{Blocked: "the lane is full"})
+		s.wantKept(actor, pastTheAge, kept, 10-kept)
+	}
+}
+
 func TestSparedEntriesGoFirstAtMaxBytes(t *testing.T) {
 	limited := builtInAge
 	limited.MaxBytes = 40

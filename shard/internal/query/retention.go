@@ -48,8 +48,6 @@ type needs struct {
 	Readers    stream.Readers
 	Floor      uint64 // the lowest of their positions
 	Running    uint64 // the same without the push subscriptions that are stopped
-	relaying   uint64 // the same for only the push subscriptions that are not stopped
-	runner     string // the key of a subscription at Running; empty if all are at the head
 	slowest    string // the key of a subscription at Floor; empty if all are at the head
 	eventStore string // the key of an event_store subscription, if there is one
 	pending    bool   // a group may have unsettled messages
@@ -61,9 +59,7 @@ type needs struct {
 
 // NeedsOf sums up the cursors of a partition.
 func NeedsOf(p *record.Partition, r record.Reader) (needs, error) {
-	n := needs{
-		Floor: p.Head, Running: p.Head, relaying: p.Head, CapFrom: policy.MaxTime, departedSince: policy.MaxTime,
-	}
+	n := needs{Floor: p.Head, Running: p.Head, CapFrom: policy.MaxTime, departedSince: policy.MaxTime}
 	var last record.Part
 	err := p.ScanCursors(r, func(c *record.Cursor) (bool, error) {
 		last = c.Part
@@ -72,12 +68,8 @@ func NeedsOf(p *record.Partition, r record.Reader) (needs, error) {
 			n.Floor = at
 			n.slowest = c.Key
 		}
-		if at := c.Position(p); !c.Stopped && at < n.Running {
-			n.Running = at
-			n.runner = c.Key
-		}
-		if !c.Stopped && c.Type == stream.Push {
-			n.relaying = min(n.relaying, c.Position(p))
+		if !c.Stopped {
+			n.Running = min(n.Running, c.Position(p))
 		}
 		if c.Maxlen > 0 {
 			n.CapFrom = min(n.CapFrom, graceEnd(c))
