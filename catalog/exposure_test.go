@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 )
 
@@ -61,4 +62,16 @@ func TestExposureOfAStream(t *testing.T) {
 			g.must(c.next)
 		})
 	}
+}
+
+func TestCapOfAGroupIsDecidedInTheLog(t *testing.T) {
+	capped := definition("a:slow", stream.KindSubscription, stream.Subscription{Type: stream.Group, Maxlen: 10})
+	g := streamGroup(t, raiseTo(rules.DefaultsSpareUnread), groupAt("a:slow"), groupAt("a:x"))
+	g.must(g.deletion("a:x", false))
+	g.refused(capped, catalog.ErrStale)
+	capped.Accepted = catalog.Exposure{Group: "a:slow", Maxlen: 10}
+	g.must(capped)
+
+	capped.Accepted = catalog.Exposure{}
+	streamGroup(t, raiseTo(13), groupAt("a:slow")).must(capped)
 }

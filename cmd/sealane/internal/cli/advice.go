@@ -99,7 +99,7 @@ var adviceByReason = map[string]string{
 	"STREAM_FULL": "`sealane stream get NAME` shows what holds its oldest entry; " +
 		"or change max_bytes, when_full, retention_maxlen or retention_max_age",
 	"STREAM_IN_USE": "first change or delete what publishes to it; " +
-		"subscriptions are deleted with it if --force is given",
+		"--force deletes its subscriptions and unread entries with it",
 	"SUBSCRIPTION_IN_USE": "wait until `sealane subscription status` shows no work left, or delete it with --force",
 	"ALREADY_OWNED":       "stop the other consumer, or wait for it with --standby",
 	"OFFSET_OUT_OF_RANGE": "`sealane stream get NAME` shows the first and the last offset of each partition",
