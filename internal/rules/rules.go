@@ -322,6 +322,10 @@ const (
 	// BackupDefaults records when a cluster with definitions reached this version, and when a restored cluster was
 	// resumed. From this version on, the log archive is written unless it is turned off.
 	BackupDefaults Rule = 14
+	// UsageOutlivesNamespace keeps the usage of a deleted namespace, and the record that says whose usage it is.
+	UsageOutlivesNamespace Rule = 14
+	// PausesByShard completes the pause of a namespace once its own shards have it, and lists the changed pauses.
+	PausesByShard Rule = 14
 )
 
 // Has reports whether a Raft group at this version follows the rule.

@@ -35,6 +35,12 @@ var mayBeIgnored = map[protoreflect.FullName]bool{
 	"sealane.v1.GetMessageRequest.include_request_headers": true,
 	// An older node refuses nothing that this would allow.
 	"sealane.v1.ApplySubscriptionRequest.force": true,
+	// An older node never refuses what these allow.
+	"sealane.v1.ResumeCluster.force":    true,
+	"sealane.v1.ResumeNamespace.force":  true,
+	"sealane.v1.RestoreNamespace.force": true,
+	// An older node generates a secret and returns it, as for a saved secret that cannot be decrypted.
+	"sealane.v1.Destination.saved_secrets": true,
 	// These are output only. They are in a request when a definition is read and applied again.
 	"sealane.v1.Destination.target_description":        true,
 	"sealane.v1.Destination.external_id":               true,

@@ -87,7 +87,7 @@ export class Api {
 
   /** One version of a destination. Over REST the response is the destination itself. */
   getDestination(name: string, fields: types.GetDestinationQuery = {}, options?: CallOptions): Promise<types.DestinationOutput> {
-    return this.transport.call({ method: "GET", path: "/v1/destinations/{name}", variables: [name], fields, shape: ["circuit", "created_at", "created_by", "dead_letter", "description", "external_id", "follow_newest", "grpc", "http", "idempotency_window", "kafka", "labels", "lane", "name", "namespace", "nats", "payload_retention", "profile", "redis", "retention", "retry", "retry_pace", "retry_span", "rotation_reason", "set_by_default", "set_by_platform", "set_by_profile", "sqs", "stream", "subscribe", "switched_off", "target_description", "uncertainty", "verification", "version"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/destinations/{name}", variables: [name], fields, shape: ["circuit", "created_at", "created_by", "dead_letter", "description", "external_id", "follow_newest", "grpc", "http", "idempotency_window", "kafka", "labels", "lane", "name", "namespace", "nats", "payload_retention", "profile", "redis", "retention", "retry", "retry_pace", "retry_span", "rotation_reason", "saved_secrets", "set_by_default", "set_by_platform", "set_by_profile", "sqs", "stream", "subscribe", "switched_off", "target_description", "uncertainty", "verification", "version"], idempotent: true }, options);
   }
 
   /** Changes the named fields of a destination and keeps the others, also against a change at the same moment. Over REST the body is a JSON merge patch. */
@@ -177,12 +177,12 @@ export class Api {
 
   /** Reads a namespace with its quota and use. Role platform or cluster; readers get the quota and use of their own. */
   getNamespace(name: string, fields: Record<string, never> = {}, options?: CallOptions): Promise<types.Namespace> {
-    return this.transport.call({ method: "GET", path: "/v1/namespaces/{name}", variables: [name], fields, shape: ["active", "created", "creation_id", "delete_at", "deletion_id", "description", "external_id", "in_file", "labels", "name", "paused", "quota", "reopened", "revoked", "suspended", "updated", "use"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/namespaces/{name}", variables: [name], fields, shape: ["active", "created", "creation_id", "delete_at", "deletion_grace", "deletion_id", "description", "external_id", "in_file", "labels", "name", "paused", "quota", "reopened", "revoked", "suspended", "updated", "use"], idempotent: true }, options);
   }
 
   /** Changes the description, labels or quota of a namespace. Role platform or cluster; apply version 9. */
   updateNamespace(name: string, definition: types.Patch<types.NamespaceChange>, fields: Record<string, never> = {}, options?: CallOptions): Promise<types.Namespace> {
-    return this.transport.call({ method: "PATCH", path: "/v1/namespaces/{name}", variables: [name], definition, fields, shape: ["active", "created", "creation_id", "delete_at", "deletion_id", "description", "external_id", "in_file", "labels", "name", "paused", "quota", "reopened", "revoked", "suspended", "updated", "use"], idempotent: true }, options);
+    return this.transport.call({ method: "PATCH", path: "/v1/namespaces/{name}", variables: [name], definition, fields, shape: ["active", "created", "creation_id", "delete_at", "deletion_grace", "deletion_id", "description", "external_id", "in_file", "labels", "name", "paused", "quota", "reopened", "revoked", "suspended", "updated", "use"], idempotent: true }, options);
   }
 
   /** Revokes every API key of a namespace and refuses new ones. Its data stays and its deliveries go on. Role platform or cluster. */

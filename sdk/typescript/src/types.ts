@@ -356,7 +356,7 @@ export interface CancelMessages {
   accepted_after?: Date | string;
   /** Only what was submitted or published before this time. */
   accepted_before?: Date | string;
-  /** Every destination of the namespace, in place of destination. Consumer groups are not included. Each destination that has something to cancel gets an operation of its own, at rate_per_second. Needs apply version 13. */
+  /** Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. Consumer groups are included with include_held and a filter by type or time of acceptance. Otherwise the result names those that have a match. Needs apply version 13. */
   all_destinations?: boolean;
   /** The same for every namespace. Needs the role platform too. */
   all_namespaces?: boolean;
@@ -384,7 +384,7 @@ export interface CancelMessagesOutput {
   accepted_after?: string;
   /** Only what was submitted or published before this time. */
   accepted_before?: string;
-  /** Every destination of the namespace, in place of destination. Consumer groups are not included. Each destination that has something to cancel gets an operation of its own, at rate_per_second. Needs apply version 13. */
+  /** Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. Consumer groups are included with include_held and a filter by type or time of acceptance. Otherwise the result names those that have a match. Needs apply version 13. */
   all_destinations: boolean;
   /** The same for every namespace. Needs the role platform too. */
   all_namespaces: boolean;
@@ -1274,6 +1274,8 @@ export interface Destination {
   retry_span?: string;
   /** Output only, ignored in a request. The reason of the secret rotation that made this version, if one did. */
   rotation_reason?: string;
+  /** Input only. The signing secrets that were generated for an earlier destination of this name. If the request creates the destination, it gets these in place of new ones. `sealane destination get` writes the field. */
+  saved_secrets?: SavedSecrets;
   /** Output only. The fields that nobody has written, and that show a built-in default. If a request repeats this list, those fields remain defaults unless their values were changed. */
   set_by_default?: string[];
   /** Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults. */
@@ -1356,6 +1358,8 @@ export interface DestinationOutput {
   retry_span?: string;
   /** Output only, ignored in a request. The reason of the secret rotation that made this version, if one did. */
   rotation_reason: string;
+  /** Input only. The signing secrets that were generated for an earlier destination of this name. If the request creates the destination, it gets these in place of new ones. `sealane destination get` writes the field. */
+  saved_secrets?: SavedSecretsOutput;
   /** Output only. The fields that nobody has written, and that show a built-in default. If a request repeats this list, those fields remain defaults unless their values were changed. */
   set_by_default: string[];
   /** Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults. */
@@ -2068,6 +2072,8 @@ export interface History {
   creation_id: string;
   /** The reason with which the namespace was created, which may hold the platform's own ID for the customer. */
   creation_reason: string;
+  /** When the namespace was deleted for good, if it was. */
+  deleted_at?: string;
   /** Namespace.description. Like the fields below, it is set only in usage, and only for the role platform. */
   description: string;
   /** As in the request. */
@@ -2757,7 +2763,7 @@ export interface ListEntriesResponse {
 
 /** The parameters of ListHistories. */
 export interface ListHistoriesQuery {
-  /** Read the usage of every namespace, except those that are being deleted. Excludes destination. Role: platform. */
+  /** Read the usage of every namespace, and of those that were deleted since the range began. Excludes destination. Role: platform. */
   all_namespaces?: boolean;
   /** How fresh the response must be. Unset: position where any are given, else linearizable for usage and local for hours. - CONSISTENCY_UNSPECIFIED: `position` where the request names one. Otherwise like `local`, but including all that the responding node has acknowledged or reported as done, as long as a replica that has it can be reached. - local: What the responding replica has applied. May be old; the answer says how far it is. - position: At least as new as the position in the request. Any replica can answer. - linearizable: At least as new as the moment the request arrived; confirmed by the leader with a quorum. */
   consistency?: "CONSISTENCY_UNSPECIFIED" | "local" | "position" | "linearizable";
@@ -2785,7 +2791,7 @@ export interface ListHistoriesQuery {
 
 /** A page of histories. If a shard that may hold a part of it cannot be read, the call fails. */
 export interface ListHistoriesResponse {
-  /** One row, or with all_namespaces one for each namespace, by name. The rows of all pages have the same range. */
+  /** One row, or with all_namespaces one for each namespace, by name. A name that was used again has a row for each creation_id. The rows of all pages have the same range. */
   histories: History[];
   /** Token of the next page; empty on the last one. */
   next_page_token: string;
@@ -3213,6 +3219,8 @@ export interface Namespace {
   creation_id: string;
   /** The earliest time at which that grace ends. Time for which the cluster does not run is added. */
   delete_at?: string;
+  /** The platform's deletion_grace, or its default. Only GetNamespace sets it, for the roles platform and cluster. */
+  deletion_grace?: string;
   /** The ID of the operation that is deleting it, if any. */
   deletion_id: string;
   /** What it is for. */
@@ -3734,7 +3742,7 @@ export interface Platform {
   created_at?: Date | string;
   /** Output only, ignored in a request. Who applied it. */
   created_by?: string;
-  /** For so long, from a second to 366 days, a deleted namespace is only suspended and can be restored. Absent: it is deleted at once. */
+  /** For so long, up to 366 days, a deleted namespace is only suspended and can be restored. 0s: it is deleted at once. Absent: 7 days, and none for a namespace without destinations, subscriptions, messages or entries. */
   deletion_grace?: string;
   /** Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, switched_off, http.url or a secret. */
   endpoint_defaults?: Destination;
@@ -3758,7 +3766,7 @@ export interface PlatformOutput {
   created_at?: string;
   /** Output only, ignored in a request. Who applied it. */
   created_by: string;
-  /** For so long, from a second to 366 days, a deleted namespace is only suspended and can be restored. Absent: it is deleted at once. */
+  /** For so long, up to 366 days, a deleted namespace is only suspended and can be restored. 0s: it is deleted at once. Absent: 7 days, and none for a namespace without destinations, subscriptions, messages or entries. */
   deletion_grace?: string;
   /** Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, switched_off, http.url or a secret. */
   endpoint_defaults?: DestinationOutput;
@@ -4509,12 +4517,16 @@ export interface ResponseTimeBucket {
 
 /** Brings back a namespace whose deletion still waits for the end of its grace, with its keys, secrets and messages. It needs apply version 13. */
 export interface RestoreNamespace {
+  /** Restore although a cancellation of messages is still running. What it has not reached is sent. */
+  force?: boolean;
   /** Its name. */
   namespace?: string;
 }
 
 /** Brings back a namespace whose deletion still waits for the end of its grace, with its keys, secrets and messages. It needs apply version 13. */
 export interface RestoreNamespaceOutput {
+  /** Restore although a cancellation of messages is still running. What it has not reached is sent. */
+  force: boolean;
   /** Its name. */
   namespace: string;
 }
@@ -4536,10 +4548,16 @@ export interface RestoredBackup {
 }
 
 /** Lifts one pause of the cluster: that of a restore from a backup, or else that of a pause_cluster. The note of its target says which pause remains. */
-export type ResumeCluster = unknown;
+export interface ResumeCluster {
+  /** Resume although a cancellation of messages is still running. What it has not reached is sent. */
+  force?: boolean;
+}
 
 /** Lifts one pause of the cluster: that of a restore from a backup, or else that of a pause_cluster. The note of its target says which pause remains. */
-export type ResumeClusterOutput = unknown;
+export interface ResumeClusterOutput {
+  /** Resume although a cancellation of messages is still running. What it has not reached is sent. */
+  force: boolean;
+}
 
 /** Undoes PauseLane. */
 export interface ResumeLane {
@@ -4563,12 +4581,16 @@ export interface ResumeLaneOutput {
 
 /** Lifts the pause of a namespace. The note of its target says which other pause remains. */
 export interface ResumeNamespace {
+  /** Resume although a cancellation of messages is still running. What it has not reached is sent. */
+  force?: boolean;
   /** Its name. */
   namespace?: string;
 }
 
 /** Lifts the pause of a namespace. The note of its target says which other pause remains. */
 export interface ResumeNamespaceOutput {
+  /** Resume although a cancellation of messages is still running. What it has not reached is sent. */
+  force: boolean;
   /** Its name. */
   namespace: string;
 }
@@ -4737,6 +4759,22 @@ export interface SafeAction {
   override: boolean;
   /** The verdict of the resolve operation. */
   verdict: ResolveVerdict;
+}
+
+/** Generated signing secrets, in a definition that was read. A secret is ignored if the cluster's key cannot decrypt it, or if a later version has replaced it. */
+export interface SavedSecrets {
+  /** The name of their destination. They are ignored under any other name, so that a copy of a file shares no secret. */
+  destination?: string;
+  /** The encrypted secrets, by the path of their field, such as `http.signing.standard_webhooks.secret`. */
+  encrypted?: Record<string, string>;
+}
+
+/** Generated signing secrets, in a definition that was read. A secret is ignored if the cluster's key cannot decrypt it, or if a later version has replaced it. */
+export interface SavedSecretsOutput {
+  /** The name of their destination. They are ignored under any other name, so that a copy of a file shares no secret. */
+  destination: string;
+  /** The encrypted secrets, by the path of their field, such as `http.signing.standard_webhooks.secret`. */
+  encrypted: Record<string, string>;
 }
 
 /** The parameters of SearchNames. */
@@ -5810,7 +5848,7 @@ export interface WithdrawInvitationResponse {
 /** The kinds of work. - WORK_UNSPECIFIED: Nothing waits to be sent. - INITIAL: The first attempt of a generation. - RETRY: A retry after NOT_PUBLISHED or RECEIVER_ERROR. - UNCERTAIN_RETRY: A retry after UNKNOWN that the pinned uncertainty policy permits. - OPERATOR_RETRY: A retry after UNKNOWN that a named operator ordered. - EXPORT: The export of a dead letter. */
 export type Work = "WORK_UNSPECIFIED" | "INITIAL" | "RETRY" | "UNCERTAIN_RETRY" | "OPERATOR_RETRY" | "EXPORT";
 
-/** Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9. If the platform has a deletion_grace, the operation only suspends the namespace, and is then COMPLETED. The deletion follows as another operation when the grace ends. */
+/** Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9. Unless now is set, the operation only suspends the namespace for the platform's deletion_grace, and is then COMPLETED. The deletion follows as another operation when the grace ends. */
 export interface DeleteNamespace {
   /** Output only, ignored in a request. Set if the operation has suspended the namespace, for so long. */
   grace?: string;
@@ -5820,7 +5858,7 @@ export interface DeleteNamespace {
   now?: boolean;
 }
 
-/** Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9. If the platform has a deletion_grace, the operation only suspends the namespace, and is then COMPLETED. The deletion follows as another operation when the grace ends. */
+/** Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9. Unless now is set, the operation only suspends the namespace for the platform's deletion_grace, and is then COMPLETED. The deletion follows as another operation when the grace ends. */
 export interface DeleteNamespaceOutput {
   /** Output only, ignored in a request. Set if the operation has suspended the namespace, for so long. */
   grace?: string;

@@ -125,7 +125,9 @@ type Namespace struct {
 	DeleteAt *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=delete_at,json=deleteAt,proto3" json:"delete_at,omitempty"`
 	// The external ID with which the nodes assume the IAM roles of its SQS destinations. It differs for each creation of
 	// the name. Empty for a namespace that only the principals file names.
-	ExternalId    string `protobuf:"bytes,17,opt,name=external_id,json=externalId,proto3" json:"external_id,omitempty"`
+	ExternalId string `protobuf:"bytes,17,opt,name=external_id,json=externalId,proto3" json:"external_id,omitempty"`
+	// The platform's deletion_grace, or its default. Only GetNamespace sets it, for the roles platform and cluster.
+	DeletionGrace *durationpb.Duration `protobuf:"bytes,18,opt,name=deletion_grace,json=deletionGrace,proto3" json:"deletion_grace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -277,6 +279,13 @@ func (x *Namespace) GetExternalId() string {
 		return x.ExternalId
 	}
 	return ""
+}
+
+func (x *Namespace) GetDeletionGrace() *durationpb.Duration {
+	if x != nil {
+		return x.DeletionGrace
+	}
+	return nil
 }
 
 // The limits of a namespace. An absent field is no limit, and 0 allows nothing. A quota refuses only new definitions,
@@ -2214,7 +2223,7 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\vAuditRecord\x12\x14\n" +
 	"\x05actor\x18\x01 \x01(\tR\x05actor\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x8f\x06\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xd1\x06\n" +
 	"\tNamespace\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06active\x18\x02 \x01(\bR\x06active\x12\x17\n" +
@@ -2236,7 +2245,8 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\tsuspended\x18\x0f \x01(\v2\x17.sealane.v1.AuditRecordR\tsuspended\x127\n" +
 	"\tdelete_at\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\bdeleteAt\x12\x1f\n" +
 	"\vexternal_id\x18\x11 \x01(\tR\n" +
-	"externalId\x1a9\n" +
+	"externalId\x12@\n" +
+	"\x0edeletion_grace\x18\x12 \x01(\v2\x19.google.protobuf.DurationR\rdeletionGrace\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe3\x02\n" +
@@ -2449,10 +2459,10 @@ var file_sealane_v1_access_calls_proto_goTypes = []any{
 	nil,                             // 30: sealane.v1.CreateNamespaceRequest.LabelsEntry
 	nil,                             // 31: sealane.v1.NamespaceChange.LabelsEntry
 	(*timestamppb.Timestamp)(nil),   // 32: google.protobuf.Timestamp
-	(*EventType)(nil),               // 33: sealane.v1.EventType
-	(*fieldmaskpb.FieldMask)(nil),   // 34: google.protobuf.FieldMask
-	(*Operation)(nil),               // 35: sealane.v1.Operation
-	(*durationpb.Duration)(nil),     // 36: google.protobuf.Duration
+	(*durationpb.Duration)(nil),     // 33: google.protobuf.Duration
+	(*EventType)(nil),               // 34: sealane.v1.EventType
+	(*fieldmaskpb.FieldMask)(nil),   // 35: google.protobuf.FieldMask
+	(*Operation)(nil),               // 36: sealane.v1.Operation
 }
 var file_sealane_v1_access_calls_proto_depIdxs = []int32{
 	32, // 0: sealane.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
@@ -2466,34 +2476,35 @@ var file_sealane_v1_access_calls_proto_depIdxs = []int32{
 	0,  // 8: sealane.v1.Namespace.paused:type_name -> sealane.v1.AuditRecord
 	0,  // 9: sealane.v1.Namespace.suspended:type_name -> sealane.v1.AuditRecord
 	32, // 10: sealane.v1.Namespace.delete_at:type_name -> google.protobuf.Timestamp
-	32, // 11: sealane.v1.ApiKey.expires_at:type_name -> google.protobuf.Timestamp
-	0,  // 12: sealane.v1.ApiKey.created:type_name -> sealane.v1.AuditRecord
-	0,  // 13: sealane.v1.ApiKey.revoked:type_name -> sealane.v1.AuditRecord
-	30, // 14: sealane.v1.CreateNamespaceRequest.labels:type_name -> sealane.v1.CreateNamespaceRequest.LabelsEntry
-	2,  // 15: sealane.v1.CreateNamespaceRequest.quota:type_name -> sealane.v1.Quota
-	33, // 16: sealane.v1.CreateNamespaceRequest.event_types:type_name -> sealane.v1.EventType
-	1,  // 17: sealane.v1.CreateNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
-	1,  // 18: sealane.v1.ListNamespacesResponse.namespaces:type_name -> sealane.v1.Namespace
-	1,  // 19: sealane.v1.GetNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
-	12, // 20: sealane.v1.UpdateNamespaceRequest.change:type_name -> sealane.v1.NamespaceChange
-	34, // 21: sealane.v1.UpdateNamespaceRequest.update_mask:type_name -> google.protobuf.FieldMask
-	31, // 22: sealane.v1.NamespaceChange.labels:type_name -> sealane.v1.NamespaceChange.LabelsEntry
-	2,  // 23: sealane.v1.NamespaceChange.quota:type_name -> sealane.v1.Quota
-	1,  // 24: sealane.v1.UpdateNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
-	35, // 25: sealane.v1.DeleteNamespaceResponse.operation:type_name -> sealane.v1.Operation
-	1,  // 26: sealane.v1.RevokeNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
-	32, // 27: sealane.v1.CreateApiKeyRequest.expires_at:type_name -> google.protobuf.Timestamp
-	4,  // 28: sealane.v1.CreateApiKeyResponse.api_key:type_name -> sealane.v1.ApiKey
-	4,  // 29: sealane.v1.ListApiKeysResponse.api_keys:type_name -> sealane.v1.ApiKey
-	4,  // 30: sealane.v1.RevokeApiKeyResponse.api_key:type_name -> sealane.v1.ApiKey
-	36, // 31: sealane.v1.RotateSecretRequest.grace:type_name -> google.protobuf.Duration
-	32, // 32: sealane.v1.RotateSecretResponse.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
-	28, // 33: sealane.v1.RevealSecretResponse.secrets:type_name -> sealane.v1.RevealedSecret
-	34, // [34:34] is the sub-list for method output_type
-	34, // [34:34] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	33, // 11: sealane.v1.Namespace.deletion_grace:type_name -> google.protobuf.Duration
+	32, // 12: sealane.v1.ApiKey.expires_at:type_name -> google.protobuf.Timestamp
+	0,  // 13: sealane.v1.ApiKey.created:type_name -> sealane.v1.AuditRecord
+	0,  // 14: sealane.v1.ApiKey.revoked:type_name -> sealane.v1.AuditRecord
+	30, // 15: sealane.v1.CreateNamespaceRequest.labels:type_name -> sealane.v1.CreateNamespaceRequest.LabelsEntry
+	2,  // 16: sealane.v1.CreateNamespaceRequest.quota:type_name -> sealane.v1.Quota
+	34, // 17: sealane.v1.CreateNamespaceRequest.event_types:type_name -> sealane.v1.EventType
+	1,  // 18: sealane.v1.CreateNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
+	1,  // 19: sealane.v1.ListNamespacesResponse.namespaces:type_name -> sealane.v1.Namespace
+	1,  // 20: sealane.v1.GetNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
+	12, // 21: sealane.v1.UpdateNamespaceRequest.change:type_name -> sealane.v1.NamespaceChange
+	35, // 22: sealane.v1.UpdateNamespaceRequest.update_mask:type_name -> google.protobuf.FieldMask
+	31, // 23: sealane.v1.NamespaceChange.labels:type_name -> sealane.v1.NamespaceChange.LabelsEntry
+	2,  // 24: sealane.v1.NamespaceChange.quota:type_name -> sealane.v1.Quota
+	1,  // 25: sealane.v1.UpdateNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
+	36, // 26: sealane.v1.DeleteNamespaceResponse.operation:type_name -> sealane.v1.Operation
+	1,  // 27: sealane.v1.RevokeNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
+	32, // 28: sealane.v1.CreateApiKeyRequest.expires_at:type_name -> google.protobuf.Timestamp
+	4,  // 29: sealane.v1.CreateApiKeyResponse.api_key:type_name -> sealane.v1.ApiKey
+	4,  // 30: sealane.v1.ListApiKeysResponse.api_keys:type_name -> sealane.v1.ApiKey
+	4,  // 31: sealane.v1.RevokeApiKeyResponse.api_key:type_name -> sealane.v1.ApiKey
+	33, // 32: sealane.v1.RotateSecretRequest.grace:type_name -> google.protobuf.Duration
+	32, // 33: sealane.v1.RotateSecretResponse.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
+	28, // 34: sealane.v1.RevealSecretResponse.secrets:type_name -> sealane.v1.RevealedSecret
+	35, // [35:35] is the sub-list for method output_type
+	35, // [35:35] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_access_calls_proto_init() }

@@ -80,6 +80,9 @@ type Destination struct {
 	// While true, nothing is sent, submits are refused, and the events of `subscribe` are skipped. Waiting messages keep
 	// waiting. Absent: an apply leaves it as it is.
 	SwitchedOff *bool `protobuf:"varint,23,opt,name=switched_off,json=switchedOff,proto3,oneof" json:"switched_off,omitempty"`
+	// Input only. The signing secrets that were generated for an earlier destination of this name. If the request creates
+	// the destination, it gets these in place of new ones. `sealane destination get` writes the field.
+	SavedSecrets *SavedSecrets `protobuf:"bytes,24,opt,name=saved_secrets,json=savedSecrets,proto3" json:"saved_secrets,omitempty"`
 	// Output only, ignored in a request. From 1, without gaps.
 	Version uint32 `protobuf:"varint,30,opt,name=version,proto3" json:"version,omitempty"`
 	// Output only, ignored in a request. When this version was applied.
@@ -316,6 +319,13 @@ func (x *Destination) GetSwitchedOff() bool {
 	return false
 }
 
+func (x *Destination) GetSavedSecrets() *SavedSecrets {
+	if x != nil {
+		return x.SavedSecrets
+	}
+	return nil
+}
+
 func (x *Destination) GetVersion() uint32 {
 	if x != nil {
 		return x.Version
@@ -460,6 +470,62 @@ func (*Destination_Stream) isDestination_Adapter() {}
 
 func (*Destination_Sqs) isDestination_Adapter() {}
 
+// Generated signing secrets, in a definition that was read. A secret is ignored if the cluster's key cannot decrypt it,
+// or if a later version has replaced it.
+type SavedSecrets struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of their destination. They are ignored under any other name, so that a copy of a file shares no secret.
+	Destination string `protobuf:"bytes,1,opt,name=destination,proto3" json:"destination,omitempty"`
+	// The encrypted secrets, by the path of their field, such as `http.signing.standard_webhooks.secret`.
+	Encrypted     map[string]string `protobuf:"bytes,2,rep,name=encrypted,proto3" json:"encrypted,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SavedSecrets) Reset() {
+	*x = SavedSecrets{}
+	mi := &file_sealane_v1_destination_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SavedSecrets) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SavedSecrets) ProtoMessage() {}
+
+func (x *SavedSecrets) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_destination_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SavedSecrets.ProtoReflect.Descriptor instead.
+func (*SavedSecrets) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *SavedSecrets) GetDestination() string {
+	if x != nil {
+		return x.Destination
+	}
+	return ""
+}
+
+func (x *SavedSecrets) GetEncrypted() map[string]string {
+	if x != nil {
+		return x.Encrypted
+	}
+	return nil
+}
+
 // The entries that an endpoint receives. It starts at the end of the stream.
 type Subscribe struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -476,7 +542,7 @@ type Subscribe struct {
 
 func (x *Subscribe) Reset() {
 	*x = Subscribe{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[1]
+	mi := &file_sealane_v1_destination_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -488,7 +554,7 @@ func (x *Subscribe) String() string {
 func (*Subscribe) ProtoMessage() {}
 
 func (x *Subscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[1]
+	mi := &file_sealane_v1_destination_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -501,7 +567,7 @@ func (x *Subscribe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscribe.ProtoReflect.Descriptor instead.
 func (*Subscribe) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{1}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Subscribe) GetStream() string {
@@ -574,7 +640,7 @@ type HttpTarget struct {
 
 func (x *HttpTarget) Reset() {
 	*x = HttpTarget{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[2]
+	mi := &file_sealane_v1_destination_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -586,7 +652,7 @@ func (x *HttpTarget) String() string {
 func (*HttpTarget) ProtoMessage() {}
 
 func (x *HttpTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[2]
+	mi := &file_sealane_v1_destination_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -599,7 +665,7 @@ func (x *HttpTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpTarget.ProtoReflect.Descriptor instead.
 func (*HttpTarget) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{2}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *HttpTarget) GetUrl() string {
@@ -734,7 +800,7 @@ type HttpBasicAuth struct {
 
 func (x *HttpBasicAuth) Reset() {
 	*x = HttpBasicAuth{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[3]
+	mi := &file_sealane_v1_destination_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -746,7 +812,7 @@ func (x *HttpBasicAuth) String() string {
 func (*HttpBasicAuth) ProtoMessage() {}
 
 func (x *HttpBasicAuth) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[3]
+	mi := &file_sealane_v1_destination_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -759,7 +825,7 @@ func (x *HttpBasicAuth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpBasicAuth.ProtoReflect.Descriptor instead.
 func (*HttpBasicAuth) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{3}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *HttpBasicAuth) GetUsername() string {
@@ -796,7 +862,7 @@ type HttpOAuth2 struct {
 
 func (x *HttpOAuth2) Reset() {
 	*x = HttpOAuth2{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[4]
+	mi := &file_sealane_v1_destination_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -808,7 +874,7 @@ func (x *HttpOAuth2) String() string {
 func (*HttpOAuth2) ProtoMessage() {}
 
 func (x *HttpOAuth2) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[4]
+	mi := &file_sealane_v1_destination_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -821,7 +887,7 @@ func (x *HttpOAuth2) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpOAuth2.ProtoReflect.Descriptor instead.
 func (*HttpOAuth2) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{4}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *HttpOAuth2) GetTokenUrl() string {
@@ -871,7 +937,7 @@ type HttpHealthCheck struct {
 
 func (x *HttpHealthCheck) Reset() {
 	*x = HttpHealthCheck{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[5]
+	mi := &file_sealane_v1_destination_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -883,7 +949,7 @@ func (x *HttpHealthCheck) String() string {
 func (*HttpHealthCheck) ProtoMessage() {}
 
 func (x *HttpHealthCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[5]
+	mi := &file_sealane_v1_destination_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -896,7 +962,7 @@ func (x *HttpHealthCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpHealthCheck.ProtoReflect.Descriptor instead.
 func (*HttpHealthCheck) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{5}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *HttpHealthCheck) GetUrl() string {
@@ -923,7 +989,7 @@ type HttpTls struct {
 
 func (x *HttpTls) Reset() {
 	*x = HttpTls{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[6]
+	mi := &file_sealane_v1_destination_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -935,7 +1001,7 @@ func (x *HttpTls) String() string {
 func (*HttpTls) ProtoMessage() {}
 
 func (x *HttpTls) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[6]
+	mi := &file_sealane_v1_destination_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -948,7 +1014,7 @@ func (x *HttpTls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpTls.ProtoReflect.Descriptor instead.
 func (*HttpTls) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{6}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *HttpTls) GetPin() string {
@@ -996,7 +1062,7 @@ type HttpSigning struct {
 
 func (x *HttpSigning) Reset() {
 	*x = HttpSigning{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[7]
+	mi := &file_sealane_v1_destination_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1008,7 +1074,7 @@ func (x *HttpSigning) String() string {
 func (*HttpSigning) ProtoMessage() {}
 
 func (x *HttpSigning) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[7]
+	mi := &file_sealane_v1_destination_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1021,7 +1087,7 @@ func (x *HttpSigning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpSigning.ProtoReflect.Descriptor instead.
 func (*HttpSigning) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{7}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HttpSigning) GetScheme() isHttpSigning_Scheme {
@@ -1083,7 +1149,7 @@ type HmacSigning struct {
 
 func (x *HmacSigning) Reset() {
 	*x = HmacSigning{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[8]
+	mi := &file_sealane_v1_destination_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1095,7 +1161,7 @@ func (x *HmacSigning) String() string {
 func (*HmacSigning) ProtoMessage() {}
 
 func (x *HmacSigning) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[8]
+	mi := &file_sealane_v1_destination_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1108,7 +1174,7 @@ func (x *HmacSigning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HmacSigning.ProtoReflect.Descriptor instead.
 func (*HmacSigning) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{8}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *HmacSigning) GetSecret() *SecretReference {
@@ -1184,7 +1250,7 @@ type StandardWebhooks struct {
 
 func (x *StandardWebhooks) Reset() {
 	*x = StandardWebhooks{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[9]
+	mi := &file_sealane_v1_destination_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1196,7 +1262,7 @@ func (x *StandardWebhooks) String() string {
 func (*StandardWebhooks) ProtoMessage() {}
 
 func (x *StandardWebhooks) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[9]
+	mi := &file_sealane_v1_destination_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1209,7 +1275,7 @@ func (x *StandardWebhooks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandardWebhooks.ProtoReflect.Descriptor instead.
 func (*StandardWebhooks) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{9}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *StandardWebhooks) GetSecret() *SecretReference {
@@ -1259,7 +1325,7 @@ type KafkaTarget struct {
 
 func (x *KafkaTarget) Reset() {
 	*x = KafkaTarget{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[10]
+	mi := &file_sealane_v1_destination_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1271,7 +1337,7 @@ func (x *KafkaTarget) String() string {
 func (*KafkaTarget) ProtoMessage() {}
 
 func (x *KafkaTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[10]
+	mi := &file_sealane_v1_destination_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1284,7 +1350,7 @@ func (x *KafkaTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KafkaTarget.ProtoReflect.Descriptor instead.
 func (*KafkaTarget) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{10}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *KafkaTarget) GetBrokers() []string {
@@ -1341,7 +1407,7 @@ type KafkaSasl struct {
 
 func (x *KafkaSasl) Reset() {
 	*x = KafkaSasl{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[11]
+	mi := &file_sealane_v1_destination_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1353,7 +1419,7 @@ func (x *KafkaSasl) String() string {
 func (*KafkaSasl) ProtoMessage() {}
 
 func (x *KafkaSasl) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[11]
+	mi := &file_sealane_v1_destination_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1366,7 +1432,7 @@ func (x *KafkaSasl) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KafkaSasl.ProtoReflect.Descriptor instead.
 func (*KafkaSasl) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{11}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *KafkaSasl) GetMechanism() string {
@@ -1432,7 +1498,7 @@ type NatsTarget struct {
 
 func (x *NatsTarget) Reset() {
 	*x = NatsTarget{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[12]
+	mi := &file_sealane_v1_destination_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1444,7 +1510,7 @@ func (x *NatsTarget) String() string {
 func (*NatsTarget) ProtoMessage() {}
 
 func (x *NatsTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[12]
+	mi := &file_sealane_v1_destination_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1457,7 +1523,7 @@ func (x *NatsTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NatsTarget.ProtoReflect.Descriptor instead.
 func (*NatsTarget) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{12}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *NatsTarget) GetUrl() string {
@@ -1552,7 +1618,7 @@ type SqsTarget struct {
 
 func (x *SqsTarget) Reset() {
 	*x = SqsTarget{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[13]
+	mi := &file_sealane_v1_destination_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1564,7 +1630,7 @@ func (x *SqsTarget) String() string {
 func (*SqsTarget) ProtoMessage() {}
 
 func (x *SqsTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[13]
+	mi := &file_sealane_v1_destination_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1577,7 +1643,7 @@ func (x *SqsTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SqsTarget.ProtoReflect.Descriptor instead.
 func (*SqsTarget) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{13}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SqsTarget) GetQueueUrl() string {
@@ -1670,7 +1736,7 @@ type RedisTarget struct {
 
 func (x *RedisTarget) Reset() {
 	*x = RedisTarget{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[14]
+	mi := &file_sealane_v1_destination_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1682,7 +1748,7 @@ func (x *RedisTarget) String() string {
 func (*RedisTarget) ProtoMessage() {}
 
 func (x *RedisTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[14]
+	mi := &file_sealane_v1_destination_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1695,7 +1761,7 @@ func (x *RedisTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedisTarget.ProtoReflect.Descriptor instead.
 func (*RedisTarget) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{14}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RedisTarget) GetUrl() string {
@@ -1769,7 +1835,7 @@ type RedisSentinel struct {
 
 func (x *RedisSentinel) Reset() {
 	*x = RedisSentinel{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[15]
+	mi := &file_sealane_v1_destination_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1781,7 +1847,7 @@ func (x *RedisSentinel) String() string {
 func (*RedisSentinel) ProtoMessage() {}
 
 func (x *RedisSentinel) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[15]
+	mi := &file_sealane_v1_destination_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1794,7 +1860,7 @@ func (x *RedisSentinel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedisSentinel.ProtoReflect.Descriptor instead.
 func (*RedisSentinel) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{15}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RedisSentinel) GetMasterName() string {
@@ -1843,7 +1909,7 @@ type GrpcTarget struct {
 
 func (x *GrpcTarget) Reset() {
 	*x = GrpcTarget{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[16]
+	mi := &file_sealane_v1_destination_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1855,7 +1921,7 @@ func (x *GrpcTarget) String() string {
 func (*GrpcTarget) ProtoMessage() {}
 
 func (x *GrpcTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[16]
+	mi := &file_sealane_v1_destination_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1868,7 +1934,7 @@ func (x *GrpcTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrpcTarget.ProtoReflect.Descriptor instead.
 func (*GrpcTarget) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{16}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GrpcTarget) GetAddress() string {
@@ -1943,7 +2009,7 @@ type GrpcStatusMethod struct {
 
 func (x *GrpcStatusMethod) Reset() {
 	*x = GrpcStatusMethod{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[17]
+	mi := &file_sealane_v1_destination_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1955,7 +2021,7 @@ func (x *GrpcStatusMethod) String() string {
 func (*GrpcStatusMethod) ProtoMessage() {}
 
 func (x *GrpcStatusMethod) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[17]
+	mi := &file_sealane_v1_destination_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1968,7 +2034,7 @@ func (x *GrpcStatusMethod) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrpcStatusMethod.ProtoReflect.Descriptor instead.
 func (*GrpcStatusMethod) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{17}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GrpcStatusMethod) GetMethod() string {
@@ -2003,7 +2069,7 @@ type StreamTarget struct {
 
 func (x *StreamTarget) Reset() {
 	*x = StreamTarget{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[18]
+	mi := &file_sealane_v1_destination_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2015,7 +2081,7 @@ func (x *StreamTarget) String() string {
 func (*StreamTarget) ProtoMessage() {}
 
 func (x *StreamTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[18]
+	mi := &file_sealane_v1_destination_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2028,7 +2094,7 @@ func (x *StreamTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamTarget.ProtoReflect.Descriptor instead.
 func (*StreamTarget) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{18}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *StreamTarget) GetName() string {
@@ -2053,7 +2119,7 @@ type TargetTls struct {
 
 func (x *TargetTls) Reset() {
 	*x = TargetTls{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[19]
+	mi := &file_sealane_v1_destination_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2065,7 +2131,7 @@ func (x *TargetTls) String() string {
 func (*TargetTls) ProtoMessage() {}
 
 func (x *TargetTls) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[19]
+	mi := &file_sealane_v1_destination_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2078,7 +2144,7 @@ func (x *TargetTls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TargetTls.ProtoReflect.Descriptor instead.
 func (*TargetTls) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{19}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TargetTls) GetCa() *SecretReference {
@@ -2123,7 +2189,7 @@ type SecretReference struct {
 
 func (x *SecretReference) Reset() {
 	*x = SecretReference{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[20]
+	mi := &file_sealane_v1_destination_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2135,7 +2201,7 @@ func (x *SecretReference) String() string {
 func (*SecretReference) ProtoMessage() {}
 
 func (x *SecretReference) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[20]
+	mi := &file_sealane_v1_destination_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2148,7 +2214,7 @@ func (x *SecretReference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretReference.ProtoReflect.Descriptor instead.
 func (*SecretReference) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{20}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SecretReference) GetSource() isSecretReference_Source {
@@ -2275,7 +2341,7 @@ type RetryPolicy struct {
 
 func (x *RetryPolicy) Reset() {
 	*x = RetryPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[21]
+	mi := &file_sealane_v1_destination_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2287,7 +2353,7 @@ func (x *RetryPolicy) String() string {
 func (*RetryPolicy) ProtoMessage() {}
 
 func (x *RetryPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[21]
+	mi := &file_sealane_v1_destination_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2300,7 +2366,7 @@ func (x *RetryPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryPolicy.ProtoReflect.Descriptor instead.
 func (*RetryPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{21}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RetryPolicy) GetMaxAttempts() uint32 {
@@ -2382,7 +2448,7 @@ type UncertaintyPolicy struct {
 
 func (x *UncertaintyPolicy) Reset() {
 	*x = UncertaintyPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[22]
+	mi := &file_sealane_v1_destination_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2394,7 +2460,7 @@ func (x *UncertaintyPolicy) String() string {
 func (*UncertaintyPolicy) ProtoMessage() {}
 
 func (x *UncertaintyPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[22]
+	mi := &file_sealane_v1_destination_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2407,7 +2473,7 @@ func (x *UncertaintyPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UncertaintyPolicy.ProtoReflect.Descriptor instead.
 func (*UncertaintyPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{22}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *UncertaintyPolicy) GetOnUncertain() OnUncertain_Value {
@@ -2474,7 +2540,7 @@ type HttpProbe struct {
 
 func (x *HttpProbe) Reset() {
 	*x = HttpProbe{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[23]
+	mi := &file_sealane_v1_destination_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2486,7 +2552,7 @@ func (x *HttpProbe) String() string {
 func (*HttpProbe) ProtoMessage() {}
 
 func (x *HttpProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[23]
+	mi := &file_sealane_v1_destination_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2499,7 +2565,7 @@ func (x *HttpProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpProbe.ProtoReflect.Descriptor instead.
 func (*HttpProbe) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{23}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *HttpProbe) GetUrl() string {
@@ -2564,7 +2630,7 @@ type LaneLimits struct {
 
 func (x *LaneLimits) Reset() {
 	*x = LaneLimits{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[24]
+	mi := &file_sealane_v1_destination_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2576,7 +2642,7 @@ func (x *LaneLimits) String() string {
 func (*LaneLimits) ProtoMessage() {}
 
 func (x *LaneLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[24]
+	mi := &file_sealane_v1_destination_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2589,7 +2655,7 @@ func (x *LaneLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneLimits.ProtoReflect.Descriptor instead.
 func (*LaneLimits) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{24}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LaneLimits) GetMaxInFlight() uint32 {
@@ -2672,7 +2738,7 @@ type CircuitPolicy struct {
 
 func (x *CircuitPolicy) Reset() {
 	*x = CircuitPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[25]
+	mi := &file_sealane_v1_destination_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2684,7 +2750,7 @@ func (x *CircuitPolicy) String() string {
 func (*CircuitPolicy) ProtoMessage() {}
 
 func (x *CircuitPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[25]
+	mi := &file_sealane_v1_destination_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2697,7 +2763,7 @@ func (x *CircuitPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CircuitPolicy.ProtoReflect.Descriptor instead.
 func (*CircuitPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{25}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CircuitPolicy) GetFailureThreshold() uint32 {
@@ -2783,7 +2849,7 @@ type DeadLetterPolicy struct {
 
 func (x *DeadLetterPolicy) Reset() {
 	*x = DeadLetterPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[26]
+	mi := &file_sealane_v1_destination_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2795,7 +2861,7 @@ func (x *DeadLetterPolicy) String() string {
 func (*DeadLetterPolicy) ProtoMessage() {}
 
 func (x *DeadLetterPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[26]
+	mi := &file_sealane_v1_destination_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2808,7 +2874,7 @@ func (x *DeadLetterPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterPolicy.ProtoReflect.Descriptor instead.
 func (*DeadLetterPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{26}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeadLetterPolicy) GetRetention() *durationpb.Duration {
@@ -2843,7 +2909,7 @@ type DeadLetterExportPolicy struct {
 
 func (x *DeadLetterExportPolicy) Reset() {
 	*x = DeadLetterExportPolicy{}
-	mi := &file_sealane_v1_destination_proto_msgTypes[27]
+	mi := &file_sealane_v1_destination_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2855,7 +2921,7 @@ func (x *DeadLetterExportPolicy) String() string {
 func (*DeadLetterExportPolicy) ProtoMessage() {}
 
 func (x *DeadLetterExportPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_v1_destination_proto_msgTypes[27]
+	mi := &file_sealane_v1_destination_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2868,7 +2934,7 @@ func (x *DeadLetterExportPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetterExportPolicy.ProtoReflect.Descriptor instead.
 func (*DeadLetterExportPolicy) Descriptor() ([]byte, []int) {
-	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{27}
+	return file_sealane_v1_destination_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeadLetterExportPolicy) GetDestination() string {
@@ -2904,7 +2970,7 @@ var File_sealane_v1_destination_proto protoreflect.FileDescriptor
 const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/destination.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xc1\r\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\x80\x0e\n" +
 	"\vDestination\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12,\n" +
 	"\x04http\x18\x02 \x01(\v2\x16.sealane.v1.HttpTargetH\x00R\x04http\x12/\n" +
@@ -2929,7 +2995,8 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\tsubscribe\x18\x14 \x01(\v2\x15.sealane.v1.SubscribeR\tsubscribe\x12\x18\n" +
 	"\aprofile\x18\x15 \x01(\tR\aprofile\x12(\n" +
 	"\rfollow_newest\x18\x16 \x01(\bH\x02R\ffollowNewest\x88\x01\x01\x12&\n" +
-	"\fswitched_off\x18\x17 \x01(\bH\x03R\vswitchedOff\x88\x01\x01\x12\x18\n" +
+	"\fswitched_off\x18\x17 \x01(\bH\x03R\vswitchedOff\x88\x01\x01\x12=\n" +
+	"\rsaved_secrets\x18\x18 \x01(\v2\x18.sealane.v1.SavedSecretsR\fsavedSecrets\x12\x18\n" +
 	"\aversion\x18\x1e \x01(\rR\aversion\x129\n" +
 	"\n" +
 	"created_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1c\n" +
@@ -2954,7 +3021,13 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\aadapterB\x0e\n" +
 	"\f_descriptionB\x10\n" +
 	"\x0e_follow_newestB\x0f\n" +
-	"\r_switched_off\"\xe6\x01\n" +
+	"\r_switched_off\"\xb5\x01\n" +
+	"\fSavedSecrets\x12 \n" +
+	"\vdestination\x18\x01 \x01(\tR\vdestination\x12E\n" +
+	"\tencrypted\x18\x02 \x03(\v2'.sealane.v1.SavedSecrets.EncryptedEntryR\tencrypted\x1a<\n" +
+	"\x0eEncryptedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe6\x01\n" +
 	"\tSubscribe\x12\x16\n" +
 	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x1f\n" +
 	"\vevent_types\x18\x02 \x03(\tR\n" +
@@ -3192,158 +3265,162 @@ func file_sealane_v1_destination_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_destination_proto_rawDescData
 }
 
-var file_sealane_v1_destination_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_sealane_v1_destination_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_sealane_v1_destination_proto_goTypes = []any{
 	(*Destination)(nil),            // 0: sealane.v1.Destination
-	(*Subscribe)(nil),              // 1: sealane.v1.Subscribe
-	(*HttpTarget)(nil),             // 2: sealane.v1.HttpTarget
-	(*HttpBasicAuth)(nil),          // 3: sealane.v1.HttpBasicAuth
-	(*HttpOAuth2)(nil),             // 4: sealane.v1.HttpOAuth2
-	(*HttpHealthCheck)(nil),        // 5: sealane.v1.HttpHealthCheck
-	(*HttpTls)(nil),                // 6: sealane.v1.HttpTls
-	(*HttpSigning)(nil),            // 7: sealane.v1.HttpSigning
-	(*HmacSigning)(nil),            // 8: sealane.v1.HmacSigning
-	(*StandardWebhooks)(nil),       // 9: sealane.v1.StandardWebhooks
-	(*KafkaTarget)(nil),            // 10: sealane.v1.KafkaTarget
-	(*KafkaSasl)(nil),              // 11: sealane.v1.KafkaSasl
-	(*NatsTarget)(nil),             // 12: sealane.v1.NatsTarget
-	(*SqsTarget)(nil),              // 13: sealane.v1.SqsTarget
-	(*RedisTarget)(nil),            // 14: sealane.v1.RedisTarget
-	(*RedisSentinel)(nil),          // 15: sealane.v1.RedisSentinel
-	(*GrpcTarget)(nil),             // 16: sealane.v1.GrpcTarget
-	(*GrpcStatusMethod)(nil),       // 17: sealane.v1.GrpcStatusMethod
-	(*StreamTarget)(nil),           // 18: sealane.v1.StreamTarget
-	(*TargetTls)(nil),              // 19: sealane.v1.TargetTls
-	(*SecretReference)(nil),        // 20: sealane.v1.SecretReference
-	(*RetryPolicy)(nil),            // 21: sealane.v1.RetryPolicy
-	(*UncertaintyPolicy)(nil),      // 22: sealane.v1.UncertaintyPolicy
-	(*HttpProbe)(nil),              // 23: sealane.v1.HttpProbe
-	(*LaneLimits)(nil),             // 24: sealane.v1.LaneLimits
-	(*CircuitPolicy)(nil),          // 25: sealane.v1.CircuitPolicy
-	(*DeadLetterPolicy)(nil),       // 26: sealane.v1.DeadLetterPolicy
-	(*DeadLetterExportPolicy)(nil), // 27: sealane.v1.DeadLetterExportPolicy
-	nil,                            // 28: sealane.v1.Destination.LabelsEntry
-	nil,                            // 29: sealane.v1.Subscribe.AttributesEntry
-	nil,                            // 30: sealane.v1.HttpTarget.HeadersEntry
-	nil,                            // 31: sealane.v1.HttpTarget.SecretHeadersEntry
-	nil,                            // 32: sealane.v1.HttpTarget.StatusRulesEntry
-	nil,                            // 33: sealane.v1.HttpOAuth2.ParamsEntry
-	nil,                            // 34: sealane.v1.KafkaSasl.ExtensionsEntry
-	(*durationpb.Duration)(nil),    // 35: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),  // 36: google.protobuf.Timestamp
-	(StatusVerdicts_Value)(0),      // 37: sealane.v1.StatusVerdicts.Value
-	(WebhookId_Value)(0),           // 38: sealane.v1.WebhookId.Value
-	(HeaderCase_Value)(0),          // 39: sealane.v1.HeaderCase.Value
-	(Jitter_Value)(0),              // 40: sealane.v1.Jitter.Value
-	(RetryPreset_Value)(0),         // 41: sealane.v1.RetryPreset.Value
-	(OnUncertain_Value)(0),         // 42: sealane.v1.OnUncertain.Value
-	(WhenExhausted_Value)(0),       // 43: sealane.v1.WhenExhausted.Value
-	(*structpb.ListValue)(nil),     // 44: google.protobuf.ListValue
-	(StatusRule_Value)(0),          // 45: sealane.v1.StatusRule.Value
+	(*SavedSecrets)(nil),           // 1: sealane.v1.SavedSecrets
+	(*Subscribe)(nil),              // 2: sealane.v1.Subscribe
+	(*HttpTarget)(nil),             // 3: sealane.v1.HttpTarget
+	(*HttpBasicAuth)(nil),          // 4: sealane.v1.HttpBasicAuth
+	(*HttpOAuth2)(nil),             // 5: sealane.v1.HttpOAuth2
+	(*HttpHealthCheck)(nil),        // 6: sealane.v1.HttpHealthCheck
+	(*HttpTls)(nil),                // 7: sealane.v1.HttpTls
+	(*HttpSigning)(nil),            // 8: sealane.v1.HttpSigning
+	(*HmacSigning)(nil),            // 9: sealane.v1.HmacSigning
+	(*StandardWebhooks)(nil),       // 10: sealane.v1.StandardWebhooks
+	(*KafkaTarget)(nil),            // 11: sealane.v1.KafkaTarget
+	(*KafkaSasl)(nil),              // 12: sealane.v1.KafkaSasl
+	(*NatsTarget)(nil),             // 13: sealane.v1.NatsTarget
+	(*SqsTarget)(nil),              // 14: sealane.v1.SqsTarget
+	(*RedisTarget)(nil),            // 15: sealane.v1.RedisTarget
+	(*RedisSentinel)(nil),          // 16: sealane.v1.RedisSentinel
+	(*GrpcTarget)(nil),             // 17: sealane.v1.GrpcTarget
+	(*GrpcStatusMethod)(nil),       // 18: sealane.v1.GrpcStatusMethod
+	(*StreamTarget)(nil),           // 19: sealane.v1.StreamTarget
+	(*TargetTls)(nil),              // 20: sealane.v1.TargetTls
+	(*SecretReference)(nil),        // 21: sealane.v1.SecretReference
+	(*RetryPolicy)(nil),            // 22: sealane.v1.RetryPolicy
+	(*UncertaintyPolicy)(nil),      // 23: sealane.v1.UncertaintyPolicy
+	(*HttpProbe)(nil),              // 24: sealane.v1.HttpProbe
+	(*LaneLimits)(nil),             // 25: sealane.v1.LaneLimits
+	(*CircuitPolicy)(nil),          // 26: sealane.v1.CircuitPolicy
+	(*DeadLetterPolicy)(nil),       // 27: sealane.v1.DeadLetterPolicy
+	(*DeadLetterExportPolicy)(nil), // 28: sealane.v1.DeadLetterExportPolicy
+	nil,                            // 29: sealane.v1.Destination.LabelsEntry
+	nil,                            // 30: sealane.v1.SavedSecrets.EncryptedEntry
+	nil,                            // 31: sealane.v1.Subscribe.AttributesEntry
+	nil,                            // 32: sealane.v1.HttpTarget.HeadersEntry
+	nil,                            // 33: sealane.v1.HttpTarget.SecretHeadersEntry
+	nil,                            // 34: sealane.v1.HttpTarget.StatusRulesEntry
+	nil,                            // 35: sealane.v1.HttpOAuth2.ParamsEntry
+	nil,                            // 36: sealane.v1.KafkaSasl.ExtensionsEntry
+	(*durationpb.Duration)(nil),    // 37: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),  // 38: google.protobuf.Timestamp
+	(StatusVerdicts_Value)(0),      // 39: sealane.v1.StatusVerdicts.Value
+	(WebhookId_Value)(0),           // 40: sealane.v1.WebhookId.Value
+	(HeaderCase_Value)(0),          // 41: sealane.v1.HeaderCase.Value
+	(Jitter_Value)(0),              // 42: sealane.v1.Jitter.Value
+	(RetryPreset_Value)(0),         // 43: sealane.v1.RetryPreset.Value
+	(OnUncertain_Value)(0),         // 44: sealane.v1.OnUncertain.Value
+	(WhenExhausted_Value)(0),       // 45: sealane.v1.WhenExhausted.Value
+	(*structpb.ListValue)(nil),     // 46: google.protobuf.ListValue
+	(StatusRule_Value)(0),          // 47: sealane.v1.StatusRule.Value
 }
 var file_sealane_v1_destination_proto_depIdxs = []int32{
-	2,  // 0: sealane.v1.Destination.http:type_name -> sealane.v1.HttpTarget
-	10, // 1: sealane.v1.Destination.kafka:type_name -> sealane.v1.KafkaTarget
-	12, // 2: sealane.v1.Destination.nats:type_name -> sealane.v1.NatsTarget
-	14, // 3: sealane.v1.Destination.redis:type_name -> sealane.v1.RedisTarget
-	16, // 4: sealane.v1.Destination.grpc:type_name -> sealane.v1.GrpcTarget
-	18, // 5: sealane.v1.Destination.stream:type_name -> sealane.v1.StreamTarget
-	13, // 6: sealane.v1.Destination.sqs:type_name -> sealane.v1.SqsTarget
-	21, // 7: sealane.v1.Destination.retry:type_name -> sealane.v1.RetryPolicy
-	22, // 8: sealane.v1.Destination.uncertainty:type_name -> sealane.v1.UncertaintyPolicy
-	24, // 9: sealane.v1.Destination.lane:type_name -> sealane.v1.LaneLimits
-	25, // 10: sealane.v1.Destination.circuit:type_name -> sealane.v1.CircuitPolicy
-	26, // 11: sealane.v1.Destination.dead_letter:type_name -> sealane.v1.DeadLetterPolicy
-	35, // 12: sealane.v1.Destination.retention:type_name -> google.protobuf.Duration
-	35, // 13: sealane.v1.Destination.idempotency_window:type_name -> google.protobuf.Duration
-	35, // 14: sealane.v1.Destination.payload_retention:type_name -> google.protobuf.Duration
-	28, // 15: sealane.v1.Destination.labels:type_name -> sealane.v1.Destination.LabelsEntry
-	1,  // 16: sealane.v1.Destination.subscribe:type_name -> sealane.v1.Subscribe
-	36, // 17: sealane.v1.Destination.created_at:type_name -> google.protobuf.Timestamp
-	35, // 18: sealane.v1.Destination.retry_span:type_name -> google.protobuf.Duration
-	29, // 19: sealane.v1.Subscribe.attributes:type_name -> sealane.v1.Subscribe.AttributesEntry
-	35, // 20: sealane.v1.HttpTarget.timeout:type_name -> google.protobuf.Duration
-	30, // 21: sealane.v1.HttpTarget.headers:type_name -> sealane.v1.HttpTarget.HeadersEntry
-	37, // 22: sealane.v1.HttpTarget.status_verdicts:type_name -> sealane.v1.StatusVerdicts.Value
-	6,  // 23: sealane.v1.HttpTarget.tls:type_name -> sealane.v1.HttpTls
-	7,  // 24: sealane.v1.HttpTarget.signing:type_name -> sealane.v1.HttpSigning
-	31, // 25: sealane.v1.HttpTarget.secret_headers:type_name -> sealane.v1.HttpTarget.SecretHeadersEntry
-	3,  // 26: sealane.v1.HttpTarget.basic_auth:type_name -> sealane.v1.HttpBasicAuth
-	4,  // 27: sealane.v1.HttpTarget.oauth2:type_name -> sealane.v1.HttpOAuth2
-	38, // 28: sealane.v1.HttpTarget.webhook_id:type_name -> sealane.v1.WebhookId.Value
-	32, // 29: sealane.v1.HttpTarget.status_rules:type_name -> sealane.v1.HttpTarget.StatusRulesEntry
-	5,  // 30: sealane.v1.HttpTarget.health_check:type_name -> sealane.v1.HttpHealthCheck
-	39, // 31: sealane.v1.HttpTarget.header_case:type_name -> sealane.v1.HeaderCase.Value
-	20, // 32: sealane.v1.HttpBasicAuth.password:type_name -> sealane.v1.SecretReference
-	20, // 33: sealane.v1.HttpOAuth2.client_secret:type_name -> sealane.v1.SecretReference
-	33, // 34: sealane.v1.HttpOAuth2.params:type_name -> sealane.v1.HttpOAuth2.ParamsEntry
-	20, // 35: sealane.v1.HttpTls.ca:type_name -> sealane.v1.SecretReference
-	20, // 36: sealane.v1.HttpTls.client_cert:type_name -> sealane.v1.SecretReference
-	20, // 37: sealane.v1.HttpTls.client_key:type_name -> sealane.v1.SecretReference
-	9,  // 38: sealane.v1.HttpSigning.standard_webhooks:type_name -> sealane.v1.StandardWebhooks
-	8,  // 39: sealane.v1.HttpSigning.hmac:type_name -> sealane.v1.HmacSigning
-	20, // 40: sealane.v1.HmacSigning.secret:type_name -> sealane.v1.SecretReference
-	20, // 41: sealane.v1.HmacSigning.previous_secret:type_name -> sealane.v1.SecretReference
-	36, // 42: sealane.v1.HmacSigning.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
-	20, // 43: sealane.v1.StandardWebhooks.secret:type_name -> sealane.v1.SecretReference
-	20, // 44: sealane.v1.StandardWebhooks.previous_secret:type_name -> sealane.v1.SecretReference
-	36, // 45: sealane.v1.StandardWebhooks.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
-	35, // 46: sealane.v1.KafkaTarget.timeout:type_name -> google.protobuf.Duration
-	19, // 47: sealane.v1.KafkaTarget.tls:type_name -> sealane.v1.TargetTls
-	11, // 48: sealane.v1.KafkaTarget.sasl:type_name -> sealane.v1.KafkaSasl
-	20, // 49: sealane.v1.KafkaSasl.password:type_name -> sealane.v1.SecretReference
-	4,  // 50: sealane.v1.KafkaSasl.oauth2:type_name -> sealane.v1.HttpOAuth2
-	34, // 51: sealane.v1.KafkaSasl.extensions:type_name -> sealane.v1.KafkaSasl.ExtensionsEntry
-	35, // 52: sealane.v1.NatsTarget.timeout:type_name -> google.protobuf.Duration
-	19, // 53: sealane.v1.NatsTarget.tls:type_name -> sealane.v1.TargetTls
-	20, // 54: sealane.v1.NatsTarget.password:type_name -> sealane.v1.SecretReference
-	20, // 55: sealane.v1.NatsTarget.token:type_name -> sealane.v1.SecretReference
-	20, // 56: sealane.v1.NatsTarget.credentials:type_name -> sealane.v1.SecretReference
-	20, // 57: sealane.v1.SqsTarget.secret_access_key:type_name -> sealane.v1.SecretReference
-	35, // 58: sealane.v1.SqsTarget.timeout:type_name -> google.protobuf.Duration
-	7,  // 59: sealane.v1.SqsTarget.signing:type_name -> sealane.v1.HttpSigning
-	38, // 60: sealane.v1.SqsTarget.webhook_id:type_name -> sealane.v1.WebhookId.Value
-	35, // 61: sealane.v1.RedisTarget.timeout:type_name -> google.protobuf.Duration
-	19, // 62: sealane.v1.RedisTarget.tls:type_name -> sealane.v1.TargetTls
-	20, // 63: sealane.v1.RedisTarget.password:type_name -> sealane.v1.SecretReference
-	35, // 64: sealane.v1.RedisTarget.receipt_ttl:type_name -> google.protobuf.Duration
-	15, // 65: sealane.v1.RedisTarget.sentinel:type_name -> sealane.v1.RedisSentinel
-	20, // 66: sealane.v1.RedisSentinel.password:type_name -> sealane.v1.SecretReference
-	35, // 67: sealane.v1.GrpcTarget.timeout:type_name -> google.protobuf.Duration
-	19, // 68: sealane.v1.GrpcTarget.tls:type_name -> sealane.v1.TargetTls
-	20, // 69: sealane.v1.GrpcTarget.token:type_name -> sealane.v1.SecretReference
-	17, // 70: sealane.v1.GrpcTarget.status:type_name -> sealane.v1.GrpcStatusMethod
-	35, // 71: sealane.v1.GrpcStatusMethod.in_flight_bound:type_name -> google.protobuf.Duration
-	20, // 72: sealane.v1.TargetTls.ca:type_name -> sealane.v1.SecretReference
-	20, // 73: sealane.v1.TargetTls.client_cert:type_name -> sealane.v1.SecretReference
-	20, // 74: sealane.v1.TargetTls.client_key:type_name -> sealane.v1.SecretReference
-	35, // 75: sealane.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
-	35, // 76: sealane.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
-	40, // 77: sealane.v1.RetryPolicy.jitter:type_name -> sealane.v1.Jitter.Value
-	35, // 78: sealane.v1.RetryPolicy.schedule:type_name -> google.protobuf.Duration
-	35, // 79: sealane.v1.RetryPolicy.lifetime:type_name -> google.protobuf.Duration
-	41, // 80: sealane.v1.RetryPolicy.preset:type_name -> sealane.v1.RetryPreset.Value
-	42, // 81: sealane.v1.UncertaintyPolicy.on_uncertain:type_name -> sealane.v1.OnUncertain.Value
-	35, // 82: sealane.v1.UncertaintyPolicy.receiver_dedup_window:type_name -> google.protobuf.Duration
-	43, // 83: sealane.v1.UncertaintyPolicy.when_exhausted:type_name -> sealane.v1.WhenExhausted.Value
-	23, // 84: sealane.v1.UncertaintyPolicy.probe:type_name -> sealane.v1.HttpProbe
-	35, // 85: sealane.v1.HttpProbe.in_flight_bound:type_name -> google.protobuf.Duration
-	35, // 86: sealane.v1.CircuitPolicy.open_for:type_name -> google.protobuf.Duration
-	35, // 87: sealane.v1.CircuitPolicy.max_open_for:type_name -> google.protobuf.Duration
-	35, // 88: sealane.v1.CircuitPolicy.trial_timeout:type_name -> google.protobuf.Duration
-	35, // 89: sealane.v1.CircuitPolicy.disable_after:type_name -> google.protobuf.Duration
-	35, // 90: sealane.v1.CircuitPolicy.disable_after_gone:type_name -> google.protobuf.Duration
-	35, // 91: sealane.v1.CircuitPolicy.notify_after:type_name -> google.protobuf.Duration
-	35, // 92: sealane.v1.DeadLetterPolicy.retention:type_name -> google.protobuf.Duration
-	27, // 93: sealane.v1.DeadLetterPolicy.export:type_name -> sealane.v1.DeadLetterExportPolicy
-	44, // 94: sealane.v1.Subscribe.AttributesEntry.value:type_name -> google.protobuf.ListValue
-	20, // 95: sealane.v1.HttpTarget.SecretHeadersEntry.value:type_name -> sealane.v1.SecretReference
-	45, // 96: sealane.v1.HttpTarget.StatusRulesEntry.value:type_name -> sealane.v1.StatusRule.Value
-	97, // [97:97] is the sub-list for method output_type
-	97, // [97:97] is the sub-list for method input_type
-	97, // [97:97] is the sub-list for extension type_name
-	97, // [97:97] is the sub-list for extension extendee
-	0,  // [0:97] is the sub-list for field type_name
+	3,  // 0: sealane.v1.Destination.http:type_name -> sealane.v1.HttpTarget
+	11, // 1: sealane.v1.Destination.kafka:type_name -> sealane.v1.KafkaTarget
+	13, // 2: sealane.v1.Destination.nats:type_name -> sealane.v1.NatsTarget
+	15, // 3: sealane.v1.Destination.redis:type_name -> sealane.v1.RedisTarget
+	17, // 4: sealane.v1.Destination.grpc:type_name -> sealane.v1.GrpcTarget
+	19, // 5: sealane.v1.Destination.stream:type_name -> sealane.v1.StreamTarget
+	14, // 6: sealane.v1.Destination.sqs:type_name -> sealane.v1.SqsTarget
+	22, // 7: sealane.v1.Destination.retry:type_name -> sealane.v1.RetryPolicy
+	23, // 8: sealane.v1.Destination.uncertainty:type_name -> sealane.v1.UncertaintyPolicy
+	25, // 9: sealane.v1.Destination.lane:type_name -> sealane.v1.LaneLimits
+	26, // 10: sealane.v1.Destination.circuit:type_name -> sealane.v1.CircuitPolicy
+	27, // 11: sealane.v1.Destination.dead_letter:type_name -> sealane.v1.DeadLetterPolicy
+	37, // 12: sealane.v1.Destination.retention:type_name -> google.protobuf.Duration
+	37, // 13: sealane.v1.Destination.idempotency_window:type_name -> google.protobuf.Duration
+	37, // 14: sealane.v1.Destination.payload_retention:type_name -> google.protobuf.Duration
+	29, // 15: sealane.v1.Destination.labels:type_name -> sealane.v1.Destination.LabelsEntry
+	2,  // 16: sealane.v1.Destination.subscribe:type_name -> sealane.v1.Subscribe
+	1,  // 17: sealane.v1.Destination.saved_secrets:type_name -> sealane.v1.SavedSecrets
+	38, // 18: sealane.v1.Destination.created_at:type_name -> google.protobuf.Timestamp
+	37, // 19: sealane.v1.Destination.retry_span:type_name -> google.protobuf.Duration
+	30, // 20: sealane.v1.SavedSecrets.encrypted:type_name -> sealane.v1.SavedSecrets.EncryptedEntry
+	31, // 21: sealane.v1.Subscribe.attributes:type_name -> sealane.v1.Subscribe.AttributesEntry
+	37, // 22: sealane.v1.HttpTarget.timeout:type_name -> google.protobuf.Duration
+	32, // 23: sealane.v1.HttpTarget.headers:type_name -> sealane.v1.HttpTarget.HeadersEntry
+	39, // 24: sealane.v1.HttpTarget.status_verdicts:type_name -> sealane.v1.StatusVerdicts.Value
+	7,  // 25: sealane.v1.HttpTarget.tls:type_name -> sealane.v1.HttpTls
+	8,  // 26: sealane.v1.HttpTarget.signing:type_name -> sealane.v1.HttpSigning
+	33, // 27: sealane.v1.HttpTarget.secret_headers:type_name -> sealane.v1.HttpTarget.SecretHeadersEntry
+	4,  // 28: sealane.v1.HttpTarget.basic_auth:type_name -> sealane.v1.HttpBasicAuth
+	5,  // 29: sealane.v1.HttpTarget.oauth2:type_name -> sealane.v1.HttpOAuth2
+	40, // 30: sealane.v1.HttpTarget.webhook_id:type_name -> sealane.v1.WebhookId.Value
+	34, // 31: sealane.v1.HttpTarget.status_rules:type_name -> sealane.v1.HttpTarget.StatusRulesEntry
+	6,  // 32: sealane.v1.HttpTarget.health_check:type_name -> sealane.v1.HttpHealthCheck
+	41, // 33: sealane.v1.HttpTarget.header_case:type_name -> sealane.v1.HeaderCase.Value
+	21, // 34: sealane.v1.HttpBasicAuth.password:type_name -> sealane.v1.SecretReference
+	21, // 35: sealane.v1.HttpOAuth2.client_secret:type_name -> sealane.v1.SecretReference
+	35, // 36: sealane.v1.HttpOAuth2.params:type_name -> sealane.v1.HttpOAuth2.ParamsEntry
+	21, // 37: sealane.v1.HttpTls.ca:type_name -> sealane.v1.SecretReference
+	21, // 38: sealane.v1.HttpTls.client_cert:type_name -> sealane.v1.SecretReference
+	21, // 39: sealane.v1.HttpTls.client_key:type_name -> sealane.v1.SecretReference
+	10, // 40: sealane.v1.HttpSigning.standard_webhooks:type_name -> sealane.v1.StandardWebhooks
+	9,  // 41: sealane.v1.HttpSigning.hmac:type_name -> sealane.v1.HmacSigning
+	21, // 42: sealane.v1.HmacSigning.secret:type_name -> sealane.v1.SecretReference
+	21, // 43: sealane.v1.HmacSigning.previous_secret:type_name -> sealane.v1.SecretReference
+	38, // 44: sealane.v1.HmacSigning.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
+	21, // 45: sealane.v1.StandardWebhooks.secret:type_name -> sealane.v1.SecretReference
+	21, // 46: sealane.v1.StandardWebhooks.previous_secret:type_name -> sealane.v1.SecretReference
+	38, // 47: sealane.v1.StandardWebhooks.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
+	37, // 48: sealane.v1.KafkaTarget.timeout:type_name -> google.protobuf.Duration
+	20, // 49: sealane.v1.KafkaTarget.tls:type_name -> sealane.v1.TargetTls
+	12, // 50: sealane.v1.KafkaTarget.sasl:type_name -> sealane.v1.KafkaSasl
+	21, // 51: sealane.v1.KafkaSasl.password:type_name -> sealane.v1.SecretReference
+	5,  // 52: sealane.v1.KafkaSasl.oauth2:type_name -> sealane.v1.HttpOAuth2
+	36, // 53: sealane.v1.KafkaSasl.extensions:type_name -> sealane.v1.KafkaSasl.ExtensionsEntry
+	37, // 54: sealane.v1.NatsTarget.timeout:type_name -> google.protobuf.Duration
+	20, // 55: sealane.v1.NatsTarget.tls:type_name -> sealane.v1.TargetTls
+	21, // 56: sealane.v1.NatsTarget.password:type_name -> sealane.v1.SecretReference
+	21, // 57: sealane.v1.NatsTarget.token:type_name -> sealane.v1.SecretReference
+	21, // 58: sealane.v1.NatsTarget.credentials:type_name -> sealane.v1.SecretReference
+	21, // 59: sealane.v1.SqsTarget.secret_access_key:type_name -> sealane.v1.SecretReference
+	37, // 60: sealane.v1.SqsTarget.timeout:type_name -> google.protobuf.Duration
+	8,  // 61: sealane.v1.SqsTarget.signing:type_name -> sealane.v1.HttpSigning
+	40, // 62: sealane.v1.SqsTarget.webhook_id:type_name -> sealane.v1.WebhookId.Value
+	37, // 63: sealane.v1.RedisTarget.timeout:type_name -> google.protobuf.Duration
+	20, // 64: sealane.v1.RedisTarget.tls:type_name -> sealane.v1.TargetTls
+	21, // 65: sealane.v1.RedisTarget.password:type_name -> sealane.v1.SecretReference
+	37, // 66: sealane.v1.RedisTarget.receipt_ttl:type_name -> google.protobuf.Duration
+	16, // 67: sealane.v1.RedisTarget.sentinel:type_name -> sealane.v1.RedisSentinel
+	21, // 68: sealane.v1.RedisSentinel.password:type_name -> sealane.v1.SecretReference
+	37, // 69: sealane.v1.GrpcTarget.timeout:type_name -> google.protobuf.Duration
+	20, // 70: sealane.v1.GrpcTarget.tls:type_name -> sealane.v1.TargetTls
+	21, // 71: sealane.v1.GrpcTarget.token:type_name -> sealane.v1.SecretReference
+	18, // 72: sealane.v1.GrpcTarget.status:type_name -> sealane.v1.GrpcStatusMethod
+	37, // 73: sealane.v1.GrpcStatusMethod.in_flight_bound:type_name -> google.protobuf.Duration
+	21, // 74: sealane.v1.TargetTls.ca:type_name -> sealane.v1.SecretReference
+	21, // 75: sealane.v1.TargetTls.client_cert:type_name -> sealane.v1.SecretReference
+	21, // 76: sealane.v1.TargetTls.client_key:type_name -> sealane.v1.SecretReference
+	37, // 77: sealane.v1.RetryPolicy.initial_backoff:type_name -> google.protobuf.Duration
+	37, // 78: sealane.v1.RetryPolicy.max_backoff:type_name -> google.protobuf.Duration
+	42, // 79: sealane.v1.RetryPolicy.jitter:type_name -> sealane.v1.Jitter.Value
+	37, // 80: sealane.v1.RetryPolicy.schedule:type_name -> google.protobuf.Duration
+	37, // 81: sealane.v1.RetryPolicy.lifetime:type_name -> google.protobuf.Duration
+	43, // 82: sealane.v1.RetryPolicy.preset:type_name -> sealane.v1.RetryPreset.Value
+	44, // 83: sealane.v1.UncertaintyPolicy.on_uncertain:type_name -> sealane.v1.OnUncertain.Value
+	37, // 84: sealane.v1.UncertaintyPolicy.receiver_dedup_window:type_name -> google.protobuf.Duration
+	45, // 85: sealane.v1.UncertaintyPolicy.when_exhausted:type_name -> sealane.v1.WhenExhausted.Value
+	24, // 86: sealane.v1.UncertaintyPolicy.probe:type_name -> sealane.v1.HttpProbe
+	37, // 87: sealane.v1.HttpProbe.in_flight_bound:type_name -> google.protobuf.Duration
+	37, // 88: sealane.v1.CircuitPolicy.open_for:type_name -> google.protobuf.Duration
+	37, // 89: sealane.v1.CircuitPolicy.max_open_for:type_name -> google.protobuf.Duration
+	37, // 90: sealane.v1.CircuitPolicy.trial_timeout:type_name -> google.protobuf.Duration
+	37, // 91: sealane.v1.CircuitPolicy.disable_after:type_name -> google.protobuf.Duration
+	37, // 92: sealane.v1.CircuitPolicy.disable_after_gone:type_name -> google.protobuf.Duration
+	37, // 93: sealane.v1.CircuitPolicy.notify_after:type_name -> google.protobuf.Duration
+	37, // 94: sealane.v1.DeadLetterPolicy.retention:type_name -> google.protobuf.Duration
+	28, // 95: sealane.v1.DeadLetterPolicy.export:type_name -> sealane.v1.DeadLetterExportPolicy
+	46, // 96: sealane.v1.Subscribe.AttributesEntry.value:type_name -> google.protobuf.ListValue
+	21, // 97: sealane.v1.HttpTarget.SecretHeadersEntry.value:type_name -> sealane.v1.SecretReference
+	47, // 98: sealane.v1.HttpTarget.StatusRulesEntry.value:type_name -> sealane.v1.StatusRule.Value
+	99, // [99:99] is the sub-list for method output_type
+	99, // [99:99] is the sub-list for method input_type
+	99, // [99:99] is the sub-list for extension type_name
+	99, // [99:99] is the sub-list for extension extendee
+	0,  // [0:99] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_destination_proto_init() }
@@ -3361,25 +3438,25 @@ func file_sealane_v1_destination_proto_init() {
 		(*Destination_Stream)(nil),
 		(*Destination_Sqs)(nil),
 	}
-	file_sealane_v1_destination_proto_msgTypes[7].OneofWrappers = []any{
+	file_sealane_v1_destination_proto_msgTypes[8].OneofWrappers = []any{
 		(*HttpSigning_StandardWebhooks)(nil),
 	}
-	file_sealane_v1_destination_proto_msgTypes[20].OneofWrappers = []any{
+	file_sealane_v1_destination_proto_msgTypes[21].OneofWrappers = []any{
 		(*SecretReference_Env)(nil),
 		(*SecretReference_File)(nil),
 		(*SecretReference_Encrypted)(nil),
 		(*SecretReference_Value)(nil),
 		(*SecretReference_Generate)(nil),
 	}
-	file_sealane_v1_destination_proto_msgTypes[25].OneofWrappers = []any{}
-	file_sealane_v1_destination_proto_msgTypes[27].OneofWrappers = []any{}
+	file_sealane_v1_destination_proto_msgTypes[26].OneofWrappers = []any{}
+	file_sealane_v1_destination_proto_msgTypes[28].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_destination_proto_rawDesc), len(file_sealane_v1_destination_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -93,7 +93,8 @@ type ListHistoriesRequest struct {
 	Until *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
 	// Leave out History.periods.
 	TotalOnly bool `protobuf:"varint,4,opt,name=total_only,json=totalOnly,proto3" json:"total_only,omitempty"`
-	// Read the usage of every namespace, except those that are being deleted. Excludes destination. Role: platform.
+	// Read the usage of every namespace, and of those that were deleted since the range began. Excludes destination.
+	// Role: platform.
 	AllNamespaces bool `protobuf:"varint,5,opt,name=all_namespaces,json=allNamespaces,proto3" json:"all_namespaces,omitempty"`
 	// With all_namespaces: only those with all of these labels, each written `key=value`, or `key` for any value.
 	Label []string `protobuf:"bytes,6,rep,name=label,proto3" json:"label,omitempty"`
@@ -230,7 +231,8 @@ func (x *ListHistoriesRequest) GetPageToken() string {
 // A page of histories. If a shard that may hold a part of it cannot be read, the call fails.
 type ListHistoriesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One row, or with all_namespaces one for each namespace, by name. The rows of all pages have the same range.
+	// One row, or with all_namespaces one for each namespace, by name. A name that was used again has a row for each
+	// creation_id. The rows of all pages have the same range.
 	Histories []*History `protobuf:"bytes,1,rep,name=histories,proto3" json:"histories,omitempty"`
 	// One per shard that was asked for this page, by shard.
 	Reads []*ReadMetadata `protobuf:"bytes,2,rep,name=reads,proto3" json:"reads,omitempty"`
@@ -311,7 +313,9 @@ type History struct {
 	// The reason with which the namespace was created, which may hold the platform's own ID for the customer.
 	CreationReason string `protobuf:"bytes,8,opt,name=creation_reason,json=creationReason,proto3" json:"creation_reason,omitempty"`
 	// Namespace.creation_id, which tells apart customers that had the same name.
-	CreationId    string `protobuf:"bytes,9,opt,name=creation_id,json=creationId,proto3" json:"creation_id,omitempty"`
+	CreationId string `protobuf:"bytes,9,opt,name=creation_id,json=creationId,proto3" json:"creation_id,omitempty"`
+	// When the namespace was deleted for good, if it was.
+	DeletedAt     *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=deleted_at,json=deletedAt,proto3" json:"deleted_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -407,6 +411,13 @@ func (x *History) GetCreationId() string {
 		return x.CreationId
 	}
 	return ""
+}
+
+func (x *History) GetDeletedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.DeletedAt
+	}
+	return nil
 }
 
 // The counts of an hour, a day or a whole range.
@@ -853,7 +864,7 @@ const file_sealane_v1_history_calls_proto_rawDesc = "" +
 	"\x15ListHistoriesResponse\x121\n" +
 	"\thistories\x18\x01 \x03(\v2\x13.sealane.v1.HistoryR\thistories\x12.\n" +
 	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xd0\x03\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\x8b\x04\n" +
 	"\aHistory\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12/\n" +
@@ -864,7 +875,10 @@ const file_sealane_v1_history_calls_proto_rawDesc = "" +
 	"\x06labels\x18\a \x03(\v2\x1f.sealane.v1.History.LabelsEntryR\x06labels\x12'\n" +
 	"\x0fcreation_reason\x18\b \x01(\tR\x0ecreationReason\x12\x1f\n" +
 	"\vcreation_id\x18\t \x01(\tR\n" +
-	"creationId\x1a9\n" +
+	"creationId\x129\n" +
+	"\n" +
+	"deleted_at\x18\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\tdeletedAt\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa1\x02\n" +
@@ -946,19 +960,20 @@ var file_sealane_v1_history_calls_proto_depIdxs = []int32{
 	4,  // 7: sealane.v1.History.periods:type_name -> sealane.v1.HistoryPeriod
 	10, // 8: sealane.v1.History.counted_since:type_name -> google.protobuf.Timestamp
 	9,  // 9: sealane.v1.History.labels:type_name -> sealane.v1.History.LabelsEntry
-	10, // 10: sealane.v1.HistoryPeriod.start:type_name -> google.protobuf.Timestamp
-	10, // 11: sealane.v1.HistoryPeriod.end:type_name -> google.protobuf.Timestamp
-	0,  // 12: sealane.v1.HistoryPeriod.coverage:type_name -> sealane.v1.Coverage.Value
-	6,  // 13: sealane.v1.HistoryPeriod.outcomes:type_name -> sealane.v1.OutcomeCounts
-	8,  // 14: sealane.v1.HistoryPeriod.usage:type_name -> sealane.v1.UsageCounts
-	7,  // 15: sealane.v1.OutcomeCounts.response_times:type_name -> sealane.v1.ResponseTimeBucket
-	12, // 16: sealane.v1.OutcomeCounts.mean_response_time:type_name -> google.protobuf.Duration
-	12, // 17: sealane.v1.ResponseTimeBucket.up_to:type_name -> google.protobuf.Duration
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	10, // 10: sealane.v1.History.deleted_at:type_name -> google.protobuf.Timestamp
+	10, // 11: sealane.v1.HistoryPeriod.start:type_name -> google.protobuf.Timestamp
+	10, // 12: sealane.v1.HistoryPeriod.end:type_name -> google.protobuf.Timestamp
+	0,  // 13: sealane.v1.HistoryPeriod.coverage:type_name -> sealane.v1.Coverage.Value
+	6,  // 14: sealane.v1.HistoryPeriod.outcomes:type_name -> sealane.v1.OutcomeCounts
+	8,  // 15: sealane.v1.HistoryPeriod.usage:type_name -> sealane.v1.UsageCounts
+	7,  // 16: sealane.v1.OutcomeCounts.response_times:type_name -> sealane.v1.ResponseTimeBucket
+	12, // 17: sealane.v1.OutcomeCounts.mean_response_time:type_name -> google.protobuf.Duration
+	12, // 18: sealane.v1.ResponseTimeBucket.up_to:type_name -> google.protobuf.Duration
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_history_calls_proto_init() }

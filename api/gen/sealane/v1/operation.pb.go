@@ -1964,8 +1964,9 @@ type CancelMessages struct {
 	// Also cancel the waiting messages that were restored from a backup, although the old cluster may have sent them.
 	// They stay marked possible_duplicate. Needs apply version 13.
 	IncludeRestored bool `protobuf:"varint,10,opt,name=include_restored,json=includeRestored,proto3" json:"include_restored,omitempty"`
-	// Every destination of the namespace, in place of destination. Consumer groups are not included. Each destination
-	// that has something to cancel gets an operation of its own, at rate_per_second. Needs apply version 13.
+	// Every destination of the namespace, in place of destination. Each one that has something to cancel gets an
+	// operation of its own, at rate_per_second. Consumer groups are included with include_held and a filter by type or
+	// time of acceptance. Otherwise the result names those that have a match. Needs apply version 13.
 	AllDestinations bool `protobuf:"varint,11,opt,name=all_destinations,json=allDestinations,proto3" json:"all_destinations,omitempty"`
 	// The same for every namespace. Needs the role platform too.
 	AllNamespaces bool `protobuf:"varint,12,opt,name=all_namespaces,json=allNamespaces,proto3" json:"all_namespaces,omitempty"`
@@ -2936,7 +2937,9 @@ func (x *ActivateNode) GetNodeId() string {
 // Lifts one pause of the cluster: that of a restore from a backup, or else that of a pause_cluster. The note of its target
 // says which pause remains.
 type ResumeCluster struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Resume although a cancellation of messages is still running. What it has not reached is sent.
+	Force         bool `protobuf:"varint,1,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2969,6 +2972,13 @@ func (x *ResumeCluster) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ResumeCluster.ProtoReflect.Descriptor instead.
 func (*ResumeCluster) Descriptor() ([]byte, []int) {
 	return file_sealane_v1_operation_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *ResumeCluster) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 // Stops all sending until resume_cluster. Once it is COMPLETED, no attempt or lease is admitted. Messages are still
@@ -3059,7 +3069,9 @@ func (x *PauseNamespace) GetNamespace() string {
 type ResumeNamespace struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its name.
-	Namespace     string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// Resume although a cancellation of messages is still running. What it has not reached is sent.
+	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3101,12 +3113,21 @@ func (x *ResumeNamespace) GetNamespace() string {
 	return ""
 }
 
+func (x *ResumeNamespace) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
 // Brings back a namespace whose deletion still waits for the end of its grace, with its keys, secrets and messages. It
 // needs apply version 13.
 type RestoreNamespace struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its name.
-	Namespace     string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// Restore although a cancellation of messages is still running. What it has not reached is sent.
+	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3146,6 +3167,13 @@ func (x *RestoreNamespace) GetNamespace() string {
 		return x.Namespace
 	}
 	return ""
+}
+
+func (x *RestoreNamespace) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 // Raises the cluster to the newest apply version, even if nodes run with --hold-upgrade. It cannot be undone. While a
@@ -4113,8 +4141,8 @@ func (x *RecoverLeftOut) GetPastExpireAt() uint64 {
 // Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it
 // keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9.
 //
-// If the platform has a deletion_grace, the operation only suspends the namespace, and is then COMPLETED. The deletion
-// follows as another operation when the grace ends.
+// Unless now is set, the operation only suspends the namespace for the platform's deletion_grace, and is then COMPLETED.
+// The deletion follows as another operation when the grace ends.
 type DeleteNamespace struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Neither `default` nor that of the caller's credential.
@@ -4490,15 +4518,18 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\tDrainNode\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"'\n" +
 	"\fActivateNode\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"\x0f\n" +
-	"\rResumeCluster\"\x0e\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"%\n" +
+	"\rResumeCluster\x12\x14\n" +
+	"\x05force\x18\x01 \x01(\bR\x05force\"\x0e\n" +
 	"\fPauseCluster\".\n" +
 	"\x0ePauseNamespace\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"/\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"E\n" +
 	"\x0fResumeNamespace\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"0\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"F\n" +
 	"\x10RestoreNamespace\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"\x10\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"\x10\n" +
 	"\x0eUpgradeCluster\"\f\n" +
 	"\n" +
 	"ResetClock\"\x1b\n" +

@@ -39,8 +39,8 @@ type Platform struct {
 	Portal *PortalSettings `protobuf:"bytes,5,opt,name=portal,proto3" json:"portal,omitempty"`
 	// Lets portal links and the administrators of a namespace see a signing secret again, through RevealSecret.
 	RevealSecrets bool `protobuf:"varint,6,opt,name=reveal_secrets,json=revealSecrets,proto3" json:"reveal_secrets,omitempty"`
-	// For so long, from a second to 366 days, a deleted namespace is only suspended and can be restored. Absent: it is
-	// deleted at once.
+	// For so long, up to 366 days, a deleted namespace is only suspended and can be restored. 0s: it is deleted at once.
+	// Absent: 7 days, and none for a namespace without destinations, subscriptions, messages or entries.
 	DeletionGrace *durationpb.Duration `protobuf:"bytes,7,opt,name=deletion_grace,json=deletionGrace,proto3" json:"deletion_grace,omitempty"`
 	// Output only, ignored in a request. From 1; 0 while there is no definition.
 	Version uint32 `protobuf:"varint,30,opt,name=version,proto3" json:"version,omitempty"`

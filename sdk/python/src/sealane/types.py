@@ -356,7 +356,7 @@ class CancelMessages(TypedDict):
     accepted_before: NotRequired[datetime | str]
     """Only what was submitted or published before this time."""
     all_destinations: NotRequired[bool]
-    """Every destination of the namespace, in place of destination. Consumer groups are not included. Each destination that has something to cancel gets an operation of its own, at rate_per_second. Needs apply version 13."""
+    """Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. Consumer groups are included with include_held and a filter by type or time of acceptance. Otherwise the result names those that have a match. Needs apply version 13."""
     all_namespaces: NotRequired[bool]
     """The same for every namespace. Needs the role platform too."""
     deliver_after: NotRequired[datetime | str]
@@ -384,7 +384,7 @@ class CancelMessagesOutput(TypedDict):
     accepted_before: NotRequired[str]
     """Only what was submitted or published before this time."""
     all_destinations: bool
-    """Every destination of the namespace, in place of destination. Consumer groups are not included. Each destination that has something to cancel gets an operation of its own, at rate_per_second. Needs apply version 13."""
+    """Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. Consumer groups are included with include_held and a filter by type or time of acceptance. Otherwise the result names those that have a match. Needs apply version 13."""
     all_namespaces: bool
     """The same for every namespace. Needs the role platform too."""
     deliver_after: NotRequired[str]
@@ -1257,6 +1257,8 @@ class Destination(TypedDict):
     """Output only, ignored in a request. How long a message that keeps failing is retried."""
     rotation_reason: NotRequired[str]
     """Output only, ignored in a request. The reason of the secret rotation that made this version, if one did."""
+    saved_secrets: NotRequired['SavedSecrets']
+    """Input only. The signing secrets that were generated for an earlier destination of this name. If the request creates the destination, it gets these in place of new ones. `sealane destination get` writes the field."""
     set_by_default: NotRequired[list[str]]
     """Output only. The fields that nobody has written, and that show a built-in default. If a request repeats this list, those fields remain defaults unless their values were changed."""
     set_by_platform: NotRequired[list[str]]
@@ -1339,6 +1341,8 @@ class DestinationOutput(TypedDict):
     """Output only, ignored in a request. How long a message that keeps failing is retried."""
     rotation_reason: str
     """Output only, ignored in a request. The reason of the secret rotation that made this version, if one did."""
+    saved_secrets: NotRequired['SavedSecretsOutput']
+    """Input only. The signing secrets that were generated for an earlier destination of this name. If the request creates the destination, it gets these in place of new ones. `sealane destination get` writes the field."""
     set_by_default: list[str]
     """Output only. The fields that nobody has written, and that show a built-in default. If a request repeats this list, those fields remain defaults unless their values were changed."""
     set_by_platform: list[str]
@@ -2048,6 +2052,8 @@ class History(TypedDict):
     """Namespace.creation_id, which tells apart customers that had the same name."""
     creation_reason: str
     """The reason with which the namespace was created, which may hold the platform's own ID for the customer."""
+    deleted_at: NotRequired[str]
+    """When the namespace was deleted for good, if it was."""
     description: str
     """Namespace.description. Like the fields below, it is set only in usage, and only for the role platform."""
     destination: str
@@ -2738,7 +2744,7 @@ class ListEntriesResponse(TypedDict):
 class ListHistoriesQuery(TypedDict):
     """The parameters of ListHistories."""
     all_namespaces: NotRequired[bool]
-    """Read the usage of every namespace, except those that are being deleted. Excludes destination. Role: platform."""
+    """Read the usage of every namespace, and of those that were deleted since the range began. Excludes destination. Role: platform."""
     consistency: NotRequired['Literal["CONSISTENCY_UNSPECIFIED", "local", "position", "linearizable"]']
     """How fresh the response must be. Unset: position where any are given, else linearizable for usage and local for hours. - CONSISTENCY_UNSPECIFIED: `position` where the request names one. Otherwise like `local`, but including all that the responding node has acknowledged or reported as done, as long as a replica that has it can be reached. - local: What the responding replica has applied. May be old; the answer says how far it is. - position: At least as new as the position in the request. Any replica can answer. - linearizable: At least as new as the moment the request arrived; confirmed by the leader with a quorum."""
     destination: NotRequired[str]
@@ -2766,7 +2772,7 @@ class ListHistoriesQuery(TypedDict):
 class ListHistoriesResponse(TypedDict):
     """A page of histories. If a shard that may hold a part of it cannot be read, the call fails."""
     histories: 'list[History]'
-    """One row, or with all_namespaces one for each namespace, by name. The rows of all pages have the same range."""
+    """One row, or with all_namespaces one for each namespace, by name. A name that was used again has a row for each creation_id. The rows of all pages have the same range."""
     next_page_token: str
     """Token of the next page; empty on the last one."""
     reads: 'list[ReadMetadata]'
@@ -3193,6 +3199,8 @@ class Namespace(TypedDict):
     """Differs for each creation of the name. Empty where `created` is absent."""
     delete_at: NotRequired[str]
     """The earliest time at which that grace ends. Time for which the cluster does not run is added."""
+    deletion_grace: NotRequired[str]
+    """The platform's deletion_grace, or its default. Only GetNamespace sets it, for the roles platform and cluster."""
     deletion_id: str
     """The ID of the operation that is deleting it, if any."""
     description: str
@@ -3718,7 +3726,7 @@ class Platform(TypedDict):
     created_by: NotRequired[str]
     """Output only, ignored in a request. Who applied it."""
     deletion_grace: NotRequired[str]
-    """For so long, from a second to 366 days, a deleted namespace is only suspended and can be restored. Absent: it is deleted at once."""
+    """For so long, up to 366 days, a deleted namespace is only suspended and can be restored. 0s: it is deleted at once. Absent: 7 days, and none for a namespace without destinations, subscriptions, messages or entries."""
     endpoint_defaults: NotRequired['Destination']
     """Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, switched_off, http.url or a secret."""
     event_types: NotRequired['list[CatalogEventType]']
@@ -3742,7 +3750,7 @@ class PlatformOutput(TypedDict):
     created_by: str
     """Output only, ignored in a request. Who applied it."""
     deletion_grace: NotRequired[str]
-    """For so long, from a second to 366 days, a deleted namespace is only suspended and can be restored. Absent: it is deleted at once."""
+    """For so long, up to 366 days, a deleted namespace is only suspended and can be restored. 0s: it is deleted at once. Absent: 7 days, and none for a namespace without destinations, subscriptions, messages or entries."""
     endpoint_defaults: NotRequired['DestinationOutput']
     """Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, switched_off, http.url or a secret."""
     event_types: 'list[CatalogEventTypeOutput]'
@@ -4494,12 +4502,16 @@ class ResponseTimeBucket(TypedDict):
 
 class RestoreNamespace(TypedDict):
     """Brings back a namespace whose deletion still waits for the end of its grace, with its keys, secrets and messages. It needs apply version 13."""
+    force: NotRequired[bool]
+    """Restore although a cancellation of messages is still running. What it has not reached is sent."""
     namespace: NotRequired[str]
     """Its name."""
 
 
 class RestoreNamespaceOutput(TypedDict):
     """Brings back a namespace whose deletion still waits for the end of its grace, with its keys, secrets and messages. It needs apply version 13."""
+    force: bool
+    """Restore although a cancellation of messages is still running. What it has not reached is sent."""
     namespace: str
     """Its name."""
 
@@ -4522,10 +4534,14 @@ class RestoredBackup(TypedDict):
 
 class ResumeCluster(TypedDict):
     """Lifts one pause of the cluster: that of a restore from a backup, or else that of a pause_cluster. The note of its target says which pause remains."""
+    force: NotRequired[bool]
+    """Resume although a cancellation of messages is still running. What it has not reached is sent."""
 
 
 class ResumeClusterOutput(TypedDict):
     """Lifts one pause of the cluster: that of a restore from a backup, or else that of a pause_cluster. The note of its target says which pause remains."""
+    force: bool
+    """Resume although a cancellation of messages is still running. What it has not reached is sent."""
 
 
 class ResumeLane(TypedDict):
@@ -4550,12 +4566,16 @@ class ResumeLaneOutput(TypedDict):
 
 class ResumeNamespace(TypedDict):
     """Lifts the pause of a namespace. The note of its target says which other pause remains."""
+    force: NotRequired[bool]
+    """Resume although a cancellation of messages is still running. What it has not reached is sent."""
     namespace: NotRequired[str]
     """Its name."""
 
 
 class ResumeNamespaceOutput(TypedDict):
     """Lifts the pause of a namespace. The note of its target says which other pause remains."""
+    force: bool
+    """Resume although a cancellation of messages is still running. What it has not reached is sent."""
     namespace: str
     """Its name."""
 
@@ -4723,6 +4743,22 @@ class SafeAction(TypedDict):
     """It would be recorded as an override, since nothing verifies it."""
     verdict: 'ResolveVerdict'
     """The verdict of the resolve operation."""
+
+
+class SavedSecrets(TypedDict):
+    """Generated signing secrets, in a definition that was read. A secret is ignored if the cluster's key cannot decrypt it, or if a later version has replaced it."""
+    destination: NotRequired[str]
+    """The name of their destination. They are ignored under any other name, so that a copy of a file shares no secret."""
+    encrypted: NotRequired[dict[str, str]]
+    """The encrypted secrets, by the path of their field, such as `http.signing.standard_webhooks.secret`."""
+
+
+class SavedSecretsOutput(TypedDict):
+    """Generated signing secrets, in a definition that was read. A secret is ignored if the cluster's key cannot decrypt it, or if a later version has replaced it."""
+    destination: str
+    """The name of their destination. They are ignored under any other name, so that a copy of a file shares no secret."""
+    encrypted: dict[str, str]
+    """The encrypted secrets, by the path of their field, such as `http.signing.standard_webhooks.secret`."""
 
 
 class SearchNamesQuery(TypedDict):
@@ -5797,7 +5833,7 @@ Work: TypeAlias = Literal["WORK_UNSPECIFIED", "INITIAL", "RETRY", "UNCERTAIN_RET
 
 
 class DeleteNamespace(TypedDict):
-    """Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9. If the platform has a deletion_grace, the operation only suspends the namespace, and is then COMPLETED. The deletion follows as another operation when the grace ends."""
+    """Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9. Unless now is set, the operation only suspends the namespace for the platform's deletion_grace, and is then COMPLETED. The deletion follows as another operation when the grace ends."""
     grace: NotRequired[str]
     """Output only, ignored in a request. Set if the operation has suspended the namespace, for so long."""
     namespace: NotRequired[str]
@@ -5807,7 +5843,7 @@ class DeleteNamespace(TypedDict):
 
 
 class DeleteNamespaceOutput(TypedDict):
-    """Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9. If the platform has a deletion_grace, the operation only suspends the namespace, and is then COMPLETED. The deletion follows as another operation when the grace ends."""
+    """Deletes a namespace. Its keys and definitions go at once; then each shard ends what is pending and removes what it keeps. It cannot be cancelled. Its progress counts messages and entries. From apply version 9. Unless now is set, the operation only suspends the namespace for the platform's deletion_grace, and is then COMPLETED. The deletion follows as another operation when the grace ends."""
     grace: NotRequired[str]
     """Output only, ignored in a request. Set if the operation has suspended the namespace, for so long."""
     namespace: str

@@ -148,7 +148,9 @@ type ReachPauses struct {
 	// How many shards have it.
 	Shards uint32 `protobuf:"varint,2,opt,name=shards,proto3" json:"shards,omitempty"`
 	// If set, why a shard does not have it.
-	Waiting       string `protobuf:"bytes,3,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	Waiting string `protobuf:"bytes,3,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// With waiting: the shards that do not have it. From apply version 14.
+	Behind        []uint32 `protobuf:"varint,4,rep,packed,name=behind,proto3" json:"behind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -202,6 +204,13 @@ func (x *ReachPauses) GetWaiting() string {
 		return x.Waiting
 	}
 	return ""
+}
+
+func (x *ReachPauses) GetBehind() []uint32 {
+	if x != nil {
+		return x.Behind
+	}
+	return nil
 }
 
 // Advances the clock by which deleted namespaces wait.
@@ -261,11 +270,12 @@ const file_sealane_log_v1_pause_proto_rawDesc = "" +
 	"\x05Pause\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05stops\x18\x02 \x01(\bR\x05stops\x12\x14\n" +
-	"\x05keeps\x18\x03 \x01(\bR\x05keeps\"Y\n" +
+	"\x05keeps\x18\x03 \x01(\bR\x05keeps\"q\n" +
 	"\vReachPauses\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x16\n" +
 	"\x06shards\x18\x02 \x01(\rR\x06shards\x12\x18\n" +
-	"\awaiting\x18\x03 \x01(\tR\awaiting\"%\n" +
+	"\awaiting\x18\x03 \x01(\tR\awaiting\x12\x16\n" +
+	"\x06behind\x18\x04 \x03(\rR\x06behind\"%\n" +
 	"\tAgeGraces\x12\x18\n" +
 	"\aelapsed\x18\x01 \x01(\x03R\aelapsedB9Z7github.com/sealane/sealane/api/gen/sealane/log/v1;logv1b\x06proto3"
 

@@ -491,6 +491,7 @@ export type Destination = {
   profile: string;
   follow_newest: boolean;
   switched_off: boolean;
+  saved_secrets?: SavedSecrets;
   version: number;
   created_at?: string;
   namespace: string;
@@ -789,6 +790,7 @@ export type History = {
   labels: Record<string, string>;
   creation_reason: string;
   creation_id: string;
+  deleted_at?: string;
 };
 export type HistoryEntry = {
   at?: string;
@@ -1150,6 +1152,7 @@ export type Namespace = {
   suspended?: AuditRecord;
   delete_at?: string;
   external_id: string;
+  deletion_grace: string;
 };
 export type NamespaceChange = {
   description: string;
@@ -1631,6 +1634,7 @@ export type ResponseTimeBucket = {
 };
 export type RestoreNamespace = {
   namespace: string;
+  force: boolean;
 };
 export type RestoredBackup = {
   backup_id: string;
@@ -1640,7 +1644,9 @@ export type RestoredBackup = {
   archive_round: string;
   later_changes: string;
 };
-export type ResumeCluster = Record<string, unknown>;
+export type ResumeCluster = {
+  force: boolean;
+};
 export type ResumeLane = {
   destination: string;
   slot: number;
@@ -1648,6 +1654,7 @@ export type ResumeLane = {
 };
 export type ResumeNamespace = {
   namespace: string;
+  force: boolean;
 };
 export type RetryPolicy = {
   max_attempts: number;
@@ -1714,6 +1721,10 @@ export type SafeAction = {
   duplicate_possible: boolean;
   override: boolean;
   explanation: string;
+};
+export type SavedSecrets = {
+  destination: string;
+  encrypted: Record<string, string>;
 };
 export type SearchNamesResponse = {
   destinations: string[];
