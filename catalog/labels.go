@@ -91,3 +91,8 @@ func (l Labels) Has(selector string) bool {
 	}
 	return !strings.Contains(selector, "\n") && strings.Contains("\n"+string(l), "\n"+selector+end)
 }
+
+// HasAll reports whether the labels match all selectors; see Has.
+func (l Labels) HasAll(selectors []string) bool {
+	return !slices.ContainsFunc(selectors, func(s string) bool { return !l.Has(s) })
+}

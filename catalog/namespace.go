@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -57,6 +56,10 @@ type Namespace struct {
 	Deletion string `json:"deletion,omitempty"`
 	// Grace is the namespace's grace period after a deletion or a restore, if it has one. From apply version 13.
 	Grace Grace `json:"grace,omitzero"`
+	// UsageShards are the shards that keep the usage of a namespace that is deleted or being deleted. DeletedAt is set
+	// only in the record of a former namespace. Both are from apply version 14; see namespace_former.go.
+	UsageShards []uint16    `json:"usage_shards,omitempty"`
+	DeletedAt   policy.Time `json:"deleted_at,omitempty"`
 }
 
 // Active reports whether the namespace can use API keys: it is not revoked, suspended or being deleted.
@@ -219,7 +222,7 @@ func NamespacesWith(r Reader, selectors []string, after string, limit int) ([]Na
 	// still to be done.
 	pending := after < DefaultNamespace
 	add := func(n Namespace) bool {
-		if len(out) < limit && !slices.ContainsFunc(selectors, func(s string) bool { return !n.Labels.Has(s) }) {
+		if len(out) < limit && n.Labels.HasAll(selectors) {
 			out = append(out, n)
 		}
 		return len(out) < limit

@@ -160,6 +160,9 @@ func registerDeletion(st State, m *meta, o *Operation) (Result, error) {
 	// namespace's other records, and is not mistaken for a later deletion with the same operation ID.
 	o.Work.Namespace = deletionsOwner + n.CreationID()
 	n.Deletion = o.ID
+	if n.UsageShards, err = usageShards(st, o); err != nil {
+		return Result{}, err
+	}
 	if err := setGrace(st, &n, Grace{}); err != nil {
 		return Result{}, err
 	}
@@ -201,6 +204,9 @@ func indexDeletion(st State, m *meta, o *Operation) error {
 		return true, err
 	})
 	if err != nil {
+		return err
+	}
+	if err := keepFormer(st, m, o.Work.Destination); err != nil {
 		return err
 	}
 	if err := deleteKeys(st, append(expired, namespaceKey(o.Work.Destination))...); err != nil {

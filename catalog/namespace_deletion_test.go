@@ -3,6 +3,7 @@ package catalog_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/shard"
 )
 
 func deletionOf(name, id string) *catalog.RegisterOperation {
@@ -221,4 +223,41 @@ func TestARestoreToARoundRepeatsADeletionThatItsShardsLack(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestFormerNamespaceIsKeptAsLongAsItsUsage(t *testing.T) {
+	g := newestGroup(t)
+	for _, name := range []string{"acme", "unused"} {
+		g.must(&catalog.CreateNamespace{Name: name})
+	}
+	g.must(in("acme", hook("d", 1)))
+	for _, name := range []string{"acme", "unused"} {
+		g.must(deletionOf(name, "/bye-"+name))
+		g.end("/bye-"+name, catalog.TargetCompleted)
+	}
+	wantFormer := func(when string, want ...string) {
+		t.Helper()
+		var got []string
+		g.check(catalog.EachFormerNamespace(g.st, "", func(n *catalog.Namespace) bool {
+			got = append(got, n.Name)
+			return true
+		}))
+		_, ticks, err := catalog.NextGrace(g.st)
+		if g.check(err); !slices.Equal(got, want) || ticks != (len(want) > 0) {
+			t.Fatalf("%s: the former namespaces are %v, and the clock ticks: %t", when, got, ticks)
+		}
+	}
+	live := func(d time.Duration) {
+		for range d / catalog.GraceTick {
+			g.now = g.now.Add(catalog.GraceTick)
+			g.one(&catalog.AgeGraces{Elapsed: catalog.GraceTick})
+		}
+	}
+	g.now = g.now.Add(3 * shard.UsageKept)
+	g.one(&catalog.AgeGraces{Elapsed: time.Second})
+	wantFormer("after a jump of the clock", "acme")
+	live(shard.UsageKept)
+	wantFormer("after 400 days", "acme")
+	live(24 * time.Hour)
+	wantFormer("after 401 days")
 }

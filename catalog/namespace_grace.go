@@ -1,8 +1,10 @@
 package catalog
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -75,14 +77,35 @@ func (m *meta) graceEnd(n *Namespace) policy.Time {
 	return counted.Add(m.Graces.endOf(&n.Grace) - m.Graces.Lived)
 }
 
-// NextGrace returns how long after the last AgeGraces the next one is due. ok is false if no namespace has a grace.
+// parseGraceKey splits a key of keyGrace or keyFormerEnd.
+func parseGraceKey(key []byte) (end time.Duration, name string) {
+	return time.Duration(binary.BigEndian.Uint64(key[1:])), string(key[1+8:])
+}
+
+// graceEnds returns the first end of a grace and that of a former namespace's record, as far as they exist.
+func graceEnds(r Reader) (ends []time.Duration, err error) {
+	for _, index := range []byte{keyGrace, keyFormerEnd} {
+		first, err := firstKeys(r, []byte{index}, 1)
+		if err != nil {
+			return nil, err
+		}
+		for _, key := range first {
+			end, _ := parseGraceKey(key)
+			ends = append(ends, end)
+		}
+	}
+	return ends, nil
+}
+
+// NextGrace returns how long after the last AgeGraces the next one is due. ok is false if nothing waits for the graces'
+// clock.
 func NextGrace(r Reader) (after time.Duration, ok bool, err error) {
-	first, err := firstGraces(r, 1)
-	if err != nil || len(first) == 0 {
+	ends, err := graceEnds(r)
+	if err != nil || len(ends) == 0 {
 		return 0, false, err
 	}
 	m, _, err := get[meta](r, []byte{keyMeta})
-	return min(first[0].Grace.From+first[0].Grace.Length-m.Graces.Lived, GraceTick), true, err
+	return min(slices.Min(ends)-m.Graces.Lived, GraceTick), true, err
 }
 
 // firstGraces returns up to limit namespaces with a grace, in the order of the index.
@@ -97,7 +120,7 @@ func firstGraces(r Reader, limit int) (all []Namespace, err error) {
 
 func (m *meta) errSuspended(n *Namespace) error {
 	until := time.Unix(0, int64(m.graceEnd(n))).UTC().Format(time.RFC3339)
-	return fmt.Errorf("%w: %q can be restored until %s, and its name stays taken; a deletion with now frees it",
+	return fmt.Errorf("%w: %q can be restored until %s, and its name stays taken; deleting it with `now` frees it",
 		ErrNamespaceDeleted, n.Name, until)
 }
 
@@ -117,17 +140,21 @@ func setGrace(st State, n *Namespace, g Grace) error {
 	return put(st, namespaceKey(n.Name), *n)
 }
 
+// startGraceClock returns the present time on the graces' clock, for a period that begins now.
+func startGraceClock(r Reader, m *meta) (time.Duration, error) {
+	others, err := graceEnds(r)
+	if len(others) == 0 {
+		m.Graces.At = m.Clock // the graces' clock does not tick while nothing waits for it
+	}
+	// The next AgeGraces also counts the time from the last tick until now, which must not shorten the period.
+	return m.Graces.Lived + min(max(m.Clock.Sub(m.Graces.At), 0), GraceTick), err
+}
+
 // beginGrace gives a namespace a grace that starts now.
-func beginGrace(st State, m *meta, n *Namespace, g Grace) error {
-	others, err := firstKeys(st, []byte{keyGrace}, 1)
-	if err != nil {
+func beginGrace(st State, m *meta, n *Namespace, g Grace) (err error) {
+	if g.From, err = startGraceClock(st, m); err != nil {
 		return err
 	}
-	if len(others) == 0 {
-		m.Graces.At = m.Clock // the graces' clock does not tick while no namespace has a grace
-	}
-	// The next AgeGraces also counts the time from the last tick until now, which must not shorten this grace.
-	g.From = m.Graces.Lived + min(max(m.Clock.Sub(m.Graces.At), 0), GraceTick)
 	return setGrace(st, n, g)
 }
 
@@ -169,6 +196,9 @@ func ageGraces(st State, m *meta, c *AgeGraces) (Result, error) {
 	// The control group's clock limits the step too, so that two leaders cannot both count the same time.
 	m.Graces.Lived += max(min(c.Elapsed, m.Clock.Sub(m.Graces.At), GraceTick), 0)
 	m.Graces.At = m.Clock
+	if err := forgetFormer(st, m); err != nil {
+		return Result{}, err
+	}
 	first, err := firstGraces(st, gracesPerTick)
 	if err != nil {
 		return Result{}, err

@@ -23,9 +23,10 @@ const (
 
 const (
 	// maxOpenPauses bounds the pause operations that have not reached every shard yet. Operations on the whole cluster
-	// may exceed that limit by clusterPauseRoom.
-	maxOpenPauses    = 1000
-	clusterPauseRoom = 100
+	// may exceed that limit by pauseRoom. While a shard is behind, they get as much again, and so do the namespaces
+	// that do not wait for that shard.
+	maxOpenPauses = 1000
+	pauseRoom     = 100
 )
 
 // Pause says why a namespace or the cluster sends nothing. A record without any reason is not stored.
@@ -45,6 +46,10 @@ type Pauses struct {
 	Reached uint64 `json:"reached"` // the Version that the first Shards shards have
 	Shards  uint32 `json:"shards"`
 	Waiting string `json:"waiting,omitempty"` // why a shard does not have Version yet
+	// Tried is the Version that all shards have except those in Behind. Both are zero once every shard has it, and
+	// before apply version 14; see pause_shards.go.
+	Tried  uint64   `json:"tried,omitempty"`
+	Behind []uint32 `json:"behind,omitempty"`
 }
 
 // PausesPending reports whether some shard may lack the last change of a pause.
@@ -52,12 +57,13 @@ func (c *Cluster) PausesPending() bool {
 	return c.Pauses.Version != 0 && (c.Pauses.Reached != c.Pauses.Version || c.Pauses.Shards != c.Shards)
 }
 
-// ReachPauses records that the first Shards shards have the Pause records of Version. If Waiting is set, the command
-// records only that reason for a delay.
+// ReachPauses records that the first Shards shards have the Pause records of Version. If Waiting is set, it is the
+// reason for a delay, and only the shards outside Behind have them. Without Behind, none is known to have them.
 type ReachPauses struct {
 	Version uint64
 	Shards  uint32
 	Waiting string
+	Behind  []uint32 // from apply version 14
 }
 
 func (*ReachPauses) command() {}
@@ -93,6 +99,11 @@ func savePause(st State, m *meta, p Pause) error {
 	if err := put(st, []byte{keyCluster}, c); err != nil {
 		return err
 	}
+	if m.version.Has(rules.PausesByShard) {
+		if err := st.Set(append(sequenceKey(keyPauseChange, m.index), p.Namespace...), nil); err != nil {
+			return err
+		}
+	}
 	if p == (Pause{Namespace: p.Namespace}) {
 		return st.Delete(pauseKey(p.Namespace))
 	}
@@ -118,11 +129,28 @@ func (c *RegisterOperation) changesPause(r Reader, m *meta) (bool, error) {
 	return !cluster.Paused, err
 }
 
+// pauseLimit returns how many pause operations may be open, when one on a namespace or on the cluster is registered.
+func pauseLimit(r Reader, namespace string) (int, error) {
+	cluster, _, err := GetCluster(r)
+	if err != nil {
+		return 0, err
+	}
+	heldUp, err := cluster.Pauses.heldUp(r, namespace)
+	limit := maxOpenPauses
+	if namespace == "" {
+		limit += pauseRoom
+	}
+	if len(cluster.Pauses.Behind) > 0 && (namespace == "" || !heldUp) {
+		limit += pauseRoom
+	}
+	return limit, err
+}
+
 // registerPause completes registerOperation for an operation that changes a Pause.
 func registerPause(st State, m *meta, o *Operation) (Result, error) {
-	limit := maxOpenPauses
-	if o.Params.Namespace == "" {
-		limit += clusterPauseRoom
+	limit, err := pauseLimit(st, o.Params.Namespace)
+	if err != nil {
+		return Result{}, err
 	}
 	open, err := firstKeys(st, []byte{keyPauseOperation}, limit)
 	if err != nil {
@@ -227,24 +255,38 @@ func reachPauses(st State, m *meta, c *ReachPauses) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if c.Version < cluster.Pauses.Reached || c.Version > cluster.Pauses.Version {
-		return Result{Err: fmt.Errorf("%w: the pauses are at version %d", ErrStale, cluster.Pauses.Version)}, nil
+	p := &cluster.Pauses
+	if c.Version < max(p.Reached, p.Tried) || c.Version > p.Version {
+		return Result{Err: fmt.Errorf("%w: the pauses are at version %d", ErrStale, p.Version)}, nil
 	}
-	cluster.Pauses.Waiting = truncateDetail(c.Waiting)
-	if c.Waiting == "" {
-		cluster.Pauses.Reached = c.Version
-		cluster.Pauses.Shards = c.Shards
-		if err := completePauses(st, m, c.Version); err != nil {
+	p.Waiting = truncateDetail(c.Waiting)
+	switch {
+	case c.Waiting == "":
+		if err := forgetPauseChanges(st, p.Reached, c.Version); err != nil {
 			return Result{}, err
 		}
+		*p = Pauses{Version: p.Version, Reached: c.Version, Shards: c.Shards}
+		err = completePauses(st, m, p, c.Version)
+	case len(c.Behind) > 0 && m.version.Has(rules.PausesByShard):
+		p.Tried = c.Version
+		p.Behind = c.Behind
+		err = completePauses(st, m, p, c.Version)
+	}
+	if err != nil {
+		return Result{}, err
 	}
 	return Result{Changed: true}, put(st, []byte{keyCluster}, cluster)
 }
 
-// completePauses completes the open pause operations that were registered up to the given Pauses.Version.
-func completePauses(st State, m *meta, version uint64) error {
+// completePauses completes the open pause operations that were registered up to the given Pauses.Version, and that need
+// no shard that is behind.
+func completePauses(st State, m *meta, p *Pauses, version uint64) error {
 	open, err := readOperations(st, []byte{keyPauseOperation}, []byte{keyPauseOperation + 1}, false, unlimited)
 	for i := 0; i < len(open) && err == nil && open[i].RegisteredIndex <= version; i++ {
+		var heldUp bool
+		if heldUp, err = p.heldUp(st, open[i].Params.Namespace); heldUp || err != nil {
+			continue
+		}
 		open[i].State = OperationCompleted
 		open[i].Targets[0].State = TargetCompleted
 		_, err = saveOperation(st, m, &open[i])

@@ -194,7 +194,7 @@ func TestResetClockFoldsHistory(t *testing.T) {
 	}
 }
 
-func TestUsageOutlivesDefinitionsButNotItsNamespace(t *testing.T) {
+func TestUsageOutlivesDefinitionsAndItsNamespace(t *testing.T) {
 	s := newHistoryShard(t, workerGroup())
 	want := usageByDay{}
 	for range 3 {
@@ -219,13 +219,17 @@ func TestUsageOutlivesDefinitionsButNotItsNamespace(t *testing.T) {
 	s.Shard, _ = restored(t, s.Shard, shardtest.Incarnation, shardtest.Incarnation+1, s.Index)
 	s.want("the usage after a restore", s.usage(), want)
 
-	s.must(&shard.HoldEntries{For: time.Minute})
+	s.must(&shard.RaiseVersion{To: uint32(rules.UsageOutlivesNamespace)}, &shard.HoldEntries{For: time.Minute})
 	s.want("during a backup", s.must(deletionPage("default", 1, 1)).Operation.Waiting, "BACKUP_RUNNING")
 	s.Advance(time.Minute)
 	for step := uint32(2); step <= 5; step++ {
 		s.want("done", s.must(deletionPage("default", step, 1)).Operation.Done, step == 5)
 	}
-	s.want("the usage after the deletion", s.usage(), usageByDay{})
+	s.want("the usage under the name", s.usage(), usageByDay{})
+	kept := usageByDay{}
+	add := func(day policy.Time, u *shard.Usage) { kept[day] = *u }
+	noError(t, shard.ReadUsage(s.State, "default/1", s.Now.Add(-shard.UsageKept), s.Now+1, add))
+	s.want("the usage of the deleted namespace", kept, want)
 }
 
 func TestUsageOfOneNamespaceAndRange(t *testing.T) {

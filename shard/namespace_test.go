@@ -10,6 +10,7 @@ import (
 
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/internal/record"
 	"github.com/sealane/sealane/shard/shardtest"
 )
 
@@ -67,10 +68,14 @@ func records(t fataler, s *shardtest.Shard) map[string]string {
 	return all
 }
 
-// wantOnlyOwnRecords fails if the shard has anything but what belongs to no namespace, and the record of the deletion.
+// wantOnlyOwnRecords fails if the shard has anything but what belongs to no namespace, the record of the deletion,
+// and the usage that it has kept.
 func wantOnlyOwnRecords(t fataler, s *shardtest.Shard) {
 	const meta, identity, backupHold, calendar = "\x01", "\x17", "\x27", "\x52"
 	for k, v := range records(t, s) {
+		if owner, _, _ := record.ParseUsageKey([]byte(k)); k[0] == record.KeyUsage && owner == "default/1" {
+			continue
+		}
 		if k != meta && k != identity && k != backupHold && k != calendar && !bytes.HasSuffix([]byte(k), []byte("/delete")) {
 			t.Fatalf("left after the deletion: %q = %q", k, v)
 		}

@@ -47,7 +47,7 @@ func AppendCatalog(dst []byte, c catalog.Command) ([]byte, error) {
 		m.Kind = &logv1.CatalogCommand_ForgetChanges{ForgetChanges: &logv1.ForgetChanges{Through: c.Through}}
 	case *catalog.ReachPauses:
 		m.Kind = &logv1.CatalogCommand_ReachPauses{ReachPauses: &logv1.ReachPauses{
-			Version: c.Version, Shards: c.Shards, Waiting: c.Waiting,
+			Version: c.Version, Shards: c.Shards, Waiting: c.Waiting, Behind: c.Behind,
 		}}
 	case *catalog.AgeGraces:
 		m.Kind = &logv1.CatalogCommand_AgeGraces{AgeGraces: &logv1.AgeGraces{Elapsed: int64(c.Elapsed)}}
@@ -127,7 +127,7 @@ func DecodeCatalog(b []byte) (catalog.Command, error) {
 		return &catalog.ForgetChanges{Through: k.ForgetChanges.Through}, known(k.ForgetChanges)
 	case *logv1.CatalogCommand_ReachPauses:
 		v := k.ReachPauses
-		return &catalog.ReachPauses{Version: v.Version, Shards: v.Shards, Waiting: v.Waiting}, known(v)
+		return &catalog.ReachPauses{Version: v.Version, Shards: v.Shards, Waiting: v.Waiting, Behind: v.Behind}, known(v)
 	case *logv1.CatalogCommand_AgeGraces:
 		return &catalog.AgeGraces{Elapsed: duration(k.AgeGraces.Elapsed)}, known(k.AgeGraces)
 	case *logv1.CatalogCommand_OpenFeatures:

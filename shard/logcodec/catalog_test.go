@@ -115,7 +115,7 @@ var catalogUpgradeSamples = map[string]catalog.Command{
 	"\xaa\x02\x0a\x08\x01\x12\x01s\x1a\x01a\x20\x01": &catalog.SetPlatform{Replaces: 1, Spec: []byte("s"), Actor: "a", Delete: true},
 	"\xb2\x02\x02\x08\x03":                           &catalog.ForgetChanges{Through: 3},
 
-	"\xd2\x02\x07\x08\x01\x10\x02\x1a\x01w": &catalog.ReachPauses{Version: 1, Shards: 2, Waiting: "w"},
+	"\xd2\x02\x0a\x08\x01\x10\x02\x1a\x01w\x22\x01\x01": &catalog.ReachPauses{Version: 1, Shards: 2, Waiting: "w", Behind: []uint32{1}},
 	"\xda\x02\x02\x08\x03":                  &catalog.AgeGraces{Elapsed: 3},
 
 	"\x8a\x02\x0b\x0a\x01o\x12\x01b\x18\x01\x22\x01a": &catalog.ChooseKey{Operation: "o", Key: "b", Adopt: true, Retired: []string{"a"}},

@@ -3,6 +3,7 @@ package control
 import (
 	"time"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/command"
 	"github.com/sealane/sealane/shard/internal/query"
@@ -113,8 +114,8 @@ func (t *Tx) rewindCalendar(_, _ []byte) error {
 	return t.SaveCalendar(c)
 }
 
-// removeUsage removes the namespace's daily usage. Each page begins with the oldest block again, because a reset of the
-// clock may meanwhile move a day into a block that an earlier page has passed.
+// removeUsage takes the daily usage away from the namespace's name. Each page begins with the oldest block again,
+// because a reset of the clock may meanwhile move a day into a block that an earlier page has passed.
 func (w *namespaceDeleter) removeUsage() (done bool, err error) {
 	held, err := BackupHolds(w.State, w.Now)
 	if err != nil {
@@ -135,10 +136,30 @@ func (w *namespaceDeleter) removeUsage() (done bool, err error) {
 			return false, nil
 		}
 		for _, day := range days {
+			if err := w.keepUsage(day); err != nil {
+				return false, err
+			}
 			if _, err := w.removeRecord(day.key, nil); err != nil {
 				return false, err
 			}
 		}
 	}
 	return false, nil
+}
+
+// keepUsage copies a day of usage to the namespace's name followed by the pseudo-namespace of its deletion, which is
+// unique to this creation of the namespace.
+func (w *namespaceDeleter) keepUsage(saved rawRecord) error {
+	if !w.Follows(rules.UsageOutlivesNamespace) {
+		return nil
+	}
+	_, day, err := record.ParseUsageKey(saved.key)
+	if err != nil {
+		return err
+	}
+	u, err := record.DecodeUsage(saved.value)
+	if err != nil {
+		return err
+	}
+	return w.SaveUsage(w.namespace+w.p.Namespace, day, u)
 }
