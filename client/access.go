@@ -91,15 +91,25 @@ func (c *Client) NamespacesWith(ctx context.Context, labels ...string) iter.Seq2
 	})
 }
 
-// DeleteNamespace deletes a namespace with all of its data, and waits until that is done. If the context ends first the
-// deletion goes on, and a call with the same name waits for it again. The operation is nil if none was registered.
+// DeleteNamespace suspends a namespace for the platform's deletion_grace, by default 7 days, and waits until it sends
+// nothing. The operation restore_namespace brings it back. Without a grace, the call acts like DeleteNamespaceNow.
 func (c *Client) DeleteNamespace(ctx context.Context, name, reason string) (*sealanev1.Operation, error) {
+	return c.deleteNamespace(ctx, &sealanev1.DeleteNamespaceRequest{Name: name, Reason: reason})
+}
+
+// DeleteNamespaceNow deletes a namespace for good with all of its data, and waits until its name is free. If the
+// context ends first the deletion goes on, and a call with the same name waits for it again. The operation is nil if
+// none was registered.
+func (c *Client) DeleteNamespaceNow(ctx context.Context, name, reason string) (*sealanev1.Operation, error) {
+	return c.deleteNamespace(ctx, &sealanev1.DeleteNamespaceRequest{Name: name, Reason: reason, Now: true})
+}
+
+func (c *Client) deleteNamespace(
+	ctx context.Context, req *sealanev1.DeleteNamespaceRequest,
+) (*sealanev1.Operation, error) {
 	c = c.client(scope{}) // a client scoped to the deleted namespace could not watch the operation
-	resp, err := c.Access().DeleteNamespace(ctx, &sealanev1.DeleteNamespaceRequest{
-		Name:        name,
-		Reason:      reason,
-		OperationId: NewKey(),
-	})
+	req.OperationId = NewKey()
+	resp, err := c.Access().DeleteNamespace(ctx, req)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +121,7 @@ func (c *Client) DeleteNamespace(ctx context.Context, name, reason string) (*sea
 		op = now
 	}
 	if op.GetState() != sealanev1.OperationState_COMPLETED {
-		return op, fmt.Errorf("client: the deletion of namespace %q ended as %s: %s", name, op.GetState(),
+		return op, fmt.Errorf("client: the deletion of namespace %q ended as %s: %s", req.Name, op.GetState(),
 			op.GetError().GetMessage())
 	}
 	return op, nil

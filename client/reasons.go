@@ -13,6 +13,7 @@ const (
 	ReasonAttemptBudgetUsed        = "ATTEMPT_BUDGET_USED"
 	ReasonAttemptNotUncertain      = "ATTEMPT_NOT_UNCERTAIN"
 	ReasonBackupRunning            = "BACKUP_RUNNING"
+	ReasonCancellationRunning      = "CANCELLATION_RUNNING"
 	ReasonCancelled                = "CANCELLED"
 	ReasonClusterKeyRequired       = "CLUSTER_KEY_REQUIRED"
 	ReasonClusterNotFounded        = "CLUSTER_NOT_FOUNDED"

@@ -227,7 +227,9 @@ func shortenRetention(c *cluster) {
 	})
 }
 
-func deleteLargest(c *cluster) { c.run("namespace", "delete", largest, "--yes", "--reason=benchmark") }
+func deleteLargest(c *cluster) {
+	c.run("namespace", "delete", largest, "--now", "--yes", "--reason=benchmark")
+}
 
 // saturated compares the highest rate of an empty node with that of the full one, while retention removes as much as
 // arrives there. Both nodes also have the steady load. The messages that remain show whether retention keeps up.

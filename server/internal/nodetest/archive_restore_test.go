@@ -65,7 +65,7 @@ func TestRestoreToBeforeAMistake(t *testing.T) {
 		s.awaitEnd(forced.Operation.OperationId)
 		s.put("destinations/forced", fmt.Sprintf(signed, "elsewhere", rotated, ""))
 		s.eraseEntry("e1", `"entry_id":"0-1"`)
-		s.operate(`"delete_namespace":{"namespace":"acme"}`)
+		s.operate(`"delete_namespace":{"namespace":"acme","now":true}`)
 		createCustomer()
 		s.complete("POST operations", `{"operation_id":"stop","reason":"test","cancel_messages":{"destination":"d"}}`)
 		s.operate(`"purge":{"filter":{"destination":"d"},"dry_run":true}`)

@@ -36,7 +36,7 @@ func TestListingOutlastsADeletion(t *testing.T) {
 
 		groups := partsOf(c.Node("n1")).Groups
 		deleteShop := sync.OnceFunc(func() {
-			_, err := api.DeleteNamespace(ctx, &sealanev1.DeleteNamespaceRequest{Name: "shop"})
+			_, err := api.DeleteNamespace(ctx, &sealanev1.DeleteNamespaceRequest{Name: "shop", Now: true})
 			t.Must(err)
 			testwait.Until(t, "the destination is gone", func() bool {
 				_, found, err := catalog.Newest(groups.ControlState(), "shop", "hook")

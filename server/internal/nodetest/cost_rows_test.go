@@ -155,7 +155,7 @@ var bulkCosts = []costRow{
 	{wholePass, byAdmin, "DeleteStream", `{"name": "events", "force": true}`},
 	{constant, byOperator, "RevokeNamespace", `{"name": "shop", "reason": "r"}`},
 	{constant, byOperator, "add_shards", `{"to": 2}`},
-	{wholePass, byOperator, "DeleteNamespace", `{"name": "shop", "reason": "r"}`},
+	{wholePass, byOperator, "DeleteNamespace", `{"name": "shop", "reason": "r", "now": true}`},
 }
 
 // unmeasuredCosts has what the manual must classify, but what TestCosts does not run.

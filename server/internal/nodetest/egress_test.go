@@ -125,7 +125,7 @@ func TestEgressRuleWithoutItsNamespaceIsAFinding(t *testing.T) {
 		awaitCause(t, s.node(), "setting_ignored", "do not exist: acme;")
 		s.newNamespace("acme")
 		awaitCause(t, s.node(), "setting_ignored", "")
-		s.deleted(rest(s, &sealanev1.Operation{}, "DELETE namespaces/acme?reason=left", ""))
+		s.deleted(rest(s, &sealanev1.Operation{}, "DELETE namespaces/acme?reason=left&now=true", ""))
 		awaitCause(t, s.node(), "setting_ignored", "do not exist: acme;")
 	})
 }

@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testscale"
@@ -270,17 +273,24 @@ func (p *platformBench) usageOfCustomers(t *testnode.T) {
 	acme := s.signUp("acme", p.receiver.URL, `, "labels": {"account": "1042"}`)
 	s.sendPairs(2, acme...)
 	s.sendPairs(1, s.signUp("acme2", p.receiver.URL, "")...)
-	all := func() map[string]shard.Usage {
-		rows := map[string]shard.Usage{}
-		req := &sealanev1.ListHistoriesRequest{AllNamespaces: true, PageSize: 1}
+	type row struct {
+		name, account string
+		deleted       bool
+		usage         shard.Usage
+	}
+	all := func(req *sealanev1.ListHistoriesRequest) (rows []row) {
+		req.AllNamespaces, req.PageSize = true, 1
 		for h, err := range p.dial(t, p.key).Histories(t.Context(), req) {
 			s.must(err)
-			rows[h.Namespace] = usageIn(h.Total)
+			expect(s, "the coverage", h.Total.Coverage, sealanev1.Coverage_COMPLETE)
+			rows = append(rows, row{h.Namespace, h.Labels["account"], h.DeletedAt != nil, usageIn(h.Total)})
 		}
 		return rows
 	}
-	want := map[string]shard.Usage{"acme": usageOfPairs(2), "acme2": usageOfPairs(1), "default": {}, "elsewhere": {}}
-	expect(s, "all customers", all(), want)
+	want := []row{
+		{"acme", "1042", false, usageOfPairs(2)}, {"acme2", "", false, usageOfPairs(1)}, {name: "default"}, {name: "elsewhere"},
+	}
+	expect(s, "all customers", all(&sealanev1.ListHistoriesRequest{}), want)
 	expect(s, "the label", s.history("all_namespaces=true&label=account").Labels["account"], "1042")
 
 	tenant := p.with(t, s.tenantKey("acme"))
@@ -288,12 +298,44 @@ func (p *platformBench) usageOfCustomers(t *testnode.T) {
 	expect(s, "the labels that the customer sees", len(tenant.history("").Labels), 0)
 	tenant.refused("GET histories?all_namespaces=true", "", "ROLE_REQUIRED", "platform")
 
-	deletion := rest(s, &sealanev1.Operation{}, "DELETE namespaces/acme?reason=left", "")
-	delete(want, "acme")
-	expect(s, "during the deletion", all(), want)
-	s.deleted(deletion)
-	s.signUp("acme", p.receiver.URL, "")
+	// Reports are made throughout the deletion, which moves the usage.
+	deleted := make(chan error)
+	go func() {
+		_, err := p.dial(t, p.key).DeleteNamespaceNow(t.Context(), "acme", "left")
+		deleted <- err
+	}()
+	for gone := false; !gone; pass(time.Millisecond) {
+		h := s.history("all_namespaces=true&label=account")
+		expect(s, "during the deletion", usageIn(h.Total), usageOfPairs(2))
+		gone = h.DeletedAt != nil
+	}
+	s.must(<-deleted)
+	want[0].deleted = true
+	expect(s, "after the deletion", all(&sealanev1.ListHistoriesRequest{}), want)
+
+	s.signUp("acme", p.receiver.URL, `, "labels": {"account": "2000"}`)
 	s.wantPairs("of the name's next owner", 0, acme...)
+	s.sendPairs(3, acme...)
+	want = slices.Insert(want, 1, row{"acme", "2000", false, usageOfPairs(3)})
+	expect(s, "with the next owner", all(&sealanev1.ListHistoriesRequest{}), want)
+	expect(s, "by prefix", all(&sealanev1.ListHistoriesRequest{NamePrefix: "acme2"}), want[2:3])
+	expect(s, "by label", all(&sealanev1.ListHistoriesRequest{Label: []string{"account=1042"}}), want[:1])
+	later := time.Now().Add(2 * oneDay)
+	afterwards := &sealanev1.ListHistoriesRequest{
+		Label: []string{"account=1042"}, Since: timestamppb.New(later), Until: timestamppb.New(later.Add(oneDay)),
+	}
+	expect(s, "in a later range", len(all(afterwards)), 0)
+}
+
+func TestUsageOfADeletedNamespaceSurvivesARestore(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		s := newStreamer(t, t.StartNode(testnode.Persistent))
+		s.sendPairs(2, s.signUp("acme", newReceiver(t).URL, "")...)
+		s.deleted(s.deleteNamespace("acme", "&now=true"))
+		h := s.backUpAndRestore().history("all_namespaces=true&name_prefix=acme")
+		expect(s, "the usage", usageIn(h.Total), usageOfPairs(2))
+		expect(s, "the coverage", h.Total.Coverage, sealanev1.Coverage_COMPLETE)
+	})
 }
 
 func portalHistory(c *portalCase) {

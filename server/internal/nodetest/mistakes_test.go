@@ -87,8 +87,9 @@ func newSecretAfterDeletion(s *streamer) {
 	s.patchDestination("signed", fmt.Sprintf(`{"http": {"signing": {"standard_webhooks": {"secret": {"encrypted": %q}}}}}`, old.GetEncrypted()))
 	s.publish("secrets", "kept")
 	r.wantSigned(s.t, "kept", first.GeneratedSecret)
-	s.warns(s.putDestination("copy", fmt.Sprintf(`{"http": {"url": %q}, "profile": "customer",
-		"set_by_profile": ["http.signing.standard_webhooks.secret"]}`, r.URL)).Warnings, "where the definition was read")
+	s.warns(s.putDestination("copy", fmt.Sprintf(`{"http": {"url": %q}, "profile": "customer", "saved_secrets":
+		{"destination": "copy", "encrypted": {"http.signing.standard_webhooks.secret": "of another cluster"}}}`,
+		r.URL)).Warnings, "where the definition was read")
 }
 
 func ownSettingsStay(s *streamer) {

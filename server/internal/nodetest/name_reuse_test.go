@@ -70,7 +70,7 @@ func (b *reuseBench) create(partitions int, subscription string) {
 }
 
 func (b *reuseBench) replace(partitions int, subscription string) {
-	b.deleted(rest(b.streamer, &sealanev1.Operation{}, "DELETE namespaces/"+reusedNamespace, ""))
+	b.deleted(rest(b.streamer, &sealanev1.Operation{}, "DELETE namespaces/"+reusedNamespace+"?now=true", ""))
 	b.create(partitions, subscription)
 }
 

@@ -21,7 +21,6 @@ func (s *streamer) deleteNamespace(name, query string) *sealanev1.Operation {
 
 func (p *platformBench) restoredCustomer(t *testnode.T) {
 	s, in := p.platform(t), inNamespace("acme")
-	s.put("platform", `{"deletion_grace": "604800s"}`)
 	s.customer("acme", "")
 	key := s.tenantKey("acme")
 	revoked := rest(s, &sealanev1.CreateApiKeyResponse{}, "POST apiKeys", `{"name": "old", "roles": ["admin"], "reason": "r"}`, in...)
@@ -122,7 +121,7 @@ func TestGraceEndsOnTimeWhateverTheClock(t *testing.T) {
 		m := t.NewMachine("n1", testnode.Persistent, func(cfg *server.Config) { cfg.Shards = 1 })
 		s := newStreamer(t, m.Start())
 		s.contains("a short grace", s.put("platform", `{"deletion_grace": "1800s"}`), "only 30m")
-		s.refused("PUT platform", `{"deletion_grace": "0s"}`, "INVALID_REQUEST", "deletion_grace")
+		s.refused("PUT platform", `{"deletion_grace": "-1s"}`, "INVALID_REQUEST", "deletion_grace")
 		const many = 40 // more than one tick ends
 		for i := range many {
 			s.customer(fmt.Sprint("c", i), "")
@@ -136,7 +135,7 @@ func TestGraceEndsOnTimeWhateverTheClock(t *testing.T) {
 			}
 			return n
 		}
-		s.contains("dropping the grace", s.put("platform", `{}`), "deletion_grace is shortened from 30m")
+		s.contains("dropping the grace", s.put("platform", `{"deletion_grace": "0s"}`), "deletion_grace is shortened from 30m")
 		s.deleteNamespace("c0", "")
 		m.Stop()
 		pass(2 * time.Hour)
@@ -155,8 +154,40 @@ func TestGraceEndsOnTimeWhateverTheClock(t *testing.T) {
 			s.publish("events", "waits", in...)
 		}
 		deleted := s.deleteNamespace("c0", "")
-		s.warns(deleted.Warnings, "removes 20 waiting and 0 failed messages for good; with deletion_grace")
+		s.warns(deleted.Warnings, "removes 20 waiting and 0 failed messages for good")
 		s.awaitEnd(deleted.OperationId)
 		s.customer("c0", "")
+	})
+}
+
+func TestDeletionHasAGraceUnlessNothingIsLost(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		s := newStreamer(t, t.StartNode())
+		hook := fmt.Sprintf(`{"http": {"url": "http://%s"}}`, t.FreeAddress())
+		const week = 7 * 24 * time.Hour
+		for name, c := range map[string]struct {
+			fill  func(name string)
+			grace time.Duration
+		}{
+			"empty": {func(string) {}, 0},
+			"group": {func(name string) { s.putIn(name, "subscriptions/workers", `{"stream": "events"}`) }, week},
+			"entry": {func(name string) { s.publish("events", "x", inNamespace(name)...) }, week},
+			"dead-letter": {func(name string) {
+				in := inNamespace(name)
+				rest(s, &sealanev1.ApplyDestinationResponse{}, "PUT destinations/hook", hook, in...)
+				s.submitTo("hook", "x", in...)
+				s.operateIn(in, `"close_lane": {"destination": "hook", "delete_destination": true}`)
+			}, week},
+		} {
+			s.customer(name, "")
+			c.fill(name)
+			deleted := s.deleted(s.deleteNamespace(name, ""))
+			expect(s, "the grace of "+name, deleted.GetDeleteNamespace().GetGrace().AsDuration(), c.grace)
+		}
+		s.customer("empty", "")
+		s.refused("POST namespaces", `{"name": "entry", "reason": "r"}`, "NAMESPACE_DELETED", "deleting it with `now` frees it")
+		s.contains("a written grace", s.put("platform", `{"deletion_grace": "86400s"}`), "shortened from 168h to 24h")
+		expect(s, "its value", s.deleteNamespace("empty", "").GetDeleteNamespace().GetGrace().AsDuration(), 24*time.Hour)
 	})
 }

@@ -5,15 +5,20 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/metadata"
+
+	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testnode"
 	"github.com/sealane/sealane/internal/testreceiver"
 	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/server/access"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -106,31 +111,36 @@ func TestClusterPause(t *testing.T) {
 		expect(s, "the finding", slices.Contains(s.findings(), "namespaces_paused"), true)
 
 		// The name's next owner does not inherit the pause.
-		s.noteOf(`"delete_namespace": {"namespace": "late0"}`)
+		s.noteOf(`"delete_namespace": {"namespace": "late0", "now": true}`)
 		s.publish("events", "again", s.signUp("late0", r.URL+"/again", "")...)
 		s.arrives(r, "/again", "again")
 		expect(s, "the finding", slices.Contains(s.findings(), "namespaces_paused"), false)
 	})
 }
 
+// startWithoutAShard starts five nodes, and stops two so that a shard has no leader.
+func startWithoutAShard(t *testnode.T) (c *trio, s *streamer, down []string) {
+	c = startCluster(t, 5, func(cfg *server.Config) { cfg.Shards = 5 })
+	status := rest(c.through(), &sealanev1.Cluster{}, "GET cluster", "")
+	control := testapi.Voters(status.ControlGroup)
+	// Stop two voters of one shard, of which at most one votes in the control group.
+	for _, sh := range status.Shards {
+		voters := testapi.Voters(sh)
+		if i := slices.IndexFunc(voters, func(id string) bool { return len(control) > 3 || !slices.Contains(control, id) }); i >= 0 {
+			down = []string{voters[i], voters[(i+1)%3]}
+		}
+	}
+	for _, id := range down {
+		c.Stop(id)
+	}
+	s = c.through(slices.DeleteFunc(c.IDs(), func(id string) bool { return slices.Contains(down, id) })...)
+	return c, s, down
+}
+
 func TestPauseWaitsForEveryShard(t *testing.T) {
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := startCluster(t, 5, func(cfg *server.Config) { cfg.Shards = 5 })
-		status := rest(c.through(), &sealanev1.Cluster{}, "GET cluster", "")
-		control := testapi.Voters(status.ControlGroup)
-		// Stop two voters of one shard, of which at most one votes in the control group.
-		var down []string
-		for _, sh := range status.Shards {
-			voters := testapi.Voters(sh)
-			if i := slices.IndexFunc(voters, func(id string) bool { return len(control) > 3 || !slices.Contains(control, id) }); i >= 0 {
-				down = []string{voters[i], voters[(i+1)%3]}
-			}
-		}
-		for _, id := range down {
-			c.Stop(id)
-		}
-		s := c.through(slices.DeleteFunc(c.IDs(), func(id string) bool { return slices.Contains(down, id) })...)
+		c, s, down := startWithoutAShard(t)
 		rest(s, &sealanev1.Operation{}, "POST operations", `{"operation_id": "stop", "reason": "r", "pause_cluster": {}}`)
 		pass(30 * time.Second)
 		op := rest(s, &sealanev1.Operation{}, "GET operations/stop", "")
@@ -141,6 +151,70 @@ func TestPauseWaitsForEveryShard(t *testing.T) {
 			"INVALID_REQUEST", "cannot be cancelled")
 		c.Start(down...)
 		expect(s, "with the shard back", s.awaitEnd("stop").State, sealanev1.OperationState_COMPLETED)
+	})
+}
+
+func TestNamespacePauseNeedsOnlyItsOwnShards(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := startFaulty(t, 1, bug.ApplyError)
+		s := c.through()
+		c.strike()
+		in := s.signUp("acme", c.recv.URL+"/acme", "")
+		stuck := rest(s, &sealanev1.Operation{}, "POST operations",
+			`{"operation_id": "stuck", "reason": "r", "pause_namespace": {"namespace": "default"}}`)
+		expect(s, "the pause of a namespace in the failed shard", stuck.State, sealanev1.OperationState_APPLYING)
+
+		s.noteOf(`"pause_namespace": {"namespace": "acme"}`)
+		s.publish("events", "waits", in...)
+		s.deleted(s.deleteNamespace("acme", ""))
+		s.noteOf(`"resume_namespace": {"namespace": "acme"}`)
+		pass(time.Minute)
+		expect(s, "requests in the pause", len(c.recv.bodies("/acme")), 0)
+		s.noteOf(`"restore_namespace": {"namespace": "acme"}`)
+		s.arrives(c.recv, "/acme", "waits")
+		expect(s, "the other pause", rest(s, &sealanev1.Operation{}, "GET operations/stuck", "").State, stuck.State)
+	})
+}
+
+func TestFurtherShardGetsThePauseFirst(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		r := newReceiver(t)
+		c, s, down := startWithoutAShard(t)
+		rest(s, &sealanev1.CreateNamespaceResponse{}, "POST namespaces", `{"name": "acme", "reason": "r"}`)
+		s.noteOf(`"pause_namespace": {"namespace": "acme"}`)
+
+		// The calls wait for the shard, and go on the moment it has a leader.
+		ctx := metadata.AppendToOutgoingContext(t.Context(), access.NamespaceMetadata, "acme")
+		conn := s.node().conn
+		var calls sync.WaitGroup
+		calls.Go(func() {
+			wide := &sealanev1.Destination{
+				Name:    "wide",
+				Adapter: &sealanev1.Destination_Http{Http: &sealanev1.HttpTarget{Url: r.URL}},
+				Lane:    &sealanev1.LaneLimits{Spread: 5},
+			}
+			_, _ = sealanev1.NewDestinationServiceClient(conn).ApplyDestination(ctx, &sealanev1.ApplyDestinationRequest{Destination: wide})
+		})
+		for i := range 20 {
+			calls.Go(func() {
+				m := &sealanev1.SubmitRequest{Destination: "wide", OrderingKey: fmt.Sprint(i), IdempotencyKey: "once"}
+				for ctx.Err() == nil {
+					if _, err := sealanev1.NewDeliveryServiceClient(conn).Submit(ctx, m); err == nil {
+						return
+					}
+					t.Pause(10 * time.Millisecond)
+				}
+			})
+		}
+		pass(time.Second)
+		c.Start(down...)
+		calls.Wait()
+		pass(time.Minute)
+		expect(s, "requests in the pause", r.Count(), 0)
+		s.noteOf(`"resume_namespace": {"namespace": "acme"}`)
+		s.until("the requests", func() bool { return r.Count() == 20 })
 	})
 }
 

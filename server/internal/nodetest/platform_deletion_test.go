@@ -26,9 +26,11 @@ func (s *streamer) deleted(op *sealanev1.Operation) *sealanev1.Operation {
 	return op
 }
 
-// wantNoTrace waits until no record of any shard on any node has the text, and the shards pass their recount.
+// wantNoTrace waits until no record of any shard on any node has a namespace's name, apart from its kept usage, and
+// the shards pass their recount.
 func (p *platformBench) wantNoTrace(t *testnode.T, text string) {
 	t.Helper()
+	const usageKey = 0x51 // record.KeyUsage
 	for _, n := range p.nodes {
 		for _, sh := range partsOf(n).Groups.Shards() {
 			testwait.Until(t, fmt.Sprintf("shard %d has nothing of %s", sh.Number, text), func() (clean bool) {
@@ -36,7 +38,8 @@ func (p *platformBench) wantNoTrace(t *testnode.T, text string) {
 				defer done()
 				clean = true
 				err := state.Scan([]byte{0}, []byte{0xff}, false, func(k, v []byte) (bool, error) {
-					clean = !bytes.Contains(k, []byte(text)) && !bytes.Contains(v, []byte(text))
+					isUsage := k[0] == usageKey && bytes.Contains(k, []byte(text+"/"))
+					clean = isUsage || !bytes.Contains(k, []byte(text)) && !bytes.Contains(v, []byte(text))
 					return clean, nil
 				})
 				if problems, errCheck := shard.Check(state); err != nil || errCheck != nil || len(problems) > 0 {
@@ -98,7 +101,7 @@ func (p *platformBench) deletion(t *testnode.T) {
 	s.refused("DELETE namespaces/default", "", "INVALID_REQUEST", "cannot be deleted")
 	s.refused("DELETE namespaces/elsewhere", "", "INVALID_REQUEST", "file of principals")
 	p.with(t, key).refused("DELETE namespaces/"+name, "", "ROLE_REQUIRED", "")
-	op := rest(s, &sealanev1.Operation{}, "DELETE namespaces/"+name+"?reason=contract+ended&operation_id=bye", "", in...)
+	op := rest(s, &sealanev1.Operation{}, "DELETE namespaces/"+name+"?reason=contract+ended&operation_id=bye&now=true", "", in...)
 	for range p.nodes {
 		p.with(t, key).refused("GET streams", "", "CREDENTIAL_INVALID", "")
 		s.refused("GET streams", "", "NAMESPACE_NOT_FOUND", "", in...)
@@ -111,7 +114,7 @@ func (p *platformBench) deletion(t *testnode.T) {
 		op.Namespace != "" || op.Progress.Applied < 12 {
 		t.Errorf("the operation: %v", op)
 	}
-	s.equal("a retry", rest(s, &sealanev1.Operation{}, "DELETE namespaces/"+name+"?reason=contract+ended&operation_id=bye", "").State, op.State)
+	s.equal("a retry", rest(s, &sealanev1.Operation{}, "DELETE namespaces/"+name+"?reason=contract+ended&operation_id=bye&now=true", "").State, op.State)
 	s.refused("DELETE namespaces/"+name, "", "NAMESPACE_NOT_FOUND", "")
 	p.wantNoTrace(t, name)
 	if slices.ContainsFunc(p.receiver.requests(), func(r received) bool { return r.path == "/never" }) {
@@ -122,7 +125,7 @@ func (p *platformBench) deletion(t *testnode.T) {
 	if again.CreationId == first.CreationId || len(again.Labels) > 0 {
 		t.Errorf("created again as %v, after %v", again, first)
 	}
-	s.refused("DELETE namespaces/"+name+"?reason=contract+ended&operation_id=bye", "", "OPERATION_CONFLICT", "earlier namespace")
+	s.refused("DELETE namespaces/"+name+"?reason=contract+ended&operation_id=bye&now=true", "", "OPERATION_CONFLICT", "earlier namespace")
 	use := s.namespace(name).Use
 	s.equal("the use", []any{use.Destinations, use.Streams, use.Subscriptions, use.GetStoredBytes()}, []any{0, 1, 0, 0})
 	s.refused("GET messages/"+deadLetter, "", "MESSAGE_NOT_FOUND", "", in...)
@@ -153,7 +156,7 @@ func (p *platformBench) manyDeletions(t *testnode.T) {
 		all.Go(func() {
 			_, err := c.Access().CreateNamespace(t.Context(), &sealanev1.CreateNamespaceRequest{Name: name, Reason: "r", Streams: []string{"events"}})
 			if err == nil {
-				_, err = c.DeleteNamespace(t.Context(), name, "")
+				_, err = c.DeleteNamespaceNow(t.Context(), name, "")
 			}
 			if err != nil {
 				t.Errorf("%s: %v", name, err)
@@ -174,7 +177,7 @@ func (p *platformBench) deletionFailsOver(t *testnode.T) {
 	s.putIn(name, "destinations/slow", `{"http": {"url": "`+slow.URL+`", "timeout": "5m"}}`)
 	rest(s, &sealanev1.SubmitResponse{}, "POST destinations/slow/messages", "x", inNamespace(name)...)
 	slow.Await(t, 1, testreceiver.Any)
-	op := rest(s, &sealanev1.Operation{}, "DELETE namespaces/"+name, "")
+	op := rest(s, &sealanev1.Operation{}, "DELETE namespaces/"+name+"?now=true", "")
 	s.equal("while it waits", s.namespace(name).DeletionId, op.OperationId)
 	s.equal("a second call", rest(s, &sealanev1.Operation{}, "DELETE namespaces/"+name, "").OperationId, op.OperationId)
 	s.refused("POST namespaces", `{"name": "`+name+`", "reason": "r"}`, "NAMESPACE_DELETED", op.OperationId)

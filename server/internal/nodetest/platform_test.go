@@ -181,7 +181,7 @@ func (p *platformBench) clientViews(t *testnode.T) {
 			t.Errorf("a view of %q: %v", name, err)
 		}
 	}
-	op, err := c.In("view-a").DeleteNamespace(ctx, "view-a", "it has left")
+	op, err := c.In("view-a").DeleteNamespaceNow(ctx, "view-a", "it has left")
 	s.must(err)
 	s.equal("the deletion", []any{op.State, op.Progress.Applied, op.Reason}, []any{"COMPLETED", 1, "it has left"})
 }

@@ -158,7 +158,7 @@ func (c *offerCase) roles() {
 	other.fails(other.customer, "open", "SQS_ROLE_UNGUARDED")
 
 	// So does the next owner of the name.
-	c.all.operate(`"delete_namespace": {"namespace": "` + c.namespace + `"}`)
+	c.all.operate(`"delete_namespace": {"namespace": "` + c.namespace + `", "now": true}`)
 	pass(time.Minute)
 	c.createNamespace()
 	c.customer = c.linkOf(c.all, "{}", access.NamespaceHeader, c.namespace)

@@ -384,7 +384,7 @@ func portalEnds(c *portalCase) {
 	c.createNamespace()
 	u = c.linkOf(all, "{}", access.NamespaceHeader, c.namespace)
 	u.text("GET portal")
-	all.complete("DELETE namespaces/"+c.namespace, "")
+	all.complete("DELETE namespaces/"+c.namespace+"?now=true", "")
 	ended(u, "CREDENTIAL_INVALID")
 	c.createNamespace()
 	ended(u, "CREDENTIAL_INVALID")

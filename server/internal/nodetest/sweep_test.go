@@ -3,6 +3,7 @@ package nodetest
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -138,12 +139,119 @@ func TestWithdrawalSaysWhatItLeaves(t *testing.T) {
 		pass(time.Second)
 		rest(s, &sealanev1.Operation{}, "POST operations",
 			`{"operation_id": "slow", "reason": "r", "cancel_messages": {"all_namespaces": true, "rate_per_second": 1}}`)
-		resumed := rest(s, &sealanev1.Operation{}, "POST operations", `{"operation_id": "early", "reason": "r", "resume_cluster": {}}`)
+		resumed := rest(s, &sealanev1.Operation{}, "POST operations",
+			`{"operation_id": "early", "reason": "r", "resume_cluster": {"force": true}}`)
 		s.warns(resumed.Warnings, "operation slow is still cancelling")
 		s.contains("what is left", s.awaitEnd("slow").GetError().GetMessage(),
 			"of the destinations: a/hook: 1 still in flight or uncertain; b/hook: 1 still in flight or uncertain")
 		rest(s, &sealanev1.Operation{}, "POST operations",
 			`{"operation_id": "other", "reason": "r", "cancel_messages": {"all_namespaces": true, "event_type": "other"}}`)
 		s.equal("the withdrawal of another type", s.awaitEnd("other").GetState(), "COMPLETED")
+	})
+}
+
+func TestResumeWaitsForACancellation(t *testing.T) {
+	t.Parallel()
+	const cluster, acme = `"%s_cluster": {}`, `"%s_namespace": {"namespace": "acme"}`
+	for name, c := range map[string]struct {
+		pause, scope string
+		as           []string
+	}{
+		"the cluster, one namespace":   {cluster, `"all_destinations": true`, inNamespace("acme")},
+		"the cluster, one destination": {cluster, `"destination": "hook"`, inNamespace("acme")},
+		"a namespace, all namespaces":  {acme, `"all_namespaces": true`, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testnode.Simulate(t, func(t *testnode.T) {
+				r := newReceiver(t)
+				s := newStreamer(t, t.StartNode())
+				in := s.signUp("acme", r.URL, "")
+				s.customer("other", "")
+				s.noteOf(c.pause, "pause")
+				for range 10 {
+					s.publish("events", "bad", in...)
+				}
+				pass(time.Second)
+				rest(s, &sealanev1.Operation{}, "POST operations",
+					`{"operation_id": "slow", "reason": "r", "cancel_messages": {"rate_per_second": 1, `+c.scope+`}}`, c.as...)
+				resume := fmt.Sprintf(`{"operation_id": "go", "reason": "r", `+c.pause+`}`, "resume")
+				s.refused("POST operations", resume, "CANCELLATION_RUNNING", "operation slow")
+				s.noteOf(`"resume_namespace": {"namespace": "other"}`)
+				pass(time.Minute)
+				s.complete("POST operations", resume)
+				pass(time.Minute)
+				expect(s, "requests", r.Count(), 0)
+			})
+		})
+	}
+}
+
+func TestWithdrawalReachesConsumerGroups(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		s := newStreamer(t, t.StartNode())
+		s.put("streams/events", `{"partitions": 2}`)
+		s.put("subscriptions/unread", `{"stream": "events"}`)
+		s.complete("DELETE subscriptions/unread?force=true", "") // so the name is in its second use
+		for _, name := range []string{"unread", "retrying"} {
+			s.put("subscriptions/"+name, `{"stream": "events"}`)
+		}
+		s.put("subscriptions/unaffected", `{"stream": "events", "event_types": ["good"]}`)
+		for _, kind := range []string{"bad", "good"} {
+			s.publish("events", kind, "Sealane-Event-Type", kind)
+		}
+		s.settle("retrying:nack", "", s.take("retrying", 2)...)
+		s.noteOf(`"pause_cluster": {}`)
+
+		const cancel = `"cancel_messages": {"all_namespaces": true, %s}`
+		for _, fields := range []string{`"event_type": "bad"`, `"include_held": true`} {
+			op := s.operateIn(nil, cancel, fields)
+			expect(s, "cancelled with "+fields, op.Progress.Applied, 0)
+			s.contains("what is left", op.GetError().GetMessage(), "default/retrying: a consumer group")
+			s.contains("what is left", op.GetError().GetMessage(), "default/unread: a consumer group")
+			expect(s, "a group without a bad event is named", strings.Contains(op.GetError().GetMessage(), "unaffected"),
+				!strings.Contains(fields, "bad"))
+		}
+		s.wantSwept(s.operateIn(nil, `"recover": {"all_namespaces": true}`), 0, 0)
+
+		const withdraw = `"event_type": "bad", "include_held": true`
+		shown := s.operateIn(nil, cancel, withdraw+`, "dry_run": true`)
+		s.wantSwept(shown, 2, 2)
+		s.wantSwept(s.operateIn(nil, `"confirms": %q, `+cancel, shown.OperationId, withdraw), 2, 2)
+		s.noteOf(`"resume_cluster": {}`)
+		pass(time.Minute)
+		for _, name := range []string{"unread", "retrying", "unaffected"} {
+			taken := s.take(name, 1)
+			s.contains("the event of "+name, taken[0].String(), "good")
+			s.empty(name)
+		}
+	})
+}
+
+func TestSlowDestinationHoldsNoOtherBack(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		const customers = 70 // their definitions fill more than a page
+		r := newReceiver(t)
+		s := newStreamer(t, t.StartNode())
+		s.noteOf(`"pause_cluster": {}`)
+		first := s.signUp("a", r.URL, "")
+		for range 100 {
+			s.publish("events", "bad", first...)
+		}
+		var last []string
+		for i := range customers {
+			last = s.signUp(fmt.Sprint("c", i), r.URL, "")
+			s.publish("events", "bad", last...)
+		}
+		pass(time.Second)
+		rest(s, &sealanev1.Operation{}, "POST operations",
+			`{"operation_id": "all", "reason": "r", "cancel_messages": {"all_namespaces": true, "rate_per_second": 1}}`)
+		pass(40 * time.Second)
+		cancelled := rest(s, &sealanev1.ListMessagesResponse{}, "GET messages?state=CANCELLED", "", last...)
+		expect(s, "cancelled at the last customer", len(cancelled.Messages), 1)
+		s.contains("the note", rest(s, &sealanev1.Operation{}, "GET operations/all", "").Targets[0].Note, "waits for a/hook")
+		pass(time.Minute)
+		s.wantSwept(s.awaitEnd("all"), 100+customers, 1+customers)
 	})
 }

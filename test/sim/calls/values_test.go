@@ -13,6 +13,7 @@ var undrawn = []string{
 	"Destination.kafka", "Destination.nats", "Destination.redis", "Destination.grpc", "Destination.sqs",
 	// The receiver has no TLS, and the nodes have no secrets outside their state.
 	"HttpTarget.tls", "SecretReference.env", "SecretReference.file", "SecretReference.encrypted",
+	"Destination.saved_secrets",
 	// run.try follows the tokens that it gets.
 	"page_token",
 	// run.followPreviews takes these from the responses.
@@ -207,7 +208,7 @@ var values = byKey(map[string]string{
 	"sha256":                                               `"${newKey.of}"`,
 	"RevokeApiKeyRequest.id":                               `"$key"`,
 	"roles":                                                `["reader"] | ["admin", "submitter", "consumer"]`,
-	"deletion_grace":                                       `"3s" | "3600s"`,
+	"deletion_grace":                                       `"0s" | "3s" | "3600s"`,
 	"user":                                                 `"u-17" | "Zoë <zoe@example.com>"`,
 	"theme":                                                `"dark" | "light"`,
 	"example schema":                                       `"{}"`,

@@ -267,7 +267,7 @@ func (c *customer) replaceStream() {
 
 func (c *customer) deleteNamespace() {
 	c.count("delete the namespace")
-	request := &sealanev1.DeleteNamespaceRequest{Name: c.name, OperationId: c.newID(), Reason: "simulation"}
+	request := &sealanev1.DeleteNamespaceRequest{Name: c.name, OperationId: c.newID(), Reason: "simulation", Now: true}
 	c.call("delete the namespace", func(ctx context.Context) error {
 		r, err := c.load.client.Access().DeleteNamespace(ctx, request)
 		return completed(r.GetOperation(), err)

@@ -35,6 +35,7 @@ var (
 	ErrVersionMismatch     = errors.New("server: the destination is at another version")
 	ErrRotationInProgress  = errors.New("server: a rotation is in progress")
 	ErrSecretRetired       = errors.New("server: the signing secret was replaced")
+	ErrCancellationRunning = errors.New("server: messages are still being cancelled")
 	ErrPeer                = errors.New("server: a call to another node failed")
 	ErrShardCount          = errors.New("server: number of shards is fixed when a cluster is founded")
 	ErrNoPeers             = errors.New("server: node has no peer port")

@@ -206,6 +206,7 @@ var errorTable = []Row{
 	{err: catalog.ErrInvalid, code: codes.InvalidArgument, Reason: ReasonInvalid},
 	{err: catalog.ErrUpgradeRequired, code: codes.FailedPrecondition, Reason: ReasonUpgradeRequired},
 	{err: catalog.ErrStale, code: codes.Aborted, Reason: reasonMembership},
+	{err: ErrCancellationRunning, code: codes.FailedPrecondition, Reason: "CANCELLATION_RUNNING"},
 	{err: catalog.ErrNotPaused, code: codes.FailedPrecondition, Reason: "CLUSTER_NOT_PAUSED"},
 	{err: catalog.ErrUnknownCommand, code: codes.Internal, Reason: reasonFailed, internal: true},
 	{err: catalog.ErrCorrupt, code: codes.DataLoss, Reason: reasonCorrupt, internal: true},

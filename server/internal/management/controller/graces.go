@@ -13,7 +13,7 @@ import (
 const minGraceTick = time.Second
 
 // ageGraces counts down the grace periods of deleted namespaces, by this process's monotonic clock, until ctx ends. It
-// proposes nothing while no namespace has a grace period, or while the cluster is paused after a restore.
+// proposes nothing while nothing waits for that clock, or while the cluster is paused after a restore.
 func (s *Controller) ageGraces(ctx context.Context, wake <-chan struct{}) {
 	var since time.Time // the last tick, or when the first grace was seen; zero while there is none
 	for idle := time.Duration(0); wait.Idle(ctx, wake, idle); {

@@ -31,14 +31,23 @@ const (
 	asleep = 24 * time.Hour
 )
 
-// pauseCopier gives every shard the pauses that the control group records, for one term.
+// pauseCopier gives every shard the pauses that the control group records, for one term. It compares all pauses with a
+// shard's only the first time, and after a failure. Otherwise it sends the records that have changed, so that a change
+// costs the same beside any number of other pauses.
 type pauseCopier struct {
 	*driverPorts
-	copied sync.Map // by shard number: the version of the pauses that this term has given the shard
+	copied sync.Map // by shard number: the shardPauses that this term has given the shard
 
 	mu      sync.Mutex
 	version uint64
 	wanted  map[string]shard.Pause // the pauses at that version, which are the same for all shards
+}
+
+// shardPauses says which of the control group's pauses a shard has.
+type shardPauses struct {
+	version  uint64 // catalog.Pauses.Version
+	listed   bool   // the control group lists the changes after that version
+	revision uint64 // the shard's own count of its changes
 }
 
 func (p *pauseCopier) run(ctx context.Context, wake <-chan struct{}) {
@@ -70,15 +79,19 @@ func (p *pauseCopier) round(ctx context.Context) error {
 		if !p.has(sh, reach.Version) {
 			errs[i] = p.copyTo(ctx, sh, ahead[i])
 		}
-		if errs[i] == nil {
-			p.copied.Store(sh.Number, reach.Version)
-		}
 		return nil
 	})
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
 		p.log.Debug("a shard did not take the pauses", "shard", i, "error", apierr.Plain(errs[i]))
 		reach.Waiting = fmt.Sprintf("shard %d has not taken the last change of a pause", i)
-		if reach.Waiting == cluster.Pauses.Waiting {
+		for number, err := range errs {
+			if err != nil && p.upgrader.Available(rules.PausesByShard) {
+				reach.Behind = append(reach.Behind, uint32(number))
+			}
+		}
+		was := &cluster.Pauses
+		recorded := len(reach.Behind) == 0 || was.Tried == reach.Version && slices.Equal(was.Behind, reach.Behind)
+		if reach.Waiting == was.Waiting && recorded {
 			return errs[i]
 		}
 	}
@@ -86,15 +99,23 @@ func (p *pauseCopier) round(ctx context.Context) error {
 	return errors.Join(append(errs, err)...)
 }
 
-func (p *pauseCopier) has(sh *group.Shard, version uint64) bool {
-	had, _ := p.copied.Load(sh.Number)
-	return had == version
+func (p *pauseCopier) last(sh *group.Shard) shardPauses {
+	stored, _ := p.copied.Load(sh.Number)
+	last, _ := stored.(shardPauses)
+	return last
 }
 
-// pausePlan lists the changes that make a shard's pauses, as read at revision, equal to those of the control group.
+func (p *pauseCopier) has(sh *group.Shard, version uint64) bool { return p.last(sh).version >= version }
+
+// pausePlan lists the changes that take a shard's pauses from revision to the control group's version.
 type pausePlan struct {
-	revision uint64
-	changes  []shard.Pause
+	shardPauses
+	changes []shard.Pause
+}
+
+func newPausePlan(cluster *catalog.Cluster) *pausePlan {
+	listed := rules.Stored(cluster.ApplyVersion).Has(rules.PausesByShard)
+	return &pausePlan{shardPauses: shardPauses{version: cluster.Pauses.Version, listed: listed}}
 }
 
 // readAhead plans the change of every shard before any is changed. After a resume, the first shards send their whole
@@ -112,9 +133,12 @@ func (p *pauseCopier) readAhead(ctx context.Context, shards []*group.Shard, vers
 	return plans
 }
 
-// plan returns the changes that a shard needs. It reads the shard first, and then the control group's newest state, so
-// the changes cannot take the shard back to pauses that are older than its own.
+// plan returns the changes that a shard needs. For a comparison it reads the shard first, and then the control group's
+// newest state, so the changes cannot take the shard back to pauses that are older than its own.
 func (p *pauseCopier) plan(ctx context.Context, sh *group.Shard) (*pausePlan, error) {
+	if plan, err := p.planAfter(ctx, p.last(sh)); plan != nil || err != nil {
+		return plan, err
+	}
 	revision, have, err := p.readShard(ctx, sh)
 	if err != nil {
 		return nil, err
@@ -122,11 +146,39 @@ func (p *pauseCopier) plan(ctx context.Context, sh *group.Shard) (*pausePlan, er
 	if err := p.groups.Control.Refresh(ctx); err != nil {
 		return nil, err
 	}
-	wanted, err := p.readWanted(ctx)
+	plan, wanted, err := p.readWanted(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &pausePlan{revision: revision, changes: pauseChanges(have, wanted)}, nil
+	plan.revision = revision
+	plan.changes = pauseChanges(have, wanted)
+	return plan, nil
+}
+
+// planAfter returns the changes since a shard's last copy, or nil if the control group does not list them all. If
+// another leader has changed the shard meanwhile, the shard refuses the plan for its revision.
+func (p *pauseCopier) planAfter(ctx context.Context, last shardPauses) (plan *pausePlan, err error) {
+	err = p.Read(ctx, func(r catalog.Reader) error {
+		cluster, _, err := catalog.GetCluster(r)
+		if err != nil || !last.listed || last.version < cluster.Pauses.Reached {
+			return err
+		}
+		changed, err := catalog.ChangedPauses(r, last.version)
+		if err != nil {
+			return err
+		}
+		plan = newPausePlan(&cluster)
+		plan.revision = last.revision
+		for i := range changed {
+			plan.changes = append(plan.changes, shardPause(&changed[i]))
+		}
+		return nil
+	})
+	return plan, err
+}
+
+func shardPause(p *catalog.Pause) shard.Pause {
+	return shard.Pause{Namespace: p.Namespace, Stops: p.Stops(), Keeps: p.Kept}
 }
 
 // copyTo makes a shard's pauses equal those of the control group. It makes a plan if it is given none. It proposes even
@@ -140,16 +192,18 @@ func (p *pauseCopier) copyTo(ctx context.Context, sh *group.Shard, plan *pausePl
 			return err
 		}
 	}
-	revision, changes := plan.revision, plan.changes
-	for {
-		page := changes[:min(len(changes), shard.MaxPauseChanges)]
-		_, err := propose.Accepted(sh.Do(ctx, replication.Engine, &shard.SetPauses{Revision: revision, Changes: page}))
-		changes = changes[len(page):]
-		if err != nil || len(changes) == 0 {
+	p.copied.Delete(sh.Number) // after a failure, it is unknown what the shard has
+	changes := restrictionsFirst(plan.changes)
+	for more := true; more; more = len(changes) > 0 {
+		page := &shard.SetPauses{Revision: plan.revision, Changes: changes[:min(len(changes), shard.MaxPauseChanges)]}
+		if _, err := propose.Accepted(sh.Do(ctx, replication.Engine, page)); err != nil {
 			return err
 		}
-		revision++
+		changes = changes[len(page.Changes):]
+		plan.revision++
 	}
+	p.copied.Store(sh.Number, plan.shardPauses)
+	return nil
 }
 
 func (p *pauseCopier) readShard(ctx context.Context, sh *group.Shard) (revision uint64, have []shard.Pause, err error) {
@@ -172,47 +226,55 @@ func (p *pauseCopier) readShard(ctx context.Context, sh *group.Shard) (revision 
 	return meta.Internal.Pauses.Revision, have, err
 }
 
-// readWanted returns the control group's pauses in the form that shards store. The result must not be changed.
-func (p *pauseCopier) readWanted(ctx context.Context) (map[string]shard.Pause, error) {
+// readWanted returns the control group's pauses in the form that shards store, which must not be changed, and an empty
+// plan for their version.
+func (p *pauseCopier) readWanted(ctx context.Context) (plan *pausePlan, _ map[string]shard.Pause, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	err := p.Read(ctx, func(r catalog.Reader) error {
+	err = p.Read(ctx, func(r catalog.Reader) error {
 		cluster, _, err := catalog.GetCluster(r)
-		if err != nil || cluster.Pauses.Version == p.version {
+		plan = newPausePlan(&cluster)
+		if err != nil || plan.version == p.version {
 			return err
 		}
 		wanted := map[string]shard.Pause{}
-		err = catalog.EachPause(r, func(one *catalog.Pause) {
-			wanted[one.Namespace] = shard.Pause{Namespace: one.Namespace, Stops: one.Stops(), Keeps: one.Kept}
-		})
+		err = catalog.EachPause(r, func(one *catalog.Pause) { wanted[one.Namespace] = shardPause(one) })
 		if err == nil {
-			p.version = cluster.Pauses.Version
+			p.version = plan.version
 			p.wanted = wanted
 		}
 		return err
 	})
-	return p.wanted, err
+	return plan, p.wanted, err
 }
 
-// pauseChanges returns the records that turn have into wanted. Those that restrict come first, so that a namespace
-// does not send between two pages when one of its pauses replaces another.
+// pauseChanges returns the records that turn have into wanted.
 func pauseChanges(have []shard.Pause, wanted map[string]shard.Pause) (changes []shard.Pause) {
 	missing := maps.Clone(wanted)
-	var lifted []shard.Pause
 	for _, p := range have {
-		next, stays := wanted[p.Namespace]
+		next := wanted[p.Namespace]
+		next.Namespace = p.Namespace
 		delete(missing, p.Namespace)
-		switch {
-		case !stays:
-			lifted = append(lifted, shard.Pause{Namespace: p.Namespace})
-		case next.Stops && next != p:
+		if next != p {
 			changes = append(changes, next)
-		case next != p:
-			lifted = append(lifted, next)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(missing)) {
 		changes = append(changes, missing[name])
 	}
-	return append(changes, lifted...)
+	return changes
+}
+
+// restrictionsFirst orders changes so that a namespace does not send between two pages when one of its pauses replaces
+// another.
+func restrictionsFirst(changes []shard.Pause) []shard.Pause {
+	var stops, others []shard.Pause
+	for _, p := range changes {
+		if p.Stops {
+			stops = append(stops, p)
+		} else {
+			others = append(others, p)
+		}
+	}
+	return append(stops, others...)
 }

@@ -275,6 +275,9 @@ const maxInstallTries = 16
 
 // propose installs a version, unless the control group has removed it or is erasing its definition.
 func (ins *Installer) propose(ctx context.Context, sh *group.Shard, v catalog.Version, fresh read.Freshness) error {
+	if err := ins.awaitPause(ctx, sh, v.Namespace); err != nil {
+		return err
+	}
 	for try := 1; ; try++ {
 		if err := ins.pauseExports(ctx, sh, &v, fresh); err != nil {
 			return err

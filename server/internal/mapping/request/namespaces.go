@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/policy"
 )
 
 // NamespaceFilter selects the namespaces of a listing.
@@ -47,4 +48,34 @@ func (f NamespaceFilter) List(r catalog.Reader, inFile []string, after string, l
 	slices.SortStableFunc(rows, func(a, b catalog.Namespace) int { return strings.Compare(a.Name, b.Name) })
 	rows = slices.CompactFunc(rows, func(a, b catalog.Namespace) bool { return a.Name == b.Name })
 	return rows[:min(len(rows), limit)], nil
+}
+
+// ListWithFormer is like List, and adds the former namespaces that were deleted after a time. The order, and the
+// argument after, are those of catalog.Namespace.Position. r must be a snapshot, because a deletion moves a namespace
+// from one list to the other.
+func (f NamespaceFilter) ListWithFormer(
+	r catalog.Reader, inFile []string, since policy.Time, after string, limit int,
+) ([]catalog.Namespace, error) {
+	name, _, isPosition := strings.Cut(after, "\x00")
+	if !isPosition {
+		after += "\x01" // follows every position with that name
+	}
+	rows, err := f.List(r, inFile, BeforePrefix(name), limit+1)
+	if err != nil {
+		return nil, err
+	}
+	rows = slices.DeleteFunc(rows, func(n catalog.Namespace) bool { return n.Position() <= after })
+	present := len(rows)
+	err = catalog.EachFormerNamespace(r, max(after+"\x00", f.prefix), func(n *catalog.Namespace) bool {
+		// Once the page is full of present namespaces, no former one after them is needed.
+		if !strings.HasPrefix(n.Name, f.prefix) || present >= limit && n.Name > rows[present-1].Name {
+			return false
+		}
+		if n.DeletedAt > since && n.Labels.HasAll(f.selectors) {
+			rows = append(rows, *n)
+		}
+		return len(rows) < present+limit
+	})
+	slices.SortFunc(rows, func(a, b catalog.Namespace) int { return strings.Compare(a.Position(), b.Position()) })
+	return rows[:min(len(rows), limit)], err
 }

@@ -3,6 +3,7 @@ package definitions
 import (
 	"cmp"
 	"fmt"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -26,6 +27,17 @@ type Platform struct {
 	types   map[string]*sealanev1.CatalogEventType
 	names   []string
 	nearest nearestTypes
+}
+
+// DefaultDeletionGrace is the deletion_grace of a platform that has not written one.
+const DefaultDeletionGrace = 7 * 24 * time.Hour
+
+// DeletionGrace returns how long a deleted namespace can be restored under a platform's settings.
+func DeletionGrace(settings *sealanev1.Platform) time.Duration {
+	if written := settings.GetDeletionGrace(); written != nil {
+		return written.AsDuration()
+	}
+	return DefaultDeletionGrace
 }
 
 // Platform returns the platform's definition from this node's control state.

@@ -7,12 +7,15 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/process"
 	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/mapping/request"
+	"github.com/sealane/sealane/server/internal/replica/definitions"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -45,7 +48,12 @@ func (s *Service) get(ctx context.Context, name string) (*sealanev1.Namespace, e
 		return nil, fmt.Errorf("%w: %q", catalog.ErrNamespaceNotFound, name)
 	}
 	n.Name = name
+	platform, err := s.others.Definitions.Platform()
+	if err != nil {
+		return nil, err
+	}
 	out := s.namespaceOf(&n, inFile)
+	out.DeletionGrace = durationpb.New(definitions.DeletionGrace(platform.Settings))
 	if !manages {
 		out = &sealanev1.Namespace{Name: name, Active: out.Active, Quota: out.Quota, ExternalId: out.ExternalId}
 	}

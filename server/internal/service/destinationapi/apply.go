@@ -249,6 +249,7 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 	if err := sqskind.BindIdentity(d, s.groups.ControlState(), base.Namespace); err != nil {
 		return nil, err
 	}
+	s.useSavedSecrets(c.name, base, d)
 	sealed := sealing.Sealed{Destination: d}
 	if sealing.Needed(d) {
 		if sealed, err = s.seal(ctx, c.name, d, base); err != nil {

@@ -167,7 +167,8 @@ func checkDefaultFields(c *request.Checker, d *sealanev1.Destination) {
 		switch name := string(fd.Name()); {
 		case input.IsOutputOnly(fd):
 			m.Clear(fd)
-		case name == "name" || name == "subscribe" || name == "profile" || name == "switched_off":
+		case name == "name" || name == "subscribe" || name == "profile" || name == "switched_off" ||
+			name == "saved_secrets":
 			c.Fail(name, "is each endpoint's own")
 		case fd.ContainingOneof() == m.Descriptor().Oneofs().ByName("adapter") && name != "http":
 			c.Fail(name, "cannot be set: only http has defaults for its target")

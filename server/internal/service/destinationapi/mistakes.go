@@ -90,7 +90,7 @@ func (s *Service) strayWarning(namespace string, d *sealanev1.Destination) []str
 // here, or its definition was read from a stored destination, perhaps in another cluster.
 func newSecretWarning(name string, base *editBase, next *sealing.Sealed) []string {
 	field := sealing.SigningField(next.Destination)
-	wasRead := slices.Contains(next.Destination.GetSetByProfile(), field)
+	wasRead := next.Destination.GetSavedSecrets().GetDestination() == name
 	if next.Generated == "" || base.last.Version == 0 && !wasRead {
 		return nil
 	}

@@ -197,7 +197,9 @@ var neededRules = map[catalog.OperationKind]rules.Rule{
 }
 
 // registerCluster registers a cluster operation and returns the registered operation.
-func (s *Service) registerCluster(ctx context.Context, op *catalog.RegisterOperation) (*sealanev1.Operation, error) {
+func (s *Service) registerCluster(
+	ctx context.Context, m *sealanev1.CreateOperationRequest, op *catalog.RegisterOperation,
+) (*sealanev1.Operation, error) {
 	id, of := op.ID, onCluster
 	if op.Kind == catalog.CancelOperation {
 		stored, err := s.mayCancel(ctx, op.Params.Operation)
@@ -225,6 +227,10 @@ func (s *Service) registerCluster(ctx context.Context, op *catalog.RegisterOpera
 	if err := s.checkNamespace(ctx, op); err != nil {
 		return nil, err
 	}
+	warnings, err := s.checkResume(ctx, m, op)
+	if err != nil {
+		return nil, err
+	}
 	r, err := s.groups.Control.Do(ctx, op)
 	if err != nil {
 		return nil, err
@@ -241,7 +247,6 @@ func (s *Service) registerCluster(ctx context.Context, op *catalog.RegisterOpera
 	}
 	quick := []catalog.OperationKind{catalog.UpgradeCluster, catalog.ApplyEndpointDefaults, catalog.ResumeCluster}
 	if slices.Contains(quick, op.Kind) || r.Operation.ChangesPause {
-		warnings := s.warnOfCancellations(op)
 		s.settle(ctx, op.ID)
 		out, err := s.operation(ctx, id, false)
 		if err == nil {

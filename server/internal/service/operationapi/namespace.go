@@ -16,6 +16,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
+	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
@@ -23,7 +24,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// deleteNamespace registers the deletion of a namespace, or its suspension if the platform has a grace. Either is a
+// deleteNamespace registers the deletion of a namespace, or its suspension for a grace. Either is a
 // cluster operation, so that its record outlives the namespace. The call waits for the other nodes to refuse the
 // namespace's API keys, and logs the nodes that do not confirm.
 func (s *Service) deleteNamespace(
@@ -44,7 +45,7 @@ func (s *Service) deleteNamespace(
 	// A suspension is hashed like a deletion, so a repeated request finds its operation even if the grace has changed.
 	w := &controlops.Work{Kind: controlops.DeleteNamespace, Destination: name}
 	op := &catalog.RegisterOperation{ID: stored, Hash: w.Hash(m.GetReason()), Actor: caller.Name, Reason: m.GetReason()}
-	grace, err := s.graceOf(name, m.GetDeleteNamespace().GetNow())
+	grace, err := s.graceOf(ctx, name, m.GetDeleteNamespace().GetNow())
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +57,7 @@ func (s *Service) deleteNamespace(
 	} else {
 		op.Kind = catalog.OperationKind(w.Kind)
 		op.Work = w
-		warnings = s.warnOfWaiting(ctx, name, m.GetDeleteNamespace().GetNow())
+		warnings = s.warnOfWaiting(ctx, name)
 	}
 	if err != nil {
 		return nil, err
@@ -92,7 +93,7 @@ func (s *Service) deleteNamespace(
 
 // graceOf returns how long a namespace that is deleted now waits, or 0. A suspended namespace keeps its grace even if
 // the platform no longer has one.
-func (s *Service) graceOf(name string, now bool) (time.Duration, error) {
+func (s *Service) graceOf(ctx context.Context, name string, now bool) (time.Duration, error) {
 	n, _, err := catalog.GetNamespace(s.groups.ControlState(), name)
 	switch {
 	case err != nil || now || n.Deletion != "":
@@ -104,37 +105,63 @@ func (s *Service) graceOf(name string, now bool) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	return platform.Settings.GetDeletionGrace().AsDuration(), nil
+	if platform.Settings.GetDeletionGrace() == nil && s.isEmpty(ctx, name) {
+		return 0, nil
+	}
+	return definitions.DeletionGrace(platform.Settings), nil
 }
 
-// warnOfWaiting returns a warning if the deletion of a namespace is about to remove undelivered messages. A shard that
-// cannot be read in time must not hold the deletion up, so the count may be too low.
-func (s *Service) warnOfWaiting(ctx context.Context, name string, now bool) []string {
+// isEmpty reports whether a namespace is known to have no destination, subscription, undelivered message or entry.
+func (s *Service) isEmpty(ctx context.Context, name string) bool {
+	for _, resource := range []catalog.Resource{catalog.ResourceDestinations, catalog.ResourceSubscriptions} {
+		if n, err := catalog.Count(s.groups.ControlState(), name, resource); n > 0 || err != nil {
+			return false
+		}
+	}
+	var has contents
+	err := s.countContents(ctx, name, &has)
+	return err == nil && has.waiting.Load()+has.failed.Load()+has.entries.Load() == 0
+}
+
+// contents counts a namespace's undelivered messages, and its stream entries.
+type contents struct{ waiting, failed, entries atomic.Uint64 }
+
+// countContents adds the contents of each shard of a namespace. A shard that cannot be read in time must not hold a
+// deletion up, so it causes an error, and the counts are too low.
+func (s *Service) countContents(ctx context.Context, name string, has *contents) error {
 	ctx, cancel := context.WithTimeout(ctx, heldCountTimeout)
 	defer cancel()
 	shards, err := s.reader.ShardsFor(ctx, name, "", read.Linearizable)
 	if err != nil {
-		return nil
+		return err
 	}
-	var waiting, failed atomic.Uint64
-	_ = wait.Each(shards, func(_ int, sh *group.Shard) error {
+	return wait.Each(shards, func(_ int, sh *group.Shard) error {
 		return s.reader.Confirmed(ctx, sh, true, func(v *read.View) error {
-			return shard.EachLane(v.State, name, func(l *shard.LaneRecord) {
+			err := shard.EachLane(v.State, name, func(l *shard.LaneRecord) {
 				dead, expired := l.Counts.Unreplayed()
-				waiting.Add(l.Counts.Pending())
-				failed.Add(dead + expired)
+				has.waiting.Add(l.Counts.Pending())
+				has.failed.Add(dead + expired)
+			})
+			if err != nil {
+				return err
+			}
+			return shard.ScanPartitionsOf(v.State, name, func(p *shard.Partition) (bool, error) {
+				has.entries.Add(p.Len())
+				return true, nil
 			})
 		})
 	})
-	if waiting.Load()+failed.Load() == 0 {
+}
+
+// warnOfWaiting returns a warning if the deletion of a namespace is about to remove undelivered messages.
+func (s *Service) warnOfWaiting(ctx context.Context, name string) []string {
+	var has contents
+	_ = s.countContents(ctx, name, &has) // a count that is too low is better than none
+	if has.waiting.Load()+has.failed.Load() == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("the deletion removes %d waiting and %d failed messages for good",
-		waiting.Load(), failed.Load())
-	if !now {
-		text += "; with deletion_grace in the platform's definition, a deleted namespace can be restored"
-	}
-	return []string{text}
+	const text = "the deletion removes %d waiting and %d failed messages for good"
+	return []string{fmt.Sprintf(text, has.waiting.Load(), has.failed.Load())}
 }
 
 // checkStillDeleted returns a conflict if op is an earlier operation with the same ID whose effect is not the one that

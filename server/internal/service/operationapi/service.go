@@ -88,7 +88,7 @@ func (s *Service) create(ctx context.Context, m *sealanev1.CreateOperationReques
 		return nil, err
 	}
 	if ok {
-		return s.registerCluster(ctx, reg)
+		return s.registerCluster(ctx, m, reg)
 	}
 	w, err := s.workOf(ctx, m)
 	if err != nil {

@@ -12,7 +12,6 @@ import (
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
-	"github.com/sealane/sealane/server/internal/mapping/convert"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -129,21 +128,4 @@ func setSweepParameters(out *sealanev1.Operation, p *catalog.OperationParams) {
 		r.AllDestinations = p.Namespace != ""
 		r.AllNamespaces = p.Namespace == ""
 	}
-}
-
-// warnOfCancellations returns a warning for each cancellation sweep that is still running when sending is resumed.
-func (s *Service) warnOfCancellations(op *catalog.RegisterOperation) (warnings []string) {
-	if op.Kind != catalog.ResumeCluster && op.Kind != catalog.ResumeNamespace {
-		return nil
-	}
-	open, _ := catalog.OpenOperations(s.groups.ControlState()) // a failed read costs only the warning
-	for _, o := range open {
-		covered := o.Params.Namespace == "" || o.Params.Namespace == op.Params.Namespace
-		if o.Kind == catalog.CancelSweep && covered && !o.Params.Each.DryRun {
-			id := convert.PublicOperationID(o.ID)
-			warnings = append(warnings, "operation "+id+" is still cancelling messages, and "+
-				"those that it has not reached are sent now; pause again until it has ended")
-		}
-	}
-	return warnings
 }

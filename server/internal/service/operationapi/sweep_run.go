@@ -24,8 +24,12 @@ import (
 )
 
 const (
-	// sweepPage is how many definitions a sweep works on at a time.
+	// sweepPage is how many definitions a sweep reads at a time, and how many parts it starts side by side.
 	sweepPage = 192
+	// A part of a cancellation makes room for another one after slowPart, until maxParts are under way. A recover does
+	// not, because its parts cause traffic for as long as they run.
+	slowPart = time.Second
+	maxParts = 5000
 	// partTimeout bounds one try to register a part, and partRetry is the pause before the next.
 	partTimeout = 30 * time.Second
 	partRetry   = time.Second
@@ -68,13 +72,18 @@ func (s *Service) RunSweeps(ctx context.Context, wake <-chan struct{}) {
 	}
 }
 
-// sweep is one leader's run of a sweep. It records its position and its counts together after a page. The next leader
-// repeats the page after that position, and finds the parts that were registered already by their IDs.
+// sweep is one leader's run of a sweep. Its parts end in any order, but it records its position and its counts together
+// and in order, page by page. The next leader repeats the pages after that position, and finds the parts that were
+// registered already by their IDs.
 type sweep struct {
 	*Service
 	op catalog.Operation
 
-	mu       sync.Mutex // guards the fields below
+	// Each of these semaphores has a value for every holder.
+	young    chan struct{} // the parts that have not made room for another one
+	underWay chan struct{} // all parts
+	writer   chan struct{} // guards the fields below; it is held during a commit
+
 	target   catalog.OperationTarget
 	recorded time.Time
 }
@@ -84,45 +93,81 @@ func (w *sweep) run(ctx context.Context) error {
 	if err != nil || o.Targets[0].State.Done() {
 		return err
 	}
+	w.young = make(chan struct{}, sweepPage)
+	w.underWay = make(chan struct{}, maxParts)
+	w.writer = make(chan struct{}, 1)
 	w.target = o.Targets[0]
 	w.target.State = catalog.TargetApplying
+	counted := make(chan error, 1) // gets the outcome of the pages so far, once they are all counted
+	counted <- nil
 	for names, err := range catalog.Names(w.groups.ControlState(), o.Params.Namespace, sweepPage) {
-		if err != nil {
-			return err
+		if err == nil {
+			_, err = w.current()
 		}
-		names = slices.DeleteFunc(names, func(n catalog.Name) bool { return stream.IsKey(n.Name) || w.passed(n) })
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return errors.Join(err, <-counted)
+		}
+		names = slices.DeleteFunc(names, func(n catalog.Name) bool {
+			return !w.visits(n) || passed(n, o.Targets[0].Sweep.Through)
+		})
 		if len(names) > 0 {
-			if err := w.page(ctx, names); err != nil {
-				return err
-			}
+			counted = w.startPage(ctx, names, counted)
 		}
+	}
+	if err := <-counted; err != nil {
+		return err
 	}
 	w.target.State = catalog.TargetCompleted
 	return w.record(ctx, "")
 }
 
-// passed reports whether a definition comes no later than the recorded position, in the order of catalog.Names.
-func (w *sweep) passed(n catalog.Name) bool {
-	namespace, name, _ := strings.Cut(w.target.Sweep.Through, "/")
+// passed reports whether a definition comes no later than a recorded position, in the order of catalog.Names.
+func passed(n catalog.Name, through string) bool {
+	namespace, name, _ := strings.Cut(through, "/")
 	order := cmp.Or(cmp.Compare(len(n.Namespace), len(namespace)), cmp.Compare(n.Namespace, namespace))
 	return cmp.Or(order, cmp.Compare(n.Name, name)) <= 0
 }
 
-// page runs the parts of some destinations to their ends, and adds up their results.
-func (w *sweep) page(ctx context.Context, names []catalog.Name) error {
-	parts := make([]catalog.Operation, len(names))
+// startPage starts the parts of some definitions, as soon as there is room for each. The channel gets the outcome once
+// the parts have ended, and they and the earlier pages are counted.
+func (w *sweep) startPage(ctx context.Context, names []catalog.Name, earlier <-chan error) chan error {
+	results := make([]partResult, len(names))
 	errs := make([]error, len(names))
 	var working bug.Group
 	for i, n := range names {
-		working.Go(func() { parts[i], errs[i] = w.part(ctx, n) })
+		w.underWay <- struct{}{}
+		w.young <- struct{}{}
+		working.Go(func() {
+			defer func() { <-w.underWay }()
+			makeRoom := sync.OnceFunc(func() { <-w.young })
+			defer makeRoom()
+			if w.op.Kind == catalog.CancelSweep {
+				defer time.AfterFunc(slowPart, makeRoom).Stop()
+			}
+			var part catalog.Operation
+			part, errs[i] = w.part(ctx, n)
+			results[i] = w.resultOf(n, &part)
+		})
 	}
-	working.Wait()
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
+	counted := make(chan error, 1)
+	w.proc.Background.Go(func() {
+		err := errSweepEnded // unless the page gets to its end
+		defer func() { counted <- err }()
+		working.Wait()
+		if err = cmp.Or(<-earlier, errors.Join(errs...)); err == nil {
+			err = w.count(ctx, names, results)
+		}
+	})
+	return counted
+}
+
+// count adds up the results of a page, and records them.
+func (w *sweep) count(ctx context.Context, names []catalog.Name, results []partResult) error {
+	w.writer <- struct{}{}
+	defer func() { <-w.writer }()
 	before := w.target.Sweep
-	for i := range parts {
-		w.add(names[i], &parts[i])
+	for i := range results {
+		w.add(names[i], &results[i])
 	}
 	found := w.target.Sweep != before
 	last := names[len(names)-1]
@@ -136,29 +181,50 @@ func (w *sweep) page(ctx context.Context, names []catalog.Name) error {
 // maxLeftBytes bounds the list of what a sweep has left, so that the operation's detail has room for its count.
 const maxLeftBytes = catalog.MaxDetailBytes - 64
 
-// add counts the result of a part, which is zero if the destination needed none.
-func (w *sweep) add(n catalog.Name, part *catalog.Operation) {
-	t := &w.target
+// partResult is what a part adds to its sweep. The results behind a slow part wait in memory, so it is small.
+type partResult struct {
+	matched, applied, skipped, failed uint64
+	left                              string // describes the undone work
+}
+
+// resultOf sums up a part, which is zero if the definition needed none.
+func (w *sweep) resultOf(n catalog.Name, part *catalog.Operation) partResult {
 	done := OperationOf(part).GetProgress()
 	held, left := done.GetHeldCancelled(), part.Detail
 	switch {
+	case stream.IsKey(n.Name) && !includesGroups(w.op.Params.Each):
+		if done.GetMatched() > 0 || left != "" {
+			left = "a consumer group is included only with include_held and a filter by type or time"
+		}
+		return partResult{left: left}
 	case part.Work != nil && part.Work.Kind == controlops.Recover:
 		held = part.Work.Unrelayed
 	case done.GetHeldLeft() > 0:
 		left = cmp.Or(left, fmt.Sprintf("%d events that wait in a stream are not cancelled", done.GetHeldLeft()))
 	}
-	t.Matched += done.GetMatched() + held
-	t.Applied += done.GetApplied() + held
-	t.Skipped += done.GetSkipped()
-	t.Failed += done.GetFailed()
-	if done.GetMatched()+held > 0 {
+	return partResult{
+		matched: done.GetMatched() + held,
+		applied: done.GetApplied() + held,
+		skipped: done.GetSkipped(),
+		failed:  done.GetFailed(),
+		left:    left,
+	}
+}
+
+func (w *sweep) add(n catalog.Name, part *partResult) {
+	t := &w.target
+	t.Matched += part.matched
+	t.Applied += part.applied
+	t.Skipped += part.skipped
+	t.Failed += part.failed
+	if part.matched > 0 {
 		t.Sweep.Destinations++
 	}
-	if left == "" {
+	if part.left == "" {
 		return
 	}
 	t.Sweep.Incomplete++
-	switch one := fmt.Sprintf("%s/%s: %s", n.Namespace, n.Name, left); {
+	switch one := fmt.Sprintf("%s/%s: %s", n.Namespace, stream.Name(n.Name), part.left); {
 	case t.Sweep.Left == "":
 		t.Sweep.Left = one
 	case len(t.Sweep.Left)+len(one) < maxLeftBytes:
@@ -204,7 +270,8 @@ func (w *sweep) part(ctx context.Context, n catalog.Name) (catalog.Operation, er
 
 // partID returns the registered ID of a destination's part of the sweep that was registered at a log index.
 func partID(sweep uint64, n catalog.Name) string {
-	return registeredID(n.Namespace, fmt.Sprintf("part-%d-%s", sweep, n.Name))
+	name := strings.ReplaceAll(n.Name, "@", "::") // the key of a consumer group may have an @, which no ID has
+	return registeredID(n.Namespace, fmt.Sprintf("part-%d-%s", sweep, name))
 }
 
 // registerPart registers the operation for one destination, unless the destination has nothing that it could take.
@@ -214,6 +281,13 @@ func (w *sweep) registerPart(ctx context.Context, id string, n catalog.Name) (ne
 	work := *w.op.Params.Each
 	work.Namespace = n.Namespace
 	work.Destination = n.Name
+	if stream.IsKey(n.Name) {
+		work.IncludeHeld = false // a group's unread entries are always included
+		if !includesGroups(w.op.Params.Each) {
+			work.DryRun = true
+			work.Confirms = ""
+		}
+	}
 	var preview *controlops.Work
 	if work.Confirms != "" {
 		work.Confirms = partID(w.op.Params.DryRunIndex, n)
@@ -252,8 +326,10 @@ func (w *sweep) needsPart(ctx context.Context, work, preview *controlops.Work) (
 	if err != nil || d.Version == 0 || d.Deleted {
 		return false, err
 	}
-	recovers := work.Kind == controlops.Recover
-	if recovers {
+	if stream.IsKey(work.Destination) {
+		return w.groupHasWork(ctx, &d)
+	}
+	if work.Kind == controlops.Recover {
 		// A cancellation does reach a suspended namespace, which would otherwise get the event after its restore.
 		if p, err := catalog.GetPause(w.groups.ControlState(), work.Namespace); err != nil || p.Suspended {
 			return false, err
@@ -262,15 +338,21 @@ func (w *sweep) needsPart(ctx context.Context, work, preview *controlops.Work) (
 	} else {
 		err = w.findHeld(ctx, work, preview)
 	}
-	needed := len(work.Missed) > 0 || work.Unrelayed > 0
+	if needed := len(work.Missed) > 0 || work.Unrelayed > 0; needed || err != nil {
+		return needed, err
+	}
+	return w.lanesHaveWork(ctx, &d, work)
+}
+
+// lanesHaveWork reports whether the lanes of a definition have messages that the work could take.
+func (w *sweep) lanesHaveWork(ctx context.Context, d *catalog.Version, work *controlops.Work) (needed bool, err error) {
 	for slot := uint32(0); slot < d.Spec.Lane.Spread && !needed && err == nil; slot++ {
 		var l shard.LaneRecord
-		sh := w.groups.ShardOfSlot(&d, slot)
-		l, _, err = w.reader.LaneIn(ctx, sh, work.Namespace, work.Destination, slot, read.Linearizable)
+		l, _, err = w.reader.LaneIn(ctx, w.groups.ShardOfSlot(d, slot), d.Namespace, d.Spec.Name, slot, read.Linearizable)
 		dead, expired := l.Counts.Unreplayed()
 		ended := l.Counts.Terminal[shard.StateCancelled-shard.StateDelivered] + dead + expired
 		missed := ended > 0 || l.Disabled() || work.IncludeDelivered && l.Counts.Terminal[0] > 0
-		needed = l.Counts.Pending() > 0 || recovers && missed
+		needed = l.Counts.Pending() > 0 || work.Kind == controlops.Recover && missed
 	}
 	return needed, err
 }
@@ -300,12 +382,14 @@ func (w *sweep) current() (catalog.Operation, error) {
 
 // noteWaiting shows why a page does not end. A note that cannot be recorded is left out.
 func (w *sweep) noteWaiting(ctx context.Context, n catalog.Name, why string) {
-	if !w.mu.TryLock() { // another part is recording its note, and this part must not wait for that commit
-		return
+	select {
+	case w.writer <- struct{}{}:
+		defer func() { <-w.writer }()
+	default:
+		return // something else is being recorded, and this part must not wait for that commit
 	}
-	defer w.mu.Unlock()
 	if time.Since(w.recorded) >= noteEvery {
-		_ = w.record(ctx, fmt.Sprintf("waits for %s/%s: %s", n.Namespace, n.Name, why))
+		_ = w.record(ctx, fmt.Sprintf("waits for %s/%s: %s", n.Namespace, stream.Name(n.Name), why))
 	}
 }
 

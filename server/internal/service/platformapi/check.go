@@ -77,9 +77,9 @@ func (s *Service) validate(ctx context.Context, given *sealanev1.Platform) (*sea
 	return p, warnings, cmp.Or(c.Err(), err)
 }
 
-// shorterGrace warns if a definition shortens or drops the time in which a deleted namespace can be restored.
+// shorterGrace warns if a definition shortens the time in which a deleted namespace can be restored.
 func shorterGrace(last, next *sealanev1.Platform) []string {
-	from, to := last.GetDeletionGrace().AsDuration(), next.GetDeletionGrace().AsDuration()
+	from, to := definitions.DeletionGrace(last), definitions.DeletionGrace(next)
 	if to >= from {
 		return nil
 	}
@@ -89,9 +89,9 @@ func shorterGrace(last, next *sealanev1.Platform) []string {
 
 func checkGrace(c *request.Checker, given *durationpb.Duration) (warnings []string) {
 	switch grace := given.AsDuration(); {
-	case given == nil:
+	case grace == 0:
 	case grace < time.Second || grace > maxGrace:
-		c.Fail("deletion_grace", "is %s, want 1s to 366d; leave it out to delete at once", grace)
+		c.Fail("deletion_grace", "is %s, want 1s to 366d, or 0s to delete at once", grace)
 	case grace < time.Hour:
 		warnings = append(warnings, fmt.Sprintf("deletion_grace is only %s; the unit m means minutes", grace))
 	}

@@ -3,7 +3,10 @@ package query
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/stream"
@@ -11,6 +14,7 @@ import (
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
+	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/internal/replica/read"
 
@@ -22,7 +26,7 @@ type historyRequest struct {
 	destination string // empty for usage
 	all         bool
 	namespaces  request.NamespaceFilter
-	after       string      // the last namespace of the previous page
+	after       string      // the catalog.Namespace.Position of the previous page's last row
 	began       policy.Time // when the first page was read, so that all pages have one range even across midnight
 	periods     request.Periods
 }
@@ -53,37 +57,53 @@ func (s *Service) listHistories(
 	if err := s.refreshCatalog(ctx, r); err != nil {
 		return nil, err
 	}
-	namespaces, next, err := s.historyPage(ctx, r)
+	page, err := s.readHistories(ctx, r)
+	for errors.Is(err, errOwnerChanged) {
+		page, err = s.readHistories(ctx, r)
+	}
 	if err != nil {
 		return nil, err
 	}
-	sums, reads, err := s.sumHistories(ctx, r, namespaces)
-	if err != nil {
-		return nil, err
-	}
-	out := &sealanev1.ListHistoriesResponse{Reads: reads}
-	for _, answer := range reads {
-		if answer.GetStatus() == sealanev1.ReadStatus_PENDING {
-			return out, nil
-		}
-	}
-	if r.destination == "" {
-		if namespaces, err = s.withoutDeleted(ctx, r, namespaces); err != nil {
-			return nil, err
-		}
-	}
-	out.NextPageToken = next
-	for _, n := range namespaces {
-		h := sums[n.Name].history(&n, m.GetTotalOnly())
+	out := &sealanev1.ListHistoriesResponse{Reads: page.reads, NextPageToken: page.next}
+	for i, n := range page.namespaces {
+		h := page.sums[i].history(&n, m.GetTotalOnly())
 		if r.destination == "" && notPlatform == nil {
 			h.Description = n.Description
 			h.Labels = n.Labels.Map()
 			h.CreationReason = n.Reason
 			h.CreationId = n.CreationID()
+			h.DeletedAt = convert.Timestamp(n.DeletedAt)
 		}
 		out.Histories = append(out.Histories, h)
 	}
 	return out, nil
+}
+
+// histories is a page of counts, with a sum for each namespace.
+type histories struct {
+	namespaces []catalog.Namespace
+	sums       []*historySum
+	reads      []*sealanev1.ReadMetadata
+	next       string
+}
+
+// readHistories reads one page. If a shard's read is pending, the page has only the reads.
+func (s *Service) readHistories(ctx context.Context, r *historyRequest) (page histories, err error) {
+	if page.namespaces, page.next, err = s.historyPage(ctx, r); err != nil {
+		return page, err
+	}
+	if page.sums, page.reads, err = s.sumHistories(ctx, r, page.namespaces); err != nil {
+		return page, err
+	}
+	for _, answer := range page.reads {
+		if answer.GetStatus() == sealanev1.ReadStatus_PENDING {
+			return histories{reads: page.reads}, nil
+		}
+	}
+	if r.destination != "" {
+		return page, nil
+	}
+	return page, s.checkOwners(ctx, r, page.namespaces)
 }
 
 func (s *Service) historyRequest(m *sealanev1.ListHistoriesRequest) (*historyRequest, error) {
@@ -146,38 +166,52 @@ func (s *Service) refreshCatalog(ctx context.Context, r *historyRequest) error {
 }
 
 // historyPage returns the namespaces of a page, and the token of the next page.
-func (s *Service) historyPage(ctx context.Context, r *historyRequest) ([]catalog.Namespace, string, error) {
+func (s *Service) historyPage(
+	ctx context.Context, r *historyRequest,
+) (page []catalog.Namespace, next string, err error) {
+	control, release := s.groups.ControlView()
+	defer release()
 	if !r.all {
-		n, _, err := catalog.GetNamespace(s.groups.ControlState(), auth.NamespaceOf(ctx))
+		n, _, err := catalog.GetNamespace(control, auth.NamespaceOf(ctx))
 		n.Name = auth.NamespaceOf(ctx) // a namespace of the file of principals may have no record
 		return []catalog.Namespace{n}, "", err
 	}
 	limit := min(r.limit, request.MaxPagePeriods/r.periods.Len())
-	page, err := r.namespaces.List(s.groups.ControlState(), s.callers.FileNamespaces(), r.after, limit+1)
-	if err != nil || len(page) <= limit {
-		return page, "", err
+	since := r.periods.Since.Add(-clockMargin)
+	page, err = r.namespaces.ListWithFormer(control, s.callers.FileNamespaces(), since, r.after, limit+1)
+	if len(page) > limit {
+		page = page[:limit]
+		next = request.PageToken(r.of, r.filters, historyCursor(r.began, page[limit-1].Position()))
 	}
-	return page[:limit], request.PageToken(r.of, r.filters, historyCursor(r.began, page[limit-1].Name)), nil
+	keepsNoUsage := func(n catalog.Namespace) bool { return n.Deletion != "" && len(n.UsageShards) == 0 }
+	return slices.DeleteFunc(page, keepsNoUsage), next, err
 }
 
-// withoutDeleted drops the namespaces whose deletion has begun. It runs after the shards were read, because a deletion
-// that began during the call may already have removed a part of the usage.
-func (s *Service) withoutDeleted(
-	ctx context.Context, r *historyRequest, namespaces []catalog.Namespace,
-) (kept []catalog.Namespace, err error) {
+// clockMargin allows for a shard that has counted a namespace's last traffic by a clock that is ahead of the control
+// group's, which dates the deletion.
+const clockMargin = 10 * time.Minute
+
+// errOwnerChanged means that a page must be read again.
+var errOwnerChanged = errors.New("query: a namespace was deleted or created while its usage was read")
+
+// checkOwners checks, after the shards were read, that the usage under each name was that of the page's namespace. A
+// deletion that began during the call may have moved a part of it, and a new owner of the name may have added some.
+func (s *Service) checkOwners(ctx context.Context, r *historyRequest, namespaces []catalog.Namespace) error {
 	if err := s.refreshCatalog(ctx, r); err != nil {
-		return nil, err
+		return err
 	}
 	for _, n := range namespaces {
-		now, _, err := catalog.GetNamespace(s.groups.ControlState(), n.Name)
+		now, exists, err := catalog.GetNamespace(s.groups.ControlState(), n.Name)
+		same := now.CreationID() == n.CreationID()
 		switch {
 		case err != nil:
-			return nil, err
-		case now.Deletion == "" && now.CreationID() == n.CreationID():
-			kept = append(kept, n)
+			return err
+		case n.DeletedAt != 0, same && now.Deletion == "":
 		case !r.all:
-			return nil, fmt.Errorf("%w: %q was deleted", catalog.ErrNamespaceNotFound, n.Name)
+			return fmt.Errorf("%w: %q was deleted", catalog.ErrNamespaceNotFound, n.Name)
+		case n.Deletion == "" || exists && !same:
+			return errOwnerChanged
 		}
 	}
-	return kept, nil
+	return nil
 }

@@ -21,20 +21,24 @@ import (
 // sumHistories adds up the counts of each namespace. It asks a shard only for the namespaces that the shard may hold.
 func (s *Service) sumHistories(
 	ctx context.Context, r *historyRequest, namespaces []catalog.Namespace,
-) (map[string]*historySum, []*sealanev1.ReadMetadata, error) {
-	sums := make(map[string]*historySum, len(namespaces))
+) ([]*historySum, []*sealanev1.ReadMetadata, error) {
+	var sums []*historySum
+	sumOf := map[string]*historySum{} // by the name in the shards
 	held := map[uint16][]string{}
 	now := s.now()
 	for _, n := range namespaces {
-		shards, err := s.historyShards(ctx, r, n.Name)
+		shards, err := s.historyShards(ctx, r, &n)
 		if err != nil {
 			return nil, nil, err
 		}
-		for _, sh := range shards {
-			held[sh.Number] = append(held[sh.Number], n.Name)
+		sum := newHistorySum(r.destination, r.periods, restoreGaps(s.groups.Cluster.Restores, &n, now), now)
+		sums = append(sums, sum)
+		for _, name := range countedAs(&n) {
+			sumOf[name] = sum
+			for _, sh := range shards {
+				held[sh.Number] = append(held[sh.Number], name)
+			}
 		}
-		gaps := restoreGaps(s.groups.Cluster.Restores, &n, now)
-		sums[n.Name] = newHistorySum(r.destination, r.periods, gaps, now)
 	}
 	reads := make([]*sealanev1.ReadMetadata, len(held))
 	err := wait.Each(slices.Sorted(maps.Keys(held)), func(i int, number uint16) error {
@@ -51,15 +55,30 @@ func (s *Service) sumHistories(
 		}
 		reads[i] = answer
 		for _, part := range parts {
-			sums[part.namespace].add(&part)
+			sumOf[part.namespace].add(&part)
 		}
 		return nil
 	})
 	return sums, reads, err
 }
 
+// countedAs returns the names under which the shards have a namespace's counts. A deletion moves them day by day.
+func countedAs(n *catalog.Namespace) []string {
+	switch {
+	case n.DeletedAt != 0:
+		return []string{n.UsageName()}
+	case n.Deletion != "":
+		return []string{n.Name, n.UsageName()}
+	}
+	return []string{n.Name}
+}
+
 // historyShards returns the shards that may hold the requested counts of a namespace.
-func (s *Service) historyShards(ctx context.Context, r *historyRequest, namespace string) ([]*group.Shard, error) {
+func (s *Service) historyShards(ctx context.Context, r *historyRequest, n *catalog.Namespace) ([]*group.Shard, error) {
+	namespace := n.Name
+	if r.destination == "" && len(n.UsageShards) > 0 {
+		return s.groups.Recorded(n.UsageShards), nil
+	}
 	if r.destination == "" {
 		// The catalog was refreshed once for the whole page, so only the request's positions still matter.
 		return s.reader.ShardsFor(ctx, namespace, "", read.Freshness{Positions: r.fresh.Positions})

@@ -39,6 +39,7 @@ func restoreGaps(restores []catalog.Restored, n *catalog.Namespace, now policy.T
 		case r.RestoredAt > now:
 			// A wrong clock has stamped the restore, so only the start of the gap is known.
 			gaps = append(gaps, historyGap{r.Began, r.Began + 1})
+		case n.DeletedAt != 0 && n.DeletedAt < r.Began: // the backup had all its usage
 		case !createdAfter(n, r.RestoredAt, now):
 			gaps = append(gaps, historyGap{r.Began, r.RestoredAt})
 		}
