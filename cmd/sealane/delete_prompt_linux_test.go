@@ -46,7 +46,7 @@ func openDevice(t *testing.T, path string) *os.File {
 	return f
 }
 
-func TestNamespaceDeleteAsksOnlyPeople(t *testing.T) {
+func TestFinalNamespaceDeletionNeedsAYes(t *testing.T) {
 	n := newernode.Start(t)
 	n.Only("")
 	for name, c := range map[string]struct {
@@ -61,8 +61,9 @@ func TestNamespaceDeleteAsksOnlyPeople(t *testing.T) {
 		"--yes":              {terminalWith(t, "n"), "x --yes", true, true},
 		"--dry-run":          {terminalWith(t, "n"), "x --dry-run", false, true},
 		"dry run of default": {nil, "default --dry-run", false, false},
-		"null device":        {openDevice(t, os.DevNull), "x", true, true},
-		"pipe":               {nil, "x", true, true},
+		"null device":        {openDevice(t, os.DevNull), "x --now", false, false},
+		"pipe":               {nil, "x --now", false, false},
+		"pipe with --yes":    {nil, "x --now --yes", true, true},
 	} {
 		a := &cli.App{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard, Now: time.Now}
 		if c.device != nil {

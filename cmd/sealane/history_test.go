@@ -28,7 +28,7 @@ func TestUsageAndHours(t *testing.T) {
 	})
 
 	says("usage --since 30d --namespace acme -o CSV", ",1,5,0,0,1,5,COMPLETE,yes,'=1+1,cus-17,", true)
-	says("usage --all-namespaces --label-column account -o csv", ",'@home\ndefault,", true)
+	says("usage --all-namespaces --label-column account -o csv", ",'@home,\ndefault,", true)
 	says("usage -o csv", "\ufeff", false)
 	says("usage -o csv --bom", "\ufeffnamespace,", true)
 	says("destination history hook --namespace acme -o csv --bom", "\ufeffstart,", true)
@@ -48,7 +48,10 @@ func TestUsageAndHours(t *testing.T) {
 	says("usage --all-namespaces --label-column acount", `no row has the label "acount"`, true)
 	says("usage --all-namespaces --label-column account", "warning", false)
 	says("usage --all-namespaces --label-column account -o json", "warning", false)
-	says("namespace delete acme --dry-run", "its usage for billing", true)
+	says("namespace delete acme --dry-run", "unless it is restored within 168h", true)
+	mustRun(t, addr, "", "namespace delete acme --now --yes --reason left")
+	says("usage --name-prefix ac --label-column account -o csv", ",label:account,deleted\nacme,", true)
+	says("usage --name-prefix ac --label-column account -o csv", ",'@home,20", true)
 
 	for line, want := range map[string]string{
 		"usage --month 2024-13":                   "like 2026-09",

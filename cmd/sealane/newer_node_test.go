@@ -117,7 +117,7 @@ func TestUnknownEnumValues(t *testing.T) {
 
 func TestUnknownOperationStateIsNoSuccess(t *testing.T) {
 	n := newernode.Start(t)
-	for _, command := range []string{"lane pause x --reason x", "cluster snapshot --reason x", "namespace delete x --reason x"} {
+	for _, command := range []string{"lane pause x --reason x", "cluster snapshot --reason x", "namespace delete x --reason x -y"} {
 		out, code := askNewer(n, nil, strings.Fields(command)...)
 		if code == 0 || !strings.Contains(out, "does not know") {
 			t.Errorf("%s: exit code %d:\n%s", command, code, out)

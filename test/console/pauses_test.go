@@ -8,8 +8,6 @@ import (
 
 func TestPauseAndRestoreACustomer(t *testing.T) {
 	n := startNode(t, inMemory)
-	n.ok(n.Platform().ApplyPlatform(t.Context(),
-		parse(&sealanev1.ApplyPlatformRequest{}, `{"platform": {"deletion_grace": "604800s"}}`)))
 	n.ok(n.Access().CreateNamespace(t.Context(), &sealanev1.CreateNamespaceRequest{Name: "acme", Reason: "signed up"}))
 	n.ok(n.In("acme").Destinations().ApplyDestination(t.Context(), n.webhook("theirs")))
 
@@ -23,13 +21,22 @@ func TestPauseAndRestoreACustomer(t *testing.T) {
 	u.confirm("Resume", "paid")
 	u.until(`user.control("Pause") && !user.sees("has paused it")`)
 
-	n.ok(n.Access().DeleteNamespace(t.Context(), &sealanev1.DeleteNamespaceRequest{Name: "acme", Reason: "left"}))
+	u.click("Delete")
+	u.sees("it can be restored for 7 days")
+	u.fill("Reason", "left")
+	u.click("Delete")
 	u.until(`user.refresh() && user.sees("Deleted, can be restored", "admin has deleted it (left)")`)
 	u.isNotOffered("Open its portal")
 	u.checkLayout("deleted-customer")
 	u.click("Restore")
 	u.confirm("Restore", "the wrong customer")
 	u.until(`user.control("Pause") && !user.sees("can be restored")`)
+
+	u.click("Delete")
+	u.click("Skip the grace period")
+	u.fill("Reason", "a legal request")
+	u.click("Delete for good")
+	u.until(`user.refresh() && user.sees("default") && !user.sees("acme")`)
 }
 
 func TestPauseTheCluster(t *testing.T) {

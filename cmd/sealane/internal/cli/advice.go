@@ -36,7 +36,10 @@ var adviceByReason = map[string]string{
 	"NOT_IN_BACKUP":         "the cluster was restored from an older backup; ask the old cluster, if it still runs",
 	"BACKUP_RUNNING":        "wait for the other backup, or name another node with --addr",
 	"CLUSTER_NOT_PAUSED":    "it sends already; `sealane overview` shows what stops a destination",
-	"FOREIGN_INCARNATION":   "the id belongs to another cluster, or to an in-memory node that has ended",
+	"CANCELLATION_RUNNING":  "`sealane operation get ID` shows its progress; --force does not wait for it",
+	"NAMESPACE_DELETED": "during its grace, `sealane namespace restore NAME --reason TEXT` brings it back, " +
+		"and `sealane namespace delete NAME --now --reason TEXT` frees its name",
+	"FOREIGN_INCARNATION": "the id belongs to another cluster, or to an in-memory node that has ended",
 	"DESTINATION_IN_USE": "wait until its messages have ended, " +
 		"or dead-letter them with `sealane destination delete NAME --force --reason TEXT`; " +
 		"if the error names a subscription, delete that with `sealane subscription delete NAME`",

@@ -1,7 +1,6 @@
 package definitions
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -14,7 +13,6 @@ import (
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/proto"
 
-	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/input"
 )
@@ -67,10 +65,8 @@ func openDefinitions(a *cli.App, paths []string, empty proto.Message) ([]proto.M
 		if err != nil {
 			return nil, err
 		}
-		var text bytes.Buffer
-		some, err := readDefinitions(name, io.TeeReader(r, &text), empty)
+		some, err := readDefinitions(name, r, empty)
 		r.Close()
-		noteOmittedSecrets(text.Bytes(), some)
 		if errors.Is(err, errHoldsNone) && !slices.Contains(paths, path) {
 			continue // a directory may have a file in which all is commented out, or that a template has left empty
 		}
@@ -92,22 +88,6 @@ func openDefinitions(a *cli.App, paths []string, empty proto.Message) ([]proto.M
 		return nil, cli.Usagef("%s: %w %s", strings.Join(paths, ", "), errHoldsNone, nounOf(empty))
 	}
 	return all, nil
-}
-
-// noteOmittedSecrets marks the destinations of a file from which "destination get" has left out a signing secret, so
-// that the node warns if it must make a new one.
-func noteOmittedSecrets(file []byte, all []proto.Message) {
-	var omitted []string
-	for _, kind := range []string{"http", "sqs"} {
-		if field := kind + ".signing.standard_webhooks.secret"; bytes.Contains(file, []byte("#   "+field+": ")) {
-			omitted = append(omitted, field)
-		}
-	}
-	for _, m := range all {
-		if d, ok := m.(*sealanev1.Destination); ok && len(omitted) > 0 {
-			d.SetByProfile = omitted
-		}
-	}
 }
 
 // definitionFiles replaces each directory by its files, in order of name. Editors and mounted ConfigMaps leave hidden

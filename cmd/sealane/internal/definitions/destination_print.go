@@ -59,14 +59,29 @@ func commentOut(w io.Writer, d *sealanev1.Destination, fields []string, heading 
 		}
 		if v, set := p.Get(d.ProtoReflect()); set {
 			fmt.Fprintf(w, "#   %s: %s\n", p, profileValue(d, p, v))
+			saveSecret(d, field, v)
 			p.Prune(d.ProtoReflect())
 		}
 	}
 }
 
+// saveSecret copies a field to saved_secrets if it is an encrypted secret.
+func saveSecret(d *sealanev1.Destination, field string, v protoreflect.Value) {
+	m, isMessage := v.Interface().(protoreflect.Message)
+	if !isMessage {
+		return
+	}
+	if ref, _ := m.Interface().(*sealanev1.SecretReference); ref.GetEncrypted() != "" {
+		if d.SavedSecrets == nil {
+			d.SavedSecrets = &sealanev1.SavedSecrets{Destination: d.GetName(), Encrypted: map[string]string{}}
+		}
+		d.SavedSecrets.Encrypted[field] = ref.GetEncrypted()
+	}
+}
+
 func profileValue(d *sealanev1.Destination, p input.Path, v protoreflect.Value) string {
 	n := YAMLField(v, p.Field())
-	text := cmp.Or(n.Value, "(the stored one is kept; without one, an apply makes a new one)")
+	text := cmp.Or(n.Value, "(the stored one is kept; without one, that of saved_secrets is used)")
 	if n.Kind == yaml.SequenceNode {
 		var items []string
 		for _, item := range n.Content {

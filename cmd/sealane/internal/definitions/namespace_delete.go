@@ -1,9 +1,9 @@
 package definitions
 
 import (
-	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -13,36 +13,34 @@ import (
 	"github.com/sealane/sealane/internal/input"
 )
 
-const namespaceDeleteHelp = `Deletes a namespace for good: its API keys, destinations, streams, subscriptions, messages, dead letters and
-operations. Pending messages are not delivered. The deletion cannot be cancelled. When it is done, the name can be
-created again, and starts empty. Its usage is removed too, so run "sealane usage" for its last bill first.
+const namespaceDeleteHelp = `Suspends a namespace for the platform's deletion_grace, by default 7 days: its keys and links stop,
+publishes are refused and nothing is sent. "namespace restore" brings it back. An empty namespace needs no grace, unless
+the platform has written one.
 
-If the platform has a deletion_grace, the namespace is only suspended for that time: its keys and links stop, publishes
-are refused and nothing is sent. "namespace restore" brings it back.
+When the grace ends, or at once with --now, the namespace is deleted for good: its API keys, destinations, streams,
+subscriptions, messages, dead letters and operations. The name can then be created again, and starts empty. Its usage
+stays in "sealane usage --all-namespaces".
 
-At a terminal it asks first. --dry-run shows the namespace as "namespace get" does. The deletion itself can still be
-refused: for your roles, for your own namespace, or for one that has callers in the file of principals.`
+At a terminal it asks first. A script needs --yes for --now, and if deletion_grace is 0s. --dry-run shows the namespace
+as "namespace get" does. The deletion itself can still be refused: for your roles, for your own namespace, or for one
+that has callers in the file of principals.`
 
 func namespaceDelete(a *cli.App) *cobra.Command {
 	var now bool
-	c := namespaceOperation(a, "delete", "Delete a namespace with all of its data", namespaceDeleteHelp,
+	c := namespaceOperation(a, "delete", "Delete a namespace, after a grace in which it can be restored", namespaceDeleteHelp,
 		func(req *sealanev1.CreateOperationRequest, name string) {
 			req.Parameters = &sealanev1.CreateOperationRequest_DeleteNamespace{
 				DeleteNamespace: &sealanev1.DeleteNamespace{Namespace: name, Now: now},
 			}
 		})
-	c.Flags().BoolVar(&now, "now", false, "delete for good at once, even during or in spite of a deletion_grace")
-	yes := c.Flags().BoolP("yes", "y", false, "skip the confirmation prompt")
+	c.Flags().BoolVar(&now, "now", false, "delete for good at once, also during the deletion_grace")
+	yes := c.Flags().BoolP("yes", "y", false, "do not ask; a script needs this for a final deletion")
 	deleteNow := c.RunE
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		name := args[0]
-		// A script is not asked and needs no --yes, because earlier releases did not require it. There is no prompt
-		// either if the command will be refused anyway.
+		// There is no question if the command will be refused anyway.
 		reason, _ := cmd.Flags().GetString("reason")
-		if a.CanAsk() && reason != "" && name != undeletable {
-			question := fmt.Sprintf("Delete the namespace %s with its usage and all the data that it has by then%s?",
-				name, cmp.Or(graceText(a, cmd, now), ", for good"))
-			if err := a.Confirm(*yes, question); err != nil {
+		if reason != "" && args[0] != undeletable && !*yes {
+			if err := confirmDeletion(a, cmd, args[0], now); err != nil {
 				return err
 			}
 		}
@@ -52,23 +50,45 @@ func namespaceDelete(a *cli.App) *cobra.Command {
 		if args[0] == undeletable {
 			return cli.Usagef("the default namespace cannot be deleted")
 		}
-		effect := "Deleting " + args[0] + " removes all of this, its pending messages, and its usage for billing" +
-			graceText(a, cmd, now) + "."
+		grace, err := graceOf(a, cmd, args[0], now)
+		if err != nil {
+			return err
+		}
+		effect := "Deleting " + args[0] + " removes all of this and its pending messages" + graceText(grace) + "."
 		return a.PreviewDeletion(cmd, namespaceGet(a), args, effect)
 	})
 }
 
-// graceText returns a clause that names the platform's deletion_grace. It is empty if there is none, or if the caller
-// may not read it.
-func graceText(a *cli.App, cmd *cobra.Command, now bool) (text string) {
-	_ = a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-		resp, err := c.Platform().GetPlatform(ctx, &sealanev1.GetPlatformRequest{})
-		if grace := resp.GetPlatform().GetDeletionGrace(); grace != nil && !now {
-			text = ", unless it is restored within " + input.FormatDuration(grace.AsDuration())
-		}
+// confirmDeletion asks a person, and refuses a final deletion by a script.
+func confirmDeletion(a *cli.App, cmd *cobra.Command, name string, now bool) error {
+	grace, err := graceOf(a, cmd, name, now)
+	if e, ok := client.AsError(err); ok && e.Reason == client.ReasonNamespaceNotFound {
+		return nil // the command may repeat a deletion that has ended
+	}
+	if err != nil || grace > 0 && !a.CanAsk() {
+		return err
+	}
+	return a.Confirm(false, fmt.Sprintf("Delete the namespace %s with all its data%s?", name, graceText(grace)))
+}
+
+// graceOf returns for how long a namespace could be restored, unless it is empty.
+func graceOf(a *cli.App, cmd *cobra.Command, name string, now bool) (grace time.Duration, err error) {
+	if now {
+		return 0, nil
+	}
+	err = a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+		resp, err := c.Access().GetNamespace(ctx, &sealanev1.GetNamespaceRequest{Name: name})
+		grace = resp.GetNamespace().GetDeletionGrace().AsDuration()
 		return err
 	})
-	return text
+	return grace, err
+}
+
+func graceText(grace time.Duration) string {
+	if grace == 0 {
+		return ", for good"
+	}
+	return ", unless it is restored within " + input.FormatDuration(grace)
 }
 
 // undeletable is the namespace that every cluster has and that cannot be deleted.

@@ -34,22 +34,28 @@ end of their lifetime.`
 
 func namespaceResume(a *cli.App) *cobra.Command {
 	const long = `Lifts the pause of a namespace. Destinations that were paused by themselves stay paused.`
-	return namespaceOperation(a, "resume", "Let a paused namespace send again", long,
+	var force bool
+	c := namespaceOperation(a, "resume", "Let a paused namespace send again", long,
 		func(req *sealanev1.CreateOperationRequest, name string) {
 			req.Parameters = &sealanev1.CreateOperationRequest_ResumeNamespace{
-				ResumeNamespace: &sealanev1.ResumeNamespace{Namespace: name},
+				ResumeNamespace: &sealanev1.ResumeNamespace{Namespace: name, Force: force},
 			}
 		})
+	c.Flags().BoolVar(&force, "force", false, operations.ForceResumeUsage)
+	return c
 }
 
 func namespaceRestore(a *cli.App) *cobra.Command {
 	const long = `Takes back a deletion during the platform's deletion_grace. The same keys, links and secrets work
 again, and waiting messages are sent. "recover --all-destinations --since 7d" sends those that have expired meanwhile;
 retention keeps them for at least another day.`
-	return namespaceOperation(a, "restore", "Bring a deleted namespace back", long,
+	var force bool
+	c := namespaceOperation(a, "restore", "Bring a deleted namespace back", long,
 		func(req *sealanev1.CreateOperationRequest, name string) {
 			req.Parameters = &sealanev1.CreateOperationRequest_RestoreNamespace{
-				RestoreNamespace: &sealanev1.RestoreNamespace{Namespace: name},
+				RestoreNamespace: &sealanev1.RestoreNamespace{Namespace: name, Force: force},
 			}
 		})
+	c.Flags().BoolVar(&force, "force", false, operations.ForceResumeUsage)
+	return c
 }

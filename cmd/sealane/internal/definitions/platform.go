@@ -108,11 +108,7 @@ func platformApplyDefaults(a *cli.App) *cobra.Command {
 
 func platformDelete(a *cli.App) *cobra.Command {
 	run := func(ctx context.Context, c *client.Client) error {
-		before, _ := c.Platform().GetPlatform(ctx, &sealanev1.GetPlatformRequest{}) // only for the warning
 		resp, err := c.Platform().DeletePlatform(ctx, &sealanev1.DeletePlatformRequest{})
-		if err == nil && before.GetPlatform().GetDeletionGrace() != nil {
-			a.Warnf("deletion_grace is gone with the definition, so `namespace delete` is final from now on")
-		}
 		switch {
 		case err != nil:
 		case a.JSON():

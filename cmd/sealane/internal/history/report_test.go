@@ -25,7 +25,7 @@ func TestUnknownDaysAreNotZero(t *testing.T) {
 		cli.OutputTable: "acme 1970-01-01 - - - - - - UNKNOWN no acme 1970-01-02 2 9 0 0 0 0 PARTIAL yes",
 	} {
 		var out, warnings strings.Builder
-		r := newReport(&cli.App{Output: form, Out: &out, Err: &warnings}, usageColumns(true, nil))
+		r := newReport(&cli.App{Output: form, Out: &out, Err: &warnings}, usageColumns(true, false, nil))
 		r.add(h)
 		if err := r.print(); err != nil {
 			t.Fatal(err)

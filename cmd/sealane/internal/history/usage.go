@@ -12,8 +12,8 @@ import (
 )
 
 const usageHelp = `Counts the messages that were accepted, the entries that were published and the deliveries, each
-with their payload bytes. Usage is kept by the UTC day for 400 days. Neither retention nor the deletion of an endpoint
-lowers it.
+with their payload bytes. Usage is kept by the UTC day for 400 days. Neither retention nor a deletion lowers it:
+--all-namespaces lists the namespaces that were deleted since the range began, each in a row of its own.
 
   sealane usage --since 30d --namespace acme --by-day
   sealane usage --month 2026-09 --all-namespaces --label-column account --output csv
@@ -39,7 +39,7 @@ func UsageCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			q.request.TotalOnly = !byDay
-			if err := q.run(a, cmd, usageColumns(byDay, labelColumns)); err != nil {
+			if err := q.run(a, cmd, usageColumns(byDay, q.request.AllNamespaces, labelColumns)); err != nil {
 				return err
 			}
 			q.warnOfRounding(a)
@@ -111,7 +111,7 @@ func (q *query) selectNamespaces(cmd *cobra.Command) error {
 	return nil
 }
 
-func usageColumns(byDay bool, labels []string) []column {
+func usageColumns(byDay, all bool, labels []string) []column {
 	type counts = sealanev1.UsageCounts
 	firstDay := func(r row) string { return r.GetStart().AsTime().Format(time.DateOnly) }
 	lastDay := func(r row) string { return r.GetEnd().AsTime().AddDate(0, 0, -1).Format(time.DateOnly) }
@@ -139,5 +139,15 @@ func usageColumns(byDay bool, labels []string) []column {
 		label.emptyWarning = fmt.Sprintf("no row has the label %q; only the role platform sees labels", key)
 		columns = append(columns, label)
 	}
+	if all {
+		columns = append(columns, shown("deleted", deletionDay))
+	}
 	return columns
+}
+
+func deletionDay(r row) string {
+	if r.GetDeletedAt() == nil {
+		return ""
+	}
+	return r.GetDeletedAt().AsTime().Format(time.DateOnly)
 }

@@ -230,11 +230,14 @@ A cluster that was restored from a backup does not send, expire or remove messag
 its pending messages first: the old cluster may have delivered them since the backup, and may still be running.`
 
 func clusterResume(a *cli.App) *cobra.Command {
-	return operations.NewCommand(a, "resume", "Send again after a pause or a restore from a backup", resumeHelp, nil,
+	var p sealanev1.ResumeCluster
+	c := operations.NewCommand(a, "resume", "Send again after a pause or a restore from a backup", resumeHelp, nil,
 		func(_ *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
-			req.Parameters = &sealanev1.CreateOperationRequest_ResumeCluster{ResumeCluster: &sealanev1.ResumeCluster{}}
+			req.Parameters = &sealanev1.CreateOperationRequest_ResumeCluster{ResumeCluster: &p}
 			return nil
 		})
+	c.Flags().BoolVar(&p.Force, "force", false, operations.ForceResumeUsage)
+	return c
 }
 
 func shardNumber(text string) (uint32, error) {

@@ -6,6 +6,9 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
+// ForceResumeUsage describes the flag --force of the commands that lift a pause.
+const ForceResumeUsage = "do not wait for a running cancellation, and send what it has not reached"
+
 const deletedGroupAdvice = "a deleted group's dead letters cannot be replayed, even to a new group of its name; " +
 	"publish them again, or seek the new group"
 

@@ -1,4 +1,5 @@
 import { useContext, useState } from "preact/hooks";
+import { DeleteNamespaceDialog } from "../actions/DeleteNamespace";
 import { PortalLinkDialog } from "../actions/PortalLink";
 import { useNamespacePause } from "../actions/pauses";
 import { api, asError, request } from "../api/client";
@@ -22,7 +23,7 @@ export function CustomerPage() {
   const query = useQuery<Namespace>(api(["namespaces", useContext(Caller).namespace]));
   const [error, setError] = useState<Error>();
   const pause = useNamespacePause();
-  const { seesPayloads } = useRights();
+  const { may, seesPayloads } = useRights();
   const openPortal = () =>
     request<CreatePortalLinkResponse>("POST", api(["portalLinks"]), { return_url: location.href }).then(
       ({ url }) => location.assign(url),
@@ -39,6 +40,9 @@ export function CustomerPage() {
             about={customer.description}
           >
             <ActionButton action={pause(customer)} />
+            {may("delete_namespace") && customer.name !== "default" && !customer.in_file && (
+              <Button onClick={() => openDialog(<DeleteNamespaceDialog customer={customer} />)}>Delete</Button>
+            )}
             {!customer.suspended && seesPayloads && (
               <>
                 <Button onClick={() => openDialog(<PortalLinkDialog />)}>Create a portal link</Button>
