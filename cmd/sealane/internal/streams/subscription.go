@@ -248,9 +248,9 @@ func subscriptionSeek(a *cli.App) *cobra.Command {
 	return operations.WaitByDefault(c)
 }
 
-const subscriptionDeleteHelp = `Deletes a subscription, in an audited operation. Without --force it is refused while it has unread entries or
-pending messages, and if retention would then remove entries that another subscription has not read. Its dead
-letters stay for their retention.`
+const subscriptionDeleteHelp = `Deletes a subscription, in an audited operation. Without --force it is refused while it
+has unread entries or pending messages, and if retention would then remove entries that another subscription has not
+read. Its dead letters stay for their retention.`
 
 func subscriptionDelete(a *cli.App) *cobra.Command {
 	var p sealanev1.DeleteSubscription
