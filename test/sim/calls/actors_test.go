@@ -24,7 +24,7 @@ func (r *run) owners() (steps []func()) {
 	return append(steps, func() {
 		r.t.Pause(2 * time.Second)
 		if r.status().GetPausedByOperator() {
-			_, _ = r.operate("default", "resume_cluster", `{}`) // a random call may have been first
+			_, _ = r.operate("default", "resume_cluster", `{"force": true}`) // a random call may have been first
 		}
 	})
 }
@@ -117,7 +117,7 @@ func (r *run) undoMaintenance() {
 	r.await("the maintenance is undone", func() error {
 		cluster := r.status()
 		if cluster.GetPausedByOperator() {
-			if _, err := r.operate("default", "resume_cluster", `{}`); err != nil {
+			if _, err := r.operate("default", "resume_cluster", `{"force": true}`); err != nil {
 				return err
 			}
 		}
