@@ -108,7 +108,9 @@ func (s *Stop) AwaitArchive(ctx context.Context) map[uint32]uint64 {
 		if indexes == nil && v.certain {
 			indexes = v.commitIndexes(ending)
 		}
-		if indexes != nil && s.archiver.Has(indexes, v.reports) {
+		// A leader that has just exited causes an election. This node must report the new term, or later rounds
+		// would count the group as partial.
+		if indexes != nil && v.certain && s.archiver.Has(indexes, v.reports) {
 			return v.sealedTerms(indexes)
 		}
 		if v.certain && len(v.leaders) == 0 {
