@@ -6,9 +6,9 @@
 //
 // Take makes a backup of a running cluster, and Salvage makes one from the data directories of stopped nodes. Verify
 // checks a backup without a cluster. Restore turns a backup into the data directory of a new cluster's first node. A
-// Series is the scheduled backups of a cluster, and List and Find search a location for backups.
+// Series is the scheduled backups of a cluster, and List searches a location for backups.
 //
-// FindPoint also searches the log archive beside the backups (point.go). Point.Restore applies its rounds to a backup
+// FindPoint chooses among the backups and the log archive (point.go). Point.Restore applies its rounds to a backup
 // (replay.go), and lists the changes that came after the point (later.go and later_changes.go). Spans and
 // Point.VerifyRounds describe and check the archive.
 //

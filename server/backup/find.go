@@ -13,7 +13,7 @@ import (
 // ErrAmbiguous means that a location has no single newest backup. The error is an *AmbiguousError.
 var ErrAmbiguous = errors.New("backup: name the backup to use")
 
-// AmbiguousError lists the backups among which Find could not choose, and says why.
+// AmbiguousError lists the backups among which FindPoint could not choose, and says why.
 type AmbiguousError struct {
 	Reason string
 	// Candidates are oldest first.
@@ -24,27 +24,6 @@ func (e *AmbiguousError) Error() string { return ErrAmbiguous.Error() + ": " + e
 
 // Unwrap returns ErrAmbiguous.
 func (e *AmbiguousError) Unwrap() error { return ErrAmbiguous }
-
-// Find returns the location itself if it is a backup, and otherwise the location of the newest finished backup directly
-// under it. Find does not skip a damaged or unreadable backup, because falling back to an older one loses messages and
-// is for the operator to decide. If the location holds backups of several clusters, Find chooses a cluster only if it
-// has replaced all the others through restores. It ignores the log archive; see FindPoint. Errors: ErrUnfinished,
-// ErrAmbiguous.
-func Find(ctx context.Context, location string) (string, error) {
-	f, err := openFolder(location)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	all, err := finishedIn(ctx, f)
-	if err != nil {
-		return "", err
-	}
-	if all == nil {
-		return location, nil
-	}
-	return choose(location, all)
-}
 
 // finishedIn returns the finished backups under a folder, oldest first, or nil if the folder itself is one. Errors:
 // ErrUnfinished.
@@ -70,7 +49,7 @@ func finishedIn(ctx context.Context, f folder) ([]Listed, error) {
 }
 
 // choose returns the location of the newest backup, or an *AmbiguousError. all must hold finished backups, oldest
-// first.
+// first. Among several clusters it chooses one only if that has replaced all the others through restores.
 func choose(location string, all []Listed) (string, error) {
 	if first := all[0]; first.Status == Unreadable && first.Began.IsZero() {
 		reason := first.Location + " cannot be read, and may be the newest"

@@ -218,7 +218,8 @@ func (l *changeList) noteClusterPause(paused bool) {
 		return
 	}
 	l.clusterPaused = paused
-	reversed := slices.IndexFunc(l.Changes, func(c Change) bool { return c.Of == wholeCluster || c.Of == operatorsPause })
+	ofCluster := func(c Change) bool { return c.Of == wholeCluster || c.Of == operatorsPause }
+	reversed := slices.IndexFunc(l.Changes, ofCluster)
 	switch {
 	case reversed >= 0:
 		l.Changes = slices.Delete(l.Changes, reversed, reversed+1)

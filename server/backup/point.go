@@ -56,9 +56,9 @@ type Point struct {
 }
 
 // FindPoint returns the point of a location that a goal selects. A location that is itself a backup gives that backup.
-// Otherwise the point is a round of the log archive, or a backup as Find chooses it if that has more. Like Find,
-// FindPoint does not fall back from a damaged point to an older one. progress may be nil. Errors: ErrUnfinished,
-// ErrAmbiguous, ErrNoPoint, ErrDamaged.
+// Otherwise the point is a round of the log archive, or a backup if that has more. FindPoint does not fall back from a
+// damaged point to an older one, because that loses messages and is for the operator to decide. progress may be nil.
+// Errors: ErrUnfinished, ErrAmbiguous, ErrNoPoint, ErrDamaged.
 func FindPoint(ctx context.Context, location string, goal Goal, progress func(Progress)) (*Point, error) {
 	return findPoint(ctx, location, pointSearch{Goal: goal, progress: progress})
 }

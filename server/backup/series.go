@@ -23,7 +23,7 @@ import (
 //
 // Only one process may call Take or Tidy at a time. If two do, a backup can fail but no complete one is lost.
 type Series struct {
-	// Ancestors is written to each manifest, so that Find can prefer this cluster to the clusters that it replaced.
+	// Ancestors is written to each manifest, so that FindPoint prefers this cluster to the clusters that it replaced.
 	Ancestors []Ancestor
 	// Archiving means that the cluster writes a log archive. If not, Prune removes the archive with its last base.
 	Archiving bool
@@ -89,13 +89,6 @@ func (s *Series) named(folder string) bool {
 
 func (s *Series) foreign(b Listed) bool {
 	return b.ID != "" && (!b.Scheduled || b.Incarnation != s.incarnation)
-}
-
-// Newest returns the start time of the newest complete backup that began no later than limit, or the zero time. It
-// leaves out extra backups.
-func (s *Series) Newest(ctx context.Context, limit time.Time) (time.Time, error) {
-	c, err := s.Contents(ctx, limit)
-	return c.Scheduled, err
 }
 
 // Contents describes the newest complete backups of a series.

@@ -1,6 +1,7 @@
 package backup_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -116,7 +117,7 @@ func TestNewestIsWhatTheLocationHolds(t *testing.T) {
 	s := newSeries(t, dir)
 	check := func(limit, want time.Time) {
 		t.Helper()
-		if got, err := s.Newest(t.Context(), limit); err != nil || !got.Equal(want) {
+		if got, err := s.Contents(t.Context(), limit); err != nil || !got.Scheduled.Equal(want) {
 			t.Errorf("the newest began %v, want %v: %v", got, want, err)
 		}
 	}
@@ -136,7 +137,8 @@ func TestFind(t *testing.T) {
 	dir := t.TempDir()
 	find := func(location, want string, wantErr error) {
 		t.Helper()
-		if got, err := backup.Find(t.Context(), location); got != want || !errors.Is(err, wantErr) {
+		point, err := backup.FindPoint(t.Context(), location, backup.Goal{}, nil)
+		if got := cmp.Or(point, &backup.Point{}).Backup; got != want || !errors.Is(err, wantErr) {
 			t.Errorf("found %q, %v; want %q, %v", got, err, want, wantErr)
 		}
 	}

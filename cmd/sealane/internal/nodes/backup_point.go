@@ -103,7 +103,8 @@ func printLater(a *cli.App, later *backup.Later) {
 	if later == nil {
 		return
 	}
-	fmt.Fprintf(a.Out, "\nthe restore undoes %s; repeat what must stay, in this order, before the resume\n", later.Summary())
+	const heading = "\nthe restore undoes %s; repeat what must stay, in this order, before the resume\n"
+	fmt.Fprintf(a.Out, heading, later.Summary())
 	if len(later.Changes) > 0 {
 		t := &cli.Table{}
 		t.Add("TIME", "UNDONE", "NAMESPACE", "OF")
