@@ -221,6 +221,8 @@ type OperationParams struct {
 	Each *controlops.Work `json:"each,omitempty"`
 	// DryRunIndex is the RegisteredIndex of the dry run that a sweep confirms, which identifies that run's parts.
 	DryRunIndex uint64 `json:"dry_run_index,omitempty"`
+	// Force lets apply_endpoint_defaults shorten the retention of stored dead letters. It needs apply version 14.
+	Force bool `json:"force,omitempty"`
 }
 
 // OperationTarget is an operation's progress in one Raft group. The set of groups is fixed when the operation is

@@ -61,6 +61,9 @@ func OperationHash(kind OperationKind, p OperationParams, reason string) [32]byt
 		text(p.Namespace)
 		flag(p.DryRun)
 	}
+	if p.Force {
+		flag(true)
+	}
 	if kind.grows() {
 		b = binary.BigEndian.AppendUint32(b, p.Count)
 	}

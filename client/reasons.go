@@ -99,6 +99,7 @@ const (
 	ReasonQueueFull                = "QUEUE_FULL"
 	ReasonQuotaExceeded            = "QUOTA_EXCEEDED"
 	ReasonReadNotConfirmed         = "READ_NOT_CONFIRMED"
+	ReasonRemovesDeadLetters       = "REMOVES_DEAD_LETTERS"
 	ReasonRoleRequired             = "ROLE_REQUIRED"
 	ReasonRotationInProgress       = "ROTATION_IN_PROGRESS"
 	ReasonSecretHidden             = "SECRET_HIDDEN"

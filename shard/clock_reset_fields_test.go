@@ -26,7 +26,9 @@ var storedTimes = map[string][]string{
 		"Health: Since From GoneSince DisabledAt", "Notices: Last", "CursorInternal: Added", "SolitaryState: DrainSince",
 		"Departure: Since", "Operation: RegisteredAt", "CursorInternal: ReadableSince KeyReleased",
 		"Pauses: LiftedAt", "FailureTimes: DeadLettered Discarded Expired", "Partition: DroppedAt",
+		"KeptFailures: OrphanedAt",
 	},
+	"it is on a clock that a reset does not set back": {"HoldTime: At", "ShardHolds: From", "Held: from clock"},
 	"a caller gave it, so it is true": {
 		"Message: DeliverAt ExpireAt", "Generation: ExpireAt", "GenerationInternal: RequestedAt", "Grant: ExpiresAt",
 		"Filter: FailedAfter FailedBefore DeliverAfter", "Skip: After Before",

@@ -49,8 +49,8 @@ func TestOrderMarkEnds(t *testing.T) {
 		"raise;" + markedHolder + "cancel b; evidence a is=retriable",
 		"raise;" + markedHolder + "evidence a is=published; cancel b",
 		"raise;" + markedHolder + "control a do=purge; cancel b",
-		"raise;" + markedHolder + "cancel b; trim d state=DEAD_LETTERED",
-		"raise;" + markedHolder + "control d do=close; trim d state=DEAD_LETTERED",
+		"raise;" + markedHolder + "install d dead_letter_retention=1h; cancel b; trim d state=DEAD_LETTERED",
+		"raise;" + markedHolder + "install d dead_letter_retention=1h; control d do=close; trim d state=DEAD_LETTERED",
 		markedHolder + "raise; cancel b; trim d state=CANCELLED",
 	} {
 		if n := keysOfKind(t, story(t, text).State, orderHeads); n != 0 {

@@ -1,7 +1,9 @@
 package shard
 
 import (
+	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/command"
+	"github.com/sealane/sealane/shard/internal/query"
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
@@ -22,3 +24,9 @@ func AllPauses(r Reader) ([]Pause, error) { return record.AllPauses(r) }
 
 // Stopped reports whether a pause of the cluster or of the namespace forbids attempts and leases.
 func Stopped(r Reader, namespace string) (bool, error) { return record.Stopped(r, namespace) }
+
+// Deadline returns the time from which a generation gets no attempt, unless its lane is held for longer. Unlike
+// Generation.Deadline, it includes all holds up to now.
+func Deadline(r Reader, g *Generation, now policy.Time) (policy.Time, error) {
+	return query.Deadline(r, g, now)
+}

@@ -46,10 +46,15 @@ type Written = record.Written
 
 // The members of Written.
 const (
-	WrittenKnown        = record.WrittenKnown
-	WrittenFollowNewest = record.WrittenFollowNewest
-	WrittenWebhookID    = record.WrittenWebhookID
+	WrittenKnown               = record.WrittenKnown
+	WrittenFollowNewest        = record.WrittenFollowNewest
+	WrittenWebhookID           = record.WrittenWebhookID
+	WrittenLifetime            = record.WrittenLifetime
+	WrittenDeadLetterRetention = record.WrittenDeadLetterRetention
 )
+
+// DefaultDeadLetterRetention applies to the dead letters that do not wait for an operator.
+const DefaultDeadLetterRetention = record.DefaultDeadLetterRetention
 
 // Destination is one version of a destination as the shards hold it. See [record.Destination] for its fields.
 type Destination = record.Destination

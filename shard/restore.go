@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/control"
 	"github.com/sealane/sealane/shard/internal/record"
@@ -58,6 +59,9 @@ const (
 func (r *Restore) Step(m *Machine, st State, e *Entry) (done bool, err error) {
 	if !r.begun {
 		if err := r.writeIdentity(m, st, e.Index); err != nil {
+			return false, err
+		}
+		if err := beginHold(m, st, e.Index); err != nil {
 			return false, err
 		}
 		r.begun = true
@@ -123,6 +127,20 @@ func (r *Restore) writeIdentity(m *Machine, st State, index uint64) error {
 	have.Past = append(have.Past, Past{Incarnation: r.From, Last: r.Last, First: index})
 	m.Reset()
 	return st.Set(record.IncarnationKey(), have.Encode())
+}
+
+// beginHold holds the shard from the last time that its backup knows, so that neither the age of the backup nor the
+// wait for the resume uses up a default lifetime.
+func beginHold(m *Machine, st State, index uint64) error {
+	t, err := m.begin(st, &Entry{Index: index})
+	if err != nil || !t.Follows(rules.HeldLifetimes) {
+		return err
+	}
+	if err := t.CountClusterHold(); err != nil {
+		return err
+	}
+	t.Meta.Internal.Holds.Restored = true
+	return t.finish()
 }
 
 // settleOpenAttempts records the outcome UNKNOWN for a page of the attempts that were in flight.

@@ -13,6 +13,7 @@ var added = map[string]rules.Version{
 	"ApplyDestinationRequest.if_version":             9,
 	"ApplyDestinationRequest.paused":                 10,
 	"ApplyDestinationRequest.repin":                  9,
+	"ApplyEndpointDefaults.force":                    14,
 	"ApplyStreamRequest.force":                       9,
 	"CancelMessages.all_destinations":                13,
 	"CancelMessages.all_namespaces":                  13,

@@ -326,6 +326,12 @@ const (
 	UsageOutlivesNamespace Rule = 14
 	// PausesByShard completes the pause of a namespace once its own shards have it, and lists the changed pauses.
 	PausesByShard Rule = 14
+	// HeldLifetimes counts the time for which lanes are held, and leaves it out of the default lifetime and of the pace
+	// of retries.
+	HeldLifetimes Rule = 14
+	// KeptDeadLetters keeps dead letters and expired messages until somebody deals with them, unless a retention was
+	// written.
+	KeptDeadLetters Rule = 14
 )
 
 // Has reports whether a Raft group at this version follows the rule.

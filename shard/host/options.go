@@ -116,7 +116,7 @@ const (
 const (
 	DefaultMaxInFlight         = 32
 	DefaultRetention           = 7 * 24 * time.Hour
-	DefaultDeadLetterRetention = 30 * 24 * time.Hour
+	DefaultDeadLetterRetention = shard.DefaultDeadLetterRetention
 	DefaultTimeout             = 15 * time.Second
 )
 

@@ -118,9 +118,11 @@ func (tr *trimmer) destinationChanged(d destinationName) {
 }
 
 // namespaceChanged discards a namespace's pending work after its pause has changed, which may change what must be kept.
+// The empty name stands for the cluster.
 func (tr *trimmer) namespaceChanged(namespace string) {
 	for i := range tr.pending {
-		tr.pending[i].stale = tr.pending[i].stale || tr.pending[i].destination.namespace == namespace
+		w := &tr.pending[i]
+		w.stale = w.stale || namespace == "" || w.destination.namespace == namespace
 	}
 	tr.sweepSoon()
 }
@@ -235,24 +237,42 @@ func (tr *trimmer) scanLane(reader shard.Reader, l *shard.LaneRecord) error {
 		tr.early = true // no effect announces the end of the backup, so the trimmer polls
 		return nil
 	}
-	pause, err := shard.GetPause(reader, l.Namespace)
+	keepsFailures, err := tr.keepsFailures(reader, l, &d)
 	if err != nil {
 		return err
 	}
 	name := destinationName{namespace: l.Namespace, name: l.Destination}
 	for s := lastTrimState; s >= firstTrimState; s-- {
-		kept := pause.Keeps && (s == shard.StateDeadLettered || s == shard.StateExpired)
-		if kept || l.Counts.Terminal[s-firstTrimState] == 0 {
+		failed := s == shard.StateDeadLettered || s == shard.StateExpired
+		if failed && keepsFailures || l.Counts.Terminal[s-firstTrimState] == 0 {
 			continue
+		}
+		var examined policy.Time
+		if failed && d.KeepsDeadLetters() && !l.Orphaned(&d) {
+			examined = l.Internal.Kept.Through(s)
 		}
 		for _, keep := range trimAges(&d, s) {
 			key := trimKey{lane: l.ID, state: s, keep: keep}
-			if err := tr.scanAge(reader, key, name); err != nil {
+			if err := tr.scanAge(reader, key, name, examined); err != nil {
 				return err
 			}
 		}
 	}
 	return tr.scanPayloads(reader, l, &d)
+}
+
+// keepsFailures reports whether none of a lane's dead letters and expired messages may be removed at present.
+func (tr *trimmer) keepsFailures(reader shard.Reader, l *shard.LaneRecord, d *shard.Destination) (bool, error) {
+	pause, err := shard.GetPause(reader, l.Namespace)
+	if err != nil || pause.Keeps || !d.HasDefaultDeadLetterRetention() {
+		return pause.Keeps, err
+	}
+	if !d.KeepsDeadLetters() {
+		// While the platform has paused a customer's endpoint, the customer cannot recover anything.
+		stopped, err := shard.Stopped(reader, l.Namespace)
+		return stopped || l.PausedByPlatform() && !d.Deleted, err
+	}
+	return l.Orphaned(d) && tr.loop.stamp < l.Internal.Kept.OrphanedAt.Add(DefaultDeadLetterRetention), nil
 }
 
 // heldForBackup reports whether a running backup needs a destination's history. If the destination hands its messages
@@ -328,11 +348,16 @@ func shortestRetention(reader shard.Reader, id shard.LaneID) (time.Duration, err
 }
 
 // scanAge adds the generations of one trimKey to the pending work, if the oldest of them has been kept for key.keep.
-func (tr *trimmer) scanAge(reader shard.Reader, key trimKey, of destinationName) error {
+// Those that ended up to the time examined wait for an operator.
+func (tr *trimmer) scanAge(reader shard.Reader, key trimKey, of destinationName, examined policy.Time) error {
 	known := tr.progress[key]
 	if known.held != 0 && known.recheckAt <= tr.loop.stamp {
 		// The held generations are due for another try, so the search goes back to the oldest of them.
 		known = trimProgress{upTo: known.held.Add(-1), oldest: known.held}
+	}
+	if known.upTo < examined {
+		known.upTo = examined
+		known.oldest = 0
 	}
 	if known.oldest == 0 {
 		at, found, err := shard.OldestTerminal(reader, key.lane, key.state, known.upTo)

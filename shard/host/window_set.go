@@ -243,5 +243,9 @@ func (ws *windowSet) overdue(j job) (bool, error) {
 		return false, nil
 	}
 	g, err := shard.GetGeneration(ws.store.Reader(), j.ref)
-	return g != nil && g.Deadline <= ws.loop.stamp, err
+	if err != nil || g == nil || g.Deadline > ws.loop.stamp {
+		return false, err
+	}
+	deadline, err := shard.Deadline(ws.store.Reader(), g, ws.loop.stamp)
+	return deadline <= ws.loop.stamp, err
 }

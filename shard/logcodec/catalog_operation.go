@@ -31,6 +31,7 @@ func operationToLog(m *logv1.CatalogCommand, c catalog.Command) bool {
 				Grace:       int64(p.Grace),
 				Each:        workToLog(p.Each),
 				DryRunIndex: p.DryRunIndex,
+				Force:       p.Force,
 			},
 			Work: workToLog(c.Work), Accepted: exposureToLog(c.Accepted),
 		}}
@@ -86,6 +87,7 @@ func registerOperationFromLog(m *logv1.RegisterOperation) (*catalog.RegisterOper
 			Grace:       duration(p.GetGrace()),
 			Each:        each,
 			DryRunIndex: p.GetDryRunIndex(),
+			Force:       p.GetForce(),
 		},
 		Work: work, Accepted: exposureFromLog(m.Accepted),
 	}, err

@@ -81,6 +81,8 @@ func (s *Script) run(d *datadriven.TestData) (string, error) {
 	case "wait":
 		s.Advance(a.dur("for", 0))
 		return "", nil
+	case "idle":
+		return "", s.Idle(a.dur("for", 0))
 	case "show":
 		return s.show(a.first())
 	case "lane":

@@ -71,6 +71,22 @@ func (s *Shard) Apply(cmds ...shard.Command) ([]shard.Result, []shard.Effect, er
 // Advance moves the clock that stamps entries.
 func (s *Shard) Advance(d time.Duration) { s.Now = s.Now.Add(d) }
 
+// Idle is Advance under a leader that sends nothing, but proposes an Expire at each deadline.
+func (s *Shard) Idle(d time.Duration) error {
+	until := s.Now.Add(d)
+	for {
+		due, err := shard.ScanDeadlines(s.State, until, 1)
+		if err != nil || len(due) == 0 {
+			s.Now = until
+			return err
+		}
+		s.Now = max(s.Now, due[0].At)
+		if _, _, err := s.Apply(&shard.Expire{ID: due[0].Ref.ID, Generation: due[0].Ref.Generation}); err != nil {
+			return err
+		}
+	}
+}
+
 // NextID returns a new message ID. The IDs are distinct, ascending, and the same in every run of a test.
 func (s *Shard) NextID() shard.MessageID {
 	s.serial++

@@ -57,6 +57,10 @@ func (s *Script) command(verb string, a args) (shard.Command, error) {
 		return &shard.ExportOutcome{ID: id, Generation: gen, Attempt: attempt, Outcome: o}, err
 	case "raise":
 		return &shard.RaiseVersion{To: uint32(a.num("to", uint64(rules.Newest)))}, nil
+	case "stop", "go":
+		meta, err := shard.ReadMeta(s.State)
+		pause := shard.Pause{Namespace: a.text("ns", ""), Stops: verb == "stop"}
+		return &shard.SetPauses{Revision: meta.Internal.Pauses.Revision, Changes: []shard.Pause{pause}}, err
 	case "tick":
 		return &shard.Tick{}, nil
 	case "trim":
@@ -83,6 +87,9 @@ func (s *Script) install(a args) (string, error) {
 	d.Retry.Lifetime = a.dur("lifetime", d.Retry.Lifetime)
 	d.Limits.MaxPending = a.num("max_pending", 0)
 	d.Limits.MaxPendingBytes = a.num("max_bytes", 0)
+	d.Namespace = a.text("ns", d.Namespace)
+	d.DeadLetterRetention = a.dur("dead_letter_retention", d.DeadLetterRetention)
+	d.SwitchedOff = a.has("off")
 	d.Deleted = a.has("deleted")
 	d.FollowNewest = a.has("follow")
 	d.Written = shard.Written(a.num("written", 0))
@@ -117,6 +124,7 @@ func (s *Script) submitCommand(a args) *shard.Submit {
 	}
 	s.ids[name] = c.ID
 	s.names[c.ID] = name
+	c.Namespace = a.text("ns", c.Namespace)
 	c.IdempotencyKey = a.text("key", "")
 	c.OrderingKey = a.text("order", "")
 	c.ContentType = a.text("type", "")
@@ -124,7 +132,7 @@ func (s *Script) submitCommand(a args) *shard.Submit {
 	c.ExpireAt = a.at("expire")
 	c.SubmitBy = a.at("by")
 	if v := a.text("attr", ""); v != "" {
-		c.Attributes = []shard.Attribute{{Name: "a", Value: v}}
+		c.Attributes = []shard.Attribute{{Name: a.text("attr_name", "a"), Value: v}}
 	}
 	return c
 }
@@ -196,7 +204,7 @@ func (a args) slot() uint32 {
 }
 
 func (s *Script) laneOf(a args) (shard.LaneRecord, error) {
-	l, ok, err := shard.LaneByName(s.State, "default", a.first(), a.slot())
+	l, ok, err := shard.LaneByName(s.State, a.text("ns", "default"), a.first(), a.slot())
 	if err == nil && !ok {
 		err = fmt.Errorf("lane %q is not there yet", a.first())
 	}

@@ -75,7 +75,7 @@ func TestSQSMessagesAndExports(t *testing.T) {
 	got := q.drain(t)[0]
 	evidence := n.generation(id).GetAttempts()[0].GetOutcome().GetEvidence()
 	if got.Body != string(m.Payload) || got.MessageID != evidence.GetDetails()["MessageId"] || len(got.MessageAttributes) != 10 ||
-		got.MessageAttributes["webhook-id"].StringValue != id+"-1" || !strings.Contains(got.MessageAttributes["sealane-attributes"].StringValue, "a19") {
+		got.MessageAttributes["webhook-id"].StringValue != id || !strings.Contains(got.MessageAttributes["sealane-attributes"].StringValue, "a19") {
 		t.Errorf("the queue has %s with %v, and the evidence is %v", got.MessageID, got.MessageAttributes, evidence)
 	}
 

@@ -46,7 +46,7 @@ func TestCreateASignedDestination(t *testing.T) {
 func TestRepinAfterCorrectingAURL(t *testing.T) {
 	n := startNode(t, inMemory)
 	n.ok(n.Destinations().ApplyDestination(t.Context(), parse(&sealanev1.ApplyDestinationRequest{},
-		`{"destination": {"name": "hook", "http": {"url": "%s/busy", "timeout": "300s"},
+		`{"destination": {"name": "hook", "http": {"url": "%s/busy", "timeout": "300s"}, "follow_newest": false,
 		"circuit": {"failure_threshold": 1, "open_for": "1s", "on_server_errors": true},
 		"retry": {"initial_backoff": "3600s", "max_backoff": "3600s", "jitter": "none"}}}`, n.receiver.URL)))
 	id := n.submit("hook", "", "")

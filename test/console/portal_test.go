@@ -52,7 +52,7 @@ func (u *tab) secret(name string) *webhooks.Webhook {
 func (u *tab) checkPortal(name string) {
 	u.t.Helper()
 	u.checkLayout("portal-" + name)
-	if word := evaluate[string](u, `/\blane|shard|generation|destination|dead letter|circuit|\bnode/i.exec(document.body.innerText)?.[0] ?? ""`); word != "" {
+	if word := evaluate[string](u, `/\blane|shard|(?<!Sealane-)generation|destination|dead letter|circuit|\bnode/i.exec(document.body.innerText)?.[0] ?? ""`); word != "" {
 		u.t.Errorf("%s says %q", name, word)
 	}
 }

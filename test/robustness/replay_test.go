@@ -174,10 +174,13 @@ func (b *bulk) once(ctx context.Context, t *testing.T, report *Report) {
 	for _, s := range b.receiver.Requests() {
 		if s.Took() {
 			accepted[s.WebhookID]++
+			if s.Generation != 2 {
+				t.Errorf("the receiver accepted generation %d of %s, want the replay", s.Generation, s.WebhookID)
+			}
 		}
 	}
 	for id, times := range accepted {
-		if times > 1 || !strings.HasSuffix(id, "-2") {
+		if times > 1 {
 			t.Errorf("the receiver accepted %s %d times", id, times)
 		}
 	}

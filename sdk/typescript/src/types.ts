@@ -122,7 +122,7 @@ export interface ApiKey {
 
 /** The parameters of ApplyDestination. */
 export interface ApplyDestinationQuery {
-  /** Leave the stream of `subscribe` although entries are not relayed yet, or sign with a secret that was replaced. */
+  /** Leave the stream of `subscribe` although entries are not relayed yet, shorten the retention of stored dead letters, or sign with a secret that was replaced. */
   force?: boolean;
   /** Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it. */
   if_version?: number;
@@ -136,7 +136,7 @@ export interface ApplyDestinationQuery {
 export interface ApplyDestinationRequest {
   /** The definition. Required; its output-only fields are ignored. */
   destination?: Destination;
-  /** Leave the stream of `subscribe` although entries are not relayed yet, or sign with a secret that was replaced. */
+  /** Leave the stream of `subscribe` although entries are not relayed yet, shorten the retention of stored dead letters, or sign with a secret that was replaced. */
   force?: boolean;
   /** Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it. */
   if_version?: number;
@@ -174,6 +174,8 @@ export interface ApplyEndpointDefaults {
   all_namespaces?: boolean;
   /** Only count. */
   dry_run?: boolean;
+  /** Also change the endpoints whose stored dead letters a shorter `dead_letter.retention` would remove sooner. Apply version 14. */
+  force?: boolean;
   /** The one namespace whose endpoints it changes. Default: that of the call. */
   namespace?: string;
 }
@@ -184,6 +186,8 @@ export interface ApplyEndpointDefaultsOutput {
   all_namespaces: boolean;
   /** Only count. */
   dry_run: boolean;
+  /** Also change the endpoints whose stored dead letters a shorter `dead_letter.retention` would remove sooner. Apply version 14. */
+  force: boolean;
   /** The one namespace whose endpoints it changes. Default: that of the call. */
   namespace: string;
 }
@@ -1069,7 +1073,7 @@ export interface DeadLetterGroup {
 export interface DeadLetterPolicy {
   /** Where a copy goes. Absent: nowhere. */
   export?: DeadLetterExportPolicy;
-  /** How long dead letters and expired messages are kept, 1 min to 366 days. Absent: 30 days. */
+  /** How long dead letters and expired messages are kept, 1 min to 366 days. Absent: until they are replayed, exported or purged, but 30 days for a destination outside the namespace `default`. */
   retention?: string;
 }
 
@@ -1077,7 +1081,7 @@ export interface DeadLetterPolicy {
 export interface DeadLetterPolicyOutput {
   /** Where a copy goes. Absent: nowhere. */
   export?: DeadLetterExportPolicyOutput;
-  /** How long dead letters and expired messages are kept, 1 min to 366 days. Absent: 30 days. */
+  /** How long dead letters and expired messages are kept, 1 min to 366 days. Absent: until they are replayed, exported or purged, but 30 days for a destination outside the namespace `default`. */
   retention?: string;
 }
 
@@ -5711,7 +5715,7 @@ export interface UncertaintyPolicyOutput {
 
 /** The parameters of UpdateDestination. */
 export interface UpdateDestinationQuery {
-  /** Leave the stream of `subscribe` although entries are not relayed yet, or sign with a secret that was replaced. */
+  /** Leave the stream of `subscribe` although entries are not relayed yet, shorten the retention of stored dead letters, or sign with a secret that was replaced. */
   force?: boolean;
   /** Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it. */
   if_version?: number;
@@ -5725,7 +5729,7 @@ export interface UpdateDestinationQuery {
 export interface UpdateDestinationRequest {
   /** The new values. */
   destination?: Destination;
-  /** Leave the stream of `subscribe` although entries are not relayed yet, or sign with a secret that was replaced. */
+  /** Leave the stream of `subscribe` although entries are not relayed yet, shorten the retention of stored dead letters, or sign with a secret that was replaced. */
   force?: boolean;
   /** Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it. */
   if_version?: number;

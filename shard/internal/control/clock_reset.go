@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/command"
 	"github.com/sealane/sealane/shard/internal/record"
@@ -65,6 +66,9 @@ func (t *Tx) ResetClock(c *command.ResetClock) (command.Result, error) {
 		Highest: max(r.Highest, t.Now),
 		Fenced:  true,
 		Cursor:  string(record.NewKey(resetStages[0].kind)),
+	}
+	if t.Follows(rules.HeldLifetimes) {
+		t.Meta.Internal.Holds.Skew += t.Now.Sub(c.To)
 	}
 	t.Now = c.To
 	t.Meta.Clock = c.To

@@ -48,6 +48,9 @@ func (t *Tx) InstallDestination(c *command.InstallDestination) (command.Result, 
 
 // makeNewest records d as the newest version, and updates the lanes, streams and exports that depend on the newest.
 func (t *Tx) makeNewest(d *record.Destination) error {
+	if err := t.prepareLanes(d); err != nil {
+		return err
+	}
 	if err := t.reopenLanes(d); err != nil {
 		return err
 	}
@@ -70,6 +73,37 @@ func (t *Tx) makeNewest(d *record.Destination) error {
 		return err
 	}
 	return t.RetargetExports(d)
+}
+
+// prepareLanes records in a destination's lanes that it is about to be switched off or on, or deleted.
+func (t *Tx) prepareLanes(next *record.Destination) error {
+	if !t.Follows(rules.HeldLifetimes) {
+		return nil
+	}
+	last, err := t.Newest(next.Namespace, next.Name)
+	if err != nil || last == nil || last.SwitchedOff == next.SwitchedOff && !next.Deleted {
+		return err
+	}
+	lanes, err := t.LanesOf(next.Namespace, next.Name)
+	if err != nil {
+		return err
+	}
+	for _, l := range lanes {
+		if next.Deleted {
+			t.noteOrphaned(l)
+		}
+		if err := t.CountLaneHolds(l); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// noteOrphaned starts the retention of the dead letters that a lane has kept for its owner.
+func (t *Tx) noteOrphaned(l *record.LaneRecord) {
+	if t.Follows(rules.KeptDeadLetters) {
+		l.Internal.Kept.OrphanedAt = t.Now
+	}
 }
 
 // reopenLanes lets the name of a deleted destination be used again. next is about to become the newest version.

@@ -32,6 +32,11 @@ func (t *Tx) laneStep(p *Page) error {
 				return err
 			}
 		}
+		if p.Action != record.ActionResetCircuit && !p.DryRun {
+			if err := t.CountLaneHolds(l); err != nil {
+				return err
+			}
+		}
 		why := t.laneAction(p, l)
 		p.note(record.OperationItem{Lane: l.ID}, why)
 	}
@@ -164,6 +169,9 @@ func (t *Tx) changeGate(p *Page, l *record.LaneRecord, ev lane.GateEvent) *recor
 		t.WakeLane(l)
 	case lane.GateEventClose:
 		t.EndHealth(l)
+		if l.Leased() {
+			t.noteOrphaned(l)
+		}
 	}
 	l.Gate = to
 	l.GateActor = record.CutDetail(p.Actor)

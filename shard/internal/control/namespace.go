@@ -81,6 +81,9 @@ func (t *Tx) namespaceStep(p *Page) error {
 	}
 	p.op.Cursor = append([]byte{w.stage}, w.from...)
 	p.op.Done = w.stage >= stages
+	if p.op.Done {
+		return t.ForgetNamespaceHold(w.namespace)
+	}
 	return nil
 }
 

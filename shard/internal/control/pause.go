@@ -35,6 +35,11 @@ func (t *Tx) setPause(next record.Pause) error {
 	if err != nil || was == next {
 		return err
 	}
+	if was.Stops != next.Stops {
+		if err := t.countHold(next.Namespace); err != nil {
+			return err
+		}
+	}
 	if was.Stops && !next.Stops {
 		if err := t.noteLifted(next.Namespace); err != nil {
 			return err
@@ -52,6 +57,13 @@ func (t *Tx) setPause(next record.Pause) error {
 	return t.State.Set(record.PauseKey(next.Namespace), record.EncodePause(&next))
 }
 
+func (t *Tx) countHold(namespace string) error {
+	if namespace == "" {
+		return t.CountClusterHold()
+	}
+	return t.CountNamespaceHold(namespace)
+}
+
 // noteLifted records the end of a pause, unless it is that of a namespace without lanes in this shard.
 func (t *Tx) noteLifted(namespace string) error {
 	prefix := record.NewKey(record.KeyLaneByName)
@@ -59,8 +71,12 @@ func (t *Tx) noteLifted(namespace string) error {
 		prefix = prefix.Text(namespace)
 	}
 	lanes, err := readRecords(t.State, prefix, record.PrefixEnd(prefix), false, 1)
-	if len(lanes) > 0 {
-		t.Meta.Internal.Pauses.LiftedAt = t.Now
+	if err != nil {
+		return err
 	}
-	return err
+	if len(lanes) == 0 {
+		return t.ForgetNamespaceHold(namespace)
+	}
+	t.Meta.Internal.Pauses.LiftedAt = t.Now
+	return nil
 }

@@ -80,10 +80,14 @@ func (r *recovery) openLanes() error {
 		if l.PausedByOperator() {
 			r.p.op.Recovered.Paused++
 		}
-		if !r.p.DryRun {
-			r.EnableLane(l)
-			r.ResetCircuits(l)
+		if r.p.DryRun {
+			continue
 		}
+		if err := r.CountLaneHolds(l); err != nil {
+			return err
+		}
+		r.EnableLane(l)
+		r.ResetCircuits(l)
 	}
 	return nil
 }

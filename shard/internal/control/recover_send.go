@@ -74,7 +74,10 @@ func (r *recovery) send(m *record.Message, g *record.Generation) error {
 		return err
 	}
 	it := record.OperationItem{Ref: record.Ref{ID: m.ID, Generation: g.Number}, Lane: g.Lane, State: g.State}
-	replays := g.State.Terminal() || r.exhausted(g)
+	replays, err := r.needsReplay(g)
+	if err != nil {
+		return err
+	}
 	rej, err := r.maySend(m, g, replays)
 	if err != nil {
 		return err
@@ -140,10 +143,13 @@ func recoverCounter(c *record.RecoverCounts, s record.GenerationState) *uint64 {
 	return &c.DeadLettered
 }
 
-// exhausted reports whether a pending generation can get no further attempt, so that only a replay can send it.
-func (r *recovery) exhausted(g *record.Generation) bool {
+// needsReplay reports whether a generation can get no further attempt, so that only a replay can send it.
+func (r *recovery) needsReplay(g *record.Generation) (bool, error) {
 	budgetUsed := r.latest != nil && record.BudgetUsed(g) >= r.latest.Retry.MaxAttempts
-	return g.Deadline <= r.Now || g.OpenUnknown > 0 && (g.Permanent || budgetUsed)
+	if g.State.Terminal() || g.OpenUnknown > 0 && (g.Permanent || budgetUsed) {
+		return true, nil
+	}
+	return r.PastDeadline(g)
 }
 
 // maySend returns why a message is left out, or nil. A full lane is no reason: the messages are already stored, and the

@@ -211,8 +211,11 @@ func (t *Tx) mayRetry(g *record.Generation) (*record.Rejection, error) {
 	if err != nil {
 		return nil, err
 	}
+	late, err := t.PastDeadline(g)
 	switch {
-	case g.Deadline <= t.Now:
+	case err != nil:
+		return nil, err
+	case late:
 		return record.ErrTooLate.With("deadline", "passed"), nil
 	case l.Gate == lane.GateClosed:
 		return record.ErrLaneClosed.With("destination", "%s slot %d", l.Destination, l.Slot), nil

@@ -17,7 +17,7 @@ import (
 
 // Trim enforces retention: it removes generations of one lane and state that ended at or before the leader's bound. The
 // bound is only a permission. A generation stays if it is not terminal, has an attempt in flight, is held for its
-// export, or is needed for an idempotency key that has not expired.
+// export, or is needed for an idempotency key that has not expired. trim_kept.go says which dead letters stay.
 func (t *Tx) Trim(c *command.Trim) (command.Result, error) {
 	if trimsLeftovers(c) {
 		return t.trimLeftovers(c)
@@ -35,7 +35,11 @@ func (t *Tx) Trim(c *command.Trim) (command.Result, error) {
 	}
 	w := t.newTrimmer(c)
 	w.first, w.hasFirst = t.Trims.First[int(t.Ordinal)]
+	if err := w.beginKeeping(); err != nil {
+		return command.Result{}, err
+	}
 	err := w.run()
+	w.endKeeping()
 	return command.Result{Removed: uint32(w.removed), More: w.from, Held: w.held}, err
 }
 
@@ -149,6 +153,7 @@ type trimmer struct {
 	first    txn.TerminalRange // the first result of next, if beginTrims has read it
 	hasFirst bool              // first is set and not yet used
 	skipRows bool              // next leaves out the rows of lease records
+	keeper   keeper
 }
 
 func (t *Tx) newTrimmer(c *command.Trim) trimmer {
@@ -230,6 +235,16 @@ func (w *trimmer) trimGeneration(ref record.Ref) error {
 	if err != nil {
 		return err
 	}
+	if w.keeper.lane != nil {
+		if kept, err := w.awaitsOperator(ref, m, g); kept || err != nil {
+			return err
+		}
+		if !stays {
+			if stays, err = w.awaitsReplay(m, g); err != nil {
+				return err
+			}
+		}
+	}
 	if stays {
 		if w.held == 0 {
 			w.held = g.TerminalAt
@@ -238,6 +253,7 @@ func (w *trimmer) trimGeneration(ref record.Ref) error {
 	}
 	if m.Kept == 1 {
 		if kept, err := w.expireKey(m); err != nil || kept {
+			w.keeper.advances = false
 			return err
 		}
 	}

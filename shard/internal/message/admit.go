@@ -20,6 +20,9 @@ func (t *Tx) Admit(c *command.Admit) (command.Result, error) {
 	if c.PublishedTo != 0 && !t.Follows(rules.AdmissionWithPublish) {
 		return command.Result{}, t.ErrTooNew("an admission with a publish")
 	}
+	if err := t.EndRestoredHold(); err != nil {
+		return command.Result{}, err
+	}
 	ref := record.Ref{ID: c.ID, Generation: c.Generation}
 	g, err := t.Generation(ref)
 	if err != nil {
@@ -53,8 +56,12 @@ func (t *Tx) Admit(c *command.Admit) (command.Result, error) {
 			return refusedAdmit(c, g, record.ErrStale.With("version", "it has followed the newest")), nil
 		}
 	}
+	late, err := t.PastDeadline(g)
+	if err != nil {
+		return command.Result{}, err
+	}
 	circuit := &target.Circuit
-	if rej := t.checkAdmit(c, g, l, circuit); rej != nil {
+	if rej := t.checkAdmit(c, g, l, circuit, late); rej != nil {
 		return refusedAdmit(c, g, rej), nil
 	}
 	if rej, err := t.CheckNotPaused(l); err != nil || rej != nil {
@@ -82,7 +89,7 @@ func refusedAdmit(c *command.Admit, g *record.Generation, rej *record.Rejection)
 
 // checkAdmit returns why an admission is stale, or nil. It reads only replicated state and the shard clock.
 func (t *Tx) checkAdmit(
-	c *command.Admit, g *record.Generation, l *record.LaneRecord, circuit *lane.CircuitState,
+	c *command.Admit, g *record.Generation, l *record.LaneRecord, circuit *lane.CircuitState, pastDeadline bool,
 ) *record.Rejection {
 	switch {
 	case g.Work == record.WorkNone || l.Leased():
@@ -97,7 +104,7 @@ func (t *Tx) checkAdmit(
 		return record.ErrStale.With("order", "another generation holds the ordering key")
 	case g.NextAt > t.Now:
 		return record.ErrStale.With("due", "not before %d", g.NextAt)
-	case g.Deadline <= t.Now:
+	case pastDeadline:
 		return record.ErrStale.With("deadline", "passed")
 	case l.Gate != lane.GateOpen:
 		return record.ErrStale.With("gate", "%s", l.Gate)
@@ -181,7 +188,9 @@ func (t *Tx) AdmitNow(
 	g.Attempts++
 	g.OpenInFlight++
 	if g.FirstAdmittedAt == 0 {
-		g.FirstAdmittedAt = t.Now
+		if err := t.noteFirstAttempt(l, g); err != nil {
+			return command.Result{}, err
+		}
 	}
 	l.Counts.OpenAttempts++
 	if err := t.UseTarget(l, g.Target, 1); err != nil {

@@ -264,6 +264,10 @@ func (t *Tx) RewindLane(key, _ []byte) error {
 	}
 	// Messages that are delivered from now on come before those of the false time in the terminal index.
 	l.Internal.PayloadsThrough = min(l.Internal.PayloadsThrough, string(query.TerminalPlace(r.To-1)))
+	kept := &l.Internal.Kept
+	kept.DeadLettered = ""
+	kept.Expired = ""
+	t.NotAfterNow(&kept.OrphanedAt)
 	t.changeHealth(l)
 	return t.FoldHours(l)
 }

@@ -125,6 +125,12 @@ func (t *Tx) DeadLetterReplayed(ref record.Ref, as uint32) error {
 		return fmt.Errorf("%w: %s-%d is %s, and its dead letter record cannot be replayed as %d: %+v",
 			record.ErrCorrupt, ref.ID, ref.Generation, g.State, as, rec)
 	}
+	l, err := t.Lane(g.Lane)
+	if err != nil {
+		return err
+	}
+	kept := l.Internal.Kept.Place(g.State) // retention must examine the generation again
+	*kept = min(*kept, string(query.TerminalPlace(g.TerminalAt-1)))
 	rec.ReplayedAs = as
 	return t.putDeadLetter(rec, g, func(c *record.LaneCounts, i int) {
 		if as != 0 {

@@ -162,6 +162,12 @@ func (t *Tx) resetLifetime(id record.MessageID, g *record.Generation) error {
 	if err := t.DisarmDeadline(id, g); err != nil {
 		return err
 	}
+	held, err := t.held(g)
+	if err != nil {
+		return err
+	}
+	g.Internal.Holds.Credited = held.Total
+	g.Internal.Holds.ByDefault = false
 	g.Internal.Lifetime = 0
 	if g.OrderHead {
 		g.Deadline, g.DeadlineByLifetime = policy.GenerationDeadline(t.Now, g.DeliverAt, g.ExpireAt, d.Retry.Lifetime)
@@ -177,14 +183,19 @@ func (t *Tx) resetLifetime(id record.MessageID, g *record.Generation) error {
 // changeVersion pins a generation to d, and leaves its deadline as it is. A reset of the clock needs the length of the
 // lifetime, which the deadline does not tell if the generation has waited behind its ordering key.
 func (t *Tx) changeVersion(g *record.Generation, d *record.Destination) error {
-	running := g.Ordered && g.LifetimeFromHead && g.DeadlineByLifetime && g.HasDeadline()
-	if running && g.Internal.Lifetime == 0 && g.DestinationVersion != d.Version && t.Follows(rules.ClockReset) {
-		pinned, err := t.Pinned(g)
-		if err != nil {
-			return err
-		}
+	if g.DestinationVersion == d.Version || !g.DeadlineByLifetime || !g.HasDeadline() || !t.Follows(rules.ClockReset) {
+		g.DestinationVersion = d.Version
+		return nil
+	}
+	pinned, err := t.Pinned(g)
+	if err != nil {
+		return err
+	}
+	if g.Ordered && g.LifetimeFromHead && g.Internal.Lifetime == 0 {
 		g.Internal.Lifetime = max(pinned.Retry.Lifetime, 0)
 	}
+	// Writing a longer lifetime during a pause must not take the credit for that pause away.
+	g.Internal.Holds.ByDefault = t.Follows(rules.HeldLifetimes) && g.ByDefaultLifetime(pinned) && !d.HasDefaultLifetime()
 	g.DestinationVersion = d.Version
 	return nil
 }

@@ -64,6 +64,11 @@ func (t *Tx) EnterLane(m *record.Message, g *record.Generation) (head bool, err 
 	if err := t.UseTarget(l, g.Target, 1); err != nil {
 		return false, err
 	}
+	held, err := t.heldWhileOn(l)
+	if err != nil {
+		return false, err
+	}
+	g.Internal.Holds = record.GenerationHolds{Credited: held.Total, Platform: held.Platform}
 	l.Counts.Scheduled++
 	l.Counts.PendingBytes += g.PayloadBytes
 	g.State = record.StateScheduled

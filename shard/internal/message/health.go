@@ -176,7 +176,17 @@ func (t *Tx) setback(l *record.LaneRecord, target record.TargetID, s lane.Setbac
 			cfg.NotifyAfter = max(cfg.NotifyDelay(), calmUntil.Sub(cmp.Or(l.Health.Since, t.Now)))
 		}
 	}
-	t.setHealth(l, l.Health.AfterPause(t.Meta.Internal.Pauses.LiftedAt).OnSetback(s, cfg, t.Now))
+	return t.worsenHealth(l, l.Health.AfterPause(t.Meta.Internal.Pauses.LiftedAt).OnSetback(s, cfg, t.Now))
+}
+
+// worsenHealth is setHealth for a health that may disable the lane.
+func (t *Tx) worsenHealth(l *record.LaneRecord, next lane.Health) error {
+	if next.Condition == lane.Disabled && !l.Disabled() {
+		if err := t.CountLaneHolds(l); err != nil {
+			return err
+		}
+	}
+	t.setHealth(l, next)
 	return nil
 }
 

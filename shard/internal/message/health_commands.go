@@ -29,7 +29,9 @@ func (t *Tx) AdvanceHealth(c *command.AdvanceHealth) (command.Result, error) {
 	if l == nil {
 		return command.Result{Rejected: record.ErrLaneNotFound.With("lane", "%d", c.Lane)}, nil
 	}
-	t.setHealth(l, l.Health.At(t.Now))
+	if err := t.worsenHealth(l, l.Health.At(t.Now)); err != nil {
+		return command.Result{}, err
+	}
 	n := l.Internal.Notices
 	if n == nil {
 		return command.Result{}, nil

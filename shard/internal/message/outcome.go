@@ -159,6 +159,9 @@ func (t *Tx) decideNotPublished(ref record.Ref, g *record.Generation, a *record.
 	if err != nil {
 		return err
 	}
+	if err := t.CreditHolds(ref, g); err != nil {
+		return err
+	}
 	chargeAttempt(g, a, o)
 	goesOn := !g.Permanent && g.OpenInFlight == 0 && l.Gate != lane.GateClosed && t.Now < g.Deadline
 	switch {

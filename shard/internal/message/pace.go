@@ -41,7 +41,7 @@ func (t *Tx) minDelay(
 	if !refused && !(usesRetry && g.Internal.PacedByAge) {
 		return 0, nil // a throttle has its own pace, and a request that did not arrive is repeated soon
 	}
-	wait := scheduledWait(d.Retry, attemptsAtAge(d.Retry, t.Now.Sub(g.FirstAdmittedAt)), jitterKey(ref, g, a))
+	wait := scheduledWait(d.Retry, attemptsAtAge(d.Retry, g.SendingAge(t.Now)), jitterKey(ref, g, a))
 	end, last, err := t.lastChance(g, d)
 	if err != nil {
 		return 0, err
@@ -64,7 +64,7 @@ func (t *Tx) refusalDelay(
 	if err != nil || refusal == policy.NoRefusal {
 		return 0, false, err
 	}
-	return policy.RefusalDelay(cfg, at.Sub(g.FirstAdmittedAt)), true, nil
+	return policy.RefusalDelay(cfg, g.SendingAge(at)), true, nil
 }
 
 // lastChance returns the time from which a generation cannot be attempted (end), and the time for its last attempt.
@@ -82,7 +82,7 @@ func (t *Tx) lastChance(g *record.Generation, d *record.Destination) (end, last 
 	if window := d.Uncertainty.ReceiverDedupWindow; window > 0 && g.OpenUnknown > 0 {
 		end = min(end, g.FirstAdmittedAt.Add(window-d.Timeout))
 	}
-	pause := policy.TrialInterval(end.Sub(g.FirstAdmittedAt), cfg.MaxOpenFor)
+	pause := policy.TrialInterval(g.SendingAge(end), cfg.MaxOpenFor)
 	return end, end.Add(-pause), nil
 }
 
@@ -93,7 +93,7 @@ func (t *Tx) scheduleIsOver(g *record.Generation, d *record.Destination, next po
 	if !g.Internal.PacedByAge || !g.DeadlineByLifetime || next < g.Deadline {
 		return false
 	}
-	return attemptsAtAge(d.Retry, t.Now.Sub(g.FirstAdmittedAt)) >= d.Retry.MaxAttempts
+	return attemptsAtAge(d.Retry, g.SendingAge(t.Now)) >= d.Retry.MaxAttempts
 }
 
 // attemptsAtAge returns how many attempts a retry policy has made at an age, leaving aside jitter and max_attempts. It

@@ -28,6 +28,9 @@ func (t *Tx) decideUnknown(ref record.Ref, g *record.Generation, a *record.Attem
 	if err := t.SaveAttempt(ref, g, a); err != nil {
 		return err
 	}
+	if err := t.CreditHolds(ref, g); err != nil {
+		return err
+	}
 	return t.uncertainAgain(ref, g, a, d, &record.Outcome{})
 }
 

@@ -178,8 +178,18 @@ const (
 	tagReceiverError    fieldTag = 189 // Attempt
 	tagHadReceiverError fieldTag = 190 // Generation, Message
 	tagReadThrough      fieldTag = 199 // Partition
+	tagHoldsFrom        fieldTag = 191 // ShardMeta
+	tagOuterHold        fieldTag = 192 // ShardMeta, LaneRecord
+	tagRestoredHold     fieldTag = 193 // ShardMeta
+	tagNamespaceHolds   fieldTag = 194 // ShardMeta
+	tagOwnHold          fieldTag = 195 // LaneRecord
+	tagHoldsSeen        fieldTag = 196 // Generation
+	tagByDefault        fieldTag = 197 // Generation
+	tagKeptDeadLetters  fieldTag = 198 // LaneRecord
+	tagKeptExpired      fieldTag = 199 // LaneRecord
 	tagFailedAt         fieldTag = 200 // LaneRecord
 	tagDroppedAt        fieldTag = 201 // Partition
+	tagOrphanedAt       fieldTag = 220 // LaneRecord
 )
 
 // Optional adds a field at the current position, unless its value is empty.

@@ -54,6 +54,8 @@ const (
 	WrittenKnown Written = 1 << iota
 	WrittenFollowNewest
 	WrittenWebhookID
+	WrittenLifetime
+	WrittenDeadLetterRetention
 )
 
 // Attracts reports whether a waiting message or a replay moves to d while d is the newest version. sameTarget says that

@@ -27,7 +27,7 @@ type Generation struct {
 
 	DeliverAt          policy.Time
 	ExpireAt           policy.Time
-	Deadline           policy.Time // min(expire_at, end of lifetime)
+	Deadline           policy.Time // min(expire_at, end of lifetime), without recent holds; see CreditedDeadline
 	DeadlineByLifetime bool
 	// DeadlineArmed says that the generation is in the deadline index. It is there while no attempt is in flight, until
 	// the deadline passes or the generation ends.
@@ -118,6 +118,8 @@ type GenerationInternal struct {
 	KeyExtras   uint32      // how many of the messages behind this head have granted it an extra attempt
 
 	HadReceiverError bool // from apply version 14: an attempt has ReceiverError, even if it is no longer stored
+
+	Holds GenerationHolds // from apply version 14
 }
 
 // The values of Generation.Origin, and the Generation.NextReason of a first attempt.
@@ -207,6 +209,7 @@ func EncodeGeneration(space []byte, g *Generation) []byte {
 	e.optionalUint(tagScheduledAt, uint64(g.Internal.ScheduledAt))
 	e.optionalUint(tagKeyExtras, uint64(g.Internal.KeyExtras))
 	e.optionalBool(tagHadReceiverError, g.Internal.HadReceiverError)
+	e.generationHolds(&g.Internal.Holds)
 	e.Bool(g.Newest != nil)
 	if g.Newest != nil {
 		e.attempt(g.Newest)
@@ -282,6 +285,7 @@ func DecodeGenerationInto(g *Generation, b []byte, newAttempt func() *Attempt) e
 	g.Internal.ScheduledAt = policy.Time(d.optionalUint(tagScheduledAt, uint64(policy.MaxTime)))
 	g.Internal.KeyExtras = uint32(d.optionalUint(tagKeyExtras, maxUint32))
 	g.Internal.HadReceiverError = d.optionalBool(tagHadReceiverError)
+	g.Internal.Holds = d.generationHolds()
 	if d.Bool() {
 		g.Newest = d.attempt(newAttempt())
 	}

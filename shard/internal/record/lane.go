@@ -44,6 +44,10 @@ type LaneRecordInternal struct {
 
 	Tally Tally    // from apply version 10
 	Hour  OpenHour // from apply version 12
+
+	// From apply version 14.
+	Holds LaneHolds
+	Kept  KeptFailures
 }
 
 // FailureTimes says when a lane last gave up on a message in each way, or has 0. Alerts rely on these times, because a
@@ -164,6 +168,9 @@ func EncodeLane(space []byte, l *LaneRecord) []byte {
 	e.openHour(&l.Internal.Hour)
 	at := &l.FailedAt
 	e.optionalUints(tagFailedAt, uint64(at.DeadLettered), uint64(at.Discarded), uint64(at.Expired))
+	e.holdTime(tagOuterHold, &l.Internal.Holds.Operator)
+	e.holdTime(tagOwnHold, &l.Internal.Holds.Own)
+	e.keptFailures(&l.Internal.Kept)
 	c := &l.Counts
 	e.Uint(c.Scheduled)
 	e.Uint(c.InFlight)
@@ -216,6 +223,8 @@ func DecodeLaneInto(l *LaneRecord, b []byte) error {
 	var dead, discarded, expired uint64
 	d.optionalUints(tagFailedAt, &dead, &discarded, &expired)
 	l.FailedAt = FailureTimes{policy.Time(dead), policy.Time(discarded), policy.Time(expired)}
+	l.Internal.Holds = LaneHolds{Operator: d.holdTime(tagOuterHold), Own: d.holdTime(tagOwnHold)}
+	l.Internal.Kept = d.keptFailures()
 	c := &l.Counts
 	c.Scheduled = d.Uint()
 	c.InFlight = d.Uint()

@@ -33,6 +33,7 @@ type ShardMetaInternal struct {
 
 	// StableIDsAfter is the log index at which the shard was raised to apply version 14, or 0.
 	StableIDsAfter uint64
+	Holds          ShardHolds
 }
 
 // HasStableID reports whether a message that was accepted at a log index keeps its webhook ID in a replay, unless its
@@ -90,6 +91,7 @@ func EncodeMeta(space []byte, m *ShardMeta) []byte {
 	e.optionalUint(tagPauseCount, m.Internal.Pauses.Count)
 	e.optionalUint(tagPauseLifted, uint64(m.Internal.Pauses.LiftedAt))
 	e.optionalUint(tagStableIDsAfter, m.Internal.StableIDsAfter)
+	e.shardHolds(&m.Internal.Holds)
 	return e.B
 }
 
@@ -117,5 +119,6 @@ func DecodeMeta(b []byte) (ShardMeta, error) {
 		LiftedAt: policy.Time(d.optionalUint(tagPauseLifted, uint64(policy.MaxTime))),
 	}
 	m.Internal.StableIDsAfter = d.optionalUint(tagStableIDsAfter, maxUint64)
+	m.Internal.Holds = d.shardHolds()
 	return m, d.Finish()
 }

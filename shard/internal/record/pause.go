@@ -72,13 +72,17 @@ func Stopped(r Reader, namespace string) (bool, error) {
 
 // Stop is like Stopped, for a caller that has already read the shard's ShardMeta.
 func (all *Pauses) Stop(r Reader, namespace string) (bool, error) {
+	if stops, err := all.stops(r, ""); stops || err != nil {
+		return stops, err
+	}
+	return all.stops(r, namespace)
+}
+
+// stops reads Pause.Stops of one namespace, or that of the cluster.
+func (all *Pauses) stops(r Reader, namespace string) (bool, error) {
 	if all.Count == 0 {
 		return false, nil
 	}
-	cluster, err := GetPause(r, "")
-	if err != nil || cluster.Stops {
-		return cluster.Stops, err
-	}
-	own, err := GetPause(r, namespace)
-	return own.Stops, err
+	p, err := GetPause(r, namespace)
+	return p.Stops, err
 }

@@ -72,6 +72,7 @@ const (
 	KeyUsage            byte = 0x51 // block of days, namespace, day -> Usage
 	KeyCalendar         byte = 0x52 // -> Calendar
 	KeyPause            byte = 0x53 // namespace, empty for the cluster -> Pause
+	KeyHold             byte = 0x58 // namespace -> HoldTime
 )
 
 // NewKinds are the first bytes of keys that are nearly always looked up before they are first written: unused

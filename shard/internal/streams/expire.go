@@ -13,8 +13,11 @@ import (
 
 // Expire closes the admission window of a generation whose deadline has passed on the shard clock. An admitted attempt
 // is not revoked: its outcome decides. UNCERTAIN never becomes EXPIRED; its planned retry is dropped and when_exhausted
-// applies.
+// applies. If holds have kept the lifetime from running, the deadline moves instead.
 func (t *Tx) Expire(c *command.Expire) (command.Result, error) {
+	if err := t.EndRestoredHold(); err != nil {
+		return command.Result{}, err
+	}
 	if c.Generation == 0 && t.Follows(rules.LeaseRecords) {
 		return t.expireRows(c.ID)
 	}
@@ -34,6 +37,12 @@ func (t *Tx) Expire(c *command.Expire) (command.Result, error) {
 	case g.Deadline > t.Now:
 		rej := record.ErrStale.With("deadline", "not before %d", g.Deadline)
 		return command.Result{Ref: ref, State: g.State, Rejected: rej}, nil
+	}
+	if err := t.CreditHolds(ref, g); err != nil {
+		return command.Result{}, err
+	}
+	if g.Deadline > t.Now {
+		return command.Result{Ref: ref, State: g.State}, t.SaveGeneration(ref.ID, g)
 	}
 	if err := t.DisarmDeadline(ref.ID, g); err != nil {
 		return command.Result{}, err

@@ -5,7 +5,9 @@ import (
 	"fmt"
 
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/command"
+	"github.com/sealane/sealane/shard/internal/query"
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
@@ -36,6 +38,11 @@ func (t *Tx) RaiseVersion(c *command.RaiseVersion) (command.Result, error) {
 	if t.Follows(rules.StableIDs) && t.Meta.Internal.StableIDsAfter == 0 {
 		t.Meta.Internal.StableIDsAfter = t.Entry.Index
 	}
+	if t.Follows(rules.HeldLifetimes) && t.Meta.Internal.Holds.From == 0 {
+		if err := t.beginHolds(); err != nil {
+			return command.Result{}, err
+		}
+	}
 	if t.Follows(rules.LaneTallies) && t.Meta.NextLane > 1 {
 		t.Emit(command.Effect{Kind: command.EffectRaised})
 	}
@@ -43,6 +50,19 @@ func (t *Tx) RaiseVersion(c *command.RaiseVersion) (command.Result, error) {
 		return command.Result{}, t.beginHistory()
 	}
 	return command.Result{}, nil
+}
+
+// beginHolds starts to count holds. Earlier versions did not record when a hold began, nor whether a restored shard
+// still waits. So these holds count from before the lifetime of any waiting message.
+func (t *Tx) beginHolds() error {
+	earliest, waiting, err := query.NextDeadline(t.State)
+	if !waiting {
+		earliest = t.Now
+	}
+	holds := &t.Meta.Internal.Holds
+	holds.From = max(min(earliest, t.Now).Add(-policy.DefaultRetry().Lifetime), 1)
+	holds.Restored = waiting && len(t.Workspace.Past) > 0
+	return err
 }
 
 // CheckDetails returns ErrUnknownCommand for evidence with details at apply version 7. A replica of that release stops

@@ -2839,7 +2839,8 @@ func (x *CircuitPolicy) GetNotifyAfter() *durationpb.Duration {
 // Retention and export of dead letters.
 type DeadLetterPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How long dead letters and expired messages are kept, 1 min to 366 days. Absent: 30 days.
+	// How long dead letters and expired messages are kept, 1 min to 366 days. Absent: until they are replayed, exported
+	// or purged, but 30 days for a destination outside the namespace `default`.
 	Retention *durationpb.Duration `protobuf:"bytes,1,opt,name=retention,proto3" json:"retention,omitempty"`
 	// Where a copy goes. Absent: nowhere.
 	Export        *DeadLetterExportPolicy `protobuf:"bytes,2,opt,name=export,proto3" json:"export,omitempty"`

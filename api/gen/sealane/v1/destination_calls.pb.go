@@ -35,7 +35,8 @@ type ApplyDestinationRequest struct {
 	IfVersion *uint32 `protobuf:"varint,3,opt,name=if_version,json=ifVersion,proto3,oneof" json:"if_version,omitempty"`
 	// Also moves the waiting messages to the newest version, by a repin_messages operation.
 	Repin bool `protobuf:"varint,4,opt,name=repin,proto3" json:"repin,omitempty"`
-	// Leave the stream of `subscribe` although entries are not relayed yet, or sign with a secret that was replaced.
+	// Leave the stream of `subscribe` although entries are not relayed yet, shorten the retention of stored dead
+	// letters, or sign with a secret that was replaced.
 	Force bool `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
 	// If the call creates the destination, it is paused before anything is sent. resume_lane sends what has waited.
 	Paused        bool `protobuf:"varint,6,opt,name=paused,proto3" json:"paused,omitempty"`
@@ -236,7 +237,8 @@ type UpdateDestinationRequest struct {
 	IfVersion *uint32 `protobuf:"varint,3,opt,name=if_version,json=ifVersion,proto3,oneof" json:"if_version,omitempty"`
 	// Also moves the waiting messages to the newest version, by a repin_messages operation.
 	Repin bool `protobuf:"varint,4,opt,name=repin,proto3" json:"repin,omitempty"`
-	// Leave the stream of `subscribe` although entries are not relayed yet, or sign with a secret that was replaced.
+	// Leave the stream of `subscribe` although entries are not relayed yet, shorten the retention of stored dead
+	// letters, or sign with a secret that was replaced.
 	Force bool `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
 	// The fields to change, such as `http.url`, `subscribe` or `labels.team`. One that `destination` does not set is
 	// removed. Empty: those that it sets; over REST those that the body names, where null removes.

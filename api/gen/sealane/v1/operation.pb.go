@@ -4216,6 +4216,9 @@ type ApplyEndpointDefaults struct {
 	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// Change the endpoints of every namespace.
 	AllNamespaces bool `protobuf:"varint,3,opt,name=all_namespaces,json=allNamespaces,proto3" json:"all_namespaces,omitempty"`
+	// Also change the endpoints whose stored dead letters a shorter `dead_letter.retention` would remove sooner. Apply
+	// version 14.
+	Force         bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4267,6 +4270,13 @@ func (x *ApplyEndpointDefaults) GetDryRun() bool {
 func (x *ApplyEndpointDefaults) GetAllNamespaces() bool {
 	if x != nil {
 		return x.AllNamespaces
+	}
+	return false
+}
+
+func (x *ApplyEndpointDefaults) GetForce() bool {
+	if x != nil {
+		return x.Force
 	}
 	return false
 }
@@ -4602,11 +4612,12 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x0fDeleteNamespace\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\bR\x03now\x12/\n" +
-	"\x05grace\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x05grace\"u\n" +
+	"\x05grace\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x05grace\"\x8b\x01\n" +
 	"\x15ApplyEndpointDefaults\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12%\n" +
-	"\x0eall_namespaces\x18\x03 \x01(\bR\rallNamespacesB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\x0eall_namespaces\x18\x03 \x01(\bR\rallNamespaces\x12\x14\n" +
+	"\x05force\x18\x04 \x01(\bR\x05forceB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_operation_proto_rawDescOnce sync.Once

@@ -50,7 +50,7 @@ func applyAllCommand(a *cli.App) *cobra.Command {
 	c.Flags().BoolVar(&flags.repin, "repin", false,
 		"also move the waiting messages of destinations to the new versions")
 	c.Flags().BoolVar(&flags.force, "force", false,
-		"apply it even if unread entries are lost, or a replaced signing secret signs again")
+		"apply it even if unread entries or dead letters are lost, or a replaced signing secret signs again")
 	flags.registerDryRun(c)
 	a.ClientFlags(c)
 	return a.ReasonFlag(c)

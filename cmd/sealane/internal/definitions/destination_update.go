@@ -32,7 +32,7 @@ func (f *changeFlags) register(c *cobra.Command) {
 		"only if this is the newest version; given as 0: only if the destination does not exist")
 	c.Flags().BoolVar(&f.repin, "repin", false, "also move the waiting messages to the new version")
 	c.Flags().BoolVar(&f.force, "force", false,
-		"leave the stream of subscribe although entries are not relayed yet, or sign with a replaced secret")
+		"apply it even if unrelayed entries or dead letters are lost, or a replaced signing secret signs again")
 }
 
 // condition returns the value of --if-version, or nil if the flag was not given.

@@ -103,6 +103,7 @@ func platformApplyDefaults(a *cli.App) *cobra.Command {
 	c.Flags().StringVar(&p.Namespace, "namespace", "", "the customer whose endpoints it changes ("+cli.EnvNamespace+")")
 	c.Flags().BoolVar(&p.AllNamespaces, "all", false, "change the endpoints of all customers")
 	c.Flags().BoolVar(&p.DryRun, "dry-run", false, "count, and change nothing")
+	c.Flags().BoolVar(&p.Force, "force", false, "apply them even if stored dead letters are then removed sooner")
 	return c
 }
 

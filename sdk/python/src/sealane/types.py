@@ -127,7 +127,7 @@ class ApiKey(TypedDict):
 class ApplyDestinationQuery(TypedDict):
     """The parameters of ApplyDestination."""
     force: NotRequired[bool]
-    """Leave the stream of `subscribe` although entries are not relayed yet, or sign with a secret that was replaced."""
+    """Leave the stream of `subscribe` although entries are not relayed yet, shorten the retention of stored dead letters, or sign with a secret that was replaced."""
     if_version: NotRequired[int]
     """Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it."""
     paused: NotRequired[bool]
@@ -141,7 +141,7 @@ class ApplyDestinationRequest(TypedDict):
     destination: NotRequired['Destination']
     """The definition. Required; its output-only fields are ignored."""
     force: NotRequired[bool]
-    """Leave the stream of `subscribe` although entries are not relayed yet, or sign with a secret that was replaced."""
+    """Leave the stream of `subscribe` although entries are not relayed yet, shorten the retention of stored dead letters, or sign with a secret that was replaced."""
     if_version: NotRequired[int]
     """Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it."""
     name: NotRequired[str]
@@ -178,6 +178,8 @@ class ApplyEndpointDefaults(TypedDict):
     """Change the endpoints of every namespace."""
     dry_run: NotRequired[bool]
     """Only count."""
+    force: NotRequired[bool]
+    """Also change the endpoints whose stored dead letters a shorter `dead_letter.retention` would remove sooner. Apply version 14."""
     namespace: NotRequired[str]
     """The one namespace whose endpoints it changes. Default: that of the call."""
 
@@ -188,6 +190,8 @@ class ApplyEndpointDefaultsOutput(TypedDict):
     """Change the endpoints of every namespace."""
     dry_run: bool
     """Only count."""
+    force: bool
+    """Also change the endpoints whose stored dead letters a shorter `dead_letter.retention` would remove sooner. Apply version 14."""
     namespace: str
     """The one namespace whose endpoints it changes. Default: that of the call."""
 
@@ -1053,7 +1057,7 @@ class DeadLetterPolicy(TypedDict):
     export: NotRequired['DeadLetterExportPolicy']
     """Where a copy goes. Absent: nowhere."""
     retention: NotRequired[str]
-    """How long dead letters and expired messages are kept, 1 min to 366 days. Absent: 30 days."""
+    """How long dead letters and expired messages are kept, 1 min to 366 days. Absent: until they are replayed, exported or purged, but 30 days for a destination outside the namespace `default`."""
 
 
 class DeadLetterPolicyOutput(TypedDict):
@@ -1061,7 +1065,7 @@ class DeadLetterPolicyOutput(TypedDict):
     export: NotRequired['DeadLetterExportPolicyOutput']
     """Where a copy goes. Absent: nowhere."""
     retention: NotRequired[str]
-    """How long dead letters and expired messages are kept, 1 min to 366 days. Absent: 30 days."""
+    """How long dead letters and expired messages are kept, 1 min to 366 days. Absent: until they are replayed, exported or purged, but 30 days for a destination outside the namespace `default`."""
 
 
 DeadlineReason: TypeAlias = Literal["DEADLINE_REASON_UNSPECIFIED", "EXPIRE_AT", "LIFETIME"]
@@ -5694,7 +5698,7 @@ class UncertaintyPolicyOutput(TypedDict):
 class UpdateDestinationQuery(TypedDict):
     """The parameters of UpdateDestination."""
     force: NotRequired[bool]
-    """Leave the stream of `subscribe` although entries are not relayed yet, or sign with a secret that was replaced."""
+    """Leave the stream of `subscribe` although entries are not relayed yet, shorten the retention of stored dead letters, or sign with a secret that was replaced."""
     if_version: NotRequired[int]
     """Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it."""
     repin: NotRequired[bool]
@@ -5708,7 +5712,7 @@ class UpdateDestinationRequest(TypedDict):
     destination: NotRequired['Destination']
     """The new values."""
     force: NotRequired[bool]
-    """Leave the stream of `subscribe` although entries are not relayed yet, or sign with a secret that was replaced."""
+    """Leave the stream of `subscribe` although entries are not relayed yet, shorten the retention of stored dead letters, or sign with a secret that was replaced."""
     if_version: NotRequired[int]
     """Only if this is the newest version; 0: only if the destination does not exist. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it."""
     name: NotRequired[str]

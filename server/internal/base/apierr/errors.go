@@ -34,6 +34,7 @@ var (
 	ErrNoClusterKey        = errors.New("server: no cluster key")
 	ErrVersionMismatch     = errors.New("server: the destination is at another version")
 	ErrRotationInProgress  = errors.New("server: a rotation is in progress")
+	ErrRemovesDeadLetters  = errors.New("server: the change would remove dead letters")
 	ErrSecretRetired       = errors.New("server: the signing secret was replaced")
 	ErrCancellationRunning = errors.New("server: messages are still being cancelled")
 	ErrPeer                = errors.New("server: a call to another node failed")

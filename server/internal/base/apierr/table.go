@@ -191,6 +191,7 @@ var errorTable = []Row{
 	{err: ErrVersionMismatch, code: codes.FailedPrecondition, Reason: ReasonVersionMismatch},
 	{err: catalog.ErrOwned, code: codes.FailedPrecondition, Reason: "SUBSCRIPTION_OWNED"},
 	{err: ErrRotationInProgress, code: codes.FailedPrecondition, Reason: "ROTATION_IN_PROGRESS"},
+	{err: ErrRemovesDeadLetters, code: codes.FailedPrecondition, Reason: "REMOVES_DEAD_LETTERS"},
 	{err: ErrSecretRetired, code: codes.FailedPrecondition, Reason: "SECRET_RETIRED"},
 	{err: catalog.ErrLastNode, code: codes.FailedPrecondition, Reason: "LAST_NODE"},
 	{err: catalog.ErrNodeInUse, code: codes.FailedPrecondition, Reason: "NODE_IN_USE"},

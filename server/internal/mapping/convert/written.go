@@ -13,12 +13,17 @@ import (
 )
 
 // writtenBits are the settings of which a shard must know whether they were written. The stored value cannot tell:
-// `follow_newest: false` and `webhook_id: generation` are stored in the same way as no choice.
+// for example, `follow_newest: false` and `lifetime: 72h` are stored in the same way as no choice.
 var writtenBits = map[string]shard.Written{
-	"follow_newest":   shard.WrittenFollowNewest,
-	"http.webhook_id": shard.WrittenWebhookID,
-	"sqs.webhook_id":  shard.WrittenWebhookID,
+	"follow_newest":     shard.WrittenFollowNewest,
+	"http.webhook_id":   shard.WrittenWebhookID,
+	"sqs.webhook_id":    shard.WrittenWebhookID,
+	"retry.lifetime":    shard.WrittenLifetime,
+	DeadLetterRetention: shard.WrittenDeadLetterRetention,
 }
+
+// DeadLetterRetention is the path of that setting.
+const DeadLetterRetention = "dead_letter.retention"
 
 // writtenOf counts the values of a profile and of the platform's defaults as written, because somebody chose them.
 func writtenOf(d *catalog.Destination) shard.Written {
@@ -45,6 +50,20 @@ func showWritten(d *catalog.Destination, out *sealanev1.Destination) {
 		h.WebhookId = cmp.Or(h.WebhookId, sealanev1.WebhookId_generation)
 	} else if queue := out.GetSqs(); queue != nil {
 		queue.WebhookId = cmp.Or(queue.WebhookId, sealanev1.WebhookId_generation)
+	}
+}
+
+// hideKeptRetention leaves out the stored default of dead_letter.retention where dead letters outlive it.
+func hideKeptRetention(v *catalog.Version, out *sealanev1.Destination) {
+	d := shard.Destination{
+		Namespace: v.Namespace, DeadLetterRetention: v.Spec.DeadLetter.Retention, Written: writtenOf(&v.Spec),
+	}
+	if !d.KeepsDeadLetters() {
+		return
+	}
+	out.DeadLetter.Retention = nil
+	if out.DeadLetter.Export == nil {
+		out.DeadLetter = nil
 	}
 }
 

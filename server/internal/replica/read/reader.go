@@ -315,6 +315,13 @@ func (v *View) WritesWebhookID(d *shard.Destination) bool { return v.reader.grou
 // Paused reports whether the cluster was restored and has not been resumed.
 func (v *View) Paused() bool { return v.reader.groups.Paused.Load() }
 
+// CreditHolds sets the Deadline of a generation that was read from the view to the one that users are shown.
+func (v *View) CreditHolds(g *shard.Generation) (err error) {
+	g.Deadline, err = shard.Deadline(v.State, g, v.Now)
+	g.DeadlineByLifetime = g.DeadlineByLifetime && g.Deadline != g.ExpireAt
+	return err
+}
+
 // WhyStopped says which pause of an operator keeps a namespace from sending, or returns "".
 func (v *View) WhyStopped(namespace string) string { return v.reader.groups.WhyStopped(namespace) }
 

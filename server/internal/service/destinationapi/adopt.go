@@ -22,7 +22,7 @@ type Adoption struct {
 
 // AdoptDefaults replaces the defaults of a destination in the caller's namespace.
 func (s *Service) AdoptDefaults(
-	ctx context.Context, name string, defaults []byte, dryRun bool,
+	ctx context.Context, name string, defaults []byte, dryRun, force bool,
 ) (a Adoption, err error) {
 	err = s.edit(ctx, name, false, func(base *editBase) error {
 		a = (Adoption{})
@@ -40,7 +40,7 @@ func (s *Service) AdoptDefaults(
 			return err
 		}
 		base.defaults = defaults
-		p, err := s.plan(ctx, &change{name: name, update: true}, base, own)
+		p, err := s.plan(ctx, &change{name: name, update: true, force: force}, base, own)
 		if err != nil {
 			return err
 		}

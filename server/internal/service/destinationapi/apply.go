@@ -283,10 +283,10 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 	warnings = append(warnings, s.changeWarnings(ctx, c, base, &sealed, &cmd.Spec)...)
 	p := &planned{cmd: cmd, generated: sealed.Generated, warnings: warnings}
 	if base.current != nil {
-		warnings, p.removed = s.installer.ShorterLives(ctx, &base.last, &cmd.Spec)
+		warnings, p.removed, err = s.installer.ShorterLives(ctx, &base.last, &cmd.Spec, c.force)
 		p.warnings = append(p.warnings, warnings...)
 	}
-	return p, nil
+	return p, err
 }
 
 func isEndpoint(d *sealanev1.Destination) bool {

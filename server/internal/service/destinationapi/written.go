@@ -71,6 +71,11 @@ func withoutRepeatedDefaults(d, current, defaults *sealanev1.Destination, replac
 	carried := slices.DeleteFunc(slices.Clone(given), unnamed)
 	if len(carried) == 0 && replaces && !slices.ContainsFunc(current.GetSetByDefault(), omitted) {
 		carried = current.GetSetByDefault()
+		// Earlier releases also printed a default retention of dead letters.
+		printed := d.GetDeadLetter().GetRetention().AsDuration() == catalog.DefaultDeadLetterKeep
+		if printed && len(carried) > 0 && current.GetDeadLetter().GetRetention() == nil {
+			d = without(d, []string{convert.DeadLetterRetention})
+		}
 	}
 	// The value of such a field may depend on another that the request changes, so it is compared with what was read.
 	var repeated, others []string
@@ -138,6 +143,10 @@ func setByDefault(spec *catalog.Destination, shown, defaults *sealanev1.Destinat
 	// An older version does not say what was written. A value counts as written if the definition would be different
 	// without it, or if it took the place of a platform's default.
 	written := slices.Concat(spec.Written, input.SetPaths(defaults.ProtoReflect()))
+	// A shard reads the default lifetime of such a version as not written, whoever gave it.
+	written = slices.DeleteFunc(written, func(field string) bool {
+		return field == "retry.lifetime" && spec.Retry.Lifetime == policy.DefaultRetry().Lifetime
+	})
 	former := slices.DeleteFunc(formerDefaults(spec, shown), func(f string) bool { return slices.Contains(written, f) })
 	whole := without(shown, former)
 	own := withoutProfileValues(whole)

@@ -166,7 +166,9 @@ func defaultsParams(
 	c *request.Checker, caller *access.Caller, m *sealanev1.ApplyEndpointDefaults,
 ) catalog.OperationParams {
 	const prefix = "apply_endpoint_defaults."
-	p := catalog.OperationParams{Namespace: cmp.Or(m.GetNamespace(), caller.Namespace), DryRun: m.GetDryRun()}
+	p := catalog.OperationParams{
+		Namespace: cmp.Or(m.GetNamespace(), caller.Namespace), DryRun: m.GetDryRun(), Force: m.GetForce(),
+	}
 	visits := caller.Namespace != caller.Home()
 	switch {
 	case m.GetAllNamespaces() && (visits || m.GetNamespace() != ""):
@@ -221,6 +223,11 @@ func (s *Service) registerCluster(
 	}
 	if rule, ok := neededRules[op.Kind]; ok {
 		if err := s.upgrader.Require(ctx, rule, op.Kind.String()); err != nil {
+			return nil, err
+		}
+	}
+	if op.Params.Force {
+		if err := s.upgrader.Require(ctx, rules.KeptDeadLetters, "force"); err != nil {
 			return nil, err
 		}
 	}
@@ -477,7 +484,7 @@ func setClusterParameters(out *sealanev1.Operation, o *catalog.Operation) {
 	case catalog.ApplyEndpointDefaults:
 		out.Parameters = &sealanev1.Operation_ApplyEndpointDefaults{
 			ApplyEndpointDefaults: &sealanev1.ApplyEndpointDefaults{
-				Namespace: p.Namespace, AllNamespaces: p.Namespace == "", DryRun: p.DryRun,
+				Namespace: p.Namespace, AllNamespaces: p.Namespace == "", DryRun: p.DryRun, Force: p.Force,
 			},
 		}
 	case catalog.AddShards:

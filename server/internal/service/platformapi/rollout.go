@@ -125,7 +125,7 @@ func (r *rollout) adopt(ctx context.Context, n catalog.Name) (destinationapi.Ado
 	caller := &access.Caller{Principal: access.Principal{Name: r.op.Actor, Namespace: n.Namespace}}
 	ctx, cancel := context.WithTimeout(access.With(ctx, caller), stepTimeout)
 	defer cancel()
-	return r.endpoints.AdoptDefaults(ctx, n.Name, r.platform.Defaults, r.op.Params.DryRun)
+	return r.endpoints.AdoptDefaults(ctx, n.Name, r.platform.Defaults, r.op.Params.DryRun, r.op.Params.Force)
 }
 
 // count adds one destination's result to the rollout's totals. For a transient error it counts nothing and returns

@@ -157,6 +157,9 @@ func (p *preflight) answer() (*sealanev1.PreflightResponse, error) {
 	if p.subject == nil {
 		return nil, apierr.FieldError("generation", apierr.MessageNotFound(p.ID))
 	}
+	if err := p.v.CreditHolds(p.subject.Generation); err != nil {
+		return nil, err
+	}
 	if err := p.rehearse(); err != nil {
 		return nil, err
 	}

@@ -136,6 +136,10 @@ func actionsFor(
 			return nil, err
 		}
 	}
+	deadline, err := shard.Deadline(v.State, g, v.Now)
+	if err != nil {
+		return nil, err
+	}
 	actions := []*sealanev1.SafeAction{
 		{
 			Verdict: sealanev1.ResolveVerdict_PUBLISHED, Override: true,
@@ -145,7 +149,7 @@ func actionsFor(
 			Verdict:           sealanev1.ResolveVerdict_NOT_PUBLISHED,
 			Override:          true,
 			DuplicatePossible: true,
-			Explanation:       notPublishedText(g, v.Now),
+			Explanation:       notPublishedText(deadline, v.Now),
 		},
 		{
 			Verdict: sealanev1.ResolveVerdict_RETRY, DuplicatePossible: true,
@@ -171,10 +175,10 @@ func actionsFor(
 	return actions, nil
 }
 
-func notPublishedText(g *shard.Generation, clock policy.Time) string {
+func notPublishedText(deadline, clock policy.Time) string {
 	s := "Right if the receiver's own records show that it never arrived. " +
 		"It is then sent again as the retry policy says; if that is wrong, the receiver gets it twice."
-	if g.Deadline <= clock {
+	if deadline <= clock {
 		s = "Right if the receiver's own records show that it never arrived. " +
 			"Its time for attempts is over, so it expires."
 	}
@@ -194,6 +198,11 @@ func ReceiverKey(v *read.View, m *shard.Message, g *shard.Generation) (*sealanev
 }
 
 func messageOf(v *read.View, mv *shard.MessageView, withPayload bool) (out *sealanev1.Message, err error) {
+	if current := GenerationNumber(mv, mv.Message.Current); current != nil {
+		if err := v.CreditHolds(current.Generation); err != nil {
+			return nil, err
+		}
+	}
 	out = convert.MessageOf(mv, v.Shard.Number, withPayload)
 	if g := GenerationNumber(mv, mv.Message.Current); g != nil {
 		out.ReceiverKey, err = ReceiverKey(v, mv.Message, g.Generation)

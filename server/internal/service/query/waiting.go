@@ -114,7 +114,7 @@ func waitForPerson(v *read.View, l *definedLane) *sealanev1.Waiting {
 			l.GateActor)
 	case l.newest.SwitchedOff:
 		return waits(sealanev1.WaitCause_SWITCHED_OFF, 0,
-			"Its destination is switched off. It is sent if the destination is switched on before it expires.")
+			"Its destination is switched off. It waits until the destination is switched on.")
 	case l.Disabled():
 		return waitWhileDisabled()
 	}

@@ -66,7 +66,7 @@ func (s *Subscriptions) apply(
 		warnings = append(warnings, "force was given, so "+lost)
 	}
 	if t.last != nil {
-		sooner, _ := s.installer.ShorterLives(ctx, &t.last.Version, &spec)
+		sooner, _, _ := s.installer.ShorterLives(ctx, &t.last.Version, &spec, true)
 		warnings = slices.Concat(warnings, sooner, s.shorterEntries(ctx, t.last, &spec))
 	}
 	cmd := &catalog.ApplyDestination{Namespace: auth.NamespaceOf(ctx), Spec: spec, Accepted: accepted}

@@ -1001,7 +1001,9 @@ type OperationParams struct {
 	// The work of a sweep's parts.
 	Each *OperationWork `protobuf:"bytes,14,opt,name=each,proto3" json:"each,omitempty"`
 	// The log index at which the dry run was registered that a sweep confirms.
-	DryRunIndex   uint64 `protobuf:"varint,15,opt,name=dry_run_index,json=dryRunIndex,proto3" json:"dry_run_index,omitempty"`
+	DryRunIndex uint64 `protobuf:"varint,15,opt,name=dry_run_index,json=dryRunIndex,proto3" json:"dry_run_index,omitempty"`
+	// Lets apply_endpoint_defaults shorten the retention of stored dead letters.
+	Force         bool `protobuf:"varint,20,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1139,6 +1141,13 @@ func (x *OperationParams) GetDryRunIndex() uint64 {
 		return x.DryRunIndex
 	}
 	return 0
+}
+
+func (x *OperationParams) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 // An operation's stage in one group.
@@ -1655,7 +1664,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\n" +
 	"error_hash\x18\x14 \x01(\x06R\terrorHash\x12\x1d\n" +
 	"\n" +
-	"cause_hash\x18\x15 \x01(\x06R\tcauseHash\"\xab\x03\n" +
+	"cause_hash\x18\x15 \x01(\x06R\tcauseHash\"\xc1\x03\n" +
 	"\x0fOperationParams\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
 	"\fpeer_address\x18\x02 \x01(\tR\vpeerAddress\x12\x12\n" +
@@ -1673,7 +1682,8 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x05count\x18\f \x01(\rR\x05count\x12\x14\n" +
 	"\x05grace\x18\r \x01(\x03R\x05grace\x121\n" +
 	"\x04each\x18\x0e \x01(\v2\x1d.sealane.log.v1.OperationWorkR\x04each\x12\"\n" +
-	"\rdry_run_index\x18\x0f \x01(\x04R\vdryRunIndex\"\xfa\x03\n" +
+	"\rdry_run_index\x18\x0f \x01(\x04R\vdryRunIndex\x12\x14\n" +
+	"\x05force\x18\x14 \x01(\bR\x05force\"\xfa\x03\n" +
 	"\x0fOperationTarget\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12:\n" +
 	"\x05state\x18\x02 \x01(\x0e2$.sealane.log.v1.OperationTargetStateR\x05state\x12\x1f\n" +

@@ -119,7 +119,9 @@ function Settings({ destination }: { destination: Destination }) {
               .join(" and ") ||
               "None"),
           "Rate limit": rate(lane),
-          Retention: `${duration(destination.retention)}; dead letters ${duration(destination.dead_letter?.retention)}`,
+          Retention: `${duration(destination.retention)}; dead letters ${
+            destination.dead_letter?.retention ? duration(destination.dead_letter.retention) : "until replayed or purged"
+          }`,
         }}
       />
       <p>{destination.retry_pace}</p>
