@@ -40,13 +40,13 @@ func (n *Node) close(ctx context.Context) error {
 	defer endCalls()
 	n.peers.AnnounceStop(ctx)
 	stop := shutdown.Begin(ctx, n.proc, n.peers, n.groups, n.archiver)
-	n.groups.HandOver(ctx, stop.Ending())
+	stop.HandOver(ctx)
 	n.frontend.DismissClients(ctx)
 	close(n.refusing)
 	errs := []error{n.frontend.Close(serving), n.closeProfiles()}
 	stop.AwaitOutcomes(ctx, drainBy)
 	if time.Now().Before(drainBy) {
-		n.groups.HandOver(ctx, stop.Ending()) // a node may have come back, or this one may have won an election
+		stop.HandOver(ctx) // a node may have come back, or this one may have won an election
 	}
 	archiving, endArchiving := context.WithTimeout(ctx, lastRoundTimeout)
 	defer endArchiving()

@@ -170,8 +170,16 @@ func TestLifetimeThatCutsRetriesShort(t *testing.T) {
 		"retries fit":      {"raise; install d lifetime=1h;" + failed + end, "EXPIRED LIFETIME"},
 		"held back":        {"raise; install d lifetime=1h backoff=30m max_attempts=9;" + failed + end, "EXPIRED LIFETIME"},
 		"no retry used":    {"raise; install d lifetime=1m backoff=10m; submit m; admit m; outcome m is=lane;" + end, "EXPIRED LIFETIME"},
-		"expire_at":        {"raise; install d backoff=10m; submit m expire=1m; admit m; outcome m is=retriable;" + end, "EXPIRED EXPIRE_AT"},
-		"at version 13":    {"raise to=13; install d lifetime=1m backoff=10m;" + failed + end, "EXPIRED LIFETIME"},
+		"behind a circuit that server errors have opened": {
+			"raise; install d lifetime=1m backoff=10m threshold=1; submit a; submit m; admit a; outcome a is=lane class=HTTP_500;" + end,
+			"DEAD_LETTERED EXHAUSTED",
+		},
+		"behind a refused connection": {
+			"raise; install d lifetime=1m backoff=10m threshold=1; submit m; event d is=connect_failed class=CONNECT;" + end,
+			"EXPIRED LIFETIME",
+		},
+		"expire_at":     {"raise; install d backoff=10m; submit m expire=1m; admit m; outcome m is=retriable;" + end, "EXPIRED EXPIRE_AT"},
+		"at version 13": {"raise to=13; install d lifetime=1m backoff=10m;" + failed + end, "EXPIRED LIFETIME"},
 	} {
 		g := newest(t, story(t, test.story), "m").Generation
 		if got := fmt.Sprint(g.State, " ", g.TerminalReason); got != test.want {

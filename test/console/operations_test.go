@@ -106,7 +106,7 @@ func TestReplayOfASubscription(t *testing.T) {
 	u.rows(1)
 	u.click("Replay all")
 	u.sees("Nothing would be sent again", "such messages were not included")
-	u.click("Include messages that the receiver may already have")
+	u.click("Include messages that were delivered, or whose outcome is unknown")
 	u.confirm("Replay", "again")
 	u.sees("Replayed")
 	u.click("events:strict")

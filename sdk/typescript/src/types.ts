@@ -4111,7 +4111,7 @@ export interface Recover {
   all_destinations?: boolean;
   /** The same for every namespace. Needs the role platform too. */
   all_namespaces?: boolean;
-  /** Also send what the receiver may already have. It is implied if the destination is at-least-once. */
+  /** Also send what has an unknown outcome. It is implied if the destination is at-least-once. */
   allow_duplicate?: boolean;
   /** Name of the destination. */
   destination?: string;
@@ -4153,7 +4153,7 @@ export interface RecoverOutput {
   all_destinations: boolean;
   /** The same for every namespace. Needs the role platform too. */
   all_namespaces: boolean;
-  /** Also send what the receiver may already have. It is implied if the destination is at-least-once. */
+  /** Also send what has an unknown outcome. It is implied if the destination is at-least-once. */
   allow_duplicate: boolean;
   /** Name of the destination. */
   destination: string;
@@ -4333,7 +4333,7 @@ export interface RepinMessagesOutput {
 
 /** Makes new generations, with fresh budget and lifetime. They keep deliver_at and expire_at, and a message that is past its expire_at is skipped with EXPIRE_AT_PASSED. Nothing old is changed. */
 export interface Replay {
-  /** Replay also what the receiver may already have. Without it such a message counts as failed. */
+  /** Replay also what was delivered, or has an unknown outcome. Without it such a message counts as failed. */
   allow_duplicate?: boolean;
   /** Only count. */
   dry_run?: boolean;
@@ -4351,7 +4351,7 @@ export interface Replay {
 
 /** Makes new generations, with fresh budget and lifetime. They keep deliver_at and expire_at, and a message that is past its expire_at is skipped with EXPIRE_AT_PASSED. Nothing old is changed. */
 export interface ReplayOutput {
-  /** Replay also what the receiver may already have. Without it such a message counts as failed. */
+  /** Replay also what was delivered, or has an unknown outcome. Without it such a message counts as failed. */
   allow_duplicate: boolean;
   /** Only count. */
   dry_run: boolean;

@@ -218,6 +218,7 @@ func replacedSecret(s *streamer) {
 		}
 	}
 	s.deleteDestination("hook")
+	s.refused("PUT destinations/hook", file(strings.Replace(leaked, "whsec_", "", 1)), "SECRET_RETIRED", "force")
 	s.refused("PUT destinations/hook", file(leaked), "SECRET_RETIRED", "force")
 
 	// A signature that was dropped by mistake comes back, and so does a variable whose content may have changed.

@@ -33,7 +33,7 @@ func leakedSecret(s *streamer, r *receiver) {
 	s.refused("POST destinations/leaked:rotateSecret", `{"reason": "x"}`, "INVALID_REQUEST", "If-Match", "If-Match", `"1"`)
 	s.enqueue("leaked", "after")
 	r.wantSigned(s.t, "after", rotated.GeneratedSecret)
-	s.warns(s.putDestination("leaked", read).Warnings, "http.signing.standard_webhooks.secret is a secret that was retired after version 1")
+	s.warns(s.putDestination("leaked?force=true", read).Warnings, "http.signing.standard_webhooks.secret is a secret that was retired after version 1")
 	s.warns(s.putDestination("leaked", read).Warnings)
 
 	redis := func(password string) []string {
@@ -46,7 +46,7 @@ func leakedSecret(s *streamer, r *receiver) {
 }
 
 func correctedURL(s *streamer, r *receiver) {
-	body := func(path string) string { return `{"http": {"url": "` + r.URL + path + `"}}` }
+	body := func(path string) string { return `{"http": {"url": "` + r.URL + path + `"}, "follow_newest": false}` }
 	s.putDestination("corrected", body("/typo"))
 	s.operate(`"pause_lane": {"destination": "corrected"}`)
 	for i := range 9 {

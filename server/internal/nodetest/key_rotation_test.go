@@ -253,7 +253,7 @@ func TestRotateKeysUnderLoad(t *testing.T) {
 		k.put("destinations/moved", k.hook("/first", `{"value": "first"}`))
 		k.operate(`"pause_lane":{"destination":"moved"}`)
 		k.submit("moved", "pinned")
-		k.put("destinations/moved", k.hook("/second", `{"value": "second"}`))
+		k.put("destinations/moved", `{"follow_newest": false,`+k.hook("/second", `{"value": "second"}`)[1:])
 		k.put("streams/events", "{}")
 		link := func() []string {
 			token := rest(k.streamer, &sealanev1.CreatePortalLinkResponse{}, "POST portalLinks", "{}").Token

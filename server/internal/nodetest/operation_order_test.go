@@ -17,7 +17,7 @@ const repinned = 40
 func startTwoRepins(s *streamer) (ids []string) {
 	url := newReceiver(s.t).URL
 	setPath := func(path string) {
-		s.putDestination("hook", fmt.Sprintf(`{"http": {"url": %q}, "lane": {"spread": 2}}`, url+path))
+		s.putDestination("hook", fmt.Sprintf(`{"http": {"url": %q}, "lane": {"spread": 2}, "follow_newest": false}`, url+path))
 	}
 	repin := func(path string, rate int) string {
 		setPath(path)

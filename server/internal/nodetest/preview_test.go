@@ -91,7 +91,7 @@ func confirmEachKind(s *streamer) {
 		s.echoing(name, "")
 		s.operate(fmt.Sprintf(`"pause_lane":{"destination":%q}`, name))
 	}
-	s.echoing("moved", `"description":"the second version",`)
+	s.echoing("moved", `"description":"the second version","follow_newest":false,`)
 	s.echoing("exported", `"dead_letter":{"export":{"destination":"archive"}},`)
 	s.put("destinations/lost", fmt.Sprintf(`{"http":{"url":"%s/drop"},"circuit":{"failure_threshold":100}}`, r.URL))
 	for _, c := range []struct{ kind, destination, fields string }{

@@ -179,7 +179,7 @@ func traceOfARecreatedSubscription(s *streamer, r *receiver) {
 	s.fatesAre(id, "old:DELIVERED")
 
 	s.complete("DELETE subscriptions/feed", "")
-	s.put("subscriptions/feed", `{"stream": "jobs", "destination": "new", "event_types": ["other"]}`)
+	s.put("subscriptions/feed", `{"stream": "jobs", "destination": "new", "start": "beginning", "event_types": ["other"]}`)
 	s.fatesAre(id, "new:FILTERED_OUT old:DELIVERED")
 
 	// The receiver has the event, so the trace must not advise a seek.

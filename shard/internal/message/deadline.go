@@ -2,6 +2,7 @@ package message
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/lane"
@@ -64,34 +65,42 @@ func (t *Tx) endAtDeadline(ref record.Ref, g *record.Generation) error {
 	if err != nil {
 		return err
 	}
-	if g.Counted > 0 {
+	to, why := record.StateExpired, ExpiryReason(g)
+	if t.Follows(rules.RetriesOutlastLifetime) {
 		d, err := t.Pinned(g)
 		if err != nil {
 			return err
 		}
 		if t.retriesCutShort(l, g, d, g.NextAt) {
-			return t.Terminate(ref.ID, g, record.StateDeadLettered, record.ReasonExhausted)
+			to, why = record.StateDeadLettered, record.ReasonExhausted
 		}
 	}
-	if err := t.keepLaneError(g); err != nil {
-		return err
+	if to == record.StateExpired || g.Attempts == 0 {
+		if err := t.keepLaneError(g); err != nil {
+			return err
+		}
 	}
-	return t.Terminate(ref.ID, g, record.StateExpired, ExpiryReason(g))
+	return t.Terminate(ref.ID, g, to, why)
 }
 
 // retriesCutShort reports whether a generation at its deadline has failed, and has retries left only because they
 // outlast its lifetime. It must then become a dead letter, which is exported, just as with fewer retries. next is when
 // its retry is due.
 func (t *Tx) retriesCutShort(l *record.LaneRecord, g *record.Generation, d *record.Destination, next policy.Time) bool {
-	if g.Counted == 0 || !g.DeadlineByLifetime || l.Leased() || !t.Follows(rules.RetriesOutlastLifetime) {
+	if !g.DeadlineByLifetime || l.Leased() || !t.Follows(rules.RetriesOutlastLifetime) {
 		return false
+	}
+	target := l.Target(g.Target)
+	circuitOpen := target != nil && target.Circuit.Phase != lane.CircuitClosed
+	if g.Counted == 0 {
+		// Server errors that other messages got have opened the circuit. Otherwise this one would have got them too.
+		serverErrors := circuitOpen && strings.HasPrefix(target.LastError, "HTTP_5")
+		return serverErrors && l.Gate == lane.GateOpen && !d.Retry.FitsLifetime()
 	}
 	if d.Retry.FitsLifetime() && !g.Newest.Outcome.HasRetryAfter {
 		return false // an outage or a pause has taken the time
 	}
-	// An open circuit delays a retry that was due shortly before the deadline.
-	target := l.Target(g.Target)
-	return next >= g.Deadline || target != nil && target.Circuit.Phase != lane.CircuitClosed
+	return next >= g.Deadline || circuitOpen // an open circuit delays a retry that was due shortly before the deadline
 }
 
 // keepLaneError copies into an expiring generation the failure that has held it back, because the lane forgets that

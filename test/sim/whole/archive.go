@@ -50,6 +50,7 @@ func (r *Run) holdBeforeArchive(m *member) {
 	r.t.Must(store.MarkFormat(uint32(rules.LogArchive) - 1))
 	r.t.Must(store.Close())
 	m.Config.HoldUpgrade = true
+	r.held.Store(true)
 }
 
 // beginArchive upgrades the cluster, and starts the work that only a run with the archive has.
@@ -61,6 +62,7 @@ func (r *Run) beginArchive() {
 	if _, err := r.load.operation(testapi.Request("upgrade", `"upgrade_cluster": {}`), time.Minute); err != nil {
 		r.problem("upgrade: %v", err)
 	}
+	r.held.Store(false)
 	r.awaitWithin("create a namespace", operationWait, time.Second, func(ctx context.Context) error {
 		create := &sealanev1.CreateNamespaceRequest{Name: erasingNamespace, Reason: "simulation", AllowExisting: true}
 		_, err := r.load.client.Access().CreateNamespace(ctx, create)

@@ -314,6 +314,9 @@ func (r *receivers) arrive(req request, travel time.Duration, answer chan<- shar
 			req.reaction = liesBusy
 		}
 	}
+	if statuses[req.reaction] >= 300 && req.reaction.took() && r.run.held.Load() {
+		req.reaction = retryable // an older apply version takes an error for proof
+	}
 	think := m.latency/10 + time.Duration(r.random.Int64N(int64(m.latency)))
 	req.at = time.Now()
 	r.seen = append(r.seen, req)

@@ -55,6 +55,7 @@ type Run struct {
 	reader     *audit.Reader
 	background sync.WaitGroup
 	operations atomic.Int64 // of the nemesis
+	held       atomic.Bool  // the cluster is at an older apply version
 	report     report
 	space      spaceReport
 	archive    *archiveRun // nil without plan.backupEvery

@@ -1592,7 +1592,7 @@ type Replay struct {
 	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
 	// New generations per second over all shards, up to 100,000. 0 means 100.
 	RatePerSecond uint32 `protobuf:"varint,4,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
-	// Replay also what the receiver may already have. Without it such a message counts as failed.
+	// Replay also what was delivered, or has an unknown outcome. Without it such a message counts as failed.
 	AllowDuplicate bool `protobuf:"varint,5,opt,name=allow_duplicate,json=allowDuplicate,proto3" json:"allow_duplicate,omitempty"`
 	// Only count.
 	DryRun bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -3790,7 +3790,7 @@ type Recover struct {
 	Since *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
 	// The same, before this time. Absent: no bound.
 	Until *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
-	// Also send what the receiver may already have. It is implied if the destination is at-least-once.
+	// Also send what has an unknown outcome. It is implied if the destination is at-least-once.
 	AllowDuplicate bool `protobuf:"varint,4,opt,name=allow_duplicate,json=allowDuplicate,proto3" json:"allow_duplicate,omitempty"`
 	// Also send the delivered messages again.
 	IncludeDelivered bool `protobuf:"varint,5,opt,name=include_delivered,json=includeDelivered,proto3" json:"include_delivered,omitempty"`

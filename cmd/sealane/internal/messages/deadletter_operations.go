@@ -145,7 +145,8 @@ func deadLetterReplay(a *cli.App) *cobra.Command {
 			"the latest if that has another target, or with follow_newest), latest, "+
 			"or, with --destination or message IDs, a number")
 	f.Uint32Var(&p.RatePerSecond, "rate", 0, "messages per second across all shards, up to 100000; 0 means 100")
-	f.BoolVar(&p.AllowDuplicate, "allow-duplicate", false, "also replay messages that the receiver may already have")
+	f.BoolVar(&p.AllowDuplicate, "allow-duplicate", false,
+		"also replay messages that were delivered, or whose outcome is unknown")
 	f.BoolVar(&p.IgnoreExpireAt, "ignore-expire-at", false, operations.IgnoreExpireAtUsage)
 	return c
 }

@@ -72,7 +72,7 @@ func recoverCommand(a *cli.App) *cobra.Command {
 	f.BoolVar(&all, "all", false, "everything that is still kept, in place of --since")
 	f.StringVar(&p.MessageId, "message", "",
 		"only the message with this ID, in place of --since; one that waits for a retry is sent now")
-	f.BoolVar(&p.AllowDuplicate, "allow-duplicate", false, "also send messages that the receiver may already have")
+	f.BoolVar(&p.AllowDuplicate, "allow-duplicate", false, "also send messages whose outcome is unknown")
 	f.BoolVar(&p.IgnoreExpireAt, "ignore-expire-at", false, IgnoreExpireAtUsage)
 	f.BoolVar(&p.IncludeDelivered, "include-delivered", false, "also send the delivered messages again")
 	f.Uint32Var(&p.RatePerSecond, "rate", 0, "messages per second across all shards, up to 100000; 0 means 100")

@@ -4095,7 +4095,7 @@ class Recover(TypedDict):
     all_namespaces: NotRequired[bool]
     """The same for every namespace. Needs the role platform too."""
     allow_duplicate: NotRequired[bool]
-    """Also send what the receiver may already have. It is implied if the destination is at-least-once."""
+    """Also send what has an unknown outcome. It is implied if the destination is at-least-once."""
     destination: NotRequired[str]
     """Name of the destination."""
     dry_run: NotRequired[bool]
@@ -4137,7 +4137,7 @@ class RecoverOutput(TypedDict):
     all_namespaces: bool
     """The same for every namespace. Needs the role platform too."""
     allow_duplicate: bool
-    """Also send what the receiver may already have. It is implied if the destination is at-least-once."""
+    """Also send what has an unknown outcome. It is implied if the destination is at-least-once."""
     destination: str
     """Name of the destination."""
     dry_run: bool
@@ -4317,7 +4317,7 @@ class RepinMessagesOutput(TypedDict):
 class Replay(TypedDict):
     """Makes new generations, with fresh budget and lifetime. They keep deliver_at and expire_at, and a message that is past its expire_at is skipped with EXPIRE_AT_PASSED. Nothing old is changed."""
     allow_duplicate: NotRequired[bool]
-    """Replay also what the receiver may already have. Without it such a message counts as failed."""
+    """Replay also what was delivered, or has an unknown outcome. Without it such a message counts as failed."""
     dry_run: NotRequired[bool]
     """Only count."""
     filter: NotRequired['DeadLetterFilter']
@@ -4335,7 +4335,7 @@ class Replay(TypedDict):
 class ReplayOutput(TypedDict):
     """Makes new generations, with fresh budget and lifetime. They keep deliver_at and expire_at, and a message that is past its expire_at is skipped with EXPIRE_AT_PASSED. Nothing old is changed."""
     allow_duplicate: bool
-    """Replay also what the receiver may already have. Without it such a message counts as failed."""
+    """Replay also what was delivered, or has an unknown outcome. Without it such a message counts as failed."""
     dry_run: bool
     """Only count."""
     filter: NotRequired['DeadLetterFilterOutput']

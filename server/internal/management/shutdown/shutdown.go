@@ -42,6 +42,7 @@ type Stop struct {
 	archiver *archiver.Archiver
 
 	request  atomic.Pointer[peerv1.StopRequest] // what is renewed in the background
+	reports  map[string]*peerv1.ReportResponse  // the last ones that Begin or AwaitOutcomes has got
 	cancel   context.CancelFunc
 	renewing sync.WaitGroup
 }
@@ -53,6 +54,7 @@ func Begin(
 	s := &Stop{proc: proc, peers: others, groups: groups, archiver: a}
 	first := s.ask(ctx, &peerv1.StopRequest{Round: true})
 	s.request.Store(&peerv1.StopRequest{Groups: first.ending})
+	s.reports = first.reports
 	ctx, s.cancel = context.WithCancel(ctx)
 	s.renewing.Go(func() {
 		for ctx.Err() == nil {
@@ -66,6 +68,13 @@ func Begin(
 // Ending returns the groups that lose their majority with this node, as last seen.
 func (s *Stop) Ending() []uint32 { return s.request.Load().GetGroups() }
 
+// HandOver transfers this node's leaderships. That helps even a group which loses its majority: a member that returns
+// after a long absence may not know the node that stays, and would not vote for it, but it follows a leader.
+func (s *Stop) HandOver(ctx context.Context) {
+	stays := func(node string) bool { return s.reports[node] != nil && !group.Stopping(s.reports[node]) }
+	s.groups.HandOver(ctx, s.Ending(), stays)
+}
+
 // AwaitOutcomes waits until no attempt needs this node any longer, at most until the deadline or the end of ctx.
 func (s *Stop) AwaitOutcomes(ctx context.Context, deadline time.Time) {
 	logged := time.Now()
@@ -73,6 +82,7 @@ func (s *Stop) AwaitOutcomes(ctx context.Context, deadline time.Time) {
 		held := s.Ending()
 		v := s.ask(ctx, s.request.Load())
 		s.request.Store(&peerv1.StopRequest{Groups: v.ending})
+		s.reports = v.reports
 		// A group that was not in the request may still be admitting.
 		if v.open == 0 && v.certain && slices.Equal(held, v.ending) {
 			return

@@ -42,10 +42,14 @@ func (gs *Set) Close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// HandOver transfers the leaderships of all groups but some to other nodes, in parallel. If there is no candidate or a
-// transfer fails, the remaining nodes hold an election.
-func (gs *Set) HandOver(ctx context.Context, except []uint32) {
-	gs.transferAll(ctx, except, func(ctx context.Context, g *replication.Group) error {
+// HandOver transfers all leaderships to other nodes, in parallel. If there is no candidate or a transfer fails, the
+// remaining nodes hold an election. A group that loses its majority with this node (ending) goes only to a node that
+// stays, because stopping nodes would pass it back and forth.
+func (gs *Set) HandOver(ctx context.Context, ending []uint32, stays func(node string) bool) {
+	gs.transferAll(ctx, func(ctx context.Context, number uint32, g *replication.Group) error {
+		if slices.Contains(ending, number) {
+			return transferTo(ctx, g, stays)
+		}
 		return g.TransferLeadership(ctx)
 	})
 }
@@ -53,29 +57,31 @@ func (gs *Set) HandOver(ctx context.Context, except []uint32) {
 // HandOverTo transfers each leadership to a random voter among the nodes for which takes returns true. A group with no
 // such voter keeps its leader.
 func (gs *Set) HandOverTo(ctx context.Context, takes func(node string) bool) {
-	gs.transferAll(ctx, nil, func(ctx context.Context, g *replication.Group) error {
-		excluded := func(replica string) bool { return !takes(catalog.NodeOf(replica)) }
-		nextLeaders := slices.DeleteFunc(g.Voters(), excluded)
-		if len(nextLeaders) == 0 {
-			return nil
-		}
-		return g.TransferLeadershipTo(ctx, nextLeaders[rand.N(len(nextLeaders))])
+	gs.transferAll(ctx, func(ctx context.Context, _ uint32, g *replication.Group) error {
+		return transferTo(ctx, g, takes)
 	})
 }
 
-func (gs *Set) transferAll(
-	ctx context.Context, except []uint32, transfer func(context.Context, *replication.Group) error,
-) {
+func transferTo(ctx context.Context, g *replication.Group, takes func(node string) bool) error {
+	excluded := func(replica string) bool { return !takes(catalog.NodeOf(replica)) }
+	nextLeaders := slices.DeleteFunc(g.Voters(), excluded)
+	if len(nextLeaders) == 0 {
+		return nil
+	}
+	return g.TransferLeadershipTo(ctx, nextLeaders[rand.N(len(nextLeaders))])
+}
+
+func (gs *Set) transferAll(ctx context.Context, transfer func(context.Context, uint32, *replication.Group) error) {
 	ctx, cancel := context.WithTimeout(ctx, config.ScaleTimeout(gs.cfg, handOverTimeout))
 	defer cancel()
 	var wg sync.WaitGroup
 	for number, ref := range gs.Refs() {
 		group := ref.Local.Load()
-		if group == nil || !ref.Leads() || slices.Contains(except, number) {
+		if group == nil || !ref.Leads() {
 			continue
 		}
 		wg.Go(func() {
-			err := transfer(ctx, group)
+			err := transfer(ctx, number, group)
 			if err != nil && !errors.Is(err, replication.ErrNotLeader) &&
 				!errors.Is(err, replication.ErrNoTransferTarget) {
 				gs.log.Warn("leadership was not handed over", "group", number, "error", err)

@@ -101,6 +101,9 @@ func (s *Service) secretValues(namespace string, d *sealanev1.Destination) map[s
 		if ref.GetEncrypted() == "" {
 			values[field] = secretValue{env: ref.GetEnv(), file: ref.GetFile()}
 		} else if plain, err := s.decrypt(namespace, catalog.SecretRef{Encrypted: ref.GetEncrypted()}); err == nil {
+			if isSigning(field) { // the prefix and the padding are not part of the key
+				plain = strings.TrimRight(strings.TrimPrefix(strings.TrimSpace(plain), "whsec_"), "=")
+			}
 			values[field] = secretValue{plain: plain}
 		}
 	}

@@ -197,6 +197,9 @@ func (t *tracer) addMessages(
 			}
 			fate.Waiting = waiting
 			fate.Explanation = cmp.Or(fate.Waiting.GetExplanation(), fate.Explanation)
+			if m.GetHadReceiverError() && m.GetState() != sealanev1.GenerationState_UNCERTAIN {
+				fate.Explanation += " The receiver has answered a request with an error, and may have acted on it."
+			}
 		}
 		if fate.Waiting.GetCause() == sealanev1.WaitCause_DISABLED {
 			fate.Fate = sealanev1.Fate_DISABLED

@@ -74,10 +74,13 @@ export function ReplayDialog({ scope, onCreated, expired }: Props & { expired: b
         )}
       </div>
       <CheckField
-        label="Include messages that the receiver may already have"
+        label="Include messages that were delivered, or whose outcome is unknown"
         value={duplicates}
         onValue={setDuplicates}
       />
+      <small>
+        A message that got an error such as 500 is always included, although the receiver may have acted on it.
+      </small>
       {duplicates && <small>A receiver that drops a repeated webhook-id ignores those that it has.</small>}
       {late.field(dryRun.operation)}
       {expired && "message_ids" in scope && (

@@ -64,6 +64,7 @@ export type ApplyEndpointDefaults = {
   namespace: string;
   dry_run: boolean;
   all_namespaces: boolean;
+  force: boolean;
 };
 export type ApplyPlatformRequest = {
   platform?: Platform;

@@ -120,7 +120,9 @@ function Settings({ destination }: { destination: Destination }) {
               "None"),
           "Rate limit": rate(lane),
           Retention: `${duration(destination.retention)}; dead letters ${
-            destination.dead_letter?.retention ? duration(destination.dead_letter.retention) : "until replayed or purged"
+            destination.dead_letter?.retention
+              ? duration(destination.dead_letter.retention)
+              : "until replayed or purged"
           }`,
         }}
       />

@@ -1,6 +1,7 @@
 import { useFindingRemedy } from "../actions/remedies";
 import type { Cluster, Finding } from "../api/schema";
 import { plural, sentence, words } from "../lib/format";
+import { chosenNamespace } from "../shell/namespace";
 import { ActionButton } from "../ui/Actions";
 import { Badge, type Tone } from "../ui/Badge";
 import { Card } from "../ui/layout";
@@ -37,7 +38,14 @@ export const findingTitle = (finding: Finding) => [words(finding.kind), subjectO
 /** Makes sentences of a node's phrases, and shows the commands between their backticks as code. */
 export function prose(...phrases: string[]) {
   const text = phrases.map((phrase) => `${sentence(phrase)}.`).join(" ");
-  return text.split("`").map((part, i) => (i % 2 ? <code>{part}</code> : part));
+  return text.split("`").map((part, i) => (i % 2 ? <code>{inChosenNamespace(part)}</code> : part));
+}
+
+/** A command on a customer's objects must name the customer, or it would act on the namespace of the user's key. */
+function inChosenNamespace(code: string): string {
+  const onObjects = /^sealane (deadletter|destination|lane|message|recover|stream|subscription|uncertain) /.test(code);
+  const named = /--(all-)?namespace/.test(code);
+  return chosenNamespace && onObjects && !named ? `${code} --namespace ${chosenNamespace}` : code;
 }
 
 export const missingReports = ({ missing_reports = [] }: Report) =>
