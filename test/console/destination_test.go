@@ -56,7 +56,6 @@ func TestRepinAfterCorrectingAURL(t *testing.T) {
 	u.click("Edit")
 	u.fill("URL", n.receiver.URL)
 	u.click("Save")
-	u.click("Done") // the warning that a message stays behind
 	u.sees("At an earlier address", "Failing")
 	u.click("Move to the current target")
 	u.sees("1 message would be moved")

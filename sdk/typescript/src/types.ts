@@ -1935,7 +1935,7 @@ export interface GetOverviewResponse {
   activity: ActivityStep[];
   /** The five destinations or groups with the most dead letters that were not replayed. */
   most_dead_letters: DestinationCount[];
-  /** The ten largest backlogs that are older than seven days. */
+  /** The ten largest old backlogs: entries unread for over 7 days, and dead letters kept for over 31. */
   old_backlogs: OldBacklog[];
   /** In words: a pause of the whole cluster or namespace, which troubled_lanes does not show. Empty: there is none. */
   paused: string;
@@ -3404,9 +3404,9 @@ export interface OldBacklog {
   bytes: string;
   /** How many wait, including the newer ones. */
   count: string;
-  /** What waits: `unread_entries`. */
+  /** What waits: `unread_entries`, `dead_letters` or `expired_messages`. */
   kind: string;
-  /** The subscription that has not read the entries. */
+  /** The subscription that has not read the entries, or the destination or group's lane in which the messages failed. */
   name: string;
   /** Its namespace. */
   namespace: string;

@@ -150,7 +150,7 @@ func writtenFields(s *streamer) {
 	want := func(when string, s *streamer) {
 		s.t.Helper()
 		s.equal("the lifetime is a default "+when, isDefault(s, "retry.lifetime"), false)
-		s.equal("the retention is a default "+when, isDefault(s, "dead_letter.retention"), true)
+		s.equal("the retention is a default "+when, isDefault(s, "retention"), true)
 		s.equal("follow_newest is shown "+when, s.getDestination("hook").FollowNewest != nil, true)
 	}
 	applyRead := func(change func(*sealanev1.Destination)) *sealanev1.ApplyDestinationResponse {

@@ -53,8 +53,7 @@ func correctedURL(s *streamer, r *receiver) {
 		s.enqueue("corrected", strconv.Itoa(i))
 	}
 	s.enqueue("corrected", "ordered", "Sealane-Ordering-Key", "k")
-	s.warns(s.putDestination("corrected", body("/right")).Warnings, "10 messages will still go to an earlier one, ahead of later messages "+
-		"with the same ordering key; to move what waits, run `sealane destination repin corrected")
+	s.warns(s.putDestination("corrected", body("/right")).Warnings)
 	out := s.putDestination("corrected?repin=true", body("/right"))
 	s.warns(out.Warnings)
 	s.complete("GET operations/"+out.Repin.OperationId, "")

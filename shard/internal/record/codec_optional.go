@@ -177,7 +177,6 @@ const (
 	tagStableIDsAfter   fieldTag = 188 // ShardMeta
 	tagReceiverError    fieldTag = 189 // Attempt
 	tagHadReceiverError fieldTag = 190 // Generation, Message
-	tagReadThrough      fieldTag = 199 // Partition
 	tagHoldsFrom        fieldTag = 191 // ShardMeta
 	tagOuterHold        fieldTag = 192 // ShardMeta, LaneRecord
 	tagRestoredHold     fieldTag = 193 // ShardMeta
@@ -186,10 +185,11 @@ const (
 	tagHoldsSeen        fieldTag = 196 // Generation
 	tagByDefault        fieldTag = 197 // Generation
 	tagKeptDeadLetters  fieldTag = 198 // LaneRecord
-	tagKeptExpired      fieldTag = 199 // LaneRecord
+	tagReadThrough      fieldTag = 199 // Partition
 	tagFailedAt         fieldTag = 200 // LaneRecord
 	tagDroppedAt        fieldTag = 201 // Partition
-	tagOrphanedAt       fieldTag = 220 // LaneRecord
+	tagKeptExpired      fieldTag = 202 // LaneRecord
+	tagOrphanedAt       fieldTag = 203 // LaneRecord
 )
 
 // Optional adds a field at the current position, unless its value is empty.

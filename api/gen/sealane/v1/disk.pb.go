@@ -355,9 +355,9 @@ type OldBacklog struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its namespace.
 	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	// What waits: `unread_entries`.
+	// What waits: `unread_entries`, `dead_letters` or `expired_messages`.
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
-	// The subscription that has not read the entries.
+	// The subscription that has not read the entries, or the destination or group's lane in which the messages failed.
 	Name string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	// How many wait, including the newer ones.
 	Count uint64 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`

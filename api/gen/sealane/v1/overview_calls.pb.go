@@ -236,7 +236,7 @@ type GetOverviewResponse struct {
 	UnreadableShards []uint32 `protobuf:"varint,7,rep,packed,name=unreadable_shards,json=unreadableShards,proto3" json:"unreadable_shards,omitempty"`
 	// In words: a pause of the whole cluster or namespace, which troubled_lanes does not show. Empty: there is none.
 	Paused string `protobuf:"bytes,8,opt,name=paused,proto3" json:"paused,omitempty"`
-	// The ten largest backlogs that are older than seven days.
+	// The ten largest old backlogs: entries unread for over 7 days, and dead letters kept for over 31.
 	OldBacklogs   []*OldBacklog `protobuf:"bytes,9,rep,name=old_backlogs,json=oldBacklogs,proto3" json:"old_backlogs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

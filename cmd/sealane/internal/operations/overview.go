@@ -56,7 +56,7 @@ func printOverview(a *cli.App, o *sealanev1.GetOverviewResponse) {
 	}
 	for _, b := range o.GetOldBacklogs() {
 		// Advice adds the flags of this command, which already choose the namespace.
-		fmt.Fprintln(a.Out, a.Advice(strings.Replace(cli.OldBacklog(b), " --namespace "+b.GetNamespace(), "", 1)))
+		fmt.Fprintln(a.Out, a.Advice(strings.ReplaceAll(cli.OldBacklog(b), " --namespace "+b.GetNamespace()+"`", "`")))
 	}
 	if why := o.GetPaused(); why != "" {
 		fmt.Fprintln(a.Out, "PAUSED:", cli.Printable(why))

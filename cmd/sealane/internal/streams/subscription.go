@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
@@ -130,8 +133,7 @@ func subscriptionList(a *cli.App) *cobra.Command {
 func subscriptionGet(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "get NAME", Short: "Show a subscription as a file, with the source of each option", Args: cli.Args("NAME"),
-		Long: "Shows a subscription as a file, with the source of each option. " +
-			"Applying that file makes them all explicit.",
+		Long: "Shows a subscription as a file, with the options that were not written as comments.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
 				s, err := getSubscription(ctx, c, args[0])
@@ -148,15 +150,30 @@ func subscriptionGet(a *cli.App) *cobra.Command {
 				if reason := s.GetStatusReason(); reason != "" {
 					fmt.Fprintf(a.Out, "# %s\n", cli.Printable(a.Advice(reason)))
 				}
-				if source := s.GetSources()["retention_maxlen"]; source != "" && source != "explicit" {
-					// Applying the printed file must not turn the cap into one that removes unread entries.
-					fmt.Fprintf(a.Out, "# retention_maxlen: %d (%s)\n", s.GetRetentionMaxlen(), cli.Printable(source))
-					s.RetentionMaxlen = nil
-				}
-				return definitions.WriteDefinition(a.Out, s, s.GetSources())
+				return writeSubscription(a.Out, s)
 			})
 		},
 	}
+}
+
+// writeSubscription prints the explicit options, and the others as comments, so that applying the file changes nothing.
+func writeSubscription(w io.Writer, s *sealanev1.Subscription) error {
+	explicit, defaults := proto.CloneOf(s), &sealanev1.Subscription{}
+	for field, value := range s.ProtoReflect().Range {
+		if source := s.GetSources()[string(field.Name())]; source != "" && source != "explicit" {
+			defaults.ProtoReflect().Set(field, value)
+			explicit.ProtoReflect().Clear(field)
+		}
+	}
+	if err := definitions.WriteDefinition(w, explicit, nil); err != nil || proto.Size(defaults) == 0 {
+		return err
+	}
+	var text strings.Builder
+	err := definitions.WriteDefinition(&text, defaults, s.GetSources())
+	for line := range strings.Lines(text.String()) {
+		fmt.Fprint(w, "# ", line)
+	}
+	return err
 }
 
 func subscriptionProfiles(a *cli.App) *cobra.Command {

@@ -1916,7 +1916,7 @@ class GetOverviewResponse(TypedDict):
     most_dead_letters: 'list[DestinationCount]'
     """The five destinations or groups with the most dead letters that were not replayed."""
     old_backlogs: 'list[OldBacklog]'
-    """The ten largest backlogs that are older than seven days."""
+    """The ten largest old backlogs: entries unread for over 7 days, and dead letters kept for over 31."""
     paused: str
     """In words: a pause of the whole cluster or namespace, which troubled_lanes does not show. Empty: there is none."""
     step: NotRequired[str]
@@ -3386,9 +3386,9 @@ class OldBacklog(TypedDict):
     count: str
     """How many wait, including the newer ones."""
     kind: str
-    """What waits: `unread_entries`."""
+    """What waits: `unread_entries`, `dead_letters` or `expired_messages`."""
     name: str
-    """The subscription that has not read the entries."""
+    """The subscription that has not read the entries, or the destination or group's lane in which the messages failed."""
     namespace: str
     """Its namespace."""
     next_step: str

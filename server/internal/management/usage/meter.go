@@ -124,7 +124,7 @@ func (m *Meter) refresh(ctx context.Context, sh *group.Shard) error {
 		return err
 	}
 	old := OldBacklogs{}
-	if err := old.Find(v, ""); err != nil {
+	if err := old.find(v); err != nil {
 		return err
 	}
 	m.shards[sh.Number] = measured{applied: v.Applied, at: time.Now(), sizes: sizes, old: old}

@@ -42,7 +42,7 @@ var (
 		"The same for the 100 largest destinations, streams and subscriptions.",
 		[]string{"namespace", "kind", "name"}, nil)
 	oldMetric = prometheus.NewDesc("sealane_old_backlog_bytes",
-		"The same for the 100 largest backlogs that are older than seven days.",
+		"The same for the 100 largest old backlogs: unread entries, and kept dead letters and expired messages.",
 		[]string{"namespace", "kind", "name"}, nil)
 )
 

@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
+	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
 
@@ -23,8 +24,15 @@ import (
 // oldAfter is the age at which a backlog counts as old. It is longer than a holiday weekend.
 const oldAfter = 7 * 24 * time.Hour
 
-// kindUnread is the kind of backlog that consists of entries which a subscription has not read.
-const kindUnread = "unread_entries"
+// failuresOldAfter is oldAfter for dead letters. By then retention has removed those that wait for nobody.
+const failuresOldAfter = shard.DefaultDeadLetterRetention + 24*time.Hour
+
+// The kinds of backlog.
+const (
+	kindUnread      = "unread_entries"
+	kindDeadLetters = "dead_letters"
+	kindExpired     = "expired_messages"
+)
 
 // OldBacklogs holds old backlogs by their owners. The Kind of each Object is that of the backlog.
 type OldBacklogs map[Object]OldBacklog
@@ -42,8 +50,47 @@ func (all OldBacklogs) add(o Object, b OldBacklog) {
 	all[o] = b
 }
 
-// Find adds the old backlogs of a namespace in one shard. An empty namespace stands for all.
-func (all OldBacklogs) Find(v *read.View, namespace string) error {
+// AddFailures adds the dead letters and the expired messages that a lane keeps for an operator, if they are old.
+func (all OldBacklogs) AddFailures(v *read.View, l *shard.LaneRecord) error {
+	deadLetters, expired := l.Counts.Unreplayed()
+	if deadLetters+expired == 0 || v.Now.Sub(l.CreatedAt) < failuresOldAfter {
+		return nil
+	}
+	d, _, err := shard.NewestDestination(v.State, l.Namespace, l.Destination)
+	if err != nil || !d.KeepsDeadLetters() || l.Orphaned(&d) {
+		return err
+	}
+	each := l.Internal.Tally.Bytes/max(l.Internal.Tally.Messages, 1) + messageBytes
+	add := func(kind string, state shard.GenerationState, n uint64) error {
+		since, found, err := shard.OldestTerminal(v.State, l.ID, state, 0)
+		if found && n > 0 && v.Now.Sub(since) >= failuresOldAfter {
+			size := Size{Messages: n, Bytes: n * each}
+			all.add(Object{l.Namespace, kind, l.Destination}, OldBacklog{Size: size, since: since})
+		}
+		return err
+	}
+	if err := add(kindDeadLetters, shard.StateDeadLettered, deadLetters); err != nil {
+		return err
+	}
+	return add(kindExpired, shard.StateExpired, expired)
+}
+
+// find adds all old backlogs of one shard.
+func (all OldBacklogs) find(v *read.View) error {
+	var failed error
+	err := group.EachLane(v.State, func(l *shard.LaneRecord) {
+		if failed == nil {
+			failed = all.AddFailures(v, l)
+		}
+	})
+	if err != nil || failed != nil {
+		return cmp.Or(err, failed)
+	}
+	return all.AddUnread(v, "")
+}
+
+// AddUnread adds the old unread entries of a namespace in one shard. An empty namespace stands for all.
+func (all OldBacklogs) AddUnread(v *read.View, namespace string) error {
 	visit := func(p *shard.Partition) (bool, error) { return true, all.findUnread(v, p) }
 	if namespace == "" {
 		return shard.ScanPartitions(v.State, visit)
@@ -100,6 +147,13 @@ func howToFree(o Object) string {
 	flags := ""
 	if o.Namespace != catalog.DefaultNamespace {
 		flags = " --namespace " + o.Namespace
+	}
+	if o.Kind != kindUnread {
+		if o.Kind == kindExpired {
+			flags = " --state EXPIRED" + flags
+		}
+		return fmt.Sprintf("send them with `sealane deadletter replay %[1]s`, or remove them with "+
+			"`sealane deadletter purge %[1]s`", "--destination "+o.Name+" --reason TEXT"+flags)
 	}
 	return fmt.Sprintf("let %[1]s read them, or give them up to the stream's retention with "+
 		"`sealane subscription seek %[1]s --to end --reason TEXT%[2]s`", o.Name, flags)

@@ -138,17 +138,18 @@ func fillOverview(ctx context.Context, out *sealanev1.GetOverviewResponse, views
 	old := usage.OldBacklogs{}
 	for _, v := range views {
 		now = max(now, v.Now)
-		err := shard.EachLane(v.State, namespace, func(l *shard.LaneRecord) {
+		err := shard.WalkLanes(v.State, namespace, 0, func(l *shard.LaneRecord) (bool, error) {
 			likely.consider(v, l)
 			addTotals(out.Totals, l)
 			if n, _ := l.Counts.Unreplayed(); n > 0 {
 				deadLetters[l.Destination] += n
 			}
+			return true, old.AddFailures(v, l)
 		})
 		if err != nil {
 			return err
 		}
-		if err := old.Find(v, namespace); err != nil {
+		if err := old.AddUnread(v, namespace); err != nil {
 			return err
 		}
 	}

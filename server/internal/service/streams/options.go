@@ -178,6 +178,18 @@ func resolve(
 	return out
 }
 
+// clearCarried removes the defaults that a request only carries over from a response, so that they do not become
+// explicit. Such a request repeats their sources.
+func clearCarried(given, last *sealanev1.Subscription) {
+	m := given.ProtoReflect()
+	for field, value := range m.Range {
+		source := given.Sources[string(field.Name())]
+		if source != "" && source != sourceExplicit && value.Equal(last.ProtoReflect().Get(field)) {
+			m.Clear(field)
+		}
+	}
+}
+
 type layer struct {
 	source  string
 	options *sealanev1.Subscription // the options that this layer sets; nil sets none

@@ -15,6 +15,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/mapping/changes"
+	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/server/internal/replica/read"
@@ -66,7 +67,12 @@ func (s *Subscriptions) apply(
 		warnings = append(warnings, "force was given, so "+lost)
 	}
 	if t.last != nil {
-		sooner, _, _ := s.installer.ShorterLives(ctx, &t.last.Version, &spec, true)
+		// An earlier release stored a written retention of 30 days like no choice, so it can be written again.
+		was, is := t.last.Options.GetDeadLetter().GetRetention(), given.GetDeadLetter().GetRetention()
+		sooner, _, err := s.installer.ShorterLives(ctx, &t.last.Version, &spec, m.GetForce() || proto.Equal(was, is))
+		if err != nil {
+			return nil, err
+		}
 		warnings = slices.Concat(warnings, sooner, s.shorterEntries(ctx, t.last, &spec))
 	}
 	cmd := &catalog.ApplyDestination{Namespace: auth.NamespaceOf(ctx), Spec: spec, Accepted: accepted}
@@ -96,6 +102,7 @@ func (s *Subscriptions) spec(
 	if t.last != nil {
 		given = proto.CloneOf(given)
 		changes.KeepOrder(given, t.last.Options)
+		clearCarried(given, t.last.Options)
 		if given.Type == "" && t.last.Options.Sources["type"] == sourceExplicit {
 			given.Type = t.last.Options.Type // the type cannot change, so it need not be repeated
 		}
@@ -133,6 +140,12 @@ func (s *Subscriptions) spec(
 		return d, nil, err
 	}
 	d, err = subscriptionSpec(&c, o, of.Spec.Lane.Spread, version)
+	// Only this value needs a record of being written: a shard cannot tell it from the default, which keeps more.
+	writesDefault := o.GetDeadLetter().GetRetention().AsDuration() == catalog.DefaultDeadLetterKeep
+	if writesDefault && s.upgrader.Available(rules.KeptDeadLetters) {
+		d.Written = []string{convert.DeadLetterRetention}
+		d.RecordsWritten = true
+	}
 	if err == nil && o.Destination != "" {
 		_, err = s.definitions.Destination(ctx, auth.NamespaceOf(ctx), o.Destination)
 		err = apierr.FieldError("destination", err)

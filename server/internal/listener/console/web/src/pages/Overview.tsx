@@ -116,7 +116,10 @@ function oldBacklogItem({ kind, name, since = "", next_step, ...size }: OldBackl
     tone: "warn",
     title: `${name} has old ${kind.replace("_", " ")}`,
     detail: prose(`${count(size.count)} take ${bytes(size.bytes)}, the oldest from ${relativeTime(since)}`, next_step),
-    href: link(["subscriptions", name]),
+    href:
+      kind === "unread_entries"
+        ? link(["subscriptions", name])
+        : link(["dead-letters"], { destination: name, state: kind === "expired_messages" ? "EXPIRED" : "" }),
   };
 }
 
