@@ -116,7 +116,7 @@ var catalogUpgradeSamples = map[string]catalog.Command{
 	"\xb2\x02\x02\x08\x03":                           &catalog.ForgetChanges{Through: 3},
 
 	"\xd2\x02\x0a\x08\x01\x10\x02\x1a\x01w\x22\x01\x01": &catalog.ReachPauses{Version: 1, Shards: 2, Waiting: "w", Behind: []uint32{1}},
-	"\xda\x02\x02\x08\x03":                  &catalog.AgeGraces{Elapsed: 3},
+	"\xda\x02\x02\x08\x03":                              &catalog.AgeGraces{Elapsed: 3},
 
 	"\x8a\x02\x0b\x0a\x01o\x12\x01b\x18\x01\x22\x01a": &catalog.ChooseKey{Operation: "o", Key: "b", Adopt: true, Retired: []string{"a"}},
 	"\x92\x02\x10\x0a\x0e\x0a\x01n\x12\x01d\x18\x02\x22\x01a\x2a\x01b": &catalog.Reencrypt{

@@ -32,7 +32,7 @@ func TestWeeksWithDefaults(t *testing.T) {
 
 const (
 	weeksStep     = 12 * time.Hour
-	weeksSteps    = 90
+	weeksSteps    = 100
 	weeksUpgrade  = 4 // the step of the upgrade, before any lifetime has ended under the old rules
 	weeksRestore  = 50
 	wholeLifetime = 72 * time.Hour
@@ -96,21 +96,24 @@ func startWeeks(t *testnode.T, seed uint64) *weeks {
 	w.nodes.StartAll()
 	w.nodes.raiseTo(13)
 	w.streamer = w.nodes.through()
-	for _, name := range []string{"default", "acme", "globex", "initech"} {
-		n := &weeksTenant{name: name, answer: http.StatusOK}
-		w.tenants = append(w.tenants, n)
-		r := testreceiver.Start(t, func(q testreceiver.Request) int { return w.receive(n, string(q.Body)) })
-		if name == "default" {
-			w.put("streams/events", `{}`)
-		} else {
-			w.customer(name, "")
-		}
-		w.putIn(name, "subscriptions/workers", `{"stream": "events"}`)
-		w.putIn(name, "destinations/hook", hookAt(r.URL, `, "subscribe": {"stream": "events"}`))
+	for _, name := range []string{"default", "acme", "globex"} {
+		w.addTenant(name)
 	}
-	// This customer's endpoint is dead, and nobody reads its stream, until the end.
-	w.tenants[3].answer, w.tenants[3].workersAway = http.StatusGone, true
 	return w
+}
+
+func (w *weeks) addTenant(name string) *weeksTenant {
+	n := &weeksTenant{name: name, answer: http.StatusOK}
+	w.tenants = append(w.tenants, n)
+	r := testreceiver.Start(w.t, func(q testreceiver.Request) int { return w.receive(n, string(q.Body)) })
+	if name == "default" {
+		w.put("streams/events", `{}`)
+	} else {
+		w.customer(name, "")
+	}
+	w.putIn(name, "subscriptions/workers", `{"stream": "events"}`)
+	w.putIn(name, "destinations/hook", hookAt(r.URL, `, "subscribe": {"stream": "events"}`))
+	return n
 }
 
 func (w *weeks) receive(n *weeksTenant, payload string) int {
@@ -130,10 +133,14 @@ func (w *weeks) run() {
 		switch step {
 		case weeksUpgrade:
 			w.operate(`"upgrade_cluster": {}`)
+			// This customer's endpoint is dead, and nobody reads its stream, until the end.
+			gone := w.addTenant("initech")
+			w.setAnswer(gone, http.StatusGone)
+			gone.workersAway = true
 		case weeksRestore:
 			w.restore()
 		}
-		if w.random.IntN(map[bool]int{false: 25, true: 6}[w.paused]) == 0 {
+		if w.random.IntN(map[bool]int{false: 50, true: 6}[w.paused]) == 0 {
 			w.pauseCluster(!w.paused)
 		}
 		for i, n := range w.tenants {
@@ -149,7 +156,7 @@ func (w *weeks) run() {
 }
 
 // flips reports whether a state changes in this step. A state lasts four days on average.
-func (w *weeks) flips(on bool) bool { return w.random.IntN(map[bool]int{false: 20, true: 8}[on]) == 0 }
+func (w *weeks) flips(on bool) bool { return w.random.IntN(map[bool]int{false: 30, true: 8}[on]) == 0 }
 
 func (w *weeks) operateIn(n *weeksTenant, parameters string) {
 	w.t.Helper()
@@ -250,7 +257,7 @@ func (w *weeks) traffic(n *weeksTenant) {
 
 // wait lets time pass, and records the holds. A lane that is disabled meanwhile counts as held only from the next step.
 func (w *weeks) wait(d time.Duration) {
-	const awake = 3 * time.Minute
+	const awake = 4 * time.Minute
 	pass(awake)
 	for _, n := range w.tenants {
 		if !n.suspended {
@@ -263,7 +270,7 @@ func (w *weeks) wait(d time.Duration) {
 	down := testscale.Pick(d-awake, time.Minute)
 	pass(d - awake - down)
 	for _, m := range w.nodes.Machines {
-		if m.Config.InMemory || m.Disk != nil {
+		if m.Config.InMemory {
 			m.Kill()
 		} else {
 			m.Stop() // a restored node has real files
@@ -278,10 +285,14 @@ func (w *weeks) wait(d time.Duration) {
 func (w *weeks) restore() {
 	location := w.t.Backup(w.node().cluster)
 	w.nodes.StopAll()
+	for _, n := range w.tenants {
+		n.periods = append(n.periods, weeksPeriod{time.Now(), time.Now().Add(4 * oneDay), true, true})
+	}
 	pass(4 * oneDay)
 	m, _ := w.t.Restore(location, "n1", w.config...)
 	w.nodes.Machines["n1"] = m
 	w.streamer = newStreamer(w.t, m.Start())
+	pass(16 * time.Minute) // for so long, a single node distrusts a gap in its time
 	wasPaused := w.paused
 	w.paused = true
 	for range 8 {
@@ -354,14 +365,18 @@ func (w *weeks) endOf(n *weeksTenant, e *weeksEvent) string {
 	switch {
 	case n.name != "default" && unpaused >= 30*oneDay && (m == nil || state == sealanev1.GenerationState_EXPIRED):
 		return "a customer's limit"
-	case state == sealanev1.GenerationState_EXPIRED && unheld >= wholeLifetime:
-		return "expired"
-	case state != sealanev1.GenerationState_DEAD_LETTERED:
+	case n.name != "default" && m == nil && unheld >= wholeLifetime && time.Since(e.at) >= 30*oneDay:
+		return "a customer's failure of a month ago"
+	case state == sealanev1.GenerationState_RETRY_WAIT && strings.HasSuffix(e.payload, "bad"):
+		return "still retried"
+	case state == sealanev1.GenerationState_EXPIRED && unheld < wholeLifetime:
+		return ""
+	case state != sealanev1.GenerationState_EXPIRED && state != sealanev1.GenerationState_DEAD_LETTERED:
 		return ""
 	case time.Since(end) > 31*oneDay:
 		return "kept for over a month"
 	}
-	return "a dead letter"
+	return "failed"
 }
 
 func (w *weeks) fateOf(n *weeksTenant, e *weeksEvent) *sealanev1.EventFate {
