@@ -1722,7 +1722,7 @@ export interface FinishSignInResponse {
   token: string;
 }
 
-/** The gate's states. - GATE_UNSPECIFIED: Not stated. - OPEN: Sends may happen. - PAUSED: No sends until resumed; messages still arrive and still expire. - CLOSED: No sends and no new messages, for ever. */
+/** The gate's states. - GATE_UNSPECIFIED: Not stated. - OPEN: Sends may happen. - PAUSED: No sends until resumed; messages still arrive, and wait. - CLOSED: No sends and no new messages, for ever. */
 export type Gate = "GATE_UNSPECIFIED" | "OPEN" | "PAUSED" | "CLOSED";
 
 /** One delivery of a message. */
@@ -2821,7 +2821,7 @@ export interface ListLanesQuery {
   consistency?: "CONSISTENCY_UNSPECIFIED" | "local" | "position" | "linearizable";
   /** Only of this destination. Empty: all. */
   destination?: string;
-  /** Only with this gate. Unset: all. - GATE_UNSPECIFIED: Not stated. - OPEN: Sends may happen. - PAUSED: No sends until resumed; messages still arrive and still expire. - CLOSED: No sends and no new messages, for ever. */
+  /** Only with this gate. Unset: all. - GATE_UNSPECIFIED: Not stated. - OPEN: Sends may happen. - PAUSED: No sends until resumed; messages still arrive, and wait. - CLOSED: No sends and no new messages, for ever. */
   gate?: "GATE_UNSPECIFIED" | "OPEN" | "PAUSED" | "CLOSED";
   /** Most rows of a page, 1 to 1,000. 0 means 100. */
   page_size?: number;
@@ -3706,13 +3706,13 @@ export interface PartitionStatusOutput {
   shard: number;
 }
 
-/** Stops all sending until resume_cluster. Once it is COMPLETED, no attempt or lease is admitted. Messages are still accepted, and expire. It changes no lane's own pause, and cannot be cancelled. It needs apply version 13. */
+/** Stops all sending until resume_cluster. Once it is COMPLETED, no attempt or lease is admitted. Messages are still accepted, and wait. It changes no lane's own pause, and cannot be cancelled. It needs apply version 13. */
 export type PauseCluster = unknown;
 
-/** Stops all sending until resume_cluster. Once it is COMPLETED, no attempt or lease is admitted. Messages are still accepted, and expire. It changes no lane's own pause, and cannot be cancelled. It needs apply version 13. */
+/** Stops all sending until resume_cluster. Once it is COMPLETED, no attempt or lease is admitted. Messages are still accepted, and wait. It changes no lane's own pause, and cannot be cancelled. It needs apply version 13. */
 export type PauseClusterOutput = unknown;
 
-/** Stops sending: what is in flight goes on, nothing new is admitted. Messages still arrive and still expire. */
+/** Stops sending: what is in flight goes on, nothing new is admitted. Messages still arrive, and wait. */
 export interface PauseLane {
   /** Name of the destination. */
   destination?: string;
@@ -3720,7 +3720,7 @@ export interface PauseLane {
   slot?: number;
 }
 
-/** Stops sending: what is in flight goes on, nothing new is admitted. Messages still arrive and still expire. */
+/** Stops sending: what is in flight goes on, nothing new is admitted. Messages still arrive, and wait. */
 export interface PauseLaneOutput {
   /** Name of the destination. */
   destination: string;
@@ -4612,7 +4612,7 @@ export interface RetryPolicy {
   initial_backoff?: string;
   /** Randomness of the delay. Unset: full. A delay of a schedule gets up to a fifth added, unless this is none. */
   jitter?: Jitter;
-  /** How long a message may be attempted, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. It is then EXPIRED, or a dead letter if it has failed and the lifetime cuts its retries short. More than 0 s, up to 366 days. Absent: 3 days. */
+  /** How long a message may be attempted, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. It is then EXPIRED, or a dead letter if it has failed and the lifetime cuts its retries short. More than 0 s, up to 366 days. Absent: 3 days, not counting pauses or the time for which the destination is off or disabled. */
   lifetime?: string;
   /** Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 12. */
   max_attempts?: number;
@@ -4632,7 +4632,7 @@ export interface RetryPolicyOutput {
   initial_backoff?: string;
   /** Randomness of the delay. Unset: full. A delay of a schedule gets up to a fifth added, unless this is none. */
   jitter: Jitter;
-  /** How long a message may be attempted, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. It is then EXPIRED, or a dead letter if it has failed and the lifetime cuts its retries short. More than 0 s, up to 366 days. Absent: 3 days. */
+  /** How long a message may be attempted, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. It is then EXPIRED, or a dead letter if it has failed and the lifetime cuts its retries short. More than 0 s, up to 366 days. Absent: 3 days, not counting pauses or the time for which the destination is off or disabled. */
   lifetime?: string;
   /** Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 12. */
   max_attempts: number;

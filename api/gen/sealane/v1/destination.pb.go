@@ -2330,7 +2330,7 @@ type RetryPolicy struct {
 	Schedule []*durationpb.Duration `protobuf:"bytes,6,rep,name=schedule,proto3" json:"schedule,omitempty"`
 	// How long a message may be attempted, from acceptance, deliver_at or its turn under an ordering key, whichever is
 	// latest. It is then EXPIRED, or a dead letter if it has failed and the lifetime cuts its retries short. More than
-	// 0 s, up to 366 days. Absent: 3 days.
+	// 0 s, up to 366 days. Absent: 3 days, not counting pauses or the time for which the destination is off or disabled.
 	Lifetime *durationpb.Duration `protobuf:"bytes,7,opt,name=lifetime,proto3" json:"lifetime,omitempty"`
 	// The policy that the other fields override. Unset: standard. An endpoint that sets it gets no delays and no
 	// max_attempts from the platform's defaults.

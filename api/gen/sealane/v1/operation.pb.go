@@ -2152,7 +2152,7 @@ func (x *AbandonExport) GetDryRun() bool {
 	return false
 }
 
-// Stops sending: what is in flight goes on, nothing new is admitted. Messages still arrive and still expire.
+// Stops sending: what is in flight goes on, nothing new is admitted. Messages still arrive, and wait.
 type PauseLane struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the destination.
@@ -2982,7 +2982,7 @@ func (x *ResumeCluster) GetForce() bool {
 }
 
 // Stops all sending until resume_cluster. Once it is COMPLETED, no attempt or lease is admitted. Messages are still
-// accepted, and expire. It changes no lane's own pause, and cannot be cancelled. It needs apply version 13.
+// accepted, and wait. It changes no lane's own pause, and cannot be cancelled. It needs apply version 13.
 type PauseCluster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields

@@ -610,7 +610,7 @@ const (
 	Gate_GATE_UNSPECIFIED Gate_Value = 0
 	// Sends may happen.
 	Gate_OPEN Gate_Value = 1
-	// No sends until resumed; messages still arrive and still expire.
+	// No sends until resumed; messages still arrive, and wait.
 	Gate_PAUSED Gate_Value = 2
 	// No sends and no new messages, for ever.
 	Gate_CLOSED Gate_Value = 3

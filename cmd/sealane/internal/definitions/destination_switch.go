@@ -13,7 +13,7 @@ import (
 )
 
 const offHelp = `Switches a destination off. Nothing is sent to it, submits are refused, and an endpoint skips the
-events of its stream. Messages that already wait are kept, and are sent if it is switched on before they expire.
+events of its stream. Messages that already wait are kept, and are sent when it is switched on.
 
 To keep new messages for later instead, use "sealane lane pause".`
 

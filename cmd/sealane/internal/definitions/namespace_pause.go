@@ -22,8 +22,8 @@ func namespaceOperation(
 
 func namespacePause(a *cli.App) *cobra.Command {
 	const long = `Stops all deliveries, test events and reads of subscriptions in a namespace, until
-"namespace resume". Its own keys and portal links cannot lift the pause. Messages are still accepted, and expire at the
-end of their lifetime.`
+"namespace resume". Its own keys and portal links cannot lift the pause. Messages are still accepted, and wait.
+Only an expire_at or a lifetime that you have written ends that wait.`
 	return namespaceOperation(a, "pause", "Stop the sending of a namespace", long,
 		func(req *sealanev1.CreateOperationRequest, name string) {
 			req.Parameters = &sealanev1.CreateOperationRequest_PauseNamespace{
@@ -47,8 +47,7 @@ func namespaceResume(a *cli.App) *cobra.Command {
 
 func namespaceRestore(a *cli.App) *cobra.Command {
 	const long = `Takes back a deletion during the platform's deletion_grace. The same keys, links and secrets work
-again, and waiting messages are sent. "recover --all-destinations --since 7d" sends those that have expired meanwhile;
-retention keeps them for at least another day.`
+again, and waiting messages are sent.`
 	var force bool
 	c := namespaceOperation(a, "restore", "Bring a deleted namespace back", long,
 		func(req *sealanev1.CreateOperationRequest, name string) {

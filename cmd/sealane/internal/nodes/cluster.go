@@ -212,8 +212,8 @@ func clusterRepair(a *cli.App) *cobra.Command {
 }
 
 const pauseHelp = `Stops all deliveries, test events and reads of subscriptions, until "cluster resume". Requests that
-are under way finish. Messages are still accepted, and expire at the end of their lifetime. Backups, retention and the
-outbox go on. The pauses of single destinations and namespaces are not changed.`
+are under way finish. Messages are still accepted, and wait. Only an expire_at or a lifetime that you have written ends
+that wait. Backups, retention and the outbox go on. The pauses of single destinations and namespaces are not changed.`
 
 func clusterPause(a *cli.App) *cobra.Command {
 	return operations.WaitByDefault(operations.NewCommand(a, "pause", "Stop all sending", pauseHelp, nil,

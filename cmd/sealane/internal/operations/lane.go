@@ -361,7 +361,7 @@ func rateOf(s *sealanev1.LaneShare) string {
 }
 
 func lanePause(a *cli.App) *cobra.Command {
-	return gateCommand(a, "pause", "Stop sending; messages still arrive and still expire",
+	return gateCommand(a, "pause", "Stop sending; messages still arrive, and wait",
 		"paused", func(name string, slot *uint32) *sealanev1.CreateOperationRequest {
 			return &sealanev1.CreateOperationRequest{
 				Parameters: &sealanev1.CreateOperationRequest_PauseLane{

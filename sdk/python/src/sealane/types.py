@@ -2802,7 +2802,7 @@ class ListLanesQuery(TypedDict):
     destination: NotRequired[str]
     """Only of this destination. Empty: all."""
     gate: NotRequired['Literal["GATE_UNSPECIFIED", "OPEN", "PAUSED", "CLOSED"]']
-    """Only with this gate. Unset: all. - GATE_UNSPECIFIED: Not stated. - OPEN: Sends may happen. - PAUSED: No sends until resumed; messages still arrive and still expire. - CLOSED: No sends and no new messages, for ever."""
+    """Only with this gate. Unset: all. - GATE_UNSPECIFIED: Not stated. - OPEN: Sends may happen. - PAUSED: No sends until resumed; messages still arrive, and wait. - CLOSED: No sends and no new messages, for ever."""
     page_size: NotRequired[int]
     """Most rows of a page, 1 to 1,000. 0 means 100."""
     page_token: NotRequired[str]
@@ -3688,15 +3688,15 @@ class PartitionStatusOutput(TypedDict):
 
 
 class PauseCluster(TypedDict):
-    """Stops all sending until resume_cluster. Once it is COMPLETED, no attempt or lease is admitted. Messages are still accepted, and expire. It changes no lane's own pause, and cannot be cancelled. It needs apply version 13."""
+    """Stops all sending until resume_cluster. Once it is COMPLETED, no attempt or lease is admitted. Messages are still accepted, and wait. It changes no lane's own pause, and cannot be cancelled. It needs apply version 13."""
 
 
 class PauseClusterOutput(TypedDict):
-    """Stops all sending until resume_cluster. Once it is COMPLETED, no attempt or lease is admitted. Messages are still accepted, and expire. It changes no lane's own pause, and cannot be cancelled. It needs apply version 13."""
+    """Stops all sending until resume_cluster. Once it is COMPLETED, no attempt or lease is admitted. Messages are still accepted, and wait. It changes no lane's own pause, and cannot be cancelled. It needs apply version 13."""
 
 
 class PauseLane(TypedDict):
-    """Stops sending: what is in flight goes on, nothing new is admitted. Messages still arrive and still expire."""
+    """Stops sending: what is in flight goes on, nothing new is admitted. Messages still arrive, and wait."""
     destination: NotRequired[str]
     """Name of the destination."""
     slot: NotRequired[int]
@@ -3704,7 +3704,7 @@ class PauseLane(TypedDict):
 
 
 class PauseLaneOutput(TypedDict):
-    """Stops sending: what is in flight goes on, nothing new is admitted. Messages still arrive and still expire."""
+    """Stops sending: what is in flight goes on, nothing new is admitted. Messages still arrive, and wait."""
     destination: str
     """Name of the destination."""
     slot: NotRequired[int]
@@ -4597,7 +4597,7 @@ class RetryPolicy(TypedDict):
     jitter: NotRequired['Jitter']
     """Randomness of the delay. Unset: full. A delay of a schedule gets up to a fifth added, unless this is none."""
     lifetime: NotRequired[str]
-    """How long a message may be attempted, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. It is then EXPIRED, or a dead letter if it has failed and the lifetime cuts its retries short. More than 0 s, up to 366 days. Absent: 3 days."""
+    """How long a message may be attempted, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. It is then EXPIRED, or a dead letter if it has failed and the lifetime cuts its retries short. More than 0 s, up to 366 days. Absent: 3 days, not counting pauses or the time for which the destination is off or disabled."""
     max_attempts: NotRequired[int]
     """Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 12."""
     max_backoff: NotRequired[str]
@@ -4617,7 +4617,7 @@ class RetryPolicyOutput(TypedDict):
     jitter: 'Jitter'
     """Randomness of the delay. Unset: full. A delay of a schedule gets up to a fifth added, unless this is none."""
     lifetime: NotRequired[str]
-    """How long a message may be attempted, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. It is then EXPIRED, or a dead letter if it has failed and the lifetime cuts its retries short. More than 0 s, up to 366 days. Absent: 3 days."""
+    """How long a message may be attempted, from acceptance, deliver_at or its turn under an ordering key, whichever is latest. It is then EXPIRED, or a dead letter if it has failed and the lifetime cuts its retries short. More than 0 s, up to 366 days. Absent: 3 days, not counting pauses or the time for which the destination is off or disabled."""
     max_attempts: int
     """Maximum attempts that count towards the retry budget, including the first, 1 to 1,000,000. 0 means 12."""
     max_backoff: NotRequired[str]

@@ -246,12 +246,12 @@ var Rules = map[Kind]Rule{
 	},
 	PausedByOperator: {
 		Shared: true,
-		Next:   "run `sealane cluster resume --reason TEXT` before the waiting messages expire",
+		Next:   "run `sealane cluster resume --reason TEXT` to send the waiting messages",
 	},
 	NamespacesPaused: {
 		Warning: true,
 		Shared:  true,
-		Next:    "run `sealane namespace resume NAME --reason TEXT` before the waiting messages expire",
+		Next:    "run `sealane namespace resume NAME --reason TEXT` to send the waiting messages",
 	},
 	PausePending: {
 		Shared: true,

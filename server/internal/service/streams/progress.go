@@ -122,7 +122,8 @@ func (t *tally) finish() {
 
 func (t *tally) deadLetterAdvice() string {
 	return fmt.Sprintf("it has dead letters (%d): `sealane deadletter replay --subscription %[2]s --reason TEXT` "+
-		"delivers them again, and `sealane deadletter purge --subscription %[2]s --reason TEXT` removes them", t.dead, t.out.Name)
+		"delivers them again, and `sealane deadletter purge --subscription %[2]s --reason TEXT` removes them",
+		t.dead, t.out.Name)
 }
 
 // age returns the time that has passed since a given time, or 0 if that time is in the future, as policy.MaxTime is.

@@ -35,8 +35,7 @@ function SwitchDialog({ name, off, subscribes, noun }: Props) {
             Nothing is sent until it is switched on again.
             {subscribes &&
               " New events are skipped, and so are those that queued up while it was disabled or full; to have them wait instead, pause it."}
-            {noun === "destination" && " Submits are refused."} What is already waiting keeps waiting, unless it
-            expires.
+            {noun === "destination" && " Submits are refused."} What is already waiting keeps waiting.
           </p>
         )}
         {!off && subscribes && <HeldEvents name={name} />}

@@ -8,7 +8,7 @@ const texts = {
   resume_lane: { label: "Resume", effect: "Waiting messages are sent, within the configured limits." },
   pause_lane: {
     label: "Pause",
-    effect: "Requests in flight finish and no new ones start. Messages are still accepted, and can still expire.",
+    effect: "Requests in flight finish and no new ones start. Messages are still accepted, and wait for the resume.",
   },
   reset_circuit: { label: "Reset circuit", effect: "The circuit closes and sending starts at once, without a trial." },
 };

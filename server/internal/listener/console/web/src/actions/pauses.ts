@@ -4,7 +4,7 @@ import type { Offer } from "../ui/Actions";
 import { operationAction } from "./OperationDialog";
 
 const pauseEffect =
-  "Requests in flight finish and no new ones start. Messages are still accepted, and can still expire.";
+  "Requests in flight finish and no new ones start. Messages are still accepted, and wait for the resume.";
 const resumeEffect = "Waiting messages are sent. Whatever was paused by itself stays paused.";
 
 export const resumeClusterAction = operationAction({

@@ -89,7 +89,7 @@ function labelOf(measure: Measure, period: Summary) {
   return `${periodText(period.start, period.end)}: ${facts.join(", ")}`;
 }
 
-/** Messages also expire while nothing is tried, as in a pause. Such a period must not look idle. */
+/** A message with a written lifetime also expires in a pause. Such a period must not look idle. */
 const lookOf = ({ complete, expired }: Summary) => `${complete ? "" : "unrecorded"} ${expired ? "bad" : ""}`;
 
 function tickOf({ start }: Summary, week: boolean, barsLeft: number) {

@@ -53,7 +53,7 @@ type Props = { name: string };
 
 export const PauseDialog = ({ name }: Props) => (
   <Confirm title="Pause this endpoint" label="Pause" order={{ pause_lane: { destination: name } }}>
-    <p>Nothing is sent until you resume it. Events wait until then, unless they expire first.</p>
+    <p>Nothing is sent until you resume it. Events wait until then, for up to 30 days.</p>
   </Confirm>
 );
 

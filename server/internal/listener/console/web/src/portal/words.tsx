@@ -56,7 +56,7 @@ export function healthOf(summary?: DestinationSummary, lastFailed?: MessageSumma
     };
   }
   if (lane.gate === "PAUSED")
-    return { state: "Paused", tone: "warn", why: "Events wait until you resume it, unless they expire first." };
+    return { state: "Paused", tone: "warn", why: "Events wait until you resume it, for up to 30 days." };
   if (!isFailing(lane)) return { state: "Active", tone: "good" };
   const since = lane.failing_since ?? lane.blocked?.since;
   return {
