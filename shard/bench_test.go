@@ -1,12 +1,14 @@
 package shard_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/shardtest"
@@ -235,5 +237,38 @@ func BenchmarkTrim(b *testing.B) {
 		}
 		removed += int(r.Removed)
 		after = r.More
+	}
+}
+
+// BenchmarkHold pauses and resumes the cluster, a namespace and a lane in which messages wait. With -short, the largest
+// backlog is a tenth as large.
+func BenchmarkHold(b *testing.B) {
+	for _, waiting := range []int{10, map[bool]int{false: 1_000_000, true: 100_000}[testing.Short()]} {
+		b.Run(fmt.Sprint(waiting), func(b *testing.B) {
+			s := openStored(b)
+			s.run(b, &shard.RaiseVersion{To: uint32(rules.Newest)})
+			s.run(b, &shard.InstallDestination{Destination: shardtest.Destination("d")})
+			for left := waiting; left > 0; {
+				var submits []shard.Command
+				for ; left > 0 && len(submits) < 1000; left-- {
+					submits = append(submits, s.Submit("d", "x"))
+				}
+				s.run(b, submits...)
+			}
+			var revision uint64
+			for b.Loop() {
+				for _, action := range []shard.ControlAction{shard.ActionPauseLane, shard.ActionResumeLane} {
+					stops := action == shard.ActionPauseLane
+					pauses := []shard.Pause{{Stops: stops}, {Namespace: "default", Stops: stops}}
+					s.Advance(time.Millisecond)
+					results := s.run(b, &shard.SetPauses{Revision: revision, Changes: pauses}, &shard.ControlStep{
+						OperationID: fmt.Sprint(revision), Action: action, Namespace: "default", Step: 1,
+						Selection: shard.Selection{Destination: "d"},
+					})
+					noError(b, errors.Join(results[0].Err(), results[1].Err()))
+					revision++
+				}
+			}
+		})
 	}
 }

@@ -280,11 +280,17 @@ func version14Codecs() (codecs []recordCodec) {
 				continue
 			}
 			v.Internal.HadReceiverError = true
+			v.Internal.Holds = GenerationHolds{Credited: 610, Platform: 611, FirstAttempt: 612, ByDefault: true}
 			c.name = "version 14 generation"
 		default:
 			continue
 		}
 		codecs = append(codecs, c)
 	}
-	return codecs
+	meta := &ShardMeta{Clock: 1, NextLane: 2, Submitted: 3, Contradictions: 4}
+	meta.Internal.StableIDsAfter = 613
+	meta.Internal.Holds = ShardHolds{From: 614, Skew: 615, Cluster: HoldTime{616, 617}, Restored: true, Namespaces: true}
+	return append(codecs,
+		codecOf("version 14 meta", meta, nil, own(EncodeMeta), decodeMetaRecord),
+		codecOf("held time", &HoldTime{618, 619}, nil, EncodeHoldTime, DecodeHoldTime))
 }

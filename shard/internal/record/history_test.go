@@ -30,12 +30,14 @@ func historyCodecs() []recordCodec {
 	}
 }
 
-// lossTimeCodecs add the times of the last losses to the samples of version 12.
+// lossTimeCodecs add the fields of version 14, such as the times of the last losses, to the samples of version 12.
 func lossTimeCodecs() (codecs []recordCodec) {
 	for _, c := range historyCodecs() {
 		switch v := c.full.(type) {
 		case *LaneRecord:
 			v.FailedAt = FailureTimes{DeadLettered: 601, Discarded: 602, Expired: 603}
+			v.Internal.Holds = LaneHolds{Operator: HoldTime{606, 607}, Own: HoldTime{608, 609}}
+			v.Internal.Kept = KeptFailures{DeadLettered: "a place", Expired: "another", OrphanedAt: 620}
 		case *Partition:
 			v.DroppedAt = 604
 			v.ReadThrough = 605

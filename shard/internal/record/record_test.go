@@ -93,6 +93,11 @@ func hashFrom(first byte) (h [32]byte) {
 var recordCodecs = slices.Concat(plainCodecs, extendedCodecs(), version9Codecs(), version10Codecs(), version11Codecs(),
 	version12Codecs(), version13Codecs(), version14Codecs(), streamCodecs(), historyCodecs(), lossTimeCodecs())
 
+func decodeMetaRecord(b []byte) (*ShardMeta, error) {
+	m, err := DecodeMeta(b)
+	return &m, err
+}
+
 var plainCodecs = []recordCodec{
 	codecOf("message", fullMessage(), fixMessage, own(EncodeMessage), DecodeMessage),
 	codecOf("generation", fullGeneration(), fixGeneration, own(EncodeGeneration), DecodeGeneration),
@@ -106,11 +111,7 @@ var plainCodecs = []recordCodec{
 		ExportTo: "archive", ReplayedAs: 10,
 	}, nil, EncodeDeadLetter, DecodeDeadLetter),
 	codecOf("export", fullExport(), fixExport, EncodeExport, DecodeExport),
-	codecOf("meta", &ShardMeta{Clock: -1, NextLane: 2, Submitted: 300, Contradictions: 4}, nil, own(EncodeMeta),
-		func(b []byte) (*ShardMeta, error) {
-			m, err := DecodeMeta(b)
-			return &m, err
-		}),
+	codecOf("meta", &ShardMeta{Clock: -1, NextLane: 2, Submitted: 300, Contradictions: 4}, nil, own(EncodeMeta), decodeMetaRecord),
 	codecOf("tombstone", &Tombstone{
 		ID: goldenID, Namespace: "ns", Reason: TombstonePurge, Actor: "ada", Note: "asked to", OperationID: "op-1",
 		At: 5, KeptSince: 6, UnknownAttempts: 7,
@@ -507,7 +508,7 @@ func goldenKeys() map[string][]byte {
 	g.State = StateDeadLettered
 	return map[string][]byte{
 		"meta": MetaKey(nil), "lane name": LaneNameKey("ns", "billing", 2), "lane": LaneKey(nil, 3),
-		"destination": DestinationKey("ns", "billing", 4),
+		"destination": DestinationKey("ns", "billing", 4), "held time": HoldKey("ns"),
 		"newest":      NewestKey(nil, "ns", "billing"), "message": MessageKey(nil, id), "payload": PayloadKey(nil, id),
 		"generation": GenerationKey(nil, id, 5),
 		"attempt":    AttemptKey(nil, id, 5, 6), "dedup": DedupKey(nil, "ns", "billing", "order", "idem"),
