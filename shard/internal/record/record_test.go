@@ -509,7 +509,7 @@ func goldenKeys() map[string][]byte {
 	return map[string][]byte{
 		"meta": MetaKey(nil), "lane name": LaneNameKey("ns", "billing", 2), "lane": LaneKey(nil, 3),
 		"destination": DestinationKey("ns", "billing", 4), "held time": HoldKey("ns"),
-		"newest":      NewestKey(nil, "ns", "billing"), "message": MessageKey(nil, id), "payload": PayloadKey(nil, id),
+		"newest": NewestKey(nil, "ns", "billing"), "message": MessageKey(nil, id), "payload": PayloadKey(nil, id),
 		"generation": GenerationKey(nil, id, 5),
 		"attempt":    AttemptKey(nil, id, 5, 6), "dedup": DedupKey(nil, "ns", "billing", "order", "idem"),
 		"due": DueKey(nil, g, id), "deadline": DeadlineKey(nil, -7, id, 5),
