@@ -127,7 +127,8 @@ func DecodeCatalog(b []byte) (catalog.Command, error) {
 		return &catalog.ForgetChanges{Through: k.ForgetChanges.Through}, known(k.ForgetChanges)
 	case *logv1.CatalogCommand_ReachPauses:
 		v := k.ReachPauses
-		return &catalog.ReachPauses{Version: v.Version, Shards: v.Shards, Waiting: v.Waiting, Behind: v.Behind}, known(v)
+		c := &catalog.ReachPauses{Version: v.Version, Shards: v.Shards, Waiting: v.Waiting, Behind: v.Behind}
+		return c, known(v)
 	case *logv1.CatalogCommand_AgeGraces:
 		return &catalog.AgeGraces{Elapsed: duration(k.AgeGraces.Elapsed)}, known(k.AgeGraces)
 	case *logv1.CatalogCommand_OpenFeatures:

@@ -204,7 +204,9 @@ func (t *Tx) changeVersion(g *record.Generation, d *record.Destination) error {
 		g.Internal.Lifetime = max(pinned.Retry.Lifetime, 0)
 	}
 	// Writing a longer lifetime during a pause must not take the credit for that pause away.
-	g.Internal.Holds.ByDefault = t.Follows(rules.HeldLifetimes) && g.ByDefaultLifetime(pinned) && !d.HasDefaultLifetime()
+	if t.Follows(rules.HeldLifetimes) {
+		g.Internal.Holds.ByDefault = g.ByDefaultLifetime(pinned) && !d.HasDefaultLifetime()
+	}
 	g.DestinationVersion = d.Version
 	return nil
 }

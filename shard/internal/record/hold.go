@@ -18,7 +18,8 @@ import (
 // CreditedDeadline adds the difference to the stored deadline.
 //
 // Holds overlap, and must not count twice. So each level measures its holds on a clock that stands still while an outer
-// level is held. The levels are the cluster, the namespace, an operator's pause of the lane, and the lane's other holds.
+// level is held. The levels are the cluster, the namespace, an operator's pause of the lane, and the lane's other
+// holds.
 
 const (
 	// DefaultNamespace is the one namespace that is not a customer's.
@@ -148,8 +149,8 @@ func (g *Generation) ByDefaultLifetime(pinned *Destination) bool {
 	return g.DeadlineByLifetime && g.HasDeadline() && (g.Internal.Holds.ByDefault || pinned.HasDefaultLifetime())
 }
 
-// CreditedDeadline returns the time from which a pending generation gets no attempt, unless its lane is held for longer.
-// That is its stored deadline, plus the held time that the deadline does not include yet.
+// CreditedDeadline returns the time from which a pending generation gets no attempt, unless its lane is held for
+// longer. That is its stored deadline, plus the held time that the deadline does not include yet.
 func CreditedDeadline(g *Generation, pinned *Destination, held Held, now policy.Time) policy.Time {
 	seen := &g.Internal.Holds
 	if held.Total <= seen.Credited || !g.ByDefaultLifetime(pinned) {

@@ -13,9 +13,9 @@ import (
 	"github.com/sealane/sealane/internal/input"
 )
 
-const namespaceDeleteHelp = `Suspends a namespace for the platform's deletion_grace, by default 7 days: its keys and links stop,
-publishes are refused and nothing is sent. "namespace restore" brings it back. An empty namespace needs no grace, unless
-the platform has written one.
+const namespaceDeleteHelp = `Suspends a namespace for the platform's deletion_grace, by default 7 days: its keys and
+links stop, publishes are refused and nothing is sent. "namespace restore" brings it back. An empty namespace needs no
+grace, unless the platform has written one.
 
 When the grace ends, or at once with --now, the namespace is deleted for good: its API keys, destinations, streams,
 subscriptions, messages, dead letters and operations. The name can then be created again, and starts empty. Its usage
@@ -27,7 +27,7 @@ that has callers in the file of principals.`
 
 func namespaceDelete(a *cli.App) *cobra.Command {
 	var now bool
-	c := namespaceOperation(a, "delete", "Delete a namespace, after a grace in which it can be restored", namespaceDeleteHelp,
+	c := namespaceOperation(a, "delete", "Delete a namespace, after a grace for restoring it", namespaceDeleteHelp,
 		func(req *sealanev1.CreateOperationRequest, name string) {
 			req.Parameters = &sealanev1.CreateOperationRequest_DeleteNamespace{
 				DeleteNamespace: &sealanev1.DeleteNamespace{Namespace: name, Now: now},

@@ -154,7 +154,8 @@ func (s *historyPrinter) next() {
 		s.line("Next: %s, as soon as it can be sent. It has been due since %s.", explain(workNext, g.GetNextWork()),
 			cli.Time(g.GetNextAttemptAt()))
 	case g.GetDeadline() != nil && g.GetNextAttemptAt().AsTime().After(g.GetDeadline().AsTime()):
-		s.line("Next: its time runs out before the next attempt, which would be due %s.", cli.Time(g.GetNextAttemptAt()))
+		s.line("Next: its time runs out before the next attempt, which would be due %s.",
+			cli.Time(g.GetNextAttemptAt()))
 	case g.GetNextAttemptAt() != nil:
 		due := g.GetNextAttemptAt()
 		s.line("Next: %s %s (in %s), because of %s.", explain(workNext, g.GetNextWork()), cli.Time(due),

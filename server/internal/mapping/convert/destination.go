@@ -232,7 +232,6 @@ func DestinationOf(v *catalog.Version) (*sealanev1.Destination, error) {
 	target.Show(out)
 	showEndpoint(d, out)
 	showWritten(d, out)
-	hideKeptRetention(v, out)
 	out.Verification = verification(out)
 	out.TargetDescription = kinds.Describe(target.LaneKey())
 	return out, nil

@@ -53,8 +53,8 @@ func showWritten(d *catalog.Destination, out *sealanev1.Destination) {
 	}
 }
 
-// hideKeptRetention leaves out the stored default of dead_letter.retention where dead letters outlive it.
-func hideKeptRetention(v *catalog.Version, out *sealanev1.Destination) {
+// HideKeptRetention leaves out the stored default of dead_letter.retention where dead letters outlive it.
+func HideKeptRetention(v *catalog.Version, out *sealanev1.Destination) {
 	d := shard.Destination{
 		Namespace: v.Namespace, DeadLetterRetention: v.Spec.DeadLetter.Retention, Written: writtenOf(&v.Spec),
 	}

@@ -149,7 +149,7 @@ func (s Rotator) earlierRotation(
 func (s Rotator) versionMadeBy(v catalog.Version, fingerprint string) (_ *sealanev1.Destination, err error) {
 	for n := 0; fingerprint != "" && n < retryVersions && v.Version > 0 && !v.Deleted && err == nil; n++ {
 		if v.Request == fingerprint {
-			return convert.DestinationOf(&v)
+			return s.destinations.show(&v)
 		}
 		v, _, err = catalog.GetVersion(s.destinations.groups.ControlState(), v.Namespace, v.Spec.Name, v.Version-1)
 	}

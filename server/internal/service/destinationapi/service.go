@@ -226,6 +226,9 @@ func (s *Service) showValues(v *catalog.Version) (d, defaults *sealanev1.Destina
 	if defaults, err = decodeDefaults(v.Spec.Defaults); err != nil {
 		return nil, nil, err
 	}
+	if s.upgrader.Available(rules.KeptDeadLetters) {
+		convert.HideKeptRetention(v, d)
+	}
 	d.SetByPlatform = setByPlatform(d, defaults)
 	showOverrides(d, defaults)
 	s.showHeaderCase(d)

@@ -348,7 +348,8 @@ func (w *sweep) needsPart(ctx context.Context, work, preview *controlops.Work) (
 func (w *sweep) lanesHaveWork(ctx context.Context, d *catalog.Version, work *controlops.Work) (needed bool, err error) {
 	for slot := uint32(0); slot < d.Spec.Lane.Spread && !needed && err == nil; slot++ {
 		var l shard.LaneRecord
-		l, _, err = w.reader.LaneIn(ctx, w.groups.ShardOfSlot(d, slot), d.Namespace, d.Spec.Name, slot, read.Linearizable)
+		sh := w.groups.ShardOfSlot(d, slot)
+		l, _, err = w.reader.LaneIn(ctx, sh, d.Namespace, d.Spec.Name, slot, read.Linearizable)
 		dead, expired := l.Counts.Unreplayed()
 		ended := l.Counts.Terminal[shard.StateCancelled-shard.StateDelivered] + dead + expired
 		missed := ended > 0 || l.Disabled() || work.IncludeDelivered && l.Counts.Terminal[0] > 0
