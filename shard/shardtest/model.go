@@ -94,6 +94,9 @@ type modelGeneration struct {
 	fromHead bool // its lifetime runs only while it is the head of its ordering key
 	isHead   bool // the generation is the head of its ordering key; maintained only if fromHead is set
 
+	held      bool // its lane was held while it was pending
+	byDefault bool // it has been pinned to a version with the default lifetime
+
 	repeats *modelGeneration // the failed or delivered generation that a replay sends again
 	place   *modelGeneration // the generation whose place within the ordering key a recover gave to this one
 	yielded int              // number of attempts when this generation last gave up its ordering key to a recover
@@ -151,8 +154,9 @@ func (m *Model) Step(e *shard.Entry, results []shard.Result, r shard.Reader) err
 		m.ordinal = uint32(i)
 		m.command(e, uint32(i), c, results[i])
 		m.startLifetimes()
+		_ = m.noteHolds(nil) // only reading the state can fail
 	}
-	if err := m.compare(r); err != nil {
+	if err := errors.Join(m.noteHolds(r), m.compare(r)); err != nil {
 		return err
 	}
 	return errors.Join(m.broken...)

@@ -32,7 +32,7 @@ func (m *Model) admit(c *shard.Admit, r shard.Result) {
 		m.fail("%s-%d: attempt %d after %d (9)", name, g.number, c.Attempt, len(g.attempts))
 	case m.clock < g.deliverAt:
 		m.fail("%s-%d was admitted %s before deliver_at (11)", name, g.number, g.deliverAt.Sub(m.clock))
-	case m.clock >= g.deadline:
+	case m.clock >= m.latestDeadline(g):
 		m.fail("%s-%d was admitted %s after its deadline (11, 32)", name, g.number, m.clock.Sub(g.deadline))
 	case !g.touched && g.last != nil && m.clock < g.last.NextAt:
 		m.fail("%s-%d was admitted %s before it was due (11)", name, g.number, g.last.NextAt.Sub(m.clock))
@@ -184,6 +184,10 @@ func (m *Model) expire(c *shard.Expire, r shard.Result) {
 	}
 	if !may {
 		return
+	}
+	if r.State == g.state && m.latestDeadline(g) > m.clock {
+		g.touched = true
+		return // a hold has moved the deadline
 	}
 	unknown, inFlight := g.open()
 	cutShort := r.State == shard.StateDeadLettered && unknown == 0 && g.charged > 0

@@ -150,6 +150,9 @@ func (m *Model) generation(msg *modelMessage, g *modelGeneration, v shard.Genera
 	if g.fromHead && g.state.Terminal() {
 		g.deadline = got.Deadline // unpredictable: one command may have started its lifetime and also ended it
 	}
+	if got.Deadline > g.deadline && got.Deadline <= m.latestDeadline(g) {
+		g.deadline = got.Deadline
+	}
 	if got.DeliverAt != g.deliverAt || got.Deadline != g.deadline || got.DestinationVersion != g.pinned.Version {
 		m.fail("%s-%d: window [%d, %d) of version %d, want [%d, %d) of %d", id, g.number, got.DeliverAt, got.Deadline,
 			got.DestinationVersion, g.deliverAt, g.deadline, g.pinned.Version)
