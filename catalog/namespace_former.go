@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/rules"
-	"github.com/sealane/sealane/shard"
 )
 
 // A customer may be billed after its namespace was deleted. So the deletion does not remove the usage: the shards file
@@ -21,8 +20,9 @@ const (
 	keyFormerEnd byte = 0x43 // end on the graces' clock, Namespace.Position -> nothing
 )
 
-// formerKept is how long the record of a former namespace is kept. Usage is kept in whole days.
-const formerKept = shard.UsageKept + 24*time.Hour
+// formerKept is how long the record of a former namespace is kept: as long as the shards keep usage, which is 400 whole
+// days.
+const formerKept = 401 * 24 * time.Hour
 
 // Position orders present and former namespaces by name, and those of one name by their creation.
 func (n Namespace) Position() string { return n.Name + "\x00" + n.CreationID() }

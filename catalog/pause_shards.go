@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"bytes"
-	"maps"
 	"slices"
 )
 
@@ -38,16 +37,17 @@ func MayLackPause(r Reader, shard uint16, namespace string) (bool, error) {
 // ChangedPauses returns the present Pause of each namespace whose record has changed after a Pauses.Version. The result
 // is complete if that version is not below Pauses.Reached, and was read at apply version 14 or later.
 func ChangedPauses(r Reader, after uint64) (changed []Pause, err error) {
-	names := map[string]bool{}
+	var names []string
 	from := sequenceKey(keyPauseChange, after+1)
 	err = r.Scan(from, []byte{keyPauseChange + 1}, false, func(k, _ []byte) (bool, error) {
-		names[string(k[len(from):])] = true
+		names = append(names, string(k[len(from):]))
 		return true, nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range slices.Sorted(maps.Keys(names)) {
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
 		p, err := GetPause(r, name)
 		if err != nil {
 			return nil, err
