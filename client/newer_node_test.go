@@ -45,7 +45,7 @@ func TestUnknownEnumValues(t *testing.T) {
 		called++
 		n.TakeCalls()
 		got, err := callWithSamples(t.Context(), method)
-		if name == "DeleteNamespace" && err != nil && strings.Contains(err.Error(), "ended as") {
+		if strings.HasPrefix(name, "DeleteNamespace") && err != nil && strings.Contains(err.Error(), "ended as") {
 			err = nil // it promises a completed deletion, and rightly does not take an unknown state for one
 		}
 		calls := n.TakeCalls()

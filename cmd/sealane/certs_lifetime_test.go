@@ -37,7 +37,7 @@ func TestDevCertificatesOutlastTheYears(t *testing.T) {
 		t.Must(nodes.MakeDevCerts(dir, nil))
 		c := devCluster(t, dir)
 		c.StopAll()
-		time.Sleep(10 * year)
+		t.Pause(10 * year)
 		c.StartAll()
 		awaitHealthyWith(t, c, dir)
 	})
@@ -68,7 +68,7 @@ func TestRenewalOfDevCertificates(t *testing.T) {
 			t.Errorf("the principals have changed: %v", err)
 		}
 		c.StopAll()
-		time.Sleep(2 * year)
+		t.Pause(2 * year)
 		c.StartAll()
 		awaitHealthyWith(t, c, dir)
 	})

@@ -13,6 +13,12 @@ import (
 func TestPrintedDefinitionsApplyAgain(t *testing.T) {
 	addr := startNode(t).GRPCAddr()
 	mustRun(t, addr, idleHook, "destination apply -f -")
+	mustRun(t, addr, "", "namespace create acme --stream events --reason test")
+	printed := mustRun(t, addr, "", "stream get events --namespace acme -o json")
+	mustRun(t, addr, printed, "stream apply -f - --namespace acme")
+	if out := mustRun(t, addr, "", "stream get events --namespace acme"); !strings.Contains(out, "720h (built-in)") {
+		t.Errorf("applying the printed JSON has made the built-in age a written one:\n%s", out)
+	}
 	for _, c := range []struct{ noun, name, flags string }{
 		{"stream", "orders", "--partitions 2 --retention-maxlen 0"},
 		{"subscription", "a", "--stream orders --max-retries 0 --enable-dlq=false --retry-delay-seconds 0.25 --attribute x=1"},

@@ -99,7 +99,7 @@ func (f *fileReader) fields(n *yaml.Node, path string, names, shown []string) it
 
 func (f *fileReader) message(n *yaml.Node, path string, m protoreflect.Message) {
 	d := m.Descriptor()
-	for i, value := range f.fields(n, path, fieldNames(d, nil), fieldNames(d, f.ignored)) {
+	for i, value := range f.fields(n, path, fieldNames(d, nil), fieldNames(d, IsOutputOnly)) {
 		if fd := d.Fields().Get(i); !f.ignored(fd) {
 			f.field(value, join(path, string(fd.Name())), m, fd)
 		}

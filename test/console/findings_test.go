@@ -113,4 +113,6 @@ func TestOldBacklogsNeedAttention(t *testing.T) {
 	u := (&node{t: t}).browse(proxy.URL + "/#/")
 	u.sees("audit has old unread entries", "12 take 2 KiB", "sealane subscription seek audit")
 	u.checkLayout("old-backlog-overview")
+	u = (&node{t: t}).browse(proxy.URL + "/?namespace=default#/")
+	u.sees("sealane subscription seek audit --namespace default")
 }

@@ -104,7 +104,7 @@ func TestWeNeverGotIt(t *testing.T) {
 	u.seesRow("/busy-disabled", "kept failing")
 	u.seesRow("/later", "added after")
 	u.seesRow("/refusing", "Failed", "422")
-	u.seesRow("/busy-expired", "Expired")
+	u.seesRow("/expired", "Expired")
 	u.seesRow("/paused", "Waiting")
 	u.checkPortal("never-got-it")
 	u.click("Waiting")

@@ -5319,7 +5319,7 @@ export interface Subscription {
   retry_backoff?: number;
   /** stream: the wait before the first retry, up to 30 days. Default: 1. */
   retry_delay_seconds?: number;
-  /** Output only. Where each option came from: `explicit`, `profile`, `configured` or `built-in`. */
+  /** Output only. Where each option came from: `explicit`, `profile`, `configured` or `built-in`. If a request repeats this map, the unchanged options that were not explicit stay so. */
   sources?: Record<string, string>;
   /** Where a new subscription begins: `beginning` (the default; also `earliest`), `end` (also `latest` and `now`), or a past time in RFC 3339. push: required if the stream has entries, and shown only if it was given. */
   start?: string;
@@ -5453,7 +5453,7 @@ export interface SubscriptionOutput {
   retry_backoff?: number;
   /** stream: the wait before the first retry, up to 30 days. Default: 1. */
   retry_delay_seconds?: number;
-  /** Output only. Where each option came from: `explicit`, `profile`, `configured` or `built-in`. */
+  /** Output only. Where each option came from: `explicit`, `profile`, `configured` or `built-in`. If a request repeats this map, the unchanged options that were not explicit stay so. */
   sources: Record<string, string>;
   /** Where a new subscription begins: `beginning` (the default; also `earliest`), `end` (also `latest` and `now`), or a past time in RFC 3339. push: required if the stream has entries, and shown only if it was given. */
   start: string;

@@ -71,6 +71,11 @@ func receiverErrors(s *streamer) {
 	s.equal("preflight", s.replayPreflight(id, sealanev1.PreflightQuestion_DUPLICATE_POSSIBLE).Verdict, "YES")
 	s.operate(fmt.Sprintf(`"replay": {"message_ids": [%q]}`, id)) // without allow_duplicate
 	s.equal("the mark of the replay", s.awaitState(id, "DELIVERED").PossibleDuplicate, true)
+
+	s.put("destinations/patient", hookAt(r.URL, `, "retry": {"schedule": ["1h"]}`))
+	id = s.submitTo("patient", "500").MessageId
+	s.awaitState(id, "RETRY_WAIT")
+	s.contains("the trace of a waiting message", s.firstFate(id).Explanation, "may have acted on it")
 }
 
 func correctedTarget(s *streamer) {

@@ -161,7 +161,7 @@ func supportTicket(s *streamer) {
 func eventsOfAReusedName(s *streamer) {
 	s.put("streams/again", `{}`)
 	first := s.publish("again", "x")
-	s.complete("DELETE streams/again?reason=test", "")
+	s.complete("DELETE streams/again?reason=test&force=true", "")
 	s.put("streams/again", `{}`)
 	second := s.publish("again", "x")
 	s.equal("entry ID, and whether the event ID is the same", []any{second.EntryId, second.EventId == first.EventId}, []any{first.EntryId, false})

@@ -36,23 +36,23 @@ func shorterRetention(s *streamer) {
 	pass(2 * time.Minute)
 	s.submitSettled("hook", "bad", 10)
 	const month = `, "dead_letter": {"retention": "60s"}`
-	const warning = "dead_letter.retention is shortened from 720h to 1m: " +
+	const warning = "dead_letter.retention is shortened from no limit to 1m: " +
 		"all 30 dead letters and expired messages are removed when they are that old, 20 of them at once"
-	s.warns(s.previewHook(body(month)).Warnings, warning)
+	preview := `{"definitions": [{"apply_destination": {"name": "hook", "destination": ` + body(month) + `}}]}`
+	s.refused("POST definitions:preview", preview, "REMOVES_DEAD_LETTERS", warning)
 	s.warns(s.previewHook(body(`, "retention": "3600s"`)).Warnings, "retention is shortened from 168h to 1h: all 3 delivered")
 	s.warns(s.previewHook(body(`, "payload_retention": "60s"`)).Warnings, "all 3 payloads of delivered messages are removed when they are that old, 3 of")
-	s.warns(s.previewHook(body(`, "dead_letter": {"retention": "7776000s"}`)).Warnings)
 	update := rest(s, &sealanev1.PreviewApplyResponse{}, "POST definitions:preview",
-		`{"definitions": [{"update_destination": {"name": "hook", "destination": {"dead_letter": {"retention": "60s"}}}}]}`)
+		`{"definitions": [{"update_destination": {"name": "hook", "force": true, "destination": {"dead_letter": {"retention": "60s"}}}}]}`)
 	s.warns(update.Definitions[0].Warnings, warning)
 	expect(s, "dead letters after the dry runs", len(s.deadLetters("destination=hook")), 30)
-	s.warns(s.putDestination("hook", body(month)).Warnings, warning)
+	s.warns(s.putDestination("hook?force=true", body(month)).Warnings, warning)
 
 	s.put("streams/jobs", `{}`)
 	s.put("subscriptions/workers", `{"stream": "jobs"}`)
 	s.publish("jobs", "x")
 	s.settle("workers:nack", `"permanent": true,`, s.take("workers", 1)...)
-	s.contains("a group", s.put("subscriptions/workers", `{"stream": "jobs"`+month+`}`), "all 1 dead letters")
+	s.contains("a group", s.put("subscriptions/workers?force=true", `{"stream": "jobs"`+month+`}`), "all 1 dead letters")
 }
 
 func shorterStream(s *streamer) {

@@ -109,7 +109,8 @@ type Subscription struct {
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,41,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	// Output only. The tenant.
 	Namespace string `protobuf:"bytes,42,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	// Output only. Where each option came from: `explicit`, `profile`, `configured` or `built-in`.
+	// Output only. Where each option came from: `explicit`, `profile`, `configured` or `built-in`. If a request repeats
+	// this map, the unchanged options that were not explicit stay so.
 	Sources map[string]string `protobuf:"bytes,43,rep,name=sources,proto3" json:"sources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Output only. stream: the name that the group has wherever a destination is shown or selected, for example
 	// `orders:workers`.

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/input"
@@ -202,7 +203,7 @@ func readDefinition(doc *yaml.Node, dir string, only proto.Message) (proto.Messa
 			return nil, err
 		}
 	}
-	if err := input.Message(doc, d, input.IsOutputOnly); err != nil {
+	if err := input.Message(doc, d, isIgnored); err != nil {
 		return nil, err
 	}
 	if hasName && named.GetName() == "" {
@@ -212,4 +213,10 @@ func readDefinition(doc *yaml.Node, dir string, only proto.Message) (proto.Messa
 		setNamespace(named, given.Value)
 	}
 	return d, nil
+}
+
+// isIgnored reports whether a field of a printed definition is left out of the request. The fields that tell defaults
+// from written values are sent, or applying the output of "get -o json" would turn the defaults into written values.
+func isIgnored(fd protoreflect.FieldDescriptor) bool {
+	return input.IsOutputOnly(fd) && fd.Name() != "sources" && fd.Name() != "set_by_default"
 }

@@ -5302,7 +5302,7 @@ class Subscription(TypedDict):
     retry_delay_seconds: NotRequired[float]
     """stream: the wait before the first retry, up to 30 days. Default: 1."""
     sources: NotRequired[dict[str, str]]
-    """Output only. Where each option came from: `explicit`, `profile`, `configured` or `built-in`."""
+    """Output only. Where each option came from: `explicit`, `profile`, `configured` or `built-in`. If a request repeats this map, the unchanged options that were not explicit stay so."""
     start: NotRequired[str]
     """Where a new subscription begins: `beginning` (the default; also `earliest`), `end` (also `latest` and `now`), or a past time in RFC 3339. push: required if the stream has entries, and shown only if it was given."""
     status: NotRequired[str]
@@ -5436,7 +5436,7 @@ class SubscriptionOutput(TypedDict):
     retry_delay_seconds: NotRequired[float]
     """stream: the wait before the first retry, up to 30 days. Default: 1."""
     sources: dict[str, str]
-    """Output only. Where each option came from: `explicit`, `profile`, `configured` or `built-in`."""
+    """Output only. Where each option came from: `explicit`, `profile`, `configured` or `built-in`. If a request repeats this map, the unchanged options that were not explicit stay so."""
     start: str
     """Where a new subscription begins: `beginning` (the default; also `earliest`), `end` (also `latest` and `now`), or a past time in RFC 3339. push: required if the stream has entries, and shown only if it was given."""
     status: str
