@@ -2,6 +2,7 @@ package storage_test
 
 import (
 	"bytes"
+	"path/filepath"
 	"runtime"
 	"testing"
 
@@ -27,8 +28,11 @@ func TestScanHoldsOnlyWhatItsCallerKeeps(t *testing.T) {
 		limit      = values * valueBytes / 4
 	)
 	valueOf := func(n int) []byte { return bytes.Repeat([]byte{byte(n)}, valueBytes) }
-	fs := vfs.NewMem()
-	store := storagetest.Open(t, storagetest.Options(t, fs))
+	// Files in memory would count as growth whenever a compaction writes one during a scan.
+	fs, backup := vfs.Default, filepath.Join(t.TempDir(), "backup")
+	options := storagetest.Options(t, fs)
+	options.Dir = t.TempDir()
+	store := storagetest.Open(t, options)
 	state := store.State(1)
 	for n := range values {
 		b := state.NewBatch()
@@ -36,8 +40,8 @@ func TestScanHoldsOnlyWhatItsCallerKeeps(t *testing.T) {
 		commitAt(t, b, uint64(n+1))
 	}
 	must(t, store.Flush(t.Context()))
-	archive(t, store, fs, "/backup", 1)
-	archived, err := storage.OpenArchive(t.Context(), fs, "/backup", 1)
+	archive(t, store, fs, backup, 1)
+	archived, err := storage.OpenArchive(t.Context(), fs, backup, 1)
 	must(t, err)
 	snapshot := state.NewSnapshot()
 
