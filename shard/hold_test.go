@@ -96,11 +96,28 @@ func TestCommandsCreditHolds(t *testing.T) {
 			t.Errorf("%s: the message is %s with %d attempts in flight", name, g.State, g.OpenInFlight)
 		}
 	}
-	s := story(t, begin+"stop; wait for=80h")
-	deadline, err := shard.Deadline(s.State, newest(t, s, "m").Generation, s.Now)
-	noError(t, err)
-	if want := s.Now.Add(72 * time.Hour); deadline != want {
-		t.Errorf("a reader sees the deadline %d, want %d", deadline, want)
+}
+
+func TestDeadlineThatReadersSee(t *testing.T) {
+	for text, hour := range map[string]int{
+		"install d; submit m; stop":                                      forEver,
+		"install d; submit m; stop; wait for=80h":                        forEver,
+		"install d; submit m; stop; wait for=80h; go":                    80 + 72,
+		"install d; submit m expire=200h; stop":                          200,
+		"install d lifetime=5h; submit m; stop":                          5,
+		"install d; submit m; wait for=73h; stop":                        72,
+		"install d ns=c; submit m ns=c; install d ns=c off; wait for=1h": 30 * 24,
+	} {
+		s := story(t, "raise;"+text)
+		deadline, err := shard.Deadline(s.State, newest(t, s, "m").Generation, s.Now)
+		noError(t, err)
+		got := int(deadline.Sub(shardtest.Start) / time.Hour)
+		if deadline == policy.MaxTime {
+			got = forEver
+		}
+		if got != hour {
+			t.Errorf("%s: the deadline is at hour %d, want %d", text, got, hour)
+		}
 	}
 }
 
@@ -138,6 +155,9 @@ func TestClockResetKeepsTheCountOfHolds(t *testing.T) {
 	for _, c := range []*shard.ResetClock{{Order: 1, To: s.Now}, {}} {
 		_, _, err := s.Apply(c)
 		noError(t, err)
+	}
+	if left := newest(t, s, "m").Generation.Deadline.Sub(s.Now); left > 72*time.Hour {
+		t.Errorf("the hold on the false clock has left a lifetime of %s", left)
 	}
 	play(t, s, "idle for=500h; go ns=default; admit m")
 }

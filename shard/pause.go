@@ -25,8 +25,8 @@ func AllPauses(r Reader) ([]Pause, error) { return record.AllPauses(r) }
 // Stopped reports whether a pause of the cluster or of the namespace forbids attempts and leases.
 func Stopped(r Reader, namespace string) (bool, error) { return record.Stopped(r, namespace) }
 
-// Deadline returns the time from which a generation gets no attempt, unless its lane is held for longer. Unlike
-// Generation.Deadline, it includes all holds up to now.
+// Deadline returns the time from which a generation gets no attempt. Unlike Generation.Deadline, it includes all holds
+// up to now, and assumes that a present one goes on. So it is policy.MaxTime while the default lifetime stands still.
 func Deadline(r Reader, g *Generation, now policy.Time) (policy.Time, error) {
 	return query.Deadline(r, g, now)
 }

@@ -142,17 +142,18 @@ func reword(got any, words *strings.Replacer) {
 	}
 }
 
-// undoNewDefaults takes back the two differences that version 14 makes in decoded JSON: a pause or a restore moves the
-// deadline of a pending generation, and a destination that keeps its dead letters shows no retention for them.
+// undoNewDefaults takes back the two differences that version 14 makes in decoded JSON: a pause or a restore lifts or
+// moves the deadline of a pending generation, and a destination that keeps its dead letters shows no retention for them.
 func undoNewDefaults(got, released any) {
 	switch got := got.(type) {
 	case map[string]any:
 		was, _ := released.(map[string]any)
-		if got["deadline_reason"] == "LIFETIME" && got["ended_at"] == nil {
+		if was["deadline_reason"] == "LIFETIME" && was["ended_at"] == nil {
 			is, _ := time.Parse(time.RFC3339, fmt.Sprint(got["deadline"]))
 			before, _ := time.Parse(time.RFC3339, fmt.Sprint(was["deadline"]))
-			if is.After(before) && is.Sub(before) < time.Hour {
+			if got["deadline"] == nil || is.After(before) && is.Sub(before) < time.Hour {
 				got["deadline"] = was["deadline"]
+				got["deadline_reason"] = was["deadline_reason"]
 			}
 		}
 		if old, _ := was["dead_letter"].(map[string]any); old["retention"] == "2592000s" && got["namespace"] == "default" {

@@ -1741,7 +1741,7 @@ export interface Generation {
   created_at?: string;
   /** The position at which it was made. */
   created_position: string;
-  /** No attempt starts after this time: the earlier of expire_at and the end of the lifetime. Under a retry preset, an ordered message's lifetime starts when it becomes the first of its key. Until then only expire_at counts. */
+  /** No attempt starts after this time: the earlier of expire_at and the end of the lifetime. Under a retry preset, an ordered message's lifetime starts when it becomes the first of its key. Until then only expire_at counts. The default lifetime does not count while the destination is paused, switched off or disabled. */
   deadline?: string;
   /** Which of the two set the deadline. */
   deadline_reason: DeadlineReason;
@@ -3863,7 +3863,7 @@ export interface PreflightResponse {
   allowed: boolean;
   /** All questions in the order of their numbers. */
   answers: PreflightAnswer[];
-  /** When its admission window ends. */
+  /** When its admission window ends. Absent while no lifetime is running. */
   deadline?: string;
   /** The generation that was looked at. */
   generation: number;

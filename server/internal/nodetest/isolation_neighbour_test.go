@@ -147,7 +147,7 @@ func (n *neighbour) answersItsOwner(routes []route) {
 }
 
 // ageing are the fields that change with time alone.
-var ageing = regexp.MustCompile(`_seconds$|^(read|reads|age|consumers|consumer_count|status_reason|hold_explanation|known|stored_bytes|deadline)$`)
+var ageing = regexp.MustCompile(`_seconds$|^(read|reads|age|consumers|consumer_count|status_reason|hold_explanation|known|stored_bytes)$`)
 
 // state returns everything that the neighbour can read, by call.
 func (n *neighbour) state() map[string]string {

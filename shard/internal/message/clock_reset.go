@@ -25,6 +25,15 @@ func (t *Tx) RewindGeneration(m *record.Message, g *record.Generation) error {
 	}
 	// The pinned version does not tell the lifetime, because a generation keeps its deadline when it moves to another.
 	lifetime := g.Deadline.Sub(g.DeliverAt)
+	if g.Internal.Holds.Credited > 0 && !g.State.Terminal() {
+		pinned, err := t.Pinned(g)
+		if err != nil {
+			return err
+		}
+		if g.ByDefaultLifetime(pinned) { // a hold may have moved the deadline by the false time
+			lifetime = policy.DefaultRetry().Lifetime
+		}
+	}
 	if at := max(RequestedAt(m, g), t.Meta.Internal.Reset.To); at < g.DeliverAt {
 		if g.Ordered && !g.State.Terminal() {
 			g.Internal.Place = string(record.OrderPlacePrefix(g))

@@ -5,7 +5,7 @@ import (
 	"github.com/sealane/sealane/shard/internal/record"
 )
 
-// Deadline returns record.CreditedDeadline of a generation, or the stored deadline if the generation has ended.
+// Deadline returns record.ExpectedDeadline of a generation, or the stored deadline if the generation has ended.
 func Deadline(r record.Reader, g *record.Generation, now policy.Time) (policy.Time, error) {
 	if g.State.Terminal() || !g.DeadlineByLifetime || !g.HasDeadline() {
 		return g.Deadline, nil
@@ -23,9 +23,9 @@ func Deadline(r record.Reader, g *record.Generation, now policy.Time) (policy.Ti
 		return 0, err
 	}
 	held, err := record.LaneHeld(r, &meta, &l, newest.SwitchedOff, now)
-	if err != nil || held.Total <= g.Internal.Holds.Credited {
+	if err != nil || !held.Now && held.Total <= g.Internal.Holds.Credited {
 		return g.Deadline, err
 	}
 	pinned, _, err := record.GetDestination(r, l.Namespace, l.Destination, g.DestinationVersion)
-	return record.CreditedDeadline(g, &pinned, held, now), err
+	return record.ExpectedDeadline(g, &pinned, held, now), err
 }

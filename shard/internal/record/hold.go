@@ -158,10 +158,7 @@ func CreditedDeadline(g *Generation, pinned *Destination, held Held, now policy.
 	}
 	whole := max(now, g.DeliverAt).Add(defaultLifetime)
 	end := min(g.Deadline.Add(held.Total-seen.Credited), whole)
-	limit := policy.MaxTime
-	if pinned.Namespace != DefaultNamespace {
-		limit = g.DeliverAt.Add(maxCustomerHold).Add(held.Platform - seen.Platform)
-	}
+	limit := customerLimit(g, pinned, held)
 	switch {
 	case min(end, limit) <= now:
 		return g.Deadline
@@ -174,6 +171,27 @@ func CreditedDeadline(g *Generation, pinned *Destination, held Held, now policy.
 		end = min(end, limit)
 	}
 	return max(min(end, cmp.Or(g.ExpireAt, policy.MaxTime)), g.Deadline)
+}
+
+// customerLimit returns the time until which a customer's own hold keeps a generation.
+func customerLimit(g *Generation, pinned *Destination, held Held) policy.Time {
+	if pinned.Namespace == DefaultNamespace {
+		return policy.MaxTime
+	}
+	return g.DeliverAt.Add(maxCustomerHold).Add(held.Platform - g.Internal.Holds.Platform)
+}
+
+// ExpectedDeadline is like CreditedDeadline, but assumes that a present hold goes on.
+func ExpectedDeadline(g *Generation, pinned *Destination, held Held, now policy.Time) policy.Time {
+	deadline := CreditedDeadline(g, pinned, held, now)
+	if !held.Now || deadline <= now || !g.ByDefaultLifetime(pinned) {
+		return deadline
+	}
+	end := cmp.Or(g.ExpireAt, policy.MaxTime)
+	if !held.ByPlatform {
+		end = min(end, customerLimit(g, pinned, held))
+	}
+	return max(end, deadline)
 }
 
 // SendingAge returns how long a generation has been tried at a time, leaving out the holds that it has been credited.

@@ -1228,7 +1228,7 @@ type PreflightResponse struct {
 	Generation uint32 `protobuf:"varint,6,opt,name=generation,proto3" json:"generation,omitempty"`
 	// Its state.
 	State GenerationState_Value `protobuf:"varint,7,opt,name=state,proto3,enum=sealane.v1.GenerationState_Value" json:"state,omitempty"`
-	// When its admission window ends.
+	// When its admission window ends. Absent while no lifetime is running.
 	Deadline *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=deadline,proto3" json:"deadline,omitempty"`
 	// How old the answer is.
 	Read          *ReadMetadata `protobuf:"bytes,9,opt,name=read,proto3" json:"read,omitempty"`

@@ -796,7 +796,8 @@ type Generation struct {
 	// The client's deadline for starting attempts; absent if none was set.
 	ExpireAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=expire_at,json=expireAt,proto3" json:"expire_at,omitempty"`
 	// No attempt starts after this time: the earlier of expire_at and the end of the lifetime. Under a retry preset, an
-	// ordered message's lifetime starts when it becomes the first of its key. Until then only expire_at counts.
+	// ordered message's lifetime starts when it becomes the first of its key. Until then only expire_at counts. The
+	// default lifetime does not count while the destination is paused, switched off or disabled.
 	Deadline *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=deadline,proto3" json:"deadline,omitempty"`
 	// Which of the two set the deadline.
 	DeadlineReason DeadlineReason_Value `protobuf:"varint,12,opt,name=deadline_reason,json=deadlineReason,proto3,enum=sealane.v1.DeadlineReason_Value" json:"deadline_reason,omitempty"`

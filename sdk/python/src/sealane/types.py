@@ -1722,7 +1722,7 @@ class Generation(TypedDict):
     created_position: str
     """The position at which it was made."""
     deadline: NotRequired[str]
-    """No attempt starts after this time: the earlier of expire_at and the end of the lifetime. Under a retry preset, an ordered message's lifetime starts when it becomes the first of its key. Until then only expire_at counts."""
+    """No attempt starts after this time: the earlier of expire_at and the end of the lifetime. Under a retry preset, an ordered message's lifetime starts when it becomes the first of its key. Until then only expire_at counts. The default lifetime does not count while the destination is paused, switched off or disabled."""
     deadline_reason: 'DeadlineReason'
     """Which of the two set the deadline."""
     deliver_at: NotRequired[str]
@@ -3847,7 +3847,7 @@ class PreflightResponse(TypedDict):
     answers: 'list[PreflightAnswer]'
     """All questions in the order of their numbers."""
     deadline: NotRequired[str]
-    """When its admission window ends."""
+    """When its admission window ends. Absent while no lifetime is running."""
     generation: int
     """The generation that was looked at."""
     needs_allow_duplicate: bool

@@ -129,7 +129,7 @@ func (p *preflight) withinPolicy() (*sealanev1.PreflightAnswer, error) {
 			d.Retry.MaxAttempts, d.Version), nil
 	case !g.HasDeadline():
 		return p.newAnswer(q, sealanev1.PreflightVerdict_YES, made,
-			"It has no lifetime, and has used %d of %d attempts.", used, d.Retry.MaxAttempts), nil
+			"No lifetime is running for it, and it has used %d of %d attempts.", used, d.Retry.MaxAttempts), nil
 	default:
 		return p.newAnswer(q, sealanev1.PreflightVerdict_YES, made,
 			"%d of %d attempts are used, and attempts may begin until %s.", used, d.Retry.MaxAttempts, until), nil

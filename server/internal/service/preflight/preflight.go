@@ -169,7 +169,9 @@ func (p *preflight) answer() (*sealanev1.PreflightResponse, error) {
 		NeedsAllowDuplicate: p.needsAllow,
 		Generation:          g.Number,
 		State:               sealanev1.GenerationState_Value(g.State),
-		Deadline:            convert.Timestamp(g.Deadline),
+	}
+	if g.HasDeadline() {
+		out.Deadline = convert.Timestamp(g.Deadline)
 	}
 	if p.refused != nil {
 		out.RefusalReason = string(p.refused.Reason)
