@@ -34,6 +34,10 @@ func capOfAProfile(s *streamer) {
 	s.fill("jobs", 1050)
 	s.put("subscriptions/jobs", s.jsonOf(s.subscription("jobs")))
 	expect(s, "the source after a round trip", s.subscription("jobs").Sources["retention_maxlen"], "profile")
+	spelledOut := s.subscription("jobs") // as release 0.13 printed it
+	spelledOut.Sources = nil
+	s.put("subscriptions/jobs", s.jsonOf(spelledOut))
+	expect(s, "the version after a file with every default", s.subscription("jobs").Version, spelledOut.Version)
 	pass(2 * time.Minute)
 	expect(s, "unread entries", s.stream("jobs").GetLength(), 1050)
 

@@ -198,7 +198,7 @@ func TestWithdrawalReachesConsumerGroups(t *testing.T) {
 		}
 		s.put("subscriptions/unaffected", `{"stream": "events", "event_types": ["good"]}`)
 		for _, kind := range []string{"bad", "good"} {
-			s.publish("events", kind, "Sealane-Event-Type", kind)
+			s.publish("events", kind, "Sealane-Event-Type", kind, "Idempotency-Key", kind)
 		}
 		s.settle("retrying:nack", "", s.take("retrying", 2)...)
 		s.noteOf(`"pause_cluster": {}`)
@@ -225,6 +225,7 @@ func TestWithdrawalReachesConsumerGroups(t *testing.T) {
 			s.contains("the event of "+name, taken[0].String(), "good")
 			s.empty(name)
 		}
+		s.fatesAre("bad", "retrying:CANCELLED unaffected:FILTERED_OUT unread:SKIPPED")
 	})
 }
 

@@ -191,6 +191,7 @@ func backupRestore(a *cli.App) *cobra.Command {
 next: sealane serve --data-dir %s --node-id %s …      then on other nodes: sealane serve --join PEER-ADDRESS …
       sealane cluster resume --reason TEXT             nothing is sent before
 after sealane init, start the node as usual, and add the others with sealane cluster invite
+without init, give each node the old cluster's key with --cluster-key, or it cannot read the stored secrets
 `, dir, node)
 			return nil
 		},

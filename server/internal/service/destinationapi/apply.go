@@ -249,7 +249,7 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 	if err := sqskind.BindIdentity(d, s.groups.ControlState(), base.Namespace); err != nil {
 		return nil, err
 	}
-	s.useSavedSecrets(c.name, base, d)
+	ofSaved := s.useSavedSecrets(c.name, base, d)
 	sealed := sealing.Sealed{Destination: d}
 	if sealing.Needed(d) {
 		if sealed, err = s.seal(ctx, c.name, d, base); err != nil {
@@ -280,7 +280,7 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 	if err != nil {
 		return nil, err
 	}
-	warnings = append(warnings, s.changeWarnings(ctx, c, base, &sealed, &cmd.Spec)...)
+	warnings = slices.Concat(warnings, ofSaved, s.changeWarnings(ctx, c, base, &sealed, &cmd.Spec))
 	p := &planned{cmd: cmd, generated: sealed.Generated, warnings: warnings}
 	if base.current != nil {
 		warnings, p.removed, err = s.installer.ShorterLives(ctx, &base.last, &cmd.Spec, c.force)

@@ -94,11 +94,10 @@ func newSecretWarning(name string, base *editBase, next *sealing.Sealed) []strin
 	if next.Generated == "" || base.last.Version == 0 && !wasRead {
 		return nil
 	}
-	command := "`sealane destination get " + name + " --output json"
-	from := command + "` where the definition was read"
-	if base.last.Version > 0 {
-		from = fmt.Sprintf("%s --version %d`", command, base.last.Version-1)
+	const made = "a new signing secret was made, so a receiver that has the earlier one refuses the requests; "
+	if base.last.Version == 0 {
+		return []string{made + "saved_secrets works only in the same namespace and with the same cluster key"}
 	}
-	return []string{fmt.Sprintf("a new signing secret was made, so a receiver that has the earlier one refuses the "+
-		"requests; to keep that one, copy %s from %s into the definition", field, from)}
+	return []string{fmt.Sprintf(made+"to keep that one, copy %s from `sealane destination get %s --output json "+
+		"--version %d` into the definition", field, name, base.last.Version-1)}
 }

@@ -16,10 +16,11 @@ import (
 // a copy under another name would share them.
 
 // useSavedSecrets gives a destination that is being created its saved secrets, where d asks for generated ones. The
-// stored versions of a deleted destination are no source of secrets, because the name may have a new owner.
-func (s *Service) useSavedSecrets(name string, base *editBase, d *sealanev1.Destination) {
+// stored versions of a deleted destination are no source of secrets, because the name may have a new owner. It warns
+// if no such version is left, which could have shown that a secret was replaced.
+func (s *Service) useSavedSecrets(name string, base *editBase, d *sealanev1.Destination) (warnings []string) {
 	if base.current != nil || d.GetSavedSecrets().GetDestination() != name {
-		return
+		return nil
 	}
 	for field, ref := range sealing.References(d) {
 		encrypted := d.GetSavedSecrets().GetEncrypted()[field]
@@ -33,8 +34,13 @@ func (s *Service) useSavedSecrets(name string, base *editBase, d *sealanev1.Dest
 		trial := proto.CloneOf(d)
 		sealing.References(trial)[field].Source = &sealanev1.SecretReference_Encrypted{Encrypted: encrypted}
 		replaced := func(old retiredSecret) bool { return old.field == field && old.replaced }
-		if !slices.ContainsFunc(s.retiredSecrets(base, trial), replaced) {
-			ref.Source = &sealanev1.SecretReference_Value{Value: plain}
+		if slices.ContainsFunc(s.retiredSecrets(base, trial), replaced) {
+			continue
+		}
+		ref.Source = &sealanev1.SecretReference_Value{Value: plain}
+		if base.last.Version == 0 {
+			warnings = []string{"it signs with the secret in saved_secrets; rotate that if the receiver is a new one"}
 		}
 	}
+	return warnings
 }

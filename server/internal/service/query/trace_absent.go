@@ -265,8 +265,7 @@ func (a *absence) otherCauses() (skippedBy string, removable bool, err error) {
 	defer release()
 	lanes, _, err := catalog.Newest(control, a.namespace, cmp.Or(a.versions[0].Destination, a.cursor.Key))
 	if err == nil && a.operations == nil {
-		a.operations, err = catalog.OperationsOf(control, a.namespace)
-		slices.SortFunc(a.operations, func(x, y catalog.Operation) int { return cmp.Compare(x.Sequence, y.Sequence) })
+		a.operations, err = operationsInOrder(control, a.namespace)
 	}
 	removable = a.now.Sub(a.id.PublishedAt()) >= min(lanes.Spec.Retention, lanes.Spec.DeadLetter.Retention)
 	var skips skipHistory
@@ -291,6 +290,15 @@ func (a *absence) otherCauses() (skippedBy string, removable bool, err error) {
 		}
 	}
 	return skips.cause, removable, err
+}
+
+// operationsInOrder includes the queued operations, such as the parts of a cancellation across destinations.
+func operationsInOrder(r catalog.Reader, namespace string) ([]catalog.Operation, error) {
+	all, err := catalog.OperationsOf(r, namespace)
+	queued, errQueued := catalog.QueuedOperationsOf(r, namespace, 0, catalog.MaxOperations)
+	all = append(all, queued...)
+	slices.SortFunc(all, func(x, y catalog.Operation) int { return cmp.Compare(x.Sequence, y.Sequence) })
+	return all, cmp.Or(err, errQueued)
 }
 
 // skipHistory follows a subscription's operations in their order, to find the one that has skipped an event.

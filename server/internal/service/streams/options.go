@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/sealane/sealane/catalog"
@@ -179,12 +180,20 @@ func resolve(
 }
 
 // clearCarried removes the defaults that a request only carries over from a response, so that they do not become
-// explicit. Such a request repeats their sources.
+// explicit. Such a request repeats their sources, or it spells out every default, as the files of earlier releases do.
 func clearCarried(given, last *sealanev1.Subscription) {
-	m := given.ProtoReflect()
+	isDefault := func(sources map[string]string, field protoreflect.FieldDescriptor) bool {
+		source := sources[string(field.Name())]
+		return source != "" && source != sourceExplicit
+	}
+	m, sources := given.ProtoReflect(), last.Sources
+	for field := range last.ProtoReflect().Range {
+		if isDefault(last.Sources, field) && !m.Has(field) || len(given.Sources) > 0 {
+			sources = given.Sources
+		}
+	}
 	for field, value := range m.Range {
-		source := given.Sources[string(field.Name())]
-		if source != "" && source != sourceExplicit && value.Equal(last.ProtoReflect().Get(field)) {
+		if isDefault(sources, field) && value.Equal(last.ProtoReflect().Get(field)) {
 			m.Clear(field)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/input"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/shorter"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server/internal/base/apierr"
@@ -19,6 +20,7 @@ import (
 
 // entryLimit is a setting that bounds the entries of a stream. The value 0 sets no bound.
 type entryLimit struct {
+	spares   bool // the next value removes only settled entries
 	field    string
 	from, to uint64
 	text     func(uint64) string
@@ -46,6 +48,7 @@ func (s *service) entryLimits(last *definitions.Definition, spec *catalog.Destin
 	if last.Subscription != nil {
 		byLength.from = last.Subscription.Maxlen
 		byLength.to = next.Subscription.Maxlen
+		byLength.spares = next.Subscription.HasDefaultCap() && s.upgrader.Available(rules.DefaultsSpareUnread)
 		return []entryLimit{byLength}
 	}
 	was, is := last.Stream, next.Stream
@@ -90,6 +93,8 @@ func (s *service) shorterEntries(
 		}
 		if past, kept, err := countPast(ctx, s.reader, last, l.past); err == nil && kept == 0 {
 			continue
+		} else if l.spares {
+			effect = "entries beyond it are removed once they are settled"
 		} else if err == nil && past == 0 {
 			effect = "no entry is beyond it yet, and each is removed once it is"
 		} else if err == nil {
