@@ -274,7 +274,7 @@ func adviceOnLeases(s *streamer) {
 		})
 	}
 	says("uncertainAttempts?message_id="+id, "The lease ended without an ack")
-	says("messages/"+id+":preflight?action=resolve_retry", "It has no lifetime")
+	says("messages/"+id+":preflight?action=resolve_retry", "No lifetime is running")
 	says("messages/"+id+":preflight?action=resolve_retry", "The group's consumers can read it")
 	s.complete("DELETE subscriptions/advice?force=true", "")
 	says("messages/"+id+":preflight?action=replay", "SUBSCRIPTION_NOT_FOUND")
