@@ -25,6 +25,7 @@ func TestDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	runScenarios(t, 3, map[string]func(*streamer){
+		"held deadline":    heldDeadline,
 		"receiver's error": receiverErrors, "corrected URL": correctedTarget, "webhook ID": stableWebhookID,
 		"written fields": writtenFields, "replaced secret": replacedSecret,
 	}, func(cfg *server.Config) { cfg.ClusterKey = key })
@@ -76,6 +77,14 @@ func receiverErrors(s *streamer) {
 	id = s.submitTo("patient", "500").MessageId
 	s.awaitState(id, "RETRY_WAIT")
 	s.contains("the trace of a waiting message", s.firstFate(id).Explanation, "may have acted on it")
+}
+
+func heldDeadline(s *streamer) {
+	s.put("destinations/held", hookAt(newReceiver(s.t).URL, ""))
+	s.operate(`"pause_lane": {"destination": "held"}`)
+	id := s.submitTo("held", "x").MessageId
+	expect(s, "a held message has a deadline", s.message(id).Generations[0].Deadline != nil, false)
+	s.contains("its preflight", s.json("GET messages/"+id+":preflight?action=cancel"), "No lifetime is running")
 }
 
 func correctedTarget(s *streamer) {

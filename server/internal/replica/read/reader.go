@@ -319,6 +319,7 @@ func (v *View) Paused() bool { return v.reader.groups.Paused.Load() }
 func (v *View) CreditHolds(g *shard.Generation) (err error) {
 	g.Deadline, err = shard.Deadline(v.State, g, v.Now)
 	g.DeadlineByLifetime = g.DeadlineByLifetime && g.Deadline != g.ExpireAt
+	g.LifetimeFromHead = g.LifetimeFromHead || g.Deadline == policy.MaxTime // HasDeadline depends on it
 	return err
 }
 
