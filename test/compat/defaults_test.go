@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -40,7 +41,9 @@ func TestUpgradeToNewDefaults(t *testing.T) {
 	testscale.Nightly(t)
 	r := release{"0.13", 13}
 	released, current := r.binary(t), currentBinary(t)
-	c := startLoadedCluster(t, r)
+	key := filepath.Join(t.TempDir(), "cluster.keys")
+	released.run(t, "secret", "new-key", key)
+	c := startLoadedCluster(t, r, "SEALANE_CLUSTER_KEY="+key)
 	s := shop{session: session{fixture: &fixture{IDs: map[string]string{}}, t: t, program: released}}
 	s.session = s.at(c.Members()[0].Site.GRPC)
 	s.operate("namespace", "create", "shop")
@@ -77,10 +80,11 @@ func TestUpgradeToNewDefaults(t *testing.T) {
 	}
 	for name := range formerDefinitions {
 		s.wantApplied("get of "+name, s.get(name), corrected(name))
-		s.wantApplied("the first file of "+name, s.file(name), false)
 		if !corrected(name) {
 			s.wantApplied("the release's get of "+name, read[name], false)
 		}
+		// A max_backoff without a schedule now caps the standard waits.
+		s.wantApplied("the first file of "+name, s.file(name), name == "patient")
 	}
 	for name, want := range map[string]time.Duration{"weekly": 51 * time.Hour, "eager": 71 * time.Hour} {
 		d, err := s.client.Destinations().GetDestination(step(t), &sealanev1.GetDestinationRequest{Name: name})

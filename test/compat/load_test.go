@@ -25,9 +25,11 @@ type loadedCluster struct {
 	reorders bool            // the release can reorder the items of one call, as those before 0.9 do
 }
 
-func startLoadedCluster(t *testing.T, r release) loadedCluster {
+func startLoadedCluster(t *testing.T, r release, env ...string) loadedCluster {
+	options := clusterOptions(t, r.binary(t), 3)
+	options.Env = env
 	run, err := robustness.StartRun(t.Context(), robustness.RunOptions{
-		ClusterOptions: clusterOptions(t, r.binary(t), 3),
+		ClusterOptions: options,
 		Seed:           1, PerSecond: 150, ProbeEvery: 100 * time.Millisecond, Registers: 2, Readers: 2, WholeClient: true,
 	})
 	must(t, err)

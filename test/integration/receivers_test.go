@@ -87,7 +87,7 @@ func TestOutageBehindNginx(t *testing.T) {
 	n.AwaitDelivered("out", messages)
 	t.Logf("resumed after %s, all %d delivered after %s", resumed, messages, time.Since(back))
 	for _, id := range ids {
-		taken := func(q testreceiver.Request) bool { return q.Took() && q.Header.Get("Webhook-Id") == id+"-1" }
+		taken := func(q testreceiver.Request) bool { return q.Took() && q.Header.Get("Webhook-Id") == id }
 		if len(upstream.Matching(taken)) == 0 {
 			t.Errorf("%s never arrived", id)
 		}

@@ -119,7 +119,7 @@ func (s *site) settle() tally {
 		}
 	}
 	record.Read = func(m *sealanev1.Message) {
-		id := m.Id + "-1"
+		id := m.Id
 		if handled[id] > 1 {
 			s.t.Errorf("%s was handled %d times", id, handled[id])
 		}
