@@ -148,10 +148,14 @@ func undoNewDefaults(got, released any) {
 	switch got := got.(type) {
 	case map[string]any:
 		was, _ := released.(map[string]any)
-		if was["deadline_reason"] == "LIFETIME" && was["ended_at"] == nil {
+		if was["deadline_reason"] == "LIFETIME" && was["deadline"] != nil && was["ended_at"] == nil {
 			is, _ := time.Parse(time.RFC3339, fmt.Sprint(got["deadline"]))
 			before, _ := time.Parse(time.RFC3339, fmt.Sprint(was["deadline"]))
-			if got["deadline"] == nil || is.After(before) && is.Sub(before) < time.Hour {
+			moved := is.Sub(before)
+			if moved >= 27*24*time.Hour { // a customer's own hold ends after 30 days instead of 3
+				moved -= 27 * 24 * time.Hour
+			}
+			if got["deadline"] == nil || moved >= 0 && moved < time.Hour {
 				got["deadline"] = was["deadline"]
 				got["deadline_reason"] = was["deadline_reason"]
 			}
