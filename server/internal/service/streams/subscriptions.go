@@ -161,7 +161,8 @@ func (s *Subscriptions) spec(
 	if of.Stream.Maxlen == nil && o.GetRetentionMaxlen() > 0 && o.Sources["retention_maxlen"] != sourceExplicit {
 		warnings = append(warnings,
 			fmt.Sprintf("the profile turns on retention for all of stream %q, at %d entries per partition; "+
-				"unread entries stay, and retention_maxlen 0 on the stream keeps all", o.Stream, o.GetRetentionMaxlen()))
+				"unread entries stay, and retention_maxlen 0 on the stream keeps all",
+				o.Stream, o.GetRetentionMaxlen()))
 	}
 	d.Name = t.named.NextKey(of.Spec.Name, t.name)
 	return d, warnings, err
