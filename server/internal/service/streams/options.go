@@ -149,8 +149,7 @@ func resolve(
 	profile := profileNamed(given.Profile)
 	// A definition that was read and is applied again must not turn its profile's cap into one that removes unread
 	// entries.
-	source := given.Sources["retention_maxlen"]
-	if source != "" && source != sourceExplicit && given.GetRetentionMaxlen() == profile.GetRetentionMaxlen() {
+	if isDefault(given.Sources, "retention_maxlen") && given.GetRetentionMaxlen() == profile.GetRetentionMaxlen() {
 		given.RetentionMaxlen = nil
 	}
 	configured := profileNamed(cfg.DefaultSubscriptionProfile)
@@ -182,21 +181,31 @@ func resolve(
 // clearCarried removes the defaults that a request only carries over from a response, so that they do not become
 // explicit. Such a request repeats their sources, or it spells out every default, as the files of earlier releases do.
 func clearCarried(given, last *sealanev1.Subscription) {
-	isDefault := func(sources map[string]string, field protoreflect.FieldDescriptor) bool {
-		source := sources[string(field.Name())]
-		return source != "" && source != sourceExplicit
+	sources := given.Sources
+	if len(sources) == 0 && spellsOutDefaults(given, last) {
+		sources = last.Sources
 	}
-	m, sources := given.ProtoReflect(), last.Sources
-	for field := range last.ProtoReflect().Range {
-		if isDefault(last.Sources, field) && !m.Has(field) || len(given.Sources) > 0 {
-			sources = given.Sources
-		}
-	}
+	m := given.ProtoReflect()
 	for field, value := range m.Range {
-		if isDefault(sources, field) && value.Equal(last.ProtoReflect().Get(field)) {
+		if isDefault(sources, field.Name()) && value.Equal(last.ProtoReflect().Get(field)) {
 			m.Clear(field)
 		}
 	}
+}
+
+// spellsOutDefaults reports whether a request sets every option that is a default in the last version.
+func spellsOutDefaults(given, last *sealanev1.Subscription) bool {
+	for field := range last.ProtoReflect().Range {
+		if isDefault(last.Sources, field.Name()) && !given.ProtoReflect().Has(field) {
+			return false
+		}
+	}
+	return true
+}
+
+func isDefault(sources map[string]string, option protoreflect.Name) bool {
+	source := sources[string(option)]
+	return source != "" && source != sourceExplicit
 }
 
 type layer struct {
