@@ -2219,32 +2219,32 @@ var File_sealane_v1_access_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1dsealane/v1/access_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1asealane/v1/operation.proto\x1a\x17sealane/v1/stream.proto\"g\n" +
-	"\vAuditRecord\x12\x14\n" +
-	"\x05actor\x18\x01 \x01(\tR\x05actor\x12*\n" +
-	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xd1\x06\n" +
-	"\tNamespace\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1asealane/v1/operation.proto\x1a\x17sealane/v1/stream.proto\"s\n" +
+	"\vAuditRecord\x12\x1a\n" +
+	"\x05actor\x18\x01 \x01(\tB\x04\x98\xa7&\bR\x05actor\x12*\n" +
+	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1c\n" +
+	"\x06reason\x18\x03 \x01(\tB\x04\x98\xa7&\tR\x06reason\"\xf5\x06\n" +
+	"\tNamespace\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x16\n" +
 	"\x06active\x18\x02 \x01(\bR\x06active\x12\x17\n" +
 	"\ain_file\x18\x03 \x01(\bR\x06inFile\x121\n" +
 	"\acreated\x18\x04 \x01(\v2\x17.sealane.v1.AuditRecordR\acreated\x121\n" +
 	"\arevoked\x18\x05 \x01(\v2\x17.sealane.v1.AuditRecordR\arevoked\x123\n" +
-	"\breopened\x18\x06 \x01(\v2\x17.sealane.v1.AuditRecordR\breopened\x12 \n" +
-	"\vdescription\x18\a \x01(\tR\vdescription\x129\n" +
-	"\x06labels\x18\b \x03(\v2!.sealane.v1.Namespace.LabelsEntryR\x06labels\x12'\n" +
+	"\breopened\x18\x06 \x01(\v2\x17.sealane.v1.AuditRecordR\breopened\x12&\n" +
+	"\vdescription\x18\a \x01(\tB\x04\x98\xa7&\x01R\vdescription\x12?\n" +
+	"\x06labels\x18\b \x03(\v2!.sealane.v1.Namespace.LabelsEntryB\x04\x98\xa7&\x01R\x06labels\x12'\n" +
 	"\x05quota\x18\t \x01(\v2\x11.sealane.v1.QuotaR\x05quota\x12*\n" +
 	"\x03use\x18\n" +
-	" \x01(\v2\x18.sealane.v1.NamespaceUseR\x03use\x12\x1f\n" +
-	"\vcreation_id\x18\v \x01(\tR\n" +
-	"creationId\x12\x1f\n" +
-	"\vdeletion_id\x18\f \x01(\tR\n" +
+	" \x01(\v2\x18.sealane.v1.NamespaceUseR\x03use\x12%\n" +
+	"\vcreation_id\x18\v \x01(\tB\x04\x98\xa7&\x01R\n" +
+	"creationId\x12%\n" +
+	"\vdeletion_id\x18\f \x01(\tB\x04\x98\xa7&\x01R\n" +
 	"deletionId\x121\n" +
 	"\aupdated\x18\r \x01(\v2\x17.sealane.v1.AuditRecordR\aupdated\x12/\n" +
 	"\x06paused\x18\x0e \x01(\v2\x17.sealane.v1.AuditRecordR\x06paused\x125\n" +
 	"\tsuspended\x18\x0f \x01(\v2\x17.sealane.v1.AuditRecordR\tsuspended\x127\n" +
-	"\tdelete_at\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\bdeleteAt\x12\x1f\n" +
-	"\vexternal_id\x18\x11 \x01(\tR\n" +
+	"\tdelete_at\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\bdeleteAt\x12%\n" +
+	"\vexternal_id\x18\x11 \x01(\tB\x04\x98\xa7&\x01R\n" +
 	"externalId\x12@\n" +
 	"\x0edeletion_grace\x18\x12 \x01(\v2\x19.google.protobuf.DurationR\rdeletionGrace\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
@@ -2276,12 +2276,12 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\fstored_bytes\x18\x05 \x01(\x04H\x00R\vstoredBytes\x88\x01\x01\x123\n" +
 	"\x13messages_per_second\x18\x06 \x01(\rH\x01R\x11messagesPerSecond\x88\x01\x01B\x0f\n" +
 	"\r_stored_bytesB\x16\n" +
-	"\x14_messages_per_second\"\xb2\x02\n" +
-	"\x06ApiKey\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1c\n" +
-	"\tnamespace\x18\x03 \x01(\tR\tnamespace\x12\x14\n" +
-	"\x05roles\x18\x04 \x03(\tR\x05roles\x129\n" +
+	"\x14_messages_per_second\"\xca\x02\n" +
+	"\x06ApiKey\x12\x14\n" +
+	"\x02id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x02id\x12\x18\n" +
+	"\x04name\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\"\n" +
+	"\tnamespace\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12\x1a\n" +
+	"\x05roles\x18\x04 \x03(\tB\x04\x98\xa7&\x01R\x05roles\x129\n" +
 	"\n" +
 	"expires_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12\x16\n" +
 	"\x06active\x18\x06 \x01(\bR\x06active\x121\n" +
@@ -2315,12 +2315,12 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\x12\x14\n" +
 	"\x05label\x18\x03 \x03(\tR\x05label\x12\x1f\n" +
 	"\vname_prefix\x18\x04 \x01(\tR\n" +
-	"namePrefix\"w\n" +
+	"namePrefix\"}\n" +
 	"\x16ListNamespacesResponse\x125\n" +
 	"\n" +
 	"namespaces\x18\x01 \x03(\v2\x15.sealane.v1.NamespaceR\n" +
-	"namespaces\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\")\n" +
+	"namespaces\x12,\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\")\n" +
 	"\x13GetNamespaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"K\n" +
 	"\x14GetNamespaceResponse\x123\n" +
@@ -2349,11 +2349,11 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\toperation\x18\x01 \x01(\v2\x15.sealane.v1.OperationR\toperation\"D\n" +
 	"\x16RevokeNamespaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x88\x01\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x8e\x01\n" +
 	"\x17RevokeNamespaceResponse\x123\n" +
 	"\tnamespace\x18\x01 \x01(\v2\x15.sealane.v1.NamespaceR\tnamespace\x12\x1c\n" +
-	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12\x1a\n" +
-	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\xd8\x01\n" +
+	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12 \n" +
+	"\bwarnings\x18\x03 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\"\xd8\x01\n" +
 	"\x13CreateApiKeyRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -2362,28 +2362,28 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"expires_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x0e\n" +
 	"\x02id\x18\x06 \x01(\tR\x02id\x12\x16\n" +
-	"\x06sha256\x18\a \x01(\tR\x06sha256\"\x8f\x01\n" +
+	"\x06sha256\x18\a \x01(\tR\x06sha256\"\x9b\x01\n" +
 	"\x14CreateApiKeyResponse\x12+\n" +
-	"\aapi_key\x18\x01 \x01(\v2\x12.sealane.v1.ApiKeyR\x06apiKey\x12\x10\n" +
-	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1c\n" +
-	"\tunchanged\x18\x03 \x01(\bR\tunchanged\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\x95\x01\n" +
+	"\aapi_key\x18\x01 \x01(\v2\x12.sealane.v1.ApiKeyR\x06apiKey\x12\x16\n" +
+	"\x03key\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x03key\x12\x1c\n" +
+	"\tunchanged\x18\x03 \x01(\bR\tunchanged\x12 \n" +
+	"\bwarnings\x18\x04 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\"\x95\x01\n" +
 	"\x12ListApiKeysRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\x12%\n" +
-	"\x0eall_namespaces\x18\x04 \x01(\bR\rallNamespaces\"l\n" +
+	"\x0eall_namespaces\x18\x04 \x01(\bR\rallNamespaces\"r\n" +
 	"\x13ListApiKeysResponse\x12-\n" +
-	"\bapi_keys\x18\x01 \x03(\v2\x12.sealane.v1.ApiKeyR\aapiKeys\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"=\n" +
+	"\bapi_keys\x18\x01 \x03(\v2\x12.sealane.v1.ApiKeyR\aapiKeys\x12,\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"=\n" +
 	"\x13RevokeApiKeyRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"}\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x83\x01\n" +
 	"\x14RevokeApiKeyResponse\x12+\n" +
 	"\aapi_key\x18\x01 \x01(\v2\x12.sealane.v1.ApiKeyR\x06apiKey\x12\x1c\n" +
-	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12\x1a\n" +
-	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\xd5\x01\n" +
+	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12 \n" +
+	"\bwarnings\x18\x03 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\"\xd5\x01\n" +
 	"\x13RotateSecretRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x05grace\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05grace\x12\x16\n" +
@@ -2392,25 +2392,25 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x05 \x01(\tR\trequestId\x12\x14\n" +
 	"\x05force\x18\x06 \x01(\bR\x05force\x12\x16\n" +
-	"\x06scheme\x18\a \x01(\tR\x06scheme\"\x82\x02\n" +
-	"\x14RotateSecretResponse\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\x06scheme\x18\a \x01(\tR\x06scheme\"\x94\x02\n" +
+	"\x14RotateSecretResponse\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1c\n" +
-	"\tunchanged\x18\x03 \x01(\bR\tunchanged\x12)\n" +
-	"\x10generated_secret\x18\x04 \x01(\tR\x0fgeneratedSecret\x12W\n" +
-	"\x1aprevious_secret_expires_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x17previousSecretExpiresAt\x12\x1a\n" +
-	"\bwarnings\x18\x06 \x03(\tR\bwarnings\"A\n" +
+	"\tunchanged\x18\x03 \x01(\bR\tunchanged\x12/\n" +
+	"\x10generated_secret\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\x0fgeneratedSecret\x12W\n" +
+	"\x1aprevious_secret_expires_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x17previousSecretExpiresAt\x12 \n" +
+	"\bwarnings\x18\x06 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\"A\n" +
 	"\x13RevealSecretRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06scheme\x18\x02 \x01(\tR\x06scheme\"~\n" +
-	"\x14RevealSecretResponse\x12\x16\n" +
-	"\x06secret\x18\x01 \x01(\tR\x06secret\x12\x18\n" +
+	"\x06scheme\x18\x02 \x01(\tR\x06scheme\"\x84\x01\n" +
+	"\x14RevealSecretResponse\x12\x1c\n" +
+	"\x06secret\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x06secret\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x124\n" +
-	"\asecrets\x18\x03 \x03(\v2\x1a.sealane.v1.RevealedSecretR\asecrets\"X\n" +
-	"\x0eRevealedSecret\x12\x16\n" +
-	"\x06scheme\x18\x01 \x01(\tR\x06scheme\x12\x16\n" +
-	"\x06header\x18\x02 \x01(\tR\x06header\x12\x16\n" +
-	"\x06secret\x18\x03 \x01(\tR\x06secretB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\asecrets\x18\x03 \x03(\v2\x1a.sealane.v1.RevealedSecretR\asecrets\"j\n" +
+	"\x0eRevealedSecret\x12\x1c\n" +
+	"\x06scheme\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x06scheme\x12\x1c\n" +
+	"\x06header\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x06header\x12\x1c\n" +
+	"\x06secret\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\x06secretB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_access_calls_proto_rawDescOnce sync.Once
@@ -2512,6 +2512,7 @@ func file_sealane_v1_access_calls_proto_init() {
 	if File_sealane_v1_access_calls_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_operation_proto_init()
 	file_sealane_v1_stream_proto_init()
 	file_sealane_v1_access_calls_proto_msgTypes[2].OneofWrappers = []any{}

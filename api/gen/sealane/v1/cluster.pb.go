@@ -833,10 +833,10 @@ var File_sealane_v1_cluster_proto protoreflect.FileDescriptor
 const file_sealane_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18sealane/v1/cluster.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15sealane/v1/disk.proto\x1a\x18sealane/v1/finding.proto\x1a\x17sealane/v1/states.proto\"\x86\x06\n" +
-	"\aCluster\x12 \n" +
-	"\vincarnation\x18\x01 \x01(\tR\vincarnation\x12\x1f\n" +
-	"\vanswered_by\x18\x02 \x01(\tR\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x15sealane/v1/disk.proto\x1a\x18sealane/v1/finding.proto\x1a\x17sealane/v1/states.proto\"\xa4\x06\n" +
+	"\aCluster\x12&\n" +
+	"\vincarnation\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vincarnation\x12%\n" +
+	"\vanswered_by\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\n" +
 	"answeredBy\x12&\n" +
 	"\x05nodes\x18\x03 \x03(\v2\x10.sealane.v1.NodeR\x05nodes\x12)\n" +
 	"\x06shards\x18\x04 \x03(\v2\x11.sealane.v1.ShardR\x06shards\x126\n" +
@@ -844,75 +844,75 @@ const file_sealane_v1_cluster_proto_rawDesc = "" +
 	"\x12replication_factor\x18\x06 \x01(\rR\x11replicationFactor\x12\x16\n" +
 	"\x06paused\x18\a \x01(\bR\x06paused\x126\n" +
 	"\brestored\x18\b \x01(\v2\x1a.sealane.v1.RestoredBackupR\brestored\x12#\n" +
-	"\rapply_version\x18\t \x01(\rR\fapplyVersion\x12%\n" +
+	"\rapply_version\x18\t \x01(\rR\fapplyVersion\x12+\n" +
 	"\x0eupgrade_status\x18\n" +
-	" \x01(\tR\rupgradeStatus\x127\n" +
+	" \x01(\tB\x04\x98\xa7&\x01R\rupgradeStatus\x127\n" +
 	"\x06health\x18\v \x01(\x0e2\x1f.sealane.v1.ClusterHealth.ValueR\x06health\x12/\n" +
-	"\bfindings\x18\f \x03(\v2\x13.sealane.v1.FindingR\bfindings\x12'\n" +
-	"\x0fmissing_reports\x18\r \x03(\tR\x0emissingReports\x126\n" +
-	"\x17tolerated_node_failures\x18\x0e \x01(\rR\x15toleratedNodeFailures\x12'\n" +
-	"\x0ftolerated_zones\x18\x0f \x03(\tR\x0etoleratedZones\x12@\n" +
+	"\bfindings\x18\f \x03(\v2\x13.sealane.v1.FindingR\bfindings\x12-\n" +
+	"\x0fmissing_reports\x18\r \x03(\tB\x04\x98\xa7&\x01R\x0emissingReports\x126\n" +
+	"\x17tolerated_node_failures\x18\x0e \x01(\rR\x15toleratedNodeFailures\x12-\n" +
+	"\x0ftolerated_zones\x18\x0f \x03(\tB\x04\x98\xa7&\x01R\x0etoleratedZones\x12@\n" +
 	"\x0erecovery_point\x18\x10 \x01(\v2\x19.sealane.v1.RecoveryPointR\rrecoveryPoint\x12,\n" +
-	"\x12paused_by_operator\x18\x11 \x01(\bR\x10pausedByOperator\"t\n" +
+	"\x12paused_by_operator\x18\x11 \x01(\bR\x10pausedByOperator\"z\n" +
 	"\rRecoveryPoint\x12+\n" +
 	"\x03age\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x1e\n" +
 	"\n" +
 	"continuous\x18\x02 \x01(\bR\n" +
-	"continuous\x12\x16\n" +
-	"\x06detail\x18\x03 \x01(\tR\x06detail\"\x88\x02\n" +
-	"\x0eRestoredBackup\x12\x1b\n" +
-	"\tbackup_id\x18\x01 \x01(\tR\bbackupId\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x120\n" +
+	"continuous\x12\x1c\n" +
+	"\x06detail\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\x06detail\"\xa0\x02\n" +
+	"\x0eRestoredBackup\x12!\n" +
+	"\tbackup_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\bbackupId\x12&\n" +
+	"\vincarnation\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\vincarnation\x120\n" +
 	"\x05began\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05began\x12;\n" +
 	"\vrestored_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"restoredAt\x12#\n" +
-	"\rarchive_round\x18\x05 \x01(\tR\farchiveRound\x12#\n" +
-	"\rlater_changes\x18\x06 \x01(\tR\flaterChanges\"\xd3\x04\n" +
-	"\x04Node\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
-	"\fgrpc_address\x18\x02 \x01(\tR\vgrpcAddress\x12!\n" +
-	"\fhttp_address\x18\x03 \x01(\tR\vhttpAddress\x12!\n" +
-	"\fpeer_address\x18\x04 \x01(\tR\vpeerAddress\x12\x18\n" +
-	"\aversion\x18\x05 \x01(\tR\aversion\x12\x17\n" +
-	"\aboot_id\x18\x06 \x01(\tR\x06bootId\x129\n" +
+	"restoredAt\x12)\n" +
+	"\rarchive_round\x18\x05 \x01(\tB\x04\x98\xa7&\x01R\farchiveRound\x12)\n" +
+	"\rlater_changes\x18\x06 \x01(\tB\x04\x98\xa7&\x01R\flaterChanges\"\x89\x05\n" +
+	"\x04Node\x12\x14\n" +
+	"\x02id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x02id\x12'\n" +
+	"\fgrpc_address\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\vgrpcAddress\x12'\n" +
+	"\fhttp_address\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\vhttpAddress\x12'\n" +
+	"\fpeer_address\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\vpeerAddress\x12\x1e\n" +
+	"\aversion\x18\x05 \x01(\tB\x04\x98\xa7&\x01R\aversion\x12\x1d\n" +
+	"\aboot_id\x18\x06 \x01(\tB\x04\x98\xa7&\x01R\x06bootId\x129\n" +
 	"\n" +
 	"started_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12\x1c\n" +
 	"\treachable\x18\b \x01(\bR\treachable\x12*\n" +
 	"\x11clock_gate_closed\x18\t \x01(\bR\x0fclockGateClosed\x12\x18\n" +
 	"\aleading\x18\n" +
 	" \x01(\rR\aleading\x121\n" +
-	"\x05state\x18\v \x01(\x0e2\x1b.sealane.v1.NodeState.ValueR\x05state\x12\x1d\n" +
+	"\x05state\x18\v \x01(\x0e2\x1b.sealane.v1.NodeState.ValueR\x05state\x12#\n" +
 	"\n" +
-	"replica_id\x18\f \x01(\tR\treplicaId\x12*\n" +
+	"replica_id\x18\f \x01(\tB\x04\x98\xa7&\x01R\treplicaId\x12*\n" +
 	"\x11max_apply_version\x18\r \x01(\rR\x0fmaxApplyVersion\x12!\n" +
-	"\fhold_upgrade\x18\x0e \x01(\bR\vholdUpgrade\x12%\n" +
-	"\x0esubmit_refusal\x18\x0f \x01(\tR\rsubmitRefusal\x12$\n" +
-	"\x04disk\x18\x10 \x01(\v2\x10.sealane.v1.DiskR\x04disk\x12\x12\n" +
-	"\x04zone\x18\x11 \x01(\tR\x04zone\"\xfd\x03\n" +
+	"\fhold_upgrade\x18\x0e \x01(\bR\vholdUpgrade\x12+\n" +
+	"\x0esubmit_refusal\x18\x0f \x01(\tB\x04\x98\xa7&\x01R\rsubmitRefusal\x12$\n" +
+	"\x04disk\x18\x10 \x01(\v2\x10.sealane.v1.DiskR\x04disk\x12\x18\n" +
+	"\x04zone\x18\x11 \x01(\tB\x04\x98\xa7&\x01R\x04zone\"\x8f\x04\n" +
 	"\x05Shard\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\rR\x06number\x12\x16\n" +
-	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x12\n" +
+	"\x06number\x18\x01 \x01(\rR\x06number\x12\x1c\n" +
+	"\x06leader\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x06leader\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12/\n" +
-	"\breplicas\x18\x04 \x03(\v2\x13.sealane.v1.ReplicaR\breplicas\x12)\n" +
-	"\x10applied_position\x18\x05 \x01(\tR\x0fappliedPosition\x12;\n" +
+	"\breplicas\x18\x04 \x03(\v2\x13.sealane.v1.ReplicaR\breplicas\x12/\n" +
+	"\x10applied_position\x18\x05 \x01(\tB\x04\x98\xa7&\x01R\x0fappliedPosition\x12;\n" +
 	"\vshard_clock\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"shardClock\x12\x18\n" +
 	"\apending\x18\a \x01(\x04R\apending\x12-\n" +
 	"\x12uncertain_attempts\x18\b \x01(\x04R\x11uncertainAttempts\x12\x1c\n" +
-	"\tavailable\x18\t \x01(\bR\tavailable\x12\x18\n" +
+	"\tavailable\x18\t \x01(\bR\tavailable\x12\x1e\n" +
 	"\atrouble\x18\n" +
-	" \x01(\tR\atrouble\x12#\n" +
+	" \x01(\tB\x04\x98\xa7&\x01R\atrouble\x12#\n" +
 	"\rapply_version\x18\v \x01(\rR\fapplyVersion\x12;\n" +
 	"\vverified_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"verifiedAt\x12\x1a\n" +
 	"\bdiverged\x18\r \x01(\bR\bdiverged\x12\x18\n" +
-	"\acounted\x18\x0e \x01(\bR\acounted\"\x97\x02\n" +
-	"\aReplica\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x121\n" +
+	"\acounted\x18\x0e \x01(\bR\acounted\"\xa3\x02\n" +
+	"\aReplica\x12\x1d\n" +
+	"\anode_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x06nodeId\x121\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x1d.sealane.v1.ReplicaRole.ValueR\x04role\x12#\n" +
 	"\rapplied_index\x18\x03 \x01(\x04R\fappliedIndex\x12<\n" +
-	"\flast_contact\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\vlastContact\x12\x1c\n" +
-	"\tplacement\x18\x05 \x01(\tR\tplacement\x12\x15\n" +
+	"\flast_contact\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\vlastContact\x12\"\n" +
+	"\tplacement\x18\x05 \x01(\tB\x04\x98\xa7&\x01R\tplacement\x12\x15\n" +
 	"\x03lag\x18\x06 \x01(\x04H\x00R\x03lag\x88\x01\x01\x12 \n" +
 	"\vquarantined\x18\a \x01(\bR\vquarantinedB\x06\n" +
 	"\x04_lagB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
@@ -976,6 +976,7 @@ func file_sealane_v1_cluster_proto_init() {
 	if File_sealane_v1_cluster_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_disk_proto_init()
 	file_sealane_v1_finding_proto_init()
 	file_sealane_v1_states_proto_init()

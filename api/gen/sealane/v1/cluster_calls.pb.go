@@ -921,20 +921,20 @@ var File_sealane_v1_cluster_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_cluster_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1esealane/v1/cluster_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/cluster.proto\x1a\x15sealane/v1/disk.proto\"\x13\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/cluster.proto\x1a\x18sealane/v1/content.proto\x1a\x15sealane/v1/disk.proto\"\x13\n" +
 	"\x11GetClusterRequest\"C\n" +
 	"\x12GetClusterResponse\x12-\n" +
 	"\acluster\x18\x01 \x01(\v2\x13.sealane.v1.ClusterR\acluster\"J\n" +
 	"\x17CreateInvitationRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"k\n" +
-	"\x18CreateInvitationResponse\x12\x14\n" +
-	"\x05token\x18\x01 \x01(\tR\x05token\x129\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"q\n" +
+	"\x18CreateInvitationResponse\x12\x1a\n" +
+	"\x05token\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x05token\x129\n" +
 	"\n" +
-	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\x9d\x01\n" +
+	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xa3\x01\n" +
 	"\n" +
-	"Invitation\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12;\n" +
+	"Invitation\x12\x1d\n" +
+	"\anode_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x06nodeId\x12;\n" +
 	"\vredeemed_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"redeemedAt\x129\n" +
 	"\n" +
@@ -944,36 +944,36 @@ const file_sealane_v1_cluster_calls_proto_rawDesc = "" +
 	"\vinvitations\x18\x01 \x03(\v2\x16.sealane.v1.InvitationR\vinvitations\"L\n" +
 	"\x19WithdrawInvitationRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"V\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\\\n" +
 	"\x1aWithdrawInvitationResponse\x12\x1c\n" +
-	"\tunchanged\x18\x01 \x01(\bR\tunchanged\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\x96\x01\n" +
+	"\tunchanged\x18\x01 \x01(\bR\tunchanged\x12 \n" +
+	"\bwarnings\x18\x02 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\"\x96\x01\n" +
 	"\rBackupRequest\x12\x19\n" +
 	"\x05shard\x18\x01 \x01(\rH\x00R\x05shard\x88\x01\x01\x12(\n" +
 	"\x10bytes_per_second\x18\x02 \x01(\x04R\x0ebytesPerSecond\x12\x1b\n" +
 	"\thold_only\x18\x03 \x01(\bR\bholdOnly\x12\x19\n" +
 	"\bone_pass\x18\x04 \x01(\bR\aonePassB\b\n" +
-	"\x06_shard\"\x83\x01\n" +
+	"\x06_shard\"\x89\x01\n" +
 	"\x0eBackupResponse\x12\x1f\n" +
 	"\n" +
 	"read_bytes\x18\x01 \x01(\x04H\x00R\treadBytes\x122\n" +
-	"\x06header\x18\x02 \x01(\v2\x18.sealane.v1.BackupHeaderH\x00R\x06header\x12\x14\n" +
-	"\x04data\x18\x03 \x01(\fH\x00R\x04dataB\x06\n" +
-	"\x04part\"\xd4\x02\n" +
-	"\fBackupHeader\x12 \n" +
-	"\vincarnation\x18\x01 \x01(\tR\vincarnation\x12\x16\n" +
-	"\x06shards\x18\x02 \x01(\rR\x06shards\x12\x17\n" +
-	"\anode_id\x18\x03 \x01(\tR\x06nodeId\x12\x14\n" +
+	"\x06header\x18\x02 \x01(\v2\x18.sealane.v1.BackupHeaderH\x00R\x06header\x12\x1a\n" +
+	"\x04data\x18\x03 \x01(\fB\x04\x98\xa7&\x02H\x00R\x04dataB\x06\n" +
+	"\x04part\"\xf2\x02\n" +
+	"\fBackupHeader\x12&\n" +
+	"\vincarnation\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vincarnation\x12\x16\n" +
+	"\x06shards\x18\x02 \x01(\rR\x06shards\x12\x1d\n" +
+	"\anode_id\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\x06nodeId\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\x12\x14\n" +
-	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12\x16\n" +
-	"\x06digest\x18\x06 \x01(\tR\x06digest\x12\x1f\n" +
+	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12\x1c\n" +
+	"\x06digest\x18\x06 \x01(\tB\x04\x98\xa7&\x01R\x06digest\x12\x1f\n" +
 	"\vlog_version\x18\a \x01(\rR\n" +
 	"logVersion\x120\n" +
-	"\x05began\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05began\x12!\n" +
-	"\fcluster_keys\x18\t \x03(\tR\vclusterKeys\x12\x12\n" +
+	"\x05began\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05began\x12'\n" +
+	"\fcluster_keys\x18\t \x03(\tB\x04\x98\xa7&\x01R\vclusterKeys\x12\x12\n" +
 	"\x04term\x18\n" +
-	" \x01(\x04R\x04term\x12#\n" +
-	"\rarchive_round\x18\v \x01(\tR\farchiveRound\"N\n" +
+	" \x01(\x04R\x04term\x12)\n" +
+	"\rarchive_round\x18\v \x01(\tB\x04\x98\xa7&\x01R\farchiveRound\"N\n" +
 	"\x13GetDiskUsageRequest\x12!\n" +
 	"\fin_namespace\x18\x01 \x01(\tR\vinNamespace\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"\xeb\x01\n" +
@@ -1043,6 +1043,7 @@ func file_sealane_v1_cluster_calls_proto_init() {
 		return
 	}
 	file_sealane_v1_cluster_proto_init()
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_disk_proto_init()
 	file_sealane_v1_cluster_calls_proto_msgTypes[9].OneofWrappers = []any{}
 	file_sealane_v1_cluster_calls_proto_msgTypes[10].OneofWrappers = []any{

@@ -1407,7 +1407,7 @@ var File_sealane_v1_control_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1esealane/v1/control_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\xa5\x13\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\xa5\x13\n" +
 	"\x16CreateOperationRequest\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1a\n" +
@@ -1472,12 +1472,12 @@ const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"\x05actor\x18\x03 \x01(\tR\x05actor\x12\x1b\n" +
 	"\tpage_size\x18\x04 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x05 \x01(\tR\tpageToken\"w\n" +
+	"page_token\x18\x05 \x01(\tR\tpageToken\"}\n" +
 	"\x16ListOperationsResponse\x125\n" +
 	"\n" +
 	"operations\x18\x01 \x03(\v2\x15.sealane.v1.OperationR\n" +
-	"operations\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"'\n" +
+	"operations\x12,\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"'\n" +
 	"\x15WatchOperationRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"M\n" +
 	"\x16WatchOperationResponse\x123\n" +
@@ -1492,11 +1492,12 @@ const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"\aversion\x18\x05 \x01(\tR\aversion\x12?\n" +
 	"\vconsistency\x18\x06 \x01(\x0e2\x1d.sealane.v1.Consistency.ValueR\vconsistency\x12\x1a\n" +
 	"\bposition\x18\a \x01(\tR\bposition\x12-\n" +
-	"\x04wait\x18\b \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\xaf\x03\n" +
+	"\x04wait\x18\b \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\xbb\x03\n" +
 	"\x11PreflightResponse\x12\x18\n" +
-	"\aallowed\x18\x01 \x01(\bR\aallowed\x12%\n" +
-	"\x0erefusal_reason\x18\x02 \x01(\tR\rrefusalReason\x12/\n" +
-	"\x13refusal_explanation\x18\x03 \x01(\tR\x12refusalExplanation\x122\n" +
+	"\aallowed\x18\x01 \x01(\bR\aallowed\x12+\n" +
+	"\x0erefusal_reason\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rrefusalReason\x125\n" +
+	"\x13refusal_explanation\x18\x03 \x01(\tB\x04\x98\xa7&\n" +
+	"R\x12refusalExplanation\x122\n" +
 	"\x15needs_allow_duplicate\x18\x04 \x01(\bR\x13needsAllowDuplicate\x125\n" +
 	"\aanswers\x18\x05 \x03(\v2\x1b.sealane.v1.PreflightAnswerR\aanswers\x12\x1e\n" +
 	"\n" +
@@ -1504,12 +1505,13 @@ const file_sealane_v1_control_calls_proto_rawDesc = "" +
 	"generation\x127\n" +
 	"\x05state\x18\a \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x126\n" +
 	"\bdeadline\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12,\n" +
-	"\x04read\x18\t \x01(\v2\x18.sealane.v1.ReadMetadataR\x04read\"\xd0\x01\n" +
+	"\x04read\x18\t \x01(\v2\x18.sealane.v1.ReadMetadataR\x04read\"\xdc\x01\n" +
 	"\x0fPreflightAnswer\x12?\n" +
 	"\bquestion\x18\x01 \x01(\x0e2#.sealane.v1.PreflightQuestion.ValueR\bquestion\x12<\n" +
-	"\averdict\x18\x02 \x01(\x0e2\".sealane.v1.PreflightVerdict.ValueR\averdict\x12 \n" +
-	"\vexplanation\x18\x03 \x01(\tR\vexplanation\x12\x1c\n" +
-	"\tpositions\x18\x04 \x03(\tR\tpositionsB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\averdict\x18\x02 \x01(\x0e2\".sealane.v1.PreflightVerdict.ValueR\averdict\x12&\n" +
+	"\vexplanation\x18\x03 \x01(\tB\x04\x98\xa7&\n" +
+	"R\vexplanation\x12\"\n" +
+	"\tpositions\x18\x04 \x03(\tB\x04\x98\xa7&\x01R\tpositionsB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_control_calls_proto_rawDescOnce sync.Once
@@ -1648,6 +1650,7 @@ func file_sealane_v1_control_calls_proto_init() {
 	if File_sealane_v1_control_calls_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_operation_proto_init()
 	file_sealane_v1_query_calls_proto_init()
 	file_sealane_v1_states_proto_init()

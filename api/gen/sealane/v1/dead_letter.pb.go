@@ -1022,27 +1022,26 @@ var File_sealane_v1_dead_letter_proto protoreflect.FileDescriptor
 const file_sealane_v1_dead_letter_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/dead_letter.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/message.proto\x1a\x17sealane/v1/states.proto\"\xf9\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x18sealane/v1/message.proto\x1a\x17sealane/v1/states.proto\"\xd3\v\n" +
 	"\n" +
+	"DeadLetter\x12#\n" +
 	"\n" +
-	"DeadLetter\x12\x1d\n" +
-	"\n" +
-	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1e\n" +
+	"message_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tmessageId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\rR\n" +
-	"generation\x12\x1c\n" +
-	"\tnamespace\x18\x03 \x01(\tR\tnamespace\x12 \n" +
-	"\vdestination\x18\x04 \x01(\tR\vdestination\x12/\n" +
+	"generation\x12\"\n" +
+	"\tnamespace\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12&\n" +
+	"\vdestination\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12/\n" +
 	"\x13destination_version\x18\x05 \x01(\rR\x12destinationVersion\x12\x12\n" +
 	"\x04slot\x18\x06 \x01(\rR\x04slot\x12\x14\n" +
 	"\x05shard\x18\a \x01(\rR\x05shard\x127\n" +
 	"\x05state\x18\b \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x128\n" +
-	"\x06reason\x18\t \x01(\x0e2 .sealane.v1.TerminalReason.ValueR\x06reason\x12*\n" +
+	"\x06reason\x18\t \x01(\x0e2 .sealane.v1.TerminalReason.ValueR\x06reason\x120\n" +
 	"\x11first_error_class\x18\n" +
-	" \x01(\tR\x0ffirstErrorClass\x12(\n" +
-	"\x10last_error_class\x18\v \x01(\tR\x0elastErrorClass\x127\n" +
-	"\tfailed_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\bfailedAt\x12'\n" +
-	"\x0ffailed_position\x18\r \x01(\tR\x0efailedPosition\x12;\n" +
+	" \x01(\tB\x04\x98\xa7&\x01R\x0ffirstErrorClass\x12.\n" +
+	"\x10last_error_class\x18\v \x01(\tB\x04\x98\xa7&\x01R\x0elastErrorClass\x127\n" +
+	"\tfailed_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\bfailedAt\x12-\n" +
+	"\x0ffailed_position\x18\r \x01(\tB\x04\x98\xa7&\x01R\x0efailedPosition\x12;\n" +
 	"\vaccepted_at\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"acceptedAt\x12#\n" +
 	"\rattempt_count\x18\x0f \x01(\rR\fattemptCount\x12\x1f\n" +
@@ -1053,27 +1052,27 @@ const file_sealane_v1_dead_letter_proto_rawDesc = "" +
 	"\x06export\x18\x13 \x01(\v2\x1c.sealane.v1.DeadLetterExportR\x06export\x12\x1f\n" +
 	"\vreplayed_as\x18\x14 \x01(\rR\n" +
 	"replayedAs\x12\x12\n" +
-	"\x04held\x18\x15 \x01(\bR\x04held\x12!\n" +
-	"\fordering_key\x18\x16 \x01(\tR\vorderingKey\x12!\n" +
+	"\x04held\x18\x15 \x01(\bR\x04held\x12'\n" +
+	"\fordering_key\x18\x16 \x01(\tB\x04\x98\xa7&\x01R\vorderingKey\x12!\n" +
 	"\fpayload_size\x18\x17 \x01(\rR\vpayloadSize\x12/\n" +
 	"\battempts\x18\x18 \x03(\v2\x13.sealane.v1.AttemptR\battempts\x12:\n" +
-	"\freceiver_key\x18\x19 \x01(\v2\x17.sealane.v1.ReceiverKeyR\vreceiverKey\x12'\n" +
-	"\x0foriginal_stream\x18\x1a \x01(\tR\x0eoriginalStream\x12\x1f\n" +
-	"\voriginal_id\x18\x1b \x01(\tR\n" +
-	"originalId\x12%\n" +
-	"\x0econsumer_group\x18\x1c \x01(\tR\rconsumerGroup\x12\x1a\n" +
-	"\bconsumer\x18\x1d \x01(\tR\bconsumer\x12'\n" +
-	"\x0fidempotency_key\x18\x1e \x01(\tR\x0eidempotencyKey\x12\x19\n" +
-	"\bevent_id\x18\x1f \x01(\tR\aeventId\x12\x1d\n" +
+	"\freceiver_key\x18\x19 \x01(\v2\x17.sealane.v1.ReceiverKeyR\vreceiverKey\x12-\n" +
+	"\x0foriginal_stream\x18\x1a \x01(\tB\x04\x98\xa7&\x01R\x0eoriginalStream\x12%\n" +
+	"\voriginal_id\x18\x1b \x01(\tB\x04\x98\xa7&\x01R\n" +
+	"originalId\x12+\n" +
+	"\x0econsumer_group\x18\x1c \x01(\tB\x04\x98\xa7&\x01R\rconsumerGroup\x12 \n" +
+	"\bconsumer\x18\x1d \x01(\tB\x04\x98\xa7&\x01R\bconsumer\x12-\n" +
+	"\x0fidempotency_key\x18\x1e \x01(\tB\x04\x98\xa7&\x01R\x0eidempotencyKey\x12\x1f\n" +
+	"\bevent_id\x18\x1f \x01(\tB\x04\x98\xa7&\x01R\aeventId\x12#\n" +
 	"\n" +
-	"event_type\x18  \x01(\tR\teventType\x127\n" +
-	"\terased_at\x18! \x01(\v2\x1a.google.protobuf.TimestampR\berasedAt\x12\x14\n" +
-	"\x05error\x18\" \x01(\tR\x05error\x12,\n" +
-	"\x12had_receiver_error\x18# \x01(\bR\x10hadReceiverError\"\xc2\x04\n" +
+	"event_type\x18  \x01(\tB\x04\x98\xa7&\x01R\teventType\x127\n" +
+	"\terased_at\x18! \x01(\v2\x1a.google.protobuf.TimestampR\berasedAt\x12\x1a\n" +
+	"\x05error\x18\" \x01(\tB\x04\x98\xa7&\x03R\x05error\x12,\n" +
+	"\x12had_receiver_error\x18# \x01(\bR\x10hadReceiverError\"\xda\x04\n" +
 	"\x10DeadLetterExport\x123\n" +
-	"\x05state\x18\x01 \x01(\x0e2\x1d.sealane.v1.ExportState.ValueR\x05state\x12\x1b\n" +
-	"\texport_id\x18\x02 \x01(\tR\bexportId\x12 \n" +
-	"\vdestination\x18\x03 \x01(\tR\vdestination\x12\x1a\n" +
+	"\x05state\x18\x01 \x01(\x0e2\x1d.sealane.v1.ExportState.ValueR\x05state\x12!\n" +
+	"\texport_id\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\bexportId\x12&\n" +
+	"\vdestination\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12\x1a\n" +
 	"\battempts\x18\x04 \x01(\rR\battempts\x12B\n" +
 	"\x0fnext_attempt_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\rnextAttemptAt\x126\n" +
 	"\flast_outcome\x18\x06 \x01(\v2\x13.sealane.v1.OutcomeR\vlastOutcome\x124\n" +
@@ -1082,59 +1081,61 @@ const file_sealane_v1_dead_letter_proto_rawDesc = "" +
 	"\rkept_attempts\x18\t \x03(\v2\x13.sealane.v1.AttemptR\fkeptAttempts\x129\n" +
 	"\n" +
 	"settled_at\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\tsettledAt\x12!\n" +
-	"\fabandoned_by\x18\v \x01(\tR\vabandonedBy\x12)\n" +
-	"\x10abandoned_reason\x18\f \x01(\tR\x0fabandonedReason\"\xcd\x06\n" +
-	"\x10UncertainAttempt\x12\x1d\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\tsettledAt\x12'\n" +
+	"\fabandoned_by\x18\v \x01(\tB\x04\x98\xa7&\bR\vabandonedBy\x12/\n" +
+	"\x10abandoned_reason\x18\f \x01(\tB\x04\x98\xa7&\tR\x0fabandonedReason\"\xf7\x06\n" +
+	"\x10UncertainAttempt\x12#\n" +
 	"\n" +
-	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1e\n" +
+	"message_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tmessageId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\rR\n" +
 	"generation\x12\x18\n" +
-	"\aattempt\x18\x03 \x01(\rR\aattempt\x12\x1c\n" +
-	"\tnamespace\x18\x04 \x01(\tR\tnamespace\x12 \n" +
-	"\vdestination\x18\x05 \x01(\tR\vdestination\x12/\n" +
+	"\aattempt\x18\x03 \x01(\rR\aattempt\x12\"\n" +
+	"\tnamespace\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12&\n" +
+	"\vdestination\x18\x05 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12/\n" +
 	"\x13destination_version\x18\x06 \x01(\rR\x12destinationVersion\x12\x12\n" +
 	"\x04slot\x18\a \x01(\rR\x04slot\x12\x14\n" +
 	"\x05shard\x18\b \x01(\rR\x05shard\x120\n" +
 	"\x05since\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12+\n" +
 	"\x03age\x18\n" +
-	" \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x14\n" +
-	"\x05cause\x18\v \x01(\tR\x05cause\x12+\n" +
+	" \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x1a\n" +
+	"\x05cause\x18\v \x01(\tB\x04\x98\xa7&\x01R\x05cause\x12+\n" +
 	"\x06ledger\x18\f \x01(\v2\x13.sealane.v1.AttemptR\x06ledger\x12L\n" +
 	"\x10generation_state\x18\r \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x0fgenerationState\x12B\n" +
-	"\x0fnext_attempt_at\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\rnextAttemptAt\x12,\n" +
-	"\x12holds_ordering_key\x18\x0f \x01(\tR\x10holdsOrderingKey\x12\x14\n" +
-	"\x05known\x18\x10 \x03(\tR\x05known\x120\n" +
+	"\x0fnext_attempt_at\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\rnextAttemptAt\x122\n" +
+	"\x12holds_ordering_key\x18\x0f \x01(\tB\x04\x98\xa7&\x01R\x10holdsOrderingKey\x12\x1a\n" +
+	"\x05known\x18\x10 \x03(\tB\x04\x98\xa7&\n" +
+	"R\x05known\x120\n" +
 	"\aactions\x18\x11 \x03(\v2\x16.sealane.v1.SafeActionR\aactions\x126\n" +
 	"\n" +
 	"last_probe\x18\x12 \x01(\v2\x17.sealane.v1.ProbeReportR\tlastProbe\x12:\n" +
-	"\freceiver_key\x18\x13 \x01(\v2\x17.sealane.v1.ReceiverKeyR\vreceiverKey\x12'\n" +
-	"\x0fidempotency_key\x18\x14 \x01(\tR\x0eidempotencyKey\"\xff\x02\n" +
+	"\freceiver_key\x18\x13 \x01(\v2\x17.sealane.v1.ReceiverKeyR\vreceiverKey\x12-\n" +
+	"\x0fidempotency_key\x18\x14 \x01(\tB\x04\x98\xa7&\x01R\x0eidempotencyKey\"\x97\x03\n" +
 	"\vProbeReport\x125\n" +
 	"\basked_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\aaskedAt\x125\n" +
 	"\x06answer\x18\x02 \x01(\x0e2\x1d.sealane.v1.ProbeAnswer.ValueR\x06answer\x12\x16\n" +
-	"\x06status\x18\x03 \x01(\rR\x06status\x12\x1f\n" +
-	"\verror_class\x18\x04 \x01(\tR\n" +
-	"errorClass\x12\x16\n" +
-	"\x06detail\x18\x05 \x01(\tR\x06detail\x12%\n" +
-	"\x0eremote_address\x18\x06 \x01(\tR\rremoteAddress\x12\x18\n" +
-	"\ameaning\x18\a \x01(\tR\ameaning\x12;\n" +
+	"\x06status\x18\x03 \x01(\rR\x06status\x12%\n" +
+	"\verror_class\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\n" +
+	"errorClass\x12\x1c\n" +
+	"\x06detail\x18\x05 \x01(\tB\x04\x98\xa7&\x03R\x06detail\x12+\n" +
+	"\x0eremote_address\x18\x06 \x01(\tB\x04\x98\xa7&\x01R\rremoteAddress\x12\x1e\n" +
+	"\ameaning\x18\a \x01(\tB\x04\x98\xa7&\x01R\ameaning\x12;\n" +
 	"\vcounts_from\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"countsFrom\x123\n" +
-	"\anext_at\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x06nextAt\"\x98\x01\n" +
-	"\x0eUncertainCount\x12 \n" +
-	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x14\n" +
-	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x1a\n" +
+	"\anext_at\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x06nextAt\"\xa4\x01\n" +
+	"\x0eUncertainCount\x12&\n" +
+	"\vdestination\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12\x1a\n" +
+	"\x05cause\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x05cause\x12\x1a\n" +
 	"\battempts\x18\x03 \x01(\x04R\battempts\x122\n" +
-	"\x06oldest\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x06oldest\"\xcf\x01\n" +
+	"\x06oldest\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x06oldest\"\xd5\x01\n" +
 	"\n" +
 	"SafeAction\x12:\n" +
 	"\averdict\x18\x01 \x01(\x0e2 .sealane.v1.ResolveVerdict.ValueR\averdict\x12\x18\n" +
 	"\aallowed\x18\x02 \x01(\bR\aallowed\x12-\n" +
 	"\x12duplicate_possible\x18\x03 \x01(\bR\x11duplicatePossible\x12\x1a\n" +
-	"\boverride\x18\x04 \x01(\bR\boverride\x12 \n" +
-	"\vexplanation\x18\x05 \x01(\tR\vexplanationB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\boverride\x18\x04 \x01(\bR\boverride\x12&\n" +
+	"\vexplanation\x18\x05 \x01(\tB\x04\x98\xa7&\n" +
+	"R\vexplanationB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_dead_letter_proto_rawDescOnce sync.Once
@@ -1207,6 +1208,7 @@ func file_sealane_v1_dead_letter_proto_init() {
 	if File_sealane_v1_dead_letter_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_message_proto_init()
 	file_sealane_v1_states_proto_init()
 	type x struct{}

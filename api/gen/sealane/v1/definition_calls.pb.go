@@ -439,7 +439,7 @@ var File_sealane_v1_definition_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_definition_calls_proto_rawDesc = "" +
 	"\n" +
 	"!sealane/v1/definition_calls.proto\x12\n" +
-	"sealane.v1\x1a\"sealane/v1/destination_calls.proto\x1a\x19sealane/v1/platform.proto\x1a\x1dsealane/v1/stream_calls.proto\x1a#sealane/v1/subscription_calls.proto\"V\n" +
+	"sealane.v1\x1a\x18sealane/v1/content.proto\x1a\"sealane/v1/destination_calls.proto\x1a\x19sealane/v1/platform.proto\x1a\x1dsealane/v1/stream_calls.proto\x1a#sealane/v1/subscription_calls.proto\"V\n" +
 	"\x13PreviewApplyRequest\x12?\n" +
 	"\vdefinitions\x18\x01 \x03(\v2\x1d.sealane.v1.DefinitionRequestR\vdefinitions\"\xb0\x03\n" +
 	"\x11DefinitionRequest\x12R\n" +
@@ -451,19 +451,19 @@ const file_sealane_v1_definition_calls_proto_rawDesc = "" +
 	"\arequest\"u\n" +
 	"\x14PreviewApplyResponse\x12?\n" +
 	"\vdefinitions\x18\x01 \x03(\v2\x1d.sealane.v1.DefinitionPreviewR\vdefinitions\x12\x1c\n" +
-	"\tunchanged\x18\x02 \x01(\bR\tunchanged\"\xfe\x01\n" +
-	"\x11DefinitionPreview\x12\x12\n" +
-	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\x12'\n" +
+	"\tunchanged\x18\x02 \x01(\bR\tunchanged\"\x90\x02\n" +
+	"\x11DefinitionPreview\x12\x18\n" +
+	"\x04kind\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04kind\x12\x18\n" +
+	"\x04name\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12'\n" +
 	"\x0fcurrent_version\x18\x03 \x01(\rR\x0ecurrentVersion\x12\x1c\n" +
 	"\tunchanged\x18\x04 \x01(\bR\tunchanged\x121\n" +
 	"\achanges\x18\x05 \x03(\v2\x17.sealane.v1.FieldChangeR\achanges\x12+\n" +
-	"\x04kept\x18\x06 \x03(\v2\x17.sealane.v1.FieldChangeR\x04kept\x12\x1a\n" +
-	"\bwarnings\x18\a \x03(\tR\bwarnings\"k\n" +
-	"\vFieldChange\x12\x14\n" +
-	"\x05field\x18\x01 \x01(\tR\x05field\x12\x16\n" +
-	"\x06before\x18\x02 \x01(\tR\x06before\x12\x14\n" +
-	"\x05after\x18\x03 \x01(\tR\x05after\x12\x18\n" +
+	"\x04kept\x18\x06 \x03(\v2\x17.sealane.v1.FieldChangeR\x04kept\x12 \n" +
+	"\bwarnings\x18\a \x03(\tB\x04\x98\xa7&\x01R\bwarnings\"}\n" +
+	"\vFieldChange\x12\x1a\n" +
+	"\x05field\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x05field\x12\x1c\n" +
+	"\x06before\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x06before\x12\x1a\n" +
+	"\x05after\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\x05after\x12\x18\n" +
 	"\aomitted\x18\x04 \x01(\bR\aomittedB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
@@ -513,6 +513,7 @@ func file_sealane_v1_definition_calls_proto_init() {
 	if File_sealane_v1_definition_calls_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_destination_calls_proto_init()
 	file_sealane_v1_platform_proto_init()
 	file_sealane_v1_stream_calls_proto_init()

@@ -1054,7 +1054,7 @@ var File_sealane_v1_delivery_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1fsealane/v1/delivery_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xd0\x05\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x18sealane/v1/content.proto\x1a\x17sealane/v1/states.proto\"\xd0\x05\n" +
 	"\rSubmitRequest\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12!\n" +
@@ -1081,16 +1081,16 @@ const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf3\x01\n" +
-	"\x0eSubmitResponse\x12\x1d\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x85\x02\n" +
+	"\x0eSubmitResponse\x12#\n" +
 	"\n" +
-	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1e\n" +
+	"message_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tmessageId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\rR\n" +
-	"generation\x12\x1a\n" +
-	"\bposition\x18\x03 \x01(\tR\bposition\x12\"\n" +
-	"\fdeduplicated\x18\x04 \x01(\bR\fdeduplicated\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12<\n" +
+	"generation\x12 \n" +
+	"\bposition\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\bposition\x12\"\n" +
+	"\fdeduplicated\x18\x04 \x01(\bR\fdeduplicated\x12 \n" +
+	"\bwarnings\x18\x05 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\x12<\n" +
 	"\x05state\x18\x06 \x01(\x0e2!.sealane.v1.GenerationState.ValueH\x00R\x05state\x88\x01\x01B\b\n" +
 	"\x06_state\"g\n" +
 	"\x11SubmitErrorDetail\x12<\n" +
@@ -1101,10 +1101,10 @@ const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"\x12SubmitBatchRequest\x125\n" +
 	"\bmessages\x18\x01 \x03(\v2\x19.sealane.v1.SubmitRequestR\bmessages\"I\n" +
 	"\x13SubmitBatchResponse\x122\n" +
-	"\aresults\x18\x01 \x03(\v2\x18.sealane.v1.SubmitResultR\aresults\"\x80\x01\n" +
+	"\aresults\x18\x01 \x03(\v2\x18.sealane.v1.SubmitResultR\aresults\"\x86\x01\n" +
 	"\fSubmitResult\x12:\n" +
-	"\tsubmitted\x18\x01 \x01(\v2\x1a.sealane.v1.SubmitResponseH\x00R\tsubmitted\x12*\n" +
-	"\x05error\x18\x02 \x01(\v2\x12.google.rpc.StatusH\x00R\x05errorB\b\n" +
+	"\tsubmitted\x18\x01 \x01(\v2\x1a.sealane.v1.SubmitResponseH\x00R\tsubmitted\x120\n" +
+	"\x05error\x18\x02 \x01(\v2\x12.google.rpc.StatusB\x04\x98\xa7&\x01H\x00R\x05errorB\b\n" +
 	"\x06result\"I\n" +
 	"\x13SubmitStreamRequest\x122\n" +
 	"\x05items\x18\x01 \x03(\v2\x1c.sealane.v1.SubmitStreamItemR\x05items\"c\n" +
@@ -1112,26 +1112,26 @@ const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x123\n" +
 	"\amessage\x18\x02 \x01(\v2\x19.sealane.v1.SubmitRequestR\amessage\"P\n" +
 	"\x14SubmitStreamResponse\x128\n" +
-	"\aresults\x18\x01 \x03(\v2\x1e.sealane.v1.SubmitStreamResultR\aresults\"\xa2\x01\n" +
+	"\aresults\x18\x01 \x03(\v2\x1e.sealane.v1.SubmitStreamResultR\aresults\"\xa8\x01\n" +
 	"\x12SubmitStreamResult\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12:\n" +
-	"\tsubmitted\x18\x02 \x01(\v2\x1a.sealane.v1.SubmitResponseH\x00R\tsubmitted\x12*\n" +
-	"\x05error\x18\x03 \x01(\v2\x12.google.rpc.StatusH\x00R\x05errorB\b\n" +
+	"\tsubmitted\x18\x02 \x01(\v2\x1a.sealane.v1.SubmitResponseH\x00R\tsubmitted\x120\n" +
+	"\x05error\x18\x03 \x01(\v2\x12.google.rpc.StatusB\x04\x98\xa7&\x01H\x00R\x05errorB\b\n" +
 	"\x06result\"W\n" +
 	"\rCancelRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\rR\n" +
 	"generation\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xa4\x01\n" +
-	"\x0eCancelResponse\x12\x1d\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xb0\x01\n" +
+	"\x0eCancelResponse\x12#\n" +
 	"\n" +
-	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1e\n" +
+	"message_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tmessageId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\rR\n" +
 	"generation\x127\n" +
-	"\x05state\x18\x03 \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x12\x1a\n" +
-	"\bposition\x18\x04 \x01(\tR\bposition\"\xd6\x01\n" +
+	"\x05state\x18\x03 \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x12 \n" +
+	"\bposition\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\bposition\"\xd6\x01\n" +
 	"\x11RescheduleRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -1141,14 +1141,14 @@ const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"deliver_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tdeliverAt\x127\n" +
 	"\texpire_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bexpireAt\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x05 \x01(\tR\trequestId\"\x93\x01\n" +
-	"\x12RescheduleResponse\x12\x1d\n" +
+	"request_id\x18\x05 \x01(\tR\trequestId\"\x9f\x01\n" +
+	"\x12RescheduleResponse\x12#\n" +
 	"\n" +
-	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1e\n" +
+	"message_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tmessageId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\rR\n" +
-	"generation\x12\x1a\n" +
-	"\bposition\x18\x03 \x01(\tR\bposition\x12\"\n" +
+	"generation\x12 \n" +
+	"\bposition\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\bposition\x12\"\n" +
 	"\fdeduplicated\x18\x04 \x01(\bR\fdeduplicatedB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
@@ -1218,6 +1218,7 @@ func file_sealane_v1_delivery_calls_proto_init() {
 	if File_sealane_v1_delivery_calls_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_states_proto_init()
 	file_sealane_v1_delivery_calls_proto_msgTypes[1].OneofWrappers = []any{}
 	file_sealane_v1_delivery_calls_proto_msgTypes[5].OneofWrappers = []any{

@@ -2971,9 +2971,9 @@ var File_sealane_v1_destination_proto protoreflect.FileDescriptor
 const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/destination.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\x80\x0e\n" +
-	"\vDestination\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12,\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x16sealane/v1/words.proto\"\xd4\x0e\n" +
+	"\vDestination\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12,\n" +
 	"\x04http\x18\x02 \x01(\v2\x16.sealane.v1.HttpTargetH\x00R\x04http\x12/\n" +
 	"\x05kafka\x18\x03 \x01(\v2\x17.sealane.v1.KafkaTargetH\x00R\x05kafka\x12,\n" +
 	"\x04nats\x18\x04 \x01(\v2\x16.sealane.v1.NatsTargetH\x00R\x04nats\x12/\n" +
@@ -2990,74 +2990,74 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"deadLetter\x127\n" +
 	"\tretention\x18\x0f \x01(\v2\x19.google.protobuf.DurationR\tretention\x12H\n" +
 	"\x12idempotency_window\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\x11idempotencyWindow\x12F\n" +
-	"\x11payload_retention\x18\x11 \x01(\v2\x19.google.protobuf.DurationR\x10payloadRetention\x12%\n" +
-	"\vdescription\x18\x12 \x01(\tH\x01R\vdescription\x88\x01\x01\x12;\n" +
-	"\x06labels\x18\x13 \x03(\v2#.sealane.v1.Destination.LabelsEntryR\x06labels\x123\n" +
-	"\tsubscribe\x18\x14 \x01(\v2\x15.sealane.v1.SubscribeR\tsubscribe\x12\x18\n" +
-	"\aprofile\x18\x15 \x01(\tR\aprofile\x12(\n" +
+	"\x11payload_retention\x18\x11 \x01(\v2\x19.google.protobuf.DurationR\x10payloadRetention\x12+\n" +
+	"\vdescription\x18\x12 \x01(\tB\x04\x98\xa7&\x01H\x01R\vdescription\x88\x01\x01\x12A\n" +
+	"\x06labels\x18\x13 \x03(\v2#.sealane.v1.Destination.LabelsEntryB\x04\x98\xa7&\x01R\x06labels\x123\n" +
+	"\tsubscribe\x18\x14 \x01(\v2\x15.sealane.v1.SubscribeR\tsubscribe\x12\x1e\n" +
+	"\aprofile\x18\x15 \x01(\tB\x04\x98\xa7&\x01R\aprofile\x12(\n" +
 	"\rfollow_newest\x18\x16 \x01(\bH\x02R\ffollowNewest\x88\x01\x01\x12&\n" +
 	"\fswitched_off\x18\x17 \x01(\bH\x03R\vswitchedOff\x88\x01\x01\x12=\n" +
 	"\rsaved_secrets\x18\x18 \x01(\v2\x18.sealane.v1.SavedSecretsR\fsavedSecrets\x12\x18\n" +
 	"\aversion\x18\x1e \x01(\rR\aversion\x129\n" +
 	"\n" +
-	"created_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1c\n" +
-	"\tnamespace\x18  \x01(\tR\tnamespace\x12\x1d\n" +
+	"created_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\"\n" +
+	"\tnamespace\x18  \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12#\n" +
 	"\n" +
-	"created_by\x18! \x01(\tR\tcreatedBy\x12-\n" +
-	"\x12target_description\x18\" \x01(\tR\x11targetDescription\x128\n" +
+	"created_by\x18! \x01(\tB\x04\x98\xa7&\bR\tcreatedBy\x123\n" +
+	"\x12target_description\x18\" \x01(\tB\x04\x98\xa7&\x04R\x11targetDescription\x128\n" +
 	"\n" +
-	"retry_span\x18# \x01(\v2\x19.google.protobuf.DurationR\tretrySpan\x12'\n" +
-	"\x0frotation_reason\x18$ \x01(\tR\x0erotationReason\x12$\n" +
-	"\x0eset_by_profile\x18% \x03(\tR\fsetByProfile\x12&\n" +
-	"\x0fset_by_platform\x18& \x03(\tR\rsetByPlatform\x12\x1d\n" +
+	"retry_span\x18# \x01(\v2\x19.google.protobuf.DurationR\tretrySpan\x12-\n" +
+	"\x0frotation_reason\x18$ \x01(\tB\x04\x98\xa7&\tR\x0erotationReason\x12*\n" +
+	"\x0eset_by_profile\x18% \x03(\tB\x04\x98\xa7&\x01R\fsetByProfile\x12,\n" +
+	"\x0fset_by_platform\x18& \x03(\tB\x04\x98\xa7&\x01R\rsetByPlatform\x12#\n" +
 	"\n" +
-	"retry_pace\x18' \x01(\tR\tretryPace\x12\x1f\n" +
-	"\vexternal_id\x18( \x01(\tR\n" +
-	"externalId\x12\"\n" +
-	"\fverification\x18) \x01(\tR\fverification\x12$\n" +
-	"\x0eset_by_default\x18* \x03(\tR\fsetByDefault\x1a9\n" +
+	"retry_pace\x18' \x01(\tB\x04\x98\xa7&\x01R\tretryPace\x12%\n" +
+	"\vexternal_id\x18( \x01(\tB\x04\x98\xa7&\x01R\n" +
+	"externalId\x12(\n" +
+	"\fverification\x18) \x01(\tB\x04\x98\xa7&\x01R\fverification\x12*\n" +
+	"\x0eset_by_default\x18* \x03(\tB\x04\x98\xa7&\x01R\fsetByDefault\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +
 	"\aadapterB\x0e\n" +
 	"\f_descriptionB\x10\n" +
 	"\x0e_follow_newestB\x0f\n" +
-	"\r_switched_off\"\xb5\x01\n" +
-	"\fSavedSecrets\x12 \n" +
-	"\vdestination\x18\x01 \x01(\tR\vdestination\x12E\n" +
-	"\tencrypted\x18\x02 \x03(\v2'.sealane.v1.SavedSecrets.EncryptedEntryR\tencrypted\x1a<\n" +
+	"\r_switched_off\"\xc1\x01\n" +
+	"\fSavedSecrets\x12&\n" +
+	"\vdestination\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12K\n" +
+	"\tencrypted\x18\x02 \x03(\v2'.sealane.v1.SavedSecrets.EncryptedEntryB\x04\x98\xa7&\x01R\tencrypted\x1a<\n" +
 	"\x0eEncryptedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe6\x01\n" +
-	"\tSubscribe\x12\x16\n" +
-	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x1f\n" +
-	"\vevent_types\x18\x02 \x03(\tR\n" +
-	"eventTypes\x12E\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf8\x01\n" +
+	"\tSubscribe\x12\x1c\n" +
+	"\x06stream\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x06stream\x12%\n" +
+	"\vevent_types\x18\x02 \x03(\tB\x04\x98\xa7&\x01R\n" +
+	"eventTypes\x12K\n" +
 	"\n" +
-	"attributes\x18\x03 \x03(\v2%.sealane.v1.Subscribe.AttributesEntryR\n" +
+	"attributes\x18\x03 \x03(\v2%.sealane.v1.Subscribe.AttributesEntryB\x04\x98\xa7&\x01R\n" +
 	"attributes\x1aY\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
-	"\x05value\x18\x02 \x01(\v2\x1a.google.protobuf.ListValueR\x05value:\x028\x01\"\xfc\b\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.google.protobuf.ListValueR\x05value:\x028\x01\"\xa6\t\n" +
 	"\n" +
-	"HttpTarget\x12\x10\n" +
-	"\x03url\x18\x01 \x01(\tR\x03url\x123\n" +
-	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12=\n" +
-	"\aheaders\x18\x03 \x03(\v2#.sealane.v1.HttpTarget.HeadersEntryR\aheaders\x12I\n" +
+	"HttpTarget\x12\x16\n" +
+	"\x03url\x18\x01 \x01(\tB\x04\x98\xa7&\x04R\x03url\x123\n" +
+	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12C\n" +
+	"\aheaders\x18\x03 \x03(\v2#.sealane.v1.HttpTarget.HeadersEntryB\x04\x98\xa7&\x05R\aheaders\x12I\n" +
 	"\x0fstatus_verdicts\x18\x04 \x01(\x0e2 .sealane.v1.StatusVerdicts.ValueR\x0estatusVerdicts\x12%\n" +
 	"\x03tls\x18\x05 \x01(\v2\x13.sealane.v1.HttpTlsR\x03tls\x121\n" +
-	"\asigning\x18\x06 \x01(\v2\x17.sealane.v1.HttpSigningR\asigning\x12P\n" +
-	"\x0esecret_headers\x18\a \x03(\v2).sealane.v1.HttpTarget.SecretHeadersEntryR\rsecretHeaders\x12\x16\n" +
-	"\x06method\x18\b \x01(\tR\x06method\x12\x18\n" +
-	"\aversion\x18\t \x01(\tR\aversion\x128\n" +
+	"\asigning\x18\x06 \x01(\v2\x17.sealane.v1.HttpSigningR\asigning\x12V\n" +
+	"\x0esecret_headers\x18\a \x03(\v2).sealane.v1.HttpTarget.SecretHeadersEntryB\x04\x98\xa7&\x01R\rsecretHeaders\x12\x1c\n" +
+	"\x06method\x18\b \x01(\tB\x04\x98\xa7&\x01R\x06method\x12\x1e\n" +
+	"\aversion\x18\t \x01(\tB\x04\x98\xa7&\x01R\aversion\x128\n" +
 	"\n" +
 	"basic_auth\x18\n" +
 	" \x01(\v2\x19.sealane.v1.HttpBasicAuthR\tbasicAuth\x12.\n" +
-	"\x06oauth2\x18\v \x01(\v2\x16.sealane.v1.HttpOAuth2R\x06oauth2\x12'\n" +
-	"\x0fforward_headers\x18\f \x03(\tR\x0eforwardHeaders\x12:\n" +
+	"\x06oauth2\x18\v \x01(\v2\x16.sealane.v1.HttpOAuth2R\x06oauth2\x12-\n" +
+	"\x0fforward_headers\x18\f \x03(\tB\x04\x98\xa7&\x01R\x0eforwardHeaders\x12:\n" +
 	"\n" +
-	"webhook_id\x18\r \x01(\x0e2\x1b.sealane.v1.WebhookId.ValueR\twebhookId\x12J\n" +
-	"\fstatus_rules\x18\x0e \x03(\v2'.sealane.v1.HttpTarget.StatusRulesEntryR\vstatusRules\x12>\n" +
+	"webhook_id\x18\r \x01(\x0e2\x1b.sealane.v1.WebhookId.ValueR\twebhookId\x12P\n" +
+	"\fstatus_rules\x18\x0e \x03(\v2'.sealane.v1.HttpTarget.StatusRulesEntryB\x04\x98\xa7&\x01R\vstatusRules\x12>\n" +
 	"\fhealth_check\x18\x0f \x01(\v2\x1b.sealane.v1.HttpHealthCheckR\vhealthCheck\x12,\n" +
 	"\x12omit_response_body\x18\x10 \x01(\bR\x10omitResponseBody\x12=\n" +
 	"\vheader_case\x18\x11 \x01(\x0e2\x1c.sealane.v1.HeaderCase.ValueR\n" +
@@ -3070,24 +3070,24 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x05value:\x028\x01\x1a\\\n" +
 	"\x10StatusRulesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
-	"\x05value\x18\x02 \x01(\x0e2\x1c.sealane.v1.StatusRule.ValueR\x05value:\x028\x01\"d\n" +
-	"\rHttpBasicAuth\x12\x1a\n" +
-	"\busername\x18\x01 \x01(\tR\busername\x127\n" +
-	"\bpassword\x18\x02 \x01(\v2\x1b.sealane.v1.SecretReferenceR\bpassword\"\x97\x02\n" +
+	"\x05value\x18\x02 \x01(\x0e2\x1c.sealane.v1.StatusRule.ValueR\x05value:\x028\x01\"j\n" +
+	"\rHttpBasicAuth\x12 \n" +
+	"\busername\x18\x01 \x01(\tB\x04\x98\xa7&\x05R\busername\x127\n" +
+	"\bpassword\x18\x02 \x01(\v2\x1b.sealane.v1.SecretReferenceR\bpassword\"\xaf\x02\n" +
 	"\n" +
-	"HttpOAuth2\x12\x1b\n" +
-	"\ttoken_url\x18\x01 \x01(\tR\btokenUrl\x12\x1b\n" +
-	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12@\n" +
-	"\rclient_secret\x18\x03 \x01(\v2\x1b.sealane.v1.SecretReferenceR\fclientSecret\x12\x16\n" +
-	"\x06scopes\x18\x04 \x03(\tR\x06scopes\x12:\n" +
-	"\x06params\x18\x05 \x03(\v2\".sealane.v1.HttpOAuth2.ParamsEntryR\x06params\x1a9\n" +
+	"HttpOAuth2\x12!\n" +
+	"\ttoken_url\x18\x01 \x01(\tB\x04\x98\xa7&\x04R\btokenUrl\x12!\n" +
+	"\tclient_id\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\bclientId\x12@\n" +
+	"\rclient_secret\x18\x03 \x01(\v2\x1b.sealane.v1.SecretReferenceR\fclientSecret\x12\x1c\n" +
+	"\x06scopes\x18\x04 \x03(\tB\x04\x98\xa7&\x01R\x06scopes\x12@\n" +
+	"\x06params\x18\x05 \x03(\v2\".sealane.v1.HttpOAuth2.ParamsEntryB\x04\x98\xa7&\x05R\x06params\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"#\n" +
-	"\x0fHttpHealthCheck\x12\x10\n" +
-	"\x03url\x18\x01 \x01(\tR\x03url\"\xc2\x01\n" +
-	"\aHttpTls\x12\x10\n" +
-	"\x03pin\x18\x01 \x01(\tR\x03pin\x12+\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\")\n" +
+	"\x0fHttpHealthCheck\x12\x16\n" +
+	"\x03url\x18\x01 \x01(\tB\x04\x98\xa7&\x04R\x03url\"\xc8\x01\n" +
+	"\aHttpTls\x12\x16\n" +
+	"\x03pin\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x03pin\x12+\n" +
 	"\x02ca\x18\x02 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x02ca\x12<\n" +
 	"\vclient_cert\x18\x03 \x01(\v2\x1b.sealane.v1.SecretReferenceR\n" +
 	"clientCert\x12:\n" +
@@ -3096,102 +3096,102 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\vHttpSigning\x12K\n" +
 	"\x11standard_webhooks\x18\x01 \x01(\v2\x1c.sealane.v1.StandardWebhooksH\x00R\x10standardWebhooks\x12+\n" +
 	"\x04hmac\x18\x02 \x01(\v2\x17.sealane.v1.HmacSigningR\x04hmacB\b\n" +
-	"\x06scheme\"\xe3\x02\n" +
+	"\x06scheme\"\x81\x03\n" +
 	"\vHmacSigning\x123\n" +
-	"\x06secret\x18\x01 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x06secret\x12\x16\n" +
-	"\x06header\x18\x02 \x01(\tR\x06header\x12\x16\n" +
-	"\x06prefix\x18\x03 \x01(\tR\x06prefix\x12\x1c\n" +
-	"\talgorithm\x18\x04 \x01(\tR\talgorithm\x12\x1a\n" +
-	"\bencoding\x18\x05 \x01(\tR\bencoding\x12\x16\n" +
-	"\x06signed\x18\x06 \x01(\tR\x06signed\x12D\n" +
+	"\x06secret\x18\x01 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x06secret\x12\x1c\n" +
+	"\x06header\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x06header\x12\x1c\n" +
+	"\x06prefix\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\x06prefix\x12\"\n" +
+	"\talgorithm\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\talgorithm\x12 \n" +
+	"\bencoding\x18\x05 \x01(\tB\x04\x98\xa7&\x01R\bencoding\x12\x1c\n" +
+	"\x06signed\x18\x06 \x01(\tB\x04\x98\xa7&\x01R\x06signed\x12D\n" +
 	"\x0fprevious_secret\x18\a \x01(\v2\x1b.sealane.v1.SecretReferenceR\x0epreviousSecret\x12W\n" +
-	"\x1aprevious_secret_expires_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x17previousSecretExpiresAt\"\x8b\x02\n" +
+	"\x1aprevious_secret_expires_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x17previousSecretExpiresAt\"\x91\x02\n" +
 	"\x10StandardWebhooks\x123\n" +
 	"\x06secret\x18\x01 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x06secret\x12D\n" +
 	"\x0fprevious_secret\x18\x02 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x0epreviousSecret\x12W\n" +
-	"\x1aprevious_secret_expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x17previousSecretExpiresAt\x12#\n" +
-	"\rheader_prefix\x18\x04 \x01(\tR\fheaderPrefix\"\xc6\x01\n" +
-	"\vKafkaTarget\x12\x18\n" +
-	"\abrokers\x18\x01 \x03(\tR\abrokers\x12\x14\n" +
-	"\x05topic\x18\x02 \x01(\tR\x05topic\x123\n" +
+	"\x1aprevious_secret_expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x17previousSecretExpiresAt\x12)\n" +
+	"\rheader_prefix\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\fheaderPrefix\"\xd2\x01\n" +
+	"\vKafkaTarget\x12\x1e\n" +
+	"\abrokers\x18\x01 \x03(\tB\x04\x98\xa7&\x01R\abrokers\x12\x1a\n" +
+	"\x05topic\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x05topic\x123\n" +
 	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12'\n" +
 	"\x03tls\x18\x04 \x01(\v2\x15.sealane.v1.TargetTlsR\x03tls\x12)\n" +
-	"\x04sasl\x18\x05 \x01(\v2\x15.sealane.v1.KafkaSaslR\x04sasl\"\xb4\x02\n" +
-	"\tKafkaSasl\x12\x1c\n" +
-	"\tmechanism\x18\x01 \x01(\tR\tmechanism\x12\x1a\n" +
-	"\busername\x18\x02 \x01(\tR\busername\x127\n" +
+	"\x04sasl\x18\x05 \x01(\v2\x15.sealane.v1.KafkaSaslR\x04sasl\"\xc6\x02\n" +
+	"\tKafkaSasl\x12\"\n" +
+	"\tmechanism\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tmechanism\x12 \n" +
+	"\busername\x18\x02 \x01(\tB\x04\x98\xa7&\x05R\busername\x127\n" +
 	"\bpassword\x18\x03 \x01(\v2\x1b.sealane.v1.SecretReferenceR\bpassword\x12.\n" +
-	"\x06oauth2\x18\x04 \x01(\v2\x16.sealane.v1.HttpOAuth2R\x06oauth2\x12E\n" +
+	"\x06oauth2\x18\x04 \x01(\v2\x16.sealane.v1.HttpOAuth2R\x06oauth2\x12K\n" +
 	"\n" +
-	"extensions\x18\x05 \x03(\v2%.sealane.v1.KafkaSasl.ExtensionsEntryR\n" +
+	"extensions\x18\x05 \x03(\v2%.sealane.v1.KafkaSasl.ExtensionsEntryB\x04\x98\xa7&\x05R\n" +
 	"extensions\x1a=\n" +
 	"\x0fExtensionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf5\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8d\x03\n" +
 	"\n" +
-	"NatsTarget\x12\x10\n" +
-	"\x03url\x18\x01 \x01(\tR\x03url\x12\x18\n" +
-	"\asubject\x18\x02 \x01(\tR\asubject\x12\x16\n" +
-	"\x06stream\x18\x03 \x01(\tR\x06stream\x123\n" +
+	"NatsTarget\x12\x16\n" +
+	"\x03url\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x03url\x12\x1e\n" +
+	"\asubject\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\asubject\x12\x1c\n" +
+	"\x06stream\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\x06stream\x123\n" +
 	"\atimeout\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12'\n" +
-	"\x03tls\x18\x05 \x01(\v2\x15.sealane.v1.TargetTlsR\x03tls\x12\x1a\n" +
-	"\busername\x18\x06 \x01(\tR\busername\x127\n" +
+	"\x03tls\x18\x05 \x01(\v2\x15.sealane.v1.TargetTlsR\x03tls\x12 \n" +
+	"\busername\x18\x06 \x01(\tB\x04\x98\xa7&\x05R\busername\x127\n" +
 	"\bpassword\x18\a \x01(\v2\x1b.sealane.v1.SecretReferenceR\bpassword\x121\n" +
 	"\x05token\x18\b \x01(\v2\x1b.sealane.v1.SecretReferenceR\x05token\x12=\n" +
-	"\vcredentials\x18\t \x01(\v2\x1b.sealane.v1.SecretReferenceR\vcredentials\"\x88\x03\n" +
-	"\tSqsTarget\x12\x1b\n" +
-	"\tqueue_url\x18\x01 \x01(\tR\bqueueUrl\x12\x16\n" +
-	"\x06region\x18\x02 \x01(\tR\x06region\x12\"\n" +
-	"\raccess_key_id\x18\x03 \x01(\tR\vaccessKeyId\x12G\n" +
-	"\x11secret_access_key\x18\x04 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x0fsecretAccessKey\x12\x19\n" +
-	"\brole_arn\x18\x05 \x01(\tR\aroleArn\x12\x1a\n" +
-	"\bencoding\x18\x06 \x01(\tR\bencoding\x123\n" +
+	"\vcredentials\x18\t \x01(\v2\x1b.sealane.v1.SecretReferenceR\vcredentials\"\xa6\x03\n" +
+	"\tSqsTarget\x12!\n" +
+	"\tqueue_url\x18\x01 \x01(\tB\x04\x98\xa7&\x04R\bqueueUrl\x12\x1c\n" +
+	"\x06region\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x06region\x12(\n" +
+	"\raccess_key_id\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\vaccessKeyId\x12G\n" +
+	"\x11secret_access_key\x18\x04 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x0fsecretAccessKey\x12\x1f\n" +
+	"\brole_arn\x18\x05 \x01(\tB\x04\x98\xa7&\x01R\aroleArn\x12 \n" +
+	"\bencoding\x18\x06 \x01(\tB\x04\x98\xa7&\x01R\bencoding\x123\n" +
 	"\atimeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\atimeout\x121\n" +
 	"\asigning\x18\b \x01(\v2\x17.sealane.v1.HttpSigningR\asigning\x12:\n" +
 	"\n" +
-	"webhook_id\x18\t \x01(\x0e2\x1b.sealane.v1.WebhookId.ValueR\twebhookId\"\xdd\x02\n" +
-	"\vRedisTarget\x12\x10\n" +
-	"\x03url\x18\x01 \x01(\tR\x03url\x12\x16\n" +
-	"\x06stream\x18\x02 \x01(\tR\x06stream\x123\n" +
+	"webhook_id\x18\t \x01(\x0e2\x1b.sealane.v1.WebhookId.ValueR\twebhookId\"\xef\x02\n" +
+	"\vRedisTarget\x12\x16\n" +
+	"\x03url\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x03url\x12\x1c\n" +
+	"\x06stream\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x06stream\x123\n" +
 	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12'\n" +
-	"\x03tls\x18\x04 \x01(\v2\x15.sealane.v1.TargetTlsR\x03tls\x12\x1a\n" +
-	"\busername\x18\x05 \x01(\tR\busername\x127\n" +
+	"\x03tls\x18\x04 \x01(\v2\x15.sealane.v1.TargetTlsR\x03tls\x12 \n" +
+	"\busername\x18\x05 \x01(\tB\x04\x98\xa7&\x05R\busername\x127\n" +
 	"\bpassword\x18\x06 \x01(\v2\x1b.sealane.v1.SecretReferenceR\bpassword\x12:\n" +
 	"\vreceipt_ttl\x18\a \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"receiptTtl\x125\n" +
-	"\bsentinel\x18\b \x01(\v2\x19.sealane.v1.RedisSentinelR\bsentinel\"\x85\x01\n" +
-	"\rRedisSentinel\x12\x1f\n" +
-	"\vmaster_name\x18\x01 \x01(\tR\n" +
-	"masterName\x12\x1a\n" +
-	"\busername\x18\x02 \x01(\tR\busername\x127\n" +
-	"\bpassword\x18\x03 \x01(\v2\x1b.sealane.v1.SecretReferenceR\bpassword\"\xf0\x02\n" +
+	"\bsentinel\x18\b \x01(\v2\x19.sealane.v1.RedisSentinelR\bsentinel\"\x91\x01\n" +
+	"\rRedisSentinel\x12%\n" +
+	"\vmaster_name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\n" +
+	"masterName\x12 \n" +
+	"\busername\x18\x02 \x01(\tB\x04\x98\xa7&\x05R\busername\x127\n" +
+	"\bpassword\x18\x03 \x01(\v2\x1b.sealane.v1.SecretReferenceR\bpassword\"\xfc\x02\n" +
 	"\n" +
-	"GrpcTarget\x12\x18\n" +
-	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
-	"\x06method\x18\x02 \x01(\tR\x06method\x123\n" +
+	"GrpcTarget\x12\x1e\n" +
+	"\aaddress\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\aaddress\x12\x1c\n" +
+	"\x06method\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x06method\x123\n" +
 	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12'\n" +
 	"\x03tls\x18\x04 \x01(\v2\x15.sealane.v1.TargetTlsR\x03tls\x121\n" +
 	"\x05token\x18\x05 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x05token\x124\n" +
 	"\x06status\x18\x06 \x01(\v2\x1c.sealane.v1.GrpcStatusMethodR\x06status\x12=\n" +
 	"\x1balready_exists_is_delivered\x18\a \x01(\bR\x18alreadyExistsIsDelivered\x12*\n" +
-	"\x11max_request_bytes\x18\b \x01(\rR\x0fmaxRequestBytes\"\xa5\x01\n" +
-	"\x10GrpcStatusMethod\x12\x16\n" +
-	"\x06method\x18\x01 \x01(\tR\x06method\x126\n" +
+	"\x11max_request_bytes\x18\b \x01(\rR\x0fmaxRequestBytes\"\xab\x01\n" +
+	"\x10GrpcStatusMethod\x12\x1c\n" +
+	"\x06method\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x06method\x126\n" +
 	"\x17absent_is_authoritative\x18\x02 \x01(\bR\x15absentIsAuthoritative\x12A\n" +
-	"\x0fin_flight_bound\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\rinFlightBound\"\"\n" +
-	"\fStreamTarget\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xb2\x01\n" +
+	"\x0fin_flight_bound\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\rinFlightBound\"(\n" +
+	"\fStreamTarget\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\"\xb2\x01\n" +
 	"\tTargetTls\x12+\n" +
 	"\x02ca\x18\x01 \x01(\v2\x1b.sealane.v1.SecretReferenceR\x02ca\x12<\n" +
 	"\vclient_cert\x18\x02 \x01(\v2\x1b.sealane.v1.SecretReferenceR\n" +
 	"clientCert\x12:\n" +
 	"\n" +
-	"client_key\x18\x03 \x01(\v2\x1b.sealane.v1.SecretReferenceR\tclientKey\"\x9b\x01\n" +
-	"\x0fSecretReference\x12\x12\n" +
-	"\x03env\x18\x01 \x01(\tH\x00R\x03env\x12\x14\n" +
-	"\x04file\x18\x02 \x01(\tH\x00R\x04file\x12\x1e\n" +
-	"\tencrypted\x18\x03 \x01(\tH\x00R\tencrypted\x12\x16\n" +
-	"\x05value\x18\x04 \x01(\tH\x00R\x05value\x12\x1c\n" +
+	"client_key\x18\x03 \x01(\v2\x1b.sealane.v1.SecretReferenceR\tclientKey\"\xb3\x01\n" +
+	"\x0fSecretReference\x12\x18\n" +
+	"\x03env\x18\x01 \x01(\tB\x04\x98\xa7&\x01H\x00R\x03env\x12\x1a\n" +
+	"\x04file\x18\x02 \x01(\tB\x04\x98\xa7&\x01H\x00R\x04file\x12$\n" +
+	"\tencrypted\x18\x03 \x01(\tB\x04\x98\xa7&\x01H\x00R\tencrypted\x12\x1c\n" +
+	"\x05value\x18\x04 \x01(\tB\x04\x98\xa7&\x05H\x00R\x05value\x12\x1c\n" +
 	"\bgenerate\x18\x05 \x01(\bH\x00R\bgenerateB\b\n" +
 	"\x06source\"\xa7\x03\n" +
 	"\vRetryPolicy\x12!\n" +
@@ -3213,9 +3213,9 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\x15receiver_dedup_window\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x13receiverDedupWindow\x12+\n" +
 	"\x11accept_duplicates\x18\x04 \x01(\bR\x10acceptDuplicates\x12F\n" +
 	"\x0ewhen_exhausted\x18\x05 \x01(\x0e2\x1f.sealane.v1.WhenExhausted.ValueR\rwhenExhausted\x12+\n" +
-	"\x05probe\x18\x06 \x01(\v2\x15.sealane.v1.HttpProbeR\x05probe\"\xc6\x01\n" +
-	"\tHttpProbe\x12\x10\n" +
-	"\x03url\x18\x01 \x01(\tR\x03url\x12\x14\n" +
+	"\x05probe\x18\x06 \x01(\v2\x15.sealane.v1.HttpProbeR\x05probe\"\xcc\x01\n" +
+	"\tHttpProbe\x12\x16\n" +
+	"\x03url\x18\x01 \x01(\tB\x04\x98\xa7&\x04R\x03url\x12\x14\n" +
 	"\x05found\x18\x02 \x03(\rR\x05found\x12\x16\n" +
 	"\x06absent\x18\x03 \x03(\rR\x06absent\x126\n" +
 	"\x17absent_is_authoritative\x18\x04 \x01(\bR\x15absentIsAuthoritative\x12A\n" +
@@ -3246,11 +3246,11 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\x11_on_server_errors\"\x87\x01\n" +
 	"\x10DeadLetterPolicy\x127\n" +
 	"\tretention\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\tretention\x12:\n" +
-	"\x06export\x18\x02 \x01(\v2\".sealane.v1.DeadLetterExportPolicyR\x06export\"\xb7\x01\n" +
-	"\x16DeadLetterExportPolicy\x12 \n" +
-	"\vdestination\x18\x01 \x01(\tR\vdestination\x12!\n" +
-	"\fmax_attempts\x18\x02 \x01(\rR\vmaxAttempts\x12\x16\n" +
-	"\x06stream\x18\x03 \x01(\tR\x06stream\x12,\n" +
+	"\x06export\x18\x02 \x01(\v2\".sealane.v1.DeadLetterExportPolicyR\x06export\"\xc3\x01\n" +
+	"\x16DeadLetterExportPolicy\x12&\n" +
+	"\vdestination\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12!\n" +
+	"\fmax_attempts\x18\x02 \x01(\rR\vmaxAttempts\x12\x1c\n" +
+	"\x06stream\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\x06stream\x12,\n" +
 	"\x0finclude_expired\x18\x04 \x01(\bH\x00R\x0eincludeExpired\x88\x01\x01B\x12\n" +
 	"\x10_include_expiredB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
@@ -3429,6 +3429,7 @@ func file_sealane_v1_destination_proto_init() {
 	if File_sealane_v1_destination_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_words_proto_init()
 	file_sealane_v1_destination_proto_msgTypes[0].OneofWrappers = []any{
 		(*Destination_Http)(nil),

@@ -773,7 +773,7 @@ var File_sealane_v1_destination_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_destination_calls_proto_rawDesc = "" +
 	"\n" +
 	"\"sealane/v1/destination_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1csealane/v1/destination.proto\x1a\x1asealane/v1/operation.proto\"\xdf\x01\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/destination.proto\x1a\x1asealane/v1/operation.proto\"\xdf\x01\n" +
 	"\x17ApplyDestinationRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\vdestination\x18\x02 \x01(\v2\x17.sealane.v1.DestinationR\vdestination\x12\"\n" +
@@ -782,17 +782,17 @@ const file_sealane_v1_destination_calls_proto_rawDesc = "" +
 	"\x05repin\x18\x04 \x01(\bR\x05repin\x12\x14\n" +
 	"\x05force\x18\x05 \x01(\bR\x05force\x12\x16\n" +
 	"\x06paused\x18\x06 \x01(\bR\x06pausedB\r\n" +
-	"\v_if_version\"\xcf\x02\n" +
-	"\x18ApplyDestinationResponse\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\v_if_version\"\xe1\x02\n" +
+	"\x18ApplyDestinationResponse\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1c\n" +
 	"\tunchanged\x18\x03 \x01(\bR\tunchanged\x129\n" +
 	"\n" +
-	"created_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x128\n" +
+	"created_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12 \n" +
+	"\bwarnings\x18\x05 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\x128\n" +
 	"\n" +
-	"retry_span\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tretrySpan\x12)\n" +
-	"\x10generated_secret\x18\a \x01(\tR\x0fgeneratedSecret\x12+\n" +
+	"retry_span\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tretrySpan\x12/\n" +
+	"\x10generated_secret\x18\a \x01(\tB\x04\x98\xa7&\x01R\x0fgeneratedSecret\x12+\n" +
 	"\x05repin\x18\b \x01(\v2\x15.sealane.v1.OperationR\x05repin\"\xe9\x01\n" +
 	"\x18UpdateDestinationRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
@@ -803,17 +803,17 @@ const file_sealane_v1_destination_calls_proto_rawDesc = "" +
 	"\x05force\x18\x05 \x01(\bR\x05force\x12\x1f\n" +
 	"\vupdate_mask\x18\x06 \x03(\tR\n" +
 	"updateMaskB\r\n" +
-	"\v_if_version\"\xd0\x02\n" +
-	"\x19UpdateDestinationResponse\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\v_if_version\"\xe2\x02\n" +
+	"\x19UpdateDestinationResponse\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1c\n" +
 	"\tunchanged\x18\x03 \x01(\bR\tunchanged\x129\n" +
 	"\n" +
-	"created_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x128\n" +
+	"created_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12 \n" +
+	"\bwarnings\x18\x05 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\x128\n" +
 	"\n" +
-	"retry_span\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tretrySpan\x12)\n" +
-	"\x10generated_secret\x18\a \x01(\tR\x0fgeneratedSecret\x12+\n" +
+	"retry_span\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tretrySpan\x12/\n" +
+	"\x10generated_secret\x18\a \x01(\tB\x04\x98\xa7&\x01R\x0fgeneratedSecret\x12+\n" +
 	"\x05repin\x18\b \x01(\v2\x15.sealane.v1.OperationR\x05repin\"E\n" +
 	"\x15GetDestinationRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
@@ -824,10 +824,10 @@ const file_sealane_v1_destination_calls_proto_rawDesc = "" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\x12\x14\n" +
-	"\x05label\x18\x03 \x03(\tR\x05label\"\x7f\n" +
+	"\x05label\x18\x03 \x03(\tR\x05label\"\x85\x01\n" +
 	"\x18ListDestinationsResponse\x12;\n" +
-	"\fdestinations\x18\x01 \x03(\v2\x17.sealane.v1.DestinationR\fdestinations\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x7f\n" +
+	"\fdestinations\x18\x01 \x03(\v2\x17.sealane.v1.DestinationR\fdestinations\x12,\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\x7f\n" +
 	"\x18DeleteDestinationRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\x12!\n" +
@@ -889,6 +889,7 @@ func file_sealane_v1_destination_calls_proto_init() {
 	if File_sealane_v1_destination_calls_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_destination_proto_init()
 	file_sealane_v1_operation_proto_init()
 	file_sealane_v1_destination_calls_proto_msgTypes[0].OneofWrappers = []any{}

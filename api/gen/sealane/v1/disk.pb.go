@@ -455,7 +455,7 @@ var File_sealane_v1_disk_proto protoreflect.FileDescriptor
 const file_sealane_v1_disk_proto_rawDesc = "" +
 	"\n" +
 	"\x15sealane/v1/disk.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"[\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\"[\n" +
 	"\tDiskLevel\"N\n" +
 	"\x05Value\x12\x1a\n" +
 	"\x16DISK_LEVEL_UNSPECIFIED\x10\x00\x12\x06\n" +
@@ -470,26 +470,26 @@ const file_sealane_v1_disk_proto_rawDesc = "" +
 	"\n" +
 	"free_bytes\x18\x03 \x01(\x04R\tfreeBytes\x12#\n" +
 	"\rreserve_bytes\x18\x04 \x01(\x04R\freserveBytes\x122\n" +
-	"\afull_in\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x06fullIn\"\x86\x01\n" +
-	"\fStoredObject\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
-	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
-	"\x04name\x18\x03 \x01(\tR\x04name\x12\x1a\n" +
+	"\afull_in\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x06fullIn\"\x98\x01\n" +
+	"\fStoredObject\x12\"\n" +
+	"\tnamespace\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12\x18\n" +
+	"\x04kind\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x04kind\x12\x18\n" +
+	"\x04name\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x1a\n" +
 	"\bmessages\x18\x04 \x01(\x04R\bmessages\x12\x14\n" +
-	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\"a\n" +
-	"\x0fStoredNamespace\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1a\n" +
+	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\"g\n" +
+	"\x0fStoredNamespace\x12\"\n" +
+	"\tnamespace\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x04R\bmessages\x12\x14\n" +
-	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\"\xcd\x01\n" +
+	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\"\xe5\x01\n" +
 	"\n" +
-	"OldBacklog\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
-	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
-	"\x04name\x18\x03 \x01(\tR\x04name\x12\x14\n" +
+	"OldBacklog\x12\"\n" +
+	"\tnamespace\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12\x18\n" +
+	"\x04kind\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x04kind\x12\x18\n" +
+	"\x04name\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x14\n" +
 	"\x05count\x18\x04 \x01(\x04R\x05count\x12\x14\n" +
 	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x120\n" +
-	"\x05since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x1b\n" +
-	"\tnext_step\x18\a \x01(\tR\bnextStepB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\x05since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12!\n" +
+	"\tnext_step\x18\a \x01(\tB\x04\x98\xa7&\x01R\bnextStepB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_disk_proto_rawDescOnce sync.Once
@@ -531,6 +531,7 @@ func file_sealane_v1_disk_proto_init() {
 	if File_sealane_v1_disk_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

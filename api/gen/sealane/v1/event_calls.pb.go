@@ -486,32 +486,33 @@ var File_sealane_v1_event_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_event_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/event_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/message.proto\"p\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x18sealane/v1/message.proto\"p\n" +
 	"\x11TraceEventRequest\x12\x1a\n" +
 	"\tid_or_key\x18\x01 \x01(\tR\aidOrKey\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"l\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"r\n" +
 	"\x12TraceEventResponse\x12.\n" +
-	"\x06events\x18\x01 \x03(\v2\x16.sealane.v1.EventTraceR\x06events\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xf4\x02\n" +
+	"\x06events\x18\x01 \x03(\v2\x16.sealane.v1.EventTraceR\x06events\x12,\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\x8c\x03\n" +
 	"\n" +
-	"EventTrace\x12\x19\n" +
-	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12\x16\n" +
-	"\x06stream\x18\x02 \x01(\tR\x06stream\x12\x1d\n" +
+	"EventTrace\x12\x1f\n" +
+	"\bevent_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\aeventId\x12\x1c\n" +
+	"\x06stream\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x06stream\x12#\n" +
 	"\n" +
-	"event_type\x18\x03 \x01(\tR\teventType\x12'\n" +
-	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\x12=\n" +
+	"event_type\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\teventType\x12-\n" +
+	"\x0fidempotency_key\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\x0eidempotencyKey\x12=\n" +
 	"\fpublished_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\vpublishedAt\x127\n" +
 	"\terased_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\berasedAt\x12#\n" +
 	"\rentry_removed\x18\a \x01(\bR\fentryRemoved\x12+\n" +
 	"\x05fates\x18\b \x03(\v2\x15.sealane.v1.EventFateR\x05fates\x12!\n" +
-	"\ffates_capped\x18\t \x01(\bR\vfatesCapped\"\x84\x02\n" +
-	"\tEventFate\x12 \n" +
-	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\"\n" +
-	"\fsubscription\x18\x02 \x01(\tR\fsubscription\x12*\n" +
-	"\x04fate\x18\x03 \x01(\x0e2\x16.sealane.v1.Fate.ValueR\x04fate\x12 \n" +
-	"\vexplanation\x18\x04 \x01(\tR\vexplanation\x124\n" +
+	"\ffates_capped\x18\t \x01(\bR\vfatesCapped\"\x96\x02\n" +
+	"\tEventFate\x12&\n" +
+	"\vdestination\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12(\n" +
+	"\fsubscription\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\fsubscription\x12*\n" +
+	"\x04fate\x18\x03 \x01(\x0e2\x16.sealane.v1.Fate.ValueR\x04fate\x12&\n" +
+	"\vexplanation\x18\x04 \x01(\tB\x04\x98\xa7&\n" +
+	"R\vexplanation\x124\n" +
 	"\amessage\x18\x05 \x01(\v2\x1a.sealane.v1.MessageSummaryR\amessage\x12-\n" +
 	"\awaiting\x18\x06 \x01(\v2\x13.sealane.v1.WaitingR\awaiting\"\xd7\x01\n" +
 	"\x04Fate\"\xce\x01\n" +
@@ -578,6 +579,7 @@ func file_sealane_v1_event_calls_proto_init() {
 	if File_sealane_v1_event_calls_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_message_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -325,7 +325,7 @@ var File_sealane_v1_finding_proto protoreflect.FileDescriptor
 const file_sealane_v1_finding_proto_rawDesc = "" +
 	"\n" +
 	"\x18sealane/v1/finding.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"p\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\"p\n" +
 	"\rClusterHealth\"_\n" +
 	"\x05Value\x12\x1e\n" +
 	"\x1aCLUSTER_HEALTH_UNSPECIFIED\x10\x00\x12\v\n" +
@@ -338,16 +338,16 @@ const file_sealane_v1_finding_proto_rawDesc = "" +
 	"\x05Value\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aWARNING\x10\x01\x12\v\n" +
-	"\aPROBLEM\x10\x02\"\x90\x02\n" +
-	"\aFinding\x12\x12\n" +
-	"\x04kind\x18\x01 \x01(\tR\x04kind\x126\n" +
-	"\bseverity\x18\x02 \x01(\x0e2\x1a.sealane.v1.Severity.ValueR\bseverity\x12\x17\n" +
-	"\anode_id\x18\x03 \x01(\tR\x06nodeId\x12\x16\n" +
+	"\aPROBLEM\x10\x02\"\xa8\x02\n" +
+	"\aFinding\x12\x18\n" +
+	"\x04kind\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04kind\x126\n" +
+	"\bseverity\x18\x02 \x01(\x0e2\x1a.sealane.v1.Severity.ValueR\bseverity\x12\x1d\n" +
+	"\anode_id\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\x06nodeId\x12\x16\n" +
 	"\x06shards\x18\x04 \x03(\rR\x06shards\x12#\n" +
 	"\rcontrol_group\x18\x05 \x01(\bR\fcontrolGroup\x120\n" +
-	"\x05since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x14\n" +
-	"\x05cause\x18\a \x01(\tR\x05cause\x12\x1b\n" +
-	"\tnext_step\x18\b \x01(\tR\bnextStepB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\x05since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x1a\n" +
+	"\x05cause\x18\a \x01(\tB\x04\x98\xa7&\x01R\x05cause\x12!\n" +
+	"\tnext_step\x18\b \x01(\tB\x04\x98\xa7&\x01R\bnextStepB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_finding_proto_rawDescOnce sync.Once
@@ -386,6 +386,7 @@ func file_sealane_v1_finding_proto_init() {
 	if File_sealane_v1_finding_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -843,7 +843,7 @@ var File_sealane_v1_history_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_history_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1esealane/v1/history_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x16sealane/v1/words.proto\"\xe3\x03\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x16sealane/v1/words.proto\"\xe3\x03\n" +
 	"\x14ListHistoriesRequest\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
@@ -860,21 +860,21 @@ const file_sealane_v1_history_calls_proto_rawDesc = "" +
 	" \x01(\v2\x19.google.protobuf.DurationR\x04wait\x12\x1b\n" +
 	"\tpage_size\x18\v \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\f \x01(\tR\tpageToken\"\xa2\x01\n" +
+	"page_token\x18\f \x01(\tR\tpageToken\"\xa8\x01\n" +
 	"\x15ListHistoriesResponse\x121\n" +
 	"\thistories\x18\x01 \x03(\v2\x13.sealane.v1.HistoryR\thistories\x12.\n" +
-	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\x8b\x04\n" +
-	"\aHistory\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12 \n" +
-	"\vdestination\x18\x02 \x01(\tR\vdestination\x12/\n" +
+	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12,\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xaf\x04\n" +
+	"\aHistory\x12\"\n" +
+	"\tnamespace\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12&\n" +
+	"\vdestination\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12/\n" +
 	"\x05total\x18\x03 \x01(\v2\x19.sealane.v1.HistoryPeriodR\x05total\x123\n" +
 	"\aperiods\x18\x04 \x03(\v2\x19.sealane.v1.HistoryPeriodR\aperiods\x12?\n" +
-	"\rcounted_since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\fcountedSince\x12 \n" +
-	"\vdescription\x18\x06 \x01(\tR\vdescription\x127\n" +
-	"\x06labels\x18\a \x03(\v2\x1f.sealane.v1.History.LabelsEntryR\x06labels\x12'\n" +
-	"\x0fcreation_reason\x18\b \x01(\tR\x0ecreationReason\x12\x1f\n" +
-	"\vcreation_id\x18\t \x01(\tR\n" +
+	"\rcounted_since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\fcountedSince\x12&\n" +
+	"\vdescription\x18\x06 \x01(\tB\x04\x98\xa7&\x01R\vdescription\x12=\n" +
+	"\x06labels\x18\a \x03(\v2\x1f.sealane.v1.History.LabelsEntryB\x04\x98\xa7&\x01R\x06labels\x12-\n" +
+	"\x0fcreation_reason\x18\b \x01(\tB\x04\x98\xa7&\x01R\x0ecreationReason\x12%\n" +
+	"\vcreation_id\x18\t \x01(\tB\x04\x98\xa7&\x01R\n" +
 	"creationId\x129\n" +
 	"\n" +
 	"deleted_at\x18\n" +
@@ -981,6 +981,7 @@ func file_sealane_v1_history_calls_proto_init() {
 	if File_sealane_v1_history_calls_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_query_calls_proto_init()
 	file_sealane_v1_words_proto_init()
 	type x struct{}

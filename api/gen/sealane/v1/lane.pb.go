@@ -1128,23 +1128,25 @@ var File_sealane_v1_lane_proto protoreflect.FileDescriptor
 const file_sealane_v1_lane_proto_rawDesc = "" +
 	"\n" +
 	"\x15sealane/v1/lane.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xfd\t\n" +
-	"\x04Lane\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12 \n" +
-	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x17sealane/v1/states.proto\"\xa1\n" +
+	"\n" +
+	"\x04Lane\x12\"\n" +
+	"\tnamespace\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12&\n" +
+	"\vdestination\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12\x12\n" +
 	"\x04slot\x18\x03 \x01(\rR\x04slot\x12\x14\n" +
 	"\x05shard\x18\x04 \x01(\rR\x05shard\x12*\n" +
-	"\x04gate\x18\x05 \x01(\x0e2\x16.sealane.v1.Gate.ValueR\x04gate\x12\x1f\n" +
-	"\vgate_reason\x18\x06 \x01(\tR\n" +
-	"gateReason\x12\x1d\n" +
+	"\x04gate\x18\x05 \x01(\x0e2\x16.sealane.v1.Gate.ValueR\x04gate\x12%\n" +
+	"\vgate_reason\x18\x06 \x01(\tB\x04\x98\xa7&\tR\n" +
+	"gateReason\x12#\n" +
 	"\n" +
-	"gate_actor\x18\a \x01(\tR\tgateActor\x12'\n" +
+	"gate_actor\x18\a \x01(\tB\x04\x98\xa7&\bR\tgateActor\x12'\n" +
 	"\x0fcontrol_version\x18\b \x01(\x04R\x0econtrolVersion\x129\n" +
 	"\treadiness\x18\t \x01(\x0e2\x1b.sealane.v1.Readiness.ValueR\treadiness\x123\n" +
 	"\ablocked\x18\n" +
 	" \x01(\v2\x19.sealane.v1.BlockedReasonR\ablocked\x12.\n" +
-	"\x04hold\x18\v \x01(\x0e2\x1a.sealane.v1.SendHold.ValueR\x04hold\x12)\n" +
-	"\x10hold_explanation\x18\f \x01(\tR\x0fholdExplanation\x120\n" +
+	"\x04hold\x18\v \x01(\x0e2\x1a.sealane.v1.SendHold.ValueR\x04hold\x12/\n" +
+	"\x10hold_explanation\x18\f \x01(\tB\x04\x98\xa7&\n" +
+	"R\x0fholdExplanation\x120\n" +
 	"\atargets\x18\r \x03(\v2\x16.sealane.v1.LaneTargetR\atargets\x12\x18\n" +
 	"\apending\x18\x0e \x01(\x04R\apending\x12\x1c\n" +
 	"\tscheduled\x18\x0f \x01(\x04R\tscheduled\x12\x1b\n" +
@@ -1160,16 +1162,17 @@ const file_sealane_v1_lane_proto_rawDesc = "" +
 	"\x06limits\x18\x18 \x01(\v2\x15.sealane.v1.LaneShareR\x06limits\x12\x18\n" +
 	"\aexports\x18\x19 \x01(\bR\aexports\x12\x12\n" +
 	"\x04held\x18\x1a \x01(\x04R\x04held\x12)\n" +
-	"\x10behind_uncertain\x18\x1b \x01(\x04R\x0fbehindUncertain\x12%\n" +
-	"\x0euncertain_head\x18\x1c \x01(\tR\runcertainHead\x12/\n" +
+	"\x10behind_uncertain\x18\x1b \x01(\x04R\x0fbehindUncertain\x12+\n" +
+	"\x0euncertain_head\x18\x1c \x01(\tB\x04\x98\xa7&\x01R\runcertainHead\x12/\n" +
 	"\x13destination_deleted\x18\x1d \x01(\bR\x12destinationDeleted\x124\n" +
 	"\bdisabled\x18\x1e \x01(\v2\x18.sealane.v1.LaneDisabledR\bdisabled\x12?\n" +
 	"\rfailing_since\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\ffailingSince\x12\x18\n" +
-	"\afailing\x18  \x01(\bR\afailing\"\xb7\x01\n" +
+	"\afailing\x18  \x01(\bR\afailing\"\xbd\x01\n" +
 	"\fLaneDisabled\x125\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x1f.sealane.v1.DisabledCause.ValueR\x05cause\x12*\n" +
-	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x16\n" +
-	"\x06detail\x18\x03 \x01(\tR\x06detail\x12,\n" +
+	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1c\n" +
+	"\x06detail\x18\x03 \x01(\tB\x04\x98\xa7&\n" +
+	"R\x06detail\x12,\n" +
 	"\x12paused_by_operator\x18\x04 \x01(\bR\x10pausedByOperator\"O\n" +
 	"\rDisabledCause\">\n" +
 	"\x05Value\x12\x1e\n" +
@@ -1196,16 +1199,17 @@ const file_sealane_v1_lane_proto_rawDesc = "" +
 	"maxPending\x12*\n" +
 	"\x11max_pending_bytes\x18\x04 \x01(\x04R\x0fmaxPendingBytes\x12-\n" +
 	"\x13max_bytes_in_flight\x18\x05 \x01(\x04R\x10maxBytesInFlight\x12&\n" +
-	"\x0frate_per_minute\x18\x06 \x01(\rR\rratePerMinute\"\xa1\x01\n" +
-	"\rBlockedReason\x12\x14\n" +
-	"\x05class\x18\x01 \x01(\tR\x05class\x12\x16\n" +
-	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x1a\n" +
-	"\bexpected\x18\x03 \x01(\tR\bexpected\x12\x14\n" +
-	"\x05found\x18\x04 \x01(\tR\x05found\x120\n" +
-	"\x05since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"\xc7\x03\n" +
+	"\x0frate_per_minute\x18\x06 \x01(\rR\rratePerMinute\"\xb9\x01\n" +
+	"\rBlockedReason\x12\x1a\n" +
+	"\x05class\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x05class\x12\x1c\n" +
+	"\x06detail\x18\x02 \x01(\tB\x04\x98\xa7&\n" +
+	"R\x06detail\x12 \n" +
+	"\bexpected\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\bexpected\x12\x1a\n" +
+	"\x05found\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\x05found\x120\n" +
+	"\x05since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"\xd3\x03\n" +
 	"\n" +
-	"LaneTarget\x12 \n" +
-	"\vdescription\x18\x01 \x01(\tR\vdescription\x129\n" +
+	"LaneTarget\x12&\n" +
+	"\vdescription\x18\x01 \x01(\tB\x04\x98\xa7&\x04R\vdescription\x129\n" +
 	"\treadiness\x18\x02 \x01(\x0e2\x1b.sealane.v1.Readiness.ValueR\treadiness\x123\n" +
 	"\ablocked\x18\x03 \x01(\v2\x19.sealane.v1.BlockedReasonR\ablocked\x12-\n" +
 	"\acircuit\x18\x04 \x01(\v2\x13.sealane.v1.CircuitR\acircuit\x12.\n" +
@@ -1213,9 +1217,9 @@ const file_sealane_v1_lane_proto_rawDesc = "" +
 	"\tin_flight\x18\x06 \x01(\rR\binFlight\x12>\n" +
 	"\roldest_due_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\voldestDueAt\x12/\n" +
 	"\x13destination_version\x18\b \x01(\rR\x12destinationVersion\x12\x18\n" +
-	"\acurrent\x18\t \x01(\bR\acurrent\x12 \n" +
+	"\acurrent\x18\t \x01(\bR\acurrent\x12&\n" +
 	"\vlimitations\x18\n" +
-	" \x03(\tR\vlimitations\"\xc6\x04\n" +
+	" \x03(\tB\x04\x98\xa7&\x01R\vlimitations\"\xde\x04\n" +
 	"\aCircuit\x124\n" +
 	"\x05phase\x18\x01 \x01(\x0e2\x1e.sealane.v1.CircuitPhase.ValueR\x05phase\x121\n" +
 	"\x14consecutive_failures\x18\x02 \x01(\rR\x13consecutiveFailures\x12\x1a\n" +
@@ -1226,14 +1230,14 @@ const file_sealane_v1_lane_proto_rawDesc = "" +
 	"\x0ftrial_in_flight\x18\x06 \x01(\bR\rtrialInFlight\x12A\n" +
 	"\x0etrial_deadline\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\rtrialDeadline\x12\x1d\n" +
 	"\n" +
-	"ramp_limit\x18\b \x01(\rR\trampLimit\x12\x16\n" +
-	"\x06reason\x18\t \x01(\tR\x06reason\x12(\n" +
+	"ramp_limit\x18\b \x01(\rR\trampLimit\x12\x1c\n" +
+	"\x06reason\x18\t \x01(\tB\x04\x98\xa7&\x01R\x06reason\x12.\n" +
 	"\x10last_error_class\x18\n" +
-	" \x01(\tR\x0elastErrorClass\x12*\n" +
-	"\x11last_error_detail\x18\v \x01(\tR\x0flastErrorDetail\x129\n" +
+	" \x01(\tB\x04\x98\xa7&\x01R\x0elastErrorClass\x120\n" +
+	"\x11last_error_detail\x18\v \x01(\tB\x04\x98\xa7&\x03R\x0flastErrorDetail\x129\n" +
 	"\n" +
-	"changed_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\tchangedAt\x12\x1f\n" +
-	"\vramp_reason\x18\r \x01(\tR\n" +
+	"changed_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\tchangedAt\x12%\n" +
+	"\vramp_reason\x18\r \x01(\tB\x04\x98\xa7&\x01R\n" +
 	"rampReasonB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
@@ -1306,6 +1310,7 @@ func file_sealane_v1_lane_proto_init() {
 	if File_sealane_v1_lane_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_states_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -2148,30 +2148,30 @@ var File_sealane_v1_message_proto protoreflect.FileDescriptor
 const file_sealane_v1_message_proto_rawDesc = "" +
 	"\n" +
 	"\x18sealane/v1/message.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17sealane/v1/states.proto\"\xcc\x0e\n" +
-	"\aMessage\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
-	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12 \n" +
-	"\vdestination\x18\x03 \x01(\tR\vdestination\x12\x12\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x17sealane/v1/states.proto\"\xb8\x0f\n" +
+	"\aMessage\x12\x14\n" +
+	"\x02id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x02id\x12\"\n" +
+	"\tnamespace\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12&\n" +
+	"\vdestination\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12\x12\n" +
 	"\x04slot\x18\x04 \x01(\rR\x04slot\x12/\n" +
-	"\x13destination_version\x18\x05 \x01(\rR\x12destinationVersion\x12!\n" +
-	"\fordering_key\x18\x06 \x01(\tR\vorderingKey\x12'\n" +
-	"\x0fidempotency_key\x18\a \x01(\tR\x0eidempotencyKey\x12!\n" +
-	"\fcontent_type\x18\b \x01(\tR\vcontentType\x12 \n" +
-	"\vtraceparent\x18\t \x01(\tR\vtraceparent\x12C\n" +
+	"\x13destination_version\x18\x05 \x01(\rR\x12destinationVersion\x12'\n" +
+	"\fordering_key\x18\x06 \x01(\tB\x04\x98\xa7&\x01R\vorderingKey\x12-\n" +
+	"\x0fidempotency_key\x18\a \x01(\tB\x04\x98\xa7&\x01R\x0eidempotencyKey\x12'\n" +
+	"\fcontent_type\x18\b \x01(\tB\x04\x98\xa7&\x01R\vcontentType\x12&\n" +
+	"\vtraceparent\x18\t \x01(\tB\x04\x98\xa7&\x01R\vtraceparent\x12I\n" +
 	"\n" +
 	"attributes\x18\n" +
-	" \x03(\v2#.sealane.v1.Message.AttributesEntryR\n" +
+	" \x03(\v2#.sealane.v1.Message.AttributesEntryB\x04\x98\xa7&\x01R\n" +
 	"attributes\x12!\n" +
-	"\fpayload_size\x18\v \x01(\rR\vpayloadSize\x12%\n" +
-	"\x0epayload_sha256\x18\f \x01(\tR\rpayloadSha256\x12\x18\n" +
-	"\apayload\x18\r \x01(\fR\apayload\x129\n" +
+	"\fpayload_size\x18\v \x01(\rR\vpayloadSize\x12+\n" +
+	"\x0epayload_sha256\x18\f \x01(\tB\x04\x98\xa7&\x02R\rpayloadSha256\x12\x1e\n" +
+	"\apayload\x18\r \x01(\fB\x04\x98\xa7&\x02R\apayload\x129\n" +
 	"\n" +
 	"deliver_at\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\tdeliverAt\x127\n" +
 	"\texpire_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\bexpireAt\x12;\n" +
 	"\vaccepted_at\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"acceptedAt\x12+\n" +
-	"\x11accepted_position\x18\x11 \x01(\tR\x10acceptedPosition\x12\x1e\n" +
+	"acceptedAt\x121\n" +
+	"\x11accepted_position\x18\x11 \x01(\tB\x04\x98\xa7&\x01R\x10acceptedPosition\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x12 \x01(\rR\n" +
 	"generation\x127\n" +
@@ -2182,19 +2182,19 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\x18trimmed_unknown_attempts\x18\x17 \x01(\rR\x16trimmedUnknownAttempts\x122\n" +
 	"\ahistory\x18\x18 \x03(\v2\x18.sealane.v1.HistoryEntryR\ahistory\x123\n" +
 	"\ttombstone\x18\x19 \x01(\v2\x15.sealane.v1.TombstoneR\ttombstone\x12:\n" +
-	"\freceiver_key\x18\x1a \x01(\v2\x17.sealane.v1.ReceiverKeyR\vreceiverKey\x12:\n" +
-	"\aheaders\x18\x1b \x03(\v2 .sealane.v1.Message.HeadersEntryR\aheaders\x12\x1e\n" +
+	"\freceiver_key\x18\x1a \x01(\v2\x17.sealane.v1.ReceiverKeyR\vreceiverKey\x12@\n" +
+	"\aheaders\x18\x1b \x03(\v2 .sealane.v1.Message.HeadersEntryB\x04\x98\xa7&\x02R\aheaders\x12$\n" +
 	"\n" +
-	"tracestate\x18\x1c \x01(\tR\n" +
-	"tracestate\x12\x16\n" +
-	"\x06stream\x18\x1d \x01(\tR\x06stream\x12\x19\n" +
-	"\bentry_id\x18\x1e \x01(\tR\aentryId\x12\"\n" +
-	"\fsubscription\x18\x1f \x01(\tR\fsubscription\x12\x1d\n" +
+	"tracestate\x18\x1c \x01(\tB\x04\x98\xa7&\x01R\n" +
+	"tracestate\x12\x1c\n" +
+	"\x06stream\x18\x1d \x01(\tB\x04\x98\xa7&\x01R\x06stream\x12\x1f\n" +
+	"\bentry_id\x18\x1e \x01(\tB\x04\x98\xa7&\x01R\aentryId\x12(\n" +
+	"\fsubscription\x18\x1f \x01(\tB\x04\x98\xa7&\x01R\fsubscription\x12#\n" +
 	"\n" +
-	"event_type\x18  \x01(\tR\teventType\x12H\n" +
+	"event_type\x18  \x01(\tB\x04\x98\xa7&\x01R\teventType\x12H\n" +
 	"\x12payload_removed_at\x18! \x01(\v2\x1a.google.protobuf.TimestampR\x10payloadRemovedAt\x127\n" +
-	"\terased_at\x18\" \x01(\v2\x1a.google.protobuf.TimestampR\berasedAt\x12\x19\n" +
-	"\bevent_id\x18# \x01(\tR\aeventId\x12-\n" +
+	"\terased_at\x18\" \x01(\v2\x1a.google.protobuf.TimestampR\berasedAt\x12\x1f\n" +
+	"\bevent_id\x18# \x01(\tB\x04\x98\xa7&\x01R\aeventId\x12-\n" +
 	"\awaiting\x18$ \x01(\v2\x13.sealane.v1.WaitingR\awaiting\x12J\n" +
 	"\x13earlier_delivery_at\x18% \x01(\v2\x1a.google.protobuf.TimestampR\x11earlierDeliveryAt\x12%\n" +
 	"\x0epayload_hidden\x18& \x01(\bR\rpayloadHidden\x12,\n" +
@@ -2204,10 +2204,10 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb4\b\n" +
-	"\x0eMessageSummary\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
-	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe4\b\n" +
+	"\x0eMessageSummary\x12\x14\n" +
+	"\x02id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x02id\x12&\n" +
+	"\vdestination\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12\x12\n" +
 	"\x04slot\x18\x03 \x01(\rR\x04slot\x12/\n" +
 	"\x13destination_version\x18\x04 \x01(\rR\x12destinationVersion\x12\x1e\n" +
 	"\n" +
@@ -2224,32 +2224,32 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"deliver_at\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\tdeliverAt\x12B\n" +
 	"\x0fnext_attempt_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\rnextAttemptAt\x125\n" +
 	"\bended_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12!\n" +
-	"\fpayload_size\x18\x0e \x01(\rR\vpayloadSize\x12!\n" +
-	"\fordering_key\x18\x0f \x01(\tR\vorderingKey\x12(\n" +
-	"\x10last_error_class\x18\x10 \x01(\tR\x0elastErrorClass\x12'\n" +
-	"\x0fidempotency_key\x18\x11 \x01(\tR\x0eidempotencyKey\x12\x19\n" +
-	"\bevent_id\x18\x12 \x01(\tR\aeventId\x12\x1d\n" +
+	"\fpayload_size\x18\x0e \x01(\rR\vpayloadSize\x12'\n" +
+	"\fordering_key\x18\x0f \x01(\tB\x04\x98\xa7&\x01R\vorderingKey\x12.\n" +
+	"\x10last_error_class\x18\x10 \x01(\tB\x04\x98\xa7&\x01R\x0elastErrorClass\x12-\n" +
+	"\x0fidempotency_key\x18\x11 \x01(\tB\x04\x98\xa7&\x01R\x0eidempotencyKey\x12\x1f\n" +
+	"\bevent_id\x18\x12 \x01(\tB\x04\x98\xa7&\x01R\aeventId\x12#\n" +
 	"\n" +
-	"event_type\x18\x13 \x01(\tR\teventType\x12\"\n" +
-	"\fsubscription\x18\x14 \x01(\tR\fsubscription\x12\x1f\n" +
+	"event_type\x18\x13 \x01(\tB\x04\x98\xa7&\x01R\teventType\x12(\n" +
+	"\fsubscription\x18\x14 \x01(\tB\x04\x98\xa7&\x01R\fsubscription\x12\x1f\n" +
 	"\vlast_status\x18\x15 \x01(\rR\n" +
 	"lastStatus\x12\x12\n" +
 	"\x04test\x18\x16 \x01(\bR\x04test\x12J\n" +
 	"\x13earlier_delivery_at\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\x11earlierDeliveryAt\x124\n" +
 	"\n" +
 	"lane_error\x18\x18 \x01(\v2\x15.sealane.v1.LaneErrorR\tlaneError\x12,\n" +
-	"\x12had_receiver_error\x18\x19 \x01(\bR\x10hadReceiverError\"\x9c\r\n" +
+	"\x12had_receiver_error\x18\x19 \x01(\bR\x10hadReceiverError\"\xc0\r\n" +
 	"\n" +
 	"Generation\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x127\n" +
 	"\x05state\x18\x02 \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x128\n" +
 	"\x06reason\x18\x03 \x01(\x0e2 .sealane.v1.TerminalReason.ValueR\x06reason\x12/\n" +
 	"\x13destination_version\x18\x04 \x01(\rR\x12destinationVersion\x12:\n" +
-	"\x06origin\x18\x05 \x01(\x0e2\".sealane.v1.GenerationOrigin.ValueR\x06origin\x12\x1b\n" +
-	"\torigin_id\x18\x06 \x01(\tR\boriginId\x129\n" +
+	"\x06origin\x18\x05 \x01(\x0e2\".sealane.v1.GenerationOrigin.ValueR\x06origin\x12!\n" +
+	"\torigin_id\x18\x06 \x01(\tB\x04\x98\xa7&\x01R\boriginId\x129\n" +
 	"\n" +
-	"created_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12)\n" +
-	"\x10created_position\x18\b \x01(\tR\x0fcreatedPosition\x129\n" +
+	"created_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12/\n" +
+	"\x10created_position\x18\b \x01(\tB\x04\x98\xa7&\x01R\x0fcreatedPosition\x129\n" +
 	"\n" +
 	"deliver_at\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\tdeliverAt\x127\n" +
 	"\texpire_at\x18\n" +
@@ -2269,28 +2269,29 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\n" +
 	"order_head\x18\x17 \x01(\bR\torderHead\x12F\n" +
 	"\x11first_admitted_at\x18\x18 \x01(\v2\x1a.google.protobuf.TimestampR\x0ffirstAdmittedAt\x125\n" +
-	"\bended_at\x18\x19 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12%\n" +
-	"\x0eended_position\x18\x1a \x01(\tR\rendedPosition\x12*\n" +
-	"\x11first_error_class\x18\x1b \x01(\tR\x0ffirstErrorClass\x12(\n" +
-	"\x10last_error_class\x18\x1c \x01(\tR\x0elastErrorClass\x12\x1e\n" +
-	"\vgiven_up_by\x18\x1d \x01(\tR\tgivenUpBy\x12/\n" +
+	"\bended_at\x18\x19 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12+\n" +
+	"\x0eended_position\x18\x1a \x01(\tB\x04\x98\xa7&\x01R\rendedPosition\x120\n" +
+	"\x11first_error_class\x18\x1b \x01(\tB\x04\x98\xa7&\x01R\x0ffirstErrorClass\x12.\n" +
+	"\x10last_error_class\x18\x1c \x01(\tB\x04\x98\xa7&\x01R\x0elastErrorClass\x12$\n" +
+	"\vgiven_up_by\x18\x1d \x01(\tB\x04\x98\xa7&\bR\tgivenUpBy\x12/\n" +
 	"\battempts\x18\x1e \x03(\v2\x13.sealane.v1.AttemptR\battempts\x122\n" +
 	"\x15repinned_from_version\x18( \x01(\rR\x13repinnedFromVersion\x12;\n" +
 	"\vrepinned_at\x18) \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"repinnedAt\x124\n" +
 	"\n" +
-	"lane_error\x18* \x01(\v2\x15.sealane.v1.LaneErrorR\tlaneError\"D\n" +
-	"\tLaneError\x12\x1f\n" +
-	"\verror_class\x18\x01 \x01(\tR\n" +
-	"errorClass\x12\x16\n" +
-	"\x06detail\x18\x02 \x01(\tR\x06detail\"\xef\x06\n" +
+	"lane_error\x18* \x01(\v2\x15.sealane.v1.LaneErrorR\tlaneError\"P\n" +
+	"\tLaneError\x12%\n" +
+	"\verror_class\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\n" +
+	"errorClass\x12\x1c\n" +
+	"\x06detail\x18\x02 \x01(\tB\x04\x98\xa7&\n" +
+	"R\x06detail\"\x8d\a\n" +
 	"\aAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12;\n" +
 	"\vadmitted_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"admittedAt\x12+\n" +
-	"\x11admitted_position\x18\x03 \x01(\tR\x10admittedPosition\x12,\n" +
-	"\x05owner\x18\x04 \x01(\v2\x16.sealane.v1.OwnerEpochR\x05owner\x12%\n" +
-	"\x0erequest_sha256\x18\x05 \x01(\tR\rrequestSha256\x126\n" +
+	"admittedAt\x121\n" +
+	"\x11admitted_position\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\x10admittedPosition\x12,\n" +
+	"\x05owner\x18\x04 \x01(\v2\x16.sealane.v1.OwnerEpochR\x05owner\x12+\n" +
+	"\x0erequest_sha256\x18\x05 \x01(\tB\x04\x98\xa7&\aR\rrequestSha256\x126\n" +
 	"\bdeadline\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12*\n" +
 	"\x04work\x18\a \x01(\x0e2\x16.sealane.v1.Work.ValueR\x04work\x12&\n" +
 	"\x0fhalf_open_trial\x18\b \x01(\bR\rhalfOpenTrial\x12%\n" +
@@ -2298,20 +2299,20 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\aoutcome\x18\n" +
 	" \x01(\v2\x13.sealane.v1.OutcomeR\aoutcome\x12=\n" +
 	"\vside_effect\x18\v \x01(\x0e2\x1c.sealane.v1.SideEffect.ValueR\n" +
-	"sideEffect\x12\x1a\n" +
-	"\bdecision\x18\f \x01(\tR\bdecision\x12B\n" +
+	"sideEffect\x12 \n" +
+	"\bdecision\x18\f \x01(\tB\x04\x98\xa7&\x01R\bdecision\x12B\n" +
 	"\x0fnext_attempt_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\rnextAttemptAt\x128\n" +
 	"\vresolutions\x18\x0e \x03(\v2\x16.sealane.v1.ResolutionR\vresolutions\x12/\n" +
 	"\x13credentials_version\x18\x0f \x01(\rR\x12credentialsVersion\x12!\n" +
-	"\ffailed_alone\x18\x10 \x01(\bR\vfailedAlone\x12\x1a\n" +
-	"\bconsumer\x18\x11 \x01(\tR\bconsumer\x12'\n" +
-	"\x0frequest_headers\x18\x12 \x03(\tR\x0erequestHeaders\x129\n" +
-	"\x05extra\x18\x13 \x01(\x0e2#.sealane.v1.NextAttemptReason.ValueR\x05extra\"M\n" +
+	"\ffailed_alone\x18\x10 \x01(\bR\vfailedAlone\x12 \n" +
+	"\bconsumer\x18\x11 \x01(\tB\x04\x98\xa7&\x01R\bconsumer\x12-\n" +
+	"\x0frequest_headers\x18\x12 \x03(\tB\x04\x98\xa7&\x06R\x0erequestHeaders\x129\n" +
+	"\x05extra\x18\x13 \x01(\x0e2#.sealane.v1.NextAttemptReason.ValueR\x05extra\"Y\n" +
 	"\n" +
-	"OwnerEpoch\x12\x12\n" +
-	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +
-	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x12\n" +
-	"\x04term\x18\x03 \x01(\x04R\x04term\"\xd0\x02\n" +
+	"OwnerEpoch\x12\x18\n" +
+	"\x04node\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04node\x12\x1d\n" +
+	"\aboot_id\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x06bootId\x12\x12\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\"\xd6\x02\n" +
 	"\aOutcome\x12=\n" +
 	"\vside_effect\x18\x01 \x01(\x0e2\x1c.sealane.v1.SideEffect.ValueR\n" +
 	"sideEffect\x12?\n" +
@@ -2320,64 +2321,66 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"retryAfter\x120\n" +
 	"\bevidence\x18\x04 \x01(\v2\x14.sealane.v1.EvidenceR\bevidence\x12;\n" +
 	"\vrecorded_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"recordedAt\x12\x1a\n" +
-	"\bposition\x18\x06 \x01(\tR\bposition\"\xeb\x03\n" +
-	"\bEvidence\x12\x12\n" +
-	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x1c\n" +
-	"\tstatement\x18\x02 \x01(\tR\tstatement\x12\x16\n" +
-	"\x06status\x18\x03 \x01(\rR\x06status\x12\x1f\n" +
-	"\verror_class\x18\x04 \x01(\tR\n" +
-	"errorClass\x12\x16\n" +
-	"\x06detail\x18\x05 \x01(\tR\x06detail\x12%\n" +
-	"\x0eremote_address\x18\x06 \x01(\tR\rremoteAddress\x12#\n" +
+	"recordedAt\x12 \n" +
+	"\bposition\x18\x06 \x01(\tB\x04\x98\xa7&\x01R\bposition\"\x95\x04\n" +
+	"\bEvidence\x12\x18\n" +
+	"\x04rule\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04rule\x12\"\n" +
+	"\tstatement\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\tstatement\x12\x16\n" +
+	"\x06status\x18\x03 \x01(\rR\x06status\x12%\n" +
+	"\verror_class\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\n" +
+	"errorClass\x12\x1c\n" +
+	"\x06detail\x18\x05 \x01(\tB\x04\x98\xa7&\x03R\x06detail\x12+\n" +
+	"\x0eremote_address\x18\x06 \x01(\tB\x04\x98\xa7&\x01R\rremoteAddress\x12#\n" +
 	"\rbytes_written\x18\a \x01(\x04R\fbytesWritten\x12;\n" +
 	"\vobserved_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"observedAt\x12;\n" +
-	"\adetails\x18\t \x03(\v2!.sealane.v1.Evidence.DetailsEntryR\adetails\x12#\n" +
+	"observedAt\x12A\n" +
+	"\adetails\x18\t \x03(\v2!.sealane.v1.Evidence.DetailsEntryB\x04\x98\xa7&\x03R\adetails\x12)\n" +
 	"\rresponse_body\x18\n" +
-	" \x01(\tR\fresponseBody\x125\n" +
+	" \x01(\tB\x04\x98\xa7&\x03R\fresponseBody\x125\n" +
 	"\bduration\x18\v \x01(\v2\x19.google.protobuf.DurationR\bduration\x1a:\n" +
 	"\fDetailsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdb\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf9\x02\n" +
 	"\n" +
 	"Resolution\x12=\n" +
 	"\vside_effect\x18\x01 \x01(\x0e2\x1c.sealane.v1.SideEffect.ValueR\n" +
 	"sideEffect\x120\n" +
 	"\bevidence\x18\x02 \x01(\v2\x14.sealane.v1.EvidenceR\bevidence\x12\x1a\n" +
-	"\boverride\x18\x03 \x01(\bR\boverride\x12\x14\n" +
-	"\x05actor\x18\x04 \x01(\tR\x05actor\x12\x16\n" +
-	"\x06reason\x18\x05 \x01(\tR\x06reason\x12!\n" +
-	"\foperation_id\x18\x06 \x01(\tR\voperationId\x12;\n" +
+	"\boverride\x18\x03 \x01(\bR\boverride\x12\x1a\n" +
+	"\x05actor\x18\x04 \x01(\tB\x04\x98\xa7&\bR\x05actor\x12\x1c\n" +
+	"\x06reason\x18\x05 \x01(\tB\x04\x98\xa7&\tR\x06reason\x12'\n" +
+	"\foperation_id\x18\x06 \x01(\tB\x04\x98\xa7&\x01R\voperationId\x12;\n" +
 	"\vrecorded_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"recordedAt\x12\x1a\n" +
-	"\bposition\x18\b \x01(\tR\bposition\x12\x16\n" +
-	"\x06effect\x18\t \x01(\tR\x06effect\"\x97\x02\n" +
+	"recordedAt\x12 \n" +
+	"\bposition\x18\b \x01(\tB\x04\x98\xa7&\x01R\bposition\x12\x1c\n" +
+	"\x06effect\x18\t \x01(\tB\x04\x98\xa7&\x01R\x06effect\"\xaf\x02\n" +
 	"\fHistoryEntry\x12*\n" +
-	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
-	"\bposition\x18\x02 \x01(\tR\bposition\x124\n" +
+	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12 \n" +
+	"\bposition\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\bposition\x124\n" +
 	"\x05event\x18\x03 \x01(\x0e2\x1e.sealane.v1.HistoryEvent.ValueR\x05event\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x04 \x01(\rR\n" +
 	"generation\x12\x18\n" +
-	"\aattempt\x18\x05 \x01(\rR\aattempt\x12\x16\n" +
-	"\x06detail\x18\x06 \x01(\tR\x06detail\x12\x14\n" +
-	"\x05actor\x18\a \x01(\tR\x05actor\x12!\n" +
-	"\foperation_id\x18\b \x01(\tR\voperationId\"\x9f\x01\n" +
+	"\aattempt\x18\x05 \x01(\rR\aattempt\x12\x1c\n" +
+	"\x06detail\x18\x06 \x01(\tB\x04\x98\xa7&\n" +
+	"R\x06detail\x12\x1a\n" +
+	"\x05actor\x18\a \x01(\tB\x04\x98\xa7&\bR\x05actor\x12'\n" +
+	"\foperation_id\x18\b \x01(\tB\x04\x98\xa7&\x01R\voperationId\"\xab\x01\n" +
 	"\tTombstone\x129\n" +
 	"\n" +
-	"removed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tremovedAt\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
-	"\x05actor\x18\x03 \x01(\tR\x05actor\x12)\n" +
-	"\x10attempts_unknown\x18\x04 \x01(\rR\x0fattemptsUnknown\"7\n" +
-	"\vReceiverKey\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xf2\x01\n" +
+	"removed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tremovedAt\x12\x1c\n" +
+	"\x06reason\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x06reason\x12\x1a\n" +
+	"\x05actor\x18\x03 \x01(\tB\x04\x98\xa7&\bR\x05actor\x12)\n" +
+	"\x10attempts_unknown\x18\x04 \x01(\rR\x0fattemptsUnknown\"C\n" +
+	"\vReceiverKey\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x1a\n" +
+	"\x05value\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x05value\"\xfe\x01\n" +
 	"\aWaiting\x121\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\x1b.sealane.v1.WaitCause.ValueR\x05cause\x120\n" +
-	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12 \n" +
-	"\vexplanation\x18\x03 \x01(\tR\vexplanation\x12*\n" +
-	"\x11behind_message_id\x18\x04 \x01(\tR\x0fbehindMessageId\x124\n" +
+	"\x05until\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12&\n" +
+	"\vexplanation\x18\x03 \x01(\tB\x04\x98\xa7&\n" +
+	"R\vexplanation\x120\n" +
+	"\x11behind_message_id\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\x0fbehindMessageId\x124\n" +
 	"\n" +
 	"lane_error\x18\x05 \x01(\v2\x15.sealane.v1.LaneErrorR\tlaneError\"\xce\x01\n" +
 	"\tWaitCause\"\xc0\x01\n" +
@@ -2522,6 +2525,7 @@ func file_sealane_v1_message_proto_init() {
 	if File_sealane_v1_message_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_states_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -4286,12 +4286,12 @@ var File_sealane_v1_operation_proto protoreflect.FileDescriptor
 const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"\x1asealane/v1/operation.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x17sealane/v1/states.proto\"\xb1\x18\n" +
-	"\tOperation\x12!\n" +
-	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
-	"\x05actor\x18\x03 \x01(\tR\x05actor\x12\x1c\n" +
-	"\tnamespace\x18\x04 \x01(\tR\tnamespace\x126\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x18sealane/v1/content.proto\x1a\x17sealane/v1/states.proto\"\xe7\x18\n" +
+	"\tOperation\x12'\n" +
+	"\foperation_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\voperationId\x12\x1c\n" +
+	"\x06reason\x18\x02 \x01(\tB\x04\x98\xa7&\tR\x06reason\x12\x1a\n" +
+	"\x05actor\x18\x03 \x01(\tB\x04\x98\xa7&\bR\x05actor\x12\"\n" +
+	"\tnamespace\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x126\n" +
 	"\x05state\x18\x05 \x01(\x0e2 .sealane.v1.OperationState.ValueR\x05state\x12,\n" +
 	"\x06replay\x18\n" +
 	" \x01(\v2\x12.sealane.v1.ReplayH\x00R\x06replay\x12/\n" +
@@ -4338,58 +4338,62 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\rpause_cluster\x18/ \x01(\v2\x18.sealane.v1.PauseClusterH\x00R\fpauseCluster\x12E\n" +
 	"\x0fpause_namespace\x180 \x01(\v2\x1a.sealane.v1.PauseNamespaceH\x00R\x0epauseNamespace\x12H\n" +
 	"\x10resume_namespace\x181 \x01(\v2\x1b.sealane.v1.ResumeNamespaceH\x00R\x0fresumeNamespace\x12K\n" +
-	"\x11restore_namespace\x18F \x01(\v2\x1c.sealane.v1.RestoreNamespaceH\x00R\x10restoreNamespace\x12)\n" +
-	"\x10canonical_sha256\x182 \x01(\tR\x0fcanonicalSha256\x12?\n" +
-	"\rregistered_at\x183 \x01(\v2\x1a.google.protobuf.TimestampR\fregisteredAt\x12/\n" +
-	"\x13registered_position\x184 \x01(\tR\x12registeredPosition\x129\n" +
+	"\x11restore_namespace\x18F \x01(\v2\x1c.sealane.v1.RestoreNamespaceH\x00R\x10restoreNamespace\x12/\n" +
+	"\x10canonical_sha256\x182 \x01(\tB\x04\x98\xa7&\tR\x0fcanonicalSha256\x12?\n" +
+	"\rregistered_at\x183 \x01(\v2\x1a.google.protobuf.TimestampR\fregisteredAt\x125\n" +
+	"\x13registered_position\x184 \x01(\tB\x04\x98\xa7&\x01R\x12registeredPosition\x129\n" +
 	"\n" +
 	"updated_at\x185 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12=\n" +
 	"\fcompleted_at\x186 \x01(\v2\x1a.google.protobuf.TimestampR\vcompletedAt\x125\n" +
 	"\atargets\x187 \x03(\v2\x1b.sealane.v1.OperationTargetR\atargets\x129\n" +
-	"\bprogress\x188 \x01(\v2\x1d.sealane.v1.OperationProgressR\bprogress\x12(\n" +
-	"\x05error\x189 \x01(\v2\x12.google.rpc.StatusR\x05error\x12:\n" +
+	"\bprogress\x188 \x01(\v2\x1d.sealane.v1.OperationProgressR\bprogress\x12.\n" +
+	"\x05error\x189 \x01(\v2\x12.google.rpc.StatusB\x04\x98\xa7&\n" +
+	"R\x05error\x12:\n" +
 	"\ffile_erasure\x18: \x01(\v2\x17.sealane.v1.FileErasureR\vfileErasure\x12 \n" +
-	"\vconfirmable\x18; \x01(\bR\vconfirmable\x12\x1a\n" +
-	"\bconfirms\x18< \x01(\tR\bconfirms\x12\x1a\n" +
-	"\bwarnings\x18= \x03(\tR\bwarningsB\f\n" +
+	"\vconfirmable\x18; \x01(\bR\vconfirmable\x12 \n" +
+	"\bconfirms\x18< \x01(\tB\x04\x98\xa7&\x01R\bconfirms\x12 \n" +
+	"\bwarnings\x18= \x03(\tB\x04\x98\xa7&\n" +
+	"R\bwarningsB\f\n" +
 	"\n" +
-	"parametersJ\x04\b#\x10$R\x06backup\"\x89\x01\n" +
+	"parametersJ\x04\b#\x10$R\x06backup\"\x95\x01\n" +
 	"\vFileErasure\x126\n" +
-	"\bdeadline\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12\x1d\n" +
+	"\bdeadline\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12#\n" +
 	"\n" +
-	"done_nodes\x18\x02 \x03(\tR\tdoneNodes\x12#\n" +
-	"\rpending_nodes\x18\x03 \x03(\tR\fpendingNodes\"\xac\x04\n" +
+	"done_nodes\x18\x02 \x03(\tB\x04\x98\xa7&\x01R\tdoneNodes\x12)\n" +
+	"\rpending_nodes\x18\x03 \x03(\tB\x04\x98\xa7&\x01R\fpendingNodes\"\xc4\x04\n" +
 	"\x0fOperationTarget\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x123\n" +
-	"\x05state\x18\x02 \x01(\x0e2\x1d.sealane.v1.TargetState.ValueR\x05state\x12-\n" +
-	"\x12effective_position\x18\x03 \x01(\tR\x11effectivePosition\x12\x1a\n" +
-	"\bposition\x18\x04 \x01(\tR\bposition\x129\n" +
-	"\bprogress\x18\x05 \x01(\v2\x1d.sealane.v1.OperationProgressR\bprogress\x12(\n" +
-	"\x05error\x18\x06 \x01(\v2\x12.google.rpc.StatusR\x05error\x12#\n" +
-	"\rcontrol_group\x18\a \x01(\bR\fcontrolGroup\x12\x12\n" +
-	"\x04note\x18\b \x01(\tR\x04note\x123\n" +
+	"\x05state\x18\x02 \x01(\x0e2\x1d.sealane.v1.TargetState.ValueR\x05state\x123\n" +
+	"\x12effective_position\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\x11effectivePosition\x12 \n" +
+	"\bposition\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\bposition\x129\n" +
+	"\bprogress\x18\x05 \x01(\v2\x1d.sealane.v1.OperationProgressR\bprogress\x12.\n" +
+	"\x05error\x18\x06 \x01(\v2\x12.google.rpc.StatusB\x04\x98\xa7&\n" +
+	"R\x05error\x12#\n" +
+	"\rcontrol_group\x18\a \x01(\bR\fcontrolGroup\x12\x18\n" +
+	"\x04note\x18\b \x01(\tB\x04\x98\xa7&\n" +
+	"R\x04note\x123\n" +
 	"\adigests\x18\t \x03(\v2\x19.sealane.v1.ReplicaDigestR\adigests\x12C\n" +
 	"\x0fmatched_reasons\x18\n" +
 	" \x03(\v2\x1a.sealane.v1.OperationCountR\x0ematchedReasons\x126\n" +
 	"\brefusals\x18\v \x03(\v2\x1a.sealane.v1.OperationCountR\brefusals\x123\n" +
-	"\x06sample\x18\f \x03(\v2\x1b.sealane.v1.OperationSampleR\x06sample\">\n" +
-	"\x0eOperationCount\x12\x16\n" +
-	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x04R\x05count\"\xbd\x01\n" +
-	"\x0fOperationSample\x12\x1d\n" +
+	"\x06sample\x18\f \x03(\v2\x1b.sealane.v1.OperationSampleR\x06sample\"D\n" +
+	"\x0eOperationCount\x12\x1c\n" +
+	"\x06reason\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x06reason\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\"\xc9\x01\n" +
+	"\x0fOperationSample\x12#\n" +
 	"\n" +
-	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1e\n" +
+	"message_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tmessageId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\rR\n" +
 	"generation\x12\x18\n" +
 	"\aattempt\x18\x03 \x01(\rR\aattempt\x127\n" +
-	"\x05state\x18\x04 \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x12\x18\n" +
-	"\arefused\x18\x05 \x01(\tR\arefused\"r\n" +
-	"\rReplicaDigest\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x1a\n" +
-	"\bposition\x18\x02 \x01(\tR\bposition\x12\x16\n" +
-	"\x06sha256\x18\x03 \x01(\tR\x06sha256\x12\x14\n" +
-	"\x05state\x18\x04 \x01(\tR\x05state\"\xd2\x03\n" +
+	"\x05state\x18\x04 \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x12\x1e\n" +
+	"\arefused\x18\x05 \x01(\tB\x04\x98\xa7&\x01R\arefused\"\x8a\x01\n" +
+	"\rReplicaDigest\x12\x1d\n" +
+	"\anode_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x06nodeId\x12 \n" +
+	"\bposition\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\bposition\x12\x1c\n" +
+	"\x06sha256\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\x06sha256\x12\x1a\n" +
+	"\x05state\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\x05state\"\xd2\x03\n" +
 	"\x11OperationProgress\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x04R\amatched\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x04R\aapplied\x12\x18\n" +
@@ -4404,61 +4408,61 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	" \x01(\x04R\rheldCancelled\x12\x1b\n" +
 	"\theld_left\x18\v \x01(\x04R\bheldLeft\x12\"\n" +
 	"\fdestinations\x18\f \x01(\x04R\fdestinations\x12,\n" +
-	"\x05moves\x18\r \x03(\v2\x16.sealane.v1.CursorMoveR\x05moves\"\xd5\x03\n" +
-	"\x10DeadLetterFilter\x12 \n" +
-	"\vdestination\x18\x01 \x01(\tR\vdestination\x128\n" +
-	"\x06reason\x18\x02 \x01(\x0e2 .sealane.v1.TerminalReason.ValueR\x06reason\x12\x1f\n" +
-	"\verror_class\x18\x03 \x01(\tR\n" +
+	"\x05moves\x18\r \x03(\v2\x16.sealane.v1.CursorMoveR\x05moves\"\xff\x03\n" +
+	"\x10DeadLetterFilter\x12&\n" +
+	"\vdestination\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x128\n" +
+	"\x06reason\x18\x02 \x01(\x0e2 .sealane.v1.TerminalReason.ValueR\x06reason\x12%\n" +
+	"\verror_class\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\n" +
 	"errorClass\x12=\n" +
 	"\ffailed_after\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\vfailedAfter\x12?\n" +
 	"\rfailed_before\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\ffailedBefore\x127\n" +
-	"\x05state\x18\x06 \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x12\"\n" +
-	"\fsubscription\x18\a \x01(\tR\fsubscription\x12\x16\n" +
-	"\x06stream\x18\b \x01(\tR\x06stream\x12\x14\n" +
-	"\x05error\x18\t \x01(\tR\x05error\x12\x1d\n" +
+	"\x05state\x18\x06 \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x12(\n" +
+	"\fsubscription\x18\a \x01(\tB\x04\x98\xa7&\x01R\fsubscription\x12\x1c\n" +
+	"\x06stream\x18\b \x01(\tB\x04\x98\xa7&\x01R\x06stream\x12\x1a\n" +
+	"\x05error\x18\t \x01(\tB\x04\x98\xa7&\x03R\x05error\x12#\n" +
 	"\n" +
 	"event_type\x18\n" +
-	" \x01(\tR\teventType\x12\x1a\n" +
-	"\bselector\x18\v \x01(\tR\bselector\"\x8d\x02\n" +
+	" \x01(\tB\x04\x98\xa7&\x01R\teventType\x12 \n" +
+	"\bselector\x18\v \x01(\tB\x04\x98\xa7&\x03R\bselector\"\x99\x02\n" +
 	"\x06Replay\x124\n" +
-	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12\x1f\n" +
-	"\vmessage_ids\x18\x02 \x03(\tR\n" +
-	"messageIds\x12\x18\n" +
-	"\aversion\x18\x03 \x01(\tR\aversion\x12&\n" +
+	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12%\n" +
+	"\vmessage_ids\x18\x02 \x03(\tB\x04\x98\xa7&\x01R\n" +
+	"messageIds\x12\x1e\n" +
+	"\aversion\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\aversion\x12&\n" +
 	"\x0frate_per_second\x18\x04 \x01(\rR\rratePerSecond\x12'\n" +
 	"\x0fallow_duplicate\x18\x05 \x01(\bR\x0eallowDuplicate\x12\x17\n" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12(\n" +
-	"\x10ignore_expire_at\x18\a \x01(\bR\x0eignoreExpireAt\"\xd0\x01\n" +
-	"\x0fUncertainFilter\x12 \n" +
-	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x1f\n" +
-	"\verror_class\x18\x02 \x01(\tR\n" +
+	"\x10ignore_expire_at\x18\a \x01(\bR\x0eignoreExpireAt\"\xdc\x01\n" +
+	"\x0fUncertainFilter\x12&\n" +
+	"\vdestination\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12%\n" +
+	"\verror_class\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\n" +
 	"errorClass\x12;\n" +
 	"\vsince_after\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"sinceAfter\x12=\n" +
-	"\fsince_before\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\vsinceBefore\"\xb0\x02\n" +
-	"\aResolve\x12\x1d\n" +
+	"\fsince_before\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\vsinceBefore\"\xbc\x02\n" +
+	"\aResolve\x12#\n" +
 	"\n" +
-	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1e\n" +
+	"message_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tmessageId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\rR\n" +
 	"generation\x12\x18\n" +
 	"\aattempt\x18\x03 \x01(\rR\aattempt\x12:\n" +
-	"\averdict\x18\x04 \x01(\x0e2 .sealane.v1.ResolveVerdict.ValueR\averdict\x12\x1a\n" +
-	"\bevidence\x18\x05 \x01(\tR\bevidence\x123\n" +
+	"\averdict\x18\x04 \x01(\x0e2 .sealane.v1.ResolveVerdict.ValueR\averdict\x12 \n" +
+	"\bevidence\x18\x05 \x01(\tB\x04\x98\xa7&\tR\bevidence\x123\n" +
 	"\x06filter\x18\x06 \x01(\v2\x1b.sealane.v1.UncertainFilterR\x06filter\x12&\n" +
 	"\x0frate_per_second\x18\a \x01(\rR\rratePerSecond\x12\x17\n" +
-	"\adry_run\x18\b \x01(\bR\x06dryRun\"\x9f\x01\n" +
+	"\adry_run\x18\b \x01(\bR\x06dryRun\"\xa5\x01\n" +
 	"\x05Purge\x124\n" +
-	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12\x1f\n" +
-	"\vmessage_ids\x18\x02 \x03(\tR\n" +
+	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12%\n" +
+	"\vmessage_ids\x18\x02 \x03(\tB\x04\x98\xa7&\x01R\n" +
 	"messageIds\x12&\n" +
 	"\x0frate_per_second\x18\x03 \x01(\rR\rratePerSecond\x12\x17\n" +
-	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"\x9f\x04\n" +
-	"\x0eCancelMessages\x12 \n" +
-	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\"\n" +
-	"\fsubscription\x18\x02 \x01(\tR\fsubscription\x12\x1d\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"\xb1\x04\n" +
+	"\x0eCancelMessages\x12&\n" +
+	"\vdestination\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12(\n" +
+	"\fsubscription\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\fsubscription\x12#\n" +
 	"\n" +
-	"event_type\x18\x03 \x01(\tR\teventType\x12A\n" +
+	"event_type\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\teventType\x12A\n" +
 	"\x0eaccepted_after\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\racceptedAfter\x12C\n" +
 	"\x0faccepted_before\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x0eacceptedBefore\x12?\n" +
 	"\rdeliver_after\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\fdeliverAfter\x12&\n" +
@@ -4468,77 +4472,77 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x10include_restored\x18\n" +
 	" \x01(\bR\x0fincludeRestored\x12)\n" +
 	"\x10all_destinations\x18\v \x01(\bR\x0fallDestinations\x12%\n" +
-	"\x0eall_namespaces\x18\f \x01(\bR\rallNamespaces\"\x7f\n" +
+	"\x0eall_namespaces\x18\f \x01(\bR\rallNamespaces\"\x85\x01\n" +
 	"\rAbandonExport\x124\n" +
-	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12\x1f\n" +
-	"\vmessage_ids\x18\x02 \x03(\tR\n" +
+	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12%\n" +
+	"\vmessage_ids\x18\x02 \x03(\tB\x04\x98\xa7&\x01R\n" +
 	"messageIds\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"O\n" +
-	"\tPauseLane\x12 \n" +
-	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"U\n" +
+	"\tPauseLane\x12&\n" +
+	"\vdestination\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12\x17\n" +
 	"\x04slot\x18\x02 \x01(\rH\x00R\x04slot\x88\x01\x01B\a\n" +
-	"\x05_slot\"q\n" +
+	"\x05_slot\"w\n" +
 	"\n" +
-	"ResumeLane\x12 \n" +
-	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x17\n" +
+	"ResumeLane\x12&\n" +
+	"\vdestination\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12\x17\n" +
 	"\x04slot\x18\x02 \x01(\rH\x00R\x04slot\x88\x01\x01\x12\x1f\n" +
 	"\vskip_missed\x18\x03 \x01(\bR\n" +
 	"skipMissedB\a\n" +
-	"\x05_slot\"~\n" +
-	"\tCloseLane\x12 \n" +
-	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x17\n" +
+	"\x05_slot\"\x84\x01\n" +
+	"\tCloseLane\x12&\n" +
+	"\vdestination\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12\x17\n" +
 	"\x04slot\x18\x02 \x01(\rH\x00R\x04slot\x88\x01\x01\x12-\n" +
 	"\x12delete_destination\x18\x03 \x01(\bR\x11deleteDestinationB\a\n" +
-	"\x05_slot\"R\n" +
-	"\fResetCircuit\x12 \n" +
-	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x17\n" +
+	"\x05_slot\"X\n" +
+	"\fResetCircuit\x12&\n" +
+	"\vdestination\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12\x17\n" +
 	"\x04slot\x18\x02 \x01(\rH\x00R\x04slot\x88\x01\x01B\a\n" +
-	"\x05_slot\"\xaf\x01\n" +
-	"\rRepinMessages\x12 \n" +
-	"\vdestination\x18\x01 \x01(\tR\vdestination\x12!\n" +
-	"\ffrom_version\x18\x02 \x01(\rR\vfromVersion\x12\x18\n" +
-	"\aversion\x18\x03 \x01(\tR\aversion\x12&\n" +
+	"\x05_slot\"\xbb\x01\n" +
+	"\rRepinMessages\x12&\n" +
+	"\vdestination\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12!\n" +
+	"\ffrom_version\x18\x02 \x01(\rR\vfromVersion\x12\x1e\n" +
+	"\aversion\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\aversion\x12&\n" +
 	"\x0frate_per_second\x18\x04 \x01(\rR\rratePerSecond\x12\x17\n" +
-	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"4\n" +
-	"\x0fCancelOperation\x12!\n" +
-	"\foperation_id\x18\x01 \x01(\tR\voperationId\"E\n" +
-	"\aAddNode\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12!\n" +
-	"\fpeer_address\x18\x02 \x01(\tR\vpeerAddress\"9\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\":\n" +
+	"\x0fCancelOperation\x12'\n" +
+	"\foperation_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\voperationId\"Q\n" +
+	"\aAddNode\x12\x1d\n" +
+	"\anode_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x06nodeId\x12'\n" +
+	"\fpeer_address\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\vpeerAddress\"?\n" +
 	"\n" +
-	"RemoveNode\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
-	"\x04gone\x18\x02 \x01(\bR\x04gone\"c\n" +
+	"RemoveNode\x12\x1d\n" +
+	"\anode_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x06nodeId\x12\x12\n" +
+	"\x04gone\x18\x02 \x01(\bR\x04gone\"o\n" +
 	"\vMoveReplica\x12\x14\n" +
-	"\x05shard\x18\x01 \x01(\rR\x05shard\x12 \n" +
-	"\ffrom_node_id\x18\x02 \x01(\tR\n" +
-	"fromNodeId\x12\x1c\n" +
+	"\x05shard\x18\x01 \x01(\rR\x05shard\x12&\n" +
+	"\ffrom_node_id\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\n" +
+	"fromNodeId\x12\"\n" +
 	"\n" +
-	"to_node_id\x18\x03 \x01(\tR\btoNodeId\"H\n" +
+	"to_node_id\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\btoNodeId\"N\n" +
 	"\x12TransferLeadership\x12\x14\n" +
-	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x1c\n" +
+	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\"\n" +
 	"\n" +
-	"to_node_id\x18\x02 \x01(\tR\btoNodeId\"/\n" +
+	"to_node_id\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\btoNodeId\"/\n" +
 	"\bSnapshot\x12\x19\n" +
 	"\x05shard\x18\x01 \x01(\rH\x00R\x05shard\x88\x01\x01B\b\n" +
 	"\x06_shard\"4\n" +
 	"\rVerifyDigests\x12\x19\n" +
 	"\x05shard\x18\x01 \x01(\rH\x00R\x05shard\x88\x01\x01B\b\n" +
-	"\x06_shard\"$\n" +
-	"\tDrainNode\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"'\n" +
-	"\fActivateNode\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"%\n" +
+	"\x06_shard\"*\n" +
+	"\tDrainNode\x12\x1d\n" +
+	"\anode_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x06nodeId\"-\n" +
+	"\fActivateNode\x12\x1d\n" +
+	"\anode_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x06nodeId\"%\n" +
 	"\rResumeCluster\x12\x14\n" +
 	"\x05force\x18\x01 \x01(\bR\x05force\"\x0e\n" +
-	"\fPauseCluster\".\n" +
-	"\x0ePauseNamespace\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\"E\n" +
-	"\x0fResumeNamespace\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
-	"\x05force\x18\x02 \x01(\bR\x05force\"F\n" +
-	"\x10RestoreNamespace\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\fPauseCluster\"4\n" +
+	"\x0ePauseNamespace\x12\"\n" +
+	"\tnamespace\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\"K\n" +
+	"\x0fResumeNamespace\x12\"\n" +
+	"\tnamespace\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12\x14\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"L\n" +
+	"\x10RestoreNamespace\x12\"\n" +
+	"\tnamespace\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x10\n" +
 	"\x0eUpgradeCluster\"\f\n" +
 	"\n" +
@@ -4549,43 +4553,43 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\breplicas\x18\x01 \x01(\rR\breplicas\"*\n" +
 	"\n" +
 	"RotateKeys\x12\x1c\n" +
-	"\tauthority\x18\x01 \x01(\bR\tauthority\"|\n" +
+	"\tauthority\x18\x01 \x01(\bR\tauthority\"\x82\x01\n" +
 	"\x0eRepairReplicas\x12\x19\n" +
 	"\x05shard\x18\x01 \x01(\rH\x00R\x05shard\x88\x01\x01\x12#\n" +
-	"\rcontrol_group\x18\x02 \x01(\bR\fcontrolGroup\x12 \n" +
-	"\ffrom_node_id\x18\x03 \x01(\tR\n" +
+	"\rcontrol_group\x18\x02 \x01(\bR\fcontrolGroup\x12&\n" +
+	"\ffrom_node_id\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\n" +
 	"fromNodeIdB\b\n" +
-	"\x06_shard\"S\n" +
-	"\x04Seek\x12\"\n" +
-	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x0e\n" +
-	"\x02to\x18\x02 \x01(\tR\x02to\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"J\n" +
+	"\x06_shard\"_\n" +
+	"\x04Seek\x12(\n" +
+	"\fsubscription\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\fsubscription\x12\x14\n" +
+	"\x02to\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x02to\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"V\n" +
 	"\n" +
-	"CursorMove\x12\x12\n" +
-	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
-	"\x02to\x18\x02 \x01(\tR\x02to\x12\x18\n" +
-	"\aentries\x18\x03 \x01(\x03R\aentries\"N\n" +
-	"\x12DeleteSubscription\x12\"\n" +
-	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x14\n" +
-	"\x05force\x18\x02 \x01(\bR\x05force\"<\n" +
-	"\fDeleteStream\x12\x16\n" +
-	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x14\n" +
-	"\x05force\x18\x02 \x01(\bR\x05force\"k\n" +
-	"\x05Erase\x12\x16\n" +
-	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x19\n" +
-	"\bentry_id\x18\x02 \x01(\tR\aentryId\x12\x17\n" +
+	"CursorMove\x12\x18\n" +
+	"\x04from\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04from\x12\x14\n" +
+	"\x02to\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x02to\x12\x18\n" +
+	"\aentries\x18\x03 \x01(\x03R\aentries\"T\n" +
+	"\x12DeleteSubscription\x12(\n" +
+	"\fsubscription\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\fsubscription\x12\x14\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"B\n" +
+	"\fDeleteStream\x12\x1c\n" +
+	"\x06stream\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x06stream\x12\x14\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"w\n" +
+	"\x05Erase\x12\x1c\n" +
+	"\x06stream\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x06stream\x12\x1f\n" +
+	"\bentry_id\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\aentryId\x12\x17\n" +
 	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12\x16\n" +
-	"\x06urgent\x18\x04 \x01(\bR\x06urgent\"\xc1\x03\n" +
-	"\aRecover\x12 \n" +
-	"\vdestination\x18\x01 \x01(\tR\vdestination\x120\n" +
+	"\x06urgent\x18\x04 \x01(\bR\x06urgent\"\xcd\x03\n" +
+	"\aRecover\x12&\n" +
+	"\vdestination\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
 	"\x05until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12'\n" +
 	"\x0fallow_duplicate\x18\x04 \x01(\bR\x0eallowDuplicate\x12+\n" +
 	"\x11include_delivered\x18\x05 \x01(\bR\x10includeDelivered\x12&\n" +
 	"\x0frate_per_second\x18\x06 \x01(\rR\rratePerSecond\x12\x17\n" +
-	"\adry_run\x18\a \x01(\bR\x06dryRun\x12\x1d\n" +
+	"\adry_run\x18\a \x01(\bR\x06dryRun\x12#\n" +
 	"\n" +
-	"message_id\x18\b \x01(\tR\tmessageId\x12(\n" +
+	"message_id\x18\b \x01(\tB\x04\x98\xa7&\x01R\tmessageId\x12(\n" +
 	"\x10ignore_expire_at\x18\t \x01(\bR\x0eignoreExpireAt\x12)\n" +
 	"\x10all_destinations\x18\n" +
 	" \x01(\bR\x0fallDestinations\x12%\n" +
@@ -4608,13 +4612,13 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x06erased\x18\x03 \x01(\x04R\x06erased\x12\x18\n" +
 	"\adropped\x18\x04 \x01(\x04R\adropped\x12\x14\n" +
 	"\x05other\x18\x05 \x01(\x04R\x05other\x12$\n" +
-	"\x0epast_expire_at\x18\x06 \x01(\x04R\fpastExpireAt\"r\n" +
-	"\x0fDeleteNamespace\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
+	"\x0epast_expire_at\x18\x06 \x01(\x04R\fpastExpireAt\"x\n" +
+	"\x0fDeleteNamespace\x12\"\n" +
+	"\tnamespace\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\bR\x03now\x12/\n" +
-	"\x05grace\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x05grace\"\x8b\x01\n" +
-	"\x15ApplyEndpointDefaults\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x17\n" +
+	"\x05grace\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x05grace\"\x91\x01\n" +
+	"\x15ApplyEndpointDefaults\x12\"\n" +
+	"\tnamespace\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12%\n" +
 	"\x0eall_namespaces\x18\x03 \x01(\bR\rallNamespaces\x12\x14\n" +
 	"\x05force\x18\x04 \x01(\bR\x05forceB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
@@ -4778,6 +4782,7 @@ func file_sealane_v1_operation_proto_init() {
 	if File_sealane_v1_operation_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_states_proto_init()
 	file_sealane_v1_operation_proto_msgTypes[0].OneofWrappers = []any{
 		(*Operation_Replay)(nil),

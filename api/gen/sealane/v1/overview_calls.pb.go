@@ -906,21 +906,21 @@ var File_sealane_v1_overview_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1fsealane/v1/overview_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15sealane/v1/disk.proto\x1a\x15sealane/v1/lane.proto\"\x12\n" +
-	"\x10GetCallerRequest\"\xec\x01\n" +
-	"\x11GetCallerResponse\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
-	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
-	"\x05roles\x18\x03 \x03(\tR\x05roles\x12\x1e\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x15sealane/v1/disk.proto\x1a\x15sealane/v1/lane.proto\"\x12\n" +
+	"\x10GetCallerRequest\"\x84\x02\n" +
+	"\x11GetCallerResponse\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\"\n" +
+	"\tnamespace\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12\x1a\n" +
+	"\x05roles\x18\x03 \x03(\tB\x04\x98\xa7&\x01R\x05roles\x12$\n" +
 	"\n" +
-	"operations\x18\x04 \x03(\tR\n" +
+	"operations\x18\x04 \x03(\tB\x04\x98\xa7&\x01R\n" +
 	"operations\x12#\n" +
 	"\rruns_platform\x18\x05 \x01(\bR\frunsPlatform\x12%\n" +
 	"\x0eall_namespaces\x18\x06 \x01(\bR\rallNamespaces\x12#\n" +
 	"\rhide_payloads\x18\a \x01(\bR\fhidePayloads\"i\n" +
 	"\x12GetOverviewRequest\x12,\n" +
 	"\x12max_troubled_lanes\x18\x01 \x01(\x05R\x10maxTroubledLanes\x12%\n" +
-	"\x0eall_namespaces\x18\x02 \x01(\bR\rallNamespaces\"\xe4\x03\n" +
+	"\x0eall_namespaces\x18\x02 \x01(\bR\rallNamespaces\"\xea\x03\n" +
 	"\x13GetOverviewResponse\x121\n" +
 	"\x06totals\x18\x01 \x01(\v2\x19.sealane.v1.MessageTotalsR\x06totals\x127\n" +
 	"\x0etroubled_lanes\x18\x02 \x03(\v2\x10.sealane.v1.LaneR\rtroubledLanes\x122\n" +
@@ -928,8 +928,9 @@ const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"\x11most_dead_letters\x18\x04 \x03(\v2\x1c.sealane.v1.DestinationCountR\x0fmostDeadLetters\x124\n" +
 	"\bactivity\x18\x05 \x03(\v2\x18.sealane.v1.ActivityStepR\bactivity\x12-\n" +
 	"\x04step\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04step\x12+\n" +
-	"\x11unreadable_shards\x18\a \x03(\rR\x10unreadableShards\x12\x16\n" +
-	"\x06paused\x18\b \x01(\tR\x06paused\x129\n" +
+	"\x11unreadable_shards\x18\a \x03(\rR\x10unreadableShards\x12\x1c\n" +
+	"\x06paused\x18\b \x01(\tB\x04\x98\xa7&\n" +
+	"R\x06paused\x129\n" +
 	"\fold_backlogs\x18\t \x03(\v2\x16.sealane.v1.OldBacklogR\voldBacklogs\"\xbf\x01\n" +
 	"\rMessageTotals\x12\x18\n" +
 	"\apending\x18\x01 \x01(\x04R\apending\x12\x1b\n" +
@@ -937,9 +938,9 @@ const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"\tuncertain\x18\x03 \x01(\x04R\tuncertain\x12\x1c\n" +
 	"\tdelivered\x18\x04 \x01(\x04R\tdelivered\x12!\n" +
 	"\fdead_letters\x18\x05 \x01(\x04R\vdeadLetters\x12\x18\n" +
-	"\aexpired\x18\x06 \x01(\x04R\aexpired\"J\n" +
-	"\x10DestinationCount\x12 \n" +
-	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x14\n" +
+	"\aexpired\x18\x06 \x01(\x04R\aexpired\"P\n" +
+	"\x10DestinationCount\x12&\n" +
+	"\vdestination\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\"\xef\x01\n" +
 	"\fActivityStep\x120\n" +
 	"\x05start\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12\x18\n" +
@@ -954,23 +955,23 @@ const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"namePrefix\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"\x8e\x01\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\x94\x01\n" +
 	" ListDestinationSummariesResponse\x12B\n" +
-	"\fdestinations\x18\x01 \x03(\v2\x1e.sealane.v1.DestinationSummaryR\fdestinations\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xfe\x01\n" +
-	"\x12DestinationSummary\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
-	"\x12target_description\x18\x02 \x01(\tR\x11targetDescription\x121\n" +
+	"\fdestinations\x18\x01 \x03(\v2\x1e.sealane.v1.DestinationSummaryR\fdestinations\x12,\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\x8a\x02\n" +
+	"\x12DestinationSummary\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x123\n" +
+	"\x12target_description\x18\x02 \x01(\tB\x04\x98\xa7&\x04R\x11targetDescription\x121\n" +
 	"\x06totals\x18\x03 \x01(\v2\x19.sealane.v1.MessageTotalsR\x06totals\x12$\n" +
 	"\x04lane\x18\x04 \x01(\v2\x10.sealane.v1.LaneR\x04lane\x12!\n" +
 	"\fswitched_off\x18\x05 \x01(\bR\vswitchedOff\x12)\n" +
 	"\x10attribute_filter\x18\x06 \x01(\bR\x0fattributeFilter\",\n" +
 	"\x12SearchNamesRequest\x12\x16\n" +
-	"\x06prefix\x18\x01 \x01(\tR\x06prefix\"y\n" +
-	"\x13SearchNamesResponse\x12\"\n" +
-	"\fdestinations\x18\x01 \x03(\tR\fdestinations\x12\x18\n" +
-	"\astreams\x18\x02 \x03(\tR\astreams\x12$\n" +
-	"\rsubscriptions\x18\x03 \x03(\tR\rsubscriptionsB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\x06prefix\x18\x01 \x01(\tR\x06prefix\"\x8b\x01\n" +
+	"\x13SearchNamesResponse\x12(\n" +
+	"\fdestinations\x18\x01 \x03(\tB\x04\x98\xa7&\x01R\fdestinations\x12\x1e\n" +
+	"\astreams\x18\x02 \x03(\tB\x04\x98\xa7&\x01R\astreams\x12*\n" +
+	"\rsubscriptions\x18\x03 \x03(\tB\x04\x98\xa7&\x01R\rsubscriptionsB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_overview_calls_proto_rawDescOnce sync.Once
@@ -1026,6 +1027,7 @@ func file_sealane_v1_overview_calls_proto_init() {
 	if File_sealane_v1_overview_calls_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_disk_proto_init()
 	file_sealane_v1_lane_proto_init()
 	type x struct{}

@@ -820,7 +820,7 @@ var File_sealane_v1_platform_proto protoreflect.FileDescriptor
 const file_sealane_v1_platform_proto_rawDesc = "" +
 	"\n" +
 	"\x19sealane/v1/platform.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dsealane/v1/access_calls.proto\x1a\x1csealane/v1/destination.proto\"\x8d\x04\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dsealane/v1/access_calls.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/destination.proto\"\x93\x04\n" +
 	"\bPlatform\x12=\n" +
 	"\vevent_types\x18\x01 \x03(\v2\x1c.sealane.v1.CatalogEventTypeR\n" +
 	"eventTypes\x12D\n" +
@@ -833,43 +833,43 @@ const file_sealane_v1_platform_proto_rawDesc = "" +
 	"\x0edeletion_grace\x18\a \x01(\v2\x19.google.protobuf.DurationR\rdeletionGrace\x12\x18\n" +
 	"\aversion\x18\x1e \x01(\rR\aversion\x129\n" +
 	"\n" +
-	"created_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1d\n" +
+	"created_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12#\n" +
 	"\n" +
-	"created_by\x18  \x01(\tR\tcreatedBy\"\x9a\x01\n" +
-	"\x10CatalogEventType\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x18\n" +
-	"\aexample\x18\x03 \x01(\tR\aexample\x12\x16\n" +
-	"\x06schema\x18\x04 \x01(\tR\x06schema\x12\x1e\n" +
+	"created_by\x18  \x01(\tB\x04\x98\xa7&\bR\tcreatedBy\"\xb2\x01\n" +
+	"\x10CatalogEventType\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\vdescription\x12\x1e\n" +
+	"\aexample\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\aexample\x12\x1c\n" +
+	"\x06schema\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\x06schema\x12\x1e\n" +
 	"\n" +
 	"deprecated\x18\x05 \x01(\bR\n" +
-	"deprecated\"\xbd\x01\n" +
-	"\x11NamespaceDefaults\x12\x18\n" +
-	"\astreams\x18\x01 \x03(\tR\astreams\x12E\n" +
+	"deprecated\"\xc3\x01\n" +
+	"\x11NamespaceDefaults\x12\x1e\n" +
+	"\astreams\x18\x01 \x03(\tB\x04\x98\xa7&\x01R\astreams\x12E\n" +
 	"\x11retention_max_age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x0fretentionMaxAge\x12'\n" +
 	"\x05quota\x18\x03 \x01(\v2\x11.sealane.v1.QuotaR\x05quota\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x04 \x01(\rR\n" +
-	"partitions\"\xcd\x01\n" +
-	"\x0ePortalSettings\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04logo\x18\x02 \x01(\fR\x04logo\x12!\n" +
-	"\faccent_color\x18\x03 \x01(\tR\vaccentColor\x12\x19\n" +
-	"\bdocs_url\x18\x04 \x01(\tR\adocsUrl\x12\x18\n" +
-	"\aorigins\x18\x05 \x03(\tR\aorigins\x12\x16\n" +
-	"\x06offers\x18\x06 \x03(\tR\x06offers\x12#\n" +
-	"\raws_principal\x18\a \x01(\tR\fawsPrincipal\"{\n" +
+	"partitions\"\xf7\x01\n" +
+	"\x0ePortalSettings\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x18\n" +
+	"\x04logo\x18\x02 \x01(\fB\x04\x98\xa7&\x01R\x04logo\x12'\n" +
+	"\faccent_color\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\vaccentColor\x12\x1f\n" +
+	"\bdocs_url\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\adocsUrl\x12\x1e\n" +
+	"\aorigins\x18\x05 \x03(\tB\x04\x98\xa7&\x01R\aorigins\x12\x1c\n" +
+	"\x06offers\x18\x06 \x03(\tB\x04\x98\xa7&\x01R\x06offers\x12)\n" +
+	"\raws_principal\x18\a \x01(\tB\x04\x98\xa7&\x01R\fawsPrincipal\"{\n" +
 	"\x14ApplyPlatformRequest\x120\n" +
 	"\bplatform\x18\x01 \x01(\v2\x14.sealane.v1.PlatformR\bplatform\x12\"\n" +
 	"\n" +
 	"if_version\x18\x02 \x01(\rH\x00R\tifVersion\x88\x01\x01B\r\n" +
-	"\v_if_version\"\xa6\x01\n" +
+	"\v_if_version\"\xac\x01\n" +
 	"\x15ApplyPlatformResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1c\n" +
 	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x129\n" +
 	"\n" +
-	"created_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings\".\n" +
+	"created_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12 \n" +
+	"\bwarnings\x18\x04 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\".\n" +
 	"\x12GetPlatformRequest\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\"G\n" +
 	"\x13GetPlatformResponse\x120\n" +
@@ -878,10 +878,10 @@ const file_sealane_v1_platform_proto_rawDesc = "" +
 	"\x16DeletePlatformResponse\x12\x1c\n" +
 	"\tunchanged\x18\x01 \x01(\bR\tunchanged\"\"\n" +
 	"\x10FindEventRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"I\n" +
-	"\x11FindEventResponse\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
-	"\x06stream\x18\x02 \x01(\tR\x06streamB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\x02id\x18\x01 \x01(\tR\x02id\"U\n" +
+	"\x11FindEventResponse\x12\"\n" +
+	"\tnamespace\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12\x1c\n" +
+	"\x06stream\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x06streamB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_platform_proto_rawDescOnce sync.Once
@@ -939,6 +939,7 @@ func file_sealane_v1_platform_proto_init() {
 		return
 	}
 	file_sealane_v1_access_calls_proto_init()
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_destination_proto_init()
 	file_sealane_v1_platform_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}

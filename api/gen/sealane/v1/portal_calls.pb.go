@@ -385,7 +385,7 @@ var File_sealane_v1_portal_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_portal_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1dsealane/v1/portal_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19sealane/v1/platform.proto\x1a\x17sealane/v1/stream.proto\"\xc6\x01\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x19sealane/v1/platform.proto\x1a\x17sealane/v1/stream.proto\"\xc6\x01\n" +
 	"\x17CreatePortalLinkRequest\x12+\n" +
 	"\x03ttl\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\x12\x18\n" +
 	"\astreams\x18\x02 \x03(\tR\astreams\x12\x14\n" +
@@ -393,33 +393,33 @@ const file_sealane_v1_portal_calls_proto_rawDesc = "" +
 	"\n" +
 	"return_url\x18\x04 \x01(\tR\treturnUrl\x12\x1b\n" +
 	"\trenew_url\x18\x05 \x01(\tR\brenewUrl\x12\x12\n" +
-	"\x04user\x18\x06 \x01(\tR\x04user\"\x99\x01\n" +
-	"\x18CreatePortalLinkResponse\x12\x10\n" +
-	"\x03url\x18\x01 \x01(\tR\x03url\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\tR\x05token\x129\n" +
+	"\x04user\x18\x06 \x01(\tR\x04user\"\xab\x01\n" +
+	"\x18CreatePortalLinkResponse\x12\x16\n" +
+	"\x03url\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x03url\x12\x1a\n" +
+	"\x05token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x05token\x129\n" +
 	"\n" +
-	"expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\x12\n" +
-	"\x10GetPortalRequest\"\xfe\x03\n" +
-	"\x11GetPortalResponse\x12\x1c\n" +
-	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x129\n" +
+	"expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12 \n" +
+	"\bwarnings\x18\x04 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\"\x12\n" +
+	"\x10GetPortalRequest\"\x9c\x04\n" +
+	"\x11GetPortalResponse\x12\"\n" +
+	"\tnamespace\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x129\n" +
 	"\n" +
 	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12,\n" +
 	"\astreams\x18\x03 \x03(\v2\x12.sealane.v1.StreamR\astreams\x12#\n" +
-	"\rmax_endpoints\x18\x04 \x01(\rR\fmaxEndpoints\x12\x16\n" +
-	"\x06rights\x18\x05 \x03(\tR\x06rights\x12=\n" +
+	"\rmax_endpoints\x18\x04 \x01(\rR\fmaxEndpoints\x12\x1c\n" +
+	"\x06rights\x18\x05 \x03(\tB\x04\x98\xa7&\x01R\x06rights\x12=\n" +
 	"\vevent_types\x18\x06 \x03(\v2\x1c.sealane.v1.CatalogEventTypeR\n" +
 	"eventTypes\x122\n" +
 	"\x06portal\x18\a \x01(\v2\x1a.sealane.v1.PortalSettingsR\x06portal\x12\x1d\n" +
 	"\n" +
-	"https_only\x18\b \x01(\bR\thttpsOnly\x12\x14\n" +
-	"\x05theme\x18\t \x01(\tR\x05theme\x12\x1d\n" +
+	"https_only\x18\b \x01(\bR\thttpsOnly\x12\x1a\n" +
+	"\x05theme\x18\t \x01(\tB\x04\x98\xa7&\x01R\x05theme\x12#\n" +
 	"\n" +
 	"return_url\x18\n" +
-	" \x01(\tR\treturnUrl\x12%\n" +
+	" \x01(\tB\x04\x98\xa7&\x01R\treturnUrl\x12%\n" +
 	"\x0ereveal_secrets\x18\v \x01(\bR\rrevealSecrets\x12\x16\n" +
-	"\x06renews\x18\f \x01(\bR\x06renews\x12\x1f\n" +
-	"\vexternal_id\x18\r \x01(\tR\n" +
+	"\x06renews\x18\f \x01(\bR\x06renews\x12%\n" +
+	"\vexternal_id\x18\r \x01(\tB\x04\x98\xa7&\x01R\n" +
 	"externalIdB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
@@ -465,6 +465,7 @@ func file_sealane_v1_portal_calls_proto_init() {
 	if File_sealane_v1_portal_calls_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_platform_proto_init()
 	file_sealane_v1_stream_proto_init()
 	type x struct{}

@@ -1924,13 +1924,13 @@ var File_sealane_v1_query_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/query_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1csealane/v1/dead_letter.proto\x1a\x15sealane/v1/lane.proto\x1a\x18sealane/v1/message.proto\x1a\x1asealane/v1/operation.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\x9a\x02\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/dead_letter.proto\x1a\x15sealane/v1/lane.proto\x1a\x18sealane/v1/message.proto\x1a\x1asealane/v1/operation.proto\x1a\x17sealane/v1/states.proto\x1a\x16sealane/v1/words.proto\"\xa6\x02\n" +
 	"\fReadMetadata\x124\n" +
-	"\x06status\x18\x01 \x01(\x0e2\x1c.sealane.v1.ReadStatus.ValueR\x06status\x12)\n" +
-	"\x10applied_position\x18\x02 \x01(\tR\x0fappliedPosition\x12;\n" +
+	"\x06status\x18\x01 \x01(\x0e2\x1c.sealane.v1.ReadStatus.ValueR\x06status\x12/\n" +
+	"\x10applied_position\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x0fappliedPosition\x12;\n" +
 	"\vshard_clock\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"shardClock\x12\x12\n" +
-	"\x04node\x18\x04 \x01(\tR\x04node\x12\x16\n" +
+	"shardClock\x12\x18\n" +
+	"\x04node\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\x04node\x12\x16\n" +
 	"\x06leader\x18\x05 \x01(\bR\x06leader\x12@\n" +
 	"\x0eleader_contact\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\rleaderContact\"\x90\x02\n" +
 	"\x11GetMessageRequest\x12\x0e\n" +
@@ -1964,11 +1964,11 @@ const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"\apending\x18\x0f \x01(\bR\apending\x12C\n" +
 	"\x0fattempted_after\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\x0eattemptedAfter\x12E\n" +
 	"\x10attempted_before\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\x0fattemptedBefore\x12%\n" +
-	"\x0eattempt_failed\x18\x12 \x01(\bR\rattemptFailed\"\xa6\x01\n" +
+	"\x0eattempt_failed\x18\x12 \x01(\bR\rattemptFailed\"\xac\x01\n" +
 	"\x14ListMessagesResponse\x126\n" +
 	"\bmessages\x18\x01 \x03(\v2\x1a.sealane.v1.MessageSummaryR\bmessages\x12.\n" +
-	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xc5\x05\n" +
+	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12,\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xc5\x05\n" +
 	"\x16ListDeadLettersRequest\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x127\n" +
 	"\x05state\x18\x02 \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x128\n" +
@@ -1992,30 +1992,30 @@ const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"\n" +
 	"unreplayed\x18\x10 \x01(\bR\n" +
 	"unreplayed\x12\x1a\n" +
-	"\bselector\x18\x11 \x01(\tR\bselector\"\xac\x01\n" +
+	"\bselector\x18\x11 \x01(\tR\bselector\"\xb2\x01\n" +
 	"\x17ListDeadLettersResponse\x129\n" +
 	"\fdead_letters\x18\x01 \x03(\v2\x16.sealane.v1.DeadLetterR\vdeadLetters\x12.\n" +
-	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xa5\x01\n" +
+	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12,\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xa5\x01\n" +
 	"\x17CountDeadLettersRequest\x124\n" +
 	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\x12\x19\n" +
 	"\bby_cause\x18\x03 \x01(\bR\abyCause\x12\x1a\n" +
-	"\bcombined\x18\x04 \x01(\bR\bcombined\"\x93\x01\n" +
+	"\bcombined\x18\x04 \x01(\bR\bcombined\"\x99\x01\n" +
 	"\x18CountDeadLettersResponse\x123\n" +
 	"\x06groups\x18\x01 \x03(\v2\x1b.sealane.v1.DeadLetterGroupR\x06groups\x12\x1a\n" +
-	"\bexamined\x18\x02 \x01(\x04R\bexamined\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xa7\x02\n" +
-	"\x0fDeadLetterGroup\x12 \n" +
-	"\vdestination\x18\x01 \x01(\tR\vdestination\x128\n" +
-	"\x06reason\x18\x02 \x01(\x0e2 .sealane.v1.TerminalReason.ValueR\x06reason\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\x12\x12\n" +
+	"\bexamined\x18\x02 \x01(\x04R\bexamined\x12,\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xbf\x02\n" +
+	"\x0fDeadLetterGroup\x12&\n" +
+	"\vdestination\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x128\n" +
+	"\x06reason\x18\x02 \x01(\x0e2 .sealane.v1.TerminalReason.ValueR\x06reason\x12\x1a\n" +
+	"\x05error\x18\x03 \x01(\tB\x04\x98\xa7&\x03R\x05error\x12\x12\n" +
 	"\x04kept\x18\x04 \x01(\x04R\x04kept\x12\x1a\n" +
 	"\breplayed\x18\x05 \x01(\x04R\breplayed\x12@\n" +
-	"\x0elast_failed_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\flastFailedAt\x12\x14\n" +
-	"\x05cause\x18\a \x01(\tR\x05cause\x12\x1a\n" +
-	"\bselector\x18\b \x01(\tR\bselector\"\xe1\x01\n" +
+	"\x0elast_failed_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\flastFailedAt\x12\x1a\n" +
+	"\x05cause\x18\a \x01(\tB\x04\x98\xa7&\x03R\x05cause\x12 \n" +
+	"\bselector\x18\b \x01(\tB\x04\x98\xa7&\x01R\bselector\"\xe1\x01\n" +
 	"\x14GetDeadLetterRequest\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12\x1e\n" +
@@ -2042,11 +2042,11 @@ const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"page_token\x18\b \x01(\tR\tpageToken\x12\x14\n" +
 	"\x05cause\x18\t \x01(\tR\x05cause\x12%\n" +
 	"\x0einclude_counts\x18\n" +
-	" \x01(\bR\rincludeCounts\"\x9d\x02\n" +
+	" \x01(\bR\rincludeCounts\"\xa3\x02\n" +
 	"\x1dListUncertainAttemptsResponse\x12K\n" +
 	"\x12uncertain_attempts\x18\x01 \x03(\v2\x1c.sealane.v1.UncertainAttemptR\x11uncertainAttempts\x12.\n" +
-	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x122\n" +
+	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12,\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\x122\n" +
 	"\x06counts\x18\x04 \x03(\v2\x1a.sealane.v1.UncertainCountR\x06counts\x12#\n" +
 	"\rcounts_capped\x18\x05 \x01(\bR\fcountsCapped\"\xf1\x02\n" +
 	"\x10ListLanesRequest\x12 \n" +
@@ -2060,11 +2060,11 @@ const file_sealane_v1_query_calls_proto_rawDesc = "" +
 	"\tpage_size\x18\b \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\t \x01(\tR\tpageTokenB\a\n" +
-	"\x05_slot\"\x93\x01\n" +
+	"\x05_slot\"\x99\x01\n" +
 	"\x11ListLanesResponse\x12&\n" +
 	"\x05lanes\x18\x01 \x03(\v2\x10.sealane.v1.LaneR\x05lanes\x12.\n" +
-	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xd2\x01\n" +
+	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12,\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xd2\x01\n" +
 	"\x0eGetLaneRequest\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x12\n" +
 	"\x04slot\x18\x02 \x01(\rR\x04slot\x12?\n" +
@@ -2202,6 +2202,7 @@ func file_sealane_v1_query_calls_proto_init() {
 	if File_sealane_v1_query_calls_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_dead_letter_proto_init()
 	file_sealane_v1_lane_proto_init()
 	file_sealane_v1_message_proto_init()

@@ -520,10 +520,10 @@ var File_sealane_v1_sign_in_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_sign_in_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1esealane/v1/sign_in_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\"\x14\n" +
-	"\x12ListIssuersRequest\"+\n" +
-	"\x13ListIssuersResponse\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\x89\x02\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x18sealane/v1/content.proto\"\x14\n" +
+	"\x12ListIssuersRequest\"1\n" +
+	"\x13ListIssuersResponse\x12\x1a\n" +
+	"\x05names\x18\x01 \x03(\tB\x04\x98\xa7&\x01R\x05names\"\x89\x02\n" +
 	"\x12StartSignInRequest\x12\x16\n" +
 	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x10\n" +
 	"\x03cli\x18\x02 \x01(\bR\x03cli\x12!\n" +
@@ -533,12 +533,12 @@ const file_sealane_v1_sign_in_calls_proto_rawDesc = "" +
 	"\x0ecode_challenge\x18\x06 \x01(\tR\rcodeChallenge\x12\x16\n" +
 	"\x06silent\x18\a \x01(\bR\x06silent\x12\x16\n" +
 	"\x06device\x18\b \x01(\bR\x06device\x12#\n" +
-	"\rother_account\x18\t \x01(\bR\fotherAccount\"\xbf\x01\n" +
-	"\x13StartSignInResponse\x12\x10\n" +
-	"\x03url\x18\x01 \x01(\tR\x03url\x12!\n" +
-	"\fredirect_url\x18\x02 \x01(\tR\vredirectUrl\x12\x1b\n" +
-	"\tuser_code\x18\x03 \x01(\tR\buserCode\x12\x1f\n" +
-	"\vdevice_code\x18\x04 \x01(\tR\n" +
+	"\rother_account\x18\t \x01(\bR\fotherAccount\"\xd7\x01\n" +
+	"\x13StartSignInResponse\x12\x16\n" +
+	"\x03url\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x03url\x12'\n" +
+	"\fredirect_url\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\vredirectUrl\x12!\n" +
+	"\tuser_code\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\buserCode\x12%\n" +
+	"\vdevice_code\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\n" +
 	"deviceCode\x125\n" +
 	"\binterval\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\binterval\"\x89\x02\n" +
 	"\x13FinishSignInRequest\x12\x16\n" +
@@ -551,13 +551,13 @@ const file_sealane_v1_sign_in_calls_proto_rawDesc = "" +
 	"\rcode_verifier\x18\a \x01(\tR\fcodeVerifier\x12\x1f\n" +
 	"\vdevice_code\x18\b \x01(\tR\n" +
 	"deviceCode\x12#\n" +
-	"\rrefresh_token\x18\t \x01(\tR\frefreshToken\"\xd6\x01\n" +
-	"\x14FinishSignInResponse\x12\x14\n" +
-	"\x05token\x18\x01 \x01(\tR\x05token\x128\n" +
+	"\rrefresh_token\x18\t \x01(\tR\frefreshToken\"\xe8\x01\n" +
+	"\x14FinishSignInResponse\x12\x1a\n" +
+	"\x05token\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x05token\x128\n" +
 	"\n" +
-	"expires_in\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\texpiresIn\x12#\n" +
-	"\rrefresh_token\x18\x03 \x01(\tR\frefreshToken\x12\x12\n" +
-	"\x04name\x18\x04 \x01(\tR\x04name\x12\x18\n" +
+	"expires_in\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\texpiresIn\x12)\n" +
+	"\rrefresh_token\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\frefreshToken\x12\x18\n" +
+	"\x04name\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x18\n" +
 	"\apending\x18\x05 \x01(\bR\apending\x12\x1b\n" +
 	"\tslow_down\x18\x06 \x01(\bR\bslowDownB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
@@ -598,6 +598,7 @@ func file_sealane_v1_sign_in_calls_proto_init() {
 	if File_sealane_v1_sign_in_calls_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -548,9 +548,9 @@ var File_sealane_v1_stream_proto protoreflect.FileDescriptor
 const file_sealane_v1_stream_proto_rawDesc = "" +
 	"\n" +
 	"\x17sealane/v1/stream.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16sealane/v1/words.proto\"\xd4\x06\n" +
-	"\x06Stream\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x16sealane/v1/words.proto\"\xe6\x06\n" +
+	"\x06Stream\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x02 \x01(\rR\n" +
 	"partitions\x12.\n" +
@@ -564,49 +564,49 @@ const file_sealane_v1_stream_proto_rawDesc = "" +
 	"\rnotifications\x18\t \x01(\x0e2\x1f.sealane.v1.Notifications.ValueR\rnotifications\x12\x18\n" +
 	"\aversion\x18\x1e \x01(\rR\aversion\x129\n" +
 	"\n" +
-	"created_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1c\n" +
-	"\tnamespace\x18  \x01(\tR\tnamespace\x12\x1b\n" +
+	"created_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\"\n" +
+	"\tnamespace\x18  \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12\x1b\n" +
 	"\x06length\x18! \x01(\x04H\x01R\x06length\x88\x01\x01\x12\x19\n" +
 	"\x05bytes\x18\" \x01(\x04H\x02R\x05bytes\x88\x01\x01\x12*\n" +
 	"\x0edropped_unread\x18# \x01(\x04H\x03R\rdroppedUnread\x88\x01\x01\x12F\n" +
-	"\x10partition_status\x18$ \x03(\v2\x1b.sealane.v1.PartitionStatusR\x0fpartitionStatus\x12$\n" +
-	"\x0eset_by_default\x18% \x03(\tR\fsetByDefaultB\x13\n" +
+	"\x10partition_status\x18$ \x03(\v2\x1b.sealane.v1.PartitionStatusR\x0fpartitionStatus\x12*\n" +
+	"\x0eset_by_default\x18% \x03(\tB\x04\x98\xa7&\x01R\fsetByDefaultB\x13\n" +
 	"\x11_retention_maxlenB\t\n" +
 	"\a_lengthB\b\n" +
 	"\x06_bytesB\x11\n" +
-	"\x0f_dropped_unread\"A\n" +
-	"\tEventType\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
-	"\vdescription\x18\x02 \x01(\tR\vdescription\"\xe7\x01\n" +
+	"\x0f_dropped_unread\"M\n" +
+	"\tEventType\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12&\n" +
+	"\vdescription\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\vdescription\"\xed\x01\n" +
 	"\x0fPartitionStatus\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\rR\x05shard\x12\x14\n" +
 	"\x05first\x18\x03 \x01(\x04R\x05first\x12\x12\n" +
 	"\x04head\x18\x04 \x01(\x04R\x04head\x12\x14\n" +
 	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12)\n" +
-	"\x10retention_maxlen\x18\x06 \x01(\x04R\x0fretentionMaxlen\x12\x17\n" +
-	"\aheld_by\x18\a \x01(\tR\x06heldBy\x12\x1c\n" +
-	"\tpublished\x18\b \x01(\x04R\tpublished\"\xed\x04\n" +
-	"\x05Entry\x12\x19\n" +
-	"\bentry_id\x18\x01 \x01(\tR\aentryId\x12\x18\n" +
-	"\apayload\x18\x02 \x01(\fR\apayload\x12!\n" +
-	"\fcontent_type\x18\x03 \x01(\tR\vcontentType\x12A\n" +
+	"\x10retention_maxlen\x18\x06 \x01(\x04R\x0fretentionMaxlen\x12\x1d\n" +
+	"\aheld_by\x18\a \x01(\tB\x04\x98\xa7&\x01R\x06heldBy\x12\x1c\n" +
+	"\tpublished\x18\b \x01(\x04R\tpublished\"\xaf\x05\n" +
+	"\x05Entry\x12\x1f\n" +
+	"\bentry_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\aentryId\x12\x1e\n" +
+	"\apayload\x18\x02 \x01(\fB\x04\x98\xa7&\x02R\apayload\x12'\n" +
+	"\fcontent_type\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\vcontentType\x12G\n" +
 	"\n" +
-	"attributes\x18\x04 \x03(\v2!.sealane.v1.Entry.AttributesEntryR\n" +
-	"attributes\x12!\n" +
-	"\fordering_key\x18\x05 \x01(\tR\vorderingKey\x12\x1d\n" +
+	"attributes\x18\x04 \x03(\v2!.sealane.v1.Entry.AttributesEntryB\x04\x98\xa7&\x01R\n" +
+	"attributes\x12'\n" +
+	"\fordering_key\x18\x05 \x01(\tB\x04\x98\xa7&\x01R\vorderingKey\x12#\n" +
 	"\n" +
-	"event_type\x18\x06 \x01(\tR\teventType\x12#\n" +
-	"\rorigin_stream\x18\a \x01(\tR\foriginStream\x12 \n" +
-	"\vtraceparent\x18\b \x01(\tR\vtraceparent\x12\x1e\n" +
+	"event_type\x18\x06 \x01(\tB\x04\x98\xa7&\x01R\teventType\x12)\n" +
+	"\rorigin_stream\x18\a \x01(\tB\x04\x98\xa7&\x01R\foriginStream\x12&\n" +
+	"\vtraceparent\x18\b \x01(\tB\x04\x98\xa7&\x01R\vtraceparent\x12$\n" +
 	"\n" +
-	"tracestate\x18\t \x01(\tR\n" +
+	"tracestate\x18\t \x01(\tB\x04\x98\xa7&\x01R\n" +
 	"tracestate\x12=\n" +
 	"\fpublished_at\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\vpublishedAt\x12'\n" +
-	"\x0fidempotency_key\x18\v \x01(\tR\x0eidempotencyKey\x127\n" +
-	"\terased_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\berasedAt\x12\x19\n" +
-	"\bevent_id\x18\r \x01(\tR\aeventId\x12%\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\vpublishedAt\x12-\n" +
+	"\x0fidempotency_key\x18\v \x01(\tB\x04\x98\xa7&\x01R\x0eidempotencyKey\x127\n" +
+	"\terased_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\berasedAt\x12\x1f\n" +
+	"\bevent_id\x18\r \x01(\tB\x04\x98\xa7&\x01R\aeventId\x12%\n" +
 	"\x0epayload_hidden\x18\x0e \x01(\bR\rpayloadHidden\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -659,6 +659,7 @@ func file_sealane_v1_stream_proto_init() {
 	if File_sealane_v1_stream_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_words_proto_init()
 	file_sealane_v1_stream_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}

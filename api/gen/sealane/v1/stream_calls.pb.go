@@ -1522,16 +1522,16 @@ var File_sealane_v1_stream_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_stream_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1dsealane/v1/stream_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x1asealane/v1/operation.proto\x1a\x17sealane/v1/stream.proto\"j\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x18sealane/v1/content.proto\x1a\x1asealane/v1/operation.proto\x1a\x17sealane/v1/stream.proto\"j\n" +
 	"\x12ApplyStreamRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12*\n" +
 	"\x06stream\x18\x02 \x01(\v2\x12.sealane.v1.StreamR\x06stream\x12\x14\n" +
-	"\x05force\x18\x03 \x01(\bR\x05force\"}\n" +
-	"\x13ApplyStreamResponse\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"\x89\x01\n" +
+	"\x13ApplyStreamResponse\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1c\n" +
-	"\tunchanged\x18\x03 \x01(\bR\tunchanged\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"&\n" +
+	"\tunchanged\x18\x03 \x01(\bR\tunchanged\x12 \n" +
+	"\bwarnings\x18\x04 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\"&\n" +
 	"\x10GetStreamRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"?\n" +
 	"\x11GetStreamResponse\x12*\n" +
@@ -1546,10 +1546,10 @@ const file_sealane_v1_stream_calls_proto_rawDesc = "" +
 	"\x12ListStreamsRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x02 \x01(\tR\tpageToken\"k\n" +
+	"page_token\x18\x02 \x01(\tR\tpageToken\"q\n" +
 	"\x13ListStreamsResponse\x12,\n" +
-	"\astreams\x18\x01 \x03(\v2\x12.sealane.v1.StreamR\astreams\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xfb\x03\n" +
+	"\astreams\x18\x01 \x03(\v2\x12.sealane.v1.StreamR\astreams\x12,\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xfb\x03\n" +
 	"\x0ePublishRequest\x12\x16\n" +
 	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12!\n" +
@@ -1570,20 +1570,20 @@ const file_sealane_v1_stream_calls_proto_rawDesc = "" +
 	"tracestate\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa3\x01\n" +
-	"\x0fPublishResponse\x12\x19\n" +
-	"\bentry_id\x18\x01 \x01(\tR\aentryId\x12\x1a\n" +
-	"\bposition\x18\x02 \x01(\tR\bposition\x12\"\n" +
-	"\fdeduplicated\x18\x03 \x01(\bR\fdeduplicated\x12\x19\n" +
-	"\bevent_id\x18\x04 \x01(\tR\aeventId\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"K\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbb\x01\n" +
+	"\x0fPublishResponse\x12\x1f\n" +
+	"\bentry_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\aentryId\x12 \n" +
+	"\bposition\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\bposition\x12\"\n" +
+	"\fdeduplicated\x18\x03 \x01(\bR\fdeduplicated\x12\x1f\n" +
+	"\bevent_id\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\aeventId\x12 \n" +
+	"\bwarnings\x18\x05 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\"K\n" +
 	"\x13PublishBatchRequest\x124\n" +
 	"\aentries\x18\x01 \x03(\v2\x1a.sealane.v1.PublishRequestR\aentries\"K\n" +
 	"\x14PublishBatchResponse\x123\n" +
-	"\aresults\x18\x01 \x03(\v2\x19.sealane.v1.PublishResultR\aresults\"\x82\x01\n" +
+	"\aresults\x18\x01 \x03(\v2\x19.sealane.v1.PublishResultR\aresults\"\x88\x01\n" +
 	"\rPublishResult\x12;\n" +
-	"\tpublished\x18\x01 \x01(\v2\x1b.sealane.v1.PublishResponseH\x00R\tpublished\x12*\n" +
-	"\x05error\x18\x02 \x01(\v2\x12.google.rpc.StatusH\x00R\x05errorB\b\n" +
+	"\tpublished\x18\x01 \x01(\v2\x1b.sealane.v1.PublishResponseH\x00R\tpublished\x120\n" +
+	"\x05error\x18\x02 \x01(\v2\x12.google.rpc.StatusB\x04\x98\xa7&\x01H\x00R\x05errorB\b\n" +
 	"\x06result\"K\n" +
 	"\x14PublishStreamRequest\x123\n" +
 	"\x05items\x18\x01 \x03(\v2\x1d.sealane.v1.PublishStreamItemR\x05items\"a\n" +
@@ -1591,11 +1591,11 @@ const file_sealane_v1_stream_calls_proto_rawDesc = "" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x120\n" +
 	"\x05entry\x18\x02 \x01(\v2\x1a.sealane.v1.PublishRequestR\x05entry\"R\n" +
 	"\x15PublishStreamResponse\x129\n" +
-	"\aresults\x18\x01 \x03(\v2\x1f.sealane.v1.PublishStreamResultR\aresults\"\xa4\x01\n" +
+	"\aresults\x18\x01 \x03(\v2\x1f.sealane.v1.PublishStreamResultR\aresults\"\xaa\x01\n" +
 	"\x13PublishStreamResult\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12;\n" +
-	"\tpublished\x18\x02 \x01(\v2\x1b.sealane.v1.PublishResponseH\x00R\tpublished\x12*\n" +
-	"\x05error\x18\x03 \x01(\v2\x12.google.rpc.StatusH\x00R\x05errorB\b\n" +
+	"\tpublished\x18\x02 \x01(\v2\x1b.sealane.v1.PublishResponseH\x00R\tpublished\x120\n" +
+	"\x05error\x18\x03 \x01(\v2\x12.google.rpc.StatusB\x04\x98\xa7&\x01H\x00R\x05errorB\b\n" +
 	"\x06result\"\xd9\x03\n" +
 	"\x12ListEntriesRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
@@ -1612,24 +1612,24 @@ const file_sealane_v1_stream_calls_proto_rawDesc = "" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\x0fpublishedBefore\x12!\n" +
 	"\fomit_payload\x18\v \x01(\bR\vomitPayload\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\f \x01(\tR\tpageToken\"\x9d\x01\n" +
+	"page_token\x18\f \x01(\tR\tpageToken\"\xa3\x01\n" +
 	"\x13ListEntriesResponse\x12+\n" +
 	"\aentries\x18\x01 \x03(\v2\x11.sealane.v1.EntryR\aentries\x12\x1d\n" +
 	"\n" +
 	"next_after\x18\x02 \x01(\x04R\tnextAfter\x12\x12\n" +
-	"\x04head\x18\x03 \x01(\x04R\x04head\x12&\n" +
-	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"@\n" +
+	"\x04head\x18\x03 \x01(\x04R\x04head\x12,\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"@\n" +
 	"\x0fGetEntryRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\bentry_id\x18\x02 \x01(\tR\aentryId\"\x9a\x01\n" +
 	"\x10GetEntryResponse\x12'\n" +
 	"\x05entry\x18\x01 \x01(\v2\x11.sealane.v1.EntryR\x05entry\x124\n" +
 	"\bmessages\x18\x02 \x03(\v2\x18.sealane.v1.EntryMessageR\bmessages\x12'\n" +
-	"\x0fmessages_capped\x18\x03 \x01(\bR\x0emessagesCapped\"Q\n" +
-	"\fEntryMessage\x12\x1d\n" +
+	"\x0fmessages_capped\x18\x03 \x01(\bR\x0emessagesCapped\"]\n" +
+	"\fEntryMessage\x12#\n" +
 	"\n" +
-	"message_id\x18\x01 \x01(\tR\tmessageId\x12\"\n" +
-	"\fsubscription\x18\x02 \x01(\tR\fsubscriptionB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"message_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tmessageId\x12(\n" +
+	"\fsubscription\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\fsubscriptionB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_stream_calls_proto_rawDescOnce sync.Once
@@ -1707,6 +1707,7 @@ func file_sealane_v1_stream_calls_proto_init() {
 	if File_sealane_v1_stream_calls_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_operation_proto_init()
 	file_sealane_v1_stream_proto_init()
 	file_sealane_v1_stream_calls_proto_msgTypes[12].OneofWrappers = []any{

@@ -980,20 +980,20 @@ var File_sealane_v1_subscription_proto protoreflect.FileDescriptor
 const file_sealane_v1_subscription_proto_rawDesc = "" +
 	"\n" +
 	"\x1dsealane/v1/subscription.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1csealane/v1/destination.proto\x1a\x16sealane/v1/words.proto\"\xb0\x17\n" +
-	"\fSubscription\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06stream\x18\x02 \x01(\tR\x06stream\x12\x12\n" +
-	"\x04type\x18\x03 \x01(\tR\x04type\x12\x18\n" +
-	"\aprofile\x18\x04 \x01(\tR\aprofile\x12\x14\n" +
-	"\x05start\x18\x05 \x01(\tR\x05start\x12\x1f\n" +
-	"\vevent_types\x18\x06 \x03(\tR\n" +
-	"eventTypes\x12#\n" +
-	"\rorigin_stream\x18\a \x01(\tR\foriginStream\x12H\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/destination.proto\x1a\x16sealane/v1/words.proto\"\x96\x18\n" +
+	"\fSubscription\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x1c\n" +
+	"\x06stream\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x06stream\x12\x18\n" +
+	"\x04type\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\x04type\x12\x1e\n" +
+	"\aprofile\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\aprofile\x12\x1a\n" +
+	"\x05start\x18\x05 \x01(\tB\x04\x98\xa7&\x01R\x05start\x12%\n" +
+	"\vevent_types\x18\x06 \x03(\tB\x04\x98\xa7&\x01R\n" +
+	"eventTypes\x12)\n" +
+	"\rorigin_stream\x18\a \x01(\tB\x04\x98\xa7&\x01R\foriginStream\x12N\n" +
 	"\n" +
-	"attributes\x18\b \x03(\v2(.sealane.v1.Subscription.AttributesEntryR\n" +
-	"attributes\x12 \n" +
-	"\vdestination\x18\t \x01(\tR\vdestination\x12/\n" +
+	"attributes\x18\b \x03(\v2(.sealane.v1.Subscription.AttributesEntryB\x04\x98\xa7&\x01R\n" +
+	"attributes\x12&\n" +
+	"\vdestination\x18\t \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12/\n" +
 	"\x11messages_per_tick\x18\n" +
 	" \x01(\rH\x00R\x0fmessagesPerTick\x88\x01\x01\x123\n" +
 	"\x13blocking_timeout_ms\x18\v \x01(\rH\x01R\x11blockingTimeoutMs\x88\x01\x01\x12$\n" +
@@ -1019,31 +1019,33 @@ const file_sealane_v1_subscription_proto_rawDesc = "" +
 	"\rretry_backoff\x18\x1b \x01(\x01H\n" +
 	"R\fretryBackoff\x88\x01\x01\x12:\n" +
 	"\x17max_retry_delay_seconds\x18\x1c \x01(\x01H\vR\x14maxRetryDelaySeconds\x88\x01\x01\x12F\n" +
-	"\x11payload_retention\x18\x1d \x01(\v2\x19.google.protobuf.DurationR\x10payloadRetention\x12X\n" +
-	"\x10attribute_values\x18\x1e \x03(\v2-.sealane.v1.Subscription.AttributeValuesEntryR\x0fattributeValues\x12+\n" +
+	"\x11payload_retention\x18\x1d \x01(\v2\x19.google.protobuf.DurationR\x10payloadRetention\x12^\n" +
+	"\x10attribute_values\x18\x1e \x03(\v2-.sealane.v1.Subscription.AttributeValuesEntryB\x04\x98\xa7&\x01R\x0fattributeValues\x12+\n" +
 	"\x0frate_per_second\x18\x1f \x01(\rH\fR\rratePerSecond\x88\x01\x01\x12+\n" +
 	"\x0frate_per_minute\x18  \x01(\rH\rR\rratePerMinute\x88\x01\x01\x12\x18\n" +
 	"\aversion\x18( \x01(\rR\aversion\x129\n" +
 	"\n" +
-	"created_at\x18) \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x1c\n" +
-	"\tnamespace\x18* \x01(\tR\tnamespace\x12?\n" +
-	"\asources\x18+ \x03(\v2%.sealane.v1.Subscription.SourcesEntryR\asources\x12\x12\n" +
-	"\x04lane\x18, \x01(\tR\x04lane\x12\x16\n" +
-	"\x06status\x18- \x01(\tR\x06status\x12\x15\n" +
+	"created_at\x18) \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\"\n" +
+	"\tnamespace\x18* \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12E\n" +
+	"\asources\x18+ \x03(\v2%.sealane.v1.Subscription.SourcesEntryB\x04\x98\xa7&\x01R\asources\x12\x18\n" +
+	"\x04lane\x18, \x01(\tB\x04\x98\xa7&\x01R\x04lane\x12\x1c\n" +
+	"\x06status\x18- \x01(\tB\x04\x98\xa7&\x01R\x06status\x12\x15\n" +
 	"\x03lag\x18. \x01(\x04H\x0eR\x03lag\x88\x01\x01\x12$\n" +
 	"\vlag_seconds\x18/ \x01(\x01H\x0fR\n" +
 	"lagSeconds\x88\x01\x01\x12\x1d\n" +
 	"\apending\x180 \x01(\x04H\x10R\apending\x88\x01\x01\x12 \n" +
 	"\tdlq_depth\x181 \x01(\x04H\x11R\bdlqDepth\x88\x01\x01\x12*\n" +
-	"\x0econsumer_count\x182 \x01(\rH\x12R\rconsumerCount\x88\x01\x01\x12\x18\n" +
-	"\ablocked\x183 \x01(\tR\ablocked\x12'\n" +
-	"\x0fholds_retention\x184 \x01(\bR\x0eholdsRetention\x12\x14\n" +
-	"\x05owner\x185 \x01(\tR\x05owner\x12>\n" +
+	"\x0econsumer_count\x182 \x01(\rH\x12R\rconsumerCount\x88\x01\x01\x12\x1e\n" +
+	"\ablocked\x183 \x01(\tB\x04\x98\xa7&\n" +
+	"R\ablocked\x12'\n" +
+	"\x0fholds_retention\x184 \x01(\bR\x0eholdsRetention\x12\x1a\n" +
+	"\x05owner\x185 \x01(\tB\x04\x98\xa7&\x01R\x05owner\x12>\n" +
 	"\tpositions\x186 \x03(\v2 .sealane.v1.SubscriptionPositionR\tpositions\x126\n" +
 	"\x06totals\x187 \x01(\v2\x1e.sealane.v1.SubscriptionTotalsR\x06totals\x12=\n" +
 	"\x18oldest_unsettled_seconds\x18< \x01(\x01H\x13R\x16oldestUnsettledSeconds\x88\x01\x01\x12>\n" +
-	"\tconsumers\x18= \x03(\v2 .sealane.v1.SubscriptionConsumerR\tconsumers\x12#\n" +
-	"\rstatus_reason\x18> \x01(\tR\fstatusReason\x120\n" +
+	"\tconsumers\x18= \x03(\v2 .sealane.v1.SubscriptionConsumerR\tconsumers\x12)\n" +
+	"\rstatus_reason\x18> \x01(\tB\x04\x98\xa7&\n" +
+	"R\fstatusReason\x120\n" +
 	"\x14owned_by_destination\x18? \x01(\bR\x12ownedByDestination\x12!\n" +
 	"\fswitched_off\x18@ \x01(\bR\vswitchedOff\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
@@ -1076,9 +1078,9 @@ const file_sealane_v1_subscription_proto_rawDesc = "" +
 	"\n" +
 	"_dlq_depthB\x11\n" +
 	"\x0f_consumer_countB\x1b\n" +
-	"\x19_oldest_unsettled_seconds\"\xd0\x01\n" +
-	"\x14SubscriptionConsumer\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x19_oldest_unsettled_seconds\"\xd6\x01\n" +
+	"\x14SubscriptionConsumer\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x16\n" +
 	"\x06leases\x18\x02 \x01(\rR\x06leases\x12<\n" +
 	"\flast_call_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"lastCallAt\x125\n" +
@@ -1094,34 +1096,34 @@ const file_sealane_v1_subscription_proto_rawDesc = "" +
 	"\fleases_ended\x18\x03 \x01(\x04R\vleasesEnded\x12#\n" +
 	"\rdead_lettered\x18\x04 \x01(\x04R\fdeadLettered\x12\x1c\n" +
 	"\tdiscarded\x18\x05 \x01(\x04R\tdiscarded\x12\x18\n" +
-	"\aexpired\x18\x06 \x01(\x04R\aexpired\"\xb0\x05\n" +
-	"\bDelivery\x12\x19\n" +
-	"\bentry_id\x18\x01 \x01(\tR\aentryId\x12\x18\n" +
-	"\apayload\x18\x02 \x01(\fR\apayload\x12!\n" +
-	"\fcontent_type\x18\x03 \x01(\tR\vcontentType\x12D\n" +
+	"\aexpired\x18\x06 \x01(\x04R\aexpired\"\xf8\x05\n" +
+	"\bDelivery\x12\x1f\n" +
+	"\bentry_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\aentryId\x12\x1e\n" +
+	"\apayload\x18\x02 \x01(\fB\x04\x98\xa7&\x02R\apayload\x12'\n" +
+	"\fcontent_type\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\vcontentType\x12J\n" +
 	"\n" +
-	"attributes\x18\x04 \x03(\v2$.sealane.v1.Delivery.AttributesEntryR\n" +
-	"attributes\x12!\n" +
-	"\fordering_key\x18\x05 \x01(\tR\vorderingKey\x12\x1d\n" +
+	"attributes\x18\x04 \x03(\v2$.sealane.v1.Delivery.AttributesEntryB\x04\x98\xa7&\x01R\n" +
+	"attributes\x12'\n" +
+	"\fordering_key\x18\x05 \x01(\tB\x04\x98\xa7&\x01R\vorderingKey\x12#\n" +
 	"\n" +
-	"event_type\x18\x06 \x01(\tR\teventType\x12#\n" +
-	"\rorigin_stream\x18\a \x01(\tR\foriginStream\x12 \n" +
-	"\vtraceparent\x18\b \x01(\tR\vtraceparent\x12\x1e\n" +
+	"event_type\x18\x06 \x01(\tB\x04\x98\xa7&\x01R\teventType\x12)\n" +
+	"\rorigin_stream\x18\a \x01(\tB\x04\x98\xa7&\x01R\foriginStream\x12&\n" +
+	"\vtraceparent\x18\b \x01(\tB\x04\x98\xa7&\x01R\vtraceparent\x12$\n" +
 	"\n" +
-	"tracestate\x18\t \x01(\tR\n" +
+	"tracestate\x18\t \x01(\tB\x04\x98\xa7&\x01R\n" +
 	"tracestate\x12=\n" +
 	"\fpublished_at\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\vpublishedAt\x12\x18\n" +
-	"\areceipt\x18\v \x01(\tR\areceipt\x12\x1d\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\vpublishedAt\x12\x1e\n" +
+	"\areceipt\x18\v \x01(\tB\x04\x98\xa7&\x01R\areceipt\x12#\n" +
 	"\n" +
-	"message_id\x18\f \x01(\tR\tmessageId\x12\x1e\n" +
+	"message_id\x18\f \x01(\tB\x04\x98\xa7&\x01R\tmessageId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\r \x01(\rR\n" +
 	"generation\x12\x18\n" +
 	"\aattempt\x18\x0e \x01(\rR\aattempt\x12 \n" +
 	"\vredelivered\x18\x0f \x01(\bR\vredelivered\x12/\n" +
-	"\x05lease\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\x05lease\x12\x19\n" +
-	"\bevent_id\x18\x11 \x01(\tR\aeventId\x1a=\n" +
+	"\x05lease\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\x05lease\x12\x1f\n" +
+	"\bevent_id\x18\x11 \x01(\tB\x04\x98\xa7&\x01R\aeventId\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
@@ -1190,6 +1192,7 @@ func file_sealane_v1_subscription_proto_init() {
 	if File_sealane_v1_subscription_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_destination_proto_init()
 	file_sealane_v1_words_proto_init()
 	file_sealane_v1_subscription_proto_msgTypes[0].OneofWrappers = []any{}

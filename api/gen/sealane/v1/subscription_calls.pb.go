@@ -1427,16 +1427,16 @@ var File_sealane_v1_subscription_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_subscription_calls_proto_rawDesc = "" +
 	"\n" +
 	"#sealane/v1/subscription_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17google/rpc/status.proto\x1a\x1asealane/v1/operation.proto\x1a\x1dsealane/v1/subscription.proto\"\x82\x01\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17google/rpc/status.proto\x1a\x18sealane/v1/content.proto\x1a\x1asealane/v1/operation.proto\x1a\x1dsealane/v1/subscription.proto\"\x82\x01\n" +
 	"\x18ApplySubscriptionRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12<\n" +
 	"\fsubscription\x18\x02 \x01(\v2\x18.sealane.v1.SubscriptionR\fsubscription\x12\x14\n" +
-	"\x05force\x18\x03 \x01(\bR\x05force\"\x83\x01\n" +
-	"\x19ApplySubscriptionResponse\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"\x8f\x01\n" +
+	"\x19ApplySubscriptionResponse\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1c\n" +
-	"\tunchanged\x18\x03 \x01(\bR\tunchanged\x12\x1a\n" +
-	"\bwarnings\x18\x04 \x03(\tR\bwarnings\",\n" +
+	"\tunchanged\x18\x03 \x01(\bR\tunchanged\x12 \n" +
+	"\bwarnings\x18\x04 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\",\n" +
 	"\x16GetSubscriptionRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"W\n" +
 	"\x17GetSubscriptionResponse\x12<\n" +
@@ -1454,10 +1454,10 @@ const file_sealane_v1_subscription_calls_proto_rawDesc = "" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\x12\x16\n" +
 	"\x06stream\x18\x03 \x01(\tR\x06stream\x12#\n" +
 	"\rname_contains\x18\x04 \x01(\tR\fnameContains\x12\x19\n" +
-	"\border_by\x18\x05 \x01(\tR\aorderBy\"\x83\x01\n" +
+	"\border_by\x18\x05 \x01(\tR\aorderBy\"\x89\x01\n" +
 	"\x19ListSubscriptionsResponse\x12>\n" +
-	"\rsubscriptions\x18\x01 \x03(\v2\x18.sealane.v1.SubscriptionR\rsubscriptions\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x15\n" +
+	"\rsubscriptions\x18\x01 \x03(\v2\x18.sealane.v1.SubscriptionR\rsubscriptions\x12,\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\x15\n" +
 	"\x13ListProfilesRequest\"L\n" +
 	"\x14ListProfilesResponse\x124\n" +
 	"\bprofiles\x18\x01 \x03(\v2\x18.sealane.v1.SubscriptionR\bprofiles\"\xf0\x01\n" +
@@ -1473,14 +1473,14 @@ const file_sealane_v1_subscription_calls_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\a \x01(\tR\trequestId\x12\x12\n" +
 	"\x04lost\x18\b \x03(\tR\x04lostB\r\n" +
-	"\v_timeout_ms\"\x8e\x01\n" +
+	"\v_timeout_ms\"\x9a\x01\n" +
 	"\fReadResponse\x124\n" +
 	"\n" +
 	"deliveries\x18\x01 \x03(\v2\x14.sealane.v1.DeliveryR\n" +
-	"deliveries\x12\x1f\n" +
-	"\vowner_token\x18\x02 \x01(\tR\n" +
-	"ownerToken\x12'\n" +
-	"\x0fscanned_through\x18\x03 \x03(\tR\x0escannedThrough\"<\n" +
+	"deliveries\x12%\n" +
+	"\vowner_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\n" +
+	"ownerToken\x12-\n" +
+	"\x0fscanned_through\x18\x03 \x03(\tB\x04\x98\xa7&\x01R\x0escannedThrough\"<\n" +
 	"\n" +
 	"AckRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
@@ -1501,11 +1501,11 @@ const file_sealane_v1_subscription_calls_proto_rawDesc = "" +
 	"\breceipts\x18\x02 \x03(\tR\breceipts\x12/\n" +
 	"\x05lease\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x05lease\"E\n" +
 	"\x0eExtendResponse\x123\n" +
-	"\aresults\x18\x01 \x03(\v2\x19.sealane.v1.ReceiptResultR\aresults\"e\n" +
+	"\aresults\x18\x01 \x03(\v2\x19.sealane.v1.ReceiptResultR\aresults\"k\n" +
 	"\rReceiptResult\x12\x0e\n" +
 	"\x02ok\x18\x01 \x01(\bR\x02ok\x12\x1a\n" +
-	"\brepeated\x18\x02 \x01(\bR\brepeated\x12(\n" +
-	"\x05error\x18\x03 \x01(\v2\x12.google.rpc.StatusR\x05error\"{\n" +
+	"\brepeated\x18\x02 \x01(\bR\brepeated\x12.\n" +
+	"\x05error\x18\x03 \x01(\v2\x12.google.rpc.StatusB\x04\x98\xa7&\x01R\x05error\"{\n" +
 	"\rCommitRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\vowner_token\x18\x02 \x01(\tR\n" +
@@ -1594,6 +1594,7 @@ func file_sealane_v1_subscription_calls_proto_init() {
 	if File_sealane_v1_subscription_calls_proto != nil {
 		return
 	}
+	file_sealane_v1_content_proto_init()
 	file_sealane_v1_operation_proto_init()
 	file_sealane_v1_subscription_proto_init()
 	file_sealane_v1_subscription_calls_proto_msgTypes[10].OneofWrappers = []any{}
