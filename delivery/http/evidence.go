@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sealane/sealane/delivery"
-	"github.com/sealane/sealane/delivery/internal/redact"
+	"github.com/sealane/sealane/internal/redact"
 	"github.com/sealane/sealane/policy"
 )
 

@@ -15,7 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sealane/sealane/delivery/deliverytest"
-	"github.com/sealane/sealane/delivery/internal/redact"
+	"github.com/sealane/sealane/internal/redact"
 )
 
 func TestResponseBody(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/sealane/sealane/delivery/internal/egress"
-	"github.com/sealane/sealane/delivery/internal/redact"
+	"github.com/sealane/sealane/internal/redact"
 )
 
 // secrets are a target's resolved secrets.

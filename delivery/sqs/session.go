@@ -15,7 +15,7 @@ import (
 
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/internal/egress"
-	"github.com/sealane/sealane/delivery/internal/redact"
+	"github.com/sealane/sealane/internal/redact"
 )
 
 // The error classes of failures to obtain credentials.

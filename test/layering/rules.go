@@ -43,6 +43,7 @@ var rules = []rule{
 	{path: "storage/storagetest", may: []string{"internal/testcheck", "storage", "storage/internal/..."}},
 	{path: "storage/...", may: []string{"internal/bug", "internal/rules", "storage", "storage/internal/..."}},
 	{path: "internal/conceal"},
+	{path: "internal/redact", may: []string{"internal/conceal"}},
 	{path: "internal/failure"},
 	{path: "internal/exportbody"},
 	{path: "internal/shorter"},
@@ -51,7 +52,7 @@ var rules = []rule{
 	{path: "delivery/deliverytest", may: []string{"internal/testcert", "policy", "delivery/..."}},
 	{path: "delivery/...", may: []string{
 		"internal/bug", "internal/conceal", "internal/dialtrace", "internal/egressrule", "internal/exportbody", "policy",
-		"delivery/...",
+		"internal/redact", "delivery/...",
 	}},
 	{path: "replication/peer/peertest", may: []string{"internal/testnode/simnet"}},
 	{path: "internal/cause"},

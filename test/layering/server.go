@@ -18,7 +18,7 @@ var serverLibraries = []string{
 	"server/secret", "server/tracing",
 	"internal/backoff", "internal/bootid", "internal/credential", "internal/dialtrace", "internal/durable", "internal/fair",
 	"internal/idempotent", "internal/input", "internal/newfields", "internal/outboxrelay", "internal/trust",
-	"internal/conceal", "internal/egressrule", "internal/exportbody", "internal/failure", "internal/overlay", "internal/shorter",
+	"internal/conceal", "internal/redact", "internal/egressrule", "internal/exportbody", "internal/failure", "internal/overlay", "internal/shorter",
 }
 
 // serverRules returns the rules for package server and all packages below it.

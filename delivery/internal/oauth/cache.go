@@ -11,7 +11,7 @@ import (
 
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/internal/egress"
-	"github.com/sealane/sealane/delivery/internal/redact"
+	"github.com/sealane/sealane/internal/redact"
 )
 
 // recentSuccess is how long after a token's last 2xx a 403 is attributed to the message rather than to the token.

@@ -15,8 +15,8 @@ import (
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/endpoint"
 	"github.com/sealane/sealane/delivery/internal/egress"
-	"github.com/sealane/sealane/delivery/internal/redact"
 	"github.com/sealane/sealane/internal/bug"
+	"github.com/sealane/sealane/internal/redact"
 )
 
 // Link owns the sockets and secrets of one session.
