@@ -19,6 +19,7 @@ import (
 	"github.com/sealane/sealane/server/internal/management/survey"
 	"github.com/sealane/sealane/server/internal/management/usage"
 	"github.com/sealane/sealane/server/internal/management/vitals"
+	"github.com/sealane/sealane/server/internal/mapping/hide"
 	"github.com/sealane/sealane/server/internal/mapping/outbound"
 	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/server/internal/replica/group"
@@ -168,6 +169,7 @@ func (n *Node) startServices() *frontend.Services {
 		Subscription: subscriptionService{subscriptions, consumers},
 		Cluster:      clusterapi.New(n.cfg, n.groups, n.reader, n.surveyor, n.meter, n.gate, n.upgrader),
 		SignIn:       &signin.Service{Security: n.security},
+		Filter:       &hide.Filter{Catalog: n.groups.ControlState, Keys: n.installer.Keys},
 		OverQuota:    n.intake.Refusal,
 		Failures:     n.failures,
 		Unready:      n.unready,

@@ -170,6 +170,7 @@ const (
 	MaxHorizon          = record.MaxHorizon
 	MaxExpiry           = record.MaxExpiry
 	MaxDetailBytes      = record.MaxDetailBytes
+	MaxErrorBytes       = record.MaxErrorBytes
 	MaxResolutions      = record.MaxResolutions
 	RescheduleMemory    = record.RescheduleMemory
 	MaxTrim             = record.MaxTrim

@@ -31,13 +31,27 @@ var testAttribute = delivery.Attribute{Name: "test-event", Value: "true"}
 // redact truncates text to limit bytes and removes the secrets that the request was sent with. broken says that text
 // was cut off, possibly in the middle of a secret.
 func (rc *reservedConn) redact(text string, limit int, broken bool) string {
+	return rc.redactWith(rc.t.tokensInClear(), text, limit, broken)
+}
+
+// redactWith is redact with the given patterns for the URL and the plain headers.
+func (rc *reservedConn) redactWith(inClear redact.Patterns, text string, limit int, broken bool) string {
+	var credentials redact.Patterns
 	if rc.call != nil {
-		return redact.Text(text, limit, broken, rc.secrets.hidden, rc.call.Hidden)
+		credentials = rc.call.Hidden
+	} else if rc.token != nil {
+		credentials = rc.token.Hidden
 	}
-	if rc.token != nil {
-		return redact.Text(text, limit, broken, rc.secrets.hidden, rc.token.Hidden)
+	return redact.Text(text, limit, broken, inClear, rc.secrets.hidden, credentials)
+}
+
+// inClear returns the patterns of a request's URL and of the plain headers, which may hold credentials too.
+func (s *Spec) inClear(url string, level redact.Level) (p redact.Patterns) {
+	p.AddURL(url, level)
+	for _, h := range s.Headers {
+		p.AddPlainHeader(h.Name, h.Value, level)
 	}
-	return redact.Text(text, limit, broken, rc.secrets.hidden)
+	return p
 }
 
 // evidenceHeaders returns the response headers to keep as evidence, redacted and truncated. Date is left out for a 2xx,

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/delivery"
+	"github.com/sealane/sealane/internal/redact"
 	"github.com/sealane/sealane/policy"
 )
 
@@ -155,7 +156,8 @@ func (rc *reservedConn) result(o delivery.Outcome, s *sendState) delivery.Outcom
 	}
 	if e.Detail != "" {
 		truncated := len(e.Detail) >= delivery.MaxDetailBytes
-		e.Detail = delivery.Clean(rc.redact(e.Detail, delivery.MaxDetailBytes, truncated))
+		inClear := rc.t.spec.inClear(rc.t.spec.URL, redact.Words) // exports copy the detail, whoever reads them
+		e.Detail = delivery.Clean(rc.redactWith(inClear, e.Detail, delivery.MaxDetailBytes, truncated))
 	}
 	e.WroteRequest = s.whole.Load()
 	if e.Statement != delivery.StatementBefore {

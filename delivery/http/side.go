@@ -14,6 +14,7 @@ import (
 	"github.com/sealane/sealane/delivery"
 	"github.com/sealane/sealane/delivery/internal/egress"
 	"github.com/sealane/sealane/delivery/internal/oauth"
+	"github.com/sealane/sealane/internal/redact"
 )
 
 // sideTimeout bounds a health check.
@@ -52,7 +53,7 @@ func (st *sideTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 		resp, err = b.finalHead()
 	}
 	if err != nil {
-		return nil, st.unanswered(ctx, l, err)
+		return nil, st.unanswered(req, l, err)
 	}
 	b.left = math.MaxInt
 	resp.Body = io.NopCloser(resp.Body) // the original body's Close would read to the end
@@ -61,8 +62,8 @@ func (st *sideTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 
 // unanswered returns the error for a probe, health check or token request that got no valid response. The error's class
 // gives the cause: a cancellation, a timeout, a renegotiation, a rejected client certificate, or a broken response.
-func (st *sideTransport) unanswered(ctx context.Context, l *egress.Link, err error) *delivery.ConnectError {
-	switch cause := ctx.Err(); {
+func (st *sideTransport) unanswered(req *http.Request, l *egress.Link, err error) *delivery.ConnectError {
+	switch cause := req.Context().Err(); {
 	case errors.Is(cause, context.Canceled):
 		return egress.Failure(ClassCancelled, cause.Error(), cause)
 	case cause != nil:
@@ -76,7 +77,8 @@ func (st *sideTransport) unanswered(ctx context.Context, l *egress.Link, err err
 	if st.t.spec.sendsSecrets() {
 		return egress.Failure(classGarbled, withheld, nil)
 	}
-	return egress.Failure(classGarbled, err.Error(), err)
+	inClear := st.t.spec.inClear(req.URL.String(), redact.Words) // the error quotes the response, which may echo them
+	return egress.Failure(classGarbled, redact.Text(err.Error(), delivery.MaxDetailBytes, false, inClear), nil)
 }
 
 func (t *Target) sameOrigin(u *url.URL) bool {

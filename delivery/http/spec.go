@@ -15,6 +15,7 @@ import (
 	"net/netip"
 	"net/url"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
@@ -26,6 +27,7 @@ import (
 	"github.com/sealane/sealane/delivery/internal/egress"
 	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/internal/egressrule"
+	"github.com/sealane/sealane/internal/redact"
 )
 
 // Kind is the adapter's name in destinations.
@@ -273,6 +275,7 @@ func (a *Adapter) Open(s Spec) (delivery.Target, error) {
 		common:  s.commonFields(fixed),
 	}
 	t.path = u.RequestURI()
+	t.tokensInClear = sync.OnceValue(func() redact.Patterns { return t.spec.inClear(t.spec.URL, redact.Tokens) })
 	t.pin = pin
 	t.standard = s.signatureNamesOf(standardPrefix)
 	if s.HeaderPrefix != "" {

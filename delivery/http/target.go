@@ -15,6 +15,7 @@ import (
 	"github.com/sealane/sealane/delivery/http/internal/h2"
 	"github.com/sealane/sealane/delivery/internal/egress"
 	"github.com/sealane/sealane/delivery/internal/oauth"
+	"github.com/sealane/sealane/internal/redact"
 )
 
 // Target keeps the connections to one URL.
@@ -31,6 +32,8 @@ type Target struct {
 	standard signatureNames
 	prefixed *signatureNames // under Spec.HeaderPrefix; nil without a prefix
 	secrets  atomic.Pointer[secrets]
+	// tokensInClear returns the patterns of the tokens in the URL and the plain headers. An idle target has none yet.
+	tokensInClear func() redact.Patterns
 
 	tokens        *oauth.Cache // nil without OAuth2
 	releaseTokens func()

@@ -17,6 +17,15 @@ var (
 	origin = regexp.MustCompile(`^[^/]*//[^/?#]*`)
 )
 
+// SplitURL splits a URL into its scheme and host, and its path and query. A relative URL has only the latter.
+func SplitURL(text string) (start, rest string) {
+	start = origin.FindString(text)
+	return start, text[len(start):]
+}
+
+// IsWords reports whether a part of a URL or of a header looks like ordinary words, and not like a token.
+func IsWords(text string) bool { return words.MatchString(text) && !random.MatchString(text) }
+
 // URL hides the values of a URL's query, and the segments of its path that may be tokens. If earlier is not empty, a
 // hidden part says so if that URL did not have it.
 func URL(text, earlier string) string {
@@ -28,7 +37,7 @@ func URL(text, earlier string) string {
 		}
 		name, _, hasValue := strings.Cut(part[1:], "=")
 		switch {
-		case !words.MatchString(name) || random.MatchString(name):
+		case !IsWords(name):
 		case hasValue:
 			return part[:1] + name + "=" + mask
 		case part[0] == '/':

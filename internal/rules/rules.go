@@ -332,6 +332,8 @@ const (
 	// KeptDeadLetters keeps dead letters and expired messages until somebody deals with them, unless a retention was
 	// written.
 	KeptDeadLetters Rule = 14
+	// ExportsWithoutActors leaves an operator's name, reason and evidence out of the exports of a customer's namespace.
+	ExportsWithoutActors Rule = 14
 )
 
 // Has reports whether a Raft group at this version follows the rule.

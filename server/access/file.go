@@ -52,6 +52,7 @@ type keyEntry struct {
 type table struct {
 	keys         map[string]*key
 	certificates map[string]*Principal // by a name in the certificate
+	principals   map[string]*Principal // by their own names
 	namespaces   map[string]bool       // the namespaces that have a credential
 	issuers      []*trustedIssuer
 	digest       string // short hash of the file's credentials and rights
@@ -85,17 +86,17 @@ func parse(b []byte, dir string) (*table, error) {
 		namespaces:   map[string]bool{},
 	}}
 	p.check(len(f.Principals)+len(f.Issuers) > 0, "principals: there is none, so that nobody could call")
-	seen := map[string]bool{}
+	p.principals = map[string]*Principal{}
 	for i := range f.Principals {
 		e := &f.Principals[i]
 		at := fmt.Sprintf("principal %q", e.Name)
 		p.check(principalName.MatchString(e.Name) && e.Name != LocalName,
 			"principal %d: name must be 1 to 128 of letters, digits, '.', '_', '@' and '-', "+
 				"beginning with a letter or digit, and not %s", i+1, LocalName)
-		p.check(!seen[e.Name], "%s: stands twice", at)
-		seen[e.Name] = true
+		p.check(p.principals[e.Name] == nil, "%s: stands twice", at)
 		who := p.rights(at, e.Namespace, e.Roles, e.AllNamespaces, e.HidePayloads)
 		who.Name = e.Name
+		p.principals[e.Name] = who
 		p.check(len(e.Keys) <= MaxKeys, "%s: keys: there are %d, the limit is %d", at, len(e.Keys), MaxKeys)
 		p.keys(at, who, e.Keys)
 		p.certificates(at, who, e.Certificates)

@@ -31,21 +31,21 @@ func (c *Callers) storedCaller(presented credential) (*Caller, error) {
 	if !presented.matches(k) {
 		return nil, ErrCredential
 	}
-	// The name includes "#" and the key's ID. No name in the principals file has a "#", so a stored key cannot pose as
-	// another principal in the audit log.
-	caller := &Caller{
-		Principal: Principal{Name: k.Name + "#" + k.ID, Namespace: k.Namespace},
-		from:      c,
-		presented: presented,
-		stored:    true,
-	}
-	for _, name := range k.Roles {
-		caller.Roles |= RoleNamed(name)
-	}
+	caller := &Caller{Principal: *principalOfKey(k), from: c, presented: presented, stored: true}
 	if k.ExpiresAt != 0 {
 		caller.expires = time.Unix(0, int64(k.ExpiresAt))
 	}
 	return caller, nil
+}
+
+func principalOfKey(k *catalog.APIKey) *Principal {
+	// The name includes "#" and the key's ID. No name in the principals file has a "#", so a stored key cannot pose as
+	// another principal in the audit log.
+	who := &Principal{Name: k.Name + "#" + k.ID, Namespace: k.Namespace}
+	for _, name := range k.Roles {
+		who.Roles |= RoleNamed(name)
+	}
+	return who
 }
 
 func (c *credential) matches(k *catalog.APIKey) bool {

@@ -1,6 +1,11 @@
 package secret
 
-import "slices"
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+)
 
 // ProofBytes is the length of the proof that Prove makes for one cluster key: a 12-byte nonce, and the 16-byte
 // authentication tag that results from encrypting an empty message.
@@ -28,4 +33,11 @@ func (r *Ring) Accepts(proofs, binding []byte) bool {
 		}
 	}
 	return false
+}
+
+// Fingerprint returns a short digest of a namespace's value. Nobody can compute it without the ring's first key.
+func (r *Ring) Fingerprint(namespace, value string) string {
+	mac := hmac.New(sha256.New, r.keys[0].raw)
+	mac.Write([]byte("sealane fingerprint 1\x00" + namespace + "\x00" + value))
+	return hex.EncodeToString(mac.Sum(nil)[:4])
 }

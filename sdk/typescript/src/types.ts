@@ -2175,7 +2175,7 @@ export interface HmacSigningOutput {
 export interface HttpBasicAuth {
   /** Required: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_. */
   password?: SecretReference;
-  /** 1 to 512 bytes without a colon. It is stored and shown. */
+  /** 1 to 512 bytes without a colon. It is stored in clear. */
   username?: string;
 }
 
@@ -2183,7 +2183,7 @@ export interface HttpBasicAuth {
 export interface HttpBasicAuthOutput {
   /** Required: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_. */
   password?: SecretReferenceOutput;
-  /** 1 to 512 bytes without a colon. It is stored and shown. */
+  /** 1 to 512 bytes without a colon. It is stored in clear. */
   username: string;
 }
 
@@ -2205,7 +2205,7 @@ export interface HttpOAuth2 {
   client_id?: string;
   /** Required: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_. */
   client_secret?: SecretReference;
-  /** Further form fields, such as audience: up to 32, names and values of 1 to 512 bytes. They are stored and shown. */
+  /** Further form fields, such as audience: up to 32, names and values of 1 to 512 bytes. They are stored in clear. */
   params?: Record<string, string>;
   /** Up to 32, each 1 to 512 bytes. */
   scopes?: string[];
@@ -2219,7 +2219,7 @@ export interface HttpOAuth2Output {
   client_id: string;
   /** Required: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_. */
   client_secret?: SecretReferenceOutput;
-  /** Further form fields, such as audience: up to 32, names and values of 1 to 512 bytes. They are stored and shown. */
+  /** Further form fields, such as audience: up to 32, names and values of 1 to 512 bytes. They are stored in clear. */
   params: Record<string, string>;
   /** Up to 32, each 1 to 512 bytes. */
   scopes: string[];
@@ -2279,7 +2279,7 @@ export interface HttpTarget {
   forward_headers?: string[];
   /** How header names are spelled over HTTP/1.1. Unset: an existing destination keeps its spelling, and a new one gets as_typed. */
   header_case?: HeaderCase;
-  /** Headers sent with every request: up to 64, 8 KiB in total. Names that Sealane sets itself are refused. Values are stored and shown in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key, -Token, -Secret and the like) are refused too: use secret_headers. */
+  /** Headers sent with every request: up to 64, 8 KiB in total. Names that Sealane sets itself are refused. Values are stored in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key, -Token, -Secret and the like) are refused too: use secret_headers. */
   headers?: Record<string, string>;
   /** Checked before an open circuit sends a real message as a trial. Absent: no check. */
   health_check?: HttpHealthCheck;
@@ -2317,7 +2317,7 @@ export interface HttpTargetOutput {
   forward_headers: string[];
   /** How header names are spelled over HTTP/1.1. Unset: an existing destination keeps its spelling, and a new one gets as_typed. */
   header_case: HeaderCase;
-  /** Headers sent with every request: up to 64, 8 KiB in total. Names that Sealane sets itself are refused. Values are stored and shown in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key, -Token, -Secret and the like) are refused too: use secret_headers. */
+  /** Headers sent with every request: up to 64, 8 KiB in total. Names that Sealane sets itself are refused. Values are stored in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key, -Token, -Secret and the like) are refused too: use secret_headers. */
   headers: Record<string, string>;
   /** Checked before an open circuit sends a real message as a trial. Absent: no check. */
   health_check?: HttpHealthCheckOutput;
@@ -2389,7 +2389,7 @@ export type Jitter = "JITTER_UNSPECIFIED" | "full" | "equal" | "none";
 
 /** SASL authentication, with a password or a token. */
 export interface KafkaSasl {
-  /** Up to 32 pairs that OAUTHBEARER sends with the token, such as logicalCluster. They are stored and shown. */
+  /** Up to 32 pairs that OAUTHBEARER sends with the token, such as logicalCluster. They are stored in clear. */
   extensions?: Record<string, string>;
   /** PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER. */
   mechanism?: string;
@@ -2397,13 +2397,13 @@ export interface KafkaSasl {
   oauth2?: HttpOAuth2;
   /** Required with username: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_. */
   password?: SecretReference;
-  /** 1 to 512 bytes. It is stored and shown. */
+  /** 1 to 512 bytes. It is stored in clear. */
   username?: string;
 }
 
 /** SASL authentication, with a password or a token. */
 export interface KafkaSaslOutput {
-  /** Up to 32 pairs that OAUTHBEARER sends with the token, such as logicalCluster. They are stored and shown. */
+  /** Up to 32 pairs that OAUTHBEARER sends with the token, such as logicalCluster. They are stored in clear. */
   extensions: Record<string, string>;
   /** PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER. */
   mechanism: string;
@@ -2411,7 +2411,7 @@ export interface KafkaSaslOutput {
   oauth2?: HttpOAuth2Output;
   /** Required with username: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_. */
   password?: SecretReferenceOutput;
-  /** 1 to 512 bytes. It is stored and shown. */
+  /** 1 to 512 bytes. It is stored in clear. */
   username: string;
 }
 
@@ -3323,7 +3323,7 @@ export interface NatsTarget {
   token?: SecretReference;
   /** `nats://host[:port]` or `tls://host[:port]`; up to 16 servers of one cluster, separated by commas. */
   url?: string;
-  /** Up to 512 bytes; required with password. It is stored and shown. */
+  /** Up to 512 bytes; required with password. It is stored in clear. */
   username?: string;
 }
 
@@ -3345,7 +3345,7 @@ export interface NatsTargetOutput {
   token?: SecretReferenceOutput;
   /** `nats://host[:port]` or `tls://host[:port]`; up to 16 servers of one cluster, separated by commas. */
   url: string;
-  /** Up to 512 bytes; required with password. It is stored and shown. */
+  /** Up to 512 bytes; required with password. It is stored in clear. */
   username: string;
 }
 
@@ -4213,7 +4213,7 @@ export interface RedisSentinel {
   master_name?: string;
   /** The password at the sentinels. Absent: no authentication. */
   password?: SecretReference;
-  /** The user at the sentinels, up to 512 bytes. It is stored and shown. Empty: the default user. */
+  /** The user at the sentinels, up to 512 bytes. It is stored in clear. Empty: the default user. */
   username?: string;
 }
 
@@ -4223,7 +4223,7 @@ export interface RedisSentinelOutput {
   master_name: string;
   /** The password at the sentinels. Absent: no authentication. */
   password?: SecretReferenceOutput;
-  /** The user at the sentinels, up to 512 bytes. It is stored and shown. Empty: the default user. */
+  /** The user at the sentinels, up to 512 bytes. It is stored in clear. Empty: the default user. */
   username: string;
 }
 
@@ -4243,7 +4243,7 @@ export interface RedisTarget {
   tls?: TargetTls;
   /** `redis://host[:port][/database]`, or `rediss://` for TLS. It leads to the primary, to any node of a Redis Cluster, or with `sentinel` to a sentinel. Up to 16 of them, separated by commas. */
   url?: string;
-  /** Up to 512 bytes. It is stored and shown. Empty: the default user. */
+  /** Up to 512 bytes. It is stored in clear. Empty: the default user. */
   username?: string;
 }
 
@@ -4263,7 +4263,7 @@ export interface RedisTargetOutput {
   tls?: TargetTlsOutput;
   /** `redis://host[:port][/database]`, or `rediss://` for TLS. It leads to the primary, to any node of a Redis Cluster, or with `sentinel` to a sentinel. Up to 16 of them, separated by commas. */
   url: string;
-  /** Up to 512 bytes. It is stored and shown. Empty: the default user. */
+  /** Up to 512 bytes. It is stored in clear. Empty: the default user. */
   username: string;
 }
 

@@ -3,7 +3,9 @@ package message
 import (
 	"encoding/base64"
 	"fmt"
+	"slices"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/internal/query"
 	"github.com/sealane/sealane/shard/internal/record"
@@ -55,11 +57,31 @@ func (t *Tx) freezeExport(ref record.Ref) error {
 	if m == nil || rec == nil || g == nil {
 		return fmt.Errorf("%w: %s-%d is exported and has no record", record.ErrCorrupt, ref.ID, ref.Generation)
 	}
-	text, err := exportText(m, g, rec, func(n uint32) (*record.Attempt, error) { return t.Attempt(ref.ID, g, n) })
+	text, err := exportText(m, g, rec, func(n uint32) (*record.Attempt, error) {
+		a, err := t.Attempt(ref.ID, g, n)
+		if a != nil && m.Namespace != record.DefaultNamespace && t.Follows(rules.ExportsWithoutActors) {
+			a = withoutActors(*a)
+		}
+		return a, err
+	})
 	if err != nil {
 		return err
 	}
 	return t.State.Set(record.ExportBodyKey(ref.ID.Local(), ref.Generation), text)
+}
+
+// withoutActors returns a copy of an attempt without what operators have written. A customer can read its exports, and
+// the shard cannot tell the customer's operators from the platform's.
+func withoutActors(a record.Attempt) *record.Attempt {
+	a.Resolutions = slices.Clone(a.Resolutions)
+	for i := range a.Resolutions {
+		if r := &a.Resolutions[i]; r.Actor != "" {
+			r.Actor = ""
+			r.Reason = ""
+			r.Evidence.Detail = ""
+		}
+	}
+	return &a
 }
 
 // exportText returns the body of an export up to its payload, which withPayload adds.

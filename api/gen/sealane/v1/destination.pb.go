@@ -599,7 +599,7 @@ type HttpTarget struct {
 	// Time from the first byte sent until the response headers arrive, 10 ms to 10 min. Absent: 15 s.
 	Timeout *durationpb.Duration `protobuf:"bytes,2,opt,name=timeout,proto3" json:"timeout,omitempty"`
 	// Headers sent with every request: up to 64, 8 KiB in total. Names that Sealane sets itself are refused. Values are
-	// stored and shown in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key,
+	// stored in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key,
 	// -Token, -Secret and the like) are refused too: use secret_headers.
 	Headers map[string]string `protobuf:"bytes,3,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// How a 5xx is read. Unset: receiver.
@@ -790,7 +790,7 @@ func (x *HttpTarget) GetHeaderCase() HeaderCase_Value {
 // HTTP Basic authentication.
 type HttpBasicAuth struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 to 512 bytes without a colon. It is stored and shown.
+	// 1 to 512 bytes without a colon. It is stored in clear.
 	Username string `protobuf:"bytes,1,opt,name=username,proto3" json:"username,omitempty"`
 	// Required: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_.
 	Password      *SecretReference `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
@@ -854,7 +854,7 @@ type HttpOAuth2 struct {
 	ClientSecret *SecretReference `protobuf:"bytes,3,opt,name=client_secret,json=clientSecret,proto3" json:"client_secret,omitempty"`
 	// Up to 32, each 1 to 512 bytes.
 	Scopes []string `protobuf:"bytes,4,rep,name=scopes,proto3" json:"scopes,omitempty"`
-	// Further form fields, such as audience: up to 32, names and values of 1 to 512 bytes. They are stored and shown.
+	// Further form fields, such as audience: up to 32, names and values of 1 to 512 bytes. They are stored in clear.
 	Params        map[string]string `protobuf:"bytes,5,rep,name=params,proto3" json:"params,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1393,13 +1393,13 @@ type KafkaSasl struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER.
 	Mechanism string `protobuf:"bytes,1,opt,name=mechanism,proto3" json:"mechanism,omitempty"`
-	// 1 to 512 bytes. It is stored and shown.
+	// 1 to 512 bytes. It is stored in clear.
 	Username string `protobuf:"bytes,2,opt,name=username,proto3" json:"username,omitempty"`
 	// Required with username: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_.
 	Password *SecretReference `protobuf:"bytes,3,opt,name=password,proto3" json:"password,omitempty"`
 	// Where OAUTHBEARER gets its token, in place of username and password.
 	Oauth2 *HttpOAuth2 `protobuf:"bytes,4,opt,name=oauth2,proto3" json:"oauth2,omitempty"`
-	// Up to 32 pairs that OAUTHBEARER sends with the token, such as logicalCluster. They are stored and shown.
+	// Up to 32 pairs that OAUTHBEARER sends with the token, such as logicalCluster. They are stored in clear.
 	Extensions    map[string]string `protobuf:"bytes,5,rep,name=extensions,proto3" json:"extensions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1484,7 +1484,7 @@ type NatsTarget struct {
 	Timeout *durationpb.Duration `protobuf:"bytes,4,opt,name=timeout,proto3" json:"timeout,omitempty"`
 	// Absent: the system's roots, if the URL or the server asks for TLS.
 	Tls *TargetTls `protobuf:"bytes,5,opt,name=tls,proto3" json:"tls,omitempty"`
-	// Up to 512 bytes; required with password. It is stored and shown.
+	// Up to 512 bytes; required with password. It is stored in clear.
 	Username string `protobuf:"bytes,6,opt,name=username,proto3" json:"username,omitempty"`
 	// The password of username.
 	Password *SecretReference `protobuf:"bytes,7,opt,name=password,proto3" json:"password,omitempty"`
@@ -1721,7 +1721,7 @@ type RedisTarget struct {
 	Timeout *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
 	// Absent: the system's roots, if the URL asks for TLS.
 	Tls *TargetTls `protobuf:"bytes,4,opt,name=tls,proto3" json:"tls,omitempty"`
-	// Up to 512 bytes. It is stored and shown. Empty: the default user.
+	// Up to 512 bytes. It is stored in clear. Empty: the default user.
 	Username string `protobuf:"bytes,5,opt,name=username,proto3" json:"username,omitempty"`
 	// `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_. Absent: no authentication.
 	Password *SecretReference `protobuf:"bytes,6,opt,name=password,proto3" json:"password,omitempty"`
@@ -1825,7 +1825,7 @@ type RedisSentinel struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name under which the sentinels monitor the primary, up to 255 bytes.
 	MasterName string `protobuf:"bytes,1,opt,name=master_name,json=masterName,proto3" json:"master_name,omitempty"`
-	// The user at the sentinels, up to 512 bytes. It is stored and shown. Empty: the default user.
+	// The user at the sentinels, up to 512 bytes. It is stored in clear. Empty: the default user.
 	Username string `protobuf:"bytes,2,opt,name=username,proto3" json:"username,omitempty"`
 	// The password at the sentinels. Absent: no authentication.
 	Password      *SecretReference `protobuf:"bytes,3,opt,name=password,proto3" json:"password,omitempty"`

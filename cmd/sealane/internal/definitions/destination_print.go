@@ -26,6 +26,10 @@ func writeDestination(w io.Writer, d *sealanev1.Destination) error {
 	}
 	fmt.Fprintf(w, "# version %d, applied %s%s, namespace %s\n", d.GetVersion(), cli.Time(d.GetCreatedAt()), by,
 		d.GetNamespace())
+	target := &sealanev1.Destination{Adapter: d.GetAdapter(), Uncertainty: d.GetUncertainty()}
+	if strings.Contains(target.String(), "(hidden") {
+		fmt.Fprintln(w, "# hidden values are shown only to the role admin, and cannot be applied")
+	}
 	if reason := d.GetRotationReason(); reason != "" {
 		fmt.Fprintf(w, "# the signing secret was rotated: %s\n", cli.Printable(reason))
 	}

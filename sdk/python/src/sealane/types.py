@@ -2156,7 +2156,7 @@ class HttpBasicAuth(TypedDict):
     password: NotRequired['SecretReference']
     """Required: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_."""
     username: NotRequired[str]
-    """1 to 512 bytes without a colon. It is stored and shown."""
+    """1 to 512 bytes without a colon. It is stored in clear."""
 
 
 class HttpBasicAuthOutput(TypedDict):
@@ -2164,7 +2164,7 @@ class HttpBasicAuthOutput(TypedDict):
     password: NotRequired['SecretReferenceOutput']
     """Required: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_."""
     username: str
-    """1 to 512 bytes without a colon. It is stored and shown."""
+    """1 to 512 bytes without a colon. It is stored in clear."""
 
 
 class HttpHealthCheck(TypedDict):
@@ -2186,7 +2186,7 @@ class HttpOAuth2(TypedDict):
     client_secret: NotRequired['SecretReference']
     """Required: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_."""
     params: NotRequired[dict[str, str]]
-    """Further form fields, such as audience: up to 32, names and values of 1 to 512 bytes. They are stored and shown."""
+    """Further form fields, such as audience: up to 32, names and values of 1 to 512 bytes. They are stored in clear."""
     scopes: NotRequired[list[str]]
     """Up to 32, each 1 to 512 bytes."""
     token_url: NotRequired[str]
@@ -2200,7 +2200,7 @@ class HttpOAuth2Output(TypedDict):
     client_secret: NotRequired['SecretReferenceOutput']
     """Required: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_."""
     params: dict[str, str]
-    """Further form fields, such as audience: up to 32, names and values of 1 to 512 bytes. They are stored and shown."""
+    """Further form fields, such as audience: up to 32, names and values of 1 to 512 bytes. They are stored in clear."""
     scopes: list[str]
     """Up to 32, each 1 to 512 bytes."""
     token_url: str
@@ -2260,7 +2260,7 @@ class HttpTarget(TypedDict):
     header_case: NotRequired['HeaderCase']
     """How header names are spelled over HTTP/1.1. Unset: an existing destination keeps its spelling, and a new one gets as_typed."""
     headers: NotRequired[dict[str, str]]
-    """Headers sent with every request: up to 64, 8 KiB in total. Names that Sealane sets itself are refused. Values are stored and shown in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key, -Token, -Secret and the like) are refused too: use secret_headers."""
+    """Headers sent with every request: up to 64, 8 KiB in total. Names that Sealane sets itself are refused. Values are stored in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key, -Token, -Secret and the like) are refused too: use secret_headers."""
     health_check: NotRequired['HttpHealthCheck']
     """Checked before an open circuit sends a real message as a trial. Absent: no check."""
     method: NotRequired[str]
@@ -2298,7 +2298,7 @@ class HttpTargetOutput(TypedDict):
     header_case: 'HeaderCase'
     """How header names are spelled over HTTP/1.1. Unset: an existing destination keeps its spelling, and a new one gets as_typed."""
     headers: dict[str, str]
-    """Headers sent with every request: up to 64, 8 KiB in total. Names that Sealane sets itself are refused. Values are stored and shown in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key, -Token, -Secret and the like) are refused too: use secret_headers."""
+    """Headers sent with every request: up to 64, 8 KiB in total. Names that Sealane sets itself are refused. Values are stored in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key, -Token, -Secret and the like) are refused too: use secret_headers."""
     health_check: NotRequired['HttpHealthCheckOutput']
     """Checked before an open circuit sends a real message as a trial. Absent: no check."""
     method: str
@@ -2370,7 +2370,7 @@ Jitter: TypeAlias = Literal["JITTER_UNSPECIFIED", "full", "equal", "none"]
 class KafkaSasl(TypedDict):
     """SASL authentication, with a password or a token."""
     extensions: NotRequired[dict[str, str]]
-    """Up to 32 pairs that OAUTHBEARER sends with the token, such as logicalCluster. They are stored and shown."""
+    """Up to 32 pairs that OAUTHBEARER sends with the token, such as logicalCluster. They are stored in clear."""
     mechanism: NotRequired[str]
     """PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER."""
     oauth2: NotRequired['HttpOAuth2']
@@ -2378,13 +2378,13 @@ class KafkaSasl(TypedDict):
     password: NotRequired['SecretReference']
     """Required with username: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_."""
     username: NotRequired[str]
-    """1 to 512 bytes. It is stored and shown."""
+    """1 to 512 bytes. It is stored in clear."""
 
 
 class KafkaSaslOutput(TypedDict):
     """SASL authentication, with a password or a token."""
     extensions: dict[str, str]
-    """Up to 32 pairs that OAUTHBEARER sends with the token, such as logicalCluster. They are stored and shown."""
+    """Up to 32 pairs that OAUTHBEARER sends with the token, such as logicalCluster. They are stored in clear."""
     mechanism: str
     """PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER."""
     oauth2: NotRequired['HttpOAuth2Output']
@@ -2392,7 +2392,7 @@ class KafkaSaslOutput(TypedDict):
     password: NotRequired['SecretReferenceOutput']
     """Required with username: `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_."""
     username: str
-    """1 to 512 bytes. It is stored and shown."""
+    """1 to 512 bytes. It is stored in clear."""
 
 
 class KafkaTarget(TypedDict):
@@ -3304,7 +3304,7 @@ class NatsTarget(TypedDict):
     url: NotRequired[str]
     """`nats://host[:port]` or `tls://host[:port]`; up to 16 servers of one cluster, separated by commas."""
     username: NotRequired[str]
-    """Up to 512 bytes; required with password. It is stored and shown."""
+    """Up to 512 bytes; required with password. It is stored in clear."""
 
 
 class NatsTargetOutput(TypedDict):
@@ -3326,7 +3326,7 @@ class NatsTargetOutput(TypedDict):
     url: str
     """`nats://host[:port]` or `tls://host[:port]`; up to 16 servers of one cluster, separated by commas."""
     username: str
-    """Up to 512 bytes; required with password. It is stored and shown."""
+    """Up to 512 bytes; required with password. It is stored in clear."""
 
 
 NextAttemptReason: TypeAlias = Literal["NEXT_ATTEMPT_REASON_UNSPECIFIED", "DELIVER_AT", "BACKOFF", "SCHEDULE", "RETRY_AFTER", "RETRY_AFTER_CAPPED", "LANE", "UNCERTAIN_RETRY", "OPERATOR", "RECOVER", "WAKE", "KEY_QUEUE"]
@@ -4197,7 +4197,7 @@ class RedisSentinel(TypedDict):
     password: NotRequired['SecretReference']
     """The password at the sentinels. Absent: no authentication."""
     username: NotRequired[str]
-    """The user at the sentinels, up to 512 bytes. It is stored and shown. Empty: the default user."""
+    """The user at the sentinels, up to 512 bytes. It is stored in clear. Empty: the default user."""
 
 
 class RedisSentinelOutput(TypedDict):
@@ -4207,7 +4207,7 @@ class RedisSentinelOutput(TypedDict):
     password: NotRequired['SecretReferenceOutput']
     """The password at the sentinels. Absent: no authentication."""
     username: str
-    """The user at the sentinels, up to 512 bytes. It is stored and shown. Empty: the default user."""
+    """The user at the sentinels, up to 512 bytes. It is stored in clear. Empty: the default user."""
 
 
 class RedisTarget(TypedDict):
@@ -4227,7 +4227,7 @@ class RedisTarget(TypedDict):
     url: NotRequired[str]
     """`redis://host[:port][/database]`, or `rediss://` for TLS. It leads to the primary, to any node of a Redis Cluster, or with `sentinel` to a sentinel. Up to 16 of them, separated by commas."""
     username: NotRequired[str]
-    """Up to 512 bytes. It is stored and shown. Empty: the default user."""
+    """Up to 512 bytes. It is stored in clear. Empty: the default user."""
 
 
 class RedisTargetOutput(TypedDict):
@@ -4247,7 +4247,7 @@ class RedisTargetOutput(TypedDict):
     url: str
     """`redis://host[:port][/database]`, or `rediss://` for TLS. It leads to the primary, to any node of a Redis Cluster, or with `sentinel` to a sentinel. Up to 16 of them, separated by commas."""
     username: str
-    """Up to 512 bytes. It is stored and shown. Empty: the default user."""
+    """Up to 512 bytes. It is stored in clear. Empty: the default user."""
 
 
 class RemoveNode(TypedDict):

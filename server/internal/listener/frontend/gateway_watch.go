@@ -11,7 +11,6 @@ import (
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
-	"github.com/sealane/sealane/server/internal/mapping/hide"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -59,7 +58,7 @@ func (g *gateway) watchOrRest(w http.ResponseWriter, r *http.Request) {
 			return err
 		}
 		call.responds()
-		if err := writeLine(w, "result", hide.Response(caller, now)); err != nil {
+		if err := writeLine(w, "result", g.guard.filter.Response(caller, now)); err != nil {
 			return err
 		}
 		return out.Flush()

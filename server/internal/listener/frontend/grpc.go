@@ -63,6 +63,8 @@ type Services struct {
 	SignIn       sealanev1.SignInServiceServer
 	Portal       *portal.Service
 
+	// Filter removes from every response what its caller may not see.
+	Filter *hide.Filter
 	// OverQuota returns the error with which any submit or publish in a namespace would be refused now, or nil.
 	OverQuota func(namespace string) error
 
@@ -134,6 +136,7 @@ type guard struct {
 	metrics  *metrics.Metrics
 	security *auth.Security
 	portal   *portal.Service
+	filter   *hide.Filter
 	clients  *descriptors.Pool
 
 	memory          *memory.Node
@@ -191,6 +194,9 @@ func (g *guard) authorized(
 	if err := caller.Still(); err != nil { // the API key may have been revoked since the headers arrived
 		return nil, refused(info.FullMethod, err)
 	}
+	if err := hide.CheckRequest(caller, req.(proto.Message)); err != nil {
+		return nil, apierr.Response(err)
+	}
 	if caller.Link != nil && (access.OfCall(info.FullMethod) != access.Everybody || isSignIn(info.FullMethod)) {
 		return g.portal.Serve(ctx, info.FullMethod, req.(proto.Message))
 	}
@@ -198,9 +204,6 @@ func (g *guard) authorized(
 		if err := caller.MayOperate(request.KindOf(m)); err != nil {
 			return nil, apierr.Response(err)
 		}
-	}
-	if err := hide.CheckRequest(caller, req.(proto.Message)); err != nil {
-		return nil, apierr.Response(err)
 	}
 	return handler(ctx, req)
 }
@@ -236,7 +239,7 @@ func (g *guard) serve(
 	defer budgeted.call.End()
 	stream = budgeted
 	serve := func(ctx context.Context) error {
-		return handler(srv, &admitted{stream, access.With(ctx, caller), caller, conn, info.IsClientStream})
+		return handler(srv, &admitted{stream, access.With(ctx, caller), caller, g.filter, conn, info.IsClientStream})
 	}
 	if !info.IsClientStream && !info.IsServerStream {
 		return serve(stream.Context())
@@ -272,6 +275,7 @@ type admitted struct {
 	grpc.ServerStream
 	ctx    context.Context
 	caller *access.Caller
+	filter *hide.Filter
 	conn   *descriptors.Conn
 	reads  bool
 }
@@ -296,7 +300,7 @@ func (s *admitted) SendMsg(m any) error {
 			return apierr.Response(err)
 		}
 	}
-	return s.ServerStream.SendMsg(hide.Response(s.caller, m.(proto.Message)))
+	return s.ServerStream.SendMsg(s.filter.Response(s.caller, m.(proto.Message)))
 }
 
 // done counts a finished call, and logs failures. Payloads and headers are never logged.

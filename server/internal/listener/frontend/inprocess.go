@@ -10,7 +10,6 @@ import (
 
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
-	"github.com/sealane/sealane/server/internal/mapping/hide"
 )
 
 // inProcessConn is a gRPC client connection that calls the services in process, so that REST goes through the same
@@ -68,7 +67,7 @@ func (c *inProcessConn) call(ctx context.Context, method string, args any) (prot
 	if err != nil {
 		return nil, err
 	}
-	return hide.Response(access.From(ctx), out.(proto.Message)), nil
+	return c.guard.filter.Response(access.From(ctx), out.(proto.Message)), nil
 }
 
 // Invoke is call for a generated client. The request is not copied, and the response is copied only shallowly.

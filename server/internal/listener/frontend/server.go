@@ -133,6 +133,7 @@ func (d *Server) serveHTTP(port string, s *http.Server, l net.Listener) {
 // Serve installs the services, and starts serving API calls over gRPC and HTTP.
 func (d *Server) Serve(s *Services) (err error) {
 	d.guard.portal = s.Portal
+	d.guard.filter = s.Filter
 	d.guard.overQuota = s.OverQuota
 	if d.early.handler, err = newGateway(d.proc.Config, s, d.guard); err != nil {
 		return err

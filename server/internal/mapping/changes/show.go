@@ -16,6 +16,7 @@ import (
 	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/server/internal/mapping/hide"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -24,10 +25,6 @@ const (
 	hidden       = conceal.Hidden
 	maxTextBytes = 1024
 )
-
-// hiddenFields are stored in clear, but users put tokens there. The output of a dry run ends up in the logs of
-// pipelines, which more people can read than the API.
-var hiddenFields = []protoreflect.Name{"headers", "params", "extensions", "username"}
 
 // Show returns the changed fields with their values. given is the definition in the request.
 func (c Change) Show(given proto.Message) (list []*sealanev1.FieldChange) {
@@ -70,7 +67,8 @@ func (v value) text(earlier value) string {
 }
 
 func textOf(field protoreflect.FieldDescriptor, v, earlier protoreflect.Value) string {
-	if slices.Contains(hiddenFields, field.Name()) {
+	// The caller may see its settings, but the output of a dry run ends up in the logs of pipelines.
+	if hide.ContentOf(field) == sealanev1.Content_SETTING {
 		return hidden
 	}
 	if field.IsMap() {

@@ -226,11 +226,11 @@ func (s *Service) Cancel(ctx context.Context, m *sealanev1.CancelRequest) (*seal
 	if err := c.Err(); err != nil {
 		return nil, apierr.Response(err)
 	}
-	res, err := r.Do(ctx, replication.Client, &shard.Cancel{
-		ID:         id,
-		Generation: m.GetGeneration(),
-		Reason:     m.GetReason(),
-	})
+	reason := m.GetReason()
+	if reason != "" && auth.NamespaceOf(ctx) != catalog.DefaultNamespace {
+		reason = auth.ActorOf(ctx) + ": " + reason // the actor decides whether the customer sees the reason
+	}
+	res, err := r.Do(ctx, replication.Client, &shard.Cancel{ID: id, Generation: m.GetGeneration(), Reason: reason})
 	if err == nil {
 		err = res.Err()
 	}

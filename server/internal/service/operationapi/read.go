@@ -13,6 +13,7 @@ import (
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
+	"github.com/sealane/sealane/server/internal/mapping/hide"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/shard"
 
@@ -152,7 +153,7 @@ func (s *Service) ListOperations(
 		}
 		for i := range some {
 			o := &some[i]
-			if visible(ctx, o) && matches(m, o) {
+			if visible(ctx, o) && matches(access.From(ctx), m, o) {
 				if len(out.Operations) == limit {
 					out.NextPageToken = request.PageToken(request.ListOperations, request.FiltersOf(m),
 						binary.BigEndian.AppendUint64(nil, before))
@@ -199,7 +200,10 @@ func (s *Service) row(control catalog.Reader, o *catalog.Operation) (*sealanev1.
 	return out, err
 }
 
-func matches(m *sealanev1.ListOperationsRequest, o *catalog.Operation) bool {
+func matches(caller *access.Caller, m *sealanev1.ListOperationsRequest, o *catalog.Operation) bool {
+	if m.GetActor() == o.Actor && hide.HidesActor(caller, o.Actor) {
+		return false // the filter would confirm a guess
+	}
 	if m.GetState() != 0 && int32(m.GetState()) != int32(o.State) {
 		return false
 	}

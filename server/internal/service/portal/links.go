@@ -275,7 +275,8 @@ func (s *Service) Caller(authorization []string) (*access.Caller, bool, error) {
 	if err != nil {
 		return nil, true, err
 	}
-	if _, _, err := s.check(link); err != nil {
+	link.Maker.Roles, _, err = s.check(link) // a role that the maker has lost no longer shows anything
+	if err != nil {
 		return nil, true, forCustomer(err)
 	}
 	who := access.Principal{Name: actorOf(link), Namespace: link.Namespace, Roles: access.Portal}

@@ -198,7 +198,11 @@ func (p *preflight) laneReady() (*sealanev1.PreflightAnswer, error) {
 	switch {
 	case l.GetGate() != sealanev1.Gate_OPEN:
 		reason := cmp.Or(l.GetGateReason(), "no reason was given")
-		return p.newAnswer(q, no, nil, "The destination is %s: %s.", l.GetGate(), reason), nil
+		gate := l.GetGate().String()
+		if l.GetGateActor() != "" {
+			gate += " by " + l.GetGateActor() // package hide decides by the actor who sees the reason
+		}
+		return p.newAnswer(q, no, nil, "The destination is %s: %s.", gate, reason), nil
 	case l.GetHold() == sealanev1.SendHold_SWITCHED_OFF, l.GetHold() == sealanev1.SendHold_PAUSED:
 		return p.newAnswer(q, no, nil, "Nothing is sent: %s.", l.GetHoldExplanation()), nil
 	case stream.IsSubscription(p.before.Message.Destination):

@@ -16,6 +16,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
+	"github.com/sealane/sealane/server/internal/mapping/hide"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/internal/replica/read"
 	"github.com/sealane/sealane/shard"
@@ -79,7 +80,8 @@ func (s *Service) countDeadLetters(
 		_, err := s.reader.Look(ctx, sh, defaultFreshness, func(v *read.View) error {
 			names := &laneNames{f: &filter{namespace: selected.Namespace}, r: v.State}
 			return shard.ScanFailed(v.State, selected, &scan, func(it *shard.ListItem) error {
-				counts.add(by.keyOf(names.destination(it.Lane), it), it)
+				destination := names.destination(it.Lane)
+				counts.add(by.keyOf(destination, it), destination, it)
 				return names.err
 			})
 		})
@@ -94,9 +96,14 @@ func (s *Service) countDeadLetters(
 	}
 	out.Examined = scan.Examined
 	out.Groups = counts.largestFirst()
+	filter := hide.Filter{Catalog: s.groups.ControlState}
+	shown := filter.Answers(access.From(ctx))
 	for _, g := range out.Groups {
 		if g.Destination != others && (!by.classes || g.Error != "") { // no filter can select only an empty error class
 			g.Selector = by.selectorOf(g).Text(selected.Namespace)
+		}
+		if !by.classes && (g.Destination == "" || g.Destination == others) {
+			g.Error = shown(counts[groupKey{g.Destination, g.Error, shard.TerminalReason(g.Reason)}].destination, g.Error)
 		}
 		if m.GetByCause() {
 			g.Cause = g.Error
@@ -165,11 +172,12 @@ type (
 	groupCount struct {
 		kept, replayed uint64
 		last           policy.Time
+		destination    string // of the first dead letter
 	}
 	groupCounts map[groupKey]*groupCount
 )
 
-func (all groupCounts) add(key groupKey, it *shard.ListItem) {
+func (all groupCounts) add(key groupKey, destination string, it *shard.ListItem) {
 	count := all[key]
 	if count == nil && len(all) >= maxGroups && key.destination != "" {
 		key.destination = others
@@ -181,7 +189,7 @@ func (all groupCounts) add(key groupKey, it *shard.ListItem) {
 		count = all[key]
 	}
 	if count == nil {
-		count = &groupCount{}
+		count = &groupCount{destination: destination}
 		all[key] = count
 	}
 	count.kept++

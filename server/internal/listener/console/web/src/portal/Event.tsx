@@ -152,6 +152,7 @@ function AttemptStep({ attempt: { number, outcome, admitted_at, request_headers 
       {redirect && result !== "PUBLISHED" && (
         <p>
           It redirects to <code>{redirect}</code>. Redirects are not followed, so use that as the URL.
+          {redirect.includes("[redacted]") && " [redacted] stands for a part of your present URL."}
         </p>
       )}
       {request_headers.length > 0 && (
