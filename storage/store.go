@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -147,6 +148,10 @@ func (s *Store) open() error {
 	if engineOf(s).state, err = openInstance(fs.PathJoin(dir, stateName), stateOptions(s)); err != nil {
 		return err
 	}
+	if s.opts.FS == nil {
+		closeToOthers(fs.PathJoin(dir, logName))
+		closeToOthers(fs.PathJoin(dir, stateName))
+	}
 	if err := s.checkStoreIDs(); err != nil {
 		return err
 	}
@@ -182,6 +187,14 @@ func openInstance(path string, o *pebble.Options) (*pebble.DB, error) {
 		return nil, fmt.Errorf("%w: %s: %w", ErrLocked, path, err)
 	}
 	return nil, fmt.Errorf("open %s: %w", path, err)
+}
+
+// closeToOthers lets only its owner and group into a directory. Pebble's files are readable by all users, and so is a
+// data directory that was made with mkdir.
+func closeToOthers(dir string) {
+	if info, err := os.Stat(dir); err == nil && info.Mode()&0o007 != 0 {
+		_ = os.Chmod(dir, info.Mode()&^0o007) // some volumes have fixed permissions, which must not stop the node
+	}
 }
 
 // makeDir creates dir and makes the entries of all directories that it creates durable.
