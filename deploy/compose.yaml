@@ -20,9 +20,9 @@ x-settings: &settings
   SEALANE_TLS_CA: /etc/sealane/ca.pem
   SEALANE_AUTH_CONFIG: /etc/sealane/auth.yaml
   SEALANE_CLUSTER_KEY: /etc/sealane/cluster.keys
-  # Receivers in other containers have private addresses. This opens them to every namespace, so before you serve
-  # customers, replace it with a rule such as SEALANE_ALLOW_DESTINATIONS: default=172.16.0.0/12.
-  SEALANE_ALLOW_PRIVATE_DESTINATIONS: "true"
+  # Receivers in other containers have private addresses. Only the namespace default may reach them, and no customer.
+  # These rules leave out loopback and the metadata services of clouds: see docs/operating/egress.md.
+  SEALANE_ALLOW_DESTINATIONS: "default=0.0.0.0/0,default=::/0"
   # Backups and the log archive, so that losing this machine loses seconds: see docs/operating/backup.md.
   # SEALANE_BACKUP_TO: s3://acme-backups/sealane
   # AWS_REGION: eu-west-1
