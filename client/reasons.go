@@ -92,6 +92,7 @@ const (
 	ReasonOperationDone            = "OPERATION_DONE"
 	ReasonOperationNotFound        = "OPERATION_NOT_FOUND"
 	ReasonOrderingKeyNotSupported  = "ORDERING_KEY_NOT_SUPPORTED"
+	ReasonOtherUser                = "OTHER_USER"
 	ReasonOutcomeIllegal           = "OUTCOME_ILLEGAL"
 	ReasonPayloadRemoved           = "PAYLOAD_REMOVED"
 	ReasonPeerFailed               = "PEER_FAILED"

@@ -8,6 +8,7 @@ import (
 	"runtime"
 
 	"github.com/sealane/sealane/server/internal/base/config"
+	"github.com/sealane/sealane/server/internal/base/localuser"
 	"github.com/sealane/sealane/server/internal/listener/frontend"
 )
 
@@ -37,7 +38,8 @@ func (n *Node) openProfiles() error {
 	clients := n.proc.Descriptors.Clients
 	n.profiles = &http.Server{
 		Addr:              listener.Addr().String(),
-		Handler:           mux,
+		Handler:           n.refuseOtherUsers(mux),
+		ConnContext:       localuser.ConnContext,
 		ConnState:         clients.ConnState,
 		ReadHeaderTimeout: frontend.ReadHeaderTimeout,
 		IdleTimeout:       frontend.IdleTimeout,
@@ -48,6 +50,19 @@ func (n *Node) openProfiles() error {
 		}
 	})
 	return nil
+}
+
+func (n *Node) refuseOtherUsers(next http.Handler) http.Handler {
+	if !localuser.Restricted(n.cfg) {
+		return next
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := localuser.Check(r.Context()); err != nil {
+			http.Error(w, err.Error(), http.StatusForbidden)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 // closeProfiles closes the profile server at once, without waiting for a profile that is being taken.

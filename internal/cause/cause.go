@@ -30,6 +30,7 @@ const (
 	Undecided    Code = "UNDECIDED"     // a member knows no invitation for the caller, but its own state may be behind
 	NoCommonKey  Code = "NO_COMMON_KEY" // the peer has proved neither a membership nor a cluster key
 	WrongKey     Code = "WRONG_KEY"     // the caller's member key is not the one that it registered
+	OtherUser    Code = "OTHER_USER"    // two nodes without TLS run as users that do not trust each other
 	Removed      Code = "REMOVED"       // Cause.IDs names a replica that was removed from the cluster
 )
 

@@ -240,6 +240,16 @@ var paths = map[string]Roles{
 	"POST /v1/signIn:finish":                Everybody,
 }
 
+// OpenToOtherUsers reports whether a node without authentication serves a gRPC method or an HTTP pattern to every user
+// of its machine.
+func OpenToOtherUsers(target string) bool {
+	switch target {
+	case "GET /healthz", "GET /readyz", "GET /metrics", "GET /portal/{$}", "GET /portal":
+		return true
+	}
+	return strings.HasPrefix(target, "/grpc.health.v1.Health/")
+}
+
 // OfCall returns the roles that may call a gRPC method. A method without a rule gets no roles.
 func OfCall(method string) Roles { return calls[method] }
 

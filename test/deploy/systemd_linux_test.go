@@ -35,6 +35,8 @@ func TestSystemd(t *testing.T) {
 		h := bootHosts(t)
 		h.expect("n1", install, "sealane init")
 		h.run("n1", "systemctl enable --now sealane; "+isReady+"; sealane cluster status")
+		h.expect("n1", "runuser -u sealane -- sealane cluster status; runuser -u nobody -- sealane cluster status 2>&1 || true",
+			"OTHER_USER")
 		h.isHardened()
 		h.reloads()
 		h.restartsAfterCrash()

@@ -58,6 +58,8 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 		"origins that may embed the portal in a frame, comma-separated; default: none")
 	f.StringVar(&cfg.AuthConfig, "auth-config", "",
 		"YAML file of principals and their roles; turns on TLS and authentication for clients")
+	f.BoolVar(&cfg.TrustLocalUsers, "trust-local-users", false,
+		"without auth-config, serve every user of this machine; default on Linux: only the node's own user and root")
 	f.StringVar(&cfg.APITLSCert, "api-tls-cert", "",
 		"PEM file of a certificate for the client ports, which may be for server use only; default: tls-cert")
 	f.StringVar(&cfg.APITLSKey, "api-tls-key", "", "PEM file of the private key of api-tls-cert")

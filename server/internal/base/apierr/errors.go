@@ -20,6 +20,7 @@ var (
 	ErrTooManyWatchers    = errors.New("server: too many watches")
 	ErrNoRoute            = errors.New("server: no such path")
 	ErrCrossOrigin        = errors.New("server: cross-origin call")
+	ErrOtherUser          = errors.New("server: a node without authentication serves only its own user")
 	ErrDirectoryLost      = errors.New("server: the cluster knows this node with another data directory")
 	ErrAlreadyFounded     = errors.New("server: the initial cluster exists already")
 	ErrFoundersDiffer     = errors.New("server: the nodes of the initial cluster are configured differently")

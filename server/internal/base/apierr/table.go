@@ -118,6 +118,7 @@ var errorTable = []Row{
 	{err: ErrTooManyWatchers, code: codes.ResourceExhausted, Reason: "TOO_MANY_WATCHES"},
 	{err: ErrNoRoute, code: codes.NotFound, Reason: "NO_SUCH_PATH"},
 	{err: ErrCrossOrigin, code: codes.PermissionDenied, Reason: "CROSS_ORIGIN"},
+	{err: ErrOtherUser, code: codes.PermissionDenied, Reason: "OTHER_USER"},
 	{err: access.ErrNoCredential, code: codes.Unauthenticated, Reason: "CREDENTIAL_REQUIRED"},
 	{err: access.ErrNoRule, code: codes.Unauthenticated, Reason: "NO_RULE_MATCHES"},
 	// Clients repeat a call after UNAVAILABLE, and the new call carries their renewed token.

@@ -53,7 +53,7 @@ func (s *Security) describeAccess() []string {
 		entries = append(entries, "tls-ca="+digest(s.Certificates.Trusted()))
 	}
 	// The cluster keys affect access, since they admit nodes and sign portal links. Without TLS and authentication they
-	// are left out, because anybody may call anyway.
+	// are left out, because the node's user has access anyway.
 	if ring, err := ClusterKeys(ClusterKeyFile(cfg)); err == nil && (s.Callers != nil || s.Certificates != nil) {
 		entries = append(entries, "cluster-key="+strings.Join(slices.Sorted(slices.Values(ring.IDs())), "+"))
 	}

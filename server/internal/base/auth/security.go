@@ -21,6 +21,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/audit"
 	"github.com/sealane/sealane/server/internal/base/config"
+	"github.com/sealane/sealane/server/internal/base/localuser"
 	"github.com/sealane/sealane/server/secret"
 )
 
@@ -142,6 +143,15 @@ func (s *Security) Admit(
 	return c, err
 }
 
+// AdmitUser refuses the other users of the machine while authentication is off. target is the gRPC method or the HTTP
+// pattern. A portal link is a credential of its own, so a proxy in front of the portal may run as any user.
+func (s *Security) AdmitUser(ctx context.Context, c *access.Caller, target string) error {
+	if !localuser.Restricted(s.cfg) || c.Link != nil || access.OpenToOtherUsers(target) {
+		return nil
+	}
+	return localuser.Check(ctx)
+}
+
 // AdmitGRPC is Admit for a gRPC call.
 func (s *Security) AdmitGRPC(ctx context.Context, method string) (*access.Caller, error) {
 	var conn *tls.ConnectionState
@@ -154,6 +164,9 @@ func (s *Security) AdmitGRPC(ctx context.Context, method string) (*access.Caller
 	c, err := s.Admit(roles, metadata.ValueFromIncomingContext(ctx, "authorization"), conn)
 	if err != nil {
 		return c, err
+	}
+	if err := s.AdmitUser(ctx, c, method); err != nil {
+		return nil, err
 	}
 	return c, s.Enter(c, roles, metadata.ValueFromIncomingContext(ctx, access.NamespaceMetadata))
 }

@@ -87,6 +87,9 @@ type Config struct {
 	// TLS with the node's certificate, and may listen beyond loopback. It needs that certificate, unless there is no
 	// peer port and APITLSCert or APIPlaintext is set. Key auth-config.
 	AuthConfig string `koanf:"auth-config"`
+	// TrustLocalUsers lets every user of the machine call a node that has no AuthConfig. On Linux such a node otherwise
+	// serves only its own user and root. Key trust-local-users.
+	TrustLocalUsers bool `koanf:"trust-local-users"`
 	// APITLSCert and APITLSKey are PEM files of a certificate for the client ports alone, which may be for server use
 	// only. Empty: the node's own. Keys api-tls-cert, api-tls-key.
 	APITLSCert string `koanf:"api-tls-cert"`

@@ -115,6 +115,11 @@ func (g *gateway) admit(mux *http.ServeMux) http.Handler {
 		_, r.Pattern = mux.Handler(r)
 		caller, err := g.guard.security.Admit(access.OfPath(r.Pattern), r.Header.Values("Authorization"), r.TLS)
 		if err == nil {
+			if err = g.guard.security.AdmitUser(r.Context(), caller, r.Pattern); err != nil {
+				caller = nil // the audit log must not name the node's own user
+			}
+		}
+		if err == nil {
 			err = g.guard.security.Enter(caller, access.OfPath(r.Pattern), r.Header.Values(access.NamespaceHeader))
 		}
 		if err != nil {

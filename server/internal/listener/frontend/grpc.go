@@ -22,6 +22,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/apierr"
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/base/descriptors"
+	"github.com/sealane/sealane/server/internal/base/localuser"
 	"github.com/sealane/sealane/server/internal/base/memory"
 	"github.com/sealane/sealane/server/internal/base/metrics"
 	"github.com/sealane/sealane/server/internal/mapping/hide"
@@ -114,6 +115,8 @@ func newGRPC(guard *guard, s *Services) (*grpc.Server, *readiness) {
 	}
 	if ports := guard.security.ClientTLS; ports != nil {
 		options = append(options, grpc.Creds(auditedHandshakes{ports.GRPC(), guard}))
+	} else {
+		options = append(options, grpc.Creds(localuser.Credentials()))
 	}
 	srv := grpc.NewServer(options...)
 	for _, one := range s.all() {

@@ -16,6 +16,7 @@ import (
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/base/auth"
 	"github.com/sealane/sealane/server/internal/base/config"
+	"github.com/sealane/sealane/server/internal/base/localuser"
 	"github.com/sealane/sealane/server/internal/base/metrics"
 	"github.com/sealane/sealane/server/internal/base/process"
 )
@@ -112,6 +113,7 @@ func (d *Server) newHTTP(h http.Handler) *http.Server {
 		IdleTimeout:       IdleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
 		ConnState:         d.guard.connState,
+		ConnContext:       localuser.ConnContext,
 		HTTP2:             http2Windows(d.proc.Memory.Plan),
 		ErrorLog:          slog.NewLogLogger(d.proc.Log.Handler(), slog.LevelDebug), // errors caused by clients
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/audit"
 	"github.com/sealane/sealane/server/internal/base/config"
 	"github.com/sealane/sealane/server/internal/base/finding"
+	"github.com/sealane/sealane/server/internal/base/localuser"
 	"github.com/sealane/sealane/server/internal/base/process"
 	"github.com/sealane/sealane/server/internal/replica/group"
 	"github.com/sealane/sealane/server/internal/replica/peers"
@@ -109,6 +110,12 @@ func (g *Gate) Vouch(memberKey string, index uint64) ([]byte, error) {
 // Authorize allows or refuses an incoming or outgoing peer call. It implements peer.Options.Authorize. Its errors never
 // reveal the name of a member.
 func (g *Gate) Authorize(c peer.Call) error {
+	// Outgoing calls are checked too, because another user could listen on the port of a stopped node and get its log.
+	if conn, ok := c.Auth.(*localuser.Conn); ok {
+		if err := conn.Check(); err != nil {
+			return cause.Mark(err, cause.OtherUser)
+		}
+	}
 	if !g.enforces() {
 		return nil
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server/certificate"
 	"github.com/sealane/sealane/server/internal/base/auth"
+	"github.com/sealane/sealane/server/internal/base/localuser"
 	"github.com/sealane/sealane/server/secret"
 )
 
@@ -31,12 +32,15 @@ type peerIdentity struct {
 // the certificates and cluster keys anew for each connection.
 type transport struct{ *Gate }
 
-// Credentials returns the gRPC transport credentials of the peer port, or nil without TLS.
+// Credentials returns the gRPC transport credentials of the peer port. They are nil if nothing is checked.
 func (g *Gate) Credentials() credentials.TransportCredentials {
-	if g.certificates == nil {
-		return nil
+	switch {
+	case g.certificates != nil:
+		return transport{g}
+	case localuser.Restricted(g.cfg):
+		return localuser.Credentials()
 	}
-	return transport{g}
+	return nil
 }
 
 // ring returns the cluster keys, or nil. Without any, the node proves only its member key.

@@ -65,7 +65,7 @@ func (mb *Member) diagnoseJoin(ctx context.Context, err error) (why string, wron
 	// A wrong key file can be corrected while the node waits. A missing setting or invitation needs a restart.
 	case cause.NoCommonKey:
 		return explain(err), mb.cfg.ClusterKey == "" || mb.cfg.CredentialsDir != ""
-	case cause.NotMember, cause.WrongKey:
+	case cause.NotMember, cause.WrongKey, cause.OtherUser:
 		return explain(err), true
 	case cause.Undecided:
 		return explain(err), false

@@ -101,9 +101,9 @@ func New(proc *process.Process, store *storage.Store) *Peers {
 	return p
 }
 
-// Gate supplies the TLS credentials of the peer port, and allows or refuses each call between nodes.
+// Gate supplies the credentials of the peer port, and allows or refuses each call between nodes.
 type Gate interface {
-	// Credentials is nil without TLS.
+	// Credentials is nil for plaintext that proves nothing.
 	Credentials() credentials.TransportCredentials
 	Authorize(peer.Call) error
 }
