@@ -54,7 +54,7 @@ func (s *svixImport) reset() {
 	s.answers.Clear()
 	s.answers.Store("event-type", `{"data": [], "done": true}`)
 	s.answers.Store("app", `{"data": [{"id": "acme"}], "done": true}`)
-	s.answers.Store("endpoint", svixEndpoint(s.url))
+	s.answers.Store("endpoint", svixEndpoint("https://127.0.0.1:1"))
 	s.answers.Store("secret", `{"key": "whsec_`+strings.Repeat("abcd", 8)+`"}`)
 	s.answers.Store("headers", `{"headers": {"X-Tenant": "7"}, "sensitive": []}`)
 }
@@ -95,6 +95,23 @@ func TestImportListsWhatIsNotMoved(t *testing.T) {
 		s.answers.Store(c.route, c.answer)
 		s.expect(t, "--dry-run", c.want)
 	}
+}
+
+func TestImportFollowsHTTPSOnly(t *testing.T) {
+	s := newSvixImport(t)
+	s.answers.Store("endpoint", svixEndpoint("http://a.example/"))
+	s.expect(t, "--dry-run", "moves only with https_only: false")
+	s.expect(t, "", "hook: NOT MOVED:")
+	mustRun(t, s.addr, "https_only: true", "platform apply -f -")
+	s.expect(t, "--dry-run", "hook: NOT MOVED: its URL must begin with https://")
+
+	mustRun(t, s.addr, "https_only: false", "platform apply -f -")
+	s.expect(t, "", "MOVED")
+	if platform := mustRun(t, s.addr, "", "platform get"); !strings.Contains(platform, "https_only: false") {
+		t.Errorf("the import has dropped https_only:\n%s", platform)
+	}
+	mustRun(t, s.addr, "{}", "platform apply -f -")
+	s.expect(t, "--overwrite", "MOVED") // it keeps its URL
 }
 
 func TestImportKeepsCredentialsToTheirServer(t *testing.T) {

@@ -334,6 +334,9 @@ const (
 	KeptDeadLetters Rule = 14
 	// ExportsWithoutActors leaves an operator's name, reason and evidence out of the exports of a customer's namespace.
 	ExportsWithoutActors Rule = 14
+	// HTTPSByDefault requires https of customers' endpoints unless https_only is written. An older node would drop a
+	// written false.
+	HTTPSByDefault Rule = 14
 )
 
 // Has reports whether a Raft group at this version follows the rule.

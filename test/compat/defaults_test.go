@@ -25,10 +25,14 @@ var formerDefinitions = map[string]string{
 	"nats":     `nats: {url: "nats://127.0.0.1:1", subject: s, stream: S}`,
 	"endpoint": `http: {url: "$URL/endpoint"}, subscribe: {stream: events}`,
 	"own":      `http: {url: "$URL/own", webhook_id: generation}, profile: customer, follow_newest: false`,
+	"clear":    clearEndpoint,
 	// Only these have a retry policy that the next apply corrects.
 	"weekly": `http: {url: "$URL/weekly"}, retry: {lifetime: 7d}`,
 	"eager":  `http: {url: "$URL/eager"}, retry: {max_attempts: 15}, uncertainty: {on_uncertain: retry, accept_duplicates: true}`,
 }
+
+// clearEndpoint has a public address without TLS. It gets no message.
+const clearEndpoint = `http: {url: "http://8.8.8.8/"}, profile: customer`
 
 // shop is a namespace beside the load, with a receiver of its own.
 type shop struct {
@@ -56,6 +60,7 @@ func TestUpgradeToNewDefaults(t *testing.T) {
 	for name := range formerDefinitions {
 		s.apply(s.file(name))
 	}
+	s.applyPlatform("{reveal_secrets: true, https_only: false}") // the release does not store the false
 	s.leaveEveryState()
 	before := s.placesAndIDs()
 	read := map[string]string{}
@@ -67,6 +72,9 @@ func TestUpgradeToNewDefaults(t *testing.T) {
 	s.program = current
 	for i, m := range c.Members() {
 		c.replace(m, current)
+		if i == 0 {
+			s.apply("{name: early, " + clearEndpoint + "}")
+		}
 		for name := range formerDefinitions {
 			if i == 0 && !corrected(name) {
 				s.wantApplied("get of "+name+" before the upgrade", s.get(name), false)
@@ -93,8 +101,26 @@ func TestUpgradeToNewDefaults(t *testing.T) {
 			t.Errorf("the retries of %s last %s, want %s", name, got, want)
 		}
 	}
+	s.requireHTTPSUntilWritten()
 	s.finishEveryState()
 	c.audit()
+}
+
+func (s shop) applyPlatform(file string) {
+	s.t.Helper()
+	_, err := s.program.output(step(s.t), file, "platform", "apply", "-f", "-", "--addr", s.address)
+	must(s.t, err)
+}
+
+func (s shop) requireHTTPSUntilWritten() {
+	const file = "{name: late, " + clearEndpoint + "}"
+	_, err := s.program.output(step(s.t), file,
+		"destination", "apply", "-f", "-", "--addr", s.address, "--namespace", s.namespace)
+	if !strings.Contains(fmt.Sprint(err), "must begin with https://") {
+		s.t.Errorf("a new endpoint without TLS: %v", err)
+	}
+	s.applyPlatform("{https_only: false}")
+	s.apply(file)
 }
 
 func corrected(name string) bool { return name == "weekly" || name == "eager" }

@@ -1971,7 +1971,7 @@ export interface GetPortalResponse {
   expires_at?: string;
   /** The external ID that the customer's IAM role must demand. Empty if the link cannot set a role. */
   external_id: string;
-  /** A new URL must be https. */
+  /** A new URL must be https. The platform may exempt private hosts; see Platform.https_only. */
   https_only: boolean;
   /** The most endpoints that the customer may have. */
   max_endpoints: number;
@@ -3752,7 +3752,7 @@ export interface Platform {
   endpoint_defaults?: Destination;
   /** The catalog: up to 1,000 event types. The types that a stream declares add to it. */
   event_types?: CatalogEventType[];
-  /** Refuses to give an endpoint a URL that is not https. */
+  /** Whether an endpoint's new URLs must be https. Absent: they must in every namespace but `default`, unless the host has only private or loopback addresses and the nodes permit it. `true` makes no exception. */
   https_only?: boolean;
   /** Values for new namespaces. */
   namespace_defaults?: NamespaceDefaults;
@@ -3776,8 +3776,8 @@ export interface PlatformOutput {
   endpoint_defaults?: DestinationOutput;
   /** The catalog: up to 1,000 event types. The types that a stream declares add to it. */
   event_types: CatalogEventTypeOutput[];
-  /** Refuses to give an endpoint a URL that is not https. */
-  https_only: boolean;
+  /** Whether an endpoint's new URLs must be https. Absent: they must in every namespace but `default`, unless the host has only private or loopback addresses and the nodes permit it. `true` makes no exception. */
+  https_only?: boolean;
   /** Values for new namespaces. */
   namespace_defaults?: NamespaceDefaultsOutput;
   /** How the portal looks, and who may embed it. */

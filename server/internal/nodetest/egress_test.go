@@ -30,6 +30,7 @@ func newEgressCase(t *testnode.T) *egressCase {
 	c.own = c.with(t, "all")
 	c.admin = c.with(t, c.own.newKey("acme", "backend", tenantRoles).Text)
 	c.customer = c.linkOf(c.admin, "{}")
+	c.own.put("platform", `{"https_only": false}`) // so that an endpoint can have an address that is not permitted
 	return c
 }
 

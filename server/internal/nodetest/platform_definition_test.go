@@ -92,7 +92,7 @@ func platformVersions(c *platformCase) {
 	p.refused("PUT platform", "{}", "VERSION_MISMATCH", "at version 1", "If-None-Match", "*")
 	p.warns(c.define(`"portal": {"name": "Acme"}, "endpoint_defaults": {"retention": "1d"}`).Warnings,
 		"https_only was dropped", "portal.accent_color was dropped", "no longer has invoice.paid,", "apply-defaults")
-	p.equal("an earlier version", get("?version=1").HttpsOnly, true)
+	p.equal("an earlier version", get("?version=1").GetHttpsOnly(), true)
 	for i := range 9 {
 		c.define(fmt.Sprintf(`"portal": {"name": "%d"}`, i))
 	}

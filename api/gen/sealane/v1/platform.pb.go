@@ -33,8 +33,9 @@ type Platform struct {
 	EndpointDefaults *Destination `protobuf:"bytes,2,opt,name=endpoint_defaults,json=endpointDefaults,proto3" json:"endpoint_defaults,omitempty"`
 	// Values for new namespaces.
 	NamespaceDefaults *NamespaceDefaults `protobuf:"bytes,3,opt,name=namespace_defaults,json=namespaceDefaults,proto3" json:"namespace_defaults,omitempty"`
-	// Refuses to give an endpoint a URL that is not https.
-	HttpsOnly bool `protobuf:"varint,4,opt,name=https_only,json=httpsOnly,proto3" json:"https_only,omitempty"`
+	// Whether an endpoint's new URLs must be https. Absent: they must in every namespace but `default`, unless the host
+	// has only private or loopback addresses and the nodes permit it. `true` makes no exception.
+	HttpsOnly *bool `protobuf:"varint,4,opt,name=https_only,json=httpsOnly,proto3,oneof" json:"https_only,omitempty"`
 	// How the portal looks, and who may embed it.
 	Portal *PortalSettings `protobuf:"bytes,5,opt,name=portal,proto3" json:"portal,omitempty"`
 	// Lets portal links and the administrators of a namespace see a signing secret again, through RevealSecret.
@@ -104,8 +105,8 @@ func (x *Platform) GetNamespaceDefaults() *NamespaceDefaults {
 }
 
 func (x *Platform) GetHttpsOnly() bool {
-	if x != nil {
-		return x.HttpsOnly
+	if x != nil && x.HttpsOnly != nil {
+		return *x.HttpsOnly
 	}
 	return false
 }
@@ -820,14 +821,14 @@ var File_sealane_v1_platform_proto protoreflect.FileDescriptor
 const file_sealane_v1_platform_proto_rawDesc = "" +
 	"\n" +
 	"\x19sealane/v1/platform.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dsealane/v1/access_calls.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/destination.proto\"\x93\x04\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dsealane/v1/access_calls.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/destination.proto\"\xa7\x04\n" +
 	"\bPlatform\x12=\n" +
 	"\vevent_types\x18\x01 \x03(\v2\x1c.sealane.v1.CatalogEventTypeR\n" +
 	"eventTypes\x12D\n" +
 	"\x11endpoint_defaults\x18\x02 \x01(\v2\x17.sealane.v1.DestinationR\x10endpointDefaults\x12L\n" +
-	"\x12namespace_defaults\x18\x03 \x01(\v2\x1d.sealane.v1.NamespaceDefaultsR\x11namespaceDefaults\x12\x1d\n" +
+	"\x12namespace_defaults\x18\x03 \x01(\v2\x1d.sealane.v1.NamespaceDefaultsR\x11namespaceDefaults\x12\"\n" +
 	"\n" +
-	"https_only\x18\x04 \x01(\bR\thttpsOnly\x122\n" +
+	"https_only\x18\x04 \x01(\bH\x00R\thttpsOnly\x88\x01\x01\x122\n" +
 	"\x06portal\x18\x05 \x01(\v2\x1a.sealane.v1.PortalSettingsR\x06portal\x12%\n" +
 	"\x0ereveal_secrets\x18\x06 \x01(\bR\rrevealSecrets\x12@\n" +
 	"\x0edeletion_grace\x18\a \x01(\v2\x19.google.protobuf.DurationR\rdeletionGrace\x12\x18\n" +
@@ -835,7 +836,8 @@ const file_sealane_v1_platform_proto_rawDesc = "" +
 	"\n" +
 	"created_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12#\n" +
 	"\n" +
-	"created_by\x18  \x01(\tB\x04\x98\xa7&\bR\tcreatedBy\"\xb2\x01\n" +
+	"created_by\x18  \x01(\tB\x04\x98\xa7&\bR\tcreatedByB\r\n" +
+	"\v_https_only\"\xb2\x01\n" +
 	"\x10CatalogEventType\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12&\n" +
 	"\vdescription\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\vdescription\x12\x1e\n" +
@@ -941,6 +943,7 @@ func file_sealane_v1_platform_proto_init() {
 	file_sealane_v1_access_calls_proto_init()
 	file_sealane_v1_content_proto_init()
 	file_sealane_v1_destination_proto_init()
+	file_sealane_v1_platform_proto_msgTypes[0].OneofWrappers = []any{}
 	file_sealane_v1_platform_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

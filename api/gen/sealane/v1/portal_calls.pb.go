@@ -243,7 +243,7 @@ type GetPortalResponse struct {
 	EventTypes []*CatalogEventType `protobuf:"bytes,6,rep,name=event_types,json=eventTypes,proto3" json:"event_types,omitempty"`
 	// The platform's look, without origins.
 	Portal *PortalSettings `protobuf:"bytes,7,opt,name=portal,proto3" json:"portal,omitempty"`
-	// A new URL must be https.
+	// A new URL must be https. The platform may exempt private hosts; see Platform.https_only.
 	HttpsOnly bool `protobuf:"varint,8,opt,name=https_only,json=httpsOnly,proto3" json:"https_only,omitempty"`
 	// As in CreatePortalLinkRequest.
 	Theme string `protobuf:"bytes,9,opt,name=theme,proto3" json:"theme,omitempty"`

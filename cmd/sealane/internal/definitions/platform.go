@@ -21,7 +21,6 @@ Every field is optional.
   endpoint_defaults:
     http: {timeout: 10s, signing: {standard_webhooks: {header_prefix: acme}}}
   namespace_defaults: {streams: [events], quota: {destinations: 10}}
-  https_only: true
   portal: {name: Acme, logo: logo.png, accent_color: "#0a7d55", origins: [https://app.example.com]}
 
 The path of the logo is relative to the file. Existing endpoints keep their defaults until apply-defaults.`

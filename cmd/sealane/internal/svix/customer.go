@@ -87,7 +87,7 @@ func (c *customer) ensureEndpoint(ctx context.Context, e *endpoint, lost *losses
 		lost.add("its switched_off changes to %t, as in Svix", e.Disabled)
 	}
 	if c.dryRun {
-		return moved, nil
+		return moved, c.predictHTTPS(d.GetHttp().GetUrl(), have, lost)
 	}
 	ofPlatform := platformHeaders(have, parts.supplied)
 	marks := have.GetLabels()[catalog.CustomerHeadersLabel]
@@ -106,6 +106,18 @@ func (c *customer) ensureEndpoint(ctx context.Context, e *endpoint, lost *losses
 		return 0, err
 	}
 	return moved, c.markHeaders(ctx, stored, ofPlatform)
+}
+
+// predictHTTPS tells in a dry run what https_only will do to a URL. Only the nodes know which hosts are exempt.
+func (c *customer) predictHTTPS(address string, have *sealanev1.Destination, lost *losses) error {
+	switch {
+	case !strings.HasPrefix(strings.ToLower(address), "http://") || address == have.GetHttp().GetUrl():
+	case c.httpsOnly == nil:
+		lost.add("its URL is not https, so it moves only with https_only: false or a permitted private host")
+	case *c.httpsOnly:
+		return unfitError{errors.New("its URL must begin with https://, since the platform has https_only")}
+	}
+	return nil
 }
 
 // convert returns the destination for an endpoint, or why there can be none. have is the result of an earlier import,

@@ -26,6 +26,7 @@ type importer struct {
 	report  *report
 
 	typeNames []string
+	httpsOnly *bool // of the platform
 	// The namespaces that imports have made, and those that this one is making. A uid can change in Svix, so an
 	// application is known by its ID.
 	namespaceOfApp, appOfNamespace map[string]string
@@ -126,6 +127,7 @@ func (im *importer) moveEventTypes(ctx context.Context) error {
 		return err
 	}
 	before := cmp.Or(found.GetPlatform(), &sealanev1.Platform{})
+	im.httpsOnly = before.HttpsOnly
 	next := proto.CloneOf(before)
 	for t, err := range im.from.eventTypes(ctx) {
 		if err != nil {

@@ -1952,7 +1952,7 @@ class GetPortalResponse(TypedDict):
     external_id: str
     """The external ID that the customer's IAM role must demand. Empty if the link cannot set a role."""
     https_only: bool
-    """A new URL must be https."""
+    """A new URL must be https. The platform may exempt private hosts; see Platform.https_only."""
     max_endpoints: int
     """The most endpoints that the customer may have."""
     namespace: str
@@ -3736,7 +3736,7 @@ class Platform(TypedDict):
     event_types: NotRequired['list[CatalogEventType]']
     """The catalog: up to 1,000 event types. The types that a stream declares add to it."""
     https_only: NotRequired[bool]
-    """Refuses to give an endpoint a URL that is not https."""
+    """Whether an endpoint's new URLs must be https. Absent: they must in every namespace but `default`, unless the host has only private or loopback addresses and the nodes permit it. `true` makes no exception."""
     namespace_defaults: NotRequired['NamespaceDefaults']
     """Values for new namespaces."""
     portal: NotRequired['PortalSettings']
@@ -3759,8 +3759,8 @@ class PlatformOutput(TypedDict):
     """Values for new destinations with the profile `customer`. They win over the profile, and an endpoint's own win over them. Not name, profile, subscribe, switched_off, http.url or a secret."""
     event_types: 'list[CatalogEventTypeOutput]'
     """The catalog: up to 1,000 event types. The types that a stream declares add to it."""
-    https_only: bool
-    """Refuses to give an endpoint a URL that is not https."""
+    https_only: NotRequired[bool]
+    """Whether an endpoint's new URLs must be https. Absent: they must in every namespace but `default`, unless the host has only private or loopback addresses and the nodes permit it. `true` makes no exception."""
     namespace_defaults: NotRequired['NamespaceDefaultsOutput']
     """Values for new namespaces."""
     portal: NotRequired['PortalSettingsOutput']

@@ -40,6 +40,15 @@ func DeletionGrace(settings *sealanev1.Platform) time.Duration {
 	return DefaultDeletionGrace
 }
 
+// HTTPSOnly reports whether the endpoints of a namespace need https. byDefault says that the cluster has the rule
+// HTTPSByDefault.
+func (p *Platform) HTTPSOnly(namespace string, byDefault bool) bool {
+	if written := p.Settings.HttpsOnly; written != nil {
+		return *written
+	}
+	return byDefault && namespace != catalog.DefaultNamespace
+}
+
 // Platform returns the platform's definition from this node's control state.
 func (c *Cache) Platform() (*Platform, error) {
 	d, err := c.get(platformKey, func() (*Definition, error) {

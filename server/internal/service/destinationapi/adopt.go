@@ -14,7 +14,7 @@ import (
 // Adoption describes the effect of the platform's new endpoint defaults on one destination.
 type Adoption struct {
 	Endpoint bool     // the destination has the profile customer; if false, no other field is set
-	Insecure bool     // its URL is not https
+	Insecure bool     // https_only would refuse its URL as a new one
 	Changed  bool     // the destination had different defaults before
 	Fields   []string // the settings whose values change
 	Removed  uint64   // the stored messages that a shorter retention removes at once
@@ -30,7 +30,8 @@ func (s *Service) AdoptDefaults(
 			return nil
 		}
 		a.Endpoint = true
-		a.Insecure = isPlainHTTP(base.current)
+		_, address := urlOf(base.current)
+		a.Insecure = s.lacksHTTPS(ctx, base, address)
 		a.Changed = !bytes.Equal(base.last.Spec.Defaults, defaults)
 		if !a.Changed {
 			return nil

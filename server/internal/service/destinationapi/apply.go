@@ -237,11 +237,8 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 	if err := s.settleHeaderCase(ctx, d, base.current); err != nil {
 		return nil, err
 	}
-	field, address := urlOf(d)
-	_, currentAddress := urlOf(base.current)
-	keepsURL := isEndpoint(base.current) && address == currentAddress
-	if base.httpsOnly && isEndpoint(d) && isPlainHTTP(d) && !keepsURL {
-		return nil, apierr.Invalid(field, "must begin with https://, since the platform sends events only over TLS")
+	if err := s.checkHTTPS(ctx, base, d, byProfile); err != nil {
+		return nil, err
 	}
 	if err := sqskind.CheckMove(base.current, d); err != nil {
 		return nil, err
@@ -299,11 +296,6 @@ func urlOf(d *sealanev1.Destination) (field, address string) {
 		return "sqs.queue_url", queue.GetQueueUrl()
 	}
 	return "http.url", d.GetHttp().GetUrl()
-}
-
-func isPlainHTTP(d *sealanev1.Destination) bool {
-	_, address := urlOf(d)
-	return strings.HasPrefix(strings.ToLower(address), "http://")
 }
 
 // validatedSpec converts a definition whose secrets are already encrypted to its stored form. It refuses a definition

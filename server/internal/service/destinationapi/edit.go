@@ -12,6 +12,7 @@ import (
 	"github.com/sealane/sealane/server/internal/base/wait"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/internal/mapping/sealing"
+	"github.com/sealane/sealane/server/internal/replica/definitions"
 	"github.com/sealane/sealane/server/secret"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -31,7 +32,7 @@ type editBase struct {
 	last           catalog.Version        // zero for a new name
 	current        *sealanev1.Destination // last as the API shows it; nil if there is none or it is deleted
 	defaults       []byte                 // endpoint defaults: the endpoint's stored copy, or the platform's
-	httpsOnly      bool
+	platform       *definitions.Platform  // nil if the name is invalid
 }
 
 // edit calls fn with a destination's newest version, and calls it again if the control group reports a concurrent edit.
@@ -78,7 +79,7 @@ func (s *Service) readBase(base *editBase, name string) (err error) {
 		return err
 	}
 	base.defaults = platform.Defaults
-	base.httpsOnly = platform.Settings.GetHttpsOnly()
+	base.platform = platform
 	if base.current.GetProfile() == catalog.ProfileCustomer {
 		base.defaults = base.last.Spec.Defaults
 	}

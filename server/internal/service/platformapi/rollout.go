@@ -171,7 +171,7 @@ func (r *rollout) result() string {
 	if r.removed > 0 {
 		parts = append(parts, fmt.Sprintf("a shorter retention, which removes %d stored messages at once", r.removed))
 	}
-	if r.insecure > 0 && r.platform.Settings.GetHttpsOnly() {
+	if r.insecure > 0 {
 		parts = append(parts, fmt.Sprintf("URLs that are not https stay: %d", r.insecure))
 	}
 	fields := slices.SortedFunc(maps.Keys(r.fields), func(a, b string) int {

@@ -4,6 +4,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server/access"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -50,7 +51,7 @@ func (c *call) getPortal(*sealanev1.GetPortalRequest) (*sealanev1.GetPortalRespo
 	out := &sealanev1.GetPortalResponse{
 		EventTypes:    platform.Settings.GetEventTypes(),
 		Portal:        platform.Settings.GetPortal(),
-		HttpsOnly:     platform.Settings.GetHttpsOnly(),
+		HttpsOnly:     platform.HTTPSOnly(c.link.Namespace, c.upgrader.Available(rules.HTTPSByDefault)),
 		RevealSecrets: platform.Settings.GetRevealSecrets(),
 		Theme:         c.link.Page.Theme,
 		ReturnUrl:     c.link.Page.ReturnURL,

@@ -86,8 +86,6 @@ func (d *draft) oauth2(want *sealanev1.HttpOAuth2) (out *sealanev1.HttpOAuth2, e
 		return nil, forbidden(field, setByProvider)
 	case newURL && d.locked: // the platform's client certificate would be presented to the new URL
 		return nil, forbidden(field+".token_url", lockedField)
-	case newURL && d.platform.GetHttpsOnly() && !strings.HasPrefix(strings.ToLower(want.GetTokenUrl()), "https://"):
-		return nil, apierr.Invalid(field+".token_url", "must begin with https://")
 	}
 	out = proto.CloneOf(want)
 	err = d.needOffer(credential.OfferOAuth2, field, stored != nil)
