@@ -83,6 +83,7 @@ var restTable = []binding{
 	{"GET /v1/issuers", "SignInService.ListIssuers", "", ""},
 	{"POST /v1/signIn:start", "SignInService.StartSignIn", "*", ""},
 	{"POST /v1/signIn:finish", "SignInService.FinishSignIn", "*", ""},
+	{"POST /v1/signIn:revoke", "SignInService.RevokeSignIn", "*", ""},
 	{"POST /v1/definitions:preview", "DefinitionService.PreviewApply", "*", ""},
 	{"PUT /v1/platform", "PlatformService.ApplyPlatform", "platform", ""},
 	{"GET /v1/platform", "PlatformService.GetPlatform", "", "platform"},

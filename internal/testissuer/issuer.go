@@ -25,9 +25,10 @@ type Claims map[string]any
 
 // Issuer has one or more keys, and signs with the newest.
 type Issuer struct {
-	URL     string
-	Down    atomic.Bool  // every request gets a 503
-	Fetches atomic.Int64 // requests for the keys
+	URL      string
+	Down     atomic.Bool  // every request gets a 503
+	KeysDown atomic.Bool  // only the requests for the keys get a 503
+	Fetches  atomic.Int64 // requests for the keys
 
 	mu   sync.Mutex
 	keys []jose.JSONWebKey
@@ -62,6 +63,13 @@ func (i *Issuer) Withdraw() {
 	i.keys = i.keys[len(i.keys)-1:]
 }
 
+// WithdrawAll removes every key. Nothing can be signed until the next Rotate.
+func (i *Issuer) WithdrawAll() {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.keys = nil
+}
+
 // Key returns the newest key.
 func (i *Issuer) Key() jose.JSONWebKey {
 	i.mu.Lock()
@@ -73,7 +81,7 @@ func (i *Issuer) Key() jose.JSONWebKey {
 func (i *Issuer) KeySet() []byte {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	var set jose.JSONWebKeySet
+	set := jose.JSONWebKeySet{Keys: []jose.JSONWebKey{}}
 	for _, key := range i.keys {
 		set.Keys = append(set.Keys, key.Public())
 	}
@@ -102,7 +110,7 @@ func Sign(key jose.SigningKey, options *jose.SignerOptions, payload []byte) stri
 func (i *Issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	switch {
-	case i.Down.Load():
+	case i.Down.Load(), i.KeysDown.Load() && r.URL.Path == "/keys":
 		w.WriteHeader(http.StatusServiceUnavailable)
 	case r.URL.Path == "/token": // the test passes the response that it wants as the code or refresh token
 		answer := r.FormValue("code") + r.FormValue("refresh_token")
@@ -112,6 +120,9 @@ func (i *Issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		tokens := map[string]string{"access_token": "a", "id_token": answer, "refresh_token": "next"}
+		if answer == "no ID token" {
+			delete(tokens, "id_token")
+		}
 		_ = json.NewEncoder(w).Encode(tokens)
 	case r.URL.Path == "/keys":
 		i.Fetches.Add(1)

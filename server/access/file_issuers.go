@@ -27,6 +27,7 @@ type issuerEntry struct {
 	Issuer    string      `yaml:"issuer"`
 	Audience  []string    `yaml:"audience"`
 	JWKSFile  string      `yaml:"jwks_file"`
+	JWKSURL   string      `yaml:"jwks_url"`
 	CAFile    string      `yaml:"ca_file"`
 	TokenFile string      `yaml:"discovery_token_file"`
 	NameClaim string      `yaml:"name_claim"`
@@ -105,6 +106,8 @@ func (p *parser) trust(entries []issuerEntry) {
 			"%s: issuer must be the https URL that its tokens have in the claim iss", at)
 		p.check(p.issuerAt(e.Issuer) == nil, "%s: issuer is the same as that of another entry; join their rules", at)
 		p.check(len(e.Audience) > 0 && !slices.Contains(e.Audience, ""), "%s: audience is missing or empty", at)
+		p.check(e.JWKSURL == "" || isSafeURL(e.JWKSURL), "%s: jwks_url must be an https URL", at)
+		p.check(e.JWKSURL == "" || e.JWKSFile == "", "%s: jwks_url and jwks_file exclude each other", at)
 
 		i := &trustedIssuer{nameClaim: cmp.Or(e.NameClaim, "email")}
 		i.Name = e.Name
@@ -112,6 +115,7 @@ func (p *parser) trust(entries []issuerEntry) {
 		i.Provider = issuer.NewProvider(issuer.Source{
 			URL:       e.Issuer,
 			KeysFile:  p.path(e.JWKSFile),
+			KeysURL:   e.JWKSURL,
 			CAFile:    p.path(e.CAFile),
 			TokenFile: p.path(e.TokenFile),
 		})
@@ -165,7 +169,7 @@ func (p *parser) signIn(at string, i *trustedIssuer, e *signInEntry) {
 	i.Console = &console
 	i.CLI = &cli
 
-	p.check(i.KeysFile == "", "%s: sign_in needs discovery, which jwks_file replaces", at)
+	p.check(i.KeysFile+i.KeysURL == "", "%s: sign_in needs discovery, which jwks_file and jwks_url replace", at)
 	p.check(e.CLI.ClientID != "" || e.CLI.SecretFile == "", "%s: sign_in.cli.client_id is missing", at)
 	for _, id := range slices.Compact([]string{console.ID, cli.ID}) {
 		p.check(slices.Contains(i.Audiences, id), "%s: audience must include the client ID %.100q", at, id)
@@ -206,6 +210,9 @@ func (p *parser) rule(at, issuerURL string, e *ruleEntry) *rule {
 func (i *trustedIssuer) describe(w io.Writer) {
 	audiences := slices.Sorted(slices.Values(i.Audiences))
 	fmt.Fprintf(w, "issuer %q %q %q %q %t\n", i.Name, i.URL, audiences, i.nameClaim, i.KeysFile != "")
+	if i.KeysURL != "" {
+		fmt.Fprintf(w, "keys %q\n", i.KeysURL)
+	}
 	for _, c := range []*issuer.Client{i.Console, i.CLI} {
 		if c != nil {
 			fmt.Fprintf(w, "client %q %q %q\n", c.ID, c.Scopes, c.Params)

@@ -170,6 +170,7 @@ var calls = map[string]Roles{
 	sealanev1.SignInService_ListIssuers_FullMethodName:  Everybody,
 	sealanev1.SignInService_StartSignIn_FullMethodName:  Everybody,
 	sealanev1.SignInService_FinishSignIn_FullMethodName: Everybody,
+	sealanev1.SignInService_RevokeSignIn_FullMethodName: Everybody,
 
 	"/grpc.health.v1.Health/Check":                                   Everybody,
 	"/grpc.health.v1.Health/List":                                    allRoles,
@@ -238,6 +239,7 @@ var paths = map[string]Roles{
 	"GET /v1/issuers":                       Everybody,
 	"POST /v1/signIn:start":                 Everybody,
 	"POST /v1/signIn:finish":                Everybody,
+	"POST /v1/signIn:revoke":                Everybody,
 }
 
 // OpenToOtherUsers reports whether a node without authentication serves a gRPC method or an HTTP pattern to every user

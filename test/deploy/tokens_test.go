@@ -24,15 +24,17 @@ func (k *controlPlane) tokenOf(account string, audiences ...string) string {
 	return answer.Status.Token
 }
 
-// serviceAccountSubmits trusts the control plane in both ways of the manual: by discovery with what the chart mounts,
-// and by a file of keys.
+// serviceAccountSubmits trusts the control plane in each way of the manual: by discovery or by the URL of its keys,
+// both with what the chart mounts, and by a file of keys.
 func (k *controlPlane) serviceAccountSubmits() {
 	t := testnode.OnSockets(k.t)
 	output(k.t, k.helm("install", "sealane", chart, "--set", "image=v1,serviceAccountTokens=true"))
 	t.Must(k.call("POST", "/api/v1/namespaces/default/serviceaccounts", `{"metadata": {"name": "api"}}`, nil))
 	keys := output(k.t, exec.Command(k.bin+"/kubectl", "--kubeconfig", k.dir+"/config", "get", "--raw", "/openid/v1/jwks"))
+	mounted := fmt.Sprintf("ca_file: %s/apiserver.crt, discovery_token_file: %s", k.dir, k.file("own-token", k.tokenOf("default")))
 	for _, source := range []string{
-		fmt.Sprintf("ca_file: %s/apiserver.crt, discovery_token_file: %s", k.dir, k.file("own-token", k.tokenOf("default"))),
+		mounted,
+		fmt.Sprintf(`%s, jwks_url: "https://%s/openid/v1/jwks"`, mounted, k.address),
 		"jwks_file: " + k.file("keys.json", keys),
 	} {
 		files := t.NewCredentials(testnode.Admin)

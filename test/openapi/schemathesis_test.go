@@ -22,8 +22,9 @@ import (
 
 // neverSucceed are the calls that get only errors here.
 var neverSucceed = []string{
-	"PortalService_GetPortal",                                 // it needs a portal token
-	"SignInService_StartSignIn", "SignInService_FinishSignIn", // these need an issuer
+	"PortalService_GetPortal", // it needs a portal token
+	// These need an issuer.
+	"SignInService_StartSignIn", "SignInService_FinishSignIn", "SignInService_RevokeSignIn",
 	// These need a cluster from `sealane init`.
 	"ClusterService_CreateInvitation", "ClusterService_WithdrawInvitation",
 }

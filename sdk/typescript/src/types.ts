@@ -1712,13 +1712,13 @@ export interface FinishSignInResponse {
   expires_in?: string;
   /** The actor in audit records. */
   name: string;
-  /** The person has not yet confirmed the device code. */
+  /** Ask again: the person has not yet confirmed the device code, or the node could not verify a renewed token. */
   pending: boolean;
-  /** Gets the next token. Empty if the provider gave none. */
+  /** Gets the next token, and replaces the one of the request. Empty if the provider gave none. */
   refresh_token: string;
   /** With pending: wait five seconds longer from now on. */
   slow_down: boolean;
-  /** The ID token, to be sent like an API key. Empty if pending. */
+  /** The ID token, to be sent like an API key. Empty if pending, or if a renewal gave no valid one. The last token then serves until it expires. */
   token: string;
 }
 
@@ -4705,6 +4705,22 @@ export interface RevokeNamespaceResponse {
   unchanged: boolean;
   /** Access that may remain: nodes that did not confirm, and principals in the file. */
   warnings: string[];
+}
+
+/** Ends a sign-in at the provider. */
+export interface RevokeSignInRequest {
+  /** As in StartSignInRequest. */
+  cli?: boolean;
+  /** Name of the issuer. */
+  issuer?: string;
+  /** From the last FinishSignInResponse. */
+  refresh_token?: string;
+}
+
+/** The result of a revocation. */
+export interface RevokeSignInResponse {
+  /** The refresh token no longer works. False if the provider offers no revocation. */
+  revoked: boolean;
 }
 
 /** Waits until every node has the newest cluster key, and encrypts all stored secrets again with it. The note of the control group's target then says which keys are no longer needed. In a cluster made by `sealane init` it also makes the new key and removes the old ones. Only one runs at a time. */

@@ -167,7 +167,7 @@ var unmeasuredCosts = map[costClass][]string{
 		// It needs a deletion with a grace, and then does what resume_namespace does.
 		"restore_namespace",
 		// These need an issuer, and read nothing that is stored.
-		"StartSignIn", "FinishSignIn",
+		"StartSignIn", "FinishSignIn", "RevokeSignIn",
 	},
 	wholePass: {
 		// These copy or hash whole shards, or need a wrong clock.

@@ -89,6 +89,7 @@ var isolationCalls = map[string][]string{
 	"SignInService/ListIssuers":  {`{}`},
 	"SignInService/StartSignIn":  {`{"issuer": "$namespace"}`},
 	"SignInService/FinishSignIn": {`{"issuer": "$namespace"}`},
+	"SignInService/RevokeSignIn": {`{"issuer": "$namespace"}`},
 
 	"StreamService/ApplyStream":   {`{"name": "everybody", "stream": {"notifications": "cluster"}}`},
 	"StreamService/GetStream":     {`{"name": "$stream"}`, `{"name": "events"}`},
@@ -164,6 +165,7 @@ var isolationPaths = map[string][]string{
 	"GET /v1/issuers":                       {"GET /v1/issuers"},
 	"POST /v1/signIn:start":                 {"POST /v1/signIn:start"},
 	"POST /v1/signIn:finish":                {"POST /v1/signIn:finish"},
+	"POST /v1/signIn:revoke":                {"POST /v1/signIn:revoke"},
 	"GET /healthz":                          {"GET /healthz"},
 	"GET /readyz":                           {"GET /readyz"},
 	"GET /metrics":                          {"GET /metrics"},

@@ -103,6 +103,8 @@ func TestTokens(t *testing.T) {
 		"bad tokens":             (*tokenBench).badTokens,
 		"rules and actors":       (*tokenBench).rulesAndActors,
 		"rotation and outage":    (*tokenBench).rotationAndOutage,
+		"the last key goes":      (*tokenBench).lastKeyGoes,
+		"keys from a URL":        (*tokenBench).keysFromAURL,
 		"streams end":            (*tokenBench).streamsEnd,
 		"the client renews":      (*tokenBench).clientRenews,
 		"credentials of a token": (*tokenBench).credentialsOfAToken,
@@ -183,6 +185,7 @@ func (b *tokenBench) rulesAndActors() {
 	for want, c := range map[string]claims{
 		"staff/user-1 default [submitter admin consumer platform]": {"groups": []string{"support", "sre"}},
 		"staff/ann@example.com default [reader]":                   {"email": "ann@example.com", "email_verified": "true"},
+		"staff/Ann@Example.com default [reader]":                   {"email": "Ann@Example.com", "email_verified": true},
 		"staff/user-1 default [operator]":                          {"groups": "support", "email": "all", "email_verified": false},
 		"staff/system:backend default [submitter admin]":           {"sub": "system:backend"},
 		"staff/user-1 shop [submitter]":                            {"realm": claims{"a/b": []int{6, 7}}, "active": true},
@@ -251,6 +254,36 @@ func (b *tokenBench) rotationAndOutage() {
 	b.issuer.Down.Store(false)
 	b.isAccepted(current)
 	admin.until("the end of the finding", func() bool { return cause() == "" })
+}
+
+func (b *tokenBench) lastKeyGoes() {
+	admin, old := b.with(b.t, "all"), b.holding(time.Hour, asSRE)
+	b.isAccepted(old)
+	b.issuer.WithdrawAll()
+	pass(5 * time.Minute)
+	old.refused("GET caller", "", "TOKEN_INVALID", "signature")
+	reported := func() bool {
+		found := findingOf(rest(admin, &sealanev1.Cluster{}, "GET cluster", ""), "issuer_failing")
+		return strings.Contains(found.GetCause(), "publishes no public key")
+	}
+	admin.until("the finding", reported)
+
+	b.issuer.Rotate()
+	b.isAccepted(b.holding(time.Hour, asSRE))
+	admin.until("the end of the finding", func() bool { return !reported() })
+}
+
+// keysFromAURL follows the rotation of an issuer whose own address the nodes cannot reach.
+func (b *tokenBench) keysFromAURL() {
+	const unreachable = "https://oidc.example.com/id/1"
+	b.principals(b.t, everyRole()...)
+	b.AddPrincipals("issuers: [{name: k8s, issuer: %q, audience: sealane, jwks_url: %q, rules: [%s]}]", unreachable,
+		b.issuer.URL+"/keys", ruleSRE)
+	pass(2 * time.Second)
+	for range 2 {
+		b.isAccepted(b.holding(time.Hour, claims{"iss": unreachable, "groups": "sre"}))
+		b.issuer.Rotate()
+	}
 }
 
 func (b *tokenBench) streamsEnd() {
@@ -397,8 +430,28 @@ func (b *tokenBench) signIns() {
 		}
 	}
 
-	renewed := rest(nobody, &sealanev1.FinishSignInResponse{}, "POST signIn:finish",
-		`{"issuer": "staff", "cli": true, "refresh_token": "`+tokenOf("ann", "guests")+`"}`)
+	renew := func(idToken string) *sealanev1.FinishSignInResponse {
+		return rest(nobody, &sealanev1.FinishSignInResponse{}, "POST signIn:finish",
+			`{"issuer": "staff", "cli": true, "refresh_token": "`+idToken+`"}`)
+	}
+	keepsRefreshToken := func(when string, got *sealanev1.FinishSignInResponse, pending bool) {
+		expect(nobody, "the refresh token "+when, got.RefreshToken, "next")
+		expect(nobody, "the ID token "+when, got.Token, "")
+		expect(nobody, "pending "+when, got.Pending, pending)
+	}
+	keepsRefreshToken("without an ID token", renew("no ID token"), false)
+	keepsRefreshToken("with an invalid one", renew(b.issuer.Token(time.Hour, claims{"aud": "other"})), false)
+	nobody.refused("POST signIn:finish", withCode("no ID token"), "SIGN_IN_REFUSED", "no ID token")
+	b.issuer.Rotate()
+	b.issuer.KeysDown.Store(true)
+	keepsRefreshToken("while the keys are down", renew(tokenOf("ann", "staff")), true)
+	b.issuer.KeysDown.Store(false)
+
+	ended := rest(nobody, &sealanev1.RevokeSignInResponse{}, "POST signIn:revoke", `{"issuer": "staff", "refresh_token": "r"}`)
+	expect(nobody, "revoked by a provider that does not offer it", ended.Revoked, false)
+	nobody.refused("POST signIn:revoke", `{"issuer": "staff"}`, "INVALID_REQUEST", "refresh_token")
+
+	renewed := renew(tokenOf("ann", "guests"))
 	nobody.equal("the refresh token after a loss of access", renewed.RefreshToken, "next")
 	b.with(b.t, renewed.Token).refused("GET caller", "", "NO_RULE_MATCHES", "")
 

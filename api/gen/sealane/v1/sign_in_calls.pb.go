@@ -427,15 +427,16 @@ func (x *FinishSignInRequest) GetRefreshToken() string {
 // A token, or the request to ask again.
 type FinishSignInResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The ID token, to be sent like an API key. Empty if pending.
+	// The ID token, to be sent like an API key. Empty if pending, or if a renewal gave no valid one. The last token then
+	// serves until it expires.
 	Token string `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	// How long the token is valid from now.
 	ExpiresIn *durationpb.Duration `protobuf:"bytes,2,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"`
-	// Gets the next token. Empty if the provider gave none.
+	// Gets the next token, and replaces the one of the request. Empty if the provider gave none.
 	RefreshToken string `protobuf:"bytes,3,opt,name=refresh_token,json=refreshToken,proto3" json:"refresh_token,omitempty"`
 	// The actor in audit records.
 	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	// The person has not yet confirmed the device code.
+	// Ask again: the person has not yet confirmed the device code, or the node could not verify a renewed token.
 	Pending bool `protobuf:"varint,5,opt,name=pending,proto3" json:"pending,omitempty"`
 	// With pending: wait five seconds longer from now on.
 	SlowDown      bool `protobuf:"varint,6,opt,name=slow_down,json=slowDown,proto3" json:"slow_down,omitempty"`
@@ -515,6 +516,116 @@ func (x *FinishSignInResponse) GetSlowDown() bool {
 	return false
 }
 
+// Ends a sign-in at the provider.
+type RevokeSignInRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the issuer.
+	Issuer string `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	// As in StartSignInRequest.
+	Cli bool `protobuf:"varint,2,opt,name=cli,proto3" json:"cli,omitempty"`
+	// From the last FinishSignInResponse.
+	RefreshToken  string `protobuf:"bytes,3,opt,name=refresh_token,json=refreshToken,proto3" json:"refresh_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevokeSignInRequest) Reset() {
+	*x = RevokeSignInRequest{}
+	mi := &file_sealane_v1_sign_in_calls_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevokeSignInRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevokeSignInRequest) ProtoMessage() {}
+
+func (x *RevokeSignInRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_sign_in_calls_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevokeSignInRequest.ProtoReflect.Descriptor instead.
+func (*RevokeSignInRequest) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_sign_in_calls_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *RevokeSignInRequest) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *RevokeSignInRequest) GetCli() bool {
+	if x != nil {
+		return x.Cli
+	}
+	return false
+}
+
+func (x *RevokeSignInRequest) GetRefreshToken() string {
+	if x != nil {
+		return x.RefreshToken
+	}
+	return ""
+}
+
+// The result of a revocation.
+type RevokeSignInResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The refresh token no longer works. False if the provider offers no revocation.
+	Revoked       bool `protobuf:"varint,1,opt,name=revoked,proto3" json:"revoked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevokeSignInResponse) Reset() {
+	*x = RevokeSignInResponse{}
+	mi := &file_sealane_v1_sign_in_calls_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevokeSignInResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevokeSignInResponse) ProtoMessage() {}
+
+func (x *RevokeSignInResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_sign_in_calls_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevokeSignInResponse.ProtoReflect.Descriptor instead.
+func (*RevokeSignInResponse) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_sign_in_calls_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *RevokeSignInResponse) GetRevoked() bool {
+	if x != nil {
+		return x.Revoked
+	}
+	return false
+}
+
 var File_sealane_v1_sign_in_calls_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_sign_in_calls_proto_rawDesc = "" +
@@ -559,7 +670,13 @@ const file_sealane_v1_sign_in_calls_proto_rawDesc = "" +
 	"\rrefresh_token\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\frefreshToken\x12\x18\n" +
 	"\x04name\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x18\n" +
 	"\apending\x18\x05 \x01(\bR\apending\x12\x1b\n" +
-	"\tslow_down\x18\x06 \x01(\bR\bslowDownB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\tslow_down\x18\x06 \x01(\bR\bslowDown\"d\n" +
+	"\x13RevokeSignInRequest\x12\x16\n" +
+	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x10\n" +
+	"\x03cli\x18\x02 \x01(\bR\x03cli\x12#\n" +
+	"\rrefresh_token\x18\x03 \x01(\tR\frefreshToken\"0\n" +
+	"\x14RevokeSignInResponse\x12\x18\n" +
+	"\arevoked\x18\x01 \x01(\bR\arevokedB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_sign_in_calls_proto_rawDescOnce sync.Once
@@ -573,7 +690,7 @@ func file_sealane_v1_sign_in_calls_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_sign_in_calls_proto_rawDescData
 }
 
-var file_sealane_v1_sign_in_calls_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_sealane_v1_sign_in_calls_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_sealane_v1_sign_in_calls_proto_goTypes = []any{
 	(*ListIssuersRequest)(nil),   // 0: sealane.v1.ListIssuersRequest
 	(*ListIssuersResponse)(nil),  // 1: sealane.v1.ListIssuersResponse
@@ -581,11 +698,13 @@ var file_sealane_v1_sign_in_calls_proto_goTypes = []any{
 	(*StartSignInResponse)(nil),  // 3: sealane.v1.StartSignInResponse
 	(*FinishSignInRequest)(nil),  // 4: sealane.v1.FinishSignInRequest
 	(*FinishSignInResponse)(nil), // 5: sealane.v1.FinishSignInResponse
-	(*durationpb.Duration)(nil),  // 6: google.protobuf.Duration
+	(*RevokeSignInRequest)(nil),  // 6: sealane.v1.RevokeSignInRequest
+	(*RevokeSignInResponse)(nil), // 7: sealane.v1.RevokeSignInResponse
+	(*durationpb.Duration)(nil),  // 8: google.protobuf.Duration
 }
 var file_sealane_v1_sign_in_calls_proto_depIdxs = []int32{
-	6, // 0: sealane.v1.StartSignInResponse.interval:type_name -> google.protobuf.Duration
-	6, // 1: sealane.v1.FinishSignInResponse.expires_in:type_name -> google.protobuf.Duration
+	8, // 0: sealane.v1.StartSignInResponse.interval:type_name -> google.protobuf.Duration
+	8, // 1: sealane.v1.FinishSignInResponse.expires_in:type_name -> google.protobuf.Duration
 	2, // [2:2] is the sub-list for method output_type
 	2, // [2:2] is the sub-list for method input_type
 	2, // [2:2] is the sub-list for extension type_name
@@ -605,7 +724,7 @@ func file_sealane_v1_sign_in_calls_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_sign_in_calls_proto_rawDesc), len(file_sealane_v1_sign_in_calls_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -26,29 +26,34 @@ var File_sealane_v1_sign_in_service_proto protoreflect.FileDescriptor
 const file_sealane_v1_sign_in_service_proto_rawDesc = "" +
 	"\n" +
 	" sealane/v1/sign_in_service.proto\x12\n" +
-	"sealane.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1esealane/v1/sign_in_calls.proto2\xd8\x02\n" +
+	"sealane.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x1esealane/v1/sign_in_calls.proto2\xcc\x03\n" +
 	"\rSignInService\x12f\n" +
 	"\vListIssuers\x12\x1e.sealane.v1.ListIssuersRequest\x1a\x1f.sealane.v1.ListIssuersResponse\"\x16\x82\xd3\xe4\x93\x02\r\x12\v/v1/issuers\x90\x02\x02\x12n\n" +
 	"\vStartSignIn\x12\x1e.sealane.v1.StartSignInRequest\x1a\x1f.sealane.v1.StartSignInResponse\"\x1e\x82\xd3\xe4\x93\x02\x15:\x01*\"\x10/v1/signIn:start\x90\x02\x02\x12o\n" +
-	"\fFinishSignIn\x12\x1f.sealane.v1.FinishSignInRequest\x1a .sealane.v1.FinishSignInResponse\"\x1c\x82\xd3\xe4\x93\x02\x16:\x01*\"\x11/v1/signIn:finishB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\fFinishSignIn\x12\x1f.sealane.v1.FinishSignInRequest\x1a .sealane.v1.FinishSignInResponse\"\x1c\x82\xd3\xe4\x93\x02\x16:\x01*\"\x11/v1/signIn:finish\x12r\n" +
+	"\fRevokeSignIn\x12\x1f.sealane.v1.RevokeSignInRequest\x1a .sealane.v1.RevokeSignInResponse\"\x1f\x82\xd3\xe4\x93\x02\x16:\x01*\"\x11/v1/signIn:revoke\x90\x02\x02B9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var file_sealane_v1_sign_in_service_proto_goTypes = []any{
 	(*ListIssuersRequest)(nil),   // 0: sealane.v1.ListIssuersRequest
 	(*StartSignInRequest)(nil),   // 1: sealane.v1.StartSignInRequest
 	(*FinishSignInRequest)(nil),  // 2: sealane.v1.FinishSignInRequest
-	(*ListIssuersResponse)(nil),  // 3: sealane.v1.ListIssuersResponse
-	(*StartSignInResponse)(nil),  // 4: sealane.v1.StartSignInResponse
-	(*FinishSignInResponse)(nil), // 5: sealane.v1.FinishSignInResponse
+	(*RevokeSignInRequest)(nil),  // 3: sealane.v1.RevokeSignInRequest
+	(*ListIssuersResponse)(nil),  // 4: sealane.v1.ListIssuersResponse
+	(*StartSignInResponse)(nil),  // 5: sealane.v1.StartSignInResponse
+	(*FinishSignInResponse)(nil), // 6: sealane.v1.FinishSignInResponse
+	(*RevokeSignInResponse)(nil), // 7: sealane.v1.RevokeSignInResponse
 }
 var file_sealane_v1_sign_in_service_proto_depIdxs = []int32{
 	0, // 0: sealane.v1.SignInService.ListIssuers:input_type -> sealane.v1.ListIssuersRequest
 	1, // 1: sealane.v1.SignInService.StartSignIn:input_type -> sealane.v1.StartSignInRequest
 	2, // 2: sealane.v1.SignInService.FinishSignIn:input_type -> sealane.v1.FinishSignInRequest
-	3, // 3: sealane.v1.SignInService.ListIssuers:output_type -> sealane.v1.ListIssuersResponse
-	4, // 4: sealane.v1.SignInService.StartSignIn:output_type -> sealane.v1.StartSignInResponse
-	5, // 5: sealane.v1.SignInService.FinishSignIn:output_type -> sealane.v1.FinishSignInResponse
-	3, // [3:6] is the sub-list for method output_type
-	0, // [0:3] is the sub-list for method input_type
+	3, // 3: sealane.v1.SignInService.RevokeSignIn:input_type -> sealane.v1.RevokeSignInRequest
+	4, // 4: sealane.v1.SignInService.ListIssuers:output_type -> sealane.v1.ListIssuersResponse
+	5, // 5: sealane.v1.SignInService.StartSignIn:output_type -> sealane.v1.StartSignInResponse
+	6, // 6: sealane.v1.SignInService.FinishSignIn:output_type -> sealane.v1.FinishSignInResponse
+	7, // 7: sealane.v1.SignInService.RevokeSignIn:output_type -> sealane.v1.RevokeSignInResponse
+	4, // [4:8] is the sub-list for method output_type
+	0, // [0:4] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
 	0, // [0:0] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name

@@ -22,6 +22,7 @@ const (
 	SignInService_ListIssuers_FullMethodName  = "/sealane.v1.SignInService/ListIssuers"
 	SignInService_StartSignIn_FullMethodName  = "/sealane.v1.SignInService/StartSignIn"
 	SignInService_FinishSignIn_FullMethodName = "/sealane.v1.SignInService/FinishSignIn"
+	SignInService_RevokeSignIn_FullMethodName = "/sealane.v1.SignInService/RevokeSignIn"
 )
 
 // SignInServiceClient is the client API for SignInService service.
@@ -37,6 +38,8 @@ type SignInServiceClient interface {
 	StartSignIn(ctx context.Context, in *StartSignInRequest, opts ...grpc.CallOption) (*StartSignInResponse, error)
 	// Exchanges a code, a device code or a refresh token for a token that the nodes accept.
 	FinishSignIn(ctx context.Context, in *FinishSignInRequest, opts ...grpc.CallOption) (*FinishSignInResponse, error)
+	// Revokes a refresh token, if the provider offers that. ID tokens stay valid until they expire.
+	RevokeSignIn(ctx context.Context, in *RevokeSignInRequest, opts ...grpc.CallOption) (*RevokeSignInResponse, error)
 }
 
 type signInServiceClient struct {
@@ -77,6 +80,16 @@ func (c *signInServiceClient) FinishSignIn(ctx context.Context, in *FinishSignIn
 	return out, nil
 }
 
+func (c *signInServiceClient) RevokeSignIn(ctx context.Context, in *RevokeSignInRequest, opts ...grpc.CallOption) (*RevokeSignInResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RevokeSignInResponse)
+	err := c.cc.Invoke(ctx, SignInService_RevokeSignIn_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SignInServiceServer is the server API for SignInService service.
 // All implementations must embed UnimplementedSignInServiceServer
 // for forward compatibility.
@@ -90,6 +103,8 @@ type SignInServiceServer interface {
 	StartSignIn(context.Context, *StartSignInRequest) (*StartSignInResponse, error)
 	// Exchanges a code, a device code or a refresh token for a token that the nodes accept.
 	FinishSignIn(context.Context, *FinishSignInRequest) (*FinishSignInResponse, error)
+	// Revokes a refresh token, if the provider offers that. ID tokens stay valid until they expire.
+	RevokeSignIn(context.Context, *RevokeSignInRequest) (*RevokeSignInResponse, error)
 	mustEmbedUnimplementedSignInServiceServer()
 }
 
@@ -108,6 +123,9 @@ func (UnimplementedSignInServiceServer) StartSignIn(context.Context, *StartSignI
 }
 func (UnimplementedSignInServiceServer) FinishSignIn(context.Context, *FinishSignInRequest) (*FinishSignInResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FinishSignIn not implemented")
+}
+func (UnimplementedSignInServiceServer) RevokeSignIn(context.Context, *RevokeSignInRequest) (*RevokeSignInResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RevokeSignIn not implemented")
 }
 func (UnimplementedSignInServiceServer) mustEmbedUnimplementedSignInServiceServer() {}
 func (UnimplementedSignInServiceServer) testEmbeddedByValue()                       {}
@@ -184,6 +202,24 @@ func _SignInService_FinishSignIn_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SignInService_RevokeSignIn_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RevokeSignInRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SignInServiceServer).RevokeSignIn(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SignInService_RevokeSignIn_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SignInServiceServer).RevokeSignIn(ctx, req.(*RevokeSignInRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // SignInService_ServiceDesc is the grpc.ServiceDesc for SignInService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -202,6 +238,10 @@ var SignInService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FinishSignIn",
 			Handler:    _SignInService_FinishSignIn_Handler,
+		},
+		{
+			MethodName: "RevokeSignIn",
+			Handler:    _SignInService_RevokeSignIn_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

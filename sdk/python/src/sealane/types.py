@@ -1693,13 +1693,13 @@ class FinishSignInResponse(TypedDict):
     name: str
     """The actor in audit records."""
     pending: bool
-    """The person has not yet confirmed the device code."""
+    """Ask again: the person has not yet confirmed the device code, or the node could not verify a renewed token."""
     refresh_token: str
-    """Gets the next token. Empty if the provider gave none."""
+    """Gets the next token, and replaces the one of the request. Empty if the provider gave none."""
     slow_down: bool
     """With pending: wait five seconds longer from now on."""
     token: str
-    """The ID token, to be sent like an API key. Empty if pending."""
+    """The ID token, to be sent like an API key. Empty if pending, or if a renewal gave no valid one. The last token then serves until it expires."""
 
 
 Gate: TypeAlias = Literal["GATE_UNSPECIFIED", "OPEN", "PAUSED", "CLOSED"]
@@ -4689,6 +4689,22 @@ class RevokeNamespaceResponse(TypedDict):
     """It was revoked already."""
     warnings: list[str]
     """Access that may remain: nodes that did not confirm, and principals in the file."""
+
+
+class RevokeSignInRequest(TypedDict):
+    """Ends a sign-in at the provider."""
+    cli: NotRequired[bool]
+    """As in StartSignInRequest."""
+    issuer: NotRequired[str]
+    """Name of the issuer."""
+    refresh_token: NotRequired[str]
+    """From the last FinishSignInResponse."""
+
+
+class RevokeSignInResponse(TypedDict):
+    """The result of a revocation."""
+    revoked: bool
+    """The refresh token no longer works. False if the provider offers no revocation."""
 
 
 class RotateKeys(TypedDict):

@@ -90,6 +90,7 @@ var objects = map[string]string{
 
 	"SignInService/FinishSignIn": notAudited,
 	"SignInService/ListIssuers":  notAudited,
+	"SignInService/RevokeSignIn": notAudited,
 	"SignInService/StartSignIn":  notAudited,
 
 	"StreamService/ApplyStream":   "stream",

@@ -1,6 +1,7 @@
 package issuer
 
 import (
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -69,9 +70,27 @@ func (c Claims) Match(wanted map[string]string) bool {
 		if !isList {
 			members = []any{value}
 		}
-		if !slices.ContainsFunc(members, func(member any) bool { return textOf(member) == want }) {
+		if !slices.ContainsFunc(members, func(member any) bool { return equal(name, textOf(member), want) }) {
 			return false
 		}
 	}
 	return true
+}
+
+// emailAddress leaves out other values with an @, such as the path and branch of a GitHub workflow.
+var emailAddress = regexp.MustCompile(`^[^@/:\s]+@[^@/:\s]+\.\pL{2,}$`)
+
+// equal compares the value of a claim with the wanted one. An email address matches in any letter case, also in a claim
+// such as preferred_username. The exception is sub, which OpenID Connect defines as case-sensitive.
+func equal(name, value, want string) bool {
+	if value == want {
+		return true
+	}
+	name = strings.TrimPrefix(name, "/")
+	if name == "sub" || name != "email" && !emailAddress.MatchString(want) {
+		return false
+	}
+	// strings.EqualFold would take the Kelvin sign for a K, and so one person's address for another's.
+	lower, upper := strings.ToLower, strings.ToUpper
+	return lower(value) == lower(want) && upper(value) == upper(want)
 }

@@ -36,11 +36,11 @@ const discovery = "/.well-known/openid-configuration"
 func TestWrongAnswersOfAProvider(t *testing.T) {
 	const right = `{"issuer": "$self", "jwks_uri": "$self/keys"}`
 	for want, answers := range map[string]map[string]string{
-		"did not match":         {discovery: `{"issuer": "$self/", "jwks_uri": "$self/keys"}`},
-		"which is not https":    {discovery: `{"issuer": "$self", "jwks_uri": "http://keys.invalid/"}`},
-		"too large":             {discovery: right, "/keys": strings.Repeat(" ", 2<<20)},
-		"not a JSON Web Key":    {discovery: right, "/keys": "<html>"},
-		"no public key for sig": {discovery: right, "/keys": `{"keys": [{"kty": "oct", "k": "c2VjcmV0"}, {"kty": "new"}]}`},
+		"did not match":      {discovery: `{"issuer": "$self/", "jwks_uri": "$self/keys"}`},
+		"which is not https": {discovery: `{"issuer": "$self", "jwks_uri": "http://keys.invalid/"}`},
+		"too large":          {discovery: right, "/keys": strings.Repeat(" ", 2<<20)},
+		"not a JSON Web Key": {discovery: right, "/keys": "<html>"},
+		`"keys" is missing`:  {discovery: right, "/keys": `{"error": "maintenance"}`},
 	} {
 		if _, err := fetched(t, answers); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
@@ -66,6 +66,59 @@ func TestSignInDistrustsTheProvider(t *testing.T) {
 	_, _, err = p.Redeem(t.Context(), c, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {"refresh-secret"}})
 	if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "invalid_grant: *** of *** is unknown") {
 		t.Errorf("a refusal that quotes the secrets: %v", err)
+	}
+}
+
+func TestKeysThatCannotVerifyAreAProblem(t *testing.T) {
+	p, err := fetched(t, map[string]string{
+		discovery: `{"issuer": "$self", "jwks_uri": "$self/keys"}`,
+		"/keys":   `{"keys": [{"kty": "oct", "k": "c2VjcmV0"}, {"kty": "new"}]}`,
+	})
+	if problem := (&Trusted{Provider: p}).Problem(); err != nil || !strings.Contains(problem, "no public key") {
+		t.Errorf("%v, and the problem %q", err, problem)
+	}
+}
+
+func TestGoogleIssuerWithoutItsScheme(t *testing.T) {
+	for url, accepted := range map[string]bool{"https://accounts.google.com": true, "https://id.example.com": false} {
+		signer := testissuer.New(strings.TrimPrefix(url, "https://"))
+		keys, err := parseKeys(signer.KeySet())
+		if err != nil {
+			t.Fatal(err)
+		}
+		trusted := &Trusted{Provider: NewProvider(Source{URL: url}), Audiences: []string{testissuer.Audience}}
+		trusted.known.Store(&published{keys: keys})
+		parsed, err := Parse(signer.Token(time.Hour, nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, _, err := trusted.Verify(parsed, false); (err == nil) != accepted {
+			t.Errorf("%s: %v", url, err)
+		}
+	}
+}
+
+func TestLetterCaseOfClaims(t *testing.T) {
+	for _, c := range []struct {
+		claim, value, rule string
+		matches            bool
+	}{
+		{"email", "Ann.Lee@Example.com", "ann.lee@example.com", true},
+		{"email", "ann@corp", "ANN@CORP", true},
+		{"email", "Ünal@example.com", "ünal@example.com", true},
+		{"preferred_username", "Ann.Lee@example.com", "ann.lee@example.com", true},
+		{"email", "\u212aim@example.com", "kim@example.com", false},
+		{"email", "adm\u0131n@example.com", "admin@example.com", false},
+		{"sub", "Ann@example.com", "ann@example.com", false},
+		{"groups", "SRE", "sre", false},
+		{"job_workflow_ref", "o/r/deploy.yml@refs/tags/V1.beta", "o/r/deploy.yml@refs/tags/v1.beta", false},
+	} {
+		claims := Claims{c.claim: c.value, "email_verified": true}
+		for _, name := range []string{c.claim, "/" + c.claim} {
+			if got := claims.Match(map[string]string{name: c.rule}); got != c.matches {
+				t.Errorf("%s: the rule %q for %q gives %t", name, c.rule, c.value, got)
+			}
+		}
 	}
 }
 

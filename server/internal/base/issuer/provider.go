@@ -41,6 +41,7 @@ const (
 type Source struct {
 	URL      string // as in the claim iss
 	KeysFile string // replaces discovery
+	KeysURL  string // replaces discovery
 	CAFile   string // replaces the system's certificate authorities
 	// TokenFile has the node's own token, for a provider that shows its keys only to its users, as Kubernetes does.
 	TokenFile string
@@ -64,8 +65,14 @@ type Provider struct {
 type published struct {
 	document []byte
 	keys     []jose.JSONWebKey
-	endpoint oauth2.Endpoint
-	dial     Dial // by which the provider was reached
+	endpoints
+	dial Dial // by which the provider was reached
+}
+
+// endpoints are the addresses that a sign-in needs.
+type endpoints struct {
+	oauth2.Endpoint
+	revocationURL string // empty if the provider offers none
 }
 
 // NewProvider returns a provider that knows no keys until Run fetches them.
@@ -82,7 +89,7 @@ func NewProvider(s Source) *Provider {
 func (p *Provider) Run(ctx context.Context, log *slog.Logger, dial Dial) {
 	for {
 		interval := renewEvery
-		if err := p.renew(ctx, log, dial); err != nil || p.KeysFile != "" {
+		if err := p.renew(ctx, log, dial); err != nil || p.KeysFile != "" || p.hasNoKey() {
 			interval = retryEvery
 		}
 		if wait.Pause(ctx, fetchPause) != nil || !wait.Idle(ctx, p.wanted, interval-fetchPause) {
@@ -100,7 +107,7 @@ func (p *Provider) renew(ctx context.Context, log *slog.Logger, dial Dial) error
 
 	now, err := p.fetch(ctx, dial)
 	old := p.known.Load()
-	if err == nil && (old == nil || !bytes.Equal(old.document, now.document) || old.endpoint != now.endpoint) {
+	if err == nil && (old == nil || !bytes.Equal(old.document, now.document) || old.endpoints != now.endpoints) {
 		p.known.Store(now)
 	}
 	switch {
@@ -120,6 +127,12 @@ func (p *Provider) lastProblem() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.problem
+}
+
+// hasNoKey reports whether the provider has withdrawn all its keys.
+func (p *Provider) hasNoKey() bool {
+	known := p.known.Load()
+	return known != nil && len(known.keys) == 0
 }
 
 // isUp reports whether the provider answers. It asks again unless the last fetch was a moment ago.
@@ -157,7 +170,7 @@ func (p *Provider) fetch(ctx context.Context, dial Dial) (now *published, err er
 	if p.KeysFile != "" {
 		now.document, err = files.Read(p.KeysFile)
 	} else {
-		now.document, now.endpoint, err = p.discover(ctx, dial)
+		now.document, now.endpoints, err = p.download(ctx, dial)
 	}
 	if err != nil {
 		return nil, err
@@ -166,32 +179,35 @@ func (p *Provider) fetch(ctx context.Context, dial Dial) (now *published, err er
 	return now, err
 }
 
-// discover reads the provider's configuration, and returns the document of its keys and its endpoints.
-func (p *Provider) discover(ctx context.Context, dial Dial) (keys []byte, endpoint oauth2.Endpoint, err error) {
+// download returns the document of the provider's keys, and the endpoints that discovery names.
+func (p *Provider) download(ctx context.Context, dial Dial) (keys []byte, at endpoints, err error) {
 	client, err := p.httpClient(dial, p.TokenFile)
 	if err != nil {
-		return nil, endpoint, err
+		return nil, at, err
+	}
+	if p.KeysURL != "" {
+		keys, err = get(ctx, client, p.KeysURL)
+		return keys, at, err
 	}
 	found, err := oidc.NewProvider(oidc.ClientContext(ctx, client), p.URL)
 	if err != nil {
-		return nil, endpoint, err
+		return nil, at, err
 	}
 	var config struct {
-		KeysURL     string   `json:"jwks_uri"`
-		AuthMethods []string `json:"token_endpoint_auth_methods_supported"`
+		KeysURL       string   `json:"jwks_uri"`
+		RevocationURL string   `json:"revocation_endpoint"`
+		AuthMethods   []string `json:"token_endpoint_auth_methods_supported"`
 	}
 	if err := found.Claims(&config); err != nil {
-		return nil, endpoint, err
+		return nil, at, err
 	}
-	// Set AuthStyle explicitly. Otherwise the library retries a refused request with the other style of client
-	// authentication, which would use an authorization code twice.
-	endpoint = found.Endpoint()
-	endpoint.AuthStyle = oauth2.AuthStyleInParams
+	at = endpoints{found.Endpoint(), config.RevocationURL}
+	at.AuthStyle = oauth2.AuthStyleInParams
 	if len(config.AuthMethods) == 0 || slices.Contains(config.AuthMethods, "client_secret_basic") {
-		endpoint.AuthStyle = oauth2.AuthStyleInHeader
+		at.AuthStyle = oauth2.AuthStyleInHeader
 	}
 	keys, err = get(ctx, client, config.KeysURL)
-	return keys, endpoint, err
+	return keys, at, err
 }
 
 func get(ctx context.Context, client *http.Client, url string) ([]byte, error) {
@@ -211,7 +227,7 @@ func get(ctx context.Context, client *http.Client, url string) ([]byte, error) {
 }
 
 // parseKeys returns the public signing keys of a JSON Web Key Set. It skips all other keys, so that a key of a new
-// kind does not hide the rest.
+// kind does not hide the rest. A set without such a key is valid: it withdraws all earlier ones.
 func parseKeys(document []byte) (keys []jose.JSONWebKey, err error) {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
@@ -219,6 +235,9 @@ func parseKeys(document []byte) (keys []jose.JSONWebKey, err error) {
 	document = bytes.TrimPrefix(document, []byte("\ufeff"))
 	if err := json.Unmarshal(document, &set); err != nil {
 		return nil, fmt.Errorf("the keys are not a JSON Web Key Set: %w", err)
+	}
+	if set.Keys == nil {
+		return nil, errors.New(`the keys are not a JSON Web Key Set: the list "keys" is missing`)
 	}
 	if len(set.Keys) > maxKeys {
 		return nil, fmt.Errorf("there are %d keys, the limit is %d", len(set.Keys), maxKeys)
@@ -228,9 +247,6 @@ func parseKeys(document []byte) (keys []jose.JSONWebKey, err error) {
 		if key.UnmarshalJSON(text) == nil && key.IsPublic() && key.Use != "enc" {
 			keys = append(keys, key)
 		}
-	}
-	if len(keys) == 0 {
-		return nil, errors.New("the JSON Web Key Set has no public key for signatures")
 	}
 	return keys, nil
 }

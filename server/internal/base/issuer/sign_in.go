@@ -41,6 +41,7 @@ type Client struct {
 	Params      map[string]string
 
 	refused atomic.Pointer[string] // the secret with which the provider last refused this client
+	inForm  atomic.Bool            // the provider has last accepted the secret in the form, and not in the header
 }
 
 // secret reads the client's secret, so that a new one needs no reload. c may be nil.
@@ -74,7 +75,7 @@ func (p *Provider) config(c *Client) (*oauth2.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w to this node, which cannot read client_secret_file", ErrUnavailable)
 	}
-	config := &oauth2.Config{ClientID: c.ID, ClientSecret: secret, Endpoint: p.known.Load().endpoint, Scopes: c.Scopes}
+	config := &oauth2.Config{ClientID: c.ID, ClientSecret: secret, Endpoint: p.known.Load().Endpoint, Scopes: c.Scopes}
 	if !slices.Contains(c.Scopes, "openid") {
 		config.Scopes = append([]string{"openid"}, c.Scopes...)
 	}
@@ -155,7 +156,8 @@ func (p *Provider) StartDevice(ctx context.Context, c *Client, challenge string)
 	return device, p.checkPage(cmp.Or(device.VerificationURIComplete, device.VerificationURI))
 }
 
-// Redeem presents a grant to the provider, and returns the ID token and the refresh token, which may be empty.
+// Redeem presents a grant to the provider, and returns the ID token and the refresh token. The refresh token may be
+// empty, and so may the ID token of a refresh, as OpenID Connect allows.
 func (p *Provider) Redeem(ctx context.Context, c *Client, grant url.Values) (idToken, refreshToken string, err error) {
 	config, err := p.config(c)
 	if err != nil {
@@ -166,12 +168,12 @@ func (p *Provider) Redeem(ctx context.Context, c *Client, grant url.Values) (idT
 		ClientID:       config.ClientID,
 		ClientSecret:   config.ClientSecret,
 		TokenURL:       config.Endpoint.TokenURL,
-		AuthStyle:      config.Endpoint.AuthStyle,
 		EndpointParams: grant,
 	}
 	secrets := []string{config.ClientSecret, grant.Get("code"), grant.Get("device_code"), grant.Get("refresh_token")}
 	var token *oauth2.Token
-	err = p.ask(ctx, secrets, func(ctx context.Context) (err error) {
+	err = p.askAs(ctx, c, config, secrets, func(ctx context.Context, style oauth2.AuthStyle) (err error) {
+		request.AuthStyle = style
 		token, err = request.Token(ctx)
 		return err
 	})
@@ -186,10 +188,36 @@ func (p *Provider) Redeem(ctx context.Context, c *Client, grant url.Values) (idT
 	}
 	c.refused.Store(nil)
 	idToken, _ = token.Extra("id_token").(string)
-	if idToken == "" {
+	if idToken == "" && !grant.Has("refresh_token") {
 		return "", "", fmt.Errorf("%w: it sent no ID token", ErrRefused)
 	}
 	return idToken, token.RefreshToken, nil
+}
+
+// askAs is ask for a request in which the client authenticates. x/oauth2 escapes the secret in the Basic header, which
+// some providers do not undo, so a refused client tries again with the secret in the form. The library's own detection
+// does that after every error. It would present a code twice, and hide authorization_pending behind invalid_client.
+func (p *Provider) askAs(
+	ctx context.Context, c *Client, config *oauth2.Config, secrets []string,
+	request func(context.Context, oauth2.AuthStyle) error,
+) (err error) {
+	styles := []oauth2.AuthStyle{oauth2.AuthStyleInParams}
+	if config.Endpoint.AuthStyle == oauth2.AuthStyleInHeader {
+		styles = append(styles, oauth2.AuthStyleInHeader)
+	}
+	if !c.inForm.Load() {
+		slices.Reverse(styles)
+	}
+	for _, style := range styles {
+		err = p.ask(ctx, secrets, func(ctx context.Context) error { return request(ctx, style) })
+		if err == nil {
+			c.inForm.Store(style == oauth2.AuthStyleInParams)
+		}
+		if !errors.Is(err, errClient) {
+			break
+		}
+	}
+	return err
 }
 
 // ask makes a request of a sign-in. Its error has none of the secrets, even if the provider quotes them.
@@ -228,7 +256,8 @@ func (p *Provider) ask(ctx context.Context, secrets []string, request func(conte
 		}
 	}
 	cause := ErrRefused
-	if answer.ErrorCode == "invalid_client" || answer.ErrorCode == "unauthorized_client" {
+	if answer.ErrorCode == "invalid_client" || answer.ErrorCode == "unauthorized_client" ||
+		answer.Response.StatusCode == http.StatusUnauthorized && answer.ErrorCode != "invalid_grant" {
 		cause = errClient
 	}
 	return fmt.Errorf("%w: %.300q", cause, text)

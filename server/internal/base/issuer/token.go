@@ -55,6 +55,9 @@ func (t *Trusted) Problem() string {
 		}
 		return fmt.Sprintf("the keys of the issuer %s cannot be fetched, so %s: %.400s", t.Name, effect, err)
 	}
+	if t.hasNoKey() {
+		return fmt.Sprintf("the issuer %s publishes no public key for signatures, so its tokens are refused", t.Name)
+	}
 	for _, c := range []*Client{t.Console, t.CLI} {
 		if err := c.problem(); err != nil {
 			return fmt.Sprintf("nobody can sign in with the issuer %s: %s", t.Name, err)
@@ -85,6 +88,10 @@ func Parse(text string) (*Unverified, error) {
 	u := &Unverified{signed: signed}
 	if json.Unmarshal(signed.UnsafePayloadWithoutVerification(), &u.standard) != nil {
 		return nil, refusal("its standard claims cannot be read")
+	}
+	// Google documents both spellings of its issuer. Like go-oidc, we allow that for no other provider.
+	if u.standard.Issuer == "accounts.google.com" {
+		u.standard.Issuer = "https://accounts.google.com"
 	}
 	return u, nil
 }

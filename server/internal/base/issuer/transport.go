@@ -1,6 +1,7 @@
 package issuer
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -28,9 +29,9 @@ func IsLoopback(u *url.URL) bool {
 }
 
 // checkURL refuses a URL of the provider that is not HTTPS. It allows plain HTTP only if both that URL and the
-// provider's own URL are loopback addresses.
+// one that the operator has configured are loopback addresses.
 func (p *Provider) checkURL(u *url.URL) error {
-	own, err := url.Parse(p.URL)
+	own, err := url.Parse(cmp.Or(p.KeysURL, p.URL))
 	if u.Scheme == "https" || err == nil && IsLoopback(own) && IsLoopback(u) {
 		return nil
 	}

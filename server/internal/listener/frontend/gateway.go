@@ -85,7 +85,9 @@ func newGateway(cfg *config.Config, s *Services, guard *guard) (http.Handler, er
 	mux.HandleFunc("POST /v1/streams/{name}/entries", g.publishRaw)
 	mux.HandleFunc("GET /v1/messages/{id}", g.watchOrRest)
 	// The calls of a sign-in have patterns of their own, because they need no credential.
-	for _, pattern := range []string{"/v1/", "GET /v1/issuers", "POST /v1/signIn:start", "POST /v1/signIn:finish"} {
+	for _, pattern := range []string{
+		"/v1/", "GET /v1/issuers", "POST /v1/signIn:start", "POST /v1/signIn:finish", "POST /v1/signIn:revoke",
+	} {
 		mux.Handle(pattern, g.bodyOnly(keepHeaders(g.destinationEdits(g.rest))))
 	}
 	mux.HandleFunc("GET /openapi.json", serveOpenAPI2)

@@ -15,7 +15,7 @@ import (
 // methods, or do not offer them.
 var notGenerated = []string{
 	"Submit", "SubmitBatch", "SubmitRaw", "Publish", "PublishBatch", "PublishRaw", "WatchMessage",
-	"ListIssuers", "StartSignIn", "FinishSignIn",
+	"ListIssuers", "StartSignIn", "FinishSignIn", "RevokeSignIn",
 }
 
 // notRepeatable are the calls whose request_id does not make them safe to repeat: each try of a read needs a new one.

@@ -154,31 +154,65 @@ func (s *Service) finish(
 	if err != nil {
 		return nil, err
 	}
+	answer := &sealanev1.FinishSignInResponse{RefreshToken: cmp.Or(refreshToken, m.GetRefreshToken())}
+	err = s.accept(ctx, i, m, token, answer)
+	if err != nil && m.GetRefreshToken() == "" {
+		return nil, err
+	}
+	// A renewal succeeds even without a valid ID token. The provider may have replaced the refresh token, and an error
+	// would lose the new one.
+	answer.Pending = errors.Is(err, issuer.ErrUnavailable)
+	return answer, nil
+}
+
+// accept verifies an ID token, and puts it into the answer. It does so even with ErrNoRule, so that after a renewal
+// the caller's next call is refused with the reason.
+func (s *Service) accept(
+	ctx context.Context, i *issuer.Trusted, m *sealanev1.FinishSignInRequest, token string,
+	answer *sealanev1.FinishSignInResponse,
+) error {
 	parsed, err := issuer.Parse(token)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	verified, claims, err := i.Verify(parsed, true)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if m.GetCode() != "" && claims.Text("nonce") != m.GetNonce() {
-		return nil, fmt.Errorf("%w: it is from another sign-in", issuer.ErrToken)
+		return fmt.Errorf("%w: it is from another sign-in", issuer.ErrToken)
 	}
 	caller, err := s.Security.Callers.Caller([]string{"Bearer " + token}, nil)
 	auth.NoteSignIn(ctx, caller)
-	// A renewal succeeds even if no rule admits the caller, whose next call is still refused. The provider may have
-	// replaced the refresh token, and without the new one a temporary mistake in a rule would end the session.
-	keepsSession := m.GetRefreshToken() != "" && errors.Is(err, access.ErrNoRule)
-	if err != nil && !keepsSession {
+	if err != nil && !errors.Is(err, access.ErrNoRule) {
+		return err
+	}
+	answer.Token = token
+	answer.ExpiresIn = durationpb.New(max(time.Until(verified.Expires), 0).Truncate(time.Second))
+	answer.Name = caller.Name
+	return err
+}
+
+// RevokeSignIn asks the provider to revoke a refresh token. Whoever holds the token may do that.
+func (s *Service) RevokeSignIn(
+	ctx context.Context, m *sealanev1.RevokeSignInRequest,
+) (*sealanev1.RevokeSignInResponse, error) {
+	return apierr.Respond(s.revoke(ctx, m))
+}
+
+func (s *Service) revoke(
+	ctx context.Context, m *sealanev1.RevokeSignInRequest,
+) (*sealanev1.RevokeSignInResponse, error) {
+	i, client, err := s.client(m.GetIssuer(), m.GetCli())
+	if err != nil {
 		return nil, err
 	}
-	return &sealanev1.FinishSignInResponse{
-		Token:        token,
-		ExpiresIn:    durationpb.New(max(time.Until(verified.Expires), 0).Truncate(time.Second)),
-		RefreshToken: cmp.Or(refreshToken, m.GetRefreshToken()),
-		Name:         caller.Name,
-	}, nil
+	if m.GetRefreshToken() == "" {
+		return nil, apierr.Invalid("refresh_token", "is missing")
+	}
+	// People close the tab right after signing out, which must not cancel the revocation.
+	revoked, err := i.Revoke(context.WithoutCancel(ctx), client, m.GetRefreshToken())
+	return &sealanev1.RevokeSignInResponse{Revoked: revoked}, err
 }
 
 // grantOf returns the parameters with which the provider is asked for a token.
