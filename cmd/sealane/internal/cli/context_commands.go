@@ -36,11 +36,15 @@ func (a *App) changeContexts(
 			if err != nil {
 				return err
 			}
+			before := contexts.All[args[0]]
 			if err := change(cmd, &contexts, args[0]); err != nil {
 				return err
 			}
 			if err := a.SaveContexts(contexts); err != nil {
 				return err
+			}
+			if contexts.All[args[0]].Login == nil { // the context is gone, or has got another credential
+				a.revoke(cmd.Context(), before, before.Login)
 			}
 			return a.printContexts(contexts)
 		},

@@ -77,6 +77,7 @@ func (a *App) renewLogin(ctx context.Context, target Context) (login *Login, err
 	if !target.Login.due(a.Now()) {
 		return target.Login, nil
 	}
+	pending := false
 	// A refresh token may work only once, so the renewal holds the lock on the saved contexts and is not interrupted.
 	err = a.changeContext(ctx, target.name, func(_ *Contexts, saved *Context) error {
 		if saved.Login == nil {
@@ -86,28 +87,62 @@ func (a *App) renewLogin(ctx context.Context, target Context) (login *Login, err
 		if !login.due(a.Now()) { // another command has renewed it
 			return nil
 		}
-		renewed, err := a.refresh(context.WithoutCancel(ctx), target, login)
+		r, err := a.refresh(context.WithoutCancel(ctx), target, login)
 		switch {
 		case err == nil:
-			login = renewed
-			saved.Login = renewed
+			pending = r.GetPending()
+			login = a.renewed(login, r)
+			saved.Login = login
 		case status.Code(err) == codes.Unauthenticated || !a.Now().Before(login.ExpiresAt):
 			return err
 		}
 		return nil
 	})
+	if err == nil && pending && !a.Now().Before(login.ExpiresAt) {
+		return nil, errors.New("the node cannot fetch the identity provider's keys to verify your new token; try again")
+	}
 	return login, err
 }
 
-func (a *App) refresh(ctx context.Context, target Context, old *Login) (*Login, error) {
+// renewed returns the Login after a renewal. If that gave no ID token, the old one serves until it expires.
+func (a *App) renewed(old *Login, r *sealanev1.FinishSignInResponse) *Login {
+	if r.GetToken() != "" {
+		return a.NewLogin(old.Issuer, r)
+	}
+	kept := *old
+	kept.RefreshToken = r.GetRefreshToken()
+	if !r.GetPending() {
+		kept.RenewAt = old.ExpiresAt
+	}
+	return &kept
+}
+
+func (a *App) refresh(ctx context.Context, target Context, old *Login) (*sealanev1.FinishSignInResponse, error) {
 	c, err := a.DialSignIn(target)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	r, err := c.SignIn().FinishSignIn(ctx,
+	return c.SignIn().FinishSignIn(ctx,
 		&sealanev1.FinishSignInRequest{Issuer: old.Issuer, Cli: true, RefreshToken: old.RefreshToken})
-	return a.NewLogin(old.Issuer, r), err
+}
+
+// revoke revokes the refresh token of a Login that has been removed. A failure is only reported, because signing out
+// must also work while the provider is down.
+func (a *App) revoke(ctx context.Context, target Context, removed *Login) {
+	if removed == nil || removed.RefreshToken == "" {
+		return
+	}
+	c, err := a.DialSignIn(target)
+	if err == nil {
+		defer c.Close()
+		_, err = c.SignIn().RevokeSignIn(ctx,
+			&sealanev1.RevokeSignInRequest{Issuer: removed.Issuer, Cli: true, RefreshToken: removed.RefreshToken})
+	}
+	if err != nil {
+		a.PrintWarnings("logout", []string{"the refresh token is removed here, but could not be revoked, " +
+			"so end the session at the identity provider if it may have been copied: " + err.Error()})
+	}
 }
 
 // SaveLogin keeps a Login in the target's context, and returns the context's name. A target that is not saved becomes
@@ -131,14 +166,26 @@ func (a *App) SaveLogin(ctx context.Context, target Context, login *Login) (name
 	})
 }
 
-// RemoveLogin removes the Login of the context that the flags select, and returns that context as it was.
+// RemoveLogin removes and revokes the Login of the context that the flags select, and returns that context as it was.
 func (a *App) RemoveLogin(cmd *cobra.Command) (Context, error) {
 	target, err := a.chooseContext(a.givenAddr(cmd))
 	if err != nil || target.Login == nil {
 		return target, err
 	}
-	_, err = a.SaveLogin(cmd.Context(), target, nil)
-	return target, err
+	err = a.changeContext(cmd.Context(), target.name, func(_ *Contexts, saved *Context) error {
+		target.Login = saved.Login // another command may have renewed it since it was read
+		saved.Login = nil
+		return nil
+	})
+	if err != nil {
+		return target, err
+	}
+	nodes, err := a.withOverrides(target, a.givenAddr(cmd))
+	if err != nil {
+		nodes = target // an invalid credential in the environment must not prevent the revocation
+	}
+	a.revoke(cmd.Context(), nodes, target.Login)
+	return target, nil
 }
 
 // changeContext changes one saved context, while no other command does.

@@ -85,7 +85,7 @@ func report(a *cli.App, context string, login *cli.Login) error {
 func logoutCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "logout",
-		Short: "Remove the tokens that `sealane login` has saved",
+		Short: "Remove the tokens that `sealane login` has saved, and revoke the refresh token",
 		Args:  cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			was, err := a.RemoveLogin(cmd)
