@@ -1,6 +1,11 @@
 package console
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"strings"
 	"testing"
 
 	webhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
@@ -40,6 +45,37 @@ func TestCreateASignedDestination(t *testing.T) {
 	u.sees("answered with status 200", "grüße")
 	if got := n.record.Last(); string(got.Body) != "grüße" || verifier.Verify(got.Body, got.Header) != nil {
 		t.Errorf("the secret that was shown does not verify %q with %v", got.Body, got.Header)
+	}
+}
+
+func TestNewSecretReplacesEverySignature(t *testing.T) {
+	n := startNode(t, inMemory)
+	const old, next = "whsec_b2xkb2xkb2xkb2xkb2xkb2xkb2xkb2xk", "whsec_bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3"
+	secrets := fmt.Sprintf(`"secret": {"value": %q}, "previous_secret": {"value": "whsec_b2xkZXJvbGRlcm9sZGVyb2xkZXJvbGRl"}`, old)
+	u := n.signIn("admin", "")
+	for name, standard := range map[string]string{"alone": "", "both": `, "standard_webhooks": {` + secrets + `}`} {
+		n.ok(n.Destinations().ApplyDestination(t.Context(), parse(&sealanev1.ApplyDestinationRequest{},
+			`{"destination": {"name": %q, "http": {"url": %q, "signing": {"hmac": {"header": "X-Signature", %s}%s}}}}`,
+			name, n.receiver.URL, secrets, standard)))
+		u.open("destinations/" + name + "/edit")
+		u.fill("Signing", "value")
+		u.fill("Secret", next)
+		u.click("Save")
+		u.sees("Version 2")
+
+		n.await("DELIVERED", n.submit(name, "", "payload"))
+		got, mac := n.record.Last(), hmac.New(sha256.New, []byte(next))
+		mac.Write(got.Body)
+		if got.Header.Get("X-Signature") != hex.EncodeToString(mac.Sum(nil)) {
+			t.Errorf("%s: the new secret did not make the HMAC of %v", name, got.Header)
+		}
+		signatures := strings.Fields(got.Header.Get("Webhook-Signature"))
+		if standard == "" && len(signatures) != 0 {
+			t.Errorf("%s: a further signature was added: %v", name, got.Header)
+		}
+		if standard != "" && (len(signatures) != 1 || must(webhooks.NewWebhook(next)).Verify(got.Body, got.Header) != nil) {
+			t.Errorf("%s: the new secret is not the only one of %v", name, got.Header)
+		}
 	}
 }
 

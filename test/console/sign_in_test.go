@@ -41,25 +41,33 @@ func startStaff(t *testing.T, start func(t testing.TB, consoleURL, cliURL string
     issuer: %s
     audience: [console, cli]
     sign_in: {client_id: console, client_secret_file: oidc-secret, scopes: %s, cli: {client_id: cli, redirect_url: %q}}
-    rules: [{match: {groups: support}, roles: operator, all_namespaces: true, hide_payloads: true}]`, c.url, c.scopes, cliURL)
+    rules:
+      - {match: {groups: support}, roles: operator, all_namespaces: true, hide_payloads: true}
+      - {match: {groups: admins}, roles: [admin, submitter, platform]}`, c.url, c.scopes, cliURL)
 	testwait.Until(t, "the issuer is known", func() bool {
 		return len(must(c.SignIn().ListIssuers(t.Context(), &sealanev1.ListIssuersRequest{})).Names) == 1
 	})
 	return c
 }
 
-func withRefresh(t testing.TB, consoleURL, cliURL string) *provider {
-	return startOIDCProvider(t, consoleURL, cliURL)
+// oidcProvider starts npm's oidc-provider with the options of its script.
+func oidcProvider(options ...string) func(t testing.TB, consoleURL, cliURL string) *provider {
+	return func(t testing.TB, consoleURL, cliURL string) *provider {
+		return startOIDCProvider(t, consoleURL, cliURL, options...)
+	}
 }
 
-func TestSingleSignOn(t *testing.T) { startStaff(t, withRefresh).workingDay() }
+func TestSingleSignOn(t *testing.T) { startStaff(t, oidcProvider()).workingDay() }
 
 func TestKeycloak(t *testing.T) {
 	testscale.OnlyFull(t, "Keycloak is large, and takes a minute to start")
 	startStaff(t, startKeycloak).workingDay()
 }
 
-const tokenOfTab = `JSON.parse(sessionStorage["sealane.tokens"] ?? "{}").token`
+const (
+	tokenOfTab        = `JSON.parse(sessionStorage["sealane.tokens"] ?? "{}").token`
+	refreshTokenOfTab = `JSON.parse(sessionStorage["sealane.tokens"] ?? "{}").refresh`
+)
 
 func (c *staff) continueIn(u *tab) {
 	c.t.Helper()
@@ -96,17 +104,23 @@ func (c *staff) workingDay() {
 	u.sees("Continue with staff")
 	u = c.visit("")
 	u.click("Continue with staff")
-	u.sees("Sign out")
+	u.clickUntil("Sign out", "Sign In") // a provider may ask for consent again after a revocation
 
 	c.commandLine()
 	c.leaveGroup()
 	u = c.visit("")
-	u.sees("no rule gives it access", "staff/ann@example.com")
+	u.step("seesSoon", "no rule gives it access", "staff/ann@example.com")
 	u.checkLayout("no-rule")
 	testwait.Until(c.t, "the CLI is refused", func() bool {
 		out, err := c.sealane("message", "list").CombinedOutput()
 		return err != nil && strings.Contains(string(out), "NO_RULE_MATCHES")
 	})
+
+	c.stop()
+	out, err := c.sealane("logout").CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "could not be revoked") || !strings.Contains(string(out), "signed out") {
+		c.t.Errorf("a logout without a node: %v: %s", err, out)
+	}
 }
 
 func (c *staff) sealane(args ...string) *exec.Cmd {
@@ -125,11 +139,31 @@ func (c *staff) login(cmd *exec.Cmd, act func(*tab)) {
 	c.ok(nil, process.AwaitEnd(context.Background()))
 }
 
+func (c *staff) loginInBrowser() {
+	c.t.Helper()
+	cmd := c.sealane("login", "--addr", c.server.GRPCAddr(), "--tls-ca", c.files.Path(trust.TrustedFile))
+	cmd.Env = append(cmd.Env, "BROWSER=true")
+	c.login(cmd, func(u *tab) { u.clickUntil("Return to the terminal", "Sign In") })
+}
+
+func (c *staff) savedRefreshToken() string {
+	saved := must(os.ReadFile(filepath.Join(c.home, "sealane/contexts.json")))
+	return string(regexp.MustCompile(`"refresh_token": ?"(.+?)"`).FindSubmatch(saved)[1])
+}
+
+// isRevoked presents a refresh token once. A second try would be refused in any case, because of the rotation.
+func (c *staff) isRevoked(refreshToken string, cli bool) {
+	c.t.Helper()
+	_, err := c.SignIn().FinishSignIn(c.t.Context(),
+		&sealanev1.FinishSignInRequest{Issuer: "staff", Cli: cli, RefreshToken: refreshToken})
+	if !strings.Contains(fmt.Sprint(err), "invalid_grant") {
+		c.t.Errorf("a copy of the refresh token after the sign-out: %v", err)
+	}
+}
+
 func (c *staff) commandLine() {
 	t := c.t
-	first := c.sealane("login", "--addr", c.server.GRPCAddr(), "--tls-ca", c.files.Path(trust.TrustedFile))
-	first.Env = append(first.Env, "BROWSER=true")
-	c.login(first, func(u *tab) { u.clickUntil("Return to the terminal", "Sign In") })
+	c.loginInBrowser()
 	file := filepath.Join(c.home, "sealane/contexts.json")
 	saved := string(must(os.ReadFile(file)))
 	if mode := must(os.Stat(file)).Mode(); mode != 0o600 || strings.Contains(realnode.Run(t, c.sealane("context", "list", "-o", "json")), "eyJ") {
@@ -155,7 +189,9 @@ func (c *staff) commandLine() {
 		}
 	}
 
+	copied := c.savedRefreshToken()
 	realnode.Run(t, c.sealane("logout"))
+	c.isRevoked(copied, true)
 	if out, _ := c.sealane("namespace", "list").CombinedOutput(); !strings.Contains(string(out), "CREDENTIAL_REQUIRED") {
 		t.Errorf("after the logout: %s", out)
 	}
@@ -165,9 +201,7 @@ func (c *staff) commandLine() {
 
 // Without a refresh token, the page asks the provider again when the node refuses its token.
 func TestExpiredTokenSignsInAgain(t *testing.T) {
-	c := startStaff(t, func(t testing.TB, consoleURL, cliURL string) *provider {
-		return startOIDCProvider(t, consoleURL, cliURL, "no-refresh")
-	})
+	c := startStaff(t, oidcProvider("no-refresh"))
 	u := c.visit("streams")
 	c.continueIn(u)
 	u.sees("Sign out")
@@ -182,7 +216,7 @@ func TestExpiredTokenSignsInAgain(t *testing.T) {
 }
 
 func TestForeignSignInsAreRefused(t *testing.T) {
-	c := startStaff(t, withRefresh)
+	c := startStaff(t, oidcProvider())
 	u := c.browse(c.console + "?code=stolen&state=foreign")
 	u.sees("This sign-in was not started in this tab")
 	u.until(fmt.Sprintf("location.href === %q", c.console))

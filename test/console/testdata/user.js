@@ -47,6 +47,8 @@ window.user = {
   },
 
   sees: (...texts) => texts.every((text) => document.body?.innerText.includes(text)),
+  // Unlike sees, it is false while the page is hidden.
+  shows: (...texts) => Boolean(document.body?.checkVisibility()) && user.sees(...texts),
   // The rows of a summary above the list are not counted.
   rows: (count) => document.querySelectorAll("main tbody tr:not(.summary *)").length === Number(count),
 
@@ -156,7 +158,21 @@ addEventListener("error", (event) => problem(event.message));
 addEventListener("unhandledrejection", (event) => problem(event.reason));
 addEventListener("securitypolicyviolation", (event) => problem(`violated ${event.violatedDirective}`));
 
+// Once a test has set localStorage.forbidden, no frame of any page may show that text.
+function checkForbidden() {
+  const { forbidden } = localStorage;
+  if (forbidden && document.body?.checkVisibility() && user.sees(forbidden)) problem(`${location.href} shows ${forbidden}`);
+}
+
+// sessionStorage.restored lists the paths of the pages that came from the back/forward cache.
+addEventListener("pageshow", ({ persisted }) => {
+  if (!persisted) return;
+  sessionStorage.restored = `${sessionStorage.restored ?? ""}[${location.pathname}]`;
+  requestAnimationFrame(checkForbidden);
+});
+
 new MutationObserver(() => {
+  checkForbidden();
   if (document.getElementById("injected")) problem("markup became an element");
   if (sessionStorage.awaited && document.querySelector("main")?.textContent.includes(sessionStorage.awaited)) {
     const { began } = user;

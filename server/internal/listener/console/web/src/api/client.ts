@@ -7,18 +7,16 @@ const timeoutMs = 30_000;
 /** An API key, or the token of a portal link. It is not a cookie, so the browser never sends it on another site's behalf. */
 export const apiKey = new Store("");
 
-/** Makes the key last as long as the tab. In a frame the browser may refuse that; the key then lasts until a reload. */
-export function rememberKey(item: string) {
-  try {
-    apiKey.set(sessionStorage.getItem(item) ?? "");
-    apiKey.subscribe((key) => (key ? sessionStorage.setItem(item, key) : sessionStorage.removeItem(item)));
-  } catch {
-    return;
-  }
-}
+/** Names the last sign-out that this page knows of. */
+export const knownSignOut = new Store("");
 
-/** Gives the credential to send for a key. Single sign-on replaces it, since its token changes during a session. */
-export const bearer = { of: (key: string) => Promise.resolve(key) };
+/** Single sign-on replaces these functions, since its token changes during a session. */
+export const bearer = {
+  /** Gives the credential to send for a key. */
+  of: (key: string) => Promise.resolve(key),
+  /** Tells whether the session goes on, although a request was refused. `sent` is the request's credential. */
+  survives: (_refusal: ApiError, _method: string, _sent: string) => false,
+};
 
 /** Headers that go with every request. */
 export const commonHeaders: Record<string, string> = {};
@@ -48,10 +46,17 @@ export const asError = (error: unknown) => (error instanceof Error ? error : new
 export const api = (path: string[], params?: Params) => `v1/${buildUrl(path, params)}`;
 
 export async function request<T>(method: string, url: string, body?: unknown, key = apiKey.value): Promise<T> {
+  const signOutBefore = knownSignOut.value;
+  let sent = "";
   try {
-    return await send<T>(method, url, body, await bearer.of(key));
+    sent = await bearer.of(key);
+    const response = await send<T>(method, url, body, sent);
+    // A late response could open a dialog or a portal over the sign-in page.
+    if (key && knownSignOut.value !== signOutBefore) throw new Error("You have signed out.");
+    return response;
   } catch (error) {
-    if (error instanceof ApiError && error.status === 401 && key && key === apiKey.value) {
+    const refused = error instanceof ApiError && error.status === 401 && key && key === apiKey.value;
+    if (refused && !bearer.survives(error, method, sent)) {
       keyRefused.set(error);
       apiKey.set("");
     }

@@ -1697,6 +1697,14 @@ export type RevokeNamespaceResponse = {
   unchanged: boolean;
   warnings: string[];
 };
+export type RevokeSignInRequest = {
+  issuer: string;
+  cli: boolean;
+  refresh_token: string;
+};
+export type RevokeSignInResponse = {
+  revoked: boolean;
+};
 export type RotateKeys = {
   authority: boolean;
 };

@@ -5,6 +5,7 @@ import { useNamespacePause } from "../actions/pauses";
 import { api, asError, request } from "../api/client";
 import { useQuery } from "../api/query";
 import type { CreatePortalLinkResponse, Namespace, Quota } from "../api/schema";
+import { openPortal } from "../api/signOut";
 import { bytes, count } from "../lib/format";
 import { link } from "../lib/router";
 import { Caller, useRights } from "../shell/session";
@@ -24,9 +25,9 @@ export function CustomerPage() {
   const [error, setError] = useState<Error>();
   const pause = useNamespacePause();
   const { may, seesPayloads } = useRights();
-  const openPortal = () =>
+  const visitPortal = () =>
     request<CreatePortalLinkResponse>("POST", api(["portalLinks"]), { return_url: location.href }).then(
-      ({ url }) => location.assign(url),
+      ({ token }) => openPortal(token),
       (failure) => setError(asError(failure)),
     );
   return (
@@ -46,7 +47,7 @@ export function CustomerPage() {
             {!customer.suspended && seesPayloads && (
               <>
                 <Button onClick={() => openDialog(<PortalLinkDialog />)}>Create a portal link</Button>
-                <Button look="primary" onClick={openPortal}>
+                <Button look="primary" onClick={visitPortal}>
                   Open its portal
                 </Button>
               </>

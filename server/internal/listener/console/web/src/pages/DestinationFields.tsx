@@ -132,50 +132,62 @@ function SecretAccessKey({ draft, onDraft }: Props) {
   );
 }
 
+/** A new secret replaces those of every kind of signature that the destination has, and ends a rotation. */
 function Signing({ kind, ...form }: Props & { kind: string }) {
-  const secretPath = `${kind}.signing.standard_webhooks.secret`;
-  const [generates] = useState(Boolean(valueAt(form.draft, `${secretPath}.generate`)));
-  const [before] = useState(generates ? undefined : valueAt(form.draft, `${kind}.signing`));
+  const path = `${kind}.signing`;
+  const [generates] = useState(Boolean(valueAt(form.draft, `${path}.standard_webhooks.secret.generate`)));
+  const [before] = useState(generates ? undefined : valueAt(form.draft, path));
   const [mode, setMode] = useState(generates ? "generate" : before ? "keep" : "none");
+  const stored = isDraft(before) ? before : {};
+  const present = ["standard_webhooks", "hmac"].filter((scheme) => stored[scheme]);
+  const schemes = present.length ? present : ["standard_webhooks"];
+  const secretPath = `${path}.${schemes[0]}.secret`;
+  function setSecret(secret: unknown) {
+    const replaced = { secret, previous_secret: undefined, previous_secret_expires_at: undefined };
+    const signing = Object.fromEntries(schemes.map((scheme) => [scheme, { ...(stored[scheme] ?? {}), ...replaced }]));
+    form.onDraft(withValue(form.draft, path, { ...stored, ...signing }));
+  }
   function choose(next: string) {
     setMode(next);
-    const restored = withValue(form.draft, `${kind}.signing`, next === "none" ? undefined : before);
-    form.onDraft(
-      next === "none" || next === "keep"
-        ? restored
-        : withValue(restored, secretPath, next === "generate" ? { generate: true } : {}),
-    );
+    if (next === "none") form.onDraft(withValue(form.draft, path, undefined));
+    else if (next === "keep") form.onDraft(withValue(form.draft, path, before));
+    else setSecret(next === "generate" ? { generate: true } : {});
   }
+  const secretForm = { draft: form.draft, onDraft: (draft: Draft) => setSecret(valueAt(draft, secretPath)) };
   const options = {
     ...(isDraft(before) && { keep: "Keep the current secret" }),
-    none: "Do not sign",
+    // The profile would go on signing with the current secret.
+    ...(!(before && form.draft.profile === "customer") && { none: "Do not sign" }),
     // The server generates none for a destination that has an encrypted secret.
-    ...(!(isDraft(before) && valueAt(before, "standard_webhooks.secret.encrypted")) && {
-      generate: "Generate a secret",
-    }),
+    ...(!present.some((scheme) => valueAt(stored, `${scheme}.secret.encrypted`)) && { generate: "Generate a secret" }),
     value: "Enter a secret",
     env: "Use an environment variable",
   };
+  const formats = schemes.map((scheme) => (scheme === "hmac" ? "with an HMAC" : "as Standard Webhooks")).join(" and ");
   const hint =
-    before && mode !== "keep"
-      ? "The current secret stops signing at once."
-      : "Requests are signed as Standard Webhooks.";
+    before && mode !== "keep" ? "The current secret stops signing at once." : `Requests are signed ${formats}.`;
   return (
     <div class="fields">
       <SelectField label="Signing" hint={hint} options={options} value={mode} onValue={choose} />
       {mode === "value" && (
         <Input
-          {...form}
+          {...secretForm}
           path={`${secretPath}.value`}
           label="Secret"
           type="password"
-          placeholder="whsec_…"
+          placeholder={schemes[0] === "hmac" ? undefined : "whsec_…"}
           hint="It is stored encrypted and not shown again."
           required
         />
       )}
       {mode === "env" && (
-        <Input {...form} path={`${secretPath}.env`} label="Variable" hint="It must be set on every node." required />
+        <Input
+          {...secretForm}
+          path={`${secretPath}.env`}
+          label="Variable"
+          hint="It must be set on every node."
+          required
+        />
       )}
     </div>
   );

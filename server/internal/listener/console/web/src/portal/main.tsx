@@ -1,5 +1,6 @@
 import { render } from "preact";
-import { apiKey, keyRefused, rememberKey } from "../api/client";
+import { apiKey, keyRefused } from "../api/client";
+import { rememberPortalKey } from "../api/signOut";
 import { link, navigate } from "../lib/router";
 import { afterLastingDialog } from "../ui/Dialog";
 import { Portal } from "./Portal";
@@ -14,7 +15,7 @@ function takeToken() {
   apiKey.set(token);
 }
 
-rememberKey("sealane.portal");
+rememberPortalKey();
 takeToken();
 keyRefused.subscribe(() => afterLastingDialog(() => renewIfExpired(keyRefused.value)));
 addEventListener("hashchange", takeToken);

@@ -11,7 +11,7 @@ import { useShortcuts } from "./keyboard";
 import { chosenNamespace } from "./namespace";
 import { pageFor } from "./routes";
 import { Brand, Sidebar } from "./Sidebar";
-import { SignIn } from "./SignIn";
+import { SignIn, SignInAgain } from "./SignIn";
 import { Caller, NamespaceOverview, readers, useRights } from "./session";
 import { TopBar } from "./TopBar";
 
@@ -67,6 +67,7 @@ function Layout() {
         <TopBar />
         <View key={path.join("/")} title="Sealane" page={() => pageFor(path.length || reads ? path : ["cluster"])} />
       </div>
+      <SignInAgain />
       <DialogHost />
     </NamespaceOverview.Provider>
   );

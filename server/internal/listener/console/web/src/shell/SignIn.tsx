@@ -4,19 +4,23 @@ import { api, apiKey, asError, hasReason, hasStatus, keyRefused, request } from 
 import { usePart, useQuery } from "../api/query";
 import type { ListIssuersResponse } from "../api/schema";
 import { sentence } from "../lib/format";
+import { useStore } from "../lib/store";
 import { Button, TextField } from "../ui/controls";
+import { afterLastingDialog, Dialog, DialogHost } from "../ui/Dialog";
 import { Form } from "../ui/Form";
 import { MissingParts, Notice } from "../ui/states";
 import { Brand } from "./Sidebar";
-import { resumeSso, visitProvider } from "./sso";
+import { interruption, resumeSso, signInInPopup, visitProvider } from "./sso";
+import { revocationFailure } from "./tokens";
 
 export function SignIn() {
   // It is undefined until it is known that the page stays.
   const [failure, setFailure] = useState<string>();
-  useEffect(() => void resumeSso(keyRefused.value).then(setFailure), []);
+  useEffect(() => afterLastingDialog(() => void resumeSso(keyRefused.value).then(setFailure)), []);
+  const unrevoked = useStore(revocationFailure);
   const issuers = useQuery<ListIssuersResponse>(api(["issuers"]), { live: false });
   const names = usePart(issuers)?.names ?? [];
-  if (failure === undefined || !(issuers.data || issuers.error)) return null;
+  if (failure === undefined || !(issuers.data || issuers.error)) return <DialogHost />;
   const visit = (name: string, other_account = false) =>
     visitProvider(name, { other_account }).catch((error) => setFailure(asError(error).message));
   return (
@@ -32,6 +36,11 @@ export function SignIn() {
             expired or was revoked.
           </Notice>
         )}
+        {unrevoked && (
+          <Notice tone="warn">
+            You are signed out here, but the identity provider could not be told. {sentence(unrevoked.message)}
+          </Notice>
+        )}
         {names.map((name) => (
           <Fragment key={name}>
             <Button look="primary" onClick={() => visit(name)}>
@@ -43,6 +52,25 @@ export function SignIn() {
         <KeyForm focused={!names.length} />
       </div>
     </main>
+  );
+}
+
+/** Asks to sign in again, above a page that stays as it is. */
+export function SignInAgain() {
+  const state = useStore(interruption);
+  if (!state || state.dismissed) return null;
+  const dismiss = () => interruption.set({ ...state, dismissed: true });
+  return (
+    <Dialog title="Your sign-in has ended" close={dismiss}>
+      <p>Sign in again in a new window. This page stays as it is.</p>
+      <p class="muted">{sentence(state.refusal.message)}</p>
+      <div class="buttons">
+        <Button onClick={dismiss}>Not now</Button>
+        <Button look="primary" onClick={signInInPopup}>
+          Sign in again
+        </Button>
+      </div>
+    </Dialog>
   );
 }
 

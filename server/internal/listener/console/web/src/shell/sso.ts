@@ -1,12 +1,24 @@
-// Single sign-on. A tab keeps its own tokens. The browser keeps only the name of the issuer, so that a new tab can ask
-// the provider for a token without a question.
-import { api, apiKey, asError, bearer, hasStatus, request } from "../api/client";
-import type { FinishSignInResponse, StartSignInResponse } from "../api/schema";
+// The visits of single sign-on to the provider. The browser keeps the name of the issuer, so that a new tab can ask the
+// provider for a token without a question.
+import { type ApiError, api, asError, bearer, knownSignOut, request } from "../api/client";
+import { refreshAll } from "../api/query";
+import type { StartSignInResponse } from "../api/schema";
+import { lastSignOut, signOutAllTabs } from "../api/signOut";
 import { navigate } from "../lib/router";
+import { Store } from "../lib/store";
+import {
+  askOtherTabs,
+  currentToken,
+  finish,
+  forgetTokens,
+  idTokenOf,
+  isSingleSignOn,
+  newestToken,
+  ownTokens,
+  revokeSignedOutTokens,
+  share,
+} from "./tokens";
 
-/** Stands in apiKey for as long as the session lasts. No API key has a space. */
-const signedIn = "signed in";
-const tokensItem = "sealane.tokens";
 const visitItem = "sealane.visit";
 const issuerItem = "sealane.issuer";
 const failureItem = "sealane.failure";
@@ -15,14 +27,20 @@ const leftItem = "sealane.left";
 const returnsWithinMs = 3000;
 /** A token that is refused so soon after its sign-in would be refused again, so the page does not ask for another. */
 const loopMs = 5000;
+const popupName = "sealane-sign-in";
 
-type Tokens = { issuer: string; token: string; refresh: string; since: number; renewAt: number; expiresAt: number };
-/** What the tab remembers while it is at the provider. `page` is a query and a fragment, so it leads to no other site. */
-type Visit = { issuer: string; state: string; nonce: string; verifier: string; page: string; silent: boolean };
-
-function read<T>(item: string): T | undefined {
-  return JSON.parse(sessionStorage.getItem(item) ?? "null") ?? undefined;
-}
+/** What the tab remembers while it is at the provider. */
+type Visit = {
+  issuer: string;
+  state: string;
+  nonce: string;
+  verifier: string;
+  /** A query and a fragment, so it leads to no other site. */
+  page: string;
+  signOut: string;
+  silent: boolean;
+  popup: boolean;
+};
 
 const base64url = (bytes: Uint8Array) =>
   btoa(String.fromCharCode(...bytes))
@@ -33,10 +51,11 @@ const random = () => base64url(crypto.getRandomValues(new Uint8Array(32)));
 const ownAddress = () => location.origin + location.pathname;
 
 /** Leaves for the provider's page. A silent visit returns at once, with or without a code. */
-export async function visitProvider(issuer: string, { silent = false, other_account = false } = {}) {
+export async function visitProvider(issuer: string, { silent = false, other_account = false, popup = false } = {}) {
   if (!isSecureContext) throw new Error("Single sign-on needs the console to be served over HTTPS.");
   const page = location.search + location.hash;
-  const visit: Visit = { issuer, state: random(), nonce: random(), verifier: random(), page, silent };
+  const signOut = lastSignOut();
+  const visit: Visit = { issuer, state: random(), nonce: random(), verifier: random(), page, signOut, silent, popup };
   const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(visit.verifier));
   const { state, nonce } = visit;
   const code_challenge = base64url(new Uint8Array(digest));
@@ -49,46 +68,17 @@ export async function visitProvider(issuer: string, { silent = false, other_acco
   location.assign(url);
 }
 
-async function finish(issuer: string, grant: object, since: number) {
-  const got = await request<FinishSignInResponse>("POST", api(["signIn:finish"]), { issuer, ...grant }, "");
-  const life = Number.parseFloat(got.expires_in ?? "0") * 1000;
-  const now = Date.now();
-  return {
-    issuer,
-    token: got.token,
-    refresh: got.refresh_token,
-    since,
-    renewAt: now + life / 2,
-    expiresAt: now + life,
-  };
-}
-
-/** A provider may take a refresh token only once, so all requests share one renewal. */
-let renewal: Promise<void> | undefined;
-
-async function renew(old: Tokens) {
-  try {
-    const tokens = await finish(old.issuer, { refresh_token: old.refresh }, old.since);
-    if (apiKey.value === signedIn) sessionStorage.setItem(tokensItem, JSON.stringify(tokens));
-  } catch (error) {
-    if (hasStatus(error, 401) || Date.now() >= old.expiresAt) throw error;
-  } finally {
-    renewal = undefined;
-  }
-}
-
-async function currentToken() {
-  const tokens = read<Tokens>(tokensItem);
-  if (tokens?.refresh && Date.now() >= tokens.renewAt) {
-    renewal ??= renew(tokens);
-    await renewal;
-  }
-  return read<Tokens>(tokensItem)?.token ?? "";
+async function redeem({ issuer, nonce, verifier, signOut, popup }: Visit, code: string, iss: string) {
+  const got = await finish(issuer, { code, iss, redirect_url: ownAddress(), nonce, code_verifier: verifier });
+  const session = { issuer, name: got.name, refresh: got.refresh_token, signOut, since: Date.now(), renewals: 0 };
+  if (!share({ ...session, ...idTokenOf(got) })) return;
+  localStorage.setItem(issuerItem, issuer);
+  if (popup) window.close();
 }
 
 /** Ends a visit to the provider, and goes back to the page at which it began. It reports whether the page reloads. */
 async function comeBack(answer: URLSearchParams) {
-  const visit = read<Visit>(visitItem);
+  const visit: Visit | null = JSON.parse(sessionStorage.getItem(visitItem) ?? "null");
   sessionStorage.removeItem(visitItem);
   localStorage.removeItem(leftItem);
   history.replaceState(null, "", ownAddress()); // no code stays in the address or the history
@@ -96,11 +86,7 @@ async function comeBack(answer: URLSearchParams) {
   try {
     if (visit?.state !== answer.get("state")) throw new Error("This sign-in was not started in this tab.");
     if (code) {
-      const { nonce, verifier: code_verifier } = visit;
-      const grant = { code, iss: answer.get("iss") ?? "", redirect_url: ownAddress(), nonce, code_verifier };
-      sessionStorage.setItem(tokensItem, JSON.stringify(await finish(visit.issuer, grant, Date.now())));
-      localStorage.setItem(issuerItem, visit.issuer);
-      apiKey.set(signedIn);
+      await redeem(visit, code, answer.get("iss") ?? "");
     } else if (visit.silent) {
       sessionStorage.setItem(failureItem, ""); // the provider's session has ended, which needs no explanation
     } else {
@@ -119,28 +105,66 @@ async function comeBack(answer: URLSearchParams) {
   return false;
 }
 
-/** Connects single sign-on to the requests. It reports whether the page is about to be loaded again. */
+/** Set while the node refuses the token of a page that must not leave for the provider. */
+export const interruption = new Store<{ refusal: Error; dismissed?: boolean } | undefined>(undefined);
+
+/** Leaving for the provider would lose a form's values, or a secret that a dialog shows only once. */
+function keepsWork(refusal: ApiError, method: string, sent: string) {
+  if (!isSingleSignOn() || !document.querySelector("dialog[open], main form")) return false;
+  if (sent && sent !== ownTokens()?.token) return true; // a newer token has come since the request
+  // Someone who has dismissed the question is asked again at their next action, but not at each refresh of the page.
+  if (!interruption.value || method !== "GET") interruption.set({ refusal });
+  return true;
+}
+
+/** Signs in again in a window of its own, which shares its tokens with this tab. */
+export const signInInPopup = () => void window.open(ownAddress(), popupName, "popup,width=600,height=720");
+
+async function startPopup() {
+  window.name = ""; // a reload or Back must not start another visit
+  const issuer = localStorage.getItem(issuerItem);
+  if (!issuer) return false;
+  try {
+    await visitProvider(issuer, { popup: true });
+    return true;
+  } catch (error) {
+    sessionStorage.setItem(failureItem, asError(error).message);
+    return false;
+  }
+}
+
+/** Connects single sign-on to the requests. It reports whether the page is about to be left or loaded again. */
 export async function startSso() {
-  bearer.of = (key) => (key === signedIn ? currentToken() : Promise.resolve(key));
-  addEventListener("storage", ({ key, newValue }) => {
-    if (key === issuerItem && !newValue && apiKey.value === signedIn) signOut();
+  bearer.of = (key) => (isSingleSignOn(key) ? currentToken() : Promise.resolve(key));
+  bearer.survives = keepsWork;
+  revokeSignedOutTokens();
+  knownSignOut.subscribe(() => {
+    revokeSignedOutTokens();
+    interruption.set(undefined);
   });
+  newestToken.subscribe(() => {
+    if (!interruption.value) return;
+    interruption.set(undefined);
+    refreshAll();
+  });
+  if (window.name === popupName) return startPopup();
   const answer = new URLSearchParams(location.search);
   return answer.has("state") && (answer.has("code") || answer.has("error")) && comeBack(answer);
 }
 
 /**
- * Signs in without a question if the person has not signed out. It resolves to undefined while the page leaves for the
- * provider, and otherwise to what the sign-in page has to explain, which may be empty.
+ * Signs in without a question if the person has not signed out. It resolves to undefined if that has succeeded or the
+ * page leaves for the provider, and otherwise to what the sign-in page has to explain, which may be empty.
  */
 export async function resumeSso(refusal?: Error): Promise<string | undefined> {
   const failure = sessionStorage.getItem(failureItem);
-  const ended = read<Tokens>(tokensItem);
-  const issuer = localStorage.getItem(issuerItem);
+  const ended = ownTokens();
   sessionStorage.removeItem(failureItem);
-  sessionStorage.removeItem(tokensItem);
+  if (failure === null && localStorage.getItem(issuerItem) && (await askOtherTabs())) return undefined;
+  forgetTokens();
   if (failure !== null) return failure;
   if (ended && Date.now() - ended.since < loopMs) return refusal?.message ?? "";
+  const issuer = localStorage.getItem(issuerItem);
   // A tab that leaves for a provider which is down could not even sign in with an API key.
   const stranded = Date.now() - Number(localStorage.getItem(leftItem) ?? Date.now()) > returnsWithinMs;
   if (!issuer || stranded) return "";
@@ -150,13 +174,7 @@ export async function resumeSso(refusal?: Error): Promise<string | undefined> {
   );
 }
 
-/** Ends the session of this tab. After single sign-on it ends those of the other tabs too. */
 export function signOut() {
-  if (apiKey.value === signedIn) {
-    sessionStorage.removeItem(tokensItem);
-    localStorage.removeItem(issuerItem);
-  } else if (localStorage.getItem(issuerItem)) {
-    sessionStorage.setItem(failureItem, ""); // keeps this tab from signing in by itself
-  }
-  apiKey.set("");
+  localStorage.removeItem(issuerItem);
+  signOutAllTabs();
 }

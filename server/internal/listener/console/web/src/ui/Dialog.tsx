@@ -1,6 +1,6 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { apiKey } from "../api/client";
+import { apiKey, knownSignOut } from "../api/client";
 import { route } from "../lib/router";
 import { Store, useStore } from "../lib/store";
 import { IconButton } from "./controls";
@@ -30,8 +30,11 @@ export function afterLastingDialog(action: () => void) {
 
 route.subscribe(closeDialog);
 apiKey.subscribe(() => current.value === lasting || closeDialog());
+knownSignOut.subscribe(closeDialog);
 
-export function Dialog({ title, children }: { title: string; children: ComponentChildren }) {
+type Props = { title: string; close?: () => void; children: ComponentChildren };
+
+export function Dialog({ title, close = closeDialog, children }: Props) {
   const element = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => {
     const dialog = element.current;
@@ -39,11 +42,11 @@ export function Dialog({ title, children }: { title: string; children: Component
     return () => dialog?.close(); // returns the focus to the opener
   }, []);
   return (
-    <dialog ref={element} aria-label={title} onCancel={closeDialog}>
+    <dialog ref={element} aria-label={title} onCancel={close}>
       <div class="stack">
         <header class="spread">
           <h2>{title}</h2>
-          <IconButton icon="close" label="Close" onClick={closeDialog} />
+          <IconButton icon="close" label="Close" onClick={close} />
         </header>
         {children}
       </div>

@@ -18,6 +18,9 @@ export function PageHeader({ title, parent, badge, about, children }: HeaderProp
   const back = typeof parent === "string" ? { href: link([parent]), text: words(parent) } : parent;
   useLayoutEffect(() => {
     document.title = `${title} · ${productName}`;
+    return () => {
+      document.title = productName;
+    };
   }, [title]);
   return (
     <header class="page-header spread">
