@@ -51,7 +51,8 @@ func (p *Patterns) AddPlainHeader(name, value string, level Level) {
 func (p *Patterns) addSetting(text string, level Level) {
 	parts := strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(`/&=:;, "`, r) })
 	isToken := func(part string) bool { return !conceal.IsWords(part) }
-	if len(text) >= minTokenBytes && slices.ContainsFunc(parts, isToken) || level == Words && len(text) >= minPartBytes {
+	hasToken := slices.ContainsFunc(parts, isToken)
+	if len(text) >= minTokenBytes && hasToken || level == Words && len(text) >= minPartBytes {
 		p.Add(text)
 	}
 	for _, part := range parts {

@@ -50,8 +50,9 @@ func TestReadOnlyLinkHasChartsAndNoActions(t *testing.T) {
 	options := client.Options{TLS: trusting(), APIKey: n.keys["reader"].Text, Static: true}
 	reader := testnode.OnSockets(t).Client(n.server.GRPCAddr(), options)
 	u := n.browse(must(reader.Portal().CreatePortalLink(t.Context(), &sealanev1.CreatePortalLinkRequest{})).Url)
-	u.click(n.receiver.URL + "/billing")
-	u.seesSoon("Active", "delivered (100%)")
+	shown := must(reader.Destinations().GetDestination(t.Context(), &sealanev1.GetDestinationRequest{Name: "billing"}))
+	u.click(shown.Destination.GetHttp().GetUrl())
+	u.seesSoon(n.receiver.URL+"/(hidden:", "Active", "delivered (100%)")
 	u.step("leadsWith")
 }
 

@@ -84,7 +84,8 @@ func urlsIn(d *sealanev1.Destination) (urls []string) {
 func fieldName(path protopath.Path) string {
 	var names []string
 	for _, step := range path {
-		if f := step.FieldDescriptor(); f != nil && !strings.HasSuffix(string(f.ContainingMessage().Name()), "Request") {
+		f := step.FieldDescriptor()
+		if f != nil && !strings.HasSuffix(string(f.ContainingMessage().Name()), "Request") {
 			names = append(names, string(f.Name()))
 		}
 	}

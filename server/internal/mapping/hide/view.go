@@ -30,7 +30,12 @@ type settings struct {
 }
 
 func (f *Filter) viewOf(caller *access.Caller) *view {
-	return &view{caller: caller, catalog: f.Catalog, keys: sync.OnceValues(f.Keys), settings: map[catalog.Name]*settings{}}
+	return &view{
+		caller:   caller,
+		catalog:  f.Catalog,
+		keys:     sync.OnceValues(f.Keys),
+		settings: map[catalog.Name]*settings{},
+	}
 }
 
 func (v *view) settingsOf(namespace, destination string) (*settings, error) {

@@ -102,8 +102,9 @@ func (s *Service) countDeadLetters(
 		if g.Destination != others && (!by.classes || g.Error != "") { // no filter can select only an empty error class
 			g.Selector = by.selectorOf(g).Text(selected.Namespace)
 		}
-		if !by.classes && (g.Destination == "" || g.Destination == others) {
-			g.Error = shown(counts[groupKey{g.Destination, g.Error, shard.TerminalReason(g.Reason)}].destination, g.Error)
+		if !by.classes && (g.Destination == "" || g.Destination == others) { // the response's filter needs a name
+			count := counts[groupKey{g.Destination, g.Error, shard.TerminalReason(g.Reason)}]
+			g.Error = shown(count.destination, g.Error)
 		}
 		if m.GetByCause() {
 			g.Cause = g.Error

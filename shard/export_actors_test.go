@@ -1,0 +1,50 @@
+package shard_test
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard"
+	"github.com/sealane/sealane/shard/shardtest"
+)
+
+func TestOperatorsInExports(t *testing.T) {
+	for _, c := range []struct {
+		namespace string
+		version   rules.Version
+		named     bool
+	}{{"default", 14, true}, {"acme", 13, true}, {"acme", 14, false}} {
+		s := shardtest.NewShard()
+		archive, d, m := shardtest.Destination("archive"), shardtest.Destination("d"), s.Submit("d", "payload")
+		archive.Namespace, d.Namespace, m.Namespace = c.namespace, c.namespace, c.namespace
+		d.ExportTo = archive.Name
+		d.Retry.MaxAttempts = 1
+		unknown := shard.Outcome{SideEffect: policy.Unknown, Disposition: policy.MessageRetriable, Evidence: shard.Evidence{Rule: "TEST"}}
+		for _, command := range []shard.Command{
+			&shard.RaiseVersion{To: uint32(c.version)},
+			&shard.InstallDestination{Destination: archive},
+			&shard.InstallDestination{Destination: d},
+			m,
+			&shard.Admit{ID: m.ID, Generation: 1, Attempt: 1},
+			&shard.RecordOutcome{ID: m.ID, Generation: 1, Attempt: 1, Outcome: unknown},
+			&shard.ControlStep{
+				OperationID: "op", Actor: "staff", Reason: "INC-1", Evidence: "a ticket", Namespace: c.namespace, Step: 1,
+				Action: shard.ActionResolve, Verdict: shard.ResolveNotPublished,
+				Selection: shard.Selection{Messages: []shard.MessageID{m.ID}, Attempt: 1},
+			},
+		} {
+			results, _, err := s.Apply(command)
+			noError(t, err)
+			noError(t, results[0].Err())
+		}
+		export, _, err := shard.LoadExport(s.State, shard.Ref{ID: m.ID, Generation: 1})
+		noError(t, err)
+		for text, want := range map[string]bool{"OPERATOR": true, "staff": c.named, "INC-1": c.named, "a ticket": c.named} {
+			if got := bytes.Contains(export.Body, []byte(text)); got != want {
+				t.Errorf("%s at version %d: the export has %q: %t, want %t", c.namespace, c.version, text, got, want)
+			}
+		}
+	}
+}
