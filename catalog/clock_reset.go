@@ -52,6 +52,9 @@ func setClockBack(st State, m *meta, c *SetClockBack) (Result, error) {
 	if err := rewindInvitations(st, m); err != nil {
 		return Result{}, err
 	}
+	if err := rewindFormer(st, m); err != nil {
+		return Result{}, err
+	}
 	return Result{Changed: true}, rewindDeletedNames(st, m)
 }
 

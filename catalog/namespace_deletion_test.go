@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard"
 )
 
@@ -255,9 +256,39 @@ func TestFormerNamespaceIsKeptAsLongAsItsUsage(t *testing.T) {
 	}
 	g.now = g.now.Add(3 * shard.UsageKept)
 	g.one(&catalog.AgeGraces{Elapsed: time.Second})
-	wantFormer("after a jump of the clock", "acme")
+	wantFormer("after a jump of the clock", "acme", "unused")
 	live(shard.UsageKept)
-	wantFormer("after 400 days", "acme")
+	wantFormer("after 400 days", "acme", "unused")
 	live(24 * time.Hour)
 	wantFormer("after 401 days")
+}
+
+func TestDeletedSince(t *testing.T) {
+	g := newestGroup(t)
+	start := g.now
+	want := func(name string, since policy.Time, want bool) {
+		t.Helper()
+		n, _, err := catalog.GetNamespace(g.st, name)
+		g.check(err)
+		n.Name = name
+		got, err := catalog.DeletedSince(g.st, &n, since)
+		if g.check(err); got != want {
+			t.Errorf("%s, %s after the start: got %t", name, since.Sub(start), got)
+		}
+	}
+	for _, id := range []string{"/first", "/second"} {
+		g.now = g.now.Add(time.Hour)
+		g.must(&catalog.CreateNamespace{Name: "acme"})
+		g.must(deletionOf("acme", id))
+		g.end(id, catalog.TargetCompleted)
+	}
+	g.must(&catalog.CreateNamespace{Name: "acm"})
+	want("acme", start.Add(90*time.Minute), true)
+	want("acme", start.Add(3*time.Hour), false)
+	want("acm", start, false)
+	want("acm", start.Add(-401*24*time.Hour), true)
+
+	g.one(&catalog.SetClockBack{Order: 1, To: start})
+	want("acme", start.Add(time.Minute), false)
+	want("acme", start.Add(-time.Minute), true)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/policy"
 )
 
 // A customer may be billed after its namespace was deleted. So the deletion does not remove the usage: the shards file
@@ -48,10 +49,10 @@ func usageShards(r Reader, o *Operation) ([]uint16, error) {
 	return shards, err
 }
 
-// keepFormer stores what a report of usage shows of a namespace whose deletion is complete.
+// keepFormer stores when the deletion of a namespace was complete, and what a report of usage shows of the namespace.
 func keepFormer(st State, m *meta, name string) error {
 	n, _, err := GetNamespace(st, name)
-	if err != nil || len(n.UsageShards) == 0 {
+	if err != nil || !m.version.Has(rules.LateItems) {
 		return err
 	}
 	now, err := startGraceClock(st, m)
@@ -92,4 +93,34 @@ func EachFormerNamespace(r Reader, from string, fn func(*Namespace) bool) error 
 		}
 		return fn(&n), nil
 	})
+}
+
+// DeletedSince reports whether a namespace with the name of n may have been deleted for good since a time. n is the
+// name's present record, or has only the name.
+func DeletedSince(r Reader, n *Namespace, since policy.Time) (deleted bool, err error) {
+	if since.Add(formerKept) < n.CreatedAt {
+		return true, nil // the record of such a deletion would be gone
+	}
+	err = EachFormerNamespace(r, n.Name+"\x00", func(former *Namespace) bool {
+		deleted = former.Name == n.Name && former.DeletedAt >= since
+		return former.Name == n.Name && !deleted
+	})
+	return deleted, err
+}
+
+// rewindFormer moves the deletion times of former namespaces back to the new clock. Otherwise DeletedSince would be
+// true of everything that is written for a name's next owner, until the clock reached the wrong time again.
+func rewindFormer(st State, m *meta) error {
+	var ahead []*Namespace
+	err := EachFormerNamespace(st, "", func(n *Namespace) bool {
+		if n.DeletedAt > m.Clock {
+			ahead = append(ahead, n)
+		}
+		return true
+	})
+	for i := 0; i < len(ahead) && err == nil; i++ {
+		ahead[i].DeletedAt = m.Clock
+		err = put(st, formerKey(ahead[i].Position()), *ahead[i])
+	}
+	return err
 }

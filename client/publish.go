@@ -15,6 +15,9 @@ import (
 type Entry struct {
 	// Stream is the name of a stream. Required.
 	Stream string
+	// Namespace is the stream's namespace, so that one batch can serve many customers. Empty: that of the client. Any
+	// other needs the role platform.
+	Namespace string
 	// Payload may be empty. Do not modify it until the result is known.
 	Payload []byte
 	// ContentType is the media type of the payload.
@@ -123,7 +126,7 @@ func (c *Client) publishRequest(ctx context.Context, e Entry) *sealanev1.Publish
 		e.IdempotencyKey = NewKey()
 	}
 	if e.SubmitBy.IsZero() {
-		e.SubmitBy = c.now().Add(c.submitBy(streamTarget(e.Stream)))
+		e.SubmitBy = c.now().Add(c.submitBy(namedTarget(e.Namespace, streamTarget(e.Stream))))
 	}
 	if e.Traceparent == "" && c.options.Trace != nil {
 		e.Traceparent, e.Tracestate = c.options.Trace(ctx)
@@ -132,6 +135,7 @@ func (c *Client) publishRequest(ctx context.Context, e Entry) *sealanev1.Publish
 		Stream: e.Stream, Payload: e.Payload, ContentType: e.ContentType, IdempotencyKey: e.IdempotencyKey,
 		OrderingKey: e.OrderingKey, EventType: e.EventType, OriginStream: e.OriginStream, Attributes: e.Attributes,
 		SubmitBy: timestamppb.New(e.SubmitBy), Traceparent: e.Traceparent, Tracestate: e.Tracestate,
+		Namespace: e.Namespace,
 	}
 }
 

@@ -16,6 +16,8 @@ import (
 type Message struct {
 	// Destination is the name of a registered destination. Required.
 	Destination string
+	// Namespace is the destination's namespace, as in an Entry.
+	Namespace string
 	// Payload is delivered byte for byte; it may be empty. Do not modify it until the result is known.
 	Payload []byte
 	// ContentType is passed on to the receiver. Empty: application/octet-stream.
@@ -66,13 +68,14 @@ func (c *Client) request(ctx context.Context, m Message) *sealanev1.SubmitReques
 		m.IdempotencyKey = NewKey()
 	}
 	if m.SubmitBy.IsZero() {
-		m.SubmitBy = c.now().Add(c.submitBy(m.Destination))
+		m.SubmitBy = c.now().Add(c.submitBy(namedTarget(m.Namespace, m.Destination)))
 	}
 	if m.Traceparent == "" && c.options.Trace != nil {
 		m.Traceparent, m.Tracestate = c.options.Trace(ctx)
 	}
 	r := &sealanev1.SubmitRequest{
 		Destination:    m.Destination,
+		Namespace:      m.Namespace,
 		Payload:        m.Payload,
 		ContentType:    m.ContentType,
 		IdempotencyKey: m.IdempotencyKey,

@@ -21,6 +21,7 @@ type writeRequest interface {
 	proto.Message
 	GetPayload() []byte
 	GetIdempotencyKey() string
+	GetNamespace() string
 	GetOrderingKey() string
 	GetContentType() string
 	GetEventType() string
@@ -39,9 +40,17 @@ func streamTarget(name string) string { return "stream/" + name }
 // targetOf is the key under which the shard and the idempotency window of a request's target are remembered.
 func targetOf(req writeRequest) string {
 	if r, ok := req.(*sealanev1.PublishRequest); ok {
-		return streamTarget(r.GetStream())
+		return namedTarget(r.GetNamespace(), streamTarget(r.GetStream()))
 	}
-	return req.(*sealanev1.SubmitRequest).GetDestination()
+	return namedTarget(req.GetNamespace(), req.(*sealanev1.SubmitRequest).GetDestination())
+}
+
+// namedTarget adds the namespace that a request names, if any, to the key of its target.
+func namedTarget(namespace, target string) string {
+	if namespace == "" {
+		return target
+	}
+	return namespace + ":" + target
 }
 
 // withSubmitBy returns a copy of req with a new submit_by. A call may still be reading the original.
@@ -86,6 +95,7 @@ func unsendable(req writeRequest) (refusal *Error) {
 	text("content_type", req.GetContentType())
 	text("event_type", req.GetEventType())
 	text("idempotency_key", req.GetIdempotencyKey())
+	text("namespace", req.GetNamespace())
 	text("ordering_key", req.GetOrderingKey())
 	text("traceparent", req.GetTraceparent())
 	text("tracestate", req.GetTracestate())

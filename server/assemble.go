@@ -102,7 +102,8 @@ func (n *Node) assemble() {
 	})
 	n.archiver = archiver.New(n.proc, n.store, n.peers, n.groups)
 	n.surveyor = survey.New(n.proc, n.peers, n.groups, n.monitor, n.archiver)
-	n.ingest = ingest.New(n.proc, n.metrics, n.tracer, n.groups, n.definitions, n.reader, n.upgrader, n.refusing)
+	n.ingest = ingest.New(n.proc, n.metrics, n.tracer, n.groups, n.definitions, n.reader, n.upgrader,
+		n.security, n.refusing)
 	n.relay = relay.New(n.proc, n.groups, n.definitions, n.reader)
 	n.installer.Refused = n.relay.QuotaRefused
 	n.scrubber = scrub.New(n.proc, n.store, n.groups)

@@ -324,6 +324,8 @@ const (
 	BackupDefaults Rule = 14
 	// UsageOutlivesNamespace keeps the usage of a deleted namespace, and the record that says whose usage it is.
 	UsageOutlivesNamespace Rule = 14
+	// LateItems records the deletion of every namespace, and refuses a message or entry that was written before it.
+	LateItems Rule = 14
 	// PausesByShard completes the pause of a namespace once its own shards have it, and lists the changed pauses.
 	PausesByShard Rule = 14
 	// HeldLifetimes counts the time for which lanes are held, and leaves it out of the default lifetime and of the pace

@@ -97,8 +97,11 @@ func (c *Caller) Leave() {
 }
 
 // InFile reports whether the file of principals that the caller was checked against has a credential of the namespace.
-func (c *Caller) InFile(namespace string) bool {
-	return c.from != nil && c.from.now.Load().namespaces[namespace]
+func (c *Caller) InFile(namespace string) bool { return c.from.HasNamespace(namespace) }
+
+// HasNamespace reports whether the file of principals has a credential of the namespace. c may be nil.
+func (c *Callers) HasNamespace(namespace string) bool {
+	return c != nil && c.now.Load().namespaces[namespace]
 }
 
 // MayRevokeAll returns an error if the namespace has an active key that the caller could not revoke directly. A caller

@@ -86,10 +86,11 @@ func (f *frequent) toLog(c shard.Command) generated {
 	case *shard.Publish:
 		f.part = logv1.Part{Namespace: c.Namespace, Key: c.Key, Partition: c.Partition}
 		f.publish = logv1.Publish{
-			Part:     &f.part,
-			Entry:    entryToLog(&f.entry, &c.Entry),
-			SubmitBy: int64(c.SubmitBy),
-			KeepKey:  int64(c.KeepKey),
+			Part:       &f.part,
+			Entry:      entryToLog(&f.entry, &c.Entry),
+			SubmitBy:   int64(c.SubmitBy),
+			KeepKey:    int64(c.KeepKey),
+			EpochLimit: c.EpochLimit,
 		}
 		return &f.publish
 	case *shard.Settle:

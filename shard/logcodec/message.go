@@ -28,6 +28,7 @@ func submitToLog(m *logv1.Submit, c *shard.Submit) *logv1.Submit {
 		Attributes:     pairsToLog(c.Attributes),
 		Headers:        pairsToLog(c.Headers),
 		TraceState:     c.TraceState,
+		EpochLimit:     c.EpochLimit,
 	}
 	return m
 }
@@ -62,7 +63,7 @@ func submitFromLog(c *shard.Submit, m *logv1.Submit) (*shard.Submit, error) {
 		ID: id, Namespace: m.Namespace, Destination: m.Destination, Slot: m.Slot, OrderingKey: m.OrderingKey,
 		IdempotencyKey: m.IdempotencyKey, ContentType: m.ContentType, TraceParent: m.TraceParent, Payload: m.Payload,
 		PayloadHash: hash, DeliverAt: timeOf(m.DeliverAt), ExpireAt: timeOf(m.ExpireAt), SubmitBy: timeOf(m.SubmitBy),
-		TraceState: m.TraceState,
+		TraceState: m.TraceState, EpochLimit: m.EpochLimit,
 	}
 	c.Attributes, err = pairsFromLog(m.Attributes)
 	if err != nil {

@@ -239,10 +239,11 @@ func (r *streamReader) settle(c *shard.Settle, m *logv1.Settle) *shard.Settle {
 
 func (r *streamReader) publish(c *shard.Publish, v *logv1.Publish) *shard.Publish {
 	*c = shard.Publish{
-		Part:     r.part(v, v.Part),
-		Entry:    r.entry(v.Entry),
-		SubmitBy: timeOf(v.SubmitBy),
-		KeepKey:  duration(v.KeepKey),
+		Part:       r.part(v, v.Part),
+		Entry:      r.entry(v.Entry),
+		SubmitBy:   timeOf(v.SubmitBy),
+		KeepKey:    duration(v.KeepKey),
+		EpochLimit: v.EpochLimit,
 	}
 	return c
 }

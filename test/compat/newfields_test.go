@@ -25,6 +25,9 @@ import (
 var mayBeIgnored = map[protoreflect.FullName]bool{
 	// Trace context is passed on where possible, and never a reason to refuse a message.
 	"sealane.v1.SubmitRequest.tracestate": true,
+	// An older node has no record of deletions to compare it with.
+	"sealane.v1.SubmitRequest.created_at":  true,
+	"sealane.v1.PublishRequest.created_at": true,
 	// An older node refuses a name that is taken, which changes nothing.
 	"sealane.v1.CreateNamespaceRequest.allow_existing": true,
 	// An older node renews the hold as well, and the caller cancels what follows.

@@ -3939,10 +3939,14 @@ export interface PublishRequest {
   attributes?: Record<string, string>;
   /** Media type of the payload. */
   content_type?: string;
+  /** When the entry was written, as in a SubmitRequest. */
+  created_at?: Date | string;
   /** Up to 255 bytes of printable ASCII without spaces and `*`, for example `order.created`. */
   event_type?: string;
   /** A repeated publish with the same key and ordering key inside the stream's idempotency window gives the first response. Empty: it appends a second entry. */
   idempotency_key?: string;
+  /** The stream's namespace, as in a SubmitRequest. */
+  namespace?: string;
   /** Entries with the same key share a partition, and a group leases them one at a time. */
   ordering_key?: string;
   /** What caused this entry, up to 255 bytes of printable ASCII without spaces and `*`. It need not name a stream. */
@@ -5175,12 +5179,14 @@ export interface SubmitErrorDetail {
   field: string;
 }
 
-/** One message to deliver. Two submits with the same idempotency key must agree in every field except traceparent, tracestate and submit_by. */
+/** One message to deliver. Two submits with the same idempotency key must agree in every field except traceparent, tracestate, submit_by and created_at. */
 export interface SubmitRequest {
   /** Passed on as `sealane-attr-<name>`: up to 64, 8 KiB of names and values together. Names `[a-z0-9_][a-z0-9_-]{0,62}`, values printable ASCII. Kept sorted by name. */
   attributes?: Record<string, string>;
   /** Media type that is passed on, up to 255 bytes of printable ASCII. Empty: `application/octet-stream`. */
   content_type?: string;
+  /** When the message was written, for a sender that may hold it for long. If a namespace of this name has been deleted for good since then, the submit is refused (NAMESPACE_DELETED), so that the name's next owner never gets it. */
+  created_at?: Date | string;
   /** Earliest delivery, up to 366 days ahead. Absent or past: at once. */
   deliver_at?: Date | string;
   /** Name of a destination in the caller's namespace. Required. */
@@ -5193,6 +5199,8 @@ export interface SubmitRequest {
   headers?: Record<string, string>;
   /** Up to 255 bytes. Repeating a submit with the same key, destination and ordering key within the destination's idempotency window returns the first response. Empty: a repeated submit creates a second message (the Go client always sets a key). */
   idempotency_key?: string;
+  /** The destination's namespace, so that one batch can serve many customers. Empty: that of the call. Any other needs the role platform. */
+  namespace?: string;
   /** Up to 255 bytes. Messages of one destination with the same key are delivered in the order of (deliver_at, position), one at a time. Empty: no order. */
   ordering_key?: string;
   /** The payload, opaque, delivered byte for byte; base64 in JSON. Up to the node's limit (1 MiB by default, 16 MiB at most); may be empty. */

@@ -94,6 +94,8 @@ func TestPlatform(t *testing.T) {
 		"customers cannot lift a pause":  (*platformBench).customersCannotLiftAPause,
 		"all namespaces":                 (*platformBench).sweepRoles,
 		"roles in all namespaces":        (*platformBench).allNamespaces,
+		"items name their namespace":     (*platformBench).itemsNameTheirNamespace,
+		"a late item":                    (*platformBench).lateItemMissesTheNextOwner,
 		"many deletions":                 (*platformBench).manyDeletions,
 		"refusals reach no log":          (*platformBench).refusalsReachNoLog,
 		"a deletion survives a failover": (*platformBench).deletionFailsOver,

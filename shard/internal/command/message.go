@@ -24,6 +24,9 @@ type Submit struct {
 	DeliverAt      policy.Time // 0: at once
 	ExpireAt       policy.Time // 0: only the lifetime bounds it
 	SubmitBy       policy.Time // 0: no bound; a later stamp is rejected
+	// EpochLimit, unless 0, rejects the command once the shard has reached this erasure epoch. The deletion of a
+	// namespace starts an epoch, so a late command cannot reach the name's next owner. From apply version 14.
+	EpochLimit uint64
 
 	// Internal is not for users, and may change in any release.
 	Internal SubmitInternal `json:"-"`

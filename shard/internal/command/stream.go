@@ -13,6 +13,8 @@ type Publish struct {
 	Entry    record.StreamEntry
 	SubmitBy policy.Time   // 0: no bound
 	KeepKey  time.Duration // remember the idempotency key at least so long
+	// EpochLimit is as in Submit.
+	EpochLimit uint64
 }
 
 // Lease admits up to Count attempts for one consumer of a group: what is due first, then messages that it makes of the

@@ -65,10 +65,21 @@ func (t *Tx) Submit(c *command.Submit) (command.Result, error) {
 	return t.accept(c, d, l)
 }
 
+// CheckNotLate checks the bounds that the proposer of a message or an entry has set. A zero is no bound.
+func (t *Tx) CheckNotLate(submitBy policy.Time, epochLimit uint64) *record.Rejection {
+	if submitBy != 0 && t.Now > submitBy {
+		return record.ErrSubmitByPassed.With("submit_by", "the shard clock has passed it by %s", t.Now.Sub(submitBy))
+	}
+	if epochLimit != 0 && t.Meta.Internal.Epoch >= epochLimit {
+		return record.ErrStale.With("created_at", "was checked before definitions were removed; try again")
+	}
+	return nil
+}
+
 // CheckSubmit runs the checks that do not need the lane.
 func (t *Tx) CheckSubmit(c *command.Submit, d *record.Destination) *record.Rejection {
-	if c.SubmitBy != 0 && t.Now > c.SubmitBy {
-		return record.ErrSubmitByPassed.With("submit_by", "the shard clock has passed it by %s", t.Now.Sub(c.SubmitBy))
+	if rej := t.CheckNotLate(c.SubmitBy, c.EpochLimit); rej != nil {
+		return rej
 	}
 	if d == nil || d.Deleted || stream.IsKey(d.Name) {
 		return record.ErrDestinationUnknown.With("destination", "%q has no installed version", c.Destination)

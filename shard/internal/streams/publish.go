@@ -42,8 +42,7 @@ func (t *Tx) Publish(c *command.Publish) (command.Result, error) {
 			return *repeated, nil
 		}
 	}
-	if c.SubmitBy != 0 && t.Now > c.SubmitBy {
-		rej := record.ErrSubmitByPassed.With("submit_by", "the shard clock has passed it by %s", t.Now.Sub(c.SubmitBy))
+	if rej := t.CheckNotLate(c.SubmitBy, c.EpochLimit); rej != nil {
 		return command.Result{Rejected: rej}, nil
 	}
 	d, s, err := t.StreamDefinition(c.Part)

@@ -24,7 +24,7 @@ const (
 )
 
 // One message to deliver. Two submits with the same idempotency key must agree in every field except traceparent,
-// tracestate and submit_by.
+// tracestate, submit_by and created_at.
 type SubmitRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of a destination in the caller's namespace. Required.
@@ -61,7 +61,13 @@ type SubmitRequest struct {
 	Tracestate string `protobuf:"bytes,12,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
 	// Up to 255 bytes of printable ASCII without spaces and `*`, for example `invoice.paid`. It is stored and passed on
 	// as the attribute `event-type`, as that of an entry is.
-	EventType     string `protobuf:"bytes,13,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
+	EventType string `protobuf:"bytes,13,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
+	// The destination's namespace, so that one batch can serve many customers. Empty: that of the call. Any other needs
+	// the role platform.
+	Namespace string `protobuf:"bytes,14,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// When the message was written, for a sender that may hold it for long. If a namespace of this name has been deleted
+	// for good since then, the submit is refused (NAMESPACE_DELETED), so that the name's next owner never gets it.
+	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -185,6 +191,20 @@ func (x *SubmitRequest) GetEventType() string {
 		return x.EventType
 	}
 	return ""
+}
+
+func (x *SubmitRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *SubmitRequest) GetCreatedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CreatedAt
+	}
+	return nil
 }
 
 // What was accepted.
@@ -1054,7 +1074,7 @@ var File_sealane_v1_delivery_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1fsealane/v1/delivery_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x18sealane/v1/content.proto\x1a\x17sealane/v1/states.proto\"\xd0\x05\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x18sealane/v1/content.proto\x1a\x17sealane/v1/states.proto\"\xa9\x06\n" +
 	"\rSubmitRequest\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12!\n" +
@@ -1075,7 +1095,10 @@ const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"tracestate\x18\f \x01(\tR\n" +
 	"tracestate\x12\x1d\n" +
 	"\n" +
-	"event_type\x18\r \x01(\tR\teventType\x1a=\n" +
+	"event_type\x18\r \x01(\tR\teventType\x12\x1c\n" +
+	"\tnamespace\x18\x0e \x01(\tR\tnamespace\x129\n" +
+	"\n" +
+	"created_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -1192,25 +1215,26 @@ var file_sealane_v1_delivery_calls_proto_depIdxs = []int32{
 	16, // 2: sealane.v1.SubmitRequest.submit_by:type_name -> google.protobuf.Timestamp
 	14, // 3: sealane.v1.SubmitRequest.attributes:type_name -> sealane.v1.SubmitRequest.AttributesEntry
 	15, // 4: sealane.v1.SubmitRequest.headers:type_name -> sealane.v1.SubmitRequest.HeadersEntry
-	17, // 5: sealane.v1.SubmitResponse.state:type_name -> sealane.v1.GenerationState.Value
-	18, // 6: sealane.v1.SubmitErrorDetail.acceptance:type_name -> sealane.v1.Acceptance.Value
-	0,  // 7: sealane.v1.SubmitBatchRequest.messages:type_name -> sealane.v1.SubmitRequest
-	5,  // 8: sealane.v1.SubmitBatchResponse.results:type_name -> sealane.v1.SubmitResult
-	1,  // 9: sealane.v1.SubmitResult.submitted:type_name -> sealane.v1.SubmitResponse
-	19, // 10: sealane.v1.SubmitResult.error:type_name -> google.rpc.Status
-	7,  // 11: sealane.v1.SubmitStreamRequest.items:type_name -> sealane.v1.SubmitStreamItem
-	0,  // 12: sealane.v1.SubmitStreamItem.message:type_name -> sealane.v1.SubmitRequest
-	9,  // 13: sealane.v1.SubmitStreamResponse.results:type_name -> sealane.v1.SubmitStreamResult
-	1,  // 14: sealane.v1.SubmitStreamResult.submitted:type_name -> sealane.v1.SubmitResponse
-	19, // 15: sealane.v1.SubmitStreamResult.error:type_name -> google.rpc.Status
-	17, // 16: sealane.v1.CancelResponse.state:type_name -> sealane.v1.GenerationState.Value
-	16, // 17: sealane.v1.RescheduleRequest.deliver_at:type_name -> google.protobuf.Timestamp
-	16, // 18: sealane.v1.RescheduleRequest.expire_at:type_name -> google.protobuf.Timestamp
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	16, // 5: sealane.v1.SubmitRequest.created_at:type_name -> google.protobuf.Timestamp
+	17, // 6: sealane.v1.SubmitResponse.state:type_name -> sealane.v1.GenerationState.Value
+	18, // 7: sealane.v1.SubmitErrorDetail.acceptance:type_name -> sealane.v1.Acceptance.Value
+	0,  // 8: sealane.v1.SubmitBatchRequest.messages:type_name -> sealane.v1.SubmitRequest
+	5,  // 9: sealane.v1.SubmitBatchResponse.results:type_name -> sealane.v1.SubmitResult
+	1,  // 10: sealane.v1.SubmitResult.submitted:type_name -> sealane.v1.SubmitResponse
+	19, // 11: sealane.v1.SubmitResult.error:type_name -> google.rpc.Status
+	7,  // 12: sealane.v1.SubmitStreamRequest.items:type_name -> sealane.v1.SubmitStreamItem
+	0,  // 13: sealane.v1.SubmitStreamItem.message:type_name -> sealane.v1.SubmitRequest
+	9,  // 14: sealane.v1.SubmitStreamResponse.results:type_name -> sealane.v1.SubmitStreamResult
+	1,  // 15: sealane.v1.SubmitStreamResult.submitted:type_name -> sealane.v1.SubmitResponse
+	19, // 16: sealane.v1.SubmitStreamResult.error:type_name -> google.rpc.Status
+	17, // 17: sealane.v1.CancelResponse.state:type_name -> sealane.v1.GenerationState.Value
+	16, // 18: sealane.v1.RescheduleRequest.deliver_at:type_name -> google.protobuf.Timestamp
+	16, // 19: sealane.v1.RescheduleRequest.expire_at:type_name -> google.protobuf.Timestamp
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_delivery_calls_proto_init() }

@@ -506,7 +506,11 @@ type PublishRequest struct {
 	// W3C traceparent. Empty: that of the call, if any.
 	Traceparent string `protobuf:"bytes,10,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
 	// Goes with traceparent.
-	Tracestate    string `protobuf:"bytes,11,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
+	Tracestate string `protobuf:"bytes,11,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
+	// The stream's namespace, as in a SubmitRequest.
+	Namespace string `protobuf:"bytes,12,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// When the entry was written, as in a SubmitRequest.
+	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -616,6 +620,20 @@ func (x *PublishRequest) GetTracestate() string {
 		return x.Tracestate
 	}
 	return ""
+}
+
+func (x *PublishRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *PublishRequest) GetCreatedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CreatedAt
+	}
+	return nil
 }
 
 // An accepted entry.
@@ -1549,7 +1567,7 @@ const file_sealane_v1_stream_calls_proto_rawDesc = "" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\"q\n" +
 	"\x13ListStreamsResponse\x12,\n" +
 	"\astreams\x18\x01 \x03(\v2\x12.sealane.v1.StreamR\astreams\x12,\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xfb\x03\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xd4\x04\n" +
 	"\x0ePublishRequest\x12\x16\n" +
 	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12!\n" +
@@ -1567,7 +1585,10 @@ const file_sealane_v1_stream_calls_proto_rawDesc = "" +
 	" \x01(\tR\vtraceparent\x12\x1e\n" +
 	"\n" +
 	"tracestate\x18\v \x01(\tR\n" +
-	"tracestate\x1a=\n" +
+	"tracestate\x12\x1c\n" +
+	"\tnamespace\x18\f \x01(\tR\tnamespace\x129\n" +
+	"\n" +
+	"created_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbb\x01\n" +
@@ -1681,25 +1702,26 @@ var file_sealane_v1_stream_calls_proto_depIdxs = []int32{
 	23, // 3: sealane.v1.ListStreamsResponse.streams:type_name -> sealane.v1.Stream
 	25, // 4: sealane.v1.PublishRequest.submit_by:type_name -> google.protobuf.Timestamp
 	22, // 5: sealane.v1.PublishRequest.attributes:type_name -> sealane.v1.PublishRequest.AttributesEntry
-	8,  // 6: sealane.v1.PublishBatchRequest.entries:type_name -> sealane.v1.PublishRequest
-	12, // 7: sealane.v1.PublishBatchResponse.results:type_name -> sealane.v1.PublishResult
-	9,  // 8: sealane.v1.PublishResult.published:type_name -> sealane.v1.PublishResponse
-	26, // 9: sealane.v1.PublishResult.error:type_name -> google.rpc.Status
-	14, // 10: sealane.v1.PublishStreamRequest.items:type_name -> sealane.v1.PublishStreamItem
-	8,  // 11: sealane.v1.PublishStreamItem.entry:type_name -> sealane.v1.PublishRequest
-	16, // 12: sealane.v1.PublishStreamResponse.results:type_name -> sealane.v1.PublishStreamResult
-	9,  // 13: sealane.v1.PublishStreamResult.published:type_name -> sealane.v1.PublishResponse
-	26, // 14: sealane.v1.PublishStreamResult.error:type_name -> google.rpc.Status
-	25, // 15: sealane.v1.ListEntriesRequest.published_after:type_name -> google.protobuf.Timestamp
-	25, // 16: sealane.v1.ListEntriesRequest.published_before:type_name -> google.protobuf.Timestamp
-	27, // 17: sealane.v1.ListEntriesResponse.entries:type_name -> sealane.v1.Entry
-	27, // 18: sealane.v1.GetEntryResponse.entry:type_name -> sealane.v1.Entry
-	21, // 19: sealane.v1.GetEntryResponse.messages:type_name -> sealane.v1.EntryMessage
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	25, // 6: sealane.v1.PublishRequest.created_at:type_name -> google.protobuf.Timestamp
+	8,  // 7: sealane.v1.PublishBatchRequest.entries:type_name -> sealane.v1.PublishRequest
+	12, // 8: sealane.v1.PublishBatchResponse.results:type_name -> sealane.v1.PublishResult
+	9,  // 9: sealane.v1.PublishResult.published:type_name -> sealane.v1.PublishResponse
+	26, // 10: sealane.v1.PublishResult.error:type_name -> google.rpc.Status
+	14, // 11: sealane.v1.PublishStreamRequest.items:type_name -> sealane.v1.PublishStreamItem
+	8,  // 12: sealane.v1.PublishStreamItem.entry:type_name -> sealane.v1.PublishRequest
+	16, // 13: sealane.v1.PublishStreamResponse.results:type_name -> sealane.v1.PublishStreamResult
+	9,  // 14: sealane.v1.PublishStreamResult.published:type_name -> sealane.v1.PublishResponse
+	26, // 15: sealane.v1.PublishStreamResult.error:type_name -> google.rpc.Status
+	25, // 16: sealane.v1.ListEntriesRequest.published_after:type_name -> google.protobuf.Timestamp
+	25, // 17: sealane.v1.ListEntriesRequest.published_before:type_name -> google.protobuf.Timestamp
+	27, // 18: sealane.v1.ListEntriesResponse.entries:type_name -> sealane.v1.Entry
+	27, // 19: sealane.v1.GetEntryResponse.entry:type_name -> sealane.v1.Entry
+	21, // 20: sealane.v1.GetEntryResponse.messages:type_name -> sealane.v1.EntryMessage
+	21, // [21:21] is the sub-list for method output_type
+	21, // [21:21] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_stream_calls_proto_init() }

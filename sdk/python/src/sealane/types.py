@@ -3922,10 +3922,14 @@ class PublishRequest(TypedDict):
     """Up to 64, 8 KiB together."""
     content_type: NotRequired[str]
     """Media type of the payload."""
+    created_at: NotRequired[datetime | str]
+    """When the entry was written, as in a SubmitRequest."""
     event_type: NotRequired[str]
     """Up to 255 bytes of printable ASCII without spaces and `*`, for example `order.created`."""
     idempotency_key: NotRequired[str]
     """A repeated publish with the same key and ordering key inside the stream's idempotency window gives the first response. Empty: it appends a second entry."""
+    namespace: NotRequired[str]
+    """The stream's namespace, as in a SubmitRequest."""
     ordering_key: NotRequired[str]
     """Entries with the same key share a partition, and a group leases them one at a time."""
     origin_stream: NotRequired[str]
@@ -5158,11 +5162,13 @@ SubmitErrorDetail = TypedDict("SubmitErrorDetail", {
 
 
 class SubmitRequest(TypedDict):
-    """One message to deliver. Two submits with the same idempotency key must agree in every field except traceparent, tracestate and submit_by."""
+    """One message to deliver. Two submits with the same idempotency key must agree in every field except traceparent, tracestate, submit_by and created_at."""
     attributes: NotRequired[dict[str, str]]
     """Passed on as `sealane-attr-<name>`: up to 64, 8 KiB of names and values together. Names `[a-z0-9_][a-z0-9_-]{0,62}`, values printable ASCII. Kept sorted by name."""
     content_type: NotRequired[str]
     """Media type that is passed on, up to 255 bytes of printable ASCII. Empty: `application/octet-stream`."""
+    created_at: NotRequired[datetime | str]
+    """When the message was written, for a sender that may hold it for long. If a namespace of this name has been deleted for good since then, the submit is refused (NAMESPACE_DELETED), so that the name's next owner never gets it."""
     deliver_at: NotRequired[datetime | str]
     """Earliest delivery, up to 366 days ahead. Absent or past: at once."""
     destination: str
@@ -5175,6 +5181,8 @@ class SubmitRequest(TypedDict):
     """Headers of this message, sent with every attempt: up to 64, 8 KiB together, with values of printable ASCII. The destination must allow each name (`http.forward_headers`). Names have no case."""
     idempotency_key: NotRequired[str]
     """Up to 255 bytes. Repeating a submit with the same key, destination and ordering key within the destination's idempotency window returns the first response. Empty: a repeated submit creates a second message (the Go client always sets a key)."""
+    namespace: NotRequired[str]
+    """The destination's namespace, so that one batch can serve many customers. Empty: that of the call. Any other needs the role platform."""
     ordering_key: NotRequired[str]
     """Up to 255 bytes. Messages of one destination with the same key are delivered in the order of (deliver_at, position), one at a time. Empty: no order."""
     payload: NotRequired['Payload']

@@ -71,7 +71,7 @@ func (f NamespaceFilter) ListWithFormer(
 		if !strings.HasPrefix(n.Name, f.prefix) || present >= limit && n.Name > rows[present-1].Name {
 			return false
 		}
-		if n.DeletedAt > since && n.Labels.HasAll(f.selectors) {
+		if len(n.UsageShards) > 0 && n.DeletedAt > since && n.Labels.HasAll(f.selectors) {
 			rows = append(rows, *n)
 		}
 		return len(rows) < present+limit

@@ -38,8 +38,8 @@ func (l *Lookup) get(name objectName, read func() (*Definition, error)) (*Defini
 	return nil, err
 }
 
-// refresh catches up with the control group's leader, or returns the result of the request's earlier try.
-func (l *Lookup) refresh(ctx context.Context) error {
+// Refresh catches up with the control group's leader, or returns the result of the request's earlier try.
+func (l *Lookup) Refresh(ctx context.Context) error {
 	if !l.asked {
 		l.asked = true
 		l.err = l.cache.groups.Control.Refresh(ctx)
@@ -68,7 +68,7 @@ func (l *Lookup) readDestination(ctx context.Context, namespace, name string) (*
 	control := l.cache.groups.Control
 	v, ok, err := catalog.Newest(control.State, namespace, name)
 	if err == nil && (!ok || v.Deleted) && !control.Ref.Leads() {
-		if err = l.refresh(ctx); err == nil {
+		if err = l.Refresh(ctx); err == nil {
 			v, ok, err = catalog.Newest(control.State, namespace, name)
 		}
 	}

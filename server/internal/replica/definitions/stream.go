@@ -41,7 +41,7 @@ func (l *Lookup) named(ctx context.Context, k objectName) (catalog.Named, error)
 	control := l.cache.groups.Control
 	n, err := k.object.Lookup(control.State, k.namespace, k.name)
 	if err == nil && !n.Live && !control.Ref.Leads() {
-		if err = l.refresh(ctx); err == nil {
+		if err = l.Refresh(ctx); err == nil {
 			return k.object.Lookup(control.State, k.namespace, k.name)
 		}
 	}

@@ -35,8 +35,8 @@ type Sequence struct {
 	waiting map[orderKey][]sequenced
 }
 
-// orderKey is an ordering key with its destination or stream. It needs no namespace, because a call has only one.
-type orderKey struct{ target, key string }
+// orderKey is an ordering key with its destination or stream.
+type orderKey struct{ namespace, target, key string }
 
 // starter is the part of a Shard that a Sequence uses.
 type starter interface {
@@ -73,9 +73,9 @@ func (q *Sequence) add(s starter, c shard.Command, done func([]shard.Result, err
 func orderKeyOf(c shard.Command) orderKey {
 	switch c := c.(type) {
 	case *shard.Submit:
-		return orderKey{c.Destination, c.OrderingKey}
+		return orderKey{c.Namespace, c.Destination, c.OrderingKey}
 	case *shard.Publish:
-		return orderKey{c.Key, c.Entry.OrderingKey}
+		return orderKey{c.Namespace, c.Key, c.Entry.OrderingKey}
 	}
 	return orderKey{}
 }

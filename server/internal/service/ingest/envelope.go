@@ -24,17 +24,39 @@ type envelope struct {
 	traceParent, traceState string
 	rawHeaders              http.Header       // of a raw submit
 	sequence                *propose.Sequence // keeps the order of each ordering key; nil in a call of Submit
-	overQuota               error             // the refusal of an earlier item of the same request
-	unavailable             error             // the same, for a feature that the cluster may not have yet
+	perRequest
 }
 
-// require checks that the cluster has the one feature which the items of a request may need. A refusal can take
-// seconds, so the later items share the first one.
-func (s *Service) require(ctx context.Context, e *envelope, rule rules.Rule, what string) error {
-	if e.unavailable == nil {
-		e.unavailable = s.upgrader.Require(ctx, rule, what)
+// perRequest holds what the items of one request share. A streaming call resets it for each request.
+type perRequest struct {
+	refused     map[string]error     // by namespace; see refuseRest
+	unavailable map[rules.Rule]error // features that the cluster does not have yet
+	epochLimit  uint64               // see Service.fence
+}
+
+// refuseRest makes a refusal apply to the request's later items of the same namespace, so that none is accepted ahead
+// of an earlier one with its ordering key.
+func (r *perRequest) refuseRest(namespace string, err error) error {
+	if r.refused == nil {
+		r.refused = map[string]error{}
 	}
-	return e.unavailable
+	r.refused[namespace] = err
+	return err
+}
+
+// require checks that the cluster has a feature. A refusal can take seconds, so the later items share the first one.
+func (s *Service) require(ctx context.Context, e *envelope, rule rules.Rule, what string) error {
+	if err := e.unavailable[rule]; err != nil {
+		return err
+	}
+	err := s.upgrader.Require(ctx, rule, what)
+	if err != nil {
+		if e.unavailable == nil {
+			e.unavailable = map[rules.Rule]error{}
+		}
+		e.unavailable[rule] = err
+	}
+	return err
 }
 
 // envelopeOf builds the envelope of a call from its context. An invalid traceparent is ignored, as W3C Trace Context

@@ -90,7 +90,7 @@ func (p Publisher) start(
 		fail(err, true)
 		return
 	}
-	if err := p.s.admit(ctx, e, cmd.Entry.Payload, m.GetAttributes()); err != nil {
+	if err := p.s.admit(ctx, e, d.Namespace, cmd.Entry.Payload, m.GetAttributes()); err != nil {
 		fail(err, true)
 		return
 	}
@@ -141,7 +141,12 @@ func (p Publisher) prepare(
 	if err := c.Err(); err != nil {
 		return nil, nil, err
 	}
-	d, err := p.find(ctx, lookup, e, m.GetStream())
+	to, err := p.s.enter(ctx, lookup, e, m)
+	if err != nil {
+		return nil, nil, err
+	}
+	cmd.EpochLimit = to.epochLimit
+	d, err := p.find(ctx, lookup, e, to.namespace, m.GetStream())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -151,12 +156,12 @@ func (p Publisher) prepare(
 }
 
 func (p Publisher) find(
-	ctx context.Context, lookup *definitions.Lookup, e *envelope, name string,
+	ctx context.Context, lookup *definitions.Lookup, e *envelope, namespace, name string,
 ) (*definitions.Definition, error) {
 	if err := p.s.require(ctx, e, rules.Streams, "a stream"); err != nil {
 		return nil, err
 	}
-	return lookup.Definition(ctx, catalog.Streams, e.namespace, name)
+	return lookup.Definition(ctx, catalog.Streams, namespace, name)
 }
 
 // route chooses the partition of an entry, sets the command's partition and payload hash, and returns the partition's
@@ -174,7 +179,7 @@ func (p Publisher) route(d *definitions.Definition, cmd *shard.Publish) *group.S
 // error other than replication.ErrMaybeAccepted, nothing was appended.
 func (p Publisher) Append(ctx context.Context, namespace, name string, cmd *shard.Publish) (entryID string, err error) {
 	lookup := p.s.definitions.NewLookup()
-	d, err := p.find(ctx, &lookup, &envelope{namespace: namespace}, name)
+	d, err := p.find(ctx, &lookup, &envelope{}, namespace, name)
 	if err != nil {
 		return "", err
 	}

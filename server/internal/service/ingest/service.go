@@ -46,12 +46,13 @@ type Service struct {
 	draining    <-chan struct{} // closed when the node begins to stop
 	random      randomPool
 	intake      *quota.Intake
+	security    *auth.Security
 }
 
 // New returns the service.
 func New(
 	proc *process.Process, m *metrics.Metrics, tracer *tracing.Tracer, groups *group.Set, defs *definitions.Cache,
-	reader *read.Reader, upgrader *upgrade.Upgrader, draining <-chan struct{},
+	reader *read.Reader, upgrader *upgrade.Upgrader, security *auth.Security, draining <-chan struct{},
 ) *Service {
 	return &Service{
 		cfg:         proc.Config,
@@ -63,6 +64,7 @@ func New(
 		reader:      reader,
 		upgrader:    upgrader,
 		draining:    draining,
+		security:    security,
 	}
 }
 
@@ -80,7 +82,13 @@ func (s *Service) prepare(
 	if err := c.Err(); err != nil {
 		return nil, nil, err
 	}
-	d, err := lookup.Destination(ctx, e.namespace, cmd.Destination)
+	to, err := s.enter(ctx, lookup, e, m)
+	if err != nil {
+		return nil, nil, err
+	}
+	cmd.Namespace = to.namespace
+	cmd.EpochLimit = to.epochLimit
+	d, err := lookup.Destination(ctx, cmd.Namespace, cmd.Destination)
 	if err != nil {
 		return nil, nil, apierr.FieldError("destination", err)
 	}
@@ -97,10 +105,9 @@ func (s *Service) prepare(
 			return nil, nil, err
 		}
 	}
-	if err := s.admit(ctx, e, cmd.Payload, m.GetAttributes()); err != nil {
+	if err := s.admit(ctx, e, cmd.Namespace, cmd.Payload, m.GetAttributes()); err != nil {
 		return nil, nil, err
 	}
-	cmd.Namespace = e.namespace
 	cmd.TraceParent, cmd.TraceState = s.traceOf(cmd.TraceParent, cmd.TraceState, e)
 	var random [10]byte
 	s.random.read(random[:])

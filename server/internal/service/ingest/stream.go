@@ -140,8 +140,7 @@ func (st *pipeline[In, Out]) proposeItems(ctx context.Context, items []In) error
 			release()
 		}
 	}()
-	st.envelope.overQuota = nil
-	st.envelope.unavailable = nil
+	st.envelope.perRequest = perRequest{}
 	for _, item := range items {
 		st.start(ctx, &lookup, &st.envelope, item, answer)
 	}

@@ -136,7 +136,9 @@ type Submit struct {
 	// From apply version 8: the message's own headers, sorted by name.
 	Headers []*Attribute `protobuf:"bytes,15,rep,name=headers,proto3" json:"headers,omitempty"`
 	// From apply version 8: W3C tracestate.
-	TraceState    string `protobuf:"bytes,16,opt,name=trace_state,json=traceState,proto3" json:"trace_state,omitempty"`
+	TraceState string `protobuf:"bytes,16,opt,name=trace_state,json=traceState,proto3" json:"trace_state,omitempty"`
+	// From apply version 14: the submit is refused once the shard has reached this erasure epoch; 0: no bound.
+	EpochLimit    uint64 `protobuf:"varint,17,opt,name=epoch_limit,json=epochLimit,proto3" json:"epoch_limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -281,6 +283,13 @@ func (x *Submit) GetTraceState() string {
 		return x.TraceState
 	}
 	return ""
+}
+
+func (x *Submit) GetEpochLimit() uint64 {
+	if x != nil {
+		return x.EpochLimit
+	}
+	return 0
 }
 
 // A name and a value that the client attached.
@@ -543,7 +552,7 @@ var File_sealane_log_v1_message_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_message_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/message.proto\x12\x0esealane.log.v1\"\xa5\x04\n" +
+	"\x1csealane/log/v1/message.proto\x12\x0esealane.log.v1\"\xc6\x04\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12 \n" +
@@ -565,7 +574,9 @@ const file_sealane_log_v1_message_proto_rawDesc = "" +
 	"\tsubmit_by\x18\x0e \x01(\x10R\bsubmitBy\x123\n" +
 	"\aheaders\x18\x0f \x03(\v2\x19.sealane.log.v1.AttributeR\aheaders\x12\x1f\n" +
 	"\vtrace_state\x18\x10 \x01(\tR\n" +
-	"traceState\"5\n" +
+	"traceState\x12\x1f\n" +
+	"\vepoch_limit\x18\x11 \x01(\x04R\n" +
+	"epochLimit\"5\n" +
 	"\tAttribute\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"P\n" +

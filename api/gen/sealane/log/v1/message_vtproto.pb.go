@@ -50,6 +50,13 @@ func (m *Submit) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.EpochLimit != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.EpochLimit))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x88
+	}
 	if len(m.TraceState) > 0 {
 		i -= len(m.TraceState)
 		copy(dAtA[i:], m.TraceState)
@@ -288,6 +295,9 @@ func (m *Submit) SizeVT() (n int) {
 	l = len(m.TraceState)
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.EpochLimit != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.EpochLimit))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -802,6 +812,25 @@ func (m *Submit) UnmarshalVTUnsafe(dAtA []byte) error {
 			}
 			m.TraceState = stringValue
 			iNdEx = postIndex
+		case 17:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field EpochLimit", wireType)
+			}
+			m.EpochLimit = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.EpochLimit |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -241,7 +241,9 @@ type Publish struct {
 	// The publish is refused if its log entry is stamped later than this; 0: no bound.
 	SubmitBy int64 `protobuf:"varint,3,opt,name=submit_by,json=submitBy,proto3" json:"submit_by,omitempty"`
 	// Remember the idempotency key this long, if the stream's window is shorter.
-	KeepKey       int64 `protobuf:"varint,4,opt,name=keep_key,json=keepKey,proto3" json:"keep_key,omitempty"`
+	KeepKey int64 `protobuf:"varint,4,opt,name=keep_key,json=keepKey,proto3" json:"keep_key,omitempty"`
+	// From apply version 14: as in Submit.
+	EpochLimit    uint64 `protobuf:"varint,5,opt,name=epoch_limit,json=epochLimit,proto3" json:"epoch_limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -300,6 +302,13 @@ func (x *Publish) GetSubmitBy() int64 {
 func (x *Publish) GetKeepKey() int64 {
 	if x != nil {
 		return x.KeepKey
+	}
+	return 0
+}
+
+func (x *Publish) GetEpochLimit() uint64 {
+	if x != nil {
+		return x.EpochLimit
 	}
 	return 0
 }
@@ -1232,12 +1241,14 @@ const file_sealane_log_v1_stream_proto_rawDesc = "" +
 	" \x03(\v2\x19.sealane.log.v1.AttributeR\n" +
 	"attributes\x12\x18\n" +
 	"\apayload\x18\v \x01(\fR\apayload\x12!\n" +
-	"\fpayload_hash\x18\f \x01(\fR\vpayloadHash\"\x9e\x01\n" +
+	"\fpayload_hash\x18\f \x01(\fR\vpayloadHash\"\xbf\x01\n" +
 	"\aPublish\x12(\n" +
 	"\x04part\x18\x01 \x01(\v2\x14.sealane.log.v1.PartR\x04part\x121\n" +
 	"\x05entry\x18\x02 \x01(\v2\x1b.sealane.log.v1.StreamEntryR\x05entry\x12\x1b\n" +
 	"\tsubmit_by\x18\x03 \x01(\x03R\bsubmitBy\x12\x19\n" +
-	"\bkeep_key\x18\x04 \x01(\x03R\akeepKey\"\xcd\x01\n" +
+	"\bkeep_key\x18\x04 \x01(\x03R\akeepKey\x12\x1f\n" +
+	"\vepoch_limit\x18\x05 \x01(\x04R\n" +
+	"epochLimit\"\xcd\x01\n" +
 	"\x05Lease\x12(\n" +
 	"\x04part\x18\x01 \x01(\v2\x14.sealane.log.v1.PartR\x04part\x12\x1a\n" +
 	"\bconsumer\x18\x02 \x01(\tR\bconsumer\x12\x14\n" +

@@ -219,6 +219,11 @@ func (m *Publish) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.EpochLimit != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.EpochLimit))
+		i--
+		dAtA[i] = 0x28
+	}
 	if m.KeepKey != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.KeepKey))
 		i--
@@ -443,6 +448,9 @@ func (m *Publish) SizeVT() (n int) {
 	}
 	if m.KeepKey != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.KeepKey))
+	}
+	if m.EpochLimit != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.EpochLimit))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -1204,6 +1212,25 @@ func (m *Publish) UnmarshalVTUnsafe(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.KeepKey |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field EpochLimit", wireType)
+			}
+			m.EpochLimit = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.EpochLimit |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

@@ -1437,6 +1437,8 @@ export type PublishRequest = {
   attributes: Record<string, string>;
   traceparent: string;
   tracestate: string;
+  namespace: string;
+  created_at?: string;
 };
 export type PublishResponse = {
   entry_id: string;
@@ -1873,6 +1875,8 @@ export type SubmitRequest = {
   headers: Record<string, string>;
   tracestate: string;
   event_type: string;
+  namespace: string;
+  created_at?: string;
 };
 export type SubmitResponse = {
   message_id: string;

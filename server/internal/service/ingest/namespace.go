@@ -1,0 +1,112 @@
+package ingest
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/sealane/sealane/catalog"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/server/access"
+	"github.com/sealane/sealane/server/internal/base/apierr"
+	"github.com/sealane/sealane/server/internal/mapping/request"
+	"github.com/sealane/sealane/server/internal/replica/definitions"
+)
+
+// addressed is a SubmitRequest or a PublishRequest.
+type addressed interface {
+	GetNamespace() string
+	GetCreatedAt() *timestamppb.Timestamp
+}
+
+// address is the namespace that an item may go to, and the EpochLimit of the item's command.
+type address struct {
+	namespace  string
+	epochLimit uint64
+}
+
+// enter decides which namespace an item goes to. It refuses a namespace that the caller may not name, that takes no
+// messages now, or whose name had another owner when the item was written.
+func (s *Service) enter(ctx context.Context, lookup *definitions.Lookup, e *envelope, m addressed) (address, error) {
+	to := address{namespace: cmp.Or(m.GetNamespace(), e.namespace)}
+	if err := e.refused[to.namespace]; err != nil {
+		return to, err
+	}
+	if m.GetNamespace() == "" && m.GetCreatedAt() == nil {
+		return to, nil // the call's namespace was checked when the call was admitted
+	}
+	var c request.Checker
+	c.Object("namespace", to.namespace)
+	createdAt := c.Time("created_at", m.GetCreatedAt(), true)
+	if err := c.Err(); err != nil {
+		return to, err
+	}
+	if to.namespace != e.namespace {
+		if access.From(ctx).May(access.Anywhere) != nil {
+			return to, fmt.Errorf("%w: naming another namespace needs platform", access.ErrRole)
+		}
+		if err := s.require(ctx, e, rules.LateItems, "namespace"); err != nil {
+			return to, err
+		}
+	}
+	if to.namespace == catalog.DefaultNamespace {
+		return to, nil
+	}
+	if createdAt != 0 && s.upgrader.Available(rules.LateItems) {
+		if err := s.fence(e); err != nil {
+			return to, err
+		}
+		to.epochLimit = e.epochLimit
+	}
+	needsRecord := to.namespace != e.namespace && !s.security.Callers.HasNamespace(to.namespace)
+	absent, err := s.checkNamespace(to.namespace, needsRecord, createdAt)
+	if absent != nil && !s.groups.Control.Ref.Leads() && lookup.Refresh(ctx) == nil {
+		absent, err = s.checkNamespace(to.namespace, needsRecord, createdAt) // another node may just have created it
+	}
+	if absent != nil {
+		return to, e.refuseRest(to.namespace, absent)
+	}
+	return to, err
+}
+
+// fence reads the erasure epoch, once for a request and before any of its namespaces is checked. A deletion that such a
+// check misses, because it comes later or this node is behind, starts a later epoch. The shard then refuses the item.
+func (s *Service) fence(e *envelope) error {
+	if e.epochLimit != 0 {
+		return nil
+	}
+	epoch, err := catalog.Epoch(s.groups.ControlState())
+	if err == nil {
+		e.epochLimit = epoch + 1
+	}
+	return err
+}
+
+// checkNamespace judges a namespace by this node's state. absent means that it takes no items now, but may later.
+func (s *Service) checkNamespace(name string, needsRecord bool, createdAt policy.Time) (absent, err error) {
+	n, err := s.security.Namespaces.ReadNamespace(name)
+	if err != nil {
+		return nil, err
+	}
+	if createdAt != 0 && (n == nil || createdAt < n.CreatedAt) {
+		deleted, err := catalog.DeletedSince(s.groups.ControlState(), cmp.Or(n, &catalog.Namespace{Name: name}), createdAt)
+		if deleted {
+			err = apierr.FieldError("created_at",
+				fmt.Errorf("%w: %q was deleted after this was written", catalog.ErrNamespaceDeleted, name))
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	switch {
+	case n == nil && needsRecord:
+		return apierr.FieldError("namespace", fmt.Errorf("%w: %q", catalog.ErrNamespaceNotFound, name)), nil
+	case n != nil && (n.Deletion != "" || n.Suspended()):
+		absent = apierr.FieldError("namespace", fmt.Errorf("%w: %q is deleted", catalog.ErrNamespaceNotFound, name))
+		return apierr.WithMetadata(absent, "suspended", "true"), nil
+	}
+	return nil, nil
+}
