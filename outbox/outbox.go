@@ -10,6 +10,7 @@ import (
 	"database/sql"
 	_ "embed"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -21,14 +22,18 @@ import (
 var schema string
 
 // Schema returns one SQL statement that creates the table sealane_outbox in the current schema, unless it exists.
-// For a table of an earlier release, it updates the trigger function.
+// It brings a table of an earlier release up to date, except for the indexes of a large one, which
+// `sealane outbox init` builds without blocking inserts.
 func Schema() string { return schema }
 
 // Message is one row of the outbox. It needs either Stream or Destination; the rest is optional.
 type Message struct {
 	// ID is a UUID, and becomes the idempotency key. If it is empty, one is generated.
 	ID string
-	// Stream or Destination names where the message goes, in the relay's namespace.
+	// Namespace is the customer that the message is for, as in new("acme"). It is a pointer so that an empty name is an
+	// error. If it is nil, the row belongs to the table's own namespace.
+	Namespace *string
+	// Stream or Destination names where the message goes, in that namespace.
 	Stream, Destination string
 	// Payload is published byte for byte.
 	Payload []byte
@@ -96,11 +101,17 @@ func embedsTx(value Execer) bool {
 	return isTx && !isPool
 }
 
-// insertRow has no RETURNING clause, so that the application needs only the INSERT privilege.
-const insertRow = `
+// The statements have no RETURNING clause, so that the application needs only the INSERT privilege. insertRow leaves out
+// the column namespace, which may have a default, and which a table of an earlier release lacks.
+const (
+	insertColumns = `
 INSERT INTO sealane_outbox (id, stream, destination, payload, content_type, ordering_key, attributes,
-  traceparent, tracestate, event_type, origin_stream, headers, deliver_at, expire_at)
-VALUES ($1, nullif($2, ''), nullif($3, ''), coalesce($4::bytea, ''), $5, $6, $7, $8, $9, $10, $11, $12, $13, $14)`
+  traceparent, tracestate, event_type, origin_stream, headers, deliver_at, expire_at`
+	insertValues = `)
+VALUES ($1, nullif($2, ''), nullif($3, ''), coalesce($4::bytea, ''), $5, $6, $7, $8, $9, $10, $11, $12, $13, $14`
+	insertRow      = insertColumns + insertValues + ")"
+	insertNamedRow = insertColumns + ", namespace" + insertValues + ", $15)"
+)
 
 func insert[R any](
 	ctx context.Context, exec func(context.Context, string, ...any) (R, error), m Message,
@@ -109,10 +120,20 @@ func insert[R any](
 	if err != nil {
 		return "", fmt.Errorf("outbox: ID: %w", err)
 	}
-	_, err = exec(ctx, insertRow, id.String(), m.Stream, m.Destination, m.Payload, m.ContentType, m.OrderingKey,
-		jsonObject(m.Attributes), m.Traceparent, m.Tracestate, m.EventType, m.OriginStream, jsonObject(m.Headers),
-		nullTime(m.DeliverAt), nullTime(m.ExpireAt))
-	if err != nil {
+	statement := insertRow
+	args := []any{
+		id.String(), m.Stream, m.Destination, m.Payload, m.ContentType, m.OrderingKey, jsonObject(m.Attributes),
+		m.Traceparent, m.Tracestate, m.EventType, m.OriginStream, jsonObject(m.Headers),
+		nullTime(m.DeliverAt), nullTime(m.ExpireAt),
+	}
+	if m.Namespace != nil {
+		if *m.Namespace == "" {
+			return "", errors.New("outbox: Namespace is empty, want a customer's name or nil")
+		}
+		statement = insertNamedRow
+		args = append(args, *m.Namespace)
+	}
+	if _, err := exec(ctx, statement, args...); err != nil {
 		return "", fmt.Errorf("outbox: insert: %w", err)
 	}
 	return id.String(), nil

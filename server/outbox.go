@@ -23,11 +23,21 @@ func (n *Node) startOutbox(services *frontend.Services) error {
 	if err != nil {
 		return fmt.Errorf("%w: outbox-database %w", ErrConfig, err)
 	}
-	local := outboxrelay.Cluster{SubmitBatch: services.Delivery.SubmitBatch, PublishBatch: services.Stream.PublishBatch}
-	relay := outboxrelay.New(db, local, n.log, outboxrelay.Options{Retention: n.cfg.OutboxRetention})
-
+	local := outboxrelay.Cluster{
+		GetCaller:    services.Query.GetCaller,
+		SubmitBatch:  services.Delivery.SubmitBatch,
+		PublishBatch: services.Stream.PublishBatch,
+	}
 	namespace := cmp.Or(n.cfg.OutboxNamespace, catalog.DefaultNamespace)
-	ctx, stop := context.WithCancel(access.With(n.proc.Running, access.Local(namespace)))
+	options := outboxrelay.Options{Retention: n.cfg.OutboxRetention}
+	caller := access.Local(namespace)
+	if namespace == outboxrelay.AllNamespaces {
+		options.AllNamespaces = true
+		caller = access.Local(catalog.DefaultNamespace)
+	}
+	relay := outboxrelay.New(db, local, n.log, options)
+
+	ctx, stop := context.WithCancel(access.With(n.proc.Running, caller))
 	n.proc.Background.Go(func() {
 		<-n.refusing
 		stop()

@@ -22,7 +22,14 @@ const (
 	published result = "published"
 	failed    result = "failed"
 	parked    result = "parked"
+	absent    result = "absent" // the namespace or target does not exist now, and the row is retried
+	// Rows with these results have ended without being published.
+	expired result = "expired"
+	dropped result = "dropped" // the namespace was deleted after the row was inserted
 )
+
+// ends reports whether a row with this result is done with, so that the next row of its ordering key may follow.
+func (r result) ends() bool { return r == published || r == expired || r == dropped }
 
 // row is a claimed row.
 type row struct {
@@ -36,10 +43,15 @@ type row struct {
 	Tries                    int
 	PossibleDuplicate        bool
 	SinceFirstTry            time.Duration
+	CreatedAt                time.Time // on this process's clock, once the row has been read
+	Age                      time.Duration
+	Namespace                string // empty: that of the relay
+	Named                    bool   // the row itself has the namespace
 
 	unreadable string // why the content could not be decoded
 	postponed  bool   // the content was not read, for lack of time
 
+	fresh    bool      // no earlier try can have been accepted
 	firstTry time.Time // time of the first try, on this process's clock
 	// submitBy is the deadline after which Sealane refuses the row's next request, which keeps a late retry from
 	// creating a duplicate. It is nil if the row is sent as a possible duplicate.
@@ -52,7 +64,7 @@ type row struct {
 // rows that it claimed, and the runs (consecutive rows of one ordering key) that may be sent. A run is cut at the first
 // row that another relay has taken since the scan, to preserve the order. It is also cut at a row that cannot be
 // decoded, which is parked once it is the first of its run.
-func (d *Database) claim(ctx context.Context, b batch, timeout time.Duration) (rows []row, runs [][]*row, err error) {
+func (d *Database) claim(ctx context.Context, b *batch, timeout time.Duration) (rows []row, runs [][]*row, err error) {
 	now := time.Now()
 	// The content is read separately: PostgreSQL would hold the row locks while it waits to send a large result to a
 	// relay that has frozen.
@@ -63,19 +75,24 @@ WHERE id = ANY (ARRAY(
   SELECT id FROM sealane_outbox
   WHERE id = ANY ($1) AND published_at IS NULL AND parked_at IS NULL AND next_try_at <= now()
   FOR NO KEY UPDATE SKIP LOCKED))
-RETURNING id, tries, seq`, slices.Concat(b.runs...), timeout)
+RETURNING id, tries, seq, first_tried_at = now()`, slices.Concat(b.runs...), timeout)
 	if len(claimed) == 0 {
 		return nil, nil, err
 	}
 	// Read the oldest rows first, so that a read which runs out of time has still covered the beginning of a run.
 	slices.SortFunc(claimed, func(a, b claimID) int { return cmp.Compare(a.Seq, b.Seq) })
-	rows, err = d.read(ctx, claimed, time.Now().Add(timeout/8))
+	rows, err = d.read(ctx, b.form, claimed, time.Now().Add(timeout/8))
 	byID := make(map[string]*row, len(rows))
 	for i := range rows {
 		r := &rows[i]
 		r.firstTry = now.Add(-r.SinceFirstTry)
 		r.result = unsent
 		byID[r.ID] = r
+	}
+	for _, c := range claimed {
+		if r := byID[c.ID]; r != nil {
+			r.fresh = c.Fresh
+		}
 	}
 	for _, ids := range b.runs {
 		var run []*row
@@ -120,30 +137,39 @@ WHERE o.id = r.id AND o.tries = r.tries AND published_at IS NULL RETURNING n - 1
 
 // settle stores the results of claimed rows. A row that was not sent gets its try back. If another relay has claimed a
 // row meanwhile, which shows in its column tries, only the result "published" is still stored.
+//
+// A row that has ended gets a published_at and no published_id, so that relays of every release pass over it. A row
+// that cannot have been accepted keeps no first_tried_at, so that a long wait does not make it a possible duplicate.
 func (d *Database) settle(ctx context.Context, rows []row) error {
 	n := len(rows)
 	ids, results, details := make([]string, n), make([]string, n), make([]string, n)
 	tries, backoffs := make([]int, n), make([]time.Duration, n)
+	untried := make([]bool, n)
 	for i, r := range rows {
+		untried[i] = r.fresh && (r.result == unsent || r.result == absent)
 		ids[i] = r.ID
 		results[i] = string(r.result)
 		details[i] = strings.Map(storable, r.detail)
+		if r.result.ends() && r.result != published {
+			details[i] = results[i] + ": " + details[i]
+		}
 		tries[i] = r.Tries
 		backoffs[i] = min(minBackoff<<min(max(r.Tries-1, 0), 16), maxBackoff)
 	}
 	_, err := d.exec(ctx, `
 UPDATE sealane_outbox o SET
-  published_at   = CASE result WHEN 'published' THEN now() END,
+  published_at   = CASE WHEN result IN ('published', 'expired', 'dropped') THEN now() END,
   published_id   = CASE result WHEN 'published' THEN detail END,
   parked_at      = CASE result WHEN 'parked' THEN now() END,
   last_error     = CASE result WHEN 'published' THEN NULL WHEN 'unsent' THEN last_error ELSE detail END,
   next_try_at    = CASE WHEN result = 'unsent' AND o.tries = 1 THEN '-infinity'
-                        WHEN result = 'failed' THEN now() + backoff ELSE now() END,
+                        WHEN result IN ('failed', 'absent') THEN now() + backoff ELSE now() END,
   tries          = CASE result WHEN 'unsent' THEN o.tries - 1 ELSE o.tries END,
-  first_tried_at = CASE WHEN result = 'unsent' AND o.tries = 1 THEN NULL ELSE first_tried_at END
-FROM unnest($1::uuid[], $2::text[], $3::text[], $4::int[], $5::interval[]) r(id, result, detail, tries, backoff)
+  first_tried_at = CASE WHEN untried THEN NULL ELSE first_tried_at END
+FROM unnest($1::uuid[], $2::text[], $3::text[], $4::int[], $5::interval[], $6::bool[])
+  r(id, result, detail, tries, backoff, untried)
 WHERE o.id = r.id AND (o.tries = r.tries OR result = 'published') AND published_at IS NULL`, ids, results, details,
-		tries, backoffs)
+		tries, backoffs, untried)
 	return err
 }
 

@@ -38,12 +38,13 @@ type claimID struct {
 	ID    string
 	Tries int
 	Seq   int64
+	Fresh bool // this claim set first_tried_at
 }
 
 // read returns the content of claimed rows. A row that cannot be decoded has no content, and its field unreadable says
 // why.
-func (d *Database) read(ctx context.Context, claims []claimID, deadline time.Time) ([]row, error) {
-	rows, err := d.readContent(ctx, claims)
+func (d *Database) read(ctx context.Context, f form, claims []claimID, deadline time.Time) ([]row, error) {
+	rows, err := d.readContent(ctx, f, claims)
 	if !undecodable(err) {
 		return rows, err
 	}
@@ -54,7 +55,7 @@ func (d *Database) read(ctx context.Context, claims []claimID, deadline time.Tim
 			rows = append(rows, row{ID: c.ID, Tries: c.Tries, postponed: true})
 			continue
 		}
-		one, err := d.readContent(ctx, claims[i:i+1])
+		one, err := d.readContent(ctx, f, claims[i:i+1])
 		if undecodable(err) {
 			one = []row{{ID: c.ID, Tries: c.Tries, unreadable: d.describeUndecodable(ctx, c.ID, err)}}
 		} else if err != nil {
@@ -65,16 +66,29 @@ func (d *Database) read(ctx context.Context, claims []claimID, deadline time.Tim
 	return rows, nil
 }
 
-func (d *Database) readContent(ctx context.Context, claims []claimID) ([]row, error) {
+func (d *Database) readContent(ctx context.Context, f form, claims []claimID) ([]row, error) {
 	ids, tries := make([]string, len(claims)), make([]int, len(claims))
 	for i, c := range claims {
 		ids[i], tries[i] = c.ID, c.Tries
 	}
-	return query[row](ctx, d, `
+	namespace := f.namespaceColumn()
+	before := time.Now()
+	rows, err := query[row](ctx, d, `
 SELECT id, coalesce(stream, ''), coalesce(destination, ''), payload, content_type, ordering_key, attributes, headers,
   traceparent, tracestate, event_type, origin_stream, deliver_at, expire_at, tries, possible_duplicate,
-  now() - first_tried_at
-FROM unnest($1::uuid[], $2::int[]) r(id, tries) JOIN sealane_outbox USING (id, tries)`, ids, tries)
+  now() - first_tried_at, created_at, now() - created_at, coalesce(`+namespace+`, $3), `+namespace+` IS NOT NULL
+FROM unnest($1::uuid[], $2::int[]) r(id, tries) JOIN sealane_outbox USING (id, tries)`, ids, tries, f.Recorded)
+	// Sealane compares created_at with the time of a deletion. If the database's clock is off, the row's age corrects it.
+	after := time.Now()
+	for i := range rows {
+		r := &rows[i]
+		if earliest := before.Add(-r.Age); r.CreatedAt.Before(earliest) {
+			r.CreatedAt = earliest
+		} else if latest := after.Add(-r.Age); r.CreatedAt.After(latest) {
+			r.CreatedAt = latest
+		}
+	}
+	return rows, err
 }
 
 // describeUndecodable finds the column that makes a row undecodable, and describes the problem. PostgreSQL's own error

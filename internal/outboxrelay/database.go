@@ -14,8 +14,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
-
-	"github.com/sealane/sealane/outbox"
 )
 
 const (
@@ -30,6 +28,8 @@ const (
 // errConnectionString does not quote the connection string, because in a malformed one any part may be the password.
 var errConnectionString = errors.New("is not a PostgreSQL connection string: want " +
 	"postgres://user:password@host:port/database, with special characters percent-encoded, or keyword=value pairs")
+
+var errNoTable = errors.New("the database has no table sealane_outbox; `sealane outbox init` creates it")
 
 // Database is a PostgreSQL database with an outbox table.
 type Database struct {
@@ -101,12 +101,6 @@ func (d *Database) Close() {
 	case <-closed:
 	case <-time.After(stopGrace):
 	}
-}
-
-// Init creates the table unless it exists, and updates the trigger function of an earlier release.
-func (d *Database) Init(ctx context.Context) error {
-	_, err := d.exec(ctx, outbox.Schema())
-	return err
 }
 
 // readCommitted overrides the default isolation of the database or role for one transaction. At SERIALIZABLE, the
@@ -186,7 +180,7 @@ func query[T any](ctx context.Context, d *Database, sql string, args ...any) ([]
 func explain(err error) error {
 	const undefinedTable = "42P01"
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == undefinedTable {
-		return errors.New("the database has no table sealane_outbox; `sealane outbox init` creates it")
+		return errNoTable
 	}
 	return err
 }

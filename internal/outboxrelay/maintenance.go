@@ -12,7 +12,8 @@ const chunkRows = 5000
 type Lag struct {
 	// Pending counts unpublished rows that are not parked, including those behind a parked row.
 	Pending int64 `json:"pending"`
-	// Seconds is the age of the oldest pending row.
+	// Seconds is the age of the oldest pending row. It leaves out suspended namespaces, whose rows need no operator and
+	// would hide every other delay for a week.
 	Seconds float64 `json:"lag_seconds"`
 	Parked  int64   `json:"parked"`
 	// PossibleDuplicates counts the rows in the table that were retried after their idempotency window.
@@ -22,6 +23,7 @@ type Lag struct {
 // Failure is an unpublished row whose last try failed.
 type Failure struct {
 	ID          string `json:"id"`
+	Namespace   string `json:"namespace,omitempty"`
 	Target      string `json:"target"`
 	OrderingKey string `json:"ordering_key"`
 	Parked      bool   `json:"parked"`
@@ -29,9 +31,21 @@ type Failure struct {
 	Error       string `json:"error"`
 }
 
+// Ended counts the rows in the table that will never be published.
+type Ended struct {
+	Expired int64 `json:"expired"`
+	Dropped int64 `json:"dropped"`
+}
+
 // Status is the state of an outbox.
 type Status struct {
 	Lag
+	// Ended is nil for a table that lacks the index by which those rows are counted.
+	*Ended
+	// Namespace is the namespace that is recorded for rows which name none.
+	Namespace string `json:"namespace,omitempty"`
+	// Stranded says why rows wait although nothing has failed.
+	Stranded string    `json:"stranded,omitempty"`
 	Failures []Failure `json:"failures"`
 	// MayHideRows means that PolicyWarning applies, so the numbers may be too low.
 	MayHideRows bool `json:"-"`
@@ -50,15 +64,24 @@ func (r reading) sameRows(other reading) bool {
 	return r.Pending == other.Pending && r.Parked == other.Parked && r.Versions == other.Versions
 }
 
-func (d *Database) lag(ctx context.Context) (reading, error) {
+// suspendedPrefix begins the last_error of a row whose namespace is suspended.
+const suspendedPrefix = "suspended: "
+
+func (d *Database) lag(ctx context.Context, f form) (reading, error) {
+	columns := f.namespaceColumn() + ` AS namespace, created_at, last_error, xmin`
 	rows, err := query[reading](ctx, d, `
-SELECT count(*), greatest(extract(epoch FROM now() - min(created_at)), 0)::float8,
+SELECT coalesce(sum(rows), 0)::bigint,
+  greatest(extract(epoch FROM now() - min(oldest) FILTER (WHERE suspended IS NOT TRUE)), 0)::float8,
   (SELECT count(*) FROM sealane_outbox WHERE parked_at IS NOT NULL),
   (SELECT count(*) FROM sealane_outbox WHERE possible_duplicate),
-  coalesce(sum(xmin::text::bigint), 0)::bigint
+  coalesce(sum(versions), 0)::bigint
 FROM (
-  SELECT created_at, xmin FROM sealane_outbox WHERE `+keyed+` AND parked_at IS NULL
-  UNION ALL SELECT created_at, xmin FROM sealane_outbox WHERE `+unkeyed+`) pending`)
+  SELECT count(*) AS rows, min(created_at) AS oldest, bool_or(starts_with(last_error, $1)) AS suspended,
+    sum(xmin::text::bigint) AS versions
+  FROM (
+    SELECT `+columns+` FROM sealane_outbox WHERE `+keyed+` AND parked_at IS NULL
+    UNION ALL SELECT `+columns+` FROM sealane_outbox WHERE `+unkeyed+`) pending
+  GROUP BY namespace) namespaces`, suspendedPrefix)
 	if err != nil {
 		return reading{}, err
 	}
@@ -71,22 +94,40 @@ func (d *Database) Status(ctx context.Context, limit int) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	lag, err := d.lag(ctx)
+	f, err := d.readForm(ctx, identity{})
 	if err != nil {
 		return Status{}, err
 	}
-	failures, err := d.failures(ctx, "ordering_key", limit)
-	if undecodable(err) {
-		failures, err = d.failures(ctx, escapedKey, limit)
+	lag, err := d.lag(ctx, f)
+	if err != nil {
+		return Status{}, err
 	}
-	return Status{Lag: lag.Lag, Failures: failures, MayHideRows: conditional}, err
+	s := Status{Lag: lag.Lag, Namespace: f.Recorded, MayHideRows: conditional}
+	if s.Stranded, err = d.stranded(ctx, f); err != nil {
+		return Status{}, err
+	}
+	if f.Indexed {
+		ended, err := query[Ended](ctx, d, `
+SELECT count(*) FILTER (WHERE last_error LIKE 'expired:%'), count(*) FILTER (WHERE last_error LIKE 'dropped:%')
+FROM sealane_outbox WHERE published_at IS NOT NULL AND published_id IS NULL`)
+		if err != nil {
+			return Status{}, err
+		}
+		s.Ended = &ended[0]
+	}
+	s.Failures, err = d.failures(ctx, f, "ordering_key", limit)
+	if undecodable(err) {
+		s.Failures, err = d.failures(ctx, f, escapedKey, limit)
+	}
+	return s, err
 }
 
 // failures lists up to limit unpublished rows whose last try failed. key is the SQL expression for a row's ordering
 // key.
-func (d *Database) failures(ctx context.Context, key string, limit int) ([]Failure, error) {
+func (d *Database) failures(ctx context.Context, f form, key string, limit int) ([]Failure, error) {
 	return query[Failure](ctx, d, `
-SELECT id, target, `+key+`, parked_at IS NOT NULL, tries, last_error
+SELECT id, coalesce(`+f.namespaceColumn()+`, ''), coalesce('stream/' || stream, 'destination/' || destination),
+  `+key+`, parked_at IS NOT NULL, tries, last_error
 FROM (
   SELECT * FROM sealane_outbox WHERE `+keyed+` AND parked_at IS NULL
   UNION ALL SELECT * FROM sealane_outbox WHERE `+unkeyed+`
@@ -120,6 +161,21 @@ RETURNING seq`, after, len(ids) == 0, ids, chunkRows)
 		}
 		for _, r := range released {
 			after = max(after, r.Seq)
+		}
+	}
+}
+
+// expireParked ends the parked rows whose expire_at has passed, so that they no longer block their ordering keys.
+func (r *Relay) expireParked(ctx context.Context) error {
+	for {
+		n, err := r.db.exec(ctx, `
+UPDATE sealane_outbox SET parked_at = NULL, published_at = now(), last_error = concat('expired: ', last_error)
+WHERE id = ANY (ARRAY(
+  SELECT id FROM sealane_outbox WHERE parked_at IS NOT NULL AND expire_at < now()
+  ORDER BY seq LIMIT $1 FOR NO KEY UPDATE SKIP LOCKED))`, chunkRows)
+		r.metrics.rows.WithLabelValues(string(expired)).Add(float64(n))
+		if err != nil || n < chunkRows {
+			return err
 		}
 	}
 }

@@ -12,7 +12,8 @@ var (
 		"1 if this relay can read and update the outbox table.", nil, nil)
 	pendingDesc = prometheus.NewDesc("sealane_outbox_pending", "Unpublished outbox rows that are not parked.", nil, nil)
 	parkedDesc  = prometheus.NewDesc("sealane_outbox_parked", "Outbox rows that were refused permanently.", nil, nil)
-	lagDesc     = prometheus.NewDesc("sealane_outbox_lag_seconds", "Age of the oldest pending outbox row.", nil, nil)
+	lagDesc     = prometheus.NewDesc("sealane_outbox_lag_seconds",
+		"Age of the oldest pending outbox row, apart from those of suspended namespaces.", nil, nil)
 
 	flaggedAgeDesc = prometheus.NewDesc("sealane_outbox_possible_duplicate_age_seconds",
 		"Time since this relay last retried a row past the idempotency window; absent if it never has.", nil, nil)
@@ -36,13 +37,13 @@ func NewMetrics() *Metrics {
 	m := &Metrics{
 		rows: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "sealane_outbox_rows_total",
-			Help: "Tries of outbox rows: published, failed (to be retried) or parked.",
+			Help: "Tries of outbox rows: published, failed or absent (both are retried), parked, expired or dropped.",
 		}, []string{"result"}),
 		flagged: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "sealane_outbox_possible_duplicates_total", Help: "Outbox rows retried past the idempotency window.",
 		}),
 	}
-	for _, r := range []result{published, failed, parked} {
+	for _, r := range []result{published, failed, absent, parked, expired, dropped} {
 		m.rows.WithLabelValues(string(r))
 	}
 	return m

@@ -19,23 +19,26 @@ const (
 )
 
 // publishRuns sends runs (consecutive rows of one ordering key) in rounds, to preserve the order within each run. The
-// first round sends the first row of every run, and each further round the next row of the runs whose last row was
-// published. No round after the first begins past the deadline.
-func (r *Relay) publishRuns(ctx context.Context, runs [][]*row, deadline time.Time) {
+// first round sends the first row of every run, and each further round the next row of the runs whose last row has
+// ended. No round after the first begins past the deadline. It reports whether a round was slow.
+func (r *Relay) publishRuns(ctx context.Context, runs [][]*row, deadline time.Time) (slow bool) {
 	for len(runs) > 0 && ctx.Err() == nil {
 		heads := make([]*row, len(runs))
 		for i, run := range runs {
 			heads[i] = run[0]
 		}
+		start := time.Now()
 		r.publish(ctx, heads)
+		slow = slow || time.Since(start) > slowCall
 		var rest [][]*row
 		for _, run := range runs {
-			if len(run) > 1 && run[0].result == published && time.Now().Before(deadline) {
+			if len(run) > 1 && run[0].result.ends() && time.Now().Before(deadline) {
 				rest = append(rest, run[1:])
 			}
 		}
 		runs = rest
 	}
+	return slow
 }
 
 // publish sends rows and sets the result of each. Unless a row is flagged as a possible duplicate, its submit_by lies
@@ -99,23 +102,47 @@ func (r *Relay) send(ctx context.Context, rows []*row, resend func(*row, *client
 		}
 		row.result = failed
 		row.detail = describe(answers[i].err)
-		if e, ok := client.AsError(answers[i].err); ok && permanent(e) {
-			row.result = parked
-		} else if ok && resend != nil && resend(row, e) {
-			picked = append(picked, row)
+		if e, ok := client.AsError(answers[i].err); ok {
+			row.result = row.judge(e)
+			if row.result == absent && e.Metadata["suspended"] != "" {
+				row.detail = suspendedPrefix + row.detail
+			}
+			if row.result == failed && resend != nil && resend(row, e) {
+				picked = append(picked, row)
+			}
 		}
 	}
 	return picked
 }
 
-// permanent reports whether a refusal will recur until somebody changes the row or its target. Unknown errors are not
-// permanent, nor are those about capacity, leadership, credentials or the cluster's version.
-func permanent(e *client.Error) bool {
+// judge returns the result of a row that Sealane has refused. A refusal that will recur until somebody changes the row
+// or its target parks the row. Unknown errors do not, nor do those about capacity, leadership, credentials or the
+// cluster's version.
+func (r *row) judge(e *client.Error) result {
+	outcome := failed
 	switch e.Reason {
-	case "DESTINATION_NOT_FOUND", "STREAM_NOT_FOUND", "IDEMPOTENCY_CONFLICT", "LANE_CLOSED", "SWITCHED_OFF":
-		return true
+	case "NAMESPACE_DELETED":
+		return dropped
+	case "NAMESPACE_NOT_FOUND":
+		outcome = absent
+	case "DESTINATION_NOT_FOUND", "STREAM_NOT_FOUND", "LANE_CLOSED":
+		// A customer's targets are created after its namespace, and deleted before it.
+		outcome = parked
+		if r.Named {
+			outcome = absent
+		}
+	case "IDEMPOTENCY_CONFLICT", "SWITCHED_OFF":
+		outcome = parked
+	default:
+		if e.Code == codes.InvalidArgument && e.Field != "submit_by" { // submit_by comes from the relay, not the row
+			outcome = parked
+		}
 	}
-	return e.Code == codes.InvalidArgument && e.Field != "submit_by" // submit_by comes from the relay, not the row
+	// After another failure the row is sent again, which tells whether an earlier try was accepted in time.
+	if outcome != failed && r.ExpireAt != nil && time.Now().After(*r.ExpireAt) {
+		return expired
+	}
+	return outcome
 }
 
 func describe(err error) string {

@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 // Defaults of Options.
@@ -21,15 +24,8 @@ const (
 const (
 	// maxBytesInFlight bounds the size of all claimed rows.
 	maxBytesInFlight = 128 << 20
-	// maxWorkers bounds the queues that are served at once; more wait for a worker to end.
-	maxWorkers = 1 << 15
 	// logInterval is the least time between two equal warnings, and between two reports of a backlog.
 	logInterval = 10 * time.Second
-	// Of several overlapping transactions only one sends a PostgreSQL notification, and the others may commit later. So
-	// a notification is followed by extra polls: the first after firstFollowUp, and each further one after
-	// followUpFactor times as long.
-	firstFollowUp  = 5 * time.Millisecond
-	followUpFactor = 3
 	// After counting the backlog, the relay pauses for countPauseFactor times as long as the count took. If a large
 	// backlog is unchanged since the last count, it uses idleCountPauseFactor instead.
 	countPauseFactor     = 10
@@ -45,6 +41,8 @@ type Options struct {
 	ClaimTimeout time.Duration
 	// Retention is how long a published row stays in the table.
 	Retention time.Duration
+	// AllNamespaces makes the relay take the rows of every namespace, and not only those of its own.
+	AllNamespaces bool
 }
 
 // Relay publishes the rows of one outbox table.
@@ -60,10 +58,12 @@ type Relay struct {
 	changes atomic.Uint64
 	// failing and conditional are the results of the last check of the table and its policies.
 	failing, conditional atomic.Bool
+	identity             identity // set before the first round
+	lastForm             atomic.Pointer[form]
+	stranded             atomic.Pointer[string] // the last result of Database.stranded
 
-	mu      sync.Mutex
-	workers map[queue]*worker
-	warned  map[string]time.Time // when each warning was last logged
+	mu     sync.Mutex
+	warned map[string]time.Time // when each warning was last logged
 }
 
 // New returns a relay that is not running yet.
@@ -73,7 +73,7 @@ func New(db *Database, cluster Cluster, log *slog.Logger, o Options) *Relay {
 	o.Retention = cmp.Or(o.Retention, DefaultRetention)
 	return &Relay{
 		db: db, cluster: cluster, options: o, log: log, metrics: NewMetrics(),
-		memory: semaphore.NewWeighted(maxBytesInFlight), workers: map[queue]*worker{}, warned: map[string]time.Time{},
+		memory: semaphore.NewWeighted(maxBytesInFlight), warned: map[string]time.Time{},
 	}
 }
 
@@ -88,57 +88,55 @@ func (r *Relay) Trouble() string {
 	case r.conditional.Load():
 		return PolicyWarning
 	}
+	if stranded := r.stranded.Load(); stranded != nil {
+		return *stranded
+	}
 	return ""
 }
 
 // Run relays until the context ends. It logs and outlasts every failure of the database or the cluster.
 func (r *Relay) Run(ctx context.Context) {
 	defer r.running.Wait()
-	committed := newSignal()
-	r.running.Go(func() { r.followCommits(ctx, committed.send) })
 	r.running.Go(func() { r.measureLag(ctx) })
 	r.running.Go(func() {
 		for ; ctx.Err() == nil; pause(ctx, min(r.options.Retention, time.Minute), nil) {
+			r.databaseFailed(ctx, r.expireParked(ctx))
 			r.databaseFailed(ctx, r.db.cleanUp(ctx, r.options.Retention))
 		}
 	})
-	poll := r.options.PollInterval
-	for wait := poll; ctx.Err() == nil; {
-		targets, err := r.db.targets(ctx)
-		r.databaseFailed(ctx, err)
-		for _, t := range targets {
-			r.wakeWorkers(ctx, t.Name)
-		}
-		if pause(ctx, wait, committed) {
-			wait = firstFollowUp
-		} else {
-			wait = min(followUpFactor*wait, poll)
-		}
-		if wait < poll {
-			r.changes.Add(1)
+	for !r.identify(ctx) {
+		if pause(ctx, time.Second, nil); ctx.Err() != nil {
+			return
 		}
 	}
+	committed := newSignal()
+	r.running.Go(func() { r.followCommits(ctx, committed.send) })
+	s := &scheduler{
+		Relay:  r,
+		queues: map[string]*queue{},
+		shared: make(chan struct{}, sharedBatches),
+		apart:  make(chan struct{}, apartBatches),
+		wake:   newSignal(),
+	}
+	s.run(ctx, committed)
 }
 
-// wakeWorkers wakes the workers of a target's first tries and retries, and starts them if necessary. The signal may
-// reach a worker that is just ending, in which case the next poll starts another.
-func (r *Relay) wakeWorkers(ctx context.Context, target string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, q := range []queue{{target: target}, {target: target, retries: true}} {
-		if w := r.workers[q]; w != nil {
-			w.wake.send()
-		} else if len(r.workers) < maxWorkers {
-			w = &worker{Relay: r, queue: q, wake: newSignal(), slots: make(chan struct{}, workerBatches)}
-			r.workers[q] = w
-			r.running.Go(func() {
-				w.run(ctx)
-				r.mu.Lock()
-				defer r.mu.Unlock()
-				delete(r.workers, q)
-			})
-		}
+// identify asks Sealane for the namespace of the relay's credential, and reports whether it got an answer.
+func (r *Relay) identify(ctx context.Context) bool {
+	asking, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	caller, err := r.cluster.GetCaller(asking, &sealanev1.GetCallerRequest{})
+	if err != nil {
+		r.warn(ctx, "outbox relay cannot learn its namespace from Sealane; retrying", "error", describe(err))
+		return false
 	}
+	anywhere := caller.GetAllNamespaces() || slices.Contains(caller.GetRoles(), "platform")
+	r.identity = identity{home: caller.GetNamespace(), all: r.options.AllNamespaces && anywhere}
+	if r.options.AllNamespaces && !anywhere {
+		r.log.Error("outbox relay serves only its own namespace, because its credential lacks the role platform",
+			"namespace", r.identity.home)
+	}
+	return true
 }
 
 // measureLag keeps the lag metrics up to date in the background, so that a scrape never waits for the database. It also
@@ -156,8 +154,12 @@ func (r *Relay) measureLag(ctx context.Context) {
 		}
 		start := time.Now()
 		var now reading
+		f := *cmp.Or(r.lastForm.Load(), &form{})
 		if err == nil {
-			now, err = r.db.lag(ctx)
+			now, err = r.db.lag(ctx, f)
+		}
+		if err == nil {
+			err = r.checkStranded(ctx, f)
 		}
 		r.failing.Store(err != nil)
 		if r.databaseFailed(ctx, err) {
@@ -181,6 +183,19 @@ func (r *Relay) measureLag(ctx context.Context) {
 		before = now
 		pause(ctx, min(time.Second+rest, queryTimeout), nil)
 	}
+}
+
+// checkStranded finds out whether rows wait for the operator, and logs that.
+func (r *Relay) checkStranded(ctx context.Context, f form) error {
+	reason, err := r.db.stranded(ctx, f)
+	if err != nil {
+		return err
+	}
+	r.stranded.Store(&reason)
+	if reason != "" {
+		r.warn(ctx, "outbox needs attention", "reason", reason)
+	}
+	return nil
 }
 
 // databaseFailed reports whether there is an error, and logs it.

@@ -2,35 +2,40 @@ package outboxrelay
 
 import (
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 
 	"github.com/sealane/sealane/client"
 )
 
-func TestPermanent(t *testing.T) {
-	for want, refusals := range map[bool][]client.Error{
-		true: {
-			{Code: codes.InvalidArgument, Reason: "TOO_LARGE", Field: "payload"},
-			{Code: codes.AlreadyExists, Reason: "IDEMPOTENCY_CONFLICT"},
-			{Code: codes.FailedPrecondition, Reason: "LANE_CLOSED"},
-			{Code: codes.FailedPrecondition, Reason: "SWITCHED_OFF"},
-		},
-		false: {
-			{Code: codes.InvalidArgument, Reason: "INVALID_REQUEST", Field: "submit_by"},
-			{Code: codes.AlreadyExists, Reason: "MESSAGE_ID_CONFLICT"},
-			{Code: codes.FailedPrecondition, Reason: "UPGRADE_REQUIRED"},
-			{Code: codes.Unavailable, Reason: "NO_LEADER"},
-			{Code: codes.ResourceExhausted, Reason: "DISK_LOW"},
-			{Code: codes.PermissionDenied, Reason: "ROLE_REQUIRED"},
-		},
+func TestJudge(t *testing.T) {
+	plain, named, late := row{}, row{Named: true}, row{Named: true, ExpireAt: new(time.Unix(1, 0))}
+	for _, c := range []struct {
+		refusal            client.Error
+		plain, named, late result
+	}{
+		{client.Error{Code: codes.InvalidArgument, Reason: "TOO_LARGE", Field: "payload"}, parked, parked, expired},
+		{client.Error{Code: codes.AlreadyExists, Reason: "IDEMPOTENCY_CONFLICT"}, parked, parked, expired},
+		{client.Error{Code: codes.FailedPrecondition, Reason: "SWITCHED_OFF"}, parked, parked, expired},
+		{client.Error{Code: codes.FailedPrecondition, Reason: "LANE_CLOSED"}, parked, absent, expired},
+		{client.Error{Code: codes.NotFound, Reason: "STREAM_NOT_FOUND"}, parked, absent, expired},
+		{client.Error{Code: codes.NotFound, Reason: "NAMESPACE_NOT_FOUND"}, absent, absent, expired},
+		{client.Error{Code: codes.FailedPrecondition, Reason: "NAMESPACE_DELETED"}, dropped, dropped, dropped},
+		{client.Error{Code: codes.InvalidArgument, Reason: "INVALID_REQUEST", Field: "submit_by"}, failed, failed, failed},
+		{client.Error{Code: codes.AlreadyExists, Reason: "MESSAGE_ID_CONFLICT"}, failed, failed, failed},
+		{client.Error{Code: codes.FailedPrecondition, Reason: "UPGRADE_REQUIRED"}, failed, failed, failed},
+		{client.Error{Code: codes.Unavailable, Reason: "NO_LEADER"}, failed, failed, failed},
+		{client.Error{Code: codes.Aborted, Reason: "STALE"}, failed, failed, failed},
+		{client.Error{Code: codes.ResourceExhausted, Reason: "DISK_LOW"}, failed, failed, failed},
+		{client.Error{Code: codes.PermissionDenied, Reason: "ROLE_REQUIRED"}, failed, failed, failed},
 	} {
-		for _, e := range refusals {
-			if permanent(&e) != want {
-				t.Errorf("%s: want permanent = %t", e.Reason, want)
-			}
+		got := [...]result{plain.judge(&c.refusal), named.judge(&c.refusal), late.judge(&c.refusal)}
+		if want := [...]result{c.plain, c.named, c.late}; got != want {
+			t.Errorf("%s: got %v, want %v", c.refusal.Reason, got, want)
 		}
 	}
 }
@@ -61,10 +66,31 @@ func TestRunsEndAtARowThatIsNotReady(t *testing.T) {
 		{ID: "b1", Key: "b"}, {ID: "b2", Key: "b", Ready: true},
 		{ID: "c1", Key: "c", Ready: true, Tried: true}, {ID: "c2", Key: "c", Ready: true},
 		{ID: "d1", Key: "d", Ready: true}, {ID: "d2", Key: "d", Ready: true},
-	})
-	for tried, want := range map[bool]string{false: "[[a1] [d1 d2]]", true: "[[c1]]"} {
-		if got := makeBatches(runs, tried); len(got) != 1 || fmt.Sprint(got[0].runs) != want {
-			t.Errorf("tried = %t: got %v, want %s", tried, got, want)
+	}, 1)[0]
+	for _, c := range []struct {
+		name  string
+		queue queue
+		want  [][]string
+	}{
+		{"free", queue{}, [][]string{{"a1"}, {"c1"}, {"d1", "d2"}}},
+		{"retries are slow", queue{retries: queueBatches}, [][]string{{"a1"}, {"d1", "d2"}}},
+		{"namespace is absent", queue{hold: time.Second}, [][]string{{"a1"}}},
+	} {
+		for _, r := range runs {
+			for i := range r {
+				r[i].Bytes = 1
+			}
+		}
+		c.queue.name = "acme/stream/orders"
+		taken, _ := c.queue.take(runs)
+		var got [][]string
+		for _, r := range taken {
+			p := packer{open: map[batchKind]*batch{}}
+			p.add(&c.queue, []run{r})
+			got = append(got, p.batches[0].runs...)
+		}
+		if !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 // Cluster is how a relay reaches Sealane: through a client, or a node's own services.
 type Cluster struct {
+	GetCaller    func(context.Context, *sealanev1.GetCallerRequest) (*sealanev1.GetCallerResponse, error)
 	SubmitBatch  func(context.Context, *sealanev1.SubmitBatchRequest) (*sealanev1.SubmitBatchResponse, error)
 	PublishBatch func(context.Context, *sealanev1.PublishBatchRequest) (*sealanev1.PublishBatchResponse, error)
 }
@@ -23,6 +24,9 @@ type Cluster struct {
 // Remote is the cluster that a client talks to.
 func Remote(c *client.Client) Cluster {
 	return Cluster{
+		GetCaller: func(ctx context.Context, r *sealanev1.GetCallerRequest) (*sealanev1.GetCallerResponse, error) {
+			return c.Query().GetCaller(ctx, r)
+		},
 		SubmitBatch: func(
 			ctx context.Context, r *sealanev1.SubmitBatchRequest,
 		) (*sealanev1.SubmitBatchResponse, error) {
@@ -44,7 +48,7 @@ type answer struct {
 	err error
 }
 
-// call sends rows of one target, and returns an answer for each.
+// call sends rows that are all for streams or all for destinations, and returns an answer for each.
 func (c Cluster) call(ctx context.Context, rows []*row) ([]answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -64,6 +68,8 @@ func (c Cluster) submit(ctx context.Context, rows []*row) (answers []answer, err
 	for _, r := range rows {
 		req.Messages = append(req.Messages, &sealanev1.SubmitRequest{
 			Destination:    r.Destination,
+			Namespace:      r.Namespace,
+			CreatedAt:      timestamppb.New(r.CreatedAt),
 			Payload:        r.Payload,
 			ContentType:    r.ContentType,
 			IdempotencyKey: r.ID,
@@ -89,6 +95,8 @@ func (c Cluster) publish(ctx context.Context, rows []*row) (answers []answer, er
 	for _, r := range rows {
 		req.Entries = append(req.Entries, &sealanev1.PublishRequest{
 			Stream:         r.Stream,
+			Namespace:      r.Namespace,
+			CreatedAt:      timestamppb.New(r.CreatedAt),
 			Payload:        r.Payload,
 			ContentType:    r.ContentType,
 			IdempotencyKey: r.ID,

@@ -2,115 +2,119 @@ package outboxrelay
 
 import "context"
 
-// The predicates of the two indexes of unpublished rows.
+// The predicates of the indexes of unpublished rows.
 const (
 	keyed   = `published_at IS NULL AND ordering_key <> ''`
 	unkeyed = `published_at IS NULL AND ordering_key = '' AND parked_at IS NULL`
 )
 
-const (
-	batchRows  = 500
-	batchBytes = 4 << 20
-	// runRows is the most rows of one ordering key in a batch. They share the two database commits that a batch costs.
-	runRows = 50
+// runRows is the most rows of one ordering key in a batch. They share the two database commits that a batch costs.
+const runRows = 50
+
+// source is the SQL that finds either the rows with a namespace or those without. Each has its own indexes.
+type source struct {
+	rows  string // the condition that selects them
+	queue string // the name of a row's queue
+}
+
+var (
+	unnamed = source{rows: `target IS NOT NULL`, queue: `target`}
+	named   = source{
+		rows:  `target IS NULL`,
+		queue: `(namespace || '/' || coalesce('stream/' || stream, 'destination/' || destination))`,
+	}
 )
+
+// from returns the FROM and WHERE clauses for the source's rows that meet a predicate, and whose queue's name meets a
+// comparison.
+func (s source) from(predicate, comparison string) string {
+	return ` FROM sealane_outbox WHERE ` + s.rows + ` AND ` + predicate + ` AND ` + s.queue + ` ` + comparison
+}
+
+// queues lists the queues whose names begin with a prefix. The recursion skips through the index from one value to the
+// next, where DISTINCT would read the whole backlog.
+func (d *Database) queues(ctx context.Context, s source, prefix string) ([]struct{ Name string }, error) {
+	next := func(predicate string) string {
+		return `(SELECT ` + s.queue + s.from(predicate, `> name`) + ` ORDER BY 1 LIMIT 1)`
+	}
+	return query[struct{ Name string }](ctx, d, `
+WITH RECURSIVE queues(name) AS (
+  SELECT $1::text COLLATE "C"
+  UNION ALL
+  SELECT least(`+next(keyed)+`, `+next(unkeyed)+`) FROM queues WHERE starts_with(name, $1))
+SELECT name FROM queues WHERE name <> $1 AND starts_with(name, $1)`, prefix)
+}
+
+// pages says what one scan reads of each of several queues.
+type pages struct {
+	names  []string
+	limits []int
+	after  []string // the ordering key after which a scan of keys begins, escaped by escapedKey
+	// twins names the queue of the other source that has the same namespace and target, or is empty. An ordering key
+	// spans both, since an application may begin to name its namespace at any time.
+	twins []string
+}
 
 // candidate is an unpublished row without its content.
 type candidate struct {
+	Page   int // the index of its queue in the pages
 	ID     string
 	Key    string // the ordering key, escaped by escapedKey
 	Bytes  int64
 	Tried  bool
-	Ready  bool // not parked, claimed or waiting for its next try
 	Parked bool
+	Ready  bool // not parked, claimed or waiting for its next try
 }
 
-const candidateColumns = `id, ` + escapedKey + `,
+const candidateColumns = `n - 1, id, ` + escapedKey + `,
   octet_length(payload) + octet_length(attributes::text) + octet_length(headers::text) + 1024,
-  next_try_at > '-infinity', parked_at IS NULL AND next_try_at <= now(), parked_at IS NOT NULL`
+  next_try_at > '-infinity', parked_at IS NOT NULL, parked_at IS NULL AND next_try_at <= now()`
 
-// targets lists the streams and destinations that have unpublished rows. The recursion skips through the index from one
-// value to the next, where DISTINCT would read the whole backlog.
-func (d *Database) targets(ctx context.Context) ([]struct{ Name string }, error) {
-	return query[struct{ Name string }](ctx, d, `
-WITH RECURSIVE targets(name) AS (
-  SELECT '' COLLATE "C"
-  UNION ALL
-  SELECT least(
-    (SELECT target FROM sealane_outbox WHERE `+keyed+` AND target > name ORDER BY target LIMIT 1),
-    (SELECT target FROM sealane_outbox WHERE `+unkeyed+` AND target > name ORDER BY target LIMIT 1))
-  FROM targets WHERE name IS NOT NULL)
-SELECT name FROM targets WHERE name <> ''`)
-}
-
-// scanUnkeyed finds due rows without an ordering key. Each row is a run of its own.
-func (d *Database) scanUnkeyed(ctx context.Context, q queue) ([][]candidate, error) {
-	due := `next_try_at = '-infinity'`
-	if q.retries {
-		due = `next_try_at > '-infinity' AND next_try_at <= now()`
+// scanUnkeyed finds due rows without an ordering key, and returns the runs of each page. Each row is a run of its own.
+// First tries and retries each have the page's limit, so that neither kind holds back the other.
+func (d *Database) scanUnkeyed(ctx context.Context, s source, p pages) ([][]run, error) {
+	due := func(condition string) string {
+		return `(SELECT *` + s.from(unkeyed, `= name`) + ` AND ` + condition + ` ORDER BY next_try_at, seq LIMIT size)`
 	}
 	found, err := query[candidate](ctx, d, `
-SELECT `+candidateColumns+` FROM sealane_outbox WHERE `+unkeyed+` AND target = $1 AND `+due+`
-ORDER BY next_try_at, seq LIMIT $2`, q.target, batchRows)
-	return groupRuns(found), err
+SELECT `+candidateColumns+` FROM unnest($1::text[], $2::int[]) WITH ORDINALITY page(name, size, n), LATERAL (
+  `+due(`next_try_at = '-infinity'`)+`
+  UNION ALL `+due(`next_try_at > '-infinity' AND next_try_at <= now()`)+`) due`, p.names, p.limits)
+	return groupRuns(found, len(p.names)), err
 }
 
-// scanKeys finds the first unpublished rows of up to batchRows ordering keys that sort after the key after, as one run
-// per key. Its cost does not depend on how many more rows wait behind those.
-func (d *Database) scanKeys(ctx context.Context, target, after string) ([][]candidate, error) {
-	const cursor = `convert_from(decode($2, 'escape'), getdatabaseencoding()) COLLATE "C"`
+// scanKeys finds the first unpublished rows of each page's ordering keys, as one run per key. Its cost does not depend
+// on how many more rows wait behind those. A row is not ready while an earlier one of its key is in the twin queue.
+func (d *Database) scanKeys(ctx context.Context, s, twin source, p pages) ([][]run, error) {
+	const cursor = `convert_from(decode(after, 'escape'), getdatabaseencoding()) COLLATE "C"`
 	found, err := query[candidate](ctx, d, `
-WITH RECURSIVE keys(key) AS (
-  SELECT `+cursor+`
-  UNION ALL
-  SELECT (SELECT ordering_key FROM sealane_outbox WHERE `+keyed+` AND target = $1 AND ordering_key > key
-          ORDER BY ordering_key LIMIT 1)
-  FROM keys WHERE key IS NOT NULL),
-page AS (SELECT key FROM keys WHERE key > `+cursor+` LIMIT $3)
-SELECT `+candidateColumns+` FROM page, LATERAL (
-  SELECT * FROM sealane_outbox WHERE `+keyed+` AND target = $1 AND ordering_key = key
-  ORDER BY seq LIMIT (SELECT least($3 / greatest(count(*), 1), $4) FROM page)) run
-ORDER BY ordering_key, seq`, target, after, batchRows, runRows)
-	return groupRuns(found), err
+SELECT `+candidateColumns+` AND (twin = '' OR (
+  SELECT seq`+twin.from(keyed, `= twin`)+` AND ordering_key = key ORDER BY seq LIMIT 1) < run.seq IS NOT TRUE)
+FROM unnest($1::text[], $2::int[], $3::text[], $4::text[]) WITH ORDINALITY page(name, size, after, twin, n),
+LATERAL (
+  WITH RECURSIVE keys(key) AS (
+    SELECT `+cursor+`
+    UNION ALL
+    SELECT (SELECT ordering_key`+s.from(keyed, `= name`)+` AND ordering_key > key ORDER BY ordering_key LIMIT 1)
+    FROM keys WHERE key IS NOT NULL)
+  SELECT key, count(*) OVER () AS found FROM (SELECT key FROM keys WHERE key > `+cursor+` LIMIT size) first) keys,
+LATERAL (SELECT *`+s.from(keyed, `= name`)+` AND ordering_key = key ORDER BY seq LIMIT least(size / found, $5)) run
+ORDER BY n, ordering_key, seq`, p.names, p.limits, p.after, p.twins, runRows)
+	return groupRuns(found, len(p.names)), err
 }
 
-func groupRuns(found []candidate) (runs [][]candidate) {
-	for i, c := range found {
-		if i == 0 || c.Key == "" || c.Key != found[i-1].Key {
-			runs = append(runs, nil)
+// run is consecutive rows of one ordering key, starting with the key's first unpublished row.
+type run []candidate
+
+func groupRuns(found []candidate, pages int) [][]run {
+	byPage := make([][]run, pages)
+	for _, c := range found {
+		runs := byPage[c.Page]
+		if last := len(runs) - 1; last >= 0 && c.Key != "" && c.Key == runs[last][0].Key {
+			runs[last] = append(runs[last], c)
+		} else {
+			byPage[c.Page] = append(runs, run{c})
 		}
-		runs[len(runs)-1] = append(runs[len(runs)-1], c)
 	}
-	return runs
-}
-
-// batch is a set of runs to claim together. A run lists the IDs of consecutive rows of one ordering key, starting with
-// the key's first unpublished row.
-type batch struct {
-	runs  [][]string
-	bytes int64
-}
-
-// makeBatches packs the leading ready rows of each run into batches. It takes only retries if tried is set, and only
-// first tries otherwise. A row larger than batchBytes gets a batch of its own.
-func makeBatches(runs [][]candidate, tried bool) (batches []batch) {
-	for _, run := range runs {
-		if !run[0].Ready || run[0].Tried != tried {
-			continue
-		}
-		if len(batches) == 0 || batches[len(batches)-1].bytes+run[0].Bytes > batchBytes {
-			batches = append(batches, batch{})
-		}
-		b := &batches[len(batches)-1]
-		var ids []string
-		for i, c := range run {
-			if i > 0 && (!c.Ready || c.Tried != tried || b.bytes+c.Bytes > batchBytes) {
-				break
-			}
-			ids = append(ids, c.ID)
-			b.bytes += c.Bytes
-		}
-		b.runs = append(b.runs, ids)
-	}
-	return batches
+	return byPage
 }

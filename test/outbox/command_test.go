@@ -4,6 +4,7 @@ package outbox
 
 import (
 	"context"
+	"os/exec"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -12,15 +13,21 @@ import (
 	"google.golang.org/grpc"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/testapi"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/outbox"
+	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
 
-func (f *fixture) startRelayProcess(addr string) (relay *realnode.Process, metricsAddr string) {
-	cmd := realnode.Command(f.t, "outbox", "relay", "--addr", addr, "--metrics-addr=127.0.0.1:0",
-		"--claim-timeout=1s", "--poll-interval=50ms")
+func (f *fixture) startRelayProcess(addr string, flags ...string) (relay *realnode.Process, metricsAddr string) {
+	return f.startRelayOf(programs.Sealane(f.t), addr, flags...)
+}
+
+func (f *fixture) startRelayOf(binary, addr string, flags ...string) (relay *realnode.Process, metricsAddr string) {
+	cmd := exec.Command(binary, append([]string{"outbox", "relay", "--addr", addr, "--metrics-addr=127.0.0.1:0",
+		"--claim-timeout=1s", "--poll-interval=50ms"}, flags...)...)
 	relay = &realnode.Process{Tee: &f.log}
 	check(f.t, relay.Launch(f.withDatabase(cmd)))
 	relay.KillAfter(f.t, "the relay")
@@ -31,12 +38,13 @@ func (f *fixture) startRelayProcess(addr string) (relay *realnode.Process, metri
 // withholder passes publishes on to a node. While hold is set, it keeps the acknowledgements back.
 type withholder struct {
 	sealanev1.UnimplementedStreamServiceServer
-	node       sealanev1.StreamServiceClient
+	sealanev1.UnimplementedQueryServiceServer
+	node       *client.Client
 	hold, held atomic.Bool
 }
 
 func (w *withholder) PublishBatch(ctx context.Context, r *publishRequest) (*publishResponse, error) {
-	resp, err := w.node.PublishBatch(ctx, r)
+	resp, err := w.node.Streams().PublishBatch(ctx, r)
 	if err == nil && w.hold.Load() {
 		w.held.Store(true)
 		<-ctx.Done()
@@ -44,12 +52,17 @@ func (w *withholder) PublishBatch(ctx context.Context, r *publishRequest) (*publ
 	return resp, err
 }
 
+func (w *withholder) GetCaller(ctx context.Context, r *sealanev1.GetCallerRequest) (*sealanev1.GetCallerResponse, error) {
+	return w.node.Query().GetCaller(ctx, r)
+}
+
 // The relay is killed at the worst moment: its rows are in the stream, and not marked.
 func TestTwoRelaysAndOneKilled(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t).startNode()
-	proxy, w := grpc.NewServer(), &withholder{node: f.client.Streams()}
+	proxy, w := grpc.NewServer(), &withholder{node: f.client}
 	sealanev1.RegisterStreamServiceServer(proxy, w)
+	sealanev1.RegisterQueryServiceServer(proxy, w)
 	victim, _ := f.startRelayProcess(testapi.Serve(t, proxy))
 	survivor, _ := f.startRelayProcess(f.node.GRPC)
 
@@ -75,9 +88,10 @@ func TestParkStatusAndRetry(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t).startNode()
 	bad := order("a", "2")
-	bad.ID, bad.EventType = someID, "has spaces"
+	bad.ID = someID
 	f.commit(order("a", "1"), bad, order("a", "3"), order("b", "1"), outbox.Message{Destination: "hook"})
 	f.exec(`UPDATE sealane_outbox SET created_at = now() - interval '5 hours'`)
+	f.exec("UPDATE sealane_outbox SET event_type = 'has spaces' WHERE id = $1", someID)
 	_, metrics := f.startRelayProcess(f.node.GRPC)
 	f.awaitMetric(metrics, "sealane_outbox_parked 2")
 	contains(t, f.awaitMetric(metrics, "sealane_outbox_pending 1"), "sealane_outbox_lag_seconds 18")
@@ -119,7 +133,8 @@ func TestBadCommandLines(t *testing.T) {
 		"outbox relay --retention 0s":           "want at least 1s",
 		"outbox init --database " + f.url + "x": "database is not a PostgreSQL connection string",
 		"dev --outbox-database " + f.url + "x":  "outbox-database is not a PostgreSQL connection string",
-		"dev --outbox-namespace bill/ing":       "outbox-namespace must match",
+		"dev --outbox-namespace bill/ing":       "outbox-namespace must be * or match",
+		"outbox init --namespace *":             "namespace is",
 		"dev --outbox-retention -1s":            "outbox-retention must be at least 1s",
 	} {
 		contains(t, f.cli(2, line), want)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/internal/outboxrelay"
+	"github.com/sealane/sealane/outbox"
 )
 
 // rawText is an expression for text with an octal byte at its end, which the client could not send as it is.
@@ -19,6 +20,7 @@ func TestRowsThatCannotBeDecodedAreParked(t *testing.T) {
 	for encoding, octal := range map[string]string{"SQL_ASCII": "351", "WIN1252": "201"} {
 		f := newFixture(t, "TEMPLATE template0 ENCODING", encoding).startNode()
 		f.connect(f.url + "&client_encoding=UTF8")
+		f.useReleasedSchema() // which lets such rows in
 		text := rawText("caf", octal)
 		object := `('{"a": "' || ` + text + ` || '"}')::jsonb`
 		f.fill(50, mixedKeys)
@@ -35,6 +37,7 @@ func TestRowsThatCannotBeDecodedAreParked(t *testing.T) {
 		f.exec("UPDATE sealane_outbox SET tracestate = "+text+" WHERE ordering_key = $1 AND payload = '2'", `é\`)
 		f.fill(50, mixedKeys)
 
+		f.exec(outbox.Schema())
 		f.startRelay(outboxrelay.Options{}, nil)
 		f.awaitRows(101, "published_at IS NOT NULL")
 		f.awaitRows(len(columns)+1, "parked_at IS NOT NULL")

@@ -87,8 +87,8 @@ func TestEveryFieldThroughDatabaseSQL(t *testing.T) {
 	check(t, received.Await(t, 1, testreceiver.Carrying(string(m.Payload)))[0].Header.Write(&header))
 	contains(t, header.String(), "X-Tenant: acme", "image/png", "Sealane-Attr-A: b", "Sealane-Attr-Outbox-Id: "+someID,
 		m.Traceparent, m.Tracestate)
-	f.awaitRows(1, "parked_at IS NOT NULL AND last_error LIKE '%expire_at%'")
-	f.awaitRows(2, "published_at IS NOT NULL")
+	f.awaitRows(1, "published_at IS NOT NULL AND last_error LIKE 'expired: %expire_at%'")
+	f.awaitRows(2, "published_id IS NOT NULL")
 	got := f.entries()[0]
 	want := &sealanev1.Entry{
 		EntryId: got.EntryId, EventId: got.EventId, PublishedAt: got.PublishedAt, IdempotencyKey: id, Payload: m.Payload, ContentType: m.ContentType,

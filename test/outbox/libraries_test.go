@@ -80,7 +80,7 @@ func insertThroughNodeDrivers(t *testing.T, site *sdks.Site, drivers ...string) 
 
 // binaryRow describes the row that drivers.mjs and golibraries insert.
 const binaryRow = `payload = '\x00ff' AND attributes = '{"a": "b?$1"}' AND headers = '{"x-tenant": "acme"}'
-	AND deliver_at = '2030-01-02 03:04:05Z' AND expire_at IS NULL AND stream IS NULL`
+	AND deliver_at = '2020-01-02 03:04:05Z' AND expire_at IS NULL AND stream IS NULL`
 
 // insertThroughGoLibraries builds its program in a module of its own, so that ours does not depend on the libraries.
 func insertThroughGoLibraries(t *testing.T, modules string) {
@@ -118,7 +118,7 @@ func insertThroughPythonLibraries(t *testing.T, site *sdks.Site, optional ...str
 		t.Errorf("%d rows were inserted outside a transaction", n)
 	}
 	f.wantOneRowEach(keys, `payload = convert_to('kept é''%s :p1 $1', 'UTF8') AND stream IS NULL
-		AND attributes = '{"a": "b"}' AND deliver_at = '2030-01-02 03:04:05Z' AND expire_at IS NULL`)
+		AND attributes = '{"a": "b"}' AND deliver_at = '2020-01-02 03:04:05Z' AND expire_at IS NULL`)
 }
 
 // wantOneRowEach checks that each ordering key has exactly one row, and that the row meets the condition.

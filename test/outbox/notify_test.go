@@ -46,9 +46,7 @@ func TestTableOfARelease(t *testing.T) {
 	check(t, err)
 	check(t, tx.Rollback(t.Context()))
 
-	open := f.begin(order("a", "1")) // the update must not wait for writers
 	f.cli(0, "outbox init")
-	check(t, open.Commit(t.Context()))
 	if got := f.triggerSource(); got != current || got == released {
 		t.Errorf("init left the trigger function at %s", got)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/test/internal/postgres"
 	"github.com/sealane/sealane/test/internal/programs"
 )
@@ -32,6 +33,7 @@ var shared struct {
 	sync.Mutex
 	dir      string
 	postgres *server
+	released string // the binary of release 0.13; empty without the git history
 }
 
 func TestMain(m *testing.M) {
@@ -45,10 +47,20 @@ func TestMain(m *testing.M) {
 	}
 	defer os.RemoveAll(shared.dir)
 	programs.PrepareForCheck(programs.Node, "examples/outbox")
+	if testscale.InCheck() && !testing.Short() {
+		shared.released = programs.MustRun("../compat/release", "binary", "0.13")
+	}
 	m.Run()
 	if shared.postgres != nil {
 		shared.postgres.Crash()
 	}
+}
+
+func releasedBinary(t testing.TB) string {
+	if shared.released == "" {
+		t.Skip("it runs release 0.13, which make check builds from the git history")
+	}
+	return shared.released
 }
 
 func sharedPostgres(t testing.TB) *server {

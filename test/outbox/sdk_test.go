@@ -42,8 +42,8 @@ func TestInsertFromOtherLanguages(t *testing.T) {
 			`stream = 'orders' AND origin_stream = 'shop' AND payload = convert_to('é''%s', 'UTF8')`: 1,
 			`id = '` + someID + `' AND destination = 'hook' AND payload = '\x00ff' AND content_type = 'image/png'
 				AND ordering_key = 'k' AND attributes = '{"a": "b"}' AND headers = '{"x-tenant": "acme"}'
-				AND traceparent = 'parent' AND tracestate = 'state'
-				AND deliver_at = '2030-01-02 03:04:05Z' AND expire_at = '2031-01-02 03:04:05Z'`: 1,
+				AND namespace = 'acme' AND traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' AND tracestate = 'state'
+				AND deliver_at = '2020-01-02 03:04:05Z' AND expire_at = '2021-01-02 03:04:05Z'`: 1,
 		} {
 			if got := f.count(where); got != want {
 				t.Errorf("%s: %d rows where %s, want %d", language, got, where, want)

@@ -8,6 +8,8 @@ import { encodePayload, newKey, timestamp } from "./values.js";
 interface Common {
   /** A UUID, which becomes the idempotency key. Default: a new one. */
   id?: string;
+  /** The customer that the row is for. An empty one, or undefined, is an error. Default: the table's own namespace. */
+  namespace?: string;
   payload?: Payload;
   content_type?: string;
   ordering_key?: string;
@@ -143,6 +145,16 @@ async function insertIfInTransaction(driver: Driver, row: object): Promise<void>
   }
 }
 
+/** A row without a namespace leaves out that column, which may have a default, and which an older table lacks. */
+function namespaceOf(message: Message): { namespace?: string } {
+  if (!("namespace" in message)) return {};
+  const { namespace } = message;
+  if (!namespace || typeof namespace !== "string") {
+    throw new TypeError(`namespace is ${JSON.stringify(namespace)}, want a customer's name`);
+  }
+  return { namespace };
+}
+
 /** Adds a row and resolves to its ID. It does not commit, and it rejects unless a transaction is open. */
 export async function insert(transaction: AnyTransaction, message: Message): Promise<string> {
   const m: Common & Partial<ForStream & ForDestination> = traced(message, currentTrace());
@@ -163,6 +175,7 @@ export async function insert(transaction: AnyTransaction, message: Message): Pro
     headers: JSON.stringify(m.headers ?? {}),
     deliver_at: timestamp(m.deliver_at) ?? null,
     expire_at: timestamp(m.expire_at) ?? null,
+    ...namespaceOf(message),
   };
   const unknown = Object.keys(m).find((name) => !Object.hasOwn(row, name));
   if (unknown) throw new TypeError(`unknown field ${unknown}`);

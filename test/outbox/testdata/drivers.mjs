@@ -177,7 +177,7 @@ for (const name of names) {
     ordering_key: name,
     attributes: { a: "b?$1" },
     headers: { "x-tenant": "acme" },
-    deliver_at: new Date("2030-01-02T05:04:05+02:00"),
+    deliver_at: new Date("2020-01-02T05:04:05+02:00"),
   });
 }
 

@@ -10,18 +10,22 @@ const db = await pool.connect();
 await db.query("BEGIN");
 await outbox.insert(db, { stream: "orders", payload: "undone" });
 await db.query("ROLLBACK; BEGIN");
+for (const namespace of ["", undefined, null]) {
+  await assert.rejects(outbox.insert(db, { namespace, stream: "orders" }), /want a customer's name/);
+}
 await outbox.insert(db, {
   id: "7D444840-9DC0-41D1-B245-5FFDCE74FAD2",
+  namespace: "acme",
   destination: "hook",
   payload: new Uint8Array([1, 0, 255]).subarray(1),
   content_type: "image/png",
   ordering_key: "k",
   attributes: { a: "b" },
   headers: { "x-tenant": "acme" },
-  traceparent: "parent",
+  traceparent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
   tracestate: "state",
-  deliver_at: new Date("2030-01-02T05:04:05+02:00"),
-  expire_at: "2031-01-02T03:04:05Z",
+  deliver_at: new Date("2020-01-02T05:04:05+02:00"),
+  expire_at: "2021-01-02T03:04:05Z",
 });
 await outbox.insert(db, { stream: "orders", origin_stream: "shop", payload: "é'%s" });
 await db.query("COMMIT");

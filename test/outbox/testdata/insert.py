@@ -14,19 +14,24 @@ url = os.environ["SEALANE_OUTBOX_DATABASE"]
 with psycopg.connect(url) as db, db.cursor() as cursor:
     outbox.insert(cursor, stream="orders", payload="undone")
     db.rollback()
+    for empty in ("", None):
+        with contextlib.suppress(ValueError):
+            outbox.insert(cursor, namespace=empty, stream="orders")
+            raise AssertionError("an empty namespace was not refused")
     outbox.insert(
         cursor,
         id="7D444840-9DC0-41D1-B245-5FFDCE74FAD2",
+        namespace="acme",
         destination="hook",
         payload=b"\x00\xff",
         content_type="image/png",
         ordering_key="k",
         attributes={"a": "b"},
         headers={"x-tenant": "acme"},
-        traceparent="parent",
+        traceparent="00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
         tracestate="state",
-        deliver_at=datetime.fromisoformat("2030-01-02T05:04:05+02:00"),
-        expire_at=datetime.fromisoformat("2031-01-02T03:04:05Z"),
+        deliver_at=datetime.fromisoformat("2020-01-02T05:04:05+02:00"),
+        expire_at=datetime.fromisoformat("2021-01-02T03:04:05Z"),
     )
 
 

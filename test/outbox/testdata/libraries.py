@@ -36,7 +36,7 @@ def message(library: str, end: str) -> dict[str, Any]:
         "ordering_key": library,
         "payload": f"{end} é'%s :p1 $1",
         "attributes": {"a": "b"},
-        "deliver_at": datetime.fromisoformat("2030-01-02T05:04:05+02:00"),
+        "deliver_at": datetime.fromisoformat("2020-01-02T05:04:05+02:00"),
     }
 
 

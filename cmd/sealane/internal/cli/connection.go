@@ -210,6 +210,20 @@ func (a *App) inNamespace(cmd *cobra.Command, c *client.Client) *client.Client {
 	return c
 }
 
+// TakeNamespace reports whether --namespace or SEALANE_NAMESPACE has a value that the command gives a meaning of its
+// own. If so, the command's calls act in the namespace of the credential.
+func (a *App) TakeNamespace(cmd *cobra.Command, value string) bool {
+	flag := cmd.Flags().Lookup("namespace")
+	given := a.namespace
+	if !flag.Changed {
+		given = a.variable(EnvNamespace)
+	}
+	if given == value {
+		delete(flag.Annotations, entersNamespace)
+	}
+	return given == value
+}
+
 // AddrFlag returns the flags that a suggested command needs to reach the same node, as the same caller and in the same
 // namespace. It leaves out credentials and a namespace from the environment, which the next command inherits anyway.
 func (a *App) AddrFlag() string {

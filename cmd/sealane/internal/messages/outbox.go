@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 
+	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/outboxrelay"
 	"github.com/sealane/sealane/outbox"
@@ -54,15 +55,23 @@ func withOutbox(a *cli.App, cmd *cobra.Command, f func(*outboxrelay.Database) er
 
 func outboxInitCommand(a *cli.App) *cobra.Command {
 	var printSQL bool
+	var namespace string
 	c := &cobra.Command{
-		Use: "init", Short: "Create the table sealane_outbox, or update its trigger", Args: noOutboxArgs,
+		Use: "init", Short: "Create the table sealane_outbox, or bring it up to date", Args: noOutboxArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("namespace") && !catalog.ValidObjectName(namespace) {
+				return cli.Usagef("namespace is %.64q, want %s", namespace, catalog.ObjectNamePattern)
+			}
 			if printSQL {
-				_, err := fmt.Fprint(a.Out, outbox.Schema())
+				sql := outbox.Schema()
+				if namespace != "" {
+					sql += outboxrelay.RecordStatement(namespace) + "\n"
+				}
+				_, err := fmt.Fprint(a.Out, sql)
 				return err
 			}
 			return withOutbox(a, cmd, func(db *outboxrelay.Database) error {
-				if err := db.Init(cmd.Context()); err != nil {
+				if err := db.Init(cmd.Context(), namespace, func(step string) { fmt.Fprintln(a.Err, step) }); err != nil {
 					return err
 				}
 				if a.JSON() {
@@ -74,6 +83,7 @@ func outboxInitCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&printSQL, "print", false, "print the SQL for a migration tool instead of running it")
+	c.Flags().StringVar(&namespace, "namespace", "", "record the namespace to which rows without one belong")
 	return c
 }
 
@@ -93,6 +103,9 @@ func outboxStatusCommand(a *cli.App) *cobra.Command {
 				if s.MayHideRows {
 					a.Warnf("%s", outboxrelay.PolicyWarning)
 				}
+				if s.Stranded != "" {
+					a.Warnf("%s", s.Stranded)
+				}
 				return printOutboxStatus(a, s)
 			})
 		},
@@ -106,16 +119,24 @@ func printOutboxStatus(a *cli.App, s outboxrelay.Status) error {
 		return a.PrintRaw(s)
 	}
 	var totals, rows cli.Table
-	totals.Add("PENDING", "LAG", "PARKED", "POSSIBLE DUPLICATES")
+	expired, dropped := "-", "-"
+	if s.Ended != nil {
+		expired, dropped = fmt.Sprint(s.Expired), fmt.Sprint(s.Dropped)
+	}
+	totals.Add("PENDING", "LAG", "PARKED", "POSSIBLE DUPLICATES", "EXPIRED", "DROPPED")
 	totals.Add(fmt.Sprint(s.Pending), cli.Duration(time.Duration(s.Seconds*float64(time.Second))),
-		fmt.Sprint(s.Parked), fmt.Sprint(s.PossibleDuplicates))
+		fmt.Sprint(s.Parked), fmt.Sprint(s.PossibleDuplicates), expired, dropped)
 	totals.Print(a.Out)
+	if s.Namespace != "" {
+		fmt.Fprintf(a.Out, "Rows without a namespace belong to %s.\n", s.Namespace)
+	}
 	if len(s.Failures) == 0 {
 		return nil
 	}
-	rows.Add("ID", "TARGET", "KEY", "PARKED", "TRIES", "ERROR")
+	rows.Add("ID", "NAMESPACE", "TARGET", "KEY", "PARKED", "TRIES", "ERROR")
 	for _, f := range s.Failures {
-		rows.Add(f.ID, f.Target, cmp.Or(f.OrderingKey, "-"), cli.YesNo(f.Parked), cli.Number(f.Tries), f.Error)
+		rows.Add(f.ID, cmp.Or(f.Namespace, "-"), f.Target, cmp.Or(f.OrderingKey, "-"), cli.YesNo(f.Parked),
+			cli.Number(f.Tries), f.Error)
 	}
 	fmt.Fprintln(a.Out)
 	rows.Print(a.Out)

@@ -21,8 +21,8 @@ import (
 const outboxRelayHelp = `Publishes the rows of sealane_outbox until SIGTERM or SIGINT, and logs to standard error. It keeps trying while the
 database or the cluster is unreachable. Several relays may share a table.
 
-It needs the role submitter, and publishes into the namespace of its credential. A node started with --outbox-database
-runs a relay itself.`
+It needs the role submitter, and takes the rows of its credential's namespace. With --namespace '*' and the role
+platform, it takes those of every namespace. A node started with --outbox-database runs a relay itself.`
 
 func outboxRelayCommand(a *cli.App) *cobra.Command {
 	var o outboxrelay.Options
@@ -38,6 +38,7 @@ func outboxRelayCommand(a *cli.App) *cobra.Command {
 			case o.Retention < time.Second:
 				return cli.Usagef("retention is %s, want at least 1s", o.Retention)
 			}
+			o.AllNamespaces = a.TakeNamespace(cmd, outboxrelay.AllNamespaces)
 			// -o json also selects the format of the log.
 			log := cli.NewLogger(a.Err, a.Output, "")
 			return withOutbox(a, cmd, func(db *outboxrelay.Database) error {

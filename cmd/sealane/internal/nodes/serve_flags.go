@@ -97,7 +97,7 @@ func nodeFlags(f *pflag.FlagSet, cfg *server.Config) {
 	f.StringVar(&cfg.OutboxDatabase, "outbox-database", "",
 		"relay the outbox of this PostgreSQL database: postgres://user@host/database")
 	f.StringVar(&cfg.OutboxNamespace, "outbox-namespace", "",
-		"namespace that outbox rows are published into; default: the namespace 'default'")
+		"namespace whose outbox rows this node relays, or '*' for all; default: the namespace 'default'")
 	f.DurationVar(&cfg.OutboxRetention, "outbox-retention", 0,
 		"how long published outbox rows are kept, at least 1s; 0s: 168h")
 	f.StringVar(&cfg.BackupTo, "backup-to", "",

@@ -22,6 +22,8 @@ class Message(TypedDict, total=False):
 
     id: str | uuid.UUID
     """Becomes the idempotency key. Default: a new one."""
+    namespace: str
+    """The customer that the row is for. An empty one, or None, is an error. Default: the table's own namespace."""
     stream: str
     destination: str
     payload: Payload
@@ -58,6 +60,8 @@ INSERT INTO sealane_outbox (id, stream, destination, payload, attributes, header
   content_type, ordering_key, traceparent, tracestate, event_type, origin_stream)
 VALUES ({}::uuid, {}, {}, decode({}, 'hex'), {}::jsonb, {}::jsonb, {}::timestamptz, {}::timestamptz,
   {}, {}, {}, {}, {}, {})"""
+# A row without a namespace leaves out that column, which may have a default, and which an older table lacks.
+_INSERT_NAMED = _INSERT.replace("origin_stream)", "origin_stream, namespace)").removesuffix(")") + ", {})"
 
 
 def insert(cursor: Cursor | Connection, **message: Unpack[Message]) -> str:
@@ -67,8 +71,7 @@ def insert(cursor: Cursor | Connection, **message: Unpack[Message]) -> str:
     parameters, such as psycopg's. A Session is flushed first. Outside a transaction, it raises TypeError and inserts
     nothing.
     """
-    row_id, row = _row(message)
-    result = execute(cursor, _INSERT, row)
+    row_id, result = _insert(cursor, message)
     if inspect.iscoroutine(result):
         result.close()
     if inspect.isawaitable(result):
@@ -78,11 +81,20 @@ def insert(cursor: Cursor | Connection, **message: Unpack[Message]) -> str:
 
 async def insert_async(cursor: AsyncCursor, **message: Unpack[Message]) -> str:
     """Is insert for a SQLAlchemy AsyncSession or AsyncConnection, an asyncpg connection, and psycopg's async forms."""
-    row_id, row = _row(message)
-    result = execute(cursor, _INSERT, row)
+    row_id, result = _insert(cursor, message)
     if inspect.isawaitable(result):
         await result
     return row_id
+
+
+def _insert(cursor: object, message: Mapping[str, Any]) -> tuple[str, object]:
+    row_id, row = _row(message)
+    if "namespace" not in message:
+        return row_id, execute(cursor, _INSERT, row)
+    namespace = message["namespace"]
+    if not namespace or not isinstance(namespace, str):
+        raise ValueError(f"namespace is {namespace!r}, want a customer's name")
+    return row_id, execute(cursor, _INSERT_NAMED, (*row, namespace))
 
 
 def _row(message: Mapping[str, Any]) -> tuple[str, tuple[str | None, ...]]:

@@ -56,8 +56,8 @@ func (c Config) Validate() error {
 		_, err := outboxrelay.Parse(c.OutboxDatabase)
 		v.check(err == nil, "outbox-database", fmt.Sprint(err))
 	}
-	v.check(c.OutboxNamespace == "" || catalog.ValidObjectName(c.OutboxNamespace),
-		"outbox-namespace", "must match "+catalog.ObjectNamePattern)
+	v.check(c.OutboxNamespace == "" || c.OutboxNamespace == outboxrelay.AllNamespaces ||
+		catalog.ValidObjectName(c.OutboxNamespace), "outbox-namespace", "must be * or match "+catalog.ObjectNamePattern)
 	v.check(c.OutboxRetention == 0 || c.OutboxRetention >= time.Second,
 		"outbox-retention", "must be at least 1s, or 0s for the default")
 	parseEgress(&c, &v)

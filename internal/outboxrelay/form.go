@@ -1,0 +1,158 @@
+package outboxrelay
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+)
+
+// AllNamespaces stands for every namespace, where a relay's namespace is expected.
+const AllNamespaces = "*"
+
+// identity is the namespace that a relay acts in, and whether it also serves the others.
+type identity struct {
+	home string
+	all  bool
+}
+
+// form is what a table says about whose rows are whose.
+type form struct {
+	Migrated bool   // it has the column namespace
+	Recorded string // the default of that column, which is the namespace of rows that name none
+	Indexed  bool   // it has the indexes that come with that column
+	Lists    bool   // the table sealane_outbox_relays exists
+
+	relays []string // the namespaces that relays have served, which may include AllNamespaces
+	// contested means that relays of two namespaces were seen. Either might be meant by a row that names none.
+	contested bool
+}
+
+// namespaceColumn returns the SQL expression for the namespace that a row names.
+func (f form) namespaceColumn() string {
+	if f.Migrated {
+		return `namespace`
+	}
+	return `NULL::text`
+}
+
+// readForm reads the form of the table. A relay gives its identity, and is then counted among the table's relays.
+func (d *Database) readForm(ctx context.Context, self identity) (form, error) {
+	found, err := query[form](ctx, d, `
+SELECT attgenerated = '',
+  coalesce((
+    SELECT substring(pg_get_expr(adbin, adrelid) FROM '^''(.*)''::text$')
+    FROM pg_attrdef JOIN pg_attribute a ON (a.attrelid, a.attnum) = (adrelid, adnum)
+    WHERE adrelid = target.attrelid AND a.attname = 'namespace' AND target.attgenerated = ''), ''),
+  (SELECT count(*) FROM pg_index WHERE indisvalid AND indexrelid = ANY (ARRAY(
+    SELECT to_regclass(name) FROM unnest($1::text[]) name))) = cardinality($1),
+  to_regclass('sealane_outbox_relays') IS NOT NULL
+FROM pg_attribute target WHERE attrelid = 'sealane_outbox'::regclass AND attname = 'target'`, indexNames())
+	if len(found) == 0 {
+		return form{}, cmp.Or(err, errNoTable)
+	}
+	f := found[0]
+	if f.Lists = f.Lists && f.Migrated; !f.Lists {
+		f.contested, err = d.othersAnnounced(ctx, self.home)
+		return f, err
+	}
+	// A namespace stays listed after its relays have stopped. Otherwise a relay would take the rows that were meant for
+	// another while that one restarts.
+	own := []string{self.home}
+	if self.all {
+		own = append(own, AllNamespaces)
+	}
+	relays, err := query[struct{ Namespace string }](ctx, d, `SELECT namespace FROM sealane_outbox_relays`)
+	for _, r := range relays {
+		f.relays = append(f.relays, r.Namespace)
+	}
+	for _, namespace := range own {
+		if err == nil && namespace != "" && !slices.Contains(f.relays, namespace) {
+			_, err = d.exec(ctx, `INSERT INTO sealane_outbox_relays VALUES ($1) ON CONFLICT DO NOTHING`, namespace)
+			f.relays = append(f.relays, namespace)
+		}
+	}
+	homes := slices.DeleteFunc(slices.Clone(f.relays), func(n string) bool { return n == AllNamespaces })
+	f.contested = len(homes) > 1
+	return f, err
+}
+
+// announce takes a shared advisory lock that stands for a relay's namespace, for as long as the session lasts. A table
+// of an earlier release has no place where relays could leave a lasting note.
+const announce = `SELECT pg_advisory_lock_shared(to_regclass('sealane_outbox')::oid::int, hashtext($1))`
+
+// othersAnnounced reports whether the running relays and home, unless it is empty, have two namespaces between them.
+func (d *Database) othersAnnounced(ctx context.Context, home string) (bool, error) {
+	found, err := query[struct{ Key uint32 }](ctx, d, `
+SELECT objid FROM pg_locks JOIN pg_database d ON d.oid = database
+WHERE locktype = 'advisory' AND datname = current_database() AND classid = 'sealane_outbox'::regclass
+UNION SELECT hashtext($1)::oid WHERE $1 <> ''`, home)
+	return len(found) > 1, err
+}
+
+// survey reads the table's form for a relay. Once the relay has seen another namespace's, that counts until the table
+// can list its relays.
+func (r *Relay) survey(ctx context.Context) (form, error) {
+	f, err := r.db.readForm(ctx, r.identity)
+	if err != nil {
+		return f, err
+	}
+	if last := r.lastForm.Load(); last != nil && !f.Lists {
+		f.contested = f.contested || last.contested
+	}
+	r.lastForm.Store(&f)
+	return f, nil
+}
+
+// shares returns the parts of the table that a relay serves.
+func (f form) shares(self identity) (shares []share) {
+	owner := f.Recorded
+	if owner == "" && !f.contested {
+		owner = self.home
+	}
+	serves := owner == self.home || owner != "" && self.all
+	if !f.Migrated {
+		if serves {
+			shares = append(shares, share{source: unnamed, twin: unnamed})
+		}
+		return shares
+	}
+	if serves {
+		shares = append(shares, share{source: unnamed, twin: named, owner: owner})
+	}
+	own := share{source: named, twin: unnamed, owner: owner}
+	if !self.all {
+		own.prefix = self.home + "/"
+	}
+	return append(shares, own)
+}
+
+// stranded says why rows wait although nothing has failed, and what to do. It returns "" if there is no such reason.
+func (d *Database) stranded(ctx context.Context, f form) (string, error) {
+	first := func(column, condition string, args ...any) ([]struct{ Name string }, error) {
+		return query[struct{ Name string }](ctx, d, `
+SELECT `+column+` FROM sealane_outbox WHERE `+keyed+` AND `+condition+`
+UNION ALL SELECT `+column+` FROM sealane_outbox WHERE `+unkeyed+` AND `+condition+` LIMIT 1`, args...)
+	}
+	if f.contested && f.Recorded == "" {
+		if found, err := first(`target`, unnamed.rows); err != nil || len(found) > 0 {
+			return "rows without a namespace wait, because relays of several namespaces have used the table; " +
+				"say whose they are with `sealane outbox init --namespace NAME`", err
+		}
+	}
+	if f.Lists && !slices.Contains(f.relays, AllNamespaces) {
+		const namespace = `coalesce(namespace, $1)`
+		found, err := first(namespace, namespace+` <> ALL ($2)`, f.Recorded, append([]string{""}, f.relays...))
+		if err != nil {
+			return "", err
+		}
+		if len(found) > 0 {
+			return fmt.Sprintf("rows of the namespace %q wait, because no relay serves it; "+
+				"set outbox-namespace to '*', or run `sealane outbox relay --namespace '*'`", found[0].Name), nil
+		}
+	}
+	if f.Migrated && !f.Indexed {
+		return "the table lacks indexes, which slows the relay; `sealane outbox init` builds them", nil
+	}
+	return "", nil
+}

@@ -1,0 +1,122 @@
+package outboxrelay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/sealane/sealane/outbox"
+)
+
+// PostgreSQL's error codes that outbox.Schema gives to its warnings.
+const (
+	lockNotAvailable = "55P03"
+	indexesLeft      = "55000"
+)
+
+// laterIndexes are the name and the definition of each index that outbox.Schema leaves out for a large table.
+var laterIndexes = regexp.MustCompile(`CREATE INDEX (sealane_outbox_(?:named_\w+|ended)) ([^;]+)`).
+	FindAllStringSubmatch(outbox.Schema(), -1)
+
+func indexNames() (names []string) {
+	for _, index := range laterIndexes {
+		names = append(names, index[1])
+	}
+	return names
+}
+
+// RecordStatement returns the statement that gives the rows without a namespace to one, which must be a valid name. As
+// the column's default, the name also hides new rows from relays of release 0.13 and earlier.
+func RecordStatement(namespace string) string {
+	return fmt.Sprintf("ALTER TABLE sealane_outbox ALTER COLUMN namespace SET DEFAULT '%s';", namespace)
+}
+
+// Init creates the table or brings it up to date, and records a namespace unless that is empty. No step makes inserts
+// wait for long. It may be interrupted and run again.
+func (d *Database) Init(ctx context.Context, namespace string, progress func(string)) error {
+	var warning *pgconn.Notice
+	config := d.pool.Config().ConnConfig
+	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
+		if n.SeverityUnlocalized == "WARNING" && n.Code != indexesLeft {
+			warning = n
+		}
+	}
+	conn, err := pgx.ConnectConfig(ctx, config)
+	if err != nil {
+		return err
+	}
+	defer conn.Close(ctx)
+	var f form
+	for !f.Migrated {
+		if _, err := conn.Exec(ctx, readCommitted+";"+outbox.Schema()); err != nil {
+			return err
+		}
+		if f, err = d.readForm(ctx, identity{}); err != nil {
+			return err
+		}
+		switch {
+		case f.Migrated:
+		case warning == nil:
+			return errors.New("sealane_outbox was not brought up to date; run this as the table's owner")
+		case warning.Code != lockNotAvailable:
+			return errors.New(warning.Message)
+		default:
+			progress(waitingForLock)
+		}
+	}
+	if !f.Indexed {
+		if err := buildIndexes(ctx, conn, progress); err != nil {
+			return err
+		}
+	}
+	if namespace == "" || namespace == f.Recorded {
+		return nil
+	}
+	return record(ctx, conn, namespace, progress)
+}
+
+const waitingForLock = "waiting for a long transaction that uses sealane_outbox; inserts go on"
+
+func buildIndexes(ctx context.Context, conn *pgx.Conn, progress func(string)) error {
+	for _, index := range laterIndexes {
+		name, definition := index[1], index[2]
+		var valid bool
+		const isValid = `SELECT EXISTS (SELECT FROM pg_index WHERE indexrelid = to_regclass($1) AND indisvalid)`
+		if err := conn.QueryRow(ctx, isValid, name).Scan(&valid); err != nil {
+			return err
+		}
+		if valid {
+			continue
+		}
+		progress("building the index " + name + "; inserts go on")
+		// An interrupted build leaves an invalid index behind.
+		if _, err := conn.Exec(ctx, "DROP INDEX CONCURRENTLY IF EXISTS "+name); err != nil {
+			return err
+		}
+		if _, err := conn.Exec(ctx, "CREATE INDEX CONCURRENTLY "+name+" "+definition); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// record runs RecordStatement. Inserts queue behind its wait for the table's lock, so it waits briefly and repeatedly.
+func record(ctx context.Context, conn *pgx.Conn, namespace string, progress func(string)) error {
+	for try := 1; ; try++ {
+		timeout := fmt.Sprintf("SELECT set_config('lock_timeout', '%d', true);", 40*min(try, 15))
+		_, err := conn.Exec(ctx, "DO $$BEGIN LOCK sealane_outbox IN SHARE UPDATE EXCLUSIVE MODE; END$$;"+
+			timeout+RecordStatement(namespace))
+		if e, ok := errors.AsType[*pgconn.PgError](err); !ok || e.Code != lockNotAvailable {
+			return err
+		}
+		if try%10 == 0 {
+			progress(waitingForLock)
+		}
+		pause(ctx, 400*time.Millisecond, nil)
+	}
+}

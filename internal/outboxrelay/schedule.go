@@ -1,0 +1,197 @@
+package outboxrelay
+
+import (
+	"context"
+	"maps"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// Of several overlapping transactions only one sends a PostgreSQL notification, and the others may commit later. So
+	// a notification is followed by extra polls: the first after firstFollowUp, and each further one after
+	// followUpFactor times as long.
+	firstFollowUp  = 5 * time.Millisecond
+	followUpFactor = 3
+	// scanRows bounds the sum of the limits of one scan's pages.
+	scanRows = 4 * batchRows
+	// sharedBatches bounds the young batches that queues share, so that rows gather while those are in flight.
+	// apartBatches bounds the batches that single queues have in flight.
+	sharedBatches = 4
+	apartBatches  = 256
+)
+
+// scheduler finds the rows that may be sent, in rounds, and starts batches for them. A round reads a page of every
+// queue in a few statements, so its cost follows the number of rows and not the number of customers.
+//
+// Only the goroutine of run touches the queues. A batch hands its changes to that goroutine through later.
+type scheduler struct {
+	*Relay
+	queues        map[string]*queue
+	shared, apart chan struct{} // semaphores
+	wake          signal
+	form          form
+	surveyed      time.Time
+
+	mu      sync.Mutex
+	pending []func()
+}
+
+func (s *scheduler) run(ctx context.Context, committed signal) {
+	poll := s.options.PollInterval
+	followUp := poll
+	timer := time.NewTimer(poll)
+	defer timer.Stop()
+	for ctx.Err() == nil {
+		start := time.Now()
+		busy, err := s.round(ctx)
+		if s.databaseFailed(ctx, err) || !busy {
+			pause(ctx, min(time.Since(start), time.Second), nil) // rounds that find nothing take at most half the time
+		}
+		select {
+		case <-ctx.Done():
+		case <-s.wake:
+			continue
+		case <-committed:
+			followUp = firstFollowUp
+		case <-timer.C:
+			followUp = min(followUpFactor*followUp, poll)
+		}
+		timer.Reset(followUp)
+		if followUp < poll {
+			s.changes.Add(1)
+		}
+	}
+}
+
+// later has the next round begin with f.
+func (s *scheduler) later(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.pending = append(s.pending, f)
+}
+
+// round scans each open queue once. busy reports whether it started a batch or left a sweep unfinished.
+func (s *scheduler) round(ctx context.Context) (busy bool, err error) {
+	s.mu.Lock()
+	pending := s.pending
+	s.pending = nil
+	s.mu.Unlock()
+	for _, f := range pending {
+		f()
+	}
+	now := time.Now()
+	if now.Sub(s.surveyed) > time.Second {
+		if s.form, err = s.survey(ctx); err != nil {
+			return false, err
+		}
+		s.surveyed = now
+	}
+	for _, share := range s.form.shares(s.identity) {
+		served, err := s.serve(ctx, share, now)
+		if err != nil {
+			return false, err
+		}
+		busy = busy || served
+	}
+	maps.DeleteFunc(s.queues, func(_ string, q *queue) bool {
+		return q.listed != now && q.idle() && (!q.troubled || now.Sub(q.listed) > troubleKept)
+	})
+	return busy, nil
+}
+
+// serve lists the queues of a share, and scans the open ones.
+func (s *scheduler) serve(ctx context.Context, share share, now time.Time) (busy bool, err error) {
+	listed, err := s.db.queues(ctx, share.source, share.prefix)
+	var open []*queue
+	for _, l := range listed {
+		q := s.queues[l.Name]
+		if q == nil {
+			q = &queue{name: l.Name}
+			s.queues[l.Name] = q
+		}
+		q.listed = now
+		if q.open(now) {
+			open = append(open, q)
+		}
+	}
+	for _, q := range open {
+		q.wanted = min(max(q.wanted, minPage, batchRows/len(open)), batchRows)
+	}
+	for len(open) > 0 && err == nil {
+		n := 0
+		for rows := 0; n < len(open) && rows < scanRows; n++ {
+			rows += open[n].wanted
+		}
+		var found bool
+		found, err = s.scan(ctx, share, open[:n])
+		busy = busy || found
+		open = open[n:]
+	}
+	return busy, err
+}
+
+// scan reads a page of each queue, and starts batches for the rows that are ready.
+func (s *scheduler) scan(ctx context.Context, share share, queues []*queue) (busy bool, err error) {
+	now := time.Now()
+	var all, sweeping pages
+	var swept []*queue
+	for _, q := range queues {
+		all.names = append(all.names, q.name)
+		all.limits = append(all.limits, q.wanted)
+		if q.sweep.due(now, s.changes.Load()) {
+			swept = append(swept, q)
+			sweeping.names = append(sweeping.names, q.name)
+			sweeping.limits = append(sweeping.limits, q.wanted)
+			sweeping.after = append(sweeping.after, q.sweep.after)
+			sweeping.twins = append(sweeping.twins, share.twinOf(q.name))
+		}
+	}
+	unkeyedRuns, err := s.db.scanUnkeyed(ctx, share.source, all)
+	if err != nil {
+		return false, err
+	}
+	keyedRuns, err := s.db.scanKeys(ctx, share.source, share.twin, sweeping)
+	if err != nil {
+		return false, err
+	}
+	p := packer{form: s.form, now: now, open: map[batchKind]*batch{}}
+	for i, q := range queues {
+		taken, _ := q.take(unkeyedRuns[i])
+		q.wanted = pageGrowth * p.add(q, taken)
+	}
+	for i, q := range swept {
+		runs := keyedRuns[i]
+		taken, visited := q.take(runs)
+		q.wanted = max(q.wanted, pageGrowth*p.add(q, taken), pageGrowth*visited)
+		last := visited == len(runs) && len(runs) < sweeping.limits[i]
+		q.sweep.advance(runs[:visited], len(taken) > 0, last)
+		if !last {
+			busy = true
+			s.wake.send()
+		}
+	}
+	for _, b := range p.batches {
+		s.start(ctx, b)
+	}
+	return busy || len(p.batches) > 0, nil
+}
+
+// share is a part of the table that a relay serves: the queues of a source whose names begin with prefix.
+type share struct {
+	source, twin source
+	prefix       string
+	owner        string // the namespace of the rows that name none; empty if no queue has a twin
+}
+
+// twinOf returns the name of a queue's twin, or "" if it has none; see pages.twins.
+func (s share) twinOf(name string) string {
+	if s.owner != "" && s.source == unnamed {
+		return s.owner + "/" + name
+	}
+	if twin, ok := strings.CutPrefix(name, s.owner+"/"); ok {
+		return twin
+	}
+	return ""
+}
