@@ -92,7 +92,8 @@ func (s *Service) checkNamespace(name string, needsRecord bool, createdAt policy
 		return nil, err
 	}
 	if createdAt != 0 && (n == nil || createdAt < n.CreatedAt) {
-		deleted, err := catalog.DeletedSince(s.groups.ControlState(), cmp.Or(n, &catalog.Namespace{Name: name}), createdAt)
+		present := cmp.Or(n, &catalog.Namespace{Name: name})
+		deleted, err := catalog.DeletedSince(s.groups.ControlState(), present, createdAt)
 		if deleted {
 			err = apierr.FieldError("created_at",
 				fmt.Errorf("%w: %q was deleted after this was written", catalog.ErrNamespaceDeleted, name))
