@@ -101,8 +101,8 @@ func embedsTx(value Execer) bool {
 	return isTx && !isPool
 }
 
-// The statements have no RETURNING clause, so that the application needs only the INSERT privilege. insertRow leaves out
-// the column namespace, which may have a default, and which a table of an earlier release lacks.
+// The statements have no RETURNING clause, so that the application needs only the INSERT privilege. insertRow leaves
+// out the column namespace, which may have a default, and which a table of an earlier release lacks.
 const (
 	insertColumns = `
 INSERT INTO sealane_outbox (id, stream, destination, payload, content_type, ordering_key, attributes,

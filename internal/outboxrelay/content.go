@@ -78,7 +78,8 @@ SELECT id, coalesce(stream, ''), coalesce(destination, ''), payload, content_typ
   traceparent, tracestate, event_type, origin_stream, deliver_at, expire_at, tries, possible_duplicate,
   now() - first_tried_at, created_at, now() - created_at, coalesce(`+namespace+`, $3), `+namespace+` IS NOT NULL
 FROM unnest($1::uuid[], $2::int[]) r(id, tries) JOIN sealane_outbox USING (id, tries)`, ids, tries, f.Recorded)
-	// Sealane compares created_at with the time of a deletion. If the database's clock is off, the row's age corrects it.
+	// Sealane compares created_at with the time of a deletion. If the database's clock is off, the row's age
+	// corrects that time.
 	after := time.Now()
 	for i := range rows {
 		r := &rows[i]

@@ -52,7 +52,8 @@ FROM pg_attribute target WHERE attrelid = 'sealane_outbox'::regclass AND attname
 		return form{}, cmp.Or(err, errNoTable)
 	}
 	f := found[0]
-	if f.Lists = f.Lists && f.Migrated; !f.Lists {
+	f.Lists = f.Lists && f.Migrated
+	if !f.Lists {
 		f.contested, err = d.othersAnnounced(ctx, self.home)
 		return f, err
 	}

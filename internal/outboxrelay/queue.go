@@ -29,8 +29,8 @@ type queue struct {
 	listed time.Time // when it last had rows
 	wanted int       // how many rows the next scan should read
 
-	// A queue is not scanned while it has a young batch: one that started less than slowBatch ago. The counts of batches
-	// in flight are apart for retries, so that a failing ordering key does not delay the other keys.
+	// A queue is not scanned while it has a young batch: one that started less than slowBatch ago. Batches of retries
+	// are counted separately, so that a failing ordering key does not delay the other keys.
 	young, firstTries, retries int
 	busySince                  time.Time // since when it has had a batch in flight
 

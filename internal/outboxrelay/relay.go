@@ -105,7 +105,8 @@ func (r *Relay) Run(ctx context.Context) {
 		}
 	})
 	for !r.identify(ctx) {
-		if pause(ctx, time.Second, nil); ctx.Err() != nil {
+		pause(ctx, time.Second, nil)
+		if ctx.Err() != nil {
 			return
 		}
 	}

@@ -69,6 +69,7 @@ class Item {
       submit_by: timestamp(fields.submit_by) ?? "",
       deliver_at: timestamp(fields.deliver_at),
       expire_at: timestamp(fields.expire_at),
+      created_at: timestamp(fields.created_at),
     };
   }
 

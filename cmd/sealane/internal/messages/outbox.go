@@ -71,7 +71,8 @@ func outboxInitCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			return withOutbox(a, cmd, func(db *outboxrelay.Database) error {
-				if err := db.Init(cmd.Context(), namespace, func(step string) { fmt.Fprintln(a.Err, step) }); err != nil {
+				progress := func(step string) { fmt.Fprintln(a.Err, step) }
+				if err := db.Init(cmd.Context(), namespace, progress); err != nil {
 					return err
 				}
 				if a.JSON() {

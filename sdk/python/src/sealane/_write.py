@@ -116,7 +116,7 @@ class Item:
         payload, request["content_type"] = encode_payload(request.get("payload"), request.get("content_type"))
         request["payload"] = b2a_base64(payload, newline=False).decode()
         request["idempotency_key"] = request.get("idempotency_key") or new_key()
-        for name in ("submit_by", "deliver_at", "expire_at"):
+        for name in ("submit_by", "deliver_at", "expire_at", "created_at"):
             if isinstance(request.get(name), datetime):
                 request[name] = timestamp(request[name])
         self.chosen = not request.get("submit_by")  # submit_by is the client's choice
