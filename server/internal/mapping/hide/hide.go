@@ -8,6 +8,7 @@ package hide
 import (
 	"slices"
 	"strings"
+	"sync"
 
 	spb "google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/protobuf/proto"
@@ -65,7 +66,8 @@ type scope struct {
 }
 
 func (f *Filter) scopeOf(caller *access.Caller) scope {
-	return scope{view: f.viewOf(caller), limits: limitsOf(caller), namespace: caller.Namespace}
+	v := &view{Filter: f, caller: caller, keys: sync.OnceValues(f.Keys), settings: map[catalog.Name]*settings{}}
+	return scope{view: v, limits: limitsOf(caller), namespace: caller.Namespace}
 }
 
 func (s scope) hideIn(m protoreflect.Message) {
@@ -77,17 +79,10 @@ func (s scope) hideIn(m protoreflect.Message) {
 		case f.limits&s.limits == 0 || !m.Has(f.FieldDescriptor):
 		case limitsByContent[f.content]&s.limits != 0:
 			s.hideField(m, f)
-		case f.IsMap():
-			for _, part := range m.Get(f.FieldDescriptor).Map().Range {
-				s.hideIn(part.Message())
-			}
-		case f.IsList():
-			list := m.Get(f.FieldDescriptor).List()
-			for i := range list.Len() {
-				s.hideIn(list.Get(i).Message())
-			}
 		default:
-			s.hideIn(m.Get(f.FieldDescriptor).Message())
+			for _, part := range Parts(f, m.Get(f.FieldDescriptor)) {
+				s.hideIn(part)
+			}
 		}
 	}
 	if s.limits&noPayloads != 0 {

@@ -57,6 +57,24 @@ func partOf(f protoreflect.FieldDescriptor) protoreflect.MessageDescriptor {
 	return nil
 }
 
+// Parts returns the messages of the API that a field's value holds.
+func Parts(f protoreflect.FieldDescriptor, value protoreflect.Value) (found []protoreflect.Message) {
+	switch {
+	case partOf(f) == nil:
+	case f.IsMap():
+		for _, entry := range value.Map().Range {
+			found = append(found, entry.Message())
+		}
+	case f.IsList():
+		for i := range value.List().Len() {
+			found = append(found, value.List().Get(i).Message())
+		}
+	default:
+		found = append(found, value.Message())
+	}
+	return found
+}
+
 // plan says what a message type has to hide. It is computed once, so that a response with nothing to hide from its
 // caller costs one lookup.
 type plan struct {

@@ -1,6 +1,7 @@
 package hide
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -18,21 +19,20 @@ import (
 
 // CheckRequest refuses a request that would store a placeholder as a setting, or that selects by a hidden text.
 func CheckRequest(caller *access.Caller, m proto.Message) error {
-	if planOf(m.ProtoReflect().Descriptor()).limits&settingInRequest != 0 {
-		return eachSetting(m, func(path protopath.Path, _ sealanev1.Content_Value, text string) error {
-			if !placeholder.MatchString(text) || fieldName(path) == "target_description" { // which is ignored
-				return nil
-			}
-			return apierr.Invalid(fieldName(path), "is a placeholder, since it was read without the right to edit it; "+
-				"give the real value, or read the definition again with the role admin")
-		})
-	}
-	if !caller.HidesPayloads() {
+	if !caller.HidesPayloads() && planOf(m.ProtoReflect().Descriptor()).limits&settingInRequest == 0 {
 		return nil
 	}
-	return protorange.Range(m.ProtoReflect(), func(path protopath.Values) error {
-		if part, ok := path.Index(-1).Value.Interface().(protoreflect.Message); ok {
+	return protorange.Range(m.ProtoReflect(), func(at protopath.Values) error {
+		if part, ok := at.Index(-1).Value.Interface().(protoreflect.Message); ok && caller.HidesPayloads() {
 			return checkFilter(caller, part.Interface())
+		}
+		content, text := textAt(at)
+		if limitsByContent[content]&settingInRequest == 0 || !placeholder.MatchString(text) {
+			return nil
+		}
+		if field := fieldName(at.Path); field != "target_description" { // a request's is ignored
+			return apierr.Invalid(field, "is a placeholder, since it was read without the right to edit it; "+
+				"give the real value, or read the definition again with the role admin")
 		}
 		return nil
 	})
@@ -52,32 +52,14 @@ func checkFilter(caller *access.Caller, part proto.Message) error {
 	return err
 }
 
-// eachSetting visits the texts of a message that are marked URL or SETTING, at any depth.
-func eachSetting(m proto.Message, visit func(protopath.Path, sealanev1.Content_Value, string) error) error {
-	return protorange.Options{Stable: true}.Range(m.ProtoReflect(), func(at protopath.Values) error {
-		text, ok := at.Index(-1).Value.Interface().(string)
-		if !ok {
-			return nil
-		}
-		field := at.Path.Index(-1).FieldDescriptor()
-		if field == nil { // an element of a list or a map
-			field = at.Path.Index(-2).FieldDescriptor()
-		}
-		if content := ContentOf(field); limitsByContent[content]&settingInRequest != 0 {
-			return visit(at.Path, content, text)
-		}
-		return nil
-	}, nil)
-}
-
-func urlsIn(d *sealanev1.Destination) (urls []string) {
-	_ = eachSetting(d, func(_ protopath.Path, content sealanev1.Content_Value, text string) error { // it cannot fail
-		if content == sealanev1.Content_URL && webURL.MatchString(text) {
-			urls = append(urls, text)
-		}
-		return nil
-	})
-	return urls
+// textAt returns the text that a walk has reached, with the mark of its field. Any other value is an empty PLAIN text.
+func textAt(at protopath.Values) (sealanev1.Content_Value, string) {
+	text, ok := at.Index(-1).Value.Interface().(string)
+	if !ok {
+		return sealanev1.Content_PLAIN, ""
+	}
+	// The last step names no field if it leads to an element of a list or a map.
+	return ContentOf(cmp.Or(at.Path.Index(-1).FieldDescriptor(), at.Path.Index(-2).FieldDescriptor())), text
 }
 
 // fieldName names a field from its definition on, as the errors of validation do.

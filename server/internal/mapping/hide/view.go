@@ -1,23 +1,25 @@
 package hide
 
 import (
-	"maps"
 	"math"
-	"slices"
 	"strings"
-	"sync"
+
+	"google.golang.org/protobuf/reflect/protopath"
+	"google.golang.org/protobuf/reflect/protorange"
 
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/redact"
 	"github.com/sealane/sealane/server/access"
 	"github.com/sealane/sealane/server/internal/mapping/convert"
 	"github.com/sealane/sealane/server/secret"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 // view holds what is read to filter one response. It reads each thing at most once, and only when a field needs it.
 type view struct {
+	*Filter
 	caller   *access.Caller
-	catalog  func() catalog.Reader
 	keys     func() (*secret.Ring, error)
 	settings map[catalog.Name]*settings
 }
@@ -29,28 +31,18 @@ type settings struct {
 	headers  map[string]bool // by name, in lower case
 }
 
-func (f *Filter) viewOf(caller *access.Caller) *view {
-	return &view{
-		caller:   caller,
-		catalog:  f.Catalog,
-		keys:     sync.OnceValues(f.Keys),
-		settings: map[catalog.Name]*settings{},
-	}
-}
-
 func (v *view) settingsOf(namespace, destination string) (*settings, error) {
 	name := catalog.Name{Namespace: namespace, Name: destination}
 	if known := v.settings[name]; known != nil {
 		return known, nil
 	}
-	numbers, err := catalog.VersionsUpTo(v.catalog(), name, math.MaxUint64)
+	numbers, err := catalog.VersionsUpTo(v.Catalog(), name, math.MaxUint64)
 	if err != nil {
 		return nil, err
 	}
 	out := &settings{headers: map[string]bool{}}
-	urls := map[string]bool{}
 	for _, number := range numbers {
-		stored, ok, err := catalog.GetVersion(v.catalog(), namespace, destination, number)
+		stored, ok, err := catalog.GetVersion(v.Catalog(), namespace, destination, number)
 		if err != nil {
 			return nil, err
 		}
@@ -61,16 +53,16 @@ func (v *view) settingsOf(namespace, destination string) (*settings, error) {
 		if err != nil {
 			return nil, err
 		}
-		for _, url := range urlsIn(d) {
-			urls[url] = true
-		}
+		_ = protorange.Range(d.ProtoReflect(), func(at protopath.Values) error { // it fails only if this function does
+			if content, text := textAt(at); content == sealanev1.Content_URL && webURL.MatchString(text) {
+				out.patterns.AddURL(text, redact.Words)
+			}
+			return nil
+		})
 		for header, value := range d.GetHttp().GetHeaders() {
 			out.headers[strings.ToLower(header)] = true
 			out.patterns.AddPlainHeader(header, value, redact.Words)
 		}
-	}
-	for _, url := range slices.Sorted(maps.Keys(urls)) {
-		out.patterns.AddURL(url, redact.Words)
 	}
 	v.settings[name] = out
 	return out, nil

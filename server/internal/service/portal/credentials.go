@@ -10,6 +10,7 @@ import (
 	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/internal/credential"
 	"github.com/sealane/sealane/server/internal/base/apierr"
+	"github.com/sealane/sealane/server/internal/mapping/hide"
 	"github.com/sealane/sealane/server/internal/mapping/request"
 	"github.com/sealane/sealane/server/secret"
 
@@ -66,7 +67,7 @@ func hasPlatformCredentials(d *sealanev1.Destination) bool {
 			return !credential.IsCustomers(d, ref)
 		}
 		for field, value := range m.Range {
-			if slices.ContainsFunc(children(field, value), holds) {
+			if slices.ContainsFunc(hide.Parts(field, value), holds) {
 				return true
 			}
 		}

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/sealane/sealane/server/internal/mapping/hide"
 )
 
 // operationKinds are the operations that a token may create.
@@ -163,7 +165,7 @@ func (f fields) strip(m protoreflect.Message) {
 			m.Clear(field)
 			continue
 		}
-		for _, child := range children(field, value) {
+		for _, child := range hide.Parts(field, value) {
 			f.strip(child)
 		}
 	}
@@ -180,33 +182,11 @@ func (f fields) firstUnlisted(m protoreflect.Message) string {
 		if !f.has(field) {
 			return string(field.Name())
 		}
-		for _, child := range children(field, m.Get(field)) {
+		for _, child := range hide.Parts(field, m.Get(field)) {
 			if path := f.firstUnlisted(child); path != "" {
 				return string(field.Name()) + "." + path
 			}
 		}
 	}
 	return ""
-}
-
-// children returns the messages of the API that a field holds.
-func children(field protoreflect.FieldDescriptor, value protoreflect.Value) (found []protoreflect.Message) {
-	element := field.Message()
-	if field.IsMap() {
-		element = field.MapValue().Message()
-	}
-	switch {
-	case element == nil || element.ParentFile().Package() != field.ParentFile().Package():
-	case field.IsMap():
-		for _, entry := range value.Map().Range {
-			found = append(found, entry.Message())
-		}
-	case field.IsList():
-		for i := range value.List().Len() {
-			found = append(found, value.List().Get(i).Message())
-		}
-	default:
-		found = append(found, value.Message())
-	}
-	return found
 }
