@@ -103,8 +103,8 @@ func (c *staff) workingDay() {
 	other.sees("Continue with staff")
 	u.sees("Continue with staff")
 	u = c.visit("")
-	u.click("Continue with staff")
-	u.clickUntil("Sign out", "Sign In") // a provider may ask for consent again after a revocation
+	c.continueIn(u) // after the revocation, both providers ask again
+	u.sees("Sign out")
 
 	c.commandLine()
 	c.leaveGroup()
