@@ -91,8 +91,11 @@ func TestRenewalThatTheNodeCannotVerify(t *testing.T) {
 	u := c.visit("streams")
 	c.continueIn(u)
 	u.sees("Sign out")
-	u.step("tamper", "signIn:finish", "200", `{"token": "", "pending": true}`)
+	u.step("tamper", "finish", "200", `{"token": "", "pending": true}`)
 	awaitChange(refreshTokenOfTab, u)
+	if !evaluate[bool](u, "Boolean("+tokenOfTab+")") {
+		t.Fatal("the old ID token was dropped")
+	}
 	u.step("tamper", "", "0", "{}")
 	awaitChange(tokenOfTab, u)
 	c.expectVisits(1)

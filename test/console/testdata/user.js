@@ -168,6 +168,7 @@ function checkForbidden() {
 addEventListener("pageshow", ({ persisted }) => {
   if (!persisted) return;
   sessionStorage.restored = `${sessionStorage.restored ?? ""}[${location.pathname}]`;
+  checkForbidden();
   requestAnimationFrame(checkForbidden);
 });
 
