@@ -206,13 +206,10 @@ func (p *parser) rule(at, issuerURL string, e *ruleEntry) *rule {
 	return r
 }
 
-// describe writes the issuer's settings that control access. It leaves out file paths, which may differ between nodes.
+// describe writes the issuer's settings that control access. It leaves out locations, which may differ between nodes.
 func (i *trustedIssuer) describe(w io.Writer) {
 	audiences := slices.Sorted(slices.Values(i.Audiences))
-	fmt.Fprintf(w, "issuer %q %q %q %q %t\n", i.Name, i.URL, audiences, i.nameClaim, i.KeysFile != "")
-	if i.KeysURL != "" {
-		fmt.Fprintf(w, "keys %q\n", i.KeysURL)
-	}
+	fmt.Fprintf(w, "issuer %q %q %q %q %t\n", i.Name, i.URL, audiences, i.nameClaim, i.KeysFile+i.KeysURL != "")
 	for _, c := range []*issuer.Client{i.Console, i.CLI} {
 		if c != nil {
 			fmt.Fprintf(w, "client %q %q %q\n", c.ID, c.Scopes, c.Params)

@@ -11,6 +11,7 @@ import (
 )
 
 // Revoke asks the provider to revoke a refresh token, as in RFC 7009. It reports whether the provider offers that.
+// x/oauth2 has no such request, so the client authenticates here as it does in that library.
 func (p *Provider) Revoke(ctx context.Context, c *Client, refreshToken string) (offered bool, err error) {
 	config, err := p.config(c)
 	if err != nil {
@@ -22,9 +23,20 @@ func (p *Provider) Revoke(ctx context.Context, c *Client, refreshToken string) (
 	}
 	secrets := []string{config.ClientSecret, refreshToken}
 	return true, p.askAs(ctx, c, config, secrets, func(ctx context.Context, style oauth2.AuthStyle) error {
-		request, err := revocation(ctx, address, config, style, refreshToken)
+		form := url.Values{"token": {refreshToken}, "token_type_hint": {"refresh_token"}}
+		if style == oauth2.AuthStyleInParams {
+			form.Set("client_id", config.ClientID)
+			if config.ClientSecret != "" {
+				form.Set("client_secret", config.ClientSecret)
+			}
+		}
+		request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(form.Encode()))
 		if err != nil {
 			return err
+		}
+		request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		if style == oauth2.AuthStyleInHeader {
+			request.SetBasicAuth(url.QueryEscape(config.ClientID), url.QueryEscape(config.ClientSecret))
 		}
 		response, err := oauth2.NewClient(ctx, nil).Do(request) // the client that ask has put into the context
 		if err != nil {
@@ -39,26 +51,4 @@ func (p *Provider) Revoke(ctx context.Context, c *Client, refreshToken string) (
 		}
 		return &oauth2.RetrieveError{Response: response, ErrorCode: answer.Error}
 	})
-}
-
-// revocation returns the request, which x/oauth2 does not have. The client authenticates as it does in that library.
-func revocation(
-	ctx context.Context, address string, config *oauth2.Config, style oauth2.AuthStyle, refreshToken string,
-) (*http.Request, error) {
-	form := url.Values{"token": {refreshToken}, "token_type_hint": {"refresh_token"}}
-	if style == oauth2.AuthStyleInParams {
-		form.Set("client_id", config.ClientID)
-		if config.ClientSecret != "" {
-			form.Set("client_secret", config.ClientSecret)
-		}
-	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(form.Encode()))
-	if err != nil {
-		return nil, err
-	}
-	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	if style == oauth2.AuthStyleInHeader {
-		request.SetBasicAuth(url.QueryEscape(config.ClientID), url.QueryEscape(config.ClientSecret))
-	}
-	return request, nil
 }

@@ -197,22 +197,16 @@ func (s *Service) accept(
 func (s *Service) RevokeSignIn(
 	ctx context.Context, m *sealanev1.RevokeSignInRequest,
 ) (*sealanev1.RevokeSignInResponse, error) {
-	return apierr.Respond(s.revoke(ctx, m))
-}
-
-func (s *Service) revoke(
-	ctx context.Context, m *sealanev1.RevokeSignInRequest,
-) (*sealanev1.RevokeSignInResponse, error) {
 	i, client, err := s.client(m.GetIssuer(), m.GetCli())
-	if err != nil {
-		return nil, err
+	if err == nil && m.GetRefreshToken() == "" {
+		err = apierr.Invalid("refresh_token", "is missing")
 	}
-	if m.GetRefreshToken() == "" {
-		return nil, apierr.Invalid("refresh_token", "is missing")
+	answer := &sealanev1.RevokeSignInResponse{}
+	if err == nil {
+		// People close the tab right after signing out, which must not cancel the revocation.
+		answer.Revoked, err = i.Revoke(context.WithoutCancel(ctx), client, m.GetRefreshToken())
 	}
-	// People close the tab right after signing out, which must not cancel the revocation.
-	revoked, err := i.Revoke(context.WithoutCancel(ctx), client, m.GetRefreshToken())
-	return &sealanev1.RevokeSignInResponse{Revoked: revoked}, err
+	return apierr.Respond(answer, err)
 }
 
 // grantOf returns the parameters with which the provider is asked for a token.

@@ -10,8 +10,8 @@ import { afterLastingDialog, Dialog, DialogHost } from "../ui/Dialog";
 import { Form } from "../ui/Form";
 import { MissingParts, Notice } from "../ui/states";
 import { Brand } from "./Sidebar";
-import { interruption, resumeSso, signInInPopup, visitProvider } from "./sso";
-import { revocationFailure } from "./tokens";
+import { resumeSso, signInInPopup, visitProvider } from "./sso";
+import { interruption, revocationFailure } from "./tokens";
 
 export function SignIn() {
   // It is undefined until it is known that the page stays.

@@ -1,21 +1,17 @@
 // The visits of single sign-on to the provider. The browser keeps the name of the issuer, so that a new tab can ask the
 // provider for a token without a question.
-import { type ApiError, api, asError, bearer, knownSignOut, request } from "../api/client";
-import { refreshAll } from "../api/query";
+import { type ApiError, api, asError, bearer, request } from "../api/client";
 import type { StartSignInResponse } from "../api/schema";
 import { lastSignOut, signOutAllTabs } from "../api/signOut";
 import { navigate } from "../lib/router";
-import { Store } from "../lib/store";
 import {
   askOtherTabs,
-  currentToken,
   finish,
   forgetTokens,
   idTokenOf,
+  interruption,
   isSingleSignOn,
-  newestToken,
   ownTokens,
-  revokeSignedOutTokens,
   share,
 } from "./tokens";
 
@@ -105,9 +101,6 @@ async function comeBack(answer: URLSearchParams) {
   return false;
 }
 
-/** Set while the node refuses the token of a page that must not leave for the provider. */
-export const interruption = new Store<{ refusal: Error; dismissed?: boolean } | undefined>(undefined);
-
 /** Leaving for the provider would lose a form's values, or a secret that a dialog shows only once. */
 function keepsWork(refusal: ApiError, method: string, sent: string) {
   if (!isSingleSignOn() || !document.querySelector("dialog[open], main form")) return false;
@@ -135,18 +128,7 @@ async function startPopup() {
 
 /** Connects single sign-on to the requests. It reports whether the page is about to be left or loaded again. */
 export async function startSso() {
-  bearer.of = (key) => (isSingleSignOn(key) ? currentToken() : Promise.resolve(key));
   bearer.survives = keepsWork;
-  revokeSignedOutTokens();
-  knownSignOut.subscribe(() => {
-    revokeSignedOutTokens();
-    interruption.set(undefined);
-  });
-  newestToken.subscribe(() => {
-    if (!interruption.value) return;
-    interruption.set(undefined);
-    refreshAll();
-  });
   if (window.name === popupName) return startPopup();
   const answer = new URLSearchParams(location.search);
   return answer.has("state") && (answer.has("code") || answer.has("error")) && comeBack(answer);

@@ -1,6 +1,7 @@
 // The tokens of single sign-on. They stay in session storage, so that they end with the browser's tabs. All tabs share
 // one sign-in, because a provider may accept each refresh token only once, or only the newest of a person's.
-import { api, apiKey, asError, hasStatus, keyRefused, request } from "../api/client";
+import { api, apiKey, asError, bearer, hasStatus, keyRefused, knownSignOut, request } from "../api/client";
+import { refreshAll } from "../api/query";
 import type { FinishSignInResponse } from "../api/schema";
 import { lastSignOut } from "../api/signOut";
 import { Store } from "../lib/store";
@@ -36,8 +37,8 @@ export const ownTokens = (): Tokens | undefined =>
 export const forgetTokens = () => sessionStorage.removeItem(tokensItem);
 export const isSingleSignOn = (key = apiKey.value) => key.startsWith(signedIn);
 
-/** Changes whenever the tab gets another ID token. */
-export const newestToken = new Store("");
+/** Set while the node refuses the token of a page that must not leave for the provider. */
+export const interruption = new Store<{ refusal: Error; dismissed?: boolean } | undefined>(undefined);
 export const revocationFailure = new Store<Error | undefined>(undefined);
 
 export const finish = (issuer: string, grant: object) =>
@@ -57,12 +58,14 @@ function revoke({ issuer, refresh }: Tokens) {
   );
 }
 
-export function revokeSignedOutTokens() {
+function revokeSignedOutTokens() {
+  interruption.set(undefined);
   const own = ownTokens();
   if (!own || own.signOut === lastSignOut()) return;
   forgetTokens();
   revoke(own);
 }
+knownSignOut.subscribe(revokeSignedOutTokens); // it is also set when the page starts
 
 const isNewer = (a: Version, b?: Version) => !b || (a.since === b.since ? a.renewals > b.renewals : a.since > b.since);
 
@@ -74,7 +77,9 @@ function adopt(tokens: Tokens) {
   keyRefused.set(undefined);
   const key = `${signedIn} as ${tokens.name}`;
   if (apiKey.value !== key) apiKey.set(key);
-  if (tokens.token !== own?.token) newestToken.set(tokens.token);
+  if (!interruption.value || tokens.token === own?.token) return;
+  interruption.set(undefined);
+  refreshAll();
 }
 
 /** Gives new tokens to all tabs. If a sign-out has overtaken them, it revokes them instead, and returns false. */
@@ -145,7 +150,8 @@ async function renew() {
 /** All requests of a tab share one renewal, and the tabs take turns. */
 let renewal: Promise<void> | undefined;
 
-export async function currentToken() {
+bearer.of = async (key) => {
+  if (!isSingleSignOn(key)) return key;
   const own = ownTokens();
   if (own && isDue(own)) {
     renewal ??= navigator.locks.request(sharedName, renew).finally(() => {
@@ -154,4 +160,4 @@ export async function currentToken() {
     await renewal;
   }
   return ownTokens()?.token ?? "";
-}
+};
