@@ -53,8 +53,8 @@ FROM pg_attribute target WHERE attrelid = 'sealane_outbox'::regclass AND attname
 	}
 	f := found[0]
 	f.Lists = f.Lists && f.Migrated
-	if !f.Lists {
-		f.contested, err = d.othersAnnounced(ctx, self.home)
+	f.contested, err = d.othersAnnounced(ctx, self.home)
+	if err != nil || !f.Lists {
 		return f, err
 	}
 	// A namespace stays listed after its relays have stopped. Otherwise a relay would take the rows that were meant for
@@ -74,12 +74,12 @@ FROM pg_attribute target WHERE attrelid = 'sealane_outbox'::regclass AND attname
 		}
 	}
 	homes := slices.DeleteFunc(slices.Clone(f.relays), func(n string) bool { return n == AllNamespaces })
-	f.contested = len(homes) > 1
+	f.contested = f.contested || len(homes) > 1
 	return f, err
 }
 
 // announce takes a shared advisory lock that stands for a relay's namespace, for as long as the session lasts. A table
-// of an earlier release has no place where relays could leave a lasting note.
+// of an earlier release has no list of relays, and that of a table which was just migrated is incomplete.
 const announce = `SELECT pg_advisory_lock_shared(to_regclass('sealane_outbox')::oid::int, hashtext($1))`
 
 // othersAnnounced reports whether the running relays and home, unless it is empty, have two namespaces between them.
@@ -91,14 +91,13 @@ UNION SELECT hashtext($1)::oid WHERE $1 <> ''`, home)
 	return len(found) > 1, err
 }
 
-// survey reads the table's form for a relay. Once the relay has seen another namespace's, that counts until the table
-// can list its relays.
+// survey reads the table's form for a relay. Once the relay has seen another namespace's, that counts until it stops.
 func (r *Relay) survey(ctx context.Context) (form, error) {
 	f, err := r.db.readForm(ctx, r.identity)
 	if err != nil {
 		return f, err
 	}
-	if last := r.lastForm.Load(); last != nil && !f.Lists {
+	if last := r.lastForm.Load(); last != nil {
 		f.contested = f.contested || last.contested
 	}
 	r.lastForm.Store(&f)
@@ -138,7 +137,7 @@ UNION ALL SELECT `+column+` FROM sealane_outbox WHERE `+unkeyed+` AND `+conditio
 	if f.contested && f.Recorded == "" {
 		if found, err := first(`target`, unnamed.rows); err != nil || len(found) > 0 {
 			return "rows without a namespace wait, because relays of several namespaces have used the table; " +
-				"say whose they are with `sealane outbox init --namespace NAME`", err
+				"set their column namespace, or give them all to one with `sealane outbox init --namespace NAME`", err
 		}
 	}
 	if f.Lists && !slices.Contains(f.relays, AllNamespaces) {
@@ -149,7 +148,7 @@ UNION ALL SELECT `+column+` FROM sealane_outbox WHERE `+unkeyed+` AND `+conditio
 		}
 		if len(found) > 0 {
 			return fmt.Sprintf("rows of the namespace %q wait, because no relay serves it; "+
-				"set outbox-namespace to '*', or run `sealane outbox relay --namespace '*'`", found[0].Name), nil
+				"correct their column namespace, or give a relay the namespace '*' (outbox-namespace on a node)", found[0].Name), nil
 		}
 	}
 	if f.Migrated && !f.Indexed {
