@@ -15,9 +15,9 @@ import (
 type Entry struct {
 	// Stream is the name of a stream. Required.
 	Stream string
-	// Namespace is the stream's namespace, so that one batch can serve many customers. Empty: that of the client. Any
-	// other needs the role platform.
-	Namespace string
+	// Namespace is the stream's namespace, as in new("acme"), so that one batch can serve many customers. Nil: that of
+	// the client. Any other needs the role platform, and an empty one is refused.
+	Namespace *string
 	// Payload may be empty. Do not modify it until the result is known.
 	Payload []byte
 	// ContentType is the media type of the payload.

@@ -17,7 +17,7 @@ type Message struct {
 	// Destination is the name of a registered destination. Required.
 	Destination string
 	// Namespace is the destination's namespace, as in an Entry.
-	Namespace string
+	Namespace *string
 	// Payload is delivered byte for byte; it may be empty. Do not modify it until the result is known.
 	Payload []byte
 	// ContentType is passed on to the receiver. Empty: application/octet-stream.

@@ -40,17 +40,18 @@ func streamTarget(name string) string { return "stream/" + name }
 // targetOf is the key under which the shard and the idempotency window of a request's target are remembered.
 func targetOf(req writeRequest) string {
 	if r, ok := req.(*sealanev1.PublishRequest); ok {
-		return namedTarget(r.GetNamespace(), streamTarget(r.GetStream()))
+		return namedTarget(r.Namespace, streamTarget(r.GetStream()))
 	}
-	return namedTarget(req.GetNamespace(), req.(*sealanev1.SubmitRequest).GetDestination())
+	r := req.(*sealanev1.SubmitRequest)
+	return namedTarget(r.Namespace, r.GetDestination())
 }
 
 // namedTarget adds the namespace that a request names, if any, to the key of its target.
-func namedTarget(namespace, target string) string {
-	if namespace == "" {
+func namedTarget(namespace *string, target string) string {
+	if namespace == nil {
 		return target
 	}
-	return namespace + ":" + target
+	return *namespace + ":" + target
 }
 
 // withSubmitBy returns a copy of req with a new submit_by. A call may still be reading the original.

@@ -45,8 +45,8 @@ type row struct {
 	SinceFirstTry            time.Duration
 	CreatedAt                time.Time // on this process's clock, once the row has been read
 	Age                      time.Duration
-	Namespace                string // empty: that of the relay
-	Named                    bool   // the row itself has the namespace
+	Namespace                *string // nil: that of the relay
+	Named                    bool    // the row itself has the namespace
 
 	unreadable string // why the content could not be decoded
 	postponed  bool   // the content was not read, for lack of time

@@ -72,14 +72,15 @@ func TestRowsWithoutANamespaceWaitWhileTwoRelaysMightBeMeant(t *testing.T) {
 		for _, relay := range relays {
 			relay.Await(t, "rows without a namespace wait")
 		}
-		check(t, relays[0].Kill())
 		f.commit(order("k", "1"), order("k", "2"))
-		if !released {
-			check(t, relays[1].Kill())
-			again, _ := f.startRelayProcess(f.node.GRPC, "--namespace=globex")
-			again.Await(t, "rows without a namespace wait")
-			contains(t, f.cli(0, "outbox status"), "outbox init --namespace NAME")
+		f.cli(0, "outbox init") // after a migration, each relay at first finds only itself in the list
+		f.awaitRows(3, "tries = 0 AND (SELECT count(*) FROM sealane_outbox_relays) = 2")
+		for _, relay := range relays {
+			check(t, relay.Kill())
 		}
+		again, _ := f.startRelayProcess(f.node.GRPC, "--namespace=globex")
+		again.Await(t, "rows without a namespace wait")
+		contains(t, f.cli(0, "outbox status"), "outbox init --namespace NAME")
 
 		f.cli(0, "outbox init --namespace acme")
 		f.commit(order("k", "3"), orderOf("globex", "k", "its own"))
@@ -164,7 +165,7 @@ func TestCustomersShareCallsUnlessOneIsSlow(t *testing.T) {
 	f.startRelay(outboxrelay.Options{AllNamespaces: true}, func(ctx context.Context, r *publishRequest) (*publishResponse, error) {
 		calls.Add(1)
 		for _, e := range r.Entries {
-			if e.Namespace == "c0" && slow.Load() {
+			if e.GetNamespace() == "c0" && slow.Load() {
 				shared.Add(int64(len(r.Entries) - 1))
 				testwait.Sleep(ctx, 1100*time.Millisecond)
 			}

@@ -15,6 +15,10 @@ export function toJson(whole: unknown, name = ""): string {
 export function checkFields(message: object): void {
   for (const [name, value] of Object.entries(message)) {
     if (name !== "payload") refuse(name, lossIn(value));
+    // An unset variable must not select another customer.
+    if (name === "namespace" && !(typeof value === "string" && value)) {
+      throw new TypeError(`namespace is ${JSON.stringify(value)}, want a customer's name`);
+    }
   }
 }
 

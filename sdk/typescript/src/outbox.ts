@@ -145,16 +145,6 @@ async function insertIfInTransaction(driver: Driver, row: object): Promise<void>
   }
 }
 
-/** A row without a namespace leaves out that column, which may have a default, and which an older table lacks. */
-function namespaceOf(message: Message): { namespace?: string } {
-  if (!("namespace" in message)) return {};
-  const { namespace } = message;
-  if (!namespace || typeof namespace !== "string") {
-    throw new TypeError(`namespace is ${JSON.stringify(namespace)}, want a customer's name`);
-  }
-  return { namespace };
-}
-
 /** Adds a row and resolves to its ID. It does not commit, and it rejects unless a transaction is open. */
 export async function insert(transaction: AnyTransaction, message: Message): Promise<string> {
   const m: Common & Partial<ForStream & ForDestination> = traced(message, currentTrace());
@@ -175,7 +165,7 @@ export async function insert(transaction: AnyTransaction, message: Message): Pro
     headers: JSON.stringify(m.headers ?? {}),
     deliver_at: timestamp(m.deliver_at) ?? null,
     expire_at: timestamp(m.expire_at) ?? null,
-    ...namespaceOf(message),
+    ...(m.namespace && { namespace: m.namespace }), // the column may have a default, and an older table lacks it
   };
   const unknown = Object.keys(m).find((name) => !Object.hasOwn(row, name));
   if (unknown) throw new TypeError(`unknown field ${unknown}`);

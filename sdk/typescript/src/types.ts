@@ -5199,7 +5199,7 @@ export interface SubmitRequest {
   headers?: Record<string, string>;
   /** Up to 255 bytes. Repeating a submit with the same key, destination and ordering key within the destination's idempotency window returns the first response. Empty: a repeated submit creates a second message (the Go client always sets a key). */
   idempotency_key?: string;
-  /** The destination's namespace, so that one batch can serve many customers. Empty: that of the call. Any other needs the role platform. */
+  /** The destination's namespace, so that one batch can serve many customers. Absent: that of the call. Any other needs the role platform, and an empty one is refused. */
   namespace?: string;
   /** Up to 255 bytes. Messages of one destination with the same key are delivered in the order of (deliver_at, position), one at a time. Empty: no order. */
   ordering_key?: string;

@@ -21,7 +21,7 @@ import (
 
 func eventFor(namespace, payload string, createdAt time.Time) *sealanev1.PublishRequest {
 	return &sealanev1.PublishRequest{
-		Namespace: namespace, Stream: "events", OrderingKey: "k", Payload: []byte(payload),
+		Namespace: &namespace, Stream: "events", OrderingKey: "k", Payload: []byte(payload),
 		CreatedAt: timestamppb.New(createdAt),
 	}
 }
@@ -81,9 +81,10 @@ func (p *platformBench) itemsNameTheirNamespace(t *testnode.T) {
 		eventFor("full", "1", now), eventFor("suspended", "1", now), eventFor("acme", "1", beforeAll),
 		eventFor("nobody", "1", now), eventFor("globex", "2", now), eventFor("reused", "old", beforeAll),
 		eventFor("reused", "new", beforeItsCreation), eventFor("acme", "3", now), eventFor("a/b", "1", now),
+		eventFor("", "of an unset variable", now),
 	), []string{
 		"QUOTA_EXCEEDED", "NAMESPACE_NOT_FOUND", "ok", "NAMESPACE_NOT_FOUND", "ok", "NAMESPACE_DELETED", "ok", "ok",
-		"INVALID_REQUEST",
+		"INVALID_REQUEST", "INVALID_REQUEST",
 	})
 
 	tenant := p.dial(t, s.tenantKey("acme"))
@@ -92,7 +93,7 @@ func (p *platformBench) itemsNameTheirNamespace(t *testnode.T) {
 		[]string{"ROLE_REQUIRED", "ROLE_REQUIRED", "ROLE_REQUIRED", "ok"})
 
 	_, err = c.PublishBatch(t.Context(), []client.Entry{
-		{Namespace: "acme", Stream: "events", Payload: []byte("5")}, {Namespace: "globex", Stream: "events", Payload: []byte("6")},
+		{Namespace: new("acme"), Stream: "events", Payload: []byte("5")}, {Namespace: new("globex"), Stream: "events", Payload: []byte("6")},
 	})
 	testcheck.NoError(t, err)
 	s.equal("acme", s.customersEvents("acme"), []string{"1", "3", "4", "5"})
@@ -100,7 +101,7 @@ func (p *platformBench) itemsNameTheirNamespace(t *testnode.T) {
 	s.equal("the name's new owner", s.customersEvents("reused"), []string{"new"})
 
 	s.putIn("globex", "destinations/hook", `{"http": {"url": "`+p.receiver.URL+`"}}`)
-	accepted, err := c.Submit(t.Context(), client.Message{Namespace: "globex", Destination: "hook"})
+	accepted, err := c.Submit(t.Context(), client.Message{Namespace: new("globex"), Destination: "hook"})
 	testcheck.NoError(t, err)
 	rest(s, &sealanev1.Message{}, "GET messages/"+accepted.MessageID, "", inNamespace("globex")...)
 }

@@ -62,9 +62,9 @@ type SubmitRequest struct {
 	// Up to 255 bytes of printable ASCII without spaces and `*`, for example `invoice.paid`. It is stored and passed on
 	// as the attribute `event-type`, as that of an entry is.
 	EventType string `protobuf:"bytes,13,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
-	// The destination's namespace, so that one batch can serve many customers. Empty: that of the call. Any other needs
-	// the role platform.
-	Namespace string `protobuf:"bytes,14,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// The destination's namespace, so that one batch can serve many customers. Absent: that of the call. Any other needs
+	// the role platform, and an empty one is refused.
+	Namespace *string `protobuf:"bytes,14,opt,name=namespace,proto3,oneof" json:"namespace,omitempty"`
 	// When the message was written, for a sender that may hold it for long. If a namespace of this name has been deleted
 	// for good since then, the submit is refused (NAMESPACE_DELETED), so that the name's next owner never gets it.
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
@@ -194,8 +194,8 @@ func (x *SubmitRequest) GetEventType() string {
 }
 
 func (x *SubmitRequest) GetNamespace() string {
-	if x != nil {
-		return x.Namespace
+	if x != nil && x.Namespace != nil {
+		return *x.Namespace
 	}
 	return ""
 }
@@ -1074,7 +1074,7 @@ var File_sealane_v1_delivery_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1fsealane/v1/delivery_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x18sealane/v1/content.proto\x1a\x17sealane/v1/states.proto\"\xa9\x06\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x18sealane/v1/content.proto\x1a\x17sealane/v1/states.proto\"\xbc\x06\n" +
 	"\rSubmitRequest\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12!\n" +
@@ -1095,8 +1095,8 @@ const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"tracestate\x18\f \x01(\tR\n" +
 	"tracestate\x12\x1d\n" +
 	"\n" +
-	"event_type\x18\r \x01(\tR\teventType\x12\x1c\n" +
-	"\tnamespace\x18\x0e \x01(\tR\tnamespace\x129\n" +
+	"event_type\x18\r \x01(\tR\teventType\x12!\n" +
+	"\tnamespace\x18\x0e \x01(\tH\x00R\tnamespace\x88\x01\x01\x129\n" +
 	"\n" +
 	"created_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
@@ -1104,7 +1104,9 @@ const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x85\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
+	"\n" +
+	"_namespace\"\x85\x02\n" +
 	"\x0eSubmitResponse\x12#\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tmessageId\x12\x1e\n" +
@@ -1244,6 +1246,7 @@ func file_sealane_v1_delivery_calls_proto_init() {
 	}
 	file_sealane_v1_content_proto_init()
 	file_sealane_v1_states_proto_init()
+	file_sealane_v1_delivery_calls_proto_msgTypes[0].OneofWrappers = []any{}
 	file_sealane_v1_delivery_calls_proto_msgTypes[1].OneofWrappers = []any{}
 	file_sealane_v1_delivery_calls_proto_msgTypes[5].OneofWrappers = []any{
 		(*SubmitResult_Submitted)(nil),

@@ -508,7 +508,7 @@ type PublishRequest struct {
 	// Goes with traceparent.
 	Tracestate string `protobuf:"bytes,11,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
 	// The stream's namespace, as in a SubmitRequest.
-	Namespace string `protobuf:"bytes,12,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Namespace *string `protobuf:"bytes,12,opt,name=namespace,proto3,oneof" json:"namespace,omitempty"`
 	// When the entry was written, as in a SubmitRequest.
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -623,8 +623,8 @@ func (x *PublishRequest) GetTracestate() string {
 }
 
 func (x *PublishRequest) GetNamespace() string {
-	if x != nil {
-		return x.Namespace
+	if x != nil && x.Namespace != nil {
+		return *x.Namespace
 	}
 	return ""
 }
@@ -1567,7 +1567,7 @@ const file_sealane_v1_stream_calls_proto_rawDesc = "" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\"q\n" +
 	"\x13ListStreamsResponse\x12,\n" +
 	"\astreams\x18\x01 \x03(\v2\x12.sealane.v1.StreamR\astreams\x12,\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xd4\x04\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xe7\x04\n" +
 	"\x0ePublishRequest\x12\x16\n" +
 	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12!\n" +
@@ -1585,13 +1585,15 @@ const file_sealane_v1_stream_calls_proto_rawDesc = "" +
 	" \x01(\tR\vtraceparent\x12\x1e\n" +
 	"\n" +
 	"tracestate\x18\v \x01(\tR\n" +
-	"tracestate\x12\x1c\n" +
-	"\tnamespace\x18\f \x01(\tR\tnamespace\x129\n" +
+	"tracestate\x12!\n" +
+	"\tnamespace\x18\f \x01(\tH\x00R\tnamespace\x88\x01\x01\x129\n" +
 	"\n" +
 	"created_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbb\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
+	"\n" +
+	"_namespace\"\xbb\x01\n" +
 	"\x0fPublishResponse\x12\x1f\n" +
 	"\bentry_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\aentryId\x12 \n" +
 	"\bposition\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\bposition\x12\"\n" +
@@ -1732,6 +1734,7 @@ func file_sealane_v1_stream_calls_proto_init() {
 	file_sealane_v1_content_proto_init()
 	file_sealane_v1_operation_proto_init()
 	file_sealane_v1_stream_proto_init()
+	file_sealane_v1_stream_calls_proto_msgTypes[8].OneofWrappers = []any{}
 	file_sealane_v1_stream_calls_proto_msgTypes[12].OneofWrappers = []any{
 		(*PublishResult_Published)(nil),
 		(*PublishResult_Error)(nil),

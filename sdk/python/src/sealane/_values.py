@@ -34,6 +34,12 @@ def respelled(fields: Mapping[str, Any]) -> dict[str, Any]:
     return result
 
 
+def check_namespace(fields: Mapping[str, Any]) -> None:
+    """Refuses a namespace that is given and empty, so that an unset variable cannot select another customer."""
+    if "namespace" in fields and not (isinstance(fields["namespace"], str) and fields["namespace"]):
+        raise ValueError(f"namespace is {fields['namespace']!r}, want a customer's name")
+
+
 def new_key() -> str:
     """Returns a version 7 UUID. Consecutive keys are adjacent in a node's tables, which is cheaper than random ones."""
     now = f"{time.time_ns() // 1_000_000:012x}"

@@ -15,7 +15,7 @@ from ._errors import MaybeAccepted, NotAccepted, SealaneError
 from ._responses import one_result_each
 from ._tracing import trace_fields, traced
 from ._transport import Pace, Transport
-from ._values import encode_payload, new_key, respelled, timestamp, to_json
+from ._values import check_namespace, encode_payload, new_key, respelled, timestamp, to_json
 
 SUBMIT_BY = 300.0  # leaves room for clocks that differ between client and node
 MAX_ITEMS = 1000
@@ -112,6 +112,7 @@ class Item:
     __slots__ = ("chosen", "last", "maybe", "moves", "request", "response")
 
     def __init__(self, fields: Mapping[str, Any]) -> None:
+        check_namespace(fields)
         self.request = request = respelled(fields)
         payload, request["content_type"] = encode_payload(request.get("payload"), request.get("content_type"))
         request["payload"] = b2a_base64(payload, newline=False).decode()

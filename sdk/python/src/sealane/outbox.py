@@ -11,7 +11,7 @@ from typing import Any, Protocol, TypedDict, Unpack
 
 from ._databases import execute
 from ._tracing import trace_fields, traced
-from ._values import encode_payload, new_key, timestamp, to_json
+from ._values import check_namespace, encode_payload, new_key, timestamp, to_json
 from .types import Payload
 
 __all__ = ["Message", "insert", "insert_async"]
@@ -91,10 +91,8 @@ def _insert(cursor: object, message: Mapping[str, Any]) -> tuple[str, object]:
     row_id, row = _row(message)
     if "namespace" not in message:
         return row_id, execute(cursor, _INSERT, row)
-    namespace = message["namespace"]
-    if not namespace or not isinstance(namespace, str):
-        raise ValueError(f"namespace is {namespace!r}, want a customer's name")
-    return row_id, execute(cursor, _INSERT_NAMED, (*row, namespace))
+    check_namespace(message)
+    return row_id, execute(cursor, _INSERT_NAMED, (*row, message["namespace"]))
 
 
 def _row(message: Mapping[str, Any]) -> tuple[str, tuple[str | None, ...]]:

@@ -16,12 +16,6 @@ import (
 	"github.com/sealane/sealane/server/internal/replica/definitions"
 )
 
-// addressed is a SubmitRequest or a PublishRequest.
-type addressed interface {
-	GetNamespace() string
-	GetCreatedAt() *timestamppb.Timestamp
-}
-
 // address is the namespace that an item may go to, and the EpochLimit of the item's command.
 type address struct {
 	namespace  string
@@ -30,17 +24,19 @@ type address struct {
 
 // enter decides which namespace an item goes to. It refuses a namespace that the caller may not name, that takes no
 // messages now, or whose name had another owner when the item was written.
-func (s *Service) enter(ctx context.Context, lookup *definitions.Lookup, e *envelope, m addressed) (address, error) {
-	to := address{namespace: cmp.Or(m.GetNamespace(), e.namespace)}
+func (s *Service) enter(
+	ctx context.Context, lookup *definitions.Lookup, e *envelope, named *string, written *timestamppb.Timestamp,
+) (address, error) {
+	to := address{namespace: *cmp.Or(named, &e.namespace)}
 	if err := e.refused[to.namespace]; err != nil {
 		return to, err
 	}
-	if m.GetNamespace() == "" && m.GetCreatedAt() == nil {
+	if named == nil && written == nil {
 		return to, nil // the call's namespace was checked when the call was admitted
 	}
 	var c request.Checker
 	c.Object("namespace", to.namespace)
-	createdAt := c.Time("created_at", m.GetCreatedAt(), true)
+	createdAt := c.Time("created_at", written, true)
 	if err := c.Err(); err != nil {
 		return to, err
 	}

@@ -141,7 +141,7 @@ func (p Publisher) prepare(
 	if err := c.Err(); err != nil {
 		return nil, nil, err
 	}
-	to, err := p.s.enter(ctx, lookup, e, m)
+	to, err := p.s.enter(ctx, lookup, e, m.Namespace, m.CreatedAt)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -82,7 +82,7 @@ func (s *Service) prepare(
 	if err := c.Err(); err != nil {
 		return nil, nil, err
 	}
-	to, err := s.enter(ctx, lookup, e, m)
+	to, err := s.enter(ctx, lookup, e, m.Namespace, m.CreatedAt)
 	if err != nil {
 		return nil, nil, err
 	}
