@@ -98,10 +98,14 @@ func withPrincipal(file []byte, list string) ([]byte, error) {
 	if err := yaml.Unmarshal([]byte(list), &added); err != nil {
 		return nil, err
 	}
-	for _, value := range input.Pairs(doc) { // the only key is "principals"
-		kept := *value // a single principal may stand in place of the list
-		items := append(input.Items(&kept), added.Content[0].Content...)
-		*value = yaml.Node{Kind: yaml.SequenceNode, Content: items}
+	principals := added.Content[0]
+	for key, value := range input.Pairs(doc) {
+		if input.Fold(key.Value) == "principals" {
+			kept := *value // a single principal may stand in place of the list
+			*value = yaml.Node{Kind: yaml.SequenceNode, Content: append(input.Items(&kept), principals.Content...)}
+			return yaml.Marshal(doc)
+		}
 	}
+	doc.Content = append(doc.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: "principals"}, principals)
 	return yaml.Marshal(doc)
 }
