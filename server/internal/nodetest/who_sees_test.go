@@ -349,9 +349,11 @@ func TestHiddenSettings(t *testing.T) {
 			return rest(reader, &sealanev1.Destination{}, "GET destinations/"+name, "").GetHttp()
 		}
 		first := read("a", "/one?x=1")
-		if !regexp.MustCompile(`^https://example\.com/\(hidden:[0-9a-f]{8}\)$`).MatchString(first.Url) {
+		if !regexp.MustCompile(`^https://example\.com/\(hidden:[0-9a-f]{8}\)\?\(hidden:[0-9a-f]{8}\)$`).MatchString(first.Url) {
 			t.Errorf("a reader gets the URL %q", first.Url)
 		}
+		listed := rest(reader, &sealanev1.Destination{}, "GET destinations/a", "").TargetDescription
+		expect(reader, "the URL begins as lists show it", strings.HasPrefix(first.Url, listed+"?"), true)
 		for range s.nodes {
 			expect(reader, "on each node", rest(reader, &sealanev1.Destination{}, "GET destinations/a", "").GetHttp().Url, first.Url)
 		}

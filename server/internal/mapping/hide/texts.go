@@ -40,7 +40,13 @@ func (s scope) url(text string) string {
 	if !webURL.MatchString(text) {
 		return text
 	}
-	return withoutPath(text, s.fingerprint(text))
+	// The query has its own fingerprint, because lists show the URL without it.
+	address, _, hasQuery := strings.Cut(text, "?")
+	shown := withoutPath(address, s.fingerprint(address))
+	if hasQuery {
+		shown += "?" + s.fingerprint(text)
+	}
+	return shown
 }
 
 // fingerprint returns what stands for a setting. It lets a reader compare the values of one namespace. It must not be
