@@ -133,6 +133,7 @@ func (n *node) signOutEverywhere(signIn func(*tab), beforeSignOut func(*tab)) {
 	inConsole.sees("API key")
 	inConsole.lacks(secret)
 	inPortal.sees("This page needs a link")
+	inPortal.until(`!/eyJ/.test(JSON.stringify(sessionStorage))`)
 	customers.run(chromedp.Reload())
 	customers.sees(private)
 	customers.leaveFor(site)

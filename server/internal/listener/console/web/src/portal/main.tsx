@@ -2,6 +2,7 @@ import { render } from "preact";
 import { apiKey, keyRefused } from "../api/client";
 import { rememberPortalKey } from "../api/signOut";
 import { link, navigate } from "../lib/router";
+import "../shell/tokens"; // a tab that the console has opened revokes its refresh token at a sign-out
 import { afterLastingDialog } from "../ui/Dialog";
 import { Portal } from "./Portal";
 import { renewIfExpired } from "./renewal";
