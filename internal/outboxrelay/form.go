@@ -21,7 +21,7 @@ type form struct {
 	Migrated bool   // it has the column namespace
 	Recorded string // the default of that column, which is the namespace of rows that name none
 	Indexed  bool   // it has the indexes that come with that column
-	Lists    bool   // the table sealane_outbox_relays exists
+	Lists    bool   // the table sealane_outbox_relays belongs to it
 
 	relays []string // the namespaces that relays have served, which may include AllNamespaces
 	// contested means that relays of two namespaces were seen. Either might be meant by a row that names none.
@@ -46,13 +46,12 @@ SELECT attgenerated = '',
     WHERE adrelid = target.attrelid AND a.attname = 'namespace' AND target.attgenerated = ''), ''),
   (SELECT count(*) FROM pg_index WHERE indisvalid AND indexrelid = ANY (ARRAY(
     SELECT to_regclass(name) FROM unnest($1::text[]) name))) = cardinality($1),
-  to_regclass('sealane_outbox_relays') IS NOT NULL
+  attgenerated = '' AND to_regclass('sealane_outbox_relays') IS NOT NULL
 FROM pg_attribute target WHERE attrelid = 'sealane_outbox'::regclass AND attname = 'target'`, indexNames())
 	if len(found) == 0 {
 		return form{}, cmp.Or(err, errNoTable)
 	}
 	f := found[0]
-	f.Lists = f.Lists && f.Migrated
 	f.contested, err = d.othersAnnounced(ctx, self.home)
 	if err != nil || !f.Lists {
 		return f, err

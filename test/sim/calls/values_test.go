@@ -114,10 +114,13 @@ var values = byKey(map[string]string{
 	"ListEntriesRequest.after":   `1`,
 
 	// Messages and entries.
-	"payload":               `"$payload"`,
-	"content_type":          `"text/plain"`,
-	"idempotency_key":       `"$unique" | "$unique" | "again"`,
-	"ordering_key":          `"k1" | "k2" | "$unique"`,
+	"payload":         `"$payload"`,
+	"content_type":    `"text/plain"`,
+	"idempotency_key": `"$unique" | "$unique" | "again"`,
+	"ordering_key":    `"k1" | "k2" | "$unique"`,
+	"SubmitRequest.created_at PublishRequest.created_at": `"${-1s}" | "${-1h}"`,
+	"SubmitRequest.namespace PublishRequest.namespace":   `"$namespace"`, // the checks know only the call's namespace
+
 	"deliver_at":            `"${+1h}" | "${+2s}" | "${-1s}"`,
 	"expire_at":             `"${+2h}" | "${+3s}"`,
 	"submit_by":             `"${+1m}"`,

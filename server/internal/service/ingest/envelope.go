@@ -31,7 +31,7 @@ type envelope struct {
 type perRequest struct {
 	refused     map[string]error     // by namespace; see refuseRest
 	unavailable map[rules.Rule]error // features that the cluster does not have yet
-	epochLimit  uint64               // see Service.fence
+	epochLimit  uint64               // for their commands; see Service.fence
 }
 
 // refuseRest makes a refusal apply to the request's later items of the same namespace, so that none is accepted ahead

@@ -16,31 +16,25 @@ import (
 	"github.com/sealane/sealane/server/internal/replica/definitions"
 )
 
-// address is the namespace that an item may go to, and the EpochLimit of the item's command.
-type address struct {
-	namespace  string
-	epochLimit uint64
-}
-
-// enter decides which namespace an item goes to. It refuses a namespace that the caller may not name, that takes no
+// enter returns the namespace that an item goes to. It refuses a namespace that the caller may not name, that takes no
 // messages now, or whose name had another owner when the item was written.
 func (s *Service) enter(
 	ctx context.Context, lookup *definitions.Lookup, e *envelope, named *string, written *timestamppb.Timestamp,
-) (address, error) {
-	to := address{namespace: *cmp.Or(named, &e.namespace)}
-	if err := e.refused[to.namespace]; err != nil {
+) (namespace string, err error) {
+	to := *cmp.Or(named, &e.namespace)
+	if err := e.refused[to]; err != nil {
 		return to, err
 	}
 	if named == nil && written == nil {
 		return to, nil // the call's namespace was checked when the call was admitted
 	}
 	var c request.Checker
-	c.Object("namespace", to.namespace)
+	c.Object("namespace", to)
 	createdAt := c.Time("created_at", written, true)
 	if err := c.Err(); err != nil {
 		return to, err
 	}
-	if to.namespace != e.namespace {
+	if to != e.namespace {
 		if access.From(ctx).May(access.Anywhere) != nil {
 			return to, fmt.Errorf("%w: naming another namespace needs platform", access.ErrRole)
 		}
@@ -48,22 +42,21 @@ func (s *Service) enter(
 			return to, err
 		}
 	}
-	if to.namespace == catalog.DefaultNamespace {
+	if to == catalog.DefaultNamespace {
 		return to, nil
 	}
 	if createdAt != 0 && s.upgrader.Available(rules.LateItems) {
 		if err := s.fence(e); err != nil {
 			return to, err
 		}
-		to.epochLimit = e.epochLimit
 	}
-	needsRecord := to.namespace != e.namespace && !s.security.Callers.HasNamespace(to.namespace)
-	absent, err := s.checkNamespace(to.namespace, needsRecord, createdAt)
+	needsRecord := to != e.namespace && !s.security.Callers.HasNamespace(to)
+	absent, err := s.checkNamespace(to, needsRecord, createdAt)
 	if absent != nil && !s.groups.Control.Ref.Leads() && lookup.Refresh(ctx) == nil {
-		absent, err = s.checkNamespace(to.namespace, needsRecord, createdAt) // another node may just have created it
+		absent, err = s.checkNamespace(to, needsRecord, createdAt) // another node may just have created it
 	}
 	if absent != nil {
-		return to, e.refuseRest(to.namespace, absent)
+		return to, e.refuseRest(to, absent)
 	}
 	return to, err
 }

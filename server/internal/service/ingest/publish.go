@@ -141,12 +141,12 @@ func (p Publisher) prepare(
 	if err := c.Err(); err != nil {
 		return nil, nil, err
 	}
-	to, err := p.s.enter(ctx, lookup, e, m.Namespace, m.CreatedAt)
+	namespace, err := p.s.enter(ctx, lookup, e, m.Namespace, m.CreatedAt)
 	if err != nil {
 		return nil, nil, err
 	}
-	cmd.EpochLimit = to.epochLimit
-	d, err := p.find(ctx, lookup, e, to.namespace, m.GetStream())
+	cmd.EpochLimit = e.epochLimit
+	d, err := p.find(ctx, lookup, e, namespace, m.GetStream())
 	if err != nil {
 		return nil, nil, err
 	}

@@ -82,12 +82,12 @@ func (s *Service) prepare(
 	if err := c.Err(); err != nil {
 		return nil, nil, err
 	}
-	to, err := s.enter(ctx, lookup, e, m.Namespace, m.CreatedAt)
+	namespace, err := s.enter(ctx, lookup, e, m.Namespace, m.CreatedAt)
 	if err != nil {
 		return nil, nil, err
 	}
-	cmd.Namespace = to.namespace
-	cmd.EpochLimit = to.epochLimit
+	cmd.Namespace = namespace
+	cmd.EpochLimit = e.epochLimit
 	d, err := lookup.Destination(ctx, cmd.Namespace, cmd.Destination)
 	if err != nil {
 		return nil, nil, apierr.FieldError("destination", err)
