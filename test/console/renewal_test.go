@@ -6,6 +6,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"github.com/sealane/sealane/internal/testscale"
 	"github.com/sealane/sealane/internal/testwait"
 	"github.com/sealane/sealane/test/internal/realnode"
 )
@@ -102,6 +103,7 @@ func TestRenewalThatTheNodeCannotVerify(t *testing.T) {
 }
 
 func TestExpiredTokenLosesNoWork(t *testing.T) {
+	testscale.Nightly(t)
 	c := startStaff(t, oidcProvider("no-refresh", "admin"))
 	u := c.visit("new-destination")
 	c.continueIn(u)

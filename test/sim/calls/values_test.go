@@ -119,7 +119,6 @@ var values = byKey(map[string]string{
 	"idempotency_key": `"$unique" | "$unique" | "again"`,
 	"ordering_key":    `"k1" | "k2" | "$unique"`,
 	"SubmitRequest.created_at PublishRequest.created_at": `"${-1s}" | "${-1h}"`,
-	"SubmitRequest.namespace PublishRequest.namespace":   `"$namespace"`, // the checks know only the call's namespace
 
 	"deliver_at":            `"${+1h}" | "${+2s}" | "${-1s}"`,
 	"expire_at":             `"${+2h}" | "${+3s}"`,

@@ -28,6 +28,10 @@ import (
 // A panic becomes an error response and a log line, and does not end the process. The node's own failures are logged
 // with their cause; the client's are not logged.
 func TestGuard(t *testing.T) {
+	security, err := auth.Open(&config.Config{TrustLocalUsers: true}) // the calls come through no socket
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct {
 		name    string
 		handler func() error
@@ -43,7 +47,7 @@ func TestGuard(t *testing.T) {
 			var log bytes.Buffer
 			m := &metrics.Metrics{}
 			m.Register(prometheus.NewRegistry())
-			g := &guard{log: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError})), metrics: m, security: &auth.Security{}}
+			g := &guard{log: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError})), metrics: m, security: security}
 			g.bugs = func(work string, err error, attrs ...any) { bug.Log(g.log, work, err, attrs...) }
 			const method = sealanev1.ClusterService_GetCluster_FullMethodName
 			call := &admitted{ctx: t.Context()}
