@@ -205,7 +205,7 @@ BEGIN
 
     -- Inserts wait while this statement builds an index. `sealane outbox init` indexes a larger table concurrently.
     IF pg_relation_size('sealane_outbox') > 16 * 1024 * 1024 THEN
-      RAISE WARNING 'sealane_outbox needs new indexes, which `sealane outbox init` builds' USING ERRCODE = '55000';
+      RAISE WARNING 'sealane_outbox needs new indexes, which `sealane outbox init` builds';
       RETURN;
     END IF;
     CREATE INDEX sealane_outbox_named_keyed ON sealane_outbox

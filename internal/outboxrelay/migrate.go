@@ -10,14 +10,12 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/outbox"
 )
 
-// PostgreSQL's error codes that outbox.Schema gives to its warnings.
-const (
-	lockNotAvailable = "55P03"
-	indexesLeft      = "55000"
-)
+// lockNotAvailable is PostgreSQL's code for a lock timeout.
+const lockNotAvailable = "55P03"
 
 // laterIndexes are the name and the definition of each index that outbox.Schema leaves out for a large table.
 var laterIndexes = regexp.MustCompile(`CREATE INDEX (sealane_outbox_(?:named_\w+|ended)) ([^;]+)`).
@@ -30,10 +28,13 @@ func indexNames() (names []string) {
 	return names
 }
 
-// RecordStatement returns the statement that gives the rows without a namespace to one, which must be a valid name. As
-// the column's default, the name also hides new rows from relays of release 0.13 and earlier.
-func RecordStatement(namespace string) string {
-	return fmt.Sprintf("ALTER TABLE sealane_outbox ALTER COLUMN namespace SET DEFAULT '%s';", namespace)
+// RecordStatement returns the statement that gives the rows without a namespace to one. As the column's default, the
+// name also hides new rows from relays of release 0.13 and earlier.
+func RecordStatement(namespace string) (string, error) {
+	if !catalog.ValidObjectName(namespace) {
+		return "", fmt.Errorf("namespace is %.64q, want %s", namespace, catalog.ObjectNamePattern)
+	}
+	return fmt.Sprintf("ALTER TABLE sealane_outbox ALTER COLUMN namespace SET DEFAULT '%s';\n", namespace), nil
 }
 
 // Init creates the table or brings it up to date, and records a namespace unless that is empty. No step makes inserts
@@ -42,7 +43,7 @@ func (d *Database) Init(ctx context.Context, namespace string, progress func(str
 	var warning *pgconn.Notice
 	config := d.pool.Config().ConnConfig
 	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
-		if n.SeverityUnlocalized == "WARNING" && n.Code != indexesLeft {
+		if n.SeverityUnlocalized == "WARNING" {
 			warning = n
 		}
 	}
@@ -107,10 +108,11 @@ func buildIndexes(ctx context.Context, conn *pgx.Conn, progress func(string)) er
 
 // record runs RecordStatement. Inserts queue behind its wait for the table's lock, so it waits briefly and repeatedly.
 func record(ctx context.Context, conn *pgx.Conn, namespace string, progress func(string)) error {
-	for try := 1; ; try++ {
-		timeout := fmt.Sprintf("SELECT set_config('lock_timeout', '%d', true);", 40*min(try, 15))
-		_, err := conn.Exec(ctx, "DO $$BEGIN LOCK sealane_outbox IN SHARE UPDATE EXCLUSIVE MODE; END$$;"+
-			timeout+RecordStatement(namespace))
+	// The first lock stops autovacuum, and no insert.
+	const lock = "DO $$BEGIN LOCK sealane_outbox IN SHARE UPDATE EXCLUSIVE MODE; SET LOCAL lock_timeout = %d; END$$; %s"
+	statement, err := RecordStatement(namespace)
+	for try := 1; err == nil; try++ {
+		_, err := conn.Exec(ctx, fmt.Sprintf(lock, 40*min(try, 15), statement))
 		if e, ok := errors.AsType[*pgconn.PgError](err); !ok || e.Code != lockNotAvailable {
 			return err
 		}
@@ -119,4 +121,5 @@ func record(ctx context.Context, conn *pgx.Conn, namespace string, progress func
 		}
 		pause(ctx, 400*time.Millisecond, nil)
 	}
+	return err
 }

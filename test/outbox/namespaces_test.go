@@ -226,6 +226,21 @@ func TestMigrationWaitsForAWriterAndLetsOthersInsert(t *testing.T) {
 	}
 }
 
+func TestRecordingWaitsForAWriterAndLetsOthersInsert(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	open := f.begin(order("a", "1"))
+	recording := realnode.Background(t, f.withDatabase(realnode.Command(t, "outbox", "init", "--namespace=acme")))
+	testwait.Until(t, "a wait for the lock", func() bool {
+		return f.text(`SELECT count(*)::text FROM pg_locks WHERE NOT granted AND relation = 'sealane_outbox'::regclass`) == "1"
+	})
+	f.commit(order("b", "1"))
+	check(t, open.Commit(t.Context()))
+	recording.Await(t, "is ready")
+	f.commit(order("c", "1"))
+	f.awaitRows(1, "namespace = 'acme' AND target IS NULL")
+}
+
 func TestInitSaysWhyItCannotMigrate(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

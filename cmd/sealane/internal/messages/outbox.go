@@ -9,7 +9,6 @@ import (
 	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 
-	"github.com/sealane/sealane/catalog"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/outboxrelay"
 	"github.com/sealane/sealane/outbox"
@@ -59,15 +58,12 @@ func outboxInitCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "init", Short: "Create the table sealane_outbox, or bring it up to date", Args: noOutboxArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if cmd.Flags().Changed("namespace") && !catalog.ValidObjectName(namespace) {
-				return cli.Usagef("namespace is %.64q, want %s", namespace, catalog.ObjectNamePattern)
+			record, err := outboxrelay.RecordStatement(namespace)
+			if err != nil && cmd.Flags().Changed("namespace") {
+				return cli.Usagef("%w", err)
 			}
 			if printSQL {
-				sql := outbox.Schema()
-				if namespace != "" {
-					sql += outboxrelay.RecordStatement(namespace) + "\n"
-				}
-				_, err := fmt.Fprint(a.Out, sql)
+				_, err := fmt.Fprint(a.Out, outbox.Schema(), record)
 				return err
 			}
 			return withOutbox(a, cmd, func(db *outboxrelay.Database) error {
