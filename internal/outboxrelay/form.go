@@ -147,7 +147,8 @@ UNION ALL SELECT `+column+` FROM sealane_outbox WHERE `+unkeyed+` AND `+conditio
 		}
 		if len(found) > 0 {
 			return fmt.Sprintf("rows of the namespace %q wait, because no relay serves it; "+
-				"correct their column namespace, or give a relay the namespace '*' (outbox-namespace on a node)", found[0].Name), nil
+				"correct their column namespace, or give a relay the namespace '*' (outbox-namespace on a node)",
+				found[0].Name), nil
 		}
 	}
 	if f.Migrated && !f.Indexed {
