@@ -16,4 +16,6 @@
 //
 // Start with kind.go (the table of kinds), work.go (parameters), stages.go (stages) and step.go (what is proposed to a
 // shard).
+//
+// This package is a part of the engine, and its API may change in any release.
 package controlops

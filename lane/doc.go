@@ -15,4 +15,6 @@
 //
 // Start with gate.go, then circuit.go and fair.go. The tests tabulate every state against every event; see
 // testdata/circuit.
+//
+// This package is a part of the engine, and its API may change in any release.
 package lane

@@ -10,4 +10,6 @@
 // budget of attempts. Golden vectors in testdata pin the arithmetic.
 //
 // Start with outcome.go (outcomes and their effects), retry.go (waits) and uncertainty.go (UNKNOWN outcomes).
+//
+// This package is a part of the engine, and its API may change in any release.
 package policy

@@ -62,4 +62,6 @@
 //   - history.go lets a replica compare what it has committed with its leader.
 //   - offline.go and found.go work on a store that no node is running. archive.go reads and applies an archived log.
 //   - hazards_test.go lists the known hazards of hashicorp/raft, each with its remedy and its test.
+//
+// This package is a part of the engine, and its API may change in any release.
 package replication

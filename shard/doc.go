@@ -48,10 +48,12 @@
 //
 // The other files export names of the internal packages, by subject. The comment of each alias links to the type's
 // declaration, which has its fields and full description; `go doc command.Submit` shows one in a terminal. A field
-// named Internal is not for users, and may change in any release.
+// named Internal is only for the state machine.
 //
 // Most tests of the internal packages are in this directory, because they apply whole entries to a Machine and so cross
 // packages. Unit tests of one internal package are beside that package. This command runs both:
 //
 //	go test -short ./shard ./shard/internal/...
+//
+// This package is a part of the engine, and its API may change in any release.
 package shard

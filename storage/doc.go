@@ -44,4 +44,6 @@
 //     that is found later, refill.go sets damaged instances aside, and rescue.go copies what can still be read.
 //   - opaque.go keeps Pebble's types out of the exported ones, which shortens the build of every importer.
 //   - keys.go, entry.go, marker.go, pending.go, stream.go, frames.go and identity.go define the bytes on disk.
+//
+// This package is a part of the engine, and its API may change in any release.
 package storage
