@@ -54,6 +54,8 @@ func (u *tab) createWebhook(url string) string {
 // leaveFor follows a link to another site.
 func (u *tab) leaveFor(site string) {
 	u.t.Helper()
+	// Before the page has loaded, the navigation would replace its step of the history.
+	u.until(`performance.getEntriesByType("navigation")[0].loadEventEnd > 0`)
 	u.until(fmt.Sprintf("location.assign(%q), true", site))
 	u.sees("Another site")
 }
@@ -65,7 +67,10 @@ func (u *tab) forbid(text string) { u.until(fmt.Sprintf("localStorage.forbidden 
 func (u *tab) goBack() {
 	u.t.Helper()
 	must(chromedp.Call(u.ctx, page.BringToFront, cdp.Empty{}))
-	u.until("history.back(), true")
+	// A script would be run again if the navigation swallowed its result, and would then go back twice.
+	history := must(chromedp.Call(u.ctx, page.GetNavigationHistory, cdp.Empty{}))
+	previous := page.NavigateToHistoryEntryParams{EntryID: history.Entries[history.CurrentIndex-1].ID}
+	must(chromedp.Call(u.ctx, page.NavigateToHistoryEntry, previous))
 }
 
 // wasRestored checks that a page came from the back/forward cache, without which a test of that cache could not fail.
