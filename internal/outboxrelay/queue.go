@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/sealane/sealane/internal/backoff"
 )
 
 const (
@@ -112,7 +114,7 @@ func (q *queue) record(results []result, slow bool) {
 		q.hold = 0
 		q.heldUntil = time.Time{}
 	case slices.Contains(results, absent) && time.Now().After(q.heldUntil):
-		q.hold = min(max(2*q.hold, minBackoff), maxBackoff)
+		q.hold = backoff.Next(q.hold, minBackoff, maxBackoff)
 		q.heldUntil = time.Now().Add(q.hold)
 	}
 }

@@ -92,7 +92,7 @@ var rules = []rule{
 	{path: "client/clienttest", may: []string{"client"}},
 	{path: "client/internal/examplenode", may: []string{"client/clienttest", "internal/bug", "internal/testbuild"}},
 	{path: "outbox"},
-	{path: "internal/outboxrelay", may: []string{"outbox", "catalog", "client", "api/gen/sealane/v1"}},
+	{path: "internal/outboxrelay", may: []string{"internal/backoff", "outbox", "catalog", "client", "api/gen/sealane/v1"}},
 	{path: "api/openapi"},
 	{path: "api/gen/...", may: []string{"api/gen/..."}},
 	{path: "api/...", may: []string{"api/..."}},
