@@ -14,6 +14,7 @@ import (
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/check"
 	"github.com/sealane/sealane/shard/query"
+	"github.com/sealane/sealane/shard/host/trim"
 	"github.com/sealane/sealane/shard/record"
 	"github.com/sealane/sealane/test/testscale"
 )
@@ -231,8 +232,8 @@ func TestExportFailover(t *testing.T) {
 	}
 }
 
-// TestExportDownForLong: ten thousand are held while the target is down for a month. After the first round nothing grows: not the state, not its
-// keys, not the memory of the leader; and the log gets a few entries a round, whatever is held.
+// TestExportDownForLong: ten thousand are held while the target is down for a month. After the first round only the target's hourly counts grow,
+// up to their retention. The rest of the state and the leader's memory do not, and the log gets a few entries a round, whatever is held.
 func TestExportDownForLong(t *testing.T) {
 	testscale.Nightly(t)
 	const many = 10_000
@@ -251,13 +252,17 @@ func TestExportDownForLong(t *testing.T) {
 			rc.quiet, rc.answer = false, func(int, *delivery.Request) delivery.Outcome { return refused(policy.LaneUnavailable) }
 		})
 		elapse(time.Hour)
-		keys, bytes := r.log.store.size()
+		keys, _, bytes := r.log.store.size()
 		r.log.mu.Lock()
 		entries := r.log.entries
 		r.log.mu.Unlock()
 		const days = 28
 		elapse(days * 24 * time.Hour)
-		moreKeys, moreBytes := r.log.store.size()
+		moreKeys, counts, moreBytes := r.log.store.size()
+		// Beside the hours, there are the first day's usage and the calendar.
+		if most := int((record.HoursKept+trim.HoursTrimmedEvery)/time.Hour) + 2; counts > most {
+			t.Errorf("%d keys of hourly and daily counts, want at most %d", counts, most)
+		}
 		if moreKeys != keys || moreBytes > bytes+bytes/1000 {
 			t.Errorf("%d keys of %d bytes became %d of %d", keys, bytes, moreKeys, moreBytes)
 		}
@@ -283,17 +288,22 @@ func TestExportDownForLong(t *testing.T) {
 	})
 }
 
-// size counts keys and bytes.
-func (m *memStore) size() (keys, bytes int) {
+// size counts the ordinary keys, those of hourly and daily counts, and the bytes of all.
+func (m *memStore) size() (keys, counts, bytes int) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for _, p := range m.pages {
 		for _, kv := range p {
-			keys++
+			switch kv.k[0] {
+			case record.KeyHour, record.KeyUsage, record.KeyCalendar:
+				counts++
+			default:
+				keys++
+			}
 			bytes += len(kv.k) + len(kv.v)
 		}
 	}
-	return keys, bytes
+	return keys, counts, bytes
 }
 
 // TestExportNewestVersion: a corrected target is used at once, for what was held before the correction too.
