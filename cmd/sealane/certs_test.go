@@ -43,6 +43,10 @@ func TestCertsDev(t *testing.T) {
 		{"another role", "ROLE_REQUIRED", cli.ExitRefused, []string{ca}, "destination list --api-key " + in("keys/submitter")},
 		{"a key on the command line", "others can see it", cli.ExitUsage, []string{ca}, "destination list --api-key " + string(key)},
 		{"no key in the file", "holds no API key", cli.ExitUsage, []string{ca}, "destination list --api-key " + in("ca.pem")},
+		{
+			"a mistyped switch", "SEALANE_CLIENT_PLAINTEXT: want true or false", cli.ExitUsage,
+			[]string{"SEALANE_CLIENT_PLAINTEXT=ture"}, "destination list",
+		},
 	} {
 		out, errOut, code := runWithEnv(append(c.env, addr), "", strings.Fields(c.line)...)
 		if code != c.code || !strings.Contains(out+errOut, c.want) || strings.Contains(out+errOut, string(key[20:40])) {

@@ -83,7 +83,10 @@ func (a *App) withOverrides(c Context, addr string) (Context, error) {
 	c.Cert = cmp.Or(cert, c.Cert)
 	c.Key = cmp.Or(a.caller.key, a.variable(envKey), c.Key)
 	c.APIKey = cmp.Or(apiKey, c.APIKey)
-	plaintext, _ := input.Bool(a.variable(envPlaintext)) // an invalid value keeps TLS on
+	plaintext, err := input.Bool(cmp.Or(a.variable(envPlaintext), "false"))
+	if err != nil {
+		return c, Usagef("%s: %w", envPlaintext, err)
+	}
 	c.Plaintext = c.Plaintext || a.caller.plaintext || plaintext
 	return c, nil
 }
