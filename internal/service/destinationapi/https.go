@@ -27,6 +27,10 @@ func (s *Service) checkHTTPS(ctx context.Context, base *editBase, d *sealanev1.D
 	if isEndpoint(base.current) {
 		kept = endpointURLs(base.current)
 	}
+	why := "sends events without TLS only to private addresses that allow-destinations permits to the namespace"
+	if base.platform.Settings.GetHttpsOnly() {
+		why = "sends events only over TLS"
+	}
 	var c request.Checker
 	for _, f := range endpointURLs(d) {
 		if slices.Contains(kept, f) || slices.Contains(inherited, f.path) || !s.lacksHTTPS(ctx, base, f.url) {
@@ -34,7 +38,7 @@ func (s *Service) checkHTTPS(ctx context.Context, base *editBase, d *sealanev1.D
 		}
 		// A check that goes where the events go exposes nothing more.
 		if !f.isCheck || !credential.SameOrigin(f.url, d.GetHttp().GetUrl()) {
-			c.Fail(f.path, "must begin with https://, since the platform sends events only over TLS (https_only)")
+			c.Fail(f.path, "must begin with https://, since the platform "+why+" (https_only)")
 		}
 	}
 	return c.Err()
