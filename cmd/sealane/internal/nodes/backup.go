@@ -178,10 +178,11 @@ func backupRestore(a *cli.App) *cobra.Command {
 			}
 			printRestored(a, r)
 			fmt.Fprintf(a.Out, `
-next: sealane serve --data-dir %s --node-id %s …      then on other nodes: sealane serve --join PEER-ADDRESS …
-      sealane cluster resume --reason TEXT             nothing is sent before
-after sealane init, start the node as usual, and add the others with sealane cluster invite
-without init, give each node the old cluster's key with --cluster-key, or it cannot read the stored secrets
+next: start this node, and add the others
+  if you used sealane init:  start it as usual, and add the others with sealane cluster invite
+  otherwise:                 sealane serve --data-dir %s --node-id %s …, and start the others with --join PEER-ADDRESS
+                             each needs the old cluster's key in --cluster-key, to read the stored secrets
+then: sealane cluster resume --reason TEXT; nothing is sent before
 `, dir, node)
 			return nil
 		},
@@ -205,8 +206,8 @@ func printRestored(a *cli.App, r *backup.Restored) {
 		fmt.Fprintf(a.Out, "restored backup %s of cluster %s, begun %s, as cluster %s\n", r.BackupID, r.From, began,
 			r.Incarnation)
 	}
-	fmt.Fprintf(a.Out, `  %d attempts that were in flight are UNKNOWN
-  %d deliveries that had not ended, or had failed and could be replayed, may have been made since
+	fmt.Fprintf(a.Out, `  attempts that were in flight, and are now UNKNOWN: %d
+  deliveries that may have been made since, because they had not ended or could be replayed: %d
   a stream with retention_max_age loses what is too old at the resume, even if unread; raise the limit before
 `, r.Settled, r.Duplicates)
 	if r.Mended > 0 {
