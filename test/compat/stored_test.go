@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/test/testscale"
@@ -106,6 +108,7 @@ func checkOpens(t *testing.T, f *fixture, version rules.Version, cli, current pr
 	}
 
 	s.finishWork()
+	s.applyWhatWasRead()
 	must(t, checkVersionAt(node.HTTPAddr(), f.shards(), version))
 	machine.Stop()
 	if version == f.version {
@@ -115,6 +118,31 @@ func checkOpens(t *testing.T, f *fixture, version rules.Version, cli, current pr
 	}
 	if f.version.Has(rules.Streams) {
 		s.checkAPIKeys(machine)
+	}
+}
+
+// applyWhatWasRead requires that a destination gets a new version only if it changes, because waiting messages may
+// follow a new version.
+func (s session) applyWhatWasRead() {
+	destinations := s.client.Destinations()
+	list, err := destinations.ListDestinations(step(s.t), &sealanev1.ListDestinationsRequest{})
+	must(s.t, err)
+	if len(list.GetDestinations()) == 0 {
+		s.t.Fatal("the fixture has no destinations")
+	}
+	for _, was := range list.GetDestinations() {
+		out, err := destinations.ApplyDestination(step(s.t), &sealanev1.ApplyDestinationRequest{Name: was.Name, Destination: was})
+		must(s.t, err)
+		if out.GetUnchanged() {
+			continue
+		}
+		got, err := destinations.GetDestination(step(s.t), &sealanev1.GetDestinationRequest{Name: was.Name})
+		must(s.t, err)
+		is := got.GetDestination()
+		was.Version, was.CreatedAt, was.CreatedBy = is.Version, is.CreatedAt, is.CreatedBy
+		if proto.Equal(is, was) {
+			s.t.Errorf("version %d of %s is the same as the one before", is.Version, is.Name)
+		}
 	}
 }
 

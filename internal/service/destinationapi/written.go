@@ -129,7 +129,7 @@ func changesOnlyTheRecord(base *editBase, spec *catalog.Destination, shown *seal
 		return false
 	}
 	nowWritten := func(field string) bool { return slices.Contains(spec.Written, field) }
-	ignored := []string{"set_by_default", "subscribe"} // a response omits subscribe if its stream was deleted
+	ignored := []string{"set_by_default", "first_applied_at", "subscribe"} // show changes these after showValues
 	return !slices.ContainsFunc(base.current.GetSetByDefault(), nowWritten) &&
 		proto.Equal(convert.SubscribeOf(spec.Subscribe), convert.SubscribeOf(last.Subscribe)) &&
 		proto.Equal(without(shown, ignored), without(base.current, ignored))
