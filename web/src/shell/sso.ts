@@ -129,6 +129,8 @@ async function startPopup() {
 /** Connects single sign-on to the requests. It reports whether the page is about to be left or loaded again. */
 export async function startSso() {
   bearer.survives = keepsWork;
+  // A form may begin its action with a GET, which keepsWork would take for a refresh.
+  addEventListener("submit", () => interruption.set(undefined), { capture: true });
   if (window.name === popupName) return startPopup();
   const answer = new URLSearchParams(location.search);
   return answer.has("state") && (answer.has("code") || answer.has("error")) && comeBack(answer);
