@@ -13,8 +13,8 @@ import (
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/check"
-	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/host/trim"
+	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 	"github.com/sealane/sealane/test/testscale"
 )
