@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/url"
 	"runtime"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -262,22 +263,38 @@ func FuzzJSONString(f *testing.F) {
 	})
 }
 
-// Where the gateway's own parser accepts the spelling of a query, both agree, except that an empty idempotency key is refused.
+// Where the gateway's own parser accepts the spelling of a query, both agree, with three exceptions. Sealane refuses an empty
+// idempotency key and a number that names no value of its enum, and it may refuse a whole number with a point or an exponent.
 func FuzzQuery(f *testing.F) {
 	f.Add(byte(1), "2")
 	f.Add(byte(2), "2031-05-06T00:00:00Z")
 	f.Add(byte(7), "010")
+	f.Add(byte(4), "1")
+	f.Add(byte(4), "10")
+	f.Add(byte(4), "1.0")
 	names := fieldNames((&sealanev1.ListMessagesRequest{}).ProtoReflect().Descriptor(), nil)
 	for field := range names {
 		f.Add(byte(field), "")
 	}
 	f.Fuzz(func(t *testing.T, field byte, text string) {
 		var got, want sealanev1.ListMessagesRequest
-		values := url.Values{names[int(field)%len(names)]: {text[:min(len(text), maxValueBytes)]}}
+		name := names[int(field)%len(names)]
+		values := url.Values{name: {text[:min(len(text), maxValueBytes)]}}
 		err := fromQuery(values.Encode(), &got)
 		if text == "" && values.Has("idempotency_key") {
 			if err == nil {
 				t.Fatal("an empty key was accepted")
+			}
+			return
+		}
+		if _, errNumber := strconv.ParseFloat(text, 64); err != nil && errNumber == nil && strings.ContainsAny(text, ".eE") {
+			return
+		}
+		fd := got.ProtoReflect().Descriptor().Fields().ByTextName(name)
+		n, errNumber := strconv.ParseInt(text, 10, 32)
+		if errNumber == nil && fd != nil && fd.Enum() != nil && fd.Enum().Values().ByNumber(protoreflect.EnumNumber(n)) == nil {
+			if err == nil {
+				t.Fatalf("%v was accepted", &got)
 			}
 			return
 		}
