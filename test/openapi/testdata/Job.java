@@ -101,7 +101,7 @@ final class Job {
                 .http(new HttpTarget().url(receiver).headers(Map.of("X-Shop", "7")))
                 .subscribe(new Subscribe().stream("events").eventTypes(List.of("invoice.*")));
         var applied = retry(() -> new DestinationServiceApi(node())
-                .destinationServiceApplyDestination("billing", endpoint, null, null, null, null, customer));
+                .destinationServiceApplyDestination("billing", endpoint, null, null, null, null, null, customer));
         System.out.println(customer + " secret: " + applied.getGeneratedSecret());
 
         var event = new PublishRequest().stream("events").eventType("invoice.paid").idempotencyKey("17")
@@ -109,7 +109,7 @@ final class Job {
         var published = retry(() -> new StreamServiceApi(node()).streamServicePublish(event, customer));
         awaitDelivery(customer, "event", published.getEventId());
         var raw = retry(() -> new StreamServiceApi(node()).streamServicePublishRaw(
-                "events", "18", null, "invoice.paid", null, null, null, null, customer, Map.of("invoice", 18)));
+                "events", "18", null, "invoice.paid", null, null, null, null, null, null, customer, Map.of("invoice", 18)));
         awaitDelivery(customer, "raw event", raw.getEventId());
 
         var recover = new CreateOperationRequest().operationId("recover").reason("it is back")
@@ -132,7 +132,8 @@ final class Job {
 
     private void awaitDelivery(String customer, String subject, String id) throws Exception {
         until(() -> !retry(() -> new QueryServiceApi(node()).queryServiceListMessages(null, "DELIVERED", null, null, null,
-                null, null, null, null, null, id, null, null, null, null, null, null, null, customer)).getMessages().isEmpty());
+                null, null, null, null, null, id, null, null, null, null, null, null, null, null, customer))
+                .getMessages().isEmpty());
         System.out.println(customer + " " + subject + ": " + id);
     }
 
