@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sealane/sealane/test/testscale"
 	"github.com/sealane/sealane/test/testwait"
 )
 
@@ -32,6 +33,7 @@ func (s *scene) says(t *testing.T, line string, texts ...string) {
 
 // The default output says what has happened to an event, and what to do.
 func TestCommonFailuresAreExplained(t *testing.T) {
+	testscale.Check(t)
 	skipIfShort(t)
 	s := newScene(t)
 	s.says(t, "stream apply events", "applied")

@@ -152,6 +152,7 @@ func (o *operator) observe() []string {
 }
 
 func TestRepeatingTheLaterChangesGivesTheLostState(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	for _, seed := range testscale.Seeds(t, 3, 100) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

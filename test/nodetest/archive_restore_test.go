@@ -204,6 +204,7 @@ func TestDrillComparesTheReplayWithTheLiveDigests(t *testing.T) {
 var lastGoodRound = regexp.MustCompile(`add --cluster \w{16} --until (\S+) to restore it`)
 
 func TestEveryFaultOfARoundIsNamed(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
 		other := startArchived(t, 1)

@@ -9,6 +9,7 @@ import (
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/test/testnode"
 	"github.com/sealane/sealane/test/testreceiver"
+	"github.com/sealane/sealane/test/testscale"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -29,6 +30,7 @@ func (s *streamer) failingGroup(name, fields string) {
 }
 
 func TestShorterRetentionOfDeadLettersNeedsForce(t *testing.T) {
+	testscale.Check(t)
 	const minute = `, "dead_letter": {"retention": "1m"}`
 	testnode.Simulate(t, func(t *testnode.T) {
 		s, hook := newStreamer(t, t.StartNode(t.WithClusterKey())), failingHook(t)
@@ -69,6 +71,7 @@ func TestShorterRetentionOfDeadLettersNeedsForce(t *testing.T) {
 }
 
 func TestDeadLettersOfLastMonth(t *testing.T) {
+	testscale.Check(t)
 	const month = `, "dead_letter": {"retention": "720h"}`
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 3, func(cfg *server.Config) { cfg.Shards = 1 })

@@ -11,11 +11,13 @@ import (
 
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/testscale"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 func TestPublishTimes(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	scenarios := map[string]func(*streamer){}
 	for name, scenario := range map[string]func(*streamer, *receiver){

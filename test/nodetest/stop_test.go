@@ -97,6 +97,7 @@ func (c *stopping) audit() {
 
 // The seed chooses the cluster, the order of its nodes, and whether they stop together, overlapping or in turn.
 func TestStopOfAClusterStrandsNothing(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	shapes := []struct{ size, replicas, down int }{{1, 3, 0}, {5, 3, 0}, {3, 3, 0}, {5, 5, 0}, {3, 3, 1}, {5, 3, 1}}
 	seeds := 2

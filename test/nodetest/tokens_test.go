@@ -25,6 +25,7 @@ import (
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/test/testissuer"
 	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/testscale"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -98,6 +99,7 @@ func (b *tokenBench) records() (all string) {
 }
 
 func TestTokens(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	for name, test := range map[string]func(*tokenBench){
 		"bad tokens":             (*tokenBench).badTokens,

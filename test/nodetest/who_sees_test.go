@@ -20,6 +20,7 @@ import (
 	"github.com/sealane/sealane/internal/base/access"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/testscale"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -232,6 +233,7 @@ var readsOnly = regexp.MustCompile(`^GET |Service/(Get|List|Watch|Count|Trace|Se
 // A secret is planted in each place that can hold one. Every caller then makes every call, and must find exactly the
 // secrets that it may see.
 func TestWhoSeesWhat(t *testing.T) {
+	testscale.Check(t)
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
 		log, auditLog := &outputs{said: map[string]*bytes.Buffer{}}, filepath.Join(t.TempDir(), "audit.log")
