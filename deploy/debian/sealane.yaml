@@ -16,5 +16,5 @@ data-dir: /var/lib/sealane
 #cluster-key: /etc/sealane/cluster.keys
 
 # Backups and the log archive, so that losing every node loses seconds. Give all nodes the same settings.
-# They need a cluster-key outside data-dir. The bucket's AWS_ variables go into /etc/sealane/environment.
 #backup-to: s3://acme-backups/sealane
+#backup-continuous: true

@@ -1,7 +1,9 @@
 package deploy
 
 import (
+	"crypto/sha256"
 	"debug/elf"
+	"encoding/hex"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,6 +31,18 @@ func TestSystemdSettings(t *testing.T) {
 		s.awaitOK(host+":7451", "", "GET", "/healthz", "")
 	}
 	s.deliver(hosts[0], hosts[2])
+}
+
+// dpkg stops an upgrade with a question if an operator has edited one of these files and the package changes it too.
+func TestConfigurationFilesAreAsReleased(t *testing.T) {
+	for name, released := range map[string]string{
+		"sealane.yaml": "36763b15d3d31e02d7a2203badced769a65ca0b340db21b7bfd532651eb68919",
+		"logrotate":    "79abeb80832e48008d9a49a2be757d85c43000bcf0c846c3258b86e08abb3d22",
+	} {
+		if sum := sha256.Sum256(testfile.Read(t, root+"/deploy/debian/"+name)); hex.EncodeToString(sum[:]) != released {
+			t.Errorf("deploy/debian/%s differs from the released file, which makes an unattended upgrade fail", name)
+		}
+	}
 }
 
 func commandIn(dir, name string, args ...string) *exec.Cmd {
