@@ -38,7 +38,7 @@ func (s *Service) checkHTTPS(ctx context.Context, base *editBase, d *sealanev1.D
 		}
 		// A check that goes where the events go exposes nothing more.
 		if !f.isCheck || !credential.SameOrigin(f.url, d.GetHttp().GetUrl()) {
-			c.Fail(f.path, "must begin with https://, since the platform "+why+" (https_only)")
+			c.Fail(f.path, "must begin with https://, since the platform %s (https_only)", why)
 		}
 	}
 	return c.Err()
