@@ -143,7 +143,7 @@ RACE := SEALANE_TEST_LEVEL=$(or $(SEALANE_TEST_LEVEL),check) $(GO) test -race -v
 # The tests of whole nodes take about an hour, so they are divided by their first letter.
 RACE_NODES := race-nodes-A-D race-nodes-E-M race-nodes-N-R race-nodes-S-Z
 
-.PHONY: race race-server $(RACE_NODES) race-nodes-A-Z race-storage race-commands race-rest
+.PHONY: race race-server $(RACE_NODES) race-storage race-commands race-rest
 race: race-server $(RACE_NODES) race-storage race-commands race-rest ## the tests of the concurrent packages under the race detector
 
 LAYERS := base mapping replica management service listener
@@ -152,7 +152,7 @@ race-server:
 	$(RACE) -parallel 1 ./server $(LAYERS:%=./internal/%/...)
 	$(RACE) -tags faults,pebblegozstd ./internal/base/fault
 
-$(RACE_NODES) race-nodes-A-Z: race-nodes-%:
+$(RACE_NODES): race-nodes-%:
 	$(RACE) -parallel 1 -run '^(Test|Fuzz)[$*]' ./test/nodetest
 
 race-storage:
