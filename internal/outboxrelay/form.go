@@ -23,6 +23,7 @@ type form struct {
 	Indexed  bool   // it has the indexes that come with that column
 	Lists    bool   // the table sealane_outbox_relays belongs to it
 
+	self   identity // of the relay that has read the form, if one has
 	relays []string // the namespaces that relays have served, which may include AllNamespaces
 	// contested means that relays of two namespaces were seen. Either might be meant by a row that names none.
 	contested bool
@@ -52,6 +53,7 @@ FROM pg_attribute target WHERE attrelid = 'sealane_outbox'::regclass AND attname
 		return form{}, cmp.Or(err, errNoTable)
 	}
 	f := found[0]
+	f.self = self
 	f.contested, err = d.othersAnnounced(ctx, self.home)
 	if err != nil || !f.Lists {
 		return f, err
@@ -150,6 +152,19 @@ UNION ALL SELECT `+column+` FROM sealane_outbox WHERE `+unkeyed+` AND `+conditio
 			return fmt.Sprintf("rows of the namespace %q wait, because no relay serves it; "+
 				"correct their column namespace, or give a relay the namespace '*' (outbox-namespace on a node)",
 				found[0].Name), nil
+		}
+	}
+	// The list still has a relay of all namespaces after that has gone, so only the rows' age shows its absence.
+	if slices.Contains(f.relays, AllNamespaces) && f.self.home != "" && !f.self.all {
+		const untried = `namespace <> $1 AND tries = 0 AND created_at < now() - interval '1 minute'`
+		found, err := first(`namespace`, untried, f.self.home)
+		if err != nil {
+			return "", err
+		}
+		if len(found) > 0 {
+			return fmt.Sprintf("rows of the namespace %q have waited for over a minute, and this relay serves only %q; "+
+				"check that a relay still has the namespace '*' (outbox-namespace on a node)",
+				found[0].Name, f.self.home), nil
 		}
 	}
 	if f.Migrated && !f.Indexed {

@@ -55,6 +55,24 @@ func TestEachRelayTakesOnlyItsOwnRows(t *testing.T) {
 	}
 }
 
+func TestRowsThatTheRelayOfAllNamespacesLeftAreAFinding(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.startNode("--outbox-database", f.url).withCustomers("acme")
+	stop := f.startRelay(forAll, nil)
+	f.commit(orderOf("acme", "k", "1"))
+	f.awaitPublished()
+	stop()
+	f.commit(orderOf("acme", "k", "2"))
+	f.exec(`UPDATE sealane_outbox SET created_at = now() - interval '2 minutes' WHERE published_at IS NULL`)
+	f.awaitFinding("have waited for over a minute")
+
+	f.exec(`UPDATE sealane_outbox SET created_at = now() WHERE published_at IS NULL`)
+	testwait.Until(t, "the end of the finding", func() bool {
+		return !strings.Contains(f.node.CLI("cluster", "status", "--output", "json"), "outbox_failing")
+	})
+}
+
 func TestRowsWithoutANamespaceWaitWhileTwoRelaysMightBeMeant(t *testing.T) {
 	t.Parallel()
 	for _, released := range []bool{false, true} {
