@@ -49,9 +49,10 @@ func browser(t testing.TB) context.Context {
 
 // tab is a user's tab. Its steps are the functions of testdata/user.js, each repeated until it succeeds.
 type tab struct {
-	t      testing.TB
-	ctx    context.Context
-	framed bool // its steps act in the page's one frame
+	t        testing.TB
+	ctx      context.Context
+	framed   bool // its steps act in the page's one frame
+	finished bool
 }
 
 // visit opens the console at a path, without signing in.
@@ -60,7 +61,11 @@ func (n *node) visit(path string) *tab {
 	return n.browse("https://" + n.server.HTTPAddr() + "/#/" + path)
 }
 
-func (n *node) browse(url string) *tab { return browse(n.t, url) }
+func (n *node) browse(url string) *tab {
+	u := browse(n.t, url)
+	n.tabs = append(n.tabs, u)
+	return u
+}
 
 // browse opens a URL in a new tab. The test fails if a script throws or violates the policy.
 func browse(t testing.TB, url string) *tab {
@@ -73,12 +78,19 @@ func browse(t testing.TB, url string) *tab {
 		must(chromedp.Call(ctx, page.AddScriptToEvaluateOnNewDocument, script))
 	}
 	u.run(chromedp.EmulateViewport(1440, 900), chromedp.Navigate(url))
-	t.Cleanup(func() {
-		if problems := evaluate[string](u, `sessionStorage.problems ?? ""`); problems != "" {
-			t.Errorf("the page had problems: %s", problems)
-		}
-	})
+	t.Cleanup(u.finish)
 	return u
+}
+
+// finish reports the problems that the tab's pages have had. Later ones no longer count.
+func (u *tab) finish() {
+	if u.finished {
+		return
+	}
+	u.finished = true
+	if problems := evaluate[string](u, `sessionStorage.problems ?? ""`); problems != "" {
+		u.t.Errorf("the page had problems: %s", problems)
+	}
 }
 
 // userWorld is where the steps run in a frame. It shares the frame's document, and unlike the frame's own scripts it can

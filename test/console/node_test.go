@@ -66,6 +66,7 @@ type node struct {
 	receiver *httptest.Server
 	repaired atomic.Bool // the receiver accepts everything
 	record   *testreceiver.Receiver
+	tabs     []*tab
 }
 
 func inMemory(cfg *server.Config) { cfg.InMemory, cfg.Shards = true, 2 }

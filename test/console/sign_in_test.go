@@ -116,6 +116,10 @@ func (c *staff) workingDay() {
 		return err != nil && strings.Contains(string(out), "NO_RULE_MATCHES")
 	})
 
+	// A tab that is visiting the provider would come back to the browser's error page, whose storage cannot be read.
+	for _, open := range c.tabs {
+		open.finish()
+	}
 	c.stop()
 	out, err := c.sealane("logout").CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "could not be revoked") || !strings.Contains(string(out), "signed out") {
