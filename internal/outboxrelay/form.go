@@ -162,8 +162,9 @@ UNION ALL SELECT `+column+` FROM sealane_outbox WHERE `+unkeyed+` AND `+conditio
 			return "", err
 		}
 		if len(found) > 0 {
-			return fmt.Sprintf("rows of the namespace %q have waited for over a minute, and this relay serves only %q; "+
-				"check that a relay still has the namespace '*' (outbox-namespace on a node)",
+			return fmt.Sprintf("rows of the namespace %q have waited for over a minute, "+
+				"and this relay serves only %q; check that a relay still has the namespace '*' "+
+				"(outbox-namespace on a node)",
 				found[0].Name, f.self.home), nil
 		}
 	}
