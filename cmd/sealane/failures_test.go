@@ -34,7 +34,6 @@ func (s *scene) says(t *testing.T, line string, texts ...string) {
 // The default output says what has happened to an event, and what to do.
 func TestCommonFailuresAreExplained(t *testing.T) {
 	testscale.Check(t)
-	skipIfShort(t)
 	s := newScene(t)
 	s.says(t, "stream apply events", "applied")
 	for name, http := range map[string]string{

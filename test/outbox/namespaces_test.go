@@ -32,11 +32,18 @@ func (f *fixture) pad() {
 		SELECT 'padding', convert_to(repeat('x', 1500), 'UTF8'), now(), '0-1' FROM generate_series(1, 12000)`)
 }
 
+func (f *fixture) hasFinding(text string) bool {
+	return strings.Contains(f.node.CLI("cluster", "status", "--output", "json"), text)
+}
+
 func (f *fixture) awaitFinding(text string) {
 	f.t.Helper()
-	testwait.Until(f.t, "the finding "+text, func() bool {
-		return strings.Contains(f.node.CLI("cluster", "status", "--output", "json"), text)
-	})
+	testwait.Until(f.t, "the finding "+text, func() bool { return f.hasFinding(text) })
+}
+
+func (f *fixture) awaitEndOfFinding(text string) {
+	f.t.Helper()
+	testwait.Until(f.t, "the end of the finding "+text, func() bool { return !f.hasFinding(text) })
 }
 
 func TestEachRelayTakesOnlyItsOwnRows(t *testing.T) {
@@ -68,9 +75,7 @@ func TestRowsThatTheRelayOfAllNamespacesLeftAreAFinding(t *testing.T) {
 	f.awaitFinding("have waited for over a minute")
 
 	f.exec(`UPDATE sealane_outbox SET created_at = now() WHERE published_at IS NULL`)
-	testwait.Until(t, "the end of the finding", func() bool {
-		return !strings.Contains(f.node.CLI("cluster", "status", "--output", "json"), "outbox_failing")
-	})
+	f.awaitEndOfFinding("outbox_failing")
 }
 
 func TestRowsWithoutANamespaceWaitWhileTwoRelaysMightBeMeant(t *testing.T) {

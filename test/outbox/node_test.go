@@ -13,7 +13,6 @@ import (
 	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
 	"github.com/sealane/sealane/test/testreceiver"
-	"github.com/sealane/sealane/test/testwait"
 )
 
 func TestNodeRelaysTheExampleOnceItsDatabaseIsUp(t *testing.T) {
@@ -24,14 +23,11 @@ func TestNodeRelaysTheExampleOnceItsDatabaseIsUp(t *testing.T) {
 	if strings.Contains(f.awaitMetric(f.node.HTTP, "sealane_outbox_up 0"), "sealane_outbox_lag_seconds") {
 		t.Error("lag is reported though it cannot be read")
 	}
-	reported := func() bool {
-		return strings.Contains(f.node.CLI("cluster", "status", "--output", "json"), "outbox_failing")
-	}
-	testwait.Until(t, "the finding", reported)
+	f.awaitFinding("outbox_failing")
 	f.postgres.Start(t)
 	f.db.Reset()
 	t.Parallel()
-	testwait.Until(t, "the end of the finding", func() bool { return !reported() })
+	f.awaitEndOfFinding("outbox_failing")
 
 	realnode.Run(t, f.withDatabase(exec.CommandContext(t.Context(), programs.Built(t, "examples/outbox"), "teapot")))
 	received := f.destination(`"retention": "3600s"`)
