@@ -70,7 +70,8 @@ func (h *historySender) send(to raft.ServerAddress, term uint64) error {
 }
 
 // AppendEntries sends the leader's history before the first append to a replica in each term, heartbeats aside. It
-// sends the history again after a failed append, because the replica may have restarted.
+// sends the history again after a failed append, because the replica may have restarted. A new leader has no
+// history until it has stored its first entry, so an earlier append fails, and Raft repeats it after 10 ms.
 func (h *historySender) AppendEntries(id raft.ServerID, to raft.ServerAddress, in *raft.AppendEntriesRequest,
 	out *raft.AppendEntriesResponse) error {
 	heartbeat := in.PrevLogEntry == 0 && len(in.Entries) == 0

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// load proposes at whichever replica leads until stopped.
+// load proposes at whichever replica leads, until it is stopped or its test ends.
 type load struct {
 	c          *cluster
 	pause      time.Duration
@@ -35,24 +35,26 @@ func (c *cluster) loadEvery(t testing.TB, workers int, pause time.Duration) *loa
 	t.Helper()
 	l := &load{c: c, pause: pause, quit: make(chan struct{}), refusals: map[error]int{}, last: time.Now()}
 	for w := range workers {
-		l.workers.Add(1)
-		go l.work(w)
+		l.workers.Go(func() { l.work(t.Context(), w) })
 	}
+	// Workers that outlived a failed test would make its bubble panic, which ends every other test of the package.
+	t.Cleanup(l.workers.Wait)
 	return l
 }
 
-func (l *load) work(w int) {
-	defer l.workers.Done()
+func (l *load) work(ctx context.Context, w int) {
 	for i := 0; ; i++ {
 		select {
 		case <-l.quit:
+			return
+		case <-ctx.Done():
 			return
 		case <-time.After(l.pause):
 		}
 		command := fmt.Sprintf("load-%d-%d", w, i)
 		var err error = ErrNotLeader
 		for _, r := range l.c.replicas {
-			if _, _, err = r.live.Load().Do(context.Background(), Client, []byte(command)); !errors.Is(err, ErrNotLeader) {
+			if _, _, err = r.live.Load().Do(ctx, Client, []byte(command)); !errors.Is(err, ErrNotLeader) {
 				break
 			}
 		}

@@ -18,31 +18,35 @@ import (
 // five, where the target may be ahead of the majority, commands are left unknown without the drain.
 func TestTransfersUnderLoad(t *testing.T) {
 	testscale.Check(t)
-	around := func(old, round int) int { return (old + 1 + round%2) % 3 }
+	around := func(old, round int) int { return (old + 1 + round/3%2) % 3 }
 	for name, test := range map[string]struct {
-		open func(*testing.T) *cluster
-		next func(old, round int) int
+		open  func(*testing.T) *cluster
+		next  func(old, round int) int
+		limit time.Duration
 	}{
-		"even": {func(t *testing.T) *cluster { return newSlowCluster(t, time.Millisecond) }, around},
+		"even": {func(t *testing.T) *cluster { return newSlowCluster(t, time.Millisecond) }, around, 50 * time.Millisecond},
 		"one slow replica": {func(t *testing.T) *cluster {
 			return newDelayedCluster(t, 3, time.Millisecond, 5*time.Millisecond)
-		}, around},
+		}, around, 50 * time.Millisecond},
+		// The majority is 21 ms away, and a transfer needs up to five round trips to it: two for the drain, one for the votes
+		// and two for the new leader's first entries. Raft also pauses for 10 ms if historySender has refused its first append.
 		"ahead of the majority": {func(t *testing.T) *cluster {
 			return newDelayedCluster(t, 5, time.Millisecond, 20*time.Millisecond)
-		}, func(old, _ int) int { return 1 - old }},
+		}, func(old, _ int) int { return 1 - old }, 120 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := test.open(t)
 				c.leadBy(t, 0)
-				c.walkUnderLoad(t, unlessShort(20, 1), test.next)
+				c.walkUnderLoad(t, unlessShort(20, 1), test.next, test.limit)
 			})
 		})
 	}
 }
 
-// walkUnderLoad transfers leadership the given number of times while 32 callers propose.
-func (c *cluster) walkUnderLoad(t *testing.T, rounds int, pick func(old, round int) int) {
+// walkUnderLoad transfers leadership the given number of times while 32 callers propose. Each new leader must be ready
+// within limit.
+func (c *cluster) walkUnderLoad(t *testing.T, rounds int, pick func(old, round int) int, limit time.Duration) {
 	t.Helper()
 	before := c.transfers()
 	load := c.load(t, 32)
@@ -57,8 +61,8 @@ func (c *cluster) walkUnderLoad(t *testing.T, rounds int, pick func(old, round i
 		if fresh := c.leader(t, old); c.replicas[fresh] != next {
 			t.Fatalf("round %d: %d leads", round, fresh)
 		}
-		if took := time.Since(began); took > 100*time.Millisecond {
-			t.Fatalf("round %d took %v", round, took)
+		if took := next.group.Status().LeaderSince.Sub(began); took > limit {
+			t.Fatalf("round %d took %v, want at most %v", round, took, limit)
 		}
 	}
 	acked := load.stop()
