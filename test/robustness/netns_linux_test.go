@@ -3,6 +3,7 @@ package robustness
 import (
 	"bufio"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"net"
 	"testing"
@@ -25,7 +26,6 @@ func TestNamespaces(t *testing.T) {
 		}
 	}()
 	var conns [2]net.PacketConn // UDP, to test each direction separately
-	var addresses [2]net.Addr
 	for i := range 2 {
 		s, err := n.Site(fmt.Sprint("n", i+1))
 		must(t, err)
@@ -35,26 +35,19 @@ func TestNamespaces(t *testing.T) {
 		must(t, err)
 		must(t, inside.enter(func() (err error) { conns[i], err = net.ListenPacket("udp", host+":0"); return err }))
 		defer conns[i].Close()
-		addresses[i] = conns[i].LocalAddr()
-	}
-	arrives := func(from, to int) bool {
-		t.Helper()
-		for range 3 { // the first packet may only trigger neighbour discovery
-			_, _ = conns[from].WriteTo([]byte("x"), addresses[to]) // a pulled cable may be an error here
-			must(t, conns[to].SetReadDeadline(time.Now().Add(100*time.Millisecond)))
-			if _, _, err := conns[to].ReadFrom(make([]byte, 8)); err == nil {
-				return true
-			}
-		}
-		return false
 	}
 	expect := func(when string, there, back bool) {
 		t.Helper()
-		if got := arrives(0, 1); got != there {
-			t.Errorf("%s: n1 reaches n2: %v, want %v", when, got, there)
-		}
-		if got := arrives(1, 0); got != back {
-			t.Errorf("%s: n2 reaches n1: %v, want %v", when, got, back)
+		for from, open := range []bool{there, back} {
+			to := 1 - from
+			route := fmt.Sprintf("%s: n%d reaches n%d", when, from+1, to+1)
+			reached := func() bool { return arrives(t, conns[from], conns[to]) }
+			if open {
+				// A bridge forwards only some time after a link is up, and a lost ARP request is repeated a second later.
+				testwait.Until(t, route, reached)
+			} else if reached() {
+				t.Errorf("%s, and should not", route)
+			}
 		}
 	}
 	ctx := t.Context()
@@ -66,8 +59,24 @@ func TestNamespaces(t *testing.T) {
 	must(t, n.Unplug(ctx, "n2"))
 	expect("unplugged", false, false)
 	must(t, n.Plug(ctx, "n2"))
-	testwait.Until(t, "neighbour discovery after plugging in", func() bool { return arrives(0, 1) && arrives(1, 0) })
+	expect("plugged in", true, true)
 	hubIsReached(ctx, t, n)
+}
+
+// arrives sends one datagram, and reports whether it arrives within 300 ms. Each has a text of its own, because the kernel
+// keeps earlier ones until it has found the neighbour, and delivers them then.
+func arrives(t *testing.T, from, to net.PacketConn) bool {
+	t.Helper()
+	text := rand.Text()
+	_, _ = from.WriteTo([]byte(text), to.LocalAddr()) // a pulled cable may be an error here
+	must(t, to.SetReadDeadline(time.Now().Add(300*time.Millisecond)))
+	got := make([]byte, len(text))
+	for string(got) != text {
+		if _, _, err := to.ReadFrom(got); err != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // hubIsReached dials the receiver's address from inside a namespace.
