@@ -16,6 +16,14 @@ type identity struct {
 	all  bool
 }
 
+// namespaces returns the names under which a relay is listed and announced.
+func (i identity) namespaces() []string {
+	if i.all {
+		return []string{i.home, AllNamespaces}
+	}
+	return []string{i.home}
+}
+
 // form is what a table says about whose rows are whose.
 type form struct {
 	Migrated bool   // it has the column namespace
@@ -60,15 +68,11 @@ FROM pg_attribute target WHERE attrelid = 'sealane_outbox'::regclass AND attname
 	}
 	// A namespace stays listed after its relays have stopped. Otherwise a relay would take the rows that were meant for
 	// another while that one restarts.
-	own := []string{self.home}
-	if self.all {
-		own = append(own, AllNamespaces)
-	}
 	relays, err := query[struct{ Namespace string }](ctx, d, `SELECT namespace FROM sealane_outbox_relays`)
 	for _, r := range relays {
 		f.relays = append(f.relays, r.Namespace)
 	}
-	for _, namespace := range own {
+	for _, namespace := range self.namespaces() {
 		if err == nil && namespace != "" && !slices.Contains(f.relays, namespace) {
 			_, err = d.exec(ctx, `INSERT INTO sealane_outbox_relays VALUES ($1) ON CONFLICT DO NOTHING`, namespace)
 			f.relays = append(f.relays, namespace)
@@ -79,15 +83,19 @@ FROM pg_attribute target WHERE attrelid = 'sealane_outbox'::regclass AND attname
 	return f, err
 }
 
-// announce takes a shared advisory lock that stands for a relay's namespace, for as long as the session lasts. A table
-// of an earlier release has no list of relays, and that of a table which was just migrated is incomplete.
-const announce = `SELECT pg_advisory_lock_shared(to_regclass('sealane_outbox')::oid::int, hashtext($1))`
+// announce takes a shared advisory lock for each of a relay's namespaces, for as long as the session lasts. A table of
+// an earlier release has no list of relays, and that of a table which was just migrated is incomplete.
+const announce = `
+SELECT pg_advisory_lock_shared(to_regclass('sealane_outbox')::oid::int, hashtext(name)) FROM unnest($1::text[]) name`
+
+// announced selects the hashes of the running relays' namespaces. It misses those behind a pooler in transaction mode.
+const announced = `
+SELECT objid FROM pg_locks JOIN pg_database d ON d.oid = database
+WHERE locktype = 'advisory' AND datname = current_database() AND classid = 'sealane_outbox'::regclass`
 
 // othersAnnounced reports whether the running relays and home, unless it is empty, have two namespaces between them.
 func (d *Database) othersAnnounced(ctx context.Context, home string) (bool, error) {
-	found, err := query[struct{ Key uint32 }](ctx, d, `
-SELECT objid FROM pg_locks JOIN pg_database d ON d.oid = database
-WHERE locktype = 'advisory' AND datname = current_database() AND classid = 'sealane_outbox'::regclass
+	found, err := query[struct{ Key uint32 }](ctx, d, announced+` AND objid <> hashtext('*')::oid
 UNION SELECT hashtext($1)::oid WHERE $1 <> ''`, home)
 	return len(found) > 1, err
 }
@@ -128,6 +136,13 @@ func (f form) shares(self identity) (shares []share) {
 	return append(shares, own)
 }
 
+// leftBehind is the condition for rows whose relay has gone, although the table still lists it. $1 is the namespace of
+// the relay that asks, or empty. The minute allows for a restart, and for relays that cannot announce themselves. A
+// caller that is no relay and sees none may be missing them all, and so concludes nothing.
+const leftBehind = `namespace <> $1 AND tries = 0 AND created_at < now() - interval '1 minute'
+AND NOT ARRAY[hashtext(namespace), hashtext('*')]::oid[] && ARRAY(` + announced + `)
+AND ($1 <> '' OR EXISTS (` + announced + `))`
+
 // stranded says why rows wait although nothing has failed, and what to do. It returns "" if there is no such reason.
 func (d *Database) stranded(ctx context.Context, f form) (string, error) {
 	first := func(column, condition string, args ...any) ([]struct{ Name string }, error) {
@@ -154,18 +169,16 @@ UNION ALL SELECT `+column+` FROM sealane_outbox WHERE `+unkeyed+` AND `+conditio
 				found[0].Name), nil
 		}
 	}
-	// The list still has a relay of all namespaces after that has gone, so only the rows' age shows its absence.
-	if slices.Contains(f.relays, AllNamespaces) && f.self.home != "" && !f.self.all {
-		const untried = `namespace <> $1 AND tries = 0 AND created_at < now() - interval '1 minute'`
-		found, err := first(`namespace`, untried, f.self.home)
+	if slices.Contains(f.relays, AllNamespaces) && !f.self.all {
+		found, err := first(`namespace`, leftBehind, f.self.home)
 		if err != nil {
 			return "", err
 		}
 		if len(found) > 0 {
 			return fmt.Sprintf("rows of the namespace %q have waited for over a minute, "+
-				"and this relay serves only %q; check that a relay still has the namespace '*' "+
-				"(outbox-namespace on a node)",
-				found[0].Name, f.self.home), nil
+				"and no relay is seen to serve it; "+
+				"check that a relay still has the namespace '*' (outbox-namespace on a node)",
+				found[0].Name), nil
 		}
 	}
 	if f.Migrated && !f.Indexed {

@@ -62,6 +62,8 @@ func TestEachRelayTakesOnlyItsOwnRows(t *testing.T) {
 	}
 }
 
+const leftBehind = "have waited for over a minute"
+
 func TestRowsThatTheRelayOfAllNamespacesLeftAreAFinding(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -72,10 +74,31 @@ func TestRowsThatTheRelayOfAllNamespacesLeftAreAFinding(t *testing.T) {
 	stop()
 	f.commit(orderOf("acme", "k", "2"))
 	f.exec(`UPDATE sealane_outbox SET created_at = now() - interval '2 minutes' WHERE published_at IS NULL`)
-	f.awaitFinding("have waited for over a minute")
+	f.awaitFinding(leftBehind)
+	contains(t, f.cli(0, "outbox status"), leftBehind)
 
 	f.exec(`UPDATE sealane_outbox SET created_at = now() WHERE published_at IS NULL`)
 	f.awaitEndOfFinding("outbox_failing")
+}
+
+func TestRowsThatWaitBesideTheirRelayAreNotLeftBehind(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.startNode("--outbox-database", f.url).withCustomers("acme")
+	f.exec(`INSERT INTO sealane_outbox_relays VALUES ('*')`)
+	f.exec(`INSERT INTO sealane_outbox (namespace, stream, ordering_key, created_at, parked_at, tries) VALUES
+		('acme', 'orders', 'k', now() - interval '3 minutes', now(), 1),
+		('acme', 'orders', 'k', now() - interval '2 minutes', NULL, 0)`)
+	for _, namespace := range []string{"*", "acme"} {
+		f.awaitFinding(leftBehind)
+		relay, _ := f.startRelayProcess(f.node.GRPC, "--namespace="+namespace)
+		f.awaitEndOfFinding("outbox_failing")
+		if status := f.cli(0, "outbox status"); strings.Contains(status, leftBehind) {
+			t.Errorf("with a relay of %s, the status is:\n%s", namespace, status)
+		}
+		check(t, relay.Kill())
+	}
+	f.awaitRows(1, "tries = 0")
 }
 
 func TestRowsWithoutANamespaceWaitWhileTwoRelaysMightBeMeant(t *testing.T) {
