@@ -48,7 +48,9 @@ func httpsByDefault(c *egressCase) {
 		s.refused("PATCH destinations/permitted", `{"http": {"url": "`+publicHTTP+`"}}`, "INVALID_REQUEST", httpsRefusal)
 	}
 	// Only the namespace default may reach this port.
-	c.admin.refused("PUT destinations/hook", endpointAt(c.inner.URL), "INVALID_REQUEST", "allow-destinations permits")
+	c.admin.refused("PUT destinations/hook", endpointAt(c.inner.URL), "INVALID_REQUEST", c.remedy)
+	c.customer.refused("PUT destinations/hook", endpointAt(c.inner.URL), "INVALID_REQUEST", "reached from the internet")
+	c.admin.refused("PUT destinations/hook", endpointAt(publicHTTP), "INVALID_REQUEST", "allow-destinations permits")
 	c.admin.refused("POST definitions:preview",
 		`{"definitions": [{"apply_destination": {"name": "hook", "destination": `+endpointAt(publicHTTP)+`}}]}`,
 		"INVALID_REQUEST", httpsRefusal)

@@ -27,10 +27,6 @@ func (s *Service) checkHTTPS(ctx context.Context, base *editBase, d *sealanev1.D
 	if isEndpoint(base.current) {
 		kept = endpointURLs(base.current)
 	}
-	why := "sends events without TLS only to private addresses that allow-destinations permits to the namespace"
-	if base.platform.Settings.GetHttpsOnly() {
-		why = "sends events only over TLS"
-	}
 	var c request.Checker
 	for _, f := range endpointURLs(d) {
 		if slices.Contains(kept, f) || slices.Contains(inherited, f.path) || !s.lacksHTTPS(ctx, base, f.url) {
@@ -38,10 +34,22 @@ func (s *Service) checkHTTPS(ctx context.Context, base *editBase, d *sealanev1.D
 		}
 		// A check that goes where the events go exposes nothing more.
 		if !f.isCheck || !credential.SameOrigin(f.url, d.GetHttp().GetUrl()) {
-			c.Fail(f.path, "must begin with https://, since the platform %s (https_only)", why)
+			c.Fail(f.path, "must begin with https://, since the platform %s (https_only)", s.whyHTTPS(base, f.url))
 		}
 	}
 	return c.Err()
+}
+
+// whyHTTPS says what the platform requires of a URL that https_only forbids.
+func (s *Service) whyHTTPS(base *editBase, address string) string {
+	if base.platform.Settings.GetHttpsOnly() {
+		return "sends events only over TLS"
+	}
+	// The portal has refused a private address before, so its users do not get to see the rule.
+	if remedy, _ := httpkind.RefusesURL(s.cfg, base.Namespace, address); remedy != "" {
+		return "sends nothing to this private address unless the nodes have " + remedy
+	}
+	return "sends events without TLS only to private addresses that allow-destinations permits to the namespace"
 }
 
 // endpointURL is a URL to which an endpoint sends requests.
