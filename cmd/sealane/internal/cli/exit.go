@@ -126,7 +126,7 @@ func (a *App) report(err error) int {
 func (f Failure) Print(w io.Writer) {
 	// Escape the message, because it can quote untrusted text such as the name of a consumer.
 	for i, text := range strings.Split(strings.TrimSpace(f.Message), "\n") {
-		fmt.Fprintf(w, "%-6s %s\n", FirstLabel(i, "error:"), Printable(text))
+		fmt.Fprintf(w, "%-6s %s\n", FirstLabel(i, "error:"), Printable(strings.ReplaceAll(text, "\t", "  ")))
 	}
 	line := func(name, value string) {
 		if value != "" {

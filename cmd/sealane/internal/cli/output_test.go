@@ -16,3 +16,12 @@ func TestTablesShowNoControlCharacters(t *testing.T) {
 		t.Errorf("%q, want %q", out.String(), want)
 	}
 }
+
+// The PostgreSQL driver indents the lines of its errors with tabs.
+func TestErrorsKeepTheirIndentation(t *testing.T) {
+	var out strings.Builder
+	Failure{Message: "failed to connect:\n\trefused\x1b[2J"}.Print(&out)
+	if want := "error: failed to connect:\n         refused?[2J\n"; out.String() != want {
+		t.Errorf("%q, want %q", out.String(), want)
+	}
+}
