@@ -34,22 +34,24 @@ func (s *Service) checkHTTPS(ctx context.Context, base *editBase, d *sealanev1.D
 		}
 		// A check that goes where the events go exposes nothing more.
 		if !f.isCheck || !credential.SameOrigin(f.url, d.GetHttp().GetUrl()) {
-			c.Fail(f.path, "must begin with https://, since the platform %s (https_only)", s.whyHTTPS(base, f.url))
+			c.Fail(f.path, "%s", s.httpsRefusal(base, f.url))
 		}
 	}
 	return c.Err()
 }
 
-// whyHTTPS says what the platform requires of a URL that https_only forbids.
-func (s *Service) whyHTTPS(base *editBase, address string) string {
+// httpsRefusal says what is wrong with a URL that https_only forbids. It continues a sentence about the URL's field.
+func (s *Service) httpsRefusal(base *editBase, address string) string {
+	const needsHTTPS = "must begin with https://, since the platform sends events "
 	if base.platform.Settings.GetHttpsOnly() {
-		return "sends events only over TLS"
+		return needsHTTPS + "only over TLS (https_only)"
 	}
 	// The portal has refused a private address before, so its users do not get to see the rule.
 	if remedy, _ := httpkind.RefusesURL(s.cfg, base.Namespace, address); remedy != "" {
-		return "sends nothing to this private address unless the nodes have " + remedy
+		return "leads to a private address, which the nodes permit only with " + remedy
 	}
-	return "sends events without TLS only to private addresses that allow-destinations permits to the namespace"
+	return needsHTTPS +
+		"without TLS only to private addresses that allow-destinations permits to the namespace (https_only)"
 }
 
 // endpointURL is a URL to which an endpoint sends requests.
