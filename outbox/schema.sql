@@ -198,14 +198,14 @@ BEGIN
       FOR EACH ROW EXECUTE FUNCTION sealane_outbox_check();
     ALTER TABLE sealane_outbox ENABLE ALWAYS TRIGGER sealane_outbox_check;
 
-    -- Relays note here which namespaces they serve. The policy gives each role the rights that it has on the outbox, so
-    -- a relay needs no further grant.
+    -- Relays note here which namespaces they serve, and when they last ran while rows were waiting. The policy gives
+    -- each role the rights that it has on the outbox, so a relay needs no further grant.
     EXECUTE format('DROP TABLE IF EXISTS %I.sealane_outbox_relays', current_schema());
-    CREATE TABLE sealane_outbox_relays (namespace text PRIMARY KEY);
+    CREATE TABLE sealane_outbox_relays (namespace text PRIMARY KEY, seen_at timestamptz NOT NULL DEFAULT now());
     ALTER TABLE sealane_outbox_relays ENABLE ROW LEVEL SECURITY;
     CREATE POLICY like_the_outbox ON sealane_outbox_relays USING (has_any_column_privilege('sealane_outbox', 'SELECT'))
       WITH CHECK (has_any_column_privilege('sealane_outbox', 'UPDATE'));
-    GRANT SELECT, INSERT ON sealane_outbox_relays TO PUBLIC;
+    GRANT SELECT, INSERT, UPDATE (seen_at) ON sealane_outbox_relays TO PUBLIC;
 
     -- Inserts wait while this statement builds an index. `sealane outbox init` indexes a larger table concurrently.
     IF pg_relation_size('sealane_outbox') > 16 * 1024 * 1024 THEN

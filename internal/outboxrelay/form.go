@@ -16,7 +16,7 @@ type identity struct {
 	all  bool
 }
 
-// namespaces returns the names under which a relay is listed and announced.
+// namespaces returns the names under which the table lists a relay.
 func (i identity) namespaces() []string {
 	if i.all {
 		return []string{i.home, AllNamespaces}
@@ -31,8 +31,6 @@ type form struct {
 	Indexed  bool   // it has the indexes that come with that column
 	Lists    bool   // the table sealane_outbox_relays belongs to it
 
-	self   identity // of the relay that has read the form, if one has
-	relays []string // the namespaces that relays have served, which may include AllNamespaces
 	// contested means that relays of two namespaces were seen. Either might be meant by a row that names none.
 	contested bool
 }
@@ -61,41 +59,37 @@ FROM pg_attribute target WHERE attrelid = 'sealane_outbox'::regclass AND attname
 		return form{}, cmp.Or(err, errNoTable)
 	}
 	f := found[0]
-	f.self = self
 	f.contested, err = d.othersAnnounced(ctx, self.home)
 	if err != nil || !f.Lists {
 		return f, err
 	}
 	// A namespace stays listed after its relays have stopped. Otherwise a relay would take the rows that were meant for
 	// another while that one restarts.
+	var listed []string
 	relays, err := query[struct{ Namespace string }](ctx, d, `SELECT namespace FROM sealane_outbox_relays`)
 	for _, r := range relays {
-		f.relays = append(f.relays, r.Namespace)
+		listed = append(listed, r.Namespace)
 	}
 	for _, namespace := range self.namespaces() {
-		if err == nil && namespace != "" && !slices.Contains(f.relays, namespace) {
+		if err == nil && namespace != "" && !slices.Contains(listed, namespace) {
 			_, err = d.exec(ctx, `INSERT INTO sealane_outbox_relays VALUES ($1) ON CONFLICT DO NOTHING`, namespace)
-			f.relays = append(f.relays, namespace)
+			listed = append(listed, namespace)
 		}
 	}
-	homes := slices.DeleteFunc(slices.Clone(f.relays), func(n string) bool { return n == AllNamespaces })
+	homes := slices.DeleteFunc(listed, func(n string) bool { return n == AllNamespaces })
 	f.contested = f.contested || len(homes) > 1
 	return f, err
 }
 
-// announce takes a shared advisory lock for each of a relay's namespaces, for as long as the session lasts. A table of
-// an earlier release has no list of relays, and that of a table which was just migrated is incomplete.
-const announce = `
-SELECT pg_advisory_lock_shared(to_regclass('sealane_outbox')::oid::int, hashtext(name)) FROM unnest($1::text[]) name`
-
-// announced selects the hashes of the running relays' namespaces. It misses those behind a pooler in transaction mode.
-const announced = `
-SELECT objid FROM pg_locks JOIN pg_database d ON d.oid = database
-WHERE locktype = 'advisory' AND datname = current_database() AND classid = 'sealane_outbox'::regclass`
+// announce takes a shared advisory lock that stands for a relay's namespace, for as long as the session lasts. A table
+// of an earlier release has no list of relays, and that of a table which was just migrated is incomplete.
+const announce = `SELECT pg_advisory_lock_shared(to_regclass('sealane_outbox')::oid::int, hashtext($1))`
 
 // othersAnnounced reports whether the running relays and home, unless it is empty, have two namespaces between them.
 func (d *Database) othersAnnounced(ctx context.Context, home string) (bool, error) {
-	found, err := query[struct{ Key uint32 }](ctx, d, announced+` AND objid <> hashtext('*')::oid
+	found, err := query[struct{ Key uint32 }](ctx, d, `
+SELECT objid FROM pg_locks JOIN pg_database d ON d.oid = database
+WHERE locktype = 'advisory' AND datname = current_database() AND classid = 'sealane_outbox'::regclass
 UNION SELECT hashtext($1)::oid WHERE $1 <> ''`, home)
 	return len(found) > 1, err
 }
@@ -136,12 +130,23 @@ func (f form) shares(self identity) (shares []share) {
 	return append(shares, own)
 }
 
-// leftBehind is the condition for rows whose relay has gone, although the table still lists it. $1 is the namespace of
-// the relay that asks, or empty. The minute allows for a restart, and for relays that cannot announce themselves. A
-// caller that is no relay and sees none may be missing them all, and so concludes nothing.
-const leftBehind = `namespace <> $1 AND tries = 0 AND created_at < now() - interval '1 minute'
-AND NOT ARRAY[hashtext(namespace), hashtext('*')]::oid[] && ARRAY(` + announced + `)
-AND ($1 <> '' OR EXISTS (` + announced + `))`
+// showPresence notes in the list that a relay is still running. The list is the only evidence of that which also works
+// through a connection pooler.
+func (d *Database) showPresence(ctx context.Context, self identity) error {
+	_, err := d.exec(ctx, `
+UPDATE sealane_outbox_relays SET seen_at = now()
+WHERE namespace = ANY ($1) AND seen_at < now() - interval '10 seconds'`, self.namespaces())
+	return err
+}
+
+// unserved is the condition for a row whose namespace has never had a relay, or has had none for a minute of the row's
+// life. The minute allows for a restart. $1 is the recorded namespace. PostgreSQL evaluates the first part only once,
+// and so reads no row while a relay of all namespaces is running.
+const unserved = `
+NOT EXISTS (SELECT FROM sealane_outbox_relays r WHERE r.namespace = '*' AND seen_at > now() - interval '1 minute')
+AND coalesce(namespace, $1) <> '' AND parked_at IS NULL AND NOT EXISTS (
+  SELECT FROM sealane_outbox_relays r WHERE r.namespace IN ('*', coalesce(sealane_outbox.namespace, $1))
+  AND greatest(seen_at, created_at) > now() - interval '1 minute')`
 
 // stranded says why rows wait although nothing has failed, and what to do. It returns "" if there is no such reason.
 func (d *Database) stranded(ctx context.Context, f form) (string, error) {
@@ -157,27 +162,14 @@ UNION ALL SELECT `+column+` FROM sealane_outbox WHERE `+unkeyed+` AND `+conditio
 				"set their column namespace, or give them all to one with `sealane outbox init --namespace NAME`", err
 		}
 	}
-	if f.Lists && !slices.Contains(f.relays, AllNamespaces) {
-		const namespace = `coalesce(namespace, $1)`
-		found, err := first(namespace, namespace+` <> ALL ($2)`, f.Recorded, append([]string{""}, f.relays...))
+	if f.Lists {
+		found, err := first(`coalesce(namespace, $1)`, unserved, f.Recorded)
 		if err != nil {
 			return "", err
 		}
 		if len(found) > 0 {
-			return fmt.Sprintf("rows of the namespace %q wait, because no relay serves it; "+
-				"correct their column namespace, or give a relay the namespace '*' (outbox-namespace on a node)",
-				found[0].Name), nil
-		}
-	}
-	if slices.Contains(f.relays, AllNamespaces) && !f.self.all {
-		found, err := first(`namespace`, leftBehind, f.self.home)
-		if err != nil {
-			return "", err
-		}
-		if len(found) > 0 {
-			return fmt.Sprintf("rows of the namespace %q have waited for over a minute, "+
-				"and no relay is seen to serve it; "+
-				"check that a relay still has the namespace '*' (outbox-namespace on a node)",
+			return fmt.Sprintf("rows wait because no relay serves their namespace, such as %q; "+
+				"run a relay with the namespace '*' (outbox-namespace on a node), or correct their column namespace",
 				found[0].Name), nil
 		}
 	}

@@ -20,27 +20,27 @@ func (r *Relay) followCommits(ctx context.Context, committed func()) {
 			"rows are found by polling", "poll_interval", r.options.PollInterval)
 	})
 	for ; ctx.Err() == nil; wait.Idle(ctx, nil, time.Second) {
-		r.databaseFailed(ctx, r.db.listen(ctx, r.identity, committed, noNotifications))
+		r.databaseFailed(ctx, r.db.listen(ctx, r.identity.home, committed, noNotifications))
 	}
 }
 
 // listen calls notified after commits that add rows, and noNotifications if the connection cannot receive
-// notifications. The connection also announces the relay's namespaces. listen returns nil when the context ends or the
+// notifications. The connection also announces the relay's namespace. listen returns nil when the context ends or the
 // connections are replaced.
-func (d *Database) listen(ctx context.Context, self identity, notified, noNotifications func()) error {
+func (d *Database) listen(ctx context.Context, home string, notified, noNotifications func()) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	d.mu.Lock()
 	d.endListen = cancel
 	d.mu.Unlock()
-	err := d.awaitNotifications(ctx, self, notified, noNotifications)
+	err := d.awaitNotifications(ctx, home, notified, noNotifications)
 	if ctx.Err() != nil {
 		return nil
 	}
 	return err
 }
 
-func (d *Database) awaitNotifications(ctx context.Context, self identity, notified, noNotifications func()) error {
+func (d *Database) awaitNotifications(ctx context.Context, home string, notified, noNotifications func()) error {
 	conn, err := pgx.ConnectConfig(ctx, d.pool.Config().ConnConfig)
 	if err != nil {
 		return err
@@ -49,7 +49,7 @@ func (d *Database) awaitNotifications(ctx context.Context, self identity, notifi
 	if err := d.awaitProbe(ctx, conn, noNotifications); err != nil {
 		return err
 	}
-	if _, err := conn.Exec(ctx, announce, self.namespaces()); err != nil {
+	if _, err := conn.Exec(ctx, announce, home); err != nil {
 		return err
 	}
 	// A silent loss of the connection is left to TCP keep-alives; polling covers the gap.

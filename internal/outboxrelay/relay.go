@@ -160,6 +160,10 @@ func (r *Relay) measureLag(ctx context.Context) {
 		if err == nil {
 			now, err = r.db.lag(ctx, f)
 		}
+		// Only waiting rows raise the question whether a relay is running, so an idle database is not written to.
+		if err == nil && f.Lists && now.Pending > 0 {
+			err = r.db.showPresence(ctx, r.identity)
+		}
 		if err == nil {
 			err = r.checkStranded(ctx, f)
 		}

@@ -51,54 +51,61 @@ func TestEachRelayTakesOnlyItsOwnRows(t *testing.T) {
 	f := newFixture(t)
 	f.startNode("--outbox-database", f.url, "--outbox-namespace=acme").withCustomers("acme", "acme.eu", "globex")
 	f.commit(orderOf("acme.eu", "k", "e"), orderOf("globex", "k", "g"), orderOf("acme", "k", "a"), orderOf("acme", "", "b"))
-	f.awaitFinding("no relay serves it")
+	f.awaitFinding(noRelay)
 	f.awaitRows(2, "published_at IS NOT NULL AND namespace = 'acme'")
 	f.startRelayProcess(f.node.GRPC, "--namespace=globex")
 	f.awaitRows(1, "published_at IS NULL")
 	f.wantOrders("globex", "g")
-	contains(t, f.cli(0, "outbox status"), `"acme.eu" wait`)
+	contains(t, f.cli(0, "outbox status"), `such as "acme.eu"`)
 	if n := f.count("namespace = 'acme.eu' AND tries = 0"); n != 1 {
 		t.Error("a relay tried the row of another namespace")
 	}
 }
 
-const leftBehind = "have waited for over a minute"
+const noRelay = "no relay serves their namespace"
 
-func TestRowsThatTheRelayOfAllNamespacesLeftAreAFinding(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
-	f.startNode("--outbox-database", f.url).withCustomers("acme")
-	stop := f.startRelay(forAll, nil)
-	f.commit(orderOf("acme", "k", "1"))
-	f.awaitPublished()
-	stop()
-	f.commit(orderOf("acme", "k", "2"))
-	f.exec(`UPDATE sealane_outbox SET created_at = now() - interval '2 minutes' WHERE published_at IS NULL`)
-	f.awaitFinding(leftBehind)
-	contains(t, f.cli(0, "outbox status"), leftBehind)
-
-	f.exec(`UPDATE sealane_outbox SET created_at = now() WHERE published_at IS NULL`)
-	f.awaitEndOfFinding("outbox_failing")
+// age makes the rows and the relays' last signs of life two minutes older.
+func (f *fixture) age() {
+	f.exec(`WITH relays AS (UPDATE sealane_outbox_relays SET seen_at = seen_at - interval '2 minutes')
+		UPDATE sealane_outbox SET created_at = created_at - interval '2 minutes'`)
 }
 
-func TestRowsThatWaitBesideTheirRelayAreNotLeftBehind(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t)
-	f.startNode("--outbox-database", f.url).withCustomers("acme")
-	f.exec(`INSERT INTO sealane_outbox_relays VALUES ('*')`)
-	f.exec(`INSERT INTO sealane_outbox (namespace, stream, ordering_key, created_at, parked_at, tries) VALUES
-		('acme', 'orders', 'k', now() - interval '3 minutes', now(), 1),
-		('acme', 'orders', 'k', now() - interval '2 minutes', NULL, 0)`)
-	for _, namespace := range []string{"*", "acme"} {
-		f.awaitFinding(leftBehind)
-		relay, _ := f.startRelayProcess(f.node.GRPC, "--namespace="+namespace)
-		f.awaitEndOfFinding("outbox_failing")
-		if status := f.cli(0, "outbox status"); strings.Contains(status, leftBehind) {
-			t.Errorf("with a relay of %s, the status is:\n%s", namespace, status)
-		}
-		check(t, relay.Kill())
+func (f *fixture) wantRelayMissing(when string, want bool) {
+	f.t.Helper()
+	if status := f.cli(0, "outbox status"); strings.Contains(status, noRelay) != want {
+		f.t.Errorf("%s: want a warning about the relay: %v, got:\n%s", when, want, status)
 	}
-	f.awaitRows(1, "tries = 0")
+}
+
+func TestRowsThatTheirRelayLeftAreAFinding(t *testing.T) {
+	t.Parallel()
+	for name, namespace := range map[string]string{"all": "*", "one": "acme"} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			f.usePooler("transaction", 3)
+			f.startNode("--outbox-database", f.url).withCustomers("acme")
+			relay, _ := f.startRelayProcess(f.node.GRPC, "--namespace="+namespace)
+			f.commit(orderOf("acme", "first", "1"))
+			f.awaitPublished()
+			check(t, relay.Kill())
+			f.age()
+			f.exec(`INSERT INTO sealane_outbox (namespace, stream, ordering_key, parked_at)
+				VALUES ('acme', 'orders', 'k', now()), ('acme', 'orders', 'k', NULL)`)
+			f.wantRelayMissing("with a new row", false)
+			f.age()
+			f.wantRelayMissing("with an old row", true)
+			f.awaitFinding(noRelay)
+
+			// The row goes on waiting behind the parked one.
+			relay, _ = f.startRelayProcess(f.node.GRPC, "--namespace="+namespace)
+			f.awaitEndOfFinding("outbox_failing")
+			check(t, relay.Kill())
+			f.wantRelayMissing("during a restart", false)
+			f.node.Stop()
+			f.age()
+			f.wantRelayMissing("without any relay", true)
+		})
+	}
 }
 
 func TestRowsWithoutANamespaceWaitWhileTwoRelaysMightBeMeant(t *testing.T) {

@@ -46,6 +46,17 @@ func manualSQL(t *testing.T, beginning string) string {
 	return string(block[1])
 }
 
+func TestRelayShowsItsPresenceWithTheManualsGrants(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t).startNode()
+	f.useRelayRole()
+	f.exec(`INSERT INTO sealane_outbox_relays VALUES ('default', now() - interval '1 hour')`)
+	f.parkKeys(1)
+	f.commit(order("1", "behind a parked row"))
+	f.startRelay(quickly, nil)
+	f.awaitRows(2, `(SELECT seen_at FROM sealane_outbox_relays) >= created_at`)
+}
+
 func TestMissingPolicyIsReportedWithItsRemedy(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t).startNode()
