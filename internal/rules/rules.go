@@ -12,7 +12,7 @@ const (
 	// Oldest is the version of the first release, and of every group that was never raised.
 	Oldest Version = 7
 	// Newest is the highest version that this build can apply.
-	Newest Version = 14
+	Newest Version = 15
 	// Floor is the version of the previous release. A node serves only at the floor or above, so outside apply only the
 	// rules of the newest version need to be asked for.
 	Floor = Newest - 1
@@ -270,7 +270,7 @@ const (
 	PreviewsCountOnce Rule = 13
 )
 
-// Rules of version 14, which is under development.
+// Rules of version 14, which is release 0.14.
 const (
 	// WrittenFields records which settings of a destination were written, as opposed to being defaults.
 	WrittenFields Rule = 14
@@ -331,6 +331,9 @@ const (
 	// WithdrawnAttempts makes a message due at once after an attempt that was withdrawn, and notes no error for it.
 	WithdrawnAttempts Rule = 14
 )
+
+// Rules of version 15, which is under development.
+const ()
 
 // Has reports whether a Raft group at this version follows the rule.
 func (v Version) Has(r Rule) bool { return v >= Version(r) }

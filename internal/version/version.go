@@ -11,7 +11,7 @@ import (
 //
 // The script deploy/version reads this line, and adds the number of commits to -dev so that a newer commit has a higher
 // version. Manifests that must hold a literal repeat Base, and a test of test/deploy compares them with it.
-const Base = "0.14.0-dev"
+const Base = "0.15.0-dev"
 
 const modulePath = "github.com/sealane/sealane"
 

@@ -15,4 +15,5 @@ package logcodec
 //	8  reads apply version 12
 //	9  reads apply version 13
 //	10 reads apply version 14
-const Version = 10
+//	11 reads apply version 15
+const Version = 11
