@@ -29,6 +29,8 @@ type fakeCluster struct {
 	t      *testing.T
 	nodes  []*fakeNode
 	leader atomic.Int32 // the node that leads shard 0
+
+	applyVersion, supported rules.Version // of the cluster, and of every node's binary
 }
 
 // fakeNode is one server of it, which can be stopped, killed and started again on the same address.
@@ -49,9 +51,12 @@ type fakeNode struct {
 	served chan error
 }
 
-func newFakeCluster(t *testing.T, count int) *fakeCluster {
+func newFakeCluster(t *testing.T, count int, change ...func(*fakeCluster)) *fakeCluster {
 	t.Helper()
-	c := &fakeCluster{store: newNode().store, t: t}
+	c := &fakeCluster{store: newNode().store, t: t, applyVersion: rules.Newest, supported: rules.Newest}
+	for _, f := range change {
+		f(c)
+	}
 	for i := range count {
 		n := &fakeNode{cluster: c, number: i, addr: "127.0.0.1:0"}
 		c.nodes = append(c.nodes, n)
@@ -244,9 +249,11 @@ func (n *fakeNode) WatchOperation(r *sealanev1.WatchOperationRequest, s sealanev
 }
 
 func (n *fakeNode) GetCluster(context.Context, *sealanev1.GetClusterRequest) (*sealanev1.GetClusterResponse, error) {
-	c := &sealanev1.Cluster{AnsweredBy: fmt.Sprint("node", n.number), ApplyVersion: uint32(rules.Newest)}
+	c := &sealanev1.Cluster{AnsweredBy: fmt.Sprint("node", n.number), ApplyVersion: uint32(n.cluster.applyVersion)}
 	for _, m := range n.cluster.nodes {
-		c.Nodes = append(c.Nodes, &sealanev1.Node{Id: fmt.Sprint("node", m.number), GrpcAddress: m.addr})
+		c.Nodes = append(c.Nodes, &sealanev1.Node{
+			Id: fmt.Sprint("node", m.number), GrpcAddress: m.addr, MaxApplyVersion: uint32(n.cluster.supported),
+		})
 	}
 	c.Shards = []*sealanev1.Shard{{Leader: fmt.Sprint("node", n.cluster.leader.Load()), Term: 1}}
 	return &sealanev1.GetClusterResponse{Cluster: c}, nil

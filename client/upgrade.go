@@ -21,6 +21,9 @@ import (
 // a request that uses such fields. A node that knows the fields decides for itself whether the cluster is ready for
 // them. A still older node is not supported. It could ignore a namespace, a filter or a dry run, so it is sent none.
 
+// newFieldsIn is a variable for the tests, because no field is new right after a release.
+var newFieldsIn = newfields.In
+
 // checkUnderstood refuses a request if the node would ignore a part of it.
 func (c *Client) checkUnderstood(ctx context.Context, e *endpoint, request any) error {
 	if !c.mayBeUnknown(request) {
@@ -40,11 +43,26 @@ func (c *Client) mayBeUnknown(request any) bool {
 	switch known := rules.Version(c.applyVersion.Load()); {
 	case c.scope.named && !c.scope.valid:
 		return true
-	case known < rules.Floor && (c.scope.named || selectsData(request)):
+	case known < rules.Floor && (c.scope.named || namesNamespace(request) || selectsData(request)):
 		return true
 	default:
-		return known < rules.Newest && len(newfields.In(request)) > 0
+		return known < rules.Newest && len(newFieldsIn(request)) > 0
 	}
+}
+
+// namesNamespace reports whether a request has a message or an entry with a namespace of its own.
+func namesNamespace(request any) bool {
+	switch m := request.(type) {
+	case *sealanev1.SubmitRequest:
+		return m != nil && m.Namespace != nil
+	case *sealanev1.PublishRequest:
+		return m != nil && m.Namespace != nil
+	case *sealanev1.SubmitBatchRequest:
+		return slices.ContainsFunc(m.GetMessages(), func(r *sealanev1.SubmitRequest) bool { return namesNamespace(r) })
+	case *sealanev1.PublishBatchRequest:
+		return slices.ContainsFunc(m.GetEntries(), func(r *sealanev1.PublishRequest) bool { return namesNamespace(r) })
+	}
+	return false
 }
 
 // selectsData reports whether a request removes or repeats the messages that its fields select.
@@ -86,7 +104,7 @@ func (b *nodeBuild) check(in scope, request any) error {
 			fmt.Sprintf("node %s runs a release before 0.%d, so use the CLI or the client of that release; "+
 				"nothing was sent", b.node, rules.Floor))
 	}
-	fields := newfields.In(request)
+	fields := newFieldsIn(request)
 	if b.version >= rules.Newest || len(fields) == 0 {
 		return nil
 	}

@@ -6,25 +6,4 @@ package newfields
 //
 // TestNewFieldsAreListed in test/compat compares this list with the descriptors of the previous release. It also names
 // the few fields that an older node may ignore.
-var added = map[string]bool{
-	"ApplyEndpointDefaults.force":                   true,
-	"CatalogEventType.replaces":                     true,
-	"CatalogEventType.text":                         true,
-	"CountDeadLettersRequest.bare_selectors":        true,
-	"Erase.attribute":                               true,
-	"Erase.event_ids":                               true,
-	"Erase.message_ids":                             true,
-	"Erase.page_token":                              true,
-	"HttpTarget.format":                             true,
-	"ListDestinationSummariesRequest.name_contains": true,
-	"ListDestinationSummariesRequest.names":         true,
-	"ListDestinationsRequest.event_type":            true,
-	"ListEntriesRequest.attribute":                  true,
-	"ListMessagesRequest.attribute":                 true,
-	"Platform.attributes":                           true,
-	"PublishRequest.deliver_at":                     true,
-	"PublishRequest.expire_at":                      true,
-	"PublishRequest.namespace":                      true,
-	"SubmitRequest.namespace":                       true,
-	"Subscribe.opt_in":                              true,
-}
+var added = map[string]bool{}
