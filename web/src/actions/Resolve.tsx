@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
-import { asError, hasReason } from "../api/client";
-import { createOperation, follow, type Order } from "../api/operations";
+import { asError } from "../api/client";
+import { createOperation, follow } from "../api/operations";
 import type { ResolveVerdict, UncertainAttempt, UncertainFilter } from "../api/schema";
 import { plural, shortId } from "../lib/format";
 import { useRights } from "../shell/session";
@@ -36,16 +36,11 @@ async function resolveEach(
   const queue = attempts.values();
   const failures: string[] = [];
   let done = 0;
-  const create = (order: Order) => createOperation(idFor([order, reason]), reason, order);
   async function work() {
-    for (const { message_id, generation, attempt } of queue) {
-      const resolve = { message_id, generation, verdict };
+    for (const { message_id, generation } of queue) {
+      const order = { resolve: { message_id, generation, verdict } };
       try {
-        // Until its upgrade is finished, a cluster takes verdicts only for single attempts.
-        const created = await create({ resolve }).catch((error) => {
-          if (!hasReason(error, "UPGRADE_REQUIRED")) throw error;
-          return create({ resolve: { ...resolve, attempt } });
-        });
+        const created = await createOperation(idFor([order, reason]), reason, order);
         const { progress } = await follow(created);
         if (!Number(progress?.applied)) throw new Error("nothing was changed; it may have been resolved already");
         report(++done);

@@ -98,7 +98,7 @@ function TroubledLanes() {
             rows={overview.troubled_lanes}
             id={(lane) => `${lane.destination}/${lane.slot}`}
             columns={laneColumns(overview.troubled_lanes)}
-            empty={overview.stops?.length ? onlyTheNamespace : !overview.unreadable_shards.length && empty}
+            empty={overview.stops.length ? onlyTheNamespace : !overview.unreadable_shards.length && empty}
           />
           <LeftOut count={overview.unreadable_shards.length} noun="shard" />
           {overview.troubled_lanes_capped && (

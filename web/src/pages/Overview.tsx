@@ -199,7 +199,7 @@ function Attention({ overview, cluster }: Props & { cluster: Query<Cluster> }) {
     seesAll ? api(["overview"], { all_namespaces: true, max_troubled_lanes: 50 }) : "",
   );
   const elsewhere = all.data?.troubled_lanes.filter((lane) => lane.namespace !== namespace) ?? [];
-  const stopped = overview.stops?.length ? namespace : "";
+  const stopped = overview.stops.length ? namespace : "";
   const items = [
     ...clusterItems(cluster, entersNamespaces, stopped),
     ...attentionItems(overview),

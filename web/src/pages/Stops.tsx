@@ -36,7 +36,7 @@ type Props = { of?: { stops: Stop[]; new_events?: NewEvents }; waiting?: Count; 
 
 /** Shows why a namespace, a destination or a subscription is not sending. A namespace's first stop is its worst. */
 export function Stops({ of, waiting, subject = {} }: Props) {
-  if (!of?.stops?.[0]) return null;
+  if (!of?.stops[0]) return null;
   return (
     <Notice tone="warn">
       <StopList stops={of.stops} subject={subject} />

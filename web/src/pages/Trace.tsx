@@ -35,7 +35,7 @@ function receiverOf({ destination, subscription, message }: EventFate) {
 
 function Why({ fate, stream }: { fate: EventFate; stream: string }) {
   const { waiting, explanation, destination, subscription, message } = fate;
-  const stops = waiting?.stops ?? fate.stops ?? [];
+  const stops = waiting?.stops ?? fate.stops;
   // An event that a group has not read has no message, so only the group can name its lane.
   const named = message?.destination || destination;
   const url = stops.length && !named ? api(["subscriptions", subscription]) : "";

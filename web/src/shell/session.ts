@@ -19,8 +19,7 @@ export const NamespaceOverview = createContext<Query<GetOverviewResponse>>({});
 /** Tells which controls to offer. The server decides what is allowed. */
 export function useRights() {
   const { operations, calls, hide_payloads } = useContext(Caller);
-  // During an upgrade, a node of the former release may answer. It lists no calls.
-  const mayCall = (name: string) => calls?.includes(name) ?? true;
+  const mayCall = (name: string) => calls.includes(name);
   return {
     seesPayloads: !hide_payloads,
     mayCall,

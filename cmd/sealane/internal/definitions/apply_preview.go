@@ -74,8 +74,8 @@ const (
 	minBatch   = 10  // for fewer definitions, that further call is unlikely to pay
 )
 
-// findUnchanged returns the responses for those definitions whose apply calls can be left out. It finds none at a node
-// of an earlier release, or if the dry run fails. The calls then apply what they can, and report the error.
+// findUnchanged returns the responses for those definitions whose apply calls can be left out. It finds none if the dry
+// run fails. The calls then apply what they can, and report the error.
 func (f *applyFlags) findUnchanged(
 	a *cli.App, cmd *cobra.Command, c *client.Client, batch []proto.Message,
 ) map[proto.Message]*sealanev1.DefinitionPreview {

@@ -108,7 +108,7 @@ func printUncertainList(a *cli.App, all *sealanev1.ListUncertainAttemptsResponse
 		t.Add("UNKNOWN SINCE", "DESTINATION", "CAUSE", "MESSAGE", "GEN", "ATTEMPTS", "RECEIVER SAYS", "NEXT")
 		for _, u := range rows {
 			t.Add(cli.Duration(u.GetAge().AsDuration())+" ago", u.GetDestination(), cmp.Or(u.GetCause(), "-"),
-				u.GetMessageId(), cli.Number(u.GetGeneration()), cli.Number(max(u.GetAttemptsUnknown(), 1)),
+				u.GetMessageId(), cli.Number(u.GetGeneration()), cli.Number(u.GetAttemptsUnknown()),
 				probeSummary(u.GetLastProbe()), automaticNextStep(u))
 		}
 		addKeyColumn(t, rows)
