@@ -397,22 +397,6 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster_id }}, namespace {{ or $labels.exported_namespace $labels.namespace }}: {{ $labels.destination }} gave up on messages: {{ $labels.state }}."
           description: "`sealane deadletter list --namespace {{ or $labels.exported_namespace $labels.namespace }} --destination {{ $labels.destination }} --state {{ toUpper $labels.state }}` shows them with their reasons. Once the cause is fixed, `sealane deadletter replay --namespace {{ or $labels.exported_namespace $labels.namespace }} --destination {{ $labels.destination }} --state {{ toUpper $labels.state }} --reason TEXT` sends them again."
-      - alert: SealaneDeadLettersBeforeUpgrade
-        # The shards record when a destination has given up only from apply version 14 on.
-        expr: |
-          sum by (job, cluster_id) (
-            (
-              sealane_generations_ended_total{state=~"dead_lettered|expired"} > 0
-              and on (job, instance) sealane:uptime_seconds < 900
-              or increase(sealane_generations_ended_total{state=~"dead_lettered|expired"}[15m])
-            )
-            * on (job, instance) group_left (cluster_id) sealane:cluster
-            and on (job, instance) sealane_apply_version < 14
-          ) > 0
-        labels: {severity: ticket}
-        annotations:
-          summary: "Cluster {{ $labels.cluster_id }}: {{ printf \"%.0f\" $value }} messages were given up in 15 minutes."
-          description: "Until the upgrade is finished, no metric names their destinations. `sealane overview --all-namespaces` lists those that still fail."
       - alert: SealaneExportsHeld
         expr: |
           max by (job, cluster_id, namespace, exported_namespace, destination) (
@@ -506,7 +490,7 @@ groups:
           description: "Its other alerts cannot fire. `sealane cluster status` shows which shard is unavailable."
       # A series can begin with a count above 0, which may be old or new: the counts are stored in the cluster, and only
       # 1,000 streams and groups have series. So the next two rules go by the stored time of the last loss. Their other
-      # parts find a rise of a known series, which covers a long gap in the scrapes and a cluster below apply version 14.
+      # parts find a rise of a known series, which covers a long gap in the scrapes.
       - alert: SealaneGroupGivesUp
         expr: |
           min by (job, cluster_id, namespace, exported_namespace, stream, subscription, result) (

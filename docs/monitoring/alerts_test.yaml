@@ -458,9 +458,6 @@ tests:
       - {series: 'sealane_uncertain_oldest_seconds{instance="a1"}', values: '4000x30'}
       - {series: 'sealane_generations_ended_total{instance="a1",state="expired"}', values: '0+1x30'}
       - {series: 'sealane_destination_failed_age_seconds{instance="a1",destination="d",state="expired"}', values: '30x30'}
-      - {series: 'sealane_apply_version{instance="a1"}', values: '14x30'}
-      - {series: 'sealane_generations_ended_total{instance="b1",state="expired"}', values: '0+1x30'}
-      - {series: 'sealane_apply_version{instance="b1"}', values: '13x30'}
       - {series: 'sealane_build_info{instance="a1",node="n1"}', values: '1x30'}
       - {series: 'sealane_evidence_contradictions_total{instance="a1"}', values: '0+1x30'}
       - {series: 'sealane_proposals_held{instance="a1"}', values: '1x30'}
@@ -477,7 +474,6 @@ tests:
         exp_samples:
           - {labels: '{alertname="SealaneUncertainForLong",cluster_id="a"}', value: 1}
           - {labels: '{alertname="SealaneDeadLetters",cluster_id="a",destination="d",state="expired"}', value: 1}
-          - {labels: '{alertname="SealaneDeadLettersBeforeUpgrade",cluster_id="b"}', value: 1}
           - {labels: '{alertname="SealaneEvidenceContradicts",cluster_id="a"}', value: 1}
           - {labels: '{alertname="SealaneCallersWait",cluster_id="a"}', value: 1}
           - {labels: '{alertname="SealaneTransfersHang",cluster_id="a"}', value: 1}
@@ -623,7 +619,6 @@ tests:
       - {series: 'sealane_cluster_info{instance="a1",cluster_id="a"}', values: '1x29 stale _x19 1x50'}
       - {series: 'sealane_cluster_info{instance="a2",cluster_id="a"}', values: '1x100'}
       - {series: 'sealane_build_info{instance="a1",node="n1"}', values: '1x29 stale _x19 1x50'}
-      - {series: 'sealane_apply_version{instance="a1"}', values: '13x29 stale _x19 13x50'}
       - {series: 'sealane_start_time_seconds{instance="a1"}', values: '-9000x29 stale _x19 -9000x50'}
       - {series: 'sealane_storage_slow_disk_total{instance="a1"}', values: '4x29 stale _x19 4x50'}
       - {series: 'sealane_recovered_unknown_total{instance="a1"}', values: '4x29 stale _x19 4x50'}

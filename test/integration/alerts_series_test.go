@@ -42,8 +42,6 @@ var causes = map[string]string{
 	"BacklogGrows":                  "troubled_destination_pending 20000+10 namespace=n destination=d",
 	"DeadLetters": "destination_failed_age_seconds 10 namespace=n destination=d state=dead_lettered; " +
 		"destination_failed_age_seconds 10 namespace=n destination=d state=expired",
-	"DeadLettersBeforeUpgrade": "generations_ended_total 1 state=expired, apply_version 13; " +
-		"generations_ended_total 1 state=dead_lettered, apply_version 13",
 	"ExportsHeld": "troubled_destination 1 namespace=n destination=d cause=exports_held; " +
 		"troubled_destination 1 namespace=n destination=jobs:workers cause=exports_held",
 	"EvidenceContradicts":    "evidence_contradictions_total 1",
