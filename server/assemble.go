@@ -91,7 +91,7 @@ func (n *Node) assemble() {
 		callers.UseStore(keys, func(id string) bool { return n.peers.KeyRevoked(id) || keys.FileKeyRevoked(id) })
 	}
 	n.security.Namespaces = keys
-	n.installer = destinations.New(n.proc, n.peers, n.groups, n.definitions, n.reader, n.upgrader)
+	n.installer = destinations.New(n.proc, n.peers, n.groups, n.definitions, n.reader)
 	n.controller = controller.New(n.proc, n.metrics, n.peers, n.groups, n.installer, n.upgrader, n.reader)
 	n.member = cluster.NewMember(n.proc, n.store, n.peers, n.groups, n.installer, n.controller, addresses)
 	n.member.FileNamespaces = n.security.Callers.FileNamespaces
@@ -122,8 +122,8 @@ func (n *Node) assemble() {
 		Go:          n.proc.Background.Go,
 		Refused:     n.relay.QuotaRefused,
 	})
-	n.ingest = ingest.New(n.proc, n.metrics, n.tracer, n.groups, n.definitions, n.reader, n.upgrader,
-		n.security, n.intake, n.refusing)
+	n.ingest = ingest.New(n.proc, n.metrics, n.tracer, n.groups, n.definitions, n.reader, n.security, n.intake,
+		n.refusing)
 	stored := usage.NewCollector(n.proc, n.space, n.meter)
 	n.surveyor.LargestOld = stored.LargestOld
 	n.metrics.Registry.MustRegister(
@@ -138,7 +138,7 @@ func (n *Node) startServices() *frontend.Services {
 	// Sweeps run side by side, so that a slow recover does not hold up a cancellation.
 	n.controller.Runner.Add(catalog.CancelSweep, runner.Kind{Step: control.Sweep})
 	n.controller.Runner.Add(catalog.RecoverSweep, runner.Kind{Step: control.Sweep})
-	logs, subscriptions := streams.New(n.cfg, n.groups, n.definitions, n.reader, n.installer, n.upgrader, control)
+	logs, subscriptions := streams.New(n.cfg, n.groups, n.definitions, n.reader, n.installer, control)
 	read.Serve(n.reader, logs.GetStream)
 	read.Serve(n.reader, logs.ListStreams)
 	read.Serve(n.reader, logs.GetEntry)
@@ -186,7 +186,7 @@ func (n *Node) startServices() *frontend.Services {
 		Installer: n.installer,
 		Upgrader:  n.upgrader,
 	}
-	s.Portal = portal.New(n.cfg, n.security, n.groups, n.definitions, n.upgrader, n.httpAddress(), portal.Inner{
+	s.Portal = portal.New(n.cfg, n.security, n.groups, n.definitions, n.httpAddress(), portal.Inner{
 		Ring:        n.installer.Ring,
 		Earlier:     subscriptions.Endpoints().Earlier,
 		Refused:     n.relay.QuotaRefused,

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// lastRoundTimeout bounds the wait for the log archive. A writer of release 0.13 may need 5 s.
+	// lastRoundTimeout bounds the wait for the log archive.
 	lastRoundTimeout = 6 * time.Second
 	// lastSpansTimeout bounds how long a stopping node waits for the collector to accept the remaining spans.
 	lastSpansTimeout = 2 * time.Second

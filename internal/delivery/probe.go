@@ -17,7 +17,7 @@ type Finding struct {
 	Detail     string // human-readable text that has passed through Clean
 	RemoteAddr string
 	Attempt    uint32 // number of the attempt that was found; 0 if the receiver cannot tell
-	// Details say where the message was found, such as its partition and offset. They go into the evidence, and are no
-	// part of the reports that nodes exchange as JSON, where release 0.13 has another type under this name.
+	// Details say where the message was found, such as its partition and offset. Only the evidence needs them, so
+	// the reports that nodes exchange as JSON leave them out.
 	Details []Attribute `json:"-"`
 }

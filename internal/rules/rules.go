@@ -272,8 +272,6 @@ const (
 
 // Rules of version 14, which is release 0.14.
 const (
-	// WrittenFields records which settings of a destination were written, as opposed to being defaults.
-	WrittenFields Rule = 14
 	// FollowTarget moves waiting messages and replays to a newest version with another target, unless follow_newest is
 	// written.
 	FollowTarget Rule = 14
@@ -309,15 +307,10 @@ const (
 	KeptDeadLetters Rule = 14
 	// ExportsWithoutActors leaves an operator's name, reason and evidence out of the exports of a customer's namespace.
 	ExportsWithoutActors Rule = 14
-	// HTTPSByDefault requires https of customers' endpoints unless https_only is written. An older node would drop a
-	// written false.
-	HTTPSByDefault Rule = 14
 	// CreationTimes records in each later version of a destination when the destination was created.
 	CreationTimes Rule = 14
 	// PublishTimes adds delayed publishes, and gives the messages of an entry the entry's expire_at.
 	PublishTimes Rule = 14
-	// ChatFormats lets a webhook send a text to a chat service in place of the payload. Apply does not depend on it.
-	ChatFormats Rule = 14
 	// EventVersions marks an entry with the versions of its event type, of which an endpoint's filter selects one.
 	EventVersions Rule = 14
 	// BulkErasure lets one erasure name many entries and messages, and limits it to the shards of its namespace.

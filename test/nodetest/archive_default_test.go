@@ -11,6 +11,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/management/backup"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/test/testapi"
 	"github.com/sealane/sealane/test/testnode"
@@ -140,13 +141,15 @@ func TestUpgradeArchivesNoPayloadThatWasLimited(t *testing.T) {
 	for name, definition := range map[string]string{"destinations/brief": hook, "subscriptions/brief": group} {
 		t.Run(name, func(t *testing.T) {
 			testnode.Simulate(t, func(t *testnode.T) {
-				c := startUnset(t, 1, func(cfg *server.Config) { cfg.HoldUpgrade = true })
+				c := startAt(t, t.NewLocation(), 1)
 				s := c.through("n1")
 				s.put("streams/events", `{}`)
 				s.put(name, definition+`,"payload_retention":"60s"}`)
-				t.Pause(40 * time.Second)
-				s.contains("a held cluster", c.awaitFindings("n1").RecoveryPoint.Detail, "begins when the upgrade is finished")
-				c.order(t.Context(), "n1", upgradeRequest("up"))
+				c.Stop("n1")
+				c.Machines["n1"].LowerControlVersion(rules.Version(rules.BackupDefaults) - 1)
+				c.Machines["n1"].Config.BackupTo = c.Path
+				c.Start("n1")
+				s = c.through("n1")
 				s.put(name, definition+`,"payload_retention":"120s"}`)
 				c.Restart("n1")
 				s = c.through("n1")

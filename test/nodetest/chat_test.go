@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/test/testchat"
 	"github.com/sealane/sealane/test/testnode"
 	"github.com/sealane/sealane/test/testreceiver"
@@ -168,15 +167,5 @@ func TestChatMistakes(t *testing.T) {
 		const flow = `{"http": {"url": "https://a.environment.api.powerplatform.com/powerautomate/automations/direct/workflows/1"}}`
 		s.contains("the warnings", s.put("destinations/flow", flow), "unless the format is teams")
 		expect(s, "the warnings for the same URL", s.put("destinations/flow", flow), "")
-	})
-}
-
-func TestChatWaitsForTheUpgrade(t *testing.T) {
-	testnode.Simulate(t, func(t *testnode.T) {
-		s := newStreamer(t, startWithOldShard(t, rules.Version(rules.ChatFormats)-1).Node("n1"))
-		const reason = "UPGRADE_REQUIRED"
-		s.refused("PUT destinations/hook", `{"http": {"url": "https://chat.example/a", "format": "slack"}}`, reason, "http.format")
-		s.refused("PUT platform", "{"+chatCatalog("Paid.")+"}", reason, "text")
-		s.refused("PUT platform", `{"portal": {"offers": ["teams"]}}`, reason, "portal.offers")
 	})
 }

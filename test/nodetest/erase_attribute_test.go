@@ -222,15 +222,3 @@ func TestOneUserLeavesTheFiles(t *testing.T) {
 		checkShards(t, slices.Collect(maps.Values(c.Nodes()))...)
 	})
 }
-
-func TestErasureOfManyWaitsForTheUpgrade(t *testing.T) {
-	testnode.Simulate(t, func(t *testnode.T) {
-		s := startCluster(t, 1, func(cfg *server.Config) { cfg.HoldUpgrade = true }).through("n1")
-		s.put("streams/people", `{}`)
-		event := s.publish("people", "ada", "Sealane-Attr-User", erasedUser).EventId
-		for _, fields := range []string{byErasedUser, `"event_ids":["` + event + `"]`, `"message_ids":["x"]`} {
-			s.refused("POST operations", erasureBody("e1", fields), "UPGRADE_REQUIRED", "")
-		}
-		expect(s, "shards of a single erasure", len(s.eraseEntry("e1", `"entry_id":"0-1"`).Targets), 4)
-	})
-}

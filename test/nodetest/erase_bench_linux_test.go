@@ -7,7 +7,6 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/test/testnode"
 )
 
@@ -23,8 +22,7 @@ func BenchmarkErasure(b *testing.B) {
 	for _, way := range []string{"singly", "attribute"} {
 		b.Run(way, func(b *testing.B) {
 			t := testnode.OnSockets(b)
-			// Before apply version 14, each erasure visits every shard.
-			c := startCluster(t, 3, testnode.DefaultShards, func(cfg *server.Config) { cfg.HoldUpgrade = way == "singly" })
+			c := startCluster(t, 3, testnode.DefaultShards)
 			s := c.through("n1")
 			s.put("streams/people", `{"partitions":2}`)
 			s.push("crm", newReceiver(t).URL, "", `"stream":"people"`)

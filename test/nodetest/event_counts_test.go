@@ -106,7 +106,10 @@ func TestEventsThatASeekHasDeliveredAreNotMissed(t *testing.T) {
 
 func TestUpgradeCoversWhatASeekHasDelivered(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		cluster := t.StartCluster(1, testnode.Persistent, func(cfg *server.Config) { cfg.HoldUpgrade = true })
+		cluster := t.StartCluster(1, testnode.Persistent, func(cfg *server.Config) {
+			cfg.HoldUpgrade = true
+			cfg.Shards = 1
+		})
 		cluster.Stop("n1")
 		cluster.Machines["n1"].LowerShardVersion(rules.Version(rules.CoveredFailures) - 1)
 		cluster.Start("n1")
@@ -114,6 +117,7 @@ func TestUpgradeCoversWhatASeekHasDelivered(t *testing.T) {
 		e.failAndSeek()
 		e.awaitTotals(`{"delivered": 3, "dead_letters": 3}`)
 		e.Operate(`"upgrade_cluster": {}`)
+		cluster.Restart("n1") // outside a test, a shard's Host starts only after the shard has been raised
 		e.awaitTotals(`{"delivered": 3}`)
 	})
 }

@@ -1,12 +1,15 @@
 package nodetest
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/sealane/sealane/internal/base/secret"
+	"github.com/sealane/sealane/internal/catalog"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/test/testnode"
 
@@ -199,17 +202,16 @@ func declaredAttributes(s *streamer, r *receiver) {
 	s.warns(erasure.Warnings, `attribute.usr is not in the catalog; the nearest is "user"`)
 }
 
-// The subscriptions of the previous release do not say whose endpoint they serve.
+// The subscriptions from before apply version 14 do not say whose endpoint they serve.
 func TestVersionsForOlderEndpoints(t *testing.T) {
 	key := withClusterKey(t)
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := startCluster(t, 1, key, func(cfg *server.Config) { cfg.HoldUpgrade = true })
+		c := startCluster(t, 1, key)
 		s, r := c.through(c.IDs()...), newReceiver(t)
 		s.put("streams/events", `{}`)
 		s.versioned(r, "customer", ``, ``)
 		s.versioned(r, "archive", `,"profile":"none"`, ``)
-		s.refused("PUT platform", `{`+versionedCatalog+`}`, "UPGRADE_REQUIRED", "replaces")
-		s.operate(`"upgrade_cluster":{}`)
+		s.forgetVersions("archive")
 		s.put("platform", `{`+versionedCatalog+`}`)
 		s.publishTypes("task.created", "task.created.v2", "task.done")
 		s.arrives(r, "/customer", "task.created", "task.done")
@@ -230,4 +232,22 @@ func portalVersions(c *portalCase) {
 	s.patchDestination("main", `{"subscribe":{"opt_in":["job.created"]}}`)
 	s.put("destinations/main", c.endpoint("events", "/moved", ""))
 	expect(s, "after an update and an apply", s.getDestination("main").Subscribe.OptIn, []string{"job.created"})
+}
+
+// forgetVersions stores an endpoint's subscription without its choice of versions, as releases up to 0.13 did.
+func (s *streamer) forgetVersions(endpoint string) {
+	node := partsOf(s.node().n)
+	last, _, err := catalog.Newest(node.Groups.ControlState(), catalog.DefaultNamespace, endpoint)
+	s.t.Must(err)
+	owned, _, err := catalog.OwnedSubscription(node.Groups.ControlState(), catalog.DefaultNamespace, endpoint)
+	s.t.Must(err)
+	subscription, err := stream.Decode[stream.Subscription](owned.Spec.Target.Spec)
+	s.t.Must(err)
+	expect(s, "the subscription takes all versions", subscription.Filter.Versions.All, true)
+	subscription.Filter.Versions = stream.Versions{}
+	owned.Spec.Target.Spec, err = json.Marshal(subscription)
+	s.t.Must(err)
+	apply := &catalog.ApplyDestination{Namespace: last.Namespace, Spec: last.Spec, Subscription: &owned.Spec}
+	apply.Edit.Version = last.Version + 1
+	applyUnchecked(s.t, node, apply)
 }

@@ -10,11 +10,9 @@ import (
 
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/test/testcheck"
 	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testwait"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -50,14 +48,7 @@ func (s *streamer) customersEvents(namespace string) (payloads []string) {
 	return payloads
 }
 
-func (p *platformBench) awaitLateItems(t *testnode.T) {
-	for _, n := range p.nodes {
-		testwait.Until(t, "the newest features", func() bool { return partsOf(n).Upgrader.Available(rules.LateItems) })
-	}
-}
-
 func (p *platformBench) itemsNameTheirNamespace(t *testnode.T) {
-	p.awaitLateItems(t)
 	s, c := p.platform(t), p.dial(t, p.key)
 	beforeAll := time.Now()
 	t.Pause(time.Second)
@@ -108,7 +99,6 @@ func (p *platformBench) itemsNameTheirNamespace(t *testnode.T) {
 
 // A node accepts an item, and its proposal is delayed until the name has another owner.
 func (p *platformBench) lateItemMissesTheNextOwner(t *testnode.T) {
-	p.awaitLateItems(t)
 	s := p.platform(t)
 	s.customer("acme", "")
 	t.Pause(5 * time.Second)

@@ -9,8 +9,6 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/testnode"
 	"github.com/sealane/sealane/test/testscale"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -333,17 +331,4 @@ func expiryIsPassedOn(s *streamer, _ *receiver) {
 	expect(s, "the copy's expire_at", s.browsed("second", "")[0].GetExpireAt().AsTime(), expiry)
 	pass(2 * time.Minute)
 	s.empty("workers")
-}
-
-func TestPublishTimesNeedTheNewestVersion(t *testing.T) {
-	testnode.Simulate(t, func(t *testnode.T) {
-		c := startCluster(t, 1, func(cfg *server.Config) { cfg.HoldUpgrade = true })
-		s := c.through(c.IDs()...)
-		s.put("streams/jobs", `{}`)
-		s.refusesPublish(&sealanev1.PublishRequest{Stream: "jobs", DeliverAt: after(time.Hour)}, "apply version 14")
-		s.refusesPublish(&sealanev1.PublishRequest{Stream: "jobs", ExpireAt: after(time.Hour)}, "apply version 14")
-		s.put("destinations/later", `{"stream":{"name":"jobs"}}`)
-		s.submitTo("later", "job", "Sealane-Expire-At", after(time.Hour).AsTime().Format(time.RFC3339))
-		s.awaitLength("jobs", 1)
-	})
 }

@@ -1,6 +1,7 @@
 package nodetest
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"strings"
@@ -10,7 +11,8 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/catalog"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/test/testnode"
 
@@ -155,23 +157,35 @@ func oldEntriesGoAtTheQuota(s *streamer, payload string) {
 	expect(s, "only the old entries went", s.eventsOf("full").GetDroppedUnread(), 10)
 }
 
+// forgetAgeSource stores a customer's stream without saying who chose its age, as releases up to 0.13 did.
+func forgetAgeSource(t *testnode.T, n *server.Node, namespace string) {
+	node := partsOf(n)
+	t.Must(node.Groups.Control.Refresh(t.Context()))
+	named, err := catalog.Streams.Lookup(node.Groups.ControlState(), namespace, "events")
+	t.Must(err)
+	last, _, err := catalog.Newest(node.Groups.ControlState(), namespace, named.Key)
+	t.Must(err)
+	events, err := stream.Decode[stream.Stream](last.Spec.Target.Spec)
+	t.Must(err)
+	events.AgeSource = ""
+	last.Spec.Target.Spec, err = json.Marshal(events)
+	t.Must(err)
+	applyUnchecked(t, node, &catalog.ApplyDestination{Namespace: namespace, Spec: last.Spec})
+}
+
 // A stream that is older than apply version 14 keeps its age for groups, except during a pause.
 func TestAgeOfAnOlderCustomersStream(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := startCluster(t, 3, func(cfg *server.Config) {
-			cfg.HoldUpgrade = true
-			cfg.Shards = 1
-		})
+		c := startCluster(t, 3, func(cfg *server.Config) { cfg.Shards = 1 })
 		c.until(t.Context(), "n1", "all voters", replicated(3))
 		s := c.through(c.IDs()...)
 		for _, name := range []string{"running", "paused"} {
 			s.customer(name, "")
+			forgetAgeSource(t, c.Node("n1"), name)
 			s.putIn(name, "subscriptions/audit", `{"stream":"events"}`)
 			s.publish("events", "unread", inNamespace(name)...)
 		}
 		s.operate(`"pause_namespace":{"namespace":"paused"}`)
-		s.operate(`"upgrade_cluster":{}`)
-		c.until(t.Context(), "n1", "the apply version", atVersion(uint32(rules.Newest)))
 
 		s = c.restartAfter(31 * oneDay)
 		s.until("the age removes", func() bool { return s.eventsOf("running").GetDroppedUnread() == 1 })

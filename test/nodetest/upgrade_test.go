@@ -2,6 +2,7 @@ package nodetest
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -11,8 +12,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/base/access"
 	"github.com/sealane/sealane/internal/base/apierr"
+	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/management/backup"
+	"github.com/sealane/sealane/internal/parts"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/server"
@@ -51,6 +55,14 @@ func (c *trio) follower() string {
 	}
 	c.t.Fatal("no follower")
 	return ""
+}
+
+// applyUnchecked stores and installs a definition without the API, so that it can have the form of an older release.
+func applyUnchecked(t *testnode.T, node parts.Node, apply *catalog.ApplyDestination) {
+	t.Helper()
+	caller := &access.Caller{Principal: access.Principal{Name: "test", Namespace: apply.Namespace}}
+	_, _, err := node.Installer.ApplyCommand(access.With(t.Context(), caller), apply)
+	t.Must(err)
 }
 
 func upgradeRequest(id string) *sealanev1.CreateOperationRequest {
@@ -116,6 +128,7 @@ func TestHeldUpgrade(t *testing.T) {
 			t.Errorf("apply version %d after the operation", got)
 		}
 		c.until(ctx, through, "all groups are raised", atVersion(newestVersion))
+		t.Must(partsOf(c.Node(through)).Upgrader.Require(ctx, rules.Rule(rules.Newest), "the feature"))
 		c.wantFormat(newestVersion)
 	})
 }
@@ -125,28 +138,25 @@ func TestHeldUpgrade(t *testing.T) {
 func TestOnlyAConfirmedVersionRefusesACall(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 3, func(cfg *server.Config) { cfg.HoldUpgrade = true })
-		s := c.through("n3")
-		calls := map[string]string{
-			"messages":      `{"destination": "a", "namespace": "other"}`,
-			"entries:batch": `{"entries": [` + strings.Repeat(`{"stream": "a", "namespace": "other"},`, 99) + `{"stream": "a", "namespace": "other"}]}`,
+		upgrader := partsOf(c.Node(c.follower())).Upgrader
+		require := func(version rules.Version) error {
+			return upgrader.Require(testwait.Context(t, 10*time.Second), rules.Rule(version), "the feature")
 		}
-		answer := func(path string) string {
-			_, body := s.node().raw(t, "POST", "/v1/"+path, strings.NewReader(calls[path]))
-			return string(body)
+		t.Must(require(rules.Floor))
+		err := require(rules.Newest)
+		if !errors.Is(err, catalog.ErrUpgradeRequired) || !strings.Contains(err.Error(), "--hold-upgrade is set on") {
+			t.Errorf("in a held cluster: %v", err)
 		}
-		for path := range calls {
-			if body := answer(path); !strings.Contains(body, "UPGRADE_REQUIRED") {
-				t.Errorf("%s: %.300s", path, body)
+
+		for id, n := range c.Nodes() {
+			if partsOf(n).Upgrader != upgrader {
+				c.Stop(id)
 			}
 		}
-		c.Stop("n1")
-		c.Stop("n2")
 		t.Pause(10 * time.Second)
-		for path := range calls {
-			began := time.Now()
-			if body := answer(path); !strings.Contains(body, `"code":14`) || time.Since(began) > 10*time.Second {
-				t.Errorf("%s without a leader, after %s: %.300s", path, time.Since(began), body)
-			}
+		t.Must(require(rules.Floor))
+		if err := require(rules.Newest); status.Code(apierr.Response(err)) != codes.Unavailable {
+			t.Errorf("without a leader: %v", err)
 		}
 	})
 }
@@ -164,12 +174,12 @@ func TestRestoreResumesAnUpgrade(t *testing.T) {
 		raise                func(context.Context, *server.Node) error
 		logVersion, restored uint32
 	}{
-		{"not begun", func(context.Context, *server.Node) error { return nil }, 9, newestVersion - 1},
-		{"one shard", raiseShard(newestVersion), 10, newestVersion},
+		{"not begun", func(context.Context, *server.Node) error { return nil }, 10, newestVersion - 1},
+		{"one shard", raiseShard(newestVersion), 11, newestVersion},
 		{"control group", func(ctx context.Context, n *server.Node) error {
 			partsOf(n).Controller.Stop()
 			return partsOf(n).Upgrader.Begin(ctx, "test", "test")
-		}, 10, newestVersion},
+		}, 11, newestVersion},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			testnode.Simulate(t, func(t *testnode.T) {

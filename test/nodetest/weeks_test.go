@@ -33,7 +33,7 @@ func TestWeeksWithDefaults(t *testing.T) {
 const (
 	weeksStep     = 12 * time.Hour
 	weeksSteps    = 100
-	weeksUpgrade  = 4 // the step of the upgrade, before any lifetime has ended under the old rules
+	weeksUpgrade  = 4 // the step of the upgrade
 	weeksRestore  = 50
 	wholeLifetime = 72 * time.Hour
 )

@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/sealane/sealane/internal/rules"
-
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	peerv1 "github.com/sealane/sealane/internal/gen/sealane/peer/v1"
 )
@@ -97,9 +95,6 @@ type Rule struct {
 	Shared bool
 	// Unfit means that a node with this finding should not lead any group.
 	Unfit bool
-	// Needs is the apply rule that the remedy depends on. Until the cluster is upgraded to it, the finding is only a
-	// warning.
-	Needs rules.Rule
 	// Next is the remedy. NODE stands for the node at fault.
 	Next string
 }
@@ -192,7 +187,6 @@ var Rules = map[Kind]Rule{
 	StorageDamaged:     {Next: "keep the other nodes running while they refill it, and check its disk with `dmesg`"},
 	EntriesGivenUp:     {Next: salvageKept},
 	ClusterKeyAtRisk: {
-		Needs: rules.BackupDefaults,
 		Next: "move that file out of the data directory, restart the node with --cluster-key FILE, " +
 			"and keep a copy on another machine",
 	},

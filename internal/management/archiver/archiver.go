@@ -300,8 +300,7 @@ func (a *Archiver) Writable() bool { return a.runs() && (a.chosen().mode == on |
 func (a *Archiver) Starting() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	expected := a.choice.mode != off || a.choice == awaitsUpgrade // a new cluster is upgraded just after its start
-	unknown := expected && a.cluster.position.Round == archive.Name{}
+	unknown := a.choice.mode != off && a.cluster.position.Round == archive.Name{}
 	return unknown && (a.unpaused.IsZero() || time.Since(a.unpaused) < startWithin)
 }
 

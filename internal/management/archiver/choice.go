@@ -11,7 +11,6 @@ import (
 	"github.com/sealane/sealane/internal/base/config"
 	"github.com/sealane/sealane/internal/base/s3"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 )
@@ -39,10 +38,7 @@ type choice struct {
 	asks bool   // the default stays off until the operator chooses
 }
 
-var (
-	awaitsUpgrade = choice{why: "the log archive begins when the upgrade is finished"}
-	awaitsBackup  = choice{why: "the log archive begins once a backup shows that the nodes share the directory"}
-)
+var awaitsBackup = choice{why: "the log archive begins once a backup shows that the nodes share the directory"}
 
 // unsharedAfter is how long the nodes may list different backups before a directory counts as a node's own.
 const unsharedAfter = time.Minute
@@ -68,7 +64,7 @@ func (a *Archiver) chosen() choice {
 // chooser makes the choice for a node without a written backup-continuous. It belongs to the writer's goroutine.
 type chooser struct {
 	*Archiver
-	permitted   bool            // the apply version and the definitions permit the default
+	permitted   bool            // the definitions permit the default
 	objection   catalog.Version // the version whose payload_retention stood against it at the last look
 	shared      bool            // another node has listed the same backup
 	differSince time.Time       // since when the other nodes have listed other backups; zero if they do not
@@ -96,8 +92,8 @@ func (c *chooser) next(ctx context.Context, last choice) (choice, error) {
 		return c.byLocation(last), nil
 	}
 	cluster, _, err := catalog.GetCluster(c.groups.ControlState())
-	if err != nil || !rules.Stored(cluster.FeatureVersion).Has(rules.BackupDefaults) {
-		return awaitsUpgrade, err
+	if err != nil {
+		return last, err
 	}
 	found, err := c.findObjection(ctx, cluster.UpgradedAt)
 	if err != nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/propose"
 	"github.com/sealane/sealane/internal/replica/read"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
@@ -47,7 +46,6 @@ type pauseCopier struct {
 // shardPauses says which of the control group's pauses a shard has.
 type shardPauses struct {
 	version  uint64 // catalog.Pauses.Version
-	listed   bool   // the control group lists the changes after that version
 	revision uint64 // the shard's own count of its changes
 }
 
@@ -86,13 +84,12 @@ func (p *pauseCopier) round(ctx context.Context) error {
 		p.log.Debug("a shard did not take the pauses", "shard", i, "error", apierr.Plain(errs[i]))
 		reach.Waiting = fmt.Sprintf("shard %d has not taken the last change of a pause", i)
 		for number, err := range errs {
-			if err != nil && p.upgrader.Available(rules.PausesByShard) {
+			if err != nil {
 				reach.Behind = append(reach.Behind, uint32(number))
 			}
 		}
 		was := &cluster.Pauses
-		recorded := len(reach.Behind) == 0 || was.Tried == reach.Version && slices.Equal(was.Behind, reach.Behind)
-		if reach.Waiting == was.Waiting && recorded {
+		if reach.Waiting == was.Waiting && was.Tried == reach.Version && slices.Equal(was.Behind, reach.Behind) {
 			return errs[i]
 		}
 	}
@@ -100,13 +97,17 @@ func (p *pauseCopier) round(ctx context.Context) error {
 	return errors.Join(append(errs, err)...)
 }
 
-func (p *pauseCopier) last(sh *group.Shard) shardPauses {
+// last returns the pauses that this term has given a shard. known is false before the first copy and after a failure.
+func (p *pauseCopier) last(sh *group.Shard) (last shardPauses, known bool) {
 	stored, _ := p.copied.Load(sh.Number)
-	last, _ := stored.(shardPauses)
-	return last
+	last, known = stored.(shardPauses)
+	return last, known
 }
 
-func (p *pauseCopier) has(sh *group.Shard, version uint64) bool { return p.last(sh).version >= version }
+func (p *pauseCopier) has(sh *group.Shard, version uint64) bool {
+	last, _ := p.last(sh)
+	return last.version >= version
+}
 
 // pausePlan lists the changes that take a shard's pauses from revision to the control group's version.
 type pausePlan struct {
@@ -115,8 +116,7 @@ type pausePlan struct {
 }
 
 func newPausePlan(cluster *catalog.Cluster) *pausePlan {
-	listed := rules.Stored(cluster.ApplyVersion).Has(rules.PausesByShard)
-	return &pausePlan{shardPauses: shardPauses{version: cluster.Pauses.Version, listed: listed}}
+	return &pausePlan{shardPauses: shardPauses{version: cluster.Pauses.Version}}
 }
 
 // readAhead plans the change of every shard before any is changed. After a resume, the first shards send their whole
@@ -137,8 +137,10 @@ func (p *pauseCopier) readAhead(ctx context.Context, shards []*group.Shard, vers
 // plan returns the changes that a shard needs. For a comparison it reads the shard first, and then the control group's
 // newest state, so the changes cannot take the shard back to pauses that are older than its own.
 func (p *pauseCopier) plan(ctx context.Context, sh *group.Shard) (*pausePlan, error) {
-	if plan, err := p.planAfter(ctx, p.last(sh)); plan != nil || err != nil {
-		return plan, err
+	if last, known := p.last(sh); known {
+		if plan, err := p.planAfter(ctx, last); plan != nil || err != nil {
+			return plan, err
+		}
 	}
 	revision, have, err := p.readShard(ctx, sh)
 	if err != nil {
@@ -161,7 +163,7 @@ func (p *pauseCopier) plan(ctx context.Context, sh *group.Shard) (*pausePlan, er
 func (p *pauseCopier) planAfter(ctx context.Context, last shardPauses) (plan *pausePlan, err error) {
 	err = p.Read(ctx, func(r catalog.Reader) error {
 		cluster, _, err := catalog.GetCluster(r)
-		if err != nil || !last.listed || last.version < cluster.Pauses.Reached {
+		if err != nil || last.version < cluster.Pauses.Reached {
 			return err
 		}
 		changed, err := catalog.ChangedPauses(r, last.version)

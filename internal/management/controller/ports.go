@@ -90,10 +90,6 @@ func (p *driverPorts) Report(ctx context.Context, node catalog.Node) (plan.NodeV
 	}
 	v.Unfit = vitals.GetUnfit()
 	v.Resting = vitals.GetResting()
-	if v.Unfit != "" {
-		// An unfit node of release 0.13 also reports Draining, so only Stopping shows a real shutdown.
-		v.Draining = vitals.GetStopping()
-	}
 	v.DiskLow = report.GetDisk().GetLevel() > 0
 	for _, g := range report.GetGroups() {
 		v.Groups = append(v.Groups, groupView(g))

@@ -21,7 +21,6 @@ import (
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/peers"
 	"github.com/sealane/sealane/internal/replica/read"
-	"github.com/sealane/sealane/internal/replica/upgrade"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/replication"
@@ -40,7 +39,6 @@ type Installer struct {
 	groups      *group.Set
 	definitions *definitions.Cache
 	reader      *read.Reader
-	upgrader    *upgrade.Upgrader
 	peers       *peers.Peers
 
 	installs  installs
@@ -53,7 +51,6 @@ type Installer struct {
 // New returns an installer. Its background work begins with Run.
 func New(
 	proc *process.Process, others *peers.Peers, groups *group.Set, defs *definitions.Cache, reader *read.Reader,
-	upgrader *upgrade.Upgrader,
 ) *Installer {
 	return &Installer{
 		cfg:         proc.Config,
@@ -62,7 +59,6 @@ func New(
 		groups:      groups,
 		definitions: defs,
 		reader:      reader,
-		upgrader:    upgrader,
 		installs:    installs{wake: make(chan struct{}, 1)},
 		secrets:     secretUses{uses: map[string]secretUse{}},
 	}

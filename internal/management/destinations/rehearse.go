@@ -16,7 +16,6 @@ func (ins *Installer) Rehearse(groups *group.Set, defs *definitions.Cache) *Inst
 		groups:      groups,
 		definitions: defs,
 		reader:      ins.reader,
-		upgrader:    ins.upgrader,
 		secrets:     ins.secrets.clone(),
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/replica/read"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/shorter"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/host/trim"
@@ -73,9 +72,6 @@ func (ins *Installer) ShorterLives(
 	is, err := convert.ShardDestination(catalog.Version{Namespace: last.Namespace, Spec: *next})
 	if errLast != nil || err != nil {
 		return nil, 0, nil // the apply itself reports a definition that cannot be converted
-	}
-	if !ins.upgrader.Available(rules.KeptDeadLetters) {
-		was.Written |= record.WrittenDeadLetterRetention // the stored default still applies
 	}
 	for _, l := range lives {
 		from, to := min(l.of(&was), l.longest(&was)), l.of(&is)

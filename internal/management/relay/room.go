@@ -7,7 +7,6 @@ import (
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/propose"
 	"github.com/sealane/sealane/internal/replica/read"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/shard/command"
@@ -50,10 +49,6 @@ func (r *Runner) planRoom(
 		return c, 0, nil
 	}
 	err = r.reader.Confirmed(ctx, sh, true, func(v *read.View) error {
-		version, err := record.ApplyVersion(v.State)
-		if err != nil || !rules.Version(version).Has(rules.DefaultsSpareUnread) {
-			return err
-		}
 		return query.ScanPartitionsOf(v.State, namespace, func(p *record.Partition) (more bool, err error) {
 			c, bytes, err = query.PlanRoom(v.State, p, v.Now, want, usage.Added)
 			return bytes == 0, err

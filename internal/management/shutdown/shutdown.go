@@ -71,7 +71,7 @@ func (s *Stop) Ending() []uint32 { return s.request.Load().GetGroups() }
 // HandOver transfers this node's leaderships. That helps even a group which loses its majority: a member that returns
 // after a long absence may not know the node that stays, and would not vote for it, but it follows a leader.
 func (s *Stop) HandOver(ctx context.Context) {
-	stays := func(node string) bool { return s.reports[node] != nil && !group.Stopping(s.reports[node]) }
+	stays := func(node string) bool { return s.reports[node] != nil && !s.reports[node].GetStopping() }
 	s.groups.HandOver(ctx, s.Ending(), stays)
 }
 
@@ -111,7 +111,7 @@ func (s *Stop) AwaitArchive(ctx context.Context) map[uint32]uint64 {
 		return nil
 	}
 	s.request.Store(&peerv1.StopRequest{Groups: ending, Seal: true})
-	// The indexes are taken only once, because a leader of release 0.13 ignores the seal and goes on committing.
+	// The indexes are taken only once, because a leader that has missed the seal goes on committing.
 	var indexes map[uint32]uint64
 	for ctx.Err() == nil {
 		v := s.ask(ctx, &peerv1.StopRequest{Groups: ending, Seal: true, Round: indexes != nil})
@@ -192,7 +192,7 @@ func (v *view) addGroup(own *peerv1.GroupReport, self string) {
 		}
 		running++
 		votes = votes || member.GetReplica() == self
-		if !group.Stopping(report) {
+		if !report.GetStopping() {
 			staying++
 		}
 		if replica.GetLeads() && replica.GetTerm() >= leader.GetTerm() {

@@ -13,7 +13,6 @@ import (
 	"github.com/sealane/sealane/internal/catalog/plan"
 	"github.com/sealane/sealane/internal/management/vitals"
 	"github.com/sealane/sealane/internal/replica/group"
-	"github.com/sealane/sealane/internal/rules"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	peerv1 "github.com/sealane/sealane/internal/gen/sealane/peer/v1"
@@ -111,14 +110,6 @@ func (c *survey) conclude(out *sealanev1.Cluster) {
 	if c.belowFloor != "" {
 		// It goes first, because a node that is refused for its release also looks unreachable.
 		c.findings = slices.Insert(c.findings, 0, finding.New(finding.UpgradeUnfinished, "", c.belowFloor))
-	}
-	for _, f := range c.findings {
-		if !rules.Version(out.GetApplyVersion()).Has(finding.Rules[finding.Kind(f.GetKind())].Needs) {
-			// The remedy needs a newer apply version, and the upgrade procedure waits for a healthy cluster. A problem
-			// would block it, so the finding is only a warning.
-			f.Severity = sealanev1.Severity_WARNING
-			f.NextStep = "finish the upgrade; then " + f.GetNextStep()
-		}
 	}
 	slices.SortStableFunc(c.findings, func(a, b *sealanev1.Finding) int {
 		return cmp.Or(cmp.Compare(b.GetSeverity(), a.GetSeverity()), cmp.Compare(effectRank(a), effectRank(b)))

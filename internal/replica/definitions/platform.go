@@ -44,13 +44,12 @@ func DeletionGrace(settings *sealanev1.Platform) time.Duration {
 	return DefaultDeletionGrace
 }
 
-// HTTPSOnly reports whether the endpoints of a namespace need https. byDefault says that the cluster has the rule
-// HTTPSByDefault.
-func (p *Platform) HTTPSOnly(namespace string, byDefault bool) bool {
+// HTTPSOnly reports whether the endpoints of a namespace need https.
+func (p *Platform) HTTPSOnly(namespace string) bool {
 	if written := p.Settings.HttpsOnly; written != nil {
 		return *written
 	}
-	return byDefault && namespace != catalog.DefaultNamespace
+	return namespace != catalog.DefaultNamespace
 }
 
 // Platform returns the platform's definition from this node's control state.

@@ -143,9 +143,3 @@ func (gs *Set) ReportsForStop(
 	deadline, _ := ctx.Deadline()
 	return reports, !time.Now().Before(deadline)
 }
-
-// Stopping reports whether a report for a stop comes from a node that is stopping. Release 0.13 says so only as its
-// reason for refusing submits.
-func Stopping(report *peerv1.ReportResponse) bool {
-	return report.GetStopping() || report.GetSubmitRefusal() == refusedWhileStopping
-}

@@ -31,11 +31,11 @@ func TestAssess(t *testing.T) {
 	const floor = rules.Floor
 	previous := report("n2@a", floor, floor, false)
 	const (
-		toNewest   = "version 14 is in progress"
-		toFloor    = "version 13 is in progress"
-		forBinary  = "version 14 waits for a newer binary on n2"
-		forAnswer  = "version 14 waits for a response from n2"
-		forCommand = "version 14 waits for `sealane cluster upgrade` (--hold-upgrade is set on n2)"
+		toNewest   = "version 15 is in progress"
+		toFloor    = "version 14 is in progress"
+		forBinary  = "version 15 waits for a newer binary on n2"
+		forAnswer  = "version 15 waits for a response from n2"
+		forCommand = "version 15 waits for `sealane cluster upgrade` (--hold-upgrade is set on n2)"
 	)
 	for name, c := range map[string]struct {
 		control, features rules.Version

@@ -1,19 +1,12 @@
 package destinationapi
 
 import (
-	"context"
 	"slices"
 
 	"github.com/sealane/sealane/internal/delivery/chat"
-	"github.com/sealane/sealane/internal/rules"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
-
-// RequireChat refuses a setting for chat services, named by what, until every node can send to them.
-func (s *Service) RequireChat(ctx context.Context, what string) error {
-	return s.upgrader.Require(ctx, rules.ChatFormats, what)
-}
 
 // notForChat are the platform's defaults that an endpoint with a format would be refused for.
 var notForChat = []string{"http.method", "uncertainty.probe", "uncertainty.receiver_dedup_window"}

@@ -8,7 +8,6 @@ import (
 	"github.com/sealane/sealane/internal/credential"
 	"github.com/sealane/sealane/internal/mapping/adapter/httpkind"
 	"github.com/sealane/sealane/internal/mapping/request"
-	"github.com/sealane/sealane/internal/rules"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -18,10 +17,6 @@ import (
 func (s *Service) checkHTTPS(ctx context.Context, base *editBase, d *sealanev1.Destination, inherited []string) error {
 	if !isEndpoint(d) || base.platform == nil {
 		return nil
-	}
-	// A new cluster takes calls a moment before it has reached the newest apply version.
-	if _, err := s.upgrader.Await(ctx, rules.HTTPSByDefault); err != nil {
-		return err
 	}
 	var kept []endpointURL
 	if isEndpoint(base.current) {
@@ -72,8 +67,7 @@ func endpointURLs(d *sealanev1.Destination) []endpointURL {
 
 // lacksHTTPS reports whether https_only forbids a URL in the namespace of an edit.
 func (s *Service) lacksHTTPS(ctx context.Context, base *editBase, address string) bool {
-	required := base.platform.HTTPSOnly(base.Namespace, s.upgrader.Available(rules.HTTPSByDefault))
-	if !required || !strings.HasPrefix(strings.ToLower(address), "http://") {
+	if !base.platform.HTTPSOnly(base.Namespace) || !strings.HasPrefix(strings.ToLower(address), "http://") {
 		return false
 	}
 	return base.platform.Settings.GetHttpsOnly() || !httpkind.IsPermittedPrivate(ctx, s.cfg, base.Namespace, address)

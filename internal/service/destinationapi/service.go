@@ -20,7 +20,6 @@ import (
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/upgrade"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/service/streams"
 	"github.com/sealane/sealane/policy"
 
@@ -208,9 +207,7 @@ func (s *Service) showValues(v *catalog.Version) (d, defaults *sealanev1.Destina
 	if defaults, err = decodeDefaults(v.Spec.Defaults); err != nil {
 		return nil, nil, err
 	}
-	if s.upgrader.Available(rules.KeptDeadLetters) {
-		convert.HideKeptRetention(v, d)
-	}
+	convert.HideKeptRetention(v, d)
 	d.SetByPlatform = setByPlatform(d, defaults)
 	showOverrides(d, defaults)
 	showHeaderCase(d)

@@ -11,7 +11,6 @@ import (
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/replica/definitions"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -76,9 +75,6 @@ func CheckOptIn(c *request.Checker, field string, chosen, before []string, versi
 // 14 does not say whether its endpoint is a customer's, and the shards assume that it is. So the other endpoints are
 // applied again, unchanged.
 func (s *Service) PrepareVersions(ctx context.Context) error {
-	if err := s.upgrader.Require(ctx, rules.EventVersions, "replaces"); err != nil {
-		return err
-	}
 	const namesAtOnce = 256
 	for names, err := range catalog.Names(s.groups.ControlState(), "", namesAtOnce) {
 		if err != nil {

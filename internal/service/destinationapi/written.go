@@ -13,7 +13,6 @@ import (
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/internal/mapping/convert"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -107,15 +106,8 @@ func (s *Service) recordWritten(spec *catalog.Destination, given *sealanev1.Dest
 	own := withoutProfileValues(shown)
 	shown.SetByDefault = needless(own, shown, defaultedIn(own, written), defaults)
 	spec.Written = defaultedIn(own, shown.SetByDefault)
-	switch {
-	case changesOnlyTheRecord(base, spec, shown):
+	if changesOnlyTheRecord(base, spec, shown) {
 		spec.Written = base.last.Spec.Written
-		spec.RecordsWritten = false
-	case s.upgrader.Available(rules.WrittenFields):
-	case spec.Profile == catalog.ProfileCustomer:
-		spec.RecordsWritten = false
-	default:
-		spec.Written = nil
 		spec.RecordsWritten = false
 	}
 	return nil

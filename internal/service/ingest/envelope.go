@@ -14,7 +14,6 @@ import (
 	"github.com/sealane/sealane/internal/mapping/adapter/kinds"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/replica/propose"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/shard/command"
 )
 
@@ -29,9 +28,8 @@ type envelope struct {
 
 // perRequest holds what the items of one request share. A streaming call resets it for each request.
 type perRequest struct {
-	refused     map[string]error     // by namespace; see refuseRest
-	unavailable map[rules.Rule]error // features that the cluster does not have yet
-	epochLimit  uint64               // for their commands; see Service.fence
+	refused    map[string]error // by namespace; see refuseRest
+	epochLimit uint64           // for their commands; see Service.fence
 }
 
 // refuseRest makes a refusal apply to the request's later items of the same namespace, so that none is accepted ahead
@@ -41,21 +39,6 @@ func (r *perRequest) refuseRest(namespace string, err error) error {
 		r.refused = map[string]error{}
 	}
 	r.refused[namespace] = err
-	return err
-}
-
-// require checks that the cluster has a feature. A refusal can take seconds, so the later items share the first one.
-func (s *Service) require(ctx context.Context, e *envelope, rule rules.Rule, what string) error {
-	if err := e.unavailable[rule]; err != nil {
-		return err
-	}
-	err := s.upgrader.Require(ctx, rule, what)
-	if err != nil {
-		if e.unavailable == nil {
-			e.unavailable = map[rules.Rule]error{}
-		}
-		e.unavailable[rule] = err
-	}
 	return err
 }
 

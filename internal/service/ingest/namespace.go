@@ -12,7 +12,6 @@ import (
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/replica/definitions"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 )
 
@@ -34,18 +33,13 @@ func (s *Service) enter(
 	if err := c.Err(); err != nil {
 		return to, err
 	}
-	if to != e.namespace {
-		if access.From(ctx).May(access.Anywhere) != nil {
-			return to, fmt.Errorf("%w: naming another namespace needs platform", access.ErrRole)
-		}
-		if err := s.require(ctx, e, rules.LateItems, "namespace"); err != nil {
-			return to, err
-		}
+	if to != e.namespace && access.From(ctx).May(access.Anywhere) != nil {
+		return to, fmt.Errorf("%w: naming another namespace needs platform", access.ErrRole)
 	}
 	if to == catalog.DefaultNamespace {
 		return to, nil
 	}
-	if createdAt != 0 && s.upgrader.Available(rules.LateItems) {
+	if createdAt != 0 {
 		if err := s.fence(e); err != nil {
 			return to, err
 		}

@@ -17,7 +17,6 @@ import (
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/shard/command"
@@ -162,11 +161,6 @@ func (p Publisher) prepare(
 		return nil, nil, err
 	}
 	entry := &cmd.Entry
-	if cmd.DeliverAt != 0 || entry.ExpireAt != 0 {
-		if err := p.s.require(ctx, e, rules.PublishTimes, "a publish with deliver_at or expire_at"); err != nil {
-			return nil, nil, err
-		}
-	}
 	entry.TraceParent, entry.TraceState = traceOf(entry.TraceParent, entry.TraceState, e)
 	return cmd, d, checkSubmitBy(cmd.SubmitBy, entry.IdempotencyKey, d.Spec.IdempotencyWindow, time.Now())
 }
@@ -192,9 +186,6 @@ func (p Publisher) Append(
 	d, err := lookup.Definition(ctx, catalog.Streams, namespace, name)
 	if err != nil {
 		return "", err
-	}
-	if !p.s.upgrader.Available(rules.PublishTimes) {
-		cmd.Entry.ExpireAt = 0 // a node of the previous release could not read it
 	}
 	// The entry continues work that was already accepted, so it uses the Raft log's queue for internal commands, which
 	// a lack of disk space refuses only once the reserve is exhausted.

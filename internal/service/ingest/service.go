@@ -25,7 +25,6 @@ import (
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
-	"github.com/sealane/sealane/internal/replica/upgrade"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/shard/command"
@@ -43,7 +42,6 @@ type Service struct {
 	groups      *group.Set
 	definitions *definitions.Cache
 	reader      *read.Reader
-	upgrader    *upgrade.Upgrader
 	draining    <-chan struct{} // closed when the node begins to stop
 	random      randomPool
 	intake      *quota.Intake
@@ -53,8 +51,7 @@ type Service struct {
 // New returns the service.
 func New(
 	proc *process.Process, m *metrics.Metrics, tracer *tracing.Tracer, groups *group.Set, defs *definitions.Cache,
-	reader *read.Reader, upgrader *upgrade.Upgrader, security *auth.Security, intake *quota.Intake,
-	draining <-chan struct{},
+	reader *read.Reader, security *auth.Security, intake *quota.Intake, draining <-chan struct{},
 ) *Service {
 	return &Service{
 		cfg:         proc.Config,
@@ -64,7 +61,6 @@ func New(
 		groups:      groups,
 		definitions: defs,
 		reader:      reader,
-		upgrader:    upgrader,
 		draining:    draining,
 		intake:      intake,
 		security:    security,

@@ -20,7 +20,6 @@ import (
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/replica/group"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -199,11 +198,6 @@ func (s *Service) registerCluster(
 	}
 	if op.Kind == catalog.UpgradeCluster {
 		if err := s.beginUpgrade(ctx, op); err != nil {
-			return nil, err
-		}
-	}
-	if op.Params.Force {
-		if err := s.upgrader.Require(ctx, rules.KeptDeadLetters, "force"); err != nil {
 			return nil, err
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/mapping/request"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/command"
 )
@@ -35,9 +34,6 @@ func (s *Service) eraseManyWork(ctx context.Context, m *sealanev1.CreateOperatio
 		r.Fail(r.field("message_ids"), "has %d ids, the limit is %d", messages, controlops.MaxMessages)
 	}
 	if err := r.Err(); err != nil {
-		return err
-	}
-	if err := s.upgrader.Require(ctx, rules.BulkErasure, "erase with event_ids, message_ids or attribute"); err != nil {
 		return err
 	}
 	if err := s.groups.Control.Confirm(ctx); err != nil {

@@ -14,7 +14,6 @@ import (
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/replica/group"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
@@ -39,11 +38,6 @@ func (s *Service) workOf(ctx context.Context, m *sealanev1.CreateOperationReques
 		r.replay(p.Replay)
 	case *sealanev1.CreateOperationRequest_Resolve:
 		r.resolve(p.Resolve)
-		if p.Resolve.GetMessageId() != "" && p.Resolve.GetAttempt() == 0 {
-			if err := s.upgrader.Require(ctx, rules.MessageVerdicts, "resolve without attempt"); err != nil {
-				return nil, err
-			}
-		}
 	case *sealanev1.CreateOperationRequest_Purge:
 		r.selection(controlops.Purge, p.Purge.GetMessageIds())
 		r.w.Rate = p.Purge.GetRatePerSecond()

@@ -1,8 +1,6 @@
 package platformapi
 
 import (
-	"context"
-	"fmt"
 	"strings"
 
 	"github.com/sealane/sealane/internal/delivery/chat"
@@ -30,19 +28,4 @@ func checkText(c *request.Checker, field string, t *sealanev1.CatalogEventType) 
 	default:
 		c.Fail(field, "does not fit the example: %v", err)
 	}
-}
-
-// requireChat refuses texts and offers of chat services until the cluster can use them.
-func (s *Service) requireChat(ctx context.Context, p *sealanev1.Platform) error {
-	for _, t := range p.EventTypes {
-		if t.Text != "" {
-			return s.endpoints.RequireChat(ctx, "event_types.text")
-		}
-	}
-	for _, offer := range p.GetPortal().GetOffers() {
-		if chat.Service(offer).Known() {
-			return s.endpoints.RequireChat(ctx, fmt.Sprintf("%s in portal.offers", offer))
-		}
-	}
-	return nil
 }

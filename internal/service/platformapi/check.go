@@ -63,9 +63,6 @@ func (s *Service) validate(ctx context.Context, given *sealanev1.Platform) (*sea
 		checkPortal(&c, p.Portal)
 	}
 	warnings := checkGrace(&c, p.DeletionGrace)
-	if err := s.requireChat(ctx, p); err != nil {
-		return nil, nil, err
-	}
 	if p.EndpointDefaults == nil {
 		return p, warnings, c.Err()
 	}

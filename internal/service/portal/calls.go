@@ -5,7 +5,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/sealane/sealane/internal/base/access"
-	"github.com/sealane/sealane/internal/rules"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -54,7 +53,7 @@ func (c *call) getPortal(*sealanev1.GetPortalRequest) (*sealanev1.GetPortalRespo
 		OptIn:         platform.Settings.GetEndpointDefaults().GetSubscribe().GetOptIn(),
 		Previews:      previews(platform.Settings),
 		Portal:        platform.Settings.GetPortal(),
-		HttpsOnly:     platform.HTTPSOnly(c.link.Namespace, c.upgrader.Available(rules.HTTPSByDefault)),
+		HttpsOnly:     platform.HTTPSOnly(c.link.Namespace),
 		RevealSecrets: platform.Settings.GetRevealSecrets(),
 		Theme:         c.link.Page.Theme,
 		ReturnUrl:     c.link.Page.ReturnURL,

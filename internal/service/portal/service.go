@@ -23,7 +23,6 @@ import (
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
-	"github.com/sealane/sealane/internal/replica/upgrade"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -54,7 +53,6 @@ type Service struct {
 	security    *auth.Security
 	groups      *group.Set
 	definitions *definitions.Cache
-	upgrader    *upgrade.Upgrader
 	inner       Inner
 	pageURL     string
 	limits      limits
@@ -62,15 +60,14 @@ type Service struct {
 
 // New returns the service. httpAddress is the node's advertised address, for links without a configured portal-url.
 func New(
-	cfg *config.Config, security *auth.Security, groups *group.Set, defs *definitions.Cache, upgrader *upgrade.Upgrader,
-	httpAddress string, inner Inner,
+	cfg *config.Config, security *auth.Security, groups *group.Set, defs *definitions.Cache, httpAddress string,
+	inner Inner,
 ) *Service {
 	return &Service{
 		cfg:         cfg,
 		security:    security,
 		groups:      groups,
 		definitions: defs,
-		upgrader:    upgrader,
 		inner:       inner,
 		pageURL:     pageURL(cfg.PortalURL, httpAddress, security.ClientTLS != nil),
 		limits:      limits{busyUntil: map[string]time.Time{}},

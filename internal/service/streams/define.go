@@ -58,7 +58,7 @@ func (s *Streams) streamSpec(
 	def.EventTypes = c.DeclaredTypes("event_types", m.GetEventTypes())
 	def.Notifications = readNotifications(&c, m)
 	readRetention(&c, m, &def)
-	s.chooseAge(m, last, namespace, &def)
+	chooseAge(m, last, namespace, &def)
 	if c.Err() != nil {
 		return d, c.Err()
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
@@ -76,10 +75,7 @@ func (s Endpoints) Plan(ctx context.Context, cmd *catalog.ApplyDestination, forc
 	if err != nil {
 		return nil, err
 	}
-	versions := stream.Versions{
-		OptIn: to.OptIn,
-		All:   cmd.Spec.Profile != catalog.ProfileCustomer && s.upgrader.Available(rules.EventVersions),
-	}
+	versions := stream.Versions{OptIn: to.OptIn, All: cmd.Spec.Profile != catalog.ProfileCustomer}
 	spec, err := subscriptionSpec(&c, o, of.Spec.Lane.Spread, versions)
 	spec.Name = t.named.NextKey(of.Spec.Name, name)
 	cmd.Subscription = &spec

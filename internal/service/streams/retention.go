@@ -13,7 +13,6 @@ import (
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/replica/definitions"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -39,13 +38,12 @@ const maxAgeField = "retention_max_age"
 
 // chooseAge records who has chosen a stream's retention_max_age. The built-in age stays if the request leaves the field
 // out, or only repeats it from a response. last is nil for a new stream.
-func (s *service) chooseAge(m *sealanev1.Stream, last *definitions.Definition, namespace string, def *stream.Stream) {
+func chooseAge(m *sealanev1.Stream, last *definitions.Definition, namespace string, def *stream.Stream) {
 	repeated := def.MaxAge == stream.BuiltInAge && slices.Contains(m.GetSetByDefault(), maxAgeField)
 	switch {
 	case last != nil && last.Stream.HasDefaultAge(namespace) && (repeated || m.GetRetentionMaxAge() == nil):
 		def.MaxAge = last.Stream.MaxAge
 		def.AgeSource = last.Stream.AgeSource
-	case !s.upgrader.Available(rules.DefaultsSpareUnread):
 	case repeated:
 		def.AgeSource = stream.AgeBuiltIn
 	case def.HasDefaultAge(namespace): // without a source, the written value would pass for an older default
@@ -102,7 +100,7 @@ func (s *service) lossWarning(ctx context.Context, of *definitions.Definition) [
 			return nil
 		}
 		readers.Add(d.Subscription.Type, d.Subscription.Maxlen)
-		readers.DefaultCap = d.Subscription.HasDefaultCap() && s.upgrader.Available(rules.DefaultsSpareUnread)
+		readers.DefaultCap = d.Subscription.HasDefaultCap()
 	}
 	rule, maxlen := readers.Retention(of.Stream)
 	if rule != stream.KeepNewest {

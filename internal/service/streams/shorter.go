@@ -12,7 +12,6 @@ import (
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/read"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/shorter"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/query"
@@ -49,7 +48,7 @@ func (s *service) entryLimits(last *definitions.Definition, spec *catalog.Destin
 	if last.Subscription != nil {
 		byLength.from = last.Subscription.Maxlen
 		byLength.to = next.Subscription.Maxlen
-		byLength.spares = next.Subscription.HasDefaultCap() && s.upgrader.Available(rules.DefaultsSpareUnread)
+		byLength.spares = next.Subscription.HasDefaultCap()
 		return []entryLimit{byLength}
 	}
 	was, is := last.Stream, next.Stream

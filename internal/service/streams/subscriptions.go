@@ -17,7 +17,6 @@ import (
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/read"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -125,8 +124,7 @@ func (s *Subscriptions) spec(
 	}
 	d, err = subscriptionSpec(&c, o, of.Spec.Lane.Spread, stream.Versions{})
 	// Only this value needs a record of being written: a shard cannot tell it from the default, which keeps more.
-	writesDefault := o.GetDeadLetter().GetRetention().AsDuration() == catalog.DefaultDeadLetterKeep
-	if writesDefault && s.upgrader.Available(rules.KeptDeadLetters) {
+	if o.GetDeadLetter().GetRetention().AsDuration() == catalog.DefaultDeadLetterKeep {
 		d.Written = []string{convert.DeadLetterRetention}
 		d.RecordsWritten = true
 	}

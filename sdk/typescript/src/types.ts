@@ -178,7 +178,7 @@ export interface ApplyEndpointDefaults {
   all_namespaces?: boolean;
   /** Only count. */
   dry_run?: boolean;
-  /** Also change the endpoints whose stored dead letters a shorter `dead_letter.retention` would remove sooner. Apply version 14. */
+  /** Also change the endpoints whose stored dead letters a shorter `dead_letter.retention` would remove sooner. */
   force?: boolean;
   /** The one namespace whose endpoints it changes. Default: that of the call. */
   namespace?: string;
@@ -190,7 +190,7 @@ export interface ApplyEndpointDefaultsOutput {
   all_namespaces: boolean;
   /** Only count. */
   dry_run: boolean;
-  /** Also change the endpoints whose stored dead letters a shorter `dead_letter.retention` would remove sooner. Apply version 14. */
+  /** Also change the endpoints whose stored dead letters a shorter `dead_letter.retention` would remove sooner. */
   force: boolean;
   /** The one namespace whose endpoints it changes. Default: that of the call. */
   namespace: string;

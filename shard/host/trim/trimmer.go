@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/host/stamp"
@@ -188,17 +187,11 @@ func (tr *Trimmer) scanNextLanes() error {
 	if err != nil {
 		return err
 	}
-	version, err := record.ApplyVersion(reader)
-	if err != nil {
-		return err
-	}
 	for i := range page {
 		if err := tr.scanLane(reader, &page[i]); err != nil {
 			return err
 		}
-		uncovered := page[i].NeedsCovering()
-		tr.early = tr.early || uncovered // no effect announces the upgrade, so the trimmer polls
-		if !page[i].Tally.Complete || uncovered && rules.Version(version).Has(rules.CoveredFailures) {
+		if !page[i].Tally.Complete || page[i].NeedsCovering() {
 			tr.pending = append(tr.pending, trimWork{historyKey: historyKey{lane: page[i].ID}, tally: true})
 		}
 	}

@@ -4344,8 +4344,7 @@ type ApplyEndpointDefaults struct {
 	DryRun bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// Change the endpoints of every namespace.
 	AllNamespaces bool `protobuf:"varint,3,opt,name=all_namespaces,json=allNamespaces,proto3" json:"all_namespaces,omitempty"`
-	// Also change the endpoints whose stored dead letters a shorter `dead_letter.retention` would remove sooner. Apply
-	// version 14.
+	// Also change the endpoints whose stored dead letters a shorter `dead_letter.retention` would remove sooner.
 	Force         bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

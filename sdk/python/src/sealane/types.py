@@ -183,7 +183,7 @@ class ApplyEndpointDefaults(TypedDict):
     dry_run: NotRequired[bool]
     """Only count."""
     force: NotRequired[bool]
-    """Also change the endpoints whose stored dead letters a shorter `dead_letter.retention` would remove sooner. Apply version 14."""
+    """Also change the endpoints whose stored dead letters a shorter `dead_letter.retention` would remove sooner."""
     namespace: NotRequired[str]
     """The one namespace whose endpoints it changes. Default: that of the call."""
 
@@ -195,7 +195,7 @@ class ApplyEndpointDefaultsOutput(TypedDict):
     dry_run: bool
     """Only count."""
     force: bool
-    """Also change the endpoints whose stored dead letters a shorter `dead_letter.retention` would remove sooner. Apply version 14."""
+    """Also change the endpoints whose stored dead letters a shorter `dead_letter.retention` would remove sooner."""
     namespace: str
     """The one namespace whose endpoints it changes. Default: that of the call."""
 

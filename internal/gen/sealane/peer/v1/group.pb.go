@@ -116,7 +116,7 @@ type ReadIndexRequest struct {
 	// The group.
 	Group uint32 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	// The leader may answer with its commit index, without the log entry that confirms its leadership. The index is too low
-	// if another leader has been elected unnoticed. Binaries before apply version 12 always confirm.
+	// if another leader has been elected unnoticed.
 	Unconfirmed   bool `protobuf:"varint,2,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -215,9 +215,9 @@ func (x *ReadIndexResponse) GetIndex() uint64 {
 // Asks for a node's groups.
 type ReportRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The shards' groups whose messages the node is to count, if it leads them. Binaries before apply version 11 do not.
+	// The shards' groups whose messages the node is to count, if it leads them.
 	Count []uint32 `protobuf:"varint,1,rep,packed,name=count,proto3" json:"count,omitempty"`
-	// Set if the caller is stopping. Release 0.13 ignores it.
+	// Set if the caller is stopping.
 	Stop          *StopRequest `protobuf:"bytes,2,opt,name=stop,proto3" json:"stop,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

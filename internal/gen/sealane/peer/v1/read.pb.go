@@ -137,7 +137,7 @@ type OpenView struct {
 	Index uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	// How long to wait for the index.
 	Wait *durationpb.Duration `protobuf:"bytes,4,opt,name=wait,proto3" json:"wait,omitempty"`
-	// The query that the view is opened for, if it is known. Binaries before apply version 11 ignore it.
+	// The query that the view is opened for, if it is known.
 	Query         *ViewQuery `protobuf:"bytes,5,opt,name=query,proto3" json:"query,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
