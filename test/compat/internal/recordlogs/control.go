@@ -7,32 +7,39 @@ import (
 
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
+	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/test/shardtest"
 )
 
-// controlGroup applies commands that must be accepted. After the first error it does nothing.
+// controlGroup applies commands to a control group. After the first error it does nothing.
 type controlGroup struct {
-	state *shardtest.Mem
+	state catalog.State
 	index uint64
+	now   policy.Time
 	err   error
 }
 
+var founder = catalog.Node{ID: "n1", Replica: "n1@0000000000000001", PeerAddress: "n1:7000", Boot: 1}
+
 func newControlGroup(shards uint32) *controlGroup {
-	g := &controlGroup{state: shardtest.NewMem()}
-	g.apply(&catalog.FoundCluster{Incarnation: 7, Shards: shards, Founders: []catalog.Node{
-		{ID: "n1", Replica: "n1@0000000000000001", PeerAddress: "n1:7000", Boot: 1},
-	}})
+	g := &controlGroup{state: shardtest.NewMem(), now: shardtest.Start}
+	g.apply(&catalog.FoundCluster{Incarnation: 7, Shards: shards, Founders: []catalog.Node{founder}})
 	return g
 }
 
-func (g *controlGroup) apply(c catalog.Command) {
+// apply applies a command that must be accepted.
+func (g *controlGroup) apply(c catalog.Command) { g.expect(nil, c) }
+
+// expect applies a command that must get a verdict.
+func (g *controlGroup) expect(verdict error, c catalog.Command) {
 	if g.err != nil {
 		return
 	}
 	g.index++
-	results, err := catalog.Apply(g.state, &catalog.Entry{Index: g.index, Stamp: shardtest.Start, Commands: []catalog.Command{c}})
-	if err == nil {
-		err = results[0].Err
+	entry := &catalog.Entry{Index: g.index, Stamp: g.now, Commands: []catalog.Command{c}}
+	results, err := catalog.Apply(g.state, entry)
+	if err == nil && !errors.Is(results[0].Err, verdict) {
+		err = fmt.Errorf("the verdict is %v, want %v", results[0].Err, verdict)
 	}
 	if err != nil {
 		g.err = fmt.Errorf("index %d, %T: %w", g.index, c, err)
