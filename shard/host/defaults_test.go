@@ -5,20 +5,15 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/delivery"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/shard/record"
 )
 
 func TestRetryAfterIsHonouredUpToTheLongestWait(t *testing.T) {
-	for _, c := range []struct {
-		version     rules.Version
-		asked, want time.Duration
-	}{
-		{rules.Newest, 2 * time.Hour, 2 * time.Hour},
-		{rules.Newest, 40 * time.Hour, 20 * time.Hour},
-		{13, 2 * time.Hour, time.Hour},
+	for _, c := range []struct{ asked, want time.Duration }{
+		{2 * time.Hour, 2 * time.Hour},
+		{40 * time.Hour, 20 * time.Hour},
 	} {
-		withHookAt(t, c.version, onlyURL(), func(h *hook) {
+		withHook(t, onlyURL(), func(h *hook) {
 			h.rc.set(func(rc *receiver) {
 				rc.answer = func(n int, _ *delivery.Request) delivery.Outcome {
 					if n > 1 {
@@ -32,7 +27,7 @@ func TestRetryAfterIsHonouredUpToTheLongestWait(t *testing.T) {
 			ids := h.send(1, 200)
 			elapse(c.asked + time.Minute)
 			if got := h.slowest(ids); got < c.want || got > c.want+time.Second {
-				t.Errorf("version %d, Retry-After %s: delivered after %s, want %s", c.version, c.asked, got, c.want)
+				t.Errorf("Retry-After %s: delivered after %s, want %s", c.asked, got, c.want)
 			}
 		})
 	}

@@ -66,13 +66,8 @@ func threeAttempts() record.Destination {
 
 func withHook(t *testing.T, spec record.Destination, fn func(h *hook)) {
 	t.Helper()
-	withHookAt(t, rules.Newest, spec, fn)
-}
-
-func withHookAt(t *testing.T, version rules.Version, spec record.Destination, fn func(h *hook)) {
-	t.Helper()
 	inBubble(t, nil, func(r *rig) {
-		r.log.do(&command.RaiseVersion{To: uint32(version)})
+		r.log.do(&command.RaiseVersion{To: uint32(rules.Newest)})
 		r.log.mu.Lock()
 		r.log.delay = func() time.Duration { return 2 * time.Millisecond }
 		r.log.mu.Unlock()

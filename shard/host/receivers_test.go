@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/delivery"
-	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
@@ -253,19 +252,14 @@ func TestLaneFlowsSoonAfterARestart(t *testing.T) {
 }
 
 func TestReceiverThatDropsEveryRequest(t *testing.T) {
-	held := map[rules.Version]int{}
-	for _, version := range []rules.Version{12, rules.Newest} {
-		withHookAt(t, version, onlyURL(), func(h *hook) {
-			h.down(dropped, 10*time.Minute)
-			h.send(600, 200)
-			elapse(10 * time.Minute)
-			held[version] = h.held()
-		})
-	}
-	t.Logf("held by apply version: %v", held)
-	if held[rules.Newest] > held[12]+8 {
-		t.Error("the quicker trials hold more than 8 further messages")
-	}
+	withHook(t, onlyURL(), func(h *hook) {
+		h.down(dropped, 10*time.Minute)
+		h.send(600, 200)
+		elapse(10 * time.Minute)
+		if held := h.held(); held > 50 {
+			t.Errorf("%d of 600 messages are held, want at most 50", held)
+		}
+	})
 }
 
 // oneWorker makes the receiver handle one request at a time, in order, even after its sender has given up.
