@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os/exec"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -129,14 +128,13 @@ func (f *fixture) change(ctx context.Context, c *customer, random *rand.Rand) er
 	return f.signUp(ctx, c.name)
 }
 
-// The table begins as that of release 0.13, whose relay runs throughout, and is migrated while rows are inserted. Then
-// two relays serve all customers, and are killed at random.
+// The table begins without namespaces, and is migrated while rows are inserted. Two relays serve all customers, and are
+// killed at random. A relay of the last release runs beside them throughout.
 func TestManyCustomers(t *testing.T) {
 	t.Parallel()
 	released := releasedBinary(t)
 	f := newFixture(t).startNode()
-	f.exec("DROP TABLE sealane_outbox")
-	realnode.Run(t, f.withDatabase(exec.Command(released, "outbox", "init")))
+	f.useReleasedSchema()
 	f.pad()
 	customers := make([]customer, testscale.Pick(40, 1000))
 	for i := range customers {
@@ -144,7 +142,7 @@ func TestManyCustomers(t *testing.T) {
 	}
 	f.signUpMany(len(customers))
 	f.alwaysSuspend()
-	f.startRelayOf(released, f.node.GRPC)
+	f.startRelayOf(released, f.node.GRPC, "--namespace=*")
 	var relays [2]*realnode.Process
 	for i := range relays {
 		relays[i], _ = f.startRelayProcess(f.node.GRPC, "--namespace=*")

@@ -20,6 +20,7 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/outboxrelay"
 	"github.com/sealane/sealane/outbox"
+	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
 	"github.com/sealane/sealane/test/testcheck"
 	"github.com/sealane/sealane/test/testreceiver"
@@ -82,7 +83,12 @@ func (f *fixture) logger() *slog.Logger { return slog.New(slog.NewTextHandler(&f
 const partitions = 2
 
 func (f *fixture) startNode(flags ...string) *fixture {
+	return f.startNodeOf(programs.Sealane(f.t), flags...)
+}
+
+func (f *fixture) startNodeOf(binary string, flags ...string) *fixture {
 	f.node = realnode.New(f.t, fmt.Sprint("--shards=", partitions))
+	f.node.Binary = binary
 	f.node.Tee = &f.log
 	f.node.Start(flags...)
 	f.client = f.node.Dial(client.Options{})

@@ -33,7 +33,9 @@ var shared struct {
 	sync.Mutex
 	dir      string
 	postgres *server
-	released string // the binary of release 0.13; empty without the git history
+
+	lastRelease string // its name
+	released    string // its binary; empty without the git history
 }
 
 func TestMain(m *testing.M) {
@@ -48,7 +50,9 @@ func TestMain(m *testing.M) {
 	defer os.RemoveAll(shared.dir)
 	programs.PrepareForCheck(programs.Node, "examples/outbox")
 	if testscale.InCheck() && !testing.Short() {
-		shared.released = programs.MustRun("../compat/release", "binary", "0.13")
+		names := strings.Fields(programs.MustRun("../compat/release", "names"))
+		shared.lastRelease = names[len(names)-1]
+		shared.released = programs.MustRun("../compat/release", "binary", shared.lastRelease)
 	}
 	m.Run()
 	if shared.postgres != nil {
@@ -58,7 +62,7 @@ func TestMain(m *testing.M) {
 
 func releasedBinary(t testing.TB) string {
 	if shared.released == "" {
-		t.Skip("it runs release 0.13, which make check builds from the git history")
+		t.Skip("it runs the last release, which make check builds from the git history")
 	}
 	return shared.released
 }

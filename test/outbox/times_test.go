@@ -4,14 +4,12 @@ package outbox
 
 import (
 	"fmt"
-	"os/exec"
 	"testing"
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/outboxrelay"
 	"github.com/sealane/sealane/outbox"
-	"github.com/sealane/sealane/test/internal/realnode"
 	"github.com/sealane/sealane/test/testapi"
 	"github.com/sealane/sealane/test/testwait"
 )
@@ -92,13 +90,12 @@ func TestRowsWithTimesWaitWhileTwoRelaysMightBeMeant(t *testing.T) {
 	}
 }
 
-// A relay of release 0.13 would publish a stream's row at once, and without its expire_at.
-func TestAReleasedRelaySeesNoRowWithTimes(t *testing.T) {
+// A relay of release 0.13 or earlier finds rows by their column target. It would publish a stream's row at once, and
+// without its expire_at.
+func TestRowsWithTimesAreHiddenFromOldRelays(t *testing.T) {
 	t.Parallel()
-	released := releasedBinary(t)
 	f := newFixture(t).startNode()
-	f.exec("DROP TABLE sealane_outbox")
-	realnode.Run(t, f.withDatabase(exec.Command(released, "outbox", "init")))
+	f.useReleasedSchema()
 	_, err := f.db.Exec(t.Context(), "INSERT INTO sealane_outbox (stream, deliver_at) VALUES ('orders', now())")
 	contains(t, fmt.Sprint(err), "need_a_destination")
 
@@ -108,11 +105,8 @@ func TestAReleasedRelaySeesNoRowWithTimes(t *testing.T) {
 	}
 	f.exec("UPDATE sealane_outbox SET expire_at = $1 WHERE payload = 'edited'", tomorrow())
 	f.commit(order("", "plain"), order("k", "plain"))
-	relay, _ := f.startRelayOf(released, f.node.GRPC)
-	f.awaitRows(2, "payload = 'plain' AND published_at IS NOT NULL")
-	check(t, relay.Kill())
-	if n := f.count("tries = 0"); n != 6 {
-		t.Errorf("the released relay left %d rows alone, want 6", n)
+	if n := f.count("(target IS NULL) = (payload = 'plain')"); n != 0 {
+		t.Errorf("%d rows are visible despite their times, or hidden without any", n)
 	}
 
 	f.startRelay(quickly, nil)
