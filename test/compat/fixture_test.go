@@ -36,6 +36,9 @@ type fixture struct {
 
 	WebhookIDs map[string]string // of the first attempts of some messages, by payload
 
+	DelayedUntil time.Time // the deliver_at of the delayed publishes
+	FirstOwner   time.Time // when a namespace's name still had the owner that was then deleted
+
 	version rules.Version
 	backup  bool   // the data must be restored; otherwise it is a data directory
 	archive bool   // the backup is a location with a log archive
@@ -106,6 +109,9 @@ func (s session) write() {
 	if s.version.Has(rules.Pauses) {
 		s.defineVersion13()
 	}
+	if s.version.Has(rules.StableIDs) {
+		s.defineVersion14()
+	}
 	s.operate("cluster", "snapshot", "--wait") // what follows is only in the log when the node is killed
 
 	if s.version.Has(rules.Streams) {
@@ -125,6 +131,9 @@ func (s session) write() {
 	}
 	if s.version.Has(rules.Pauses) {
 		s.useVersion13()
+	}
+	if s.version.Has(rules.StableIDs) {
+		s.useVersion14()
 	}
 	s.submit("paused", "expired", "EXPIRED", "--expire-at", "3s")
 	s.cli("message", "cancel", s.submit("paused", "cancelled", "SCHEDULED"))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/test/testreceiver"
 )
 
@@ -35,6 +36,9 @@ func (s session) applyPlatformWithGrace(timeout string) {
 	text, err := os.ReadFile("testdata/platform_v10.yaml")
 	must(s.t, err)
 	definition := strings.Replace(string(text), "timeout: 10s", "timeout: "+timeout, 1) + "deletion_grace: 7d\n"
+	if s.version.Has(rules.EventVersions) {
+		definition = strings.Replace(definition, "endpoint_defaults:", eventVersions+"endpoint_defaults:", 1)
+	}
 	file := filepath.Join(s.t.TempDir(), "platform.yaml")
 	must(s.t, os.WriteFile(file, []byte(definition), 0o600))
 	s.cli("platform", "apply", "-f", file)
@@ -101,8 +105,12 @@ func (s session) addContentsOfVersion13(all map[string]any) {
 func (s session) finishVersion13() []string {
 	s.operate("lane", "resume", "weekly")
 	s.operate("lane", "resume", "moved")
-	if path := s.awaitRequest("pinned").Path; path != "/former" {
-		s.t.Errorf("the message that was pinned to /former went to %s", path)
+	wantPath := "/former"
+	if s.version.Has(rules.FollowTarget) {
+		wantPath = "/moved"
+	}
+	if path := s.awaitRequest("pinned").Path; path != wantPath {
+		s.t.Errorf("the message that waited while its URL changed went to %s, want %s", path, wantPath)
 	}
 
 	s.operate("recover", "slow-retry", "--message", s.IDs["retried slowly"], "--wait")

@@ -9,6 +9,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/rules"
 )
 
 // tenant is the namespace with a quota, a disabled destination and notifications.
@@ -35,7 +36,11 @@ func (s session) defineVersion9() {
 	})
 	s.cli("destination", "delete", "removed")
 	s.operate("namespace", "create", "removed", "--stream", "events")
-	s.operate("namespace", "delete", "removed")
+	deletion := []string{"namespace", "delete", "removed"}
+	if s.version.Has(rules.LateItems) { // from then on, a deletion has a grace by default
+		deletion = append(deletion, "--now", "--yes")
+	}
+	s.operate(deletion...)
 }
 
 // useVersion9 leaves the endpoint with a waiting message that has followed it to a new version, the group with a delayed

@@ -22,11 +22,9 @@ type loadedCluster struct {
 	t *testing.T
 }
 
-func startLoadedCluster(t *testing.T, r release, env ...string) loadedCluster {
-	options := clusterOptions(t, r.binary(t), 3)
-	options.Env = env
+func startLoadedCluster(t *testing.T, r release) loadedCluster {
 	run, err := robustness.StartRun(t.Context(), robustness.RunOptions{
-		ClusterOptions: options,
+		ClusterOptions: clusterOptions(t, r.binary(t), 3),
 		Seed:           1, PerSecond: 150, ProbeEvery: 100 * time.Millisecond, Registers: 2, Readers: 2, WholeClient: true,
 	})
 	must(t, err)

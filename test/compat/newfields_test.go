@@ -18,37 +18,10 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/newfields"
 	"github.com/sealane/sealane/internal/rules"
-	"github.com/sealane/sealane/test/testscale"
 )
 
-// mayBeIgnored are the new fields whose loss does not change what a request asks for.
-var mayBeIgnored = map[protoreflect.FullName]bool{
-	// An older node has no record of deletions to compare it with.
-	"sealane.v1.SubmitRequest.created_at":  true,
-	"sealane.v1.PublishRequest.created_at": true,
-	// An older node lists each attempt, or leaves out a count.
-	"sealane.v1.ListUncertainAttemptsRequest.by_message": true,
-	"sealane.v1.ListHistoriesRequest.count_held":         true,
-	// An older node returns no responses, so the caller makes every apply call.
-	"sealane.v1.PreviewApplyRequest.find_unchanged": true,
-	// An older node never refuses what these allow.
-	"sealane.v1.ApplySubscriptionRequest.force": true,
-	"sealane.v1.ApplyPlatformRequest.force":     true,
-	"sealane.v1.ResumeCluster.force":            true,
-	"sealane.v1.ResumeNamespace.force":          true,
-	"sealane.v1.RestoreNamespace.force":         true,
-	// An older node refuses the repeat by its if_version, or applies it without returning the secret.
-	"sealane.v1.ApplyDestinationRequest.request_id": true,
-	// An older node generates a secret and returns it, as for a saved secret that cannot be decrypted.
-	"sealane.v1.Destination.saved_secrets": true,
-	// These are output only. They are in a request when a definition is read and applied again.
-	"sealane.v1.Destination.set_by_default":   true,
-	"sealane.v1.Stream.set_by_default":        true,
-	"sealane.v1.Destination.first_applied_at": true,
-	"sealane.v1.Stream.scheduled":             true,
-	"sealane.v1.Subscription.send_status":     true,
-	"sealane.v1.SubscriptionPosition.lag":     true,
-}
+// mayBeIgnored are the new fields whose loss does not change what a request asks for. Give each its reason.
+var mayBeIgnored = map[protoreflect.FullName]bool{}
 
 // TestNewFieldsAreListed builds, for each RPC of the last release, one request for each field and enum value that it
 // can hold today. Package newfields must report exactly those that the release's descriptors lack.
@@ -183,11 +156,10 @@ func nonzero(zero protoreflect.Value, enum protoreflect.EnumNumber) protoreflect
 	return zero // an empty message
 }
 
-// TestNewRequestsAreRefused sends a field of the newest version to a node of the last release, which would ignore the
-// field and carry out the rest.
+// TestNewRequestsAreRefused sends a message's namespace to the last release without that field, whose node would ignore
+// it and store the message in the caller's own namespace.
 func TestNewRequestsAreRefused(t *testing.T) {
-	testscale.Check(t)
-	cluster, node := newSingleNode(t, lastRelease[0].binary(t))
+	cluster, node := newSingleNode(t, release{"0.13", 13}.binary(t))
 	must(t, cluster.Start(step(t)))
 	const file = "name: orders\nhttp:\n  url: http://127.0.0.1:1/\n"
 	_, err := currentBinary(t).output(step(t), file, "destination", "apply", "-f", "-", "--addr", node.Site.GRPC)
@@ -200,7 +172,7 @@ func TestNewRequestsAreRefused(t *testing.T) {
 	wantRefused := func(what string, err error) {
 		t.Helper()
 		_, refused := errors.AsType[*client.NotAcceptedError](err)
-		if !refused || !strings.Contains(err.Error(), "does not know namespace") {
+		if !refused || !strings.Contains(err.Error(), "nothing was sent") {
 			t.Errorf("%s with a namespace: %v", what, err)
 		}
 	}

@@ -86,15 +86,13 @@ func checkOpens(t *testing.T, f *fixture, version rules.Version, cli, current pr
 		if !f.version.Has(rules.HeldLifetimes) {
 			reword(got, wordsOf13)
 			rewordPace(got, want)
+			undoNewDefaults(got, want)
 		}
 		if !f.version.Has(rules.Pauses) {
 			reword(got, wordsOf12)
 		}
 		if !f.version.Has(rules.History) {
 			reword(got, wordsOf11)
-		}
-		if version.Has(rules.HeldLifetimes) {
-			undoNewDefaults(got, want)
 		}
 		if cli == current {
 			dropNewFields(got, want)
@@ -294,6 +292,9 @@ func (s session) contents() map[string]any {
 	if s.version.Has(rules.Pauses) {
 		s.addContentsOfVersion13(all)
 	}
+	if s.version.Has(rules.StableIDs) {
+		s.addContentsOfVersion14(all)
+	}
 	return all
 }
 
@@ -317,7 +318,8 @@ func (s session) subscription(name string) map[string]any {
 		delete(subscription, field)
 	}
 	// Releases up to 0.13 showed the start of a push subscription even if it was the default.
-	if sources, ok := subscription["sources"].(map[string]any); ok && subscription["start"] == "" {
+	sources, ok := subscription["sources"].(map[string]any)
+	if ok && subscription["start"] == "" && !s.version.Has(rules.StableIDs) {
 		subscription["start"] = "beginning"
 		sources["start"] = "built-in"
 	}
@@ -364,6 +366,9 @@ func (s session) finishWork() {
 	}
 	if s.version.Has(rules.Pauses) {
 		want = append(want, s.finishVersion13()...)
+	}
+	if s.version.Has(rules.StableIDs) {
+		want = append(want, s.finishVersion14()...)
 	}
 	for payload := range s.IDs {
 		forReceiver := !strings.HasPrefix(payload, "broker ") && !strings.HasPrefix(payload, "group ")

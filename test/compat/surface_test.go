@@ -27,9 +27,6 @@ var (
 	flagLine        = regexp.MustCompile(`(?m)^  (?:(-\w),|   ) (--[\w-]+(?: \w+)?)  `)
 )
 
-// formerTypes has the names that the help of 0.13 gave to flags of these types, which take the same values.
-var formerTypes = map[string]string{"size": "int", "time": "string", "strings": "string"}
-
 // commandsAndFlags lists a command, its flags with their types and short forms, and the same of its subcommands.
 func commandsAndFlags(t *testing.T, p program, path ...string) []string {
 	help, name := p.run(t, append(path, "--help")...), strings.Join(path, " ")
@@ -41,9 +38,6 @@ func commandsAndFlags(t *testing.T, p program, path ...string) []string {
 		items = append(items, name+" "+flag[2])
 		if single, repeatable := strings.CutSuffix(flag[2], "Array"); repeatable { // it takes one value as before
 			items = append(items, name+" "+single, name+" "+single+" as "+flag[1])
-		}
-		if bare, kind, _ := strings.Cut(flag[2], " "); formerTypes[kind] != "" {
-			items = append(items, name+" "+bare+" "+formerTypes[kind])
 		}
 		if flag[1] != "" {
 			items = append(items, name+" "+flag[2]+" as "+flag[1])
