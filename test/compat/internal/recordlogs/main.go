@@ -15,16 +15,9 @@ type scenario struct {
 	run  func() error
 }
 
-// scenarios holds the scenarios by apply version. Those of version N are added by scenarios_vN.go.
-var scenarios = map[string][]scenario{"7": {
-	{"traffic", traffic},
-	{"replay-by-ids", replayByIDs},
-	{"order-mark-holder-ends", orderMarkHolderEnds},
-	{"former-targets", formerTargets},
-	{"rare-shard-branches", rareShardBranches},
-	{"export-lane-operations", exportLaneOperations},
-	{"cancellations-evict", cancellationsEvict},
-}}
+// scenarios holds the scenarios by apply version. Those of version N are added by scenarios_vN.go. The releases before
+// 0.14 have a recorder of their own, which the script record names.
+var scenarios = map[string][]scenario{}
 
 func main() {
 	if len(os.Args) != 3 || scenarios[os.Args[1]] == nil {

@@ -9,17 +9,6 @@ import (
 	"github.com/sealane/sealane/test/shardtest"
 )
 
-func init() {
-	scenarios["10"] = []scenario{
-		{"traffic", trafficWithCleanup},
-		{"stream-traffic", func() error { return streamTraffic(60, false) }},
-		{"wild-stream-traffic", func() error { return streamTraffic(40, true) }},
-		{"shared-payloads", sharedPayloads},
-		{"detaching-in-pages", detachingInPages},
-		{"clock-resets", clockResets},
-	}
-}
-
 // sharedPayloads runs random histories of a stream whose endpoints and groups share its payloads. Each ends with the
 // deletion of the namespace.
 func sharedPayloads() error {

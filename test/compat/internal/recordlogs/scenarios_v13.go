@@ -2,16 +2,10 @@ package main
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
 )
-
-func init() {
-	// At version 13 the same traffic also expires unread entries, wakes retries after an outage and tallies attempts.
-	scenarios["13"] = slices.Concat(scenarios["10"], []scenario{{"pauses", pauses}})
-}
 
 // pauses runs random histories of a stream in which the cluster or the namespace is paused, suspended and resumed.
 func pauses() error {

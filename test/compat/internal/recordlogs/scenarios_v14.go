@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/sealane/sealane/internal/stream"
@@ -15,7 +14,14 @@ import (
 )
 
 func init() {
-	scenarios["14"] = slices.Concat(scenarios["13"], []scenario{
+	scenarios["14"] = []scenario{
+		{"traffic", trafficWithCleanup},
+		{"stream-traffic", func() error { return streamTraffic(60, false) }},
+		{"wild-stream-traffic", func() error { return streamTraffic(40, true) }},
+		{"shared-payloads", sharedPayloads},
+		{"detaching-in-pages", detachingInPages},
+		{"clock-resets", clockResets},
+		{"pauses", pauses},
 		{"endpoints", endpointHistories},
 		{"delayed-publishes", delayedPublishes},
 		{"spared-entries", sparedEntries},
@@ -25,7 +31,7 @@ func init() {
 		{"definitions", definitions},
 		{"namespace-lives", namespaceLives},
 		{"erasure-targets", erasureTargets},
-	})
+	}
 }
 
 // endpointHistories runs random histories of a stream and its endpoints. A third of them begin at version 13, so that

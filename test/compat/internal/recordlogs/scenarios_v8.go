@@ -6,29 +6,6 @@ import (
 	"github.com/sealane/sealane/test/shardtest"
 )
 
-func init() {
-	scenarios["8"] = []scenario{
-		{"traffic", raisedTraffic},
-		{"stream-traffic", func() error { return streamTraffic(80, false) }},
-		{"wild-stream-traffic", func() error { return streamTraffic(25, true) }},
-	}
-}
-
-// raisedTraffic raises the shard in the first entry of most histories, and in the others when it already holds messages.
-func raisedTraffic() error {
-	for seed := range uint64(24) {
-		source := shardtest.NewTraffic(rand.New(rand.NewPCG(seed, 8)))
-		source.RaiseAt = 1
-		if seed%3 == 0 {
-			source.RaiseAt = 40
-		}
-		if _, err := applyTraffic(source); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // streamTraffic applies the histories of the released TestStreamModel, which checks that they reach every outcome that
 // the model knows. Wild ones add operations by filter and commands that no node proposes.
 func streamTraffic(seeds uint64, wild bool) error {

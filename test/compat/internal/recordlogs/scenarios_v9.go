@@ -3,26 +3,15 @@ package main
 import (
 	"errors"
 	"math/rand/v2"
-	"strings"
 	"time"
 
-	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
 	"github.com/sealane/sealane/test/shardtest"
 )
 
-func init() {
-	scenarios["9"] = []scenario{
-		{"traffic", trafficWithCleanup},
-		{"stream-traffic", func() error { return streamTraffic(80, false) }},
-		{"wild-stream-traffic", func() error { return streamTraffic(40, true) }},
-		{"throttles-and-observations", throttlesAndObservations},
-		{"deletion-with-marks", deletionWithMarks},
-	}
-}
-
-// trafficWithCleanup is raisedTraffic with the commands of clean-up in half of the histories, and recovers in a third.
+// trafficWithCleanup raises the shard in the first entry of most histories, and in the others when it already holds
+// messages. Half of the histories have the commands of clean-up, and a third have recovers.
 func trafficWithCleanup() error {
 	for seed := range uint64(30) {
 		source := shardtest.NewTraffic(rand.New(rand.NewPCG(seed, 9)))
@@ -33,82 +22,6 @@ func trafficWithCleanup() error {
 		source.Cleanup = seed%2 == 0
 		source.Recovers = seed%3 == 0
 		if _, err := applyTraffic(source); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// raisedShard applies commands that must be accepted to a shard at version 9. After the first error it does nothing.
-type raisedShard struct {
-	*shardtest.Shard
-	err error
-}
-
-func newRaisedShard() *raisedShard {
-	s := &raisedShard{Shard: shardtest.NewShard()}
-	s.apply(&command.RaiseVersion{To: 9})
-	return s
-}
-
-func (s *raisedShard) apply(c command.Command) command.Result {
-	if s.err != nil {
-		return command.Result{}
-	}
-	results, _, err := s.Apply(c)
-	if s.err = err; err != nil {
-		return command.Result{}
-	}
-	s.err = results[0].Err()
-	return results[0]
-}
-
-// throttlesAndObservations has a lane throttled several times with no Retry-After, and then observe its server: first,
-// after its identity has moved, and too late.
-func throttlesAndObservations() error {
-	s := newRaisedShard()
-	d := shardtest.Destination("d")
-	d.Circuit.Adaptive = true
-	s.apply(&command.InstallDestination{Destination: d})
-	var id record.MessageID
-	for range 10 {
-		submit := s.Submit("d", "x")
-		id = submit.ID
-		s.apply(submit)
-		s.apply(&command.Admit{ID: id, Generation: 1, Attempt: 1})
-		s.apply(&command.RecordOutcome{
-			ID: id, Generation: 1, Attempt: 1,
-			Outcome: record.Outcome{SideEffect: policy.NotPublished, Disposition: policy.LaneThrottled},
-		})
-		s.Advance(time.Hour)
-		s.apply(&command.LaneEvent{Lane: 1, Target: 1, Event: command.LaneReadyToTry})
-	}
-	for _, c := range []struct{ previous, identity string }{{"", "first"}, {"first", "second"}, {"first", "late"}} {
-		s.apply(&command.LaneEvent{
-			Lane: 1, Target: 1, Event: command.LaneObserved, PreviousIdentity: c.previous, Detail: c.identity,
-			Mark: "mark of " + c.identity, Limitations: strings.Repeat("a limitation\n", 10),
-		})
-	}
-	return s.err
-}
-
-// deletionWithMarks deletes a namespace in which an erasure and an unfinished recover have left their marks.
-func deletionWithMarks() error {
-	for seed := range uint64(6) {
-		source := shardtest.NewTraffic(rand.New(rand.NewPCG(seed, 10)))
-		source.RaiseAt = 1
-		source.Recovers = true
-		s, err := applyTraffic(source)
-		if err != nil {
-			return err
-		}
-		if err := deleteNamespace(s); err != nil {
-			return err
-		}
-		if s, err = applyStreamHistory(seed, true); err != nil {
-			return err
-		}
-		if err := deleteNamespace(s); err != nil {
 			return err
 		}
 	}
