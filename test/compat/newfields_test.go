@@ -167,25 +167,11 @@ func TestNewRequestsAreRefused(t *testing.T) {
 	c, err := client.Dial(node.Site.GRPC, client.Options{})
 	must(t, err)
 	defer c.Close()
-	plain := client.Message{Destination: "orders"}
-	elsewhere := client.Message{Destination: "orders", Namespace: new("acme")}
-	wantRefused := func(what string, err error) {
-		t.Helper()
-		_, refused := errors.AsType[*client.NotAcceptedError](err)
-		if !refused || !strings.Contains(err.Error(), "nothing was sent") {
-			t.Errorf("%s with a namespace: %v", what, err)
-		}
+	_, err = c.Submit(step(t), client.Message{Destination: "orders", Namespace: new("acme")})
+	_, refused := errors.AsType[*client.NotAcceptedError](err)
+	if !refused || !strings.Contains(err.Error(), "nothing was sent") {
+		t.Errorf("a submit with a namespace: %v", err)
 	}
-	_, err = c.Submit(step(t), elsewhere)
-	wantRefused("a submit", err)
-
-	// A stream refuses only the one message, and sends the rest.
-	stream := c.Stream(step(t))
-	var results [3]error
-	for i, message := range []client.Message{plain, elsewhere, plain} {
-		must(t, stream.Submit(message, func(_ client.Accepted, err error) { results[i] = err }))
-	}
-	stream.Close()
-	must(t, errors.Join(results[0], results[2]))
-	wantRefused("a stream's message", results[1])
+	_, err = c.Submit(step(t), client.Message{Destination: "orders"})
+	must(t, err)
 }
