@@ -35,9 +35,11 @@ type growingCluster struct {
 	kept    map[string]string // the message ID of one idempotency key, by destination
 }
 
+// TestGrowth does not run in parallel, because its nodes miss their deadlines if other clusters share two cores.
 func TestGrowth(t *testing.T) {
 	testscale.OnlyFull(t, "it runs seven nodes with 64 shards")
-	forEach(t, lastRelease, testGrowth)
+	r := lastRelease[0]
+	t.Run(r.name, func(t *testing.T) { testGrowth(t, r) })
 }
 
 func testGrowth(t *testing.T, r release) {
