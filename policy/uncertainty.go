@@ -78,7 +78,8 @@ func ValidateTogether(r Retry, u Uncertainty, timeout time.Duration) []Problem {
 		return nil
 	}
 	var ps []Problem
-	if u.MaxRetries >= r.MaxAttempts {
+	// MaxRetries cannot be 0, so a single attempt goes with 1. Such a policy never retries, and applies when_exhausted.
+	if u.MaxRetries >= max(r.MaxAttempts, 2) {
 		ps = append(ps, Problem{
 			Field:  "uncertainty.max_retries",
 			Reason: fmt.Sprintf("must be less than retry.max_attempts, %d", r.MaxAttempts),

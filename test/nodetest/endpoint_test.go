@@ -178,7 +178,7 @@ func endpointProfile(s *streamer, r *receiver) {
 		"circuit": {"disable_after": "0s"}, "http": {"url": "`+r.URL+`", "webhook_id": "generation", "status_rules": {"400": "retry"}}}`)
 	s.equal("explicit fields", values("profile-own"), "customer true hold 0 hold generation map[400:retry] false 0s 1h0m0s")
 	s.putDestination("profile-once", endpointBody(r.URL, `"stream": "profile"`, `, "retry": {"max_attempts": 1}`))
-	s.equal("one attempt", values("profile-once"), "customer true hold 0 hold event map[400:lane_or_message] true 120h0m0s 1h0m0s")
+	s.equal("one attempt", values("profile-once"), "customer true retry 1 dead_letter event map[400:lane_or_message] true 120h0m0s 1h0m0s")
 	s.equal("no secret", s.putDestination("profile-none", endpointBody(r.URL, `"stream": "profile"`, `, "profile": "none"`)).GeneratedSecret, "")
 	s.equal("it stays off", s.putDestination("profile-none", endpointBody(r.URL, `"stream": "profile"`)).Unchanged, true)
 }

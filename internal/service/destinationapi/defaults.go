@@ -80,12 +80,13 @@ func defaultPaths(d, defaults *sealanev1.Destination) []input.Path {
 // applyDefaults fills in the defaults that d neither sets nor contradicts, and returns their paths.
 func applyDefaults(d, defaults *sealanev1.Destination) (set []string) {
 	own := input.SetPaths(d.ProtoReflect())
-	holds := holdsUncertain(d)
+	// With a single attempt, the platform's limits on retries would be refused.
+	retriesNothing := holdsUncertain(d) || d.GetRetry().GetMaxAttempts() == 1 && !holdsUncertain(defaults)
 	contradicted := func(field string) bool {
 		if header, ok := strings.CutPrefix(field, "http.headers."); ok {
 			return hasHeader(d.GetHttp(), header)
 		}
-		if holds && strings.HasPrefix(field, "uncertainty.") && !strings.HasPrefix(field, "uncertainty.probe.") {
+		if retriesNothing && strings.HasPrefix(field, "uncertainty.") && !strings.HasPrefix(field, "uncertainty.probe.") {
 			return true
 		}
 		if d.GetRetry().GetPreset() == sealanev1.RetryPreset_standard && slices.Contains(presetFields, field) {

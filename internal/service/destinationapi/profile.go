@@ -75,7 +75,7 @@ func atLeastOnce(d *sealanev1.Destination) *sealanev1.UncertaintyPolicy {
 }
 
 func holdsUncertain(d *sealanev1.Destination) bool {
-	return d.GetUncertainty().GetOnUncertain() == sealanev1.OnUncertain_hold || d.GetRetry().GetMaxAttempts() == 1
+	return d.GetUncertainty().GetOnUncertain() == sealanev1.OnUncertain_hold
 }
 
 // applyProfile determines the profile of definition d, fills in the platform's defaults and then the profile's values,
