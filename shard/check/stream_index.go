@@ -57,19 +57,19 @@ func (c *checker) definedPart(d *record.Destination, name record.Part) error {
 	return nil
 }
 
-// relayMarks checks that each relay mark belongs to a lane that sends, and is not past its highest offset.
+// relayMarks checks that each relay mark belongs to a lane that sends. A mark may be past its highest offset, because
+// a resume with skip_missed moves it over entries that were never relayed.
 func (c *checker) relayMarks() error {
 	return c.each(record.KeyRelayMark, func(k, v []byte) error {
-		mark, err := record.DecodeRelayMark(v)
-		if err != nil {
+		if _, err := record.DecodeRelayMark(v); err != nil {
 			return err
 		}
 		l, ok, err := c.laneInKey(k, 1)
 		if err != nil {
 			return err
 		}
-		if !ok || l.Leased() || mark.Offset > mark.Highest {
-			c.report("relay mark %x has no lane, or is past its highest offset", k)
+		if !ok || l.Leased() {
+			c.report("relay mark %x has no lane that sends", k)
 		}
 		return nil
 	})
