@@ -326,7 +326,14 @@ const (
 )
 
 // Rules of version 15, which is under development.
-const ()
+const (
+	// DeletionSettlesPauses keeps a lane stopped while the deletion of its destination ends its messages, and lifts the
+	// pause of an empty one, so that the next destination of the name does not begin paused.
+	DeletionSettlesPauses Rule = 15
+	// CustomerHoldsEndQueues applies the limit on a customer's own hold to a message that gets its turn under an ordering
+	// key. Earlier versions give each such message a whole lifetime.
+	CustomerHoldsEndQueues Rule = 15
+)
 
 // Has reports whether a Raft group at this version follows the rule.
 func (v Version) Has(r Rule) bool { return v >= Version(r) }

@@ -181,6 +181,18 @@ func customerLimit(g *Generation, pinned *Destination, held Held) policy.Time {
 	return g.DeliverAt.Add(maxCustomerHold).Add(held.Platform - g.Holds.Platform)
 }
 
+// LimitToCustomerHold shortens the default lifetime of a generation that gets its turn during its customer's own hold.
+// Otherwise each message of an ordering key would add a whole lifetime to the time for which a dead endpoint keeps data.
+func (g *Generation) LimitToCustomerHold(pinned *Destination, held Held, now policy.Time) {
+	if !held.Now || held.ByPlatform || !pinned.HasDefaultLifetime() {
+		return
+	}
+	if limit := max(customerLimit(g, pinned, held), now); limit < g.Deadline {
+		g.Deadline = limit
+		g.DeadlineByLifetime = true
+	}
+}
+
 // ExpectedDeadline is like CreditedDeadline, but assumes that a present hold goes on.
 func ExpectedDeadline(g *Generation, pinned *Destination, held Held, now policy.Time) policy.Time {
 	deadline := CreditedDeadline(g, pinned, held, now)

@@ -51,6 +51,9 @@ func (t *Tx) makeNewest(d *record.Destination) error {
 	if err := t.prepareLanes(d); err != nil {
 		return err
 	}
+	if err := t.settlePauses(d); err != nil {
+		return err
+	}
 	if err := t.reopenLanes(d); err != nil {
 		return err
 	}
@@ -104,6 +107,40 @@ func (t *Tx) noteOrphaned(l *record.LaneRecord) {
 	if t.Follows(rules.KeptDeadLetters) {
 		l.Kept.OrphanedAt = t.Now
 	}
+}
+
+// settlePauses prepares the lanes of a destination that next deletes. The deletion ends the states disabled and switched
+// off, but a forced one closes the lanes only in a later entry, so a pause keeps their messages from being sent in
+// between. An empty lane loses its pause, which was meant for this destination and not for the next one of its name.
+func (t *Tx) settlePauses(next *record.Destination) error {
+	if !next.Deleted || !t.Follows(rules.DeletionSettlesPauses) {
+		return nil
+	}
+	last, err := t.Newest(next.Namespace, next.Name)
+	if err != nil || last == nil {
+		return err
+	}
+	lanes, err := t.lanesWithExports(next.Namespace, next.Name)
+	if err != nil {
+		return err
+	}
+	for _, l := range lanes {
+		switch empty := l.Counts.Pending() == 0; {
+		case empty && l.Gate == lane.GatePaused:
+			l.Gate = lane.GateOpen
+			l.GateActor = ""
+			l.GateReason = ""
+			l.PausedToo = false
+		case !empty && l.Gate != lane.GateClosed && (l.Disabled() || last.SwitchedOff):
+			l.Gate = lane.GatePaused
+			l.PausedToo = l.Disabled()
+		default:
+			continue
+		}
+		l.ControlVersion++
+		t.Emit(command.Effect{Kind: command.EffectLane, Lane: l.ID})
+	}
+	return nil
 }
 
 // reopenLanes lets the name of a deleted destination be used again. next is about to become the newest version.

@@ -49,17 +49,10 @@ func (t *Tx) laneStep(p *Page) error {
 func (t *Tx) selectedLanes(p *Page) ([]*record.LaneRecord, error) {
 	s := &p.Selection
 	if len(s.Slots) == 0 {
-		lanes, err := t.LanesOf(p.Namespace, s.Destination)
-		if err != nil || p.Action == record.ActionCloseLane {
-			return lanes, err
+		if p.Action == record.ActionCloseLane {
+			return t.LanesOf(p.Namespace, s.Destination)
 		}
-		slot := record.ExportSlot(t.Workspace.Shard)
-		exports, known, err := t.LaneID(txn.LaneName{Namespace: p.Namespace, Destination: s.Destination, Slot: slot})
-		if err != nil || !known {
-			return lanes, err
-		}
-		l, err := t.Lane(exports)
-		return append(lanes, l), err
+		return t.lanesWithExports(p.Namespace, s.Destination)
 	}
 	lanes := make([]*record.LaneRecord, len(s.Slots))
 	for i, slot := range s.Slots {
@@ -70,6 +63,21 @@ func (t *Tx) selectedLanes(p *Page) ([]*record.LaneRecord, error) {
 		lanes[i] = l
 	}
 	return lanes, nil
+}
+
+// lanesWithExports returns the lanes of a destination in this shard, and the one through which it gets exports.
+func (t *Tx) lanesWithExports(namespace, destination string) ([]*record.LaneRecord, error) {
+	lanes, err := t.LanesOf(namespace, destination)
+	if err != nil {
+		return nil, err
+	}
+	slot := record.ExportSlot(t.Workspace.Shard)
+	exports, known, err := t.LaneID(txn.LaneName{Namespace: namespace, Destination: destination, Slot: slot})
+	if err != nil || !known {
+		return lanes, err
+	}
+	l, err := t.Lane(exports)
+	return append(lanes, l), err
 }
 
 func (t *Tx) selectedLane(p *Page, name txn.LaneName) (*record.LaneRecord, error) {

@@ -180,6 +180,9 @@ func (t *Tx) resetLifetime(id record.MessageID, g *record.Generation) error {
 	g.Lifetime = 0
 	if g.OrderHead {
 		g.Deadline, g.DeadlineByLifetime = policy.GenerationDeadline(t.Now, g.DeliverAt, g.ExpireAt, d.Lifetime())
+		if t.Follows(rules.CustomerHoldsEndQueues) {
+			g.LimitToCustomerHold(d, held, t.Now)
+		}
 	} else {
 		suspendLifetime(g)
 	}
