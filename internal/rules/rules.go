@@ -333,6 +333,8 @@ const (
 	// CustomerHoldsEndQueues applies the limit on a customer's own hold to a message that gets its turn under an ordering
 	// key. Earlier versions give each such message a whole lifetime.
 	CustomerHoldsEndQueues Rule = 15
+	// ErasedFailuresEnd lets retention remove a dead letter that is erased after retention has decided to keep it.
+	ErasedFailuresEnd Rule = 15
 )
 
 // Has reports whether a Raft group at this version follows the rule.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/internal/message"
@@ -216,6 +217,11 @@ func (w *entryEraser) eraseGeneration(id record.MessageID, g *record.Generation)
 	}
 	if err := w.RelistErased(id, g); err != nil {
 		return err
+	}
+	if record.IsFailure(g.State) && w.Follows(rules.ErasedFailuresEnd) {
+		if err := w.ExamineAgain(g); err != nil {
+			return err
+		}
 	}
 	switch {
 	case record.IsFailure(g.State):

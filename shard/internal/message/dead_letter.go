@@ -151,12 +151,9 @@ func (t *Tx) updateDeadLetter(was, rec *record.DeadLetter) error {
 	if err != nil {
 		return err
 	}
-	l, err := t.Lane(g.Lane)
-	if err != nil {
+	if err := t.ExamineAgain(g); err != nil {
 		return err
 	}
-	kept := l.Kept.Place(g.State) // retention must examine the generation again
-	*kept = min(*kept, string(query.TerminalPlace(g.TerminalAt-1)))
 	return t.putDeadLetter(rec, g, func(c *record.LaneCounts, i int) {
 		if rec.DealtWith() {
 			c.Replayed[i]++
@@ -165,6 +162,17 @@ func (t *Tx) updateDeadLetter(was, rec *record.DeadLetter) error {
 			c.Replayed[i]--
 		}
 	})
+}
+
+// ExamineAgain makes retention look at a failed generation again, because somebody may have dealt with it.
+func (t *Tx) ExamineAgain(g *record.Generation) error {
+	l, err := t.Lane(g.Lane)
+	if err != nil {
+		return err
+	}
+	kept := l.Kept.Place(g.State)
+	*kept = min(*kept, string(query.TerminalPlace(g.TerminalAt-1)))
+	return nil
 }
 
 // RemoveDeadLetter takes a failed generation off every list, and removes its record and that of its export.
