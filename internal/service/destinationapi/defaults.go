@@ -80,13 +80,12 @@ func defaultPaths(d, defaults *sealanev1.Destination) []input.Path {
 // applyDefaults fills in the defaults that d neither sets nor contradicts, and returns their paths.
 func applyDefaults(d, defaults *sealanev1.Destination) (set []string) {
 	own := input.SetPaths(d.ProtoReflect())
-	// With a single attempt, the platform's limits on retries would be refused.
-	retriesNothing := holdsUncertain(d) || d.GetRetry().GetMaxAttempts() == 1 && !holdsUncertain(defaults)
+	holds := holdsUncertain(d)
 	contradicted := func(field string) bool {
 		if header, ok := strings.CutPrefix(field, "http.headers."); ok {
 			return hasHeader(d.GetHttp(), header)
 		}
-		if retriesNothing && strings.HasPrefix(field, "uncertainty.") && !strings.HasPrefix(field, "uncertainty.probe.") {
+		if holds && strings.HasPrefix(field, "uncertainty.") && !strings.HasPrefix(field, "uncertainty.probe.") {
 			return true
 		}
 		if d.GetRetry().GetPreset() == sealanev1.RetryPreset_standard && slices.Contains(presetFields, field) {
@@ -102,6 +101,10 @@ func applyDefaults(d, defaults *sealanev1.Destination) (set []string) {
 			p.Copy(d.ProtoReflect(), defaults.ProtoReflect())
 			set = append(set, field)
 		}
+	}
+	// An endpoint with few attempts must not be refused for a limit that it has not written.
+	if attempts := d.GetRetry().GetMaxAttempts(); attempts > 0 && slices.Contains(set, uncertainRetries) {
+		d.Uncertainty.MaxRetries = min(d.Uncertainty.MaxRetries, max(attempts-1, 1))
 	}
 	return set
 }
