@@ -22,8 +22,9 @@ type Cluster struct {
 	// Credentials is what the cluster's clients use, or nil if the nodes have no TLS.
 	Credentials *Credentials
 
-	t       *T
-	changes []func(*server.Config)
+	t         *T
+	changes   []func(*server.Config)
+	crashable bool
 }
 
 // NewCluster returns machines that bootstrap one cluster of four shards when they are started.
@@ -68,8 +69,10 @@ func (t *T) StartCluster(size int, change ...func(*server.Config)) *Cluster {
 	return c
 }
 
-// Crashable gives each machine the kind of disk that Machine.Kill needs. No node may have started.
+// Crashable gives each machine, also those that are added later, the kind of disk that Machine.Kill needs. No node may
+// have started.
 func (c *Cluster) Crashable() *Cluster {
+	c.crashable = true
 	for _, m := range c.Machines {
 		m.Disk = vfs.NewCrashableMem()
 	}
@@ -81,6 +84,9 @@ func (c *Cluster) Add(id string) *Machine {
 	m := c.t.NewMachine(id)
 	m.Config.PeerAddr = c.t.FreeAddress() // the other nodes need the address before this node listens
 	m.Config.DrainTimeout = clusterDrain
+	if c.crashable {
+		m.Disk = vfs.NewCrashableMem()
+	}
 	c.Machines[id] = m
 	return m
 }

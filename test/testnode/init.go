@@ -6,6 +6,7 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/management/backup"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server"
 )
@@ -20,14 +21,45 @@ func (t *T) InitCluster(size int, change ...func(*server.Config)) *Cluster {
 // InitClusterAt is InitCluster with an authority that was made at another time.
 func (t *T) InitClusterAt(authorityMade time.Time, size int, change ...func(*server.Config)) *Cluster {
 	t.Helper()
+	return t.Init(authorityMade, change...).Grow(size)
+}
+
+// Init returns the first machine of a cluster from `sealane init`, which has not started.
+func (t *T) Init(authorityMade time.Time, change ...func(*server.Config)) *Cluster {
+	t.Helper()
 	shared, err := trust.NewShared(nil, nil, authorityMade)
 	t.Must(err)
-	common := t.emptyCredentials()
-	common.Roots.AppendCertsFromPEM(shared.Trusted)
-	common.SetPrincipals(Admin)
 	c := t.NewCluster(1, change...)
-	c.Credentials = common
+	c.Credentials = t.emptyCredentials()
+	c.Credentials.Roots.AppendCertsFromPEM(shared.Trusted)
+	c.Credentials.SetPrincipals(Admin)
 	c.install(c.Machines["n1"], shared, trust.NewMemberKey())
+	return c
+}
+
+// InitRestored is Init with a backup of this cluster and a copy of its keys, as with `sealane init --keys`. The
+// machines must be Persistent.
+func (c *Cluster) InitRestored(location string, shared trust.Shared) *Cluster {
+	t := c.t
+	t.Helper()
+	restored := t.NewCluster(1, c.changes...)
+	if c.crashable {
+		restored.Crashable()
+	}
+	restored.Credentials = c.Credentials
+	m := restored.Machines["n1"]
+	m.Config.Shards = 0 // the backup decides
+	restored.install(m, shared, trust.NewMemberKey())
+	point, err := backup.FindPoint(t.Context(), location, backup.Goal{}, nil)
+	t.Must(err)
+	_, err = point.Restore(t.Context(), backup.RestoreOptions{DataDir: DataDir, NodeID: "n1", Logger: m.Log, FS: m.Disk})
+	t.Must(err)
+	return restored
+}
+
+// Grow starts the first node of a cluster from Init, which then invites the others.
+func (c *Cluster) Grow(size int) *Cluster {
+	c.t.Helper()
 	c.Start("n1")
 	for i := 2; i <= size; i++ {
 		c.Enroll(c.Invite("n1", fmt.Sprint("n", i))).Start()
