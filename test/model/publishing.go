@@ -1,0 +1,272 @@
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Content is what an application says about an event, apart from its payload.
+type Content struct {
+	Type        string
+	User        string        // the value of the attribute user
+	OrderingKey string        // a target gets the events with one key in order, and one at a time
+	Delay       time.Duration // from now until its deliver_at
+	Expiry      time.Duration // from its deliver_at until its expire_at; 0 for none
+}
+
+// Publish adds an event to a customer's stream, at once or after its delay. Each event has a name of its own, which is
+// also its idempotency key, unless it takes the KeyOf another event.
+type Publish struct {
+	For
+	Event string
+	Content
+	BothVersions bool
+	KeyOf        string
+}
+
+func (s Publish) do(w *World, c *Customer) Answer {
+	e := w.newEvent(s.Event, s.KeyOf, s.Content)
+	e.Catalogued = w.Platform.HasVersions && s.Type == InvoicePaid
+	if s.BothVersions {
+		e.Versions = 2
+	}
+	if w.keyInUse(c, e) {
+		return "IDEMPOTENCY_CONFLICT"
+	}
+	e.Delayed = true
+	c.Events = append(c.Events, e)
+	if s.Delay == 0 {
+		w.append(c, e)
+	}
+	return Accepted
+}
+
+// Submit hands over a message for one webhook. Its filter does not apply.
+type Submit struct {
+	At
+	Event string
+	Content
+	KeyOf string
+}
+
+func (s Submit) do(w *World, c *Customer, t *Target) Answer {
+	e := w.newEvent(s.Event, s.KeyOf, s.Content)
+	e.SubmittedTo = t.Name
+	switch {
+	case w.keyInUse(c, e):
+		return "IDEMPOTENCY_CONFLICT"
+	case t.Off:
+		return "SWITCHED_OFF"
+	case t.Closed:
+		return "LANE_CLOSED"
+	case t.full():
+		return "LANE_BACKLOG_FULL"
+	}
+	c.Events = append(c.Events, e)
+	c.Usage.Accepted++
+	m := w.newMessage(t, e, 1)
+	w.queue(t, m)
+	m.Due = e.At
+	return Accepted
+}
+
+func (w *World) newEvent(name, keyOf string, content Content) *Event {
+	e := &Event{Content: content, Name: name, Key: cmp.Or(keyOf, name), Versions: 1, SentAt: w.Now}
+	e.At = w.Now.Add(content.Delay)
+	if content.Expiry > 0 {
+		e.ExpireAt = e.At.Add(content.Expiry)
+	}
+	return e
+}
+
+// keyInUse reports whether an event's idempotency key is remembered for another event. The scope of a key is the stream
+// or the destination, and the ordering key.
+func (w *World) keyInUse(c *Customer, e *Event) bool {
+	return slices.ContainsFunc(c.Events, func(other *Event) bool {
+		sameScope := other.SubmittedTo == e.SubmittedTo && other.OrderingKey == e.OrderingKey
+		return sameScope && other.Key == e.Key && w.Remembers(c, other)
+	})
+}
+
+// Remembers reports whether an event's idempotency key is remembered: for 24 hours, and as long as it is pending.
+func (w *World) Remembers(c *Customer, e *Event) bool {
+	if e.Delayed || w.Now.Before(e.SentAt.Add(day)) {
+		return true
+	}
+	t := c.Targets[e.SubmittedTo]
+	return t != nil && t.Has(func(m *Message) bool { return m.Event == e.Name && m.Pending() })
+}
+
+// Repeat sends the request of an event again, as after a lost answer. That makes no new event, and sends nothing again,
+// whatever has become of the first. A repeat with one Changed field is refused.
+type Repeat struct {
+	For
+	Event   string
+	Changed string
+}
+
+func (s Repeat) do(w *World, c *Customer) Answer {
+	overlooked := w.Departs("repeat-ignores-time") && s.Changed == "deliver_at" && c.Event(s.Event).SubmittedTo == ""
+	if s.Changed != "" && !overlooked {
+		return "IDEMPOTENCY_CONFLICT"
+	}
+	return Deduplicated
+}
+
+// Reschedule gives a delayed event, or a waiting message at a Target, a new deliver_at. Its expire_at stays.
+type Reschedule struct {
+	For
+	Target string
+	Event  string
+	Delay  time.Duration
+}
+
+func (s Reschedule) do(w *World, c *Customer) Answer {
+	e, m, answer := c.unsent(s.Target, s.Event)
+	due := w.Now.Add(s.Delay)
+	switch {
+	case answer != Accepted:
+		return answer
+	case m == nil && passed(e.ExpireAt, due), m != nil && passed(m.ExpireAt, due):
+		return "INVALID_DELIVERY_WINDOW"
+	case m == nil:
+		e.At = due
+	default:
+		w.rerun(m, w.next())
+		m.Due = due
+		m.Earlier = ""
+	}
+	return Accepted
+}
+
+// passed reports whether a time, which may be absent, has come.
+func passed(deadline, now time.Time) bool { return !deadline.IsZero() && !now.Before(deadline) }
+
+// append puts an event into the stream, and decides for each present target whether it gets the event.
+func (w *World) append(c *Customer, e *Event) {
+	c.Events = append(slices.DeleteFunc(c.Events, func(other *Event) bool { return other == e }), e)
+	e.Delayed = false
+	e.At = w.Now
+	c.Usage.Published++
+	if w.Departs("versions-are-billed-each") {
+		c.Usage.Published += e.Versions - 1
+	}
+	for _, t := range ByName(c.Targets) {
+		if t.Kind != Destination && !t.Deleted {
+			w.offer(t, e)
+		}
+	}
+}
+
+// offer makes an event wait in the stream for a target, or records why the target does not get it.
+func (w *World) offer(t *Target, e *Event) (made []*Message) {
+	for _, version := range w.versionsFor(t, e) {
+		m := w.newMessage(t, e, version)
+		m.Unread = !t.Kind.Webhook()
+		switch {
+		case version > e.Versions:
+			m.State = NoVersion
+		case !w.selects(t, e, version):
+			m.State = FilteredOut
+		case t.Off:
+			m.State = SwitchedOff
+		case e.Erased, e.Withdrawn && t.Kind != Reader:
+			m.State = Skipped
+		}
+		made = append(made, m)
+	}
+	return made
+}
+
+// versionsFor returns the version of an event that a target gets. It is exactly one: the target's own choice, or else an
+// endpoint's default, and otherwise the oldest. If the event lacks that version, it is the newest that the event has.
+func (w *World) versionsFor(t *Target, e *Event) []int {
+	chosen := cmp.Or(t.Version, t.DefaultVersion, 1)
+	if t.Kind != Endpoint || w.Departs("default-version-is-written") {
+		chosen = max(t.Version, 1)
+	}
+	switch {
+	case t.Kind != Endpoint && e.Versions == 2 && w.Departs("workers-get-every-version"):
+		return []int{1, 2}
+	case e.Catalogued && w.Departs("chosen-version-or-none"):
+		return []int{chosen}
+	}
+	return []int{min(chosen, e.Versions)}
+}
+
+// selects reports whether a target's filter selects an event. A filter that names a type selects all its versions.
+func (w *World) selects(t *Target, e *Event, version int) bool {
+	if t.Kind != Endpoint && t.Types == InvoicePaid && version == 2 && w.Departs("workers-get-every-version") {
+		return false
+	}
+	return matches(t.Types, e.Type) && (t.User == "" || t.User == e.User)
+}
+
+func matches(pattern, eventType string) bool {
+	prefix, wildcard := strings.CutSuffix(pattern, "*")
+	return pattern == "" || pattern == eventType || wildcard && strings.HasPrefix(eventType, prefix)
+}
+
+func (w *World) newMessage(t *Target, e *Event, version int) *Message {
+	m := &Message{Event: e.Name, Version: version, State: InStream, Turn: w.next(), ExpireAt: e.ExpireAt}
+	m.Made = w.Now
+	m.MayBeMarked = e.Restored
+	t.Messages = append(t.Messages, m)
+	return m
+}
+
+// take moves an event from the stream into a target's queue, if the present filter selects it too.
+func (w *World) take(c *Customer, t *Target, m *Message) {
+	e := c.Event(m.Event)
+	m.Unread = false
+	if !m.inStream() {
+		return
+	}
+	if !w.selects(t, e, m.Version) {
+		m.State = FilteredOut
+		return
+	}
+	w.queue(t, m)
+	if t.Kind == Group {
+		m.Age = w.Now.Sub(m.Made) // a group's lifetime also runs while the event waits in the stream
+	}
+}
+
+func (w *World) queue(t *Target, m *Message) {
+	m.State = Waiting
+	m.Policy = t.Policy
+	m.Due = w.Now
+}
+
+// Takes reports whether a target takes events from the stream now. A paused endpoint does, and a disabled one does not.
+func (w *World) Takes(c *Customer, t *Target) bool {
+	if t.Kind.Webhook() {
+		return !t.Disabled && !t.Closed && !t.full() && !w.Restored
+	}
+	return w.Receivers[t.Host] != Away && !w.stopped(c, t) && t.Health.Failures < circuitOpensAt
+}
+
+func (t *Target) full() bool { return t.Backlog > 0 && len(t.where((*Message).Queued)) >= t.Backlog }
+
+// Identify judges the ID under which Sealane has named a version of an event, in an answer or in a request. An event has
+// one ID from its publish on, in all its versions and after a restore. An ID never names two events.
+func (w *World) Identify(event string, version int, id string) error {
+	if w.Departs("versions-have-own-ids") {
+		event = fmt.Sprint(event, " in version ", version)
+	}
+	if id == "" && w.Departs("delayed-event-has-no-id") {
+		return nil
+	} else if id == "" {
+		return fmt.Errorf("%s has no ID", event)
+	}
+	for other, known := range w.IDs {
+		if (other == event) != (known == id) {
+			return fmt.Errorf("%s has the ID %s, but %s had the ID %s", event, id, other, known)
+		}
+	}
+	w.IDs[event] = id
+	return nil
+}

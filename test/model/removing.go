@@ -1,0 +1,169 @@
+package model
+
+import "time"
+
+// unsent finds what a cancellation or a reschedule by ID acts on: an event's message at a target, or without a target
+// the delayed event itself. It is too late for a message that the receiver may have.
+func (c *Customer) unsent(target, event string) (*Event, *Message, Answer) {
+	switch m := c.Newest(target, event); {
+	case m == nil, m.is(Waiting):
+		return c.Event(event), m, Accepted
+	case m.is(Uncertain):
+		return nil, nil, "TOO_LATE"
+	}
+	return nil, nil, "ALREADY_TERMINAL"
+}
+
+// Cancel ends a delayed event, or an event's waiting message at a Target. No request follows.
+type Cancel struct {
+	For
+	Target string
+	Event  string
+}
+
+func (s Cancel) do(w *World, c *Customer) Answer {
+	e, m, answer := c.unsent(s.Target, s.Event)
+	switch {
+	case answer != Accepted:
+		return answer
+	case m == nil:
+		e.cancel()
+	default:
+		w.cancel(c, c.Targets[s.Target], m, s.By)
+	}
+	return Accepted
+}
+
+func (e *Event) cancel() {
+	e.Delayed = false
+	e.Cancelled = true
+}
+
+func (w *World) cancel(c *Customer, t *Target, m *Message, by Caller) {
+	w.end(c, t, m, Cancelled)
+	m.Final = w.Actor(by) == ByPlatform
+}
+
+func (w *World) skip(m *Message, by Caller) {
+	m.State = Skipped
+	m.Final = w.Actor(by) == ByPlatform
+}
+
+// Selection selects events for a cancellation. An empty field selects all.
+type Selection struct {
+	Type  string
+	Since time.Duration
+	// IncludeRestored adds the messages that were pending in a backup, which the former cluster may have sent.
+	IncludeRestored bool
+}
+
+// CancelAll cancels the selected messages that wait for a target. Uncertain and failed ones stay. The events that wait
+// in the stream are skipped too if the target is a group, or with IncludeHeld.
+type CancelAll struct {
+	At
+	Selection
+	IncludeHeld bool
+}
+
+func (s CancelAll) do(w *World, c *Customer, t *Target) Answer {
+	behind := false
+	for _, m := range t.Messages {
+		e := c.Event(m.Event)
+		switch {
+		case !w.named(s.Type, e, m.Version), !w.Within(e.acceptedAt(), s.Since):
+		case m.is(Waiting) && (s.IncludeRestored || !m.Restored):
+			w.cancel(c, t, m, s.By)
+			m.WithHeld = s.IncludeHeld
+		case m.inStream() && (s.IncludeHeld || t.Kind == Group):
+			w.skip(m, s.By)
+			m.WithHeld = s.IncludeHeld
+		}
+		behind = behind || m.inStream()
+		m.Unread = m.Unread && behind // a group moves past all that it will not get
+	}
+	return Accepted
+}
+
+// acceptedAt returns the time by which a cancellation selects an event.
+func (e *Event) acceptedAt() time.Time {
+	if e.inStream() || e.Removed {
+		return e.At
+	}
+	return e.SentAt
+}
+
+// Withdraw is CancelAll with IncludeHeld for all of a customer's webhooks and groups. It withdraws the events
+// themselves, also the delayed ones, and trace says so. Nothing sends them again: no retry, recover, replay by filter,
+// seek or new group. Only a Reader still gets them, marked as withdrawn.
+type Withdraw struct {
+	For
+	Selection
+}
+
+func (s Withdraw) do(w *World, c *Customer) Answer {
+	for _, t := range c.Targets {
+		if t.Kind != Reader {
+			CancelAll{At{For: s.For}, s.Selection, true}.do(w, c, t)
+		}
+	}
+	for _, e := range c.Events {
+		if w.named(s.Type, e, 1) && w.Within(e.acceptedAt(), s.Since) {
+			e.Withdrawn = !w.Departs("withdrawal-only-cancels")
+			if e.Delayed && (s.IncludeRestored || !e.Restored) {
+				e.cancel()
+			}
+		}
+	}
+	return Accepted
+}
+
+// Purge removes the dead letters of a target, or with Expired its expired messages. It leaves those that are covered, and
+// those that wait for their export.
+type Purge struct {
+	At
+	Type    string
+	Expired bool
+}
+
+func (s Purge) do(w *World, c *Customer, t *Target) Answer {
+	for _, m := range w.failures(c, t, s.Type, s.Expired) {
+		m.Gone = !m.Exporting && !t.covered(m)
+	}
+	return Accepted
+}
+
+// Erase removes the content of one Event, or of all events of a User, wherever Sealane has it: in the stream, in
+// messages and in exports. What waits is cancelled, and nothing can send the event again. Usage stays.
+type Erase struct {
+	For
+	Event string
+	User  string
+}
+
+func (s Erase) do(w *World, c *Customer) Answer {
+	for _, e := range c.Events {
+		if e.Name == s.Event || s.User != "" && e.User == s.User {
+			w.erase(c, e)
+		}
+	}
+	return Accepted
+}
+
+func (w *World) erase(c *Customer, e *Event) {
+	e.Erased = true
+	if e.Delayed {
+		e.cancel()
+	}
+	for t, m := range c.messages() {
+		switch {
+		case m.Event != e.Name:
+		case m.inStream():
+			m.State = Skipped
+		case m.Queued():
+			w.end(c, t, m, Cancelled)
+			m.Earlier = ""
+		case m.Exporting:
+			m.Exporting = false
+		}
+	}
+}

@@ -1,0 +1,278 @@
+package model
+
+import (
+	"slices"
+	"time"
+)
+
+// Newest returns the message that a user finds by looking an event up at a target, or nil.
+func (c *Customer) Newest(target, event string) (found *Message) {
+	for t, m := range c.messages() {
+		if t.Name == target && m.Event == event && m.Listed() && (found == nil || m.Version >= found.Version) {
+			found = m
+		}
+	}
+	return found
+}
+
+// rerun starts a message again, with all its attempts and its whole lifetime. It keeps its ID and its expire_at.
+func (w *World) rerun(m *Message, round int) {
+	if m.failed() {
+		m.Earlier, m.FailedAt = m.failure(), m.Ended
+	}
+	m.MayBeMarked = m.MayBeMarked || m.Had || m.Unknown
+	m.State = Waiting
+	m.Restored = false
+	m.MustBeMarked = false
+	m.Round = round
+	m.Due = latest(m.Due, w.Now)
+	m.RetryBy = time.Time{}
+	m.Requests = 0
+	m.Counted = 0
+	m.Age = 0
+	m.Held = 0
+}
+
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+
+// covered reports whether a failed message no longer stands for its event: the target has had the event, or another
+// message is still trying to deliver it, or has failed since. A group's seek asks for the work to be done again, so each
+// of its failures counts.
+func (t *Target) covered(m *Message) bool {
+	return t.Kind.Webhook() && t.Has(func(other *Message) bool {
+		failedSince := other.failed() && !other.Gone && other.Turn > m.Turn
+		return other.Event == m.Event && other.Version == m.Version && (other.Had || other.Queued() || failedSince)
+	})
+}
+
+// WaitsFor reports whether an event waits for a target. No way of sending again makes a second message of such an event.
+func (t *Target) WaitsFor(event string) bool {
+	return t.Has(func(m *Message) bool { return m.Event == event && m.Pending() })
+}
+
+func (c *Customer) payloadRemoved(m *Message) bool { return m.Emptied || c.Event(m.Event).Erased }
+
+// replayable says whether a message that has ended may be sent again.
+func (w *World) replayable(c *Customer, t *Target, m *Message, allowDuplicate bool) Answer {
+	switch {
+	case c.payloadRemoved(m):
+		return "PAYLOAD_REMOVED"
+	case m.Pending(), m.is(Cancelled) && !m.failed() && !m.Had:
+		return "NOT_REPLAYABLE"
+	case t.Closed:
+		return "LANE_CLOSED"
+	case (m.Had || m.Unknown || m.Restored) && !allowDuplicate:
+		return "ALLOW_DUPLICATE_REQUIRED"
+	}
+	return Accepted
+}
+
+// Replay sends one message again, by its ID. That also lifts the expire_at of an expired one, but not in the portal.
+type Replay struct {
+	At
+	Event          string
+	AllowDuplicate bool
+}
+
+func (s Replay) do(w *World, c *Customer, t *Target) Answer {
+	m := c.Newest(t.Name, s.Event)
+	if answer := w.replayable(c, t, m, s.AllowDuplicate); answer != Accepted {
+		return answer
+	}
+	if passed(m.ExpireAt, w.Now) {
+		if s.By == ByLink || !m.is(Expired) {
+			return "EXPIRE_AT_PASSED"
+		}
+		m.ExpireAt = time.Time{}
+	}
+	if s.By == ByLink {
+		m.Policy = t.Policy // the portal resends with the present settings
+	}
+	w.rerun(m, w.next())
+	return Accepted
+}
+
+// ReplayAll replays the dead letters of a target, or with Expired its expired messages. It leaves out those that are
+// covered or withdrawn, those that a replay by ID would refuse, and those that are past their expire_at.
+type ReplayAll struct {
+	At
+	Type           string
+	Expired        bool
+	AllowDuplicate bool
+}
+
+func (s ReplayAll) do(w *World, c *Customer, t *Target) Answer {
+	round := w.next()
+	for _, m := range w.failures(c, t, s.Type, s.Expired) {
+		if w.missed(c, t, m) && w.replayable(c, t, m, s.AllowDuplicate) == Accepted {
+			w.rerun(m, round)
+		}
+	}
+	return Accepted
+}
+
+// failures returns the dead letters, or the expired messages, that a filter selects.
+func (w *World) failures(c *Customer, t *Target, eventType string, expired bool) []*Message {
+	return t.where(func(m *Message) bool {
+		selected := expired && m.failure() == Expired || !expired && w.deadLetter(t, m)
+		return selected && !m.Gone && w.named(eventType, c.Event(m.Event), m.Version)
+	})
+}
+
+// named reports whether a selector names the type of an event. One that names any version selects the event.
+func (w *World) named(pattern string, e *Event, version int) bool {
+	if pattern == InvoicePaid && version == 2 && w.Departs("selector-names-one-version") {
+		return false
+	}
+	return pattern == "" || !e.Erased && matches(pattern, e.Type)
+}
+
+// missed reports whether a failed message is one that its target still lacks, and may get. The dead letters of a deleted
+// target do not go to another host that has got its name.
+func (w *World) missed(c *Customer, t *Target, m *Message) bool {
+	stranger := m.Former && m.Policy.Host != t.Host && !w.Departs("new-host-gets-former-dead-letters")
+	wanted := !t.covered(m) && !stranger && (t.Kind == Group || !t.WaitsFor(m.Event))
+	return wanted && !c.Event(m.Event).Withdrawn && !passed(m.ExpireAt, w.Now)
+}
+
+// Recover sends a webhook what it has missed of the events between Since and Until, with its present policy. It
+// enables a disabled target, but ends no pause. It makes all retries due, and replays dead letters and expired messages.
+// What may have arrived is sent only with AllowDuplicate, or if the target retries unknown outcomes anyway.
+// IncludeDelivered adds each event that the target has had, for as long as the stream keeps the event. Events that
+// were filtered out, skipped or cancelled were not missed, so they need a Seek.
+type Recover struct {
+	At
+	Since, Until     time.Duration // before now
+	AllowDuplicate   bool
+	IncludeDelivered bool
+}
+
+func (s Recover) do(w *World, c *Customer, t *Target) Answer {
+	t.enable()
+	t.Health.Failures = 0
+	duplicates := s.AllowDuplicate || t.policyOf(&Message{State: InStream}).OnUnknown == Retry
+	round := w.next()
+	for _, m := range slices.Backward(t.Messages) { // of an event's messages, the newest is sent
+		e := c.Event(m.Event)
+		chosen := w.Within(e.At, s.Since) && (s.Until == 0 || !w.Within(e.At, s.Until)) && !e.Withdrawn
+		again := false
+		switch {
+		case m.is(Waiting) && w.outOfTime(c, t, m):
+			again = !passed(m.ExpireAt, w.Now)
+		case m.is(Uncertain) && (w.outOfTime(c, t, m) || t.mayBeExhausted(m)):
+			again = chosen && duplicates && !passed(m.ExpireAt, w.Now)
+			if again {
+				w.end(c, t, m, DeadLetter) // it has no lifetime or attempt left, so it is given up first
+			}
+		case m.is(Waiting):
+			m.RetryBy = time.Time{}
+			m.Policy = t.Policy
+		case m.is(Uncertain):
+			m.MayRetry = m.MayRetry || chosen && duplicates
+			m.RetryBy = time.Time{}
+			if chosen && duplicates {
+				m.Policy = t.Policy
+			}
+		case !chosen, t.WaitsFor(e.Name), passed(m.ExpireAt, w.Now):
+		case m.Had && m.Gone:
+			again = s.IncludeDelivered && e.inStream() && !e.Erased && !t.Closed && !w.Departs("recover-needs-the-message")
+		case m.Had:
+			again = s.IncludeDelivered && w.replayable(c, t, m, true) == Accepted
+		case m.failed() && !m.Gone:
+			again = w.missed(c, t, m) && w.replayable(c, t, m, duplicates) == Accepted
+		}
+		if again {
+			w.rerun(m, round)
+			m.Policy = t.Policy
+			m.Gone = false
+			m.Emptied = false
+		}
+	}
+	return Accepted
+}
+
+// Within reports whether a time lies in the last span, or in the future. A span of 0 has all times.
+func (w *World) Within(at time.Time, span time.Duration) bool {
+	return span == 0 || !at.Before(w.Now.Add(-span))
+}
+
+// Seek makes a target read the events of the last Since again, or all events, or with ToEnd none. It skips the earlier
+// events that wait for it in the stream. Those that it reads pass its present filter, even if they were delivered or
+// skipped before. A customer does not get what the platform has cancelled or skipped.
+type Seek struct {
+	At
+	Since time.Duration
+	ToEnd bool
+}
+
+func (s Seek) do(w *World, c *Customer, t *Target) Answer {
+	if t.Off {
+		return "SWITCHED_OFF"
+	}
+	round := w.next()
+	for _, e := range c.Events {
+		if !e.inStream() {
+			continue
+		}
+		ofEvent := func(m *Message) bool { return m.Event == e.Name }
+		if s.ToEnd || !w.Within(e.At, s.Since) {
+			for _, m := range t.where(ofEvent) {
+				m.Unread = false
+				if m.inStream() {
+					w.skip(m, s.By)
+				}
+			}
+			continue
+		}
+		if w.Actor(s.By) != ByPlatform && t.Has(func(m *Message) bool { return ofEvent(m) && m.Final }) {
+			continue
+		}
+		// Why the target did not get the event before no longer matters.
+		t.Messages = slices.DeleteFunc(t.Messages, func(m *Message) bool {
+			return ofEvent(m) && (t.Kind == Reader || !m.Listed() && (!m.Had || w.Departs("trace-forgets")))
+		})
+		if !t.WaitsFor(e.Name) {
+			for _, m := range w.offer(t, e) {
+				m.Round = round
+				m.MayBeMarked = true
+			}
+		}
+	}
+	return Accepted
+}
+
+// Verdict is an operator's decision about a message whose outcome is unknown.
+type Verdict string
+
+const (
+	WasDelivered    Verdict = "delivered"
+	WasNotDelivered Verdict = "not-delivered"
+	RetryAnyway     Verdict = "retry"
+	GiveUp          Verdict = "dead-letter"
+)
+
+// Resolve gives a verdict on all uncertain messages of a target.
+type Resolve struct {
+	At
+	Verdict Verdict
+}
+
+func (s Resolve) do(w *World, c *Customer, t *Target) Answer {
+	for _, m := range t.where(func(m *Message) bool { return m.is(Uncertain) }) {
+		switch s.Verdict {
+		case WasDelivered:
+			w.end(c, t, m, Delivered)
+		case WasNotDelivered:
+			m.State = Waiting
+			m.Unknown = false
+			// Sealane takes the operator's word, so it need not mark the retry.
+			delete(w.Acted, actedKey(c, t, m))
+		case RetryAnyway:
+			m.MayRetry = !w.outOfTime(c, t, m) && m.Requests < t.policyOf(m).Attempts
+			m.RetryBy = time.Time{}
+		case GiveUp:
+			w.end(c, t, m, DeadLetter)
+		}
+	}
+	return Accepted
+}

@@ -1,0 +1,206 @@
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Fact names one thing that a screen shows about a customer, a target, an event, or an event at a target.
+type Fact struct{ Customer, Target, Event, What string }
+
+// Row is a message as a list shows it.
+type Row struct {
+	State    State
+	Marked   bool // as a possible duplicate
+	Readable bool // its payload can be read
+}
+
+// Notice tells the model whether the screens show a target as disabled, which it believes only if that is allowed.
+func (t *Target) Notice(disabled bool) {
+	t.Disabled = t.Disabled || t.Health.MustDisable || t.Health.MayDisable && disabled
+}
+
+// Lists judges the rows that a list has for one version of an event at a target, oldest first. Where the model allows
+// several states, it goes on from the one that the list shows.
+func (w *World) Lists(c *Customer, t *Target, event string, version int, rows []Row) error {
+	messages := t.where(func(m *Message) bool { return m.Event == event && m.Version == version })
+	if w.align(c, t, messages, rows) {
+		w.settle()
+		return nil
+	}
+	var want []string
+	for _, m := range messages {
+		want = append(want, fmt.Sprintf("{%q, must be marked: %t, may be marked: %t, readable: %t}",
+			w.listedAs(t, m), m.MustBeMarked, m.MayBeMarked, !c.payloadRemoved(m)))
+	}
+	return fmt.Errorf("are %+v, want %s", rows, want)
+}
+
+// align reports whether the rows of a list are the messages of one event at one target.
+func (w *World) align(c *Customer, t *Target, messages []*Message, rows []Row) bool {
+	if len(messages) == 0 {
+		return len(rows) == 0
+	}
+	m := messages[0]
+	for _, state := range w.listedAs(t, m) {
+		rest := rows
+		if state != "" {
+			if len(rows) == 0 || rows[0].State != state || !w.fits(c, m, rows[0]) {
+				continue
+			}
+			rest = rows[1:]
+		}
+		if !w.align(c, t, messages[1:], rest) {
+			continue
+		}
+		switch {
+		case state == DeadLetter && !m.is(DeadLetter):
+			w.end(c, t, m, DeadLetter)
+		case state == Waiting && m.inStream():
+			w.queue(t, m)
+		case state == "" && m.is(Waiting):
+			m.State = InStream
+		}
+		return true
+	}
+	return false
+}
+
+// listedAs returns the states in which a list may show a message. The empty state stands for its absence.
+func (w *World) listedAs(t *Target, m *Message) []State {
+	outage := t.Kind == Group && t.Health.Failures >= circuitOpensAt
+	switch {
+	case m.inStream() && (w.Restored && t.Kind == Endpoint || outage):
+		return []State{"", Waiting}
+	case m.is(Waiting) && (t.Disabled || outage) && m.Requests == 0 && t.Health.Last.Sub(m.Due) < 5*time.Second:
+		return []State{Waiting, ""} // it came as the target stopped taking events
+	case !m.Listed():
+		return []State{""}
+	case t.mayBeExhausted(m):
+		return []State{m.State, DeadLetter}
+	case m.is(Expired) && m.Requests > 0 && !passed(m.ExpireAt, m.Ended):
+		return []State{Expired, DeadLetter} // it had failed, and the lifetime has cut its retries short
+	}
+	return []State{m.State}
+}
+
+// fits reports whether a row has the mark if its message was repeated, has none without a reason, and has its payload for
+// exactly as long as that is kept.
+func (w *World) fits(c *Customer, m *Message, row Row) bool {
+	marked := row.Marked && m.MayBeMarked || !row.Marked && !m.MustBeMarked
+	return marked && row.Readable != c.payloadRemoved(m)
+}
+
+// Facts returns all that the screens show apart from lists of messages, each with the values that are right.
+func (w *World) Facts() map[Fact][]string {
+	want := map[Fact][]string{}
+	for _, c := range w.Customers {
+		w.show(c, want)
+	}
+	for _, row := range w.Rows {
+		want[Fact{Event: row.Event, What: "row"}] = []string{row.State}
+	}
+	return want
+}
+
+func (w *World) show(c *Customer, want map[Fact][]string) {
+	say := func(target, event, what string, values ...any) {
+		f := Fact{c.Name, target, event, what}
+		for _, value := range values {
+			want[f] = append(want[f], fmt.Sprint(value))
+		}
+	}
+	say("", "", "paused", c.Paused)
+	say("", "", "suspended", c.suspended())
+	say("", "", "usage", fmt.Sprintf("%+v", c.Usage))
+	erased := func(event string) bool { return c.Event(event).Erased && !w.Departs("erasure-misses-exports") }
+	say("", "", "exports that can be read", len(slices.DeleteFunc(slices.Clone(c.Exports), erased)))
+
+	for _, t := range c.Targets {
+		if t.Deleted {
+			continue
+		}
+		say(t.Name, "", "definition", fmt.Sprint(t.Host, t.Filter, t.Attempts, t.Lifetime, t.Off))
+		if t.Kind == Reader {
+			continue
+		}
+		say(t.Name, "", "paused", t.Paused)
+		say(t.Name, "", "disabled", t.Disabled)
+		say(t.Name, "", "closed", t.Closed)
+		count := func(condition func(*Message) bool) int { return len(t.where(condition)) }
+		say(t.Name, "", "waiting", count((*Message).Pending))
+		if w.Departs("waiting-leaves-out-the-stream") {
+			say(t.Name, "", "waiting", count((*Message).Queued))
+		}
+		say(t.Name, "", "failed", count(func(m *Message) bool { return m.failed() && !m.Gone && !t.covered(m) }))
+	}
+
+	for _, e := range c.Events {
+		if e.inStream() {
+			say("", e.Name, "can be read in the stream", !e.Erased)
+		}
+		if e.Delayed {
+			say("", e.Name, "is delayed", true)
+		}
+		for _, t := range c.Targets {
+			if !t.Deleted && (e.inStream() && t.Kind != Destination || e.SubmittedTo == t.Name) {
+				say(t.Name, e.Name, "trace", w.traced(c, t, e)...)
+			}
+		}
+	}
+}
+
+// Fates has the answers of trace. If an event has several messages at a target, the first that applies is its fate.
+// NOT_KNOWN is never right.
+var Fates = []string{
+	"DELIVERED", "WAITING", "DISABLED", "ERASED", "FAILED", "EXPIRED", "CANCELLED", "SKIPPED", "NOT_KNOWN",
+	"SWITCHED_OFF", "FILTERED_OUT", "CREATED_LATER", "OTHER_VERSION",
+}
+
+// fate says what has become of an event at a target. It is known for as long as the stream keeps the event.
+func (w *World) fate(c *Customer, t *Target, e *Event) string {
+	var fates []string
+	for _, m := range t.where(func(m *Message) bool { return m.Event == e.Name }) {
+		switch {
+		case m.Former && m.Gone:
+		case m.Had:
+			fates = append(fates, "DELIVERED")
+		case m.Pending() && t.Disabled:
+			fates = append(fates, "DISABLED")
+		case m.Pending():
+			fates = append(fates, "WAITING")
+		default:
+			fates = append(fates, string(m.State))
+		}
+	}
+	if len(fates) == 0 {
+		return "CREATED_LATER"
+	}
+	return FirstFate(fates)
+}
+
+// FirstFate returns the fate that comes first in Fates.
+func FirstFate(fates []string) string {
+	return slices.MinFunc(fates, func(a, b string) int { return cmp.Compare(slices.Index(Fates, a), slices.Index(Fates, b)) })
+}
+
+// traced returns the right answers of trace.
+func (w *World) traced(c *Customer, t *Target, e *Event) []any {
+	fates := []any{w.fate(c, t, e)}
+	has := func(s State) bool { return t.Has(func(m *Message) bool { return m.Event == e.Name && m.is(s) }) }
+	if e.SubmittedTo != "" && c.Newest(t.Name, e.Name) == nil {
+		return []any{""} // nothing is known of a submitted message once it is removed
+	}
+	if e.Erased && fates[0] != "DELIVERED" {
+		fates = append(fates, "ERASED")
+	}
+	if fates[0] == "DISABLED" && (w.halted(c) || t.Paused || t.Off || has(Uncertain)) {
+		fates = append(fates, "WAITING") // for something else too
+	}
+	if passed(e.ExpireAt, w.Now) && has(InStream) {
+		fates = append(fates, "EXPIRED")
+	}
+	return fates
+}

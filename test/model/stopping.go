@@ -1,0 +1,130 @@
+package model
+
+import "slices"
+
+// SwitchOff makes a webhook refuse submits, and skip the events that are published while it is off. What waits for it,
+// in its queue or in the stream, goes on waiting.
+type SwitchOff struct{ At }
+
+func (s SwitchOff) do(w *World, _ *Customer, t *Target) Answer {
+	if !t.Off {
+		t.Off = true
+		t.OffBy = w.Actor(s.By)
+	}
+	return Accepted
+}
+
+// SwitchOn undoes SwitchOff. The skipped events stay skipped.
+type SwitchOn struct{ At }
+
+func (SwitchOn) do(_ *World, _ *Customer, t *Target) Answer {
+	t.Off = false
+	return Accepted
+}
+
+// Pause stops sending to a target, and keeps all its new events and messages for later.
+type Pause struct{ At }
+
+func (s Pause) do(w *World, _ *Customer, t *Target) Answer {
+	switch {
+	case t.Closed:
+		return "LANE_CLOSED"
+	case !t.Paused || w.Actor(s.By) == ByPlatform:
+		t.Paused = true
+		t.PausedBy = w.Actor(s.By)
+	}
+	return Accepted
+}
+
+// onHold reports whether the platform has stopped the target, so that the caller can neither resume nor delete it.
+func (w *World) onHold(c *Customer, t *Target, by Caller) bool {
+	paused := t.Paused && t.PausedBy == ByPlatform
+	return paused && w.Actor(by) != ByPlatform || by == ByLink && (t.Closed || w.halted(c))
+}
+
+// Resume lifts a pause, and enables a disabled target. With SkipMissed, that target skips what waits in the stream.
+type Resume struct {
+	At
+	SkipMissed bool
+}
+
+func (s Resume) do(w *World, c *Customer, t *Target) Answer {
+	switch {
+	case w.onHold(c, t, s.By):
+		return "ON_HOLD"
+	case t.Closed:
+		return "LANE_CLOSED"
+	}
+	if s.SkipMissed && t.Disabled {
+		for _, m := range t.where((*Message).inStream) {
+			w.skip(m, s.By)
+		}
+	}
+	t.Paused = false
+	t.enable()
+	return Accepted
+}
+
+func (t *Target) enable() {
+	if t.Disabled {
+		t.Disabled = false
+		t.Health = Health{}
+	}
+}
+
+// ResetCircuit says that the receiver is repaired, so that its messages need not wait for a trial.
+type ResetCircuit struct{ At }
+
+func (ResetCircuit) do(_ *World, _ *Customer, t *Target) Answer {
+	t.Health.Failures = 0
+	return Accepted
+}
+
+// Close stops a webhook until it is deleted. Its waiting messages become dead letters, and new events stay in the stream.
+type Close struct{ At }
+
+func (Close) do(w *World, c *Customer, t *Target) Answer {
+	t.Closed = true
+	t.Paused = false
+	t.Disabled = false
+	t.Health = Health{}
+	for _, m := range t.Messages {
+		if m.is(Waiting) || m.is(Uncertain) && t.policyOf(m).OnUnknown == Retry {
+			w.end(c, t, m, DeadLetter)
+		}
+	}
+	return Accepted
+}
+
+// Delete removes a target. If anything waits for it, that needs Force, and its queued messages become dead letters.
+// A webhook's messages can still be read.
+type Delete struct {
+	At
+	Force bool
+}
+
+func (s Delete) do(w *World, c *Customer, t *Target) Answer {
+	exporting := func(m *Message) bool { return m.Exporting }
+	waits := func(m *Message) bool { return m.Pending() || m.Unread }
+	switch {
+	case w.onHold(c, t, s.By):
+		return "ON_HOLD"
+	case t.Has(exporting), !s.Force && t.Has(waits):
+		return "IN_USE"
+	}
+	t.Deleted = true
+	for _, m := range t.where((*Message).Queued) {
+		w.end(c, t, m, DeadLetter)
+	}
+	t.Messages = slices.DeleteFunc(t.Messages, func(m *Message) bool { return !m.Listed() })
+	for _, m := range t.Messages {
+		m.Former = true
+		if m.failed() && t.KeepFailures == 0 && c.Name == Own {
+			m.Ended = w.Now // it was kept for ever, and its last 30 days begin now
+		}
+	}
+	if !t.Kind.Webhook() {
+		delete(c.Targets, t.Name)
+	}
+	return Accepted
+}
