@@ -1,0 +1,168 @@
+package driver
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+
+	"github.com/sealane/sealane/outbox"
+	"github.com/sealane/sealane/test/internal/postgres"
+	"github.com/sealane/sealane/test/internal/programs"
+	"github.com/sealane/sealane/test/internal/realnode"
+	"github.com/sealane/sealane/test/model"
+	"github.com/sealane/sealane/test/testcheck"
+	"github.com/sealane/sealane/test/testfile"
+)
+
+func TestMain(m *testing.M) {
+	programs.PrepareForCheck(programs.Node)
+	m.Run()
+}
+
+// TestOutboxStories plays random stories on three processes, whose events come from the outbox.
+func TestOutboxStories(t *testing.T) {
+	programs.Find(t, "postgres")
+	playRandomStories(t, playWithOutbox, canPlayInRealTime, 2)
+}
+
+// canPlayInRealTime leaves out the steps that need time to pass, and those after which a timer decides when a request is
+// sent. On a busy machine no pause could keep such a request from meeting the next step.
+func canPlayInRealTime(step model.Step) bool {
+	if s, ok := step.(model.Receiver); ok {
+		return s.Becomes == model.Healthy || s.Host == workersHost && (s.Becomes == model.Away || s.Becomes == model.Refusing)
+	}
+	leftOut := []string{"publish", "submit", "repeat", "wait", "set grace", "backup", "restore", "upgrade"}
+	return !slices.Contains(leftOut, kindOf(step))
+}
+
+// processes is three nodes from init, each of which relays the outbox of every customer.
+type processes struct {
+	t     *testing.T
+	site  *realnode.Site
+	conns []*grpc.ClientConn
+	key   string
+	db    *pgx.Conn
+	rows  map[string]payload // by their IDs
+}
+
+func playWithOutbox(t *testing.T, s story, departures []model.Departure, watch ...func(*play)) (failed *failure) {
+	programs.Find(t, "postgres")
+	// The subtest ends the processes before the next story begins.
+	t.Run("processes", func(t *testing.T) {
+		p := newPlay(t, startProcesses(t), time.Minute, departures)
+		p.note = t.Logf
+		for _, f := range watch {
+			f(p)
+		}
+		failed = p.run(s)
+	})
+	return failed
+}
+
+func startProcesses(t *testing.T) *processes {
+	dir, err := os.MkdirTemp("", "sealane-model-")
+	testcheck.NoError(t, err)
+	t.Cleanup(func() { testcheck.NoError(t, os.RemoveAll(dir)) })
+	server := postgres.New(t, dir)
+	server.Init(t, "--auth=trust")
+	server.Start(t)
+	t.Cleanup(server.Crash)
+	url := fmt.Sprintf("postgres://app@/postgres?host=%s&port=5432", dir)
+
+	c := &processes{t: t, site: realnode.InitCluster(t, 3), rows: map[string]payload{}}
+	c.db, err = pgx.Connect(t.Context(), url)
+	testcheck.NoError(t, err)
+	c.site.CLI("outbox", "init", "--database", url)
+	roles := "submitter,consumer,reader,operator,admin,platform,cluster"
+	created := c.site.CLI("api-key", "create", "driver", "--role", roles, "--reason", "a story")
+	c.key = strings.TrimSpace(created)
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(testfile.Read(t, c.site.CA))
+	for _, n := range c.site.Nodes {
+		n.Stop()
+		n.Flags = []string{"--outbox-database", url, "--outbox-namespace", "*"}
+		n.Start()
+		conn, err := grpc.NewClient(n.GRPC, grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{RootCAs: roots})))
+		testcheck.NoError(t, err)
+		t.Cleanup(func() { testcheck.NoError(t, conn.Close()) })
+		c.conns = append(c.conns, conn)
+	}
+	return c
+}
+
+func (c *processes) conn(node int) (grpc.ClientConnInterface, string) { return c.conns[node], c.key }
+
+func (c *processes) intercept(_ *play, step model.Step) (model.Answer, bool) {
+	switch s := step.(type) {
+	case model.Kill:
+		c.site.Nodes[s.Node].Kill()
+		c.site.Nodes[s.Node].Start()
+	case model.Insert:
+		testcheck.NoError(c.t, pgx.BeginFunc(c.t.Context(), c.db, func(tx pgx.Tx) error { return c.insert(tx, s) }))
+	default:
+		return "", false
+	}
+	return model.Accepted, true
+}
+
+// insert adds a row for each version of an event.
+func (c *processes) insert(tx pgx.Tx, s model.Insert) error {
+	row := outbox.Message{Namespace: &s.Customer, Destination: s.Target, OrderingKey: s.OrderingKey}
+	row.Attributes = map[string]string{"user": s.User}
+	due := now().Add(s.Delay)
+	if s.Delay > 0 {
+		row.DeliverAt = due
+	}
+	if s.Expiry > 0 {
+		row.ExpireAt = due.Add(s.Expiry)
+	}
+	for version := 1; version == 1 || version == 2 && s.BothVersions; version++ {
+		content := payload{s.Event, version}
+		row.Payload = content.bytes()
+		if s.Target == "" {
+			row.Stream = stream
+			row.EventType = typeIn(version, s.Type)
+		} else {
+			row.Attributes["event-type"] = s.Type
+		}
+		id, err := outbox.Insert(c.t.Context(), tx, row)
+		if err != nil {
+			return err
+		}
+		c.rows[id] = content
+	}
+	return nil
+}
+
+// look reads the state of each row, and the ID of each message that a row has become.
+func (c *processes) look(p *play, seen screens) {
+	const query = `SELECT id::text, coalesce(published_id, ''), stream IS NOT NULL, deliver_at IS NOT NULL,
+		CASE WHEN published_id IS NOT NULL THEN 'published' WHEN published_at IS NOT NULL THEN 'dropped'
+			WHEN parked_at IS NOT NULL THEN 'parked' ELSE 'waiting' END
+		FROM sealane_outbox ORDER BY seq`
+	rows, _ := c.db.Query(c.t.Context(), query) // ForEachRow returns the error
+	var id, publishedID, state string
+	var toStream, delayed bool
+	_, err := pgx.ForEachRow(rows, []any{&id, &publishedID, &toStream, &delayed, &state}, func() error {
+		content := c.rows[id]
+		seen.Facts[model.Fact{Event: content.Event, What: "row"}] = state // of its last version
+		switch {
+		case publishedID == "", p.payloads[publishedID] == content:
+		case !toStream:
+			p.identify(content, publishedID)
+		case delayed:
+			p.noteDelayed(content, publishedID)
+		}
+		return nil
+	})
+	testcheck.NoError(c.t, err)
+}

@@ -1,0 +1,3 @@
+# The answer to a delayed publish has no event ID.
+- sign up: {customer: default}
+- publish: {customer: default, event: e3, type: price.changed, delay: 45m}

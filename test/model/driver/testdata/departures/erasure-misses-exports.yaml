@@ -1,0 +1,6 @@
+# An erasure leaves the exported copy of a dead letter readable.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: mail, kind: destination, host: a, export: true}
+- receiver: {host: a, becomes: refusing}
+- submit: {customer: acme, target: mail, event: e1, type: invoice.paid, user: ann}
+- erase: {customer: acme, user: ann}

@@ -1,0 +1,8 @@
+# A change of filter also decides about events that were published before it.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a, types: invoice.paid}
+- publish: {customer: acme, event: e1, type: price.changed}
+- backup: {}
+- restore: {}
+- change filter: {customer: acme, target: billing}
+- resume cluster: {}

@@ -1,0 +1,7 @@
+# A delayed event gets another ID after a restore.
+- sign up: {customer: acme}
+- publish: {customer: acme, event: e1, type: invoice.paid, delay: 45m}
+- backup: {}
+- wait: {for: 1h7m}
+- restore: {}
+- resume cluster: {}

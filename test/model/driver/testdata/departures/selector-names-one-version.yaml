@@ -1,0 +1,7 @@
+# A selector that names a type misses the event's other versions.
+- add version: {default: 2}
+- sign up: {customer: acme}
+- pause customer: {customer: acme}
+- apply: {customer: acme, target: crm, kind: endpoint, host: b}
+- publish: {customer: acme, event: e1, type: invoice.paid, ordering key: k1, both versions: true}
+- withdraw: {customer: acme, type: invoice.paid}

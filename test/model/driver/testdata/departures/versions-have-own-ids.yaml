@@ -1,0 +1,4 @@
+# Each version of an event has an ID of its own.
+- add version: {}
+- sign up: {customer: acme}
+- publish: {customer: acme, event: e3, type: invoice.paid, ordering key: k1, both versions: true}

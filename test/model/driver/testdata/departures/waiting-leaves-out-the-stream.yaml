@@ -1,0 +1,6 @@
+# The count of waiting events leaves out those that are held in the stream.
+- sign up: {customer: default}
+- apply: {customer: default, target: workers, kind: group, host: office}
+- backup: {}
+- restore: {}
+- publish: {customer: default, event: e6, type: price.changed}

@@ -1,0 +1,5 @@
+# A withdrawal only cancels the waiting messages, so the event can still be sent again.
+- sign up: {customer: default}
+- publish: {customer: default, event: e1, type: invoice.paid}
+- withdraw: {customer: default, type: invoice.paid}
+- apply: {customer: default, target: workers, kind: group, host: office}

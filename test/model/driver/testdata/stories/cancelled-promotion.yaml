@@ -1,0 +1,12 @@
+# The queue has room for two events, so the stream holds the others. The customer cannot get the cancelled ones back.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a, backlog: 2}
+- pause: {by: link, customer: acme, target: billing}
+- publish: {customer: acme, event: e1, type: price.changed, user: ann}
+- publish: {customer: acme, event: e2, type: price.changed, user: ann}
+- publish: {customer: acme, event: e3, type: price.changed, user: ann}
+- publish: {customer: acme, event: e4, type: invoice.paid, user: ann}
+- cancel all: {customer: acme, target: billing, type: price.changed, include held: true}
+- resume: {by: link, customer: acme, target: billing}
+- recover: {by: link, customer: acme, target: billing}
+- seek: {by: link, customer: acme, target: billing, since: 10m}

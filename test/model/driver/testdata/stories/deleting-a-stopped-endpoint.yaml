@@ -1,0 +1,12 @@
+# A forced deletion sends nothing that a disabled or switched-off endpoint was holding.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a, disable after: 1s}
+- apply: {customer: acme, target: crm, kind: endpoint, host: b}
+- receiver: {host: a, becomes: gone}
+- pause: {customer: acme, target: crm}
+- publish: {customer: acme, event: e1, type: invoice.paid, user: ann}
+- switch off: {customer: acme, target: crm}
+- resume: {customer: acme, target: crm}
+- wait: {for: 7s}
+- delete: {customer: acme, target: billing, force: true}
+- delete: {customer: acme, target: crm, force: true}

@@ -1,0 +1,15 @@
+# Sending again makes a reminder no earlier, and a one-time code no later.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a, attempts: 1}
+- receiver: {host: a, becomes: failing}
+- submit: {customer: acme, target: billing, event: e1, type: invoice.paid, user: ann, expiry: 20m}
+- submit: {customer: acme, target: billing, event: e2, type: invoice.paid, user: ann, delay: 45m}
+- reschedule: {customer: acme, target: billing, event: e2, delay: 48h}
+- delete: {customer: acme, target: billing, force: true}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a}
+- receiver: {host: a}
+- wait: {for: 1h7m}
+- replay: {by: link, customer: acme, target: billing, event: e1}
+- replay all: {customer: acme, target: billing}
+- recover: {customer: acme, target: billing}
+- wait: {for: 96h7m}
