@@ -26,10 +26,8 @@ func TestValidCalls(t *testing.T) {
 				r := newRun(t, seed, reached)
 				r.playRounds()
 				for _, namespace := range namespaces {
-					r.checkLedger(namespace)
+					r.auditMessages(namespace)
 				}
-				r.checkRestore(namespaces[len(namespaces)-1])
-				r.playStories()
 				if i == len(seeds)-1 {
 					r.reachRemainingGoals(allGoals())
 				}

@@ -16,6 +16,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/offline"
+	"github.com/sealane/sealane/test/internal/audit"
 	"github.com/sealane/sealane/test/testnode"
 )
 
@@ -129,6 +130,26 @@ func (r *run) atRest(namespace string) error {
 		}
 	}
 	return nil
+}
+
+// auditMessages makes the shared audit's checks of each message that is still kept. Its checks against the receiver do
+// not apply here: random calls purge messages, choose webhook IDs and status rules, and give false verdicts.
+func (r *run) auditMessages(namespace string) {
+	for token, more := "", true; more; more = token != "" {
+		page, err := ask[*sealanev1.ListMessagesResponse](r, namespace, `{"page_size": 1000, "page_token": %q}`, token)
+		r.must(err)
+		for _, row := range page.Messages {
+			read, err := ask[*sealanev1.GetMessageResponse](r, namespace, `{"id": %q, "consistency": "linearizable"}`, row.Id)
+			if status.Code(err) == codes.NotFound {
+				continue // its retention has just ended
+			}
+			r.must(err)
+			for _, problem := range audit.Message(read.Message) {
+				r.t.Errorf("in %s: %s: %v", namespace, problem, read.Message)
+			}
+		}
+		token = page.NextPageToken
+	}
 }
 
 // checkCluster ends a run. It compares the replicas, stops the nodes, and checks their files as sealane verify does.

@@ -8,10 +8,7 @@
 // A seed decides each caller's choices. The runtime still schedules the goroutines, so repeat a failed seed several
 // times. The checks use only the API, the receiver's record and the files of the stopped nodes.
 //
-// After the random calls, ledger_test.go holds the receiver's record against the calls: no request is outside its
-// sender's times, no cancelled event arrives, and each traced fate is true. stories_test.go adds the orders of calls
-// that put these checks to the test in every seed. pauses_test.go checks that nothing is admitted in a pause, and that a
-// restored namespace lacks nothing.
+// What arrives after which calls is not judged here, but by test/model.
 //
 // dry_run_test.go previews random definitions before it applies them, and compares the answers.
 //

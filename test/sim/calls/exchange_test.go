@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/base/access"
 )
 
@@ -46,6 +47,12 @@ func (x *exchange) last() proto.Message {
 		return nil
 	}
 	return x.responses[len(x.responses)-1]
+}
+
+// operation returns the request of an operation, or nil for any other call.
+func (x *exchange) operation() *sealanev1.CreateOperationRequest {
+	request, _ := x.request.(*sealanev1.CreateOperationRequest)
+	return request
 }
 
 // openFor has the calls that need not end by themselves, and how long the driver keeps them open.

@@ -29,11 +29,6 @@ func addressee(w webhook) (namespace, destination string) {
 	return namespace, strings.TrimSuffix(destination, "/moved")
 }
 
-func isFor(w webhook, destination string) bool {
-	_, name := addressee(w)
-	return name == destination
-}
-
 // newReceiver serves every URL of a run.
 func newReceiver(t *testnode.T) *testreceiver.Receiver {
 	r := testreceiver.New(react())
