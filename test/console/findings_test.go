@@ -105,7 +105,7 @@ func TestOldBacklogsNeedAttention(t *testing.T) {
 	mux.Handle("/", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: testnode.OnSockets(t).StartNode().HTTPAddr()}))
 	mux.HandleFunc("/v1/overview", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintf(w, `{"totals": {}, "troubled_lanes": [], "most_dead_letters": [], "activity": [], "step": "10s",
-			"unreadable_shards": [], "old_backlogs": [{"kind": "unread_entries", "name": "audit", "count": "12",
+			"stops": [], "unreadable_shards": [], "old_backlogs": [{"kind": "unread_entries", "name": "audit", "count": "12",
 			"bytes": "2048", "since": "2020-01-01T00:00:00Z", "next_step": %q}]}`, "run `sealane subscription seek audit`")
 	})
 	proxy := httptest.NewServer(mux)

@@ -22,7 +22,10 @@ func serveWithNewerAPI(n *node, newer *newernode.Node) string {
 	mux.Handle("/v1/", newer)
 	mux.Handle("/portal/v1/", http.StripPrefix("/portal", newer))
 	mux.HandleFunc("/v1/caller", func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = w.Write([]byte(`{"name": "x", "namespace": "x", "roles": ["admin", "operator", "platform"], "operations": []}`))
+		_, _ = w.Write([]byte(`{"name": "x", "namespace": "x", "roles": ["admin", "operator", "platform"], "operations": [],
+			"calls": ["ApplyDestination", "Cancel", "CreatePortalLink", "DeleteDestination", "FindEvent", "GetDiskUsage",
+				"GetMessage", "GetOverview", "ListDestinationSummaries", "ListHistories", "Reschedule", "RotateSecret",
+				"SearchNames", "Submit", "UpdateDestination"]}`))
 	})
 	server := httptest.NewServer(mux)
 	n.t.Cleanup(server.Close)
