@@ -221,6 +221,9 @@ func (m *Model) install(d *record.Destination, r command.Result) {
 	if last := m.newest(d.Namespace, d.Name); last != nil && last.Deleted && !d.Deleted && d.Version > last.Version {
 		m.reuseName(d)
 	}
+	if last := m.newest(d.Namespace, d.Name); last != nil && d.Deleted && d.Version > last.Version {
+		m.settlePauses(last)
+	}
 	c := *d
 	have = append(have, &c)
 	slices.SortFunc(have, func(a, b *record.Destination) int { return int(int64(a.Version) - int64(b.Version)) })

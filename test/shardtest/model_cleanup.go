@@ -111,3 +111,21 @@ func (m *Model) erase(c *command.EraseDefinitions, r command.Result) {
 		return k.namespace == e.Namespace && k.destination == e.Name
 	})
 }
+
+// settlePauses follows the deletion of a destination, whose last version is given. An empty lane loses its pause, and
+// the messages that were switched off stay stopped.
+func (m *Model) settlePauses(last *record.Destination) {
+	if !m.version.Has(rules.DeletionSettlesPauses) {
+		return
+	}
+	pending := map[modelLane]bool{}
+	m.kept(last.Namespace, last.Name, func(msg *modelMessage, g *modelGeneration) {
+		if !g.state.Terminal() {
+			pending[msg.lane] = true
+			m.paused[msg.lane] = m.paused[msg.lane] || last.SwitchedOff && !m.closed[msg.lane]
+		}
+	})
+	maps.DeleteFunc(m.paused, func(l modelLane, _ bool) bool {
+		return l.namespace == last.Namespace && l.destination == last.Name && !pending[l]
+	})
+}
