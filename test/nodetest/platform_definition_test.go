@@ -158,11 +158,6 @@ func platformDefaults(c *platformCase) {
 	c.admin.equal("by the platform", made.SetByPlatform, "[circuit.disable_after http.headers.X-From "+
 		"http.signing.standard_webhooks.header_prefix http.timeout labels.tier lane.rate_per_second retention retry.max_attempts retry.preset]")
 	c.admin.equal("what was read", c.admin.putDestination("hook", protojson.Format(made)).Unchanged, true)
-	for attempts, retries := range map[int]int{1: 1, 2: 1, 4: 2} {
-		c.admin.put("destinations/few", endpointBody(c.receiver.URL, `"stream": "events"`,
-			fmt.Sprintf(`, "retry": {"max_attempts": %d}`, attempts)))
-		c.admin.equal("the platform's retries", c.admin.getDestination("few").Uncertainty.MaxRetries, retries)
-	}
 	c.admin.equal("the customer's headers", c.customer.getDestination("hook").GetHttp().GetHeaders(), map[string]string{})
 
 	c.admin.put("destinations/own", endpointBody(c.receiver.URL, `"stream": "events"`, `, "retention": "7d", "lane": {"rate_per_minute": 6}`))
@@ -192,6 +187,11 @@ func platformOverrides(c *platformCase) {
 	c.admin.equal("by the platform", made.SetByPlatform, "[http.signing.hmac.header]")
 	c.admin.equal("an update", c.admin.patchDestination("hook", `{"http": {"url": "https://example.com"}}`).Unchanged, true)
 	c.admin.equal("what was read", c.admin.putDestination("hook", protojson.Format(made)).Unchanged, true)
+	for attempts, retries := range map[int]int{1: 1, 2: 1, 4: 2} {
+		c.admin.put("destinations/few", endpointBody(c.receiver.URL, `"stream": "events"`,
+			fmt.Sprintf(`, "retry": {"max_attempts": %d}`, attempts)))
+		c.admin.equal("the platform's retries", c.admin.getDestination("few").Uncertainty.MaxRetries, retries)
+	}
 }
 
 // An endpoint that asks for the standard retries gets them whole, also after an edit and a rollout.

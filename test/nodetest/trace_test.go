@@ -266,7 +266,7 @@ func traceOfAnUnknownOutcome(s *streamer, r *receiver) {
 		pass(90 * time.Second)
 	}
 
-	s.patchDestination("hook", `{"retry": {"max_attempts": 1}}`)
+	s.patchDestination("hook", `{"uncertainty": {"on_uncertain": "hold"}}`)
 	held := s.publish("events", "y").EventId
 	s.laneBecomes("hook", "uncertain", func(l *sealanev1.Lane) bool { return l.Uncertain == 1 })
 	s.operate(fmt.Sprintf(`"erase": {"stream": "events", "entry_id": %q}`, held))
