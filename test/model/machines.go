@@ -28,9 +28,8 @@ func (Backup) do(w *World) Answer {
 	return Accepted
 }
 
-// Restore replaces the cluster by a new one, which has what the backup has: later events, changes and erasures are
-// undone. It sends nothing and removes nothing until ResumeCluster. The former cluster may have sent what was pending,
-// so that is sent with the same ID, and marked.
+// Restore replaces the cluster by what the backup has, which undoes later events, changes and erasures. It sends and
+// removes nothing until ResumeCluster. What was pending may have been sent, so it keeps its ID, and is marked.
 type Restore struct{}
 
 func (Restore) do(w *World) Answer {

@@ -82,8 +82,7 @@ func (w *World) newEvent(name, keyOf string, content Content) *Event {
 	return e
 }
 
-// keyInUse reports whether an event's idempotency key is remembered for another event. The scope of a key is the stream
-// or the destination, and the ordering key.
+// keyInUse reports whether another event of the same stream or destination, and ordering key, holds the idempotency key.
 func (w *World) keyInUse(c *Customer, e *Event) bool {
 	return slices.ContainsFunc(c.Events, func(other *Event) bool {
 		sameScope := other.SubmittedTo == e.SubmittedTo && other.OrderingKey == e.OrderingKey

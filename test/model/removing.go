@@ -86,7 +86,7 @@ func (s CancelAll) do(w *World, c *Customer, t *Target) Answer {
 
 // acceptedAt returns the time by which a cancellation selects an event.
 func (e *Event) acceptedAt() time.Time {
-	if e.inStream() || e.Removed {
+	if e.inStream() || !e.RemovedAt.IsZero() {
 		return e.At
 	}
 	return e.SentAt
@@ -117,8 +117,7 @@ func (s Withdraw) do(w *World, c *Customer) Answer {
 	return Accepted
 }
 
-// Purge removes the dead letters of a target, or with Expired its expired messages. It leaves those that are covered, and
-// those that wait for their export.
+// Purge removes a target's dead letters, or with Expired its expired messages, unless they are covered or await export.
 type Purge struct {
 	At
 	Type    string

@@ -59,10 +59,10 @@ func (w *World) replayable(c *Customer, t *Target, m *Message, allowDuplicate bo
 		return "PAYLOAD_REMOVED"
 	case m.Pending(), m.is(Cancelled) && !m.failed() && !m.Had:
 		return "NOT_REPLAYABLE"
-	case t.Closed:
-		return "LANE_CLOSED"
 	case (m.Had || m.Unknown || m.Restored) && !allowDuplicate:
 		return "ALLOW_DUPLICATE_REQUIRED"
+	case t.Closed:
+		return "LANE_CLOSED"
 	}
 	return Accepted
 }
@@ -76,13 +76,13 @@ type Replay struct {
 
 func (s Replay) do(w *World, c *Customer, t *Target) Answer {
 	m := c.Newest(t.Name, s.Event)
-	if answer := w.replayable(c, t, m, s.AllowDuplicate); answer != Accepted {
+	tooLate := passed(m.ExpireAt, w.Now) && (s.By == ByLink || !m.is(Expired))
+	switch answer := w.replayable(c, t, m, s.AllowDuplicate || tooLate); {
+	case answer != Accepted:
 		return answer
-	}
-	if passed(m.ExpireAt, w.Now) {
-		if s.By == ByLink || !m.is(Expired) {
-			return "EXPIRE_AT_PASSED"
-		}
+	case tooLate:
+		return "EXPIRE_AT_PASSED"
+	case passed(m.ExpireAt, w.Now):
 		m.ExpireAt = time.Time{}
 	}
 	if s.By == ByLink {
@@ -206,7 +206,11 @@ type Seek struct {
 }
 
 func (s Seek) do(w *World, c *Customer, t *Target) Answer {
-	if t.Off {
+	skipped := func(m *Message) bool { return (m.Unread || m.inStream()) && !w.Within(c.Event(m.Event).At, s.Since) }
+	switch {
+	case s.By == ByLink && t.Has(skipped):
+		return "INVALID_REQUEST" // the portal only adds earlier events
+	case t.Off:
 		return "SWITCHED_OFF"
 	}
 	round := w.next()

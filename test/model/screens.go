@@ -86,8 +86,7 @@ func (w *World) listedAs(t *Target, m *Message) []State {
 	return []State{m.State}
 }
 
-// fits reports whether a row has the mark if its message was repeated, has none without a reason, and has its payload for
-// exactly as long as that is kept.
+// fits reports whether a row has the mark of a duplicate and its payload where it must, and only where it may.
 func (w *World) fits(c *Customer, m *Message, row Row) bool {
 	marked := row.Marked && m.MayBeMarked || !row.Marked && !m.MustBeMarked
 	return marked && row.Readable != c.payloadRemoved(m)
@@ -127,6 +126,7 @@ func (w *World) show(c *Customer, want map[Fact][]string) {
 			continue
 		}
 		say(t.Name, "", "paused", t.Paused)
+		say(t.Name, "", "paused in the portal", t.Paused && t.PausedBy == ByLink)
 		say(t.Name, "", "disabled", t.Disabled)
 		say(t.Name, "", "closed", t.Closed)
 		count := func(condition func(*Message) bool) int { return len(t.where(condition)) }
@@ -152,8 +152,7 @@ func (w *World) show(c *Customer, want map[Fact][]string) {
 	}
 }
 
-// Fates has the answers of trace. If an event has several messages at a target, the first that applies is its fate.
-// NOT_KNOWN is never right.
+// Fates has the right answers of trace. Of an event's several messages at a target, the first that applies is its fate.
 var Fates = []string{
 	"DELIVERED", "WAITING", "DISABLED", "ERASED", "FAILED", "EXPIRED", "CANCELLED", "SKIPPED", "NOT_KNOWN",
 	"SWITCHED_OFF", "FILTERED_OUT", "CREATED_LATER", "OTHER_VERSION",

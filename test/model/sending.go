@@ -214,8 +214,7 @@ func (w *World) answered(c *Customer, t *Target, m *Message, answer Behaviour) {
 	}
 }
 
-// mayBeExhausted reports whether a message may have used up its attempts. Whether a request uses an attempt can depend
-// on how other messages fare at the same time.
+// mayBeExhausted reports whether a message may have used up its attempts, which can depend on how other messages fare.
 func (t *Target) mayBeExhausted(m *Message) bool {
 	return m.Queued() && m.Requests >= t.policyOf(m).Attempts
 }

@@ -96,8 +96,7 @@ func (Close) do(w *World, c *Customer, t *Target) Answer {
 	return Accepted
 }
 
-// Delete removes a target. If anything waits for it, that needs Force, and its queued messages become dead letters.
-// A webhook's messages can still be read.
+// Delete removes a target. If anything waits, that needs Force, and makes dead letters. A webhook's messages stay readable.
 type Delete struct {
 	At
 	Force bool

@@ -42,8 +42,7 @@ type Filter struct {
 	User  string // the value of the attribute user
 }
 
-// policyOf returns the policy that holds for a message now. An endpoint's messages follow every change, and other
-// messages follow only a change of the URL.
+// policyOf returns a message's present policy. An endpoint's messages follow every change, and others only a new URL.
 func (t *Target) policyOf(m *Message) Policy {
 	p := m.Policy
 	if m.inStream() || t.follows(m) {

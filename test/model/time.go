@@ -136,7 +136,8 @@ func (w *World) expire(c *Customer, t *Target, m *Message) {
 func (w *World) applyRetention(c *Customer) {
 	for t, m := range c.messages() {
 		outlived := func(failed time.Time) bool { return passed(failed.Add(w.failureKeptFor(c, t, m)), w.Now) }
-		old := passed(m.Ended.Add(cmp.Or(t.KeepMessages, 7*day)), w.Now) && (m.FailedAt.IsZero() || outlived(m.FailedAt))
+		keptFor := cmp.Or(t.KeepMessages, 7*day)
+		old := passed(m.Ended.Add(keptFor), w.Now) && (m.FailedAt.IsZero() || outlived(m.FailedAt))
 		if m.failed() {
 			old = outlived(m.Ended)
 		}
@@ -145,7 +146,8 @@ func (w *World) applyRetention(c *Customer) {
 		if ended && old && !remembered {
 			m.Gone = true
 		}
-		if m.is(Delivered) && t.KeepPayloads > 0 && passed(m.Ended.Add(t.KeepPayloads), w.Now) {
+		unneeded := t.Kind == Group && passed(c.Event(m.Event).RemovedAt, w.Now.Add(-keptFor))
+		if m.is(Delivered) && (unneeded || t.KeepPayloads > 0 && passed(m.Ended.Add(t.KeepPayloads), w.Now)) {
 			m.Emptied = true
 		}
 	}
@@ -154,7 +156,9 @@ func (w *World) applyRetention(c *Customer) {
 		if e.inStream() && !w.removable(c, e) {
 			break
 		}
-		e.Removed = e.Removed || e.inStream()
+		if e.inStream() {
+			e.RemovedAt = w.Now
+		}
 		for _, m := range c.messages() {
 			if m.Event == e.Name && m.inStream() {
 				m.State = Skipped

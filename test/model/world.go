@@ -81,7 +81,7 @@ type Event struct {
 	Restored    bool      // it was delayed in the backup from which the cluster was restored
 	Withdrawn   bool
 	Erased      bool
-	Removed     bool // by the stream's retention
+	RemovedAt   time.Time // by the stream's retention
 }
 
 // The event types. Only InvoicePaid can have a second version.
@@ -107,7 +107,6 @@ type Target struct {
 	Messages []*Message // oldest first
 }
 
-// Kind is a kind of target.
 type Kind string
 
 const (
@@ -243,7 +242,7 @@ func (c *Customer) suspended() bool { return !c.SuspendedUntil.IsZero() }
 
 // inStream reports whether the stream has the event now.
 func (e *Event) inStream() bool {
-	return e.SubmittedTo == "" && !e.Delayed && !e.Cancelled && !e.Removed
+	return e.SubmittedTo == "" && !e.Delayed && !e.Cancelled && e.RemovedAt.IsZero()
 }
 
 // Webhook reports whether Sealane sends to the target. The other targets fetch their events.

@@ -35,10 +35,10 @@ const (
 // weights says how often a kind of step is tried. Most tries of those that need a particular message come to nothing.
 // A kind without a weight is in only a third of the stories, so that the rare ones meet each other there.
 var weights = map[string]int{
-	"publish": 10, "insert": 10, "submit": 4, "apply": 2, "wait": 3, "receiver": 3, "sign up": 1, "upgrade": 2,
-	"recover": 8, "replay": 5, "replay all": 8, "seek": 4, "resolve": 6, "purge": 4, "repeat": 6, "reschedule": 3,
+	"publish": 10, "insert": 10, "submit": 7, "apply": 2, "wait": 3, "receiver": 3, "sign up": 1, "upgrade": 2,
+	"recover": 8, "replay": 10, "replay all": 8, "seek": 4, "resolve": 6, "purge": 10, "repeat": 8, "reschedule": 3,
 	"cancel": 4, "cancel all": 4, "withdraw": 2, "erase": 2, "backup": 1, "restore": 4, "apply file": 6,
-	"resume": 5, "switch on": 5, "resume customer": 6, "restore customer": 8, "resume cluster": 8,
+	"pause": 3, "resume": 5, "switch on": 5, "resume customer": 6, "restore customer": 8, "resume cluster": 8,
 }
 
 // needs has the kinds of step that must come before a kind, apart from those that every story has.
@@ -132,6 +132,9 @@ func (a *author) try(kind model.Step) (best model.Step) {
 		situations := a.situations(step, answer, after)
 		if slices.ContainsFunc(situations, func(situation string) bool { return a.seen[situation] == 0 }) {
 			score += 2
+			if answer != model.Accepted && answer != "ROLE_REQUIRED" {
+				score++ // only a refusal shows that a guard still works
+			}
 		}
 		aimedAt := func(pair string) bool { return a.missing[pair] }
 		if len(a.missing) > 0 && applied(answer) && slices.ContainsFunc(a.touched.pairs(step, a.world, after), aimedAt) {
@@ -202,7 +205,7 @@ func describe(w *model.World, s model.Fact) (text string) {
 	for _, m := range c.Targets[s.Target].Messages {
 		if e := c.Event(m.Event); m.Event == s.Event {
 			text = fmt.Sprint(m.State, m.Version, m.Had, m.Gone, m.Former, m.Final, m.Restored, m.Exporting,
-				e.Withdrawn, e.Erased, e.Delay > 0)
+				m.Unknown, e.Withdrawn, e.Erased, e.Delay > 0, e.SubmittedTo != "")
 		}
 	}
 	return text

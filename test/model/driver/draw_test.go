@@ -36,6 +36,7 @@ var values = map[string][]any{
 		model.Refusing, model.Refusing, model.Gone, model.Throttling, model.Hanging,
 		model.Hanging, picky, model.Away,
 	},
+	"Pause.By":      {nil, nil, model.ByOperator, model.ByLink, model.ByLink},
 	"Receiver.Host": {"a", "a", "a", "b", workersHost, workersHost},
 
 	"Type":         {model.InvoicePaid, model.InvoicePaid, model.PriceChanged},

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/test/model"
 )
 
@@ -164,6 +165,9 @@ func (v viewer) counts(target, lane string, status *sealanev1.SendStatus, waitin
 		})
 	}
 	v.say(target, "", "paused", has(sealanev1.StopCause_PAUSED, sealanev1.StopCause_ON_HOLD))
+	v.say(target, "", "paused in the portal", slices.ContainsFunc(status.GetStops(), func(stop *sealanev1.Stop) bool {
+		return stop.Cause == sealanev1.StopCause_PAUSED && strings.HasPrefix(stop.Actor, catalog.PortalActor)
+	}))
 	v.say(target, "", "disabled", has(sealanev1.StopCause_DISABLED))
 	v.say(target, "", "closed", has(sealanev1.StopCause_CLOSED))
 	v.say(target, "", "waiting", waiting)

@@ -268,10 +268,7 @@ func (p *play) settle() {
 			if now().After(deadline.Add(time.Minute)) {
 				p.fail("the cluster does not come to rest")
 			}
-		case now().After(began.Add(p.patience/3)) && p.delays < 2 && p.awaitsRemoval(seen):
-			p.delays++
-			p.cluster.intercept(p, model.Wait{For: 67 * time.Minute})
-			p.delays--
+		case now().After(began.Add(p.patience/3)) && p.delays < 2 && p.awaitsRemoval(seen) && p.waitAnHour():
 			return
 		case now().After(deadline):
 			p.fail("%s", strings.Join(differences, "\n"))
@@ -279,11 +276,19 @@ func (p *play) settle() {
 	}
 }
 
+// waitAnHour lets an hour pass and settles again. It reports false on real time, where the difference must stand.
+func (p *play) waitAnHour() bool {
+	p.delays++
+	_, made := p.cluster.intercept(p, model.Wait{For: 67 * time.Minute})
+	p.delays--
+	return made
+}
+
 // awaitsRemoval reports whether the screens show an event, a message or a customer that should be gone, which may take an hour.
 func (p *play) awaitsRemoval(seen screens) bool {
 	for f := range seen.Facts {
 		c := p.world().Customers[f.Customer]
-		if c == nil || c.Event(f.Event) != nil && c.Event(f.Event).Removed {
+		if c == nil || c.Event(f.Event) != nil && !c.Event(f.Event).RemovedAt.IsZero() {
 			return true
 		}
 	}

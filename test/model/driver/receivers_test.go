@@ -24,10 +24,9 @@ var statuses = map[model.Behaviour]int{
 }
 
 // A picky receiver fails for the events of one user, and is healthy for the others.
-const (
-	picky      model.Behaviour = "picky"
-	pickedUser                 = "bob"
-)
+const picky model.Behaviour = "picky"
+
+const pickedUser = "bob"
 
 func answerTo(b model.Behaviour, user string) model.Behaviour {
 	switch {
