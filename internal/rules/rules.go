@@ -330,8 +330,8 @@ const (
 	// DeletionSettlesPauses keeps a lane stopped while the deletion of its destination ends its messages, and lifts the
 	// pause of an empty one, so that the next destination of the name does not begin paused.
 	DeletionSettlesPauses Rule = 15
-	// CustomerHoldsEndQueues applies the limit on a customer's own hold to a message that gets its turn under an ordering
-	// key. Earlier versions give each such message a whole lifetime.
+	// CustomerHoldsEndQueues applies the limit on a customer's own hold to a message that gets its turn under an
+	// ordering key. Earlier versions give each such message a whole lifetime.
 	CustomerHoldsEndQueues Rule = 15
 	// ErasedFailuresEnd lets retention remove a dead letter that is erased after retention has decided to keep it.
 	ErasedFailuresEnd Rule = 15

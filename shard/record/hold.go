@@ -182,7 +182,7 @@ func customerLimit(g *Generation, pinned *Destination, held Held) policy.Time {
 }
 
 // LimitToCustomerHold shortens the default lifetime of a generation that gets its turn during its customer's own hold.
-// Otherwise each message of an ordering key would add a whole lifetime to the time for which a dead endpoint keeps data.
+// Otherwise each message of an ordering key would make a dead endpoint keep its data for one more lifetime.
 func (g *Generation) LimitToCustomerHold(pinned *Destination, held Held, now policy.Time) {
 	if !held.Now || held.ByPlatform || !pinned.HasDefaultLifetime() {
 		return

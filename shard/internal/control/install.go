@@ -109,9 +109,9 @@ func (t *Tx) noteOrphaned(l *record.LaneRecord) {
 	}
 }
 
-// settlePauses prepares the lanes of a destination that next deletes. The deletion ends the states disabled and switched
-// off, but a forced one closes the lanes only in a later entry, so a pause keeps their messages from being sent in
-// between. An empty lane loses its pause, which was meant for this destination and not for the next one of its name.
+// settlePauses prepares the lanes of a destination that next deletes. The deletion ends the states disabled and
+// switched off, but a forced one closes the lanes only in a later entry. A pause keeps their messages from being sent
+// in between. An empty lane loses its pause, which was not meant for the next destination of its name.
 func (t *Tx) settlePauses(next *record.Destination) error {
 	if !next.Deleted || !t.Follows(rules.DeletionSettlesPauses) {
 		return nil
