@@ -72,8 +72,8 @@ func TestMetricNamesRemain(t *testing.T) {
 func TestMetricsAreServed(t *testing.T) {
 	forEach(t, lastRelease, func(t *testing.T, r release) {
 		released, current := r.binary(t), currentBinary(t)
-		// These two depend on whether the node happened to need a step or a retry while it started.
-		incidental := regexp.MustCompile(`membership_steps|proposal_errors`)
+		// These depend on whether the node happened to need a step or a retry, or to have a finding, while it started.
+		incidental := regexp.MustCompile(`membership_steps|proposal_errors|sealane_finding `)
 		scrape := func(p program) []string {
 			c, node := newSingleNode(t, p)
 			must(t, c.Start(step(t)))

@@ -59,6 +59,12 @@ func (c *archived) awaitArchive(through string) {
 	})
 }
 
+// writer returns the node that writes the archive. At first that is any node that has not heard of the others yet.
+func (c *archived) writer(through string) string {
+	_, node, _ := strings.Cut(c.At(through).Status().RecoveryPoint.Detail, "by node ")
+	return node
+}
+
 // send submits messages to d, and returns their IDs.
 func (c *archived) send(through string, count int) (ids []string) {
 	s := c.through(through)
@@ -220,18 +226,21 @@ func TestArchiveOfAnIdleClusterWritesNothing(t *testing.T) {
 		}
 
 		// Another node writes within three rounds of the writer's death, and stays the writer.
-		c.Machines["n1"].Kill()
-		ids = append(ids, c.send("n2", 4)...)
+		first := c.writer("n1")
+		other := slices.DeleteFunc([]string{"n1", "n2"}, func(id string) bool { return id == first })[0]
+		c.Machines[first].Kill()
+		ids = append(ids, c.send(other, 4)...)
 		t.Pause(15 * time.Second)
 		c.wantMessages(backup.Goal{}, ids)
-		c.Start("n1")
-		ids = append(ids, c.send("n1", 4)...)
-		c.awaitArchive("n1")
-		c.through("n1").contains("the writer", c.At("n1").Status().RecoveryPoint.Detail, "by node n2")
+		second := c.writer(other)
+		c.Start(first)
+		ids = append(ids, c.send(first, 4)...)
+		c.awaitArchive(first)
+		c.through(first).equal("the writer", c.writer(first), second)
 
 		// A writer that is stopped stores a last round.
-		ids = append(ids, c.send("n2", 4)...)
-		c.Stop("n2")
+		ids = append(ids, c.send(second, 4)...)
+		c.Stop(second)
 		c.destroy()
 		c.wantMessages(backup.Goal{}, ids)
 		c.wantOneChain()
