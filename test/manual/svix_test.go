@@ -30,6 +30,7 @@ grep interrupted interrupted.log
 }
 curl -sS -H "Sealane-Namespace: cus_0" localhost:7451/v1/destinations/ep_0 | jq -e '.lane.rate_per_second == 7 and .labels.plan == "gold"'
 curl -sS localhost:7451/v1/platform | jq -e '[.event_types[] | [.example, .deprecated]] == ([false, true, false] | map(["{\"id\":7}", .]))'
+sealane lane resume ep_0 --namespace cus_2 --reason "the customer agrees" --wait
 sealane stream publish events --namespace cus_1 --payload "while it is off"
 as cus_1 '{"switched_off": false}'
 as cus_0 "{\"http\": {\"url\": \"${RECEIVER/127.0.0.1/localhost}/ok?0\"}}"
@@ -70,7 +71,7 @@ func TestImportFromSvix(t *testing.T) {
 		doctest.Example{Code: overwriteOurChanges, Output: "switched_off changes to false\nX-Ours was dropped"},
 		doctest.Example{Code: importReplaced, Output: "ep_0: it was deleted in Svix\nNOT MOVED: …404"}))
 	for _, loss := range []string{
-		`cus_0/ep_0: its header "Content-Type" is left out`, `cus_2/ep_0: its transformation`, `its header "authorization"`,
+		`cus_0/ep_0: its header "Content-Type" is left out`, `cus_2/ep_0: its transformation is not moved, so it is paused`, `its header "authorization"`,
 		`"invoice.payed", which matches no declared event type`,
 	} {
 		// The header is refused only by the run that creates the endpoint, which was interrupted afterwards.

@@ -62,11 +62,10 @@ type (
 			Headers   map[string]string `json:"headers"`
 			Sensitive []string          `json:"sensitive"`
 		}
-		Transformation struct {
-			Enabled bool `json:"enabled"`
-		}
-		settings []connectionSetting
-		unknown  losses // the parts that Svix has refused to show
+		// transformed says why the receiver may not get the payload as it is published, or is empty.
+		transformed string
+		settings    []connectionSetting
+		unknown     losses // the parts that Svix has refused to show
 
 		supplied map[string]*sealanev1.SecretReference // the sensitive headers that have a value in Sealane
 	}
@@ -276,12 +275,17 @@ func (a *account) partsOf(ctx context.Context, app *application, e *endpoint) (*
 	if parts.Headers.Headers == nil && parts.Headers.Sensitive == nil {
 		return nil, fmt.Errorf("GET %s/headers: %w", path, errNotSvix)
 	}
-	hidden, err := tolerate(a.get(ctx, path+"/transformation", nil, &parts.Transformation))
-	if err != nil {
-		return nil, err
+	var transformation struct {
+		Enabled bool `json:"enabled"`
 	}
-	if hidden != nil {
-		parts.unknown.add("Svix does not say whether it has a transformation, which would not be moved")
+	hidden, err := tolerate(a.get(ctx, path+"/transformation", nil, &transformation))
+	switch {
+	case err != nil:
+		return nil, err
+	case hidden != nil:
+		parts.transformed = "Svix does not say whether it has a transformation"
+	case transformation.Enabled:
+		parts.transformed = "its transformation is not moved"
 	}
 	return parts, a.readSettings(ctx, path, parts)
 }

@@ -71,9 +71,13 @@ func labelsOf(id string, metadata map[string]string, lost *losses) map[string]st
 	return labels
 }
 
-// oneLine returns a description without control characters, cut to a limit.
+// oneLine returns a description without control characters and without the overrides that reverse the order of letters,
+// cut to a limit. Other invisible characters stay, because emoji and scripts such as Persian need them.
 func oneLine(text string, limit int, lost *losses) string {
-	text = strings.Join(strings.FieldsFunc(text, func(r rune) bool { return !unicode.IsGraphic(r) || r == ' ' }), " ")
+	separates := func(r rune) bool {
+		return r == ' ' || r == '\u202d' || r == '\u202e' || unicode.In(r, unicode.Cc, unicode.Zl, unicode.Zp)
+	}
+	text = strings.Join(strings.FieldsFunc(text, separates), " ")
 	if len(text) > limit {
 		lost.add("its description is cut to %d bytes", limit)
 		text = strings.ToValidUTF8(text[:limit], "")
@@ -112,9 +116,6 @@ func destinationOf(
 	types, err := filterOf(slices.Concat(e.EventTypes, e.FilterTypes), known, lost)
 	if err != nil {
 		return nil, err
-	}
-	if parts.Transformation.Enabled {
-		lost.add("its transformation is not moved, so it gets the payload as it was published")
 	}
 	if !e.Expiry.IsZero() {
 		lost.add("its expiry at %s is not moved, so it is switched off", e.Expiry.UTC().Format(time.RFC3339))

@@ -74,6 +74,15 @@ func (c *customer) ensureEndpoint(ctx context.Context, e *endpoint, lost *losses
 	if err != nil {
 		return 0, unfitError{err}
 	}
+	// A transformation may remove fields that the receiver must not see. Only a new endpoint is paused, because
+	// somebody has decided about an existing one.
+	paused := parts.transformed != "" && have == nil
+	if paused {
+		lost.add("%s, so it is paused; `sealane lane resume` sends it the payloads as they are published",
+			parts.transformed)
+	} else if parts.transformed != "" {
+		lost.add("%s, so it gets the payloads as they are published, unless it is still paused", parts.transformed)
+	}
 	if have != nil && !c.overwrite {
 		if have.GetLabels()[updatedLabel] != e.updated() {
 			lost.add("it was changed in Svix after its import; --overwrite copies it again")
@@ -98,7 +107,10 @@ func (c *customer) ensureEndpoint(ctx context.Context, e *endpoint, lost *losses
 	}
 	// A cancelled write may still take effect, so an aborted import finishes this endpoint, and counts it.
 	ctx = context.WithoutCancel(ctx)
-	if err := c.apply(ctx, name, d, have.GetVersion(), lost); err != nil || len(d.GetHttp().GetSecretHeaders()) == 0 {
+	req := &sealanev1.ApplyDestinationRequest{
+		Name: name, Destination: d, IfVersion: new(have.GetVersion()), Paused: paused,
+	}
+	if err := c.apply(ctx, req, lost); err != nil || len(d.GetHttp().GetSecretHeaders()) == 0 {
 		return moved, err
 	}
 	stored, err := c.read(ctx, name)
@@ -191,17 +203,13 @@ func (c *customer) read(ctx context.Context, name string) (*sealanev1.Destinatio
 	return found.GetDestination(), err
 }
 
-// apply stores an endpoint in place of a version. It leaves out the headers that the cluster refuses, such as those
-// that Sealane sets itself.
-func (c *customer) apply(
-	ctx context.Context, name string, d *sealanev1.Destination, version uint32, lost *losses,
-) error {
-	req := &sealanev1.ApplyDestinationRequest{Name: name, Destination: d, IfVersion: &version}
+// apply stores an endpoint. It leaves out the headers that the cluster refuses, such as those that Sealane sets itself.
+func (c *customer) apply(ctx context.Context, req *sealanev1.ApplyDestinationRequest, lost *losses) error {
 	for {
 		applied, err := call(ctx, c.importer, c.client.Destinations().ApplyDestination, req)
 		*lost = append(*lost, applied.GetWarnings()...)
 		e, refused := client.AsError(err)
-		if !refused || !dropRefusedHeaders(d.GetHttp(), e.Violations, lost) {
+		if !refused || !dropRefusedHeaders(req.Destination.GetHttp(), e.Violations, lost) {
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -63,5 +64,45 @@ func TestProgressCountsInWords(t *testing.T) {
 	r.waiting("503", time.Second)
 	if want := "1 application and 0 endpoints so far"; !strings.Contains(shown.String(), want) {
 		t.Errorf("got %q, want %q", &shown, want)
+	}
+}
+
+// recordingNode keeps the request of the latest apply.
+type recordingNode struct {
+	sealanev1.UnimplementedDestinationServiceServer
+	applied atomic.Pointer[sealanev1.ApplyDestinationRequest]
+}
+
+func (n *recordingNode) ApplyDestination(
+	_ context.Context, r *sealanev1.ApplyDestinationRequest,
+) (*sealanev1.ApplyDestinationResponse, error) {
+	n.applied.Store(r)
+	return &sealanev1.ApplyDestinationResponse{}, nil
+}
+
+func TestEndpointWithATransformationIsPaused(t *testing.T) {
+	node, server := &recordingNode{}, grpc.NewServer()
+	sealanev1.RegisterDestinationServiceServer(server, node)
+	c, err := client.Dial(testapi.Serve(t, server), client.Options{FailFast: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	for transformation, want := range map[string]bool{
+		`200 {"enabled": true}`: true, "403": true, `200 {"enabled": false}`: false, "404": false,
+	} {
+		answers := &script{`200 {"key": "whsec_YQ=="}`, `200 {"headers": {}}`, transformation, "404"}
+		im := &importer{from: &account{http: &http.Client{Transport: answers}}, timeout: time.Minute}
+		acme := &customer{importer: im, app: &application{ID: "acme"}, client: c}
+		var lost losses
+		if _, err := acme.ensureEndpoint(t.Context(), &endpoint{ID: "ep_1", URL: "https://a.test"}, &lost); err != nil {
+			t.Fatal(err)
+		}
+		if got := node.applied.Load().GetPaused(); got != want {
+			t.Errorf("after %s, paused is %t", transformation, got)
+		}
+		if says := len(lost) == 1 && strings.Contains(lost[0], "so it is paused"); says != want {
+			t.Errorf("after %s, the result says %q", transformation, lost)
+		}
 	}
 }

@@ -213,3 +213,15 @@ func FuzzConvert(f *testing.F) {
 		}
 	})
 }
+
+func TestDescriptionKeepsItsJoiners(t *testing.T) {
+	const family, persian = "👨\u200d👩\u200d👧", "می\u200cخواهم\u200f"
+	for text, want := range map[string]string{
+		family + " " + persian:       family + " " + persian,
+		" a\n\x1b b\u2028c\u202ed\t": "a b c d",
+	} {
+		if got := oneLine(text, 100, &losses{}); got != want {
+			t.Errorf("%+q becomes %+q, want %+q", text, got, want)
+		}
+	}
+}
