@@ -39,6 +39,9 @@ var separators = strings.NewReplacer("_", "-", ".", "-")
 func normalizeName(name string) string { return separators.Replace(strings.ToLower(name)) }
 
 func isCredentialName(normal string) bool {
+	if strings.HasPrefix(normal, "ce-") {
+		return false // an attribute of a CloudEvent, which belongs to the event and not to the submitter's request
+	}
 	for word := range strings.SplitSeq(normal, "-") {
 		if slices.Contains(credentialWords, word) ||
 			slices.ContainsFunc(credentialEndings, func(end string) bool { return strings.HasSuffix(word, end) }) {

@@ -193,7 +193,7 @@ func TestStatusRules(t *testing.T) {
 
 func TestForwardedHeaders(t *testing.T) {
 	r := deliverytest.NewReceiver(t, deliverytest.Answer("200 OK"))
-	allowed := strings.Fields("ce-id ce-partitionkey ce-authtype x-author x-hub-signature-256")
+	allowed := strings.Fields("ce-id ce-partitionkey ce-authtype ce-sessionid x-author x-hub-signature-256")
 	refused := strings.Fields(`authorization proxy-authorization cookie x-api-key x_api_key x-auth-request-user x-csrftoken
 		cf-access-jwt-assertion x-forwarded-client-cert connection te upgrade host content-length content_length
 		transfer-encoding content-type idempotency-key webhook-signature sealane-attr-x traceparent tracestate
@@ -207,7 +207,7 @@ func TestForwardedHeaders(t *testing.T) {
 		URL: r.URL(), Headers: []Header{{"X-Tenant", "a"}}, SecretHeaders: []SecretHeader{{"X-Private", SecretRef{Env: "b"}}},
 	}
 	hashes := map[[32]byte]bool{}
-	for pattern, want := range map[string][]string{"*": allowed, "CE-*": allowed[:3], "ce-id": allowed[:1], "ce": nil} {
+	for pattern, want := range map[string][]string{"*": allowed, "CE-*": allowed[:4], "ce-id": allowed[:1], "ce": nil} {
 		spec.ForwardHeaders = []string{pattern}
 		target := open(t, spec)
 		send(t, target, m, time.Minute)
