@@ -34,9 +34,9 @@ func TestChatInThePortal(t *testing.T) {
 		u.patchDestination("team", `{"description": "kept after the offer was withdrawn"}`)
 		expect(u, "the format", u.getDestination("team").GetHttp().GetFormat(), "slack")
 		event := c.admin.payInvoice(1)
-		expect(u, "an event that lacks a value", channel.Await(t, 2)[1].Text, `invoice.paid: {"number": 1}`)
+		expect(u, "an event that lacks a value", channel.Await(t, 2)[1].Text, " paid 1.")
 		u.until("the delivery", func() bool { return c.admin.firstFate(event.EventId).Fate == sealanev1.Fate_DELIVERED })
 		u.contains("the trace", c.admin.firstFate(event.EventId).Explanation,
-			"Its text: fallback, because .by is missing (platform version 3).")
+			"Its text: catalog, but .by is missing (platform version 3).")
 	})
 }

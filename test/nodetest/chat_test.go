@@ -116,6 +116,24 @@ func TestChatShowsNotificationsAndExports(t *testing.T) {
 	})
 }
 
+func TestChatGetsOnlyTheNameOfAVersionWithoutAText(t *testing.T) {
+	simulateChat(t, func(t *testnode.T, s *streamer) {
+		warnings := s.put("platform", `{"portal": {"offers": ["slack"]}, "event_types": [
+			{"name": "paid", "text": "Paid. {{.note}}", "example": {"note": null}},
+			{"name": "paid.v2", "replaces": "paid", "example": {"iban": "DE89"}}, {"name": "other"}]}`)
+		s.contains("the warnings", warnings, "has no text for paid.v2, although")
+		channel := testchat.Start(t, "slack")
+		s.put("destinations/team", fmt.Sprintf(`{"http": {"url": %q, "format": "slack"}}`, channel.URL))
+		const payload = `{"note": null, "iban": "DE89"}`
+		for i, c := range [][2]string{{"paid", "Paid. "}, {"paid.v2", "paid.v2"}, {"other", "other: " + payload}} {
+			s.submitTo("team", payload, "Sealane-Event-Type", c[0], "Sealane-Attr-User", "42")
+			post := channel.Await(t, i+1)[i]
+			expect(s, c[0]+": the text", post.Text, c[1])
+			expect(s, c[0]+": the attribute", post.Header.Get("Sealane-Attr-User"), "")
+		}
+	})
+}
+
 func TestChatDefaultsFollowTheFormat(t *testing.T) {
 	simulateChat(t, func(_ *testnode.T, s *streamer) {
 		s.put("platform", `{"endpoint_defaults": {"http": {"method": "PUT", "timeout": "7s"}, "lane": {"rate_per_second": 50},

@@ -17,8 +17,11 @@ import (
 	"github.com/sealane/sealane/test/testwait"
 )
 
-// Services are the names that Start takes.
+// Services are the names that Start takes, beside Connector.
 var Services = []string{"slack", "teams", "discord"}
+
+// Connector names the older kind of webhook in Teams.
+const Connector = "teams connector"
 
 // Post is a message in the channel.
 type Post struct {
@@ -41,6 +44,7 @@ const (
 	Prohibited       // Slack: an admin has restricted posting
 	TurnedOff        // Teams: the workflow is turned off
 	Unsaved          // Discord: the service fails to save messages
+	Forum            // Discord: the channel is a forum
 )
 
 // Channel is a channel with one webhook. It is an http.Handler.
@@ -88,7 +92,7 @@ func (c *Channel) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	q := request{Request: r, body: body, state: c.state, wait: c.wait()}
-	if r.URL.Path != c.service.path {
+	if discordVersion.ReplaceAllString(r.URL.Path, "/api/") != c.service.path {
 		q.state = Deleted
 	}
 	a := c.service.answer(q)

@@ -45,6 +45,7 @@ var services = map[string]service{
 		limits: []limit{{25, 300 * time.Second}},
 		answer: teams,
 	},
+	Connector: {path: "/webhookb2/8cc4@0742/IncomingWebhook/477b/" + Token, answer: connector},
 	// Discord's staff name these limits in issue 367 of github.com/discord/discord-api-docs.
 	"discord": {
 		path:   "/api/webhooks/1234567890123456789/" + Token,
@@ -113,8 +114,10 @@ func slack(q request) answer {
 }
 
 var (
-	// discordToken matches a bare URL, in which a backslash is no escape, or an escaped character.
-	discordToken   = regexp.MustCompile(`https?://[\w./:?&=%#+~@,;!-]+|\\[^0-9A-Za-z\s]`)
+	// discordToken matches a bare URL, in which a backslash is no escape, or an escaped character. The URL's rule is
+	// that of simple-markdown, on which Discord's client is built.
+	discordToken   = regexp.MustCompile(`https?://[^\s\pZ<]+[^<.,:;"')\]\s\pZ]|\\[^0-9A-Za-z\s]`)
+	discordVersion = regexp.MustCompile(`^/api/v(8|9|10)/`) // those that count retry_after in seconds
 	discordMention = regexp.MustCompile(`<(@[!&]?\d+|#\d+)>`)
 	discordCrowd   = regexp.MustCompile(`(@(?:here|everyone))`)
 )
@@ -128,19 +131,26 @@ func discord(q request) answer {
 	}
 	waits := q.URL.Query().Get("wait") == "true"
 	switch {
-	case q.state != Working && q.state != Unsaved:
+	case q.state != Working && q.state != Unsaved && q.state != Forum:
 		return answer{status: 404, body: `{"message": "Unknown Webhook", "code": 10015}`}
 	case q.Method != http.MethodPost:
 		return answer{status: 405, body: `{"message": "405: Method Not Allowed", "code": 0}`}
 	case q.wait > 0:
 		const body = `{"message": "You are being rate limited.", "retry_after": %.3f, "global": false}`
-		return answer{status: 429, body: fmt.Sprintf(body, q.wait.Seconds()), retryAfter: q.wholeSeconds()}
+		wait := q.wait.Seconds()
+		if strings.HasPrefix(q.Host, "discord") && !discordVersion.MatchString(q.URL.Path) {
+			wait *= 1000 // the default version, 6, counts milliseconds; under another host this stands for a proxy
+		}
+		return answer{status: 429, body: fmt.Sprintf(body, wait), retryAfter: q.wholeSeconds()}
 	case !q.isJSON() || !q.decode(&m):
 		return answer{status: 400, body: `{"message": "The request body contains invalid JSON.", "code": 50109}`}
 	case strings.TrimSpace(m.Content) == "" && len(m.Embeds) == 0:
 		return answer{status: 400, body: `{"message": "Cannot send an empty message", "code": 50006}`}
 	case utf8.RuneCountInString(m.Content) > 2000:
 		return answer{status: 400, body: `{"message": "Invalid Form Body", "code": 50035}`}
+	case q.state == Forum && !q.URL.Query().Has("thread_id"):
+		const text = "Webhooks posted to forum channels must have a thread_name or thread_id"
+		return answer{status: 400, body: `{"message": "` + text + `", "code": 220001}`}
 	case q.state == Unsaved && waits:
 		return answer{status: 500, body: `{"message": "500: Internal Server Error", "code": 0}`}
 	case q.state == Unsaved:
@@ -207,6 +217,27 @@ func teams(q request) answer {
 		return answer{status: 202}
 	}
 	return answer{status: 202, post: m.Attachments[0].Content.post()}
+}
+
+// connector follows issues 400 and 1810 of github.com/MicrosoftDocs/msteams-docs: it answers 200 also after Teams has
+// refused the message.
+func connector(q request) answer {
+	const failed = "Webhook message delivery failed with error: Microsoft Teams endpoint returned HTTP error %d with ContextId 01=2.."
+	var m struct {
+		Text        string
+		Attachments []struct{ Content card }
+	}
+	switch {
+	case !q.decode(&m) || m.Text == "" && len(m.Attachments) == 0:
+		return answer{status: 400, body: "Summary or Text is required."}
+	case q.state != Working:
+		return answer{status: 200, body: fmt.Sprintf(failed, 403)}
+	case len(q.body) > 28_000:
+		return answer{status: 200, body: fmt.Sprintf(failed, 413)}
+	case m.Text != "":
+		return answer{status: 200, body: "1", post: &Post{Text: m.Text}}
+	}
+	return answer{status: 200, body: "1", post: m.Attachments[0].Content.post()}
 }
 
 // post returns what a card shows, or nil if it is invalid.

@@ -3,6 +3,7 @@ package chat
 import (
 	"bytes"
 	"encoding/json"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -22,12 +23,12 @@ func TestFill(t *testing.T) {
 		{template: "{{.id}} {{ .price }} {{.paid}}", want: "12345678901234567890123 1.50 false"},
 		{template: "{{.items.1.name}} {{.by.0}} {{.items.0}}", want: `{{.id}} key {"name": "x"}`},
 		{template: "{{.größe}}", want: "aé\ufffd\ufffd\n"},
-		{template: "a {{.none}}", fails: ".none is missing"},
-		{template: "a {{.ID}}", fails: ".ID is missing"},
-		{template: "a {{.items.2}}", fails: ".items.2 is missing"},
-		{template: "a {{.items.name}}", fails: ".items.name is missing"},
-		{template: "a {{.id.price}}", fails: ".id.price is missing"},
-		{template: "{{.empty}} ", fails: "the text is blank"},
+		{template: "a {{.none}}", want: "a "},
+		{template: "a {{.ID}}{{.paid}}{{.other}}", want: "a false", fails: ".ID is missing"},
+		{template: "a {{.items.2}}", want: "a ", fails: ".items.2 is missing"},
+		{template: "a {{.items.name}}", want: "a ", fails: ".items.name is missing"},
+		{template: "a {{.id.price}}", want: "a ", fails: ".id.price is missing"},
+		{template: "{{.empty}} ", want: " ", fails: "the text is blank"},
 	} {
 		template, err := Parse(c.template)
 		if err != nil {
@@ -47,6 +48,42 @@ func TestLongValueLeavesRoom(t *testing.T) {
 	got := Preview("{{.body}} {{.link}}", "a", `{"body": "`+strings.Repeat("語", 5000)+`", "link": "end"}`)
 	if want := strings.Repeat("語", maxValue-1) + "… end"; got != want {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestPreviewWithoutAnExampleShowsThePayload(t *testing.T) {
+	if got := Preview("", "a", ""); got != "a: (the event's payload)" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestHiddenStatus(t *testing.T) {
+	const failed = "Webhook message delivery failed with error: "
+	for body, want := range map[string]int{
+		"1": 0, "": 0,
+		failed + "Microsoft Teams endpoint returned HTTP error 413 with ContextId 500": 413,
+		failed + "Error contacting Microsoft Teams endpoint":                           502,
+		"Microsoft Teams endpoint returned HTTP error 429":                             429,
+	} {
+		if got := Teams.HiddenStatus([]byte(body)); got != want {
+			t.Errorf("%q gives %d, want %d", body, got, want)
+		}
+	}
+}
+
+func TestCompleteURL(t *testing.T) {
+	for given, want := range map[string]string{
+		"https://discord.com/api/webhooks/1/x":               "https://discord.com/api/v10/webhooks/1/x?wait=true",
+		"https://discord.com/api/v9/webhooks/1/x?wait=false": "https://discord.com/api/v9/webhooks/1/x?wait=false",
+		"https://proxy.example/api/webhooks/1/x":             "https://proxy.example/api/webhooks/1/x?wait=true",
+	} {
+		u, err := url.Parse(given)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if Discord.CompleteURL(u); u.String() != want {
+			t.Errorf("%s becomes %s, want %s", given, u, want)
+		}
 	}
 }
 
@@ -71,12 +108,16 @@ func TestParseRefuses(t *testing.T) {
 
 func TestCompose(t *testing.T) {
 	catalog := func(eventType string) (string, uint64) {
-		return map[string]string{"paid": "Paid {{.n}}.", "destination.created": "Ours."}[eventType], 7
+		return map[string]string{"paid": "Paid {{.n}}.", "noted": "{{.note}}", "destination.created": "Ours."}[eventType], 7
 	}
 	const notification = query.AttributeOrigin + "=sealane.notifications "
 	for _, c := range []struct{ id, attributes, payload, want, source string }{
 		{"msg_1", "event-type=paid", `{"n":1}`, "Paid 1.", "catalog"},
-		{"msg_1", "event-type=paid", `{"m":1}`, `paid: {"m":1}`, "fallback, because .n is missing"},
+		{"msg_1", "event-type=paid", `{"m":1}`, "Paid .", "catalog, but .n is missing"},
+		{"msg_1", "event-type=paid", `{"n":null,"iban":"DE89"}`, "Paid .", "catalog"},
+		{"msg_1", "event-type=paid", `DE89`, "Paid .", "catalog, but .n is missing"},
+		{"msg_1", "event-type=noted", `{"note":null,"iban":"DE89"}`, "noted", "catalog, but the text is blank"},
+		{"exp_1", "", `{"payload":"REU4OQ=="}`, "The message  to / was not delivered: .", "built-in, but .message_id is missing"},
 		{"msg_1", "event-type=other", "", "other", "fallback, because the type has no text"},
 		{"msg_1", "", "hello", "hello", "fallback, because the type has no text"},
 		{"msg_1", "", " \u200b", "(empty message)", "fallback, because the type has no text"},
@@ -137,6 +178,16 @@ func TestAt(t *testing.T) {
 		"https://discord.com/api/webhooks/1/x/slack":                                         "",
 		"https://a.b.environment.api.powerplatform.com/powerautomate/automations/workflows/": Teams,
 		"https://prod-1.westus.logic.azure.com:443/workflows/1/triggers/manual/paths/invoke": Teams,
+		"https://prod-1.usgovtexas.logic.azure.us/workflows/1":                               Teams,
+		"https://prod-1.chinaeast2.logic.azure.cn:443/workflows/1":                           Teams,
+		"https://a.environment.api.gov.powerplatform.microsoft.us/a/workflows/1":             Teams,
+		"https://a.environment.api.high.powerplatform.microsoft.us/a/workflows/1":            Teams,
+		"https://a.environment.api.appsplatform.us/a/workflows/1":                            Teams,
+		"https://a.environment.api.powerplatform.partner.microsoftonline.cn/a/workflows/1":   Teams,
+		"https://acme.webhook.office.com/webhookb2/1/IncomingWebhook/2":                      Teams,
+		"https://acme.webhook.office365.us/webhookb2/1/IncomingWebhook/2":                    Teams,
+		"https://outlook.office.com/webhook/1/IncomingWebhook/2":                             Teams,
+		"https://prod-1.logic.azure.us.example.com/workflows/1":                              "",
 		"://": "",
 	} {
 		if got := At(address); got != want {
@@ -149,7 +200,9 @@ func TestDiscordContent(t *testing.T) {
 	for text, want := range map[string]string{
 		"# a\n - b-c #d":                "\\# a\n \\- b-c #d",
 		"see https://a.test/in_1?x=~_2": "see https://a.test/in_1?x=~_2",
-		"https://a.test/[b](c) **d**":   `https://a.test/\[b\](c) \*\*d\*\*`,
+		"https://a.test/[b](c) **d**":   `https://a.test/[b]%28c) \*\*d\*\*`,
+		"https://a.test<@1>":            `https://a.test \<@1\>`,
+		"https://a.test\u00a0[b](c)":    "https://a.test\u00a0\\[b\\](c)",
 		`\[b](c)`:                       `\\\[b\](c)`,
 	} {
 		if got := discordContent(text); got != want {

@@ -1,8 +1,8 @@
 package chat
 
 import (
+	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -14,13 +14,13 @@ import (
 )
 
 // Catalog returns an event type's template in the newest version of the platform's definition, and that version. The
-// template is empty if there is none. It must be safe for concurrent use.
+// template may be empty only if channels may see the type's payloads. It must be safe for concurrent use.
 type Catalog func(eventType string) (template string, version uint64)
 
 // Message is the text of one attempt.
 type Message struct {
 	Text string
-	// Declared says that the catalog has a template for the event's type, whether or not it could be filled in.
+	// Declared says that the catalog has a template for the event's type.
 	Declared bool
 	// Details say for the attempt's evidence how the text was made, because the text itself is not stored.
 	Details []delivery.Attribute
@@ -58,7 +58,7 @@ var notificationTemplates = map[string]string{
 	"cluster.member_joined": "The node {{.node}} has joined the cluster.",
 }
 
-// Compose returns the message for a request. It never fails: an event that fits no template gets the fallback text.
+// Compose returns the message for a request. It never fails. Only an event without a template shows its payload.
 func Compose(r *delivery.Request, catalog Catalog) *Message {
 	eventType := attribute(r, record.AttributeEventType)
 	isTest := attribute(r, record.AttributeTest) == "true"
@@ -78,8 +78,10 @@ func Compose(r *delivery.Request, catalog Catalog) *Message {
 		source = "catalog"
 	}
 	text, err := textOf(template, eventType, r.Payload)
-	if err != nil {
-		source = "fallback, because " + err.Error()
+	if template == "" {
+		source = "fallback, because the type has no text"
+	} else if err != nil {
+		source += ", but " + err.Error()
 	}
 	if isTest {
 		text = "Test: " + text // readers must not take an example for something that has happened
@@ -93,26 +95,27 @@ func Compose(r *delivery.Request, catalog Catalog) *Message {
 	return m
 }
 
-// Preview returns the text that a chat shows for an event. template may be empty.
-func Preview(template, eventType, payload string) string {
-	text, _ := textOf(template, eventType, []byte(payload)) // the error only explains a fallback
+// Preview returns the text that a chat shows for an event type's example. The template and the example may be empty.
+func Preview(template, eventType, example string) string {
+	text, _ := textOf(template, eventType, []byte(cmp.Or(example, "(the event's payload)"))) // there is always a text
 	return text
 }
 
-// textOf fills in a template. If that fails, it returns the reason together with the fallback text.
+// textOf returns an event's text. The error says what is lacking in that text. A template is its author's choice of
+// what readers may see, so the payload never stands in for one that does not fit.
 func textOf(template, eventType string, payload []byte) (string, error) {
 	if template == "" {
-		return fallback(eventType, payload), errors.New("the type has no text")
+		return fallback(eventType, payload), nil
 	}
 	t, err := Parse(template)
 	if err != nil {
-		return fallback(eventType, payload), fmt.Errorf("the text %w", err)
+		return fallback(eventType, nil), fmt.Errorf("the text %w", err)
 	}
 	text, err := t.Fill(payload)
-	if err != nil {
-		return fallback(eventType, payload), err
+	if isBlank(text) {
+		return fallback(eventType, nil), err
 	}
-	return text, nil
+	return text, err
 }
 
 // fallback returns an event's type and the beginning of its payload.

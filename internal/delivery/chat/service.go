@@ -2,8 +2,8 @@
 // HTTP adapter sends the result.
 //
 // A message is plain text, so it reads the same in every service, and no value of a payload can mention anybody or
-// label a link. Read message.go for which text an event gets, template.go for the placeholders, and service.go for what
-// each service takes.
+// label a link. Read message.go for which text an event gets, template.go for the placeholders, service.go for what each
+// service takes, and response.go for what it answers.
 package chat
 
 import (
@@ -12,7 +12,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 	"unicode/utf16"
 )
 
@@ -54,29 +53,47 @@ func (s Service) RatePerMinute() uint32 {
 var webhookURLs = map[Service]*regexp.Regexp{
 	Slack:   regexp.MustCompile(`^hooks\.slack(-gov)?\.com/services/`),
 	Discord: regexp.MustCompile(`^(\w+\.)?discord(app)?\.com/api(/v\d+)?/webhooks/\d+/[^/]+/?$`),
-	Teams:   regexp.MustCompile(`^[^/]+\.(api\.powerplatform|logic\.azure)\.com/(.+/)?workflows/`),
+	// These are the connectors, which workflows have replaced.
+	Teams: regexp.MustCompile(`^([^/]+\.webhook|outlook)\.office(365)?\.(com|us)/webhook(b2)?/`),
 }
 
-// At returns the service that a URL belongs to, if any. Teams shares its form of URL with every other flow of Power
-// Automate.
+// workflowURL matches the host and path of a flow of Power Automate, also in the clouds of the US government and China.
+var workflowURL = regexp.MustCompile(`^[^/]+\.(logic\.azure\.(com|us|cn)|api\.(powerplatform\.com|appsplatform\.us|` +
+	`(gov|high)\.powerplatform\.microsoft\.us|powerplatform\.partner\.microsoftonline\.cn))/(.+/)?workflows/`)
+
+// At returns the service that a URL belongs to, if any. That includes Teams for every URL that IsWorkflow.
 func At(address string) Service {
-	u, err := url.Parse(address)
-	if err != nil {
-		return ""
-	}
 	for service, pattern := range webhookURLs {
-		if pattern.MatchString(strings.ToLower(u.Hostname()) + u.Path) {
+		if pattern.MatchString(hostAndPath(address)) {
 			return service
 		}
+	}
+	if IsWorkflow(address) {
+		return Teams
 	}
 	return ""
 }
 
-// CompleteURL adds what the service needs in a webhook's URL. Without wait=true, Discord reports success for a message
-// that it has not saved.
+// IsWorkflow reports whether a URL is that of a flow of Power Automate, which may post to Teams or do anything else.
+func IsWorkflow(address string) bool { return workflowURL.MatchString(hostAndPath(address)) }
+
+func hostAndPath(address string) string {
+	u, err := url.Parse(address)
+	if err != nil {
+		return ""
+	}
+	return strings.ToLower(u.Hostname()) + u.Path
+}
+
+// CompleteURL adds what the service needs in a webhook's URL.
 func (s Service) CompleteURL(u *url.URL) {
+	// Without wait=true, Discord reports success for a message that it has not saved.
 	if s == Discord && !u.Query().Has("wait") {
 		u.RawQuery = strings.TrimPrefix(u.RawQuery+"&wait=true", "&")
+	}
+	// The URL that Discord shows has no version, and so reaches a deprecated one. A proxy may have no other path.
+	if rest, ok := strings.CutPrefix(u.Path, "/api/webhooks/"); ok && At(u.String()) == Discord {
+		u.Path = "/api/v10/webhooks/" + rest
 	}
 }
 
@@ -87,13 +104,16 @@ var contentFields = map[Service][]string{
 }
 
 // MayTake reports whether a payload could be a message in the service's own format. It errs towards true: a form is not
-// examined, and neither is a malformed object, which the service's parser may tolerate.
+// examined, and neither is a malformed object, which the service's parser may tolerate, or a payload for Teams.
 func (s Service) MayTake(contentType string, payload []byte) bool {
 	contentType = strings.ToLower(contentType)
-	if strings.Contains(contentType, "form-urlencoded") || strings.Contains(contentType, "form-data") {
+	if s == Teams || strings.Contains(contentType, "form-urlencoded") || strings.Contains(contentType, "form-data") {
 		return true
 	}
-	has := func(field string) bool { return find(payload, []string{field}) != nil }
+	has := func(field string) bool {
+		value := find(payload, []string{field})
+		return value != nil && value.Kind() != 'n'
+	}
 	return slices.ContainsFunc(contentFields[s], has) || isBrokenObject(payload)
 }
 
@@ -123,8 +143,12 @@ func around(before, text, after string) []byte {
 // slackEscapes has the three characters with which Slack writes mentions and links.
 var slackEscapes = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
-// discordMarkup matches a bare URL, or text that ends in a character of Discord's markup.
-var discordMarkup = regexp.MustCompile("https?://[\\w./:?&=%#+~@,;!-]+|[\\\\*_~`|<>\\[\\]]|(?m:^[ \t]*[#-])")
+// discordMarkup matches a bare URL, or text that ends in a character of Discord's markup. For Discord, a URL ends only
+// at white space or <, and a backslash before that would become a part of it.
+var discordMarkup = regexp.MustCompile(`https?://[^\s\pZ\x{feff}<]+<?|[\\*_~\x60|<>\[\]]|(?m:^[ \t]*[#-])`)
+
+// linkEscapes keeps a URL from labelling another link, and separates it from the escape of a < that follows.
+var linkEscapes = strings.NewReplacer("](", "]%28", "<", ` \<`)
 
 // maxDiscordContent is Discord's limit in characters, which includes the escapes.
 const maxDiscordContent = 2000
@@ -133,7 +157,7 @@ func discordContent(text string) string {
 	for {
 		content := discordMarkup.ReplaceAllStringFunc(text, func(match string) string {
 			if strings.HasPrefix(match, "http") {
-				return match // a backslash would become part of the link
+				return linkEscapes.Replace(match)
 			}
 			last := len(match) - 1
 			return match[:last] + `\` + match[last:]
@@ -144,19 +168,4 @@ func discordContent(text string) string {
 		}
 		text = shorten(text, len([]rune(text))*9/10)
 	}
-}
-
-// maxRetryAfter bounds the wait that a response body can ask for. Old versions of Discord's API, which a URL without a
-// version may reach, give it in milliseconds.
-const maxRetryAfter = 5 * time.Minute
-
-// RetryAfter returns the wait that the body of a 429 asks for. Discord gives it there, with a fraction of a second.
-func (s Service) RetryAfter(body []byte) (time.Duration, bool) {
-	var limit struct {
-		Seconds float64 `json:"retry_after"`
-	}
-	if s != Discord || json.Unmarshal(body, &limit) != nil || limit.Seconds <= 0 {
-		return 0, false
-	}
-	return time.Duration(min(limit.Seconds, maxRetryAfter.Seconds()) * float64(time.Second)), true
 }

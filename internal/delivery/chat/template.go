@@ -18,15 +18,20 @@ const (
 	maxPlaceholders  = 32
 )
 
-// Limits in characters. A value has its own, so that a long one does not displace the rest of the text.
+// Limits in characters. A value has its own, so that a long one does not displace the rest of the text. A value that is
+// a link may be longer, because signed links often are, and a part of a link is useless.
 const (
 	maxValue   = 500
+	maxLink    = 1800
 	maxPayload = 1000
 	maxText    = 2000
 )
 
 // placeholder matches what stands between {{ and }}.
 var placeholder = regexp.MustCompile(`^(\.[\pL\pM\pN_$@:/-]+)+$`)
+
+// lastLink matches a link at the end of a text.
+var lastLink = regexp.MustCompile(`(?i)https?://[^\s\pZ"<>]*$`)
 
 // Template is a text with placeholders for the values of a JSON payload, such as "Paid {{.invoice.number}}".
 type Template struct {
@@ -60,29 +65,37 @@ func Parse(text string) (*Template, error) {
 	return t, nil
 }
 
-// Fill returns the text for a payload. It fails if a value is missing or null, or if nothing would be visible, which
-// the services refuse.
+// Fill returns the text for a payload, in which a null or missing value is blank. Beside the text, it returns an error
+// if a value is missing, or if nothing is visible, which the services refuse.
 func (t *Template) Fill(payload []byte) (string, error) {
 	var text strings.Builder
+	var lack error
 	text.WriteString(t.literals[0])
 	for i, path := range t.paths {
 		value := find(payload, strings.Split(path[1:], "."))
-		if value == nil {
-			return "", fmt.Errorf("%s is missing", path)
+		if value == nil && lack == nil {
+			lack = fmt.Errorf("%s is missing", path)
 		}
 		text.WriteString(valueText(value))
 		text.WriteString(t.literals[i+1])
 	}
-	if isBlank(text.String()) {
-		return "", errors.New("the text is blank")
+	filled := shorten(text.String(), maxText)
+	if lack == nil && isBlank(filled) {
+		lack = errors.New("the text is blank")
 	}
-	return shorten(text.String(), maxText), nil
+	return filled, lack
 }
 
 // valueText returns a string's content, and any other value as the payload spells it, so a number keeps its digits.
 func valueText(value jsontext.Value) string {
-	if value.Kind() == '"' {
+	switch value.Kind() {
+	case 'n':
+		return ""
+	case '"':
 		value, _ = jsontext.AppendUnquote(nil, value) // it replaces what is not UTF-8, and reports that as an error
+	}
+	if len(value) <= maxLink && len(lastLink.Find(value)) == len(value) {
+		return shortenBytes(value, maxLink)
 	}
 	return shortenBytes(value, maxValue)
 }
@@ -93,8 +106,8 @@ func newDecoder(payload []byte) *jsontext.Decoder {
 		jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 }
 
-// find returns the value at a path, or nil if it is missing or null. It decodes nothing else, because a decoded payload
-// can take many times its size.
+// find returns the value at a path, or nil if it is missing. It decodes nothing else, because a decoded payload can
+// take many times its size.
 func find(payload []byte, path []string) jsontext.Value {
 	d := newDecoder(payload)
 	for _, key := range path {
@@ -103,7 +116,7 @@ func find(payload []byte, path []string) jsontext.Value {
 		}
 	}
 	value, err := d.ReadValue()
-	if err != nil || value.Kind() == 'n' {
+	if err != nil {
 		return nil
 	}
 	return value
@@ -148,8 +161,9 @@ func isBlank(text string) bool {
 	})
 }
 
-// shorten returns up to limit characters of a text, ending in an ellipsis if there are more. It replaces what is not
-// UTF-8, control characters other than line breaks and tabs, and the overrides that reverse the order of letters.
+// shorten returns up to limit characters of a text, ending in an ellipsis if there are more. A link that would be cut
+// is left out, because its beginning would lead elsewhere. shorten replaces what is not UTF-8, control characters other
+// than line breaks and tabs, and the overrides that reverse the order of letters.
 func shorten(text string, limit int) string {
 	kept := make([]rune, 0, min(len(text), limit))
 	for _, r := range text {
@@ -157,7 +171,7 @@ func shorten(text string, limit int) string {
 		case r == '\r':
 			continue
 		case len(kept) == limit:
-			return string(kept[:limit-1]) + "…"
+			return lastLink.ReplaceAllString(string(kept[:limit-1]), "") + "…"
 		case unicode.IsControl(r) && r != '\n' && r != '\t', r == '\u202d', r == '\u202e':
 			r = unicode.ReplacementChar
 		}

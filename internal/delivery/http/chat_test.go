@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -47,13 +48,13 @@ func TestChatShowsEveryPayloadAsText(t *testing.T) {
 	mebibyte := strings.Repeat("x", 1<<20)
 	for name, c := range map[string]struct{ payload, want string }{
 		"markup":          {fmt.Sprintf(`{"who": "Ann", "what": %q}`, markup), "Ann said " + markup},
-		"markup, no JSON": {markup, "said: " + markup},
+		"markup, no JSON": {markup, " said "},
+		"null value":      {`{"who": "Ann", "what": null, "iban": "DE89"}`, "Ann said "},
 		"split link":      {`{"who": "[bank", "what": "](https://a.test)"}`, "[bank said ](https://a.test)"},
 		"long value":      {`{"what": "` + mebibyte + `", "who": "Ann"}`, "Ann said " + mebibyte[:499] + "…"},
-		"long text":       {mebibyte, "said: " + mebibyte[:999] + "…"},
-		"not UTF-8":       {"a\xff\x00b", "said: a\ufffd\ufffdb"},
+		"not UTF-8":       {"a\xff\x00b", " said "},
 		"value not UTF-8": {"{\"who\": \"\xff\", \"what\": 9007199254740993}", "\ufffd said 9007199254740993"},
-		"empty":           {"", "said"},
+		"empty":           {"", " said "},
 	} {
 		for _, service := range testchat.Services {
 			t.Run(service+"/"+name, func(t *testing.T) {
@@ -74,10 +75,36 @@ func TestChatShowsEveryPayloadAsText(t *testing.T) {
 				if err := (testreceiver.Request{Header: p.Header, Body: p.Body}).SignedBy(secret); err != nil {
 					t.Error(err)
 				}
+				if got := p.Header.Get("Sealane-Attr-Event-Type"); got != "" {
+					t.Errorf("it gets the attribute %q", got)
+				}
 				if string(r.Payload) != c.payload {
 					t.Error("the request's payload was changed")
 				}
 			})
+		}
+	}
+}
+
+func TestChatLinkArrivesWholeOrNotAtAll(t *testing.T) {
+	signed, filler := "https://a.test/f?sig="+strings.Repeat("x_", 600), strings.Repeat("x", 480)+" "
+	for name, c := range map[string]struct{ who, what, want string }{
+		"brackets":     {what: "https://a.test/?filter[a_b]=1"},
+		"parentheses":  {what: "https://a.test/Go_(language)_2"},
+		"umlaut":       {what: "https://a.test/größe_2"},
+		"markup":       {what: "https://a.test/a*b|c'd_e$"},
+		"long":         {what: signed},
+		"too long":     {what: signed + signed[21:], want: " said …"},
+		"in a value":   {what: filler + "https://a.test/invoices/17", want: " said " + filler + "…"},
+		"after a link": {who: signed, what: signed, want: signed + " said …"},
+	} {
+		for _, service := range testchat.Services {
+			channel := testchat.Start(t, service)
+			target := openWith(t, withTexts, Spec{URL: channel.URL, Format: chat.Service(service)})
+			r := event("said", fmt.Sprintf(`{"who": %q, "what": %q}`, c.who, c.what))
+			if p := onlyPost(t, channel, send(t, target, r, time.Minute)); p.Text != cmp.Or(c.want, " said "+c.what) {
+				t.Errorf("%s: %s shows %q", name, service, p.Text)
+			}
 		}
 	}
 }
@@ -101,19 +128,68 @@ func TestChatFailures(t *testing.T) {
 		state   testchat.State
 		want    policy.Disposition
 		body    string
+		class   string
 	}{
-		{"slack", testchat.Deleted, policy.LaneUnavailable, "no_service"},
-		{"slack", testchat.Archived, policy.LaneUnavailable, "channel_is_archived"},
-		{"slack", testchat.Prohibited, policy.LaneUnavailable, "action_prohibited"},
-		{"teams", testchat.TurnedOff, policy.LaneUnavailable, "WorkflowTriggerIsNotEnabled"},
-		{"discord", testchat.Deleted, policy.LaneUnavailable, "Unknown Webhook"},
-		{"discord", testchat.Unsaved, policy.MessageRetriable, "Internal Server Error"},
+		{"slack", testchat.Deleted, policy.LaneUnavailable, "no_service", "HTTP_404"},
+		{"slack", testchat.Archived, policy.LaneUnavailable, "channel_is_archived", "HTTP_410"},
+		{"slack", testchat.Prohibited, policy.LaneUnavailable, "action_prohibited", "HTTP_403"},
+		{"teams", testchat.TurnedOff, policy.LaneUnavailable, "WorkflowTriggerIsNotEnabled", "HTTP_400"},
+		{"discord", testchat.Deleted, policy.LaneUnavailable, "Unknown Webhook", chat.ClassDeleted},
+		{"discord", testchat.Forum, policy.LaneUnavailable, "thread_id", chat.ClassForum},
+		{testchat.Connector, testchat.Deleted, policy.LaneUnavailable, "delivery failed", "HTTP_403"},
+		{"discord", testchat.Unsaved, policy.MessageRetriable, "Internal Server Error", "HTTP_500"},
 	} {
 		channel := testchat.Start(t, c.service)
 		channel.Set(c.state)
-		o := send(t, open(t, Spec{URL: channel.URL, Format: chat.Service(c.service)}), message(), time.Minute)
+		format := chat.Service(strings.Fields(c.service)[0])
+		o := send(t, open(t, Spec{URL: channel.URL, Format: format}), message(), time.Minute)
+		if o.Evidence.ErrorClass != c.class {
+			t.Errorf("%s with %s has the class %s, want %s", c.service, c.body, o.Evidence.ErrorClass, c.class)
+		}
 		if o.SideEffect != policy.NotPublished || o.Disposition != c.want || !strings.Contains(o.Evidence.Body, c.body) {
 			t.Errorf("%s with %s: %+v", c.service, c.body, o)
+		}
+	}
+}
+
+// openAtHost returns a target without a format, whose URL has a service's host. That host resolves to the channel, so
+// nothing reaches the real service.
+func openAtHost(t *testing.T, channel *testchat.Channel, host string) *Target {
+	target := openWith(t, withTexts, Spec{URL: strings.Replace(channel.URL, "127.0.0.1", host, 1)})
+	resolveTo(target.a, "127.0.0.1")
+	return target
+}
+
+func TestTeamsConnectorWithoutFormat(t *testing.T) {
+	channel := testchat.Start(t, testchat.Connector)
+	target := openAtHost(t, channel, "acme.webhook.office.com")
+	o := send(t, target, event("other", `{"Text": "own"}`), time.Minute)
+	if p := onlyPost(t, channel, o); p.Text != "own" || o.Evidence.Body != "" {
+		t.Errorf("it shows %q, and the evidence keeps %q", p.Text, o.Evidence.Body)
+	}
+	o = send(t, target, event("other", `{"text": "`+strings.Repeat("x", 30_000)+`"}`), time.Minute)
+	if o.Disposition != policy.MessagePermanent || o.Evidence.ErrorClass != "HTTP_413" {
+		t.Errorf("the outcome of a large message is %+v", o)
+	}
+}
+
+func TestCopiedDiscordURLGetsItsWaitInSeconds(t *testing.T) {
+	target := openAtHost(t, testchat.Start(t, "discord"), "discord.com")
+	var o delivery.Outcome
+	for range 31 { // no more than 30 are taken in a minute
+		if o = send(t, target, message(), time.Minute); o.HasRetryAfter {
+			break
+		}
+	}
+	if o.RetryAfter > time.Minute || !o.HasRetryAfter {
+		t.Errorf("the outcome is %+v", o)
+	}
+}
+
+func TestChatShowsNoAttributesAmongItsHeaders(t *testing.T) {
+	for _, s := range []Spec{{URL: "https://a.test", Format: chat.Teams}, {URL: "https://hooks.slack.com/services/a"}} {
+		if got := s.RequestHeaders(event("said", "{}")); len(got) == 0 || hasField(got, "Sealane-Attr-Event-Type") {
+			t.Errorf("%s: %v", s.URL, got)
 		}
 	}
 }
@@ -174,11 +250,17 @@ func TestChatURLWithoutFormat(t *testing.T) {
 		r := event(c.eventType, c.payload)
 		r.ContentType = c.contentType
 		o := send(t, target, r, time.Minute)
+		if got := receiver.Last().Header.Get("Sealane-Attr-Event-Type"); (got != "") != (c.service == "teams") {
+			t.Errorf("%s gets the attribute %q", c.service, got)
+		}
 		if !c.formatted {
 			if got := receiver.Last().Body; string(got) != c.payload {
 				t.Errorf("%s is sent %s for %s", c.service, got, c.payload)
 			}
-		} else if p := onlyPost(t, channel, o); p.Text != c.eventType+": "+c.payload || len(p.Mentions) > 0 {
+			continue
+		}
+		want := map[string]string{"said": " said ", "other": "other: " + c.payload}[c.eventType]
+		if p := onlyPost(t, channel, o); p.Text != want || len(p.Mentions) > 0 {
 			t.Errorf("%s shows %q for %s, and mentions %q", c.service, p.Text, c.payload, p.Mentions)
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/sealane/sealane/internal/delivery"
-	"github.com/sealane/sealane/internal/delivery/chat"
 	"github.com/sealane/sealane/internal/delivery/egress"
 	"github.com/sealane/sealane/internal/redact"
 	"github.com/sealane/sealane/policy"
@@ -91,13 +90,13 @@ func (rc *reservedConn) otherHeaders(resp *http.Response) (out []delivery.Attrib
 }
 
 // readsBody reports whether the response body is needed. The body of a failure or of a test event goes into the
-// evidence. A 400, a 503 and Discord's 429 are read even with OmitBody, because their bodies can change the outcome.
+// evidence. A 400, a 503 and some of a chat's responses are read even with OmitBody, because their bodies can change
+// the outcome.
 func (rc *reservedConn) readsBody(resp *http.Response, o *delivery.Outcome) bool {
-	if rc.test && !rc.t.spec.OmitBody {
+	if rc.test && !rc.t.spec.OmitBody || rc.t.chatBodyDecides(resp.StatusCode) {
 		return resp.ContentLength != 0
 	}
-	decides := resp.StatusCode == http.StatusBadRequest || resp.StatusCode == http.StatusServiceUnavailable ||
-		resp.StatusCode == http.StatusTooManyRequests && rc.t.chat == chat.Discord
+	decides := resp.StatusCode == http.StatusBadRequest || resp.StatusCode == http.StatusServiceUnavailable
 	return o.SideEffect != policy.Published && resp.StatusCode >= 300 && resp.ContentLength != 0 &&
 		(!rc.t.spec.OmitBody || decides)
 }
@@ -111,7 +110,10 @@ var certificatePage = regexp.MustCompile(
 // recordBody stores the response body in the evidence, and corrects the outcome if the body is a known gateway's page.
 // broken means that the body is incomplete.
 func (rc *reservedConn) recordBody(resp *http.Response, body []byte, broken bool, o *delivery.Outcome) {
-	if !rc.t.spec.OmitBody {
+	if rc.t.chatBodyDecides(resp.StatusCode) {
+		rc.applyChatBody(resp, body, o)
+	}
+	if !rc.t.spec.OmitBody && (rc.test || o.SideEffect != policy.Published) {
 		o.Evidence.Body = rc.bodyText(resp, body, broken)
 	}
 	if _, overridden := rc.t.spec.StatusRules[resp.StatusCode]; overridden {

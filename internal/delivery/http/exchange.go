@@ -83,6 +83,10 @@ func (rc *reservedConn) overHTTP1(ctx context.Context, b *scratch, payload []byt
 		out = rc.failed(ctx, err, s, rest)
 	} else {
 		out = rc.headRead(resp, s)
+		if rest != nil && out.SideEffect == policy.Published && rc.t.chatBodyDecides(resp.StatusCode) {
+			<-rest // finishEarly would discard the body
+			rest = nil
+		}
 		switch {
 		case rc.call != nil:
 			b.left = math.MaxInt

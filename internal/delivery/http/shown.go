@@ -23,6 +23,9 @@ func (s *Spec) RequestHeaders(r *delivery.Request) []Header {
 	if s.Format != "" {
 		sent.ContentType = chat.ContentType
 	}
+	if s.chatService() != "" {
+		sent.Attributes = nil
+	}
 	out, err := t.fields(nil, &sent, noSecrets, time.Time{})
 	if err != nil {
 		return nil

@@ -28,6 +28,7 @@ type Platform struct {
 	names   []string
 	nearest nearestTypes
 
+	templates        map[string]string
 	versions         map[string][]string
 	attributes       []string
 	nearestAttribute nearestTypes
@@ -82,6 +83,7 @@ func DecodePlatform(stored catalog.Platform) (p *Platform, err error) {
 		p.attributes = append(p.attributes, a.GetName())
 	}
 	p.versions = VersionsIn(p.Settings.GetEventTypes())
+	p.templates = ChatTemplates(p.Settings.GetEventTypes())
 	defaults := StoredDefaults(p.Settings.GetEndpointDefaults())
 	p.Defaults, err = proto.MarshalOptions{Deterministic: true}.Marshal(defaults)
 	return p, err

@@ -29,7 +29,7 @@ func defaultsFor(d, defaults *sealanev1.Destination) *sealanev1.Destination {
 // to any JSON, so no attempt would show the mistake.
 func workflowWarning(current, next *sealanev1.HttpTarget) []string {
 	unchanged := current.GetUrl() == next.GetUrl() && current.GetFormat() == next.GetFormat()
-	if unchanged || next.GetFormat() != "" || chat.At(next.GetUrl()) != chat.Teams {
+	if unchanged || next.GetFormat() != "" || !chat.IsWorkflow(next.GetUrl()) {
 		return nil
 	}
 	return []string{"http.format is not set, so the payload is sent as it is; if the URL is a Teams workflow's, " +

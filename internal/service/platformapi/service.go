@@ -60,6 +60,7 @@ func (s *Service) ApplyPlatform(
 	if err := checkVersionsAndAttributes(next); err != nil {
 		return nil, err
 	}
+	warnings = append(warnings, textWarnings(next.EventTypes)...)
 	out := &sealanev1.ApplyPlatformResponse{}
 	var replaced *definitions.Platform
 	newest, err := s.change(ctx, func(last *definitions.Platform) (*catalog.SetPlatform, error) {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/sealane/sealane/internal/delivery/chat"
+	"github.com/sealane/sealane/internal/replica/definitions"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -14,9 +15,9 @@ func previews(platform *sealanev1.Platform) map[string]string {
 	if !slices.ContainsFunc(platform.GetPortal().GetOffers(), isChat) {
 		return nil
 	}
-	texts := map[string]string{}
+	texts := definitions.ChatTemplates(platform.GetEventTypes())
 	for _, t := range platform.GetEventTypes() {
-		texts[t.GetName()] = chat.Preview(t.GetText(), t.GetName(), t.GetExample())
+		texts[t.GetName()] = chat.Preview(texts[t.GetName()], t.GetName(), t.GetExample())
 	}
 	return texts
 }
