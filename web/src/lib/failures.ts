@@ -2,6 +2,8 @@ import { sentence, words } from "./format";
 
 const failures: Record<string, string> = {
   ADDRESS_NOT_PERMITTED: "The URL leads to a private address, and only public ones are allowed",
+  CHAT_THREAD_MISSING: "The Discord channel is a forum; add ?thread_id= and the ID of a post to the URL",
+  CHAT_WEBHOOK_DELETED: "The chat's webhook was deleted; create a new one, and enter its URL",
   CONNECTION_CLOSED_BEFORE_SEND: "{server} closed the connection",
   CONNECTION_LOST: "The connection was lost before {server} answered",
   DIAL_FAILED: "{server} could not be reached",
@@ -73,12 +75,12 @@ export function failureSentences(errorClass: string, text = explainFailure(error
   return text && `${text}. ${cause && chat ? "The usual cause is a wrong or revoked URL." : cause}`.trim();
 }
 
-/** SQS answers most errors with status 400, so only the class says what is wrong. */
-const isOfQueue = (errorClass: string) => errorClass.startsWith("SQS_");
+/** SQS and the chats answer different errors with one status, so only the class says what is wrong. */
+const isOfService = (errorClass: string) => /^(SQS|CHAT)_/.test(errorClass);
 
 /** The class that best says what became of one request. */
 export const classOfAnswer = (status = 0, errorClass = "") =>
-  status && !isOfQueue(errorClass) ? `HTTP_${status}` : errorClass;
+  status && !isOfService(errorClass) ? `HTTP_${status}` : errorClass;
 
 const results: Record<string, string> = {
   PUBLISHED: "delivered",

@@ -11,7 +11,7 @@ export const chats: Record<string, { urls: RegExp; example: string; help: string
     help: "At api.slack.com/apps, create an app, turn on Incoming Webhooks, and add a webhook for the channel.",
   },
   teams: {
-    urls: /^https:\/\/[^/]+\.(api\.powerplatform|logic\.azure)\.com(:443)?\/(.+\/)?workflows\//i,
+    urls: /^https:\/\/[^/]+\.(logic\.azure\.(com|us|cn)|api\.(powerplatform\.com|appsplatform\.us|(gov|high)\.powerplatform\.microsoft\.us|powerplatform\.partner\.microsoftonline\.cn))(:443)?\/(.+\/)?workflows\/|^https:\/\/([^/]+\.webhook|outlook)\.office(365)?\.(com|us)\/webhook(b2)?\//i,
     example: "https://….api.powerplatform.com/…",
     help: "In the channel's menu, open Workflows, and add one that posts webhook requests from anyone.",
   },
