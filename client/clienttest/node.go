@@ -49,10 +49,11 @@ func Start(t testing.TB, o Options) *Node {
 	if err != nil {
 		t.Fatalf("clienttest: %v; put sealane in PATH, or name it in %s or Options.Binary", err, binaryVariable)
 	}
-	args := []string{"dev", "--grpc-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0"}
-	cmd := exec.Command(binary, append(args, o.Flags...)...)
+	cmd := exec.Command(binary, append([]string{"dev"}, o.Flags...)...)
 	// SEALANE_ variables configure the program under test or a real node, and must not affect the test node.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "SEALANE_") })
+	// The defaults are variables, because a flag replaces a variable, while a repeated flag is an error.
+	cmd.Env = append(cmd.Env, "SEALANE_GRPC_ADDR=127.0.0.1:0", "SEALANE_HTTP_ADDR=127.0.0.1:0")
 	cmd.Stderr = t.Output()
 	n, err := launch(t, cmd)
 	if err != nil {

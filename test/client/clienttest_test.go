@@ -15,6 +15,7 @@ import (
 	"github.com/sealane/sealane/client/clientotel"
 	"github.com/sealane/sealane/client/clienttest"
 	"github.com/sealane/sealane/test/internal/programs"
+	"github.com/sealane/sealane/test/internal/realnode"
 )
 
 // fatal keeps the failure of a helper from failing the test.
@@ -38,6 +39,14 @@ func TestStartSaysWhyItFails(t *testing.T) {
 		if got := <-f.text; !strings.Contains(got, want) {
 			t.Errorf("the failure %q lacks %q", got, want)
 		}
+	}
+}
+
+func TestFlagsReplaceThoseOfStart(t *testing.T) {
+	address := realnode.FreeAddress(t)
+	node := clienttest.Start(t, clienttest.Options{Binary: programs.Sealane(t), Flags: []string{"--grpc-addr", address}})
+	if node.Addr != address {
+		t.Errorf("the node listens on %s, want %s", node.Addr, address)
 	}
 }
 

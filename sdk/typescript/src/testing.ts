@@ -74,12 +74,14 @@ export async function startDev(options: DevOptions = {}): Promise<Dev> {
   const { args = [], timeout = 30_000 } = options;
   checkRange("timeout", timeout, 1, 3_600_000);
   const binary = options.binary || process.env.SEALANE_TEST_BINARY || "sealane";
-  const flags = ["dev", "--grpc-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0", ...args];
   // A node takes settings from SEALANE_ variables, and refuses those that it does not know.
   const env = Object.fromEntries(
     Object.entries(process.env).filter(([name]) => !/^SEALANE_|^NODE_OPTIONS$/.test(name)),
   );
-  const child = spawn(process.execPath, ["-e", supervisor, "--", binary, ...flags], { env });
+  // The defaults are variables, because a flag replaces a variable, while a repeated flag is an error.
+  env.SEALANE_GRPC_ADDR = "127.0.0.1:0";
+  env.SEALANE_HTTP_ADDR = "127.0.0.1:0";
+  const child = spawn(process.execPath, ["-e", supervisor, "--", binary, "dev", ...args], { env });
   const ended = new Promise((resolve) => child.on("close", resolve).on("error", resolve));
   const handles = [child, child.stdout as Socket, child.stderr as Socket];
   const stop = async () => {

@@ -157,6 +157,9 @@ async function helpers() {
   assert.deepEqual([delivery.json(), delivery.redelivered, delivery.signal.aborted], [{ id: 1 }, true, true]);
   await assert.rejects(startDev({ binary: "./missing" }), /missing.*SEALANE_TEST_BINARY/);
   await assert.rejects(startDev({ args: ["--wrong"] }), /did not start.*--wrong/s);
+  const replaced = await startDev({ args: ["--http-addr", "localhost:0"] });
+  assert.ok(await isUp(replaced.url));
+  await replaced.stop();
 
   const program =
     'require("sealane/testing").startDev().then((dev) => { console.log(dev.url); process.stdin.resume(); })';

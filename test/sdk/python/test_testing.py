@@ -31,6 +31,11 @@ def test_fixture(sealane_client: sealane.Client) -> None:
     assert caught.value.reason == sealane.Reason.STREAM_NOT_FOUND
 
 
+def test_flags_replace_those_of_the_server() -> None:
+    with testing.DevServer(flags=["--http-addr", "localhost:0", "--grpc-addr=localhost:0"]) as server:
+        assert "sealane dev is ready" in server.output()
+
+
 def test_server_that_does_not_start(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     with pytest.raises(RuntimeError, match="no-such-flag"):
         testing.DevServer(flags=["--no-such-flag"])

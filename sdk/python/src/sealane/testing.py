@@ -87,7 +87,7 @@ class DevServer:
             raise FileNotFoundError(f"no program {name}: put sealane on PATH, or its path in SEALANE_TEST_BINARY")
         self._owner = current_process()
         with ExitStack() as cleanup:
-            self._start([path, "dev", "--grpc-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0", *flags], cleanup)
+            self._start([path, "dev", *flags], cleanup)
             self._await_ready(timeout)
             self.client = cleanup.enter_context(Client(self.url, trust_env=False))
             self._cleanup = cleanup.pop_all()
@@ -97,6 +97,8 @@ class DevServer:
         cleanup.callback(os.remove, self._log)
         # A node takes its settings from such variables too, and must not open the developer's own data directory.
         env = {name: value for name, value in os.environ.items() if not name.startswith("SEALANE_")}
+        # The defaults are variables, because a flag replaces a variable, while a repeated flag is an error.
+        env |= {"SEALANE_GRPC_ADDR": "127.0.0.1:0", "SEALANE_HTTP_ADDR": "127.0.0.1:0"}
         with open(descriptor, "wb") as log:
             self._node = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=env)
         cleanup.callback(_end, self._node)
