@@ -45,6 +45,9 @@ func TestHelmChartOptions(t *testing.T) {
 		"settings.allow-destinations={a=10.0.0.0/8:443,b=::1},settings.egress-proxy-bypass=corp": {
 			"StatefulSet/sealane": {`"--allow-destinations=a=10.0.0.0/8:443,b=::1"`, `"--egress-proxy-bypass=corp"`},
 		},
+		"settings.log-format=text,backup.to=s3://b,settings.backup-keep=3": {
+			"StatefulSet/sealane": {"--log-format=text", "!--log-format=json", "--backup-keep=3", "!--backup-keep=7"},
+		},
 		"join=true,settings.config=/etc/sealane/more.yaml": {
 			"Service/sealane":     {"7452"},
 			"StatefulSet/sealane": {"--join=sealane.apps.svc:7452", "!sealane-join"},
