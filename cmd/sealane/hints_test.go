@@ -25,7 +25,9 @@ func outputChecker(t *testing.T, addr string) func(line, text string, want bool)
 	}
 }
 
-func messageIDIn(text string) string { return regexp.MustCompile(`msg_\w+`).FindString(text) }
+var messageID = regexp.MustCompile(`msg_\w+`)
+
+func messageIDIn(text string) string { return messageID.FindString(text) }
 
 func TestHintsFollowTheDestination(t *testing.T) {
 	receiver := testreceiver.Start(t, testreceiver.Always(http.StatusNotFound))

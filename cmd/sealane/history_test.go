@@ -58,7 +58,7 @@ func TestUsageAndHours(t *testing.T) {
 		"usage --since=":                          "since is empty",
 		"usage --name-prefix=":                    "name-prefix is empty",
 		"destination history hook --until=":       "until is empty",
-		"usage --month=":                          "like 2026-09",
+		"usage --month=":                          "month is empty",
 		"usage --month 2024-02 --since 1d":        "month excludes",
 		"usage --all-namespaces --namespace acme": "namespace excludes",
 		"usage --since 600d":                      "the limit is 500",

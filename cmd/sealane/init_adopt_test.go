@@ -70,7 +70,10 @@ func (h *plainHost) files() map[string]string { return testfile.ReadAll(h.t, h.h
 
 func (h *plainHost) adopt(flags string, wantCode int, want string) {
 	h.t.Helper()
-	line := "init --adopt --advertise 127.0.0.1 --dir ~ --node-id n1 --set data-dir=~/data " + flags
+	line := "init --adopt --advertise 127.0.0.1 --dir ~ --set data-dir=~/data " + flags
+	if !strings.Contains(flags, "--node-id") {
+		line += " --node-id n1"
+	}
 	words := strings.Fields(strings.ReplaceAll(line, "~", h.home))
 	out, errOut, code := runWithEnv([]string{"HOME=" + h.home}, "", words...)
 	if code != wantCode || !strings.Contains(out+errOut, want) {

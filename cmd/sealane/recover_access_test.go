@@ -40,7 +40,7 @@ func TestRecoverAccessWithSettingsAsFlags(t *testing.T) {
 	}
 	const recoverAccess = "cluster recover-access NODE --reason lost --data-dir ~/data --new-key "
 	lostID := strings.Split(keyIn("keys/cluster"), "_")[1]
-	want(recoverAccess+"~/first --data-dir ~/missing", "", cli.ExitUsage, "name the directory")
+	want(strings.Replace(recoverAccess, "~/data", "~/missing", 1)+"~/first", "", cli.ExitUsage, "name the directory")
 	want(recoverAccess+"~/first", "", cli.ExitDone, "No key was revoked", "still work", lostID)
 	want(recoverAccess+"~/first -o json", "", cli.ExitDone, "remaining_keys", lostID)
 	want("api-key revoke NODE --api-key ~/first --reason lost "+lostID, "", cli.ExitDone)

@@ -17,6 +17,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
 	"github.com/sealane/sealane/test/testfile"
 	"github.com/sealane/sealane/test/testwait"
@@ -24,10 +25,10 @@ import (
 
 // serveCommand lets the node choose its ports, which realnode.Node does not.
 func serveCommand(t *testing.T, dir string, more ...string) *exec.Cmd {
-	return realnode.Command(t, append([]string{
+	return realnode.Command(t, programs.LastFlags([]string{
 		"serve", "--data-dir", dir, "--grpc-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0", "--peer-addr", "127.0.0.1:0",
 		"--shards", "1", "--allow-loopback-destinations",
-	}, more...)...)
+	}, more)...)
 }
 
 // ready checks the first line of a process, and returns its submatches.

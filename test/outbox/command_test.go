@@ -26,8 +26,8 @@ func (f *fixture) startRelayProcess(addr string, flags ...string) (relay *realno
 }
 
 func (f *fixture) startRelayOf(binary, addr string, flags ...string) (relay *realnode.Process, metricsAddr string) {
-	cmd := exec.Command(binary, append([]string{"outbox", "relay", "--addr", addr, "--metrics-addr=127.0.0.1:0",
-		"--claim-timeout=1s", "--poll-interval=50ms"}, flags...)...)
+	cmd := exec.Command(binary, programs.LastFlags([]string{"outbox", "relay", "--addr", addr, "--metrics-addr=127.0.0.1:0",
+		"--claim-timeout=1s", "--poll-interval=50ms"}, flags)...)
 	relay = &realnode.Process{Tee: &f.log}
 	check(f.t, relay.Launch(f.withDatabase(cmd)))
 	relay.KillAfter(f.t, "the relay")

@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"os/exec"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -19,6 +18,7 @@ import (
 	"github.com/sealane/sealane/test/testapi"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/internal/realnode"
 	"github.com/sealane/sealane/test/testwait"
 )
@@ -100,7 +100,7 @@ func (p *Process) Start(ctx context.Context) error {
 func (p *Process) Launch() error { return p.launch(p.spec.Binary, nil) }
 
 func (p *Process) launch(binary string, flags []string) error {
-	cmd := exec.Command(binary, slices.Concat([]string{"serve"}, p.spec.Args, flags)...)
+	cmd := exec.Command(binary, programs.LastFlags([]string{"serve"}, p.spec.Args, flags)...)
 	cmd.Env = append(realnode.Environment(), p.spec.Env...)
 	if err := p.Process.Launch(cmd); err != nil {
 		return err

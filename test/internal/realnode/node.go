@@ -77,7 +77,7 @@ func (n *Node) Launch(flags ...string) {
 	if n.Config != "" {
 		serve = []string{"serve", "--config", n.Config}
 	}
-	cmd := exec.Command(n.Binary, slices.Concat(serve, n.Flags, flags)...)
+	cmd := exec.Command(n.Binary, programs.LastFlags(serve, n.Flags, flags)...)
 	cmd.Env = append(Environment(), n.Env...)
 	check(n.t, n.Process.Launch(cmd))
 }

@@ -87,8 +87,11 @@ func (a *App) ConfigureRoot(root *cobra.Command) {
 		"output format: table, or json for the API's response (SEALANE_OUTPUT)")
 	root.PersistentFlags().BoolVar((*bool)(&a.Verbose), "verbose", false,
 		"also print the engine's details, such as log positions, generations and rules")
-	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
+	root.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
 		if err := a.resolveOutput(cmd); err != nil {
+			return err
+		}
+		if err := a.checkLine(cmd, args); err != nil {
 			return err
 		}
 		return defaultReasonOfDryRun(cmd)

@@ -205,8 +205,7 @@ func dial(addr string, options client.Options) (*client.Client, error) {
 	return c, nil
 }
 
-// inNamespace returns a client for the namespace in --namespace or SEALANE_NAMESPACE, if the command has that flag. An
-// explicitly empty flag gives a client whose calls all fail, rather than one for the caller's own namespace.
+// inNamespace returns a client for the namespace in --namespace or SEALANE_NAMESPACE, if the command has that flag.
 func (a *App) inNamespace(cmd *cobra.Command, c *client.Client) *client.Client {
 	flag := cmd.Flags().Lookup("namespace")
 	if flag == nil {

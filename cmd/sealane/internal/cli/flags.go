@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -59,17 +58,9 @@ var wordFlags = map[string]func(string) string{
 
 func outputWord(text string) string { return input.Word(text, OutputTable, OutputJSON, OutputCSV) }
 
-// looksRepeatable lists single-value flags that users tend to repeat in order to name several things. Repeating one
-// prints a warning.
-var looksRepeatable = []string{"file", "lines", "payload", "config", "destination", "stream", "subscription", "state",
-	"error-class", "error", "event-type"}
-
 // Set parses the flag's value, and passes it to pflag in its canonical spelling.
 func (v *flagValue) Set(text string) error {
 	name, kind := v.flag.Name, v.Type()
-	if v.flag.Changed && slices.Contains(looksRepeatable, name) {
-		v.app.Warnf("--%s takes one value here; only the last is used", name)
-	}
 	if (name == "error-class" || name == "cause") && text != strings.ToUpper(text) {
 		v.app.Warnf("--%s is matched exactly; did you mean %s?", name, strings.ToUpper(text))
 	}

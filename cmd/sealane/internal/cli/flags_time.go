@@ -59,7 +59,7 @@ func (a *App) ParseTime(name, text string, relative Relative) (time.Time, error)
 	return a.relativeTimes[name], nil
 }
 
-// TimeVar defines a flag that takes a time. An empty value counts as none, and leaves *p nil.
+// TimeVar defines a flag that takes a time. Without the flag, *p stays nil.
 func (a *App) TimeVar(f *pflag.FlagSet, p **timestamppb.Timestamp, name string, relative Relative, usage string) {
 	f.Var(&timeValue{app: a, into: p, name: name, relative: relative}, name, usage)
 }
@@ -78,9 +78,7 @@ func (v *timeValue) String() string { return v.text }
 
 func (v *timeValue) Set(text string) error {
 	v.text = text
-	*v.into = nil
-	delete(v.app.relativeTimes, v.name) // the flag may be given twice
-	if text == "" {
+	if isBlank(text) { // checkLine refuses it, in the same words as for any flag
 		return nil
 	}
 	t, err := v.app.ParseTime(v.name, text, v.relative)

@@ -32,23 +32,3 @@ func UnknownDestination(ctx context.Context, c *client.Client, name string) erro
 	}
 	return nil
 }
-
-// RefuseEmpty refuses filter flags that were given an empty value, as by an unset shell variable. An empty filter would
-// select everything.
-func RefuseEmpty(cmd *cobra.Command, flags ...string) error {
-	for _, name := range flags {
-		if f := cmd.Flag(name); f.Changed && f.Value.String() == "" {
-			return Usagef("%s is empty: give a value, or leave the flag out", name)
-		}
-	}
-	return nil
-}
-
-// WarnOfEmpty is RefuseEmpty for flags whose empty value a release has accepted.
-func (a *App) WarnOfEmpty(cmd *cobra.Command, flags ...string) {
-	for _, name := range flags {
-		if RefuseEmpty(cmd, name) != nil {
-			a.Warnf("--%s is empty, so it does not narrow the selection", name)
-		}
-	}
-}

@@ -41,11 +41,7 @@ func (a *App) hintAtNamespaces(cmd *cobra.Command, c *client.Client, err error) 
 // usesOwnNamespace reports whether a command can act in other namespaces, and the user has chosen none.
 func (a *App) usesOwnNamespace(cmd *cobra.Command) bool {
 	flags := cmd.Flags()
-	chosen := flags.Changed("namespace") || a.variable(EnvNamespace) != ""
-	// Other flags can imply --all-namespaces, so its value counts even if it was not given.
-	if all, err := flags.GetBool("all-namespaces"); err == nil && all {
-		chosen = true
-	}
+	chosen := flags.Changed("namespace") || a.variable(EnvNamespace) != "" || AllNamespaces(cmd)
 	return flags.Lookup("namespace") != nil && !chosen
 }
 

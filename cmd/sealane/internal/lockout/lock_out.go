@@ -57,7 +57,7 @@ func Command(a *cli.App) *cobra.Command {
 			return l.run(ctx, target)
 		},
 	}
-	l.Register(c)
+	l.Register(a, c)
 	f := c.Flags()
 	a.TimeVar(f, &l.since, "since", cli.Ago,
 		"from when others may have had the host: a time, or how long ago, like 24h")

@@ -32,11 +32,12 @@ type Options struct {
 }
 
 // Register adds the flags to a command.
-func (o *Options) Register(c *cobra.Command) {
+func (o *Options) Register(a *cli.App, c *cobra.Command) {
 	f := c.Flags()
 	f.StringVar(&o.keyFile, "new-key", "", "file to create for your new API key; required")
 	f.StringVar(&o.reason, "reason", "", "reason to record in the audit trail, up to 256 bytes; required")
 	f.StringSliceVar(&o.keep, "keep", nil, "IDs of keys that are not to be revoked")
+	a.ListFromFile(c, "keep", &o.keep, cli.IDKind{Name: "the ID of a key to keep", Valid: access.IsKeyID})
 }
 
 func (o *Options) check(a *cli.App) error {

@@ -36,7 +36,7 @@ func deadLetterCount(a *cli.App) *cobra.Command {
 		Use: "count", Short: "Count dead letters and expired messages by their cause", Long: countHelp,
 		Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			filter, err := d.filter(cmd)
+			filter, err := d.filter()
 			if err := cmp.Or(err, a.CheckTimeout()); err != nil {
 				return err
 			}

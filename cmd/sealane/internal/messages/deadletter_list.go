@@ -49,8 +49,8 @@ func deadLetterList(a *cli.App) *cobra.Command {
 		},
 	}.Command(a, "List dead letters, newest first")
 	c.Long = deadLetterListHelp
-	c.PreRunE = func(cmd *cobra.Command, _ []string) (err error) {
-		if filter, err = d.filter(cmd); err != nil {
+	c.PreRunE = func(*cobra.Command, []string) (err error) {
+		if filter, err = d.filter(); err != nil {
 			return err
 		}
 		req = operations.ListingOf(filter)

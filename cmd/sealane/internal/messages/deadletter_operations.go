@@ -54,10 +54,7 @@ func (d *deadLetterChoice) flags(a *cli.App, c *cobra.Command) {
 	d.failed.Register(a, c, "failed")
 }
 
-func (d *deadLetterChoice) filter(cmd *cobra.Command) (f *sealanev1.DeadLetterFilter, err error) {
-	if err := cli.RefuseEmpty(cmd, "error", "event-type", "selector"); err != nil {
-		return nil, err
-	}
+func (d *deadLetterChoice) filter() (f *sealanev1.DeadLetterFilter, err error) {
 	f = &sealanev1.DeadLetterFilter{
 		Destination: d.destination, Subscription: d.subscription, Stream: d.stream,
 		ErrorClass: d.class, Error: d.errorText, EventType: d.eventType, Selector: d.selector,
@@ -72,11 +69,6 @@ func (d *deadLetterChoice) filter(cmd *cobra.Command) (f *sealanev1.DeadLetterFi
 	}
 	f.FailedAfter, f.FailedBefore, err = d.failed.Bounds("failed")
 	return f, err
-}
-
-// scopeFlags are the filters for which an empty value selects everything.
-var scopeFlags = []string{
-	"destination", "subscription", "stream", "failed-for", "error-class", "since", "failed-after", "failed-before",
 }
 
 // operationFilter builds the filter of an operation from the flags. It returns nil if message IDs are given.
@@ -98,13 +90,7 @@ func (d *deadLetterChoice) operationFilter(
 		return nil, cli.Usagef("which? name messages, select dead letters with --destination, --subscription, " +
 			"--stream, --error, --event-type, --failed-for, --error-class, --state or --failed-after, or say --all")
 	}
-	// Scripts for earlier releases may pass an empty value on purpose, so only warn unless a newer filter is used.
-	if d.errorText == "" && d.eventType == "" && d.selector == "" {
-		a.WarnOfEmpty(cmd, scopeFlags...)
-	} else if err := cli.RefuseEmpty(cmd, scopeFlags...); err != nil {
-		return nil, err
-	}
-	return d.filter(cmd)
+	return d.filter()
 }
 
 // deadLetterOperation builds a command that starts an operation on dead letters. build receives either a filter or
@@ -127,7 +113,7 @@ func deadLetterOperation(
 	d.flags(a, c)
 	c.Flags().BoolVar(&all, "all", false, "select all dead letters")
 	c.Flags().BoolVar(dryRun, "dry-run", false, "count, show a sample, and change nothing")
-	return c
+	return a.ArgsFromFile(c, cli.MessageIDs)
 }
 
 func deadLetterReplay(a *cli.App) *cobra.Command {

@@ -1,7 +1,6 @@
 package messages
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -93,11 +92,10 @@ func (p *cancelChoice) scope() string {
 }
 
 func (p *cancelChoice) start(a *cli.App, cmd *cobra.Command, o operations.Flags) (err error) {
-	err = cmp.Or(
-		cli.RefuseEmpty(cmd, "event-type", "accepted-after", "accepted-before", "since", "deliver-after"),
-		a.RepeatableTimes(cmd, "operation-id"),
-		cli.CheckReason(o.Reason))
-	if err != nil {
+	if err := a.RepeatableTimes(cmd, "operation-id"); err != nil {
+		return err
+	}
+	if err := cli.CheckReason(o.Reason); err != nil {
 		return err
 	}
 	if cmd.Flags().Changed("generation") {

@@ -39,13 +39,7 @@ func messageList(a *cli.App) *cobra.Command {
 		Table: func(rows []*sealanev1.MessageSummary) *cli.Table { return messageTable(rows, a.Verbose) },
 	}.Command(a, "List messages, or find those of an event")
 	c.Long = listHelp
-	c.PreRunE = func(cmd *cobra.Command, _ []string) error {
-		err := cli.RefuseEmpty(cmd, "idempotency-key", "event-id", "event-type", "subscription", "attribute")
-		if err != nil {
-			return err
-		}
-		return completeListing(req, state, accepted, r)
-	}
+	c.PreRunE = func(*cobra.Command, []string) error { return completeListing(req, state, accepted, r) }
 	r.Register(c)
 	f := c.Flags()
 	f.StringVar(&req.Destination, "destination", "", "filter by destination")

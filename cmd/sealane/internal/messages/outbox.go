@@ -172,5 +172,8 @@ func outboxRetryCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&all, "all", false, "retry every parked row")
-	return c
+	return a.ArgsFromFile(c, cli.IDKind{Name: "a row ID", Valid: func(id string) bool {
+		_, err := uuid.Parse(id)
+		return err == nil
+	}})
 }

@@ -52,7 +52,6 @@ func resolveMany(a *cli.App, cmd *cobra.Command, d *resolution, m *uncertainSele
 	if err := d.choose(); err != nil {
 		return err
 	}
-	a.WarnOfEmpty(cmd, "destination", "error-class")
 	filter := &sealanev1.UncertainFilter{Destination: m.destination, ErrorClass: m.class}
 	if m.age > 0 {
 		filter.SinceBefore = timestamppb.New(a.Now().Add(-m.age))

@@ -25,9 +25,9 @@ verdicts:
 
 The API's words for the first two, published and not-published, work too.
 
-To resolve many messages at once, give --destination, --error-class, --min-age or --all instead of a
-message ID. Preview with --dry-run. With --operation-id the command is safe to repeat; for one message it
-then needs --attempt.
+To resolve many messages at once, give their IDs or --ids-from, or select them with --destination,
+--error-class, --min-age or --all. Preview with --dry-run. With --operation-id the command is safe to
+repeat; for one message it then needs --attempt.
 
 The verdict is recorded with your reason. A verdict that Sealane cannot verify is recorded as an override.`
 
@@ -43,38 +43,27 @@ func uncertainResolve(a *cli.App) *cobra.Command {
 	var d resolution
 	var m uncertainSelection
 	c := &cobra.Command{
-		Use: "resolve [MESSAGE_ID] --verdict VERDICT --reason TEXT", Short: "Resolve messages whose outcome is unknown",
-		Long: resolveHelp, Args: cobra.MaximumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
+		Use:   "resolve [MESSAGE_ID...] --verdict VERDICT --reason TEXT",
+		Short: "Resolve messages whose outcome is unknown", Long: resolveHelp,
+		RunE: func(cmd *cobra.Command, ids []string) error {
+			if len(ids) == 0 {
 				return resolveMany(a, cmd, &d, &m)
 			}
 			if m.chosen() {
 				return cli.Usagef("name a message, or select attempts with flags, not both")
 			}
+			if len(ids) > 1 && (d.attempt != 0 || d.generation != 0 || d.operation.OperationID != "") {
+				return cli.Usagef("attempt, generation and operation-id go with one message")
+			}
 			if err := d.check(); err != nil {
 				return err
 			}
-			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-				target, err := findUncertain(ctx, a, c, args[0], d)
-				if err != nil {
+			for _, id := range ids {
+				if err := resolveOne(a, cmd, id, d); err != nil {
 					return err
 				}
-				if d.dryRun {
-					return planResolve(a, target, d.chosen)
-				}
-				d.operation.NoWait = false // scripts rely on the result for one message, whatever the flags say
-				subject := args[0]
-				if target.GetAttempt() != 0 {
-					subject += fmt.Sprintf(" attempt %d", target.GetAttempt())
-				}
-				return operations.Run(ctx, a, c, d.operation, &sealanev1.CreateOperationRequest{
-					Parameters: &sealanev1.CreateOperationRequest_Resolve{Resolve: &sealanev1.Resolve{
-						MessageId: args[0], Generation: target.GetGeneration(), Attempt: target.GetAttempt(),
-						Verdict: d.chosen, Evidence: d.evidence,
-					}},
-				}, subject+": resolved as "+d.verdict)
-			})
+			}
+			return nil
 		},
 	}
 	f := c.Flags()
@@ -89,7 +78,30 @@ func uncertainResolve(a *cli.App) *cobra.Command {
 		f.Lookup(name).Usage = "without MESSAGE_ID: " + f.Lookup(name).Usage
 	}
 	m.flags(c)
-	return c
+	return a.ArgsFromFile(c, cli.MessageIDs)
+}
+
+func resolveOne(a *cli.App, cmd *cobra.Command, id string, d resolution) error {
+	return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+		target, err := findUncertain(ctx, a, c, id, d)
+		if err != nil {
+			return err
+		}
+		if d.dryRun {
+			return planResolve(a, target, d.chosen)
+		}
+		d.operation.NoWait = false // scripts rely on the result for one message, whatever the flags say
+		subject := id
+		if target.GetAttempt() != 0 {
+			subject += fmt.Sprintf(" attempt %d", target.GetAttempt())
+		}
+		return operations.Run(ctx, a, c, d.operation, &sealanev1.CreateOperationRequest{
+			Parameters: &sealanev1.CreateOperationRequest_Resolve{Resolve: &sealanev1.Resolve{
+				MessageId: id, Generation: target.GetGeneration(), Attempt: target.GetAttempt(),
+				Verdict: d.chosen, Evidence: d.evidence,
+			}},
+		}, subject+": resolved as "+d.verdict)
+	})
 }
 
 func (d *resolution) choose() error {

@@ -157,7 +157,7 @@ func backupRestore(a *cli.App) *cobra.Command {
 			}
 			ctx, stop := signal.NotifyContext(backupContext(a, cmd), syscall.SIGTERM, syscall.SIGINT)
 			defer stop()
-			point, err := flags.find(ctx, a, cmd, args[0])
+			point, err := flags.find(ctx, a, args[0])
 			if err != nil {
 				return err
 			}

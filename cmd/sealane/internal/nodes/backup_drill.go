@@ -30,7 +30,7 @@ func backupDrill(a *cli.App) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, stop := signal.NotifyContext(backupContext(a, cmd), syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 			defer stop()
-			point, err := flags.find(ctx, a, cmd, args[0])
+			point, err := flags.find(ctx, a, args[0])
 			if err != nil {
 				return err
 			}

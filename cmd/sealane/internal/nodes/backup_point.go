@@ -33,11 +33,7 @@ func (p *pointFlags) register(c *cobra.Command) {
 
 var roundName = regexp.MustCompile(`^\d+-\d+$`)
 
-func (p *pointFlags) parse(a *cli.App, cmd *cobra.Command) (goal backup.Goal, err error) {
-	// Refuse empty values. An unset shell variable would select the newest point, which includes the mistake to undo.
-	if err := cli.RefuseEmpty(cmd, "until", "before-operation", "cluster"); err != nil {
-		return goal, err
-	}
+func (p *pointFlags) parse(a *cli.App) (goal backup.Goal, err error) {
 	goal = p.goal
 	switch {
 	case p.until == "":
@@ -59,8 +55,8 @@ func (p *pointFlags) parse(a *cli.App, cmd *cobra.Command) (goal backup.Goal, er
 
 // find resolves a location that may hold several backups and log archives. It prints which point it chose, or the
 // candidates if the choice is ambiguous.
-func (p *pointFlags) find(ctx context.Context, a *cli.App, cmd *cobra.Command, location string) (*backup.Point, error) {
-	goal, err := p.parse(a, cmd)
+func (p *pointFlags) find(ctx context.Context, a *cli.App, location string) (*backup.Point, error) {
+	goal, err := p.parse(a)
 	if err != nil {
 		return nil, err
 	}

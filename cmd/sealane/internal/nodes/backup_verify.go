@@ -37,7 +37,7 @@ its data directory, the backup passes only with a copy of that key.` + newestHel
 			var err error
 			// A running cluster may replace the chosen backup meanwhile, which is no damage.
 			for try := 0; try == 0 || try < verifyTries && err != nil && point.Expired(ctx); try++ {
-				if point, err = flags.find(ctx, a, cmd, args[0]); err != nil {
+				if point, err = flags.find(ctx, a, args[0]); err != nil {
 					return err
 				}
 				report, err = verifyPoint(ctx, a, point, keyFile)

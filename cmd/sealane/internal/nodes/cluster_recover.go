@@ -45,7 +45,7 @@ func clusterRecoverAccess(a *cli.App) *cobra.Command {
 		Args:  cli.Args(),
 		RunE:  run,
 	}
-	o.Register(c)
+	o.Register(a, c)
 	f := c.Flags()
 	f.StringVar(&node.config, "config", "", "the node's file of settings; default: the one that 'sealane serve' reads")
 	f.StringVar(&node.dataDir, "data-dir", "", "the node's data directory; default: from its settings")

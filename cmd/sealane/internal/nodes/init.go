@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -58,6 +59,8 @@ type initResult struct {
 	Unchanged bool `json:"unchanged,omitempty"`
 }
 
+var clusterKeyID = regexp.MustCompile(`^[0-9a-f]{8}$`)
+
 func initCommand(a *cli.App) *cobra.Command {
 	var o initOptions
 	c := &cobra.Command{
@@ -81,6 +84,7 @@ func initCommand(a *cli.App) *cobra.Command {
 	f.BoolVar(&o.adopt, "adopt", false, "secure the node that has run here without TLS")
 	f.StringSliceVar(&o.lostKeys, "lost-key", nil,
 		"with --adopt: ID of a cluster key of which no copy is left; its secrets stay unreadable")
+	a.ListFromFile(c, "lost-key", &o.lostKeys, cli.IDKind{Name: "the ID of a lost key", Valid: clusterKeyID.MatchString})
 	f.StringSliceVar(&o.names, "certificate-names", nil,
 		"further names under which clients reach the nodes, such as a load balancer's")
 	f.StringVar(&o.context, "context", "", "name of the context to save; default: HOST")

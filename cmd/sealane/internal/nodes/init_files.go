@@ -142,7 +142,7 @@ func (o *initOptions) settings(a *cli.App, p nodePaths, token *trust.Token) (map
 			o.oldKeyFile = value // its keys move into credentials-dir, which replaces this setting
 			continue
 		}
-		if isList(flags.Lookup(key)) {
+		if cli.IsList(flags.Lookup(key)) {
 			lists[key] = append(lists[key], value)
 			value = strings.Join(lists[key], ",")
 		}

@@ -198,7 +198,7 @@ func (s setting) applyTo(f *pflag.Flag) error {
 func (s setting) texts(f *pflag.Flag) (texts []string, err error) {
 	items := []*yaml.Node{s.value}
 	want := "one value, not a list, a map or nothing"
-	if isList(f) {
+	if cli.IsList(f) {
 		items = input.Items(s.value)
 		want = "one value or a list of values, written as for the flag, not a map or nothing"
 	}
@@ -221,10 +221,6 @@ func (s setting) texts(f *pflag.Flag) (texts []string, err error) {
 func isNumber(f *pflag.Flag) bool {
 	_, whole := input.Ranges[f.Value.Type()]
 	return whole || f.Value.Type() == "size"
-}
-
-func isList(f *pflag.Flag) bool {
-	return f.Value.Type() == "stringSlice" || f.Value.Type() == "stringArray"
 }
 
 // isKey reports whether a flag can be set by file and environment; --config, --help and --output cannot.

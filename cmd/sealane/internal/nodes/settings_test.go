@@ -54,8 +54,8 @@ func TestEverySettingWithSeveralValuesTakesAList(t *testing.T) {
 	serveFlags(flags, new(server.DefaultConfig()))
 	flags.VisitAll(func(f *pflag.Flag) {
 		several := strings.Contains(f.Usage, "comma-separated") || strings.Contains(f.Usage, "may be repeated")
-		if several != isList(f) {
-			t.Errorf("%s has several values: %t, and takes a list: %t", f.Name, several, isList(f))
+		if several != cli.IsList(f) {
+			t.Errorf("%s has several values: %t, and takes a list: %t", f.Name, several, cli.IsList(f))
 		}
 	})
 

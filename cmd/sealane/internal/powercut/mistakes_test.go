@@ -20,7 +20,10 @@ func TestLockOutRefusesMistakes(t *testing.T) {
 		s.stopTraffic()
 		dir := s.t.TempDir()
 		lockOut := func(flags string) command {
-			return command{line: "cluster lock-out --reason test --new-key " + filepath.Join(dir, "new.key") + " " + flags}
+			if !strings.Contains(flags, "--new-key") {
+				flags += " --new-key " + filepath.Join(dir, "new.key")
+			}
+			return command{line: "cluster lock-out --reason test " + flags}
 		}
 		refused := func(flags, why string) {
 			s.t.Helper()

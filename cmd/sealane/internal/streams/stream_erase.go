@@ -58,7 +58,12 @@ func streamErase(a *cli.App) *cobra.Command {
 	c.Flags().BoolVar(&p.DryRun, "dry-run", false, "count, show a sample, and change nothing")
 	c.Flags().BoolVar(&p.Urgent, "urgent", false, "have the nodes rewrite their files at once and at full speed")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
-	return operations.WaitByDefault(c)
+	return a.ArgsFromFile(operations.WaitByDefault(c), cli.IDKind{Name: "an event or message ID", Valid: isErasableID})
+}
+
+func isErasableID(id string) bool {
+	_, isEvent := stream.ParseEventID(id)
+	return isEvent || cli.MessageIDs.Valid(id)
 }
 
 // readErased fills p from the arguments, and describes what they select.
@@ -67,7 +72,7 @@ func readErased(cmd *cobra.Command, args []string, p *sealanev1.Erase) (what str
 		if len(args) > 0 {
 			return "", cli.Usagef("attribute covers all streams of the namespace, and excludes a stream or IDs")
 		}
-		return "with " + p.Attribute, cli.RefuseEmpty(cmd, "attribute")
+		return "with " + p.Attribute, nil
 	}
 	for _, arg := range args {
 		if _, isEvent := stream.ParseEventID(arg); isEvent {
@@ -78,6 +83,9 @@ func readErased(cmd *cobra.Command, args []string, p *sealanev1.Erase) (what str
 	}
 	if ids := len(p.EventIds) + len(p.MessageIds); ids > 0 && ids == len(args) {
 		return "of " + cli.Count(ids, "ID"), nil
+	}
+	if cmd.Flags().Changed(cli.IDsFrom) {
+		return "", cli.Usagef("%s goes only with event and message IDs, not with a stream", cli.IDsFrom)
 	}
 	if err := cli.Args("STREAM", "ENTRY_ID")(cmd, args); err != nil {
 		return "", err

@@ -38,9 +38,6 @@ func isSearch(cmd *cobra.Command) bool { return slices.ContainsFunc(searchFlags,
 func searchEntries(
 	a *cli.App, cmd *cobra.Command, req *sealanev1.ListEntriesRequest, published cli.Period, limit int,
 ) (err error) {
-	if err := cli.RefuseEmpty(cmd, "event-type", "idempotency-key", "attribute"); err != nil {
-		return err
-	}
 	if req.PublishedAfter, req.PublishedBefore, err = published.Bounds("published"); err != nil {
 		return err
 	}

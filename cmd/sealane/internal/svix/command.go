@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"os/signal"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -72,6 +73,7 @@ func Command(a *cli.App) *cobra.Command {
 	f.StringVar(&o.url, "url", "", "address of Svix's API ("+envURL+"); default: that of the token's region")
 	f.StringVar(&o.stream, "stream", "events", "the stream of each customer, which its endpoints read")
 	f.StringSliceVar(&o.apps, "app", nil, "only this application, by its ID or uid; may be repeated")
+	a.ListFromFile(c, "app", &o.apps, cli.IDKind{Name: "an application's ID or uid", Valid: appName.MatchString})
 	f.IntVar(&o.parallel, "parallel", 8, "applications that are copied at a time, 1 to 64")
 	f.BoolVar(&o.dryRun, "dry-run", false, "read and check everything, and change nothing")
 	f.BoolVar(&o.overwrite, "overwrite", false, "copy imported endpoints again, which undoes their changes in Sealane")
@@ -79,6 +81,9 @@ func Command(a *cli.App) *cobra.Command {
 	a.ConnectionFlags(c)
 	return a.ReasonFlag(c)
 }
+
+// appName matches the ID or uid of an application in Svix.
+var appName = regexp.MustCompile(`^[\w.-]+$`)
 
 func runAndReport(cmd *cobra.Command, im *importer) error {
 	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
