@@ -44,8 +44,8 @@ type Request struct {
 
 // Health is what Sealane has seen of a receiver since its last delivery.
 type Health struct {
-	Failures                int       // in a row
-	Since, Last             time.Time // the first failure and the last
+	Failures, Stranded      int       // in a row; and how many of the last ones have left their message waiting for a verdict
+	Since, Last, Asked      time.Time // the first failure, the last, and the last harmless request that may have had no answer
 	GoneSince               time.Time // it has answered nothing but 410 since then,
 	GoneFor                 []string  // for these events
 	Interrupted             bool      // at some time since the first failure, there was nothing that could be sent
@@ -60,10 +60,12 @@ var retryWaits = []time.Duration{
 }
 
 // After so many failures in a row the circuit may be open. Messages then use no attempts, and one is tried at least
-// every trialEvery.
+// every trialEvery. A webhook that holds unknown outcomes first gets a harmless request, and while it answers none, a
+// message only every riskEvery.
 const (
 	circuitOpensAt = 5
 	trialEvery     = 10 * time.Minute
+	riskEvery      = time.Hour
 	roundTrip      = 50 * time.Millisecond // from a request until Sealane knows its answer
 )
 
@@ -121,7 +123,8 @@ func (m *Message) started() bool { return m.is(Uncertain) || !m.RetryBy.IsZero()
 func (w *World) Owed() (owed []Request) {
 	for _, c := range ByName(w.Customers) {
 		for t, m := range c.messages() {
-			awaitsTrial := t.Health.Failures >= circuitOpensAt && w.Now.Before(t.Health.Last.Add(trialEvery))
+			unanswered := min(max(t.Health.Asked.Sub(t.Health.Last), 0), riskEvery)
+			awaitsTrial := t.Health.Failures >= circuitOpensAt && w.Now.Before(t.Health.Last.Add(unanswered+trialEvery))
 			// After a restart, a group waits for a lease's length before it delivers a message that may crash its worker.
 			awaitsTrial = awaitsTrial || t.Kind == Group && t.Health.Quiet
 			due := m.Queued() && !w.Now.Before(m.RetryBy) && !awaitsTrial && w.Receivers[t.policyOf(m).Host] != Away
@@ -165,12 +168,21 @@ func (w *World) Arrive(r Request, answer Behaviour) error {
 	if err := w.forbidden(c, t, m); err != nil {
 		return err
 	}
+	pause := w.Now.Sub(t.Health.Last)
+	if w.asksInVain(t) && t.Health.Stranded >= circuitOpensAt && r.Host == t.Host && pause > roundTrip && pause < riskEvery {
+		return errors.New("the receiver has answered no harmless request")
+	}
 	if want := w.request(c, t, m); r != want {
 		return fmt.Errorf("it should be %+v", want)
 	}
 	w.answered(c, t, m, answer)
 	w.settle()
 	return nil
+}
+
+func (w *World) asksInVain(t *Target) bool {
+	holds := t.Has(func(m *Message) bool { return t.policyOf(m).OnUnknown == Hold })
+	return holds && t.Health.Failures >= circuitOpensAt && w.Receivers[t.Host] == Hanging
 }
 
 // answered applies the answer to a request.
@@ -224,6 +236,10 @@ func (t *Target) mayBeExhausted(m *Message) bool {
 // Throttling also slows the target down as an open circuit does.
 func (w *World) noteFailure(t *Target, m *Message, answer Behaviour) {
 	h := &t.Health
+	h.Stranded = min(h.Stranded, h.Failures) + 1
+	if answer != Hanging || t.policyOf(m).OnUnknown != Hold || t.policyOf(m).Host != t.Host {
+		h.Stranded = 0
+	}
 	h.Failures++
 	h.Last = w.Now
 	h.GoneSince = cmp.Or(h.GoneSince, w.Now)

@@ -99,6 +99,10 @@ func (w *World) settle() {
 		for _, t := range c.Targets {
 			idle := w.stopped(c, t) || !t.Has(func(m *Message) bool { return m.Queued() && w.forbidden(c, t, m) == nil })
 			t.Health.Interrupted = t.Health.Interrupted || idle && !t.Health.Since.IsZero()
+			if w.asksInVain(t) {
+				t.Health.Asked = w.Now
+				t.Health.MayDisable = t.Health.MayDisable || t.DisableAfter > 0 && w.Now.Sub(t.Health.Since) >= t.DisableAfter
+			}
 		}
 		if !w.Restored {
 			w.applyRetention(c)

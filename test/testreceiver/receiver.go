@@ -67,6 +67,7 @@ type Receiver struct {
 
 	mu       sync.Mutex
 	script   Script
+	harmless Script        // answers the harmless requests
 	changed  chan struct{} // closed when the script is replaced
 	keep     func(*Request) bool
 	count    int
@@ -75,7 +76,7 @@ type Receiver struct {
 
 // New returns a receiver that answers by a script. Without a script it accepts every request.
 func New(script Script) *Receiver {
-	return &Receiver{script: script, changed: make(chan struct{})}
+	return &Receiver{script: script, harmless: Always(http.StatusMethodNotAllowed), changed: make(chan struct{})}
 }
 
 // Start serves a new receiver until the test ends: on the nodes' network for a testnode.T, and otherwise on loopback.
@@ -105,6 +106,14 @@ func (r *Receiver) SetScript(script Script) {
 	r.script = script
 	close(r.changed)
 	r.changed = make(chan struct{})
+}
+
+// SetHarmless replaces the script for the OPTIONS requests that precede a trial, which are otherwise refused, as most
+// frameworks do. Such requests are neither recorded nor counted. One that a receiver could take for a message is.
+func (r *Receiver) SetHarmless(script Script) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.harmless = script
 }
 
 // Keep limits the record of a large load to the requests for which keep is true. The function may also clear fields, as
@@ -156,6 +165,9 @@ func (r *Receiver) record(q Request) (answer int, scriptChanged <-chan struct{})
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	q.At = time.Now()
+	if q.Method == http.MethodOptions && len(q.Body) == 0 && q.ID == "" && q.Header.Get("Webhook-Signature") == "" {
+		return r.harmless(q), r.changed
+	}
 	q.Answer = http.StatusOK
 	if r.script != nil {
 		q.Answer = r.script(q)

@@ -93,6 +93,7 @@ func newPlay(t testing.TB, c cluster, patience time.Duration, departures []model
 	p.touched = touches{}
 	p.worlds = []*model.World{model.New(now(), departures)}
 	p.receiver = testreceiver.Start(t, p.answerWebhook)
+	p.receiver.SetHarmless(p.answerWebhook)
 	return p
 }
 

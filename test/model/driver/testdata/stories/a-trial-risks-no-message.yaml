@@ -1,0 +1,16 @@
+# Once the circuit is open, a receiver that does not answer gets one message an hour. The rest follow when it is back.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: mail, kind: destination, host: a}
+- receiver: {host: a, becomes: hanging}
+- submit: {customer: acme, target: mail, event: e1, type: invoice.paid}
+- submit: {customer: acme, target: mail, event: e2, type: invoice.paid}
+- submit: {customer: acme, target: mail, event: e3, type: invoice.paid}
+- submit: {customer: acme, target: mail, event: e4, type: invoice.paid}
+- submit: {customer: acme, target: mail, event: e5, type: invoice.paid}
+- submit: {customer: acme, target: mail, event: e6, type: invoice.paid}
+- submit: {customer: acme, target: mail, event: e7, type: invoice.paid}
+- submit: {customer: acme, target: mail, event: e8, type: invoice.paid}
+- wait: {for: 45m}
+- wait: {for: 45m}
+- receiver: {host: a, becomes: ""}
+- wait: {for: 15m}
