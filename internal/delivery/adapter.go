@@ -154,8 +154,8 @@ type Target interface {
 	// ends. Of r, only the fields that identify the delivery are set. Probe reports ABSENT only if every one of the
 	// attempts is absent. A probe has no effect at the receiver, and does not count as an attempt.
 	Probe(ctx context.Context, r *Request, attempts []UnknownAttempt) Finding
-	// ChecksHealth reports whether the destination defines a health check.
-	ChecksHealth() bool
+	// HealthCheck says which kind of check CheckHealth makes.
+	HealthCheck() HealthCheck
 	// CheckHealth asks the receiver once whether it is up, and returns soon after ctx ends. An error is a
 	// *ConnectError. A check sends no message and does not count as an attempt.
 	CheckHealth(ctx context.Context) error
@@ -164,12 +164,24 @@ type Target interface {
 	Inspect(ctx context.Context) []string
 }
 
+// HealthCheck is a way to learn whether a receiver is up without sending it a message.
+type HealthCheck uint8
+
+// The kinds of health check.
+const (
+	NoCheck HealthCheck = iota
+	// DefinedCheck is one that the destination defines, so the receiver is known to pass it when it is up.
+	DefinedCheck
+	// HarmlessRequest is a request on which no receiver acts. A receiver that is up need not answer it.
+	HarmlessRequest
+)
+
 // SendOnly has the methods of a Target without a probe, a health check or an inspection.
 type SendOnly struct{}
 
 func (SendOnly) Probes() (policy.Probe, bool)                              { return policy.Probe{}, false }
 func (SendOnly) Probe(context.Context, *Request, []UnknownAttempt) Finding { return Finding{} }
-func (SendOnly) ChecksHealth() bool                                        { return false }
+func (SendOnly) HealthCheck() HealthCheck                                  { return NoCheck }
 func (SendOnly) CheckHealth(context.Context) error                         { return nil }
 func (SendOnly) Inspect(context.Context) []string                          { return nil }
 

@@ -98,6 +98,8 @@ type target struct {
 	// limitations, to save log entries. A change of the resource's identity is proposed without that wait.
 	observeAt time.Duration
 
+	circuitChangedAt policy.Time // when the circuit got its present phase
+
 	need        float64 // how many requests the target answers during one commit; see ahead.go
 	trials      trialState
 	concurrency concurrency
@@ -146,7 +148,7 @@ func (h *Host) updateLane(l *laneState, rec *record.LaneRecord) {
 	l.controlVersion = rec.ControlVersion
 	for _, t := range l.targets {
 		if stored := rec.Target(t.id); stored != nil {
-			t.circuitChanged(stored.Circuit)
+			t.circuitChanged(stored)
 			t.waking = stored.Waking()
 			t.observed = observationOf(stored)
 		} else {
@@ -239,6 +241,7 @@ func (h *Host) addTarget(l *laneState, n record.TargetID, position int) *target 
 	}
 	h.nextFair++
 	t := &target{lane: l, id: n, fairID: h.nextFair, circuit: stored.Circuit, waking: stored.Waking(), wakePos: -1}
+	t.circuitChangedAt = stored.ChangedAt
 	t.readiness = lane.Recovering
 	t.observed = observationOf(stored)
 	// This leader does not know which messages an earlier leader tried, so it allows one early trial for a new message.

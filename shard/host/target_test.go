@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -52,6 +53,7 @@ type receiver struct {
 	beforeGate time.Duration // a connection that is slow to reach its first byte
 	quiet      bool
 	health     func() error // nil: there is no health check
+	healthKind delivery.HealthCheck
 
 	probe  func(n int, id string) delivery.Finding // nil: it cannot be asked; n counts from 1
 	rules  policy.Probe
@@ -145,7 +147,12 @@ type testTarget struct {
 
 func (t *testTarget) Stats() delivery.Stats { return delivery.Stats{} }
 
-func (t *testTarget) ChecksHealth() bool { return t.r.health != nil }
+func (t *testTarget) HealthCheck() delivery.HealthCheck {
+	if t.r.health == nil {
+		return delivery.NoCheck
+	}
+	return cmp.Or(t.r.healthKind, delivery.DefinedCheck)
+}
 
 func (t *testTarget) CheckHealth(context.Context) error { return t.r.health() }
 

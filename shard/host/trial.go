@@ -71,7 +71,11 @@ type trialState struct {
 	// there is none.
 	testMessage record.Ref
 	testDue     policy.Time // when testMessage is due, which is its place in the due index
+	// sawUnknown says that an outcome was UNKNOWN since the last delivery.
+	sawUnknown bool
 }
+
+func (s *trialState) hasTest() bool { return s.testMessage != record.Ref{} }
 
 // choose returns the item that a target should claim next. The target's window must have an item that is due. A nil
 // item means that the window has changed, and the caller should try again.
@@ -212,7 +216,7 @@ func (h *Host) leastTriedExport(t *target, entries []query.DueItem) (*item, erro
 // testItem returns the item of the test message that waits for a trial, or nil. The search goes back from the test
 // message's due time, so that work which has become due since then cannot hide the test message.
 func (h *Host) testItem(t *target) (*item, error) {
-	if t.trials.testMessage == (record.Ref{}) {
+	if !t.trials.hasTest() {
 		return nil, nil
 	}
 	latest, err := query.ScanLatestDue(h.opt.Store.Reader(), t.lane.id, t.id, t.trials.testDue, untriedScan)
@@ -281,7 +285,7 @@ func (h *Host) firstDue(t *target) *item {
 func (h *Host) awaitTrial(t *target) time.Duration {
 	s := &t.trials
 	openUntil := h.monoTimeOf(t.circuit.OpenUntil)
-	hasTest := s.testMessage != record.Ref{}
+	hasTest := s.hasTest()
 	switch {
 	case !t.lane.circuit.Adaptive && !hasTest:
 		return openUntil // the destination has a fixed open time, which only a test message overrides
@@ -310,7 +314,9 @@ func (h *Host) awaitTrial(t *target) time.Duration {
 }
 
 // circuitChanged copies a target's circuit from the replicated state, and updates the trial state to match.
-func (t *target) circuitChanged(next lane.CircuitState) {
+func (t *target) circuitChanged(stored *record.TargetRecord) {
+	next := stored.Circuit
+	t.circuitChangedAt = stored.ChangedAt
 	if next.Openings > t.circuit.Openings && !t.lane.exports() {
 		// Failures have opened the circuit, perhaps because the messages at one end are bad, so the next trial comes
 		// from the other end. A throttle does not count in Openings, and so changes nothing here.
@@ -369,6 +375,7 @@ func (t *target) noteClaim(c *claim, now time.Duration) {
 // noteOutcome updates the trial state with the outcome of a request.
 func (s *trialState) noteOutcome(c *claim, refusal policy.Refusal) {
 	published := c.effect == policy.CircuitSuccess
+	s.sawUnknown = !published && (s.sawUnknown || c.outcome.SideEffect == policy.Unknown)
 	switch {
 	case c.sample && published:
 		*s = trialState{} // the oldest message was delivered, so the target returns to oldest-first order

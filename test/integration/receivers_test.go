@@ -3,10 +3,12 @@ package integration
 import (
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -91,6 +93,41 @@ func TestOutageBehindNginx(t *testing.T) {
 		if len(upstream.Matching(taken)) == 0 {
 			t.Errorf("%s never arrived", id)
 		}
+	}
+}
+
+// nginx answers 502 while its upstream is down. A default destination then risks no message, and resumes by itself,
+// although the upstream refuses the OPTIONS request. At full scale the outage lasts ten minutes.
+func TestTrialsBehindNginxRiskNoMessage(t *testing.T) {
+	t.Parallel()
+	const opensAt, messages = 5, 30
+	var asked atomic.Int32
+	upstream := testreceiver.Start(t, testreceiver.Always(testreceiver.Dropped))
+	upstream.SetHarmless(func(testreceiver.Request) int {
+		asked.Add(1)
+		return testreceiver.Dropped
+	})
+	address := startNginx(t, "listen 127.0.0.1:{port}; location / { proxy_pass "+upstream.URL+"; }")
+	n := open(t, t.TempDir())
+	n.Apply(testapi.Webhook("out", "http://"+address))
+	for i := range messages {
+		n.Send("out", "")
+		n.AwaitLane("out", "the message is uncertain, or waits", func(l *sealanev1.Lane) bool {
+			return l.GetUncertain() >= min(uint64(i+1), opensAt)
+		})
+	}
+	<-time.After(testscale.Pick(0, 10*time.Minute))
+	testwait.Until(t, "three trials", func() bool { return asked.Load() >= 3 })
+	if l := n.Lane("out"); l.GetUncertain() != opensAt || upstream.Count() != opensAt {
+		t.Errorf("%d messages were sent during the outage: %v", upstream.Count(), l)
+	}
+
+	upstream.SetScript(nil)
+	upstream.SetHarmless(testreceiver.Always(http.StatusMethodNotAllowed))
+	<-time.After(testscale.Pick(0, 2*time.Minute)) // trials are a fifth of the outage apart
+	n.AwaitDelivered("out", messages-opensAt)
+	if upstream.Count() != messages {
+		t.Errorf("%d requests for %d messages", upstream.Count(), messages)
 	}
 }
 

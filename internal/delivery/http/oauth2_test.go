@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/delivery/egress"
 	"github.com/sealane/sealane/internal/delivery/oauth"
 	"github.com/sealane/sealane/test/deliverytest"
@@ -137,8 +138,48 @@ func TestHealthCheck(t *testing.T) {
 	if err := target.CheckHealth(t.Context()); err != nil || len(r.Requests()) != 4 {
 		t.Errorf("%v after %d requests", err, len(r.Requests()))
 	}
-	if !target.ChecksHealth() || open(t, Spec{URL: r.URL()}).ChecksHealth() {
-		t.Error("ChecksHealth does not follow the specification")
+	if target.HealthCheck() != delivery.DefinedCheck || open(t, Spec{URL: r.URL()}).HealthCheck() != delivery.HarmlessRequest {
+		t.Error("HealthCheck does not follow the specification")
+	}
+}
+
+func TestHarmlessRequest(t *testing.T) {
+	page := func(body string) deliverytest.Step {
+		return deliverytest.SayAndClose("HTTP/1.1 503 X\r\nConnection: close\r\n\r\n" + body)
+	}
+	for name, c := range map[string]struct {
+		answer deliverytest.Step
+		spec   Spec
+		class  string // empty if a message may be tried
+	}{
+		"accepted":              {answer: deliverytest.Answer("204 X")},
+		"method refused":        {answer: deliverytest.Answer("405 X")},
+		"signature missed":      {answer: deliverytest.Answer("401 X")},
+		"receiver's error":      {answer: deliverytest.Answer("500 X")},
+		"receiver's 503":        {answer: page("busy")},
+		"method unknown":        {answer: deliverytest.Answer("501 X"), spec: Spec{Strict: true}},
+		"502 proves a failure":  {answer: deliverytest.Answer("502 X"), spec: Spec{StatusRules: map[int]Verdict{502: VerdictRetry}}},
+		"502":                   {answer: deliverytest.Answer("502 X"), class: "HTTP_502"},
+		"504":                   {answer: deliverytest.Answer("504 X"), class: "HTTP_504"},
+		"522":                   {answer: deliverytest.Answer("522 X"), class: "HTTP_522"},
+		"gateway's 503":         {answer: page(envoyDied), class: "HTTP_503"},
+		"503 proves no failure": {answer: page("busy"), spec: Spec{Strict: true}, class: "HTTP_503"},
+		"no answer":             {answer: deliverytest.Drop(false), class: classGarbled},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := deliverytest.NewReceiver(t, c.answer)
+			c.spec.URL = r.URL()
+			err := open(t, c.spec).CheckHealth(t.Context())
+			if c.class != "" {
+				wantFailure(t, err, c.class, "OPTIONS request")
+			} else if err != nil {
+				t.Error(err)
+			}
+			q := r.Requests()[0]
+			if q.Method != http.MethodOptions || len(q.Body) > 0 || q.Header.Get("Webhook-Id") != "" {
+				t.Errorf("a receiver could act on %+v", q)
+			}
+		})
 	}
 }
 

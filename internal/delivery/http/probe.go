@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -65,13 +66,13 @@ func (t *Target) Probe(ctx context.Context, r *delivery.Request, _ []delivery.Un
 		return delivery.Finding{ErrorClass: classBuild, Detail: "the destination describes no probe"}
 	}
 	id := url.PathEscape(t.spec.WebhookID(r))
-	status, remote, err := t.get(ctx, strings.ReplaceAll(t.spec.Probe.URL, WebhookIDMark, id))
-	found := delivery.Finding{Status: status, RemoteAddr: remote}
+	got, err := t.ask(ctx, http.MethodGet, strings.ReplaceAll(t.spec.Probe.URL, WebhookIDMark, id))
+	found := delivery.Finding{Status: got.status, RemoteAddr: got.remote}
 	if f, ok := errors.AsType[*delivery.ConnectError](err); ok {
 		found.ErrorClass = f.Class
 		found.Detail = f.Detail
 	} else {
-		found.Answer, found.ErrorClass = t.spec.Probe.read(status)
+		found.Answer, found.ErrorClass = t.spec.Probe.read(got.status)
 	}
 	return found
 }

@@ -85,13 +85,20 @@ func (t *Target) sameOrigin(u *url.URL) bool {
 	return u.Scheme == t.url.Scheme && strings.EqualFold(egress.HTTPAddress(u), t.address)
 }
 
-// get sends a GET for a probe or a health check and returns the status. The destination's headers and credentials are
-// sent only to the origin of the destination's own URL. The request is not signed, because the receiver could mistake a
+// sideResponse is what a probe or a health check has learned.
+type sideResponse struct {
+	status      int
+	gatewayPage bool // it is the 503 of a gateway that may have forwarded the request
+	remote      string
+}
+
+// ask sends a request without a body, for a probe or a health check. The destination's headers and credentials are sent
+// only to the origin of the destination's own URL. The request is not signed, because the receiver could mistake a
 // signed request for a delivery. The error is a *delivery.ConnectError.
-func (t *Target) get(ctx context.Context, where string) (status int, remote string, err error) {
+func (t *Target) ask(ctx context.Context, method, where string) (got sideResponse, err error) {
 	u, errs := checkURL(where)
 	if errs != nil {
-		return 0, "", egress.Failure(classBuild, "the URL cannot be used", nil)
+		return got, egress.Failure(classBuild, "the URL cannot be used", nil)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -100,10 +107,10 @@ func (t *Target) get(ctx context.Context, where string) (status int, remote stri
 	if own || t.spec.CA.isSet() {
 		st.secrets, err = t.resolve(t.a.opt.Now())
 		if err != nil {
-			return 0, "", err
+			return got, err
 		}
 	}
-	req := &http.Request{Method: http.MethodGet, URL: u, Header: http.Header{}}
+	req := &http.Request{Method: method, URL: u, Header: http.Header{}}
 	var bearer *oauth.Token
 	if own {
 		for _, f := range t.spec.commonFields(t.fixed, st.secrets.headers) {
@@ -114,16 +121,22 @@ func (t *Target) get(ctx context.Context, where string) (status int, remote stri
 		}
 		bearer, err = t.token(ctx, st.secrets)
 		if err != nil {
-			return 0, "", err
+			return got, err
 		}
 		if bearer != nil {
 			req.Header.Set("Authorization", bearer.Header)
 		}
 	}
 	resp, err := st.RoundTrip(req.WithContext(ctx))
+	got.remote = st.remote
 	if err != nil {
-		return 0, st.remote, err
+		return got, err
 	}
 	t.tokens.Observe(bearer, resp.StatusCode)
-	return resp.StatusCode, st.remote, nil
+	got.status = resp.StatusCode
+	if method == http.MethodOptions && got.status == http.StatusServiceUnavailable {
+		page, _ := io.ReadAll(io.LimitReader(resp.Body, MaxResponseBody)) // a part of the page may be enough
+		got.gatewayPage = forwardingGateway(page) != ""
+	}
+	return got, nil
 }
