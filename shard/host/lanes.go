@@ -313,6 +313,7 @@ func (h *Host) destinationInstalled(n destinationName) {
 		h.reloadLane(l.id)
 	}
 	h.trimmer.DestinationChanged(n.namespace, n.name)
+	h.probes.ScanSoon()
 }
 
 // destinationReencrypted makes the lanes of a destination open their targets again. The destination's secrets have been

@@ -103,6 +103,37 @@ func TestProbeDecides(t *testing.T) {
 	})
 }
 
+func TestProbeIsAddedDuringAnIncident(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		l, elsewhere := newLedger(t), newLedger(t)
+		b := startNode(t)
+		strand := func(destination string, kept bool) string {
+			l.set(func(l *ledger) { l.keeps = kept })
+			id := b.submit(t, &sealanev1.SubmitRequest{Destination: destination, Payload: []byte("x")}).GetMessageId()
+			b.await(t, id, sealanev1.GenerationState_UNCERTAIN)
+			return id
+		}
+		b.apply(t, "same", l.URL+"/hook")
+		b.apply(t, "moved", l.URL+"/hook")
+		there, lost, moved := strand("same", true), strand("same", false), strand("moved", true)
+		t.Pause(time.Hour) // the leader forgets idle lanes
+
+		l.set(func(l *ledger) { l.keeps, l.answers = true, true })
+		b.apply(t, "same", l.URL+"/hook", l.probe)
+		b.apply(t, "moved", elsewhere.URL+"/hook", elsewhere.probe)
+		t.Pause(time.Minute)
+		for id, attempts := range map[string]int{there: 1, lost: 2} {
+			m := b.get(t, id)
+			if m.GetState() != sealanev1.GenerationState_DELIVERED || len(m.GetGenerations()[0].GetAttempts()) != attempts {
+				t.Errorf("want it delivered with %d attempts: %v", attempts, m)
+			}
+		}
+		if m := b.get(t, moved); m.GetState() != sealanev1.GenerationState_UNCERTAIN {
+			t.Errorf("another receiver's answer has decided: %v", m)
+		}
+	})
+}
+
 // Probe results through the HTTP adapter: found, absent, absent but not authoritative, in progress, garbage and
 // unreachable. Only the first two settle anything.
 func TestProbeAnswers(t *testing.T) {

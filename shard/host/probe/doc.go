@@ -25,7 +25,7 @@ type Loop interface {
 	Fail(error)
 
 	// Receiver returns the receiver of the destination version that a generation is pinned to, or nil if it cannot be
-	// probed. It may fail the Host.
+	// probed. The probe is that of the newest version with the same receiver. It may fail the Host.
 	Receiver(g *record.Generation) *Receiver
 	// IsClaimed reports whether the admission of a new attempt of the generation has been proposed and is not yet
 	// decided.

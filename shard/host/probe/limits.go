@@ -21,6 +21,8 @@ const (
 	probeScanIdle  = 10 * time.Minute
 	probePage      = 256
 	probePagePause = 50 * time.Millisecond
+	// probeScanSoon delays the scan after a new destination version, so that many new versions share one scan.
+	probeScanSoon = time.Second
 	// retryPause is the time before a generation is probed again whose evidence the log has not taken.
 	retryPause = 2 * time.Second
 )

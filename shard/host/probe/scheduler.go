@@ -38,7 +38,7 @@ type Scheduler struct {
 
 	scanAt     time.Duration // mono time at which scanUncertain reads its next page
 	scanCursor []byte        // where that page begins; nil for the start of the index
-	overflowed bool          // the queue was full and may have missed generations, so the next scan comes sooner
+	missed     bool          // this scan may have missed generations, as when the queue was full, so the next comes sooner
 }
 
 // New returns a Scheduler for one term. onAnswer receives each probe's result, for metrics.
@@ -109,6 +109,15 @@ func (p *Scheduler) GenerationEnded(ref record.Ref) {
 	}
 }
 
+// ScanSoon looks again for generations to probe, after a new destination version, which may have added a probe.
+func (p *Scheduler) ScanSoon() {
+	if p.scanCursor != nil {
+		p.missed = true
+		return
+	}
+	p.scanAt = min(p.scanAt, p.loop.Mono()+probeScanSoon)
+}
+
 // scanUncertain reads one page of the index of uncertain attempts, and queues the generations that are not yet being
 // probed. They became UNKNOWN under an earlier leader, or while the queue was full.
 func (p *Scheduler) scanUncertain() {
@@ -127,7 +136,7 @@ func (p *Scheduler) scanUncertain() {
 	}
 	for i := range page {
 		if p.queue.full() {
-			p.overflowed = true
+			p.missed = true
 			break
 		}
 		p.scanCursor = page[i].Cursor
@@ -146,8 +155,8 @@ func (p *Scheduler) scanUncertain() {
 	// The scan has reached the end of the index. The next scan follows sooner if generations may have been left out.
 	p.scanCursor = nil
 	p.scanAt = now + probeScanIdle
-	if p.overflowed {
-		p.overflowed = false
+	if p.missed {
+		p.missed = false
 		p.scanAt = now + probeScanBusy
 	}
 }
@@ -159,7 +168,7 @@ func (p *Scheduler) makeRoom() bool {
 	if !p.queue.full() {
 		return true
 	}
-	p.overflowed = true
+	p.missed = true
 	for _, s := range p.queue.states {
 		if s.attemptsCleared > 0 && !s.holdsRetry && s.queued() {
 			p.queue.remove(s)

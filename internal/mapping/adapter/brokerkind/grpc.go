@@ -56,6 +56,7 @@ func (t grpcTarget) usesTLS() bool { return t.Tls != nil }
 func (t grpcTarget) takeCredentials(newer *sealanev1.Destination) {
 	t.Tls = newer.GetGrpc().Tls
 	t.Token = newer.GetGrpc().Token
+	t.Status = newer.GetGrpc().Status // the probe is often added when messages are already uncertain
 }
 
 func (t grpcTarget) open(o *opening) delivery.Target {

@@ -51,7 +51,8 @@ func (Kind) Opener(n adapter.Node) delivery.Opener {
 }
 
 // takeCredentials replaces all credentials with those of a newer version that has the same URL. The trusted CAs are
-// replaced too, so that a new credential is not sent to a server that is no longer trusted.
+// replaced too, so that a new credential is not sent to a server that is no longer trusted. So is the probe, which
+// is often added or corrected when messages are already uncertain.
 func (d *definition) takeCredentials(newer *definition) {
 	if newer.URL != d.URL {
 		return
@@ -66,6 +67,7 @@ func (d *definition) takeCredentials(newer *definition) {
 	d.CA = newer.CA
 	d.ClientCert = newer.ClientCert
 	d.ClientKey = newer.ClientKey
+	d.Probe = newer.Probe
 }
 
 // spec converts the definition to the HTTP adapter's Spec. It sets no limit on connections: the shard's Host enforces
