@@ -29,9 +29,11 @@ type Effect struct {
 	First       bool
 	Relayed     bool // of EffectStream: the push subscriptions already have the partition's new entries
 	StableID    bool // of EffectAdmitted: see record.HasStableID
-	Submit      *Submit
-	Namespace   string
-	Destination string
+	// ReceiverError, of EffectSettled, says that readers see SideEffect as record.SideEffectReceiverError.
+	ReceiverError bool
+	Submit        *Submit
+	Namespace     string
+	Destination   string
 }
 
 // Topic returns the ID under which readers watch the stream or subscription of an EffectStream.

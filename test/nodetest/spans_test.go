@@ -25,6 +25,7 @@ import (
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/test/testapi"
 	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/testwait"
 )
 
 // These tests use sockets, because the OTLP exporter dials by itself.
@@ -137,13 +138,18 @@ func TestSpansFromSubmitThroughAttempt(test *testing.T) {
 		{destination: "ok", state: sealanev1.GenerationState_DELIVERED, want: []attempt{{ok, "attempt=1 side_effect=PUBLISHED disposition=OK rule=HTTP_H4 status=200"}}},
 		{destination: "drop", state: sealanev1.GenerationState_UNCERTAIN, want: []attempt{{unset, "attempt=1 side_effect=UNKNOWN disposition="}}},
 		{destination: "flaky", state: sealanev1.GenerationState_DELIVERED, want: []attempt{
-			{failed, "attempt=1 side_effect=NOT_PUBLISHED disposition=MESSAGE_RETRIABLE rule=HTTP_H16 status=500"}, {ok, "attempt=2 side_effect=PUBLISHED disposition=OK"},
+			{failed, "attempt=1 side_effect=RECEIVER_ERROR disposition=MESSAGE_RETRIABLE rule=HTTP_H16 status=500"}, {ok, "attempt=2 side_effect=PUBLISHED disposition=OK"},
 		}},
 	}
 	for i := range cases {
 		k := &cases[i]
 		k.id = b.submit(t, &sealanev1.SubmitRequest{Destination: k.destination, Payload: []byte("hidden"), Traceparent: goodTrace}).GetMessageId()
 		k.message = b.await(t, k.id, k.state)
+	}
+	for sideEffect, want := range map[string]float64{"published": 2, "receiver_error": 1, "not_published": 0, "unknown": 1} {
+		testwait.Until(t, "the metrics count "+sideEffect+" as the spans do", func() bool {
+			return b.metrics(t)[`sealane_attempts_total{side_effect="`+sideEffect+`"}`] == want
+		})
 	}
 	closeNode(t, b.n) // flushes all spans
 	for _, k := range cases {

@@ -36,12 +36,12 @@ type Metrics struct {
 	Registry *prometheus.Registry
 
 	submits       map[string]prometheus.Counter
-	attempts      [4]prometheus.Counter // by policy.SideEffect
+	attempts      [5]prometheus.Counter // by sideEffectOf
 	dispositions  [8]prometheus.Counter // by policy.Disposition
 	admissions    prometheus.Counter
 	ended         [10]prometheus.Counter // by record.GenerationState
-	resolved      [4]prometheus.Counter  // by policy.SideEffect
-	exports       [4]prometheus.Counter  // by policy.SideEffect
+	resolved      [5]prometheus.Counter  // by sideEffectOf
+	exports       [5]prometheus.Counter  // by sideEffectOf
 	probes        [4]prometheus.Counter  // by policy.ProbeAnswer
 	contradicted  prometheus.Counter
 	transitions   map[lane.CircuitPhase]prometheus.Counter
@@ -149,11 +149,15 @@ func (m *Metrics) registerDelivery(
 		"Attempts to export a dead letter that got their initial outcome, by side effect.", "side_effect")
 	resolved := vector("resolutions_total", "Unknown attempts that evidence or an operator decided, by side effect.",
 		"side_effect")
-	for s := policy.Published; s <= policy.Unknown; s++ {
-		m.attempts[s] = attempts.WithLabelValues(strings.ToLower(s.String()))
-		m.exports[s] = exports.WithLabelValues(strings.ToLower(s.String()))
+	for s := policy.Published; s <= receiverError; s++ {
+		label := strings.ToLower(s.String())
+		if s == receiverError {
+			label = strings.ToLower(record.SideEffectReceiverError)
+		}
+		m.attempts[s] = attempts.WithLabelValues(label)
+		m.exports[s] = exports.WithLabelValues(label)
 		if s != policy.Unknown {
-			m.resolved[s] = resolved.WithLabelValues(strings.ToLower(s.String()))
+			m.resolved[s] = resolved.WithLabelValues(label)
 		}
 	}
 	dispositions := vector("attempt_dispositions_total", "Attempts that got their initial outcome, by disposition.",
@@ -230,6 +234,16 @@ func (m *Metrics) Traced(r tracing.Result, spans int) { m.Spans[r].Add(float64(s
 // Probed counts a receiver's answer to a probe about UNKNOWN attempts.
 func (m *Metrics) Probed(a policy.ProbeAnswer) { inc(m.probes[:], int(a)) }
 
+// receiverError is the index of the counters for RECEIVER_ERROR, which the state machine treats as NOT_PUBLISHED.
+const receiverError = policy.Unknown + 1
+
+func sideEffectOf(e *command.Effect) int {
+	if e.ReceiverError {
+		return int(receiverError)
+	}
+	return int(e.SideEffect)
+}
+
 // Count updates the counters of admissions, outcomes, exports and finished generations from effects, which are a
 // shard's reports of what its applied log entries changed. It runs on the apply goroutine.
 func (m *Metrics) Count(effects []command.Effect) {
@@ -237,7 +251,7 @@ func (m *Metrics) Count(effects []command.Effect) {
 		e := &effects[i]
 		if e.Export {
 			if e.Kind == command.EffectSettled && e.First {
-				inc(m.exports[:], int(e.SideEffect))
+				inc(m.exports[:], sideEffectOf(e))
 			}
 			continue
 		}
@@ -246,10 +260,10 @@ func (m *Metrics) Count(effects []command.Effect) {
 			m.admissions.Inc()
 		case command.EffectSettled:
 			if !e.First {
-				inc(m.resolved[:], int(e.SideEffect))
+				inc(m.resolved[:], sideEffectOf(e))
 				continue
 			}
-			inc(m.attempts[:], int(e.SideEffect))
+			inc(m.attempts[:], sideEffectOf(e))
 			inc(m.dispositions[:], int(e.Disposition))
 		case command.EffectTerminal:
 			inc(m.ended[:], int(e.State))

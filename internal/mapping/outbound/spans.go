@@ -48,7 +48,11 @@ func (c conn) Send(ctx context.Context, d *delivery.Request, gate delivery.Gate)
 // endAttempt records an attempt's outcome on its span. The status stays unset for UNKNOWN, and for an attempt that the
 // gate function of Send stopped before anything was sent.
 func endAttempt(span *tracing.Span, o *delivery.Outcome) {
-	span.SetAttributes(spanattr.SideEffect.String(o.SideEffect.String()),
+	sideEffect := o.SideEffect.String()
+	if record.IsReceiverError(o.SideEffect, &record.Evidence{Rule: o.Evidence.Rule, Status: uint32(o.Evidence.Status)}) {
+		sideEffect = record.SideEffectReceiverError
+	}
+	span.SetAttributes(spanattr.SideEffect.String(sideEffect),
 		spanattr.Disposition.String(o.Disposition.String()), spanattr.Rule.String(o.Evidence.Rule))
 	if o.Evidence.Status != 0 {
 		span.SetAttributes(spanattr.Status.Int64(int64(o.Evidence.Status)))

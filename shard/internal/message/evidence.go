@@ -141,6 +141,7 @@ func (t *Tx) closeUnknown(ref record.Ref, g *record.Generation, a *record.Attemp
 	}
 	t.Emit(command.Effect{
 		Kind: command.EffectSettled, Ref: ref, Lane: g.Lane, Target: g.Target, Attempt: a.Number, SideEffect: to,
+		ReceiverError: a.ReceiverError && to == policy.NotPublished,
 	})
 	if g.State.Terminal() {
 		if g.OpenUnknown > 0 {

@@ -178,6 +178,7 @@ func (t *Tx) firstExportOutcome(x *record.Export, o *record.Outcome) error {
 	t.Emit(command.Effect{
 		Kind: command.EffectSettled, Export: true, Ref: ref, Lane: x.Lane, Target: record.ExportTarget,
 		Attempt: a.Number, SideEffect: o.SideEffect, Disposition: o.Disposition, First: true,
+		ReceiverError: a.ReceiverError,
 	})
 	switch o.SideEffect {
 	case policy.NotPublished:

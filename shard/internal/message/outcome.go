@@ -59,7 +59,7 @@ func (t *Tx) FirstOutcome(
 	}
 	t.Emit(command.Effect{
 		Kind: command.EffectSettled, Ref: ref, Lane: g.Lane, Target: g.Target, Attempt: a.Number,
-		SideEffect: o.SideEffect, Disposition: o.Disposition, First: true,
+		SideEffect: o.SideEffect, Disposition: o.Disposition, First: true, ReceiverError: a.ReceiverError,
 	})
 	if err := t.decide(ref, g, a, &o); err != nil {
 		return command.Result{}, err
