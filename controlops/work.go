@@ -207,10 +207,10 @@ func (w *Work) Check() *Violation {
 
 func (w *Work) checkResolve() *Violation {
 	switch {
-	case len(w.Messages) > 1:
-		return &Violation{Field: "message_id", Text: "must be one"}
-	case len(w.Messages) == 0 && (w.Attempt != 0 || w.Generation != 0):
-		return &Violation{Field: "attempt", Text: "needs a message_id"}
+	case len(w.Messages) != 1 && w.Attempt != 0:
+		return &Violation{Field: "attempt", Text: "needs exactly one message id"}
+	case len(w.Messages) != 1 && w.Generation != 0:
+		return &Violation{Field: "generation", Text: "needs exactly one message id"}
 	case w.Verdict < command.ResolvePublished || w.Verdict > command.ResolveDeadLetter:
 		return &Violation{Field: "verdict", Text: "must be PUBLISHED, NOT_PUBLISHED, RETRY or DEAD_LETTER"}
 	case !utf8.ValidString(w.Evidence):

@@ -6,4 +6,6 @@ package newfields
 //
 // TestNewFieldsAreListed in test/compat compares this list with the descriptors of the previous release. It also names
 // the few fields that an older node may ignore.
-var added = map[string]bool{}
+var added = map[string]bool{
+	"Resolve.message_ids": true,
+}

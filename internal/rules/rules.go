@@ -335,6 +335,11 @@ const (
 	CustomerHoldsEndQueues Rule = 15
 	// ErasedFailuresEnd lets retention remove a dead letter that is erased after retention has decided to keep it.
 	ErasedFailuresEnd Rule = 15
+	// UnsentAttemptsStartNothing starts the receiver's dedup window and the pace of retries with the first attempt that
+	// is sent. Earlier versions also start them with one that is withdrawn.
+	UnsentAttemptsStartNothing Rule = 15
+	// BulkVerdicts lets one resolve name many messages.
+	BulkVerdicts Rule = 15
 )
 
 // Has reports whether a Raft group at this version follows the rule.

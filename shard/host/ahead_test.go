@@ -165,6 +165,35 @@ func TestRateLimitHoldsForAttemptsAhead(t *testing.T) {
 	})
 }
 
+func TestWithdrawnAttemptOpensNoDedupWindow(t *testing.T) {
+	const window = time.Hour
+	dedups := func(d *record.Destination) {
+		d.Uncertainty.AcceptDuplicates = false
+		d.Uncertainty.ReceiverDedupWindow = window
+	}
+	withBusyLane(t, dedups, func(b *busyLane) {
+		unsent := b.stall(2 * aheadWait)
+		b.log.do(b.step(record.ActionPauseLane))
+		elapse(2 * window)
+		b.wantWithdrawn(unsent)
+		lost := false
+		b.rc.set(func(rc *receiver) {
+			rc.answer = func(_ int, d *delivery.Request) delivery.Outcome {
+				if d.MessageID == unsent[0].String() && !lost {
+					lost = true
+					return response(502)
+				}
+				return published()
+			}
+		})
+		b.log.do(b.step(record.ActionResumeLane))
+		b.finish()
+		if attempts := b.attempts(unsent[0]); len(attempts) != 3 || !attempts[2].DuplicateSafe {
+			t.Errorf("the first request was not retried inside the window: %+v", attempts)
+		}
+	})
+}
+
 func TestAttemptsAheadAreWithdrawn(t *testing.T) {
 	for name, c := range map[string]struct{ stop, resume func(*busyLane) }{
 		"a pause": {

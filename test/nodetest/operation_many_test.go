@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 
 	"google.golang.org/grpc/codes"
@@ -43,6 +44,52 @@ func TestResolveAllUncertain(t *testing.T) {
 		}
 		if left, err := b.query.ListUncertainAttempts(t.Context(), &sealanev1.ListUncertainAttemptsRequest{}); err != nil || len(left.GetUncertainAttempts()) != 0 {
 			t.Errorf("%v %v", left, err)
+		}
+	})
+}
+
+func TestResolveNamesManyMessages(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		r := newReceiver(t)
+		b := startNode(t)
+		var ids []string
+		for i := range 4 {
+			name := fmt.Sprint("hook", i)
+			b.apply(t, name, r.URL+"/drop")
+			for range 2 {
+				ids = append(ids, b.submit(t, &sealanev1.SubmitRequest{Destination: name, Payload: []byte("x")}).GetMessageId())
+				b.await(t, ids[len(ids)-1], sealanev1.GenerationState_UNCERTAIN)
+			}
+		}
+		named, other := ids[1:], ids[0]
+		resolve := func(id string, p *sealanev1.Resolve) error {
+			p.Verdict = sealanev1.ResolveVerdict_PUBLISHED
+			request := &sealanev1.CreateOperationRequest{OperationId: id, Reason: "the receiver's records"}
+			request.Parameters = &sealanev1.CreateOperationRequest_Resolve{Resolve: p}
+			_, err := b.control.CreateOperation(t.Context(), request)
+			return err
+		}
+		for field, p := range map[string]*sealanev1.Resolve{
+			"attempt":     {MessageIds: named, Attempt: 1},
+			"generation":  {MessageIds: named, Generation: 1},
+			"message_id":  {MessageIds: named, MessageId: other},
+			"filter":      {MessageIds: named, Filter: &sealanev1.UncertainFilter{Destination: "hook0"}},
+			"message_ids": {MessageIds: slices.Repeat(named, 200)},
+		} {
+			if err := resolve("bad", p); status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), field+" ") {
+				t.Errorf("got %v, want a refusal that names %s", err, field)
+			}
+		}
+
+		t.Must(resolve("named", &sealanev1.Resolve{MessageIds: append(named, named[0])}))
+		o := b.api(t).AwaitEnd("named")
+		if o.GetProgress().GetApplied() != uint64(len(named)) || len(o.GetResolve().GetMessageIds()) != len(named) {
+			t.Errorf("%v", o)
+		}
+		for _, id := range ids {
+			if state := b.get(t, id).GetState(); (state == sealanev1.GenerationState_DELIVERED) == (id == other) {
+				t.Errorf("%s is %s", id, state)
+			}
 		}
 	})
 }

@@ -155,11 +155,18 @@ func (r *workReader) resolve(p *sealanev1.Resolve) {
 	r.w.Verdict = command.ResolveVerdict(r.Enum(r.field("verdict"), p.GetVerdict()))
 	r.w.Rate = p.GetRatePerSecond()
 	r.w.DryRun = p.GetDryRun()
-	if p.GetFilter() == nil || p.GetMessageId() != "" {
-		r.message("message_id", p.GetMessageId())
-		if r.w.Generation == 0 {
-			_, r.w.Generation = request.CutGeneration(p.GetMessageId())
-		}
+	ids := p.GetMessageIds()
+	switch {
+	case len(ids) > 0 && p.GetMessageId() != "":
+		r.Fail(r.field("message_id"), "cannot be given together with message_ids")
+	case len(ids) > 0:
+		r.messages(ids)
+	case p.GetFilter() == nil || p.GetMessageId() != "":
+		ids = []string{p.GetMessageId()}
+		r.message("message_id", ids[0])
+	}
+	if len(ids) == 1 && r.w.Generation == 0 {
+		_, r.w.Generation = request.CutGeneration(ids[0])
 	}
 	if f := p.GetFilter(); f != nil {
 		r.w.Filter = controlops.Filter{Destination: f.GetDestination(), ErrorClass: f.GetErrorClass()}
@@ -180,14 +187,7 @@ func (r *workReader) selection(kind controlops.Kind, ids []string) {
 		r.Fail(r.field("filter"), "or message_ids is required; an empty filter means every dead letter")
 		return
 	}
-	if len(ids) > controlops.MaxMessages {
-		r.Fail(r.field("message_ids"), "has %d ids, the limit is %d", len(ids), controlops.MaxMessages)
-		return
-	}
-	for i, id := range ids {
-		r.message(fmt.Sprintf("message_ids[%d]", i), id)
-	}
-	r.w.Messages = controlops.SortIDs(r.w.Messages)
+	r.messages(ids)
 	if f == nil {
 		return
 	}
@@ -213,6 +213,17 @@ func (r *workReader) selection(kind controlops.Kind, ids []string) {
 func (r *workReader) times(what string, after, before *timestamppb.Timestamp) {
 	r.w.Filter.FailedAfter = r.Time(r.field("filter."+what+"_after"), after, false)
 	r.w.Filter.FailedBefore = r.Time(r.field("filter."+what+"_before"), before, true)
+}
+
+func (r *workReader) messages(ids []string) {
+	if len(ids) > controlops.MaxMessages {
+		r.Fail(r.field("message_ids"), "has %d ids, the limit is %d", len(ids), controlops.MaxMessages)
+		return
+	}
+	for i, id := range ids {
+		r.message(fmt.Sprintf("message_ids[%d]", i), id)
+	}
+	r.w.Messages = controlops.SortIDs(r.w.Messages)
 }
 
 func (r *workReader) message(field, text string) {
@@ -329,8 +340,10 @@ func resolveOf(w *controlops.Work, ids []string) *sealanev1.Resolve {
 		DryRun:        w.DryRun,
 	}
 	if w.Named > 0 || w.Attempt != 0 {
-		if len(ids) > 0 {
+		if len(ids) == 1 {
 			p.MessageId = ids[0]
+		} else {
+			p.MessageIds = ids
 		}
 		return p
 	}

@@ -185,7 +185,7 @@ func (t *Tx) AdmitNow(
 	g.NextReason = ""
 	g.Attempts++
 	g.OpenInFlight++
-	if g.FirstAdmittedAt == 0 {
+	if t.nothingWasSent(g) {
 		if err := t.noteFirstAttempt(l, g); err != nil {
 			return command.Result{}, err
 		}
@@ -217,6 +217,16 @@ func (t *Tx) AdmitNow(
 		})
 	}
 	return command.Result{Ref: ref, Attempt: a.Number, State: g.State}, t.SaveGeneration(ref.ID, g)
+}
+
+// nothingWasSent reports whether a generation has had no attempt, or only attempts that were given up unsent. Each of
+// those has set FirstAdmittedAt anew, so it is enough to look at the newest.
+func (t *Tx) nothingWasSent(g *record.Generation) bool {
+	last := g.Newest
+	if last == nil || last.Lease != nil || !t.Follows(rules.UnsentAttemptsStartNothing) {
+		return g.FirstAdmittedAt == 0
+	}
+	return record.Unsent(&last.Outcome) && last.AdmittedAt == g.FirstAdmittedAt && g.OpenUnknown == 0
 }
 
 // hasStableID is record.HasStableID for the message of a generation.

@@ -646,7 +646,8 @@ type HttpTarget struct {
 	WebhookId WebhookId_Value `protobuf:"varint,13,opt,name=webhook_id,json=webhookId,proto3,enum=sealane.v1.WebhookId_Value" json:"webhook_id,omitempty"`
 	// Overrides how statuses from 300 to 599 are handled, by status code.
 	StatusRules map[string]StatusRule_Value `protobuf:"bytes,14,rep,name=status_rules,json=statusRules,proto3" json:"status_rules,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value,enum=sealane.v1.StatusRule_Value"`
-	// Checked before an open circuit sends a real message as a trial. Absent: no check.
+	// Checked before an open circuit sends a real message as a trial. Absent: an OPTIONS request to the URL, and
+	// only if a failed trial would leave its message UNCERTAIN.
 	HealthCheck *HttpHealthCheck `protobuf:"bytes,15,opt,name=health_check,json=healthCheck,proto3" json:"health_check,omitempty"`
 	// Keeps response bodies out of the evidence. False: the first 2 KiB of a failure's body are kept, without secrets.
 	OmitResponseBody bool `protobuf:"varint,16,opt,name=omit_response_body,json=omitResponseBody,proto3" json:"omit_response_body,omitempty"`
@@ -2460,7 +2461,7 @@ type UncertaintyPolicy struct {
 	// Hold or retry. Unset: hold.
 	OnUncertain OnUncertain_Value `protobuf:"varint,1,opt,name=on_uncertain,json=onUncertain,proto3,enum=sealane.v1.OnUncertain_Value" json:"on_uncertain,omitempty"`
 	// With retry: how often an unknown attempt may be retried, at least 1 and less than max_attempts. 0 with
-	// accept_duplicates: as often as the retry policy allows.
+	// accept_duplicates: as often as the retry policy allows. An endpoint with a single attempt has 1, which it never uses.
 	MaxRetries uint32 `protobuf:"varint,2,opt,name=max_retries,json=maxRetries,proto3" json:"max_retries,omitempty"`
 	// With retry: how long the receiver deduplicates a repeated webhook-id, counted from the start of the first attempt.
 	// A retry must end within this window, and then does not count as a possible duplicate. Excludes accept_duplicates.

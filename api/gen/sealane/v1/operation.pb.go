@@ -1775,7 +1775,7 @@ func (x *UncertainFilter) GetSinceBefore() *timestamppb.Timestamp {
 // Decides about one unknown attempt, or about many in the same way.
 type Resolve struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Message id; either this or filter.
+	// Message id; either this, message_ids or filter.
 	MessageId string `protobuf:"bytes,1,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
 	// The generation, from 1. 0: the current one.
 	Generation uint32 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
@@ -1785,12 +1785,14 @@ type Resolve struct {
 	Verdict ResolveVerdict_Value `protobuf:"varint,4,opt,name=verdict,proto3,enum=sealane.v1.ResolveVerdict_Value" json:"verdict,omitempty"`
 	// What was seen, for the record, up to 256 bytes; a longer text is cut. Recorded as an override unless something verifies it.
 	Evidence string `protobuf:"bytes,5,opt,name=evidence,proto3" json:"evidence,omitempty"`
-	// Which; either this or message_id.
+	// Which; either this or ids.
 	Filter *UncertainFilter `protobuf:"bytes,6,opt,name=filter,proto3" json:"filter,omitempty"`
 	// Messages per second over all shards, up to 100,000. 0 means 1,000.
 	RatePerSecond uint32 `protobuf:"varint,7,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
 	// Only count.
-	DryRun        bool `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Which, 1 to 1,000 ids. Several ids exclude generation and attempt.
+	MessageIds    []string `protobuf:"bytes,9,rep,name=message_ids,json=messageIds,proto3" json:"message_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1879,6 +1881,13 @@ func (x *Resolve) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *Resolve) GetMessageIds() []string {
+	if x != nil {
+		return x.MessageIds
+	}
+	return nil
 }
 
 // Removes payloads and listings, and keeps tombstones. Only terminal messages that nothing holds.
@@ -4568,7 +4577,7 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"errorClass\x12;\n" +
 	"\vsince_after\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"sinceAfter\x12=\n" +
-	"\fsince_before\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\vsinceBefore\"\xbc\x02\n" +
+	"\fsince_before\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\vsinceBefore\"\xe3\x02\n" +
 	"\aResolve\x12#\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tmessageId\x12\x1e\n" +
@@ -4580,7 +4589,9 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\bevidence\x18\x05 \x01(\tB\x04\x98\xa7&\tR\bevidence\x123\n" +
 	"\x06filter\x18\x06 \x01(\v2\x1b.sealane.v1.UncertainFilterR\x06filter\x12&\n" +
 	"\x0frate_per_second\x18\a \x01(\rR\rratePerSecond\x12\x17\n" +
-	"\adry_run\x18\b \x01(\bR\x06dryRun\"\xa5\x01\n" +
+	"\adry_run\x18\b \x01(\bR\x06dryRun\x12%\n" +
+	"\vmessage_ids\x18\t \x03(\tB\x04\x98\xa7&\x01R\n" +
+	"messageIds\"\xa5\x01\n" +
 	"\x05Purge\x124\n" +
 	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12%\n" +
 	"\vmessage_ids\x18\x02 \x03(\tB\x04\x98\xa7&\x01R\n" +
