@@ -116,6 +116,9 @@ func (p *play) run(s story) *failure {
 				steps = rest[1:3]
 			}
 			p.steps += len(steps)
+			if slices.ContainsFunc(steps, rereadsSkipped) && p.world().Departs("only-the-present-filter-counts") {
+				p.pause(skipStoredAfter)
+			}
 			p.tell(append(p.arrivals(), advance(now()))...)
 			if p.possible(steps...) {
 				before := model.Clone(p.world())

@@ -144,6 +144,14 @@ func possibleAt(w *m.World, c *m.Customer, t *m.Target, step m.Step) bool {
 	return t.Kind.Webhook()
 }
 
+// skipStoredAfter is how soon the nodes store that a target has skipped an event.
+const skipStoredAfter = 250 * time.Millisecond
+
+// rereadsSkipped reports whether a step can put an event through a later filter if its skip is not stored yet.
+func rereadsSkipped(step m.Step) bool {
+	return slices.Contains([]string{"apply", "change filter", "choose version", "switch on", "backup"}, kindOf(step))
+}
+
 // meetsFault reports whether a step would show a known fault whose wrong result the model does not describe.
 func meetsFault(w *m.World, c *m.Customer, step m.Step) bool {
 	if s, ok := step.(m.Withdraw); ok && s.Type == m.InvoicePaid && w.Departs("selector-names-one-version") {
@@ -156,13 +164,18 @@ func meetsFault(w *m.World, c *m.Customer, step m.Step) bool {
 	held := t.Has(func(message *m.Message) bool { return message.State == m.InStream })
 	// A target that is behind, as each is after a restore, puts old events through its filter when it goes on.
 	filtersLate := w.Departs("only-the-present-filter-counts") && t.Kind != m.Destination && (held || !w.Takes(c, t))
+	// So does a target that is restored from a later backup, if its filter was changed just after a backup.
+	skipped := t.Has(func(message *m.Message) bool { return message.State == m.FilteredOut || message.State == m.SwitchedOff })
+	afterBackup := w.Departs("only-the-present-filter-counts") && skipped && w.Backup != nil && w.Within(w.Backup.Clock, 5*time.Minute)
 	switch s := step.(type) {
 	case m.SwitchOff:
 		return w.Departs("off-drops-held-events") && held
+	case m.SwitchOn:
+		return afterBackup && t.Off
 	case m.ChangeFilter:
-		return filtersLate
+		return filtersLate || afterBackup
 	case m.Apply:
-		return filtersLate && s.Filter != t.Filter
+		return (filtersLate || afterBackup) && s.Filter != t.Filter
 	case m.ChooseVersion:
 		return filtersLate && w.Restored && s.By == m.ByLink
 	case m.Delete:
