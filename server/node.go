@@ -180,7 +180,7 @@ func (n *Node) open(ctx context.Context) error {
 	})
 	n.watchSelf()
 	n.proc.Background.Go(func() { n.member.Follow(n.proc.Running) })
-	reserve.Start(n.proc.Running, n.proc, n.space, n.peers, n.groups)
+	reserve.Start(n.proc.Running, n.proc, n.store, n.space, n.peers, n.groups)
 	n.services = n.startServices()
 	if err := n.frontend.Serve(n.services); err != nil {
 		return err

@@ -14,14 +14,19 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// sharedSpace is a cluster with the customer "large", whose nodes have some MiB free above their reserve.
+// sharedSpace is a cluster with a namespace to flood, whose nodes have some MiB free above their reserve.
 type sharedSpace struct {
 	*streamer
-	cluster *trio
-	random  *rand.ChaCha8
+	cluster   *trio
+	random    *rand.ChaCha8
+	namespace string
 }
 
 func startSharedSpace(t *testnode.T, headroomMiB ...int64) *sharedSpace {
+	return startSharedSpaceOf(t, "large", headroomMiB...)
+}
+
+func startSharedSpaceOf(t *testnode.T, namespace string, headroomMiB ...int64) *sharedSpace {
 	c := &trio{t.NewCluster(len(headroomMiB), func(cfg *server.Config) { cfg.Shards = 1 }), t}
 	for _, m := range c.Machines {
 		m.UseVolume(largeVolume)
@@ -29,7 +34,10 @@ func startSharedSpace(t *testnode.T, headroomMiB ...int64) *sharedSpace {
 	c.StartAll()
 	c.until(t.Context(), "n1", "all voters", replicated(len(headroomMiB)))
 	b := &sharedSpace{streamer: c.through(), cluster: c, random: rand.NewChaCha8([32]byte{})}
-	b.customer("large", "")
+	b.namespace = namespace
+	if namespace != "default" {
+		b.customer(namespace, "")
+	}
 	for i, n := range c.status(t.Context(), "n1").Nodes {
 		c.Machines[n.Id].SetFreeSpace(int64(n.Disk.ReserveBytes) + headroomMiB[i]<<20)
 	}
@@ -37,12 +45,12 @@ func startSharedSpace(t *testnode.T, headroomMiB ...int64) *sharedSpace {
 	return b
 }
 
-// flood publishes up to so many MiB as the customer "large", and reports whether it was refused.
+// flood publishes up to so many MiB in the namespace, and reports whether it was refused.
 func (b *sharedSpace) flood(mebibytes int) (refused bool) {
 	payload := make([]byte, 256<<10)
 	for range 4 * mebibytes {
 		_, _ = b.random.Read(payload)
-		code, body := b.node().raw(b.t, "POST", "/v1/streams/events/entries", bytes.NewReader(payload), inNamespace("large")...)
+		code, body := b.node().raw(b.t, "POST", "/v1/streams/events/entries", bytes.NewReader(payload), inNamespace(b.namespace)...)
 		if code != http.StatusOK && bytes.Contains(body, []byte("DISK_LOW")) {
 			return true
 		}
@@ -84,9 +92,30 @@ func TestTheNamespaceThatGrowsIsRefusedFirst(t *testing.T) {
 	})
 }
 
-func TestTheOnlyNamespaceMayFillTheDisk(t *testing.T) {
+func TestTheOnlyCustomerLeavesRoomAlsoAfterRestarts(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		b := startSharedSpace(t, 16)
+		b := startSharedSpace(t, 24)
+		m := b.cluster.Machines["n1"]
+		size := m.VolumeUsage().Used + int64(b.cluster.status(t.Context(), "n1").Nodes[0].Disk.FreeBytes)
+		expect(b.streamer, "the large customer is refused", b.flood(24), true)
+		for range 4 {
+			b.streamer = b.cluster.restartAfter(time.Second)
+			m.SetFreeSpace(size - m.VolumeUsage().Used) // a start gives the volume its first size
+			pass(2 * time.Minute)
+			expect(b.streamer, "it is refused after a restart", b.flood(24), true)
+		}
+		disk := b.cluster.status(t.Context(), "n1").Nodes[0].Disk
+		if left := disk.FreeBytes - disk.ReserveBytes; left < 6<<20 || left > 24<<20 {
+			t.Errorf("%d KiB of 24 MiB are left for the others, want about half", int64(left)>>10)
+		}
+		b.addSmallCustomer()
+	})
+}
+
+func TestAClusterWithoutCustomersMayFillTheDisk(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		b := startSharedSpaceOf(t, "default", 16)
+		b.put("streams/events", "{}")
 		expect(b.streamer, "refused", b.flood(24), true)
 		disk := b.cluster.status(t.Context(), "n1").Nodes[0].Disk
 		expect(b.streamer, "the level at the first refusal", disk.Level, sealanev1.DiskLevel_LOW)

@@ -25,6 +25,7 @@ type estimate struct{ applied, bytes uint64 }
 // trackBacklog periodically tells the disk monitor how many bytes delivering this node's backlog will write, and
 // refuses the namespaces that grow too much, until ctx ends.
 func (k *keeper) trackBacklog(ctx context.Context) {
+	k.loadGrowth()
 	shards := map[uint16]estimate{}
 	for pause := leastEstimates; wait.Pause(ctx, pause) == nil; {
 		began := time.Now()

@@ -2,9 +2,12 @@ package reserve
 
 import (
 	"context"
+	"encoding/json"
+	"iter"
 	"maps"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/sealane/sealane/internal/base/disk"
 	"github.com/sealane/sealane/internal/catalog"
@@ -24,74 +27,105 @@ const (
 	// amplification bounds the disk space that is blamed on one stored byte, which is also in the log and in files
 	// that wait for compaction. Space that goes beyond it was taken by something else, such as another program.
 	amplification = 4
+	// forgetAfter is how long the baseline outlasts a shortage. A node that has just started may seem to have space,
+	// because it does not know the backlog of its replicas yet.
+	forgetAfter  = time.Minute
+	baselineNote = "growth-baseline"
 )
 
-// growth is what a node has noted since its space became short.
-type growth struct {
-	headroom uint64 // the most that has been free above the reserve
-	shards   map[uint16]*shardGrowth
+// baseline is what a node has noted when its space became short. It is stored, because a namespace could otherwise take
+// half of the remaining space again after each restart.
+type baseline struct {
+	Headroom uint64                       // the most that has been free above the reserve
+	Bytes    map[uint16]map[string]uint64 // of each namespace, at the first measurement of each shard
 }
 
-// shardGrowth holds the bytes of each namespace in one replica: at its first measurement, and at an applied index.
-type shardGrowth struct {
-	first, last map[string]uint64
-	applied     uint64
+// growth compares what the namespaces store now with the baseline.
+type growth struct {
+	first   baseline
+	last    map[uint16]measurement
+	shortAt time.Time // when space was last seen short, or the node started
+}
+
+// measurement holds the bytes of each namespace in one replica at an applied index.
+type measurement struct {
+	bytes   map[string]uint64
+	applied uint64
 }
 
 func headroomOf(free, reserve uint64) uint64 { return free - min(free, reserve) }
 
-// measureGrowth returns the disk space that each namespace has taken since space became short. It returns nil while
-// space is not short.
-func (k *keeper) measureGrowth(s disk.Status) map[string]uint64 {
-	headroom := headroomOf(s.Free, s.Reserve)
-	if headroom >= max(s.Total/shortShare, shortBytes) {
-		k.growth = growth{}
-		return nil
+// loadGrowth continues from the stored baseline. If that is missing or unreadable, the next measurement makes a new one.
+func (k *keeper) loadGrowth() {
+	k.growth = growth{shortAt: time.Now()}
+	if stored, ok, _ := k.store.NoteBytes(baselineNote); ok {
+		_ = json.Unmarshal(stored, &k.growth.first)
 	}
-	g := &k.growth
-	g.headroom = max(g.headroom, headroom)
-	known := g.shards
-	g.shards = map[uint16]*shardGrowth{}
-	for r := range k.groups.Replicas() {
-		if sh := remeasure(r, known[r.Shard]); sh != nil {
-			g.shards[r.Shard] = sh
-		}
-	}
-	return g.blame(g.headroom - headroom)
 }
 
-// remeasure brings the figures of a replica up to date. known is nil before the first measurement. After an error the
-// figures stay as they are, because the replica is being replaced or has failed.
-func remeasure(r *group.Replica, known *shardGrowth) *shardGrowth {
-	applied := r.Applied()
-	if known != nil && known.applied == applied {
-		return known
+func (k *keeper) saveBaseline() {
+	stored, _ := json.Marshal(k.growth.first)      // it has only numbers and strings
+	_ = k.store.SetNoteBytes(baselineNote, stored) // the store reports a write that fails
+}
+
+// measureGrowth returns the disk space that each namespace has taken since space became short. It returns nil while
+// space is not short, and for a cluster without customers, in which nobody else needs the room.
+func (k *keeper) measureGrowth(s disk.Status) map[string]uint64 {
+	g := &k.growth
+	headroom := headroomOf(s.Free, s.Reserve)
+	if headroom >= max(s.Total/shortShare, shortBytes) {
+		if g.first.Headroom > 0 && time.Since(g.shortAt) > forgetAfter {
+			*g = growth{}
+			k.saveBaseline()
+		}
+		return nil
 	}
-	bytes, err := usage.ByNamespace(r.Reader())
-	switch {
-	case err != nil:
-		return known
-	case known == nil:
-		return &shardGrowth{first: bytes, last: bytes, applied: applied}
+	g.shortAt = time.Now()
+	g.first.Headroom = max(g.first.Headroom, headroom)
+	if g.remeasure(k.groups.Replicas()) {
+		k.saveBaseline()
 	}
-	return &shardGrowth{first: known.first, last: bytes, applied: applied}
+	if all, err := catalog.Namespaces(k.groups.ControlState(), nil, "", 2); err == nil && len(all) == 1 {
+		return nil
+	}
+	return g.blame(g.first.Headroom - headroom)
+}
+
+// remeasure brings the figures of the replicas up to date, and reports whether the baseline has gained a shard. After
+// an error a replica's figures stay as they are, because it is being replaced or has failed.
+func (g *growth) remeasure(replicas iter.Seq[*group.Replica]) (gained bool) {
+	if g.first.Bytes == nil {
+		g.first.Bytes = map[uint16]map[string]uint64{}
+	}
+	known := g.last
+	g.last = map[uint16]measurement{}
+	for r := range replicas {
+		m := known[r.Shard]
+		if applied := r.Applied(); m.bytes == nil || m.applied != applied {
+			if bytes, err := usage.ByNamespace(r.Reader()); err == nil {
+				m = measurement{bytes, applied}
+			}
+		}
+		g.last[r.Shard] = m
+		if g.first.Bytes[r.Shard] == nil && m.bytes != nil {
+			g.first.Bytes[r.Shard] = m.bytes
+			gained = true
+		}
+	}
+	return gained
 }
 
 // blame divides used disk space among the namespaces in proportion to their growth, which is measured before
-// compression. It blames nobody if only one namespace stores anything, because nobody else needs the room.
+// compression.
 func (g *growth) blame(used uint64) map[string]uint64 {
-	grown, active := map[string]float64{}, map[string]bool{}
-	for _, sh := range g.shards {
-		for name, bytes := range sh.last {
+	grown := map[string]float64{}
+	for shard, m := range g.last {
+		for name, bytes := range m.bytes {
 			grown[name] += float64(bytes)
-			active[name] = true
 		}
-		for name, bytes := range sh.first {
+		for name, bytes := range g.first.Bytes[shard] {
 			grown[name] -= float64(bytes)
 		}
-	}
-	if len(active) < 2 {
-		return nil
 	}
 	maps.DeleteFunc(grown, func(_ string, bytes float64) bool { return bytes <= 0 })
 	var total float64

@@ -8,6 +8,7 @@ import (
 	"github.com/sealane/sealane/internal/base/process"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/peers"
+	"github.com/sealane/sealane/storage"
 
 	peerv1 "github.com/sealane/sealane/internal/gen/sealane/peer/v1"
 )
@@ -16,6 +17,7 @@ import (
 type keeper struct {
 	log    *slog.Logger
 	proc   *process.Process
+	store  *storage.Store
 	space  *disk.Monitor
 	peers  *peers.Peers
 	groups *group.Set
@@ -25,10 +27,14 @@ type keeper struct {
 }
 
 // Start runs the loops that protect the disk reserve in the background, until ctx ends. The control group must be open.
-func Start(ctx context.Context, proc *process.Process, space *disk.Monitor, others *peers.Peers, groups *group.Set) {
+func Start(
+	ctx context.Context, proc *process.Process, store *storage.Store, space *disk.Monitor, others *peers.Peers,
+	groups *group.Set,
+) {
 	k := &keeper{
 		log:       proc.Log,
 		proc:      proc,
+		store:     store,
 		space:     space,
 		peers:     others,
 		groups:    groups,
