@@ -39,6 +39,7 @@ func (p *Pool) ConnState(conn net.Conn, state http.ConnState) {
 	switch {
 	case c == nil:
 	case state == http.StateActive && c.rank() != inCall:
+		c.isHTTP.Store(true)
 		c.begin()
 	case state == http.StateIdle && c.rank() == inCall:
 		c.End()

@@ -58,7 +58,7 @@ func (p *port) accept(states ...http.ConnState) *Conn {
 func TestClosedConnectionsMakeRoom(t *testing.T) {
 	p := newPort(t)
 	for range 100 {
-		p.accept().tcp.Close()
+		p.accept().conn.Close()
 	}
 	if p.shed != 0 || len(p.conns) > 1 {
 		t.Errorf("%d were shed, %d are remembered", p.shed, len(p.conns))

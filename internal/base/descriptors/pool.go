@@ -28,12 +28,18 @@ type Pool struct {
 }
 
 // addresses identify a TCP connection, also beneath TLS.
-type addresses struct{ local, remote netip.AddrPort }
+type addresses struct {
+	local, remote netip.AddrPort
+	simulated     net.Addr // each simulated connection has a remote address of its own instead
+}
 
 func addressesOf(local, remote net.Addr) addresses {
 	l, _ := local.(*net.TCPAddr)
-	r, _ := remote.(*net.TCPAddr)
-	return addresses{l.AddrPort(), r.AddrPort()}
+	r, ok := remote.(*net.TCPAddr)
+	if !ok {
+		return addresses{simulated: remote}
+	}
+	return addresses{local: l.AddrPort(), remote: r.AddrPort()}
 }
 
 func newPool(size int, onShed func(string, int)) *Pool {
@@ -50,19 +56,18 @@ type listener struct {
 
 func (l listener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
-	tcp, ok := conn.(*net.TCPConn)
-	if !ok {
-		return conn, err // a simulated connection has no descriptor
+	if err != nil {
+		return nil, err
 	}
-	if victim := l.pool.add(tcp); victim != nil {
-		_ = victim.tcp.Close() // its server may have closed it meanwhile
-		l.pool.onShed(victim.tcp.LocalAddr().String(), l.pool.size)
+	if victim := l.pool.add(conn); victim != nil {
+		_ = victim.conn.Close() // its server may have closed it meanwhile
+		l.pool.onShed(victim.conn.LocalAddr().String(), l.pool.size)
 	}
-	return tcp, nil
+	return conn, nil
 }
 
 // add registers a new connection. If the pool is full, it returns another connection that the caller must close.
-func (p *Pool) add(tcp *net.TCPConn) (victim *Conn) {
+func (p *Pool) add(conn net.Conn) (victim *Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.conns) >= p.pruneAt {
@@ -72,7 +77,7 @@ func (p *Pool) add(tcp *net.TCPConn) (victim *Conn) {
 		victim = p.idlest()
 		delete(p.conns, victim.key)
 	}
-	c := &Conn{pool: p, tcp: tcp, key: addressesOf(tcp.LocalAddr(), tcp.RemoteAddr())}
+	c := &Conn{pool: p, conn: conn, key: addressesOf(conn.LocalAddr(), conn.RemoteAddr())}
 	c.Touch()
 	p.conns[c.key] = c
 	return victim
@@ -121,9 +126,10 @@ const (
 // is in no pool.
 type Conn struct {
 	pool   *Pool
-	tcp    *net.TCPConn
+	conn   net.Conn
 	key    addresses
 	called atomic.Bool
+	isHTTP atomic.Bool
 	calls  atomic.Int32
 	active atomic.Int64 // when a call last began, ended or passed a message, since the pool started
 }
@@ -145,8 +151,14 @@ func (c *Conn) rank() int {
 }
 
 func (c *Conn) closed() bool {
-	raw, err := c.tcp.SyscallConn()
-	return err != nil || raw.Control(func(uintptr) {}) != nil
+	switch conn := c.conn.(type) {
+	case *net.TCPConn:
+		raw, err := conn.SyscallConn()
+		return err != nil || raw.Control(func(uintptr) {}) != nil
+	case interface{ Closed() bool }: // a simulated connection
+		return conn.Closed()
+	}
+	return true // any other connection has no descriptor to count
 }
 
 // Touch notes that the connection does work, such as passing a message of a stream.

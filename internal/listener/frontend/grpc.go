@@ -245,7 +245,11 @@ func (g *guard) serve(
 	if err := g.checkFloor(stream.Context(), info.FullMethod); err != nil {
 		return err
 	}
-	conn := g.clients.Begin(stream.Context())
+	// Tools keep a stream of reflection open between their calls, which must not make a stopping node wait.
+	var conn *descriptors.Conn
+	if !strings.HasPrefix(info.FullMethod, "/grpc.reflection.") {
+		conn = g.clients.Begin(stream.Context())
+	}
 	defer conn.End()
 	if isWriteMethod(info.FullMethod) && !info.IsClientStream {
 		if err := g.quotaRefusal(caller); err != nil {

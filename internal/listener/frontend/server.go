@@ -162,6 +162,9 @@ func (d *Server) Close(ctx context.Context) error {
 		return errors.Join(d.bound.GRPC.Close(), d.http.Close(), d.monitor.Close())
 	}
 	d.health.Shutdown()
+	closing, closed := context.WithCancel(ctx)
+	defer closed()
+	go d.guard.clients.CloseIdle(closing)
 	stopped := make(chan struct{})
 	go func() {
 		d.GRPC.GracefulStop()

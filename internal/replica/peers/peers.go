@@ -225,6 +225,9 @@ func (p *Peers) Close() error {
 	if p.Network == nil {
 		return nil
 	}
+	closing, closed := context.WithCancel(context.Background())
+	defer closed()
+	go p.proc.Descriptors.Peers.CloseIdle(closing)
 	return p.Network.Close()
 }
 

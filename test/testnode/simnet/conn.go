@@ -203,6 +203,13 @@ func (c *conn) Close() error {
 	return nil
 }
 
+// Closed reports whether Close has been called.
+func (c *conn) Closed() bool {
+	c.s.n.mu.Lock()
+	defer c.s.n.mu.Unlock()
+	return c.closed
+}
+
 func (c *conn) LocalAddr() net.Addr  { return c.local }
 func (c *conn) RemoteAddr() net.Addr { return c.remote }
 

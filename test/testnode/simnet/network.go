@@ -229,7 +229,8 @@ func (s *Process) connect(to *Process, address string) (net.Conn, error) {
 	out.dialled = out.way
 	in.dialled = out.way
 	mine := &conn{s: s, in: in, out: out, local: simAddr(s.host), remote: simAddr(address)}
-	theirs := &conn{s: to, in: out, out: in, local: simAddr(address), remote: simAddr(s.host)}
+	// The pointer tells the connections of one host apart, as a port does.
+	theirs := &conn{s: to, in: out, out: in, local: simAddr(address), remote: new(simAddr(s.host))}
 	s.conns[mine] = struct{}{}
 	to.conns[theirs] = struct{}{}
 	l.waiting = append(l.waiting, theirs)
