@@ -14,16 +14,34 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
-var errNoSocket = errors.New("its socket is closed, or is in another network namespace")
+var errNoSocket = errors.New("its socket is closed, is in another network namespace, " +
+	"or is in Windows, like that of a browser that calls a node in WSL's mirrored mode")
+
+// ownerOf returns the user who owns the other end of a TCP connection within this machine.
+func ownerOf(conn net.Conn) (uid uint32, err error) {
+	uid, err = lookUp(conn)
+	if err != nil {
+		// A kernel or a sandbox may lack netlink, as our systemd unit does. Its error may be that for a missing socket.
+		uid, err = searchTables(conn)
+	}
+	switch {
+	case wasReset(conn):
+		return 0, errNoSocket
+	case fmt.Sprint(uid) == overflowUID():
+		return 0, errors.New("it may be outside the node's user namespace")
+	}
+	return uid, err
+}
 
 // searching lets one search run at a time, so that searches use at most one core and one descriptor.
 var searching sync.Mutex
 
-// ownerOf returns the user who owns the other end of a TCP connection within this machine. It searches the kernel's
-// tables in /proc. Netlink would be faster, but our systemd unit forbids it.
-func ownerOf(conn net.Conn) (uid uint32, err error) {
+// searchTables finds the owner in /proc, which takes longer the more sockets the machine has.
+func searchTables(conn net.Conn) (uid uint32, err error) {
 	searching.Lock()
 	defer searching.Unlock()
 	// A table is no snapshot: a read can skip a socket when another one closes meanwhile.
@@ -35,12 +53,6 @@ func ownerOf(conn net.Conn) (uid uint32, err error) {
 		if err == nil {
 			break
 		}
-	}
-	switch {
-	case wasReset(conn):
-		return 0, errNoSocket
-	case fmt.Sprint(uid) == overflowUID():
-		return 0, errors.New("it may be outside the node's user namespace")
 	}
 	return uid, err
 }
@@ -67,20 +79,25 @@ func search(path string, key []byte) (uid uint32, err error) {
 }
 
 func searchTable(table io.Reader, key []byte) (uid uint32, err error) {
-	const connecting = 2 // the state SYN_SENT
 	lines := bufio.NewScanner(table)
 	for lines.Scan() {
 		if _, rest, found := bytes.Cut(lines.Bytes(), key); found {
-			var state, inode uint64
+			var state uint8
+			var inode uint64
 			var skip string
 			_, err := fmt.Sscanf(string(rest), "%x %s %s %s %d %s %d", &state, &skip, &skip, &skip, &uid, &skip, &inode)
-			// A closed socket has no inode, and the kernel may report it as root's.
-			if err == nil && inode != 0 && state != connecting {
+			if err == nil && isConnected(state, inode) {
 				return uid, nil
 			}
 		}
 	}
 	return 0, cmp.Or(lines.Err(), errNoSocket)
+}
+
+// isConnected reports whether a socket can be the other end of a connection. A closed socket has no inode, and the
+// kernel may report it as root's.
+func isConnected(state uint8, inode uint64) bool {
+	return inode != 0 && state != unix.BPF_TCP_SYN_SENT && state != unix.BPF_TCP_LISTEN
 }
 
 // wasReset reports whether an accepted connection has ended. Its requests can still be read then, while its addresses

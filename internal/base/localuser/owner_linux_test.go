@@ -85,6 +85,22 @@ func TestOwnUserIsServed(t *testing.T) {
 	})
 }
 
+// Each way hides a fault of the other from the tests of Check.
+func TestBothWaysFindTheOwner(t *testing.T) {
+	inEveryCase(t, func(t *testing.T, _, server *net.TCPConn) {
+		for _, way := range []func(net.Conn) (uint32, error){searchTables, lookUp} {
+			uid, err := way(server)
+			if errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EPROTONOSUPPORT) {
+				t.Skip("SKIPPED: this machine has no sock_diag")
+			}
+			check(t, err)
+			if int(uid) != os.Geteuid() {
+				t.Errorf("the owner is %d", uid)
+			}
+		}
+	})
+}
+
 func TestOtherUserIsRefused(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("SKIPPED: giving a socket to another user needs root")
@@ -138,6 +154,7 @@ func TestListenerOnTheCallersPortProvesNothing(t *testing.T) {
 		check(t, err)
 		defer listener.Close()
 		wantRefusal(t, elsewhere{server, listener.Addr()}, "another network namespace")
+		wantRefusal(t, elsewhere{server, listener.Addr()}, "WSL's mirrored mode")
 	})
 }
 
@@ -154,7 +171,7 @@ func FuzzSearchTable(f *testing.F) {
 }
 
 func BenchmarkOwnerOf(b *testing.B) {
-	for range 2000 {
+	for range 6000 { // 12,000 sockets
 		connect(b, "127.0.0.1", false)
 	}
 	var servers []*net.TCPConn
