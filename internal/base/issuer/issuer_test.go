@@ -1,7 +1,10 @@
 package issuer
 
 import (
+	"bytes"
 	"context"
+	"crypto/rsa"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -79,15 +82,43 @@ func TestKeysThatCannotVerifyAreAProblem(t *testing.T) {
 	}
 }
 
+func TestUnreadableKeyIsNamed(t *testing.T) {
+	p, err := fetched(t, map[string]string{
+		discovery: `{"issuer": "$self", "jwks_uri": "$self/keys"}`,
+		"/keys":   `{"keys": [{"kty": "RSA", "n": "!", "e": "AQAB"}]}`,
+	})
+	if problem := (&Trusted{Provider: p}).Problem(); err != nil || !strings.Contains(problem, "key 1 cannot be read") {
+		t.Errorf("%v, and the problem %q", err, problem)
+	}
+}
+
+func TestKeysAsProvidersWriteThem(t *testing.T) {
+	modulus := bytes.Repeat([]byte{0xfb}, 256)
+	for name, members := range map[string]string{
+		"padded":     fmt.Sprintf(`"n": %q`, base64.URLEncoding.EncodeToString(modulus)),
+		"base64":     fmt.Sprintf(`"n": %q`, base64.StdEncoding.EncodeToString(modulus)),
+		"x5t in hex": fmt.Sprintf(`"n": %q, "x5t": "%X"`, base64.RawURLEncoding.EncodeToString(modulus), modulus[:20]),
+	} {
+		set := &published{document: []byte(`{"keys": [{"kty": "RSA", "e": "AQAB", ` + members + `}]}`)}
+		if err := set.parseKeys(); err != nil || len(set.keys) != 1 {
+			t.Fatalf("%s: %d keys, %v %s", name, len(set.keys), err, set.unreadable)
+		}
+		if got := set.keys[0].Key.(*rsa.PublicKey).N.Bytes(); !bytes.Equal(got, modulus) {
+			t.Errorf("%s: the modulus is %x", name, got)
+		}
+	}
+}
+
 func TestGoogleIssuerWithoutItsScheme(t *testing.T) {
 	for url, accepted := range map[string]bool{"https://accounts.google.com": true, "https://id.example.com": false} {
 		signer := testissuer.New(strings.TrimPrefix(url, "https://"))
-		keys, err := parseKeys(signer.KeySet())
+		keys := &published{document: signer.KeySet()}
+		err := keys.parseKeys()
 		if err != nil {
 			t.Fatal(err)
 		}
 		trusted := &Trusted{Provider: NewProvider(Source{URL: url}), Audiences: []string{testissuer.Audience}}
-		trusted.known.Store(&published{keys: keys})
+		trusted.known.Store(keys)
 		parsed, err := Parse(signer.Token(time.Hour, nil))
 		if err != nil {
 			t.Fatal(err)
@@ -125,12 +156,13 @@ func TestLetterCaseOfClaims(t *testing.T) {
 // No changed token is valid, and no claim or pointer makes the match panic.
 func FuzzToken(f *testing.F) {
 	signer := testissuer.New("https://id.example.com")
-	keys, err := parseKeys(signer.KeySet())
+	keys := &published{document: signer.KeySet()}
+	err := keys.parseKeys()
 	if err != nil {
 		f.Fatal(err)
 	}
 	trusted := &Trusted{Provider: NewProvider(Source{URL: signer.URL}), Audiences: []string{testissuer.Audience}}
-	trusted.known.Store(&published{keys: keys})
+	trusted.known.Store(keys)
 	good := signer.Token(time.Hour, testissuer.Claims{"a": []any{map[string]int{"b/": 1}}})
 	parsed, err := Parse(good)
 	if err != nil {

@@ -2,14 +2,17 @@ package issuer
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -64,8 +67,9 @@ type Provider struct {
 
 // published is the result of a fetch. It is replaced only when it changes, so equal pointers mean equal keys.
 type published struct {
-	document []byte
-	keys     []jose.JSONWebKey
+	document   []byte
+	keys       []jose.JSONWebKey
+	unreadable string // a clause on the first key that could not be read, or empty
 	endpoints
 	dial Dial // by which the provider was reached
 }
@@ -176,8 +180,7 @@ func (p *Provider) fetch(ctx context.Context, dial Dial) (now *published, err er
 	if err != nil {
 		return nil, err
 	}
-	now.keys, err = parseKeys(now.document)
-	return now, err
+	return now, now.parseKeys()
 }
 
 // download returns the document of the provider's keys, and the endpoints that discovery names.
@@ -227,26 +230,48 @@ func get(ctx context.Context, client *http.Client, url string) ([]byte, error) {
 	return io.ReadAll(response.Body)
 }
 
-// parseKeys returns the public signing keys of a JSON Web Key Set. It skips all other keys, so that a key of a new
-// kind does not hide the rest. A set without such a key is valid: it withdraws all earlier ones.
-func parseKeys(document []byte) (keys []jose.JSONWebKey, err error) {
+// parseKeys reads the public signing keys of the document, a JSON Web Key Set. It skips all other keys, so that a key
+// of a new kind does not hide the rest. A set without such a key is valid: it withdraws all earlier ones.
+func (p *published) parseKeys() error {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
 	}
-	if err := json.Unmarshal(input.Decode(document), &set); err != nil {
-		return nil, fmt.Errorf("the keys are not a JSON Web Key Set: %w", err)
+	if err := json.Unmarshal(input.Decode(p.document), &set); err != nil {
+		return fmt.Errorf("the keys are not a JSON Web Key Set: %w", err)
 	}
 	if set.Keys == nil {
-		return nil, errors.New(`the keys are not a JSON Web Key Set: the list "keys" is missing`)
+		return errors.New(`the keys are not a JSON Web Key Set: the list "keys" is missing`)
 	}
 	if len(set.Keys) > maxKeys {
-		return nil, fmt.Errorf("there are %d keys, the limit is %d", len(set.Keys), maxKeys)
+		return fmt.Errorf("there are %d keys, the limit is %d", len(set.Keys), maxKeys)
 	}
-	for _, text := range set.Keys {
-		var key jose.JSONWebKey
-		if key.UnmarshalJSON(text) == nil && key.IsPublic() && key.Use != "enc" {
-			keys = append(keys, key)
+	for i, text := range set.Keys {
+		key, err := parseKey(text)
+		if err != nil {
+			p.unreadable = cmp.Or(p.unreadable, fmt.Sprintf("; key %d cannot be read: %.200s", i+1, err))
+		} else if key.IsPublic() && key.Use != "enc" {
+			p.keys = append(p.keys, key)
 		}
 	}
-	return keys, nil
+	return nil
+}
+
+var toBase64URL = strings.NewReplacer("=", "", "+", "-", "/", "_")
+
+// parseKey reads one key, also if its numbers are in ordinary base64, as some providers write them. It ignores the
+// key's certificate and thumbprints, which verify no token and are often malformed.
+func parseKey(text []byte) (key jose.JSONWebKey, err error) {
+	var members map[string]any
+	if err := json.Unmarshal(text, &members); err != nil {
+		return key, err
+	}
+	maps.DeleteFunc(members, func(name string, _ any) bool { return strings.HasPrefix(name, "x5") })
+	for _, name := range []string{"n", "e", "x", "y"} {
+		if number, ok := members[name].(string); ok {
+			members[name] = toBase64URL.Replace(number)
+		}
+	}
+	text, _ = json.Marshal(members) // it has just been decoded
+	err = key.UnmarshalJSON(text)
+	return key, err
 }

@@ -56,7 +56,8 @@ func (t *Trusted) Problem() string {
 		return fmt.Sprintf("the keys of the issuer %s cannot be fetched, so %s: %.400s", t.Name, effect, err)
 	}
 	if t.hasNoKey() {
-		return fmt.Sprintf("the issuer %s publishes no public key for signatures, so its tokens are refused", t.Name)
+		return fmt.Sprintf("the issuer %s publishes no public key for signatures, so its tokens are refused%s",
+			t.Name, t.known.Load().unreadable)
 	}
 	for _, c := range []*Client{t.Console, t.CLI} {
 		if err := c.problem(); err != nil {
