@@ -45,7 +45,8 @@ func TestPartsStayWithinTheirLimits(t *testing.T) {
 type mock struct {
 	*httptest.Server
 	mu     sync.Mutex
-	busy   int // requests that it will refuse with 503
+	busy   int  // requests that it will refuse with 503
+	stale  bool // it issues credentials that have expired, and refuses them
 	issued int
 	seen   string // the last request to the bucket
 }
@@ -53,13 +54,18 @@ type mock struct {
 func (m *mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	expires := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
+	expires, token := time.Now().Add(time.Hour).UTC().Format(time.RFC3339), "hidden2"
+	if m.stale {
+		expires, token = "2020-01-01T00:00:00Z", "hidden-expired"
+	}
 	role := func(key string) {
 		m.issued++
-		fmt.Fprintf(w, `{"Code":"Success","AccessKeyId":%q,"SecretAccessKey":"hidden1","Token":"hidden2","Expiration":%q}`, key, expires)
+		fmt.Fprintf(w, `{"Code":"Success","AccessKeyId":%q,"SecretAccessKey":"hidden1","Token":%q,"Expiration":%q}`, key, token, expires)
 	}
 	imds := r.Header.Get("X-Aws-Ec2-Metadata-Token") == "session"
 	switch path := r.URL.Path; {
+	case r.Header.Get("X-Amz-Security-Token") == "hidden-expired":
+		http.Error(w, "<Error><Code>ExpiredToken</Code></Error>", http.StatusBadRequest)
 	case m.busy > 0:
 		m.busy--
 		w.WriteHeader(http.StatusServiceUnavailable)
@@ -80,8 +86,8 @@ func (m *mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		m.issued++
 		fmt.Fprintf(w, `<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/">
 			<AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>WEB</AccessKeyId><SecretAccessKey>hidden1</SecretAccessKey>
-			<SessionToken>hidden2</SessionToken><Expiration>%s</Expiration></Credentials></AssumeRoleWithWebIdentityResult>
-			</AssumeRoleWithWebIdentityResponse>`, expires)
+			<SessionToken>%s</SessionToken><Expiration>%s</Expiration></Credentials></AssumeRoleWithWebIdentityResult>
+			</AssumeRoleWithWebIdentityResponse>`, token, expires)
 	case r.FormValue("Action") == "AssumeRole" && strings.Contains(r.Header.Get("Authorization"), "Credential=FILE/"):
 		m.issued++
 		fmt.Fprintf(w, `<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId>ROLE</AccessKeyId>
@@ -208,6 +214,36 @@ func TestBusyCredentialsServiceIsWaitedFor(t *testing.T) {
 		}
 		if err := c.Put(t.Context(), Address{"bucket", "key"}, nil); !strings.Contains(fmt.Sprint(err), "refused") {
 			t.Errorf("with %s the bucket was not reached: %v", env, err)
+		}
+		c.Close()
+	}
+}
+
+func TestFailedRenewalIsTransient(t *testing.T) {
+	for _, env := range []string{
+		"AWS_WEB_IDENTITY_TOKEN_FILE=DIR/token", "AWS_EC2_METADATA_DISABLED=false",
+		"AWS_CONTAINER_CREDENTIALS_FULL_URI=MOCK/pod AWS_CONTAINER_AUTHORIZATION_TOKEN=hidden-token",
+	} {
+		m := startMock(t, env, "")
+		m.stale = true
+		c, err := Connect()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.source.Retrieve(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		m.mu.Lock()
+		m.stale = false
+		m.busy = 2
+		m.mu.Unlock()
+		var waits []error
+		ctx := WithWaits(t.Context(), func(err error) { waits = append(waits, err) })
+		if err := c.Put(ctx, Address{"bucket", "key"}, nil); !strings.Contains(fmt.Sprint(err), "refused") {
+			t.Errorf("with %s the bucket was not reached with valid credentials: %v", env, err)
+		}
+		if len(waits) != 1 || !strings.Contains(waits[0].Error(), "get credentials from") {
+			t.Errorf("with %s it has waited for %v", env, waits)
 		}
 		c.Close()
 	}

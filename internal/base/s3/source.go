@@ -8,10 +8,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
 )
+
+// leastValidity is how long credentials must still be valid, so that they do not expire before a request arrives.
+const leastValidity = 10 * time.Second
 
 // source is a provider of credentials that remembers every secret that it has passed on, so that errors can be
 // redacted: a server or a proxy may echo a request in its error.
@@ -31,6 +35,12 @@ func (e *credentialsError) Unwrap() error { return e.error }
 // Retrieve implements aws.CredentialsProvider.
 func (s *source) Retrieve(ctx context.Context) (aws.Credentials, error) {
 	key, err := s.provider.Retrieve(ctx)
+	// After a failed renewal, the SDK's cache hides the error and serves the old credentials for a minute or more, even
+	// if they have expired. An empty cache asks the source again, and returns its error.
+	if cache, ok := s.provider.(*aws.CredentialsCache); ok && key.CanExpire && time.Until(key.Expires) < leastValidity {
+		cache.Invalidate()
+		key, err = cache.Retrieve(ctx)
+	}
 	if err == nil && !key.HasKeys() {
 		err = errors.New("it returned no key")
 	}
