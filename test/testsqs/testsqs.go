@@ -45,6 +45,11 @@ func (m Message) Attribute(name string) string { return m.Attributes[name].Strin
 
 // Server serves both services. The zero value is ready for use.
 type Server struct {
+	// MaxBytes is the queues' limit on a message's body, if it is not 0.
+	MaxBytes int
+	// The opt-in regions that the account of NodeKey, and that of the roles, have not enabled.
+	NodeLacks, RolesLack []string
+
 	mu       sync.Mutex
 	trust    map[string]func(externalID string) bool
 	sessions map[string]url.Values // the requests that made them, by their access keys
@@ -93,7 +98,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	key := signerOf(r, body)
 	if r.Header.Get("X-Amz-Target") == "" {
 		form, _ := url.ParseQuery(string(body))
-		s.assumeRole(w, key, form)
+		s.assumeRole(w, key, regionOf(r), form)
 		return
 	}
 	m := Message{Sender: key}
@@ -108,6 +113,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		Refuse(w, http.StatusForbidden, "ExpiredTokenException")
 	case session != nil && !strings.Contains(session.Get("Policy"), ":"+queue+`"`):
 		Refuse(w, http.StatusForbidden, "AccessDeniedException")
+	case s.MaxBytes > 0 && len(m.MessageBody) > s.MaxBytes:
+		w.WriteHeader(http.StatusBadRequest)
+		fmt.Fprintf(w, `{"__type": "com.amazon.coral.service#InvalidParameterValueException", "message": `+
+			`"One or more parameters are invalid. Reason: Message must be shorter than %d bytes."}`, s.MaxBytes)
 	default:
 		if session != nil {
 			m.Sender = session.Get("RoleArn")
@@ -124,11 +133,18 @@ func Refuse(w http.ResponseWriter, status int, code string) {
 	fmt.Fprintf(w, `{"__type": "com.amazonaws.sqs#%s", "message": "refused"}`, code)
 }
 
-func (s *Server) assumeRole(w http.ResponseWriter, key string, form url.Values) {
+func (s *Server) assumeRole(w http.ResponseWriter, key, region string, form url.Values) {
 	s.assumed = append(s.assumed, form)
-	if allows := s.trust[form.Get("RoleArn")]; key != NodeKey || allows == nil || !allows(form.Get("ExternalId")) {
+	var refusal string
+	switch allows := s.trust[form.Get("RoleArn")]; {
+	case slices.Contains(s.NodeLacks, region):
+		refusal = "InvalidClientTokenId"
+	case key != NodeKey || slices.Contains(s.RolesLack, region) || allows == nil || !allows(form.Get("ExternalId")):
+		refusal = "AccessDenied"
+	}
+	if refusal != "" {
 		w.WriteHeader(http.StatusForbidden)
-		fmt.Fprint(w, `<ErrorResponse><Error><Code>AccessDenied</Code><Message>no</Message></Error></ErrorResponse>`)
+		fmt.Fprintf(w, `<ErrorResponse><Error><Code>%s</Code><Message>no</Message></Error></ErrorResponse>`, refusal)
 		return
 	}
 	id := fmt.Sprint("ASIA", len(s.assumed))
@@ -142,6 +158,14 @@ func (s *Server) assumeRole(w http.ResponseWriter, key string, form url.Values) 
 }
 
 var authorization = regexp.MustCompile(`Credential=([^/]+)/\d+/([^/]+)/([^/]+)/aws4_request, SignedHeaders=([^,]+),`)
+
+// regionOf returns the region for which a request is signed, or "".
+func regionOf(r *http.Request) string {
+	if parts := authorization.FindStringSubmatch(r.Header.Get("Authorization")); parts != nil {
+		return parts[2]
+	}
+	return ""
+}
 
 // signerOf returns the access key whose secret has signed a request as it arrived, or "".
 func signerOf(r *http.Request, body []byte) string {

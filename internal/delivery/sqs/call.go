@@ -12,6 +12,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/sealane/sealane/internal/delivery"
+	"github.com/sealane/sealane/internal/delivery/endpoint"
+	"github.com/sealane/sealane/internal/exportbody"
 
 	webhook "github.com/sealane/sealane/internal/delivery/http"
 )
@@ -29,7 +31,9 @@ func (a *api) Prepare(ctx context.Context, side http.RoundTripper, now time.Time
 
 // Call implements webhook.API.
 func (a *api) Call(from *webhook.APIMessage) (*webhook.APICall, *delivery.Outcome) {
-	m, refused := newMessage(&a.spec, from)
+	id := endpoint.ID(from.MessageID, from.Generation)
+	_, tooLarge := a.tooLarge.Load(id)
+	m, refused := newMessage(&a.spec, from, tooLarge)
 	if refused != nil {
 		return nil, refused
 	}
@@ -51,9 +55,13 @@ func (a *api) Call(from *webhook.APIMessage) (*webhook.APICall, *delivery.Outcom
 		Hidden:  s.hidden,
 		Classify: func(status int, h http.Header, body []byte) delivery.Outcome {
 			if status/100 == 2 {
+				a.tooLarge.Delete(id)
 				return classifySuccess(status, body, m, mayBeDropped)
 			}
 			out := classifyError(status, h, body)
+			if out.Evidence.ErrorClass == classTooLarge && exportbody.IsExport(from.MessageID) {
+				a.tooLarge.Store(id, true)
+			}
 			// SQS refuses an expired or revoked session with one of these two classes, so mark the session for renewal.
 			if class := out.Evidence.ErrorClass; class == classCredentials || class == classDenied {
 				s.refused.Store(true)

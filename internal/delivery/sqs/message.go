@@ -47,10 +47,11 @@ type attribute struct {
 }
 
 // newMessage returns the message of an attempt, or the outcome of one that SQS would refuse.
-func newMessage(s *Spec, from *webhook.APIMessage) (*message, *delivery.Outcome) {
+// tooLarge says that the queue has refused the message for its size.
+func newMessage(s *Spec, from *webhook.APIMessage, tooLarge bool) (*message, *delivery.Outcome) {
 	m := messageWith(s, from, from.Payload)
 	// Drop the payload of a dead letter's export that is too large for SQS, or the export would be retried forever.
-	if m.size() > maxMessageBytes && exportbody.IsExport(from.MessageID) {
+	if (tooLarge || m.size() > maxMessageBytes) && exportbody.IsExport(from.MessageID) {
 		m = messageWith(s, from, exportbody.WithoutPayload(from.Payload))
 	}
 	return m, m.check()

@@ -41,6 +41,9 @@ var (
 	// regionName has no character that could end a host name, because a region becomes part of one.
 	regionName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}$`)
 	awsRegion  = regexp.MustCompile(`^[a-z]{2,4}(-[a-z]{1,12}){1,2}-[0-9]{1,2}$`)
+	// defaultRegion matches the regions that are enabled in every account. AWS adds no more of them.
+	defaultRegion = regexp.MustCompile(`^(us-(east|west)-[12]|(ca|eu)-central-1|(eu-west|ap-northeast)-[123]|` +
+		`ap-southeast-[12]|(eu-north|ap-south|sa-east)-1)$`)
 	// sqsHost matches the form of the usual, FIPS, dual-stack, VPC and legacy hosts of SQS. Its groups are the mark of
 	// FIPS, the region, a legacy host's region, and the domain.
 	sqsHost = regexp.MustCompile(`^(?:(?:[a-z0-9-]+\.)?sqs(-fips)?\.([a-z0-9-]+)(?:\.vpce)?|([a-z0-9-]+)\.queue)` +

@@ -120,6 +120,9 @@ func classifyError(status int, h http.Header, body []byte) delivery.Outcome {
 	if text := cmp.Or(e.Message, xmlText(body, "Message")); text != "" {
 		detail += ": " + text
 	}
+	if r == ruleMessage && strings.Contains(detail, "must be shorter than") {
+		class = classTooLarge // the queue has a lower limit than SQS
+	}
 	o := r.outcome(status, class, detail)
 	if r == ruleLane {
 		// This detail tells the shard that new credentials may help, so changing them ends the lane's wait at once.

@@ -127,9 +127,14 @@ func (all *sessions) fetch(ctx context.Context, side http.RoundTripper) (*sessio
 	case all.spec.RoleARN == "":
 		return &session{key: own, useFor: identityUse}, nil
 	}
-	key, err := all.assumeGuarded(ctx, all.stsClient(all.stsRegion(), own, side))
+	region, ofQueue := all.stsRegion(), all.spec.Queue.Region
+	key, err := all.assumeGuarded(ctx, all.stsClient(region, own, side))
+	// STS denies every role of an account that has not enabled the region. The queue's region is enabled for its owner.
+	if isDenied(err) && region != ofQueue && !defaultRegion.MatchString(region) {
+		key, err = all.assumeGuarded(ctx, all.stsClient(ofQueue, own, side))
+	}
 	// STS does not know an identity in a region that the identity's account has not enabled.
-	if hasCode(err, "InvalidClientTokenId", "RegionDisabled") && samePartition(all.spec.Queue.Region, firstRegion) {
+	if hasCode(err, "InvalidClientTokenId", "RegionDisabled") && samePartition(ofQueue, firstRegion) {
 		key, err = all.assumeGuarded(ctx, all.stsClient(firstRegion, own, side))
 	}
 	if s := all.current.Load(); s != nil && (isDenied(err) || errors.Is(err, errOpenRole)) {

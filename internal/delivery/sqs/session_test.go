@@ -42,10 +42,14 @@ func renewAt(t *testing.T, host, region string, sts inMemory) error {
 }
 
 func TestWhichSTSIsAsked(t *testing.T) {
-	const notEnabled = "me-south-1"
 	for _, c := range []struct{ queue, nodeRegion, want string }{
 		{"sqs.me-south-1.amazonaws.com", "eu-west-1", "sts.eu-west-1.amazonaws.com"},
 		{"sqs.me-south-1.amazonaws.com", "", "sts.me-south-1.amazonaws.com sts.us-east-1.amazonaws.com"},
+		{"sqs.eu-west-2.amazonaws.com", "il-central-1", "sts.il-central-1.amazonaws.com sts.eu-west-2.amazonaws.com"},
+		{
+			"sqs.me-south-1.amazonaws.com", "il-central-1",
+			"sts.il-central-1.amazonaws.com sts.me-south-1.amazonaws.com sts.us-east-1.amazonaws.com",
+		},
 		{"sqs.eu-west-2.amazonaws.com", "", "sts.eu-west-2.amazonaws.com"},
 		{"sqs.eu-west-2.amazonaws.com", "auto", "sts.eu-west-2.amazonaws.com"}, // the region of another S3 service
 		{"sqs.cn-north-1.amazonaws.com.cn", "eu-west-1", "sts.cn-north-1.amazonaws.com.cn"},
@@ -54,15 +58,11 @@ func TestWhichSTSIsAsked(t *testing.T) {
 		{"sqs-fips.us-east-2.amazonaws.com", "eu-west-1", "sts-fips.us-east-2.amazonaws.com"},
 		{"sqs.us-east-2.api.aws", "eu-west-1", "sts.eu-west-1.api.aws"},
 	} {
-		roles := &testsqs.Server{}
+		roles := &testsqs.Server{NodeLacks: []string{"me-south-1"}, RolesLack: []string{"il-central-1"}}
 		roles.Trust(role, testsqs.Only("mine"))
 		var hosts []string
 		err := renewAt(t, c.queue, c.nodeRegion, func(w http.ResponseWriter, r *http.Request) {
 			hosts = append(hosts, r.URL.Host)
-			if strings.Contains(r.URL.Host, notEnabled) {
-				refuseRole(w, http.StatusForbidden, "InvalidClientTokenId", "unknown")
-				return
-			}
 			r.Host = cmp.Or(r.Host, r.URL.Host)
 			r.RequestURI = r.URL.RequestURI()
 			roles.ServeHTTP(w, r)

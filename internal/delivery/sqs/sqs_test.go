@@ -40,9 +40,10 @@ const (
 // bench opens targets on a clock that a test can move.
 type bench struct {
 	testing.TB
-	url     string
-	ahead   atomic.Int64
-	adapter *webhook.Adapter
+	url      string
+	ahead    atomic.Int64
+	adapter  *webhook.Adapter
+	tooLarge sync.Map
 }
 
 func newBench(t testing.TB, h http.Handler) *bench {
@@ -73,6 +74,7 @@ func (b *bench) open(node Node, queueURL string, s Spec) delivery.Target {
 	if s.Queue, problem = ParseQueue(queueURL, "eu-west-1", s.AccessKeyID == ""); problem != nil {
 		b.Fatal(problem)
 	}
+	node.TooLarge = &b.tooLarge
 	target, err := Open(b.adapter, node, s)
 	if err != nil {
 		b.Fatal(err)
@@ -236,6 +238,24 @@ func TestAnOversizedExportLosesItsPayload(t *testing.T) {
 	if got := queues.Messages()[0].MessageBody; got != `{"id":"1","payload_omitted":true}` {
 		t.Errorf("the queue has %.80s", got)
 	}
+}
+
+func TestAnExportOverTheQueuesOwnLimitLosesItsPayload(t *testing.T) {
+	queues := &testsqs.Server{MaxBytes: 256 << 10}
+	b := newBench(t, queues)
+	target, r := b.withKey("a", Spec{}), deliverytest.Message()
+	r.Payload = []byte(`{"id":"1","payload":"` + strings.Repeat("A", 300_000) + `"}`)
+	for range 2 { // an ordinary message is never shortened
+		b.want(b.send(target, r), "SQS_MESSAGE SQS_TOO_LARGE")
+	}
+	r.MessageID = "exp_1"
+	b.want(b.send(target, r), "SQS_MESSAGE SQS_TOO_LARGE")
+	b.want(b.send(b.withKey("a", Spec{}), r), "SQS_SENT") // an idle target does not last until a late retry
+	if got := queues.Messages()[0].MessageBody; got != `{"id":"1","payload_omitted":true}` {
+		t.Errorf("the queue has %.80s", got)
+	}
+	r.MessageID = "exp_2" // each export is first tried whole
+	b.want(b.send(target, r), "SQS_MESSAGE SQS_TOO_LARGE")
 }
 
 func TestNoAttributeIsLost(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/url"
+	"sync"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
@@ -38,7 +39,7 @@ type Spec struct {
 	Webhook webhook.Spec
 }
 
-// Node is what a node offers to the targets that have no access key.
+// Node is what a node offers to its targets. Those with an access key use only TooLarge.
 type Node struct {
 	// Identity returns the node's own credentials. Its errors are not shown.
 	Identity aws.CredentialsProvider
@@ -46,6 +47,9 @@ type Node struct {
 	Region func() string
 	// SQSEndpoint and STSEndpoint are the operator's URLs for the two services. Empty: those of AWS.
 	SQSEndpoint, STSEndpoint string
+	// TooLarge has the IDs of the exports that a queue has refused for their size, until their retries arrive. A
+	// target may be closed in between. The limit itself is not kept, because the queue's owner may raise it.
+	TooLarge *sync.Map
 }
 
 // api implements webhook.API for one queue.
@@ -56,6 +60,7 @@ type api struct {
 	// let anybody who knows another customer's ID sign with that customer's secret.
 	signer   *v4.Signer
 	sessions *sessions // nil with an access key
+	tooLarge *sync.Map // see Node
 }
 
 // target adds the queue's part of a request to the hash of the HTTP target.
@@ -66,7 +71,7 @@ type target struct {
 
 // Open prepares a target without any I/O.
 func Open(connections *webhook.Adapter, node Node, s Spec) (delivery.Target, error) {
-	a := &api{spec: s, signer: v4.NewSigner()}
+	a := &api{spec: s, signer: v4.NewSigner(), tooLarge: node.TooLarge}
 	address := s.Queue.origin
 	if s.AccessKeyID == "" {
 		a.sessions = newSessions(node, &a.spec)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"sync"
 	"sync/atomic"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -27,6 +28,7 @@ func (Kind) Opener(n adapter.Node) delivery.Opener {
 		Region:      identity.Region,
 		SQSEndpoint: os.Getenv("AWS_ENDPOINT_URL_SQS"),
 		STSEndpoint: os.Getenv("AWS_ENDPOINT_URL_STS"),
+		TooLarge:    &sync.Map{},
 	}
 	return func(s delivery.Source) (delivery.Target, error) {
 		if _, err := n.Proxy(); err != nil {
