@@ -11,8 +11,14 @@ const typescriptTypesHead = `
 /** Bytes are sent as they are, text as UTF-8, and a plain object or an array as JSON. */
 export type Payload = Uint8Array | ArrayBuffer | string | object;
 
+/** A Temporal.Instant. The type is spelled out, so that a program needs no library with Temporal's types. */
+export type Instant = { readonly [Symbol.toStringTag]: "Temporal.Instant"; toJSON(): string };
+
+/** A time in a request. A string has the form of RFC 3339. */
+export type Time = Date | Instant | string;
+
 /** The fields to change. null removes one. */
-export type Patch<T> = T extends unknown[] | Date ? T : T extends object ? { [K in keyof T]?: Patch<T[K]> | null } : T;
+export type Patch<T> = T extends unknown[] | Time ? T : T extends object ? { [K in keyof T]?: Patch<T[K]> | null } : T;
 `
 
 func typescriptTypes(m *model) string {
@@ -58,7 +64,7 @@ var typescript = &syntax{
 	},
 	mapOf: "Record<string, %s>",
 	accepted: map[string]string{
-		"byte": "Payload", "date-time": "Date | string", "uint64": "number | string", "int64": "number | string",
+		"byte": "Payload", "date-time": "Time", "uint64": "number | string", "int64": "number | string",
 		"json": "string | object",
 	},
 	plain:    map[string]string{"string": "string", "integer": "number", "number": "number", "boolean": "boolean"},

@@ -5,7 +5,7 @@ import type { Handler } from "./handler.js";
 import { type CallOptions, type ClientOptions, defaultUrl, Nodes, Transport } from "./transport.js";
 import type { Operation, PublishRequest, SubmitRequest } from "./types.js";
 import { sleep } from "./values.js";
-import { type Accepted, type Answer, type Published, Writer } from "./write.js";
+import { type Accepted, type Batch, type BatchOptions, type Published, Writer } from "./write.js";
 
 /** A client for one cluster. Its other methods are generated, in api.ts. It needs no closing. */
 export class Client extends Api {
@@ -30,9 +30,15 @@ export class Client extends Api {
     return new Writer<Accepted>(this.transport, "messages", options).one(message);
   }
 
-  /** Resolves to the answer of each message, in order. The accepted ones of an ordering key keep their order. */
-  async submitBatch(messages: Iterable<SubmitRequest>, options?: CallOptions): Promise<Answer<Accepted>[]> {
-    return new Writer<Accepted>(this.transport, "messages", options).many(messages);
+  /**
+   * Resolves to the answer of each message, in order. The accepted ones of an ordering key keep their order. Unless all
+   * are accepted, it rejects with a BatchError that has the answers.
+   */
+  async submitBatch<E extends boolean = false>(
+    messages: Iterable<SubmitRequest>,
+    { returnErrors, ...options }: BatchOptions<E> = {},
+  ): Promise<Batch<Accepted, E>> {
+    return new Writer<Accepted>(this.transport, "messages", options).batch(messages, returnErrors);
   }
 
   /** Appends an entry to a stream, with the retries and errors of submit. */
@@ -40,9 +46,12 @@ export class Client extends Api {
     return new Writer<Published>(this.transport, "entries", options).one(entry);
   }
 
-  /** Resolves to the answer of each entry, in order. The accepted ones of an ordering key keep their order. */
-  async publishBatch(entries: Iterable<PublishRequest>, options?: CallOptions): Promise<Answer<Published>[]> {
-    return new Writer<Published>(this.transport, "entries", options).many(entries);
+  /** Appends entries to streams, with the answers and errors of submitBatch. */
+  async publishBatch<E extends boolean = false>(
+    entries: Iterable<PublishRequest>,
+    { returnErrors, ...options }: BatchOptions<E> = {},
+  ): Promise<Batch<Published, E>> {
+    return new Writer<Published>(this.transport, "entries", options).batch(entries, returnErrors);
   }
 
   /**

@@ -1,6 +1,7 @@
 import type { Reason } from "./tables.js";
 import type { FieldViolation, Status } from "./types.js";
 import { milliseconds } from "./values.js";
+import type { Accepted, Answer, Published } from "./write.js";
 
 /** gRPC's codes, which REST errors carry too. */
 export const Code = {
@@ -65,6 +66,13 @@ export class MaybeAcceptedError extends SealaneError {
   ) {
     super(`maybe accepted, with the idempotency key ${idempotency_key}: ${last.message}`, { ...last, noEffect: false });
   }
+}
+
+/** Some items of a batch were not accepted, or only maybe. The others are stored, so send only the former again. */
+export class BatchError extends SealaneError {
+  override name = "BatchError";
+  /** The answer of each item, in order. */
+  results: Answer<Accepted | Published>[] = [];
 }
 
 export function fromStatus(status: Status | undefined): SealaneError {

@@ -1,6 +1,6 @@
 export { Client } from "./client.js";
 export type { ConsumeOptions } from "./consume.js";
-export { MaybeAcceptedError, NotAcceptedError, SealaneError } from "./errors.js";
+export { BatchError, MaybeAcceptedError, NotAcceptedError, SealaneError } from "./errors.js";
 export type { FollowOptions } from "./follow.js";
 export {
   Delivery,
@@ -21,4 +21,4 @@ export type { CallOptions, ClientOptions } from "./transport.js";
 export type * as types from "./types.js";
 export { newKey } from "./values.js";
 export { version } from "./version.js";
-export type { Accepted, Answer, Published } from "./write.js";
+export type { Accepted, Answer, Batch, BatchOptions, Published } from "./write.js";

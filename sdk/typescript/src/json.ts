@@ -37,10 +37,11 @@ function lossInItem(item: unknown): string | undefined {
 function lossIn(given: unknown): string | undefined {
   let value = given;
   if (hasToJson(given)) {
-    // The dates of Moment, Day.js and Luxon also have the value NaN if they are invalid.
-    if (typeof given.valueOf === "function" && Number.isNaN(given.valueOf())) return " is an invalid date";
-    if (types.isDate(given)) return undefined;
     value = given.toJSON();
+    // An invalid date, also of Moment, Day.js or Luxon, becomes null and has the value NaN. Only then is the value
+    // read, because valueOf throws for the types of Temporal.
+    if (value === null && typeof given.valueOf === "function" && Number.isNaN(given.valueOf()))
+      return " is an invalid date";
   }
   if (typeof value === "number") return Number.isFinite(value) ? undefined : ` is ${value}`;
   if (typeof value !== "object" || value === null) return undefined;

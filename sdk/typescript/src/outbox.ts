@@ -2,7 +2,7 @@
 // `sealane outbox init` creates the table, and `sealane outbox relay` publishes its rows.
 import { checkFields } from "./json.js";
 import { currentTrace, traced } from "./trace.js";
-import type { Payload } from "./types.js";
+import type { Payload, Time } from "./types.js";
 import { encodePayload, newKey, timestamp } from "./values.js";
 
 interface Common {
@@ -16,8 +16,8 @@ interface Common {
   attributes?: Record<string, string>;
   traceparent?: string;
   tracestate?: string;
-  deliver_at?: Date | string;
-  expire_at?: Date | string;
+  deliver_at?: Time;
+  expire_at?: Time;
 }
 
 interface ForStream {

@@ -9,8 +9,8 @@ import { checkOptions, checkRange, encodePayload, onAbort, timestamp } from "./v
 
 export type DeliveryFields = Partial<Omit<Delivery, "payload" | "published_at" | "expire_at" | "json">> & {
   payload?: types.Payload;
-  published_at?: Date | string;
-  expire_at?: Date | string;
+  published_at?: types.Time;
+  expire_at?: types.Time;
 };
 
 /** Returns a delivery for a handler's unit test. The payload is encoded as by publish. */

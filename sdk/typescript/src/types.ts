@@ -3,8 +3,14 @@
 /** Bytes are sent as they are, text as UTF-8, and a plain object or an array as JSON. */
 export type Payload = Uint8Array | ArrayBuffer | string | object;
 
+/** A Temporal.Instant. The type is spelled out, so that a program needs no library with Temporal's types. */
+export type Instant = { readonly [Symbol.toStringTag]: "Temporal.Instant"; toJSON(): string };
+
+/** A time in a request. A string has the form of RFC 3339. */
+export type Time = Date | Instant | string;
+
 /** The fields to change. null removes one. */
-export type Patch<T> = T extends unknown[] | Date ? T : T extends object ? { [K in keyof T]?: Patch<T[K]> | null } : T;
+export type Patch<T> = T extends unknown[] | Time ? T : T extends object ? { [K in keyof T]?: Patch<T[K]> | null } : T;
 
 /** Gives up on the export of dead letters. The dead letters stay. */
 export interface AbandonExport {
@@ -367,15 +373,15 @@ export interface CancelBody {
 /** Cancels waiting messages, and makes a consumer group skip the entries that it has not read. A message that the receiver may have is refused with TOO_LATE, and what arrives after the operation has begun is left alone. Fields that are set must all match. */
 export interface CancelMessages {
   /** Only what was submitted or published at or after this time. */
-  accepted_after?: Date | string;
+  accepted_after?: Time;
   /** Only what was submitted or published before this time. */
-  accepted_before?: Date | string;
+  accepted_before?: Time;
   /** Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. Consumer groups are included with include_held and a filter by type or time of acceptance. Otherwise the result names those that have a match. */
   all_destinations?: boolean;
   /** The same for every namespace. Needs the role platform too. */
   all_namespaces?: boolean;
   /** Only messages whose deliver_at is this time or a later one. */
-  deliver_after?: Date | string;
+  deliver_after?: Time;
   /** Name of the destination; either this or subscription. */
   destination?: string;
   /** Only count. */
@@ -671,9 +677,9 @@ export interface CountDeadLettersQuery {
   /** Only of this event type, or of a prefix such as `invoice.*`. */
   "filter.event_type"?: string;
   /** Failed at or after this time. */
-  "filter.failed_after"?: Date | string;
+  "filter.failed_after"?: Time;
   /** Failed before this time. */
-  "filter.failed_before"?: Date | string;
+  "filter.failed_before"?: Time;
   /** Reason of the failure. - REASON_UNSPECIFIED: The generation has not ended. - PUBLISHED: An attempt was published. - EVIDENCE: Later evidence showed that an unknown attempt had been published. - PERMANENT_FAILURE: The receiver refused the message for good. - EXHAUSTED: The attempts that the policy allows are used up. - UNCERTAINTY_GIVEN_UP: The policy gave up on an uncertainty (when_exhausted: dead_letter). - OPERATOR_GAVE_UP: A named operator gave up on an uncertainty. - LANE_CLOSED: The lane was closed before the generation was admitted. A replay needs the destination to be created again. - EXPIRE_AT: expire_at passed. - LIFETIME: The lifetime of the retry policy passed. - CANCELLED: A client cancelled it. - RESCHEDULED: A client rescheduled it. - REPLAYED: A replay made the next generation. - DISCARDED: CANCELLED without its payload: it failed for good in a consumer group that keeps no dead letters. - ERASED: CANCELLED because the entry that it was made of was erased. */
   "filter.reason"?: "REASON_UNSPECIFIED" | "PUBLISHED" | "EVIDENCE" | "PERMANENT_FAILURE" | "EXHAUSTED" | "UNCERTAINTY_GIVEN_UP" | "OPERATOR_GAVE_UP" | "LANE_CLOSED" | "EXPIRE_AT" | "LIFETIME" | "CANCELLED" | "RESCHEDULED" | "REPLAYED" | "DISCARDED" | "ERASED";
   /** Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it. */
@@ -704,7 +710,7 @@ export type Coverage = "COVERAGE_UNSPECIFIED" | "COMPLETE" | "PARTIAL" | "UNKNOW
 /** The key to create. */
 export interface CreateApiKeyRequest {
   /** Absent: never. If the caller's own key expires, this is required and cannot be later. */
-  expires_at?: Date | string;
+  expires_at?: Time;
   /** With sha256, for a key that the caller generated: its id. The same request then succeeds again, so a lost response loses nothing. Empty: the node generates the key. */
   id?: string;
   /** `[a-z0-9][a-z0-9._-]{0,62}`. It is unique among the namespace's active keys, so a retry makes no second key. */
@@ -1046,9 +1052,9 @@ export interface DeadLetterFilter {
   /** Only of this event type, or of a prefix such as `invoice.*`. */
   event_type?: string;
   /** Failed at or after this time. */
-  failed_after?: Date | string;
+  failed_after?: Time;
   /** Failed before this time. */
-  failed_before?: Date | string;
+  failed_before?: Time;
   /** Reason of the failure. */
   reason?: TerminalReason;
   /** Only those of the row with this DeadLetterGroup.selector. Other fields may narrow it, but not contradict it. */
@@ -1279,7 +1285,7 @@ export interface Destination {
   /** The circuit breaker. Absent: the defaults. */
   circuit?: CircuitPolicy;
   /** Output only, ignored in a request. When this version was applied. */
-  created_at?: Date | string;
+  created_at?: Time;
   /** Output only, ignored in a request. Who applied this version: the principal, `local` where there was no authentication. */
   created_by?: string;
   /** Retention and export of dead letters. Absent: the defaults. */
@@ -1289,7 +1295,7 @@ export interface Destination {
   /** Output only, ignored in a request. With sqs.role_arn: the external ID that the role's trust policy must demand. */
   external_id?: string;
   /** Output only, ignored in a request. When the destination was created. Absent if that is no longer known. */
-  first_applied_at?: Date | string;
+  first_applied_at?: Time;
   /** Whether waiting messages and replays move to the newest version. Unset: true in the profile `customer`. Otherwise they move only if the newest version has another target, such as a corrected URL. */
   follow_newest?: boolean;
   /** A unary gRPC method. */
@@ -2254,7 +2260,7 @@ export interface HmacSigning {
   /** During a rotation: signs as well. With `body` its signature keeps the header, and the new one is in `<header>-Next`. */
   previous_secret?: SecretReference;
   /** When previous_secret stops signing; a rotation sets it. Absent: when it is removed. */
-  previous_secret_expires_at?: Date | string;
+  previous_secret_expires_at?: Time;
   /** Required. Its text is the key: `value`, `generate`, `encrypted`, or `env` with a variable that begins with SEALANE_SECRET_. */
   secret?: SecretReference;
   /** `body`, or `timestamp.body`, whose header has the form `t=<seconds>,v1=<signature>`. Empty: body. */
@@ -2774,9 +2780,9 @@ export interface ListDeadLettersQuery {
   /** Only of this event type, or of a prefix such as `invoice.*`. */
   event_type?: string;
   /** Only those that failed at or after this time. */
-  failed_after?: Date | string;
+  failed_after?: Time;
   /** Only those that failed before this time. */
-  failed_before?: Date | string;
+  failed_before?: Time;
   /** Most rows of a page, 1 to 1,000. 0 means 100. */
   page_size?: number;
   /** next_page_token of the previous page, unchanged and with the same filters. Empty: the first page. */
@@ -2874,9 +2880,9 @@ export interface ListEntriesQuery {
   /** From 0. */
   partition?: number;
   /** Only those published at or after this time. */
-  published_after?: Date | string;
+  published_after?: Time;
   /** Only those published before this time. */
-  published_before?: Date | string;
+  published_before?: Time;
 }
 
 /** A page of entries. */
@@ -2912,11 +2918,11 @@ export interface ListHistoriesQuery {
   /** `shard:index`, at most one per shard: for each of these shards the response must include this position. */
   positions?: string[];
   /** The start of the range, rounded down to a whole period. Absent: 24 hours or 30 days before the range's end. A range has up to 240 hours or 500 days. */
-  since?: Date | string;
+  since?: Time;
   /** Leave out History.periods. */
   total_only?: boolean;
   /** The exclusive end of the range, rounded up to a whole period. Absent: the end of the present period. */
-  until?: Date | string;
+  until?: Time;
   /** How long to wait for the positions, up to 60 s; then the status is PENDING. Absent: 5 s. */
   wait?: string;
 }
@@ -2978,15 +2984,15 @@ export interface ListLanesResponse {
 /** The parameters of ListMessages. */
 export interface ListMessagesQuery {
   /** Only those accepted at or after this time. */
-  accepted_after?: Date | string;
+  accepted_after?: Time;
   /** Only those accepted before this time. */
-  accepted_before?: Date | string;
+  accepted_before?: Time;
   /** Only those with an attempt whose first outcome was not PUBLISHED, even if they were delivered later. */
   attempt_failed?: boolean;
   /** Only those with an attempt that ended at or after this time, in any generation that is kept. One attempt must match this field and the next two. */
-  attempted_after?: Date | string;
+  attempted_after?: Time;
   /** Only those with an attempt that ended before this time. */
-  attempted_before?: Date | string;
+  attempted_before?: Time;
   /** Only those with this attribute, written `name=value`, such as `user=42`. Empty: all. */
   attribute?: string;
   /** How fresh the response must be. Unset: position where any are given, else all that this node has acknowledged. - CONSISTENCY_UNSPECIFIED: `position` where the request names one. Otherwise like `local`, but including all that the responding node has acknowledged or reported as done, as long as a replica that has it can be reached. - local: What the responding replica has applied. May be old; the answer says how far it is. - position: At least as new as the position in the request. Any replica can answer. - linearizable: At least as new as the moment the request arrived; confirmed by the leader with a quorum. */
@@ -3890,7 +3896,7 @@ export interface Platform {
   /** The attributes that events carry, up to 64. The portal then offers only these, and any other name gets a warning. */
   attributes?: CatalogAttribute[];
   /** Output only, ignored in a request. When this version was applied. */
-  created_at?: Date | string;
+  created_at?: Time;
   /** Output only, ignored in a request. Who applied it. */
   created_by?: string;
   /** For so long, up to 366 days, a deleted namespace is only suspended and can be restored. 0s: it is deleted at once. Absent: 7 days, and none for a namespace without destinations, subscriptions, messages or entries. */
@@ -4091,13 +4097,13 @@ export interface PublishRequest {
   /** Media type of the payload. */
   content_type?: string;
   /** When the entry was written, as in a SubmitRequest. */
-  created_at?: Date | string;
+  created_at?: Time;
   /** When the entry is appended, up to 366 days ahead. Until then it is a scheduled message. Absent or past: at once. */
-  deliver_at?: Date | string;
+  deliver_at?: Time;
   /** Up to 255 bytes of printable ASCII without spaces and `*`, for example `order.created`. */
   event_type?: string;
   /** After this time the event is not sent to an endpoint, or handed to a worker. Later than deliver_at and than now. Absent: only the lifetimes of the subscribers apply. */
-  expire_at?: Date | string;
+  expire_at?: Time;
   /** A repeated publish with the same key and ordering key inside the stream's idempotency window gives the first response. Empty: it appends a second entry. */
   idempotency_key?: string;
   /** The stream's namespace, as in a SubmitRequest. */
@@ -4111,7 +4117,7 @@ export interface PublishRequest {
   /** Name of a stream in the caller's namespace. Required. */
   stream: string;
   /** A publish that arrives later is refused, so that a retry cannot outlive its idempotency key. */
-  submit_by?: Date | string;
+  submit_by?: Time;
   /** W3C traceparent. Empty: that of the call, if any. */
   traceparent?: string;
   /** Goes with traceparent. */
@@ -4287,9 +4293,9 @@ export interface Recover {
   /** Messages that are replayed or made due per second over all shards, up to 100,000. 0 means 100. */
   rate_per_second?: number;
   /** Only messages that were published or submitted at or after this time. A scheduled message counts from its deliver_at. Absent: all that are kept. What still waits to be sent is included whatever its age. */
-  since?: Date | string;
+  since?: Time;
   /** The same, before this time. Absent: no bound. */
-  until?: Date | string;
+  until?: Time;
 }
 
 /** What a recover did not send, by cause. */
@@ -4564,9 +4570,9 @@ export type ReplicaRole = "ROLE_UNSPECIFIED" | "LEADER" | "FOLLOWER" | "LEARNER"
 /** What to reschedule. */
 export interface RescheduleBody {
   /** Earliest delivery of the new generation, up to 366 days ahead. Absent or past: at once. */
-  deliver_at?: Date | string;
+  deliver_at?: Time;
   /** No attempt starts after this time. Absent: unchanged. */
-  expire_at?: Date | string;
+  expire_at?: Time;
   /** The generation that must be current, from 1; another one is VERSION_CONFLICT. 0: whichever is current. */
   generation?: number;
   /** Up to 255 bytes. Repeating a call with the same ID returns the first response. Empty: a repeated call creates another generation. */
@@ -5161,7 +5167,7 @@ export interface StandardWebhooks {
   /** During a rotation: signs as well, so that receivers with either secret accept. Absent: only one signature. */
   previous_secret?: SecretReference;
   /** When previous_secret stops signing; a rotation sets it. Absent: when it is removed. */
-  previous_secret_expires_at?: Date | string;
+  previous_secret_expires_at?: Time;
   /** Signs every request. The secret itself is `whsec_` and base64, or raw base64. It should have 24 to 64 bytes. */
   secret?: SecretReference;
 }
@@ -5247,7 +5253,7 @@ export interface Stop {
   /** The reason that the actor gave. */
   reason?: string;
   /** When it began; absent if that is not known. */
-  since?: Date | string;
+  since?: Time;
 }
 
 /** The causes. A later release may add more. - STOP_CAUSE_UNSPECIFIED: Not stated. - NAMESPACE_DELETED: The namespace is deleted, and can still be restored. - CLUSTER_RESTORED: The cluster was restored from a backup, and has not been resumed. - CLUSTER_PAUSED: An operator has paused the cluster. - NAMESPACE_PAUSED: An operator has paused the namespace. - SHARD_FAULT: A fault has stopped the shard. - ON_HOLD: Only the provider can end it. A customer sees this in place of the causes above, and a portal link also in place of a pause that was not made in the portal. - CLOSED: The lane is closed for good. - SWITCHED_OFF: The destination is switched off. - PAUSED: Somebody has paused the destination or the group. - DISABLED: The system has disabled the destination. - FAILING: The receiver cannot be reached or keeps failing, or the group's circuit is open. It ends with a success. - UNCERTAIN: Uncertain messages wait for a decision, and so do later messages with their ordering keys. - FULL: A partition of the group holds its share of max_pending, and does not advance. - BEHIND: An entry has waited for the group's consumers for more than five minutes. */
@@ -5306,7 +5312,7 @@ export interface Stream {
   /** Output only. Their payload bytes; absent likewise. */
   bytes?: number | string;
   /** Output only. When this version was made. */
-  created_at?: Date | string;
+  created_at?: Time;
   /** Output only. Entries that retention removed before a subscription that selects them read them; absent likewise. */
   dropped_unread?: number | string;
   /** The event types that it carries, up to 256 with 32 KiB together, for those who choose a filter. A publish may use others too. */
@@ -5421,15 +5427,15 @@ export interface SubmitRequest {
   /** Media type that is passed on, up to 255 bytes of printable ASCII. Empty: `application/octet-stream`. */
   content_type?: string;
   /** When the message was written, for a sender that may hold it for long. If a namespace of this name has been deleted for good since then, the submit is refused (NAMESPACE_DELETED), so that the name's next owner never gets it. */
-  created_at?: Date | string;
+  created_at?: Time;
   /** Earliest delivery, up to 366 days ahead. Absent or past: at once. */
-  deliver_at?: Date | string;
+  deliver_at?: Time;
   /** Name of a destination in the caller's namespace. Required. */
   destination: string;
   /** Up to 255 bytes of printable ASCII without spaces and `*`, for example `invoice.paid`. It is stored and passed on as the attribute `event-type`, as that of an entry is. */
   event_type?: string;
   /** No attempt starts after this time. It must be later than deliver_at and the time of acceptance, and at most 732 days ahead. Absent: only the retry policy's lifetime applies. */
-  expire_at?: Date | string;
+  expire_at?: Time;
   /** Headers of this message, sent with every attempt: up to 64, 8 KiB together, with values of printable ASCII. The destination must allow each name (`http.forward_headers`). Names have no case. */
   headers?: Record<string, string>;
   /** Up to 255 bytes. Repeating a submit with the same key, destination and ordering key within the destination's idempotency window returns the first response. Empty: a repeated submit creates a second message (the Go client always sets a key). */
@@ -5441,7 +5447,7 @@ export interface SubmitRequest {
   /** The payload, opaque, delivered byte for byte; base64 in JSON. Up to the node's limit (1 MiB by default, 16 MiB at most); may be empty. */
   payload?: Payload;
   /** A submit that arrives after this time is refused (SUBMIT_BY_PASSED), so that a late retry cannot outlive its idempotency key. Set it no later than the first try plus the idempotency window. Absent: no limit. */
-  submit_by?: Date | string;
+  submit_by?: Time;
   /** W3C traceparent, passed on with every attempt. A node with tracing on inserts its own spans. Empty: the traceparent of the call, if any. */
   traceparent?: string;
   /** W3C tracestate that goes with traceparent, up to 512 bytes. Like traceparent it may differ in a repeated submit. */
@@ -5513,7 +5519,7 @@ export interface Subscription {
   /** Output only. Consumers that hold leases or called in the last 30 seconds, the one with the oldest lease first. A list of subscriptions has at most 20 for each. */
   consumers?: SubscriptionConsumer[];
   /** Output only. When this version was made. */
-  created_at?: Date | string;
+  created_at?: Time;
   /** stream: retention and export of dead letters, as for a destination. */
   dead_letter?: DeadLetterPolicy;
   /** push: where entries go. Required, and fixed at creation. */
@@ -5611,7 +5617,7 @@ export interface Subscription {
 /** A consumer of a subscription. */
 export interface SubscriptionConsumer {
   /** Its last read or extension of a lease, through any node. It can be up to 10 seconds behind. Absent if it is not known. */
-  last_call_at?: Date | string;
+  last_call_at?: Time;
   /** Leases that it holds. */
   leases?: number;
   /** As given in its reads. */
@@ -5937,9 +5943,9 @@ export interface UncertainFilter {
   /** Error class of the attempt. */
   error_class?: string;
   /** Unknown since this time or a later one. */
-  since_after?: Date | string;
+  since_after?: Time;
   /** Unknown since before this time. */
-  since_before?: Date | string;
+  since_before?: Time;
 }
 
 /** Selects unknown attempts. Fields that are set must all match; a filter without any matches every unknown attempt of the namespace. */

@@ -4,7 +4,7 @@ import { setMaxListeners } from "node:events";
 import { types } from "node:util";
 import { clearTimeout, setTimeout } from "./clock.js";
 import { toJson } from "./json.js";
-import type { Payload } from "./types.js";
+import type { Instant, Payload, Time } from "./types.js";
 
 /** Returns a version 7 UUID. Consecutive keys are adjacent in a node's tables, which is cheaper than random ones. */
 export function newKey(): string {
@@ -62,9 +62,14 @@ export function respelled<T extends object>(fields: T): T {
   return result as T;
 }
 
+function isInstant(value: unknown): value is Instant {
+  return Object.prototype.toString.call(value) === "[object Temporal.Instant]";
+}
+
 /** Throws for an invalid Date, which JSON.stringify would write as null. */
-export function timestamp(value: Date | string | undefined): string | undefined {
-  return types.isDate(value) ? value.toISOString() : value;
+export function timestamp(value: Time | undefined): string | undefined {
+  if (types.isDate(value)) return value.toISOString();
+  return isInstant(value) ? value.toJSON() : value;
 }
 
 /** Reads a duration of a response, such as 1.500s. */

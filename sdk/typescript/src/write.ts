@@ -1,5 +1,6 @@
 // Submits and publishes: their retries, and the three answers.
 import {
+  BatchError,
   better,
   Code,
   fromStatus,
@@ -40,6 +41,13 @@ export type Accepted = SubmitResponse & { idempotency_key: string };
 export type Published = PublishResponse & { idempotency_key: string };
 /** The answer for one item of a batch. */
 export type Answer<T> = T | NotAcceptedError | MaybeAcceptedError;
+/** The answers of a batch. They include errors only with the option returnErrors. */
+export type Batch<T, ReturnErrors extends boolean> = (ReturnErrors extends true ? Answer<T> : T)[];
+
+export interface BatchOptions<ReturnErrors extends boolean = boolean> extends CallOptions {
+  /** Resolves to the errors among the answers, instead of rejecting with a BatchError. */
+  returnErrors?: ReturnErrors;
+}
 
 type Request = Partial<SubmitRequest & PublishRequest>;
 type Results = { results: { submitted?: object; published?: object; error?: Status }[] };
@@ -130,7 +138,7 @@ function windowOf(refusal: SealaneError): number {
  * Sends one request at a time, and repeats what is open in it before the next. That keeps the order of each key, because
  * a node that cannot propose an item refuses the later ones of its key in the same request.
  */
-export class Writer<T> {
+export class Writer<T extends Accepted | Published> {
   private readonly timeout: number;
   /** How far ahead submit_by is, unless the idempotency window is shorter. */
   private readonly usual: number;
@@ -150,7 +158,18 @@ export class Writer<T> {
     return answer as T;
   }
 
-  async many(requests: Iterable<Request>): Promise<Answer<T>[]> {
+  async batch<E extends boolean>(requests: Iterable<Request>, returnErrors?: E): Promise<Batch<T, E>> {
+    const results = await this.many(requests);
+    const failed = results.filter((answer) => answer instanceof SealaneError);
+    const [cause] = failed;
+    if (cause && !returnErrors) {
+      const message = `${failed.length} of ${results.length} ${this.kind} failed; the first: ${cause.message}`;
+      throw Object.assign(new BatchError(message, { cause }), { results });
+    }
+    return results as Batch<T, E>;
+  }
+
+  private async many(requests: Iterable<Request>): Promise<Answer<T>[]> {
     const trace = currentTrace();
     // A bad value throws before anything is sent.
     const items = Array.from(requests, (fields) => new Item(traced(respelled(fields), trace)));

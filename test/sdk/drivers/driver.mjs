@@ -106,7 +106,10 @@ async function run(c, signal) {
     case "submit":
       for (let i = 0; i < c.items.length; i += c.batch) {
         if (c.batch === 1) report(await client[c.do](c.items[i], { signal }).catch((error) => error));
-        else (await client[`${c.do}Batch`](c.items.slice(i, i + c.batch), { signal })).forEach((a) => report(a));
+        else
+          (await client[`${c.do}Batch`](c.items.slice(i, i + c.batch), { signal, returnErrors: true })).forEach((a) =>
+            report(a),
+          );
       }
       return;
     case "consume":
@@ -127,7 +130,7 @@ async function run(c, signal) {
       const entries = Array(1000).fill({ stream: c.name, payload: Buffer.alloc(256, "x") });
       let rounds = c.count / 1000;
       const publish = async () => {
-        while (rounds-- > 0) for (const a of await client.publishBatch(entries)) if (a instanceof Error) throw a;
+        while (rounds-- > 0) await client.publishBatch(entries);
       };
       return Promise.all([publish(), publish(), publish(), publish()]);
     }

@@ -133,12 +133,6 @@ def write(client, item):
     return client.submit(**item) if "destination" in item else client.publish(**item)
 
 
-def accepted(answers):
-    for answer in answers:
-        if isinstance(answer, Exception):
-            raise answer
-
-
 def run_blocking(c):
     def handle(d):
         with contextlib.closing(act(c, d)) as steps:
@@ -146,7 +140,7 @@ def run_blocking(c):
                 time.sleep(0.02)
 
     def share(item):
-        report(client.publish_batch([item])[0], payload=item["payload"])
+        report(client.publish_batch([item], return_exceptions=True)[0], payload=item["payload"])
 
     def repeat(calls):
         for _ in calls:
@@ -160,7 +154,7 @@ def run_blocking(c):
                         if c["batch"] == 1:
                             answers = [getattr(client, c["do"])(**batch[0])]
                         else:
-                            answers = getattr(client, c["do"] + "_batch")(batch)
+                            answers = getattr(client, c["do"] + "_batch")(batch, return_exceptions=True)
                     except sealane.SealaneError as error:
                         answers = [error]
                     for answer in answers:
@@ -178,7 +172,7 @@ def run_blocking(c):
                         answer = getattr(client, call)(c["name"], **fields)
             case "flood":
                 with ThreadPoolExecutor(4) as pool:
-                    list(pool.map(lambda _: accepted(client.publish_batch(flood(c))), range(c["count"] // 1000)))
+                    list(pool.map(lambda _: client.publish_batch(flood(c)), range(c["count"] // 1000)))
             case "repeat":
                 callers = c["options"]["concurrency"]
                 with ThreadPoolExecutor(callers) as pool:
@@ -203,14 +197,14 @@ async def run_asyncio(c):
 
     async def share(items):
         for item in items:
-            report((await client.publish_batch([item]))[0], payload=item["payload"])
+            report((await client.publish_batch([item], return_exceptions=True))[0], payload=item["payload"])
 
     async def nothing(_):
         pass
 
     async def publish(rounds):
         for _ in rounds:
-            accepted(await client.publish_batch(flood(c)))
+            await client.publish_batch(flood(c))
 
     async def repeat(calls):
         for _ in calls:
@@ -225,7 +219,7 @@ async def run_asyncio(c):
                         if c["batch"] == 1:
                             answers = [await getattr(client, c["do"])(**batch[0])]
                         else:
-                            answers = await getattr(client, c["do"] + "_batch")(batch)
+                            answers = await getattr(client, c["do"] + "_batch")(batch, return_exceptions=True)
                     except sealane.SealaneError as error:
                         answers = [error]
                     for answer in answers:

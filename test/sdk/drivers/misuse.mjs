@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { subscribe } from "node:diagnostics_channel";
 import { readFileSync } from "node:fs";
-import { Client } from "sealane";
+import { BatchError, Client } from "sealane";
 
 const [url, name, tlsUrl, tlsDir] = process.argv.slice(2);
 const client = new Client(url);
@@ -150,3 +150,25 @@ const apiKey = readFileSync(`${tlsDir}/keys/submitter`, "utf8").trim();
 const secured = new Client(tlsUrl, { apiKey, tls: { ca: readFileSync(`${tlsDir}/ca.pem`) }, tryTimeout: 30_000 });
 await Promise.all(Array.from({ length: 300 }, () => secured.publish({ stream: "orders" })));
 assert.ok(connections > 0 && connections <= 128, `${connections} connections`);
+
+const mixed = [{ stream: name }, { stream: "nowhere" }, { stream: name }];
+const batchError = await client.publishBatch(mixed).catch((error) => error);
+assert.ok(batchError instanceof BatchError);
+assert.match(batchError.message, /1 of 3 entries failed.*STREAM_NOT_FOUND/);
+for (const results of [batchError.results, await client.publishBatch(mixed, { returnErrors: true })]) {
+  assert.deepEqual(
+    results.map((answer) => answer.name),
+    [undefined, "NotAcceptedError", undefined],
+  );
+}
+await assert.rejects(client.submitBatch([{ destination: "nowhere" }]), BatchError);
+
+const at = Temporal.Instant.from("2020-01-02T03:04:05Z");
+const timed = await client.publish({
+  stream: name,
+  payload: { at, day: Temporal.PlainDate.from("2020-01-02"), none: null },
+});
+const timedPayload = Buffer.from((await client.getEntry(name, timed.entry_id)).entry.payload, "base64").toString();
+assert.equal(timedPayload, '{"at":"2020-01-02T03:04:05Z","day":"2020-01-02","none":null}');
+const later = Temporal.Now.instant().add({ hours: 1 });
+assert.ok((await client.publish({ stream: name, deliver_at: later, submit_by: later })).message_id);

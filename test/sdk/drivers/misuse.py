@@ -199,3 +199,13 @@ async def burst():
 
 
 asyncio.run(burst())
+
+mixed = [{"stream": other}, {"stream": "nowhere"}, {"stream": other}]
+with raises(sealane.BatchError, "1 of 3 entries failed.*STREAM_NOT_FOUND") as caught:
+    client.publish_batch(mixed)
+for results in (
+    pickle.loads(pickle.dumps(caught.exception)).results,
+    client.publish_batch(mixed, return_exceptions=True),
+):
+    assert [type(answer) for answer in results] == [sealane.Published, sealane.NotAccepted, sealane.Published]
+raises(sealane.BatchError, "1 of 1 messages failed", client.submit_batch, [{"destination": "nowhere"}])

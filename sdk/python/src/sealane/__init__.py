@@ -2,7 +2,7 @@
 
 from . import outbox, types
 from ._client import AsyncClient, Client
-from ._errors import MaybeAccepted, NotAccepted, SealaneError, Violation
+from ._errors import BatchError, MaybeAccepted, NotAccepted, SealaneError, Violation
 from ._handler import Delivery, HandlerError, HandlerTimeout, NotHandled, Permanent, RetryAfter, Skip
 from ._hooks import Health
 from ._tables import Reason, with_numbers
@@ -13,6 +13,7 @@ from ._write import Accepted, Published
 __all__ = [
     "Accepted",
     "AsyncClient",
+    "BatchError",
     "Client",
     "Delivery",
     "HandlerError",

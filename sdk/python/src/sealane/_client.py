@@ -5,23 +5,25 @@ import dataclasses
 import threading
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import nullcontext
-from typing import Any, Unpack, cast
+from typing import Any, Unpack, cast, overload
 
 from . import _errors as errors
 from . import types
 from ._api import GET_OPERATION, Api, AsyncApi
 from ._clock import monotonic
 from ._consume import ConsumeOptions, Member
-from ._errors import MaybeAccepted, NotAccepted, SealaneError
+from ._errors import SealaneError
 from ._follow import Follower, FollowOptions
 from ._handler import Delivery
 from ._runtime import Tasks, run_blocking
 from ._signals import interruptible, stop_on_signal
 from ._subscriber import Options, Subscriber
 from ._transport import Transport
-from ._write import PUBLISH, SUBMIT, Accepted, Published, Writer
+from ._write import PUBLISH, SUBMIT, Accepted, Answers, Published, Writer
 
 Handler = Callable[[Delivery], object]
+Messages = Iterable[types.SubmitRequest]
+Entries = Iterable[types.PublishRequest]
 
 
 class Client(Api):
@@ -34,17 +36,28 @@ class Client(Api):
         """
         return run_blocking(Writer(self._transport, SUBMIT).one(message))
 
-    def submit_batch(self, messages: Iterable[types.SubmitRequest]) -> list[Accepted | NotAccepted | MaybeAccepted]:
-        """Returns the answer of each message, in order. The accepted ones of an ordering key keep their order."""
-        return run_blocking(Writer(self._transport, SUBMIT).many(messages))
+    @overload
+    def submit_batch(self, messages: Messages) -> list[Accepted]: ...
+    @overload
+    def submit_batch(self, messages: Messages, *, return_exceptions: bool) -> Answers[Accepted]: ...
+    def submit_batch(self, messages: Messages, *, return_exceptions: bool = False) -> list[Any]:
+        """Returns the answer of each message, in order. The accepted ones of an ordering key keep their order.
+
+        Unless all are accepted, it raises a BatchError that has the answers. With return_exceptions, it returns them.
+        """
+        return run_blocking(Writer(self._transport, SUBMIT).batch(messages, return_exceptions))
 
     def publish(self, **entry: Unpack[types.PublishRequest]) -> Published:
         """Appends an entry to a stream, with the retries and errors of submit."""
         return run_blocking(Writer(self._transport, PUBLISH).one(entry))
 
-    def publish_batch(self, entries: Iterable[types.PublishRequest]) -> list[Published | NotAccepted | MaybeAccepted]:
-        """Returns the answer of each entry, in order. The accepted ones of an ordering key keep their order."""
-        return run_blocking(Writer(self._transport, PUBLISH).many(entries))
+    @overload
+    def publish_batch(self, entries: Entries) -> list[Published]: ...
+    @overload
+    def publish_batch(self, entries: Entries, *, return_exceptions: bool) -> Answers[Published]: ...
+    def publish_batch(self, entries: Entries, *, return_exceptions: bool = False) -> list[Any]:
+        """Appends entries to streams, with the answers and errors of submit_batch."""
+        return run_blocking(Writer(self._transport, PUBLISH).batch(entries, return_exceptions))
 
     def consume(self, subscription: str, handler: Handler, **options: Unpack[ConsumeOptions]) -> None:
         """Runs a handler as a member of a consumer group. A return acknowledges the message; an exception nacks it.
@@ -75,21 +88,25 @@ class AsyncClient(AsyncApi):
         """See Client.submit."""
         return await Writer(self._transport, SUBMIT).one(message)
 
-    async def submit_batch(
-        self, messages: Iterable[types.SubmitRequest]
-    ) -> list[Accepted | NotAccepted | MaybeAccepted]:
+    @overload
+    async def submit_batch(self, messages: Messages) -> list[Accepted]: ...
+    @overload
+    async def submit_batch(self, messages: Messages, *, return_exceptions: bool) -> Answers[Accepted]: ...
+    async def submit_batch(self, messages: Messages, *, return_exceptions: bool = False) -> list[Any]:
         """See Client.submit_batch."""
-        return await Writer(self._transport, SUBMIT).many(messages)
+        return await Writer(self._transport, SUBMIT).batch(messages, return_exceptions)
 
     async def publish(self, **entry: Unpack[types.PublishRequest]) -> Published:
         """See Client.publish."""
         return await Writer(self._transport, PUBLISH).one(entry)
 
-    async def publish_batch(
-        self, entries: Iterable[types.PublishRequest]
-    ) -> list[Published | NotAccepted | MaybeAccepted]:
+    @overload
+    async def publish_batch(self, entries: Entries) -> list[Published]: ...
+    @overload
+    async def publish_batch(self, entries: Entries, *, return_exceptions: bool) -> Answers[Published]: ...
+    async def publish_batch(self, entries: Entries, *, return_exceptions: bool = False) -> list[Any]:
         """See Client.publish_batch."""
-        return await Writer(self._transport, PUBLISH).many(entries)
+        return await Writer(self._transport, PUBLISH).batch(entries, return_exceptions)
 
     async def consume(self, subscription: str, handler: Handler, **options: Unpack[ConsumeOptions]) -> None:
         """See Client.consume. Cancelling it is a clean stop too; cancelling it again interrupts the handlers."""

@@ -1,5 +1,6 @@
 """The errors of calls."""
 
+from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from ._values import seconds
@@ -73,6 +74,13 @@ class MaybeAccepted(SealaneError):
     def __str__(self) -> str:
         key = f", with the idempotency key {self.idempotency_key}" if self.idempotency_key else ""
         return f"maybe accepted{key}: {super().__str__()}"
+
+
+class BatchError(SealaneError):
+    """Some items of a batch were not accepted, or only maybe. The others are stored, so send only the former again."""
+
+    results: Sequence[Any] = ()
+    """The answer of each item, in order: Accepted or Published, NotAccepted, or MaybeAccepted."""
 
 
 def from_status(status: Any) -> SealaneError:

@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import Any
 
 from . import _errors as errors
-from ._errors import MaybeAccepted, NotAccepted, SealaneError
+from ._errors import BatchError, MaybeAccepted, NotAccepted, SealaneError
 from ._responses import one_result_each
 from ._tracing import trace_fields, traced
 from ._transport import Pace, Transport
@@ -63,6 +63,9 @@ class Published:
     """What is probably unintended, such as an event type that the platform's catalog lacks."""
     message_id: str = ""
     """Of a delayed publish, which has no entry_id or event_id yet. It can be traced, cancelled and rescheduled."""
+
+
+type Answers[A] = list[A | NotAccepted | MaybeAccepted]
 
 
 @dataclass(frozen=True)
@@ -209,7 +212,16 @@ class Writer[A: (Accepted, Published)]:
             raise answer
         return answer
 
-    async def many(self, requests: Iterable[Mapping[str, Any]]) -> list[A | NotAccepted | MaybeAccepted]:
+    async def batch(self, requests: Iterable[Mapping[str, Any]], return_exceptions: bool) -> Answers[A]:
+        answers = await self.many(requests)
+        failed = [answer for answer in answers if isinstance(answer, SealaneError)]
+        if failed and not return_exceptions:
+            error = BatchError(f"{len(failed)} of {len(answers)} {self.kind.items} failed; the first: {failed[0]}")
+            error.results = answers
+            raise error from failed[0]
+        return answers
+
+    async def many(self, requests: Iterable[Mapping[str, Any]]) -> Answers[A]:
         trace = trace_fields()
         items = [Item(traced(fields, trace)) for fields in requests]
         chunks = list(_chunks(items))
