@@ -49,12 +49,20 @@ func Documents(r io.Reader, maxItems int) iter.Seq2[*yaml.Node, error] {
 	}
 }
 
-// Document reads the first document of a file. An empty file gives a null node.
+// Document reads a file that has one document, apart from empty ones. An empty file gives a null node.
 func Document(r io.Reader, maxItems int) (*yaml.Node, error) {
+	only := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null"}
 	for doc, err := range Documents(r, maxItems) {
-		return doc, err
+		switch {
+		case err != nil:
+			return nil, err
+		case IsNull(only):
+			only = doc
+		case !IsNull(doc):
+			return nil, fmt.Errorf("line %d: a second document begins, want only one; remove the --- above", doc.Line)
+		}
 	}
-	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null"}, nil
+	return only, nil
 }
 
 // IsNull reports whether a value is null, ~ or missing.

@@ -21,6 +21,10 @@ import (
 // SecretAsVariable is the problem of a secret reference whose env holds a secret.
 const SecretAsVariable = "holds a secret, want the name of a variable; give the secret itself as value"
 
+// EmptyValue is the problem of a key without a value. A template's missing variable leaves such a key, and taking it as
+// absent could lift a filter or a limit.
+const EmptyValue = "is empty: give a value, or leave the key out"
+
 // maxProblems bounds how many problems of one document are reported.
 const maxProblems = 20
 
@@ -120,6 +124,8 @@ func (f *fileReader) field(n *yaml.Node, path string, m protoreflect.Message, fd
 		m.Mutable(fd)
 	case IsNull(n) && n.Value == "" && fd.Name() == "accent_color":
 		f.problem(n, path, "is empty; a # begins a comment, so put the colour in quotes")
+	case IsNull(n) && n.Value == "" && !mayBeEmpty(fd):
+		f.problem(n, path, EmptyValue)
 	case IsNull(n):
 	case oneofConflict(m, fd) != nil:
 		f.problem(n, path, "excludes %s: only one of them", oneofConflict(m, fd).Name())
@@ -132,6 +138,15 @@ func (f *fileReader) field(n *yaml.Node, path string, m protoreflect.Message, fd
 			m.Set(fd, v)
 		}
 	}
+}
+
+// mayBeEmpty reports whether a field may be written without a value: a description, or a section whose entries may all
+// be commented out. The map attributes is a filter.
+func mayBeEmpty(fd protoreflect.FieldDescriptor) bool {
+	if fd.IsList() || !isNested(fd) {
+		return fd.Name() == "description"
+	}
+	return fd.Name() != "attributes" && fd.Message().Name() != "SecretReference"
 }
 
 // list reads a YAML list, or a scalar with comma-separated values as in a flag.
@@ -209,7 +224,12 @@ func (f *fileReader) value(
 
 func (f *fileReader) goValue(n *yaml.Node, path string, v reflect.Value) {
 	target := v.Addr().Interface()
-	switch t, isTime := target.(*time.Time); {
+	t, isTime := target.(*time.Time)
+	// A list or a section may be empty. Commenting out a principal's last key must revoke it, and not fail the reload.
+	single := isTime || v.Kind() == reflect.String || v.Kind() == reflect.Bool
+	switch {
+	case single && n.Kind == yaml.ScalarNode && (IsNull(n) || strings.TrimSpace(n.Value) == ""):
+		f.problem(n, path, EmptyValue)
 	case IsNull(n), len(f.problems) == maxProblems:
 	case v.Kind() == reflect.Slice:
 		for i, item := range Items(n) {

@@ -1,6 +1,7 @@
 package testnode
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -104,7 +105,8 @@ func (c *Credentials) SetPrincipals(principals ...Principal) {
 		if _, known := c.Keys[p.Name]; !known {
 			c.Keys[p.Name] = access.NewKey()
 		}
-		text = fmt.Appendf(text, entry, p.Name, p.Namespace, p.Roles, c.Keys[p.Name].ID, c.Keys[p.Name].SHA256)
+		namespace := cmp.Or(p.Namespace, "default")
+		text = fmt.Appendf(text, entry, p.Name, namespace, p.Roles, c.Keys[p.Name].ID, c.Keys[p.Name].SHA256)
 	}
 	c.Write(PrincipalsFile, text)
 }

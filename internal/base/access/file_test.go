@@ -33,6 +33,36 @@ func TestSpellingsOfPrincipals(t *testing.T) {
 	}
 }
 
+func TestEmptyValueGrantsNothing(t *testing.T) {
+	k := NewKey()
+	key := fmt.Sprintf("  keys:\n  - id: %q\n    sha256: %q\n", k.ID, k.SHA256)
+	principal := "principals:\n- name: a\n  roles: reader\n"
+	rule := "issuers:\n- name: staff\n  issuer: https://id.example.com\n  audience: c\n  rules:\n  - match: {a: b}\n    roles: reader\n"
+	for _, file := range []string{
+		principal + key + "    expires:", principal + "  namespace:", principal + "  hide_payloads:",
+		rule + "    namespace:", rule + "    hide_payloads:", rule + "  ca_file:", rule + "  name_claim:",
+	} {
+		for _, nothing := range []string{"", " ~", " null", ` ""`, ` " "`, " # later"} {
+			if _, err := parse([]byte(file+nothing), ""); err == nil || !strings.Contains(err.Error(), "is empty") {
+				t.Errorf("%s%s\ngives %v", file, nothing, err)
+			}
+		}
+	}
+	if _, err := parse([]byte(principal+"  keys:\n  # - id: revoked\nissuers:\n"), ""); err != nil {
+		t.Errorf("a principal without its last key: %v", err)
+	}
+}
+
+func TestNoDocumentOfPrincipalsIsIgnored(t *testing.T) {
+	file := string(principalWith(NewKey(), "reader", "2031-05-06"))[len("\ufeff"):]
+	if _, err := parse([]byte("---\n# a comment\n---\n"+file+"---\n"), ""); err != nil {
+		t.Errorf("with empty documents: %v", err)
+	}
+	if _, err := parse([]byte(file+"---\n"+file), ""); err == nil || !strings.Contains(err.Error(), "line 9: a second document") {
+		t.Errorf("with two documents: %v", err)
+	}
+}
+
 const (
 	staff  = "name: staff, issuer: 'https://id.example.com', audience: c"
 	sre    = "{match: {groups: sre}, roles: admin}"

@@ -138,6 +138,9 @@ func StreamUpdate(a *cli.App) *cobra.Command {
 	return a.ReasonFlag(c)
 }
 
+// freeText has the fields that may be assigned an empty text. For others, an unset shell variable could lift a filter.
+var freeText = []string{"description", "labels"}
+
 // updateOf sets the assigned values in a definition, and returns the fields that are assigned or removed.
 func updateOf(d proto.Message, assignments, remove []string) (paths []input.Path, _ error) {
 	m := d.ProtoReflect()
@@ -150,6 +153,8 @@ func updateOf(d proto.Message, assignments, remove []string) (paths []input.Path
 			err = fmt.Errorf("remove takes a field without a value, such as %s", p)
 		case i < len(assignments) && !assigns:
 			err = fmt.Errorf("%s has no value, want FIELD=VALUE", conceal.Key(p.String()))
+		case assigns && strings.TrimSpace(value) == "" && !slices.Contains(freeText, p.Parts()[0]):
+			err = fmt.Errorf("%s is empty: give a value, or remove the field with --remove", conceal.Key(p.String()))
 		case assigns:
 			err = assign(m, p, value)
 		}

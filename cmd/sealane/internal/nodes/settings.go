@@ -126,6 +126,9 @@ func settingsIn(path string) (map[string]string, error) {
 	return found, nil
 }
 
+// guardSettings may not be empty in a file, where a template's missing variable would quietly lift their restriction.
+var guardSettings = []string{"auth-config", "client-ca", "egress-proxy", "outbox-namespace"}
+
 func (s *settings) readFile(path string) error {
 	file, err := os.Open(path)
 	if err != nil {
@@ -150,6 +153,9 @@ func (s *settings) readFile(path string) error {
 				fmt.Errorf("%s: line %d: unknown key %.64q%s", path, name.Line, conceal.Key(key), s.nearest(key)))
 		} else if earlier, ok := spelled[key]; ok {
 			return fmt.Errorf("line %d: %s and %s are the same setting: keep one", name.Line, earlier, name.Value)
+		}
+		if value.Tag == "!!str" && value.Value == "" && slices.Contains(guardSettings, key) {
+			return fmt.Errorf("line %d: %s %s", name.Line, key, input.EmptyValue)
 		}
 		spelled[key] = name.Value
 		s.values[key] = setting{source: path, value: value}

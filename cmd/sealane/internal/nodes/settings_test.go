@@ -116,6 +116,8 @@ func TestSettingsRefuse(t *testing.T) {
 		}},
 		{"a bad number", "trace-ratio: half\n", nil, []string{`trace-ratio is "half", want a number`}},
 		{"a bad truth", "allow-private-destinations: maybe\n", nil, []string{`is "maybe", want true or false`}},
+		{"an empty guard", "egress-proxy: ''\n", nil, []string{"line 1: egress-proxy is empty"}},
+		{"two documents", "shards: 1\n---\nauth-config: a\n", nil, []string{"line 3: a second document"}},
 		{"no YAML", "{", nil, []string{"config: "}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
