@@ -77,10 +77,10 @@ func TestFinalNamespaceDeletionNeedsAYes(t *testing.T) {
 	}
 }
 
-func TestEraseAsksOnlyPeople(t *testing.T) {
+func TestEraseNeedsAYes(t *testing.T) {
 	n := newernode.Start(t)
 	n.Only("")
-	for answer, want := range map[string]bool{"y": true, "n": false, "": true} {
+	for answer, want := range map[string]bool{"y": true, "n": false, "": false} {
 		a := &cli.App{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard, Now: time.Now}
 		if answer != "" {
 			terminal := terminalWith(t, answer)
@@ -140,15 +140,17 @@ func TestQuestionIsSeenWhileErrorsAreRedirected(t *testing.T) {
 	}
 }
 
-func TestApplyAsksAfterAFailedDryRun(t *testing.T) {
+func TestApplyAsksAlthoughADefinitionIsRefused(t *testing.T) {
 	addr := startNode(t).GRPCAddr()
 	says := outputChecker(t, addr)
-	// The refusal of the second definition hides what the first one would remove.
+	mustRun(t, addr, "", "stream apply orders")
+	mustRun(t, addr, "", "stream publish orders --payload x")
+	// The refusal of the second definition must not hide what the first one would remove.
 	file := filepath.Join(t.TempDir(), "definitions.yaml")
-	testfile.Write(t, file, "{kind: stream, name: orders}\n---\n{kind: subscription, name: workers, stream: none}")
+	testfile.Write(t, file, "{kind: stream, name: orders, retention_maxlen: 777}\n---\n{kind: subscription, name: workers, stream: none}")
 	for _, answer := range []string{"n", "y"} {
 		terminal := terminalWith(t, answer)
 		run(&cli.App{In: terminal, Out: io.Discard, Err: terminal, Now: time.Now}, []string{"apply", "-f", file, "--addr", addr})
-		says("stream list", "orders", answer == "y")
+		says("stream get orders", "retention_maxlen: 777", answer == "y")
 	}
 }

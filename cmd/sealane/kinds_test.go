@@ -95,7 +95,7 @@ func TestReasonsReachTheAuditLog(t *testing.T) {
 	change("message reschedule "+id+" --deliver-at 2h", "")
 	change("message cancel "+id, "")
 	change("destination delete hook", "")
-	change("platform delete", "")
+	change("platform delete --yes", "")
 	change("stream apply events --addr "+addr+","+deadAddr, "") // with a second node, the client pings first
 }
 

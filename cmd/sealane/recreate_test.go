@@ -19,7 +19,7 @@ func TestScriptDeletesForGoodOnlyWithYes(t *testing.T) {
 	says("namespace create acme --reason test", "--now", true)
 	mustRun(t, addr, "", "namespace restore acme --reason test")
 
-	mustRun(t, addr, "{deletion_grace: 0s}", "platform apply -f -")
+	mustRun(t, addr, "{deletion_grace: 0s}", "platform apply -f - --yes")
 	says("platform get", "deletion_grace: 0s", true)
 	if _, errOut, code := command(addr, "", strings.Fields("namespace delete acme --reason test")...); code != cli.ExitUsage {
 		t.Fatalf("without a grace and without --yes: exit %d\n%s", code, errOut)

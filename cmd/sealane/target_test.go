@@ -174,3 +174,75 @@ func TestFileOfIDsAsPeopleSaveIt(t *testing.T) {
 		must(t, file.Close())
 	}
 }
+
+func TestFinalLossNeedsYesInAScript(t *testing.T) {
+	addr := startNode(t).GRPCAddr()
+	mustRun(t, addr, "reveal_secrets: true", "platform apply -f -")
+	mustRun(t, addr, "", "namespace create acme --reason r")
+	mustRun(t, addr, "", "stream apply events")
+	mustRun(t, addr, "", "subscription apply workers --stream events")
+	mustRun(t, addr, "", "stream publish events --payload x")
+	const hook = "name: hook, http: {url: 'http://" + deadAddr + "/'}"
+	mustRun(t, addr, "{"+hook+"}", "destination apply -f -")
+	mustRun(t, addr, "", "message cancel "+messageIDIn(mustRun(t, addr, "", "message submit hook --payload x --deliver-at 1h")))
+	// Each command's arguments, and its standard input after a "<".
+	losses := map[string]string{
+		"apply":                     "-f - <[{kind: stream, name: events, retention_max_age: 1h}, {kind: subscription, name: x, stream: none}]",
+		"deadletter abandon-export": "--all",
+		"deadletter purge":          "--all",
+		"destination apply":         "-f - <{" + hook + ", retention: 1h}",
+		"destination update":        "hook retention=1h",
+		"lane close":                "hook",
+		"message cancel":            "--destination hook",
+		"namespace delete":          "acme --now",
+		"platform apply":            "-f - <deletion_grace: 1h",
+		"platform delete":           "",
+		"stream apply":              "events --retention-max-age 1h",
+		"stream erase":              "--attribute user=42",
+		"stream update":             "events retention_max_age=1h",
+		"subscription apply":        "workers --stream events --retention-maxlen 5",
+	}
+	state := func() string {
+		var all strings.Builder
+		for _, get := range []string{"operation list", "platform get", "stream get events", "subscription list", "destination get hook"} {
+			all.WriteString(mustRun(t, addr, "", get))
+		}
+		return all.String()
+	}
+	before := state()
+	eachFlag(func(c *cobra.Command, f *pflag.Flag) {
+		if f.Name != "yes" {
+			return
+		}
+		name := strings.TrimPrefix(c.CommandPath(), "sealane ")
+		args, stdin, _ := strings.Cut(losses[name], "<")
+		_, errOut, code := command(addr, stdin, strings.Fields(name+" --reason r --timeout 1m "+args)...)
+		if code != cli.ExitUsage || !strings.Contains(errOut, "yes is missing") {
+			t.Errorf("%s %s: exit %d: %s", name, args, code, errOut)
+		}
+	})
+	if after := state(); after != before {
+		t.Errorf("before:\n%s\nafter:\n%s", before, after)
+	}
+	outputChecker(t, addr)("stream update events retention_max_age=1h --yes", "version 2 applied", true)
+}
+
+func TestEmptyValueInADefinitionLiftsNoFilter(t *testing.T) {
+	addr := startNode(t).GRPCAddr()
+	mustRun(t, addr, "", "stream apply events")
+	const hook = "name: hook\nhttp:\n  url: http://" + deadAddr + "/\n"
+	mustRun(t, addr, hook+"  headers:\nretry:\ndescription:\nlabels:\npayload_retention: null", "destination apply -f -")
+	for _, field := range []string{
+		"subscribe:\n  stream: events\n  event_types:", "subscribe:\n  stream: events\n  attributes:", "payload_retention:",
+		"  signing:\n    standard_webhooks:\n      secret:",
+	} {
+		if _, errOut, code := command(addr, hook+field, "destination", "apply", "-f", "-"); code != cli.ExitUsage || !strings.Contains(errOut, "is empty") {
+			t.Errorf("%q: exit %d: %s", field, code, errOut)
+		}
+	}
+	for _, field := range []string{"subscribe.event_types=", "subscribe.attributes="} {
+		if _, errOut, code := command(addr, "", "destination", "update", "hook", field); code != cli.ExitUsage || !strings.Contains(errOut, "is empty") {
+			t.Errorf("%q: exit %d: %s", field, code, errOut)
+		}
+	}
+}

@@ -171,8 +171,14 @@ func (s session) cli(args ...string) string {
 	if s.namespace != "" {
 		args = append(args, "--namespace", s.namespace)
 	}
+	// From release 0.15 on, a script must confirm an erasure or a shorter retention.
+	if s.version >= 15 && slices.ContainsFunc(args, mayRemove) {
+		args = append(args, "--yes")
+	}
 	return s.program.call(s.t, s.address, append(args, "--output", "json")...)
 }
+
+func mayRemove(verb string) bool { return verb == "apply" || verb == "update" || verb == "erase" }
 
 func (s session) operate(args ...string) {
 	s.t.Helper()

@@ -212,7 +212,7 @@ func (c *cluster) keepForAMinute(customer string) {
 		Stream: &sealanev1.Stream{RetentionMaxAge: minute, IdempotencyWindow: minute},
 	})
 	must(c.b, err)
-	c.run("destination", "update", "hook", "retention=1m", "--namespace", customer)
+	c.run("destination", "update", "hook", "retention=1m", "--yes", "--namespace", customer)
 }
 
 func shortenRetention(c *cluster) {

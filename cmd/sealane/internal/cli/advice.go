@@ -132,9 +132,8 @@ var adviceByCode = map[codes.Code]string{
 }
 
 // advisedCommand matches a command in backquotes that calls a node.
-var advisedCommand = regexp.MustCompile("`sealane " +
-	"(api-key|cluster|deadletter|dlq|destination|lane|message|operation|recover|stream|subscription|trace|uncertain)" +
-	" [^`\n]*|`sealane overview[^`\n]*")
+var advisedCommand = regexp.MustCompile("`sealane (api-key|apply|cluster|deadletter|destination|dlq|lane|message|" +
+	"namespace|operation|overview|recover|secret (reveal|rotate)|stream|subscription|trace|uncertain)\\b[^`\n]*")
 
 // localCommand matches the suggested commands that work on local files, and so take no connection flags.
 var localCommand = regexp.MustCompile("^`sealane (api-key new|cluster recover-access)")
@@ -146,15 +145,25 @@ func (a *App) Advice(text string) string {
 		if localCommand.MatchString(command) {
 			return command
 		}
-		flags := a.AddrFlag()
-		if strings.HasPrefix(command, "`sealane cluster ") { // cluster commands have no --namespace
-			flags = a.ownAddrFlag() + Prefixed(" --context ", a.context)
-		}
-		if strings.HasPrefix(command, "`sealane api-key revoke") || strings.Contains(command, " --all-namespaces") {
-			flags = strings.TrimSuffix(flags, " --namespace "+ShellWord(a.namespace))
-		}
-		return strings.TrimSuffix(command, flags) + flags
+		return withFlags(command, a.AddrFlag())
 	})
+}
+
+var (
+	namespaceFlag = regexp.MustCompile(` --namespace \S+`)
+	// needsNoNamespace matches a command that has no --namespace, or that chooses its namespaces already.
+	needsNoNamespace = regexp.MustCompile(`sealane (cluster|namespace|api-key revoke)\b| --(all-)?namespace`)
+)
+
+// withFlags appends the flags of AddrFlag to a command, and repeats none, since that would be refused.
+func withFlags(command, flags string) string {
+	if strings.HasSuffix(command, flags) {
+		return command
+	}
+	if needsNoNamespace.MatchString(command) {
+		flags = namespaceFlag.ReplaceAllString(flags, "")
+	}
+	return strings.TrimSuffix(command, flags) + flags
 }
 
 // Advising returns a writer that passes each write through Advice.

@@ -41,6 +41,8 @@ type App struct {
 	caller    credentials
 	context   string
 	namespace string
+	// suggestedNamespace replaces namespace in suggested commands.
+	suggestedNamespace string
 	// savedAddr says that Addr is that of the saved Context, which a suggested command finds by itself.
 	savedAddr bool
 	// running is the command that has dialed, such as "sealane lane get". Advice to run it would be of no use.
@@ -51,8 +53,8 @@ type App struct {
 	// reason is nil outside WithReason.
 	reason *auditReason
 
-	// emptyList says that the command has printed a list without rows.
-	emptyList bool
+	// foundNothing says that the command has printed a list without rows, or an operation that matched nothing.
+	foundNothing bool
 	// namespaceHint is added to the advice for an object that was not found.
 	namespaceHint string
 

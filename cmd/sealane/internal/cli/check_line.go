@@ -53,12 +53,6 @@ func (a *App) checkNamespace(cmd *cobra.Command) error {
 	return nil
 }
 
-// AllNamespaces reports whether a command has the flag --all-namespaces, and that flag is on.
-func AllNamespaces(cmd *cobra.Command) bool {
-	all, _ := cmd.Flags().GetBool("all-namespaces") // false for a command without that flag
-	return all
-}
-
 // IsList reports whether a flag collects its values, and so may be repeated.
 func IsList(f *pflag.Flag) bool {
 	return f.Value.Type() == "stringSlice" || f.Value.Type() == "stringArray"

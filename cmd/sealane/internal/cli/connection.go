@@ -214,14 +214,17 @@ func (a *App) inNamespace(cmd *cobra.Command, c *client.Client) *client.Client {
 	if _, enters := flag.Annotations[entersNamespace]; !enters {
 		return c
 	}
-	if flag.Changed {
-		return c.In(a.namespace)
+	if !flag.Changed {
+		a.namespace = a.variable(EnvNamespace)
 	}
-	if v, _ := a.LookupEnv(EnvNamespace); v != "" {
-		return c.In(v)
+	if a.namespace == "" {
+		return c
 	}
-	return c
+	return c.In(a.namespace)
 }
+
+// SuggestIn names the namespace for the commands that are suggested from now on, if a command has found it by itself.
+func (a *App) SuggestIn(namespace string) { a.suggestedNamespace = namespace }
 
 // TakeNamespace reports whether --namespace or SEALANE_NAMESPACE has a value that the command gives a meaning of its
 // own. If so, the command's calls act in the namespace of the credential.
@@ -238,7 +241,8 @@ func (a *App) TakeNamespace(cmd *cobra.Command, value string) bool {
 }
 
 // AddrFlag returns the flags that a suggested command needs to reach the same node, as the same caller and in the same
-// namespace. It leaves out credentials and a namespace from the environment, which the next command inherits anyway.
+// namespace. It leaves out credentials from the environment. It names a namespace from there, because in another shell
+// the command would act on the objects of those names in the caller's own namespace.
 func (a *App) AddrFlag() string {
 	flags, c := a.ownAddrFlag(), &a.caller
 	if c.plaintext {
@@ -246,7 +250,7 @@ func (a *App) AddrFlag() string {
 	}
 	given := [][2]string{
 		{"context", a.context}, {"tls-ca", c.ca}, {"tls-cert", c.cert}, {"tls-key", c.key}, {"api-key", c.apiKey},
-		{"id-token", c.idToken}, {"namespace", a.namespace},
+		{"id-token", c.idToken}, {"namespace", cmp.Or(a.suggestedNamespace, a.namespace)},
 	}
 	for _, f := range given {
 		if f[1] != "" && !access.IsKey(f[1]) && !looksLikeToken(f[1]) {

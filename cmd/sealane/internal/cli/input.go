@@ -37,9 +37,6 @@ func (a *App) Confirm(yes bool, question string) error {
 	return nil
 }
 
-// CanAsk reports whether a person would see a question and could answer it.
-func (a *App) CanAsk() bool { return IsTerminal(a.In) && IsTerminal(a.Err) }
-
 // MaxFileItems bounds the YAML keys and list items of a file of definitions or settings.
 const MaxFileItems = 250_000
 

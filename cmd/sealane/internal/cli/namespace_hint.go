@@ -31,8 +31,12 @@ func (a *App) hintAtNamespaces(cmd *cobra.Command, c *client.Client, err error) 
 		a.namespaceHint = a.otherNamespacesHint(cmd.Context(), c)
 	}
 	// Give no hint if the command has an argument: the object that it names was found, so the namespace is right.
-	if err == nil && a.emptyList && cmd.Flags().NArg() == 0 {
+	if err == nil && a.foundNothing && cmd.Flags().NArg() == 0 {
 		if hint := a.otherNamespacesHint(cmd.Context(), c); hint != "" {
+			// A sweep is left out: it would change the messages of all customers.
+			if cmd.Flag("all-namespaces") != nil && cmd.Flag("all-destinations") == nil {
+				hint += ", or all with --all-namespaces"
+			}
 			fmt.Fprintln(a.Err, hint)
 		}
 	}

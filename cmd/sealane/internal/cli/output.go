@@ -67,8 +67,9 @@ func (a *App) PrintLine(m proto.Message) error {
 	return a.encodeJSON(json.RawMessage(b), "")
 }
 
-// PrintRowsJSON prints rows in the JSON form of the API's list responses: under name, with next_page_token.
-func PrintRowsJSON[M proto.Message](a *App, name string, rows []M, next string) error {
+// PrintRowsJSON prints rows in the JSON form of the API's list responses: under name, with next_page_token. If
+// namespaces are given, there is one for each row, and it becomes the row's field namespace.
+func PrintRowsJSON[M proto.Message](a *App, name string, rows []M, next string, namespaces ...string) error {
 	list := make([]json.RawMessage, len(rows))
 	for i, r := range rows {
 		b, err := restJSON.Marshal(r)
@@ -76,6 +77,9 @@ func PrintRowsJSON[M proto.Message](a *App, name string, rows []M, next string) 
 			return err
 		}
 		list[i] = b
+		if len(namespaces) > 0 && r.ProtoReflect().Descriptor().Fields().ByName("namespace") == nil {
+			list[i] = fmt.Appendf(nil, `{"namespace":%q,%s`, namespaces[i], b[1:]) // restJSON never writes an empty row
+		}
 	}
 	return a.PrintRaw(map[string]any{name: list, "next_page_token": next})
 }
@@ -98,6 +102,13 @@ func (t *Table) Add(cells ...string) {
 func (t *Table) Extend(row int, cells ...string) {
 	for _, cell := range cells {
 		t.rows[row] = append(t.rows[row], Printable(cell))
+	}
+}
+
+// Prepend adds a first column, with a cell for each row below the heading.
+func (t *Table) Prepend(heading string, cells []string) {
+	for i, cell := range slices.Concat([]string{heading}, cells) {
+		t.rows[i] = slices.Insert(t.rows[i], 0, Printable(cell))
 	}
 }
 

@@ -72,9 +72,12 @@ func (a *App) PrintRows(t *Table, rows int, none, next string) {
 
 // PrintEmpty prints the text that stands for a list without rows.
 func (a *App) PrintEmpty(text string) {
-	a.emptyList = true
+	a.FoundNothing()
 	fmt.Fprintln(a.Err, text)
 }
+
+// FoundNothing makes the command end with a hint at other namespaces, if the user may have forgotten them.
+func (a *App) FoundNothing() { a.foundNothing = true }
 
 // List describes a command that reads pages of objects, and prints them as a table.
 type List[M proto.Message] struct {
@@ -83,6 +86,8 @@ type List[M proto.Message] struct {
 	Page  func(ctx context.Context, c *client.Client, size int32, token string) ([]M, string, error)
 	Table func(rows []M) *Table
 	Notes func(ctx context.Context, c *client.Client, rows []M) // follow the table; may be nil
+
+	AllNamespaces bool // offer the flag --all-namespaces
 }
 
 // Command builds the command `list`. If the command has flags of its own, its PreRunE can check them.
@@ -93,6 +98,9 @@ func (l List[M]) Command(a *App, short string) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := p.Check(); err != nil {
 				return err
+			}
+			if l.AllNamespaces && AllNamespaces(cmd) {
+				return l.PrintAllNamespaces(a, cmd, p)
 			}
 			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
 				rows, next, err := FetchPages(p, func(size int32, token string) ([]M, string, error) {
@@ -116,6 +124,9 @@ func (l List[M]) Command(a *App, short string) *cobra.Command {
 		},
 	}
 	p.Register(c)
+	if l.AllNamespaces {
+		AllNamespacesFlag(c)
+	}
 	return c
 }
 

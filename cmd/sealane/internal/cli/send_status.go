@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -63,18 +62,13 @@ var actionEffects = map[string]string{
 	"recover":           "enables it, and sends what it has missed",
 }
 
-var namespaceFlag = regexp.MustCompile(` --namespace \S+`)
-
 // StopRemedy returns the command for a stop with what it does, or "". flags are those that reach the stop's namespace.
 func StopRemedy(s *sealanev1.Stop, flags string) string {
 	command := Printable(s.GetCommand())
 	if command == "" {
 		return ""
 	}
-	if strings.HasPrefix(command, "sealane cluster ") || strings.HasPrefix(command, "sealane namespace ") {
-		flags = namespaceFlag.ReplaceAllString(flags, "")
-	}
-	return "`" + command + flags + "` " + cmp.Or(actionEffects[s.GetAction()], "shows more")
+	return "`" + withFlags(command, flags) + "` " + cmp.Or(actionEffects[s.GetAction()], "shows more")
 }
 
 var newEventsTexts = map[sealanev1.NewEvents_Value]string{

@@ -17,6 +17,9 @@ const maxWatch = 7 * 24 * time.Hour
 // Watch runs f with a client, under a context that ends with a signal or after limit, the value of the flag --for. If
 // that flag defaults to zero and is not given, there is no limit.
 func (a *App) Watch(cmd *cobra.Command, limit time.Duration, f func(context.Context, *client.Client) error) error {
+	if err := a.CheckTimeout(); err != nil {
+		return err
+	}
 	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	if limit != 0 || cmd.Flags().Changed("for") {

@@ -72,7 +72,7 @@ func (f *applyFlags) registerDryRun(c *cobra.Command) {
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what would change, and change nothing")
 	c.Flags().BoolVar(&f.exitCode, "exit-code", false,
 		fmt.Sprintf("with --dry-run: exit with code %d if something would change", cli.ExitChanges))
-	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask before a shorter retention removes something")
+	c.Flags().BoolVarP(&f.yes, "yes", "y", false, "accept that a shorter retention removes something")
 }
 
 // run applies or previews definitions in order.
@@ -225,10 +225,10 @@ func printApplied(a *cli.App, noun string, resp Applied, notes ...string) error 
 		err = printGeneratedSecret(a, resp.GetName(), resp)
 	}
 	for _, w := range resp.GetWarnings() {
-		notes = append(notes, "warning: "+cli.Printable(a.Advice(w)))
+		notes = append(notes, "warning: "+cli.Printable(w))
 	}
 	for _, note := range notes {
-		fmt.Fprintf(a.Err, "%s %s: %s\n", noun, resp.GetName(), note)
+		fmt.Fprintf(a.Err, "%s %s: %s\n", noun, resp.GetName(), a.Advice(note))
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/text/unicode/norm"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -40,33 +41,53 @@ func (f *applyFlags) preview(a *cli.App, cmd *cobra.Command, all []proto.Message
 	})
 }
 
-// confirmRemovals asks for confirmation if applying the definitions would make Sealane remove stored data sooner. A
-// script is not asked, and gets the same warnings with the result.
+// confirmRemovals asks for confirmation if applying the definitions would make Sealane remove stored data sooner.
 func (f *applyFlags) confirmRemovals(a *cli.App, cmd *cobra.Command, all []proto.Message) error {
-	if f.yes || !a.CanAsk() {
+	if f.yes {
 		return nil
 	}
 	var found int
-	for some := range slices.Chunk(all, input.MaxEntries) {
-		err := a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-			resp, err := c.Definitions().PreviewApply(ctx, f.previewRequest(cmd, some))
-			for _, d := range resp.GetDefinitions() {
-				removals := slices.DeleteFunc(d.GetWarnings(), func(w string) bool { return !shorter.IsWarning(w) })
-				a.PrintWarnings(strings.TrimSpace(d.GetKind()+" "+d.GetName()), removals)
-				found += len(removals)
-			}
+	// check prints the warnings of a dry run. One refused definition fails the whole dry run, and would hide what the
+	// others remove, so check then tries both halves. The apply reports that refusal.
+	var check func(c *client.Client, some []proto.Message) error
+	check = func(c *client.Client, some []proto.Message) error {
+		ctx, cancel := context.WithTimeout(cmd.Context(), a.Timeout)
+		defer cancel()
+		resp, err := c.Definitions().PreviewApply(ctx, f.previewRequest(cmd, some))
+		for _, d := range resp.GetDefinitions() {
+			removals := slices.DeleteFunc(d.GetWarnings(), func(w string) bool { return !shorter.IsWarning(w) })
+			a.PrintWarnings(strings.TrimSpace(d.GetKind()+" "+d.GetName()), removals)
+			found += len(removals)
+		}
+		e, ok := client.AsError(err)
+		refused := ok && e.Metadata["definition"] != "" && !transient(e.Code)
+		switch {
+		case err == nil, refused && len(some) == 1:
+			return nil
+		case len(some) == 1, ok && transient(e.Code):
+			return &cli.AboutError{What: titleOf(some[0]), Err: err}
+		}
+		if err := check(c, some[:len(some)/2]); err != nil {
 			return err
-		})
-		if e, ok := client.AsError(err); ok && len(all) == 1 && e.Metadata["definition"] != "" {
-			return previewError(err, all) // the apply would be refused too, so there is nothing to ask
 		}
-		if err != nil {
-			// The apply may succeed where the dry run has failed, or get as far as the definition that is refused.
-			a.Warnf("the dry run failed, so it is not known whether this removes anything: %v", err)
-			found++
+		return check(c, some[len(some)/2:])
+	}
+	err := a.Call(cmd, func(_ context.Context, c *client.Client) error {
+		for batch := range slices.Chunk(all, applyBatch) {
+			if err := check(c, batch); err != nil {
+				return err
+			}
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	return a.Confirm(found == 0, "What is removed cannot be brought back. Apply it?")
+}
+
+func transient(code codes.Code) bool {
+	return code == codes.Unavailable || code == codes.DeadlineExceeded
 }
 
 const (

@@ -81,9 +81,9 @@ func destinationList(a *cli.App) *cobra.Command {
 		return resp.GetDestinations(), resp.GetNextPageToken(), err
 	}
 	c := cli.List[*sealanev1.Destination]{
-		Name: "destinations", Page: page, Table: destinationTable,
+		Name: "destinations", Page: page, Table: destinationTable, AllNamespaces: true,
 		Notes: func(_ context.Context, _ *client.Client, rows []*sealanev1.Destination) {
-			noteShortRetries(a.Err, rows)
+			noteShortRetries(a.Advising(a.Err), rows)
 		},
 	}.Command(a, "List destinations")
 	c.Flags().StringArrayVar(&labels, "label", nil, "only those with this label, KEY=VALUE or KEY; may be repeated")

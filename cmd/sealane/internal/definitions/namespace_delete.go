@@ -65,7 +65,8 @@ func confirmDeletion(a *cli.App, cmd *cobra.Command, name string, now bool) erro
 	if e, ok := client.AsError(err); ok && e.Reason == client.ReasonNamespaceNotFound {
 		return nil // the command may repeat a deletion that has ended
 	}
-	if err != nil || grace > 0 && !a.CanAsk() {
+	watched := cli.IsTerminal(a.In) && cli.IsTerminal(a.Err)
+	if err != nil || grace > 0 && !watched {
 		return err
 	}
 	return a.Confirm(false, fmt.Sprintf("Delete the namespace %s with all its data%s?", name, graceText(grace)))

@@ -127,7 +127,7 @@ func platformDelete(a *cli.App) *cobra.Command {
 	yes := c.Flags().BoolP("yes", "y", false, "skip the confirmation prompt")
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
 		const question = "Delete the platform's definition with all its versions, for good?"
-		if err := a.Confirm(*yes || !a.CanAsk(), question); err != nil {
+		if err := a.Confirm(*yes, question); err != nil {
 			return err
 		}
 		return a.Call(cmd, run)

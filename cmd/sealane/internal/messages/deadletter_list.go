@@ -37,7 +37,7 @@ func deadLetterList(a *cli.App) *cobra.Command {
 		return resp.GetDeadLetters(), resp.GetNextPageToken(), err
 	}
 	c := cli.List[*sealanev1.DeadLetter]{
-		Name: "dead_letters", None: "no dead letters", Page: page,
+		Name: "dead_letters", None: "no dead letters", Page: page, AllNamespaces: true,
 		Table: func(rows []*sealanev1.DeadLetter) *cli.Table {
 			if wide {
 				return wideDeadLetterTable(rows)

@@ -27,7 +27,7 @@ func traceCommand(a *cli.App) *cobra.Command {
 		Use: "trace ID_OR_KEY", Short: "Show what became of an event", Long: traceHelp, Args: cli.Args("ID_OR_KEY"),
 		RunE: a.Calling(func(ctx context.Context, c *client.Client, args []string) error {
 			req.IdOrKey = args[0]
-			resp, elsewhere, err := traceAnywhere(ctx, a, c, req)
+			resp, err := traceAnywhere(ctx, a, c, req)
 			switch {
 			case err != nil:
 				return err
@@ -42,7 +42,7 @@ func traceCommand(a *cli.App) *cobra.Command {
 				if i > 0 {
 					fmt.Fprintln(a.Out)
 				}
-				printTrace(a.Out, e, req.GetDestination(), a.AddrFlag()+cli.Prefixed(" --namespace ", elsewhere))
+				printTrace(a.Out, e, req.GetDestination(), a.AddrFlag())
 			}
 			return nil
 		}),
@@ -53,10 +53,9 @@ func traceCommand(a *cli.App) *cobra.Command {
 }
 
 // traceAnywhere traces an event in the client's namespace, or else in the one that the cluster names for its ID.
-// elsewhere is that other namespace.
 func traceAnywhere(
 	ctx context.Context, a *cli.App, c *client.Client, req *sealanev1.TraceEventRequest,
-) (resp *sealanev1.TraceEventResponse, elsewhere string, err error) {
+) (resp *sealanev1.TraceEventResponse, err error) {
 	resp, err = c.Query().TraceEvent(ctx, req)
 	for err == nil && resp.GetNextPageToken() != "" {
 		req.PageToken = resp.GetNextPageToken()
@@ -64,16 +63,16 @@ func traceAnywhere(
 	}
 	// The destination that is not found may be one of the event's namespace.
 	if err != nil && status.Code(err) != codes.NotFound || len(resp.GetEvents()) > 0 {
-		return resp, "", err
+		return resp, err
 	}
 	owner, unknown := c.Platform().FindEvent(ctx, &sealanev1.FindEventRequest{Id: req.GetIdOrKey()})
 	if unknown != nil { // the text is a key, or the caller may not look into other namespaces
-		return resp, "", err
+		return resp, err
 	}
 	fmt.Fprintf(a.Err, "it is an event of the namespace %s\n", owner.GetNamespace())
 	req.PageToken = ""
-	resp, err = c.In(owner.GetNamespace()).Query().TraceEvent(ctx, req)
-	return resp, owner.GetNamespace(), err
+	a.SuggestIn(owner.GetNamespace())
+	return c.In(owner.GetNamespace()).Query().TraceEvent(ctx, req)
 }
 
 func printTrace(w io.Writer, e *sealanev1.EventTrace, destination, flags string) {

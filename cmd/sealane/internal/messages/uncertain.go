@@ -28,6 +28,23 @@ func uncertainList(a *cli.App) *cobra.Command {
 	var p cli.Paging
 	var age time.Duration
 	req := &sealanev1.ListUncertainAttemptsRequest{IncludeCounts: true}
+	all := &sealanev1.ListUncertainAttemptsResponse{}
+	page := func(
+		ctx context.Context, c *client.Client, size int32, token string,
+	) ([]*sealanev1.UncertainAttempt, string, error) {
+		req.PageSize = size
+		req.PageToken = token
+		resp, err := c.Query().ListUncertainAttempts(ctx, req)
+		if err == nil {
+			err = cli.CheckReads(r.Position, resp.GetReads()...)
+		}
+		if req.IncludeCounts {
+			all.Counts = resp.GetCounts()
+			all.CountsCapped = resp.GetCountsCapped()
+			req.IncludeCounts = false
+		}
+		return resp.GetUncertainAttempts(), resp.GetNextPageToken(), err
+	}
 	c := &cobra.Command{
 		Use: "list", Short: "List messages with an unknown outcome, oldest first",
 		Args: cli.Args(),
@@ -51,23 +68,19 @@ func uncertainList(a *cli.App) *cobra.Command {
 			if age > 0 {
 				req.MinAge = durationpb.New(age)
 			}
-			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-				all := &sealanev1.ListUncertainAttemptsResponse{}
-				page := func(size int32, token string) ([]*sealanev1.UncertainAttempt, string, error) {
-					req.PageSize = size
-					req.PageToken = token
-					resp, err := c.Query().ListUncertainAttempts(ctx, req)
-					if err == nil {
-						err = cli.CheckReads(r.Position, resp.GetReads()...)
-					}
-					if req.IncludeCounts {
-						all.Counts = resp.GetCounts()
-						all.CountsCapped = resp.GetCountsCapped()
-						req.IncludeCounts = false
-					}
-					return resp.GetUncertainAttempts(), resp.GetNextPageToken(), err
+			if cli.AllNamespaces(cmd) {
+				req.IncludeCounts = false
+				list := cli.List[*sealanev1.UncertainAttempt]{
+					Name: "uncertain_attempts", None: noneUncertain, Page: page,
+					Table: func(rows []*sealanev1.UncertainAttempt) *cli.Table { return uncertainTable(a, rows) },
 				}
-				all.UncertainAttempts, all.NextPageToken, err = cli.FetchPages(p, page)
+				return list.PrintAllNamespaces(a, cmd, p)
+			}
+			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+				all.UncertainAttempts, all.NextPageToken, err = cli.FetchPages(p,
+					func(size int32, token string) ([]*sealanev1.UncertainAttempt, string, error) {
+						return page(ctx, c, size, token)
+					})
 				if err != nil {
 					return err
 				}
@@ -82,11 +95,32 @@ func uncertainList(a *cli.App) *cobra.Command {
 	}
 	r.Register(c)
 	p.Register(c)
+	cli.AllNamespacesFlag(c)
 	c.Flags().StringVar(&req.Destination, "destination", "", "filter by destination")
 	c.Flags().StringVar(&req.Cause, "cause", "", "only with this cause, for example TIMEOUT")
 	c.Flags().StringVar(&req.MessageId, "message", "", "show only this message, in full detail")
 	cli.DurationVar(c.Flags(), &age, "min-age", 0, "only those that have been unknown for at least this long")
 	return c
+}
+
+const noneUncertain = "nothing is uncertain"
+
+func uncertainTable(a *cli.App, rows []*sealanev1.UncertainAttempt) *cli.Table {
+	t := &cli.Table{}
+	t.Add("UNKNOWN SINCE", "DESTINATION", "CAUSE", "MESSAGE", "GEN", "ATTEMPTS", "RECEIVER SAYS", "NEXT")
+	for _, u := range rows {
+		t.Add(cli.Duration(u.GetAge().AsDuration())+" ago", u.GetDestination(), cmp.Or(u.GetCause(), "-"),
+			u.GetMessageId(), cli.Number(u.GetGeneration()), cli.Number(u.GetAttemptsUnknown()),
+			probeSummary(u.GetLastProbe()), automaticNextStep(u))
+	}
+	addKeyColumn(t, rows)
+	if !a.Verbose {
+		t.Omit("GEN")
+	}
+	if !slices.ContainsFunc(rows, func(u *sealanev1.UncertainAttempt) bool { return u.GetLastProbe() != nil }) {
+		t.Omit("RECEIVER SAYS")
+	}
+	return t
 }
 
 // cannotArriveLate is the condition for the verdict not-delivered. A receiver that is frozen or overloaded still has
@@ -105,21 +139,9 @@ func printUncertainList(a *cli.App, all *sealanev1.ListUncertainAttemptsResponse
 			printUncertain(a, u)
 		}
 	} else {
-		t.Add("UNKNOWN SINCE", "DESTINATION", "CAUSE", "MESSAGE", "GEN", "ATTEMPTS", "RECEIVER SAYS", "NEXT")
-		for _, u := range rows {
-			t.Add(cli.Duration(u.GetAge().AsDuration())+" ago", u.GetDestination(), cmp.Or(u.GetCause(), "-"),
-				u.GetMessageId(), cli.Number(u.GetGeneration()), cli.Number(u.GetAttemptsUnknown()),
-				probeSummary(u.GetLastProbe()), automaticNextStep(u))
-		}
-		addKeyColumn(t, rows)
-		if !a.Verbose {
-			t.Omit("GEN")
-		}
-		if !slices.ContainsFunc(rows, func(u *sealanev1.UncertainAttempt) bool { return u.GetLastProbe() != nil }) {
-			t.Omit("RECEIVER SAYS")
-		}
+		t = uncertainTable(a, rows)
 	}
-	a.PrintRows(t, len(rows), "nothing is uncertain", all.GetNextPageToken())
+	a.PrintRows(t, len(rows), noneUncertain, all.GetNextPageToken())
 	if len(rows) == 0 {
 		return
 	}

@@ -119,11 +119,12 @@ func printCounts(a *cli.App, op *sealanev1.Operation) {
 			thing = "waiting " + thing
 		}
 		if sweepLeftSome(op) {
-			fmt.Fprintf(w, "  no %s matched\n", thing)
+			fmt.Fprintf(w, "  no %s matched%s\n", thing, searched(op))
 			printLeftBySweep(a, op)
 			return
 		}
-		fmt.Fprintf(w, "  there was nothing to do: no %s matched\n", thing)
+		fmt.Fprintf(w, "  there was nothing to do: no %s matched%s\n", thing, searched(op))
+		a.FoundNothing()
 		return
 	}
 	total := p.GetMatched()
@@ -145,6 +146,14 @@ func printCounts(a *cli.App, op *sealanev1.Operation) {
 	if isDryRun(op) {
 		printSample(a, op)
 	}
+}
+
+// searched says where an operation that found nothing has looked, since the user may have meant another namespace.
+func searched(op *sealanev1.Operation) string {
+	if op.GetCancelMessages().GetAllNamespaces() || op.GetRecover().GetAllNamespaces() {
+		return " in any namespace"
+	}
+	return cli.Prefixed(" in the namespace ", op.GetNamespace())
 }
 
 // sweepLeftSome reports whether an operation on all destinations has ended with something left undone.
@@ -169,10 +178,10 @@ func printLeftBySweep(a *cli.App, op *sealanev1.Operation) {
 	case strings.Contains(left, "uncertain"):
 		try = "a retry may still send those. Find them with `sealane message list --namespace NAME --state uncertain " +
 			"--event-type TYPE`, end each with `sealane uncertain resolve ID --namespace NAME --verdict dead-letter " +
-			"--reason TEXT`, and `sealane deadletter purge` it, or a recover would send it. " +
-			"Repeat this command until it leaves nothing"
+			"--reason TEXT`, and `sealane deadletter purge ID --namespace NAME` it, " +
+			"or a recover would send it. Repeat this command until it leaves nothing"
 	}
-	fmt.Fprintf(a.Out, "  %-8s %s\n", "try", try)
+	fmt.Fprintf(a.Out, "  %-8s %s\n", "try", a.Advice(try))
 }
 
 // printDetails prints the labelled lines below an operation's counts.
@@ -300,8 +309,8 @@ func printMoves(a *cli.App, op *sealanev1.Operation) {
 	if isDryRun(op) {
 		fmt.Fprintln(a.Out, "  nothing was changed")
 	} else if slices.ContainsFunc(op.GetProgress().GetMoves(), goesBack) {
-		fmt.Fprintf(a.Out, "  %-8s messages made of those entries meanwhile stay; `sealane message cancel` ends them\n",
-			"note")
+		fmt.Fprintf(a.Out, "  %-8s %s\n", "note",
+			a.Advice("messages made of those entries meanwhile stay; `sealane message cancel` ends them"))
 	}
 }
 

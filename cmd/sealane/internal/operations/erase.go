@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -15,39 +16,117 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
-// EraseByAttribute runs one erasure after another until the search for an attribute has reached its end.
-func EraseByAttribute(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperationRequest) error {
+// erasure is one run of a command that erases in several operations.
+type erasure struct {
+	a          *cli.App
+	id         string // of the first operation in each namespace
+	quiet      bool   // print nothing about an operation that has found nothing
+	operations int
+	found      map[string]bool // several dry runs can find the same event
+}
+
+// EraseAll runs an erasure that may take several operations: one by attribute, or one with --all-namespaces.
+func EraseAll(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperationRequest) error {
 	if o.NoWait {
-		return cli.Usagef("attribute excludes no-wait, since it may take several operations")
+		return cli.Usagef("attribute and all-namespaces exclude no-wait, since they may take several operations")
 	}
-	o.Wait = true
-	first := cmp.Or(o.OperationID, client.NewKey())
-	o.OperationID = first
-	found := map[string]bool{} // several dry runs can find the same event
-	for count := 1; ; count++ {
-		if err := Start(a, cmd, o, req); err != nil {
-			return err
+	if err := o.check(); err != nil {
+		return err
+	}
+	req.Reason = o.Reason
+	e := &erasure{a: a, id: cmp.Or(o.OperationID, client.NewKey()), found: map[string]bool{}}
+	return a.Watch(cmd, 0, func(ctx context.Context, c *client.Client) error {
+		if cli.AllNamespaces(cmd) {
+			return e.inAllNamespaces(ctx, c, req)
 		}
-		var op *sealanev1.Operation
-		err := a.Call(cmd, func(ctx context.Context, c *client.Client) (err error) {
-			op, err = get(ctx, c, o.OperationID)
-			return err
-		})
+		err := e.run(ctx, c, req)
+		if err == nil && e.operations > 1 {
+			fmt.Fprintf(a.Err, "done: %d operations found %d events and submitted messages\n", e.operations, len(e.found))
+		}
+		return err
+	})
+}
+
+// inAllNamespaces searches every namespace for an attribute. IDs are erased in the namespaces to which they belong.
+func (e *erasure) inAllNamespaces(ctx context.Context, c *client.Client, req *sealanev1.CreateOperationRequest) error {
+	e.quiet = true
+	p := req.GetErase()
+	eventIDs, messageIDs := p.GetEventIds(), p.GetMessageIds()
+	owners := map[string]string{}
+	for _, id := range slices.Concat(eventIDs, messageIDs) {
+		call, cancel := context.WithTimeout(ctx, e.a.Timeout)
+		owner, err := c.Platform().FindEvent(call, &sealanev1.FindEventRequest{Id: id})
+		cancel()
 		if err != nil {
+			return &cli.AboutError{What: "nothing was erased: " + id, Err: err}
+		}
+		owners[id] = owner.GetNamespace()
+	}
+	names := slices.Compact(slices.Sorted(maps.Values(owners)))
+	var err error
+	if p.GetAttribute() != "" {
+		if names, err = e.a.NamespaceNames(ctx, c); err != nil {
 			return err
 		}
+	}
+	err = e.a.EachNamespace(ctx, names, func(name string) (bool, error) {
+		elsewhere := func(id string) bool { return owners[id] != name }
+		p.EventIds = slices.DeleteFunc(slices.Clone(eventIDs), elsewhere)
+		p.MessageIds = slices.DeleteFunc(slices.Clone(messageIDs), elsewhere)
+		return true, e.run(ctx, c.In(name), req)
+	})
+	if err == nil {
+		fmt.Fprintf(e.a.Err, "done: searched %s, and found %d events and submitted messages\n",
+			cli.Count(len(names), "namespace"), len(e.found))
+	}
+	return err
+}
+
+// run runs one operation after another in a namespace, until the search for an attribute has reached its end.
+func (e *erasure) run(ctx context.Context, c *client.Client, req *sealanev1.CreateOperationRequest) error {
+	req.OperationId = e.id
+	req.GetErase().PageToken = ""
+	for count := 2; ; count++ {
+		call, cancel := context.WithTimeout(ctx, e.a.Timeout)
+		op, err := create(call, c, req)
+		cancel()
+		if err != nil {
+			return explainCreateError(e.a, req, err)
+		}
+		if !ended(op.GetState()) {
+			if op, err = awaitEnd(ctx, e.a, c, op, e.a.Progress()); err != nil {
+				return err
+			}
+		}
+		e.operations++
 		for _, id := range slices.Concat(op.GetErase().GetEventIds(), op.GetErase().GetMessageIds()) {
-			found[id] = true
+			e.found[id] = true
+		}
+		if err := e.print(op); err != nil {
+			return err
 		}
 		req.GetErase().PageToken = op.GetErasure().GetNextPageToken()
 		if req.GetErase().PageToken == "" {
-			if count > 1 {
-				fmt.Fprintf(a.Err, "done: %d operations found %d events and submitted messages\n", count, len(found))
-			}
 			return nil
 		}
-		o.OperationID = fmt.Sprint(first, "-", count+1)
+		req.OperationId = fmt.Sprint(e.id, "-", count)
 	}
+}
+
+func (e *erasure) print(op *sealanev1.Operation) error {
+	// Exported dead letters may have the attribute, although nothing else has.
+	eventful := op.GetProgress().GetMatched() > 0 || len(op.GetErasure().GetExportStreams()) > 0
+	if e.quiet && !eventful {
+		return failureOf(op)
+	}
+	e.a.StatusLine("")
+	if e.quiet && !e.a.JSON() {
+		fmt.Fprintf(e.a.Out, "namespace %s: ", op.GetNamespace())
+	}
+	for _, w := range op.GetWarnings() {
+		e.a.Warnf("%s", w)
+	}
+	return finish(e.a, op)
 }
 
 // printLeftByErasure says what an erasure has not reached.

@@ -51,8 +51,7 @@ func printOverview(a *cli.App, o *sealanev1.GetOverviewResponse) {
 		fmt.Fprintln(a.Out, "dead letters:", strings.Join(owners, ", "))
 	}
 	for _, b := range o.GetOldBacklogs() {
-		// Advice adds the flags of this command, which already choose the namespace.
-		fmt.Fprintln(a.Out, a.Advice(strings.ReplaceAll(cli.OldBacklog(b), " --namespace "+b.GetNamespace()+"`", "`")))
+		fmt.Fprintln(a.Out, a.Advice(cli.OldBacklog(b)))
 	}
 	if o.GetTotals() != nil {
 		a.PrintStops(a.Out, "STOPPED: ", o.GetStops())

@@ -80,6 +80,9 @@ func printRecovered(a *cli.App, w io.Writer, op *sealanev1.Operation) {
 	if isDryRun(op) {
 		verb = "would be " + verb + " (nothing was changed)"
 	}
+	if op.GetProgress().GetMatched()+total == 0 {
+		verb += ": none matched" + searched(op)
+	}
 	fmt.Fprintf(w, "  %d %s %s\n", total, countNoun(op, total), verb)
 	printGroups(w, "of them", []group{
 		{r.GetDeadLettered(), "dead-lettered"},

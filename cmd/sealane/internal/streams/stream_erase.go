@@ -20,6 +20,7 @@ the entries. It also works after an entry was trimmed. This cannot be undone. Pr
 
 ENTRY_ID is PARTITION-OFFSET or an event ID. Each ID is an event ID, or the ID of a submitted message. --attribute
 erases all entries and messages of the namespace that have the attribute, in as many operations as that takes.
+With --all-namespaces, each namespace that is searched gets an operation of its own.
 
 The bytes leave the files of every running node within a day, or with --urgent within minutes;
 ` + "`sealane operation get`" + ` shows which nodes are done. Backups keep what was erased. The reason is kept, and the
@@ -38,22 +39,29 @@ func streamErase(a *cli.App) *cobra.Command {
 				return err
 			}
 			req := &sealanev1.CreateOperationRequest{Parameters: &sealanev1.CreateOperationRequest_Erase{Erase: &p}}
+			if cli.AllNamespaces(cmd) {
+				if p.Stream != "" {
+					return cli.Usagef("all-namespaces goes with --attribute or IDs, not with a stream")
+				}
+				if err := a.Confirm(yes || p.DryRun, "Erase everything "+what+" in all namespaces, for good?"); err != nil {
+					return err
+				}
+				return operations.EraseAll(a, cmd, o, req)
+			}
 			if p.DryRun && !a.JSON() && p.Stream != "" {
 				previewEntry(a, cmd, &p)
 			}
-			// A script is not asked and needs no --yes, because earlier releases did not require it.
-			if o.Reason != "" && a.CanAsk() {
-				if err := operations.Confirm(a, cmd, yes, req, "Erase %s "+what+", for good?"); err != nil {
-					return err
-				}
+			if err := operations.Confirm(a, cmd, yes, req, "Erase %s "+what+", for good?"); err != nil {
+				return err
 			}
 			if p.Attribute != "" {
-				return operations.EraseByAttribute(a, cmd, o, req)
+				return operations.EraseAll(a, cmd, o, req)
 			}
 			return operations.Start(a, cmd, o, req)
 		},
 	}
 	o.Register(c)
+	cli.AllNamespacesFlag(c)
 	c.Flags().StringVar(&p.Attribute, "attribute", "", "erase everything that has this attribute, such as user=42")
 	c.Flags().BoolVar(&p.DryRun, "dry-run", false, "count, show a sample, and change nothing")
 	c.Flags().BoolVar(&p.Urgent, "urgent", false, "have the nodes rewrite their files at once and at full speed")
