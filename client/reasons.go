@@ -89,6 +89,7 @@ const (
 	ReasonNoSuchPath               = "NO_SUCH_PATH"
 	ReasonNoTransferTarget         = "NO_TRANSFER_TARGET"
 	ReasonOffsetOutOfRange         = "OFFSET_OUT_OF_RANGE"
+	ReasonOnHold                   = "ON_HOLD"
 	ReasonOperationConflict        = "OPERATION_CONFLICT"
 	ReasonOperationDone            = "OPERATION_DONE"
 	ReasonOperationNotFound        = "OPERATION_NOT_FOUND"

@@ -24,6 +24,7 @@ func (o *Order) Step(number uint16, slots []uint32, executed, most uint32, end b
 		OperationID:     o.ID,
 		Hash:            o.Hash,
 		Actor:           o.Actor,
+		Party:           w.Party,
 		Reason:          o.Reason,
 		Action:          w.Kind.traits().action,
 		Namespace:       w.Namespace,
@@ -68,6 +69,9 @@ func (o *Order) Step(number uint16, slots []uint32, executed, most uint32, end b
 	if w.Kind == Erase {
 		c.Erase = command.EntryToErase{Partition: w.Slot, Offset: w.Offset, AsOf: w.AsOf}
 		c.Entries = w.Entries
+	}
+	if w.Kind.selects() && w.AsOf != 0 && (w.Filter.FailedBefore == 0 || w.AsOf < w.Filter.FailedBefore) {
+		c.Selection.FailedBefore = w.AsOf.Add(1)
 	}
 	if w.Version == VersionLatest && w.Latest != 0 {
 		c.Version = w.Latest

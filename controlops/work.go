@@ -98,7 +98,8 @@ type Work struct {
 	// Offset is the offset of the entry to erase.
 	Offset uint64 `json:"offset,omitempty"`
 	// AsOf is a time at which the entry to erase existed, so that a later entry with the same ID is left alone; see
-	// command.EntryToErase. In an erasure by attribute it is when the search began. It is not part of the request.
+	// command.EntryToErase. In an erasure by attribute it is when the search began. With a Filter of dead letters, it
+	// leaves out those that fail later. It is not part of the request.
 	AsOf policy.Time `json:"as_of,omitempty"`
 	// Entries are what an erasure without a Destination erases, beside Messages. They are stored apart like Messages.
 	Entries []command.EntryToErase `json:"-"`
@@ -113,6 +114,8 @@ type Work struct {
 	// request.
 	Unrelayed uint64 `json:"unrelayed,omitempty"`
 	Dropped   uint64 `json:"dropped,omitempty"`
+	// Party is that of the actor. Like the actor, it is not part of the request.
+	Party record.Party `json:"party,omitempty"`
 }
 
 // PerSecond returns Rate, or the kind's default if Rate is 0.

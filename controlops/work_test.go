@@ -57,7 +57,7 @@ func TestHashCountsEveryParameter(t *testing.T) {
 			default:
 				f.SetUint(1)
 			}
-			if name != "Latest" && name != "Named" && name != "Missed" && name != "AsOf" && name != "Unrelayed" && name != "Dropped" && name != "Confirms" && name != "NextPage" {
+			if name != "Latest" && name != "Named" && name != "Missed" && name != "AsOf" && name != "Unrelayed" && name != "Dropped" && name != "Confirms" && name != "NextPage" && name != "Party" {
 				add(name, w, "")
 			} else if w.Hash("") != (&controlops.Work{Kind: w.Kind}).Hash("") {
 				t.Errorf("%s is part of the hash, and not of the request", name)

@@ -145,7 +145,7 @@ func (n *Node) startServices() *frontend.Services {
 	read.Serve(n.reader, logs.ListEntries)
 	read.Serve(n.reader, subscriptions.GetSubscription)
 	read.Serve(n.reader, subscriptions.ListSubscriptions)
-	destination := destinationapi.New(n.cfg, n.groups, n.definitions, n.installer, n.upgrader,
+	destination := destinationapi.New(n.cfg, n.groups, n.definitions, n.reader, n.installer, n.upgrader,
 		subscriptions.Endpoints(), control)
 	destination.Inspector = n.inspector
 	queries := queryapi.New(n.groups, n.definitions, n.reader, n.security.Callers, n.proc.Wall, n.refusing)
@@ -185,6 +185,7 @@ func (n *Node) startServices() *frontend.Services {
 		Reader:    n.reader,
 		Installer: n.installer,
 		Upgrader:  n.upgrader,
+		Security:  n.security,
 	}
 	s.Portal = portal.New(n.cfg, n.security, n.groups, n.definitions, n.httpAddress(), portal.Inner{
 		Ring:        n.installer.Ring,

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -9,31 +10,49 @@ import (
 	"github.com/sealane/sealane/test/testnode"
 )
 
-func TestNamespaceInAFileIsChecked(t *testing.T) {
+func TestASavedFileGoesToItsNamespace(t *testing.T) {
 	addr := startNode(t).GRPCAddr()
 	says := outputChecker(t, addr)
 	mustRun(t, addr, "", "namespace create acme --reason test")
-	const files = "{kind: stream, name: first}\n---\n{kind: stream, name: orders, namespace: acme}"
-	const mismatch = `stream orders: namespace is "acme" in the file, but the command acts in "default"`
-	apply := func(line string, wantCode int, wantMismatch bool) {
+	const files = `
+{kind: stream, name: same, retention_maxlen: 111}
+---
+{kind: subscription, name: workers, stream: same, max_retries: 111}
+---
+{kind: destination, name: billing, description: "111", http: {url: "http://127.0.0.1:1/"}}`
+	mustRun(t, addr, files, "apply -f -")
+	mustRun(t, addr, files, "apply -f - --namespace acme")
+	refuses := func(file, line, words string) {
 		t.Helper()
-		_, errOut, code := command(addr, files, strings.Fields(line)...)
-		if code != wantCode || strings.Contains(errOut, mismatch) != wantMismatch {
-			t.Errorf("%s: exit %d, want %d and a mismatch: %t\n%s", line, code, wantCode, wantMismatch, errOut)
+		if _, errOut, code := command(addr, file, strings.Fields(line)...); code == cli.ExitDone || !strings.Contains(errOut, words) {
+			t.Errorf("%s: exit %d, want a refusal with %q\n%s", line, code, words, errOut)
 		}
 	}
+	for kind, name := range map[string]string{"stream": "same", "subscription": "workers", "destination": "billing"} {
+		get := kind + " get " + name
+		saved := mustRun(t, addr, "", get+" --namespace acme")
+		edited := regexp.MustCompile(`\b111\b`).ReplaceAllString(saved, "222")
+		for _, apply := range []string{"apply -f -", kind + " apply -f -"} {
+			refuses(edited, apply+" --namespace default", `of the namespace "acme": the command acts in "default"`)
+			refuses(edited, apply+" --namespace default --dry-run", `the command acts in "default"`)
+		}
+		refuses(strings.Replace(edited, "namespace: acme", "namespace:", 1), kind+" apply -f -", "namespace is empty")
+		mustRun(t, addr, saved, kind+" apply -f - --dry-run --exit-code")
+		mustRun(t, addr, edited, kind+" apply -f -")
+		says(get+" --namespace acme", "# version 2", true)
+		says(get, "# version 1", true)
+	}
 
-	apply("apply -f - --dry-run", cli.ExitUsage, true)
-	apply("apply -f -", cli.ExitUsage, true)
-	says("stream list", "first", false)
-
-	apply("apply -f - --namespace acme", cli.ExitDone, false)
-	says("stream list --namespace acme", "orders", true)
-	says("stream list", "orders", false)
-
-	// A script that copies a definition to another namespace keeps working.
-	apply("stream apply -f -", cli.ExitDone, true)
-	says("stream list", "orders", true)
+	// One command applies the namesakes of several namespaces, or nothing if it cannot enter one.
+	const both = "{kind: stream, name: twin}\n---\n{kind: stream, name: twin, namespace: acme}"
+	refuses(both+"\n---\n{kind: stream, name: twin, namespace: nobody}", "apply -f -", `"nobody"`)
+	says("stream list", "twin", false)
+	if out := mustRun(t, addr, both, "apply -f - --dry-run"); !strings.Contains(out, "2 to create") {
+		t.Errorf("the dry run of two namesakes:\n%s", out)
+	}
+	mustRun(t, addr, both, "apply -f -")
+	says("stream list", "twin", true)
+	says("stream list --namespace acme", "twin", true)
 }
 
 func TestOrderOfASetIsNoChange(t *testing.T) {
@@ -75,21 +94,17 @@ uncertainty: {probe: {url: "http://127.0.0.1:1/{webhook_id}", found: [20ONE, 20T
 func TestSecretsThatCannotWorkGetAWarning(t *testing.T) {
 	addr := startNode(t, testnode.OnSockets(t).WithClusterKey()).GRPCAddr()
 	const (
-		hook        = `http: {url: "https://127.0.0.1:1/", `
-		redis       = `redis: {url: "rediss://127.0.0.1:1", stream: a, `
-		placeholder = "looks like a placeholder"
+		hook  = `http: {url: "https://127.0.0.1:1/", `
+		redis = `redis: {url: "rediss://127.0.0.1:1", stream: a, `
 	)
 	urlSafe := "whsec_" + strings.Repeat("ab-_", 8)
 	for target, want := range map[string]string{
-		hook + `signing: {hmac: {header: X-Signature, secret: {value: "${NAME}"}}}}`: "hmac.secret " + placeholder,
-		hook + `secret_headers: {X-Key: {value: "Bearer $NAME"}}}`:                   "X-Key " + placeholder,
-		hook + `secret_headers: {X-Key: {value: "two\nlines"}}}`:                     "X-Key has a character",
-		hook + `secret_headers: {X-Key: {value: "one line\n"}}}`:                     "",
-		redis + `password: {value: "{{ name }}"}}`:                                   "redis.password " + placeholder,
-		redis + `password: {value: "pa$Sword"}}`:                                     "",
-		hook + `signing: {standard_webhooks: {secret: {value: ` + urlSafe + `}}}}`:   "URL-safe",
-		hook + `signing: {standard_webhooks: {secret: {env: hunter2}}}}`:             "could be a secret",
-		redis + `tls: {ca: {value: /etc/ca.pem}}}`:                                   "redis.tls.ca holds no PEM",
+		hook + `secret_headers: {X-Key: {value: "two\nlines"}}}`:                   "X-Key has a character",
+		hook + `secret_headers: {X-Key: {value: "one line\n"}}}`:                   "",
+		redis + `password: {value: "pa$Sword"}}`:                                   "",
+		hook + `signing: {standard_webhooks: {secret: {value: ` + urlSafe + `}}}}`: "URL-safe",
+		hook + `signing: {standard_webhooks: {secret: {env: hunter2}}}}`:           "could be a secret",
+		redis + `tls: {ca: {value: /etc/ca.pem}}}`:                                 "redis.tls.ca holds no PEM",
 	} {
 		out, warnings, code := command(addr, "name: a\n"+target, "destination", "apply", "-f", "-", "--dry-run")
 		if code != cli.ExitDone || !strings.Contains(warnings, want) || want == "" && warnings != "" {
@@ -99,6 +114,23 @@ func TestSecretsThatCannotWorkGetAWarning(t *testing.T) {
 			t.Errorf("%s: the secret is shown:\n%s%s", target, out, warnings)
 		}
 	}
+}
+
+func TestAPlaceholderIsNoSecret(t *testing.T) {
+	addr := startNode(t, testnode.OnSockets(t).WithClusterKey()).GRPCAddr()
+	const hook = `http: {url: "https://127.0.0.1:1/", `
+	for target, field := range map[string]string{
+		hook + `signing: {standard_webhooks: {secret: {value: "${HOOK_SECRET}"}}}}`:     "standard_webhooks.secret",
+		hook + `signing: {hmac: {header: X-Signature, secret: {value: "$(NAME)"}}}}`:    "hmac.secret",
+		hook + `secret_headers: {X-Key: {value: "Bearer $NAME"}}}`:                      "X-Key",
+		`redis: {url: "rediss://127.0.0.1:1", stream: a, password: {value: "{{ a }}"}}`: "redis.password",
+	} {
+		_, errOut, code := command(addr, "name: a\n"+target, "destination", "apply", "-f", "-")
+		if code == cli.ExitDone || !strings.Contains(errOut, field) || !strings.Contains(errOut, "{env: NAME}") {
+			t.Errorf("%s: exit %d with %q", target, code, errOut)
+		}
+	}
+	mustRun(t, addr, "name: a\n"+hook+`secret_headers: {X-Key: {value: "$uperSecret"}}}`, "destination apply -f -")
 }
 
 func TestMisplacedSecretsAreNotPrinted(t *testing.T) {

@@ -40,9 +40,7 @@ func TestUsageAndHours(t *testing.T) {
 	says("usage --since 2024-12-30 --until 2025-01-01 --by-day", "2024-12-31", true)
 	says("usage --since 2024-12-30 --until 2025-01-01 --by-day", "2025-01-01", false)
 
-	says("usage --since 2025-01-01T00:00:00+02:00 --until 2025-02-01", "all of 2024-12-31 is counted", true)
-	says("usage --since 2025-01-01 --until 2025-02-01T00:00:00-05:00", "all of 2025-02-01 is counted", true)
-	says("usage --since 1m", "kept by the UTC day", true) // a minute, not a month
+	says("usage --since 2025-01-01T00:00:00+02:00 --until 2025-02-01T00:00:00+02:00 --by-day", "2025-01-31", false)
 	says("usage --since 30d", "warning", false)
 	says("usage --month 2024-02", "warning", false)
 	says("usage --all-namespaces --label-column acount", `no row has the label "acount"`, true)

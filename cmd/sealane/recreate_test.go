@@ -60,9 +60,6 @@ func TestEndpointThatIsMadeAgainKeepsItsSecret(t *testing.T) {
 	apply("after a deletion", addr, file, "hook", first, true)
 	outputChecker(t, addr)("destination get hook", "saved_secrets", true)
 	apply("in a cluster with the key", start(key), file, "hook", first, true)
-	if _, errOut, _ := command(start(key), file, "destination", "apply", "-f", "-"); !strings.Contains(errOut, "saved_secrets") {
-		t.Errorf("a cluster that never had the endpoint does not say that it uses the saved secret: %s", errOut)
-	}
 	apply("with another key", start(testnode.OnSockets(t).WithClusterKey()), file, "hook", first, false)
 	apply("under another name", addr, strings.Replace(file, "name: hook", "name: copy", 1), "copy", first, false)
 

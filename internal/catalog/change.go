@@ -3,7 +3,6 @@ package catalog
 import (
 	"encoding/json"
 	"fmt"
-	"strings"
 
 	"github.com/sealane/sealane/policy"
 )
@@ -11,10 +10,6 @@ import (
 // When a customer changes an endpoint in the portal, the platform must be notified. The command that changes the
 // endpoint also stores a Change record, so a crash cannot lose the notification. The leader of the control group
 // publishes a notification for each record in order, and then proposes ForgetChanges to delete the records.
-
-// PortalActor is the prefix of the actor name under which changes made through a portal link are recorded. No other
-// actor name contains a colon.
-const PortalActor = "portal:"
 
 // MaxChanges bounds the Change records that wait to be published to a stream. At the limit, a new record replaces the
 // oldest.
@@ -38,7 +33,7 @@ func (*ForgetChanges) command() {}
 // recordChange stores a Change for the new version v, whose predecessor is last. It does so only if a portal link
 // changed an endpoint, a platform is defined, and some stream receives the notifications of the whole cluster.
 func recordChange(st State, m *meta, last, v *Version) error {
-	if m.Platform == 0 || v.Spec.Subscribe == nil || !strings.HasPrefix(v.CreatedBy, PortalActor) {
+	if m.Platform == 0 || v.Spec.Subscribe == nil || !v.Party.IsLink(v.CreatedBy) {
 		return nil
 	}
 	listeners, err := Listeners(st, "")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/record"
 )
 
 // Destination is the definition that a client applies. The control group stores it as JSON, with struct fields in order
@@ -43,6 +44,8 @@ type Destination struct {
 	FollowNewest bool `json:"follow_newest,omitempty"`
 	// SwitchedOff refuses new messages and holds the waiting ones. It needs apply version 11.
 	SwitchedOff bool `json:"switched_off,omitempty"`
+	// OffByPlatform keeps a customer from switching the destination on. It needs apply version 15.
+	OffByPlatform bool `json:"off_by_platform,omitempty"`
 	// Written lists the settings with a default that the definition has set itself, and that new defaults therefore
 	// leave alone even if they equal the present ones. It needs apply version 13.
 	Written []string `json:"set_by_endpoint,omitempty"`
@@ -134,12 +137,13 @@ type DeadLetter struct {
 
 // Version is one version of a destination as the control group recorded it. Only Reencrypt changes it.
 type Version struct {
-	Namespace string      `json:"namespace"`
-	Version   uint64      `json:"version"`
-	CreatedAt policy.Time `json:"created_at"`
-	CreatedBy string      `json:"created_by,omitempty"`
-	Deleted   bool        `json:"deleted,omitempty"`
-	Spec      Destination `json:"spec"`
+	Namespace string       `json:"namespace"`
+	Version   uint64       `json:"version"`
+	CreatedAt policy.Time  `json:"created_at"`
+	CreatedBy string       `json:"created_by,omitempty"`
+	Party     record.Party `json:"party,omitempty"` // of CreatedBy
+	Deleted   bool         `json:"deleted,omitempty"`
+	Spec      Destination  `json:"spec"`
 	// Reason and Request are copied from the Edit that made the version, if there was an Edit.
 	Reason  string `json:"reason,omitempty"`
 	Request string `json:"request,omitempty"`

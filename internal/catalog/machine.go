@@ -9,6 +9,7 @@ import (
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/record"
 )
 
 // State is the ordered key-value store that the state machine reads and writes. A batch of package storage implements
@@ -75,6 +76,7 @@ type ApplyDestination struct {
 	Namespace string
 	Spec      Destination
 	Actor     string // the caller's name, recorded as the new version's CreatedBy
+	Party     record.Party
 	Edit      Edit
 	// Accepted is the risk of losing unread stream entries that the proposer has accepted for changing a stream, or for
 	// deleting an endpoint's subscription. It is checked from apply version 9.
@@ -97,6 +99,7 @@ type DeleteDestination struct {
 	Namespace string
 	Name      string
 	Actor     string // the caller's name, recorded as the author of the deletion
+	Party     record.Party
 	// Accepted is the risk of losing unread stream entries that the proposer has accepted for deleting an endpoint's
 	// subscription.
 	Accepted Exposure
@@ -363,6 +366,7 @@ func applyDestination(st State, m *meta, c *ApplyDestination) (Result, error) {
 		Version:   last.Version + 1,
 		CreatedAt: m.Clock,
 		CreatedBy: c.Actor,
+		Party:     c.Party,
 		Spec:      c.Spec,
 		Reason:    c.Edit.Reason,
 		Request:   c.Edit.Request,
@@ -414,6 +418,7 @@ func deleteDestination(st State, m *meta, c *DeleteDestination, force bool, oper
 		Version:   last.Version + 1,
 		CreatedAt: m.Clock,
 		CreatedBy: c.Actor,
+		Party:     c.Party,
 		Spec:      last.Spec,
 		Deleted:   true,
 		Home:      last.Home,

@@ -20,6 +20,7 @@ func checkPreviewRules(m *meta, w *controlops.Work) (verdict error) {
 		{"include_restored", w.IncludeRestored, rules.CancelRestored},
 		{"a part of a sweep", w.Part, rules.Sweeps},
 		{"a resolve of several messages", w.Kind == controlops.Resolve && len(w.Messages) > 1, rules.BulkVerdicts},
+		{"the actor's party", w.Party != 0, rules.Parties},
 	} {
 		if field.set && !m.version.Has(field.rule) {
 			return fmt.Errorf("%w: %s needs apply version %d", ErrUpgradeRequired, field.name, field.rule)

@@ -7,6 +7,7 @@ import (
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/shard/record"
 	"github.com/sealane/sealane/test/testscale"
 )
 
@@ -50,7 +51,7 @@ func TestChangesThatWaitAreBounded(t *testing.T) {
 	}
 	for i := range uint64(catalog.MaxChanges + 1) {
 		c := endpointAt("a:ep", i+1)
-		c.Actor, c.Spec.Description = catalog.PortalActor+"maker", fmt.Sprint(i)
+		c.Actor, c.Spec.Description = record.LinkPrefix+"maker", fmt.Sprint(i)
 		if g.must(c); i == 0 && waiting() != "1 from 1 created" {
 			t.Fatal(waiting())
 		}

@@ -26,6 +26,7 @@ func deleteForRemoval(st State, m *meta, c *RegisterOperation) (Result, error) {
 		Namespace: c.Work.Namespace,
 		Name:      c.Work.Destination,
 		Actor:     c.Actor,
+		Party:     c.Work.Party,
 	}, c.Work.Force, c.ID)
 	if errors.Is(r.Err, ErrNotFound) {
 		r.Err = nil

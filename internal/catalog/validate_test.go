@@ -301,7 +301,7 @@ func TestValidateReachesEveryField(t *testing.T) {
 			if slices.Contains([]string{"Description", "Labels", "Subscribe", "Profile", "SetByProfile", "Written", "RecordsWritten", "Defaults"}, f.Name) {
 				continue // the API layer checks these as it converts them; see badEndpointInput in package server
 			}
-			switches := []string{"FollowNewest", "SwitchedOff", "ExportExpired", "OnServerErrors", "Adaptive", "HeadersAsTyped"}
+			switches := []string{"FollowNewest", "SwitchedOff", "OffByPlatform", "ExportExpired", "OnServerErrors", "Adaptive", "HeadersAsTyped"}
 			if slices.Contains(switches, f.Name) {
 				continue // both values are legal
 			}

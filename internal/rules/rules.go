@@ -340,6 +340,14 @@ const (
 	UnsentAttemptsStartNothing Rule = 15
 	// BulkVerdicts lets one resolve name many messages.
 	BulkVerdicts Rule = 15
+	// Parties records whether the platform or a customer has made an operation, a pause, a seek or a definition.
+	// Earlier versions take only a portal link for a customer, and know it by its name.
+	Parties Rule = 15
+	// FormerMessagesStay keeps a replay by filter and a recover from sending the messages of a deleted destination to
+	// another target that has got its name.
+	FormerMessagesStay Rule = 15
+	// QuotationsGoWithPayload removes the responses of receivers and consumers together with a message's payload.
+	QuotationsGoWithPayload Rule = 15
 )
 
 // Has reports whether a Raft group at this version follows the rule.

@@ -52,6 +52,8 @@ type ControlStep struct {
 	IncludeHeld bool   // Cancel: the lanes drop the cancelled entries when they are relayed.
 	// IncludeRestored makes Cancel take the messages that were restored from a backup.
 	IncludeRestored bool
+
+	Party record.Party // of Actor
 }
 
 func (*ControlStep) Kind() record.Kind { return record.KindControlStep }

@@ -80,11 +80,12 @@ type Relay struct {
 	record.Part // the subscription's cursor, which may be in another shard
 	Destination string
 	Slot        uint32
-	Seeks       uint32   // Cursor.Seeks
-	SeekID      string   // Cursor.SeekID
-	After       uint64   // the mark that this batch continues; 0 if the sender has not learned it
-	Repeats     uint64   // Cursor.Repeats
-	Restored    []uint64 // Partition.Restored
+	Seeks       uint32       // Cursor.Seeks
+	SeekID      string       // Cursor.SeekID
+	SeekParty   record.Party // Cursor.SeekParty
+	After       uint64       // the mark that this batch continues; 0 if the sender has not learned it
+	Repeats     uint64       // Cursor.Repeats
+	Restored    []uint64     // Partition.Restored
 	Entries     []record.StreamEntry
 	// Offsets names the entries instead, if this shard has the partition. Their messages share the payloads. The
 	// command may stop early without a rejection; the result's mark says where.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sealane/sealane/internal/catalog"
 	logv1 "github.com/sealane/sealane/internal/gen/sealane/log/v1"
+	"github.com/sealane/sealane/shard/record"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -21,6 +22,7 @@ func AppendCatalog(dst []byte, c catalog.Command) ([]byte, error) {
 			Spec:         specToLog(&c.Spec),
 			Actor:        c.Actor,
 			Version:      c.Edit.Version,
+			Party:        uint32(c.Party),
 			Reason:       c.Edit.Reason,
 			Request:      c.Edit.Request,
 			Accepted:     exposureToLog(c.Accepted),
@@ -32,6 +34,7 @@ func AppendCatalog(dst []byte, c catalog.Command) ([]byte, error) {
 	case *catalog.DeleteDestination:
 		m.Kind = &logv1.CatalogCommand_DeleteDestination{DeleteDestination: &logv1.DeleteDestination{
 			Namespace: c.Namespace, Name: c.Name, Actor: c.Actor, Accepted: exposureToLog(c.Accepted),
+			Party: uint32(c.Party),
 		}}
 	case *catalog.ChooseKey:
 		m.Kind = &logv1.CatalogCommand_ChooseKey{ChooseKey: &logv1.ChooseKey{
@@ -81,6 +84,7 @@ func DecodeCatalog(b []byte) (catalog.Command, error) {
 			Namespace: v.Namespace,
 			Name:      v.Name,
 			Actor:     v.Actor,
+			Party:     record.Party(v.Party),
 			Accepted:  exposureFromLog(v.Accepted),
 		}
 		return c, errors.Join(known(v), known(v.Accepted))

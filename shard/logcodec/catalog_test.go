@@ -154,9 +154,9 @@ func TestCatalogSamplesAreFull(t *testing.T) {
 		v := reflect.ValueOf(c).Elem()
 		for i := range v.NumField() {
 			_, namespace := c.(*catalog.CreateNamespace)
-			ofVersion8 := namespace && i > 0 || v.Type().Field(i).Name == "Edit"                                                  // TestCatalogRoundTrip has these
-			later := slices.Contains([]string{"Accepted", "Subscription", "AdoptedKey", "Home", "Avoid"}, v.Type().Field(i).Name) // cleanup_test.go has these
-			ofVersion11 := v.Type().Field(i).Name == "NeedsInvitation"                                                            // TestCatalogRoundTrip has it
+			ofVersion8 := namespace && i > 0 || v.Type().Field(i).Name == "Edit"                                                           // TestCatalogRoundTrip has these
+			later := slices.Contains([]string{"Accepted", "Subscription", "AdoptedKey", "Home", "Avoid", "Party"}, v.Type().Field(i).Name) // cleanup_test.go has these
+			ofVersion11 := v.Type().Field(i).Name == "NeedsInvitation"                                                                     // TestCatalogRoundTrip has it
 			if v.Field(i).IsZero() && !ofVersion8 && !later && !ofVersion11 {
 				t.Errorf("the sample of %T leaves out %s", c, v.Type().Field(i).Name)
 			}

@@ -43,7 +43,7 @@ func catalogCleanupSamples() []catalog.Command {
 func endpointSample() catalog.Destination {
 	return catalog.Destination{
 		PayloadRetention: 6, Description: "d", Labels: "a=b\n", Profile: "customer", SetByProfile: []string{"f"}, FollowNewest: true,
-		Written: []string{"g"}, RecordsWritten: true, Defaults: []byte("e"), SwitchedOff: true, DeadLetter: catalog.DeadLetter{ExportExpired: true},
+		Written: []string{"g"}, RecordsWritten: true, Defaults: []byte("e"), SwitchedOff: true, OffByPlatform: true, DeadLetter: catalog.DeadLetter{ExportExpired: true},
 		HTTP:      &catalog.HTTPTarget{HeadersAsTyped: true},
 		Subscribe: &catalog.Subscribe{Stream: "s", EventTypes: []string{"t"}, OptIn: []string{"u"}, Attributes: []catalog.AttributeChoice{{Name: "n", Values: []string{"v"}}}},
 	}
@@ -54,6 +54,7 @@ func TestVersion9RoundTrips(t *testing.T) {
 	install.Destination.PayloadRetention, install.Destination.FollowNewest, install.Destination.SwitchedOff = 4, true, true
 	install.Destination.ExportExpired = true
 	for _, c := range append(cleanupSamples(), install, &command.ControlStep{Epoch: 5},
+		&command.ControlStep{Party: record.PartyKey}, &command.Relay{SeekParty: record.PartyLink},
 		&command.Relay{Offsets: []uint64{6, 7}}, &command.SaveRelay{Local: []string{"s:d"}},
 		&command.ControlStep{Action: record.ActionRecover, IncludeDelivered: true, IgnoreExpireAt: true},
 		&command.ControlStep{Action: record.ActionCancel, Selection: command.Selection{Error: "e", EventType: "t", DeliverAfter: 4}},
@@ -88,6 +89,10 @@ func TestVersion9RoundTrips(t *testing.T) {
 				Kind: controlops.Purge, Confirms: "dry", IncludeHeld: true, IncludeRestored: true,
 				Filter: controlops.Filter{ErrorHash: 6, CauseHash: 7},
 			},
+		},
+		&catalog.ApplyDestination{Party: record.PartyKey}, &catalog.DeleteDestination{Party: record.PartyLink},
+		&catalog.RegisterOperation{
+			Kind: catalog.OperationKind(controlops.Seek), Work: &controlops.Work{Kind: controlops.Seek, Party: record.PartyPlatform},
 		},
 		&catalog.ApplyDestination{AdoptedKey: "k", Home: "s:", Avoid: []uint16{0, 255}},
 		&catalog.RegisterOperation{Kind: catalog.RotateKeys, Params: catalog.OperationParams{Authority: true}},

@@ -5,6 +5,7 @@ import (
 
 	"github.com/sealane/sealane/internal/catalog"
 	logv1 "github.com/sealane/sealane/internal/gen/sealane/log/v1"
+	"github.com/sealane/sealane/shard/record"
 )
 
 func applyFromLog(m *logv1.ApplyDestination) (catalog.Command, error) {
@@ -16,6 +17,7 @@ func applyFromLog(m *logv1.ApplyDestination) (catalog.Command, error) {
 		Namespace:  m.Namespace,
 		Spec:       spec,
 		Actor:      m.Actor,
+		Party:      record.Party(m.Party),
 		Accepted:   exposureFromLog(m.Accepted),
 		Edit:       catalog.Edit{Version: m.Version, Reason: m.Reason, Request: m.Request},
 		AdoptedKey: m.AdoptedKey,
@@ -51,6 +53,7 @@ func endpointToLog(s *catalog.Destination, m *logv1.DestinationSpec) {
 	m.RecordsWritten = s.RecordsWritten
 	m.FollowNewest = s.FollowNewest
 	m.SwitchedOff = s.SwitchedOff
+	m.OffByPlatform = s.OffByPlatform
 	m.Defaults = s.Defaults
 	m.Labels = string(s.Labels)
 	if to := s.Subscribe; to != nil {
@@ -72,6 +75,7 @@ func endpointFromLog(m *logv1.DestinationSpec, s *catalog.Destination) (err erro
 	s.RecordsWritten = m.GetRecordsWritten()
 	s.FollowNewest = m.GetFollowNewest()
 	s.SwitchedOff = m.GetSwitchedOff()
+	s.OffByPlatform = m.GetOffByPlatform()
 	s.Defaults = m.GetDefaults()
 	s.Labels = catalog.Labels(m.GetLabels())
 	if to := m.GetSubscribe(); to != nil {

@@ -24,6 +24,20 @@ type DeadLetterFilter struct {
 	EventType   string      // exact, or a prefix followed by *
 	// ErrorHash and CauseHash are the record.TextHash of the record.ErrorGroup and of the cause; 0: any.
 	ErrorHash, CauseHash uint64
+	// Show, if set, replaces the error and the cause of each item before they are compared or returned.
+	Show ShowError
+}
+
+// ShowError returns what a caller sees of an error in a lane.
+type ShowError func(l record.LaneID, text string) string
+
+// As returns the item as a caller sees it. show may be nil.
+func (it ListItem) As(show ShowError) ListItem {
+	if show != nil {
+		it.Error = show(it.Lane, it.Error)
+		it.cause = show(it.Lane, it.cause)
+	}
+	return it
 }
 
 // describeCost is how many index entries the reading of one entry's records counts as.
@@ -51,8 +65,9 @@ func (f *DeadLetterFilter) matches(r record.Reader, it *ListItem, need needed) (
 		}
 	}
 	typeMatches := f.EventType == "" || stream.TypeMatches(f.EventType, it.EventType)
-	groupMatches := f.ErrorHash == 0 || f.ErrorHash == record.TextHash(record.ErrorGroup(it.Error))
-	if !typeMatches || !groupMatches || !record.ErrorMatches(f.Error, it.Error) {
+	text := it.As(f.Show).Error
+	groupMatches := f.ErrorHash == 0 || f.ErrorHash == record.TextHash(record.ErrorGroup(text))
+	if !typeMatches || !groupMatches || !record.ErrorMatches(f.Error, text) {
 		return false, cost, nil
 	}
 	if !it.HasCause && (need == needCause || f.CauseHash != 0) {
@@ -61,6 +76,7 @@ func (f *DeadLetterFilter) matches(r record.Reader, it *ListItem, need needed) (
 			return false, cost, err
 		}
 	}
+	*it = it.As(f.Show)
 	return f.CauseHash == 0 || f.CauseHash == record.TextHash(it.Cause()), cost, nil
 }
 

@@ -1,8 +1,6 @@
 package query
 
 import (
-	"strings"
-
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/lane"
@@ -76,7 +74,7 @@ func (n *needs) keepSpared(r record.Reader, p *record.Partition, s *stream.Strea
 	})
 }
 
-// pausedByCustomer reports whether a push subscription waits for a full lane that was paused in the portal. It cannot
+// pausedByCustomer reports whether a push subscription waits for a full lane that its customer has paused. It cannot
 // see a lane in another shard.
 func pausedByCustomer(r record.Reader, c *record.Cursor) (bool, error) {
 	if c.Blocked == "" {
@@ -87,7 +85,7 @@ func pausedByCustomer(r record.Reader, c *record.Cursor) (bool, error) {
 		return false, err
 	}
 	l, _, err := LaneByName(r, c.Namespace, s.Destination, 0)
-	return l.Gate == lane.GatePaused && strings.HasPrefix(l.GateActor, record.CustomerPrefix), err
+	return l.Gate == lane.GatePaused && l.GateParty.IsCustomer(l.GateActor), err
 }
 
 // Overdue returns the offset through which entries are beyond the built-in age, and may be removed to make room even

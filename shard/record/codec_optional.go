@@ -201,6 +201,8 @@ const (
 	tagCancelledIn      fieldTag = 212 // Generation
 	tagCoveredBy        fieldTag = 213 // DeadLetter
 	tagCoveredThrough   fieldTag = 214 // LaneRecord
+	tagParty            fieldTag = 230 // LaneRecord, Cursor
+	tagCustomerSkips    fieldTag = 231 // RelayMark
 )
 
 // Optional adds a field at the current position, unless its value is empty.

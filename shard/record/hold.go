@@ -2,7 +2,6 @@ package record
 
 import (
 	"cmp"
-	"strings"
 	"time"
 
 	"github.com/sealane/sealane/internal/stream"
@@ -92,9 +91,9 @@ func (h *Held) AddLane(counts *LaneHolds, l *LaneRecord, switchedOff bool) {
 	h.Add(&counts.Own, l.Gate == lane.GatePaused || switchedOff)
 }
 
-// PausedByPlatform reports whether an operator has paused the lane, as opposed to a customer in the portal.
+// PausedByPlatform reports whether the platform has paused the lane, as opposed to its customer.
 func (l *LaneRecord) PausedByPlatform() bool {
-	return l.PausedByOperator() && !strings.HasPrefix(l.GateActor, CustomerPrefix)
+	return l.PausedByOperator() && !l.GateParty.IsCustomer(l.GateActor)
 }
 
 // ClusterHeld returns the outermost level, and its count as of now.

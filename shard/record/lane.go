@@ -45,6 +45,8 @@ type LaneRecord struct {
 	// CoveredThrough is the last key of the lane's index of dead letters up to which DeadLetter.CoveredBy has been
 	// filled in for the failures from before apply version 14, or AllCovered.
 	CoveredThrough string
+
+	GateParty Party // of GateActor; from apply version 15
 }
 
 // AllCovered is the LaneRecord.CoveredThrough of a lane in which every dead letter has the right CoveredBy.
@@ -180,6 +182,7 @@ func EncodeLane(space []byte, l *LaneRecord) []byte {
 	e.holdTime(tagOwnHold, &l.Holds.Own)
 	e.keptFailures(&l.Kept)
 	e.Optional(tagCoveredThrough, []byte(l.CoveredThrough))
+	e.optionalUint(tagParty, uint64(l.GateParty))
 	c := &l.Counts
 	e.Uint(c.Scheduled)
 	e.Uint(c.InFlight)
@@ -235,6 +238,7 @@ func DecodeLaneInto(l *LaneRecord, b []byte) error {
 	l.Holds = LaneHolds{Operator: d.holdTime(tagOuterHold), Own: d.holdTime(tagOwnHold)}
 	l.Kept = d.keptFailures()
 	l.CoveredThrough = string(d.Optional(tagCoveredThrough))
+	l.GateParty = d.party(tagParty)
 	c := &l.Counts
 	c.Scheduled = d.Uint()
 	c.InFlight = d.Uint()

@@ -104,7 +104,7 @@ func hashFrom(first byte) (h [32]byte) {
 }
 
 var recordCodecs = slices.Concat(plainCodecs, extendedCodecs(), version9Codecs(), version10Codecs(), version11Codecs(),
-	version12Codecs(), version13Codecs(), version14Codecs(), streamCodecs(), historyCodecs(), lossTimeCodecs())
+	version12Codecs(), version13Codecs(), version14Codecs(), streamCodecs(), historyCodecs(), lossTimeCodecs(), partyCodecs())
 
 func decodeMetaRecord(b []byte) (*ShardMeta, error) {
 	m, err := DecodeMeta(b)

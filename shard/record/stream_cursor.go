@@ -68,6 +68,8 @@ type Cursor struct {
 
 	Origin  uint64 // Offset at creation or at the last seek
 	Skipped uint64 // the stored part of Cursor.Dropped: entries that Offset has already skipped; from apply version 9
+
+	SeekParty Party // who has made the last seek; from apply version 15
 }
 
 // GroupTotals count what became of a group's leases and messages in one partition.
@@ -138,6 +140,7 @@ func EncodeCursor(space []byte, c *Cursor) []byte {
 	e.optionalTexts(tagOptIn, c.OptIn)
 	e.optionalTexts(tagEarlierOptIn, c.Earlier.OptIn)
 	e.optionalUint(tagEarlierBefore, c.Earlier.Before)
+	e.optionalUint(tagParty, uint64(c.SeekParty))
 	return e.B
 }
 
@@ -192,5 +195,6 @@ func DecodeCursorInto(c *Cursor, b []byte) error {
 	c.OptIn = d.optionalTexts(tagOptIn)
 	c.Earlier.OptIn = d.optionalTexts(tagEarlierOptIn)
 	c.Earlier.Before = d.optionalUint(tagEarlierBefore, maxUint64)
+	c.SeekParty = d.party(tagParty)
 	return d.Finish()
 }

@@ -9,26 +9,25 @@ import (
 // after the relay has passed those entries, because a customer may seek back to them.
 type RelaySkip struct {
 	Skip
-	From      uint64 // the first offset
-	Seeks     uint32 // Cursor.Seeks when the entries were cancelled
-	Operation uint64 // identifies the cancellation
+	From       uint64 // the first offset
+	Seeks      uint32 // Cursor.Seeks when the entries were cancelled
+	Operation  uint64 // identifies the cancellation
+	ByCustomer bool
 }
 
 // RelaySkips are the skips of one RelayMark, oldest first.
 type RelaySkips []RelaySkip
 
-// CustomerPrefix begins the name of a portal link as an actor, and the IDs of its operations.
-const CustomerPrefix = "portal:"
-
-// Have reports whether an entry must be skipped. A later seek overrides a skip, unless a customer made that seek.
+// Have reports whether an entry must be skipped. A later seek overrides a skip, unless the skip is the platform's and
+// the seek a customer's.
 func (all RelaySkips) Have(c *Cursor, e *StreamEntry) bool {
 	return slices.ContainsFunc(all, func(s RelaySkip) bool {
-		return e.Offset >= s.From && s.Has(e) && (c.Seeks <= s.Seeks || movedByCustomer(c))
+		return e.Offset >= s.From && s.Has(e) && (c.Seeks <= s.Seeks || !s.ByCustomer && movedByCustomer(c))
 	})
 }
 
 func movedByCustomer(c *Cursor) bool {
-	return strings.HasPrefix(strings.TrimPrefix(c.SeekID, c.Namespace+"/"), CustomerPrefix)
+	return c.SeekParty.IsCustomer(strings.TrimPrefix(c.SeekID, c.Namespace+"/"))
 }
 
 // AddSkip adds a skip, or widens the existing skip of the same cancellation. At MaxSkips it replaces the oldest skip
@@ -57,11 +56,16 @@ func (m *RelayMark) AddSkip(s RelaySkip) bool {
 
 func (e *Encoder) relaySkips(all RelaySkips) {
 	var field Encoder
-	for _, s := range all {
+	var byCustomer uint64 // one bit for each skip
+	for i, s := range all {
 		field.skip(s.Skip)
 		field.Uints(s.From, uint64(s.Seeks), s.Operation)
+		if s.ByCustomer {
+			byCustomer |= 1 << i
+		}
 	}
 	e.Optional(tagRelaySkips, field.B)
+	e.optionalUint(tagCustomerSkips, byCustomer)
 }
 
 func (d *Decoder) relaySkips() (all RelaySkips) {
@@ -72,6 +76,10 @@ func (d *Decoder) relaySkips() (all RelaySkips) {
 	}
 	if field.err != nil {
 		d.fail("malformed skips")
+	}
+	byCustomer := d.optionalUint(tagCustomerSkips, 1<<len(all)-1)
+	for i := range all {
+		all[i].ByCustomer = byCustomer&(1<<i) != 0
 	}
 	return all
 }

@@ -21,7 +21,10 @@ import (
 )
 
 // mayBeIgnored are the new fields whose loss does not change what a request asks for. Give each its reason.
-var mayBeIgnored = map[protoreflect.FullName]bool{}
+var mayBeIgnored = map[protoreflect.FullName]bool{
+	// Release 0.14 fills in no such ID. A file that has one is applied there as that release applies any file.
+	"sealane.v1.Destination.namespace_creation_id": true,
+}
 
 // TestNewFieldsAreListed builds, for each RPC of the last release, one request for each field and enum value that it
 // can hold today. Package newfields must report exactly those that the release's descriptors lack.

@@ -86,7 +86,10 @@ func (c *portalCustomer) hold(name string) {
 	c.do(c.n.Client, `"pause_lane": {"destination": %q}`, name)
 }
 
-func (c *portalCustomer) switchOff(name string) { c.n.update(name, `{"switched_off": true}`) }
+func (c *portalCustomer) switchOff(name string) {
+	m := parse(&sealanev1.UpdateDestinationRequest{}, `{"name": %q, "destination": {"switched_off": true}}`, name)
+	must(c.link.Destinations().UpdateDestination(c.t.Context(), m))
+}
 
 // add adds an endpoint whose URL ends with its name, and sends it an event after a delay.
 func (c *portalCustomer) add(name, origin, settings string, delay time.Duration) (messageID string) {

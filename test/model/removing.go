@@ -41,12 +41,12 @@ func (e *Event) cancel() {
 
 func (w *World) cancel(c *Customer, t *Target, m *Message, by Caller) {
 	w.end(c, t, m, Cancelled)
-	m.Final = w.Actor(by) == ByPlatform
+	m.Final = by == ByPlatform
 }
 
 func (w *World) skip(m *Message, by Caller) {
 	m.State = Skipped
-	m.Final = w.Actor(by) == ByPlatform
+	m.Final = by == ByPlatform
 }
 
 // Selection selects events for a cancellation. An empty field selects all.

@@ -127,11 +127,13 @@ func (w *World) named(pattern string, e *Event, version int) bool {
 	return pattern == "" || !e.Erased && matches(pattern, e.Type)
 }
 
-// missed reports whether a failed message is one that its target still lacks, and may get. The dead letters of a deleted
-// target do not go to another host that has got its name.
+// Foreign reports whether a message is that of a deleted target, whose name another host has got. It goes there only if
+// it is named by its ID.
+func (t *Target) Foreign(m *Message) bool { return m.Former && m.Policy.Host != t.Host }
+
+// missed reports whether a failed message is one that its target still lacks, and may get.
 func (w *World) missed(c *Customer, t *Target, m *Message) bool {
-	stranger := m.Former && m.Policy.Host != t.Host && !w.Departs("new-host-gets-former-dead-letters")
-	wanted := !t.covered(m) && !stranger && (t.Kind == Group || !t.WaitsFor(m.Event))
+	wanted := !t.covered(m) && !t.Foreign(m) && (t.Kind == Group || !t.WaitsFor(m.Event))
 	return wanted && !c.Event(m.Event).Withdrawn && !passed(m.ExpireAt, w.Now)
 }
 
@@ -173,7 +175,7 @@ func (s Recover) do(w *World, c *Customer, t *Target) Answer {
 			if chosen && duplicates {
 				m.Policy = t.Policy
 			}
-		case !chosen, t.WaitsFor(e.Name), passed(m.ExpireAt, w.Now):
+		case !chosen, t.WaitsFor(e.Name), passed(m.ExpireAt, w.Now), t.Foreign(m):
 		case m.Had && m.Gone:
 			again = s.IncludeDelivered && e.inStream() && !e.Erased && !t.Closed && !w.Departs("recover-needs-the-message")
 		case m.Had:
@@ -228,7 +230,7 @@ func (s Seek) do(w *World, c *Customer, t *Target) Answer {
 			}
 			continue
 		}
-		if w.Actor(s.By) != ByPlatform && t.Has(func(m *Message) bool { return ofEvent(m) && m.Final }) {
+		if s.By != ByPlatform && t.Has(func(m *Message) bool { return ofEvent(m) && m.Final }) {
 			continue
 		}
 		// Why the target did not get the event before no longer matters.

@@ -120,11 +120,3 @@ type Departure string
 
 // Departs reports whether a departure is switched on.
 func (w *World) Departs(d Departure) bool { return slices.Contains(w.Departures, d) }
-
-// Actor returns as whom a caller acts. It is right that each acts as itself.
-func (w *World) Actor(by Caller) Caller {
-	if by != ByLink && w.Departs("keys-count-as-the-platform") {
-		return ByPlatform
-	}
-	return by
-}

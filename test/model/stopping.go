@@ -7,17 +7,26 @@ import "slices"
 type SwitchOff struct{ At }
 
 func (s SwitchOff) do(w *World, _ *Customer, t *Target) Answer {
-	if !t.Off {
-		t.Off = true
-		t.OffBy = w.Actor(s.By)
+	if !t.Off || s.By == ByPlatform {
+		t.switchOff(s.By, s.By == ByPlatform && w.Upgraded)
 	}
 	return Accepted
+}
+
+// switchOff is final for the customer if the platform does it to an existing target, after the upgrade.
+func (t *Target) switchOff(by Caller, final bool) {
+	t.Off = true
+	t.OffBy = by
+	t.StaysOff = final
 }
 
 // SwitchOn undoes SwitchOff. The skipped events stay skipped.
 type SwitchOn struct{ At }
 
-func (SwitchOn) do(_ *World, _ *Customer, t *Target) Answer {
+func (s SwitchOn) do(_ *World, _ *Customer, t *Target) Answer {
+	if t.Off && t.StaysOff && s.By != ByPlatform {
+		return "ON_HOLD"
+	}
 	t.Off = false
 	return Accepted
 }
@@ -29,17 +38,18 @@ func (s Pause) do(w *World, _ *Customer, t *Target) Answer {
 	switch {
 	case t.Closed:
 		return "LANE_CLOSED"
-	case !t.Paused || w.Actor(s.By) == ByPlatform:
+	case !t.Paused || s.By == ByPlatform:
 		t.Paused = true
-		t.PausedBy = w.Actor(s.By)
+		t.PausedBy = s.By
 	}
 	return Accepted
 }
 
-// onHold reports whether the platform has stopped the target, so that the caller can neither resume nor delete it.
+// onHold reports whether the platform has stopped the target, so that the caller cannot resume, close or delete it.
 func (w *World) onHold(c *Customer, t *Target, by Caller) bool {
 	paused := t.Paused && t.PausedBy == ByPlatform
-	return paused && w.Actor(by) != ByPlatform || by == ByLink && (t.Closed || w.halted(c))
+	closed := t.Closed && t.ClosedBy == ByPlatform
+	return (paused || closed) && by != ByPlatform || by == ByLink && w.halted(c)
 }
 
 // Resume lifts a pause, and enables a disabled target. With SkipMissed, that target skips what waits in the stream.
@@ -83,7 +93,13 @@ func (ResetCircuit) do(_ *World, _ *Customer, t *Target) Answer {
 // Close stops a webhook until it is deleted. Its waiting messages become dead letters, and new events stay in the stream.
 type Close struct{ At }
 
-func (Close) do(w *World, c *Customer, t *Target) Answer {
+func (s Close) do(w *World, c *Customer, t *Target) Answer {
+	if w.onHold(c, t, s.By) {
+		return "ON_HOLD"
+	}
+	if !t.Closed || s.By == ByPlatform {
+		t.ClosedBy = s.By
+	}
 	t.Closed = true
 	t.Paused = false
 	t.Disabled = false
@@ -106,7 +122,7 @@ func (s Delete) do(w *World, c *Customer, t *Target) Answer {
 	exporting := func(m *Message) bool { return m.Exporting }
 	waits := func(m *Message) bool { return m.Pending() || m.Unread }
 	switch {
-	case w.onHold(c, t, s.By):
+	case w.onHold(c, t, s.By), t.Off && t.StaysOff && s.By != ByPlatform:
 		return "ON_HOLD"
 	case t.Has(exporting), !s.Force && t.Has(waits):
 		return "IN_USE"

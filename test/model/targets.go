@@ -212,14 +212,20 @@ type ApplyFile struct{}
 func (ApplyFile) do(w *World) Answer {
 	saved := w.File.Target
 	c := w.Customers[w.File.Customer]
+	existed := c != nil && c.Target(saved.Name) != nil
 	generated := w.Secrets[w.File.Customer+"/"+saved.Name]
 	answer := w.do(Apply{For: For{Customer: w.File.Customer}, Target: saved.Name, Kind: saved.Kind, Settings: saved.Settings})
 	if answer != Accepted {
 		return answer
 	}
 	t := c.Targets[saved.Name]
-	t.Off = saved.Off
-	if c.Owner == w.File.Owner || w.Departs("file-keeps-former-secret") {
+	switch {
+	case !saved.Off:
+		t.Off = false
+	case !t.Off:
+		t.switchOff(ByPlatform, existed && w.Upgraded)
+	}
+	if c.Owner == w.File.Owner {
 		t.Secret = saved.Secret
 		w.Secrets[c.Name+"/"+t.Name] = generated
 	}

@@ -101,7 +101,8 @@ type Target struct {
 	OldSecretUntil    time.Time
 
 	Off, Paused, Disabled, Closed, Deleted bool
-	OffBy, PausedBy                        Caller
+	OffBy, PausedBy, ClosedBy              Caller
+	StaysOff                               bool // only the platform can switch it on
 
 	Health   Health
 	Messages []*Message // oldest first

@@ -2,9 +2,12 @@ package nodetest
 
 import (
 	"fmt"
+	"io"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -93,6 +96,34 @@ func TestClusterCleansUp(t *testing.T) {
 		s.empty("workers")
 		s.operate(`"verify_digests":{}`)
 		checkShards(t, nodes...)
+	})
+}
+
+func TestQuotationsGoWithThePayload(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		var requests atomic.Int32
+		url := t.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.WriteHeader([]int{500, 422, 500, 200}[requests.Add(1)-1])
+			_, _ = io.Copy(w, r.Body) // a failure would leave out the quotation, which the test expects first
+		})).URL
+		s := newStreamer(t, startNode(t).n)
+		s.put("destinations/d", `{"http": {"url": "`+url+`", "status_rules": {"422": "dead_letter"}}, "payload_retention": "60s"}`)
+		id := s.submitTo("d", "DE89370400440532013000").MessageId
+		s.awaitState(id, "DEAD_LETTERED")
+		s.operate(`"replay": {"message_ids": ["` + id + `"], "allow_duplicate": true}`)
+		s.awaitState(id, "DELIVERED")
+		quotations := func() (n int) {
+			for _, path := range []string{"messages/" + id, "deadLetters", "deadLetterCounts?by_cause=true", "lanes"} {
+				n += strings.Count(s.text("GET "+path), "DE89370400440532013000")
+			}
+			return n + len(s.deadLetters("error=DE8937"))
+		}
+		expect(s, "quoted at first", quotations() > 3, true)
+		pass(time.Minute)
+		s.until("the payload is removed", func() bool { return s.message(id).PayloadRemovedAt != nil })
+		expect(s, "the quotations", quotations(), 0)
+		s.contains("the ledger", s.text("GET messages/"+id), "HTTP_500")
 	})
 }
 

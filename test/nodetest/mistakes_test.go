@@ -89,7 +89,7 @@ func newSecretAfterDeletion(s *streamer) {
 	r.wantSigned(s.t, "kept", first.GeneratedSecret)
 	s.warns(s.putDestination("copy", fmt.Sprintf(`{"http": {"url": %q}, "profile": "customer", "saved_secrets":
 		{"destination": "copy", "encrypted": {"http.signing.standard_webhooks.secret": "of another cluster"}}}`,
-		r.URL)).Warnings, "only in the same namespace")
+		r.URL)).Warnings, "saved_secrets works only")
 }
 
 func ownSettingsStay(s *streamer) {

@@ -281,7 +281,7 @@ func (p *platformBench) customersCannotLiftAPause(t *testnode.T) {
 	tenant.submitTo("hook", "waits")
 	const resume = `{"operation_id": "x", "reason": "r", "resume_namespace": {"namespace": "acme"}}`
 	tenant.refused("POST operations", resume, "ROLE_REQUIRED", "")
-	link.refused("POST operations", `{"operation_id": "x", "resume_lane": {"destination": "hook"}}`, "NOT_FOR_PORTAL", "the provider has paused")
+	link.refused("POST operations", `{"operation_id": "x", "reason": "r", "resume_lane": {"destination": "hook"}}`, "ON_HOLD", "on hold")
 	tenant.operateIn(nil, `"resume_lane": {"destination": "hook"}`)
 	tenant.operateIn(nil, `"recover": {"all_destinations": true}`)
 	pass(time.Minute)

@@ -18,6 +18,7 @@ import (
 	"github.com/sealane/sealane/internal/base/process"
 	"github.com/sealane/sealane/internal/base/secret"
 	"github.com/sealane/sealane/internal/catalog"
+	"github.com/sealane/sealane/shard/record"
 	"github.com/sealane/sealane/test/testcert"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -248,7 +249,7 @@ func (c *portalCase) failPausedCreation(name string) {
 	apply := catalog.ApplyDestination{Namespace: c.namespace, Spec: last.Spec}
 	_, err = control.Do(ctx, apply.WithoutSubscription())
 	c.t.Must(err)
-	_, err = control.Do(ctx, &catalog.DeleteDestination{Namespace: c.namespace, Name: name, Actor: catalog.PortalActor})
+	_, err = control.Do(ctx, &catalog.DeleteDestination{Namespace: c.namespace, Name: name, Party: record.PartyLink})
 	c.t.Must(err)
 }
 
@@ -291,12 +292,12 @@ func portalPauses(c *portalCase) {
 
 	// An operator's pause takes over the customer's, and neither a second pause nor a recover takes it back.
 	u.operate(pause)
-	c.admin.operate(pause)
+	c.with(c.t, "all").operateIn(inNamespace(c.namespace), pause)
 	rest(u, &sealanev1.Operation{}, "POST operations", operationBody(pause))
 	recovery := rest(u, &sealanev1.Operation{}, "POST operations", operationBody(`"recover": {"destination": "hook"}`))
 	u.until("the recover ends", func() bool { return rest(u, recovery, "GET operations/"+recovery.OperationId, "").CompletedAt != nil })
-	u.refused("POST operations", operationBody(resume), "NOT_FOR_PORTAL", "provider has paused")
-	u.refused("DELETE destinations/hook", "", "NOT_FOR_PORTAL", "provider has paused")
+	u.refused("POST operations", operationBody(resume), "ON_HOLD", "on hold")
+	u.refused("DELETE destinations/hook", "", "ON_HOLD", "on hold")
 	u.equal("the operator's pause", state(), "PAUSED operator")
 }
 

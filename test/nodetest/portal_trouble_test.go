@@ -165,10 +165,9 @@ func TestPortalShowsThePauseOfARestore(t *testing.T) {
 			return list.Destinations[0].SendStatus.State
 		}
 		expect(all, "the endpoint's state", state(), sealanev1.SendState_ON_HOLD)
-		const paused = "the provider has paused"
 		resume := operationBody(`"resume_lane": {"destination": "hook"}`)
-		customer.refused("POST operations", resume, "NOT_FOR_PORTAL", paused)
-		customer.refused("DELETE destinations/hook", "", "NOT_FOR_PORTAL", paused)
+		customer.refused("POST operations", resume, "ON_HOLD", "on hold")
+		customer.refused("DELETE destinations/hook", "", "ON_HOLD", "on hold")
 		all.operate(`"resume_cluster": {}`)
 		all.until("the pause ends", func() bool { return state() == sealanev1.SendState_READY })
 	})

@@ -28,8 +28,8 @@ type standstill struct {
 	repair func(*still)
 	// hides are the causes that it makes meaningless.
 	hides string
-	// forCustomer is what a customer's own key sees in its place, and forLink what a portal link sees.
-	forCustomer, forLink string
+	// forCustomer is what a customer's own key and a portal link see in its place.
+	forCustomer string
 }
 
 // standstills are in an order in which each can follow the ones before.
@@ -39,9 +39,9 @@ var standstills = []standstill{
 	{cause: "FULL", group: (*still).fillGroup, repair: func(w *still) { w.defineGroup("") }},
 	{cause: "BEHIND", group: (*still).stayAway, repair: func(*still) {}},
 	{cause: "DISABLED", endpoint: (*still).disable, hides: "FAILING"},
-	{cause: "PAUSED", endpoint: (*still).pause, group: (*still).pause, forLink: "ON_HOLD"},
+	{cause: "PAUSED", endpoint: (*still).pause, group: (*still).pause, forCustomer: "ON_HOLD"},
 	{cause: "SWITCHED_OFF", endpoint: func(w *still) { w.switchOff(true) }},
-	{cause: "CLOSED", endpoint: (*still).close, hides: "PAUSED DISABLED FAILING", forLink: "ON_HOLD"},
+	{cause: "CLOSED", endpoint: (*still).close, hides: "PAUSED DISABLED FAILING", forCustomer: "ON_HOLD"},
 	wide("NAMESPACE_PAUSED", func(w *still) { w.onNamespace("pause_namespace") }),
 	wide("CLUSTER_PAUSED", func(w *still) { w.all.operate(`"pause_cluster": {}`) }),
 	wide("NAMESPACE_DELETED", func(w *still) { w.onNamespace("delete_namespace") }),
@@ -49,7 +49,7 @@ var standstills = []standstill{
 }
 
 func wide(cause string, set func(*still)) standstill {
-	return standstill{cause: cause, endpoint: set, group: set, forCustomer: "ON_HOLD", forLink: "ON_HOLD"}
+	return standstill{cause: cause, endpoint: set, group: set, forCustomer: "ON_HOLD"}
 }
 
 // TestEveryStandstillHasARow fails for a new cause, and for a new hold or operation until somebody has decided whether
@@ -316,7 +316,7 @@ func (w *still) checkCauses(status *sealanev1.SendStatus, rows []standstill) {
 	}
 	if !w.group {
 		link := w.status(w.linkOf(w.all, "{}", w.in...))
-		w.all.equal("what a link sees", causesOf(link.Stops), seen(func(s standstill) string { return s.forLink }))
+		w.all.equal("what a link sees", causesOf(link.Stops), seen(func(s standstill) string { return s.forCustomer }))
 	}
 }
 

@@ -17,8 +17,12 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/reflect/protoreflect"
+
 	"github.com/sealane/sealane/internal/base/access"
+	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/shard/record"
 	"github.com/sealane/sealane/test/testnode"
 	"github.com/sealane/sealane/test/testscale"
 
@@ -228,6 +232,110 @@ func (p *plantation) routes(t *testnode.T, n *server.Node) []route {
 	return routes
 }
 
+var filters = regexp.MustCompile(`Service/(List|Count|Trace|Search|Find)`)
+
+// filterRoutes returns a request for each text field of each call that lists, counts or searches, and a dry run for each
+// operation that takes a filter of dead letters. The field has the value GUESS.
+func filterRoutes(t *testnode.T, n *server.Node) (routes []route) {
+	methods := servedMethods(t, n)
+	var fields func(protoreflect.MessageDescriptor) []string
+	fields = func(m protoreflect.MessageDescriptor) (members []string) {
+		for i := range m.Fields().Len() {
+			switch f := m.Fields().Get(i); {
+			case f.Kind() == protoreflect.StringKind && f.IsList():
+				members = append(members, fmt.Sprintf(`%q: ["GUESS"]`, f.Name()))
+			case f.Kind() == protoreflect.StringKind:
+				members = append(members, fmt.Sprintf(`%q: "GUESS"`, f.Name()))
+			case f.Name() == "filter":
+				for _, member := range fields(f.Message()) {
+					members = append(members, `"filter": {`+member+`}`)
+				}
+			}
+		}
+		return members
+	}
+	for name, m := range methods {
+		for _, member := range fields(m[0].Input()) {
+			if !filters.MatchString(name) {
+				break
+			}
+			if name == "StreamService/ListEntries" && !strings.HasPrefix(member, `"name"`) {
+				member += `, "name": "events"`
+			}
+			routes = append(routes, routesOf(t, m[0], "{"+member+"}")[0])
+		}
+	}
+	create := methods["ControlService/CreateOperation"][0]
+	kinds := create.Input().Oneofs().ByName("parameters").Fields()
+	for i := range kinds.Len() {
+		for _, member := range fields(kinds.Get(i).Message()) {
+			if strings.HasPrefix(member, `"filter"`) {
+				request := fmt.Sprintf(`{"operation_id": "@new", "reason": "r", %q: {"dry_run": true, %s}}`, kinds.Get(i).Name(), member)
+				routes = append(routes, routesOf(t, create, request)[0])
+			}
+		}
+	}
+	return routes
+}
+
+var matchedCount = regexp.MustCompile(`"matched":\s*"\d+"`)
+
+// extentOf reduces a reply to its status, and to how much it has found.
+func extentOf(r reply) string {
+	var fields map[string]any
+	_ = json.Unmarshal([]byte(r.body), &fields) // the body of a gRPC reply is always JSON
+	lengths := map[string]int{}
+	for name, value := range fields {
+		if list, ok := value.([]any); ok {
+			lengths[name] = len(list)
+		}
+	}
+	return fmt.Sprint(r.code, lengths, matchedCount.FindAllString(r.body, -1))
+}
+
+// guess tries each filter with each secret that a caller does not see. A wrong guess must find just as much.
+func (p *plantation) guess(t *testnode.T, s *tenancy, name string, caller *streamer, sees string) {
+	namespace := ""
+	if strings.HasPrefix(name, "platform") {
+		namespace = "zebra-corp"
+	}
+	for _, r := range filterRoutes(t, s.nodes[0]) {
+		try := func(text string) string {
+			return extentOf(r.call(caller.node(), strings.ReplaceAll(r.request, "GUESS", text), namespace))
+		}
+		wrong := try("Wr0ngGuess")
+		for place, secret := range planted {
+			if slices.Contains(placesOf(sees), place) {
+				continue
+			}
+			if right := try(secret); right != wrong {
+				t.Errorf("%s learns the secret %q from %s %s: %s, and for a wrong guess %s", name, place, r.name, r.request, right, wrong)
+			}
+		}
+	}
+}
+
+// selectRows checks that an operator's rows of a count select their dead letters, and that neither their selectors nor
+// an editor's let it check a guess of a hidden error.
+func (p *plantation) selectRows(operator *streamer) {
+	for _, query := range []string{"filter.destination=wordy", "filter.destination=wordy&by_cause=true"} {
+		row, editors := operator.countRows(query)[0], p.countRows(query)[0]
+		selector, err := request.ExpandSelector("zebra-corp", "", &sealanev1.DeadLetterFilter{Selector: row.Selector})
+		p.must(err)
+		expect(operator, "the selector's hash", selector.ErrorHash|selector.CauseHash, record.TextHash(row.Error+row.Cause))
+		expect(operator, "the row's dead letters", uint64(len(operator.deadLetters("selector="+row.Selector))), row.Kept)
+		expect(operator, "those of the editor's row", len(operator.deadLetters("selector="+editors.Selector)), 0)
+
+		const dryRun = `"replay": {"dry_run": true, "allow_duplicate": true, "filter": {"selector": %q}}`
+		own := operator.outcome(fmt.Sprintf(dryRun, row.Selector))
+		expect(operator, "a replay of the row", own.Progress.Matched, p.outcome(fmt.Sprintf(dryRun, editors.Selector)).Progress.Matched)
+		expect(operator, "the operation's selector", own.GetReplay().Filter.Selector, "(hidden)")
+		operator.refused("POST operations", operationBody(fmt.Sprintf(dryRun, editors.Selector)), "ROLE_REQUIRED", "error_class")
+	}
+	expect(operator, "dead letters by a visible text", len(operator.deadLetters("error="+planted["answer"])) > 0, true)
+	expect(operator, "an editor's by the path", len(p.deadLetters("error="+planted["words"])) > 0, true)
+}
+
 var readsOnly = regexp.MustCompile(`^GET |Service/(Get|List|Watch|Count|Trace|Search|Find|Preflight|Preview)`)
 
 // A secret is planted in each place that can hold one. Every caller then makes every call, and must find exactly the
@@ -323,6 +431,34 @@ func TestWhoSeesWhat(t *testing.T) {
 				t.Errorf("the secret %q is in the log: %t", place, found)
 			}
 		}
+	})
+}
+
+// The guesses end up in operations and in the audit log, so this is not a part of TestWhoSeesWhat.
+func TestFiltersRevealNoSecret(t *testing.T) {
+	testscale.Check(t)
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		s := plantingFiles(t)
+		s.nodes = []*server.Node{openNode(t, t.Logger(""), s.configure)}
+		p := plant(t, s)
+		s.addLimited("own-blind", "operator, submitter", "namespace: zebra-corp, hide_payloads: true")
+		pass(2 * time.Minute) // for the probes
+		own := func(role string) string { return s.with(t, "all").newKey("zebra-corp", "own-"+role, role).Text }
+		link := rest(s.with(t, "staff-reader"), &sealanev1.CreatePortalLinkResponse{}, "POST portalLinks", "{}",
+			inNamespace("zebra-corp")...).Token
+		operator := own("operator")
+		for _, c := range []struct{ name, key, sees string }{
+			{"own reader", own("reader"), payloadSecrets + "own"},
+			{"read-only link", link, payloadSecrets},
+			{"own operator", operator, payloadSecrets + "own"},
+			{"own operator without payloads", "own-blind", "own"},
+			{"own admin", own("admin"), urlSecrets + payloadSecrets + "own"},
+			{"platform's operator", "staff-operator", payloadSecrets + platformSecrets + "own"},
+		} {
+			p.guess(t, s, c.name, s.with(t, c.key), c.sees)
+		}
+		p.selectRows(s.with(t, operator))
 	})
 }
 

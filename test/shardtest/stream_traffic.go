@@ -262,6 +262,7 @@ func (t *StreamTraffic) relay(name record.Part) []command.Command {
 		Destination: "push",
 		Seeks:       cursor.Seeks,
 		SeekID:      cursor.SeekID,
+		SeekParty:   cursor.SeekParty,
 		After:       anyOf(t, 0, at),
 		Repeats:     cursor.Repeats,
 		Restored:    p.Restored,

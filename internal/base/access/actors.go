@@ -5,14 +5,30 @@ import (
 	"strings"
 
 	"github.com/sealane/sealane/internal/catalog"
+	"github.com/sealane/sealane/shard/record"
 )
 
 // platformRoles are the roles and flags that reach beyond one namespace.
 const platformRoles = Anywhere | Monitor | Cluster
 
-// IsCustomer reports whether the caller's rights end at one namespace, and that is not the operator's own.
-func (c *Caller) IsCustomer() bool {
-	return c.Roles&platformRoles == 0 && c.Namespace != catalog.DefaultNamespace
+// Party says whether the platform or a customer makes a call. A customer has a portal link, or rights that end at one
+// namespace which is not the operator's own.
+func (c *Caller) Party() record.Party {
+	switch {
+	case c.Link != nil:
+		return record.PartyLink
+	case c.Roles&platformRoles == 0 && c.Namespace != catalog.DefaultNamespace:
+		return record.PartyKey
+	}
+	return record.PartyPlatform
+}
+
+// IsCustomer reports whether a customer makes the call.
+func (c *Caller) IsCustomer() bool { return c.Party() != record.PartyPlatform }
+
+// MayUndo reports whether the caller may undo what an actor of a party has done. A customer may undo only its own acts.
+func (c *Caller) MayUndo(party record.Party, actor string) bool {
+	return !c.IsCustomer() || party.IsCustomer(actor) || party == record.PartyUnknown && c.IsColleague(actor)
 }
 
 // IsColleague reports whether an actor of a stored record is confined to the caller's namespace. Records hold only the

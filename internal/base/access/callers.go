@@ -89,6 +89,8 @@ type Caller struct {
 	Principal
 	// Link is set if the credential is the token of a portal link.
 	Link *Link
+	// NamesNamespace is set if the call has a header that names its namespace.
+	NamesNamespace bool
 
 	from      *Callers // the Callers that authenticated this caller; nil while authentication is off
 	presented credential

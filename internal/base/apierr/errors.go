@@ -50,6 +50,9 @@ var (
 	ErrVerify              = errors.New("server: the data directory has problems")
 )
 
+// ErrOnHold means that a customer's call would undo a stop that the platform has set.
+var ErrOnHold = errors.New("server: the provider has put it on hold")
+
 // Errors of portal links.
 var (
 	ErrLinkExpired  = errors.New("server: the portal link has expired")

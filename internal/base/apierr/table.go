@@ -130,6 +130,7 @@ var errorTable = []Row{
 	{err: access.ErrRole, code: codes.PermissionDenied, Reason: "ROLE_REQUIRED"},
 	{err: ErrLinkExpired, code: codes.Unauthenticated, Reason: "LINK_EXPIRED"},
 	{err: ErrNotForPortal, code: codes.PermissionDenied, Reason: "NOT_FOR_PORTAL"},
+	{err: ErrOnHold, code: codes.PermissionDenied, Reason: "ON_HOLD"},
 	{err: ErrSecretHidden, code: codes.FailedPrecondition, Reason: "SECRET_HIDDEN"},
 	{err: ErrPortalLimit, code: codes.ResourceExhausted, Reason: "PORTAL_LIMIT"},
 	{err: access.ErrFile, code: codes.Internal, Reason: reasonStart, internal: true},

@@ -22,7 +22,9 @@ import (
 	"github.com/sealane/sealane/internal/base/localuser"
 	"github.com/sealane/sealane/internal/base/secret"
 	"github.com/sealane/sealane/internal/catalog"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/trust"
+	"github.com/sealane/sealane/shard/record"
 )
 
 // Security holds the TLS certificates, the known callers and the audit log. The two client ports use TLS when
@@ -182,6 +184,7 @@ func (s *Security) Enter(c *access.Caller, roles access.Roles, header []string) 
 	case !catalog.ValidObjectName(header[0]):
 		return apierr.Invalid(access.NamespaceHeader, "is %.64q, want %s", header[0], catalog.ObjectNameRule)
 	}
+	c.NamesNamespace = true
 	if err := c.Enter(header[0], s.Namespaces); err != nil {
 		return err
 	}
@@ -194,6 +197,15 @@ func NamespaceOf(ctx context.Context) string { return access.From(ctx).Namespace
 
 // ActorOf returns the caller's name, for audit records.
 func ActorOf(ctx context.Context) string { return access.From(ctx).Name }
+
+// PartyOf returns the caller's party for a command, or record.PartyUnknown while the cluster cannot store one.
+func PartyOf(ctx context.Context, control catalog.Reader) (record.Party, error) {
+	cluster, _, err := catalog.GetCluster(control)
+	if err != nil || !rules.Stored(cluster.FeatureVersion).Has(rules.Parties) {
+		return record.PartyUnknown, err
+	}
+	return access.From(ctx).Party(), nil
+}
 
 // ClusterKeyFile returns the path of a node's cluster keys: the setting, or else a file in its data directory, which
 // need not exist. It is empty for a node in memory without the setting.

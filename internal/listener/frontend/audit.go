@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sealane/sealane/internal/base/access"
+	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/base/audit"
 	"github.com/sealane/sealane/internal/base/auth"
 	"github.com/sealane/sealane/internal/mapping/changes"
@@ -89,6 +90,10 @@ func (g *guard) request(
 	log := g.security.Audit
 	if m, ok := req.(*sealanev1.FinishSignInRequest); ok {
 		return g.signIn(ctx, m, info, handler)
+	}
+	if err := g.security.EnterDefinition(access.From(ctx), req); err != nil {
+		g.auditRefusal(ctx, access.From(ctx), info.FullMethod, err)
+		return nil, apierr.Response(err)
 	}
 	if !log.Covers(info.FullMethod) {
 		out, err := g.authorized(ctx, req, info, handler)

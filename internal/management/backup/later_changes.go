@@ -168,6 +168,7 @@ func changedParts(before, after catalog.Destination) (parts []string) {
 	}
 	switched := before.SwitchedOff != after.SwitchedOff
 	before.SwitchedOff = after.SwitchedOff
+	before.OffByPlatform = after.OffByPlatform
 	oldText, _ := json.Marshal(before)
 	newText, _ := json.Marshal(after)
 	if len(parts) == 0 && (!switched || !bytes.Equal(oldText, newText)) {

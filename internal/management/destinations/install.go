@@ -74,7 +74,12 @@ func (ins *Installer) ApplyCommand(ctx context.Context, c *catalog.ApplyDestinat
 	if err := ins.refuseFailedShards(c); err != nil {
 		return catalog.Version{}, false, err
 	}
+	party, err := auth.PartyOf(ctx, ins.groups.ControlState())
+	if err != nil {
+		return catalog.Version{}, false, err
+	}
 	c.Actor = auth.ActorOf(ctx)
+	c.Party = party
 	c.Avoid = ins.groups.FailedShards()
 	r, err := ins.record(ctx, c)
 	if err != nil {
@@ -162,10 +167,15 @@ func (ins *Installer) Delete(ctx context.Context, namespace, name string, accept
 	if err := ins.nothingPending(ctx, last); err != nil {
 		return err
 	}
+	party, err := auth.PartyOf(ctx, ins.groups.ControlState())
+	if err != nil {
+		return err
+	}
 	r, err := ins.groups.Control.Do(ctx, &catalog.DeleteDestination{
 		Namespace: namespace,
 		Name:      name,
 		Actor:     auth.ActorOf(ctx),
+		Party:     party,
 		Accepted:  accepted,
 	})
 	if errors.Is(err, catalog.ErrExportedTo) {

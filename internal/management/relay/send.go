@@ -193,6 +193,7 @@ func (f *fanOut) batchFor(r *round, slot uint32, offset uint64) *batch {
 		Slot:        slot,
 		Seeks:       c.Seeks,
 		SeekID:      c.SeekID,
+		SeekParty:   c.SeekParty,
 		After:       r.s.marks[slot],
 		Repeats:     c.Repeats,
 		Restored:    f.p.Restored,

@@ -3,23 +3,13 @@ package adapter
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"regexp"
 
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/conceal"
 )
 
-// placeholder matches the ways in which shells and templates refer to a variable: ${NAME}, $(NAME), {{ name }} and
-// $NAME. Generated passwords contain dollar signs too, so the last form counts only as a whole word.
-var placeholder = regexp.MustCompile(`\$\{\w[^{}]*\}|\$\(\w+\)|\{\{[^{}]+\}\}|(^|\s)\$[A-Za-z_]\w*$`)
-
-// Warnings reports a secret that has been confused with the name of its variable, in either direction. secret
-// is as for Definition.Warnings.
-func (s Secret) Warnings(secret func(catalog.SecretRef) (string, bool)) []string {
-	if value, ok := secret(s.Ref); ok && placeholder.MatchString(value) {
-		return []string{s.Field + " looks like a placeholder such as ${NAME}, but is used as it stands; " +
-			"to read a variable of the nodes, write {env: NAME}"}
-	}
+// Warnings reports a secret that has been given as the name of a variable.
+func (s Secret) Warnings() []string {
 	if conceal.Variable(s.Ref.Env) == conceal.Hidden {
 		return []string{s.Field + " names a variable that could be a secret, so diffs and logs hide the name; " +
 			"if it is the secret itself, give it as value"}

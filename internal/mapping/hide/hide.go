@@ -115,6 +115,10 @@ func (s *scope) prepare(part proto.Message) {
 		}
 	case *sealanev1.DeadLetterGroup: // for such a caller, the rows were counted by error class
 		s.limits &^= noPayloads
+	case *sealanev1.DeadLetterFilter:
+		if m.Selector != "" && s.limits&noEditor != 0 { // it may have the hash of a stored error
+			m.Selector = conceal.Hidden
+		}
 	case *sealanev1.Resolution:
 		if m.GetEvidence().GetDetail() != "" { // its actor has written it, if it has one
 			m.Evidence.Detail = s.reason(m.Evidence.Detail)

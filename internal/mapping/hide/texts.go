@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"github.com/sealane/sealane/internal/base/access"
-	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/internal/redact"
+	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -58,13 +58,32 @@ func (s scope) fingerprint(text string) string {
 	return "(hidden:" + ring.Fingerprint(s.namespace, text) + ")"
 }
 
-// Answers returns the function that hides parts of a receiver's text, for a response that does not name the text's
-// destination.
-func (f *Filter) Answers(caller *access.Caller) func(destination, text string) string {
+// HidesAnswers reports whether a caller may be kept from seeing parts of a receiver's text.
+func HidesAnswers(caller *access.Caller) bool { return limitsOf(caller)&(noPayloads|noEditor) != 0 }
+
+// Errors returns the function that hides parts of the errors of a shard's dead letters, or nil if the caller sees all.
+// Filters and counts must use it, or their results would reveal those parts.
+func (f *Filter) Errors(caller *access.Caller, shard record.Reader) query.ShowError {
+	if !HidesAnswers(caller) {
+		return nil
+	}
+	type laneError struct {
+		lane record.LaneID
+		text string
+	}
 	s := f.scopeOf(caller)
-	return func(destination, text string) string {
-		s.destination = destination
-		return s.answer(text)
+	known := map[laneError]string{} // most dead letters share a few errors
+	return func(id record.LaneID, text string) string {
+		key := laneError{id, text}
+		if _, ok := known[key]; !ok {
+			l, _, err := record.GetLane(shard, id)
+			if err != nil {
+				return conceal.Hidden
+			}
+			s.destination = l.Destination
+			known[key] = s.answer(text)
+		}
+		return known[key]
 	}
 }
 
@@ -101,9 +120,9 @@ func HidesActor(caller *access.Caller, name string) bool {
 
 // actor hides an actor of the platform. A portal link acts for the customer, but its name includes that of its maker.
 func (s scope) actor(name string) string {
-	if link, ok := strings.CutPrefix(name, catalog.PortalActor); ok {
+	if link, ok := strings.CutPrefix(name, record.LinkPrefix); ok {
 		maker, _, _ := strings.Cut(link, ":")
-		return catalog.PortalActor + s.actor(maker) + link[len(maker):]
+		return record.LinkPrefix + s.actor(maker) + link[len(maker):]
 	}
 	if name == "" || s.caller.IsColleague(name) {
 		return name

@@ -39,14 +39,15 @@ func (p Periods) Index(at policy.Time) int { return int((at - p.Since) / p.lengt
 // Start returns when a period begins.
 func (p Periods) Start(index int) policy.Time { return p.Since + policy.Time(index)*p.length }
 
-// Periods widens the fields since and until to whole periods. Without until, the last period is the one of now.
+// Periods rounds the fields since and until down to whole periods. Both are rounded alike, so that ranges which meet
+// share no period. Without until, the last period is the one of now.
 func (c *Checker) Periods(unit PeriodUnit, since, until *timestamppb.Timestamp, now policy.Time) Periods {
-	end := now + 1
+	end := now + unit.length
 	if until != nil {
 		end = c.Time("until", until, true)
 	}
 	p := Periods{length: unit.length}
-	p.Until = ((end-1)/unit.length + 1) * unit.length
+	p.Until = end - end%unit.length
 	start := max(p.Until-policy.Time(unit.usual)*unit.length, 0)
 	if since != nil {
 		start = c.Time("since", since, false)
@@ -56,6 +57,8 @@ func (c *Checker) Periods(unit PeriodUnit, since, until *timestamppb.Timestamp, 
 	case c.Err() != nil:
 	case until != nil && start >= end:
 		c.Fail("since", "must be before until, which is exclusive")
+	case until != nil && p.Since == p.Until:
+		c.Fail("until", "makes an empty range, because since and until are rounded down to whole %s in UTC", unit.plural)
 	case p.Since >= p.Until:
 		c.Fail("since", "is in the future")
 	case p.Len() > unit.most:

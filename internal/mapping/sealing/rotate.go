@@ -36,6 +36,9 @@ func (s Sealer) Rotate(current *sealanev1.Destination, r Rotation, now time.Time
 		return Sealed{}, apierr.Invalid("name", "is a destination without %s, so there is nothing to rotate",
 			missing.field())
 	}
+	if err := refusePlaceholder("value", r.Value); err != nil {
+		return Sealed{}, err
+	}
 	if r.Value == "" {
 		out.Generated = webhook.NewSigningSecret()
 		r.Value = out.Generated

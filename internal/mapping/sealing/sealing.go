@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"crypto/subtle"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -24,6 +25,19 @@ import (
 // maxSecrets bounds the encryption work for a definition that has not been validated yet. No kind of destination
 // accepts this many secrets.
 const maxSecrets = 64
+
+// placeholder matches the ways in which shells and templates refer to a variable: ${NAME}, $(NAME), {{ name }} and
+// $NAME. Passwords contain dollar signs too, so the last form counts only as a whole word in capitals.
+var placeholder = regexp.MustCompile(`\$\{\w[^{}]*\}|\$\(\w+\)|\{\{[^{}]+\}\}|(^|\s)\$[A-Z_][A-Z0-9_]*$`)
+
+// refusePlaceholder refuses a secret that is meant to be replaced by a variable's value, which nothing does.
+func refusePlaceholder(field, value string) error {
+	if !placeholder.MatchString(trim(value)) {
+		return nil
+	}
+	return apierr.Invalid(field, "has a placeholder such as ${NAME}, and nothing fills it in; to read a variable of "+
+		"the nodes, write {env: NAME}; if this is the secret itself, give it as encrypted")
+}
 
 // Sealer encrypts for one namespace.
 type Sealer struct {
@@ -84,6 +98,11 @@ func Signing(d *sealanev1.Destination) *sealanev1.StandardWebhooks {
 func (s Sealer) Seal(d, current *sealanev1.Destination) (Sealed, error) {
 	if n := len(References(d)); n > maxSecrets {
 		return Sealed{}, apierr.Invalid("destination", "has %d secrets, the limit is %d", n, maxSecrets)
+	}
+	for field, ref := range References(d) {
+		if err := refusePlaceholder(field+".value", ref.GetValue()); err != nil {
+			return Sealed{}, err
+		}
 	}
 	out := Sealed{Destination: proto.CloneOf(d)}
 	for _, given := range schemes(out.Destination, "") {

@@ -264,7 +264,9 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 	if err := sqskind.BindIdentity(d, s.groups.ControlState(), base.Namespace); err != nil {
 		return nil, err
 	}
-	ofSaved := s.useSavedSecrets(c.name, base, d)
+	if err := s.useSavedSecrets(c.name, base, d); err != nil {
+		return nil, err
+	}
 	sealed := sealing.Sealed{Destination: d}
 	if sealing.Needed(d) {
 		if sealed, err = s.seal(ctx, c.name, d, base); err != nil {
@@ -276,6 +278,9 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 		return nil, err
 	}
 	cmd.Spec.SetByProfile = byProfile
+	if cmd.Spec.OffByPlatform, err = s.offByPlatform(ctx, c, base, cmd.Spec.SwitchedOff); err != nil {
+		return nil, err
+	}
 	if d.Profile == catalog.ProfileCustomer && len(base.defaults) > 0 {
 		cmd.Spec.Defaults = base.defaults
 	}
@@ -294,7 +299,7 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 		return nil, err
 	}
 	if !c.unattended {
-		warnings = slices.Concat(warnings, ofSaved, s.changeWarnings(ctx, c, base, &sealed, &cmd.Spec))
+		warnings = append(warnings, s.changeWarnings(ctx, c, base, &sealed, &cmd.Spec)...)
 	}
 	p := &planned{cmd: cmd, generated: sealed.Generated, warnings: warnings}
 	if base.current != nil {

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/mapping/sealing"
 
@@ -16,9 +17,15 @@ import (
 // a copy under another name would share them.
 
 // useSavedSecrets gives a destination that is being created its saved secrets, where d asks for generated ones. The
-// stored versions of a deleted destination are no source of secrets, because the name may have a new owner. It warns
-// if no such version is left, which could have shown that a secret was replaced.
-func (s *Service) useSavedSecrets(name string, base *editBase, d *sealanev1.Destination) (warnings []string) {
+// stored versions of a deleted destination are no source of secrets, because the name may have a new owner.
+func (s *Service) useSavedSecrets(name string, base *editBase, d *sealanev1.Destination) error {
+	owner, _, err := catalog.GetNamespace(s.groups.ControlState(), base.Namespace)
+	if err != nil {
+		return err
+	}
+	if d.NamespaceCreationId != owner.CreationID() {
+		return refuseFormerSecrets(d)
+	}
 	if base.current != nil || d.GetSavedSecrets().GetDestination() != name {
 		return nil
 	}
@@ -38,9 +45,18 @@ func (s *Service) useSavedSecrets(name string, base *editBase, d *sealanev1.Dest
 			continue
 		}
 		ref.Source = &sealanev1.SecretReference_Value{Value: plain}
-		if base.last.Version == 0 {
-			warnings = []string{"it signs with the secret in saved_secrets; rotate that if the receiver is a new one"}
+	}
+	return nil
+}
+
+// refuseFormerSecrets refuses a definition that was read in an earlier namespace of this name, if it has an encrypted
+// signing secret in the secret's own field, as the API's responses do.
+func refuseFormerSecrets(d *sealanev1.Destination) error {
+	for field, ref := range sealing.References(d) {
+		if d.NamespaceCreationId != "" && isSigning(field) && ref.GetEncrypted() != "" {
+			return apierr.Invalid("namespace_creation_id", "is that of another namespace, whose signing secret the "+
+				"definition has; remove the secret to get a new one, or remove this field to keep it")
 		}
 	}
-	return warnings
+	return nil
 }

@@ -19,7 +19,9 @@ import (
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
+	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/replica/upgrade"
+	"github.com/sealane/sealane/internal/service/sendstatus"
 	"github.com/sealane/sealane/internal/service/streams"
 	"github.com/sealane/sealane/policy"
 
@@ -35,6 +37,7 @@ type Service struct {
 	cfg         *config.Config
 	groups      *group.Set
 	definitions *definitions.Cache
+	reader      *read.Reader
 	installer   *destinations.Installer
 	upgrader    *upgrade.Upgrader
 	endpoints   streams.Endpoints
@@ -43,13 +46,15 @@ type Service struct {
 
 // New returns the service. control carries out repins and forced deletions.
 func New(
-	cfg *config.Config, groups *group.Set, defs *definitions.Cache, installer *destinations.Installer,
-	upgrader *upgrade.Upgrader, endpoints streams.Endpoints, control sealanev1.ControlServiceServer,
+	cfg *config.Config, groups *group.Set, defs *definitions.Cache, reader *read.Reader,
+	installer *destinations.Installer, upgrader *upgrade.Upgrader, endpoints streams.Endpoints,
+	control sealanev1.ControlServiceServer,
 ) *Service {
 	return &Service{
 		cfg:         cfg,
 		groups:      groups,
 		definitions: defs,
+		reader:      reader,
 		installer:   installer,
 		upgrader:    upgrader,
 		endpoints:   endpoints,
@@ -99,7 +104,7 @@ func (s *Service) warnings(namespace string, d *catalog.Destination) ([]string, 
 	}
 	list := target.Warnings(open)
 	for _, one := range target.Secrets() {
-		list = append(list, one.Warnings(open)...)
+		list = append(list, one.Warnings()...)
 	}
 	return append(list, d.Warnings()...), nil
 }
@@ -185,6 +190,11 @@ func (s *Service) show(v *catalog.Version) (*sealanev1.Destination, error) {
 		return nil, err
 	}
 	d.FirstAppliedAt = convert.Timestamp(first)
+	owner, _, err := catalog.GetNamespace(s.groups.ControlState(), v.Namespace)
+	if err != nil {
+		return nil, err
+	}
+	d.NamespaceCreationId = owner.CreationID()
 	if d.Subscribe == nil {
 		return d, nil
 	}
@@ -293,6 +303,9 @@ func (s *Service) DeleteDestination(
 			}},
 		})
 		return &sealanev1.DeleteDestinationResponse{Operation: out.GetOperation()}, err
+	}
+	if err := sendstatus.For(ctx, s.groups).CheckHold(ctx, s.reader, m.GetName(), true); err != nil {
+		return nil, err
 	}
 	s.groups.Control.CatchUp(ctx)
 	return streams.AgainIfStale(ctx, s.groups.Control,

@@ -94,8 +94,8 @@ func (s *Service) keepAllVersions(ctx context.Context, n catalog.Name) error {
 	if err != nil || v.Spec.Subscribe == nil || v.Spec.Profile == catalog.ProfileCustomer {
 		return err
 	}
-	caller := &access.Caller{Principal: access.Principal{Name: auth.ActorOf(ctx), Namespace: n.Namespace}}
-	ctx = access.With(ctx, caller)
+	who := access.Principal{Name: auth.ActorOf(ctx), Namespace: n.Namespace, Roles: access.Platform}
+	ctx = access.With(ctx, &access.Caller{Principal: who})
 	return s.edit(ctx, n.Name, false, func(base *editBase) error {
 		_, owns, err := catalog.OwnedSubscription(s.groups.ControlState(), n.Namespace, n.Name)
 		if err != nil || !owns {

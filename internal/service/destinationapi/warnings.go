@@ -38,6 +38,10 @@ func (s *Service) changeWarnings(
 	list = append(list, workflowWarning(base.current.GetHttp(), next.Destination.GetHttp())...)
 	list = append(list, s.twinWarning(ctx, base.Namespace, spec)...)
 	if base.current == nil {
+		if spec.SwitchedOff && next.Destination.GetNamespace() != "" { // the definition was read, and not written
+			list = append(list, "it is created switched off, as it was when it was saved; `sealane destination on "+
+				c.name+"` switches it on")
+		}
 		list = append(list, s.strayWarning(base.Namespace, next.Destination)...)
 		return append(list, newSecretWarning(c.name, base, next)...)
 	}

@@ -282,8 +282,12 @@ func (s *Service) mayCancel(ctx context.Context, id string) (stored string, err 
 
 // checkCanceller checks the caller's roles for cancelling an operation. Operators and admins may cancel operations of
 // their own namespace. Cluster operations need the role cluster, or the role platform for a rollout of endpoint
-// defaults or a sweep of all namespaces.
+// defaults or a sweep of all namespaces. A customer cannot cancel an operation of the platform.
 func checkCanceller(ctx context.Context, o *catalog.Operation) error {
+	if w := cmp.Or(o.Work, o.Params.Each); w != nil && !access.From(ctx).MayUndo(w.Party, o.Actor) {
+		return fmt.Errorf("%w: the provider has started this operation, and only the provider can cancel it",
+			access.ErrRole)
+	}
 	needs := access.Cluster
 	everywhere := access.From(ctx).Roles&(access.Anywhere|access.Cluster) == access.AllNamespaces
 	if o.Work != nil || o.Kind.Sweeps() && (o.Params.Namespace != "" || everywhere) {

@@ -24,6 +24,7 @@ import (
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/replica/upgrade"
 	"github.com/sealane/sealane/internal/service/preflight"
+	"github.com/sealane/sealane/internal/service/sendstatus"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -92,6 +93,18 @@ func (s *Service) create(ctx context.Context, m *sealanev1.CreateOperationReques
 	}
 	w, err := s.workOf(ctx, m)
 	if err != nil {
+		return nil, err
+	}
+	if w.Party, err = auth.PartyOf(ctx, s.groups.ControlState()); err != nil {
+		return nil, err
+	}
+	if w.Kind == controlops.ResumeLane || w.Kind == controlops.CloseLane || w.RemovesDestination() {
+		stops := sendstatus.For(ctx, s.groups)
+		if err := stops.CheckHold(ctx, s.reader, w.Destination, w.RemovesDestination()); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.selectAsShown(ctx, m, w); err != nil {
 		return nil, err
 	}
 	if p := sweepOf(m); p != nil {

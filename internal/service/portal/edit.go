@@ -210,7 +210,7 @@ func (c *call) mayReuse(name string) error {
 	}
 	// If a link's creation of a paused endpoint fails, it leaves two versions without subscribe, and no messages. Skip
 	// such pairs, and judge the name by the version before them.
-	for last.Spec.Subscribe == nil && strings.HasPrefix(last.CreatedBy, actorPrefix) {
+	for last.Spec.Subscribe == nil && last.Party.IsLink(last.CreatedBy) {
 		if last.Version <= 2 {
 			return nil
 		}

@@ -171,8 +171,7 @@ func (c *call) listSummaries(
 }
 
 func (c *call) deleteEndpoint(m *sealanev1.DeleteDestinationRequest) (*sealanev1.DeleteDestinationResponse, error) {
-	// Deleting an endpoint and adding it again would get round a pause.
-	if err := c.mayLiftPause(m.GetName()); err != nil {
+	if _, err := c.endpoint(m.GetName()); err != nil {
 		return nil, err
 	}
 	inner := proto.CloneOf(m)

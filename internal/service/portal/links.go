@@ -19,6 +19,7 @@ import (
 	"github.com/sealane/sealane/internal/base/secret"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/mapping/request"
+	"github.com/sealane/sealane/shard/record"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -32,7 +33,7 @@ const (
 	maxUserBytes = 100
 	// actorPrefix begins a link's actor name in audit records, followed by the name of the link's creator. Package
 	// shard uses the prefix to tell a customer's pause from an operator's.
-	actorPrefix = catalog.PortalActor
+	actorPrefix = record.LinkPrefix
 )
 
 // CreatePortalLink makes a link to the caller's namespace.

@@ -59,7 +59,7 @@ func (c *call) createOperation(m *sealanev1.CreateOperationRequest) (*sealanev1.
 	case *sealanev1.CreateOperationRequest_PauseLane:
 		_, err = c.endpoint(p.PauseLane.GetDestination())
 	case *sealanev1.CreateOperationRequest_ResumeLane:
-		err = c.mayLiftPause(p.ResumeLane.GetDestination())
+		_, err = c.endpoint(p.ResumeLane.GetDestination())
 	case *sealanev1.CreateOperationRequest_Replay:
 		err = c.prepareResend(p.Replay)
 	case *sealanev1.CreateOperationRequest_Recover:
@@ -117,37 +117,20 @@ func (c *call) getOperation(m *sealanev1.GetOperationRequest) (*sealanev1.GetOpe
 	return out, err
 }
 
-// lanes returns an endpoint's lanes, without the lanes that carry exports of dead letters.
-func (c *call) lanes(name string, consistency sealanev1.Consistency_Value) ([]*sealanev1.Lane, error) {
-	if _, err := c.endpoint(name); err != nil {
+// listLanes returns an endpoint's lanes, without the lanes that carry exports of dead letters.
+func (c *call) listLanes(m *sealanev1.ListLanesRequest) (*sealanev1.ListLanesResponse, error) {
+	if _, err := c.endpoint(m.GetDestination()); err != nil {
 		return nil, err
 	}
 	out, err := c.inner.Query.ListLanes(c.ctx, &sealanev1.ListLanesRequest{
-		Destination: name,
-		Consistency: consistency,
+		Destination: m.GetDestination(),
 		PageSize:    request.MaxPageSize,
 	})
-	return slices.DeleteFunc(out.GetLanes(), (*sealanev1.Lane).GetExports), err
-}
-
-func (c *call) listLanes(m *sealanev1.ListLanesRequest) (*sealanev1.ListLanesResponse, error) {
-	lanes, err := c.lanes(m.GetDestination(), sealanev1.Consistency_CONSISTENCY_UNSPECIFIED)
+	lanes := slices.DeleteFunc(out.GetLanes(), (*sealanev1.Lane).GetExports)
 	for _, l := range lanes {
 		nameWhoPaused(l)
 	}
 	return &sealanev1.ListLanesResponse{Lanes: lanes}, err
-}
-
-// mayLiftPause returns an error if the provider has put the endpoint on hold. The check gives the customer a clear
-// message. The shards enforce an operator's pause too, which covers one that arrives after the check.
-func (c *call) mayLiftPause(name string) error {
-	lanes, err := c.lanes(name, sealanev1.Consistency_linearizable)
-	isHeld := func(l *sealanev1.Lane) bool { return sendstatus.Has(l.GetSendStatus(), sealanev1.StopCause_ON_HOLD) }
-	allHeld := len(sendstatus.For(c.ctx, c.groups).Namespace(c.link.Namespace)) > 0
-	if err == nil && (allHeld || slices.ContainsFunc(lanes, isHeld)) {
-		err = denied("the provider has paused this endpoint")
-	}
-	return err
 }
 
 // nameWhoPaused replaces the name of the actor who has paused a lane with the side that it is on.

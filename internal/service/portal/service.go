@@ -118,7 +118,8 @@ func (s *Service) serve(ctx context.Context, method string, m proto.Message) (pr
 	if err != nil {
 		return nil, err
 	}
-	caller := &access.Caller{Principal: access.Principal{Name: holder.Name, Namespace: holder.Namespace, Roles: roles}}
+	who := access.Principal{Name: holder.Name, Namespace: holder.Namespace, Roles: roles}
+	caller := &access.Caller{Principal: who, Link: holder.Link}
 	if needs := access.OfCall(method); needs != access.Portal && caller.May(needs) != nil {
 		return nil, errMakerLacks
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/mapping/adapter/kinds"
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/service/queryapi"
 	"github.com/sealane/sealane/internal/stream"
@@ -250,11 +251,26 @@ func (p *preflight) newGeneration() (*sealanev1.PreflightAnswer, error) {
 		if key.GetValue() == before.GetValue() {
 			effect = "stays the same: a receiver that has seen it may drop it"
 		}
+		moved, errMoved := p.otherReceiver(g)
 		return p.newAnswer(q, verdictOf(true), nil,
-			"It starts delivery %d under version %d of the destination. The %s %s.",
-			next, g.DestinationVersion, key.GetName(), effect), errors.Join(errBefore, err)
+			"It starts delivery %d under version %d of the destination.%s The %s %s.",
+			next, g.DestinationVersion, moved, key.GetName(), effect), errors.Join(errBefore, err, errMoved)
 	}
 	return p.newAnswer(q, verdictOf(false), nil, "No new delivery starts."), nil
+}
+
+// otherReceiver returns a sentence if the next generation goes to another target than the one that it follows.
+func (p *preflight) otherReceiver(next *record.Generation) (string, error) {
+	m := p.before.Message
+	was, _, err := record.GetDestination(p.v.State, m.Namespace, m.Destination, p.subject.Generation.DestinationVersion)
+	if err != nil {
+		return "", err
+	}
+	now, _, err := record.GetDestination(p.v.State, m.Namespace, m.Destination, next.DestinationVersion)
+	if err != nil || now.TargetKey == was.TargetKey {
+		return "", err
+	}
+	return fmt.Sprintf(" It goes to another receiver than before, at %s.", kinds.DescribeForLog(now.TargetKey)), nil
 }
 
 // duplicate says whether the receiver can end up with the message twice because of the action.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sealane/sealane/internal/base/access"
 	"github.com/sealane/sealane/internal/base/apierr"
+	"github.com/sealane/sealane/internal/base/auth"
 	"github.com/sealane/sealane/internal/base/config"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/input"
@@ -42,6 +43,7 @@ type Service struct {
 	Reader    *read.Reader
 	Installer *destinations.Installer
 	Upgrader  *upgrade.Upgrader
+	Security  *auth.Security
 }
 
 // PreviewApply reports what applying definitions in order would change.
@@ -77,6 +79,7 @@ func (s *Service) PreviewApply(
 }
 
 type rehearsal struct {
+	security      *auth.Security
 	destinations  *destinationapi.Service
 	streams       *streams.Streams
 	subscriptions *streams.Subscriptions
@@ -107,11 +110,11 @@ func (s *Service) rehearse(ctx context.Context) (*rehearsal, error) {
 	cache = definitions.New(groups)
 	installer := s.Installer.Rehearse(groups, cache)
 	// The services get no ControlService and no Inspector, so they can neither start an operation nor dial a broker.
-	r := &rehearsal{release: release}
+	r := &rehearsal{security: s.Security, release: release}
 	r.settled = func(ctx context.Context) bool { return last != nil && installer.Settled(ctx, last) }
 	r.streams, r.subscriptions = streams.New(s.Config, groups, cache, s.Reader, installer, nil)
 	endpoints := r.subscriptions.Endpoints()
-	r.destinations = destinationapi.New(s.Config, groups, cache, installer, s.Upgrader, endpoints, nil)
+	r.destinations = destinationapi.New(s.Config, groups, cache, s.Reader, installer, s.Upgrader, endpoints, nil)
 	r.platform = platformapi.New(groups, cache, s.Reader, r.destinations)
 	return r, nil
 }
@@ -157,8 +160,15 @@ func call[Request any, Response applied](
 	ctx context.Context, r *rehearsal, method string, apply func(context.Context, Request) (Response, error),
 	request Request, given proto.Message,
 ) (*sealanev1.DefinitionPreview, error) {
+	caller := access.From(ctx)
+	if !caller.NamesNamespace {
+		defer caller.Leave() // each definition may name another namespace
+	}
+	if err := r.security.EnterDefinition(caller, request); err != nil {
+		return nil, err
+	}
 	// A dry run needs the same role as the real call, because the result "unchanged" would confirm a guessed secret.
-	if err := access.From(ctx).May(access.OfCall(method)); err != nil {
+	if err := caller.May(access.OfCall(method)); err != nil {
 		return nil, err
 	}
 	ctx, change := changes.Watch(ctx)

@@ -13,7 +13,6 @@ import (
 	"github.com/sealane/sealane/internal/base/access"
 	"github.com/sealane/sealane/internal/base/auth"
 	"github.com/sealane/sealane/internal/mapping/convert"
-	"github.com/sealane/sealane/internal/mapping/hide"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/policy"
@@ -69,9 +68,8 @@ func (s *Service) CountDeadLetters(
 		}
 		_, err := s.reader.Look(ctx, sh, defaultFreshness, func(v *read.View) error {
 			names := &laneNames{f: &filter{namespace: selected.Namespace}, r: v.State}
-			return query.ScanFailed(v.State, selected, &scan, func(it *query.ListItem) error {
-				destination := names.destination(it.Lane)
-				counts.add(by.keyOf(destination, it), destination, it)
+			return query.ScanFailed(v.State, s.asShown(ctx, v, *selected), &scan, func(it *query.ListItem) error {
+				counts.add(by.keyOf(names.destination(it.Lane), it), it)
 				return names.err
 			})
 		})
@@ -86,15 +84,9 @@ func (s *Service) CountDeadLetters(
 	}
 	out.Examined = scan.Examined
 	out.Groups = counts.largestFirst()
-	filter := hide.Filter{Catalog: s.groups.ControlState}
-	shown := filter.Answers(access.From(ctx))
 	for _, g := range out.Groups {
 		if g.Destination != others && (!by.classes || g.Error != "") { // no filter can select only an empty error class
 			g.Selector = by.selectorOf(g).Text(selected.Namespace)
-		}
-		if !by.classes && (g.Destination == "" || g.Destination == others) { // the response's filter needs a name
-			count := counts[groupKey{g.Destination, g.Error, record.TerminalReason(g.Reason)}]
-			g.Error = shown(count.destination, g.Error)
 		}
 		if m.GetByCause() {
 			g.Cause = g.Error
@@ -161,12 +153,11 @@ type (
 	groupCount struct {
 		kept, replayed uint64
 		last           policy.Time
-		destination    string // of the first dead letter
 	}
 	groupCounts map[groupKey]*groupCount
 )
 
-func (all groupCounts) add(key groupKey, destination string, it *query.ListItem) {
+func (all groupCounts) add(key groupKey, it *query.ListItem) {
 	count := all[key]
 	if count == nil && len(all) >= maxGroups && key.destination != "" {
 		key.destination = others
@@ -178,7 +169,7 @@ func (all groupCounts) add(key groupKey, destination string, it *query.ListItem)
 		count = all[key]
 	}
 	if count == nil {
-		count = &groupCount{destination: destination}
+		count = &groupCount{}
 		all[key] = count
 	}
 	count.kept++

@@ -4,8 +4,10 @@ import (
 	"context"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/base/access"
 	"github.com/sealane/sealane/internal/base/auth"
 	"github.com/sealane/sealane/internal/mapping/convert"
+	"github.com/sealane/sealane/internal/mapping/hide"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/shard/query"
@@ -66,6 +68,13 @@ func (s *Service) deadLetterFilter(
 	return f, err
 }
 
+// asShown makes a filter see only what the caller sees of the errors in a shard.
+func (s *Service) asShown(ctx context.Context, v *read.View, f query.DeadLetterFilter) *query.DeadLetterFilter {
+	responses := hide.Filter{Catalog: s.groups.ControlState}
+	f.Show = responses.Errors(access.From(ctx), v.State)
+	return &f
+}
+
 // ListDeadLetters lists dead letters of all shards, newest failure first.
 func (s *Service) ListDeadLetters(
 	ctx context.Context, m *sealanev1.ListDeadLettersRequest,
@@ -85,7 +94,7 @@ func (s *Service) ListDeadLetters(
 		return nil, err
 	}
 	scan := func(v *read.View, _ *filter, cursor []byte, limit int) (shardRows, error) {
-		items, more, err := query.ListDeadLetters(v.State, selected, cursor, limit)
+		items, more, err := query.ListDeadLetters(v.State, s.asShown(ctx, v, *selected), cursor, limit)
 		p := shardRows{frontier: more}
 		for _, it := range items {
 			p.rows = append(p.rows, mergeRow{v: v, key: it.Cursor, ref: it.Ref})

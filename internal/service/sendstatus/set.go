@@ -1,8 +1,6 @@
 package sendstatus
 
 import (
-	"strings"
-
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/failure"
@@ -77,6 +75,11 @@ func (f Finder) switchedOff(l *record.LaneRecord) *sealanev1.Stop {
 	s := f.newStop(sealanev1.StopCause_SWITCHED_OFF, l.Destination, "The destination is switched off.")
 	s.NewEvents = f.withoutIntake(l)
 	v, ok, _ := catalog.Newest(control, l.Namespace, l.Destination)
+	if f.customer && v.Spec.OffByPlatform {
+		s.Explanation = "The provider has switched the destination off."
+		s.Action = ""
+		s.Command = ""
+	}
 	for looked := 0; ok && v.Spec.SwitchedOff && looked < versionsSearched; looked++ {
 		by(catalog.Audit{Actor: v.CreatedBy, Reason: v.Reason, At: v.CreatedAt}, s)
 		v, ok, _ = catalog.GetVersion(control, l.Namespace, l.Destination, v.Version-1)
@@ -94,7 +97,7 @@ func (f Finder) withoutIntake(l *record.LaneRecord) sealanev1.NewEvents_Value {
 }
 
 func (f Finder) gate(l *record.LaneRecord) *sealanev1.Stop {
-	if f.link && !strings.HasPrefix(l.GateActor, catalog.PortalActor) {
+	if f.holds(l) {
 		return f.onHold()
 	}
 	s := f.newStop(sealanev1.StopCause_PAUSED, l.Destination, "Delivery is paused.")

@@ -14,7 +14,6 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/base/access"
-	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/replica/group"
 )
 
@@ -79,16 +78,15 @@ func (f Finder) may(action string) bool {
 
 // Finder finds stops, as one caller may see them.
 type Finder struct {
-	groups         *group.Set
-	caller         *access.Caller
-	customer, link bool
+	groups   *group.Set
+	caller   *access.Caller
+	customer bool
 }
 
 // For returns the Finder for the caller of ctx. Work without a caller, such as a scrape of metrics, sees everything.
 func For(ctx context.Context, groups *group.Set) Finder {
 	caller, ok := access.Find(ctx)
-	link := ok && strings.HasPrefix(caller.Name, catalog.PortalActor)
-	return Finder{groups: groups, caller: caller, customer: link || ok && caller.IsCustomer(), link: link}
+	return Finder{groups: groups, caller: caller, customer: ok && caller.IsCustomer()}
 }
 
 // onHold stands for a stop that is the provider's business.

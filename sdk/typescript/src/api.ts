@@ -87,7 +87,7 @@ export class Api {
 
   /** One version of a destination. Over REST the response is the destination itself. */
   getDestination(name: string, fields: types.GetDestinationQuery = {}, options?: CallOptions): Promise<types.DestinationOutput> {
-    return this.transport.call({ method: "GET", path: "/v1/destinations/{name}", variables: [name], fields, shape: ["circuit", "created_at", "created_by", "dead_letter", "description", "external_id", "first_applied_at", "follow_newest", "grpc", "http", "idempotency_window", "kafka", "labels", "lane", "name", "namespace", "nats", "payload_retention", "profile", "redis", "retention", "retry", "retry_pace", "retry_span", "rotation_reason", "saved_secrets", "set_by_default", "set_by_platform", "set_by_profile", "sqs", "stream", "subscribe", "switched_off", "target_description", "uncertainty", "verification", "version"], idempotent: true }, options);
+    return this.transport.call({ method: "GET", path: "/v1/destinations/{name}", variables: [name], fields, shape: ["circuit", "created_at", "created_by", "dead_letter", "description", "external_id", "first_applied_at", "follow_newest", "grpc", "http", "idempotency_window", "kafka", "labels", "lane", "name", "namespace", "namespace_creation_id", "nats", "payload_retention", "profile", "redis", "retention", "retry", "retry_pace", "retry_span", "rotation_reason", "saved_secrets", "set_by_default", "set_by_platform", "set_by_profile", "sqs", "stream", "subscribe", "switched_off", "target_description", "uncertainty", "verification", "version"], idempotent: true }, options);
   }
 
   /** Changes the named fields of a destination and keeps the others, also against a change at the same moment. Over REST the body is a JSON merge patch. */

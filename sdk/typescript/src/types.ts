@@ -1312,8 +1312,10 @@ export interface Destination {
   lane?: LaneLimits;
   /** `[A-Za-z0-9][A-Za-z0-9._-]{0,62}`, case-sensitive and unique in the namespace. */
   name?: string;
-  /** Output only, ignored in a request. The tenant, from the caller's credential. */
+  /** Output only. The tenant. A request that repeats it acts in this namespace, and is refused if its header names another, or its credential cannot act there. */
   namespace?: string;
+  /** Output only. Namespace.creation_id, which is empty for `default`. A request that repeats it does not give the definition's signing secrets to a later namespace of the same name. */
+  namespace_creation_id?: string;
   /** A subject of a NATS JetStream stream. */
   nats?: NatsTarget;
   /** How long the payload of a delivered message is kept, from 1 s to `retention`. The message and its evidence stay, but it can no longer be replayed. Absent: as long as the message. */
@@ -1398,8 +1400,10 @@ export interface DestinationOutput {
   lane?: LaneLimitsOutput;
   /** `[A-Za-z0-9][A-Za-z0-9._-]{0,62}`, case-sensitive and unique in the namespace. */
   name: string;
-  /** Output only, ignored in a request. The tenant, from the caller's credential. */
+  /** Output only. The tenant. A request that repeats it acts in this namespace, and is refused if its header names another, or its credential cannot act there. */
   namespace: string;
+  /** Output only. Namespace.creation_id, which is empty for `default`. A request that repeats it does not give the definition's signing secrets to a later namespace of the same name. */
+  namespace_creation_id: string;
   /** A subject of a NATS JetStream stream. */
   nats?: NatsTargetOutput;
   /** How long the payload of a delivered message is kept, from 1 s to `retention`. The message and its evidence stay, but it can no longer be replayed. Absent: as long as the message. */
@@ -2399,7 +2403,7 @@ export interface HttpTarget {
   header_case?: HeaderCase;
   /** Headers sent with every request: up to 64, 8 KiB in total. Names that Sealane sets itself are refused. Values are stored in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key, -Token, -Secret and the like) are refused too: use secret_headers. */
   headers?: Record<string, string>;
-  /** Checked before an open circuit sends a real message as a trial. Absent: no check. */
+  /** Checked before an open circuit sends a real message as a trial. Absent: an OPTIONS request to the URL, and only if a failed trial would leave its message UNCERTAIN. */
   health_check?: HttpHealthCheck;
   /** POST, PUT or PATCH. Empty: POST. */
   method?: string;
@@ -2439,7 +2443,7 @@ export interface HttpTargetOutput {
   header_case: HeaderCase;
   /** Headers sent with every request: up to 64, 8 KiB in total. Names that Sealane sets itself are refused. Values are stored in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key, -Token, -Secret and the like) are refused too: use secret_headers. */
   headers: Record<string, string>;
-  /** Checked before an open circuit sends a real message as a trial. Absent: no check. */
+  /** Checked before an open circuit sends a real message as a trial. Absent: an OPTIONS request to the URL, and only if a failed trial would leave its message UNCERTAIN. */
   health_check?: HttpHealthCheckOutput;
   /** POST, PUT or PATCH. Empty: POST. */
   method: string;
@@ -2921,7 +2925,7 @@ export interface ListHistoriesQuery {
   since?: Time;
   /** Leave out History.periods. */
   total_only?: boolean;
-  /** The exclusive end of the range, rounded up to a whole period. Absent: the end of the present period. */
+  /** The exclusive end of the range, rounded down like since. Absent: the end of the present period. */
   until?: Time;
   /** How long to wait for the positions, up to 60 s; then the status is PENDING. Absent: 5 s. */
   wait?: string;
@@ -4643,12 +4647,14 @@ export interface Resolve {
   dry_run?: boolean;
   /** What was seen, for the record, up to 256 bytes; a longer text is cut. Recorded as an override unless something verifies it. */
   evidence?: string;
-  /** Which; either this or message_id. */
+  /** Which; either this or ids. */
   filter?: UncertainFilter;
   /** The generation, from 1. 0: the current one. */
   generation?: number;
-  /** Message id; either this or filter. */
+  /** Message id; either this, message_ids or filter. */
   message_id?: string;
+  /** Which, 1 to 1,000 ids. Several ids exclude generation and attempt. */
+  message_ids?: string[];
   /** Messages per second over all shards, up to 100,000. 0 means 1,000. */
   rate_per_second?: number;
   /** The decision. Required. */
@@ -4663,12 +4669,14 @@ export interface ResolveOutput {
   dry_run: boolean;
   /** What was seen, for the record, up to 256 bytes; a longer text is cut. Recorded as an override unless something verifies it. */
   evidence: string;
-  /** Which; either this or message_id. */
+  /** Which; either this or ids. */
   filter?: UncertainFilterOutput;
   /** The generation, from 1. 0: the current one. */
   generation: number;
-  /** Message id; either this or filter. */
+  /** Message id; either this, message_ids or filter. */
   message_id: string;
+  /** Which, 1 to 1,000 ids. Several ids exclude generation and attempt. */
+  message_ids: string[];
   /** Messages per second over all shards, up to 100,000. 0 means 1,000. */
   rate_per_second: number;
   /** The decision. Required. */
@@ -4948,7 +4956,7 @@ export interface SafeAction {
   verdict: ResolveVerdict;
 }
 
-/** Generated signing secrets, in a definition that was read. A secret is ignored if the cluster's key cannot decrypt it, or if a later version has replaced it. */
+/** Generated signing secrets, in a definition that was read. They are ignored unless its namespace_creation_id is that of the namespace. A secret is also ignored if the cluster's key cannot decrypt it, or a later version has replaced it. */
 export interface SavedSecrets {
   /** The name of their destination. They are ignored under any other name, so that a copy of a file shares no secret. */
   destination?: string;
@@ -4956,7 +4964,7 @@ export interface SavedSecrets {
   encrypted?: Record<string, string>;
 }
 
-/** Generated signing secrets, in a definition that was read. A secret is ignored if the cluster's key cannot decrypt it, or if a later version has replaced it. */
+/** Generated signing secrets, in a definition that was read. They are ignored unless its namespace_creation_id is that of the namespace. A secret is also ignored if the cluster's key cannot decrypt it, or a later version has replaced it. */
 export interface SavedSecretsOutput {
   /** The name of their destination. They are ignored under any other name, so that a copy of a file shares no secret. */
   destination: string;
@@ -5325,7 +5333,7 @@ export interface Stream {
   max_bytes?: number | string;
   /** `[A-Za-z0-9][A-Za-z0-9._-]{0,62}`. Case matters. */
   name?: string;
-  /** Output only. The tenant. */
+  /** Output only. The tenant. A request that repeats it acts in this namespace, and is refused if its header names another, or its credential cannot act there. */
   namespace?: string;
   /** Makes the stream receive notifications about the health of destinations. Default: none. */
   notifications?: Notifications;
@@ -5365,7 +5373,7 @@ export interface StreamOutput {
   max_bytes: string;
   /** `[A-Za-z0-9][A-Za-z0-9._-]{0,62}`. Case matters. */
   name: string;
-  /** Output only. The tenant. */
+  /** Output only. The tenant. A request that repeats it acts in this namespace, and is refused if its header names another, or its credential cannot act there. */
   namespace: string;
   /** Makes the stream receive notifications about the health of destinations. Default: none. */
   notifications: Notifications;
@@ -5554,7 +5562,7 @@ export interface Subscription {
   messages_per_tick?: number;
   /** `[A-Za-z0-9][A-Za-z0-9._-]{0,62}`, except `dlq`. Case matters. */
   name?: string;
-  /** Output only. The tenant. */
+  /** Output only. The tenant. A request that repeats it acts in this namespace, and is refused if its header names another, or its credential cannot act there. */
   namespace?: string;
   /** Output only. Age of the oldest entry that is unread, waiting or leased; 0 if there is none. A replayed message counts from its replay. Absent if it is not known. */
   oldest_unsettled_seconds?: number;
@@ -5690,7 +5698,7 @@ export interface SubscriptionOutput {
   messages_per_tick?: number;
   /** `[A-Za-z0-9][A-Za-z0-9._-]{0,62}`, except `dlq`. Case matters. */
   name: string;
-  /** Output only. The tenant. */
+  /** Output only. The tenant. A request that repeats it acts in this namespace, and is refused if its header names another, or its credential cannot act there. */
   namespace: string;
   /** Output only. Age of the oldest entry that is unread, waiting or leased; 0 if there is none. A replayed message counts from its replay. Absent if it is not known. */
   oldest_unsettled_seconds?: number;
@@ -5964,7 +5972,7 @@ export interface UncertainFilterOutput {
 export interface UncertaintyPolicy {
   /** With retry: duplicates are acceptable. Excludes receiver_dedup_window. */
   accept_duplicates?: boolean;
-  /** With retry: how often an unknown attempt may be retried, at least 1 and less than max_attempts. 0 with accept_duplicates: as often as the retry policy allows. */
+  /** With retry: how often an unknown attempt may be retried, at least 1 and less than max_attempts. 0 with accept_duplicates: as often as the retry policy allows. An endpoint with a single attempt has 1, which it never uses. */
   max_retries?: number;
   /** Hold or retry. Unset: hold. */
   on_uncertain?: OnUncertain;
@@ -5980,7 +5988,7 @@ export interface UncertaintyPolicy {
 export interface UncertaintyPolicyOutput {
   /** With retry: duplicates are acceptable. Excludes receiver_dedup_window. */
   accept_duplicates: boolean;
-  /** With retry: how often an unknown attempt may be retried, at least 1 and less than max_attempts. 0 with accept_duplicates: as often as the retry policy allows. */
+  /** With retry: how often an unknown attempt may be retried, at least 1 and less than max_attempts. 0 with accept_duplicates: as often as the retry policy allows. An endpoint with a single attempt has 1, which it never uses. */
   max_retries: number;
   /** Hold or retry. Unset: hold. */
   on_uncertain: OnUncertain;

@@ -50,9 +50,9 @@ func (t *Tx) skipHeldIn(p *Page, lanes []*record.LaneRecord, save bool) (*record
 }
 
 // withdrawReplay marks a cancelled replay as withdrawn. The cancellation makes the message a dead letter again, and
-// without the mark a customer's recover would resend it.
+// without the mark a customer's recover would resend it. A customer may undo its own cancellation.
 func (t *Tx) withdrawReplay(p *Page, m *record.Message) error {
-	if !p.IncludeHeld {
+	if !p.IncludeHeld || p.Party == record.PartyKey {
 		return nil
 	}
 	g, err := t.Current(m)
@@ -94,7 +94,8 @@ func (t *Tx) addRelaySkip(p *Page, l record.LaneID, entries command.Missed, save
 		From:  entries.After + 1,
 		Seeks: entries.Seeks,
 		// The index alone is not unique, as two cancellations may begin in one log entry. Nor is the parameters' hash.
-		Operation: p.op.FirstIndex ^ binary.BigEndian.Uint64(p.Hash[:]),
+		Operation:  p.op.FirstIndex ^ binary.BigEndian.Uint64(p.Hash[:]),
+		ByCustomer: p.Party == record.PartyKey, // a link cannot cancel
 	})
 	if !fits || !save {
 		return fits, nil

@@ -45,6 +45,9 @@ func (t *Tx) closeLanes(p *Page, lanes []*record.LaneRecord) (err error) {
 	lanes = slices.DeleteFunc(lanes, func(l *record.LaneRecord) bool { return l.ID == 0 })
 	for _, l := range lanes {
 		t.changeGate(p, l, lane.GateEventClose) // the only rejection is that the lane is already closed
+		if p.Party == record.PartyPlatform {
+			l.GateParty = p.Party // also if the customer has closed it first
+		}
 	}
 	left := p.maxItems()
 	inOrderIndex := len(p.op.Cursor) > 0 && p.op.Cursor[0] == record.KeyOrder

@@ -129,6 +129,7 @@ func (t *Tx) settlePauses(next *record.Destination) error {
 		case empty && l.Gate == lane.GatePaused:
 			l.Gate = lane.GateOpen
 			l.GateActor = ""
+			l.GateParty = record.PartyUnknown
 			l.GateReason = ""
 			l.PausedToo = false
 		case !empty && l.Gate != lane.GateClosed && (l.Disabled() || last.SwitchedOff):
@@ -161,6 +162,7 @@ func (t *Tx) reopenLanes(next *record.Destination) error {
 		if l.Gate == lane.GateClosed && l.Counts.Pending() == 0 {
 			l.Gate = lane.GateOpen
 			l.GateActor = ""
+			l.GateParty = record.PartyUnknown
 			l.GateReason = ""
 			t.ResetCircuits(l)
 			t.Emit(command.Effect{Kind: command.EffectLane, Lane: l.ID})

@@ -3,7 +3,6 @@ package control
 import (
 	"cmp"
 	"errors"
-	"strings"
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/lane"
@@ -20,7 +19,7 @@ func (t *Tx) laneStep(p *Page) error {
 		return err
 	}
 	for _, l := range lanes {
-		if p.Action == record.ActionResumeLane && t.keepsPause(p.Actor, l) {
+		if p.Action == record.ActionResumeLane && t.keepsPause(p, l) {
 			p.note(record.OperationItem{Lane: l.ID},
 				record.ErrAlreadyPaused.With("lane", "%s slot %d was paused by an operator", l.Destination, l.Slot))
 			continue
@@ -158,7 +157,7 @@ func (t *Tx) skipMissed(l *record.LaneRecord, missed []command.Missed) error {
 func (t *Tx) changeGate(p *Page, l *record.LaneRecord, ev lane.GateEvent) *record.Rejection {
 	from := l.Gate
 	onlyDisabled := l.Disabled() && !l.PausedToo
-	if ev == lane.GateEventPause && (onlyDisabled || t.takesOverPause(p.Actor, l)) {
+	if ev == lane.GateEventPause && (onlyDisabled || t.takesOverPause(p, l)) {
 		from = lane.GateOpen // the operator's pause outlasts the system's and a customer's
 	}
 	to, err := from.On(ev)
@@ -182,6 +181,7 @@ func (t *Tx) changeGate(p *Page, l *record.LaneRecord, ev lane.GateEvent) *recor
 	}
 	l.Gate = to
 	l.GateActor = record.CutDetail(p.Actor)
+	l.GateParty = p.Party
 	l.GateReason = record.CutDetail(p.ControlStep.Reason)
 	l.ControlVersion++
 	t.Emit(command.Effect{Kind: command.EffectLane, Lane: l.ID})
@@ -200,21 +200,25 @@ func gateRejection(err error, l *record.LaneRecord) *record.Rejection {
 	return why.With("lane", "%s slot %d is %s", l.Destination, l.Slot, l.Gate)
 }
 
-// A customer can pause its own endpoint through the portal, and the actor tells such a pause from an operator's. An
-// operator's pause replaces the customer's, and the customer cannot lift an operator's pause.
+// A customer can pause its own endpoint. The platform's pause replaces the customer's, and the customer cannot lift it.
 
-// isCustomer reports whether an actor is a portal link. No other actor's name has a colon.
-func (t *Tx) isCustomer(actor string) bool {
-	return t.Follows(rules.Endpoints) && strings.HasPrefix(actor, record.CustomerPrefix)
+// isCustomer is record.Party.IsCustomer under the shard's rules.
+func (t *Tx) isCustomer(party record.Party, actor string) bool {
+	return t.Follows(rules.Endpoints) && party.IsCustomer(actor)
 }
 
-// takesOverPause reports whether an actor's pause replaces the one that a lane has.
-func (t *Tx) takesOverPause(actor string, l *record.LaneRecord) bool {
-	return l.Gate == lane.GatePaused && t.isCustomer(l.GateActor) && !t.isCustomer(actor)
+// takesOverPause reports whether an operation's pause replaces the one that a lane has.
+func (t *Tx) takesOverPause(p *Page, l *record.LaneRecord) bool {
+	mayBeCustomers := t.isCustomer(l.GateParty, l.GateActor) ||
+		l.GateParty == record.PartyUnknown && p.Party == record.PartyPlatform
+	return l.Gate == lane.GatePaused && mayBeCustomers && !t.isCustomer(p.Party, p.Actor)
 }
 
-// keepsPause reports whether a lane has a pause that an actor cannot lift.
-func (t *Tx) keepsPause(actor string, l *record.LaneRecord) bool {
+// keepsPause reports whether a lane has a pause that an operation cannot lift.
+func (t *Tx) keepsPause(p *Page, l *record.LaneRecord) bool {
+	if l.GateParty == record.PartyUnknown && p.Party == record.PartyKey {
+		return false // only the node that has admitted the call can tell whose key has made such an old pause
+	}
 	byPerson := l.Gate == lane.GatePaused && (!l.Disabled() || l.PausedToo)
-	return byPerson && t.isCustomer(actor) && !t.isCustomer(l.GateActor)
+	return byPerson && t.isCustomer(p.Party, p.Actor) && !t.isCustomer(l.GateParty, l.GateActor)
 }

@@ -69,7 +69,7 @@ func (t *Tx) mayReplay(
 	if rej := checkReplayable(m, g, ref); rej != nil {
 		return nil, rej, nil
 	}
-	if g.Withdrawn && t.isCustomer(p.Actor) {
+	if g.Withdrawn && t.isCustomer(p.Party, p.Actor) {
 		return nil, record.ErrNotReplayable.With("state", "%s by its sender", g.State), nil
 	}
 	if rej, err := t.checkTimes(p, m, g); rej != nil || err != nil {
@@ -102,6 +102,9 @@ func (t *Tx) mayReplay(
 		}
 		return nil, record.ErrDestinationUnknown.With("destination", "%q was deleted", m.Destination), nil
 	}
+	if rej, err := t.refuseFormer(p, l, g, newest); rej != nil || err != nil {
+		return nil, rej, err
+	}
 	version, rej, err := t.versionOfReplay(p, g, newest)
 	if err != nil || rej != nil {
 		return nil, rej, err
@@ -121,6 +124,22 @@ func (t *Tx) mayReplay(
 		return d, nil, nil
 	}
 	return d, query.CheckBacklog(l, newest, m.PayloadBytes), nil
+}
+
+// refuseFormer keeps a message of a deleted destination from another target that has got the name, unless the
+// operation names the message.
+func (t *Tx) refuseFormer(
+	p *Page, l *record.LaneRecord, g *record.Generation, newest *record.Destination,
+) (*record.Rejection, error) {
+	if !t.Follows(rules.FormerMessagesStay) || len(p.Selection.Messages) > 0 || g.CreatedAt > l.Kept.OrphanedAt {
+		return nil, nil
+	}
+	own, known, err := record.LoadDestination(t.State, newest.Namespace, newest.Name, g.DestinationVersion)
+	if err != nil || known && own.TargetKey == newest.TargetKey {
+		return nil, err
+	}
+	return record.ErrNotReplayable.With("destination",
+		"%q was deleted and now has another target; replay by message ID to send there", newest.Name), nil
 }
 
 // risksDuplicate reports whether the receiver may get a message's event twice if the message is replayed.

@@ -37,7 +37,7 @@ func (t *Tx) timesOfReplay(p *Page, m *record.Message, g *record.Generation) (se
 		}
 	}
 	lifts := p.IgnoreExpireAt || times.tooLate(t.Now) && p.asksForExpired(state)
-	if lifts && !t.isCustomer(p.Actor) {
+	if lifts && !p.Party.IsLink(p.Actor) { // a customer with a key of its own may be the sender
 		times.expireAt = 0
 	}
 	return times, nil

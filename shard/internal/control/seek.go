@@ -74,6 +74,7 @@ func (t *Tx) moveCursors(p *Page, name record.Part, to stream.Start) error {
 			c.Redefined = 0
 			c.Earlier = stream.EarlierChoice{}
 			c.SeekID = p.OperationID
+			c.SeekParty = p.Party
 			c.Seeks = max(c.Seeks, uint32(len(t.Workspace.Past))*query.RestoredSeeks) + 1
 			c.Following = false
 			c.Blocked = ""

@@ -202,6 +202,7 @@ func (t *Tx) setHealth(l *record.LaneRecord, next lane.Health) {
 		if !l.PausedToo {
 			l.Gate = lane.GatePaused
 			l.GateActor = ""
+			l.GateParty = record.PartyUnknown
 			l.GateReason = disabledReason(&next)
 		}
 		l.ControlVersion++

@@ -53,6 +53,9 @@ func (t *Tx) DropPayload(ref record.Ref) (dropped bool, err error) {
 	if err := t.NoteUnshared(m); err != nil {
 		return false, err
 	}
+	if err := t.dropQuotations(m); err != nil {
+		return false, err
+	}
 	was := record.ContentBytes(m)
 	m.Small = nil
 	m.SharedIn = 0

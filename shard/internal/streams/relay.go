@@ -80,6 +80,7 @@ func (t *Tx) openRelay(c *command.Relay) (w relaying, rej *record.Rejection, err
 		return w, record.ErrStale.With("mark", "the batch does not continue offset %d", w.mark.Offset), nil
 	}
 	w.from = record.Cursor{Part: c.Part, Seeks: c.Seeks, SeekID: c.SeekID, Repeats: max(c.Repeats, w.mark.Highest)}
+	w.from.SeekParty = c.SeekParty
 	return w, nil, nil
 }
 

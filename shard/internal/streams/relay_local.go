@@ -131,7 +131,7 @@ func (t *Tx) serveEndpoint(h *txn.HeldPart, key string, e *record.StreamEntry) (
 	}
 	w, rej, err := t.openRelay(&command.Relay{
 		Part: c.Part, Destination: s.Destination, Seeks: c.Seeks, SeekID: c.SeekID, Repeats: c.Repeats,
-		Restored: h.Partition.Restored,
+		SeekParty: c.SeekParty, Restored: h.Partition.Restored,
 	})
 	if err != nil || rej != nil {
 		return false, err

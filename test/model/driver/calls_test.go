@@ -151,7 +151,6 @@ var sameAnswer = map[string]model.Answer{
 	"DESTINATION_NOT_FOUND": "NOT_FOUND", "SUBSCRIPTION_NOT_FOUND": "NOT_FOUND",
 	"DESTINATION_IN_USE": "IN_USE", "SUBSCRIPTION_IN_USE": "IN_USE",
 	"LANE_ALREADY_PAUSED": model.Accepted, "LANE_ALREADY_OPEN": model.Accepted,
-	"NOT_FOR_PORTAL": "ON_HOLD",
 }
 
 func (c caller) answer(err error) model.Answer {

@@ -81,6 +81,7 @@ var outside = map[string]string{
 		CreateOperationRequest.delete_namespace CreateOperationRequest.delete_subscription
 		PublishRequest.namespace SubmitRequest.namespace Destination.name Stream.name Subscription.name
 		ApplyDestinationRequest.paused ApplyDestinationRequest.repin Destination.saved_secrets
+		Destination.namespace_creation_id
 		CreateNamespaceRequest.quota Platform.namespace_defaults Stream.partitions Subscription.attribute_values`,
 
 	"It can only refuse a call or make it safe to repeat, and then nothing changes.": `

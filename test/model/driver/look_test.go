@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/internal/catalog"
+	"github.com/sealane/sealane/shard/record"
 	"github.com/sealane/sealane/test/model"
 )
 
@@ -64,10 +64,7 @@ func (v viewer) expect(at *timestamppb.Timestamp) {
 
 // usage adds up two billing periods that meet at a customer's local midnight.
 func (v viewer) usage() {
-	midnight := now().Truncate(day)
-	if !v.world().Departs("periods-overlap") {
-		midnight = midnight.Add(5 * time.Hour)
-	}
+	midnight := now().Truncate(day).Add(5 * time.Hour)
 	var sum struct{ Accepted, Published, Delivered int }
 	for _, period := range []obj{
 		{"since": v.began.Add(-day), "until": midnight}, {"since": midnight, "until": midnight.Add(day)},
@@ -166,7 +163,7 @@ func (v viewer) counts(target, lane string, status *sealanev1.SendStatus, waitin
 	}
 	v.say(target, "", "paused", has(sealanev1.StopCause_PAUSED, sealanev1.StopCause_ON_HOLD))
 	v.say(target, "", "paused in the portal", slices.ContainsFunc(status.GetStops(), func(stop *sealanev1.Stop) bool {
-		return stop.Cause == sealanev1.StopCause_PAUSED && strings.HasPrefix(stop.Actor, catalog.PortalActor)
+		return stop.Cause == sealanev1.StopCause_PAUSED && strings.HasPrefix(stop.Actor, record.LinkPrefix)
 	}))
 	v.say(target, "", "disabled", has(sealanev1.StopCause_DISABLED))
 	v.say(target, "", "closed", has(sealanev1.StopCause_CLOSED))

@@ -152,12 +152,28 @@ func rereadsSkipped(step m.Step) bool {
 	return slices.Contains([]string{"apply", "change filter", "choose version", "switch on", "backup"}, kindOf(step))
 }
 
+// needsVersion15 reports whether an earlier apply version gets a step wrong. It records the stops and seeks of a
+// customer's key as the platform's, and sends a deleted target's messages to another host. t may be nil.
+func needsVersion15(t *m.Target, step m.Step) bool {
+	switch step.(type) {
+	case m.Pause, m.Close, m.CancelAll, m.Withdraw, m.Seek:
+		by := step.(interface{ Who() m.For }).Who().By
+		return by != m.ByPlatform && by != m.ByLink
+	case m.Recover, m.ReplayAll:
+		return t != nil && t.Has(t.Foreign)
+	}
+	return false
+}
+
 // meetsFault reports whether a step would show a known fault whose wrong result the model does not describe.
 func meetsFault(w *m.World, c *m.Customer, step m.Step) bool {
 	if s, ok := step.(m.Withdraw); ok && s.Type == m.InvoicePaid && w.Departs("selector-names-one-version") {
 		return slices.ContainsFunc(c.Events, func(e *m.Event) bool { return e.Delayed && e.Versions == 2 })
 	}
 	t := c.Target(field(step, "Target"))
+	if !w.Upgraded && needsVersion15(t, step) {
+		return true
+	}
 	if t == nil {
 		return false
 	}
@@ -188,8 +204,8 @@ func meetsFault(w *m.World, c *m.Customer, step m.Step) bool {
 	case m.Seek:
 		return !s.ToEnd && t.Has(func(message *m.Message) bool {
 			repeats := w.Departs("seek-repeats-waiting-events") && message.Queued()
-			undoes := w.Departs("customer-seeks-cancelled-events") && message.Final && !message.WithHeld &&
-				w.Actor(s.By) != m.ByPlatform
+			undoes := w.Departs("customer-seeks-cancelled-events") && message.Final && s.By != m.ByPlatform &&
+				(!message.WithHeld || t.Kind == m.Group)
 			stays := w.Departs("seek-keeps-a-cancellation") && message.State == m.Skipped && message.Unread
 			return (repeats || undoes || stays) && w.Within(c.Event(message.Event).At, s.Since)
 		})

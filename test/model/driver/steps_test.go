@@ -311,9 +311,6 @@ func (c caller) applyFile() model.Answer {
 		file.SavedSecrets = &sealanev1.SavedSecrets{Destination: file.Name, Encrypted: encrypted}
 		file.GetHttp().Signing = nil
 	}
-	if c.world().Departs("file-names-no-customer") {
-		c.namespace = file.Namespace
-	}
 	return c.applyDestination(&sealanev1.ApplyDestinationRequest{Destination: file}, file.Namespace)
 }
 

@@ -521,6 +521,7 @@ export type Destination = {
   verification: string;
   set_by_default: string[];
   first_applied_at?: string;
+  namespace_creation_id: string;
 };
 export type DestinationCount = {
   destination: string;
@@ -1684,6 +1685,7 @@ export type Resolve = {
   filter?: UncertainFilter;
   rate_per_second: number;
   dry_run: boolean;
+  message_ids: string[];
 };
 export type ResolveVerdict = "VERDICT_UNSPECIFIED" | "PUBLISHED" | "NOT_PUBLISHED" | "RETRY" | "DEAD_LETTER";
 export type ResponseTimeBucket = {

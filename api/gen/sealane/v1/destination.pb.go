@@ -87,7 +87,8 @@ type Destination struct {
 	Version uint32 `protobuf:"varint,30,opt,name=version,proto3" json:"version,omitempty"`
 	// Output only, ignored in a request. When this version was applied.
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,31,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// Output only, ignored in a request. The tenant, from the caller's credential.
+	// Output only. The tenant. A request that repeats it acts in this namespace, and is refused if its header names
+	// another, or its credential cannot act there.
 	Namespace string `protobuf:"bytes,32,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// Output only, ignored in a request. Who applied this version: the principal, `local` where there was no authentication.
 	CreatedBy string `protobuf:"bytes,33,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
@@ -112,8 +113,11 @@ type Destination struct {
 	SetByDefault []string `protobuf:"bytes,42,rep,name=set_by_default,json=setByDefault,proto3" json:"set_by_default,omitempty"`
 	// Output only, ignored in a request. When the destination was created. Absent if that is no longer known.
 	FirstAppliedAt *timestamppb.Timestamp `protobuf:"bytes,43,opt,name=first_applied_at,json=firstAppliedAt,proto3" json:"first_applied_at,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Output only. Namespace.creation_id, which is empty for `default`. A request that repeats it does not give the
+	// definition's signing secrets to a later namespace of the same name.
+	NamespaceCreationId string `protobuf:"bytes,44,opt,name=namespace_creation_id,json=namespaceCreationId,proto3" json:"namespace_creation_id,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Destination) Reset() {
@@ -426,6 +430,13 @@ func (x *Destination) GetFirstAppliedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Destination) GetNamespaceCreationId() string {
+	if x != nil {
+		return x.NamespaceCreationId
+	}
+	return ""
+}
+
 type isDestination_Adapter interface {
 	isDestination_Adapter()
 }
@@ -479,8 +490,8 @@ func (*Destination_Stream) isDestination_Adapter() {}
 
 func (*Destination_Sqs) isDestination_Adapter() {}
 
-// Generated signing secrets, in a definition that was read. A secret is ignored if the cluster's key cannot decrypt it,
-// or if a later version has replaced it.
+// Generated signing secrets, in a definition that was read. They are ignored unless its namespace_creation_id is that
+// of the namespace. A secret is also ignored if the cluster's key cannot decrypt it, or a later version has replaced it.
 type SavedSecrets struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name of their destination. They are ignored under any other name, so that a copy of a file shares no secret.
@@ -3001,7 +3012,7 @@ var File_sealane_v1_destination_proto protoreflect.FileDescriptor
 const file_sealane_v1_destination_proto_rawDesc = "" +
 	"\n" +
 	"\x1csealane/v1/destination.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x16sealane/v1/words.proto\"\x9a\x0f\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x16sealane/v1/words.proto\"\xd4\x0f\n" +
 	"\vDestination\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12,\n" +
 	"\x04http\x18\x02 \x01(\v2\x16.sealane.v1.HttpTargetH\x00R\x04http\x12/\n" +
@@ -3046,7 +3057,8 @@ const file_sealane_v1_destination_proto_rawDesc = "" +
 	"externalId\x12(\n" +
 	"\fverification\x18) \x01(\tB\x04\x98\xa7&\x01R\fverification\x12*\n" +
 	"\x0eset_by_default\x18* \x03(\tB\x04\x98\xa7&\x01R\fsetByDefault\x12D\n" +
-	"\x10first_applied_at\x18+ \x01(\v2\x1a.google.protobuf.TimestampR\x0efirstAppliedAt\x1a9\n" +
+	"\x10first_applied_at\x18+ \x01(\v2\x1a.google.protobuf.TimestampR\x0efirstAppliedAt\x128\n" +
+	"\x15namespace_creation_id\x18, \x01(\tB\x04\x98\xa7&\x01R\x13namespaceCreationId\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\t\n" +

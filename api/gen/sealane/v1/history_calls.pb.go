@@ -89,7 +89,7 @@ type ListHistoriesRequest struct {
 	// The start of the range, rounded down to a whole period. Absent: 24 hours or 30 days before the range's end. A range
 	// has up to 240 hours or 500 days.
 	Since *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
-	// The exclusive end of the range, rounded up to a whole period. Absent: the end of the present period.
+	// The exclusive end of the range, rounded down like since. Absent: the end of the present period.
 	Until *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
 	// Leave out History.periods.
 	TotalOnly bool `protobuf:"varint,4,opt,name=total_only,json=totalOnly,proto3" json:"total_only,omitempty"`

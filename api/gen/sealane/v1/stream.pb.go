@@ -50,7 +50,8 @@ type Stream struct {
 	Version uint32 `protobuf:"varint,30,opt,name=version,proto3" json:"version,omitempty"`
 	// Output only. When this version was made.
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,31,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// Output only. The tenant.
+	// Output only. The tenant. A request that repeats it acts in this namespace, and is refused if its header names
+	// another, or its credential cannot act there.
 	Namespace string `protobuf:"bytes,32,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// Output only. Entries in all partitions; absent if one cannot be read.
 	Length *uint64 `protobuf:"varint,33,opt,name=length,proto3,oneof" json:"length,omitempty"`

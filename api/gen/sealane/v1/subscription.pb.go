@@ -107,7 +107,8 @@ type Subscription struct {
 	Version uint32 `protobuf:"varint,40,opt,name=version,proto3" json:"version,omitempty"`
 	// Output only. When this version was made.
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,41,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// Output only. The tenant.
+	// Output only. The tenant. A request that repeats it acts in this namespace, and is refused if its header names
+	// another, or its credential cannot act there.
 	Namespace string `protobuf:"bytes,42,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// Output only. Where each option came from: `explicit`, `profile`, `configured` or `built-in`. If a request repeats
 	// this map, the unchanged options that were not explicit stay so.

@@ -24,7 +24,7 @@ var missingInNamespace = []string{
 // hintAtNamespaces names --namespace if a command has found nothing, and the user may have forgotten that flag. err is
 // the command's result.
 func (a *App) hintAtNamespaces(cmd *cobra.Command, c *client.Client, err error) {
-	if !a.usesOwnNamespace(cmd) {
+	if !a.UsesOwnNamespace(cmd) {
 		return
 	}
 	if e, ok := client.AsError(err); ok && slices.Contains(missingInNamespace, e.Reason) {
@@ -42,8 +42,8 @@ func (a *App) hintAtNamespaces(cmd *cobra.Command, c *client.Client, err error) 
 	}
 }
 
-// usesOwnNamespace reports whether a command can act in other namespaces, and the user has chosen none.
-func (a *App) usesOwnNamespace(cmd *cobra.Command) bool {
+// UsesOwnNamespace reports whether a command can act in other namespaces, and the user has chosen none.
+func (a *App) UsesOwnNamespace(cmd *cobra.Command) bool {
 	flags := cmd.Flags()
 	chosen := flags.Changed("namespace") || a.variable(EnvNamespace) != "" || AllNamespaces(cmd)
 	return flags.Lookup("namespace") != nil && !chosen

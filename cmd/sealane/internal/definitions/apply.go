@@ -36,7 +36,7 @@ var errNoFile = &cli.UsageError{
 // ApplyAllCommand returns `sealane apply`.
 func ApplyAllCommand(a *cli.App) *cobra.Command {
 	var paths []string
-	flags := applyFlags{refuseOtherNamespaces: true}
+	var flags applyFlags
 	c := &cobra.Command{
 		Use: "apply -f FILE", Short: "Apply files with streams, destinations, subscriptions and the platform",
 		Long: applyAllHelp, Args: cobra.MatchAll(noFileArguments, cli.Args()),
@@ -63,9 +63,6 @@ func ApplyAllCommand(a *cli.App) *cobra.Command {
 type applyFlags struct {
 	changeFlags
 	paused, dryRun, exitCode, yes bool
-	// refuseOtherNamespaces makes it an error if a file names another namespace. The commands for a single kind only
-	// warn, because scripts use them to copy definitions between namespaces.
-	refuseOtherNamespaces bool
 }
 
 func (f *applyFlags) registerDryRun(c *cobra.Command) {
@@ -80,7 +77,7 @@ func (f *applyFlags) run(a *cli.App, cmd *cobra.Command, all []proto.Message) er
 	if f.exitCode && !f.dryRun {
 		return cli.Usagef("exit-code needs --dry-run")
 	}
-	if err := f.checkNamespaces(a, cmd, all); err != nil {
+	if err := checkNamespaces(a, cmd, all); err != nil {
 		return err
 	}
 	if f.dryRun {
@@ -95,7 +92,7 @@ func (f *applyFlags) run(a *cli.App, cmd *cobra.Command, all []proto.Message) er
 // applyAll applies definitions in batches, and leaves out the calls that have nothing to do. It does not look for those
 // after a batch in which everything has changed, so that the first apply of a file does not pay for the search.
 func (f *applyFlags) applyAll(a *cli.App, cmd *cobra.Command, c *client.Client, all []proto.Message) error {
-	newStreams, search := map[string]bool{}, true
+	newStreams, search := map[[2]string]bool{}, true
 	for batch := range slices.Chunk(all, applyBatch) {
 		var known map[proto.Message]*sealanev1.DefinitionPreview
 		if search && len(batch) >= minBatch && !f.repin {
@@ -107,7 +104,7 @@ func (f *applyFlags) applyAll(a *cli.App, cmd *cobra.Command, c *client.Client, 
 				search = true
 				return printResponse(a, known[d])
 			}
-			unchanged, err := send(ctx, a, c, f.request(cmd, d), newStreams)
+			unchanged, err := send(ctx, a, clientFor(c, d), f.request(cmd, d), newStreams)
 			search = search || unchanged
 			return err
 		})
@@ -150,9 +147,10 @@ func (f *applyFlags) request(cmd *cobra.Command, d proto.Message) *sealanev1.Def
 	return r
 }
 
-// send makes one apply call, and prints its response. newStreams records the streams that the command has created.
+// send makes one apply call, and prints its response. newStreams records the streams that the command has created, by
+// namespace and name.
 func send(
-	ctx context.Context, a *cli.App, c *client.Client, r *sealanev1.DefinitionRequest, newStreams map[string]bool,
+	ctx context.Context, a *cli.App, c *client.Client, r *sealanev1.DefinitionRequest, newStreams map[[2]string]bool,
 ) (unchanged bool, err error) {
 	switch {
 	case r.GetApplyDestination() != nil:
@@ -172,12 +170,14 @@ func send(
 		if err != nil {
 			return false, err
 		}
-		newStreams[resp.GetName()] = resp.GetVersion() == 1 && !resp.GetUnchanged()
+		name := [2]string{r.GetApplyStream().GetStream().GetNamespace(), resp.GetName()}
+		newStreams[name] = resp.GetVersion() == 1 && !resp.GetUnchanged()
 		return resp.GetUnchanged(), printApplied(a, "stream", resp)
 	case r.GetApplySubscription() != nil:
 		s := r.GetApplySubscription().GetSubscription()
 		resp, err := c.Subscriptions().ApplySubscription(ctx, r.GetApplySubscription())
-		if e, ok := client.AsError(err); ok && e.Field == "start" && s.GetStart() == "" && newStreams[s.GetStream()] {
+		isNew := newStreams[[2]string{s.GetNamespace(), s.GetStream()}]
+		if e, ok := client.AsError(err); ok && e.Field == "start" && s.GetStart() == "" && isNew {
 			// A publisher has used the stream since this command created it. No subscription has sent those entries.
 			s.Start = "beginning"
 			resp, err = c.Subscriptions().ApplySubscription(ctx, r.GetApplySubscription())

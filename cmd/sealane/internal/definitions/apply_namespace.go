@@ -3,7 +3,6 @@ package definitions
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
@@ -22,41 +21,47 @@ func namespaceOf(d proto.Message) string {
 	return ""
 }
 
-func setNamespace(d definition, namespace string) {
-	m := d.ProtoReflect()
-	m.Set(m.Descriptor().Fields().ByName("namespace"), protoreflect.ValueOfString(namespace))
+// namesOwner reports whether a field says whose definition it is. Nodes fill these in, and files keep them.
+func namesOwner(fd protoreflect.FieldDescriptor) bool {
+	return fd.Name() == "namespace" || fd.Name() == "namespace_creation_id"
 }
 
-// checkNamespaces reports definitions whose files name another namespace than the command acts in. The node ignores
-// that field, so a customer's file would replace the caller's own definition of the same name.
-func (f *applyFlags) checkNamespaces(a *cli.App, cmd *cobra.Command, all []proto.Message) error {
-	if !slices.ContainsFunc(all, func(d proto.Message) bool { return namespaceOf(d) != "" }) {
-		return nil
+// keyOf identifies a definition among those of all namespaces.
+func keyOf(d proto.Message) string { return namespaceOf(d) + "/" + titleOf(d) }
+
+// clientFor returns a client for the namespace of a definition. A node of release 0.14 goes only by the client's.
+func clientFor(c *client.Client, d proto.Message) *client.Client {
+	if name := namespaceOf(d); name != "" {
+		return c.In(name)
 	}
-	var actual string
-	err := a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-		caller, err := c.Query().GetCaller(ctx, &sealanev1.GetCallerRequest{})
-		actual = caller.GetNamespace()
-		return err
-	})
-	if err != nil {
-		if !f.refuseOtherNamespaces {
-			return nil // a failed call for a warning must not stop the apply
-		}
-		return err
-	}
+	return c
+}
+
+// checkNamespaces refuses files that name a namespace which the command cannot act in, before anything is applied.
+func checkNamespaces(a *cli.App, cmd *cobra.Command, all []proto.Message) error {
+	checked := map[string]bool{"": true}
 	for _, d := range all {
 		given := namespaceOf(d)
-		if given == "" || given == actual {
+		if checked[given] {
 			continue
 		}
-		mismatch := fmt.Errorf("%s: namespace is %.80q in the file, but the command acts in %q",
-			titleOf(d), given, actual)
-		if f.refuseOtherNamespaces {
-			const try = "nothing was applied; choose the namespace with --namespace, or remove the field"
-			return &cli.UsageError{Err: mismatch, Try: try}
+		checked[given] = true
+		err := a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+			if a.UsesOwnNamespace(cmd) {
+				c = c.In(given)
+			}
+			caller, err := c.Query().GetCaller(ctx, &sealanev1.GetCallerRequest{})
+			if err != nil || caller.GetNamespace() == given {
+				return err
+			}
+			return &cli.UsageError{
+				Err: fmt.Errorf("the command acts in %q", caller.GetNamespace()),
+				Try: "nothing was applied; to copy the definition to another namespace, remove its field namespace",
+			}
+		})
+		if err != nil {
+			return &cli.AboutError{What: fmt.Sprintf("%s of the namespace %.80q", titleOf(d), given), Err: err}
 		}
-		a.Warnf("%v; only --namespace chooses another", mismatch)
 	}
 	return nil
 }

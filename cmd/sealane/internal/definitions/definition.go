@@ -140,7 +140,7 @@ func givenDefinitions(
 func WriteDefinition(w io.Writer, d proto.Message, comments map[string]string) error {
 	m := proto.Clone(d).ProtoReflect()
 	for fd := range m.Range {
-		if input.IsOutputOnly(fd) {
+		if input.IsOutputOnly(fd) && !namesOwner(fd) {
 			m.Clear(fd)
 		}
 	}

@@ -79,10 +79,10 @@ func openDefinitions(a *cli.App, paths []string, empty proto.Message) ([]proto.M
 			return nil, cli.Usagef("the files hold more than %d %ss", maxDefinitions, nounOf(empty))
 		}
 		for _, d := range some {
-			if earlier, ok := origin[titleOf(d)]; ok {
+			if earlier, ok := origin[keyOf(d)]; ok {
 				a.Warnf("%s is in %s and again in %s; the later one wins", titleOf(d), earlier, name)
 			}
-			origin[titleOf(d)] = name
+			origin[keyOf(d)] = name
 		}
 	}
 	if len(all) == 0 {
@@ -209,8 +209,8 @@ func readDefinition(doc *yaml.Node, dir string, only proto.Message) (proto.Messa
 	if hasName && named.GetName() == "" {
 		return nil, fmt.Errorf("line %d: name is required", doc.Line)
 	}
-	if given := member(doc, "namespace"); hasName && given != nil && !input.IsNull(given) {
-		setNamespace(named, given.Value)
+	if given := member(doc, "namespace"); given != nil && namespaceOf(d) == "" { // as an unset variable leaves it
+		return nil, fmt.Errorf("line %d: namespace is empty; name one, or remove the field", given.Line)
 	}
 	return d, nil
 }
@@ -218,5 +218,5 @@ func readDefinition(doc *yaml.Node, dir string, only proto.Message) (proto.Messa
 // isIgnored reports whether a field of a printed definition is left out of the request. The fields that tell defaults
 // from written values are sent, or applying the output of "get -o json" would turn the defaults into written values.
 func isIgnored(fd protoreflect.FieldDescriptor) bool {
-	return input.IsOutputOnly(fd) && fd.Name() != "sources" && fd.Name() != "set_by_default"
+	return input.IsOutputOnly(fd) && !namesOwner(fd) && fd.Name() != "sources" && fd.Name() != "set_by_default"
 }

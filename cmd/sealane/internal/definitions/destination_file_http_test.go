@@ -38,13 +38,13 @@ func TestWebhookSettingsInFiles(t *testing.T) {
 }
 
 func TestOtherSpellingsInFiles(t *testing.T) {
-	want := &sealanev1.Destination{Name: "a", Adapter: &sealanev1.Destination_Http{
+	want := &sealanev1.Destination{Name: "a", Namespace: "b", Adapter: &sealanev1.Destination_Http{
 		Http: &sealanev1.HttpTarget{Url: "/\U0001F600\"", OmitResponseBody: true},
 	}}
 	for _, text := range []string{
 		protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Format(want),
-		`{"name":"a","http":{"url":"\/\ud83d\ude00\"","omit_response_body":true}}`,
-		"name: a\nhttp: {url: '/\U0001F600\"', omit_response_body: True}",
+		`{"name":"a","namespace":"b","http":{"url":"\/\ud83d\ude00\"","omit_response_body":true}}`,
+		"name: a\nnamespace: b\nhttp: {url: '/\U0001F600\"', omit_response_body: True}",
 	} {
 		if got, err := readDestinations("file", strings.NewReader(text)); err != nil || !proto.Equal(got[0], want) {
 			t.Errorf("%s: %v, %v", text, got, err)

@@ -93,7 +93,7 @@ func TestPrintedDestinationReadsBack(t *testing.T) {
 			t.Fatalf("%v\n%s", err, &out)
 		}
 		want := proto.CloneOf(d)
-		want.Version, want.Namespace = 0, ""
+		want.Version = 0
 		if !proto.Equal(again[0], want) {
 			t.Errorf("printed as\n%s\nread as %v", &out, again[0])
 		}

@@ -21,8 +21,7 @@ import (
 // as comments.
 func writeDestination(w io.Writer, d *sealanev1.Destination) error {
 	by := cli.Prefixed(" by ", cli.Printable(d.GetCreatedBy()))
-	fmt.Fprintf(w, "# version %d, applied %s%s, namespace %s\n", d.GetVersion(), cli.Time(d.GetCreatedAt()), by,
-		d.GetNamespace())
+	fmt.Fprintf(w, "# version %d, applied %s%s\n", d.GetVersion(), cli.Time(d.GetCreatedAt()), by)
 	target := &sealanev1.Destination{Adapter: d.GetAdapter(), Uncertainty: d.GetUncertainty()}
 	if strings.Contains(target.String(), "(hidden") {
 		fmt.Fprintln(w, "# hidden values are shown only to the role admin, and cannot be applied")

@@ -112,7 +112,7 @@ func kindByFields(doc *yaml.Node) proto.Message {
 func inDependencyOrder(all []proto.Message) (ordered []proto.Message) {
 	waiting := map[string]proto.Message{}
 	for _, d := range all {
-		waiting[titleOf(d)] = d
+		waiting[keyOf(d)] = d
 	}
 	var place func(title string)
 	place = func(title string) {
@@ -122,14 +122,15 @@ func inDependencyOrder(all []proto.Message) (ordered []proto.Message) {
 		}
 		delete(waiting, title) // ends a cycle, which the node then refuses
 		if exporter, ok := d.(*sealanev1.Destination); ok {
-			place(titleOf(&sealanev1.Destination{Name: exporter.GetDeadLetter().GetExport().GetDestination()}))
+			name := exporter.GetDeadLetter().GetExport().GetDestination()
+			place(keyOf(&sealanev1.Destination{Namespace: exporter.GetNamespace(), Name: name}))
 		}
 		ordered = append(ordered, d)
 	}
 	for _, kind := range kinds {
 		for _, d := range all {
 			if nounOf(d) == nounOf(kind) {
-				place(titleOf(d))
+				place(keyOf(d))
 			}
 		}
 	}

@@ -25,7 +25,11 @@ func yamlMessage(m protoreflect.Message) *yaml.Node {
 		if !m.Has(fd) {
 			continue
 		}
-		n.Content = append(n.Content, yamlText(string(fd.Name())), YAMLField(m.Get(fd), fd))
+		at := len(n.Content)
+		if fd.Name() == "namespace" {
+			at = min(at, 2) // right after the name, where a reader sees it
+		}
+		n.Content = slices.Insert(n.Content, at, yamlText(string(fd.Name())), YAMLField(m.Get(fd), fd))
 	}
 	return n
 }

@@ -29,7 +29,7 @@ func (q *query) register(a *cli.App, c *cobra.Command, unit, usual string) {
 	a.TimeVar(c.Flags(), &q.request.Since, "since", cli.Ago,
 		"begin with the "+unit+" of this time or date, or of this long ago; default: the last "+usual)
 	a.TimeVar(c.Flags(), &q.request.Until, "until", cli.Ago,
-		"end before this time or date, or this long ago; default: include the present "+unit)
+		"end before the "+unit+" of this time or date, or of this long ago; default: include the present "+unit)
 	c.Flags().BoolVar(&q.bom, "bom", false,
 		"with --output csv: begin with a byte order mark, which Excel needs to read the file as UTF-8")
 	q.reads.Register(c)

@@ -9,7 +9,6 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/internal/input"
 )
 
 const usageHelp = `Counts the messages that were accepted, the entries that were published and the deliveries, each
@@ -40,11 +39,7 @@ func UsageCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			q.request.TotalOnly = !byDay
-			if err := q.run(a, cmd, usageColumns(byDay, q.request.AllNamespaces, labelColumns)); err != nil {
-				return err
-			}
-			q.warnOfRounding(a, cmd)
-			return nil
+			return q.run(a, cmd, usageColumns(byDay, q.request.AllNamespaces, labelColumns))
 		},
 	}
 	q.register(a, c, "day", "30 days")
@@ -78,26 +73,6 @@ func (q *query) selectMonth(cmd *cobra.Command, month string) error {
 	q.request.Since = timestamppb.New(first)
 	q.request.Until = timestamppb.New(first.AddDate(0, 1, 0))
 	return nil
-}
-
-// warnOfRounding reports a bound that lies within a UTC day, such as a local midnight. Two bills that meet at such a
-// bound would both count that day.
-func (q *query) warnOfRounding(a *cli.App, cmd *cobra.Command) {
-	const day = 24 * time.Hour
-	check := func(flag string, bound time.Time) {
-		if !bound.Truncate(day).Equal(bound) {
-			a.Warnf("--%s is %s, but usage is kept by the UTC day, so all of %s is counted", flag,
-				bound.Format(time.RFC3339), bound.Format(time.DateOnly))
-		}
-	}
-	ago, err := input.Relative(cmd.Flag("since").Value.String())
-	wholeDays := err == nil && ago%day == 0 // such as 30d, which names no time of day
-	if q.request.Since != nil && !wholeDays {
-		check("since", q.request.Since.AsTime())
-	}
-	if q.request.Until != nil {
-		check("until", q.request.Until.AsTime())
-	}
 }
 
 func (q *query) selectNamespaces(cmd *cobra.Command) error {

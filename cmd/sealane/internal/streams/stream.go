@@ -87,8 +87,7 @@ func streamGet(a *cli.App) *cobra.Command {
 }
 
 func printStream(a *cli.App, s *sealanev1.Stream) error {
-	fmt.Fprintf(a.Out, "# version %d, applied %s, namespace %s\n", s.GetVersion(), cli.Time(s.GetCreatedAt()),
-		s.GetNamespace())
+	fmt.Fprintf(a.Out, "# version %d, applied %s\n", s.GetVersion(), cli.Time(s.GetCreatedAt()))
 	fmt.Fprintf(a.Out, "# entries %s, bytes %s, dropped unread %s\n",
 		cli.Optional(s.Length), cli.Optional(s.Bytes), cli.Optional(s.DroppedUnread))
 	if n := s.GetScheduled(); n > 0 {

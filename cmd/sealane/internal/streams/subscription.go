@@ -136,8 +136,7 @@ func subscriptionGet(a *cli.App) *cobra.Command {
 		RunE: a.Calling(func(ctx context.Context, c *client.Client, args []string) error {
 			s, err := getSubscription(ctx, c, args[0])
 			return a.Print(s, err, func() error {
-				fmt.Fprintf(a.Out, "# version %d, applied %s, namespace %s\n", s.GetVersion(),
-					cli.Time(s.GetCreatedAt()), s.GetNamespace())
+				fmt.Fprintf(a.Out, "# version %d, applied %s\n", s.GetVersion(), cli.Time(s.GetCreatedAt()))
 				fmt.Fprintf(a.Out, "# status %s, lag %s%s\n", s.GetStatus(), cli.Optional(s.Lag),
 					cli.Prefixed(", lane ", s.GetLane()))
 				if reason := s.GetStatusReason(); reason != "" {

@@ -1289,7 +1289,9 @@ class Destination(TypedDict):
     name: NotRequired[str]
     """`[A-Za-z0-9][A-Za-z0-9._-]{0,62}`, case-sensitive and unique in the namespace."""
     namespace: NotRequired[str]
-    """Output only, ignored in a request. The tenant, from the caller's credential."""
+    """Output only. The tenant. A request that repeats it acts in this namespace, and is refused if its header names another, or its credential cannot act there."""
+    namespace_creation_id: NotRequired[str]
+    """Output only. Namespace.creation_id, which is empty for `default`. A request that repeats it does not give the definition's signing secrets to a later namespace of the same name."""
     nats: NotRequired[NatsTarget]
     """A subject of a NATS JetStream stream."""
     payload_retention: NotRequired[str]
@@ -1375,7 +1377,9 @@ class DestinationOutput(TypedDict):
     name: str
     """`[A-Za-z0-9][A-Za-z0-9._-]{0,62}`, case-sensitive and unique in the namespace."""
     namespace: str
-    """Output only, ignored in a request. The tenant, from the caller's credential."""
+    """Output only. The tenant. A request that repeats it acts in this namespace, and is refused if its header names another, or its credential cannot act there."""
+    namespace_creation_id: str
+    """Output only. Namespace.creation_id, which is empty for `default`. A request that repeats it does not give the definition's signing secrets to a later namespace of the same name."""
     nats: NotRequired[NatsTargetOutput]
     """A subject of a NATS JetStream stream."""
     payload_retention: NotRequired[str]
@@ -2373,7 +2377,7 @@ class HttpTarget(TypedDict):
     headers: NotRequired[dict[str, str]]
     """Headers sent with every request: up to 64, 8 KiB in total. Names that Sealane sets itself are refused. Values are stored in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key, -Token, -Secret and the like) are refused too: use secret_headers."""
     health_check: NotRequired[HttpHealthCheck]
-    """Checked before an open circuit sends a real message as a trial. Absent: no check."""
+    """Checked before an open circuit sends a real message as a trial. Absent: an OPTIONS request to the URL, and only if a failed trial would leave its message UNCERTAIN."""
     method: NotRequired[str]
     """POST, PUT or PATCH. Empty: POST."""
     oauth2: NotRequired[HttpOAuth2]
@@ -2413,7 +2417,7 @@ class HttpTargetOutput(TypedDict):
     headers: dict[str, str]
     """Headers sent with every request: up to 64, 8 KiB in total. Names that Sealane sets itself are refused. Values are stored in clear, so names that suggest a credential (Authorization, Cookie, and names ending in -Key, -Token, -Secret and the like) are refused too: use secret_headers."""
     health_check: NotRequired[HttpHealthCheckOutput]
-    """Checked before an open circuit sends a real message as a trial. Absent: no check."""
+    """Checked before an open circuit sends a real message as a trial. Absent: an OPTIONS request to the URL, and only if a failed trial would leave its message UNCERTAIN."""
     method: str
     """POST, PUT or PATCH. Empty: POST."""
     oauth2: NotRequired[HttpOAuth2Output]
@@ -2895,7 +2899,7 @@ class ListHistoriesQuery(TypedDict):
     total_only: NotRequired[bool]
     """Leave out History.periods."""
     until: NotRequired[datetime | str]
-    """The exclusive end of the range, rounded up to a whole period. Absent: the end of the present period."""
+    """The exclusive end of the range, rounded down like since. Absent: the end of the present period."""
     wait: NotRequired[str]
     """How long to wait for the positions, up to 60 s; then the status is PENDING. Absent: 5 s."""
 
@@ -4622,11 +4626,13 @@ class Resolve(TypedDict):
     evidence: NotRequired[str]
     """What was seen, for the record, up to 256 bytes; a longer text is cut. Recorded as an override unless something verifies it."""
     filter: NotRequired[UncertainFilter]
-    """Which; either this or message_id."""
+    """Which; either this or ids."""
     generation: NotRequired[int]
     """The generation, from 1. 0: the current one."""
     message_id: NotRequired[str]
-    """Message id; either this or filter."""
+    """Message id; either this, message_ids or filter."""
+    message_ids: NotRequired[list[str]]
+    """Which, 1 to 1,000 ids. Several ids exclude generation and attempt."""
     rate_per_second: NotRequired[int]
     """Messages per second over all shards, up to 100,000. 0 means 1,000."""
     verdict: NotRequired[ResolveVerdict]
@@ -4642,11 +4648,13 @@ class ResolveOutput(TypedDict):
     evidence: str
     """What was seen, for the record, up to 256 bytes; a longer text is cut. Recorded as an override unless something verifies it."""
     filter: NotRequired[UncertainFilterOutput]
-    """Which; either this or message_id."""
+    """Which; either this or ids."""
     generation: int
     """The generation, from 1. 0: the current one."""
     message_id: str
-    """Message id; either this or filter."""
+    """Message id; either this, message_ids or filter."""
+    message_ids: list[str]
+    """Which, 1 to 1,000 ids. Several ids exclude generation and attempt."""
     rate_per_second: int
     """Messages per second over all shards, up to 100,000. 0 means 1,000."""
     verdict: ResolveVerdict
@@ -4926,7 +4934,7 @@ class SafeAction(TypedDict):
 
 
 class SavedSecrets(TypedDict):
-    """Generated signing secrets, in a definition that was read. A secret is ignored if the cluster's key cannot decrypt it, or if a later version has replaced it."""
+    """Generated signing secrets, in a definition that was read. They are ignored unless its namespace_creation_id is that of the namespace. A secret is also ignored if the cluster's key cannot decrypt it, or a later version has replaced it."""
     destination: NotRequired[str]
     """The name of their destination. They are ignored under any other name, so that a copy of a file shares no secret."""
     encrypted: NotRequired[dict[str, str]]
@@ -4934,7 +4942,7 @@ class SavedSecrets(TypedDict):
 
 
 class SavedSecretsOutput(TypedDict):
-    """Generated signing secrets, in a definition that was read. A secret is ignored if the cluster's key cannot decrypt it, or if a later version has replaced it."""
+    """Generated signing secrets, in a definition that was read. They are ignored unless its namespace_creation_id is that of the namespace. A secret is also ignored if the cluster's key cannot decrypt it, or a later version has replaced it."""
     destination: str
     """The name of their destination. They are ignored under any other name, so that a copy of a file shares no secret."""
     encrypted: dict[str, str]
@@ -5303,7 +5311,7 @@ class Stream(TypedDict):
     name: NotRequired[str]
     """`[A-Za-z0-9][A-Za-z0-9._-]{0,62}`. Case matters."""
     namespace: NotRequired[str]
-    """Output only. The tenant."""
+    """Output only. The tenant. A request that repeats it acts in this namespace, and is refused if its header names another, or its credential cannot act there."""
     notifications: NotRequired[Notifications]
     """Makes the stream receive notifications about the health of destinations. Default: none."""
     partition_status: NotRequired[list[PartitionStatus]]
@@ -5343,7 +5351,7 @@ class StreamOutput(TypedDict):
     name: str
     """`[A-Za-z0-9][A-Za-z0-9._-]{0,62}`. Case matters."""
     namespace: str
-    """Output only. The tenant."""
+    """Output only. The tenant. A request that repeats it acts in this namespace, and is refused if its header names another, or its credential cannot act there."""
     notifications: Notifications
     """Makes the stream receive notifications about the health of destinations. Default: none."""
     partition_status: list[PartitionStatusOutput]
@@ -5530,7 +5538,7 @@ class Subscription(TypedDict):
     name: NotRequired[str]
     """`[A-Za-z0-9][A-Za-z0-9._-]{0,62}`, except `dlq`. Case matters."""
     namespace: NotRequired[str]
-    """Output only. The tenant."""
+    """Output only. The tenant. A request that repeats it acts in this namespace, and is refused if its header names another, or its credential cannot act there."""
     oldest_unsettled_seconds: NotRequired[float]
     """Output only. Age of the oldest entry that is unread, waiting or leased; 0 if there is none. A replayed message counts from its replay. Absent if it is not known."""
     on_uncertain: NotRequired[OnUncertain]
@@ -5666,7 +5674,7 @@ class SubscriptionOutput(TypedDict):
     name: str
     """`[A-Za-z0-9][A-Za-z0-9._-]{0,62}`, except `dlq`. Case matters."""
     namespace: str
-    """Output only. The tenant."""
+    """Output only. The tenant. A request that repeats it acts in this namespace, and is refused if its header names another, or its credential cannot act there."""
     oldest_unsettled_seconds: NotRequired[float]
     """Output only. Age of the oldest entry that is unread, waiting or leased; 0 if there is none. A replayed message counts from its replay. Absent if it is not known."""
     on_uncertain: OnUncertain
@@ -5940,7 +5948,7 @@ class UncertaintyPolicy(TypedDict):
     accept_duplicates: NotRequired[bool]
     """With retry: duplicates are acceptable. Excludes receiver_dedup_window."""
     max_retries: NotRequired[int]
-    """With retry: how often an unknown attempt may be retried, at least 1 and less than max_attempts. 0 with accept_duplicates: as often as the retry policy allows."""
+    """With retry: how often an unknown attempt may be retried, at least 1 and less than max_attempts. 0 with accept_duplicates: as often as the retry policy allows. An endpoint with a single attempt has 1, which it never uses."""
     on_uncertain: NotRequired[OnUncertain]
     """Hold or retry. Unset: hold."""
     probe: NotRequired[HttpProbe]
@@ -5956,7 +5964,7 @@ class UncertaintyPolicyOutput(TypedDict):
     accept_duplicates: bool
     """With retry: duplicates are acceptable. Excludes receiver_dedup_window."""
     max_retries: int
-    """With retry: how often an unknown attempt may be retried, at least 1 and less than max_attempts. 0 with accept_duplicates: as often as the retry policy allows."""
+    """With retry: how often an unknown attempt may be retried, at least 1 and less than max_attempts. 0 with accept_duplicates: as often as the retry policy allows. An endpoint with a single attempt has 1, which it never uses."""
     on_uncertain: OnUncertain
     """Hold or retry. Unset: hold."""
     probe: NotRequired[HttpProbeOutput]

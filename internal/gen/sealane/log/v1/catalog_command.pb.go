@@ -848,7 +848,9 @@ type ApplyDestination struct {
 	// From apply version 10: the key of the stream that a new endpoint lives with, if its subscription follows later.
 	Home string `protobuf:"bytes,10,opt,name=home,proto3" json:"home,omitempty"`
 	// From apply version 12: the shards that have failed, in which a new destination is not placed.
-	Avoid         []uint32 `protobuf:"varint,11,rep,packed,name=avoid,proto3" json:"avoid,omitempty"`
+	Avoid []uint32 `protobuf:"varint,11,rep,packed,name=avoid,proto3" json:"avoid,omitempty"`
+	// Whose side the actor is on, as a record.Party. From apply version 15.
+	Party         uint32 `protobuf:"varint,12,opt,name=party,proto3" json:"party,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -960,6 +962,13 @@ func (x *ApplyDestination) GetAvoid() []uint32 {
 	return nil
 }
 
+func (x *ApplyDestination) GetParty() uint32 {
+	if x != nil {
+		return x.Party
+	}
+	return 0
+}
+
 // Deletes a destination, so that it accepts no new messages.
 type DeleteDestination struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -970,7 +979,9 @@ type DeleteDestination struct {
 	// Who asked for it.
 	Actor string `protobuf:"bytes,3,opt,name=actor,proto3" json:"actor,omitempty"`
 	// From apply version 9: what the proposer found harmless about deleting the subscription of an endpoint.
-	Accepted      *Exposure `protobuf:"bytes,4,opt,name=accepted,proto3" json:"accepted,omitempty"`
+	Accepted *Exposure `protobuf:"bytes,4,opt,name=accepted,proto3" json:"accepted,omitempty"`
+	// Whose side the actor is on, as a record.Party. From apply version 15.
+	Party         uint32 `protobuf:"varint,5,opt,name=party,proto3" json:"party,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1033,6 +1044,13 @@ func (x *DeleteDestination) GetAccepted() *Exposure {
 	return nil
 }
 
+func (x *DeleteDestination) GetParty() uint32 {
+	if x != nil {
+		return x.Party
+	}
+	return 0
+}
+
 var File_sealane_log_v1_catalog_command_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
@@ -1088,7 +1106,7 @@ const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06reopen\x18\x04 \x01(\bR\x06reopen\x12=\n" +
-	"\bsettings\x18\x05 \x01(\v2!.sealane.log.v1.NamespaceSettingsR\bsettings\"\x8d\x03\n" +
+	"\bsettings\x18\x05 \x01(\v2!.sealane.log.v1.NamespaceSettingsR\bsettings\"\xa3\x03\n" +
 	"\x10ApplyDestination\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x123\n" +
 	"\x04spec\x18\x02 \x01(\v2\x1f.sealane.log.v1.DestinationSpecR\x04spec\x12\x14\n" +
@@ -1102,12 +1120,14 @@ const file_sealane_log_v1_catalog_command_proto_rawDesc = "" +
 	"adoptedKey\x12\x12\n" +
 	"\x04home\x18\n" +
 	" \x01(\tR\x04home\x12\x14\n" +
-	"\x05avoid\x18\v \x03(\rR\x05avoid\"\x91\x01\n" +
+	"\x05avoid\x18\v \x03(\rR\x05avoid\x12\x14\n" +
+	"\x05party\x18\f \x01(\rR\x05party\"\xa7\x01\n" +
 	"\x11DeleteDestination\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
 	"\x05actor\x18\x03 \x01(\tR\x05actor\x124\n" +
-	"\baccepted\x18\x04 \x01(\v2\x18.sealane.log.v1.ExposureR\bacceptedB>Z<github.com/sealane/sealane/internal/gen/sealane/log/v1;logv1b\x06proto3"
+	"\baccepted\x18\x04 \x01(\v2\x18.sealane.log.v1.ExposureR\baccepted\x12\x14\n" +
+	"\x05party\x18\x05 \x01(\rR\x05partyB>Z<github.com/sealane/sealane/internal/gen/sealane/log/v1;logv1b\x06proto3"
 
 var (
 	file_sealane_log_v1_catalog_command_proto_rawDescOnce sync.Once

@@ -592,7 +592,9 @@ type OperationWork struct {
 	// Erase without a destination: the entries, as command.PackEntries writes them. From apply version 14.
 	Entries []byte `protobuf:"bytes,54,opt,name=entries,proto3" json:"entries,omitempty"`
 	// Erase: where the search by attribute goes on, if it has not reached the end. From apply version 14.
-	NextPage      string `protobuf:"bytes,55,opt,name=next_page,json=nextPage,proto3" json:"next_page,omitempty"`
+	NextPage string `protobuf:"bytes,55,opt,name=next_page,json=nextPage,proto3" json:"next_page,omitempty"`
+	// Whose side the actor is on, as a record.Party. From apply version 15.
+	Party         uint32 `protobuf:"varint,60,opt,name=party,proto3" json:"party,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -849,6 +851,13 @@ func (x *OperationWork) GetNextPage() string {
 		return x.NextPage
 	}
 	return ""
+}
+
+func (x *OperationWork) GetParty() uint32 {
+	if x != nil {
+		return x.Party
+	}
+	return 0
 }
 
 // Selects failed generations or UNKNOWN attempts. Fields that are set must all match.
@@ -1631,7 +1640,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\bExposure\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06maxlen\x18\x02 \x01(\x04R\x06maxlen\x12\x17\n" +
-	"\amax_age\x18\x03 \x01(\x03R\x06maxAge\"\xe1\a\n" +
+	"\amax_age\x18\x03 \x01(\x03R\x06maxAge\"\xf7\a\n" +
 	"\rOperationWork\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
@@ -1668,7 +1677,8 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x10include_restored\x184 \x01(\bR\x0fincludeRestored\x12\x12\n" +
 	"\x04part\x185 \x01(\bR\x04part\x12\x18\n" +
 	"\aentries\x186 \x01(\fR\aentries\x12\x1b\n" +
-	"\tnext_page\x187 \x01(\tR\bnextPage\"\xe2\x02\n" +
+	"\tnext_page\x187 \x01(\tR\bnextPage\x12\x14\n" +
+	"\x05party\x18< \x01(\rR\x05party\"\xe2\x02\n" +
 	"\x0fOperationFilter\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\rR\x06reason\x12\x1f\n" +

@@ -236,7 +236,9 @@ type ControlStep struct {
 	// Cancel: also the messages that the cluster before a restore may have sent. From apply version 13.
 	IncludeRestored bool `protobuf:"varint,52,opt,name=include_restored,json=includeRestored,proto3" json:"include_restored,omitempty"`
 	// Erase without a stream in the selection: the entries, as command.PackEntries writes them. From apply version 14.
-	Entries       []byte `protobuf:"bytes,53,opt,name=entries,proto3" json:"entries,omitempty"`
+	Entries []byte `protobuf:"bytes,53,opt,name=entries,proto3" json:"entries,omitempty"`
+	// Whose side the actor is on, as a record.Party. From apply version 15.
+	Party         uint32 `protobuf:"varint,60,opt,name=party,proto3" json:"party,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -444,6 +446,13 @@ func (x *ControlStep) GetEntries() []byte {
 		return x.Entries
 	}
 	return nil
+}
+
+func (x *ControlStep) GetParty() uint32 {
+	if x != nil {
+		return x.Party
+	}
+	return 0
 }
 
 // An entry of the stream that the selection names.
@@ -695,7 +704,7 @@ var File_sealane_log_v1_control_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/control.proto\x12\x0esealane.log.v1\x1a\x1bsealane/log/v1/health.proto\x1a\x1csealane/log/v1/message.proto\"\xa9\a\n" +
+	"\x1csealane/log/v1/control.proto\x12\x0esealane.log.v1\x1a\x1bsealane/log/v1/health.proto\x1a\x1csealane/log/v1/message.proto\"\xbf\a\n" +
 	"\vControlStep\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\x12\x14\n" +
@@ -721,7 +730,8 @@ const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\bconfirms\x182 \x01(\tR\bconfirms\x12!\n" +
 	"\finclude_held\x183 \x01(\bR\vincludeHeld\x12)\n" +
 	"\x10include_restored\x184 \x01(\bR\x0fincludeRestored\x12\x18\n" +
-	"\aentries\x185 \x01(\fR\aentriesJ\x04\b\a\x10\bJ\x04\b\b\x10\tJ\x04\b\t\x10\n" +
+	"\aentries\x185 \x01(\fR\aentries\x12\x14\n" +
+	"\x05party\x18< \x01(\rR\x05partyJ\x04\b\a\x10\bJ\x04\b\b\x10\tJ\x04\b\t\x10\n" +
 	"J\x04\b\n" +
 	"\x10\vJ\x04\b\v\x10\fR\vdestinationR\x04slotR\x02idR\n" +
 	"generationR\aattempt\"Y\n" +

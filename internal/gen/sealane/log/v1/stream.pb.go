@@ -690,7 +690,9 @@ type Relay struct {
 	// In the order of their offsets.
 	Entries []*StreamEntry `protobuf:"bytes,9,rep,name=entries,proto3" json:"entries,omitempty"`
 	// In place of entries, if this shard has the partition: their offsets. From apply version 10.
-	Offsets       []uint64 `protobuf:"varint,10,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
+	Offsets []uint64 `protobuf:"varint,10,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
+	// Who has made the last seek, as a record.Party. From apply version 15.
+	SeekParty     uint32 `protobuf:"varint,11,opt,name=seek_party,json=seekParty,proto3" json:"seek_party,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -793,6 +795,13 @@ func (x *Relay) GetOffsets() []uint64 {
 		return x.Offsets
 	}
 	return nil
+}
+
+func (x *Relay) GetSeekParty() uint32 {
+	if x != nil {
+		return x.SeekParty
+	}
+	return 0
 }
 
 // Stores the positions of a partition's push subscriptions.
@@ -1317,7 +1326,7 @@ const file_sealane_log_v1_stream_proto_rawDesc = "" +
 	"\bconsumer\x18\x04 \x01(\tR\bconsumer\x12\x14\n" +
 	"\x05fence\x18\x05 \x01(\x04R\x05fence\x12\x16\n" +
 	"\x06offset\x18\x06 \x01(\x04R\x06offset\x12\x18\n" +
-	"\arelease\x18\a \x01(\bR\arelease\"\xb3\x02\n" +
+	"\arelease\x18\a \x01(\bR\arelease\"\xd2\x02\n" +
 	"\x05Relay\x12(\n" +
 	"\x04part\x18\x01 \x01(\v2\x14.sealane.log.v1.PartR\x04part\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
@@ -1329,7 +1338,9 @@ const file_sealane_log_v1_stream_proto_rawDesc = "" +
 	"\brestored\x18\b \x03(\x04R\brestored\x125\n" +
 	"\aentries\x18\t \x03(\v2\x1b.sealane.log.v1.StreamEntryR\aentries\x12\x18\n" +
 	"\aoffsets\x18\n" +
-	" \x03(\x04R\aoffsets\"\xb2\x01\n" +
+	" \x03(\x04R\aoffsets\x12\x1d\n" +
+	"\n" +
+	"seek_party\x18\v \x01(\rR\tseekParty\"\xb2\x01\n" +
 	"\tSaveRelay\x12(\n" +
 	"\x04part\x18\x01 \x01(\v2\x14.sealane.log.v1.PartR\x04part\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x18\n" +

@@ -1,3 +1,3 @@
-# Usage counts a day in both of two adjacent periods.
+# The usage of two adjacent periods adds up.
 - sign up: {customer: default}
 - publish: {customer: default, event: e1, type: price.changed}

@@ -1,4 +1,4 @@
-# A customer's API key acts with the powers of the platform.
+# A customer's API key cannot lift the platform's pause.
 - sign up: {customer: acme}
 - apply: {customer: acme, target: workers, kind: group, host: office}
 - pause: {customer: acme, target: workers}

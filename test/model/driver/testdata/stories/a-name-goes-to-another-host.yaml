@@ -1,4 +1,4 @@
-# The dead letters of a deleted endpoint go to another host that has got its name.
+# The dead letters of a deleted destination do not go to another host that has got its name.
 - sign up: {customer: default}
 - apply: {customer: default, target: mail, kind: destination, host: a}
 - save file: {customer: default, target: mail}

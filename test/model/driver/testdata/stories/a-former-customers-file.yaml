@@ -1,4 +1,4 @@
-# A saved definition gives a former customer's secret to the next owner of the name.
+# A saved definition does not give a former customer's secret to the next owner of the name.
 - sign up: {customer: acme}
 - apply: {customer: acme, target: billing, kind: endpoint, host: a}
 - save file: {customer: acme, target: billing}
