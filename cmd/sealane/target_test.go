@@ -118,6 +118,14 @@ func TestWrongSelectionSendsNothing(t *testing.T) {
 	}
 }
 
+func TestEmptyKeyFileIsNoCredential(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "key")
+	testfile.Write(t, path, "\n")
+	if _, errOut, code := command(deadAddr, "", "stream", "list", "--api-key", path); code != cli.ExitUsage {
+		t.Errorf("exit %d: %s", code, errOut)
+	}
+}
+
 func TestEveryListOfIDsComesFromAFileToo(t *testing.T) {
 	for _, c := range allCommands(rootCommand(&cli.App{})) {
 		if strings.Contains(c.Use, "ID...") && c.Flag(cli.IDsFrom) == nil {

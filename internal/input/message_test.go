@@ -100,6 +100,10 @@ func TestYAML(t *testing.T) {
 		"!must name a mapping":                    "<<: 1",
 		"!line 2: mapping values are not allowed": "name:\u00a0a\nretention: 1h",
 		"!line 2: found character that cannot":    "retry:\n\tmultiplier: 2",
+		"!line 1 has a no-break space":            "name:\u00a0a\nretention: 1h",
+		"!line 2 is indented with a tab":          "retry:\n\tmultiplier: 2",
+		"!line 1 is a Markdown fence":             "```yaml\nname: a\n```",
+		"!line 1 has a comment of another":        "// billing\n{\"name\": \"a\"}",
 		"!scalar that begins in line 1":           "name: 'a\nretention: 1h",
 		"!invalid trailing UTF-8 octet":           "name: caf\xe9 x",
 	})

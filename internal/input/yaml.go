@@ -39,7 +39,7 @@ func Documents(r io.Reader, maxItems int) iter.Seq2[*yaml.Node, error] {
 			if err := dec.Decode(&doc); errors.Is(err, io.EOF) {
 				return
 			} else if err != nil {
-				yield(nil, syntaxError(err))
+				yield(nil, syntaxError(err, data))
 				return
 			}
 			if err := e.expand(&doc, 0); !yield(doc.Content[0], err) || err != nil {
@@ -89,7 +89,7 @@ var versionDirective = regexp.MustCompile(`\A%YAML 1\.2\b`)
 
 // syntaxError returns the library's message and its line, unless the message quotes the file. What looks like an alias
 // or a tag may be a password that begins with an asterisk or an exclamation mark.
-func syntaxError(err error) error {
+func syntaxError(err error, data []byte) error {
 	e, ok := errors.AsType[*yaml.LoadError](err)
 	switch {
 	case !ok:
@@ -102,10 +102,35 @@ func syntaxError(err error) error {
 	case strings.HasSuffix(e.Message, "YAML tag"):
 		return unsupportedTag(e.Mark.Line)
 	case e.ContextMark.Line > 0 && e.ContextMark.Line < e.Mark.Line:
-		return fmt.Errorf("line %d: %s, %s that begins in line %d",
-			e.Mark.Line, e.Message, e.ContextMsg, e.ContextMark.Line)
+		return fmt.Errorf("line %d: %s, %s that begins in line %d%s",
+			e.Mark.Line, e.Message, e.ContextMsg, e.ContextMark.Line, likelyCause(data, e.Mark.Line))
 	}
-	return fmt.Errorf("line %d: %s", e.Mark.Line, e.Message)
+	return fmt.Errorf("line %d: %s%s", e.Mark.Line, e.Message, likelyCause(data, e.Mark.Line))
+}
+
+// likelyCauses are what copying and editors leave in a line, and the library's messages do not name.
+var likelyCauses = []struct {
+	line  *regexp.Regexp
+	cause string
+}{
+	{regexp.MustCompile(`^ *\t`), "is indented with a tab, so use spaces"},
+	{regexp.MustCompile("^ *```"), "is a Markdown fence"},
+	{regexp.MustCompile(`^\s*(//|/\*)`), "has a comment of another language"},
+	{regexp.MustCompile(`(^ *|[:-])\x{a0}`), "has a no-break space in place of a space"},
+}
+
+// likelyCause returns a suffix for an error in a line, if that line or the one before has one of the likelyCauses.
+func likelyCause(data []byte, failed int) string {
+	number := 0
+	for line := range bytes.Lines(data) {
+		number++
+		for _, c := range likelyCauses {
+			if (number == failed || number == failed-1) && c.line.Match(line) {
+				return fmt.Sprintf("; line %d %s", number, c.cause)
+			}
+		}
+	}
+	return ""
 }
 
 func unsupportedTag(line int) error {

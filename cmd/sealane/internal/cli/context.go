@@ -14,6 +14,7 @@ import (
 
 	"github.com/sealane/sealane/internal/base/files"
 	"github.com/sealane/sealane/internal/durable"
+	"github.com/sealane/sealane/internal/input"
 )
 
 const (
@@ -66,7 +67,7 @@ func (a *App) Contexts() (Contexts, error) {
 	if a.ConfigDir() != "" {
 		b, err := files.Read(a.contextsFile())
 		if err == nil {
-			err = json.Unmarshal(b, &c)
+			err = json.Unmarshal(input.Decode(b), &c)
 		}
 		// Ignore a file that may not be read: after su or setpriv, HOME may still be that of another user.
 		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {

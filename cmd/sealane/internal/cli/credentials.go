@@ -116,7 +116,8 @@ func (a *App) givenKey() (string, error) {
 		return keys[0], nil
 	}
 	apiKey = strings.TrimSpace(apiKey)
-	if apiKey != "" && !access.IsKey(apiKey) {
+	// With an empty file, the call would use a certificate or another credential that may have more rights.
+	if (apiKey != "" || path != "") && !access.IsKey(apiKey) {
 		return "", Usagef("api-key: %s holds no API key: slk_, 10 digits, _ and 64 digits", cmp.Or(path, EnvAPIKey))
 	}
 	return apiKey, nil
