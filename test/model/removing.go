@@ -29,7 +29,7 @@ func (s Cancel) do(w *World, c *Customer) Answer {
 	case m == nil:
 		e.cancel()
 	default:
-		w.cancel(c, c.Targets[s.Target], m, s.By)
+		w.cancel(c, c.Targets[s.Target], m, s.Side())
 	}
 	return Accepted
 }
@@ -72,10 +72,10 @@ func (s CancelAll) do(w *World, c *Customer, t *Target) Answer {
 		switch {
 		case !w.named(s.Type, e, m.Version), !w.Within(e.acceptedAt(), s.Since):
 		case m.is(Waiting) && (s.IncludeRestored || !m.Restored):
-			w.cancel(c, t, m, s.By)
+			w.cancel(c, t, m, s.Side())
 			m.WithHeld = s.IncludeHeld
 		case m.inStream() && (s.IncludeHeld || t.Kind == Group):
-			w.skip(m, s.By)
+			w.skip(m, s.Side())
 			m.WithHeld = s.IncludeHeld
 		}
 		behind = behind || m.inStream()

@@ -225,12 +225,12 @@ func (s Seek) do(w *World, c *Customer, t *Target) Answer {
 			for _, m := range t.where(ofEvent) {
 				m.Unread = false
 				if m.inStream() {
-					w.skip(m, s.By)
+					w.skip(m, s.Side())
 				}
 			}
 			continue
 		}
-		if s.By != ByPlatform && t.Has(func(m *Message) bool { return ofEvent(m) && m.Final }) {
+		if s.Side() != ByPlatform && t.Has(func(m *Message) bool { return ofEvent(m) && m.Final }) {
 			continue
 		}
 		// Why the target did not get the event before no longer matters.

@@ -43,6 +43,14 @@ type At struct {
 // Who returns the step's customer and caller.
 func (f For) Who() For { return f }
 
+// Side returns as whom the caller acts. The keys of the platform's own namespace act for the platform.
+func (f For) Side() Caller {
+	if f.Customer == Own && f.By != ByLink {
+		return ByPlatform
+	}
+	return f.By
+}
+
 // Where returns the step's customer, caller and target.
 func (a At) Where() At { return a }
 

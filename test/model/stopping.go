@@ -7,8 +7,8 @@ import "slices"
 type SwitchOff struct{ At }
 
 func (s SwitchOff) do(w *World, _ *Customer, t *Target) Answer {
-	if !t.Off || s.By == ByPlatform {
-		t.switchOff(s.By, s.By == ByPlatform && w.Upgraded)
+	if !t.Off || s.Side() == ByPlatform {
+		t.switchOff(s.Side(), s.Side() == ByPlatform && w.Upgraded)
 	}
 	return Accepted
 }
@@ -24,7 +24,7 @@ func (t *Target) switchOff(by Caller, final bool) {
 type SwitchOn struct{ At }
 
 func (s SwitchOn) do(_ *World, _ *Customer, t *Target) Answer {
-	if t.Off && t.StaysOff && s.By != ByPlatform {
+	if t.Off && t.StaysOff && s.Side() != ByPlatform {
 		return "ON_HOLD"
 	}
 	t.Off = false
@@ -38,9 +38,9 @@ func (s Pause) do(w *World, _ *Customer, t *Target) Answer {
 	switch {
 	case t.Closed:
 		return "LANE_CLOSED"
-	case !t.Paused || s.By == ByPlatform:
+	case !t.Paused || s.Side() == ByPlatform:
 		t.Paused = true
-		t.PausedBy = s.By
+		t.PausedBy = s.Side()
 	}
 	return Accepted
 }
@@ -60,14 +60,14 @@ type Resume struct {
 
 func (s Resume) do(w *World, c *Customer, t *Target) Answer {
 	switch {
-	case w.onHold(c, t, s.By):
+	case w.onHold(c, t, s.Side()):
 		return "ON_HOLD"
 	case t.Closed:
 		return "LANE_CLOSED"
 	}
 	if s.SkipMissed && t.Disabled {
 		for _, m := range t.where((*Message).inStream) {
-			w.skip(m, s.By)
+			w.skip(m, s.Side())
 		}
 	}
 	t.Paused = false
@@ -94,11 +94,11 @@ func (ResetCircuit) do(_ *World, _ *Customer, t *Target) Answer {
 type Close struct{ At }
 
 func (s Close) do(w *World, c *Customer, t *Target) Answer {
-	if w.onHold(c, t, s.By) {
+	if w.onHold(c, t, s.Side()) {
 		return "ON_HOLD"
 	}
-	if !t.Closed || s.By == ByPlatform {
-		t.ClosedBy = s.By
+	if !t.Closed || s.Side() == ByPlatform {
+		t.ClosedBy = s.Side()
 	}
 	t.Closed = true
 	t.Paused = false
@@ -122,7 +122,7 @@ func (s Delete) do(w *World, c *Customer, t *Target) Answer {
 	exporting := func(m *Message) bool { return m.Exporting }
 	waits := func(m *Message) bool { return m.Pending() || m.Unread }
 	switch {
-	case w.onHold(c, t, s.By), t.Off && t.StaysOff && s.By != ByPlatform:
+	case w.onHold(c, t, s.Side()), t.Off && t.StaysOff && s.Side() != ByPlatform:
 		return "ON_HOLD"
 	case t.Has(exporting), !s.Force && t.Has(waits):
 		return "IN_USE"

@@ -121,7 +121,8 @@ func changesOnlyTheRecord(base *editBase, spec *catalog.Destination, shown *seal
 		return false
 	}
 	nowWritten := func(field string) bool { return slices.Contains(spec.Written, field) }
-	ignored := []string{"set_by_default", "first_applied_at", "subscribe"} // show changes these after showValues
+	// show changes these after showValues.
+	ignored := []string{"set_by_default", "first_applied_at", "namespace_creation_id", "subscribe"}
 	return !slices.ContainsFunc(base.current.GetSetByDefault(), nowWritten) &&
 		proto.Equal(convert.SubscribeOf(spec.Subscribe), convert.SubscribeOf(last.Subscribe)) &&
 		proto.Equal(without(shown, ignored), without(base.current, ignored))

@@ -157,7 +157,7 @@ func rereadsSkipped(step m.Step) bool {
 func needsVersion15(t *m.Target, step m.Step) bool {
 	switch step.(type) {
 	case m.Pause, m.Close, m.CancelAll, m.Withdraw, m.Seek:
-		by := step.(interface{ Who() m.For }).Who().By
+		by := step.(interface{ Who() m.For }).Who().Side()
 		return by != m.ByPlatform && by != m.ByLink
 	case m.Recover, m.ReplayAll:
 		return t != nil && t.Has(t.Foreign)
@@ -204,7 +204,7 @@ func meetsFault(w *m.World, c *m.Customer, step m.Step) bool {
 	case m.Seek:
 		return !s.ToEnd && t.Has(func(message *m.Message) bool {
 			repeats := w.Departs("seek-repeats-waiting-events") && message.Queued()
-			undoes := w.Departs("customer-seeks-cancelled-events") && message.Final && s.By != m.ByPlatform &&
+			undoes := w.Departs("customer-seeks-cancelled-events") && message.Final && s.Side() != m.ByPlatform &&
 				(!message.WithHeld || t.Kind == m.Group)
 			stays := w.Departs("seek-keeps-a-cancellation") && message.State == m.Skipped && message.Unread
 			return (repeats || undoes || stays) && w.Within(c.Event(message.Event).At, s.Since)

@@ -28,6 +28,7 @@ function definitionOf({
   created_at,
   created_by,
   namespace,
+  namespace_creation_id,
   target_description,
   retry_span,
   retry_pace,

@@ -1,0 +1,11 @@
+# A customer can neither switch on, close nor delete what the platform has stopped.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a}
+- switch off: {customer: acme, target: billing}
+- switch on: {by: link, customer: acme, target: billing}
+- delete: {by: admin, customer: acme, target: billing, force: true}
+- switch on: {customer: acme, target: billing}
+- pause: {customer: acme, target: billing}
+- close: {by: admin, customer: acme, target: billing}
+- close: {customer: acme, target: billing}
+- delete: {by: admin, customer: acme, target: billing, force: true}
