@@ -150,3 +150,12 @@ func TestSuggestedCommandsNameTheNamespaceOnce(t *testing.T) {
 		mustRun(t, addr, "", "lane resume refuses --reason r --namespace acme")
 	}
 }
+
+func TestSuggestedCommandsNameTheNamespaceOfAFile(t *testing.T) {
+	addr := startNode(t).GRPCAddr()
+	mustRun(t, addr, "", "namespace create acme --reason r")
+	_, errOut, _ := command(addr, "{kind: subscription, name: workers, namespace: acme, stream: none}", "apply", "-f", "-")
+	if want := "`sealane stream list --addr " + addr + " --namespace acme`"; !strings.Contains(errOut, want) {
+		t.Errorf("it printed %s, want %s", errOut, want)
+	}
+}

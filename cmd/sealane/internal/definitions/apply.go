@@ -198,6 +198,7 @@ func send(
 // applyEach applies definitions in order, each with a timeout of its own, and stops at the first refusal.
 func applyEach[D proto.Message](a *cli.App, cmd *cobra.Command, all []D, apply func(context.Context, D) error) error {
 	for _, d := range all {
+		a.SuggestIn(namespaceOf(d))
 		ctx, cancel := context.WithTimeout(cmd.Context(), a.Timeout)
 		err := apply(ctx, d)
 		cancel()
