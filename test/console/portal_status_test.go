@@ -83,7 +83,7 @@ func (c *portalCustomer) do(as *client.Client, format string, args ...any) {
 
 func (c *portalCustomer) pause(name string) { c.do(c.link, `"pause_lane": {"destination": %q}`, name) }
 func (c *portalCustomer) hold(name string) {
-	c.do(c.n.Client, `"pause_lane": {"destination": %q}`, name)
+	c.do(c.provider.In("acme"), `"pause_lane": {"destination": %q}`, name)
 }
 
 func (c *portalCustomer) switchOff(name string) {
