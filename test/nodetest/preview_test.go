@@ -210,13 +210,18 @@ func (e *troubled) delivered(eventType string) int {
 	return e.count("state=DELIVERED&event_type=" + eventType)
 }
 
+// provider returns a client that acts for the platform in the customer's namespace.
+func (e *troubled) provider() *streamer {
+	return e.with(e.t, e.with(e.t, "all").newKey(e.namespace, "provider", tenantRoles+" platform").Text)
+}
+
 func seekAnHourBack() string {
 	return fmt.Sprintf(`"seek":{"subscription":"hook","to":%q}`, time.Now().Add(-time.Hour).Format(time.RFC3339))
 }
 
 func cancelWhileDisabled(t *testnode.T) {
 	e := newDisabled(t)
-	s := e.admin
+	s := e.provider()
 	e.publishMany("receipt", 2)
 	id := e.publishMany("promo.spring", 10)
 	expect(s, "left", s.outcome(`"cancel_messages":{`+promotions+`}`).Progress.HeldLeft, 10)
@@ -238,7 +243,7 @@ func cancelWhileDisabled(t *testnode.T) {
 
 func cancelWhilePaused(t *testnode.T) {
 	e := newTroubled(t, http.StatusOK, 0)
-	s := e.admin
+	s := e.provider()
 	e.publishMany("promo.old", 1)
 	e.customer.operate(`"pause_lane":{"destination":"hook"}`)
 	e.publishMany("promo.spring", 10)
@@ -252,7 +257,7 @@ func cancelWhilePaused(t *testnode.T) {
 func cancelReplays(t *testnode.T) {
 	const recoverAll = `"recover":{"destination":"hook"}`
 	e := newTroubled(t, http.StatusOK, 0)
-	s := e.admin
+	s := e.provider()
 	s.patchDestination("hook", `{"retry":{"lifetime":"20s"}}`)
 	s.operate(`"pause_lane":{"destination":"hook"}`)
 	e.publishMany("promo.spring", 3)

@@ -12,7 +12,7 @@ func TestCountsOfManyDestinationsKeepTheirErrors(t *testing.T) {
 	counts := groupCounts{}
 	for i := range destinations * causes {
 		key := groupKey{destination: fmt.Sprint("d", i/causes), error: fmt.Sprint("cause ", i%causes)}
-		counts.add(key, "", &query.ListItem{})
+		counts.add(key, &query.ListItem{})
 	}
 	byError := map[string]uint64{}
 	for _, g := range counts.largestFirst() {
@@ -23,7 +23,7 @@ func TestCountsOfManyDestinationsKeepTheirErrors(t *testing.T) {
 	}
 	for i := range 3 * maxGroups {
 		key := groupKey{destination: "d", error: fmt.Sprintf("cause %d %d", i/100, i%100)}
-		counts.add(key, "", &query.ListItem{})
+		counts.add(key, &query.ListItem{})
 	}
 	if len(counts) != 2*maxGroups+1 {
 		t.Errorf("many errors make %d groups", len(counts))
