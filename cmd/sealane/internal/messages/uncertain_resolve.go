@@ -46,24 +46,16 @@ func uncertainResolve(a *cli.App) *cobra.Command {
 		Use:   "resolve [MESSAGE_ID...] --verdict VERDICT --reason TEXT",
 		Short: "Resolve messages whose outcome is unknown", Long: resolveHelp,
 		RunE: func(cmd *cobra.Command, ids []string) error {
-			if len(ids) == 0 {
-				return resolveMany(a, cmd, &d, &m)
+			if len(ids) > 0 && m.chosen() {
+				return cli.Usagef("name messages, or select attempts with flags, not both")
 			}
-			if m.chosen() {
-				return cli.Usagef("name a message, or select attempts with flags, not both")
-			}
-			if len(ids) > 1 && (d.attempt != 0 || d.generation != 0 || d.operation.OperationID != "") {
-				return cli.Usagef("attempt, generation and operation-id go with one message")
+			if len(ids) != 1 {
+				return resolveMany(a, cmd, &d, &m, ids)
 			}
 			if err := d.check(); err != nil {
 				return err
 			}
-			for _, id := range ids {
-				if err := resolveOne(a, cmd, id, d); err != nil {
-					return err
-				}
-			}
-			return nil
+			return resolveOne(a, cmd, ids[0], d)
 		},
 	}
 	f := c.Flags()
@@ -75,7 +67,7 @@ func uncertainResolve(a *cli.App) *cobra.Command {
 	f.BoolVar(&d.dryRun, "dry-run", false, "show what would happen, and change nothing")
 	d.operation.Register(c)
 	for _, name := range []string{"wait", "no-wait"} {
-		f.Lookup(name).Usage = "without MESSAGE_ID: " + f.Lookup(name).Usage
+		f.Lookup(name).Usage = "for many messages: " + f.Lookup(name).Usage
 	}
 	m.flags(c)
 	return a.ArgsFromFile(c, cli.MessageIDs)
