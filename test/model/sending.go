@@ -241,6 +241,9 @@ func (w *World) noteFailure(t *Target, m *Message, answer Behaviour) {
 		h.Stranded = 0
 	}
 	h.Failures++
+	if t.Kind == Group {
+		h.Failures = min(h.Failures, len(t.Messages)) // only different messages count
+	}
 	h.Last = w.Now
 	h.GoneSince = cmp.Or(h.GoneSince, w.Now)
 	if !slices.Contains(h.GoneFor, m.Event) {
