@@ -131,7 +131,7 @@ func TestCheck(t *testing.T) {
 		{"filter.failed_before", work{Kind: controlops.Purge, Filter: filter{FailedAfter: 2, FailedBefore: 2}}},
 		{"version", work{Kind: controlops.Replay, Version: 3}},
 		{"filter", work{Kind: controlops.Resolve, Verdict: command.ResolveRetry, Filter: filter{Reason: record.ReasonExhausted}}},
-		{"message_id", work{Kind: controlops.Resolve, Verdict: command.ResolveRetry, Messages: append(one, one...)}},
+		{"generation", work{Kind: controlops.Resolve, Verdict: command.ResolveRetry, Messages: append(one, one...), Generation: 1}},
 		{"", work{Kind: controlops.Resolve, Verdict: command.ResolveRetry, Messages: one}},
 		{"attempt", work{Kind: controlops.Resolve, Verdict: command.ResolveRetry, Attempt: 1}},
 		{"verdict", work{Kind: controlops.Resolve, Messages: one, Attempt: 1}},

@@ -99,7 +99,7 @@ func (s session) finishVersion10() (payloads []string) {
 	var ids []string
 	for _, stream := range sharedStreams {
 		ids = append(ids, s.awaitShared(stream+"-prompt", "DELIVERED", sharedPayload(stream)))
-		s.cli("destination", "update", stream+"-prompt", "payload_retention=1s")
+		s.cli("destination", "update", stream+"-prompt", "payload_retention=1s", "--yes")
 	}
 	s.cli("stream", "apply", "live", "--retention-max-age", "1s")
 	for _, stream := range sharedStreams {
