@@ -74,6 +74,7 @@ type Setback struct {
 	ErrorClass, Detail string
 	Next               policy.Time // when the lane is expected to try again; 0 if nothing waits
 	Gone               uint64      // identifies the message if the response was 410; otherwise 0
+	Final              bool        // the receiver is gone for good, and restricts a sender that goes on trying
 	Ordinary           bool        // the failure held up something other than a notification
 }
 
@@ -99,6 +100,8 @@ func (h Health) OnSetback(s Setback, cfg policy.Circuit, now policy.Time) Health
 	h.noteGone(s.Gone, now)
 	notifyAt := h.Since.Add(cfg.NotifyDelay())
 	switch {
+	case s.Final:
+		return h.disable(CauseGone, now)
 	case cfg.DisableAfterGone > 0 && h.Gone[GoneMessages-1] != 0 && now.Sub(h.GoneSince) >= cfg.DisableAfterGone:
 		return h.disable(CauseGone, now)
 	case cfg.DisableAfter > 0 && now.Sub(h.From) >= cfg.DisableAfter:

@@ -103,6 +103,9 @@ func (c Circuit) Validate() []Problem {
 	return ps
 }
 
+// ClassWebhookDeleted is the error class of a chat service's statement that it will never accept the URL again.
+const ClassWebhookDeleted = "CHAT_WEBHOOK_DELETED"
+
 // OpenDuration returns how long a circuit stays open after the given number of openings in a row: OpenFor after the
 // first, then doubling up to MaxOpenFor. 0 openings count as 1. The doubling stops at the cap, so that no count causes
 // an overflow.

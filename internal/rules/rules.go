@@ -348,6 +348,8 @@ const (
 	FormerMessagesStay Rule = 15
 	// QuotationsGoWithPayload removes the responses of receivers and consumers together with a message's payload.
 	QuotationsGoWithPayload Rule = 15
+	// DeletedWebhooksAreGone disables a lane at once when a chat service says that its webhook was deleted.
+	DeletedWebhooksAreGone Rule = 15
 )
 
 // Has reports whether a Raft group at this version follows the rule.

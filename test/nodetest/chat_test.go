@@ -78,6 +78,23 @@ func TestChatBeyondItsRateLosesNothing(t *testing.T) {
 	})
 }
 
+func TestDeletedDiscordWebhookIsGone(t *testing.T) {
+	simulateChat(t, func(t *testnode.T, s *streamer) {
+		deleted, next := testchat.Start(t, "discord"), testchat.Start(t, "discord")
+		s.put("destinations/team", chatEndpoint(deleted.URL, "discord", "events"))
+		deleted.Set(testchat.Deleted)
+		s.payInvoice(1)
+		s.laneBecomes("team", "gone", func(l *sealanev1.Lane) bool { return l.GetDisabled().GetCause().String() == "GONE" })
+		s.payInvoice(2)
+		pass(10 * time.Minute)
+		expect(s, "requests to the deleted webhook", len(deleted.Refused()), 1)
+
+		s.put("destinations/team", chatEndpoint(next.URL, "discord", "events"))
+		s.operate(`"recover": {"destination": "team"}`)
+		expect(s, "messages in the new channel", len(next.Await(t, 2)), 2)
+	})
+}
+
 func TestChatSendsTheNewestTextAfterARestore(t *testing.T) {
 	simulateChat(t, func(t *testnode.T, s *streamer) {
 		channel := testchat.Start(t, "slack")

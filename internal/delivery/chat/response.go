@@ -6,11 +6,13 @@ import (
 	"regexp"
 	"strconv"
 	"time"
+
+	"github.com/sealane/sealane/policy"
 )
 
 // The error classes of refusals whose cause only the body of the response tells.
 const (
-	ClassDeleted = "CHAT_WEBHOOK_DELETED"
+	ClassDeleted = policy.ClassWebhookDeleted
 	ClassForum   = "CHAT_THREAD_MISSING"
 )
 

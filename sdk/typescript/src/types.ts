@@ -480,7 +480,7 @@ export interface CatalogEventType {
   replaces?: string;
   /** A JSON Schema of its payloads, written like example. It is shown and never enforced. */
   schema?: string | object;
-  /** What an endpoint with http.format is sent, such as `Invoice {{.invoice.number}} was paid.` Up to 1,024 bytes. Empty: the type and the shortened payload. */
+  /** What an endpoint with http.format is sent, such as `Invoice {{.invoice.number}} was paid.` Up to 1,024 bytes. Empty: only the type if another version has a text, and otherwise the type and the shortened payload. */
   text?: string;
 }
 
@@ -498,7 +498,7 @@ export interface CatalogEventTypeOutput {
   replaces: string;
   /** A JSON Schema of its payloads, written like example. It is shown and never enforced. */
   schema: string;
-  /** What an endpoint with http.format is sent, such as `Invoice {{.invoice.number}} was paid.` Up to 1,024 bytes. Empty: the type and the shortened payload. */
+  /** What an endpoint with http.format is sent, such as `Invoice {{.invoice.number}} was paid.` Up to 1,024 bytes. Empty: only the type if another version has a text, and otherwise the type and the shortened payload. */
   text: string;
 }
 
@@ -1472,7 +1472,7 @@ export interface DestinationSummary {
   totals?: MessageTotals;
 }
 
-/** The causes. - DISABLED_CAUSE_UNSPECIFIED: Not stated. - FAILING: It failed for circuit.disable_after with no delivery. - GONE: It answered nothing but 410 for circuit.disable_after_gone. */
+/** The causes. - DISABLED_CAUSE_UNSPECIFIED: Not stated. - FAILING: It failed for circuit.disable_after with no delivery. - GONE: It answered nothing but 410 for circuit.disable_after_gone, or a chat service says that its webhook was deleted. */
 export type DisabledCause = "DISABLED_CAUSE_UNSPECIFIED" | "FAILING" | "GONE";
 
 /** The volume that holds a node's data directory. */

@@ -61,6 +61,7 @@ func (t *Tx) healthOutcome(ref record.Ref, l *record.LaneRecord, g *record.Gener
 		id := ref.ID.Local()
 		s.Gone = record.Uint64At(id[:8]) ^ record.Uint64At(id[8:])<<1 | 1 // a hash of the ID that is never 0
 	}
+	s.Final = s.ErrorClass == policy.ClassWebhookDeleted && t.Follows(rules.DeletedWebhooksAreGone)
 	if !l.Health.Ordinary {
 		notification, err := t.isNotification(ref.ID)
 		if err != nil {
@@ -216,6 +217,9 @@ func (t *Tx) setHealth(l *record.LaneRecord, next lane.Health) {
 }
 
 func disabledReason(h *lane.Health) string {
+	if h.Cause == lane.CauseGone && h.GoneSince == 0 {
+		return "disabled because the chat's webhook was deleted"
+	}
 	if h.Cause == lane.CauseGone {
 		return fmt.Sprintf("disabled after %s of nothing but 410", h.DisabledAt.Sub(h.GoneSince).Round(time.Second))
 	}

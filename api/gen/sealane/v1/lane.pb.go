@@ -30,7 +30,7 @@ const (
 	DisabledCause_DISABLED_CAUSE_UNSPECIFIED DisabledCause_Value = 0
 	// It failed for circuit.disable_after with no delivery.
 	DisabledCause_FAILING DisabledCause_Value = 1
-	// It answered nothing but 410 for circuit.disable_after_gone.
+	// It answered nothing but 410 for circuit.disable_after_gone, or a chat service says that its webhook was deleted.
 	DisabledCause_GONE DisabledCause_Value = 2
 )
 

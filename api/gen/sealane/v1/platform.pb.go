@@ -176,7 +176,7 @@ type CatalogEventType struct {
 	// The portal no longer offers it. It can still be published, and endpoints that have it keep it.
 	Deprecated bool `protobuf:"varint,5,opt,name=deprecated,proto3" json:"deprecated,omitempty"`
 	// What an endpoint with http.format is sent, such as `Invoice {{.invoice.number}} was paid.` Up to 1,024 bytes.
-	// Empty: the type and the shortened payload.
+	// Empty: only the type if another version has a text, and otherwise the type and the shortened payload.
 	Text string `protobuf:"bytes,6,opt,name=text,proto3" json:"text,omitempty"`
 	// The older type of which this is a new version. Customers' endpoints get it only if subscribe.opt_in lists it.
 	Replaces      string `protobuf:"bytes,7,opt,name=replaces,proto3" json:"replaces,omitempty"`

@@ -474,7 +474,7 @@ class CatalogEventType(TypedDict):
     schema: NotRequired[str | Mapping[str, object] | Sequence[object]]
     """A JSON Schema of its payloads, written like example. It is shown and never enforced."""
     text: NotRequired[str]
-    """What an endpoint with http.format is sent, such as `Invoice {{.invoice.number}} was paid.` Up to 1,024 bytes. Empty: the type and the shortened payload."""
+    """What an endpoint with http.format is sent, such as `Invoice {{.invoice.number}} was paid.` Up to 1,024 bytes. Empty: only the type if another version has a text, and otherwise the type and the shortened payload."""
 
 
 class CatalogEventTypeOutput(TypedDict):
@@ -492,7 +492,7 @@ class CatalogEventTypeOutput(TypedDict):
     schema: str
     """A JSON Schema of its payloads, written like example. It is shown and never enforced."""
     text: str
-    """What an endpoint with http.format is sent, such as `Invoice {{.invoice.number}} was paid.` Up to 1,024 bytes. Empty: the type and the shortened payload."""
+    """What an endpoint with http.format is sent, such as `Invoice {{.invoice.number}} was paid.` Up to 1,024 bytes. Empty: only the type if another version has a text, and otherwise the type and the shortened payload."""
 
 
 class Circuit(TypedDict):
