@@ -313,7 +313,7 @@ func (h *Host) destinationInstalled(n destinationName) {
 		h.reloadLane(l.id)
 	}
 	h.trimmer.DestinationChanged(n.namespace, n.name)
-	h.probes.ScanSoon()
+	h.probeEarlier(n)
 }
 
 // destinationReencrypted makes the lanes of a destination open their targets again. The destination's secrets have been

@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"slices"
 
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/policy"
@@ -35,6 +36,27 @@ func (h *Host) Probes(ctx context.Context, refs []record.Ref) ([]probe.Report, e
 // time for which a lost request can still arrive could wrongly seem to have passed.
 func (h *Host) mayProbe() bool {
 	return h.leading != 0 && !h.recovering() && !h.draining() && h.clockOpen
+}
+
+// probeEarlier looks for messages to probe if a destination has uncertain ones, and its new version can be probed.
+func (h *Host) probeEarlier(n destinationName) {
+	lanes, err := query.LanesOf(h.opt.Store.Reader(), n.namespace, n.name)
+	if err != nil {
+		h.fail(err)
+		return
+	}
+	i := slices.IndexFunc(lanes, func(l record.LaneRecord) bool { return l.Counts.Uncertain > 0 })
+	if i < 0 {
+		return
+	}
+	newest, _, err := record.NewestVersion(h.opt.Store.Reader(), nil, n.namespace, n.name)
+	if err != nil {
+		h.fail(err)
+		return
+	}
+	if (probeLoop{componentLoop{h}}).Receiver(&record.Generation{Lane: lanes[i].ID, DestinationVersion: newest}) != nil {
+		h.probes.ScanSoon()
+	}
 }
 
 // probeLoop implements probe.Loop.
