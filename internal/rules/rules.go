@@ -350,6 +350,9 @@ const (
 	QuotationsGoWithPayload Rule = 15
 	// DeletedWebhooksAreGone disables a lane at once when a chat service says that its webhook was deleted.
 	DeletedWebhooksAreGone Rule = 15
+	// ErasuresEndTogether ends an erasure's submitted messages in the same page as the first messages of its entries.
+	// Earlier versions end them a page earlier, which lets an entry's message that waited behind one be sent.
+	ErasuresEndTogether Rule = 15
 )
 
 // Has reports whether a Raft group at this version follows the rule.

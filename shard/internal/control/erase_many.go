@@ -3,6 +3,7 @@ package control
 import (
 	"encoding/binary"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -24,6 +25,9 @@ func (w *entryEraser) eraseMany() error {
 	end := tasks
 	if op.Steps == 1 {
 		end -= len(w.p.Entries)
+		if len(w.p.Entries) > 0 && w.Follows(rules.ErasuresEndTogether) {
+			end = len(w.p.Entries) // ending a message frees its ordering key, for which an entry's message may wait
+		}
 	}
 	for ; task < end && w.left() > 0 && !w.full(); task++ {
 		done, err := w.runTask(task)
