@@ -52,12 +52,12 @@ func (t *Target) WaitsFor(event string) bool {
 
 func (c *Customer) payloadRemoved(m *Message) bool { return m.Emptied || c.Event(m.Event).Erased }
 
-// replayable says whether a message that has ended may be sent again.
-func (w *World) replayable(c *Customer, t *Target, m *Message, allowDuplicate bool) Answer {
+// replayable says whether a message that has ended may be sent again. A customer cannot undo the platform's withdrawal.
+func (s At) replayable(c *Customer, t *Target, m *Message, allowDuplicate bool) Answer {
 	switch {
 	case c.payloadRemoved(m):
 		return "PAYLOAD_REMOVED"
-	case m.Pending(), m.is(Cancelled) && !m.failed() && !m.Had:
+	case m.Pending(), m.is(Cancelled) && (!m.failed() && !m.Had || m.Final && m.WithHeld && s.Side() != ByPlatform):
 		return "NOT_REPLAYABLE"
 	case (m.Had || m.Unknown || m.Restored) && !allowDuplicate:
 		return "ALLOW_DUPLICATE_REQUIRED"
@@ -77,7 +77,7 @@ type Replay struct {
 func (s Replay) do(w *World, c *Customer, t *Target) Answer {
 	m := c.Newest(t.Name, s.Event)
 	tooLate := passed(m.ExpireAt, w.Now) && (s.By == ByLink || !m.is(Expired))
-	switch answer := w.replayable(c, t, m, s.AllowDuplicate || tooLate); {
+	switch answer := s.replayable(c, t, m, s.AllowDuplicate || tooLate); {
 	case answer != Accepted:
 		return answer
 	case tooLate:
@@ -104,7 +104,7 @@ type ReplayAll struct {
 func (s ReplayAll) do(w *World, c *Customer, t *Target) Answer {
 	round := w.next()
 	for _, m := range w.failures(c, t, s.Type, s.Expired) {
-		if w.missed(c, t, m) && w.replayable(c, t, m, s.AllowDuplicate) == Accepted {
+		if w.missed(c, t, m) && s.replayable(c, t, m, s.AllowDuplicate) == Accepted {
 			w.rerun(m, round)
 		}
 	}
@@ -179,9 +179,9 @@ func (s Recover) do(w *World, c *Customer, t *Target) Answer {
 		case m.Had && m.Gone:
 			again = s.IncludeDelivered && e.inStream() && !e.Erased && !t.Closed && !w.Departs("recover-needs-the-message")
 		case m.Had:
-			again = s.IncludeDelivered && w.replayable(c, t, m, true) == Accepted
+			again = s.IncludeDelivered && s.replayable(c, t, m, true) == Accepted
 		case m.failed() && !m.Gone:
-			again = w.missed(c, t, m) && w.replayable(c, t, m, duplicates) == Accepted
+			again = w.missed(c, t, m) && s.replayable(c, t, m, duplicates) == Accepted
 		}
 		if again {
 			w.rerun(m, round)

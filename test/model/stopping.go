@@ -8,26 +8,22 @@ type SwitchOff struct{ At }
 
 func (s SwitchOff) do(w *World, _ *Customer, t *Target) Answer {
 	if !t.Off || s.Side() == ByPlatform {
-		t.switchOff(s.Side(), s.Side() == ByPlatform && w.Upgraded)
+		t.Off = true
+		t.OffBy = s.Side()
+		t.StaysOff = s.Side() == ByPlatform && w.Upgraded
 	}
 	return Accepted
-}
-
-// switchOff is final for the customer if the platform does it to an existing target, after the upgrade.
-func (t *Target) switchOff(by Caller, final bool) {
-	t.Off = true
-	t.OffBy = by
-	t.StaysOff = final
 }
 
 // SwitchOn undoes SwitchOff. The skipped events stay skipped.
 type SwitchOn struct{ At }
 
 func (s SwitchOn) do(_ *World, _ *Customer, t *Target) Answer {
-	if t.Off && t.StaysOff && s.Side() != ByPlatform {
+	if t.StaysOff && s.Side() != ByPlatform {
 		return "ON_HOLD"
 	}
 	t.Off = false
+	t.StaysOff = false
 	return Accepted
 }
 
@@ -122,7 +118,7 @@ func (s Delete) do(w *World, c *Customer, t *Target) Answer {
 	exporting := func(m *Message) bool { return m.Exporting }
 	waits := func(m *Message) bool { return m.Pending() || m.Unread }
 	switch {
-	case w.onHold(c, t, s.Side()), t.Off && t.StaysOff && s.Side() != ByPlatform:
+	case w.onHold(c, t, s.Side()), t.StaysOff && s.Side() != ByPlatform:
 		return "ON_HOLD"
 	case t.Has(exporting), !s.Force && t.Has(waits):
 		return "IN_USE"
@@ -139,6 +135,7 @@ func (s Delete) do(w *World, c *Customer, t *Target) Answer {
 		}
 	}
 	if !t.Kind.Webhook() {
+		w.settle() // its last dead letters are exported first
 		delete(c.Targets, t.Name)
 	}
 	return Accepted

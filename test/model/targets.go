@@ -205,26 +205,20 @@ func (SaveFile) do(w *World, c *Customer, t *Target) Answer {
 	return Accepted
 }
 
-// ApplyFile applies the file as the platform, without naming a customer. It goes to the customer that it came from.
+// ApplyFile creates the file's target again, as the platform and without naming a customer. It goes to its own.
 // A deleted endpoint gets its secret back, but the next owner of the customer's name gets a new one.
 type ApplyFile struct{}
 
 func (ApplyFile) do(w *World) Answer {
 	saved := w.File.Target
 	c := w.Customers[w.File.Customer]
-	existed := c != nil && c.Target(saved.Name) != nil
 	generated := w.Secrets[w.File.Customer+"/"+saved.Name]
 	answer := w.do(Apply{For: For{Customer: w.File.Customer}, Target: saved.Name, Kind: saved.Kind, Settings: saved.Settings})
 	if answer != Accepted {
 		return answer
 	}
 	t := c.Targets[saved.Name]
-	switch {
-	case !saved.Off:
-		t.Off = false
-	case !t.Off:
-		t.switchOff(ByPlatform, existed && w.Upgraded)
-	}
+	t.Off = saved.Off
 	if c.Owner == w.File.Owner {
 		t.Secret = saved.Secret
 		w.Secrets[c.Name+"/"+t.Name] = generated

@@ -13,7 +13,7 @@
 //
 //   - a struct with a method do in the model, such as SwitchOff in stopping.go
 //   - a place in allSteps, and any precondition, in possible_test.go
-//   - values in draw_test.go, a call in steps_test.go, and a use in testdata/tour.yaml
+//   - values in draw_test.go, a call in steps_test.go or events_test.go, and a use in testdata/tour.yaml
 //
 // A new call or field of the API that is not in the model needs a reason in coverage_test.go.
 //

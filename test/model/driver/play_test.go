@@ -116,8 +116,8 @@ func (p *play) run(s story) *failure {
 				steps = rest[1:3]
 			}
 			p.steps += len(steps)
-			if slices.ContainsFunc(steps, rereadsSkipped) && p.world().Departs("only-the-present-filter-counts") {
-				p.pause(skipStoredAfter)
+			for _, step := range steps {
+				p.pause(pauseBefore(p.world(), step))
 			}
 			p.tell(append(p.arrivals(), advance(now()))...)
 			if p.possible(steps...) {

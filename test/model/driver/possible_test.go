@@ -144,23 +144,33 @@ func possibleAt(w *m.World, c *m.Customer, t *m.Target, step m.Step) bool {
 	return t.Kind.Webhook()
 }
 
-// skipStoredAfter is how soon the nodes store that a target has skipped an event.
-const skipStoredAfter = 250 * time.Millisecond
-
-// rereadsSkipped reports whether a step can put an event through a later filter if its skip is not stored yet.
-func rereadsSkipped(step m.Step) bool {
-	return slices.Contains([]string{"apply", "change filter", "choose version", "switch on", "backup"}, kindOf(step))
+// pauseBefore returns for how long a user waits before a step.
+func pauseBefore(w *m.World, step m.Step) time.Duration {
+	switch kindOf(step) {
+	case "seek":
+		if field(step, "By") == string(m.ByLink) {
+			return 2 * time.Second // the portal refuses to send earlier events more often
+		}
+	case "apply", "change filter", "choose version", "switch on", "backup":
+		if w.Departs("only-the-present-filter-counts") {
+			return 250 * time.Millisecond // until the nodes have stored a skip, a later filter can take it back
+		}
+	}
+	return 0
 }
 
 // needsVersion15 reports whether an earlier apply version gets a step wrong. It records the stops and seeks of a
-// customer's key as the platform's, and sends a deleted target's messages to another host. t may be nil.
+// customer's key as the platform's, sends a deleted target's messages to another host, and lets a user's erasure free an
+// ordering key too early. t may be nil.
 func needsVersion15(t *m.Target, step m.Step) bool {
 	switch step.(type) {
 	case m.Pause, m.Close, m.CancelAll, m.Withdraw, m.Seek:
 		by := step.(interface{ Who() m.For }).Who().Side()
 		return by != m.ByPlatform && by != m.ByLink
-	case m.Recover, m.ReplayAll:
-		return t != nil && t.Has(t.Foreign)
+	case m.Recover, m.ReplayAll, m.Replay:
+		return t != nil && t.Has(func(message *m.Message) bool { return t.Foreign(message) || message.WithHeld })
+	case m.Erase:
+		return field(step, "User") != ""
 	}
 	return false
 }
