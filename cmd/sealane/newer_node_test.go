@@ -52,6 +52,7 @@ var sampleArguments = map[string]string{
 	"namespace update":          "x --description x",
 	"platform apply-defaults":   "--all --reason x",
 	"platform apply":            "-f -",
+	"platform delete":           "--yes",
 	"stream apply":              "x",
 	"stream erase":              "x 0-1 --yes --reason x",
 	"stream publish":            "x --payload x",

@@ -101,7 +101,7 @@ func (s session) finishVersion10() (payloads []string) {
 		ids = append(ids, s.awaitShared(stream+"-prompt", "DELIVERED", sharedPayload(stream)))
 		s.cli("destination", "update", stream+"-prompt", "payload_retention=1s", "--yes")
 	}
-	s.cli("stream", "apply", "live", "--retention-max-age", "1s")
+	s.cli("stream", "apply", "live", "--retention-max-age", "1s", "--yes")
 	for _, stream := range sharedStreams {
 		payload := sharedPayload(stream)
 		s.awaitShared(stream+"-prompt", "DELIVERED", "")

@@ -44,7 +44,7 @@ var rules = []rule{
 	{path: "shard", may: append(shardBelow("check"), "internal/overlay"), pure: true},
 	{path: "controlops", may: shardBelow("query"), pure: true},
 	{path: "internal/catalog", pure: true, may: []string{
-		"controlops", "internal/bootid", "internal/rules", "internal/stream", "policy", "shard/command",
+		"controlops", "internal/bootid", "internal/rules", "internal/stream", "policy", "shard/command", "shard/record",
 	}},
 	{path: "internal/catalog/plan", may: []string{"internal/catalog", "policy"}, pure: true},
 

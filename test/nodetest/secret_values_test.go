@@ -68,7 +68,10 @@ func TestSecretValuesAreNeverStoredOrShown(t *testing.T) {
 			shown := protojson.Format(tenant.getDestination(name))
 			said.add("responses", []byte(applied.String()+shown))
 			tenant.equal(name, []uint32{applied.Version, tenant.putDestination(name, body).Version, tenant.putDestination(name, shown).Version}, "[2 2 2]")
-			foreign.refused("PUT destinations/"+name, shown, "INVALID_REQUEST", "another namespace")
+			copied := tenant.getDestination(name)
+			copied.Namespace = ""
+			copied.NamespaceCreationId = ""
+			foreign.refused("PUT destinations/"+name, protojson.Format(copied), "INVALID_REQUEST", "another namespace")
 		}
 		for _, bad := range []string{
 			`{"value": "$S!"}`, `{"value": "` + strings.Repeat("$S", 200) + `"}`, `{"value": "$S", "generate": true}`, `"$S"`,
