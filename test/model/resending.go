@@ -54,12 +54,13 @@ func (c *Customer) payloadRemoved(m *Message) bool { return m.Emptied || c.Event
 
 // replayable says whether a message that has ended may be sent again. A customer cannot undo the platform's withdrawal.
 func (s At) replayable(c *Customer, t *Target, m *Message, allowDuplicate bool) Answer {
+	delivers := func(other *Message) bool { return other.Event == m.Event && other.Version == m.Version && other.Had }
 	switch {
 	case c.payloadRemoved(m):
 		return "PAYLOAD_REMOVED"
 	case m.Pending(), m.is(Cancelled) && (!m.failed() && !m.Had || m.Final && m.WithHeld && s.Side() != ByPlatform):
 		return "NOT_REPLAYABLE"
-	case (m.Had || m.Unknown || m.Restored) && !allowDuplicate:
+	case (m.Had || m.Unknown || m.Restored || t.Kind.Webhook() && t.Has(delivers)) && !allowDuplicate:
 		return "ALLOW_DUPLICATE_REQUIRED"
 	case t.Closed:
 		return "LANE_CLOSED"
@@ -157,6 +158,7 @@ func (s Recover) do(w *World, c *Customer, t *Target) Answer {
 	for _, m := range slices.Backward(t.Messages) { // of an event's messages, the newest is sent
 		e := c.Event(m.Event)
 		chosen := w.Within(e.At, s.Since) && (s.Until == 0 || !w.Within(e.At, s.Until)) && !e.Withdrawn
+		chosen = chosen || m.is(Uncertain) && (m.MayRetry || t.policyOf(m).OnUnknown == Retry) // it has a retry coming
 		again := false
 		switch {
 		case m.is(Waiting) && w.outOfTime(c, t, m):
@@ -273,6 +275,9 @@ func (s Resolve) do(w *World, c *Customer, t *Target) Answer {
 			m.Unknown = false
 			// Sealane takes the operator's word, so it need not mark the retry.
 			delete(w.Acted, actedKey(c, t, m))
+			if t.Closed {
+				w.end(c, t, m, DeadLetter)
+			}
 		case RetryAnyway:
 			m.MayRetry = !w.outOfTime(c, t, m) && m.Requests < t.policyOf(m).Attempts
 			m.RetryBy = time.Time{}

@@ -7,11 +7,8 @@ import "slices"
 type SwitchOff struct{ At }
 
 func (s SwitchOff) do(w *World, _ *Customer, t *Target) Answer {
-	if !t.Off || s.Side() == ByPlatform {
-		t.Off = true
-		t.OffBy = s.Side()
-		t.StaysOff = s.Side() == ByPlatform && w.Upgraded
-	}
+	t.Off = true
+	t.StaysOff = t.StaysOff || s.Side() == ByPlatform && w.Upgraded
 	return Accepted
 }
 
@@ -116,7 +113,7 @@ type Delete struct {
 
 func (s Delete) do(w *World, c *Customer, t *Target) Answer {
 	exporting := func(m *Message) bool { return m.Exporting }
-	waits := func(m *Message) bool { return m.Pending() || m.Unread }
+	waits := func(m *Message) bool { return m.Pending() || m.Unread && !c.Event(m.Event).Erased }
 	switch {
 	case w.onHold(c, t, s.Side()), t.StaysOff && s.Side() != ByPlatform:
 		return "ON_HOLD"

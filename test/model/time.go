@@ -54,10 +54,10 @@ func (w *World) age(c *Customer, t *Target, m *Message) {
 	}
 }
 
-// abandoned reports whether a customer's endpoint is stopped by its own doing: it is disabled, or the customer has paused
-// it or switched it off. What waits for such an endpoint is kept for 30 days. What the platform holds is kept for ever.
+// abandoned reports whether a customer's endpoint may be dead: it is disabled or switched off, or the customer has paused
+// it. What waits for such an endpoint is kept for 30 days. What the platform has paused is kept for ever.
 func (w *World) abandoned(c *Customer, t *Target) bool {
-	stopped := t.Disabled || t.Paused || t.Off && t.OffBy != ByPlatform
+	stopped := t.Disabled || t.Paused || t.Off
 	return c.Name != Own && t.Kind.Webhook() && stopped && !w.heldByPlatform(c, t)
 }
 

@@ -101,7 +101,7 @@ type Target struct {
 	OldSecretUntil    time.Time
 
 	Off, Paused, Disabled, Closed, Deleted bool
-	OffBy, PausedBy, ClosedBy              Caller
+	PausedBy, ClosedBy                     Caller
 	StaysOff                               bool // only the platform can switch it on
 
 	Health   Health

@@ -42,6 +42,7 @@ func (p *play) look() (seen screens, busyUntil time.Time) {
 		v.say("", "", "suspended", n.Suspended != nil)
 		if n.DeleteAt != nil && n.DeleteAt.AsTime().Before(now().Add(shortGrace)) {
 			busyUntil = now().Add(shortGrace)
+			continue // it may go while its screens are read
 		}
 		v.usage()
 		v.streams()

@@ -92,7 +92,8 @@ func possibleFor(w *m.World, c *m.Customer, step m.Step) bool {
 	case m.Withdraw:
 		return s.Type != "" || s.Since > 0
 	case m.Erase:
-		return s.Event == "" && s.User != "" || e != nil && s.User == ""
+		forgotten := e != nil && e.Cancelled && !w.Within(e.SentAt, 7*day)
+		return s.Event == "" && s.User != "" || e != nil && s.User == "" && !forgotten
 	case interface{ Where() m.At }:
 		return t != nil && possibleAt(w, c, t, step) && !overfills(w, c, t, step)
 	}
