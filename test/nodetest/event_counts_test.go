@@ -73,7 +73,7 @@ func (e *failingEndpoint) wantApplied(want uint64, parameters string) {
 
 func TestEventsThatASeekHasDeliveredAreNotMissed(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		e := startFailingEndpoint(t, t.StartCluster(1, testnode.Persistent))
+		e := startFailingEndpoint(t, t.StartCluster(1, testnode.Persistent, t.WithClusterKey()))
 		e.failAndSeek()
 		e.awaitTotals(`{"delivered": 3}`)
 
@@ -106,7 +106,7 @@ func TestEventsThatASeekHasDeliveredAreNotMissed(t *testing.T) {
 
 func TestUpgradeCoversWhatASeekHasDelivered(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
-		cluster := t.StartCluster(1, testnode.Persistent, func(cfg *server.Config) {
+		cluster := t.StartCluster(1, testnode.Persistent, t.WithClusterKey(), func(cfg *server.Config) {
 			cfg.HoldUpgrade = true
 			cfg.Shards = 1
 		})
