@@ -49,6 +49,25 @@ func TestAResponseKeepsItsSecretFromTheNextOwner(t *testing.T) {
 	})
 }
 
+func TestAFormerFileRedirectsNoEndpointOfTheNextOwner(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		s := startTenancy(t)
+		c, platform := s.newPortalCase(t), s.with(t, "all")
+		c.admin.putDestination("hook", c.endpoint("events", "/former", ""))
+		saved := c.admin.getDestination("hook")
+		saved.GetHttp().Signing = nil
+		platform.deleteNamespace(c.namespace, "&now=true")
+		platform.newNamespace(c.namespace)
+		platform.putIn(c.namespace, "streams/events", "{}")
+		for range 2 { // the same file may be applied again
+			platform.putDestination("hook", platform.jsonOf(saved))
+		}
+		platform.putIn(c.namespace, "destinations/hook", c.endpoint("events", "/next", ""))
+		platform.refused("PUT destinations/hook", platform.jsonOf(saved), "INVALID_REQUEST", "would get this one's events")
+	})
+}
+
 func TestFormerDeadLettersGoToAnotherReceiverOnlyByID(t *testing.T) {
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {

@@ -277,6 +277,9 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 	if cmd.Spec, err = s.validatedSpec(ctx, c.name, sealed.Destination); err != nil {
 		return nil, err
 	}
+	if err := refuseFormerReceiver(base, d, &cmd.Spec); err != nil {
+		return nil, err
+	}
 	cmd.Spec.SetByProfile = byProfile
 	if cmd.Spec.OffByPlatform, err = s.offByPlatform(ctx, c, base, cmd.Spec.SwitchedOff); err != nil {
 		return nil, err

@@ -109,7 +109,7 @@ func newSecretWarning(name string, base *editBase, next *sealing.Sealed) []strin
 	const made = "a new signing secret was made, so a receiver that has the earlier one refuses the requests; "
 	if base.last.Version == 0 {
 		return []string{made + "saved_secrets works only with this namespace's namespace_creation_id, " +
-			"and with the same cluster key"}
+			"and with the same cluster key; if the file is a former customer's, check its URL too"}
 	}
 	return []string{fmt.Sprintf(made+"to keep that one, copy %s from `sealane destination get %s --output json "+
 		"--version %d` into the definition", field, name, base.last.Version-1)}

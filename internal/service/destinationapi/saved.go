@@ -7,6 +7,7 @@ import (
 
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/catalog"
+	"github.com/sealane/sealane/internal/mapping/adapter/kinds"
 	"github.com/sealane/sealane/internal/mapping/sealing"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -47,6 +48,24 @@ func (s *Service) useSavedSecrets(name string, base *editBase, d *sealanev1.Dest
 		ref.Source = &sealanev1.SecretReference_Value{Value: plain}
 	}
 	return nil
+}
+
+// refuseFormerReceiver refuses to give a destination the receiver of a definition that was read in an earlier namespace
+// of this name. That receiver would get the events of the name's new owner.
+func refuseFormerReceiver(base *editBase, d *sealanev1.Destination, next *catalog.Destination) error {
+	if base.current == nil || d.NamespaceCreationId == "" || d.NamespaceCreationId == base.current.NamespaceCreationId {
+		return nil
+	}
+	present, err := kinds.TargetOf(&base.last.Spec)
+	if err != nil {
+		return err
+	}
+	former, err := kinds.TargetOf(next)
+	if err != nil || former.LaneKey() == present.LaneKey() {
+		return err
+	}
+	return apierr.Invalid("namespace_creation_id", "is that of another namespace, whose receiver would get this "+
+		"one's events; remove this field if that is meant")
 }
 
 // refuseFormerSecrets refuses a definition that was read in an earlier namespace of this name, if it has an encrypted
