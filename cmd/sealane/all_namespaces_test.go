@@ -99,7 +99,7 @@ func TestEraseInAllNamespaces(t *testing.T) {
 	const erase, left = "stream erase --reason asked --yes ", "message list --attribute user=42 --namespace "
 	says(erase+"--attribute user=42", "no record matched in the namespace default", true)
 	says(erase+"--attribute user=42", "or all with --all-namespaces", true)
-	says(erase+"--attribute user=42 --all-namespaces --dry-run", "searched 4 namespaces, and found 4 ", true)
+	says(erase+"--attribute user=42 --all-namespaces --dry-run", "searched 4 namespaces; events and submitted messages found: 4", true)
 
 	ids := []string{messageIDIn(mustRun(t, addr, "", left+"acme")), messageIDIn(mustRun(t, addr, "", left+"zeta"))}
 	out := mustRun(t, addr, strings.Join(ids, "\r\n"), erase+"--ids-from - --all-namespaces")
@@ -109,7 +109,7 @@ func TestEraseInAllNamespaces(t *testing.T) {
 	says(left+"acme", ids[0], false)
 	says(left+"zeta", ids[1], false)
 
-	says(erase+"--attribute user=42 --all-namespaces", "searched 4 namespaces, and found 2 ", true)
+	says(erase+"--attribute user=42 --all-namespaces", "searched 4 namespaces; events and submitted messages found: 2", true)
 	says(left+"acme", "msg_", false)
 	says(left+"zeta", "msg_", false)
 }

@@ -109,6 +109,9 @@ func TestWrongSelectionSendsNothing(t *testing.T) {
 		"deadletter purge --destination= --since 2h --yes":              "destination is empty",
 		"uncertain resolve --destination= --min-age 1h --verdict retry": "destination is empty",
 		"deadletter purge --ids-from - --since 2h --yes":                "standard input: is empty",
+		"deadletter purge --all --operation-id --dry-run --yes":         "would take --dry-run",
+		"lane pause billing --operation-id --namespace=acme":            "would take --namespace=acme",
+		"deadletter purge --all --operation-id -y":                      "would take -y",
 		"deadletter purge --ids-from - --all --yes":                     "standard input: is empty",
 	} {
 		out, code := askNewer(n, strings.NewReader("\n"), strings.Fields(line+" --reason r")...)

@@ -9,8 +9,8 @@ import (
 )
 
 // checkLine runs before every command, and refuses a command line that could select other things than its author meant.
-// An empty value usually comes from an unset shell variable, and would count as no filter. Of a repeated flag, pflag
-// would keep only the last value.
+// An empty value usually comes from an unset shell variable, and would count as no filter. Without quotes it is no
+// word at all, and pflag would take the next flag for the value. Of a repeated flag, pflag would keep only the last.
 func (a *App) checkLine(cmd *cobra.Command, args []string) error {
 	if cmd.DisableFlagParsing { // a request for shell completion, whose last word is often empty
 		return nil
@@ -27,6 +27,9 @@ func (a *App) checkLine(cmd *cobra.Command, args []string) error {
 		sameSwitch := f.Value.Type() == "bool" && value == earlier
 		if repeated && !sameSwitch && !IsList(f) {
 			return Usagef("%s is given twice, and takes one value", f.Name)
+		}
+		if namesFlag(cmd, value) && slices.Contains(words, value) {
+			return Usagef("%s has no value, and would take %s for one; if that is meant, write --%[1]s=%[2]s", f.Name, value)
 		}
 		if isBlank(value) && !acceptsEmpty(cmd, f.Name) {
 			return Usagef("%s is empty: give a value, or leave the flag out", f.Name)
@@ -56,6 +59,15 @@ func (a *App) checkNamespace(cmd *cobra.Command) error {
 // IsList reports whether a flag collects its values, and so may be repeated.
 func IsList(f *pflag.Flag) bool {
 	return f.Value.Type() == "stringSlice" || f.Value.Type() == "stringArray"
+}
+
+// namesFlag reports whether a word is one of a command's flags, with or without a value.
+func namesFlag(cmd *cobra.Command, word string) bool {
+	name, _, _ := strings.Cut(word, "=")
+	if long, ok := strings.CutPrefix(name, "--"); ok {
+		return cmd.Flags().Lookup(long) != nil
+	}
+	return len(name) == 2 && name[0] == '-' && cmd.Flags().ShorthandLookup(name[1:]) != nil
 }
 
 func isBlank(text string) bool { return strings.TrimSpace(text) == "" }

@@ -226,6 +226,14 @@ func (a *App) inNamespace(cmd *cobra.Command, c *client.Client) *client.Client {
 // SuggestIn names the namespace for the commands that are suggested from now on, if a command has found it by itself.
 func (a *App) SuggestIn(namespace string) { a.suggestedNamespace = namespace }
 
+// FoundNamespace returns the namespace of SuggestIn, unless it is default, or the user has chosen it.
+func (a *App) FoundNamespace() string {
+	if a.suggestedNamespace == a.namespace || a.suggestedNamespace == "default" {
+		return ""
+	}
+	return a.suggestedNamespace
+}
+
 // TakeNamespace reports whether --namespace or SEALANE_NAMESPACE has a value that the command gives a meaning of its
 // own. If so, the command's calls act in the namespace of the credential.
 func (a *App) TakeNamespace(cmd *cobra.Command, value string) bool {

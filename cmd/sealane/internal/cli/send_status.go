@@ -36,6 +36,9 @@ func StopText(s *sealanev1.Stop) string {
 
 // WhyNotSending returns a table's cell with all stops, or else what the lane is doing.
 func WhyNotSending(s *sealanev1.SendStatus, l *sealanev1.Lane) string {
+	if s.GetState() == sealanev1.SendState_DELETED {
+		return "the destination was deleted"
+	}
 	var texts []string
 	for _, stop := range s.GetStops() {
 		texts = append(texts, StopText(stop))

@@ -220,8 +220,8 @@ func printApplied(a *cli.App, noun string, resp Applied, notes ...string) error 
 	if a.JSON() {
 		return a.PrintJSON(resp)
 	}
-	_, err := fmt.Fprintf(a.Out, "%s %s: version %d %s\n", noun, resp.GetName(), resp.GetVersion(),
-		appliedOr(resp.GetUnchanged()))
+	_, err := fmt.Fprintf(a.Out, "%s %s: version %d %s%s\n", noun, resp.GetName(), resp.GetVersion(),
+		appliedOr(resp.GetUnchanged()), cli.Prefixed(" in the namespace ", a.FoundNamespace()))
 	if err == nil {
 		err = printGeneratedSecret(a, resp.GetName(), resp)
 	}

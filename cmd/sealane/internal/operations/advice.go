@@ -23,6 +23,8 @@ func adviceForKind(op *sealanev1.Operation, reason string) string {
 			"--include-restored cancels the restored ones, and `sealane message list` shows the others"
 	case op.GetReplay() != nil && reason == "SUBSCRIPTION_NOT_FOUND":
 		return deletedGroupAdvice
+	case op.GetErase() != nil && reason == "MESSAGE_NOT_FOUND":
+		return "it may be in another namespace; --all-namespaces looks in all"
 	}
 	return ""
 }

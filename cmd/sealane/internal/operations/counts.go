@@ -207,7 +207,7 @@ func printDetails(a *cli.App, op *sealanev1.Operation) {
 	if p.GetSkipped() > 0 && op.GetErase() != nil {
 		fmt.Fprintf(w, "  %-8s %d erased before\n", "left", p.GetSkipped())
 	}
-	if e := op.GetFileErasure(); e != nil {
+	if e := op.GetFileErasure(); e != nil && p.GetApplied()+p.GetSkipped() > 0 {
 		fmt.Fprintf(w, "  %-8s %s\n", "files", fileErasureText(e))
 	}
 	if op.GetResumeLane().GetSkipMissed() {

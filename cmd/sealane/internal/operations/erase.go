@@ -76,7 +76,7 @@ func (e *erasure) inAllNamespaces(ctx context.Context, c *client.Client, req *se
 		return true, e.run(ctx, c.In(name), req)
 	})
 	if err == nil {
-		fmt.Fprintf(e.a.Err, "done: searched %s, and found %d events and submitted messages\n",
+		fmt.Fprintf(e.a.Err, "done: searched %s; events and submitted messages found: %d\n",
 			cli.Count(len(names), "namespace"), len(e.found))
 	}
 	return err

@@ -102,7 +102,10 @@ func printRecovered(a *cli.App, w io.Writer, op *sealanev1.Operation) {
 	}
 	listed := []string{client.ReasonAllowDuplicateRequired, client.ReasonExpireAtPassed, client.ReasonPayloadRemoved}
 	for _, c := range counts(op, (*sealanev1.OperationTarget).GetRefusals) {
-		if !slices.Contains(listed, c.GetReason()) {
+		if c.GetReason() == client.ReasonNotReplayable {
+			groups = append(groups, group{c.GetCount(),
+				"of a deleted destination with another URL, or withdrawn by the platform; a replay by ID can send them"})
+		} else if !slices.Contains(listed, c.GetReason()) {
 			groups = append(groups, group{c.GetCount(), c.GetReason()})
 		}
 	}
