@@ -92,7 +92,7 @@ func Installable(r Reader, v *Version) (epoch uint64, ok bool, err error) {
 // definition or on its stream, or if the definition is a stream whose subscriptions are not yet erased. open is the
 // result of OpenOperations.
 func ErasureWaits(r Reader, open []Operation, n Name) (waits bool, err error) {
-	queued, err := openQueuedOf(r, n.Namespace)
+	queued, err := OpenQueuedOf(r, n.Namespace)
 	if err != nil {
 		return false, err
 	}

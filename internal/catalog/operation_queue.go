@@ -85,8 +85,8 @@ func QueueHistoryFull(r Reader, namespace string) (bool, error) {
 	return len(kept) == MaxOperations, err
 }
 
-// openQueuedOf returns the queued operations of a namespace that are not done, without cancellations.
-func openQueuedOf(r Reader, namespace string) (out []Operation, err error) {
+// OpenQueuedOf returns the queued operations of a namespace that are not done, without cancellations.
+func OpenQueuedOf(r Reader, namespace string) (out []Operation, err error) {
 	err = scanQueueOf(r, namespace, endOfSequences, func(stage queueStage, id []byte) (bool, error) {
 		if stage != stageOpen {
 			return true, nil

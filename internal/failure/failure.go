@@ -57,7 +57,7 @@ var classes = map[string]struct{ text, advice string }{
 	"LEASE_ENDED":                   {"its lease ended without an ack", ""},
 
 	"CHAT_THREAD_MISSING":  {"the Discord channel is a forum", "add ?thread_id= and the ID of a post to the URL"},
-	"CHAT_WEBHOOK_DELETED": {"the chat's webhook was deleted", "give the destination a new one's URL, and run recover"},
+	"CHAT_WEBHOOK_DELETED": {"the chat's webhook was deleted", "create a new one, set its URL, and run recover"},
 
 	"SQS_ACCESS_DENIED":     {"SQS denied access", "permit sqs:SendMessage on the queue"},
 	"SQS_CREDENTIALS":       {"SQS did not accept the credentials", "check the access key and its secret"},

@@ -212,6 +212,46 @@ func TestACustomerUndoesNothingOfThePlatform(t *testing.T) {
 	}
 }
 
+func TestACustomerTakesNothingFromARunningOperation(t *testing.T) {
+	const (
+		replay  = `"replay": {"filter": {"destination": "slow"}}`
+		purge   = `"purge": {"filter": {}}`
+		closing = `"close_lane": {"destination": "slow"}`
+	)
+	t.Parallel()
+	for running, opposed := range map[string][]string{
+		`"purge": {"filter": {"destination": "slow"}, "rate_per_second": 1}`: {replay, `"recover": {"all_destinations": true}`, closing},
+		`"recover": {"destination": "slow", "rate_per_second": 1}`:           {purge, `"cancel_messages": {"destination": "slow"}`, closing},
+	} {
+		testnode.Simulate(t, func(t *testnode.T) {
+			c := newUndoCase(t, startTenancy(t))
+			c.startSlow(running)
+			for _, parameters := range opposed {
+				c.admin.refused("POST operations", operationBody(parameters), "ON_HOLD", "has not ended")
+			}
+			c.admin.refused("DELETE destinations/slow?force=true&reason=r", "", "ON_HOLD", "has not ended")
+			c.admin.operate(`"purge": {"filter": {"destination": "hook"}}`)
+			c.admin.operate(`"replay": {"filter": {"destination": "hook"}}`)
+			pass(time.Minute)
+			ended := rest(c.platform, &sealanev1.Operation{}, "GET operations/"+c.operation, "", c.in...)
+			expect(c.platform, "the messages that it has reached", ended.Progress.Applied, 10)
+			c.admin.operate(closing)
+		})
+	}
+}
+
+func TestACustomerReschedulesNothingDuringACancellation(t *testing.T) {
+	t.Parallel()
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := newUndoCase(t, startTenancy(t))
+		for range 9 {
+			c.message = c.admin.submitTo("hook", "later", "Sealane-Deliver-At", timeIn(24*time.Hour)).MessageId
+		}
+		c.start(`"cancel_messages": {"destination": "hook", "rate_per_second": 1}`)
+		c.admin.refused("POST messages/"+c.message+":reschedule", fmt.Sprintf(`{"deliver_at": %q}`, timeIn(time.Hour)), "ON_HOLD", "has not ended")
+	})
+}
+
 func TestACustomerUndoesItsOwnActs(t *testing.T) {
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/base/auth"
 	"github.com/sealane/sealane/internal/base/config"
@@ -25,6 +26,7 @@ import (
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
+	"github.com/sealane/sealane/internal/service/sendstatus"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/shard/command"
@@ -256,6 +258,10 @@ func (s *Service) Reschedule(
 	cmd.ExpireAt = c.Time("expire_at", m.GetExpireAt(), true)
 	c.Key("request_id", cmd.RequestID)
 	if err := c.Err(); err != nil {
+		return nil, err
+	}
+	// Like a replay, it makes a new generation, which a running cancellation would leave alone.
+	if err := sendstatus.For(ctx, s.groups).CheckOperations(ctx, &controlops.Work{Kind: controlops.Replay}); err != nil {
 		return nil, err
 	}
 	res, err := r.Do(ctx, replication.Client, cmd)

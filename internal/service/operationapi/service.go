@@ -98,11 +98,14 @@ func (s *Service) create(ctx context.Context, m *sealanev1.CreateOperationReques
 	if w.Party, err = auth.PartyOf(ctx, s.groups.ControlState()); err != nil {
 		return nil, err
 	}
+	stops := sendstatus.For(ctx, s.groups)
 	if w.Kind == controlops.ResumeLane || w.Kind == controlops.CloseLane || w.RemovesDestination() {
-		stops := sendstatus.For(ctx, s.groups)
 		if err := stops.CheckHold(ctx, s.reader, w.Destination, w.RemovesDestination()); err != nil {
 			return nil, err
 		}
+	}
+	if err := stops.CheckOperations(ctx, w); err != nil {
+		return nil, err
 	}
 	if err := s.selectAsShown(ctx, m, w); err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 	"github.com/sealane/sealane/internal/failure"
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/lane"
+	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -79,8 +80,10 @@ func (f Finder) switchedOff(l *record.LaneRecord) *sealanev1.Stop {
 		s.Explanation = "The provider has switched the destination off."
 		s.Action = ""
 		s.Command = ""
+		return s
 	}
-	for looked := 0; ok && v.Spec.SwitchedOff && looked < versionsSearched; looked++ {
+	byPlatform := v.Spec.OffByPlatform // its switch replaces the customer's
+	for looked := 0; ok && v.Spec.SwitchedOff && v.Spec.OffByPlatform == byPlatform && looked < versionsSearched; looked++ {
 		by(catalog.Audit{Actor: v.CreatedBy, Reason: v.Reason, At: v.CreatedAt}, s)
 		v, ok, _ = catalog.GetVersion(control, l.Namespace, l.Destination, v.Version-1)
 	}
@@ -109,8 +112,11 @@ func (f Finder) gate(l *record.LaneRecord) *sealanev1.Stop {
 }
 
 func (f Finder) disabled(l *record.LaneRecord) *sealanev1.Stop {
-	s := f.newStop(sealanev1.StopCause_DISABLED, l.Destination,
-		"The destination was disabled after it kept failing: at the last try, %s.", failure.Text(l.Health.ErrorClass))
+	text := "The destination was disabled after it kept failing: at the last try, %s."
+	if l.Health.ErrorClass == policy.ClassWebhookDeleted {
+		text = "The destination was disabled, because %s."
+	}
+	s := f.newStop(sealanev1.StopCause_DISABLED, l.Destination, text, failure.Text(l.Health.ErrorClass))
 	s.Since = convert.Timestamp(l.Health.DisabledAt)
 	s.ErrorClass = l.Health.ErrorClass
 	s.ErrorSubclass = failure.Subclass(s.ErrorClass, l.Health.Detail)

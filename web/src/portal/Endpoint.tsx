@@ -83,6 +83,8 @@ function EndpointActions({ endpoint, stops }: Props & { stops: Stop[] }) {
   const edits = useMay("edit");
   const editsSecret = edits && Boolean(verification) && !isChat(endpoint);
   const held = hasStop(stops, "ON_HOLD", "CLOSED");
+  // A link that may edit is offered the switch, unless the provider has switched the endpoint off.
+  const locked = stops.some(({ cause, action }) => cause === "ON_HOLD" || (cause === "SWITCHED_OFF" && !action));
   const operates = useMay("operate") && !held;
   const sends = sendsDespite(stops);
   const fails = hasStop(stops, "DISABLED", "FAILING", "UNCERTAIN");
@@ -103,7 +105,7 @@ function EndpointActions({ endpoint, stops }: Props & { stops: Stop[] }) {
       label: "Rotate secret",
       opens: <RotateDialog destination={name} reason={reason} revealable={reveal_secrets} />,
     },
-    edits && !hasStop(stops, "ON_HOLD") && { label: "Delete", opens: <DeleteDialog name={name} />, danger: true },
+    edits && !locked && { label: "Delete", opens: <DeleteDialog name={name} />, danger: true },
   ];
   return <Actions offers={offers} />;
 }

@@ -14,7 +14,7 @@ export function useSummary(name = "") {
 }
 
 const causes: Partial<Record<StopCause, { state: string; tone: Tone; text: string }>> = {
-  ON_HOLD: { state: "On hold", tone: "warn", text: "The provider has paused the endpoint, and must resume it." },
+  ON_HOLD: { state: "On hold", tone: "warn", text: "The provider has paused the endpoint, or closed it." },
   SWITCHED_OFF: { state: "Off", tone: "plain", text: "The endpoint is switched off." },
   PAUSED: { state: "Paused", tone: "warn", text: "The endpoint is paused." },
   DISABLED: { state: "Disabled", tone: "bad", text: "The endpoint was disabled{on} because it kept failing." },
