@@ -240,9 +240,8 @@ func (w *World) noteFailure(t *Target, m *Message, answer Behaviour) {
 	if answer != Hanging || t.policyOf(m).OnUnknown != Hold || t.policyOf(m).Host != t.Host {
 		h.Stranded = 0
 	}
-	h.Failures++
-	if t.Kind == Group {
-		h.Failures = min(h.Failures, len(t.Messages)) // only different messages count
+	if t.Kind != Group || m.Requests == 1 || h.Failures == 0 { // a group counts each run of a message once
+		h.Failures++
 	}
 	h.Last = w.Now
 	h.GoneSince = cmp.Or(h.GoneSince, w.Now)

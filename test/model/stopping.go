@@ -113,7 +113,7 @@ type Delete struct {
 
 func (s Delete) do(w *World, c *Customer, t *Target) Answer {
 	exporting := func(m *Message) bool { return m.Exporting }
-	waits := func(m *Message) bool { return m.Pending() || m.Unread && !c.Event(m.Event).Erased }
+	waits := func(m *Message) bool { return m.Pending() || m.Unread && m.is(Skipped) && !c.Event(m.Event).Erased }
 	switch {
 	case w.onHold(c, t, s.Side()), t.StaysOff && s.Side() != ByPlatform:
 		return "ON_HOLD"
@@ -121,6 +121,7 @@ func (s Delete) do(w *World, c *Customer, t *Target) Answer {
 		return "IN_USE"
 	}
 	t.Deleted = true
+	t.Paused = false
 	for _, m := range t.where((*Message).Queued) {
 		w.end(c, t, m, DeadLetter)
 	}

@@ -25,7 +25,7 @@ var errNoSocket = errors.New("its socket is closed, is in another network namesp
 func ownerOf(conn net.Conn) (uid uint32, err error) {
 	uid, err = lookUp(conn)
 	if err != nil {
-		// A kernel or a sandbox may lack netlink, as our systemd unit does. Its error may be that for a missing socket.
+		// A kernel or a sandbox may lack netlink. Its error may be that for a missing socket.
 		uid, err = searchTables(conn)
 	}
 	switch {

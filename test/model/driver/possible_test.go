@@ -113,6 +113,11 @@ func overfills(w *m.World, c *m.Customer, t *m.Target, step m.Step) bool {
 }
 
 func possibleAt(w *m.World, c *m.Customer, t *m.Target, step m.Step) bool {
+	// Nothing says how much of its lifetime a message keeps if it has waited for 30 days when its endpoint is stopped.
+	old := t.Has(func(message *m.Message) bool { return message.Queued() && message.Held >= 27*day })
+	if old && slices.Contains([]string{"pause", "switch off"}, kindOf(step)) {
+		return false
+	}
 	switch s := step.(type) {
 	case m.Delete:
 		return true
@@ -134,7 +139,11 @@ func possibleAt(w *m.World, c *m.Customer, t *m.Target, step m.Step) bool {
 	case m.Pause, m.Repin, m.Resolve, m.CancelAll, m.Purge:
 		return t.Kind != m.Reader
 	case m.Recover:
-		return t.Kind.Webhook() && (s.Since == 0 || s.Until < s.Since)
+		// A recover gives up a message whose attempts are used up, and the model cannot always tell that.
+		undecided := t.Has(func(message *m.Message) bool {
+			return message.State == m.Uncertain && message.Counted < t.Attempts && t.Attempts <= message.Requests
+		})
+		return t.Kind.Webhook() && !undecided && (s.Since == 0 || s.Until < s.Since)
 	case m.ChooseVersion:
 		return t.Kind == m.Endpoint && w.Platform.HasVersions
 	case m.ChangeFilter, m.RotateSecret:

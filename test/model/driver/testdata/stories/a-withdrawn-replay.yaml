@@ -1,0 +1,11 @@
+# Only the platform can send a message again whose replay it has withdrawn.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a}
+- submit: {customer: acme, target: billing, event: e1, type: invoice.paid, user: bob}
+- pause: {customer: acme, target: billing}
+- replay: {customer: acme, target: billing, event: e1, allow duplicate: true}
+- withdraw: {customer: acme, since: 10m}
+- resume: {customer: acme, target: billing}
+- recover: {customer: acme, by: link, target: billing, since: 72h, include delivered: true}
+- replay: {customer: acme, by: admin, target: billing, event: e1, allow duplicate: true}
+- replay: {customer: acme, target: billing, event: e1, allow duplicate: true}
