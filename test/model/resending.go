@@ -22,6 +22,7 @@ func (w *World) rerun(m *Message, round int) {
 	}
 	m.MayBeMarked = m.MayBeMarked || m.Had || m.Unknown
 	m.State = Waiting
+	m.Unknown = m.Unknown || m.Restored
 	m.Restored = false
 	m.MustBeMarked = false
 	m.Round = round

@@ -206,12 +206,13 @@ func (SaveFile) do(w *World, c *Customer, t *Target) Answer {
 }
 
 // ApplyFile creates the file's target again, as the platform and without naming a customer. It goes to its own.
-// A deleted endpoint gets its secret back, but the next owner of the customer's name gets a new one.
+// A deleted endpoint gets its secret back unless that was rotated, and the next owner of the customer's name a new one.
 type ApplyFile struct{}
 
 func (ApplyFile) do(w *World) Answer {
 	saved := w.File.Target
 	c := w.Customers[w.File.Customer]
+	replaced := c.Targets[saved.Name] != nil && c.Targets[saved.Name].Secret != saved.Secret
 	generated := w.Secrets[w.File.Customer+"/"+saved.Name]
 	answer := w.do(Apply{For: For{Customer: w.File.Customer}, Target: saved.Name, Kind: saved.Kind, Settings: saved.Settings})
 	if answer != Accepted {
@@ -219,7 +220,7 @@ func (ApplyFile) do(w *World) Answer {
 	}
 	t := c.Targets[saved.Name]
 	t.Off = saved.Off
-	if c.Owner == w.File.Owner {
+	if c.Owner == w.File.Owner && !replaced {
 		t.Secret = saved.Secret
 		w.Secrets[c.Name+"/"+t.Name] = generated
 	}
