@@ -54,7 +54,7 @@ func (h *Host) probeEarlier(n destinationName) {
 		h.fail(err)
 		return
 	}
-	if (probeLoop{componentLoop{h}}).Receiver(&record.Generation{Lane: lanes[i].ID, DestinationVersion: newest}) != nil {
+	if h.probeReceiver(lanes[i].ID, newest) != nil {
 		h.probes.ScanSoon()
 	}
 }
@@ -63,12 +63,16 @@ func (h *Host) probeEarlier(n destinationName) {
 type probeLoop struct{ componentLoop }
 
 func (p probeLoop) Receiver(g *record.Generation) *probe.Receiver {
-	h := p.h
-	l := h.lane(g.Lane)
+	return p.h.probeReceiver(g.Lane, g.DestinationVersion)
+}
+
+// probeReceiver returns the receiver of a version of a lane's destination, or nil if it cannot be probed.
+func (h *Host) probeReceiver(id record.LaneID, version uint64) *probe.Receiver {
+	l := h.lane(id)
 	if l == nil {
 		return nil
 	}
-	opened, err := h.openTarget(l, g.DestinationVersion)
+	opened, err := h.openTarget(l, version)
 	if err != nil {
 		return nil // a target that cannot be opened blocks its lane, which reports the reason
 	}
@@ -81,16 +85,15 @@ func (p probeLoop) Receiver(g *record.Generation) *probe.Receiver {
 		Dedups:    opened.dest.Uncertainty.ReceiverDedupWindow > 0,
 		StableIDs: opened.stableIDs,
 		Ask: func(r *delivery.Request, attempts []delivery.UnknownAttempt, done func(delivery.Finding)) {
-			p.ask(opened, r, attempts, done)
+			h.askProbe(opened, r, attempts, done)
 		},
 	}
 }
 
-// ask runs one probe on a goroutine of its own, and keeps the target open until the answer is back on the loop.
-func (p probeLoop) ask(
+// askProbe runs one probe on a goroutine of its own, and keeps the target open until the answer is back on the loop.
+func (h *Host) askProbe(
 	opened *openedTarget, r *delivery.Request, attempts []delivery.UnknownAttempt, done func(delivery.Finding),
 ) {
-	h := p.h
 	opened.users++
 	h.background.Go(func() {
 		ctx, cancel := context.WithTimeout(h.base, probeTimeout)

@@ -205,7 +205,7 @@ func (SaveFile) do(w *World, c *Customer, t *Target) Answer {
 	return Accepted
 }
 
-// ApplyFile creates the file's target again, as the platform and without naming a customer. It goes to its own.
+// ApplyFile creates the file's target again, as the platform. It goes to the customer that the file came from.
 // A deleted endpoint gets its secret back unless that was rotated, and the next owner of the customer's name a new one.
 type ApplyFile struct{}
 

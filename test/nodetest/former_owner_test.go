@@ -32,6 +32,13 @@ func TestADefinitionGoesToItsNamespace(t *testing.T) {
 	})
 }
 
+// giveToNextOwner deletes a customer for good, and signs its name up again with the stream events.
+func (s *streamer) giveToNextOwner(namespace string) {
+	s.deleteNamespace(namespace, "&now=true")
+	s.newNamespace(namespace)
+	s.putIn(namespace, "streams/events", "{}")
+}
+
 // A response of the API has the signing secret in its own field, where it counts as written.
 func TestAResponseKeepsItsSecretFromTheNextOwner(t *testing.T) {
 	t.Parallel()
@@ -40,9 +47,7 @@ func TestAResponseKeepsItsSecretFromTheNextOwner(t *testing.T) {
 		c, platform := s.newPortalCase(t), s.with(t, "all")
 		c.admin.putDestination("hook", c.endpoint("events", "/", ""))
 		saved := c.admin.getDestination("hook")
-		platform.deleteNamespace(c.namespace, "&now=true")
-		platform.newNamespace(c.namespace)
-		platform.putIn(c.namespace, "streams/events", "{}")
+		platform.giveToNextOwner(c.namespace)
 		platform.refused("PUT destinations/hook", platform.jsonOf(saved), "INVALID_REQUEST", "namespace_creation_id")
 		saved.NamespaceCreationId = ""
 		expect(platform, "a new secret in spite of the wish", platform.putDestination("hook", platform.jsonOf(saved)).GeneratedSecret, "")
@@ -57,9 +62,7 @@ func TestAFormerFileRedirectsNoEndpointOfTheNextOwner(t *testing.T) {
 		c.admin.putDestination("hook", c.endpoint("events", "/former", ""))
 		saved := c.admin.getDestination("hook")
 		saved.GetHttp().Signing = nil
-		platform.deleteNamespace(c.namespace, "&now=true")
-		platform.newNamespace(c.namespace)
-		platform.putIn(c.namespace, "streams/events", "{}")
+		platform.giveToNextOwner(c.namespace)
 		for range 2 { // the same file may be applied again
 			platform.putDestination("hook", platform.jsonOf(saved))
 		}

@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/base/auth"
 	"github.com/sealane/sealane/internal/base/config"
@@ -260,8 +259,7 @@ func (s *Service) Reschedule(
 	if err := c.Err(); err != nil {
 		return nil, err
 	}
-	// Like a replay, it makes a new generation, which a running cancellation would leave alone.
-	if err := sendstatus.For(ctx, s.groups).CheckOperations(ctx, &controlops.Work{Kind: controlops.Replay}); err != nil {
+	if err := sendstatus.For(ctx, s.groups).CheckReschedule(ctx); err != nil {
 		return nil, err
 	}
 	res, err := r.Do(ctx, replication.Client, cmd)

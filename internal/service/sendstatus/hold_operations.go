@@ -12,8 +12,9 @@ import (
 	"github.com/sealane/sealane/internal/stream"
 )
 
-// An operation takes only the messages that still match when it reaches them. So a customer could save messages from the
-// platform's slow purge by replaying them, or spoil its slow replay by a purge, and the operation would report success.
+// An operation takes only the messages that still match when it reaches them. So a customer could save messages from
+// the platform's slow purge by replaying them, or spoil its slow replay by a purge, and the operation would report
+// success.
 
 var (
 	sends   = []controlops.Kind{controlops.Replay, controlops.Recover, controlops.Seek, controlops.Resolve}
@@ -51,6 +52,12 @@ func (f Finder) CheckOperations(ctx context.Context, w *controlops.Work) error {
 	return nil
 }
 
+// CheckReschedule is CheckOperations for a reschedule. Like a replay it makes a new generation, which a running
+// cancellation would leave alone.
+func (f Finder) CheckReschedule(ctx context.Context) error {
+	return f.CheckOperations(ctx, &controlops.Work{Kind: controlops.Replay})
+}
+
 func opposes(kind, running controlops.Kind) bool {
 	if slices.Contains(removes, running) {
 		return !slices.Contains(removes, kind)
@@ -58,8 +65,8 @@ func opposes(kind, running controlops.Kind) bool {
 	return slices.Contains(sends, running) && !slices.Contains(sends, kind)
 }
 
-// mayShareMessages reports whether two operations may select the same messages. One without a destination may select any,
-// and a stream or a subscription may feed any destination.
+// mayShareMessages reports whether two operations may select the same messages. One without a destination may select
+// any, and a stream or a subscription may feed any destination.
 func mayShareMessages(a, b *controlops.Work) bool {
 	first := cmp.Or(a.Destination, a.Filter.Destination)
 	second := cmp.Or(b.Destination, b.Filter.Destination)

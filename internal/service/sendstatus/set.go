@@ -83,7 +83,10 @@ func (f Finder) switchedOff(l *record.LaneRecord) *sealanev1.Stop {
 		return s
 	}
 	byPlatform := v.Spec.OffByPlatform // its switch replaces the customer's
-	for looked := 0; ok && v.Spec.SwitchedOff && v.Spec.OffByPlatform == byPlatform && looked < versionsSearched; looked++ {
+	for range versionsSearched {
+		if !ok || !v.Spec.SwitchedOff || v.Spec.OffByPlatform != byPlatform {
+			break
+		}
 		by(catalog.Audit{Actor: v.CreatedBy, Reason: v.Reason, At: v.CreatedAt}, s)
 		v, ok, _ = catalog.GetVersion(control, l.Namespace, l.Destination, v.Version-1)
 	}

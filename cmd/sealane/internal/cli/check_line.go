@@ -29,7 +29,8 @@ func (a *App) checkLine(cmd *cobra.Command, args []string) error {
 			return Usagef("%s is given twice, and takes one value", f.Name)
 		}
 		if namesFlag(cmd, value) && slices.Contains(words, value) {
-			return Usagef("%s has no value, and would take %s for one; if that is meant, write --%[1]s=%[2]s", f.Name, value)
+			const text = "%s has no value, and would take %s for one; if that is meant, write --%[1]s=%[2]s"
+			return Usagef(text, f.Name, value)
 		}
 		if isBlank(value) && !acceptsEmpty(cmd, f.Name) {
 			return Usagef("%s is empty: give a value, or leave the flag out", f.Name)

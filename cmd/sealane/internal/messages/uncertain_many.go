@@ -33,7 +33,7 @@ func (m *uncertainSelection) chosen() bool {
 	return m.destination != "" || m.class != "" || m.age != 0 || m.all
 }
 
-// resolveMany starts an operation that resolves the named messages, or else every unknown attempt that the flags select.
+// resolveMany starts one operation for the named messages, or else for the unknown attempts that the flags select.
 func resolveMany(a *cli.App, cmd *cobra.Command, d *resolution, m *uncertainSelection, ids []string) error {
 	some := m.destination != "" || m.class != "" || m.age != 0
 	switch {

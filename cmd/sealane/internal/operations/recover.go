@@ -103,8 +103,9 @@ func printRecovered(a *cli.App, w io.Writer, op *sealanev1.Operation) {
 	listed := []string{client.ReasonAllowDuplicateRequired, client.ReasonExpireAtPassed, client.ReasonPayloadRemoved}
 	for _, c := range counts(op, (*sealanev1.OperationTarget).GetRefusals) {
 		if c.GetReason() == client.ReasonNotReplayable {
-			groups = append(groups, group{c.GetCount(),
-				"of a deleted destination with another URL, or withdrawn by the platform; a replay by ID can send them"})
+			const why = "of a deleted destination with another URL, or withdrawn by the platform; " +
+				"a replay by ID can send them"
+			groups = append(groups, group{c.GetCount(), why})
 		} else if !slices.Contains(listed, c.GetReason()) {
 			groups = append(groups, group{c.GetCount(), c.GetReason()})
 		}
