@@ -60,19 +60,19 @@ test-dist: dist ## run the demo from an archive, from a Debian package and after
 
 .PHONY: test-image test-systemd
 test-image: ## build the Dockerfile with buildah, and run three nodes from the image; needs root
-	@test/internal/programs/install ip buildah debian-tree
+	@test/support/programs/install ip buildah debian-tree
 	SEALANE_TEST_SCALE=full $(GO) test -count=1 -timeout 25m -run TestImage -v ./test/deploy
 
 test-systemd: export PLATFORMS = linux/$(shell $(GO) env GOARCH)
 test-systemd: dist ## install the Debian package on three hosts under systemd; needs root
-	@test/internal/programs/install ip systemd-nspawn debian-tree
+	@test/support/programs/install ip systemd-nspawn debian-tree
 	SEALANE_TEST_SCALE=full $(GO) test -count=1 -timeout 20m -run TestSystemd -v ./test/deploy
 
 KUBERNETES := 1.32 1.34
 
 .PHONY: test-kubernetes
 test-kubernetes: ## upgrade and recover the Helm chart in real Kubernetes control planes; needs micromamba
-	@test/internal/programs/install helm $(KUBERNETES:%=kubernetes-%)
+	@test/support/programs/install helm $(KUBERNETES:%=kubernetes-%)
 	SEALANE_TEST_KUBERNETES='$(KUBERNETES)' $(GO) test -count=1 -timeout 30m -run TestChartInKubernetes -v ./test/deploy
 
 $(TOOLS)/nfpm:
@@ -85,7 +85,7 @@ PROGRAMS := chromium curl ip jq promtool nginx node tinyproxy postgres pgbouncer
 test-fast: ## a part of make test for use while editing: the packages' own short tests, with Go's cache of results
 	$(GO) test -short -vet=off $$($(GO) list ./... | grep -vE '/(test/|powercut)')
 
-# Everything is compiled before the first test starts, so that no test competes with the compiler. test/internal/programs finds
+# Everything is compiled before the first test starts, so that no test competes with the compiler. test/support/programs finds
 # the nodes in bin/test current, because it has the same flags.
 BUILD_NODE := $(ROOMY) $(GO) build -buildvcs=false -ldflags=-w
 
@@ -130,7 +130,7 @@ announce-installs:
 	@echo "    $(PROGRAMS) npm shellcheck"
 
 test-programs: announce-installs sdk-tools
-	@test/internal/programs/install $(PROGRAMS)
+	@test/support/programs/install $(PROGRAMS)
 	@test/outbox/install quick
 	@if command -v npm >/dev/null; then $(MAKE) -s $(NPM_PROJECTS:%=%/node_modules/.package-lock.json); fi
 
@@ -153,7 +153,7 @@ race-server:
 	$(RACE) -tags faults,pebblegozstd ./internal/base/fault
 
 $(RACE_NODES): race-nodes-%:
-	$(RACE) -parallel 1 -run '^(Test|Fuzz)[$*]' ./test/nodetest
+	$(RACE) -parallel 1 -run '^(Test|Fuzz)[$*]' ./test/node
 
 race-storage:
 	$(RACE) ./replication/... ./storage/... ./shard/host/... ./controlops/coordinator
@@ -162,7 +162,7 @@ race-commands:
 	$(RACE) ./cmd/...
 
 race-rest: test-programs
-	$(RACE) ./internal/delivery/... ./internal/sink ./client ./test/client ./test/brokers ./test/outbox
+	$(RACE) ./internal/delivery/... ./internal/program/sink ./client ./test/client ./test/brokers ./test/outbox
 
 .PHONY: race-short
 race-short: ## a minute of make race: the store and Raft
@@ -207,10 +207,10 @@ verify-lint: $(TOOLS)/staticcheck ## staticcheck; the project's own rules are in
 
 .PHONY: verify-shell
 verify-shell: ## shellcheck
-	@test/internal/programs/install shellcheck
+	@test/support/programs/install shellcheck
 	@PATH=$(BIN)/programs:$$PATH; if command -v shellcheck >/dev/null; then set -x; \
 	  shellcheck -S warning deploy/{dist,dist-sdk,version} deploy/debian/{postinst,prerm} test/compat/{record,release} \
-	  test/deploy/hosts test/internal/programs/install test/outbox/install test/{fuzz,nightly,run}; fi
+	  test/deploy/hosts test/support/programs/install test/outbox/install test/{fuzz,nightly,run}; fi
 
 .PHONY: verify-proto
 verify-proto: $(TOOLS)/buf ## lint the protos
@@ -251,7 +251,7 @@ proto: $(TOOLS)/buf proto-plugins ## generate api/gen and internal/gen from api/
 
 .PHONY: docs
 docs: ## generate docs/reference from the code
-	$(GO) test -count=1 -run '^TestReferenceOf' ./cmd/sealane ./test/nodetest -rewrite
+	$(GO) test -count=1 -run '^TestReferenceOf' ./cmd/sealane ./test/node -rewrite
 
 .PHONY: proto-plugins
 proto-plugins:
@@ -280,7 +280,7 @@ console: web/node_modules/.package-lock.json ## regenerate the console's API typ
 
 .PHONY: verify-console console-typecheck console-lint console-verify-bundle
 verify-console: ## the console's types, its lint, and is its bundle current? (fix: make console)
-	@test/internal/programs/install node npm
+	@test/support/programs/install node npm
 	@if command -v npm >/dev/null; then $(MAKE) --no-print-directory console-typecheck console-lint console-verify-bundle; fi
 
 console-typecheck console-lint console-verify-bundle: web/node_modules/.package-lock.json
@@ -293,10 +293,10 @@ PYTHON_FILES := sdk/python examples test/sdk test/outbox test/webservers
 
 .PHONY: sdk sdk-tools verify-sdk fix-sdk-format bench-sdk
 sdk: ## generate the OpenAPI documents under api, and the types and plain calls of the Python and TypeScript clients; a test checks that they are current
-	$(GO) run ./internal/sdkgen
+	$(GO) run ./internal/program/sdkgen
 
 sdk-tools:
-	@test/internal/programs/install node npm sdk-python $(notdir $(WEBHOOKS_PYTHON))
+	@test/support/programs/install node npm sdk-python $(notdir $(WEBHOOKS_PYTHON))
 	@if command -v npm >/dev/null; then $(MAKE) -s sdk/typescript/node_modules/.package-lock.json; fi
 
 verify-sdk: sdk-tools ## ruff, mypy, tsc, ESLint and the format of the clients (fix: make fix-sdk-format)
@@ -314,7 +314,7 @@ bench-sdk: sdk-tools ## rate, CPU time and memory of the Python and TypeScript c
 
 .PHONY: bench-console
 bench-console: ## time to each console page's first rows, with 10,000 destinations and a million dead letters
-	@test/internal/programs/install chromium
+	@test/support/programs/install chromium
 	$(GO) test ./test/console -timeout 2h -run '^$$' -bench FirstRows -benchtime 15x $(CONSOLE_BENCH)
 
 .PHONY: fuzz
@@ -335,27 +335,27 @@ test-redis: $(REDIS_SERVERS:%=test-%)
 test-kafka: $(KAFKA_SERVERS:%=test-%)
 
 $(KAFKA_SERVERS:%=test-%): test-%:
-	@test/internal/programs/install kcat $*
+	@test/support/programs/install kcat $*
 	SEALANE_TEST_SCALE=full SEALANE_TEST_KAFKA=$* $(GO) test -count=1 -vet=off -timeout 28m -run '$(KAFKA_TESTS)' \
 	  -skip EachProtocol -v ./test/brokers
 
 .PHONY: bench-kafka
 bench-kafka: BUILD_FLAGS :=
 bench-kafka: ## messages a second into three Kafka brokers, beside franz-go's producer
-	@test/internal/programs/install kafka-4.4.0
+	@test/support/programs/install kafka-4.4.0
 	$(GO) test ./test/brokers -timeout 28m -run '^$$' -bench Kafka -benchtime 3x -count 3
 
 $(NATS_SERVERS:%=test-%): test-%:
-	@test/internal/programs/install $*
+	@test/support/programs/install $*
 	SEALANE_TEST_NATS=$* $(GO) test -count=1 -vet=off -timeout 20m -run TestNATSServer -v ./test/brokers
 
 $(REDIS_SERVERS:%=test-%): test-%:
-	@test/internal/programs/install redis-server $*
+	@test/support/programs/install redis-server $*
 	SEALANE_TEST_REDIS=$* $(GO) test -count=1 -vet=off -timeout 20m -run '$(REDIS_TESTS)' -v ./test/brokers
 
 .PHONY: nightly release-check
 nightly: test-programs check-build ## the long tests, races, fuzzing, chaos and new seeds; PARTS='chaos fuzz' runs only those
-	@test/internal/programs/install haproxy apache2 php-fpm gunicorn-27.0.1 uwsgi_python3
+	@test/support/programs/install haproxy apache2 php-fpm gunicorn-27.0.1 uwsgi_python3
 	@test/nightly $(PARTS)
 
 release-check: test-programs ## versions, packages, soaks and all else at full scale, in parts; PARTS=--list names them
@@ -389,7 +389,7 @@ STREAM_SYSTEMS := group-sealane,group-redis,group-sealane-3,group-nats-r3-1,grou
 
 .PHONY: bench-streams
 bench-streams: bench-build ## only consumer groups beside JetStream and Redis Streams, in runs of 30 s
-	@test/internal/programs/install redis-server
+	@test/support/programs/install redis-server
 	PATH=$(CURDIR)/$(BIN)/programs:$$PATH $(BIN)/bench -parts streams -streams consume,handler -run 30s -rounds 3 -shards 16 -only $(STREAM_SYSTEMS) $(BENCH)
 
 # The tests' binary of a release has other flags than bench-build's, which would count against it.
@@ -443,7 +443,7 @@ bench-pause: ## pause three nodes with 10,000 customers, withdraw an event from 
 # BENCH=-of-release measures the newest release instead. Both binaries are built with the flags of SHARED_BUILD.
 .PHONY: bench-history
 bench-history: ## what each procedure costs with MESSAGES=100000 kept, in bin/history; STEPS='join|backup' runs only those
-	@test/internal/programs/install chromium
+	@test/support/programs/install chromium
 	$(GO) test ./test/history -vet=off -timeout 0 -run '^$$' -bench 'History/^($(or $(STEPS),.*))$$' -benchtime 1x -v \
 	  -messages $(or $(MESSAGES),100000) -release "$$(test/compat/release binary "$$(test/compat/release names | tail -n 1)")" $(BENCH)
 

@@ -32,7 +32,7 @@ breaking:
     # A message of the log may move to another file.
     - PACKAGE_MESSAGE_NO_DELETE
   except:
-    # Releases up to 0.9 mark no call. The mark changes nothing on the wire, and internal/idempotent has a test that pins it.
+    # Releases up to 0.9 mark no call. The mark changes nothing on the wire, and internal/contract/idempotent has a test that pins it.
     - RPC_SAME_IDEMPOTENCY_LEVEL
   ignore_only:
     # Only Sealane imports this code.

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	logv1 "github.com/sealane/sealane/internal/gen/sealane/log/v1"
-	"github.com/sealane/sealane/test/testcheck"
+	"github.com/sealane/sealane/test/support/testcheck"
 )
 
 var must = testcheck.NoError

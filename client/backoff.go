@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/sealane/sealane/internal/backoff"
+	"github.com/sealane/sealane/internal/algorithm/backoff"
 )
 
 // Backoff between tries. It doubles, and half of each pause is random so that clients do not all retry at once.

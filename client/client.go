@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/internal/version"
+	"github.com/sealane/sealane/internal/contract/version"
 )
 
 // Version is the release of this client. In a build between releases, the User-Agent header also names the commit.

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
-	"github.com/sealane/sealane/internal/version"
+	"github.com/sealane/sealane/internal/contract/version"
 )
 
 // link is the connection to one node. A call is only given to a link that is connected, so that "no node can be

@@ -16,8 +16,8 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/internal/version"
-	"github.com/sealane/sealane/test/newernode"
+	"github.com/sealane/sealane/internal/contract/version"
+	"github.com/sealane/sealane/test/support/newernode"
 )
 
 func dialNewer(t *testing.T, n *newernode.Node, o client.Options) *client.Client {

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/internal/idempotent"
+	"github.com/sealane/sealane/internal/contract/idempotent"
 )
 
 // router is the connection that the generated clients use. It sends each call to a reachable node, and retries calls

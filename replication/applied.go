@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/sealane/sealane/internal/minheap"
+	"github.com/sealane/sealane/internal/algorithm/minheap"
 )
 
 // appliedIndex publishes the index of the newest entry that is visible in the state, and wakes the callers that wait

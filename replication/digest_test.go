@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/sealane/sealane/storage"
 
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 func mark(t *testing.T, g *Group) uint64 {

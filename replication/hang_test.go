@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // passes lets fake time go by.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/storagetest"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/storagetest"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // slowDisks is a cluster whose disks can sync slowly and lose power.

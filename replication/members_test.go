@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // membersOf renders the configuration a replica knows to be committed: node ids, learners in parentheses.

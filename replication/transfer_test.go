@@ -9,8 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // Leadership walks around the group under full load. Each transfer takes far less than an election, callers are refused at most, and nothing

@@ -5,5 +5,5 @@
 //
 // The work is done by the packages under internal, which docs/internals/architecture.md describes. This package only
 // wires them together (assemble.go), starts them (node.go) and stops them (stop.go). The tests of whole nodes are in
-// test/nodetest.
+// test/node.
 package server

@@ -3,8 +3,8 @@ package server
 import (
 	"strings"
 
+	"github.com/sealane/sealane/internal/contract/version"
 	"github.com/sealane/sealane/internal/delivery"
-	"github.com/sealane/sealane/internal/version"
 )
 
 // Version is the build's version. It is the value that the linker set, or else the module's tag, or else the upcoming

@@ -8,7 +8,7 @@ import (
 	"github.com/sealane/sealane/shard/check"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // seekCounter counts the look-ups that go backwards within their kind of key. In a large state each costs a block.

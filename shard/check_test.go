@@ -6,8 +6,8 @@ import (
 	"github.com/sealane/sealane/shard/check"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/shardtest"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // TestCheckFinds checks that the recount notices damage. Every key whose loss it can detect is deleted once, and every

@@ -15,8 +15,8 @@ import (
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/shardtest"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // TestCleanupModel runs random histories with clean-up against the model, and against a machine without caches.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // busy is a shard with messages of every kind that an operation may select.

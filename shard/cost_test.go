@@ -7,7 +7,7 @@ import (
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // countingState counts the accesses to a state.

@@ -7,7 +7,7 @@ import (
 	"github.com/sealane/sealane/shard/check"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // damaged copies a state and overwrites a part of its nth value, or cuts the value there; or, with key set, stores the value under a

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // goldenStory leaves at least one key of every kind behind.

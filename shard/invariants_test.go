@@ -13,7 +13,7 @@ import (
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // Each test here checks one invariant, by its number in docs/internals/invariants.md. TestModel, TestReplicasAgree and

@@ -13,8 +13,8 @@ import (
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/shardtest"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // lookupShard has one lane, whose keys expire after a second.

@@ -12,7 +12,7 @@ import (
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // keyBacklog is how many messages wait under one ordering key. With -short it is a fifth of that.

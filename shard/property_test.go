@@ -15,8 +15,8 @@ import (
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/shardtest"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // drawn adapts rapid as a source of traffic, so that a failing history shrinks.

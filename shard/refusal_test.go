@@ -8,7 +8,7 @@ import (
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // Random traffic seldom has a publication between two refusals, so this leads the model through those cases.

@@ -1,7 +1,7 @@
 package shard
 
 import (
-	"github.com/sealane/sealane/internal/overlay"
+	"github.com/sealane/sealane/internal/algorithm/overlay"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/internal/control"

@@ -8,7 +8,7 @@ import (
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 var errRemovalGrows = errors.New("a removal stores more payload bytes than it frees")

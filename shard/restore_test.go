@@ -12,8 +12,8 @@ import (
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/shardtest"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // restored performs all steps of a restore and returns the new cluster's shard.

@@ -3,7 +3,7 @@ package shard_test
 import (
 	"testing"
 
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // TestScripts runs testdata/script: each file is a scenario in one shard. The state is recounted after every entry.

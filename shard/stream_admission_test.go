@@ -7,7 +7,7 @@ import (
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // newServedEndpoints returns a shard whose publishes serve their endpoints themselves, and the lanes of those.

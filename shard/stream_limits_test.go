@@ -14,7 +14,7 @@ import (
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // escaped is the attribute that grows most in an export.

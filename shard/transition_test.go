@@ -12,7 +12,7 @@ import (
 
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // The transition table. Each block of testdata/transition builds one situation of message "a" in destination "d" by

@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/storagetest"
+	"github.com/sealane/sealane/test/support/storagetest"
 )
 
 // benchStore is a store with default options, on disk or in memory.

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/storagetest"
+	"github.com/sealane/sealane/test/support/storagetest"
 )
 
 // commitEntries appends the entries from first to last, and notes each as committed.

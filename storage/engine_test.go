@@ -15,8 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/storagetest"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/storagetest"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // The edit reaches the disk although its sync fails, so the tables that it names must stay.

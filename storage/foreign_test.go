@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 // TestForeignDirectoryIsRefused: a mistyped path must not create a store among unrelated files.

@@ -13,8 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/storagetest"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/storagetest"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // cutter copies a disk, as a loss of power would leave it, before each write to any of its files.

@@ -15,7 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/storagetest"
+	"github.com/sealane/sealane/test/support/storagetest"
 )
 
 func alone([]byte) bool     { return false }

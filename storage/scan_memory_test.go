@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/storagetest"
+	"github.com/sealane/sealane/test/support/storagetest"
 )
 
 func liveHeap() int {

@@ -14,8 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/storagetest"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/storagetest"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // storeBeside commits a secret under a key, in one blob file with a value that stays.

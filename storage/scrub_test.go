@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/storagetest"
+	"github.com/sealane/sealane/test/support/storagetest"
 )
 
 func always() bool { return true }

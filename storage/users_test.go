@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/storagetest"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/storagetest"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 func keepScanning(_, _ []byte) (bool, error) { return true, nil }

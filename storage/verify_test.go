@@ -13,9 +13,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/storagetest"
+	"github.com/sealane/sealane/test/support/storagetest"
 
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 // groupsOnDisk makes a closed store with four truncated groups, with values in tables and in blob files.

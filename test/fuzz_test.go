@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 func TestFuzzGoesOnAfterAFailure(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/testfile"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testfile"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // nightlyWith copies the script into a new repository with another table, and returns a function that runs it there.

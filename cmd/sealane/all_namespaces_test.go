@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // startCustomers starts a node with the namespaces acme, beta and zeta. Each but beta has the destinations refuses

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 func TestASavedFileGoesToItsNamespace(t *testing.T) {

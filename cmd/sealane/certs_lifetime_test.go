@@ -12,8 +12,8 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/nodes"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 const year = 365 * 24 * time.Hour

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/test/newernode"
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/newernode"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 // terminalWith returns a pseudo-terminal on which a person has typed a line.

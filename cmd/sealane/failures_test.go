@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // engineTerms matches what only --verbose may print.

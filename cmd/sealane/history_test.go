@@ -11,8 +11,8 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 func TestUsageAndHours(t *testing.T) {

@@ -12,11 +12,11 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/base/secret"
-	"github.com/sealane/sealane/internal/offline"
+	"github.com/sealane/sealane/internal/program/offline"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testfile"
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testfile"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/trust"
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 func TestInitRefusesMistakesAndWritesNothing(t *testing.T) {

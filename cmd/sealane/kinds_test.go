@@ -11,8 +11,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/newernode"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/newernode"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // commandKinds has the flags that all commands of a kind take. A command is of a kind if its path, or the name of a

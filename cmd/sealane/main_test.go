@@ -11,10 +11,10 @@ import (
 
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/internal/sink"
+	"github.com/sealane/sealane/internal/program/sink"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/testcheck"
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/support/testcheck"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 var must = testcheck.NoError

@@ -14,8 +14,8 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/test/newernode"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/newernode"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // askNewer runs a command against a node of a later release, and returns all that it printed.

@@ -12,8 +12,8 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/test/testfile"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testfile"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // A payload goes in and comes out byte for byte, whichever way it is given.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 func TestScriptDeletesForGoodOnlyWithYes(t *testing.T) {

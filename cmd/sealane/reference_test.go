@@ -15,7 +15,7 @@ import (
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/gen/openapi"
-	"github.com/sealane/sealane/test/doctest"
+	"github.com/sealane/sealane/test/support/doctest"
 )
 
 const referenceDir = "../../docs/reference/"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 func TestPrintedDefinitionsApplyAgain(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/text/encoding/unicode"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/test/newernode"
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/newernode"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 // refusalOf gives words to a command whose own code is replaced. It returns the usage error, or "" if the command ran.

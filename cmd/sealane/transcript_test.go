@@ -20,11 +20,11 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/base/secret"
-	"github.com/sealane/sealane/internal/sink"
-	"github.com/sealane/sealane/internal/version"
+	"github.com/sealane/sealane/internal/contract/version"
+	"github.com/sealane/sealane/internal/program/sink"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // Transcripts are files of command lines and exactly what they print. Verbs:

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/controlops"
-	"github.com/sealane/sealane/internal/fair"
+	"github.com/sealane/sealane/internal/algorithm/fair"
 	"github.com/sealane/sealane/shard/record"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 func (g *group) applyLater(name string) catalog.Version {

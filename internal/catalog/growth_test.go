@@ -13,8 +13,8 @@ import (
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
-	"github.com/sealane/sealane/test/storagetest"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/storagetest"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 func raiseTo(rule rules.Rule) *catalog.RaiseVersion {

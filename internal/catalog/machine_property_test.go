@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 	"pgregory.net/rapid"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/check"
-	"github.com/sealane/sealane/test/shardtest"
-	"github.com/sealane/sealane/test/testcheck"
+	"github.com/sealane/sealane/test/support/shardtest"
+	"github.com/sealane/sealane/test/support/testcheck"
 )
 
 var must = testcheck.NoError

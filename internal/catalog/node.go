@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/sealane/sealane/internal/bootid"
+	"github.com/sealane/sealane/internal/catalog/bootid"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 )

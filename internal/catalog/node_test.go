@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/internal/bootid"
 	"github.com/sealane/sealane/internal/catalog"
+	"github.com/sealane/sealane/internal/catalog/bootid"
 	"github.com/sealane/sealane/internal/rules"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // TestRegister checks that a restart updates what a node reports about itself and keeps what the cluster has recorded

@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // register makes the command for an operation with its canonical hash.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 func TestOpaqueTargets(t *testing.T) {

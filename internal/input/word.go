@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/sealane/sealane/internal/conceal"
+	"github.com/sealane/sealane/internal/secrecy/conceal"
 )
 
 // Fold normalizes a name for comparison: it lowers the case, and removes hyphens, underscores and spaces.

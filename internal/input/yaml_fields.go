@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/sealane/sealane/internal/conceal"
+	"github.com/sealane/sealane/internal/secrecy/conceal"
 )
 
 // SecretAsVariable is the problem of a secret reference whose env holds a secret.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sealane/sealane/internal/backoff"
+	"github.com/sealane/sealane/internal/algorithm/backoff"
 )
 
 const (

@@ -1,4 +1,4 @@
-// Package parts shows the components of a running node to the tests in nodetest, without adding them to the API of
+// Package parts shows the components of a running node to the tests in test/node, without adding them to the API of
 // package server.
 package parts
 

@@ -14,9 +14,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sealane/sealane/internal/base/durable"
 	"github.com/sealane/sealane/internal/base/files"
 	"github.com/sealane/sealane/internal/base/secret"
-	"github.com/sealane/sealane/internal/durable"
 )
 
 // The files of a Dir.

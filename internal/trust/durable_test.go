@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 func TestInstallRemovesWhatAPowerCutLeft(t *testing.T) {

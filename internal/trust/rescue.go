@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/sealane/sealane/internal/base/durable"
 	"github.com/sealane/sealane/internal/base/files"
-	"github.com/sealane/sealane/internal/durable"
 )
 
 // A rescue key restores access after every API key is lost. It relies on write access to the node's files, which gives

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/base/secret"
-	"github.com/sealane/sealane/test/testcheck"
+	"github.com/sealane/sealane/test/support/testcheck"
 )
 
 var check = testcheck.NoError

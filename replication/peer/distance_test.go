@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/sealane/sealane/replication"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // These tests run one group on fake time, with a distance between its nodes, so that several entries are in flight.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/sealane/sealane/internal/cause"
+	"github.com/sealane/sealane/internal/contract/cause"
 	"github.com/sealane/sealane/replication"
 )
 

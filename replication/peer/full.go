@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/sealane/sealane/internal/cause"
+	"github.com/sealane/sealane/internal/contract/cause"
 )
 
 // noRoomPause is how long a leader waits before it sends entries again to a replica that had no space for them.

@@ -16,8 +16,8 @@ import (
 
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/peertest"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/peertest"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // These tests run real groups, replication.Group over storage, on three networks over loopback TCP.

@@ -21,8 +21,8 @@ import (
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/sealane/sealane/test/peertest"
-	"github.com/sealane/sealane/test/testcheck"
+	"github.com/sealane/sealane/test/support/peertest"
+	"github.com/sealane/sealane/test/support/testcheck"
 )
 
 var must = testcheck.NoError

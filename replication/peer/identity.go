@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"github.com/sealane/sealane/internal/cause"
+	"github.com/sealane/sealane/internal/contract/cause"
 )
 
 // Peer is the identity of a node's process. The process sends it in the metadata of every gRPC call and response.

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // Whatever strikes a group, no replica diverges, no read is stale, each acknowledged command is applied once and no

@@ -16,8 +16,8 @@ import (
 	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/peertest"
-	"github.com/sealane/sealane/test/storagetest"
+	"github.com/sealane/sealane/test/support/peertest"
+	"github.com/sealane/sealane/test/support/storagetest"
 )
 
 // world is one group on fake time, whose hosts can lose power. It keeps a record of what was applied and acknowledged.

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/sealane/sealane/internal/cause"
+	"github.com/sealane/sealane/internal/contract/cause"
 )
 
 // framesServiceName is the gRPC service that carries Raft's frames. Its messages are raw bytes (see packet), so it has

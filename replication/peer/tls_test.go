@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
-	"github.com/sealane/sealane/test/testcert"
+	"github.com/sealane/sealane/test/support/testcert"
 )
 
 type authority struct{ *testcert.Certificate }

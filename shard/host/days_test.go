@@ -10,7 +10,7 @@ import (
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // These tests run a customer's endpoint through days of one kind of failure, and check the pace that the manual states.

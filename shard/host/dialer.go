@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sealane/sealane/internal/backoff"
+	"github.com/sealane/sealane/internal/algorithm/backoff"
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"

@@ -16,7 +16,7 @@ import (
 	"github.com/sealane/sealane/shard/host/trim"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // exporting is a rig whose destination "a" refuses every message permanently and exports its dead letters to "archive".

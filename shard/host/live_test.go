@@ -14,7 +14,7 @@ import (
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // Target and timeout are pinned with a message; limits come from the newest version, at once.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // Healthy messages keep flowing, bad ones end, and an outage alone makes no dead letter.

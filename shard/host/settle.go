@@ -3,7 +3,7 @@ package host
 import (
 	"time"
 
-	"github.com/sealane/sealane/internal/backoff"
+	"github.com/sealane/sealane/internal/algorithm/backoff"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
 )

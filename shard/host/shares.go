@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sealane/sealane/internal/fair"
+	"github.com/sealane/sealane/internal/algorithm/fair"
 	"github.com/sealane/sealane/lane"
 )
 

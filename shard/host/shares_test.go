@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/internal/fair"
+	"github.com/sealane/sealane/internal/algorithm/fair"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
 )

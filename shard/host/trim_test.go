@@ -13,8 +13,8 @@ import (
 	"github.com/sealane/sealane/shard/host/trim"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/shardtest"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // trimCount counts the Trims in the log and what they removed.

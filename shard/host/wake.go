@@ -3,7 +3,7 @@ package host
 import (
 	"time"
 
-	"github.com/sealane/sealane/internal/minheap"
+	"github.com/sealane/sealane/internal/algorithm/minheap"
 )
 
 // wakeHeap orders the targets that wait for a certain time: for work to become due, for a rate token, for the end of a

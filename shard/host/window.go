@@ -1,7 +1,7 @@
 package host
 
 import (
-	"github.com/sealane/sealane/internal/minheap"
+	"github.com/sealane/sealane/internal/algorithm/minheap"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/query"

@@ -21,7 +21,7 @@ import (
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/logcodec"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/testcheck"
+	"github.com/sealane/sealane/test/support/testcheck"
 )
 
 var must = testcheck.NoError

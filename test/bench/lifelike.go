@@ -13,7 +13,7 @@ import (
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
-	"github.com/sealane/sealane/test/testcert"
+	"github.com/sealane/sealane/test/support/testcert"
 )
 
 // partLifelike runs the deliver part with the load of a webhook service.

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/sealane/sealane/test/testapi"
+	"github.com/sealane/sealane/test/support/testapi"
 )
 
 // readings holds a node's metrics, keyed by series name and labels as the node prints them.

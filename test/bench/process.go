@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/sealane/sealane/test/peertest"
+	"github.com/sealane/sealane/test/support/peertest"
 )
 
 // roles are the modes in which this program runs as its own child process, selected by the first argument. A role

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/test/testapi"
+	"github.com/sealane/sealane/test/support/testapi"
 )
 
 // submitREST sends one message as JSON. It sets an idempotency key because the Go client does.

@@ -17,8 +17,8 @@ import (
 	tonats "github.com/sealane/sealane/internal/delivery/nats"
 	toredis "github.com/sealane/sealane/internal/delivery/redis"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/test/deliverytest"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/deliverytest"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 func TestConformance(t *testing.T) {

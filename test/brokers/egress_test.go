@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/delivery/egressrule"
 	"github.com/sealane/sealane/internal/delivery/endpoint"
 	tokafka "github.com/sealane/sealane/internal/delivery/kafka"
-	"github.com/sealane/sealane/internal/egressrule"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // twoNamespaces returns the networks of default, which may reach all of loopback, and of acme, which may reach only the

@@ -9,7 +9,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	togrpc "github.com/sealane/sealane/internal/delivery/grpc"
-	"github.com/sealane/sealane/test/internal/realnode"
+	"github.com/sealane/sealane/test/support/realnode"
 )
 
 // behindNginx routes only the service's path to the server. Every other path gets the status.

@@ -32,7 +32,7 @@ import (
 	"github.com/sealane/sealane/internal/delivery/endpoint"
 	togrpc "github.com/sealane/sealane/internal/delivery/grpc"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/test/testapi"
+	"github.com/sealane/sealane/test/support/testapi"
 )
 
 // denied is a payload that the server always refuses.

@@ -16,8 +16,8 @@ import (
 	"github.com/sealane/sealane/internal/delivery"
 	tokafka "github.com/sealane/sealane/internal/delivery/kafka"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // unsent returns an attempt that was not written, but whose ledger has an UNKNOWN outcome of the given class.

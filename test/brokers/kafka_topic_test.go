@@ -18,7 +18,7 @@ import (
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/delivery/endpoint"
 	tokafka "github.com/sealane/sealane/internal/delivery/kafka"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 const (

@@ -20,10 +20,10 @@ import (
 	"github.com/sealane/sealane/internal/delivery/endpoint"
 	tokafka "github.com/sealane/sealane/internal/delivery/kafka"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 func limitedTo(v *kversion.Versions, most map[kmsg.Key]int16) kfake.Opt {

@@ -18,8 +18,8 @@ import (
 	"github.com/sealane/sealane/internal/delivery/endpoint"
 	tonats "github.com/sealane/sealane/internal/delivery/nats"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 type natsBroker struct {

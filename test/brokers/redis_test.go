@@ -19,9 +19,9 @@ import (
 	"github.com/sealane/sealane/internal/delivery/endpoint"
 	toredis "github.com/sealane/sealane/internal/delivery/redis"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // redisProgram is the server of all Redis tests.

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
 )
 
 func TestWorkerExample(t *testing.T) {

@@ -3,7 +3,7 @@ package cli
 import (
 	"testing"
 
-	"github.com/sealane/sealane/test/internal/programs"
+	"github.com/sealane/sealane/test/support/programs"
 )
 
 func TestMain(m *testing.M) {

@@ -10,11 +10,11 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/internal/sink"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testcheck"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/internal/program/sink"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testcheck"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // Scripts rely on these numbers, which `sealane help exit-codes` lists.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/test/internal/realnode"
+	"github.com/sealane/sealane/test/support/realnode"
 )
 
 // entries counts what lies below a directory.

@@ -14,8 +14,8 @@ import (
 	. "github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/client/clientotel"
 	"github.com/sealane/sealane/client/clienttest"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
 )
 
 // fatal keeps the failure of a helper from failing the test.

@@ -20,9 +20,9 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	. "github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/testcheck"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testcheck"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // realStream is the stream "orders" on a real node, with the subscription "sub".

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/internal/rules"
-	"github.com/sealane/sealane/test/testfile"
-	"github.com/sealane/sealane/test/testreceiver"
+	"github.com/sealane/sealane/test/support/testfile"
+	"github.com/sealane/sealane/test/support/testreceiver"
 )
 
 // TestClusterWithoutTLSIsAdopted secures a cluster of a release with `init --adopt`. A message that waits, and is to be

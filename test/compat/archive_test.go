@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/internal/rules"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // The last release before the log archive shares a location with it.

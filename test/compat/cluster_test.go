@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/internal/offline"
+	"github.com/sealane/sealane/internal/program/offline"
 	"github.com/sealane/sealane/test/robustness"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testcheck"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testcheck"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 const shards = 3

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/internal/offline"
+	"github.com/sealane/sealane/internal/program/offline"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/test/robustness"
 )

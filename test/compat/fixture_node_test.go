@@ -16,8 +16,8 @@ import (
 	"github.com/sealane/sealane/internal/management/backup"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testreceiver"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testreceiver"
 )
 
 // prepareNode copies or restores the fixture's data, and returns a machine that opens it.

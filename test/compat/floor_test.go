@@ -15,12 +15,12 @@ import (
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/base/fault"
 	"github.com/sealane/sealane/internal/rules"
-	"github.com/sealane/sealane/test/internal/programs"
 	"github.com/sealane/sealane/test/robustness"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

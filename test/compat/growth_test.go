@@ -15,10 +15,10 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/internal/audit"
 	"github.com/sealane/sealane/test/robustness"
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/audit"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/rules"
-	"github.com/sealane/sealane/test/internal/streamload"
 	"github.com/sealane/sealane/test/robustness"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/streamload"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // loadedCluster is three nodes under load from the Go client. From version 8 on the load includes a stream with a

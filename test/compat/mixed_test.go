@@ -14,7 +14,7 @@ import (
 	"github.com/sealane/sealane/internal/base/fault"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/test/robustness"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // TestMixedFounders founds a cluster of two builds, which must start at the release's version. Of two founders only the

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/internal/newfields"
+	"github.com/sealane/sealane/internal/contract/newfields"
 	"github.com/sealane/sealane/internal/rules"
 )
 
@@ -124,7 +124,7 @@ func (c *fieldCheck) checkRequest(
 	}
 	switch reported := newfields.In(root.Interface()); {
 	case c.isNew(what) && len(reported) == 0:
-		c.t.Errorf("release %d ignores %s in a %s: add it to internal/newfields/added.go",
+		c.t.Errorf("release %d ignores %s in a %s: add it to internal/contract/newfields/added.go",
 			c.version, what.FullName(), request.Descriptor().Name())
 	case !c.isNew(what) && len(reported) > 0:
 		c.t.Errorf("release %d knows %s, but %q is reported as new", c.version, what.FullName(), reported)

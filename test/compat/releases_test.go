@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/internal/rules"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 //go:embed releases.txt

@@ -8,10 +8,10 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/rules"
-	"github.com/sealane/sealane/test/internal/audit"
 	"github.com/sealane/sealane/test/robustness"
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/audit"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // TestHeldUpgradeAndRollback goes to the current binary, back and forward again, and only then raises the version.

@@ -18,10 +18,10 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // clusterFixture describes all files of the nodes that a release has set up with `init` and `invite`.

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/test/compat/internal/breaks"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 // checkRemoved requires the changelog to list exactly the released items that are not among the current ones. The example

@@ -9,7 +9,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/test/robustness"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // checkVersion requires every node to report the version for the cluster and for each group.

@@ -16,9 +16,9 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
-	"github.com/sealane/sealane/test/internal/chromium"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/chromium"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 //go:embed testdata/user.js

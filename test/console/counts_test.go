@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testreceiver"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testreceiver"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 func (u *tab) seesHeadline(text string) {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 // simulation lets a real browser use a node that runs on fake time. Fake time stands still while anything in the

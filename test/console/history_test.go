@@ -16,8 +16,8 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // chartedCompany has one endpoint, billing, on a node whose shard does not count yet.

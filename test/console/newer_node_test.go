@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/newernode"
+	"github.com/sealane/sealane/test/support/newernode"
 )
 
 // serveWithNewerAPI returns the URL of today's pages in front of the API of a later release, as behind a load balancer

@@ -10,7 +10,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 // typeSlowly types into a filter, and waits after each part until the location has it.

@@ -19,9 +19,9 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testreceiver"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testreceiver"
 )
 
 const examplePayload = `{"invoice":"in_1042","amount":4900}`

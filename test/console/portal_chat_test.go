@@ -10,7 +10,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/test/testchat"
+	"github.com/sealane/sealane/test/support/testchat"
 )
 
 // startTracker starts the platform of a task tracker. Its type task.created has three versions, of which the first is

@@ -13,8 +13,8 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/test/testcert"
-	"github.com/sealane/sealane/test/testsqs"
+	"github.com/sealane/sealane/test/support/testcert"
+	"github.com/sealane/sealane/test/support/testsqs"
 )
 
 func TestPortalForms(t *testing.T) {

@@ -12,10 +12,10 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/base/access"
-	"github.com/sealane/sealane/test/testcert"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testsqs"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testcert"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testsqs"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // shopper is a customer in the portal of a platform that offers everything.

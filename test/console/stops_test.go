@@ -14,9 +14,9 @@ import (
 	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // customer is a namespace with the stream events, the consumer group workers, and the destination busy, which the push

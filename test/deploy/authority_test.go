@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/doctest"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
+	"github.com/sealane/sealane/test/support/doctest"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
 )
 
 // runOpenSSLRecipe runs the manual's commands in dir, with another domain for the hosts.

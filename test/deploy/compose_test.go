@@ -7,7 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/sealane/sealane/test/internal/realnode"
+	"github.com/sealane/sealane/test/support/realnode"
 )
 
 type composeService struct {

@@ -22,9 +22,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // controlPlane is a real etcd, API server and controller manager on loopback. The test plays the kubelet.

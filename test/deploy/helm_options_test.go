@@ -8,7 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/sealane/sealane/test/internal/programs"
+	"github.com/sealane/sealane/test/support/programs"
 )
 
 // resources renders the chart, and returns each resource as compact JSON under its kind and name.

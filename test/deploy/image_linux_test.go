@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/internal/realnode"
+	"github.com/sealane/sealane/test/support/realnode"
 )
 
 // buildah keeps images and containers in a test's directory. With chroot isolation it needs no container runtime.

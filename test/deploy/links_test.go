@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/sealane/sealane/test/doctest"
+	"github.com/sealane/sealane/test/support/doctest"
 )
 
 // checkLinks checks every page of the manual in an unpacked package.

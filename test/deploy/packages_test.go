@@ -12,9 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/testfile"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/testfile"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // The unit's command starts a cluster from the packaged settings, once their example lines are enabled.

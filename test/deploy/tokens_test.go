@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testreceiver"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testreceiver"
+	"github.com/sealane/sealane/test/support/testwait"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

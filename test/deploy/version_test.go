@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/mod/semver"
 
-	"github.com/sealane/sealane/internal/version"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/internal/contract/version"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // runVersion runs the script deploy/version of a checkout.
@@ -34,7 +34,7 @@ func TestManifestsHaveTheVersion(t *testing.T) {
 		}
 		for _, match := range found {
 			if string(match[1]) != version.Base {
-				t.Errorf("%s has the version %s, and internal/version %s", file, match[1], version.Base)
+				t.Errorf("%s has the version %s, and internal/contract/version %s", file, match[1], version.Base)
 			}
 		}
 	}
@@ -47,10 +47,10 @@ func TestVersionsRise(t *testing.T) {
 	shell := func(script string, args ...string) {
 		output(t, commandIn(checkout, "bash", append([]string{"-ec", script, "bash"}, args...)...))
 	}
-	shell(`mkdir -p deploy internal/version; cp "$1/deploy/version" deploy; git init --quiet
+	shell(`mkdir -p deploy internal/contract/version; cp "$1/deploy/version" deploy; git init --quiet
 		git config user.name test; git config user.email test@example.com; git config commit.gpgsign false`, programs.Root(t))
 	commit := func(base string) string {
-		shell(`echo "const Base = \"$1\"" >internal/version/version.go; git add .; git commit --quiet --allow-empty -m test`, base)
+		shell(`echo "const Base = \"$1\"" >internal/contract/version/version.go; git add .; git commit --quiet --allow-empty -m test`, base)
 		return runVersion(t, checkout)
 	}
 	// The released clients called themselves 0.1.0, and the chart 0.1.0 and 0.2.0.

@@ -13,9 +13,9 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/base/secret"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testscale"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

@@ -16,9 +16,9 @@ import (
 
 	"github.com/sealane/sealane/internal/base/secret"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testreceiver"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testreceiver"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

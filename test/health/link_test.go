@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // When only one link is broken, nobody is to blame, and the third node serves both ends. The advice tells a link that

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/test/testreceiver"
+	"github.com/sealane/sealane/test/support/testreceiver"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

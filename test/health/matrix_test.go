@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/base/secret"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // fault is one lasting fault of a node.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testscale"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

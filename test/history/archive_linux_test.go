@@ -16,7 +16,7 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/test/internal/realnode"
+	"github.com/sealane/sealane/test/support/realnode"
 )
 
 // archive fills three empty nodes that have the log archive, and then restores all messages by replaying it. It uses no

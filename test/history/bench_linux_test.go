@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/testcheck"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/testcheck"
 )
 
 var (

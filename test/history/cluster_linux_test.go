@@ -15,9 +15,9 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/base/secret"
 	"github.com/sealane/sealane/internal/rules"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // The kept data has the addresses of the nodes and of the receiver, so those are fixed. The port of the receiver also

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sealane/sealane/test/internal/realnode"
+	"github.com/sealane/sealane/test/support/realnode"
 )
 
 // sampleEvery bounds what a meter misses of a process that ends.

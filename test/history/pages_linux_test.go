@@ -15,7 +15,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/test/internal/chromium"
+	"github.com/sealane/sealane/test/support/chromium"
 )
 
 // stayFor is long enough for a page to refresh itself once.

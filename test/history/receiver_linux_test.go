@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/sealane/sealane/test/testreceiver"
+	"github.com/sealane/sealane/test/support/testreceiver"
 )
 
 // receiver answers for all destinations. It records nothing, and notes only the requests of the load.

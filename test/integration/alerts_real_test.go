@@ -16,13 +16,13 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/sealane/sealane/test/internal/postgres"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testfile"
-	"github.com/sealane/sealane/test/testreceiver"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/postgres"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testfile"
+	"github.com/sealane/sealane/test/support/testreceiver"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // troubledCustomer is the one of three customers whose receivers and consumers fail.

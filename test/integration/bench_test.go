@@ -6,8 +6,8 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testreceiver"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testreceiver"
 )
 
 // BenchmarkDeliver is one message from SubmitStream to a durable outcome, over sixteen lanes, with client and receiver in the same process: for

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testreceiver"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testreceiver"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // BenchmarkGuard counts the log entries, syncs and bytes of a delivered message. With one message at a time (alone),

@@ -16,9 +16,9 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testcert"
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testcert"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 // nginxRecipe returns the nginx configuration of a page under docs/reference.

@@ -8,9 +8,9 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testreceiver"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testreceiver"
 )
 
 // In a restored cluster operators can decide about the old cluster's messages, and are warned that it may have replayed

@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testcert"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testcert"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // firstEvidence sends a test event to a new webhook, and returns the evidence of its first attempt.

@@ -12,9 +12,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testreceiver"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testreceiver"
 )
 
 // verifyScript reads requests with secrets, and prints for each the libraries that accept it.

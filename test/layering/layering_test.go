@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/tools/go/packages"
 
-	"github.com/sealane/sealane/test/internal/promised"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/promised"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 var loadOnce = sync.OnceValues(func() ([]*packages.Package, error) {

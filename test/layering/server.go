@@ -8,12 +8,9 @@ var serverLayers = []string{"base", "mapping", "replica", "management", "service
 
 // serverLibraries is what every layer may import from outside the layers.
 var serverLibraries = slices.Concat(engine, []string{
-	"api/...", "internal/gen/...", "internal/catalog/...", "internal/delivery/...",
-	"internal/backoff", "internal/bootid", "internal/bug", "internal/cause", "internal/conceal", "internal/credential",
-	"internal/dialtrace", "internal/durable", "internal/egressrule", "internal/exportbody", "internal/failure",
-	"internal/fair", "internal/idempotent", "internal/input", "internal/newfields", "internal/outboxrelay",
-	"internal/overlay", "internal/redact", "internal/rules", "internal/shorter", "internal/stream", "internal/trust",
-	"internal/version",
+	"api/...", "internal/gen/...", "internal/algorithm/...", "internal/bug", "internal/catalog/...", "internal/contract/...",
+	"internal/delivery/...", "internal/input", "internal/outboxrelay", "internal/phrase/...", "internal/rules",
+	"internal/secrecy/...", "internal/stream", "internal/trust",
 })
 
 // serverRules returns the rules for package server and the layers that it assembles.
@@ -21,13 +18,14 @@ func serverRules() []rule {
 	all := slices.Concat(serverLibraries, layersUpTo("listener"))
 	rules := []rule{
 		// Packages outside the layers use these, so they must know nothing of a running node.
+		{path: "internal/base/durable"},
 		{path: "internal/base/files"},
-		{path: "internal/base/secret", may: []string{"internal/durable"}},
+		{path: "internal/base/secret", may: []string{"internal/base/durable"}},
 		{path: "internal/base/wait", may: []string{"internal/bug"}},
 
 		{path: "server", may: append([]string{"internal/parts"}, all...)},
 		{path: "internal/parts", may: all},
-		{path: "internal/offline", may: append([]string{"server"}, all...)}, // a drill starts a node
+		{path: "internal/program/offline", may: append([]string{"server"}, all...)}, // a drill starts a node
 	}
 	for _, layer := range serverLayers {
 		rules = append(rules, rule{path: "internal/" + layer + "/...", may: slices.Concat(serverLibraries, layersUpTo(layer))})

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/doctest"
-	"github.com/sealane/sealane/test/internal/sdks"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/doctest"
+	"github.com/sealane/sealane/test/support/sdks"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // applications has the guides that are written as programs. The pages of one list continue each other.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/doctest"
-	"github.com/sealane/sealane/test/internal/programs"
+	"github.com/sealane/sealane/test/support/doctest"
+	"github.com/sealane/sealane/test/support/programs"
 )
 
 // Most pages show commands that no test can run, because they need a broker, a bucket or a failure. Their names and

@@ -12,11 +12,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/internal/sink"
-	"github.com/sealane/sealane/test/doctest"
-	"github.com/sealane/sealane/test/testreceiver"
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/internal/program/sink"
+	"github.com/sealane/sealane/test/support/doctest"
+	"github.com/sealane/sealane/test/support/testreceiver"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // threeSecuredNodes takes the place of the script's second example, which starts a single node.

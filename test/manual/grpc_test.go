@@ -4,7 +4,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/sealane/sealane/test/internal/programs"
+	"github.com/sealane/sealane/test/support/programs"
 )
 
 // provideGRPCTools prepares what the guide for gRPC asks of its reader: grpcurl, jq, the directory api, and a python3

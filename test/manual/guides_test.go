@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/doctest"
+	"github.com/sealane/sealane/test/support/doctest"
 )
 
 func guides(t *testing.T) []string { return append(pagesUnder(t, "docs/guides"), "README.md") }

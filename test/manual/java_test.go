@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/internal/programs"
+	"github.com/sealane/sealane/test/support/programs"
 )
 
 const javaExamples = "examples/java"
@@ -31,7 +31,7 @@ func (s *shell) provideExamples() {
 	check(t, xml.Unmarshal([]byte(read(t, javaExamples+"/pom.xml")), &pom))
 	for _, d := range pom.Dependencies {
 		if _, err := os.Stat(filepath.Join(libraries, d.Artifact+"-"+d.Version+".jar")); err != nil {
-			t.Fatalf("pom.xml and test/internal/programs/install name different libraries: %v", err)
+			t.Fatalf("pom.xml and test/support/programs/install name different libraries: %v", err)
 		}
 	}
 

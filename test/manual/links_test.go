@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/doctest"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/doctest"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 func TestLinksInTheRepository(t *testing.T) {
@@ -61,7 +61,7 @@ func TestIndexNamesEveryPage(t *testing.T) {
 // Alerts, generated files and comments name pages by their path, which no check of links sees.
 func TestPathsInCodeAreCurrent(t *testing.T) {
 	pagePath := regexp.MustCompile(`\bdocs/[\w/-]+\.md\b`)
-	for _, name := range tracked(t, ":!*.png", ":!*testdata/*", ":!test/manual", ":!test/doctest") {
+	for _, name := range tracked(t, ":!*.png", ":!*testdata/*", ":!test/manual", ":!test/support/doctest") {
 		for _, page := range pagePath.FindAllString(read(t, name), -1) {
 			if _, err := fs.Stat(repository(t), page); err != nil {
 				t.Errorf("%s names %s, which has moved or is gone", name, page)

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testcheck"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testcheck"
 )
 
 func repository(t *testing.T) fs.FS { return os.DirFS(programs.Root(t)) }

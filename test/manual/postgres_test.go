@@ -5,8 +5,8 @@ import (
 	"os"
 	"testing"
 
-	"github.com/sealane/sealane/test/internal/postgres"
-	"github.com/sealane/sealane/test/internal/realnode"
+	"github.com/sealane/sealane/test/support/postgres"
+	"github.com/sealane/sealane/test/support/realnode"
 )
 
 const postgresPort = "5432"

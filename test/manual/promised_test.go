@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/promised"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/promised"
 )
 
 // A page shows a Go package by its import path, or by a name such as server.Config.

@@ -14,10 +14,10 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/internal/bug"
-	"github.com/sealane/sealane/test/doctest"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/peertest"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/doctest"
+	"github.com/sealane/sealane/test/support/peertest"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // shell runs the examples of one page as a reader would: in order, in one bash, in an empty directory. It changes only

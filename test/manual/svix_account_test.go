@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/sealane/sealane/test/internal/programs"
+	"github.com/sealane/sealane/test/support/programs"
 )
 
 const svixToken = "testsk_token"

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/test/doctest"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/doctest"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // The page leaves it to its reader to start a node. An import is interrupted before the page's commands run.

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/internal/management/backup"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // cutOff breaks the connection after some bytes of a response.

@@ -9,11 +9,11 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/internal/offline"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testreceiver"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/internal/program/offline"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testreceiver"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 func (s *store) apply(addr, definitions string) {

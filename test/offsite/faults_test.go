@@ -16,8 +16,8 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/internal/management/backup"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 func writeError(w http.ResponseWriter, status int, code string) {

@@ -15,10 +15,10 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/base/secret"
 	"github.com/sealane/sealane/internal/management/backup"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testcheck"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testcheck"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 func TestMain(m *testing.M) {

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/management/backup"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // schedule returns the flags for scheduled backups without the log archive.

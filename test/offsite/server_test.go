@@ -26,9 +26,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go"
 
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 const (
@@ -90,7 +90,7 @@ func serverCommand(t *testing.T, address, dir string) *exec.Cmd {
 	program := programs.Find(t, cmp.Or(os.Getenv("SEALANE_TEST_S3"), "rclone"))
 	if filepath.Base(program) == "rclone" {
 		if help, _ := exec.Command(program, "serve", "--help").Output(); !bytes.Contains(help, []byte(" s3 ")) {
-			t.Skip("this rclone is too old to serve S3; run test/internal/programs/install rclone")
+			t.Skip("this rclone is too old to serve S3; run test/support/programs/install rclone")
 		}
 		return exec.Command(program, "serve", "s3", dir, "--addr", address, "--auth-key", accessKey+","+secretKey, "--config", "")
 	}

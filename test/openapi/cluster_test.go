@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testcheck"
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testcheck"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 func document(t *testing.T) string { return filepath.Join(programs.Root(t), "api/openapi.v3.json") }

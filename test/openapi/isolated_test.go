@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
 )
 
 // The node has a network of its own, so its ports are always free.

@@ -7,9 +7,9 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 const typesProgram = `import type { components, paths } from "./sealane";

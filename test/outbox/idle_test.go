@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/outboxrelay"
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 const parkedKeys = 20_000

@@ -17,7 +17,7 @@ import (
 
 	"github.com/sealane/sealane/internal/outboxrelay"
 	"github.com/sealane/sealane/outbox"
-	"github.com/sealane/sealane/test/testreceiver"
+	"github.com/sealane/sealane/test/support/testreceiver"
 )
 
 func TestRollbackAndLateCommit(t *testing.T) {

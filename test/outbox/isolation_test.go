@@ -11,7 +11,7 @@ import (
 
 	"github.com/sealane/sealane/internal/outboxrelay"
 	"github.com/sealane/sealane/outbox"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // recordIsolation notes the isolation level of each statement that changes the outbox's rows.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/sealane/sealane/internal/outboxrelay"
 	"github.com/sealane/sealane/outbox"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 var forAll = outboxrelay.Options{PollInterval: quickly.PollInterval, ClaimTimeout: time.Second, AllNamespaces: true}

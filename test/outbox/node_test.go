@@ -10,9 +10,9 @@ import (
 
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/outbox"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testreceiver"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testreceiver"
 )
 
 func TestNodeRelaysTheExampleOnceItsDatabaseIsUp(t *testing.T) {

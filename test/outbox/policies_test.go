@@ -12,7 +12,7 @@ import (
 
 	"github.com/sealane/sealane/internal/outboxrelay"
 	"github.com/sealane/sealane/outbox"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 var roleNames = regexp.MustCompile(`\b(relay|relays|shop|anon|authenticated)\b`)

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/outboxrelay"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 const deafWarning = "notifications do not arrive"

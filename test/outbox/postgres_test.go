@@ -14,9 +14,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sealane/sealane/test/internal/postgres"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/postgres"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 const password = "hunter2-secret"

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/outbox"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testfile"
-	"github.com/sealane/sealane/test/testreceiver"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testfile"
+	"github.com/sealane/sealane/test/support/testreceiver"
 )
 
 var recording = flag.Bool("record", false, "let TestFreshTable write the last release's table into testdata")

@@ -5,7 +5,7 @@ package outbox
 import (
 	"testing"
 
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // startPrimary returns a fixture with a server of its own.

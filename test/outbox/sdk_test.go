@@ -6,8 +6,8 @@ import (
 	"os"
 	"testing"
 
-	"github.com/sealane/sealane/test/doctest"
-	"github.com/sealane/sealane/test/internal/sdks"
+	"github.com/sealane/sealane/test/support/doctest"
+	"github.com/sealane/sealane/test/support/sdks"
 )
 
 // TestInsertFromOtherLanguages runs the guide's example of each language, and a program that sets every field.

@@ -10,8 +10,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/outboxrelay"
 	"github.com/sealane/sealane/outbox"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // tomorrow has no fraction of a second, which PostgreSQL would round.

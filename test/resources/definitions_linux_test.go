@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 var definitionCount = flag.Int("definitions", 1000, "the size of the benchmarks Apply, Defaults and Rotation")

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/sealane/sealane/test/internal/realnode"
+	"github.com/sealane/sealane/test/support/realnode"
 )
 
 // More idle connections than a node may have open files, on each of its ports, take nothing from its store, its peers,

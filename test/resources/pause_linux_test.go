@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/internal/realnode"
+	"github.com/sealane/sealane/test/support/realnode"
 )
 
 var pausedCustomers = flag.Int("pause.customers", 10_000, "how many customers BenchmarkPause makes")

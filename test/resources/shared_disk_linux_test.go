@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // One customer without a quota publishes until it is refused, and goes on trying.

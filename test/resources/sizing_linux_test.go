@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // TestBytesPerMessage measures the figures of docs/internals/measurements.md: the state of one node, stopped, with

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/testreceiver"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testreceiver"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // soak is a steady sender of webhooks and entries.

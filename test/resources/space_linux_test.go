@@ -9,8 +9,8 @@ import (
 
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // simulateOnVolume runs a test with one node of the default sizes on a real volume, whose size is in MiB. Time is fake,

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // One shard fills 70% of each volume, so no node has room for a second copy of it.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 var billedCustomers = flag.Int("customers.billed", 10_000, "how many customers BenchmarkCustomersUsage makes")

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // smallVolume mounts a file system of 512 MiB. Without the right to do so it returns an ordinary directory.

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/test/internal/audit"
-	"github.com/sealane/sealane/test/testreceiver"
+	"github.com/sealane/sealane/test/support/audit"
+	"github.com/sealane/sealane/test/support/testreceiver"
 )
 
 // Audit reads the ledger of all messages, page by page, and compares it with the submitters' results and the receiver's

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/base/fault"
-	"github.com/sealane/sealane/test/internal/streamload"
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/streamload"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 var onlyFaults = flag.String("faults", "", "inject only the faults whose name matches this regular expression")

@@ -22,7 +22,7 @@
 //   - chaos_test.go runs a cluster under every fault, with the schedule in nemesis.go.
 //   - planned_test.go and unplanned_test.go measure scenarios against their goals.
 //   - health_test.go and firewall_linux_test.go break a node in part, and measure how fast a leader is replaced.
-//   - stream_test.go kills leaders and consumers under the load of test/internal/streamload.
+//   - stream_test.go kills leaders and consumers under the load of test/support/streamload.
 //   - planted_test.go plants a bug in every node, and replaces them by nodes without it.
-//   - audit.go hands the evidence to test/internal/audit, which has the final checks.
+//   - audit.go hands the evidence to test/support/audit, which has the final checks.
 package robustness

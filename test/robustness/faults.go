@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/base/fault"
-	"github.com/sealane/sealane/test/testapi"
+	"github.com/sealane/sealane/test/support/testapi"
 )
 
 // Faults controls the faults injected into one node of the fault build. It remembers them, so that they can be applied

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/internal/audit"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/testcheck"
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/audit"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/testcheck"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 var loopback = flag.Bool("loopback", false, "run the nodes on loopback, also where network namespaces are available")

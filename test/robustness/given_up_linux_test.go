@@ -11,9 +11,9 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // TestNodeFromASnapshotLosesNothingSilently does what the manual forbids. n1 and n2 acknowledge messages and a

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/test/internal/audit"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/audit"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // Stream is one kind of message that a load submits.

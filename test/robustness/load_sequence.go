@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/test/internal/audit"
+	"github.com/sealane/sealane/test/support/audit"
 )
 
 // streamer is a Submitter that can open a stream. With any other, a Load submits single messages only.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // Fault is one kind of injected failure.

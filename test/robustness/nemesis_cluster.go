@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // clusterFaults are leaders and replicas that move, nodes that come and go, and damaged directories.

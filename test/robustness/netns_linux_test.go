@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // TestNamespaces checks that each cut blocks exactly the intended traffic.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // rounds is how often a scenario is repeated.

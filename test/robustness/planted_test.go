@@ -16,11 +16,11 @@ import (
 	"github.com/sealane/sealane/internal/base/fault"
 	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/test/internal/audit"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/audit"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // TestPlantedBug sets off a bug in shard 0 of three nodes under load. The nodes stay up, also through a restart, and

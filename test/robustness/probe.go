@@ -11,7 +11,7 @@ import (
 
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/test/internal/audit"
+	"github.com/sealane/sealane/test/support/audit"
 )
 
 // Probe writes a message to one shard at short intervals, and so knows when the shard takes writes, and when it sends.

@@ -14,13 +14,13 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/sealane/sealane/test/peertest"
-	"github.com/sealane/sealane/test/testapi"
+	"github.com/sealane/sealane/test/support/peertest"
+	"github.com/sealane/sealane/test/support/testapi"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // Spec is how a process is started and reached.

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sealane/sealane/test/internal/audit"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/audit"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // watch is what Readers and Registers have in common: workers that read on random members, and what they have found.

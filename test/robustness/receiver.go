@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sealane/sealane/test/testreceiver"
+	"github.com/sealane/sealane/test/support/testreceiver"
 )
 
 // Receiver behaviours other than responding with a status.

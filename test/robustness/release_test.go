@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/internal/base/fault"
-	"github.com/sealane/sealane/test/internal/programs"
+	"github.com/sealane/sealane/test/support/programs"
 )
 
 // TestReleaseHasNoFaults inspects both builds: the fault injection code is in the fault build, and none of it is in the

@@ -12,10 +12,10 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/test/internal/audit"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/audit"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // mayGrow bounds how much a node's memory may grow during a replay, from just after the dead letters were made. It

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/sealane/sealane/internal/base/fault"
-	"github.com/sealane/sealane/test/peertest"
+	"github.com/sealane/sealane/test/support/peertest"
 )
 
 // Site holds a node's addresses, and how a test connects to them.

@@ -11,9 +11,9 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/test/internal/audit"
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/audit"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )

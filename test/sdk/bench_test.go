@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/sdks"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/sdks"
 )
 
 var benchEntries = flag.Int("entries", 300_000, "how many entries BenchmarkClients sends with each client, in whole thousands")

@@ -3,7 +3,7 @@ package sdk
 import (
 	"testing"
 
-	"github.com/sealane/sealane/test/internal/sdks"
+	"github.com/sealane/sealane/test/support/sdks"
 )
 
 // scenarios run for every client. The one that waits longest is first.

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/test/testapi"
+	"github.com/sealane/sealane/test/support/testapi"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

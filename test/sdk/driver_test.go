@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // command is what a driver is told to do. It reports events meanwhile, and the event "end" last.

@@ -12,12 +12,12 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/sealane/sealane/test/doctest"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/internal/sdks"
-	"github.com/sealane/sealane/test/testreceiver"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/doctest"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/sdks"
+	"github.com/sealane/sealane/test/support/testreceiver"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 var extensions = map[string]string{"python": ".py", "ts": ".mjs"}

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/internal/version"
-	"github.com/sealane/sealane/test/internal/sdks"
-	"github.com/sealane/sealane/test/newernode"
+	"github.com/sealane/sealane/internal/contract/version"
+	"github.com/sealane/sealane/test/support/newernode"
+	"github.com/sealane/sealane/test/support/sdks"
 )
 
 // TestUnknownEnumValues makes every plain call of each client against a node of a later release. None may fail, and the

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/internal/realnode"
+	"github.com/sealane/sealane/test/support/realnode"
 )
 
 // startNginx puts nginx with its defaults before the URLs and Addrs of some nodes, and returns its own in their place.

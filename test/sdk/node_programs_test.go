@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/internal/sdks"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/sdks"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // nodePrograms runs programs that use the TypeScript client as users do.

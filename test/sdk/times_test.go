@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sealane/sealane/test/testapi"
+	"github.com/sealane/sealane/test/support/testapi"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

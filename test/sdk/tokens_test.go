@@ -9,10 +9,10 @@ import (
 
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/trust"
-	"github.com/sealane/sealane/test/internal/realnode"
-	"github.com/sealane/sealane/test/testissuer"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testissuer"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testwait"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/test/internal/realnode"
+	"github.com/sealane/sealane/test/support/realnode"
 )
 
 var dropped = fault{drop: true}

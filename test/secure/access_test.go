@@ -24,9 +24,9 @@ import (
 	"github.com/sealane/sealane/internal/catalog"
 	peerv1 "github.com/sealane/sealane/internal/gen/sealane/peer/v1"
 	"github.com/sealane/sealane/internal/trust"
-	"github.com/sealane/sealane/test/testcert"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testcert"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 func (c *cluster) admin() access.Key { return c.Credentials.Keys[testnode.Admin.Name] }

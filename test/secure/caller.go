@@ -17,7 +17,7 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/replication/peer"
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 // Caller is a process that calls a peer port with whatever it has.

@@ -16,8 +16,8 @@ import (
 	"github.com/sealane/sealane/internal/catalog"
 	peerv1 "github.com/sealane/sealane/internal/gen/sealane/peer/v1"
 	"github.com/sealane/sealane/internal/trust"
-	"github.com/sealane/sealane/test/testcert"
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/support/testcert"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 // caller is a Caller in a test.

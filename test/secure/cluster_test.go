@@ -9,9 +9,9 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testcert"
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testcert"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 // cluster is nodes with TLS and authentication, each with a directory of its own files.

@@ -4,10 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/internal/audit"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testreceiver"
+	"github.com/sealane/sealane/test/support/audit"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testreceiver"
 )
 
 // This is also the example of test/README.md.

@@ -14,11 +14,11 @@ import (
 	"github.com/sealane/sealane/internal/base/secret"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/internal/audit"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testreceiver"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/audit"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testreceiver"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // load submits to a signed webhook until the function that it returns is called, which then audits every message.

@@ -9,10 +9,10 @@ import (
 
 	"github.com/sealane/sealane/internal/base/secret"
 	"github.com/sealane/sealane/internal/trust"
-	"github.com/sealane/sealane/test/testcert"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testcert"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 func TestAnotherServiceCannotJoin(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"github.com/sealane/sealane/shard"
 	"github.com/sealane/sealane/shard/check"
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/shardtest"
-	"github.com/sealane/sealane/test/storagetest"
+	"github.com/sealane/sealane/test/support/shardtest"
+	"github.com/sealane/sealane/test/support/storagetest"
 )
 
 // group is the number under which a member's store keeps the shard.

@@ -11,9 +11,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/testbuild"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/testbuild"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // isolatedVariable is set in the copy of the test binary that runs in the namespaces.

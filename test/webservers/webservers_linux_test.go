@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/sealane/sealane/test/testreceiver"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testreceiver"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 const backlog = 600

@@ -15,7 +15,7 @@ import (
 
 	"github.com/sealane/sealane/client/clienttest"
 	"github.com/sealane/sealane/internal/bug"
-	"github.com/sealane/sealane/test/testbuild"
+	"github.com/sealane/sealane/test/support/testbuild"
 )
 
 // binary is the path of the sealane command. It is written only before the first example.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 // All mistakes in a file of principals are reported at once, each with its principal. A value given in place of a hash

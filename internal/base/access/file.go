@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/internal/input"
+	"github.com/sealane/sealane/internal/secrecy/conceal"
 )
 
 // ErrFile is wrapped by every problem of a file of principals; the text names the principal and the field.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/testcheck"
+	"github.com/sealane/sealane/test/support/testcheck"
 )
 
 var must = testcheck.NoError

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/trust"
-	"github.com/sealane/sealane/test/testcert"
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/testcert"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 const day = 24 * time.Hour

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/egressrule"
+	"github.com/sealane/sealane/internal/delivery/egressrule"
 )
 
 // maxEgressItems bounds the rules, and the bypasses, because nodes send them to each other with every greeting.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 func TestSet(t *testing.T) {

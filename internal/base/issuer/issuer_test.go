@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/testfile"
-	"github.com/sealane/sealane/test/testissuer"
+	"github.com/sealane/sealane/test/support/testfile"
+	"github.com/sealane/sealane/test/support/testissuer"
 )
 
 // fetched returns a provider after one fetch from a server, in whose answers $self stands for its own address.

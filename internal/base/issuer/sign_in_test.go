@@ -11,7 +11,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 // literalProvider compares the Basic header with its secret without unescaping it. It answers with the error that the

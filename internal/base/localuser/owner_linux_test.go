@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sealane/sealane/internal/base/apierr"
-	"github.com/sealane/sealane/test/testcheck"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testcheck"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 var check = testcheck.NoError

@@ -9,7 +9,7 @@ import (
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/metricstest"
+	"github.com/sealane/sealane/test/support/metricstest"
 )
 
 // The three side effects are counted apart, an outcome once, and later evidence in a series of its own.

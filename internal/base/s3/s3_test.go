@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 func FuzzParse(f *testing.F) {

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/sealane/sealane/internal/durable"
+	"github.com/sealane/sealane/internal/base/durable"
 )
 
 // KeyFileName is the name under which a directory keeps its cluster keys.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/catalog/plan"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 var seedCount = flag.Int("seeds", 20, "number of fixed seeds of each simulation")

@@ -13,8 +13,8 @@ import (
 	"github.com/sealane/sealane/internal/catalog/plan"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/test/shardtest"
-	"github.com/sealane/sealane/test/testcheck"
+	"github.com/sealane/sealane/test/support/shardtest"
+	"github.com/sealane/sealane/test/support/testcheck"
 )
 
 var must = testcheck.NoError

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/sealane/sealane/internal/delivery"
-	"github.com/sealane/sealane/internal/exportbody"
+	"github.com/sealane/sealane/internal/delivery/exportbody"
 	"github.com/sealane/sealane/shard/record"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"syscall"
 
-	"github.com/sealane/sealane/internal/egressrule"
+	"github.com/sealane/sealane/internal/delivery/egressrule"
 )
 
 // notPublic lists the networks that are private, unroutable or embed another address, and that netip has no predicate

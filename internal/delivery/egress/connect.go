@@ -15,8 +15,8 @@ import (
 
 	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/delivery"
-	"github.com/sealane/sealane/internal/dialtrace"
-	"github.com/sealane/sealane/internal/egressrule"
+	"github.com/sealane/sealane/internal/delivery/dialtrace"
+	"github.com/sealane/sealane/internal/delivery/egressrule"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	"github.com/sealane/sealane/internal/delivery"
-	"github.com/sealane/sealane/internal/failure"
+	"github.com/sealane/sealane/internal/phrase/failure"
 )
 
 // Classes of failures to connect that all adapters share.

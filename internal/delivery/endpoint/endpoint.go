@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"github.com/sealane/sealane/internal/egressrule"
+	"github.com/sealane/sealane/internal/delivery/egressrule"
 	"github.com/sealane/sealane/policy"
 )
 

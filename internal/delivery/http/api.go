@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/delivery"
-	"github.com/sealane/sealane/internal/redact"
+	"github.com/sealane/sealane/internal/secrecy/redact"
 )
 
 // API makes a target call a service's HTTP API in place of a webhook. The API builds each request and reads each

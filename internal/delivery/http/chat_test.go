@@ -14,8 +14,8 @@ import (
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/delivery/chat"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/test/testchat"
-	"github.com/sealane/sealane/test/testreceiver"
+	"github.com/sealane/sealane/test/support/testchat"
+	"github.com/sealane/sealane/test/support/testreceiver"
 )
 
 // withTexts has a catalog in which only the type said has a text.

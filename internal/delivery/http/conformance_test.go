@@ -4,7 +4,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/sealane/sealane/test/deliverytest"
+	"github.com/sealane/sealane/test/support/deliverytest"
 )
 
 // TestConformance over plain HTTP/1, HTTP/1 over TLS, and HTTP/2.

@@ -20,10 +20,10 @@ import (
 
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/test/deliverytest"
-	"github.com/sealane/sealane/test/testcert"
-	"github.com/sealane/sealane/test/testscale"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/deliverytest"
+	"github.com/sealane/sealane/test/support/testcert"
+	"github.com/sealane/sealane/test/support/testscale"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // ending is a way in which a server ends a connection.

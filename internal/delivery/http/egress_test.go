@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/delivery/egress"
-	"github.com/sealane/sealane/internal/egressrule"
+	"github.com/sealane/sealane/internal/delivery/egressrule"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/test/deliverytest"
+	"github.com/sealane/sealane/test/support/deliverytest"
 )
 
 // openForTwo opens one specification on one adapter for the namespaces default and acme. Each rule is a namespace and

@@ -11,7 +11,7 @@ import (
 
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/delivery/egress"
-	"github.com/sealane/sealane/internal/redact"
+	"github.com/sealane/sealane/internal/secrecy/redact"
 	"github.com/sealane/sealane/policy"
 )
 

@@ -14,8 +14,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/sealane/sealane/internal/redact"
-	"github.com/sealane/sealane/test/deliverytest"
+	"github.com/sealane/sealane/internal/secrecy/redact"
+	"github.com/sealane/sealane/test/support/deliverytest"
 )
 
 func TestResponseBody(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/test/deliverytest"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/deliverytest"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // TestFrameRows are the rows that only HTTP/2 has (H17, H18), and the common ones over it, each as the first and as the second request of a

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/test/deliverytest"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/deliverytest"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // distantServer closes idle connections on simulated time. A request that is sent in the last round trip before the

@@ -14,7 +14,7 @@ import (
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/delivery/egress"
 	"github.com/sealane/sealane/internal/delivery/oauth"
-	"github.com/sealane/sealane/test/deliverytest"
+	"github.com/sealane/sealane/test/support/deliverytest"
 )
 
 func grant(url string) *OAuth2 {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/internal/bug"
-	"github.com/sealane/sealane/test/deliverytest"
+	"github.com/sealane/sealane/test/support/deliverytest"
 )
 
 // buggyNetwork makes one connection, which panics at a place.

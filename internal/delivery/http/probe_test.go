@@ -11,7 +11,7 @@ import (
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/delivery/egress"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/test/deliverytest"
+	"github.com/sealane/sealane/test/support/deliverytest"
 )
 
 // probeOf is a probe of a receiver with the rules of the tests below: 200 found, 404 absent.

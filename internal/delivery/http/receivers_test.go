@@ -19,7 +19,7 @@ import (
 
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/delivery/egress"
-	"github.com/sealane/sealane/test/deliverytest"
+	"github.com/sealane/sealane/test/support/deliverytest"
 )
 
 // recordNames answers one request on each connection, and returns the header names of each as they were sent.

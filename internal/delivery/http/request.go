@@ -18,7 +18,7 @@ import (
 
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/delivery/endpoint"
-	"github.com/sealane/sealane/internal/exportbody"
+	"github.com/sealane/sealane/internal/delivery/exportbody"
 )
 
 // errUnbuildable means that the message's own content cannot be put into an HTTP request (rule HTTP_H2).

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/delivery"
-	"github.com/sealane/sealane/internal/redact"
+	"github.com/sealane/sealane/internal/secrecy/redact"
 	"github.com/sealane/sealane/policy"
 )
 

@@ -23,12 +23,12 @@ import (
 	"golang.org/x/net/http/httpguts"
 	"golang.org/x/net/idna"
 
-	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/delivery/chat"
 	"github.com/sealane/sealane/internal/delivery/egress"
-	"github.com/sealane/sealane/internal/egressrule"
-	"github.com/sealane/sealane/internal/redact"
+	"github.com/sealane/sealane/internal/delivery/egressrule"
+	"github.com/sealane/sealane/internal/secrecy/conceal"
+	"github.com/sealane/sealane/internal/secrecy/redact"
 )
 
 // Kind is the adapter's name in destinations.

@@ -16,7 +16,7 @@ import (
 	"github.com/sealane/sealane/internal/delivery/egress"
 	"github.com/sealane/sealane/internal/delivery/http/h2"
 	"github.com/sealane/sealane/internal/delivery/oauth"
-	"github.com/sealane/sealane/internal/redact"
+	"github.com/sealane/sealane/internal/secrecy/redact"
 )
 
 // Target keeps the connections to one URL.

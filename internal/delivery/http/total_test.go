@@ -11,7 +11,7 @@ import (
 
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/delivery/egress"
-	"github.com/sealane/sealane/test/deliverytest"
+	"github.com/sealane/sealane/test/support/deliverytest"
 )
 
 // The targets of one node share a connection limit, so that many destinations cannot use up the node's file

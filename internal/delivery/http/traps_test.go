@@ -17,8 +17,8 @@ import (
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/delivery/egress"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/test/deliverytest"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/deliverytest"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 func is(o delivery.Outcome, rule string, side policy.SideEffect, d policy.Disposition, class string) bool {

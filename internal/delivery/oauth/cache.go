@@ -11,7 +11,7 @@ import (
 
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/delivery/egress"
-	"github.com/sealane/sealane/internal/redact"
+	"github.com/sealane/sealane/internal/secrecy/redact"
 )
 
 // recentSuccess is how long after a token's last 2xx a 403 is attributed to the message rather than to the token.

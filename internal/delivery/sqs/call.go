@@ -13,7 +13,7 @@ import (
 
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/delivery/endpoint"
-	"github.com/sealane/sealane/internal/exportbody"
+	"github.com/sealane/sealane/internal/delivery/exportbody"
 
 	webhook "github.com/sealane/sealane/internal/delivery/http"
 )

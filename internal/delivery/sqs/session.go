@@ -20,7 +20,7 @@ import (
 
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/delivery/egress"
-	"github.com/sealane/sealane/internal/redact"
+	"github.com/sealane/sealane/internal/secrecy/redact"
 )
 
 // The error classes of failures to obtain credentials.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
-	"github.com/sealane/sealane/test/deliverytest"
-	"github.com/sealane/sealane/test/testsqs"
+	"github.com/sealane/sealane/test/support/deliverytest"
+	"github.com/sealane/sealane/test/support/testsqs"
 )
 
 // inMemory answers the requests for any host, without a connection.

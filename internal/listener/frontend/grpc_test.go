@@ -21,7 +21,7 @@ import (
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/shard/record"
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/metricstest"
+	"github.com/sealane/sealane/test/support/metricstest"
 )
 
 // A panic becomes an error response and a log line, and does not end the process. The node's own failures are logged

@@ -9,7 +9,7 @@ import (
 
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 func TestTroubledDestinationsKeepTheirNames(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sealane/sealane/internal/backoff"
+	"github.com/sealane/sealane/internal/algorithm/backoff"
 	"github.com/sealane/sealane/internal/base/config"
 	"github.com/sealane/sealane/internal/base/process"
 	"github.com/sealane/sealane/internal/base/s3"

@@ -20,10 +20,10 @@ import (
 	"github.com/sealane/sealane/internal/management/backup"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testfile"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testfile"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // machine returns a machine whose node has its data in dir, or in memory if dir is empty.

@@ -7,8 +7,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/sealane/sealane/internal/base/durable"
 	"github.com/sealane/sealane/internal/base/location"
-	"github.com/sealane/sealane/internal/durable"
 )
 
 // directory is a folder of the file system.

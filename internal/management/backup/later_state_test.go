@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/testcheck"
+	"github.com/sealane/sealane/test/support/testcheck"
 )
 
 func TestScratchStateKeepsItsChangesWhenItIsCompacted(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/base/location"
 	"github.com/sealane/sealane/internal/management/backup"
-	"github.com/sealane/sealane/test/testcheck"
+	"github.com/sealane/sealane/test/support/testcheck"
 )
 
 var must = testcheck.NoError

@@ -7,7 +7,7 @@ import (
 
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/cause"
+	"github.com/sealane/sealane/internal/contract/cause"
 
 	peerv1 "github.com/sealane/sealane/internal/gen/sealane/peer/v1"
 )

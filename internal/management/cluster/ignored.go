@@ -10,9 +10,9 @@ import (
 
 	"github.com/sealane/sealane/internal/base/config"
 	"github.com/sealane/sealane/internal/base/wait"
-	"github.com/sealane/sealane/internal/base/wording"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/egressrule"
+	"github.com/sealane/sealane/internal/delivery/egressrule"
+	"github.com/sealane/sealane/internal/phrase/wording"
 	"github.com/sealane/sealane/internal/replica/group"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/base/config"
 	"github.com/sealane/sealane/internal/base/wait"
-	"github.com/sealane/sealane/internal/cause"
+	"github.com/sealane/sealane/internal/contract/cause"
 	"github.com/sealane/sealane/internal/replica/peers"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/sealane/sealane/internal/base/config"
 	"github.com/sealane/sealane/internal/base/wait"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/cause"
+	"github.com/sealane/sealane/internal/contract/cause"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/peers"
 	"github.com/sealane/sealane/internal/rules"

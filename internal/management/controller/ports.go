@@ -13,7 +13,7 @@ import (
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/catalog/plan"
-	"github.com/sealane/sealane/internal/cause"
+	"github.com/sealane/sealane/internal/contract/cause"
 	"github.com/sealane/sealane/internal/management/membership"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/replication"

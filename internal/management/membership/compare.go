@@ -11,7 +11,7 @@ import (
 
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/catalog/plan"
-	"github.com/sealane/sealane/internal/cause"
+	"github.com/sealane/sealane/internal/contract/cause"
 	"github.com/sealane/sealane/replication"
 )
 

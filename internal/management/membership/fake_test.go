@@ -16,7 +16,7 @@ import (
 	"github.com/sealane/sealane/internal/management/membership"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // fake is a cluster behind the driver's ports: the real control state machine, and a model of each Raft group. Nodes obey the recorded

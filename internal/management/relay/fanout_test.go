@@ -8,7 +8,7 @@ import (
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 func TestFanOutEndsWithItsPartition(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sealane/sealane/internal/fair"
+	"github.com/sealane/sealane/internal/algorithm/fair"
 )
 
 // share limits how many entries a partition has in flight to the lanes while namespaces compete for a shard. A burst of

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/internal/fair"
+	"github.com/sealane/sealane/internal/algorithm/fair"
 )
 
 func TestShareOutlastsAShardThatHangs(t *testing.T) {

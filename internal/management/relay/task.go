@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sealane/sealane/internal/backoff"
+	"github.com/sealane/sealane/internal/algorithm/backoff"
 	"github.com/sealane/sealane/internal/base/wait"
 	"github.com/sealane/sealane/internal/bug"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/management/runner"
 	"github.com/sealane/sealane/internal/rules"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // control is a control group with the real state machine and no log.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/sealane/sealane/internal/base/finding"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/cause"
+	"github.com/sealane/sealane/internal/contract/cause"
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/policy"

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/base/finding"
-	"github.com/sealane/sealane/internal/base/wording"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/catalog/plan"
 	"github.com/sealane/sealane/internal/management/vitals"
+	"github.com/sealane/sealane/internal/phrase/wording"
 	"github.com/sealane/sealane/internal/replica/group"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/base/finding"
-	"github.com/sealane/sealane/internal/base/wording"
+	"github.com/sealane/sealane/internal/phrase/wording"
 
 	peerv1 "github.com/sealane/sealane/internal/gen/sealane/peer/v1"
 )

@@ -16,9 +16,9 @@ import (
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/delivery/chat"
+	"github.com/sealane/sealane/internal/delivery/egressrule"
 	"github.com/sealane/sealane/internal/delivery/endpoint"
 	webhook "github.com/sealane/sealane/internal/delivery/http"
-	"github.com/sealane/sealane/internal/egressrule"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/shard/command"
 )

@@ -8,9 +8,9 @@ import (
 
 	"github.com/sealane/sealane/internal/base/secret"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/internal/mapping/request"
+	"github.com/sealane/sealane/internal/secrecy/conceal"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

@@ -5,7 +5,7 @@ import (
 	"crypto/x509"
 
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/conceal"
+	"github.com/sealane/sealane/internal/secrecy/conceal"
 )
 
 // Warnings reports a secret that has been given as the name of a variable.

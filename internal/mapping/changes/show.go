@@ -13,9 +13,9 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/internal/mapping/hide"
+	"github.com/sealane/sealane/internal/secrecy/conceal"
 	"github.com/sealane/sealane/policy"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"

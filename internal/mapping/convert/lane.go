@@ -8,7 +8,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/delivery"
-	"github.com/sealane/sealane/internal/failure"
+	"github.com/sealane/sealane/internal/phrase/failure"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/host"

@@ -17,7 +17,7 @@ import (
 	"github.com/sealane/sealane/internal/base/access"
 	"github.com/sealane/sealane/internal/base/secret"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/conceal"
+	"github.com/sealane/sealane/internal/secrecy/conceal"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/sealane/sealane/internal/base/access"
-	"github.com/sealane/sealane/internal/conceal"
-	"github.com/sealane/sealane/internal/redact"
+	"github.com/sealane/sealane/internal/secrecy/conceal"
+	"github.com/sealane/sealane/internal/secrecy/redact"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/sealane/sealane/internal/base/secret"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/mapping/convert"
-	"github.com/sealane/sealane/internal/redact"
+	"github.com/sealane/sealane/internal/secrecy/redact"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

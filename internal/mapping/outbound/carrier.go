@@ -17,7 +17,7 @@ import (
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/delivery/chat"
-	"github.com/sealane/sealane/internal/egressrule"
+	"github.com/sealane/sealane/internal/delivery/egressrule"
 	peerv1 "github.com/sealane/sealane/internal/gen/sealane/peer/v1"
 	"github.com/sealane/sealane/internal/mapping/adapter"
 	"github.com/sealane/sealane/internal/mapping/adapter/kinds"

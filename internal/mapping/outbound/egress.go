@@ -9,7 +9,7 @@ import (
 
 	"github.com/sealane/sealane/internal/base/finding"
 	"github.com/sealane/sealane/internal/base/wait"
-	"github.com/sealane/sealane/internal/dialtrace"
+	"github.com/sealane/sealane/internal/delivery/dialtrace"
 
 	peerv1 "github.com/sealane/sealane/internal/gen/sealane/peer/v1"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/sealane/sealane/internal/base/wait"
 	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/delivery"
-	"github.com/sealane/sealane/internal/dialtrace"
+	"github.com/sealane/sealane/internal/delivery/dialtrace"
 	"github.com/sealane/sealane/internal/mapping/adapter/httpkind"
 
 	peerv1 "github.com/sealane/sealane/internal/gen/sealane/peer/v1"

@@ -10,7 +10,7 @@ import (
 	"github.com/sealane/sealane/internal/base/wait"
 	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/cause"
+	"github.com/sealane/sealane/internal/contract/cause"
 	"github.com/sealane/sealane/internal/replica/peers"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/storage"

@@ -1,8 +1,8 @@
 package group
 
 import (
+	"github.com/sealane/sealane/internal/algorithm/overlay"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/overlay"
 	"github.com/sealane/sealane/shard/logcodec"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/sealane/sealane/internal/base/config"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/cause"
+	"github.com/sealane/sealane/internal/contract/cause"
 	"github.com/sealane/sealane/internal/replica/stateversion"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/replication"

@@ -9,7 +9,7 @@ import (
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // The first request may come at any step of an entry's apply, and that entry must be counted once.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/base/config"
-	"github.com/sealane/sealane/internal/bootid"
 	"github.com/sealane/sealane/internal/catalog"
+	"github.com/sealane/sealane/internal/catalog/bootid"
 	"github.com/sealane/sealane/storage"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/replication"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // TestContacts: a node is silent from its first missing answer until the recorded replica answers; another directory under its name does not count.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/base/process"
-	"github.com/sealane/sealane/internal/bootid"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/cause"
+	"github.com/sealane/sealane/internal/catalog/bootid"
+	"github.com/sealane/sealane/internal/contract/cause"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/replication/peer"
 	"github.com/sealane/sealane/storage"

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/internal/base/process"
-	"github.com/sealane/sealane/internal/bootid"
-	"github.com/sealane/sealane/internal/cause"
+	"github.com/sealane/sealane/internal/catalog/bootid"
+	"github.com/sealane/sealane/internal/contract/cause"
 	"github.com/sealane/sealane/replication/peer"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/sealane/sealane/internal/base/config"
 	"github.com/sealane/sealane/internal/base/wait"
-	"github.com/sealane/sealane/internal/cause"
+	"github.com/sealane/sealane/internal/contract/cause"
 
 	peerv1 "github.com/sealane/sealane/internal/gen/sealane/peer/v1"
 )

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sealane/sealane/internal/credential"
 	"github.com/sealane/sealane/internal/mapping/adapter/httpkind"
 	"github.com/sealane/sealane/internal/mapping/request"
+	"github.com/sealane/sealane/internal/secrecy/credential"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/sealane/sealane/internal/base/process"
 	"github.com/sealane/sealane/internal/base/quota"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/cause"
+	"github.com/sealane/sealane/internal/contract/cause"
 	"github.com/sealane/sealane/internal/management/admission"
 	"github.com/sealane/sealane/internal/management/cluster"
 	"github.com/sealane/sealane/internal/mapping/outbound"

@@ -3,9 +3,9 @@ package platformapi
 import (
 	"strings"
 
-	"github.com/sealane/sealane/internal/base/wording"
 	"github.com/sealane/sealane/internal/delivery/chat"
 	"github.com/sealane/sealane/internal/mapping/request"
+	"github.com/sealane/sealane/internal/phrase/wording"
 	"github.com/sealane/sealane/internal/replica/definitions"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"

@@ -18,13 +18,13 @@ import (
 
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/base/config"
-	"github.com/sealane/sealane/internal/base/wording"
-	"github.com/sealane/sealane/internal/credential"
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/internal/mapping/request"
+	"github.com/sealane/sealane/internal/phrase/shorter"
+	"github.com/sealane/sealane/internal/phrase/wording"
 	"github.com/sealane/sealane/internal/replica/definitions"
+	"github.com/sealane/sealane/internal/secrecy/credential"
 	"github.com/sealane/sealane/internal/service/accessapi"
-	"github.com/sealane/sealane/internal/shorter"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

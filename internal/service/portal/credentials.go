@@ -14,9 +14,9 @@ import (
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/base/secret"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/credential"
 	"github.com/sealane/sealane/internal/mapping/hide"
 	"github.com/sealane/sealane/internal/mapping/sealing"
+	"github.com/sealane/sealane/internal/secrecy/credential"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

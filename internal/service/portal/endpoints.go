@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sealane/sealane/internal/base/apierr"
-	"github.com/sealane/sealane/internal/credential"
 	"github.com/sealane/sealane/internal/mapping/request"
+	"github.com/sealane/sealane/internal/secrecy/credential"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

@@ -9,8 +9,8 @@ import (
 
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/credential"
 	"github.com/sealane/sealane/internal/mapping/adapter/sqskind"
+	"github.com/sealane/sealane/internal/secrecy/credential"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

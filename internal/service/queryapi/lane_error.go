@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/internal/failure"
 	"github.com/sealane/sealane/internal/mapping/convert"
+	"github.com/sealane/sealane/internal/phrase/failure"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/shard/record"
 )

@@ -3,8 +3,8 @@ package sendstatus
 import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/failure"
 	"github.com/sealane/sealane/internal/mapping/convert"
+	"github.com/sealane/sealane/internal/phrase/failure"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/record"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/internal/failure"
+	"github.com/sealane/sealane/internal/phrase/failure"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/lane"

@@ -8,8 +8,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/sealane/sealane/internal/base/wording"
 	"github.com/sealane/sealane/internal/catalog"
+	"github.com/sealane/sealane/internal/phrase/wording"
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"

@@ -3,8 +3,8 @@ package probe
 import (
 	"time"
 
-	"github.com/sealane/sealane/internal/backoff"
-	"github.com/sealane/sealane/internal/minheap"
+	"github.com/sealane/sealane/internal/algorithm/backoff"
+	"github.com/sealane/sealane/internal/algorithm/minheap"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/host/pace"
 	"github.com/sealane/sealane/shard/host/stamp"

@@ -97,7 +97,7 @@ var outside = map[string]string{
 		PublishRequest.content_type PublishRequest.traceparent PublishRequest.tracestate
 		SubmitRequest.content_type SubmitRequest.traceparent SubmitRequest.tracestate SubmitRequest.headers`,
 
-	"It says how a request travels, not whether it is sent. test/deliverytest holds every adapter to the same outcomes.": `
+	"It says how a request travels, not whether it is sent. test/support/deliverytest holds every adapter to the same outcomes.": `
 		Destination.kafka Destination.nats Destination.redis Destination.grpc Destination.sqs
 		HttpTarget.headers HttpTarget.secret_headers HttpTarget.forward_headers HttpTarget.header_case HttpTarget.tls
 		HttpTarget.method HttpTarget.version HttpTarget.basic_auth HttpTarget.oauth2 HttpTarget.signing

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/test/model"
-	"github.com/sealane/sealane/test/testfile"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testfile"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/test/model"
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 // simulated is three nodes from init with default settings, on fake time.

@@ -15,12 +15,12 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/sealane/sealane/outbox"
-	"github.com/sealane/sealane/test/internal/postgres"
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/internal/realnode"
 	"github.com/sealane/sealane/test/model"
-	"github.com/sealane/sealane/test/testcheck"
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/postgres"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/realnode"
+	"github.com/sealane/sealane/test/support/testcheck"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 func TestMain(m *testing.M) {

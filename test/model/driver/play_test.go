@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/sealane/sealane/test/model"
-	"github.com/sealane/sealane/test/testreceiver"
-	"github.com/sealane/sealane/test/testwait"
+	"github.com/sealane/sealane/test/support/testreceiver"
+	"github.com/sealane/sealane/test/support/testwait"
 )
 
 // cluster is what differs between the two drivers.

@@ -9,7 +9,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/test/model"
-	"github.com/sealane/sealane/test/testreceiver"
+	"github.com/sealane/sealane/test/support/testreceiver"
 )
 
 // statuses has the answer of a receiver with each behaviour. One that hangs ends the connection, since Sealane treats a

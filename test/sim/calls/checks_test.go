@@ -15,9 +15,9 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/internal/offline"
-	"github.com/sealane/sealane/test/internal/audit"
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/internal/program/offline"
+	"github.com/sealane/sealane/test/support/audit"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 // Without a fault, each of these answers is a bug.

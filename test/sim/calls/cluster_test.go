@@ -9,7 +9,7 @@ import (
 	"github.com/sealane/sealane/internal/base/access"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 // nodeIDs has four nodes, so that each shard has a node without a replica. A minimal request names the first, which is

@@ -97,7 +97,7 @@ func allGoals() (goals []goal) {
 				goals = append(goals, g)
 			}
 			if slices.Contains(names, "sqs") {
-				return // the receiver is no queue; TestPortalOffers in nodetest has one
+				return // the receiver is no queue; TestPortalOffers in test/node has one
 			}
 			for _, g.value = range enumOf(fields[len(fields)-1]) {
 				goals = append(goals, g)

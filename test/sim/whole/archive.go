@@ -12,9 +12,9 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/management/backup"
 	"github.com/sealane/sealane/internal/rules"
-	"github.com/sealane/sealane/test/internal/audit"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/support/audit"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 // In a run with the log archive, the cluster begins at the apply version before the archive's, and is upgraded under

@@ -6,7 +6,7 @@
 // says.
 //
 // whole_test.go lists the kinds of runs, run.go is one run, nemesis.go has the faults, and audit.go hands the
-// evidence to test/internal/audit.
+// evidence to test/support/audit.
 // desk.go adds the work of a support team, in a namespace with an audit of its own.
 // calendar.go adds a customer whose events have times and versions, likewise.
 // distance.go adds round trips and slow syncs.

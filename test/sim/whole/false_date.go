@@ -8,8 +8,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/shard/host/stamp"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/internal/audit"
-	"github.com/sealane/sealane/test/testapi"
+	"github.com/sealane/sealane/test/support/audit"
+	"github.com/sealane/sealane/test/support/testapi"
 )
 
 // visitFalseDate moves all clocks beyond the retention of usage, submits there, and resets the cluster's time. No usage

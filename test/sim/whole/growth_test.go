@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 // TestShardsAreAddedWhileDrained is a short run with only this fault, which a seed of the longer runs may never choose.

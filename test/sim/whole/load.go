@@ -17,7 +17,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/test/internal/audit"
+	"github.com/sealane/sealane/test/support/audit"
 )
 
 // How long clients wait for one call.

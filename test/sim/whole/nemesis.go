@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 // fault is one kind of injected failure. It lasts until do returns, and heal undoes anything that it leaves behind.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/test/testapi"
+	"github.com/sealane/sealane/test/support/testapi"
 )
 
 // maxShards bounds how far a run grows.

@@ -9,7 +9,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/base/apierr"
-	"github.com/sealane/sealane/test/testapi"
+	"github.com/sealane/sealane/test/support/testapi"
 )
 
 // operationWait bounds a cluster operation, including concurrent faults. For a removal it counts from the end of the

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/test/internal/audit"
-	"github.com/sealane/sealane/test/internal/streamload"
-	"github.com/sealane/sealane/test/testapi"
+	"github.com/sealane/sealane/test/support/audit"
+	"github.com/sealane/sealane/test/support/streamload"
+	"github.com/sealane/sealane/test/support/testapi"
 )
 
 // operate lets operators pause lanes and resolve unknown attempts until the load is stopped.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sealane/sealane/test/internal/audit"
+	"github.com/sealane/sealane/test/support/audit"
 )
 
 func (r *Run) newReader() *audit.Reader {

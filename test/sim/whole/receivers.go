@@ -18,7 +18,7 @@ import (
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/host"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/internal/audit"
+	"github.com/sealane/sealane/test/support/audit"
 )
 
 // What a receiver does with a request that reached it.

@@ -12,8 +12,8 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/internal/audit"
-	"github.com/sealane/sealane/test/testapi"
+	"github.com/sealane/sealane/test/support/audit"
+	"github.com/sealane/sealane/test/support/testapi"
 )
 
 // heal ends all faults and lets every node run.

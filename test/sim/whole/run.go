@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sealane/sealane/test/internal/audit"
-	"github.com/sealane/sealane/test/internal/streamload"
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/support/audit"
+	"github.com/sealane/sealane/test/support/streamload"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 // plan configures a run. Everything else follows from the seed.

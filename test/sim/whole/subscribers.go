@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/sealane/sealane/test/internal/streamload"
+	"github.com/sealane/sealane/test/support/streamload"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/internal/audit"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/audit"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // No random receiver throttles one message so often that its ledger leaves attempts out.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // kinds lists the runs by name. A kind fixes the nodes, the faults and the expectations; the seed determines the rest.

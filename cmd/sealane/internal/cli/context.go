@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sealane/sealane/internal/base/durable"
 	"github.com/sealane/sealane/internal/base/files"
-	"github.com/sealane/sealane/internal/durable"
 	"github.com/sealane/sealane/internal/input"
 )
 

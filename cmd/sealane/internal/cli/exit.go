@@ -17,8 +17,8 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/internal/management/backup"
+	"github.com/sealane/sealane/internal/secrecy/conceal"
 )
 
 // Exit codes, the same for every command. `sealane help exit-codes` shows them.

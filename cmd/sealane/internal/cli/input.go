@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sealane/sealane/internal/conceal"
+	"github.com/sealane/sealane/internal/secrecy/conceal"
 )
 
 // Confirm asks the user on a terminal to confirm an action that cannot be undone. Without a terminal it requires --yes.

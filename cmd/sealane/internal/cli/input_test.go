@@ -9,7 +9,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 
 	"github.com/sealane/sealane/internal/base/access"
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 // The null device is no terminal, but a job that has it as its input must not submit an empty payload.

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/internal/durable"
+	"github.com/sealane/sealane/internal/base/durable"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

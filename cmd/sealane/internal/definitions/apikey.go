@@ -12,7 +12,7 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/base/access"
-	"github.com/sealane/sealane/internal/durable"
+	"github.com/sealane/sealane/internal/base/durable"
 )
 
 // storedKeyCommands are the api-key commands that talk to a cluster.

@@ -18,7 +18,7 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/input"
-	"github.com/sealane/sealane/internal/shorter"
+	"github.com/sealane/sealane/internal/phrase/shorter"
 )
 
 // preview prints what applying definitions would change. It sends all in one call, since one may refer to another.

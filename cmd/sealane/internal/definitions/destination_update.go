@@ -17,8 +17,8 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/internal/input"
+	"github.com/sealane/sealane/internal/secrecy/conceal"
 )
 
 // changeFlags are the options that apply and update share.

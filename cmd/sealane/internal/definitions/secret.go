@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/base/durable"
 	"github.com/sealane/sealane/internal/base/files"
 	"github.com/sealane/sealane/internal/base/secret"
-	"github.com/sealane/sealane/internal/durable"
 )
 
 const encryptHelp = `Reads a secret from standard input and prints it encrypted, for use in a destination as {encrypted:

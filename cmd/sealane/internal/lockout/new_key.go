@@ -21,8 +21,8 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/base/access"
+	"github.com/sealane/sealane/internal/base/durable"
 	"github.com/sealane/sealane/internal/base/files"
-	"github.com/sealane/sealane/internal/durable"
 )
 
 // Options are the flags that `cluster lock-out` and `cluster recover-access` share.

@@ -8,7 +8,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/internal/failure"
+	"github.com/sealane/sealane/internal/phrase/failure"
 	"github.com/sealane/sealane/internal/stream"
 )
 

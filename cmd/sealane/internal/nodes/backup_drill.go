@@ -13,7 +13,7 @@ import (
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/base/secret"
-	"github.com/sealane/sealane/internal/offline"
+	"github.com/sealane/sealane/internal/program/offline"
 )
 
 const drillHelp = `Restores the backup into a scratch directory, checks the result as ` + "`sealane verify`" + ` does, and tries the

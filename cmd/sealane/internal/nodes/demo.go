@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/internal/demo"
+	"github.com/sealane/sealane/internal/program/demo"
 )
 
 const demoHelp = `Starts a real node and a receiver, and demonstrates delivery, retries, dead letters with their export

@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/internal/durable"
+	"github.com/sealane/sealane/internal/base/durable"
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/internal/trust"
 )

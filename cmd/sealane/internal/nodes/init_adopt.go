@@ -15,10 +15,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/base/durable"
 	"github.com/sealane/sealane/internal/base/files"
 	"github.com/sealane/sealane/internal/base/secret"
-	"github.com/sealane/sealane/internal/durable"
-	"github.com/sealane/sealane/internal/offline"
+	"github.com/sealane/sealane/internal/program/offline"
 	"github.com/sealane/sealane/internal/trust"
 )
 

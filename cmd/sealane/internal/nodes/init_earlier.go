@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/internal/durable"
+	"github.com/sealane/sealane/internal/base/durable"
 	"github.com/sealane/sealane/server"
 )
 

@@ -20,8 +20,8 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/internal/conceal"
-	"github.com/sealane/sealane/internal/durable"
+	"github.com/sealane/sealane/internal/base/durable"
+	"github.com/sealane/sealane/internal/secrecy/conceal"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/server"
 )

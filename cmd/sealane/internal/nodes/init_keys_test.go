@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/internal/base/access"
-	"github.com/sealane/sealane/test/testcheck"
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/testcheck"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 func TestRestoredPrincipalsFileGetsAnAdministrator(t *testing.T) {

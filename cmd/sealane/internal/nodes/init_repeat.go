@@ -9,8 +9,8 @@ import (
 	"regexp"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/base/durable"
 	"github.com/sealane/sealane/internal/base/secret"
-	"github.com/sealane/sealane/internal/durable"
 	"github.com/sealane/sealane/internal/trust"
 )
 

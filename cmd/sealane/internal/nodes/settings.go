@@ -12,8 +12,8 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/internal/input"
+	"github.com/sealane/sealane/internal/secrecy/conceal"
 	"github.com/sealane/sealane/server"
 )
 

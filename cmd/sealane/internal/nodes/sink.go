@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/internal/sink"
+	"github.com/sealane/sealane/internal/program/sink"
 )
 
 const defaultSinkAddr = "127.0.0.1:7460"

@@ -9,7 +9,7 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/management/backup"
-	"github.com/sealane/sealane/internal/offline"
+	"github.com/sealane/sealane/internal/program/offline"
 )
 
 // verifyCommand checks a stopped node's data directory. It needs no running node and changes nothing.

@@ -11,7 +11,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/internal/failure"
+	"github.com/sealane/sealane/internal/phrase/failure"
 )
 
 // wording has the noun for the items that a kind of operation counts, and the verb for what it does to each.

@@ -11,7 +11,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/internal/backoff"
+	"github.com/sealane/sealane/internal/algorithm/backoff"
 	"github.com/sealane/sealane/internal/base/wait"
 )
 

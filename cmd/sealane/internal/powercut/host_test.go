@@ -14,7 +14,7 @@ import (
 
 	"github.com/sealane/sealane/cmd/sealane/internal/nodes"
 	"github.com/sealane/sealane/internal/base/apierr"
-	"github.com/sealane/sealane/test/testnode"
+	"github.com/sealane/sealane/test/support/testnode"
 )
 
 // host is one machine. Its settings, credentials and home are real files, and its data directory is in memory.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/base/access"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // Each of these mistakes would end a key that is needed, or leave the host a way in.

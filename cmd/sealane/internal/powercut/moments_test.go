@@ -17,9 +17,9 @@ import (
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/base/config"
 	"github.com/sealane/sealane/storage"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 func atSite(t *testing.T, test func(s *site)) {

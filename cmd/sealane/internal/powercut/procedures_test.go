@@ -13,12 +13,12 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/base/config"
+	"github.com/sealane/sealane/internal/base/durable"
 	"github.com/sealane/sealane/internal/base/secret"
-	"github.com/sealane/sealane/internal/durable"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/trust"
-	"github.com/sealane/sealane/test/testnode"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testnode"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // procedure is one task of the manual.

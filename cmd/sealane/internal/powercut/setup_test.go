@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/internal/trust"
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 // filesOf returns the contents of a host's real files, except the audit log.

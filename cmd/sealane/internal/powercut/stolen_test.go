@@ -21,8 +21,8 @@ import (
 	"github.com/sealane/sealane/internal/base/secret"
 	"github.com/sealane/sealane/internal/trust"
 	"github.com/sealane/sealane/test/secure"
-	"github.com/sealane/sealane/test/testapi"
-	"github.com/sealane/sealane/test/testscale"
+	"github.com/sealane/sealane/test/support/testapi"
+	"github.com/sealane/sealane/test/support/testscale"
 )
 
 // loot is what a copy of a host's files has, and what was made with that before anybody knew of it.

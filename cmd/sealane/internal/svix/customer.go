@@ -11,7 +11,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/credential"
+	"github.com/sealane/sealane/internal/secrecy/credential"
 )
 
 // customer copies the endpoints of one application.

@@ -16,7 +16,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
-	"github.com/sealane/sealane/test/testapi"
+	"github.com/sealane/sealane/test/support/testapi"
 )
 
 // abortingNode aborts the import while it creates a namespace.

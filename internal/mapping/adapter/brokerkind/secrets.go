@@ -6,10 +6,10 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/conceal"
 	"github.com/sealane/sealane/internal/delivery/endpoint"
 	"github.com/sealane/sealane/internal/mapping/adapter"
 	"github.com/sealane/sealane/internal/mapping/request"
+	"github.com/sealane/sealane/internal/secrecy/conceal"
 )
 
 // field is a field of a target that refers to a secret. Its name has no kind prefix.

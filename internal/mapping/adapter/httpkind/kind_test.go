@@ -13,7 +13,7 @@ import (
 	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/mapping/adapter"
 	"github.com/sealane/sealane/internal/mapping/request"
-	"github.com/sealane/sealane/test/deliverytest"
+	"github.com/sealane/sealane/test/support/deliverytest"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )

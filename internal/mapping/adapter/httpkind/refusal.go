@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/sealane/sealane/internal/base/config"
-	"github.com/sealane/sealane/internal/egressrule"
+	"github.com/sealane/sealane/internal/delivery/egressrule"
 
 	webhook "github.com/sealane/sealane/internal/delivery/http"
 )

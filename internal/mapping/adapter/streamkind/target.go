@@ -10,7 +10,7 @@ import (
 
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/delivery"
-	"github.com/sealane/sealane/internal/exportbody"
+	"github.com/sealane/sealane/internal/delivery/exportbody"
 	"github.com/sealane/sealane/internal/mapping/adapter"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/stream"

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/packages"
 
-	"github.com/sealane/sealane/test/internal/promised"
+	"github.com/sealane/sealane/test/support/promised"
 )
 
 // allowed matches the changes that apidiff calls incompatible and the compatibility promise permits.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"github.com/sealane/sealane/test/internal/promised"
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/promised"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 // tree maps the directory of a package to its declarations. The manual promises all but "engine" and internal ones.

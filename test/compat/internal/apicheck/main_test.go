@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sealane/sealane/test/internal/programs"
-	"github.com/sealane/sealane/test/testfile"
+	"github.com/sealane/sealane/test/support/programs"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 // testListing requires that a break passes only if it is listed, and that a listed one must occur.

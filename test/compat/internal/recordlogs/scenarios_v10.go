@@ -6,7 +6,7 @@ import (
 
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // sharedPayloads runs random histories of a stream whose endpoints and groups share its payloads. Each ends with the

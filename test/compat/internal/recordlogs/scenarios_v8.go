@@ -3,7 +3,7 @@ package main
 import (
 	"math/rand/v2"
 
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // streamTraffic applies the histories of the released TestStreamModel, which checks that they reach every outcome that

@@ -7,7 +7,7 @@ import (
 
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // trafficWithCleanup raises the shard in the first entry of most histories, and in the others when it already holds

@@ -12,7 +12,7 @@ import (
 	"github.com/sealane/sealane/shard/logcodec"
 	"github.com/sealane/sealane/shard/record"
 	"github.com/sealane/sealane/test/compat/internal/applylog"
-	"github.com/sealane/sealane/test/shardtest"
+	"github.com/sealane/sealane/test/support/shardtest"
 )
 
 // recording follows one state. Its replica applies the encoded entries, so that the digests are what a node computes
