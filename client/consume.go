@@ -10,9 +10,9 @@ import (
 
 const (
 	maxReads = 4
-	// maxHeldBytes is the buffered payload size at which reading pauses. Each read in progress may add one more
+	// maxBufferedBytes is the buffered payload size at which reading pauses. Each read in progress may add one more
 	// response.
-	maxHeldBytes = 64 << 20
+	maxBufferedBytes = 64 << 20
 )
 
 // Consume runs a handler as one member of a consumer group, a subscription of type stream. A nil from the handler
@@ -47,12 +47,12 @@ type member struct {
 	ready sync.Cond // signalled when the queue grows or this consumer begins to stop
 	err   error     // the first error that stopped this consumer
 
-	queue     []*lease
-	handling  int
-	heldBytes int  // total size of the payloads in the queue and in handlers
-	reads     int  // reads in progress
-	requested int  // number of messages that the reads in progress have asked for
-	backlog   bool // the last read returned as many messages as it asked for
+	queue         []*lease
+	handling      int
+	bufferedBytes int  // total size of the payloads in the queue and in handlers
+	reads         int  // reads in progress
+	requested     int  // number of messages that the reads in progress have asked for
+	backlog       bool // the last read returned as many messages as it asked for
 
 	pace     handlerPace
 	stall    *time.Timer // runs checkStall; nil while it is not set
@@ -143,7 +143,7 @@ func (m *member) fillLocked() {
 		expected := len(m.queue) + m.requested
 		room := m.concurrency + ahead - m.handling - expected
 		count := int(min(int64(min(room, batch)), m.remaining-int64(expected)))
-		full := room < least || m.heldBytes >= maxHeldBytes || len(m.leases) >= maxLeases
+		full := room < least || m.bufferedBytes >= maxBufferedBytes || len(m.leases) >= maxLeases
 		if full || count < 1 || m.running.Err() != nil || m.returningLocked() {
 			return
 		}
@@ -176,7 +176,7 @@ func (m *member) fetch(count, stalls, settled int) {
 	m.backlog = len(resp.GetDeliveries()) == count
 	now := time.Now()
 	for _, d := range resp.GetDeliveries() {
-		m.queue = append(m.queue, m.holdLocked(d, now))
+		m.queue = append(m.queue, m.keepLocked(d, now))
 		m.ready.Signal()
 	}
 	switch {

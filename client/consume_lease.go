@@ -26,13 +26,13 @@ type lease struct {
 
 func (l *lease) due() time.Time { return l.renewed.Add(l.length / renewalsPerLease) }
 
-func (m *member) holdLocked(d *Delivery, now time.Time) *lease {
+func (m *member) keepLocked(d *Delivery, now time.Time) *lease {
 	l := &lease{
 		receipt: d.GetReceipt(), entryID: d.GetEntryId(), size: len(d.GetPayload()), delivery: d, renewed: now,
 		arrived: now, length: d.GetLease().AsDuration(),
 	}
 	m.leases[l] = struct{}{}
-	m.heldBytes += l.size
+	m.bufferedBytes += l.size
 	m.renewByLocked(l.due())
 	return l
 }

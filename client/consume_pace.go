@@ -6,9 +6,9 @@ import (
 )
 
 const (
-	// aheadFor is how much handler time Consume prefetches messages for. It covers the round trip of a read, and is
+	// prefetchFor is how much handler time Consume prefetches messages for. It covers the round trip of a read, and is
 	// about how long a message waits in the local queue while another consumer may be idle.
-	aheadFor = 100 * time.Millisecond
+	prefetchFor = 100 * time.Millisecond
 	// stallAfter is how long a message may wait in the local queue before the handlers count as stalled, meaning that
 	// they have become slower than estimated.
 	stallAfter = time.Second
@@ -30,10 +30,10 @@ func (p *handlerPace) observe(took time.Duration) {
 	p.mean += (took - p.mean) / time.Duration(min(p.samples, 8))
 }
 
-// ahead returns how many messages the given number of handlers finish in aheadFor. The result is at most the number of
+// prefetch returns how many messages the given number of handlers finish in prefetchFor. The result is at most the number of
 // calls observed, so that a few quick calls do not lease a whole backlog.
-func (p *handlerPace) ahead(handlers int) int {
-	return int(min(time.Duration(handlers)*aheadFor/max(p.mean, 1), time.Duration(p.samples)))
+func (p *handlerPace) prefetch(handlers int) int {
+	return int(min(time.Duration(handlers)*prefetchFor/max(p.mean, 1), time.Duration(p.samples)))
 }
 
 // sizesLocked returns the limits for reading ahead: the most messages in one read (batch), the most messages that may
@@ -42,7 +42,7 @@ func (m *member) sizesLocked() (batch, ahead, least int) {
 	if m.prefetch >= 0 {
 		return m.batch, m.prefetch, min(m.batch, m.prefetch+1)
 	}
-	batch, ahead = m.batch, m.pace.ahead(m.concurrency)
+	batch, ahead = m.batch, m.pace.prefetch(m.concurrency)
 	if m.batchMayGrow {
 		batch = max(batch, min(ahead/2, maxGrownBatch))
 	}

@@ -76,7 +76,7 @@ func TestStalledWorkerGivesItsQueueBack(t *testing.T) {
 			if handled++; handled < 1000 {
 				return nil
 			}
-			time.Sleep(stallAfter + aheadFor)
+			time.Sleep(stallAfter + prefetchFor)
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if held := s.taken - s.settled["ack"] - s.settled["nack"]; held != 1 || s.settled["nack"] == 0 {

@@ -58,7 +58,7 @@ func outcomeOf(err error) outcome {
 // finishLocked drops a lease's payload and queues its result.
 func (m *member) finishLocked(l *lease, o outcome) {
 	l.delivery = nil
-	m.heldBytes -= l.size
+	m.bufferedBytes -= l.size
 	waiting := m.results[o]
 	m.results[o] = append(waiting, l)
 	if len(waiting) == 0 {

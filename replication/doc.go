@@ -50,7 +50,7 @@
 //   - propose.go, queue.go and proposer.go take a command to Raft. fairqueue.go shares entries among tenants, and
 //     compress.go shrinks large entries.
 //   - leaderlog.go lets a leader send entries while it syncs them. overlap.go decides when several entries are in
-//     flight, and ahead.go sends them without waiting for earlier responses.
+//     flight, and early.go sends them without waiting for earlier responses.
 //   - fsm.go and apply.go take an entry to the state. notice.go and lag.go decide when followers learn of a commit,
 //     and spare.go when a follower that is not needed for the majority gets its entries.
 //   - supervisor.go and leader.go follow leadership. transfer.go moves the leadership, failover.go speeds up elections,

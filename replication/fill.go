@@ -16,15 +16,15 @@ import (
 // A replica that has installed the leader's state needs every entry that was written meanwhile, and those that are
 // written while it catches up. If one is truncated first, the replica needs a whole state again, and a large, busy
 // group could never fill a replica. So the leader keeps the log for as long as the replica makes progress, up to
-// Options.HoldBytes. A replica for which that is not enough has been outrun. truncate.go keeps the log for members
+// Options.PinnedBytes. A replica for which that is not enough has been outrun. truncate.go keeps the log for members
 // that need no state, and applies the limit to both kinds.
 
 const (
-	// DefaultHoldBytes is the default of Options.HoldBytes. It is several times the log between two snapshots, and
+	// DefaultPinnedBytes is the default of Options.PinnedBytes. It is several times the log between two snapshots, and
 	// several times the trailing entries.
-	DefaultHoldBytes = 1 << 30
-	// catchUpHold is how long the log is kept for a replica that makes no progress.
-	catchUpHold = time.Minute
+	DefaultPinnedBytes = 1 << 30
+	// catchUpPin is how long the log is kept for a replica that makes no progress.
+	catchUpPin = time.Minute
 	// catchUpCheck is how often the log is released up to the entry that the replica has reached.
 	catchUpCheck = 2 * time.Second
 )
@@ -36,21 +36,21 @@ type fills struct {
 	stored func(raft.ServerID) uint64 // the last entry that a follower has confirmed
 	near   uint64                     // a replica this close to the log's end is served by the trailing entries
 
-	holds atomic.Int32
+	pins atomic.Int32
 
 	mu     sync.Mutex
 	outrun []raft.ServerID
 }
 
-// hold keeps the log after index for a replica, until release is called. kept is the size of the entries already there,
-// which counts towards the limit. ok is false, and nothing is held, if the log does not reach back to index.
-func (all *fills) hold(index, kept uint64) (release func(), ok bool) {
-	all.holds.Add(1) // before the limit is read, which may depend on Group.Filling
+// pin keeps the log after index for a replica, until release is called. kept is the size of the entries already there,
+// which counts towards the limit. ok is false, and nothing is pinned, if the log does not reach back to index.
+func (all *fills) pin(index, kept uint64) (release func(), ok bool) {
+	all.pins.Add(1) // before the limit is read, which may depend on Group.Filling
 	limit := all.limit()
-	end, ok := all.log.Hold(index, limit-min(limit, kept))
+	end, ok := all.log.Pin(index, limit-min(limit, kept))
 	release = sync.OnceFunc(func() {
 		end()
-		all.holds.Add(-1)
+		all.pins.Add(-1)
 	})
 	if !ok {
 		release()
@@ -59,8 +59,8 @@ func (all *fills) hold(index, kept uint64) (release func(), ok bool) {
 }
 
 // Filling reports whether this replica keeps its log for a member that is receiving the state, or catching up after it.
-// Options.HoldBytes can use it to prefer such a group.
-func (g *Group) Filling() bool { return g.snaps.fills.holds.Load() > 0 }
+// Options.PinnedBytes can use it to prefer such a group.
+func (g *Group) Filling() bool { return g.snaps.fills.pins.Load() > 0 }
 
 // fill keeps the log for one replica.
 type fill struct {
@@ -90,10 +90,10 @@ func (f *fill) catchUp(ctx context.Context) {
 	f.check(ctx)
 }
 
-// check moves the hold on the log to the entry that the replica has reached, and calls itself again later while the
-// replica needs the hold.
+// check moves the pin on the log to the entry that the replica has reached, and calls itself again later while the
+// replica needs the pin.
 func (f *fill) check(ctx context.Context) {
-	defer f.release() // the new hold is taken first, so that no truncation comes between
+	defer f.release() // the new pin is taken first, so that no truncation comes between
 	if ctx.Err() != nil {
 		return
 	}
@@ -105,12 +105,12 @@ func (f *fill) check(ctx context.Context) {
 	last, _ := log.LastIndex() // never fails
 	whole := log.Bytes(last)
 	kept := whole - min(whole, log.Bytes(f.at))
-	release, ok := f.all.hold(f.at, kept)
+	release, ok := f.all.pin(f.at, kept)
 	caughtUp := ok && f.at+f.all.near >= last
 	if caughtUp || !ok {
 		f.all.setOutrun(f.replica, !ok)
 	}
-	if caughtUp || !ok || time.Since(f.movedAt) >= catchUpHold {
+	if caughtUp || !ok || time.Since(f.movedAt) >= catchUpPin {
 		release()
 		return
 	}
@@ -128,7 +128,7 @@ func (all *fills) setOutrun(replica raft.ServerID, outrun bool) {
 }
 
 // Outrun returns the members whose last state from this leader was of no use, because the log grew by more than
-// Options.HoldBytes before they had caught up. The leader goes on sending them states.
+// Options.PinnedBytes before they had caught up. The leader goes on sending them states.
 func (g *Group) Outrun() (replicas []string) {
 	all := g.snaps.fills
 	members := g.Configured()

@@ -16,7 +16,7 @@ func (c *cluster) holdAtMost(t *testing.T, bytes func() uint64) {
 	adjust := c.adjust
 	c.adjust = func(o *Options) {
 		adjust(o)
-		o.HoldBytes = bytes
+		o.PinnedBytes = bytes
 	}
 	for i := range c.replicas {
 		c.restart(t, i)
@@ -62,7 +62,7 @@ func TestOutrunReplicaIsReported(t *testing.T) {
 	})
 }
 
-// The replica needs several times catchUpHold for the entries that were written while its state was sent.
+// The replica needs several times catchUpPin for the entries that were written while its state was sent.
 func TestSlowReplicaCatchesUpFromTheLog(t *testing.T) {
 	skipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -72,7 +72,7 @@ func TestSlowReplicaCatchesUpFromTheLog(t *testing.T) {
 		sending, goOn := holdFirstState(sends[leader])
 		sends[leader].setHook(func(kind string, to raft.ServerID, call func() error) error {
 			if string(to) == slow.id && kind == "append" && slow.group.Status().Installs > 0 {
-				<-time.After(catchUpHold / 3)
+				<-time.After(catchUpPin / 3)
 			}
 			return call()
 		})
@@ -82,7 +82,7 @@ func TestSlowReplicaCatchesUpFromTheLog(t *testing.T) {
 		acked = append(acked, doMany(t, g, 200, next)...)
 		close(goOn)
 		for round := range 10 {
-			<-time.After(catchUpHold / 3)
+			<-time.After(catchUpPin / 3)
 			acked = append(acked, doMany(t, g, next, next+20)...) // each round causes a snapshot
 			next += 20
 			if round == 0 && !g.Filling() {
@@ -107,7 +107,7 @@ func TestFillEndsWhenItsLogNoLongerFits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, sends := installCluster(t, 3)
 		var room atomic.Uint64
-		room.Store(DefaultHoldBytes)
+		room.Store(DefaultPinnedBytes)
 		c.holdAtMost(t, room.Load)
 		leader, away, acked := leaveBehind(t, c, 20, 100)
 		g := c.replicas[leader].group

@@ -127,7 +127,7 @@ func (g *Group) open() error {
 	g.lost.Loss = loss
 	g.lost.active.Store(lost)
 	g.snaps.quarantined = g.Quarantined
-	g.snaps.fills = &fills{log: g.log, limit: o.HoldBytes, stored: g.storedBy, near: o.TrailingEntries / 2}
+	g.snaps.fills = &fills{log: g.log, limit: o.PinnedBytes, stored: g.storedBy, near: o.TrailingEntries / 2}
 	flushing, cancel := context.WithCancel(context.Background())
 	g.stopFlush = cancel
 	g.snaps.ctx = flushing

@@ -470,7 +470,7 @@ func TestLimits(t *testing.T) {
 	if MaxCommandBytes > ClientQueueBytes || ClientQueueBytes > EngineQueueBytes || ClientQueueCommands >= EngineQueueCommands {
 		t.Error("queues do not fit their commands, or the engine has less room than clients")
 	}
-	if DefaultHoldBytes < 4*defaultSnapshotBytes || DefaultHoldBytes < 2*defaultTrailingEntries*MaxEntryBytes {
+	if DefaultPinnedBytes < 4*defaultSnapshotBytes || DefaultPinnedBytes < 2*defaultTrailingEntries*MaxEntryBytes {
 		t.Error("the log behind a state that is sent is not held much longer than the trailing log")
 	}
 	if lowPriorityDelay > MinElectionTimeout/100 {
@@ -479,7 +479,7 @@ func TestLimits(t *testing.T) {
 	if spareEntries >= leastTrailingEntries || spareEntries > maxAppendEntries {
 		t.Error("the entries that are held for a spare follower do not stay in the log, or do not fit one append")
 	}
-	if emptyHoldTicks*spareTick > MinElectionTimeout/2 {
+	if emptyDeferralTicks*spareTick > MinElectionTimeout/2 {
 		t.Error("a held append could be taken for a follower that does not respond")
 	}
 	if stuckTimeouts <= 2 {

@@ -147,7 +147,7 @@ func TestLogFollowsTheState(t *testing.T) {
 		if n := c.replicas[away].group.Status().Installs; n != 1 {
 			t.Fatalf("%d installs", n)
 		}
-		<-time.After(2 * catchUpHold)
+		<-time.After(2 * catchUpPin)
 		acked = append(acked, doMany(t, c.replicas[leader].group, 500, 550)...)
 		c.same(t, leader, acked)
 		testwait.Until(t, "the log is truncated again", func() bool {

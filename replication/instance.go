@@ -109,11 +109,11 @@ func (g *Group) startInstance() error {
 	guarded := guardedTransport{raftTransport: history, stalled: g.stalled, log: g.log}
 	transport := loadingTransport{raftTransport: guarded, log: log, maxBytes: g.opts.BatchBytes}
 	notifier := newCommitNotifier(transport, g.committedIn)
-	notifier.ahead = aheadSender{
+	notifier.early = earlySender{
 		transport: g.opts.Transport,
 		hangs:     guarded.hangs,
 		history:   history,
-		maxBytes:  min(g.opts.BatchBytes, aheadBytes),
+		maxBytes:  min(g.opts.BatchBytes, earlyBytes),
 	}
 	g.allowLag(notifier)
 	stable := stableStore{RaftLog: g.log, group: g}

@@ -40,7 +40,7 @@ func (l announcingLog) StoreLogs(entries []*raft.Log) error {
 	}
 	l.notifier.stored(entries)
 	if l.group.queue.allowOverlap() {
-		l.notifier.sendAhead(entries, members)
+		l.notifier.sendEarly(entries, members)
 	}
 	return nil
 }
@@ -49,7 +49,7 @@ func (l announcingLog) StoreLogs(entries []*raft.Log) error {
 // membership. In each case, what this replica knew about its followers is out of date.
 func (l announcingLog) storeAndSync(entries []*raft.Log) error {
 	l.group.queue.forbidOverlap()
-	l.notifier.forgetAhead()
+	l.notifier.forgetEarly()
 	if err := l.lazyLog.StoreLogs(entries); err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ type commitNotifier struct {
 	// canAsk reports whether a follower can ask for prompt notices. Only such a follower may lag. It is nil if none
 	// can.
 	canAsk func(follower raft.ServerAddress) bool
-	ahead  aheadSender // see ahead.go
+	early  earlySender // see early.go
 
 	mu        sync.Mutex
 	followers map[raft.ServerID]*followerProgress
@@ -55,9 +55,9 @@ type followerProgress struct {
 	// notifyAfterIdle, and any other only after the longer notifyAfterBusy.
 	budgetFullAt time.Time
 	lag          followerLag
-	hold         *hold          // the append that waits because the follower is spare; nil if none does
+	deferral     *deferral      // the append that waits because the follower is spare; nil if none does
 	usual        time.Duration  // the average response time to appends of entries; see also noteFailure
-	ahead        []*aheadAppend // oldest first; calls counts them too
+	early        []*earlyAppend // oldest first; calls counts them too
 }
 
 func newCommitNotifier(t raftTransport, committed func(term uint64) uint64) *commitNotifier {
@@ -92,10 +92,10 @@ func (n *commitNotifier) AppendEntries(id raft.ServerID, to raft.ServerAddress, 
 		// A heartbeat names no log entry, so its response confirms nothing.
 		return n.raftTransport.AppendEntries(id, to, in, out)
 	}
-	if n.answerFromAhead(id, in, out) {
+	if n.answerFromEarly(id, in, out) {
 		return nil
 	}
-	held := n.holdIfSpare(id, in)
+	held := n.deferIfSpare(id, in)
 	began := time.Now()
 	f := n.begin(id, to, in, held)
 	err := n.raftTransport.AppendEntries(id, to, in, out)
@@ -117,12 +117,12 @@ func (n *commitNotifier) end(f *followerProgress, in *raft.AppendEntriesRequest,
 	}
 	if err != nil || !out.Success {
 		f.known = raft.AppendEntriesRequest{}
-		f.forgetAhead()
+		f.forgetEarly()
 		return false
 	}
 	told := in.LeaderCommitIndex
 	if in.Term == f.known.Term {
-		told = max(told, f.known.LeaderCommitIndex) // an append that was sent ahead may repeat an older index
+		told = max(told, f.known.LeaderCommitIndex) // an append that was sent early may repeat an older index
 	}
 	// Copy the request only after the call, because the transport may have cut entries off it.
 	f.known = *in
@@ -160,7 +160,7 @@ func (n *commitNotifier) begin(
 }
 
 // chooseCommit lets an append carry the commit index, unless the follower may go on lagging. Then it lowers the
-// append's commit index to the one that the follower knows, which is always safe. An append that was held has lagged
+// append's commit index to the one that the follower knows, which is always safe. An append that was deferred has lagged
 // enough. The caller holds mu.
 func (n *commitNotifier) chooseCommit(f *followerProgress, in *raft.AppendEntriesRequest, held bool) {
 	now := time.Now()
@@ -215,7 +215,7 @@ func (n *commitNotifier) advanced() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, f := range n.followers {
-		n.checkHold(f)
+		n.checkDeferral(f)
 		n.schedule(f)
 	}
 }
@@ -282,9 +282,9 @@ func (n *commitNotifier) sendLocked(f *followerProgress) {
 	})
 }
 
-// stop prevents further notices and holds, and waits for the notices that are being sent.
+// stop prevents further notices and deferrals, and waits for the notices that are being sent.
 func (n *commitNotifier) stop() {
-	n.suspendHolds(true)
+	n.suspendDeferrals(true)
 	n.mu.Lock()
 	n.stopped = true
 	n.mu.Unlock()

@@ -139,13 +139,13 @@ func TestFollowerWhoseAppendsTimeOutGetsNoneAhead(t *testing.T) {
 		respond(time.Millisecond, nil)
 		respond(20*time.Second, errors.New("timeout"))
 		respond(time.Millisecond, nil) // the repetition, whose entries the follower has
-		if n.takesAhead(f, 1) {
+		if n.takesEarly(f, 1) {
 			t.Error("a follower whose append has just timed out gets appends ahead")
 		}
 		for range 10 {
 			respond(time.Millisecond, nil)
 		}
-		if !n.takesAhead(f, 1) {
+		if !n.takesEarly(f, 1) {
 			t.Error("a follower that is quick again gets no appends ahead")
 		}
 	})

@@ -301,15 +301,15 @@ type Options struct {
 	// tenants are served round-robin. work is the number of records that the command may process, if that can be more
 	// than one. ProposeVector passes only its first command. Default: all commands have the same tenant.
 	Tenant func(command []byte) (name []byte, work int)
-	// HoldBytes returns how much log may be kept from truncation now, for the members that are absent, behind or being
-	// sent the state. It is called again every few seconds while entries are kept. Default: DefaultHoldBytes.
-	HoldBytes func() uint64
+	// PinnedBytes returns how much log may be kept from truncation now, for the members that are absent, behind or being
+	// sent the state. It is called again every few seconds while entries are kept. Default: DefaultPinnedBytes.
+	PinnedBytes func() uint64
 	// LastIndexes returns Status.LastIndex of the members that answer within a short time, by replica ID. If it is
 	// set, this replica keeps the entries that another member may lack, while they are smaller than the state.
 	// Default: entries are kept only for a member that is sent the state.
 	LastIndexes func(context.Context) map[string]uint64
 	// Archived returns the index up to which an archive has the log. If it and LastIndexes are set, this replica keeps
-	// the later entries, as far as HoldBytes allows. Default: there is no archive.
+	// the later entries, as far as PinnedBytes allows. Default: there is no archive.
 	Archived func() uint64
 	// Watched reports whether a reader on this node watches the state for changes. If Watched is set, the followers of
 	// a busy group apply entries in batches, up to 100 ms after the leader. A follower does not lag like that while
@@ -332,8 +332,8 @@ func (o Options) withDefaults() Options {
 	if o.BatchBytes <= 0 || o.BatchBytes > applyBatchBytes {
 		o.BatchBytes = applyBatchBytes
 	}
-	if o.HoldBytes == nil {
-		o.HoldBytes = func() uint64 { return DefaultHoldBytes }
+	if o.PinnedBytes == nil {
+		o.PinnedBytes = func() uint64 { return DefaultPinnedBytes }
 	}
 	o.ElectionTimeout = cmp.Or(o.ElectionTimeout, DefaultElectionTimeout)
 	// Half of LogBytes goes to the trailing entries, and a quarter to the entries between two snapshots. The last

@@ -54,7 +54,7 @@ func (t *flightTimes) spacing() time.Duration {
 
 // overlap is the queue's state for overlapping entries. The queue's mutex guards it.
 type overlap struct {
-	allowed  bool // this replica leads other voters, and its transport can send appends ahead
+	allowed  bool // this replica leads other voters, and its transport can send appends early
 	flights  flightTimes
 	packedAt time.Time   // when the newest entry was packed
 	timer    *time.Timer // wakes the proposer at the end of the spacing

@@ -212,7 +212,7 @@ func (s *snapshots) send(to raft.ServerID, m storage.SnapshotMarker) (*exportStr
 	if s.quarantined() {
 		return nil, errQuarantined
 	}
-	releaseFirst, ok := s.fills.hold(m.Index, 0)
+	releaseFirst, ok := s.fills.pin(m.Index, 0)
 	if !ok {
 		return nil, s.outdated(markerID(m))
 	}
@@ -229,7 +229,7 @@ func (s *snapshots) send(to raft.ServerID, m storage.SnapshotMarker) (*exportStr
 	// This export may have waited for others, so the log's protection from truncation (see storage.RaftLog.Hold) may
 	// have lapsed by now. Protect the log again, and give up if the entries after the marker are gone: the peer could
 	// not catch up from this state.
-	release, ok := s.fills.hold(m.Index, 0)
+	release, ok := s.fills.pin(m.Index, 0)
 	if !ok {
 		return nil, errors.Join(s.outdated(markerID(m)), e.Close())
 	}

@@ -30,7 +30,7 @@ func (g *Group) ShrinkLog(ctx context.Context, through uint64, keepTail bool) er
 		return err
 	}
 	if archived := g.archived(); first != 0 && through >= first && through > archived {
-		through = max(archived, g.cutToFit(first-1, through, g.opts.HoldBytes()))
+		through = max(archived, g.cutToFit(first-1, through, g.opts.PinnedBytes()))
 	}
 	if first == 0 || through < first {
 		return nil

@@ -7,43 +7,43 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// An entry is committed once a majority has it, so of two followers one is spare. The leader of a busy group holds the
+// An entry is committed once a majority has it, so of two followers one is spare. The leader of a busy group defers the
 // appends to a spare follower until the next tick of a clock that all groups share. The entries of many groups then
 // travel together, and the follower syncs them together.
 //
-// Holding never decides what is committed, only how soon. These rules keep it from costing time:
+// Deferring never decides what is committed, only how soon. These rules keep it from costing time:
 //   - The followers that are needed are the first in the order of succession. So the replica that stands for election
 //     first is the one that has every committed entry.
 //   - A follower is not spare while a needed follower is behind it, or usually responds more slowly.
-//   - If an entry is not committed in the time that the spare follower would need twice, the hold ends at once.
+//   - If an entry is not committed in the time that the spare follower would need twice, the deferral ends at once.
 //   - A follower that may not lag (see lag.go) is never spare.
 const (
 	spareTick = 50 * time.Millisecond
-	// spareEntries bounds the entries that are held. The log always keeps more, so holding causes no snapshot transfer.
+	// spareEntries bounds the entries that are deferred. The log always keeps more, so deferring causes no snapshot transfer.
 	spareEntries = leastTrailingEntries / 2
-	// emptyHoldTicks is how many ticks an append without entries waits for some. Raft sends such an append after each
-	// hold during which entries arrived, although the held append has taken those along.
-	emptyHoldTicks = 4
+	// emptyDeferralTicks is how many ticks an append without entries waits for some. Raft sends such an append after each
+	// deferral during which entries arrived, although the deferred append has taken those along.
+	emptyDeferralTicks = 4
 	// responseJitter is the variation in a follower's response time that counts as no difference.
 	responseJitter = time.Millisecond
 )
 
-// spareState is what a commitNotifier needs to hold appends. The notifier's mutex guards it.
+// spareState is what a commitNotifier needs to defer appends. The notifier's mutex guards it.
 type spareState struct {
 	log lazyLog
-	// needed returns the followers that make a majority with the leader. It is nil if no append is ever held.
+	// needed returns the followers that make a majority with the leader. It is nil if no append is ever deferred.
 	needed    func() []string
 	last      uint64 // the newest entry that this replica has stored
 	suspended bool   // the leadership is being transferred, which waits for the target to have every entry
 }
 
-// hold is one append that waits.
-type hold struct {
+// deferral is one append that waits.
+type deferral struct {
 	term, after uint64 // the append's term, and the entry that precedes its own
 	bytes       int    // the size of the entries after that one
 	released    chan struct{}
 
-	// watchdog ends the hold unless the entry awaited is committed within patience. awaited is 0 while the timer is not
+	// watchdog ends the deferral unless the entry awaited is committed within patience. awaited is 0 while the timer is not
 	// running.
 	watchdog *time.Timer
 	patience time.Duration
@@ -71,14 +71,14 @@ func (f *followerProgress) noteResponse(took time.Duration) {
 
 // noteFailure raises the follower's usual response time to the time that a failed append has waited. Otherwise a slow
 // disk would look fast, because its appends time out and only their quick repetitions are measured. The value is capped
-// so that a follower that was merely unreachable soon gets appends ahead again.
+// so that a follower that was merely unreachable soon gets appends early again.
 func (f *followerProgress) noteFailure(waited time.Duration) {
-	f.usual = max(f.usual, min(waited, 3*aheadResponse))
+	f.usual = max(f.usual, min(waited, 3*earlyResponse))
 }
 
-// holdIfSpare waits before an append to a spare follower, and then adds the entries that have arrived meanwhile.
-func (n *commitNotifier) holdIfSpare(id raft.ServerID, in *raft.AppendEntriesRequest) (held bool) {
-	f, h := n.beginHold(id, in)
+// deferIfSpare waits before an append to a spare follower, and then adds the entries that have arrived meanwhile.
+func (n *commitNotifier) deferIfSpare(id raft.ServerID, in *raft.AppendEntriesRequest) (deferred bool) {
+	f, h := n.beginDeferral(id, in)
 	if h == nil {
 		return false
 	}
@@ -89,7 +89,7 @@ func (n *commitNotifier) holdIfSpare(id raft.ServerID, in *raft.AppendEntriesReq
 		case <-tick.C:
 		case <-h.released:
 		}
-		if last, ended := n.endHold(f, h, ticks == emptyHoldTicks); ended {
+		if last, ended := n.endDeferral(f, h, ticks == emptyDeferralTicks); ended {
 			n.extend(in, last)
 			return true
 		}
@@ -97,30 +97,30 @@ func (n *commitNotifier) holdIfSpare(id raft.ServerID, in *raft.AppendEntriesReq
 	}
 }
 
-// beginHold returns a nil hold unless the follower is spare.
-func (n *commitNotifier) beginHold(id raft.ServerID, in *raft.AppendEntriesRequest) (*followerProgress, *hold) {
+// beginDeferral returns a nil deferral unless the follower is spare.
+func (n *commitNotifier) beginDeferral(id raft.ServerID, in *raft.AppendEntriesRequest) (*followerProgress, *deferral) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	f := n.followers[id]
 	if f == nil || !n.isSpare(f, in) {
 		return nil, nil
 	}
-	f.hold = &hold{
+	f.deferral = &deferral{
 		term:     in.Term,
 		after:    in.PrevLogEntry,
 		bytes:    entryBytes(in.Entries),
 		released: make(chan struct{}),
 		patience: 2 * (f.usual + responseJitter),
 	}
-	h := f.hold
-	n.checkHold(f)
+	h := f.deferral
+	n.checkDeferral(f)
 	return f, h
 }
 
-// isSpare reports whether an append to a follower may be held. The caller holds mu.
+// isSpare reports whether an append to a follower may be deferred. The caller holds mu.
 func (n *commitNotifier) isSpare(f *followerProgress, in *raft.AppendEntriesRequest) bool {
 	s := &n.spare
-	if s.needed == nil || s.suspended || n.stopped || f.hold != nil || f.known.Term != in.Term {
+	if s.needed == nil || s.suspended || n.stopped || f.deferral != nil || f.known.Term != in.Term {
 		return false
 	}
 	if !f.lag.unnoticed(time.Now(), f.known.LeaderCommitIndex) || s.last < in.PrevLogEntry {
@@ -138,10 +138,10 @@ func (n *commitNotifier) isSpare(f *followerProgress, in *raft.AppendEntriesRequ
 	return n.canAsk(f.address)
 }
 
-// checkHold releases a follower's held append if too many entries wait, and otherwise keeps the watchdog running while
+// checkDeferral releases a follower's deferred append if too many entries wait, and otherwise keeps the watchdog running while
 // an entry is not committed. The caller holds mu.
-func (n *commitNotifier) checkHold(f *followerProgress) {
-	h, last := f.hold, n.spare.last
+func (n *commitNotifier) checkDeferral(f *followerProgress) {
+	h, last := f.deferral, n.spare.last
 	if h == nil {
 		return
 	}
@@ -161,48 +161,48 @@ func (n *commitNotifier) checkHold(f *followerProgress) {
 	}
 }
 
-// commitIsLate is called by the watchdog of a hold. The entry may be committed although the notifier has not been told,
+// commitIsLate is called by the watchdog of a deferral. The entry may be committed although the notifier has not been told,
 // because it hears of a commit only when the state machine is free.
-func (n *commitNotifier) commitIsLate(f *followerProgress, h *hold, index uint64) {
+func (n *commitNotifier) commitIsLate(f *followerProgress, h *deferral, index uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
-	case f.hold != h:
+	case f.deferral != h:
 	case n.committed(h.term) < index:
 		f.release()
 	default:
-		n.checkHold(f)
+		n.checkDeferral(f)
 	}
 }
 
-func (h *hold) stopWatchdog() {
+func (h *deferral) stopWatchdog() {
 	if h.awaited != 0 {
 		h.awaited = 0
 		h.watchdog.Stop()
 	}
 }
 
-// release lets the follower's held append go, if it has one. The caller holds the notifier's mutex.
+// release lets the follower's deferred append go, if it has one. The caller holds the notifier's mutex.
 func (f *followerProgress) release() {
-	if h := f.hold; h != nil {
-		f.hold = nil
+	if h := f.deferral; h != nil {
+		f.deferral = nil
 		h.stopWatchdog()
 		close(h.released)
 	}
 }
 
-// endHold is called at a tick or after a release. It ends the hold unless there is no entry to send yet, and returns
+// endDeferral is called at a tick or after a release. It ends the deferral unless there is no entry to send yet, and returns
 // the newest stored entry.
-func (n *commitNotifier) endHold(f *followerProgress, h *hold, evenIfEmpty bool) (last uint64, ended bool) {
+func (n *commitNotifier) endDeferral(f *followerProgress, h *deferral, evenIfEmpty bool) (last uint64, ended bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if f.hold == h && (evenIfEmpty || n.spare.last > h.after) {
+	if f.deferral == h && (evenIfEmpty || n.spare.last > h.after) {
 		f.release()
 	}
-	return n.spare.last, f.hold != h
+	return n.spare.last, f.deferral != h
 }
 
-// extend adds the entries up to last to an append that was held, and brings its commit index up to date. Raft reads the
+// extend adds the entries up to last to an append that was deferred, and brings its commit index up to date. Raft reads the
 // request again after the call, so it learns what was sent.
 func (n *commitNotifier) extend(in *raft.AppendEntriesRequest, last uint64) {
 	next := in.PrevLogEntry + uint64(len(in.Entries)) + 1
@@ -224,15 +224,15 @@ func (n *commitNotifier) stored(entries []*raft.Log) {
 	defer n.mu.Unlock()
 	n.spare.last = entries[len(entries)-1].Index
 	for _, f := range n.followers {
-		if f.hold != nil {
-			f.hold.bytes += entryBytes(entries)
-			n.checkHold(f)
+		if f.deferral != nil {
+			f.deferral.bytes += entryBytes(entries)
+			n.checkDeferral(f)
 		}
 	}
 }
 
-// suspendHolds releases every held append and holds no more, or ends that.
-func (n *commitNotifier) suspendHolds(suspend bool) {
+// suspendDeferrals releases every deferred append and defers no more, or ends that.
+func (n *commitNotifier) suspendDeferrals(suspend bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.spare.suspended = suspend

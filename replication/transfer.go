@@ -65,8 +65,8 @@ func (g *Group) transfer(ctx context.Context, to string) error {
 		g.wakeSupervisor()
 	}()
 	notifier := g.current().notifier
-	notifier.suspendHolds(true)
-	defer notifier.suspendHolds(false)
+	notifier.suspendDeferrals(true)
+	defer notifier.suspendDeferrals(false)
 	err := g.tryCandidates(ctx, to)
 	if err == nil {
 		g.transfers.Add(1)

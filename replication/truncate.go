@@ -10,14 +10,14 @@ import (
 
 // A member that has missed more than the trailing entries would need the whole state, however short its absence was. So
 // before a replica truncates its log, it asks the other members what they have stored. It keeps the entries that they
-// lack, if those are smaller than the state and fit into Options.HoldBytes. Followers do so too, since any of them may
+// lack, if those are smaller than the state and fit into Options.PinnedBytes. Followers do so too, since any of them may
 // lead when the member returns. Nothing is recorded on disk: a member that does not answer (a silent member) is assumed
 // to lack any entry that is still in the log, so a restarted replica keeps the same entries again.
 //
 // ShrinkLog keeps nothing for these members, because its callers erase data or free a full disk.
 //
 // Both truncateLog and ShrinkLog keep the entries that an archive lacks, however small the state is, as long as those
-// entries fit into Options.HoldBytes.
+// entries fit into Options.PinnedBytes.
 
 // leastEntryCost is the least that an entry counts for, in bytes. Even a tiny entry takes time to apply, and the
 // store's estimate leaves out the entries that are not flushed yet.
@@ -85,9 +85,9 @@ func (g *Group) truncateLog() error {
 	if gone == through {
 		return nil
 	}
-	affordable := g.cutToFit(gone, through, g.opts.HoldBytes())
+	affordable := g.cutToFit(gone, through, g.opts.PinnedBytes())
 	if affordable > gone {
-		g.log.DropHolds(affordable) // a fill's hold may have been granted when more disk space was free
+		g.log.DropPins(affordable) // a fill's pin may have been granted when more disk space was free
 	}
 	worthwhile := sync.OnceValue(func() uint64 {
 		last, _ := g.log.LastIndex() // never fails

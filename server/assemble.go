@@ -149,7 +149,7 @@ func (n *Node) startServices() *frontend.Services {
 		subscriptions.Endpoints(), control)
 	destination.Inspector = n.inspector
 	queries := queryapi.New(n.groups, n.definitions, n.reader, n.security.Callers, n.proc.Wall, n.refusing)
-	queries.CountHeld = control.CountHeld
+	queries.CountUnrelayed = control.CountUnrelayed
 	tenants := accessapi.New(n.log, n.security.Callers, n.groups, n.reader, accessapi.Dependencies{
 		Streams:     logs,
 		Control:     control,

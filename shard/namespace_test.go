@@ -22,7 +22,7 @@ func deletionPage(namespace string, step, most uint32) *command.ControlStep {
 }
 
 // deleteNamespace runs a deletion to its end, with a recount and a replica with cold caches after each page. While it
-// waits, the attempts in flight time out and a backup's hold ends.
+// waits, the attempts in flight time out and a backup's pin ends.
 func deleteNamespace(t fataler, s *shardtest.Shard, namespace string, most uint32) *record.OperationRecord {
 	for step := uint32(1); step < 5000; step++ {
 		cold, page := s.Clone(), deletionPage(namespace, step, most)

@@ -87,7 +87,7 @@ func TestRestoreReleasesWhatARecoverHolds(t *testing.T) {
 	}
 	before := next(s.Shard)
 	do("control d do=recover max=1")
-	if why := next(s.Shard).NextReason; why != record.NextHeldByRecover {
+	if why := next(s.Shard).NextReason; why != record.NextAwaitsRecover {
 		t.Fatalf("m2 waits for %s", why)
 	}
 	after, _ := restored(t, s.Shard, shardtest.Incarnation, 7, s.Index)

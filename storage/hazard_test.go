@@ -181,8 +181,8 @@ func TestTruncationStopsAtTheMarker(t *testing.T) {
 // be held.
 func TestTruncationLeavesWhatIsHeld(t *testing.T) {
 	_, l := storeAt(t, storagetest.Options(t, vfs.NewMem()), 20, 18)
-	first, ok := l.Hold(6, 1<<20)
-	second, ok2 := l.Hold(9, 1<<20)
+	first, ok := l.Pin(6, 1<<20)
+	second, ok2 := l.Pin(9, 1<<20)
 	if !ok || !ok2 {
 		t.Fatal("entries of the log cannot be held")
 	}
@@ -196,10 +196,10 @@ func TestTruncationLeavesWhatIsHeld(t *testing.T) {
 			t.Fatalf("log is %v, want %d to 20", got, step.want)
 		}
 	}
-	if _, ok := l.Hold(14, 1<<20); ok {
+	if _, ok := l.Pin(14, 1<<20); ok {
 		t.Fatal("an entry that is gone can be held")
 	}
-	if release, ok := l.Hold(15, 1<<20); !ok { // the sentinel
+	if release, ok := l.Pin(15, 1<<20); !ok { // the sentinel
 		t.Fatal("the entry before the first cannot be held")
 	} else {
 		release()
@@ -209,7 +209,7 @@ func TestTruncationLeavesWhatIsHeld(t *testing.T) {
 // TestHoldIsBounded: once more was written than a hold allows for, it holds nothing back.
 func TestHoldIsBounded(t *testing.T) {
 	_, l := storeAt(t, storagetest.Options(t, vfs.NewMem()), 20, 18)
-	release, ok := l.Hold(6, 1000)
+	release, ok := l.Pin(6, 1000)
 	if !ok {
 		t.Fatal("an entry of the log cannot be held")
 	}

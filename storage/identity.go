@@ -186,9 +186,9 @@ func readIdentity(fs vfs.FS, dir string) (f identityFile, found bool, err error)
 	return f, true, nil
 }
 
-// holdsStore reports whether a directory may contain any part of a store. A part that cannot be examined counts as
+// hasStore reports whether a directory may contain any part of a store. A part that cannot be examined counts as
 // present, so that Open goes on to report the error.
-func holdsStore(fs vfs.FS, dir string) bool {
+func hasStore(fs vfs.FS, dir string) bool {
 	for _, name := range []string{identityName, identityCopyName, logName, stateName, restoringName} {
 		if _, err := fs.Stat(fs.PathJoin(dir, name)); !isNotExist(err) {
 			return true

@@ -33,9 +33,9 @@ type RaftLog struct {
 	group uint32
 	state *State
 
-	writeMu sync.Mutex            // one writer at a time
-	held    map[*logHold]struct{} // the active holds against truncation; under writeMu
-	written uint64                // bytes of entries since the log was opened; under writeMu
+	writeMu sync.Mutex           // one writer at a time
+	pins    map[*logPin]struct{} // the active pins against truncation; under writeMu
+	written uint64               // bytes of entries since the log was opened; under writeMu
 
 	mu       sync.RWMutex
 	first    uint64 // 0 while the log is empty
@@ -52,9 +52,9 @@ type RaftLog struct {
 
 	commits commits
 
-	stableMu sync.Mutex
-	stable   map[string][]byte
-	heldVote []byte // a vote's term, held until Raft sets the candidate so that both are written together
+	stableMu    sync.Mutex
+	stable      map[string][]byte
+	pendingVote []byte // a vote's term, held until Raft sets the candidate so that both are written together
 }
 
 // entryID identifies a log entry by index and term. The zero value means no entry.

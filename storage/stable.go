@@ -49,8 +49,8 @@ func (l *RaftLog) Set(key, val []byte) error {
 	b := engineOf(l.store).log.NewBatch()
 	var vote []byte
 	if string(key) == voteCandidateName {
-		vote = l.heldVote
-		l.heldVote = nil
+		vote = l.pendingVote
+		l.pendingVote = nil
 	}
 	if vote != nil {
 		if err := b.Set(stableKey(l.group, []byte(voteTermName)), vote, nil); err != nil {
@@ -87,7 +87,7 @@ func (l *RaftLog) SetUint64(key []byte, val uint64) error {
 	v := binary.BigEndian.AppendUint64(nil, val)
 	l.stableMu.Lock()
 	if string(key) == voteTermName {
-		l.heldVote = v
+		l.pendingVote = v
 		l.stableMu.Unlock()
 		return l.store.usable()
 	}

@@ -118,7 +118,7 @@ func Open(opts Options) (*Store, error) {
 
 func (s *Store) open() error {
 	fs, dir := s.opts.fs(), s.opts.Dir
-	if s.opts.MustExist && !holdsStore(fs, dir) {
+	if s.opts.MustExist && !hasStore(fs, dir) {
 		return fmt.Errorf("%w: %s", ErrNoStore, dir)
 	}
 	if err := makeDir(fs, dir); err != nil {

@@ -54,7 +54,7 @@ func (l *RaftLog) truncate(first, to uint64, marker entryID) error {
 	if marker.index != 0 {
 		to = min(to, marker.index)
 	}
-	to = l.limitToHolds(to)
+	to = l.limitToPins(to)
 	if to < first {
 		return nil
 	}

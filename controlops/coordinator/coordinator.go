@@ -32,14 +32,14 @@ const (
 // Coordinator drives operations while this node leads the control group. Create a new Coordinator each time the node
 // becomes the leader.
 type Coordinator struct {
-	control Control
-	shards  Shards
-	logger  *slog.Logger
-	poke    chan struct{}
-	running map[string]*run // by operation id
-	held    []*target       // the targets that have not been released yet
-	ended   chan runResult
-	queue   queue
+	control    Control
+	shards     Shards
+	logger     *slog.Logger
+	poke       chan struct{}
+	running    map[string]*run // by operation id
+	unreleased []*target       // the targets that have not been released yet
+	ended      chan runResult
+	queue      queue
 }
 
 // runResult is how the run of an operation ended. A nil error means that the operation is done.
@@ -109,12 +109,12 @@ func (c *Coordinator) finished(ctx context.Context, e runResult, cancel context.
 	}
 	// Only a limited number of queued operations and of deletions run at a time, and a held target waits for an earlier
 	// operation on its destination.
-	othersMayWait := x.queued || x.order.Work.Kind == controlops.DeleteNamespace || len(c.held) > 0
+	othersMayWait := x.queued || x.order.Work.Kind == controlops.DeleteNamespace || len(c.unreleased) > 0
 	if e.err == nil && othersMayWait {
 		c.Poke()
 	}
 	delete(c.running, e.id)
-	c.held = slices.DeleteFunc(c.held, func(t *target) bool { return t.run == x })
+	c.unreleased = slices.DeleteFunc(c.unreleased, func(t *target) bool { return t.run == x })
 	switch {
 	case errors.Is(e.err, ErrNotLeading):
 		cancel(e.err)
@@ -164,7 +164,7 @@ func (c *Coordinator) ensure(ctx context.Context, r catalog.Reader, o *catalog.O
 			c.queue.attachSemaphores(x)
 		}
 		c.running[o.ID] = x
-		c.held = append(c.held, x.targets...)
+		c.unreleased = append(c.unreleased, x.targets...)
 		go func() { c.ended <- runResult{id: x.order.ID, err: x.drive(ctx)} }()
 	}
 	return nil

@@ -38,7 +38,7 @@ func (x *run) mustFollow(o *catalog.Operation) bool {
 // releaseTargets starts the held targets that wait for none of the open operations.
 func (c *Coordinator) releaseTargets(open []catalog.Operation) {
 	var held []*target
-	for _, t := range c.held {
+	for _, t := range c.unreleased {
 		if earlier := t.waitsFor(open); earlier != nil {
 			t.noteEarlier(earlier)
 			held = append(held, t)
@@ -46,7 +46,7 @@ func (c *Coordinator) releaseTargets(open []catalog.Operation) {
 			close(t.released)
 		}
 	}
-	c.held = held
+	c.unreleased = held
 }
 
 // waitsFor returns the oldest operation that the target must follow and that has not ended in its shard, or nil.

@@ -41,9 +41,9 @@ type Seed struct {
 // any later index on, it sends the state.
 const firstSeedIndex = 2
 
-// HoldsUpGrowth reports whether no shard may be added while the operation is open. These operations must reach every
+// BlocksGrowth reports whether no shard may be added while the operation is open. These operations must reach every
 // shard, and know only those that the cluster had when they began.
-func (o Operation) HoldsUpGrowth() bool {
+func (o Operation) BlocksGrowth() bool {
 	return slices.Contains([]OperationKind{RemoveNode, RotateKeys, ResetClock, OperationKind(controlops.Erase)}, o.Kind)
 }
 
@@ -91,7 +91,7 @@ func (c *FoundShards) check(r Reader, cluster *Cluster) (verdict, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(open, Operation.HoldsUpGrowth); i >= 0 {
+	if i := slices.IndexFunc(open, Operation.BlocksGrowth); i >= 0 {
 		return fmt.Errorf("%w: an operation %s is open", ErrStale, open[i].Kind), nil
 	}
 	for i, voters := range c.Voters {

@@ -30,10 +30,10 @@ const (
 	// clearPage is roughly the number of records that one command removes. It is large enough for all API keys of a
 	// namespace.
 	clearPage = 4 * MaxAPIKeys
-	// deletedNameHold is how long definitions are still refused in a namespace after its deletion has ended. It is
+	// deletedNameReservedFor is how long definitions are still refused in a namespace after its deletion has ended. It is
 	// longer than any call that was authorized before the deletion can take. Afterwards the name is treated like that
 	// of any namespace which only a principals file mentions.
-	deletedNameHold = 2 * time.Minute
+	deletedNameReservedFor = 2 * time.Minute
 	// deletionsOwner stands in for a namespace as the owner of the history of deletions. No namespace can have this
 	// name.
 	deletionsOwner = "/"
@@ -42,7 +42,7 @@ const (
 // The first bytes of the state keys for deletions of namespaces. The other state keys are listed with keyMeta.
 const (
 	keyDeletion  byte = 0x40 // sequence -> id of an open deletion of a namespace
-	keyDeletedAt byte = 0x41 // name -> when the deletion of that namespace ended; kept for at least deletedNameHold
+	keyDeletedAt byte = 0x41 // name -> when the deletion of that namespace ended; kept for at least deletedNameReservedFor
 )
 
 // definitionPrefixes returns the prefixes of all state keys that belong to the definitions of a namespace. The keys are
@@ -104,7 +104,7 @@ func decodeDeletedAt(b []byte) (policy.Time, error) {
 }
 
 // liveNamespace reads a namespace. The verdict is ErrNamespaceDeleted if the namespace is being deleted, or was deleted
-// less than deletedNameHold ago. A namespace without a stored record is returned as the zero value.
+// less than deletedNameReservedFor ago. A namespace without a stored record is returned as the zero value.
 func liveNamespace(r Reader, m *meta, name string) (n Namespace, verdict, err error) {
 	if !m.version.Has(rules.Platform) {
 		return n, nil, nil
@@ -117,7 +117,7 @@ func liveNamespace(r Reader, m *meta, name string) (n Namespace, verdict, err er
 		return n, nil, err
 	}
 	at, err := DeletedAt(r, name)
-	if at != 0 && m.Clock < at.Add(deletedNameHold) {
+	if at != 0 && m.Clock < at.Add(deletedNameReservedFor) {
 		verdict = fmt.Errorf("%w: %q", ErrNamespaceDeleted, name)
 	}
 	return n, verdict, err
@@ -198,7 +198,7 @@ func indexDeletion(st State, m *meta, o *Operation) error {
 	var expired [][]byte
 	err := st.Scan([]byte{keyDeletedAt}, []byte{keyDeletedAt + 1}, false, func(k, v []byte) (bool, error) {
 		at, err := decodeDeletedAt(v)
-		if at.Add(deletedNameHold) <= m.Clock {
+		if at.Add(deletedNameReservedFor) <= m.Clock {
 			expired = append(expired, bytes.Clone(k))
 		}
 		return true, err

@@ -16,7 +16,7 @@ func checkPreviewRules(m *meta, w *controlops.Work) (verdict error) {
 	}{
 		{"selector", w.Filter.ErrorHash|w.Filter.CauseHash != 0, rules.DeadLetterCauses},
 		{"confirms", w.Confirms != "", rules.ConfirmedPreviews},
-		{"include_held", w.IncludeHeld, rules.CancelHeld},
+		{"include_held", w.IncludeHeld, rules.CancelUnrelayed},
 		{"include_restored", w.IncludeRestored, rules.CancelRestored},
 		{"a part of a sweep", w.Part, rules.Sweeps},
 		{"a resolve of several messages", w.Kind == controlops.Resolve && len(w.Messages) > 1, rules.BulkVerdicts},

@@ -135,7 +135,7 @@ func pauseLimit(r Reader, namespace string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	heldUp, err := cluster.Pauses.heldUp(r, namespace)
+	heldUp, err := cluster.Pauses.delayed(r, namespace)
 	limit := maxOpenPauses
 	if namespace == "" {
 		limit += pauseRoom
@@ -284,7 +284,7 @@ func completePauses(st State, m *meta, p *Pauses, version uint64) error {
 	open, err := readOperations(st, []byte{keyPauseOperation}, []byte{keyPauseOperation + 1}, false, unlimited)
 	for i := 0; i < len(open) && err == nil && open[i].RegisteredIndex <= version; i++ {
 		var heldUp bool
-		if heldUp, err = p.heldUp(st, open[i].Params.Namespace); heldUp || err != nil {
+		if heldUp, err = p.delayed(st, open[i].Params.Namespace); heldUp || err != nil {
 			continue
 		}
 		open[i].State = OperationCompleted

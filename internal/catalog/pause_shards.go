@@ -13,9 +13,9 @@ import (
 // Pauses.Version, namespace -> nothing.
 const keyPauseChange byte = 0x63
 
-// heldUp reports whether the pause of a namespace, or with an empty name that of the cluster, needs a shard that is
+// delayed reports whether the pause of a namespace, or with an empty name that of the cluster, needs a shard that is
 // behind.
-func (p *Pauses) heldUp(r Reader, namespace string) (bool, error) {
+func (p *Pauses) delayed(r Reader, namespace string) (bool, error) {
 	if len(p.Behind) == 0 {
 		return false, nil
 	}

@@ -39,8 +39,8 @@ type queue struct {
 	// troubled means that its last batch was slow or failed.
 	troubled bool
 	// While the namespace or target is absent, the queue rests for hold between tries, and each try takes a single row.
-	hold      time.Duration
-	heldUntil time.Time
+	rest       time.Duration
+	restsUntil time.Time
 
 	pass keyPass
 }
@@ -73,7 +73,7 @@ func (q *queue) toStream() bool {
 
 // open reports whether the queue is to be scanned.
 func (q *queue) open(now time.Time) bool {
-	return q.young == 0 && min(q.firstTries, q.retries) < queueBatches && now.After(q.heldUntil)
+	return q.young == 0 && min(q.firstTries, q.retries) < queueBatches && now.After(q.restsUntil)
 }
 
 // apart reports whether the queue needs calls of its own, so that other queues do not wait for it.
@@ -85,7 +85,7 @@ func (q *queue) apart(now time.Time) bool {
 // dealt with. No run that it returns mixes first tries and retries.
 func (q *queue) take(runs []run) (taken []run, visited int) {
 	room := int64(batchBytes)
-	if q.hold > 0 {
+	if q.rest > 0 {
 		room = 0
 	}
 	for i, r := range runs {
@@ -111,11 +111,11 @@ func (q *queue) record(results []result, slow bool) {
 	q.troubled = slow || slices.Contains(results, failed)
 	switch {
 	case slices.ContainsFunc(results, func(r result) bool { return r != absent && r != unsent }):
-		q.hold = 0
-		q.heldUntil = time.Time{}
-	case slices.Contains(results, absent) && time.Now().After(q.heldUntil):
-		q.hold = backoff.Next(q.hold, minBackoff, maxBackoff)
-		q.heldUntil = time.Now().Add(q.hold)
+		q.rest = 0
+		q.restsUntil = time.Time{}
+	case slices.Contains(results, absent) && time.Now().After(q.restsUntil):
+		q.rest = backoff.Next(q.rest, minBackoff, maxBackoff)
+		q.restsUntil = time.Now().Add(q.rest)
 	}
 }
 

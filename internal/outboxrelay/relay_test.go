@@ -74,7 +74,7 @@ func TestRunsEndAtARowThatIsNotReady(t *testing.T) {
 	}{
 		{"free", queue{}, [][]string{{"a1"}, {"c1"}, {"d1", "d2"}}},
 		{"retries are slow", queue{retries: queueBatches}, [][]string{{"a1"}, {"d1", "d2"}}},
-		{"namespace is absent", queue{hold: time.Second}, [][]string{{"a1"}}},
+		{"namespace is absent", queue{rest: time.Second}, [][]string{{"a1"}}},
 	} {
 		for _, r := range runs {
 			for i := range r {

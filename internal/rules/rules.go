@@ -220,8 +220,8 @@ const (
 	DeadLetterCauses Rule = 12
 	// ConfirmedPreviews lets an operation name a dry run, and then take no more than that has counted.
 	ConfirmedPreviews Rule = 12
-	// CancelHeld lets a cancellation include the entries that wait in a stream for its destination.
-	CancelHeld Rule = 12
+	// CancelUnrelayed lets a cancellation include the entries that wait in a stream for its destination.
+	CancelUnrelayed Rule = 12
 	// BoundedStreamSelections finds the dead letters of a stream with many groups in the index of its namespace, so
 	// that one page of an operation does not read a page for every group.
 	BoundedStreamSelections Rule = 12

@@ -21,7 +21,7 @@ type serviceConn struct{ l *link }
 func (c *serviceConn) Invoke(
 	ctx context.Context, method string, request, answer any, options ...grpc.CallOption,
 ) error {
-	if err := c.hold(ctx); err != nil {
+	if err := c.stall(ctx); err != nil {
 		return err
 	}
 	pairs := c.l.n.metadataTo(c.l.node)
@@ -43,7 +43,7 @@ func (c *serviceConn) Invoke(
 func (c *serviceConn) NewStream(
 	ctx context.Context, desc *grpc.StreamDesc, method string, options ...grpc.CallOption,
 ) (grpc.ClientStream, error) {
-	if err := c.hold(ctx); err != nil {
+	if err := c.stall(ctx); err != nil {
 		return nil, err
 	}
 	pairs := c.l.n.metadataTo(c.l.node)
@@ -54,8 +54,8 @@ func (c *serviceConn) NewStream(
 	return &callStream{ClientStream: s, c: c}, nil
 }
 
-func (c *serviceConn) hold(ctx context.Context) error {
-	if err := c.l.n.opts.Intercept.hold(ctx, c.l.n.opts.Node, c.l.node, ClassCall); err != nil {
+func (c *serviceConn) stall(ctx context.Context) error {
+	if err := c.l.n.opts.Intercept.stall(ctx, c.l.n.opts.Node, c.l.node, ClassCall); err != nil {
 		if ctx.Err() != nil {
 			return status.FromContextError(ctx.Err()).Err()
 		}

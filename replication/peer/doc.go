@@ -32,5 +32,5 @@
 // group.
 //
 // Start reading at Network (network.go). Then read transport.go for outgoing calls and serve.go for incoming calls.
-// frame.go, message.go and identity.go define the wire format. ahead.go lets several appends be in flight at once.
+// frame.go, message.go and identity.go define the wire format. early.go lets several appends be in flight at once.
 package peer

@@ -364,7 +364,7 @@ func TestAppendsWaitForANode(t *testing.T) {
 		if took := time.Since(began); took != 0 {
 			t.Fatalf("they returned after %v", took)
 		}
-		<-time.After(2 * interruptHold)
+		<-time.After(2 * interruptLasts)
 		try()
 		r.start("n2", nil)
 		answer(r.nodes["n2"].Transport(1), nil)

@@ -45,8 +45,8 @@ type Verdict struct {
 // not called again for the duplicates that it asks for.
 type Intercept func(from, to string, class Class) Verdict
 
-// hold applies the verdict to a snapshot chunk or a call: it returns an error for Drop, and sleeps for Delay.
-func (i Intercept) hold(ctx context.Context, from, to string, class Class) error {
+// stall applies the verdict to a snapshot chunk or a call: it returns an error for Drop, and sleeps for Delay.
+func (i Intercept) stall(ctx context.Context, from, to string, class Class) error {
 	if i == nil {
 		return nil
 	}

@@ -75,9 +75,9 @@ const (
 	// moment of the reconnect.
 	reconnectWaitMin = time.Second
 	reconnectWaitMax = 20 * time.Second
-	// interruptHold is how long after Transport.Interrupt an append to an unreachable node fails at once instead of
+	// interruptLasts is how long after Transport.Interrupt an append to an unreachable node fails at once instead of
 	// waiting.
-	interruptHold = time.Second
+	interruptLasts = time.Second
 	// answerTimeout is how long a group waits for the local Raft to answer an incoming request before it turns to the
 	// next request. The caller has timed out long before.
 	answerTimeout = 10 * time.Second

@@ -126,7 +126,7 @@ func (s *snapshotSend) send(ctx context.Context, to string, args *raft.InstallSn
 	}
 	pool := mem.DefaultBufferPool()
 	for left := args.Size; left > 0; {
-		if err := s.t.n.opts.Intercept.hold(ctx, s.t.n.opts.Node, s.l.node, ClassSnapshot); err != nil {
+		if err := s.t.n.opts.Intercept.stall(ctx, s.t.n.opts.Node, s.l.node, ClassSnapshot); err != nil {
 			return err
 		}
 		chunk := pool.Get(int(min(left, snapshotChunk)))

@@ -25,9 +25,9 @@ type Transport struct {
 	once      sync.Once
 	delivered chan struct{} // closed when deliver has ended
 
-	mu          sync.Mutex
-	interrupted chan struct{} // closed by Interrupt and then made anew
-	holdUntil   time.Duration // after Interrupt: until this time, appends do not wait for unreachable nodes
+	mu               sync.Mutex
+	interrupted      chan struct{} // closed by Interrupt and then made anew
+	interruptedUntil time.Duration // after Interrupt: until this time, appends do not wait for unreachable nodes
 	// confirmed holds the position of the last append that each replica accepted.
 	confirmed map[raft.ServerAddress]appendPosition
 	sent      map[raft.ServerAddress]sentEntries
@@ -86,7 +86,7 @@ func (t *Transport) Close() error {
 func (t *Transport) Interrupt() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.holdUntil = t.n.now() + interruptHold
+	t.interruptedUntil = t.n.now() + interruptLasts
 	close(t.interrupted)
 	t.interrupted = make(chan struct{})
 	t.n.flushAppends()
@@ -108,7 +108,7 @@ func (t *Transport) recentlyWrote() bool { return t.n.now()-time.Duration(t.wrot
 func (t *Transport) interruptible() (interrupted <-chan struct{}, held bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.interrupted, t.n.now() < t.holdUntil
+	return t.interrupted, t.n.now() < t.interruptedUntil
 }
 
 // Consumer gives the requests of the other replicas.

@@ -14,7 +14,7 @@
 //
 // A consistent state need not be the right state. Check does not read the log, so it cannot notice a wrong decision
 // that was recorded consistently, or a message that vanished together with its index entries and counts. It cannot tell
-// that a record is missing if nothing else implies that record, as with a relay mark, a backup's hold or a list of
+// that a record is missing if nothing else implies that record, as with a relay mark, a backup's pin or a list of
 // consumers. It does not search for the payloads, attempts and lane listings of messages that are gone. And it shares
 // the decoders and the key functions with apply, so it shares their mistakes.
 //

@@ -35,7 +35,7 @@ func (c *checker) streams() error {
 	if err != nil {
 		return err
 	}
-	if _, err := query.HeldUntil(c.r); err != nil { // a backup's hold can only be checked for being readable
+	if _, err := query.PinnedUntil(c.r); err != nil { // a backup's pin can only be checked for being readable
 		return err
 	}
 	if _, err := record.OffsetFloor(c.r); err != nil {

@@ -69,7 +69,7 @@ func (h *Host) admissionsDone(batch []*claim, results []command.Result, err erro
 func (h *Host) releaseClaim(c *claim) {
 	c.item.claim = nil
 	c.target.claimed--
-	if !c.ahead {
+	if !c.early {
 		c.target.lane.rate.GiveBack()
 	}
 	h.releaseResources(c)
@@ -85,8 +85,8 @@ func (h *Host) releaseResources(c *claim) {
 	if c.sample {
 		t.trials.sampling = false
 	}
-	if c.ahead {
-		t.lane.ahead--
+	if c.early {
+		t.lane.early--
 	} else {
 		t.inFlight--
 		t.lane.inFlight--

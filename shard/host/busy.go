@@ -33,7 +33,7 @@ func (b *busyLog) note(wait, now time.Duration) {
 // use. After that time the target dials.
 func (b *busyLog) queueUntil(t *target) time.Duration {
 	switch {
-	case len(t.win.heap)+t.lane.ahead > queuePerConn*t.inFlight || t.took > b.duration:
+	case len(t.win.heap)+t.lane.early > queuePerConn*t.inFlight || t.took > b.duration:
 		return 0 // a long backlog or a slow receiver does gain from more connections
 	case t.claimed > 0:
 		return b.until

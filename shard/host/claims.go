@@ -41,7 +41,7 @@ type claim struct {
 	refusedBefore bool   // the receiver has refused an earlier attempt of the generation
 	unknownBefore bool   // an earlier attempt of the generation is UNKNOWN
 	inherited     bool   // the claim was made before the loop failed; see restart
-	ahead         bool   // the attempt is committed ahead, and has no permit yet
+	early         bool   // the attempt is committed early, and has no permit yet
 	recalled      bool   // such an attempt is to be withdrawn
 	era           uint32 // the lane's era when the claim was made
 	term          uint64 // the term in which the claim was made
@@ -289,10 +289,10 @@ func (h *Host) takePermits(c *claim) {
 	c.item.claim = c
 	t := c.target
 	if c.conn == nil {
-		c.ahead = true
-		t.lane.ahead++
-		h.ahead = append(h.ahead, c)
-		h.commitsAhead.Store(true)
+		c.early = true
+		t.lane.early++
+		h.early = append(h.early, c)
+		h.commitsEarly.Store(true)
 	} else {
 		h.takeRequestPermit(t)
 	}
@@ -343,7 +343,7 @@ func (h *Host) resolveItem(it *item) bool {
 		h.poke(it.target)
 		return false
 	}
-	if g.Work == record.WorkUncertainRetry && h.probes.HoldRetry(it.ref, g) {
+	if g.Work == record.WorkUncertainRetry && h.probes.DeferRetry(it.ref, g) {
 		h.windows.forget(it) // releaseRetry adds the item again once the receiver has been probed
 		return false
 	}

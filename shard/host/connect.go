@@ -22,7 +22,7 @@ type openedTarget struct {
 
 	credentials uint64 // the newer version that supplies the credentials; 0 if this version uses its own
 	stableIDs   bool   // the version leaves webhook_id at its default
-	allowsAhead bool   // its first attempts may be committed ahead; see measureNeed
+	allowsEarly bool   // its first attempts may be committed early; see measureNeed
 }
 
 // errAdapterPanic is the result of a dial, a health check or a probe that has panicked.
@@ -123,7 +123,7 @@ func (h *Host) openTarget(l *laneState, version uint64) (*openedTarget, error) {
 }
 
 // reserveFor returns the opened target for a job's next attempt, and a connection unless the attempt is committed
-// ahead. If the job must wait, it returns only the obstacle and when to try again. The dialer pokes the target when it
+// early. If the job must wait, it returns only the obstacle and when to try again. The dialer pokes the target when it
 // has made a connection.
 func (h *Host) reserveFor(it *item) (*openedTarget, delivery.Conn, Why, time.Duration) {
 	t := it.target
@@ -131,7 +131,7 @@ func (h *Host) reserveFor(it *item) (*openedTarget, delivery.Conn, Why, time.Dur
 	switch {
 	case err != nil:
 		h.dialer.failed(t, err)
-	case h.goesAhead(t, opened, it.attempt):
+	case h.goesEarly(t, opened, it.attempt):
 		opened.users++
 		return opened, nil, WhySending, never
 	default:

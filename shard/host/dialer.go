@@ -116,7 +116,7 @@ func (d *dialer) dial(t *target, c *openedTarget) {
 	}
 	want := 1
 	if t.readiness == lane.Ready && t.pause == 0 && t.circuit.Phase == lane.CircuitClosed {
-		want = min(len(t.win.heap)+t.lane.ahead, t.lane.maxInFlight-t.lane.inFlight, maxDialsPerTarget)
+		want = min(len(t.win.heap)+t.lane.early, t.lane.maxInFlight-t.lane.inFlight, maxDialsPerTarget)
 	}
 	for t.dialing < want {
 		d.endOffer(t)

@@ -31,7 +31,7 @@
 // Two shortcuts each save a log entry by claiming ahead: submit.go proposes an admission together with its new message,
 // and successor.go together with the outcome of the previous message of its ordering key.
 //
-// A busy lane can commit attempts ahead (ahead.go, recall.go). Those take their connections between steps 6 and 7.
+// A busy lane can commit attempts early (early.go, recall.go). Those take their connections between steps 6 and 7.
 //
 // # The other files
 //

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// Hold stops new admissions for a time, also if this process becomes the leader meanwhile. It returns, by the node
+// StopAdmitting stops new admissions for a time, also if this process becomes the leader meanwhile. It returns, by the node
 // that admitted them, how many attempts have an outcome that is worth waiting for. Leases do not count.
-func (h *Host) Hold(ctx context.Context, lapse time.Duration) (map[string]int, error) {
+func (h *Host) StopAdmitting(ctx context.Context, lapse time.Duration) (map[string]int, error) {
 	open := map[string]int{}
 	err := h.runOnLoop(ctx, func() {
-		h.heldUntil = max(h.heldUntil, h.mono+lapse)
+		h.stoppedUntil = max(h.stoppedUntil, h.mono+lapse)
 		open[h.opt.Node] = h.sending
 		for _, c := range h.flight {
 			if c.state == claimReturned && h.mono < c.settleBy {
@@ -31,8 +31,8 @@ func (h *Host) Hold(ctx context.Context, lapse time.Duration) (map[string]int, e
 	return open, nil
 }
 
-// draining reports whether Hold or Drain has stopped admissions.
-func (h *Host) draining() bool { return h.mono < h.heldUntil }
+// draining reports whether StopAdmitting or Drain has stopped admissions.
+func (h *Host) draining() bool { return h.mono < h.stoppedUntil }
 
 // Drained reports what a Drain left behind.
 type Drained struct {
@@ -46,7 +46,7 @@ type Drained struct {
 func (h *Host) Drain(ctx context.Context) (Drained, error) {
 	done := make(chan struct{})
 	begin := func() {
-		h.heldUntil = never
+		h.stoppedUntil = never
 		h.drains = append(h.drains, done)
 	}
 	if !h.inbox.put(message{call: begin}) {

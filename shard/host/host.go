@@ -38,7 +38,7 @@ type Host struct {
 	term            atomic.Uint64 // the term in which requests may be sent; 0 when not leading
 	firstTerm       atomic.Uint64 // the first term that this Host has led; 0 if none
 	wantsWork       atomic.Bool   // the Host leads, so it takes all effects and accepts calls of Submit
-	commitsAhead    atomic.Bool   // ahead is not empty
+	commitsEarly    atomic.Bool   // early is not empty
 	queuedSubmits   atomic.Int64  // messages from Submit that wait for the loop
 	queuedPublishes atomic.Int64  // entries from Publish that wait for the loop
 	feeds           feedSet
@@ -55,13 +55,13 @@ type Host struct {
 
 	// Only the loop goroutine uses the remaining fields.
 	loopState
-	log       proposer
-	heldUntil time.Duration // mono time until which nothing is admitted; see Hold and Drain
-	failed    error         // the error that has ended the term; see fail
-	stopped   bool          // the Host does not start again after that error
-	watchAt   time.Duration // mono time of the next check for overdue requests
-	evictAt   time.Duration // mono time of the next eviction of idle lanes and targets
-	turnAgain bool          // work is left over, so the next turn follows without sleeping
+	log          proposer
+	stoppedUntil time.Duration // mono time until which nothing is admitted; see StopAdmitting and Drain
+	failed       error         // the error that has ended the term; see fail
+	stopped      bool          // the Host does not start again after that error
+	watchAt      time.Duration // mono time of the next check for overdue requests
+	evictAt      time.Duration // mono time of the next eviction of idle lanes and targets
+	turnAgain    bool          // work is left over, so the next turn follows without sleeping
 
 	// The components, each of which owns its state.
 	windows windowSet
@@ -93,8 +93,8 @@ type Host struct {
 	sharedLimit  *timeLimit            // the time limit of the requests that the loop is now starting
 	events       []*laneEvent          // lane events to be proposed in this turn
 
-	ahead   []*claim      // the claims for which isAhead holds, oldest first
-	aheadAt time.Duration // mono time at which sendAhead has work to do, unless an event comes first
+	early   []*claim      // the claims for which isEarly holds, oldest first
+	earlyAt time.Duration // mono time at which sendEarly has work to do, unless an event comes first
 	recalls []recall
 
 	// The work in progress. It is kept here and not in local variables, so that it survives a panic.
@@ -166,17 +166,17 @@ func New(o Options) *Host {
 func (h *Host) initState() {
 	o := &h.opt
 	h.flight = map[attemptKey]*claim{}
-	h.ahead = nil
-	h.aheadAt = never
+	h.early = nil
+	h.earlyAt = never
 	h.opened = map[versionName]*openedTarget{}
 	h.timers = newTimers(timerDeps{loop: &h.loopState, store: o.Store, log: h.log, fail: h.fail})
 	h.windows = windowSet{
 		loop:      &h.loopState,
 		store:     o.Store,
-		heldBack:  func(ref record.Ref) bool { return h.probes.IsHeld(ref) }, // a closure, as h.probes is new each term
+		deferred:  func(ref record.Ref) bool { return h.probes.IsDeferred(ref) }, // a closure, as h.probes is new each term
 		perTarget: o.windowPerTarget,
 		maxSize:   o.maxWindowed,
-		maxHeld:   o.MaxHeldBytes,
+		maxCached: o.MaxCachedBytes,
 	}
 	h.settler = settler{loop: &h.loopState, log: h.log, settled: h.settled}
 	h.resetTermState()

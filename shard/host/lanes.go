@@ -40,9 +40,9 @@ type laneState struct {
 	opening uint64
 
 	inFlight int    // claims that hold a connection, whether or not they are admitted yet
-	ahead    int    // claims that are committed ahead, and hold no connection yet
+	early    int    // claims that are committed early, and hold no connection yet
 	bytes    uint64 // the payload bytes of both
-	// recalledUntil is the mono time before which no attempt is committed ahead; see recall.go.
+	// recalledUntil is the mono time before which no attempt is committed early; see recall.go.
 	recalledUntil time.Duration
 	// waitingSize is the size of the last payload for which Options.Payloads had no room. The lane waits until there is
 	// room for that size, and so does not read the payload again in vain.
@@ -100,7 +100,7 @@ type target struct {
 
 	circuitChangedAt policy.Time // when the circuit got its present phase
 
-	need        float64 // how many requests the target answers during one commit; see ahead.go
+	need        float64 // how many requests the target answers during one commit; see early.go
 	trials      trialState
 	concurrency concurrency
 	health      health
@@ -199,7 +199,7 @@ func (h *Host) updateLane(l *laneState, rec *record.LaneRecord) {
 }
 
 // claims counts the lane's claims whose requests have not returned.
-func (l *laneState) claims() int { return l.inFlight + l.ahead }
+func (l *laneState) claims() int { return l.inFlight + l.early }
 
 // find returns the index that a target has in l.targets, or would have, and whether the target is there.
 func (l *laneState) find(id record.TargetID) (int, bool) {

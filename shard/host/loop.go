@@ -139,7 +139,7 @@ func (h *Host) turn(spare []message) []message {
 	h.settler.flush()
 	h.resume()
 	h.reloadLanes()
-	h.sendAhead()
+	h.sendEarly()
 	if h.leading != 0 {
 		h.recover()
 		h.timers.expire()
@@ -376,7 +376,7 @@ func (h *Host) resetTermState() {
 
 // sleepTime returns how long the loop may sleep if no message arrives, or never.
 func (h *Host) sleepTime() time.Duration {
-	at := min(h.settler.next(), h.resumeTime(), h.aheadAt)
+	at := min(h.settler.next(), h.resumeTime(), h.earlyAt)
 	if h.leading != 0 {
 		at = min(at, h.wakes.next(), h.shares.next(), h.recovery.next(h), h.timers.next())
 		at = min(at, h.mono+stamp.SampleEvery)
@@ -390,7 +390,7 @@ func (h *Host) sleepTime() time.Duration {
 			at = min(at, h.admitAfter)
 		}
 		if h.draining() {
-			at = min(at, h.heldUntil)
+			at = min(at, h.stoppedUntil)
 		}
 	}
 	if len(h.flight) > 0 {

@@ -68,10 +68,10 @@ func (h *Host) obstacle(t *target) (why Why, at time.Duration) {
 	return h.permitObstacle(t)
 }
 
-// mayClaimAhead reports whether a message may be claimed before the log has made it due; see submit.go and
+// mayClaimBeforeDue reports whether a message may be claimed before the log has made it due; see submit.go and
 // successor.go. Such a claim bypasses the fair schedule, so the target must be healthy and have nothing else due, and
 // the Host must have permits to spare.
-func (h *Host) mayClaimAhead(t *target) bool {
+func (h *Host) mayClaimBeforeDue(t *target) bool {
 	l := t.lane
 	if !h.admitting() || h.sending >= h.opt.MaxInFlight/2 || l.gate != lane.GateOpen || l.reloading {
 		return false

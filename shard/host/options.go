@@ -124,9 +124,9 @@ type Options struct {
 	// MaxInFlight bounds the shard's requests in flight, and so its sender goroutines. One lane can have half of them,
 	// and lanes whose receivers hang leave some for other lanes (policy.HasRoom).
 	MaxInFlight int
-	// MaxHeldBytes bounds the memory for newly submitted messages that are kept so that they need not be read back from
+	// MaxCachedBytes bounds the memory for newly submitted messages that are kept so that they need not be read back from
 	// the store. Default 32 MiB.
-	MaxHeldBytes int
+	MaxCachedBytes int
 	// Payloads bounds the payload bytes in flight, together with the Hosts of the node's other shards. Default: no
 	// bound.
 	Payloads *PayloadBudget
@@ -151,7 +151,7 @@ type Options struct {
 const minWindow = 4
 
 func (o Options) withDefaults() Options {
-	o.MaxHeldBytes = cmp.Or(o.MaxHeldBytes, 32<<20)
+	o.MaxCachedBytes = cmp.Or(o.MaxCachedBytes, 32<<20)
 	o.maxConnecting = cmp.Or(o.maxConnecting, 128)
 	o.windowPerTarget = cmp.Or(o.windowPerTarget, 1024)
 	o.maxWindowed = cmp.Or(o.maxWindowed, 131072)

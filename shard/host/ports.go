@@ -83,6 +83,6 @@ const (
 	NotSentWindow  NotSentCause = "SEND_WINDOW" // more than SendWindow has passed since the admission was applied
 	NotSentDeposed NotSentCause = "NOT_LEADING" // the term that admitted the attempt is over
 	NotSentNoClaim NotSentCause = "NO_CLAIM"    // the claim was given up before its admission was applied
-	// NotSentWithdrawn is for an attempt that was committed ahead; see ahead.go.
+	// NotSentWithdrawn is for an attempt that was committed early; see early.go.
 	NotSentWithdrawn NotSentCause = record.ClassWithdrawn
 )

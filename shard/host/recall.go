@@ -7,7 +7,7 @@ import (
 	"github.com/sealane/sealane/shard/record"
 )
 
-// The log cannot tell an attempt that was committed ahead from one that is being sent, and would say that it is too
+// The log cannot tell an attempt that was committed early from one that is being sent, and would say that it is too
 // late to cancel its message. So the leader withdraws such attempts before it proposes a command that is to stop them.
 
 // recall is a command that waits until the log has the outcomes of the attempts that were withdrawn for it.
@@ -16,8 +16,8 @@ type recall struct {
 	propose func()
 }
 
-// CommitsAhead reports whether any attempt is committed ahead. If none is, no command needs Recall.
-func (h *Host) CommitsAhead() bool { return h.commitsAhead.Load() }
+// CommitsEarly reports whether any attempt is committed early. If none is, no command needs Recall.
+func (h *Host) CommitsEarly() bool { return h.commitsEarly.Load() }
 
 // Recall withdraws the unsent attempts of the messages that a command cancels, reschedules or erases. It calls propose,
 // which must not block, once the log has their outcomes or the term has ended.
@@ -25,8 +25,8 @@ func (h *Host) Recall(cmd command.Command, propose func()) {
 	begin := func() {
 		r := recall{propose: propose}
 		concerns := h.concernedBy(cmd)
-		for _, c := range h.ahead {
-			if h.isAhead(c) && concerns(c) {
+		for _, c := range h.early {
+			if h.isEarly(c) && concerns(c) {
 				c.recalled = true
 				r.claims = append(r.claims, c)
 			}
@@ -54,7 +54,7 @@ func (h *Host) concernedBy(cmd command.Command) func(*claim) bool {
 			l := c.target.lane
 			named := cmd.Action == record.ActionErase || cmd.Selection.Destination == l.name.Destination
 			if named && cmd.Namespace == l.name.Namespace {
-				l.recalledUntil = h.mono + aheadWait
+				l.recalledUntil = h.mono + earlyWait
 				return true
 			}
 			return false
@@ -66,7 +66,7 @@ func (h *Host) concernedBy(cmd command.Command) func(*claim) bool {
 // endRecalls proposes the commands that need wait no longer.
 func (h *Host) endRecalls() {
 	h.recalls = slices.DeleteFunc(h.recalls, func(r recall) bool {
-		if h.leading != 0 && slices.ContainsFunc(r.claims, h.isAhead) {
+		if h.leading != 0 && slices.ContainsFunc(r.claims, h.isEarly) {
 			return false
 		}
 		r.propose()

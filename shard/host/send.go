@@ -18,7 +18,7 @@ var ErrSendWindow = errors.New("host: the send window has passed")
 // ErrDeposed is what the send gate returns when the term that admitted the attempt is over. Nothing is sent.
 var ErrDeposed = errors.New("host: the term that admitted this attempt is over")
 
-// errWithdrawn is the evidence of an attempt that was committed ahead, and then was not sent.
+// errWithdrawn is the evidence of an attempt that was committed early, and then was not sent.
 var errWithdrawn = errors.New("the attempt was prepared in advance, and withdrawn before its turn")
 
 // The rules in the evidence of outcomes that the Host decides itself, without an adapter's result.
@@ -34,7 +34,7 @@ const (
 )
 
 // handleAdmission acts on an applied admission of this process: it sends the request through the claim's connection,
-// leaves that to sendAhead, or settles the attempt as not sent. Each admission is handled once, so its request is sent
+// leaves that to sendEarly, or settles the attempt as not sent. Each admission is handled once, so its request is sent
 // at most once. at is the mono time at which the admission was applied.
 func (h *Host) handleAdmission(e *command.Effect, at time.Duration) {
 	key := attemptKey{job: job{ref: e.Ref, export: e.Export}, attempt: e.Attempt}
@@ -56,7 +56,7 @@ func (h *Host) handleAdmission(e *command.Effect, at time.Duration) {
 	c.delivery.StableID = e.StableID && c.opened.stableIDs
 	c.deadline = e.Deadline
 	h.dialer.busy.note(h.mono-c.claimedAt, h.mono)
-	if !c.ahead {
+	if !c.early {
 		h.beginRequest(c)
 	}
 }

@@ -135,7 +135,7 @@ func (h *Host) targetStatus(t *target, scheduled uint64) TargetStatus {
 	if ts.Why != WhyNothingDue && ts.Why != WhyPaused && ts.Why != WhyClosed {
 		ts.Why = h.shardObstacle(ts.Why)
 	}
-	underWay := t.inFlight + t.lane.ahead + t.lane.unsettled
+	underWay := t.inFlight + t.lane.early + t.lane.unsettled
 	if ts.Why == WhyNothingDue && t.win.next() == policy.MaxTime && scheduled > 0 && underWay == 0 {
 		ts.Why = WhyOrder
 	}

@@ -167,14 +167,14 @@ func (h *Host) claimNew(s *command.Submit) *claim {
 	}
 	t := l.targets[i]
 	size := uint64(len(s.Payload))
-	if !h.mayClaimAhead(t) || l.tooLarge(size) || !h.opt.Payloads.allows(l, size) {
+	if !h.mayClaimBeforeDue(t) || l.tooLarge(size) || !h.opt.Payloads.allows(l, size) {
 		return nil
 	}
 	opened := h.opened[versionName{lane: l.id, version: l.newest, opening: l.opening}]
 	if opened == nil {
 		return nil
 	}
-	if h.goesAhead(t, opened, 1) {
+	if h.goesEarly(t, opened, 1) {
 		opened.users++
 		return h.newClaim(s, t, opened, nil)
 	}

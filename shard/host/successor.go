@@ -58,7 +58,7 @@ func (h *Host) claimSuccessor(s *settlement) *claim {
 		return nil
 	}
 	t := s.claim.target
-	if !h.isCurrent(t) || !h.mayClaimAhead(t) || t.trials.fromLatest {
+	if !h.isCurrent(t) || !h.mayClaimBeforeDue(t) || t.trials.fromLatest {
 		return nil
 	}
 	ref, g, err := query.Successor(h.opt.Store.Reader(), s.claim.key().ref)

@@ -248,7 +248,7 @@ func (h *Host) claimable(t *target, d *query.DueItem) *item {
 	if h.leading == 0 || d.Due > h.stamp {
 		return nil
 	}
-	if d.Work == record.WorkUncertainRetry && h.probes.IsHeld(d.Ref) {
+	if d.Work == record.WorkUncertainRetry && h.probes.IsDeferred(d.Ref) {
 		return nil
 	}
 	// The entry may be out of date: since it was read, its message may have been claimed, moved or postponed.

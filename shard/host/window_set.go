@@ -20,22 +20,22 @@ import (
 type windowSet struct {
 	loop      *loopState
 	store     Store
-	heldBack  func(record.Ref) bool // reports whether an uncertain retry waits for a probe
+	deferred  func(record.Ref) bool // reports whether an uncertain retry waits for a probe
 	perTarget int                   // the most jobs that one target keeps in memory
 	maxSize   int                   // once all windows together hold this many jobs, each keeps only a few
-	maxHeld   int                   // the most bytes of new messages that are kept in memory to save a read
+	maxCached int                   // the most bytes of new messages that are kept in memory to save a read
 
-	items map[job]*item // every item that is in a window or claimed
-	size  int           // the number of items in windows
-	held  int           // the estimated bytes of the messages that are kept in memory; see heldCost
-	seq   uint64        // the arrival number of the newest item
+	items  map[job]*item // every item that is in a window or claimed
+	size   int           // the number of items in windows
+	cached int           // the estimated bytes of the messages that are kept in memory; see cacheCost
+	seq    uint64        // the arrival number of the newest item
 }
 
 // reset forgets all items. The caller drops the targets, and with them their windows.
 func (ws *windowSet) reset() {
 	ws.items = map[job]*item{}
 	ws.size = 0
-	ws.held = 0
+	ws.cached = 0
 }
 
 // get returns the item of a job, or nil if the job is not in memory.
@@ -138,35 +138,35 @@ func (ws *windowSet) arrive(t *target, e *command.Effect) bool {
 	it := &item{job: j, target: t, due: e.Due, attempt: e.Attempt, era: t.lane.era}
 	if e.Submit != nil {
 		it.version = t.lane.submitVersion
-		ws.holdSubmit(it, e.Submit)
+		ws.cacheSubmit(it, e.Submit)
 	}
 	ws.track(it)
 	ws.insert(it)
 	return true
 }
 
-// holdSubmit keeps a message that is about to be sent, which saves reading it back. A message that must wait is not
+// cacheSubmit keeps a message that is about to be sent, which saves reading it back. A message that must wait is not
 // kept, because it would keep its whole log entry in memory.
-func (ws *windowSet) holdSubmit(it *item, s *command.Submit) {
+func (ws *windowSet) cacheSubmit(it *item, s *command.Submit) {
 	t := it.target
-	cost := heldCost(s)
+	cost := cacheCost(s)
 	soon := it.due <= ws.loop.stamp && len(t.win.heap) < ws.perTarget && t.lane.gate == lane.GateOpen &&
 		t.circuit.Phase == lane.CircuitClosed && t.readiness != lane.Blocked
-	if soon && ws.held+cost <= ws.maxHeld {
+	if soon && ws.cached+cost <= ws.maxCached {
 		it.submit = s
-		ws.held += cost
+		ws.cached += cost
 	}
 }
 
 func (ws *windowSet) dropSubmit(it *item) {
 	if it.submit != nil {
-		ws.held -= heldCost(it.submit)
+		ws.cached -= cacheCost(it.submit)
 		it.submit = nil
 	}
 }
 
-// heldCost estimates the memory of a kept message: its payload, and 1 KiB for the rest.
-func heldCost(s *command.Submit) int { return len(s.Payload) + 1024 }
+// cacheCost estimates the memory of a kept message: its payload, and 1 KiB for the rest.
+func cacheCost(s *command.Submit) int { return len(s.Payload) + 1024 }
 
 // indexed returns the item for an entry of the due index, and adds it to the target's window if necessary. It returns
 // nil if the window is full and the new item was evicted at once.
@@ -211,7 +211,7 @@ func (ws *windowSet) refill(t *target) error {
 		w.cursor = d.Cursor
 		w.unseen = d.Due
 		j := job{ref: d.Ref, export: t.lane.exports()}
-		if ws.items[j] != nil || d.Work == record.WorkUncertainRetry && ws.heldBack(d.Ref) {
+		if ws.items[j] != nil || d.Work == record.WorkUncertainRetry && ws.deferred(d.Ref) {
 			continue
 		}
 		overdue, err := ws.overdue(j)

@@ -161,17 +161,17 @@ func OpenAttemptOf(g *record.Generation) *record.Attempt {
 // RuleLeaseEnded is the evidence rule of a lease that ran out with no ack or nack.
 const RuleLeaseEnded = "LEASE_ENDED"
 
-// heldSample bounds the leases that HeldSince reads. They are those of the oldest messages.
-const heldSample = 32
+// leaseSample bounds the leases that LeasedSince reads. They are those of the oldest messages.
+const leaseSample = 32
 
-// HeldSince returns about when a consumer's oldest open lease in a group's lane was granted, or 0 if it has none.
-func HeldSince(r record.Reader, l record.LaneID, consumer string) (since policy.Time, err error) {
+// LeasedSince returns about when a consumer's oldest open lease in a group's lane was granted, or 0 if it has none.
+func LeasedSince(r record.Reader, l record.LaneID, consumer string) (since policy.Time, err error) {
 	seen := 0
 	prefix := record.OpenLeasePrefix(l).Text(ConsumerName(consumer))
 	err = ScanLeaseIndex(r, prefix, false, func(o OpenLease) (bool, error) {
 		since = min(cmp.Or(since, o.GrantedAt), o.GrantedAt)
 		seen++
-		return seen < heldSample, nil
+		return seen < leaseSample, nil
 	})
 	return since, err
 }

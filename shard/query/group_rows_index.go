@@ -102,24 +102,24 @@ type rowWalk struct {
 	lower, upper []byte
 	reverse      bool
 	from, to     []byte             // the records that were not read yet
-	ahead        []record.MessageID // rows that were read
+	prefetched   []record.MessageID // rows that were read
 	batch        int                // how many rows the last read aimed for; each read doubles it
 }
 
 // until calls fn for the rows that come before the key stop, or for all rows if stop is nil.
 func (w *rowWalk) until(stop []byte, fn func(k, v []byte) (bool, error)) (more bool, err error) {
 	for {
-		if len(w.ahead) == 0 {
-			if err := w.read(); err != nil || len(w.ahead) == 0 {
+		if len(w.prefetched) == 0 {
+			if err := w.read(); err != nil || len(w.prefetched) == 0 {
 				return true, err
 			}
 		}
-		id := w.ahead[0]
+		id := w.prefetched[0]
 		k := w.key(id)
 		if above := bytes.Compare(k, stop) > 0; stop != nil && above != w.reverse {
 			return true, nil
 		}
-		w.ahead = w.ahead[1:]
+		w.prefetched = w.prefetched[1:]
 		if bytes.Compare(k, w.lower) >= 0 && bytes.Compare(k, w.upper) < 0 {
 			if more, err := fn(k, record.IDTail(nil, id)); !more || err != nil {
 				return false, err
@@ -135,16 +135,16 @@ func (w *rowWalk) read() error {
 	w.to = nil
 	w.batch = min(2*w.batch+1, record.MaxTrim)
 	return record.ScanLeaseRecords(w.r, from, to, w.reverse, func(rec *record.LeaseRecord) (bool, error) {
-		begin := len(w.ahead)
+		begin := len(w.prefetched)
 		for i := range rec.Rows {
 			if row := &rec.Rows[i]; row.Has(record.RowAcked) || row.Has(record.RowOpen) && !w.ended {
-				w.ahead = append(w.ahead, rec.RowID(i))
+				w.prefetched = append(w.prefetched, rec.RowID(i))
 			}
 		}
 		if w.reverse {
-			slices.Reverse(w.ahead[begin:])
+			slices.Reverse(w.prefetched[begin:])
 		}
-		if len(w.ahead) < w.batch {
+		if len(w.prefetched) < w.batch {
 			return true, nil
 		}
 		if key := rec.ID().Key(nil); w.reverse {

@@ -38,7 +38,7 @@ func (v *GroupView) HasSolitary() bool {
 	return DueAt(v.Cursor, record.QueueSolitary) != policy.MaxTime || v.Cursor.Queues.Holders != ""
 }
 
-// SolitaryDue reports whether such a message may be waiting for a consumer. If not, TurnOf ignores heldSince.
+// SolitaryDue reports whether such a message may be waiting for a consumer. If not, TurnOf ignores leasedSince.
 func (v *GroupView) SolitaryDue(now policy.Time) bool { return v.solitaryAt() <= now }
 
 // solitaryAt is the earliest time at which the partition may grant another solitary lease.
@@ -49,7 +49,7 @@ func (v *GroupView) solitaryAt() policy.Time {
 	return DueAt(v.Cursor, record.QueueSolitary)
 }
 
-// TurnOf returns a consumer's turn, and when the end of a drain may change it. heldSince is the earliest HeldSince of
+// TurnOf returns a consumer's turn, and when the end of a drain may change it. leasedSince is the earliest LeasedSince of
 // all partitions, or 0 if it holds nothing.
 func (v *GroupView) TurnOf(consumer string, heldSince, now policy.Time) (Turn, policy.Time) {
 	s, name := &v.Cursor.Queues.SolitaryState, ConsumerName(consumer)

@@ -123,7 +123,7 @@ func (f *finder) ranges() (covered, old idRange) {
 // idRange is the ids whose milliseconds are in [from, to).
 type idRange struct{ from, to int64 }
 
-func (r idRange) holds(id record.MessageID) bool {
+func (r idRange) owns(id record.MessageID) bool {
 	return id.UnixMillis() >= r.from && id.UnixMillis() < r.to
 }
 
@@ -296,7 +296,7 @@ func (f *finder) ended() error {
 		if err != nil || tooEarly {
 			return false, err
 		}
-		if !covered.holds(ref.ID) && !old.holds(ref.ID) {
+		if !covered.owns(ref.ID) && !old.owns(ref.ID) {
 			skipped++
 			if skipped%skipsPerRead == 0 {
 				f.count(k)

@@ -81,7 +81,7 @@ func (f *finder) considerAll(all []byte, refs []record.Ref) error {
 	for _, ref := range refs {
 		local := ref.ID.Local()
 		place := slices.Concat(all, local[:])
-		if !isBelow(place, f.cursor) || !covered.holds(ref.ID) && !old.holds(ref.ID) {
+		if !isBelow(place, f.cursor) || !covered.owns(ref.ID) && !old.owns(ref.ID) {
 			continue
 		}
 		m, err := f.listed(ref.ID)

@@ -46,7 +46,7 @@ func generationViews(r record.Reader, m *record.Message) (views []GenerationView
 		if err != nil {
 			return nil, err
 		}
-		if g != nil && record.HoldsAttempt(g, 1) && !record.IsFailure(g.State) {
+		if g != nil && record.ContainsAttempt(g, 1) && !record.IsFailure(g.State) {
 			return []GenerationView{{Generation: g, Attempts: []*record.Attempt{g.Newest}}}, nil
 		}
 	}

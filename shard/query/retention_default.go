@@ -102,7 +102,7 @@ func Overdue(r record.Reader, p *record.Partition, s *stream.Stream, now policy.
 	if err != nil || paused {
 		return p.Trimmed, err
 	}
-	backupEnds, err := HeldUntil(r)
+	backupEnds, err := PinnedUntil(r)
 	if err != nil || backupEnds > now {
 		return p.Trimmed, err
 	}

@@ -32,7 +32,7 @@ func PlanTrim(r record.Reader, p *record.Partition, now policy.Time, limit uint6
 		err = planRelease(&plan, r, p, now)
 		return plan, err
 	}
-	held, err := HeldUntil(r)
+	held, err := PinnedUntil(r)
 	if err != nil {
 		return plan, err
 	}

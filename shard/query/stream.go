@@ -110,9 +110,9 @@ func EntryMessage(r record.Reader, k, v []byte) (*record.Message, error) {
 	return m, err
 }
 
-// HeldUntil returns when the hold of HoldEntries ends, or 0 if there never was one.
-func HeldUntil(r record.Reader) (policy.Time, error) {
-	b, ok, err := r.Get(record.NewKey(record.KeyEntryHold))
+// PinnedUntil returns when the pin of HoldEntries ends, or 0 if there never was one.
+func PinnedUntil(r record.Reader) (policy.Time, error) {
+	b, ok, err := r.Get(record.NewKey(record.KeyEntryPin))
 	if err != nil || !ok {
 		return 0, err
 	}

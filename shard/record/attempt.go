@@ -112,7 +112,7 @@ func GrantedTo(a *Attempt, hash [32]byte) bool {
 // LoadAttempt returns an attempt of a generation, or nil if there is none. The newest attempt is g.Newest itself, not a
 // copy.
 func LoadAttempt(r Reader, space KeyBuilder, id LocalID, g *Generation, number uint32) (*Attempt, error) {
-	if HoldsAttempt(g, number) {
+	if ContainsAttempt(g, number) {
 		return g.Newest, nil
 	}
 	b, ok, err := r.Get(AttemptKey(space, id, g.Number, number))
@@ -122,8 +122,8 @@ func LoadAttempt(r Reader, space KeyBuilder, id LocalID, g *Generation, number u
 	return DecodeAttempt(b)
 }
 
-// HoldsAttempt reports whether the attempt of this number is in the generation's own record.
-func HoldsAttempt(g *Generation, number uint32) bool {
+// ContainsAttempt reports whether the attempt of this number is in the generation's own record.
+func ContainsAttempt(g *Generation, number uint32) bool {
 	return g.Newest != nil && g.Newest.Number == number
 }
 

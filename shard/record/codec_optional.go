@@ -163,7 +163,7 @@ const (
 	tagRetriesUntil     fieldTag = 174 // TargetRecord
 	tagRecoveryIndex    fieldTag = 175 // TargetRecord
 	tagRecoveredAt      fieldTag = 176 // TargetRecord
-	tagHeldUp           fieldTag = 177 // TargetRecord
+	tagStalled          fieldTag = 177 // TargetRecord
 	tagAttemptBytes     fieldTag = 178 // Generation
 	tagTallyAttempts    fieldTag = 179 // LaneRecord
 	tagTest             fieldTag = 180 // Generation

@@ -246,7 +246,7 @@ func version13Codecs() (codecs []recordCodec) {
 			*target = TargetRecord{
 				ID: target.ID, Key: target.Key, Circuit: target.Circuit, LastError: target.LastError, LastDetail: target.LastDetail,
 				ChangedAt: target.ChangedAt, Identity: target.Identity, Mark: target.Mark, Limitations: target.Limitations,
-				FailingSince: 533, RetriesUntil: 534, RecoveryIndex: 535, WakeAsked: true, RecoveredAt: 536, HeldUp: 2,
+				FailingSince: 533, RetriesUntil: 534, RecoveryIndex: 535, WakeAsked: true, RecoveredAt: 536, Stalled: 2,
 			}
 			c.name = "version 13 lane"
 		case *Generation:

@@ -8,113 +8,102 @@ import (
 
 // Generation is one delivery of a message. A submit creates the first generation, and each reschedule or replay creates
 // another, so a terminal state is never left and the history of an earlier delivery stays readable.
+//
+// A number in parentheses is the first apply version that sets a field.
 type Generation struct {
-	Number             uint32
-	State              GenerationState
-	Work               Work
-	Lane               LaneID
-	Target             TargetID
-	DestinationVersion uint64
-	Origin             string // SUBMIT, RESCHEDULE, REPLAY
-	OriginID           string // the request or operation that created the generation
+	Number       uint32
+	State        GenerationState
+	Work         Work
+	PayloadBytes uint64
 
-	// Repeats is the ended generation that a replay created this one for, or 0. A reschedule keeps it.
-	Repeats uint32
-
+	// Where it comes from.
+	Origin         string // SUBMIT, RESCHEDULE, REPLAY
+	OriginID       string // the request or operation that created the generation
 	CreatedAt      policy.Time
 	CreatedIndex   uint64
 	CreatedOrdinal uint32
+	Repeats        uint32 // the ended generation that a replay created this one for, or 0; a reschedule keeps it
+	Test           bool   // the message has AttributeTest, so its delivery wakes the target's retries (13)
 
-	DeliverAt          policy.Time
-	ExpireAt           policy.Time
-	Deadline           policy.Time // min(expire_at, end of lifetime), without recent holds; see CreditedDeadline
+	// Where it goes.
+	Lane               LaneID
+	Target             TargetID
+	DestinationVersion uint64
+	RepinnedFrom       uint64      // the version that it was created under, if it has followed a newer one (8)
+	RepinnedAt         policy.Time // when it last followed one (8)
+
+	// Its lifetime.
+	DeliverAt policy.Time
+	// RequestedAt is the deliver_at of a reschedule (10) or a replay (12), if that had passed on the shard clock.
+	RequestedAt policy.Time
+	ExpireAt    policy.Time
+	Deadline    policy.Time // min(expire_at, end of lifetime), without recent holds; see hold.CreditedDeadline
+	// Lifetime is the length of an ordered generation's running lifetime, if the pinned version may have another (10).
+	Lifetime           time.Duration
+	Holds              GenerationHolds // (14)
 	DeadlineByLifetime bool
 	// DeadlineArmed says that the generation is in the deadline index. It is there while no attempt is in flight, until
 	// the deadline passes or the generation ends.
 	DeadlineArmed bool
+	// LifetimeFromHead says that the lifetime runs only while the generation is the head of its ordering key; until
+	// then Deadline is ExpireAt, or MaxTime. Retry presets set it: otherwise two failing heads, each retried for two
+	// days, would let everything behind them expire unsent (8).
+	LifetimeFromHead bool
 
-	NextAt            policy.Time
-	NextReason        string // the reason for NextAt: DELIVER_AT, BACKOFF, RETRY_AFTER, …
-	Attempts          uint32 // admitted
-	Counted           uint32 // settlements that count towards the budget
-	UncertainRetries  uint32 // permitted retries made, except those that met a lane-level failure
-	Permanent         bool   // the receiver has refused the message permanently, whatever else is open
-	OpenUnknown       uint32 // attempts whose side effect is UNKNOWN
-	OpenInFlight      uint32 // attempts admitted and without an outcome
-	FirstAdmittedAt   policy.Time
+	// Its ordering key.
+	Ordered           bool   // its message has an ordering key
+	OrderHead         bool   // the generation owns its ordering key
+	OrderAfterUnknown bool   // an earlier message of its ordering key may still arrive; see OrderHead
+	Place             string // replaces the usual OrderPlacePrefix if a recover or a reset has set it (9)
+
+	// Its next attempt. Only a retry preset sets the last three.
+	NextAt      policy.Time
+	NextReason  string      // the reason for NextAt: DELIVER_AT, BACKOFF, RETRY_AFTER, …
+	ScheduledAt policy.Time // when the retry was due before it was last brought forward for an extra attempt (13)
+	KeyExtras   uint32      // how many of the messages behind this head have granted it an extra attempt (13)
+	PacedByAge  bool        // some refusals used no retry, so the waits depend on the generation's age (13)
+
+	// Its attempts so far. Newest is nil before the first. It is stored here because it changes together with the
+	// generation; earlier attempts have records of their own.
+	Newest           *Attempt
+	AttemptBytes     uint64 // the size of the attempts before the newest, each measured when it got its own record (13)
+	FirstAdmittedAt  policy.Time
+	FirstErrorClass  string
+	LastErrorClass   string
+	Attempts         uint32 // admitted
+	Counted          uint32 // settlements that count towards the budget
+	UncertainRetries uint32 // permitted retries made, except those that met a lane-level failure
+	Throttled        uint32 // the throttled attempts that are no longer stored (12)
+	OpenUnknown      uint32 // attempts whose side effect is UNKNOWN
+	OpenInFlight     uint32 // attempts admitted and without an outcome
+	Permanent        bool   // the receiver has refused the message permanently, whatever else is open
+	Refused          bool   // an attempt has met a policy.Refusal (8)
+
+	// What the receiver may have got.
 	PossibleDuplicate bool
 	// Reached says that an attempt is known to be published, or that the cluster which this one was restored from may
 	// have published one.
 	Reached bool
-
-	OrderAfterUnknown bool // an earlier message of its ordering key may still arrive; see OrderHead
-	Ordered           bool // its message has an ordering key
-	OrderHead         bool // the generation holds its ordering key
-	PayloadBytes      uint64
-
-	TerminalAt      policy.Time
-	TerminalIndex   uint64
-	TerminalReason  TerminalReason
-	FirstErrorClass string
-	LastErrorClass  string
-	GivenUpBy       string
-
-	// Newest is the newest attempt, or nil before the first. It is stored here because it changes together with the
-	// generation; earlier attempts have records of their own.
-	Newest *Attempt
-
-	// The remaining fields are set from apply version 8 on.
-	Refused bool // an attempt has met a policy.Refusal
-	// LifetimeFromHead says that the lifetime runs only while the generation is the head of its ordering key; until
-	// then Deadline is ExpireAt, or MaxTime. Retry presets set it: otherwise two failing heads, each retried for two
-	// days, would let everything behind them expire unsent.
-	LifetimeFromHead bool
-
-	// RepinnedFrom is the destination version that the generation was created under, if it has followed a newer one.
-	// RepinnedAt is when it last followed one.
-	RepinnedFrom uint64
-	RepinnedAt   policy.Time
 	// UnknownElsewhere says that the generation changed its target while it had an UNKNOWN attempt, which the new
-	// target knows nothing about.
+	// target knows nothing about (8).
 	UnknownElsewhere bool
+	MayArriveAgain   bool // delivered, but an UNKNOWN attempt may still arrive and the receiver would not drop it (8)
+	HadReceiverError bool // an attempt has ReceiverError, even if it is no longer stored (14)
 
-	MayArriveAgain bool // delivered, but an UNKNOWN attempt may still arrive and the receiver would not drop it
-	AckedLate      bool // counts as delivered once its newer lease ends; that lease holds the ordering key until then
-	Erased         bool // gets no further attempt, and its evidence keeps no texts
+	// In a consumer group.
+	AckedLate bool          // counts as delivered once its newer lease ends, which owns the ordering key until then (8)
+	Listed    ageListing    // (9)
+	Failures  GroupFailures // (9)
 
-	Listed   ageListing    // from apply version 9, of a group's generation
-	Failures GroupFailures // from apply version 9
-
-	Place string // from apply version 9: replaces the usual OrderPlacePrefix if a recover or a reset has set it
-
-	// RequestedAt is the deliver_at of a reschedule, if that had passed on the shard clock. From apply version 10, and
-	// from version 12 also that of a replay.
-	RequestedAt policy.Time
-	// Lifetime is the length of an ordered generation's running lifetime, if the pinned version may have another. From
-	// apply version 10.
-	Lifetime time.Duration
-
-	Throttled uint32 // from apply version 12: the throttled attempts that are no longer stored
-
-	LaneError LaneError // from apply version 12: what held the generation back when it expired
-
-	Withdrawn bool // from apply version 12: this replay was cancelled with include_held, which no portal link can undo
-
-	// AttemptBytes is the total size of the attempts before the newest, each measured when it was moved to a record of
-	// its own. Attempts that were moved before apply version 13 are not counted.
-	AttemptBytes uint64
-
-	Test bool // from apply version 13: the message has AttributeTest, so its delivery wakes the target's retries
-
-	// The remaining fields are set from apply version 13 on, under a retry preset.
-	PacedByAge  bool        // some refusals used no retry, so the waits depend on the generation's age
-	ScheduledAt policy.Time // when the retry was due before it was last brought forward for an extra attempt
-	KeyExtras   uint32      // how many of the messages behind this head have granted it an extra attempt
-
-	HadReceiverError bool // from apply version 14: an attempt has ReceiverError, even if it is no longer stored
-
-	Holds       GenerationHolds // from apply version 14
-	CancelledIn string          // from apply version 14: the operation that has cancelled it
+	// Its end.
+	TerminalAt     policy.Time
+	TerminalIndex  uint64
+	GivenUpBy      string
+	CancelledIn    string    // the operation that has cancelled it (14)
+	LaneError      LaneError // what kept the generation from being sent when it expired (12)
+	TerminalReason TerminalReason
+	Withdrawn      bool // this replay was cancelled with include_held, which no portal link can undo (12)
+	Erased         bool // gets no further attempt, and its evidence keeps no texts (8)
 }
 
 // The values of Generation.Origin, and the Generation.NextReason of a first attempt.

@@ -66,7 +66,7 @@ func (o *Outcomes) Add(other *Outcomes) {
 	}
 }
 
-// ClassWithdrawn is the error class of an attempt that the leader had committed ahead, and then did not send.
+// ClassWithdrawn is the error class of an attempt that the leader had committed early, and then did not send.
 const ClassWithdrawn = "WITHDRAWN"
 
 // Unsent reports whether the sender gave an attempt up before it sent anything, which says nothing about the receiver.

@@ -49,7 +49,7 @@ type TargetRecord struct {
 	RecoveryIndex uint64      // log index at which the target worked again; 0 once the wake has finished
 	WakeAsked     bool        // a test message or an operator began the wake; see beginWake in package message
 	RecoveredAt   policy.Time // when a delivery to the target last ended the lane's condition Failing
-	HeldUp        uint32      // messages held up since the last delivery; counted for a day after RecoveredAt
+	Stalled       uint32      // messages held up since the last delivery; counted for a day after RecoveredAt
 }
 
 // TargetID numbers a target inside its lane, from 1. Readiness and the circuit breaker are kept per target.
@@ -120,7 +120,7 @@ func (e *Encoder) target(t *TargetRecord) {
 	e.optionalUint(tagRecoveryIndex, t.RecoveryIndex)
 	e.optionalBool(tagWakeAsked, t.WakeAsked)
 	e.optionalUint(tagRecoveredAt, uint64(t.RecoveredAt))
-	e.optionalUint(tagHeldUp, uint64(t.HeldUp))
+	e.optionalUint(tagStalled, uint64(t.Stalled))
 	if t.Counted {
 		e.optionalUint(tagTargetUses, t.Uses+1)
 	}
@@ -145,7 +145,7 @@ func (d *Decoder) target(t *TargetRecord) {
 	t.RecoveryIndex = d.optionalUint(tagRecoveryIndex, maxUint64)
 	t.WakeAsked = d.optionalBool(tagWakeAsked)
 	t.RecoveredAt = policy.Time(d.optionalUint(tagRecoveredAt, uint64(policy.MaxTime)))
-	t.HeldUp = uint32(d.optionalUint(tagHeldUp, maxUint32))
+	t.Stalled = uint32(d.optionalUint(tagStalled, maxUint32))
 	if n := d.optionalUint(tagTargetUses, maxUint64); n > 0 {
 		t.Counted = true
 		t.Uses = n - 1

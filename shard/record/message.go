@@ -62,9 +62,9 @@ type Message struct {
 // Attribute is one name and value that the client gave with a message. The order of attributes is kept.
 type Attribute struct{ Name, Value string }
 
-// HoldsKey reports whether the message's idempotency key deduplicates submits to its destination. The key of a relayed
+// OwnsKey reports whether the message's idempotency key deduplicates submits to its destination. The key of a relayed
 // message is the publisher's, and serves only to find it.
-func HoldsKey(m *Message) bool { return m.IdempotencyKey != "" && m.Source == nil }
+func OwnsKey(m *Message) bool { return m.IdempotencyKey != "" && m.Source == nil }
 
 // ShownKey returns the idempotency key that the message was given, or "" if an erasure has removed it.
 func ShownKey(m *Message) string {

@@ -31,5 +31,5 @@ func (o *OperationRecord) Selecting() bool {
 	return o.Action == ActionRecover && !o.Selected && !o.Done
 }
 
-// NextHeldByRecover is the NextReason of a generation that waits for its turn in a recover.
-const NextHeldByRecover = "RECOVER"
+// NextAwaitsRecover is the NextReason of a generation that waits for its turn in a recover.
+const NextAwaitsRecover = "RECOVER"

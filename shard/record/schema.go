@@ -57,7 +57,7 @@ const (
 	KeyEntryMessage     byte = 0x24 // namespace, stream, partition, offset, local id -> nothing
 	KeyGroupLane        byte = 0x25 // namespace, stream, lane -> nothing
 	KeyRelayMark        byte = 0x26 // lane, subscription, partition -> RelayMark
-	KeyEntryHold        byte = 0x27 // -> until when a backup suspends trimming
+	KeyEntryPin         byte = 0x27 // -> until when a backup suspends trimming
 	KeyMessageByKey     byte = 0x28 // lane, idempotency key, local id -> nothing
 	KeyLeaseRecord      byte = 0x29 // lane, record id -> LeaseRecord
 	KeyOpenLease        byte = 0x2a // lane, consumer, local id, generation -> nothing

@@ -165,7 +165,7 @@ func TestKeptLogsYieldToAnUrgentErasure(t *testing.T) {
 		log, err := partsOf(c.Node("n1")).Store.RaftLog(1)
 		t.Must(err)
 		last, _ := log.LastIndex()
-		release, _ := log.Hold(last, 1<<30) // as for a replica that catches up slowly after its state
+		release, _ := log.Pin(last, 1<<30) // as for a replica that catches up slowly after its state
 		defer release()
 		s := c.through()
 		entry := s.publish("people", secret)

@@ -27,7 +27,7 @@ func (c *archived) find(goal backup.Goal) *backup.Point {
 func TestRoundsThatCannotBeUsedAreNamed(t *testing.T) {
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
-		c := startArchived(t, 1, shortLogs, func(cfg *server.Config) { cfg.Seams.HoldBytes = 4 << 10 })
+		c := startArchived(t, 1, shortLogs, func(cfg *server.Config) { cfg.Seams.PinnedLogBytes = 4 << 10 })
 		c.awaitArchive("n1")
 		ids := c.send("n1", 4)
 		c.awaitArchive("n1")

@@ -209,7 +209,7 @@ func TestArchiveOfAnIdleClusterWritesNothing(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startArchived(t, 3)
 		ids := c.send("n1", 4)
-		t.Pause(4 * time.Minute) // the backup's hold on retention ends, and the replicas are compared
+		t.Pause(4 * time.Minute) // the backup's pin on retention ends, and the replicas are compared
 		written := func() (indexes []uint64) {
 			for _, ref := range partsOf(c.Node("n1")).Groups.Refs() {
 				indexes = append(indexes, ref.Local.Load().Status().LastIndex)
@@ -285,7 +285,7 @@ func TestArchiveGapAndExpiry(t *testing.T) {
 	t.Parallel()
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startArchived(t, 1, shortLogs, func(cfg *server.Config) {
-			cfg.Seams.HoldBytes = 4 << 10
+			cfg.Seams.PinnedLogBytes = 4 << 10
 			cfg.BackupEvery = 90 * time.Minute
 			cfg.BackupKeep = 1
 		})

@@ -245,7 +245,7 @@ func TestWorkBesideAFailedShard(t *testing.T) {
 			}
 			t.Pause(time.Second)
 			for r := range partsOf(c.Node("n2")).Groups.Replicas() {
-				if held, err := query.BackupHolds(r.Reader(), r.Stamper.Stamp()); err != nil || held {
+				if held, err := query.PinnedByBackup(r.Reader(), r.Stamper.Stamp()); err != nil || held {
 					t.Errorf("shard %d holds its entries: %v", r.Shard, err)
 				}
 			}

@@ -109,7 +109,7 @@ func TestCommittedEntriesAreNotGivenUpSilently(t *testing.T) {
 	t.Parallel()
 	shortLogs := func(cfg *server.Config) {
 		cfg.Seams.SnapshotEntries, cfg.Seams.TrailingEntries = 20, 32
-		cfg.Seams.HoldBytes = 4 << 10
+		cfg.Seams.PinnedLogBytes = 4 << 10
 	}
 	for name, tc := range map[string]struct {
 		change func(*server.Config)

@@ -317,7 +317,7 @@ func oneShardWithoutKeptLogs(cfg *server.Config) {
 	cfg.Shards = 1
 	cfg.Seams.SnapshotEntries = 20
 	cfg.Seams.TrailingEntries = 32
-	cfg.Seams.HoldBytes = 1
+	cfg.Seams.PinnedLogBytes = 1
 }
 
 func TestOutrunReplicaIsAFinding(t *testing.T) {

@@ -91,10 +91,10 @@ func (l *Loopback) hold(ctx context.Context, from, to string, on bool) error {
 	if a == nil || b == nil {
 		return fmt.Errorf("no site %s or %s", from, to)
 	}
-	if err := l.faults(from).Link(ctx, b.Peer, func(k *fault.Link) { k.HoldWrites = on }); err != nil {
+	if err := l.faults(from).Link(ctx, b.Peer, func(k *fault.Link) { k.StallWrites = on }); err != nil {
 		return err
 	}
-	return l.faults(to).Link(ctx, a.Peer, func(k *fault.Link) { k.HoldReads = on })
+	return l.faults(to).Link(ctx, a.Peer, func(k *fault.Link) { k.StallReads = on })
 }
 
 func (l *Loopback) site(id string) *Site {

@@ -112,9 +112,9 @@ func (a *Archive) download(ctx context.Context, n Name, extent Extent) (r *Round
 	return r, body, err
 }
 
-// readAhead is how many rounds Walk downloads at once. A quiet cluster's rounds are small, so the latency of the
+// prefetchRounds is how many rounds Walk downloads at once. A quiet cluster's rounds are small, so the latency of the
 // requests would otherwise decide how long a restore takes.
-const readAhead = 8
+const prefetchRounds = 8
 
 // Step is one round of a walk. Round is nil if there is an error.
 type Step struct {
@@ -135,19 +135,19 @@ func (a *Archive) Walk(ctx context.Context, first, last Name, extent Extent) ite
 		defer downloads.Wait()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		var fetched [readAhead]chan func() (*Round, error)
+		var fetched [prefetchRounds]chan func() (*Round, error)
 		start := func(i uint64) {
 			done := make(chan func() (*Round, error), 1)
-			fetched[i%readAhead] = done
+			fetched[i%prefetchRounds] = done
 			downloads.Go(func() { done <- a.fetch(ctx, first.At(first.Sequence+i*direction), extent) })
 		}
 		var previous *Round
 		for i, started := uint64(0), uint64(0); i < count; i++ {
-			for ; started < min(i+readAhead, count); started++ {
+			for ; started < min(i+prefetchRounds, count); started++ {
 				start(started)
 			}
 			s := Step{Name: first.At(first.Sequence + i*direction)}
-			s.Round, s.Err = (<-fetched[i%readAhead])()
+			s.Round, s.Err = (<-fetched[i%prefetchRounds])()
 			read := s.Round
 			if read != nil && previous != nil && direction == 1 {
 				if err := read.Follows(previous); err != nil {

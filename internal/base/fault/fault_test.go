@@ -198,7 +198,7 @@ func TestLinkKeepsOrderAndBytes(t *testing.T) {
 func TestLinkHoldsOneDirection(t *testing.T) {
 	c := newControl()
 	a, b, address := pair(t, c)
-	c.set(Spec{Links: map[string]Link{address: {HoldReads: true}}})
+	c.set(Spec{Links: map[string]Link{address: {StallReads: true}}})
 	echo := func(from, to net.Conn, word string) error {
 		if _, err := from.Write([]byte(word)); err != nil {
 			t.Fatal(err)
@@ -242,7 +242,7 @@ func TestLinkCut(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	c.set(Spec{Links: map[string]Link{address: {HoldWrites: true}}})
+	c.set(Spec{Links: map[string]Link{address: {StallWrites: true}}})
 	if _, err := dial(c, nil)(ctx, address); !errors.Is(err, context.Canceled) {
 		t.Errorf("dial over a held link: %v", err)
 	}

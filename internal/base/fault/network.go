@@ -53,7 +53,7 @@ func (c *control) mayDial(ctx context.Context, address string) error {
 		s := c.now.Load()
 		l, ok := s.spec.link(address)
 		switch {
-		case !ok || !l.Cut && !l.HoldReads && !l.HoldWrites:
+		case !ok || !l.Cut && !l.StallReads && !l.StallWrites:
 			return nil
 		case l.Cut:
 			c.count("link.refused")
@@ -191,7 +191,7 @@ func (k *conn) open(due time.Time, held func(Link) bool) bool {
 func (k *conn) pumpOut() {
 	for {
 		p, due, err := k.out.front()
-		if err != nil || !k.open(due, func(l Link) bool { return l.HoldWrites }) {
+		if err != nil || !k.open(due, func(l Link) bool { return l.StallWrites }) {
 			return
 		}
 		if _, err := k.Conn.Write(p); err != nil {
@@ -226,7 +226,7 @@ func (k *conn) pumpIn() {
 			k.in.finish(err)
 			return
 		}
-		if !k.open(due, func(l Link) bool { return l.HoldReads }) {
+		if !k.open(due, func(l Link) bool { return l.StallReads }) {
 			return
 		}
 		if _, err := k.in.write(p, time.Time{}); err != nil {

@@ -82,9 +82,9 @@ type Link struct {
 	Jitter time.Duration `json:"jitter,omitempty"`
 	// LossPercent is the percentage of pieces that are delayed further, by a retransmission timeout.
 	LossPercent int `json:"loss_percent,omitempty"`
-	// HoldWrites and HoldReads stop one direction until cleared: nothing is refused, nothing arrives.
-	HoldWrites bool `json:"hold_writes,omitempty"`
-	HoldReads  bool `json:"hold_reads,omitempty"`
+	// StallWrites and StallReads stop one direction until cleared: nothing is refused, nothing arrives.
+	StallWrites bool `json:"hold_writes,omitempty"`
+	StallReads  bool `json:"hold_reads,omitempty"`
 	// Cut closes the connections that exist and refuses new ones.
 	Cut bool `json:"cut,omitempty"`
 }

@@ -84,7 +84,7 @@ func TestUnreadResponseExpires(t *testing.T) {
 		defer c.End()
 		defer c.TakeResponse(batch).Release()
 		want(t, c.ReserveResponse(ctx, batch), apierr.ErrMemoryFull)
-		<-time.After(responseHold)
+		<-time.After(responseCountsFor)
 		want(t, c.ReserveResponse(ctx, batch), nil)
 	})
 }

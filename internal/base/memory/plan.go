@@ -24,7 +24,7 @@ type Plan struct {
 
 	BlockCache, MemTable int64 // of Pebble
 	GroupCaches          int64 // caches of recent log entries and state, for all Raft groups together
-	HeldPayloads         int64 // of new messages that wait for their first attempt
+	CachedPayloads       int64 // of new messages that wait for their first attempt
 	Batches              int64 // log entries being appended or applied; divided among the shards
 	Requests             int64 // large request bodies; each is copied about four times on its way into the state
 	Deliveries           int64 // payloads in flight to receivers
@@ -38,15 +38,15 @@ func NewPlan(cfg *config.Config) Plan {
 		limit = detectLimit(memlimit.FromCgroup, memlimit.FromSystem)
 	}
 	return Plan{
-		Limit:        limit,
-		BlockCache:   min(limit/16, cfg.CacheBytes),
-		MemTable:     min(limit/64, 16<<20),
-		GroupCaches:  limit / 16,
-		HeldPayloads: min(limit/64, 64<<20),
-		Batches:      limit / 64,
-		Requests:     min(limit/24, 48<<20),
-		Deliveries:   min(limit/16, max(limit/256, 96<<20)),
-		StreamWindow: min(max(limit/8192, 64<<10), 1<<20),
+		Limit:          limit,
+		BlockCache:     min(limit/16, cfg.CacheBytes),
+		MemTable:       min(limit/64, 16<<20),
+		GroupCaches:    limit / 16,
+		CachedPayloads: min(limit/64, 64<<20),
+		Batches:        limit / 64,
+		Requests:       min(limit/24, 48<<20),
+		Deliveries:     min(limit/16, max(limit/256, 96<<20)),
+		StreamWindow:   min(max(limit/8192, 64<<10), 1<<20),
 	}
 }
 

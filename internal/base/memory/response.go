@@ -7,20 +7,20 @@ import (
 )
 
 // Response is the memory reservation of one response. It lasts from before the response is built until it is written,
-// or for responseHold at most. A nil Response holds nothing.
+// or for responseCountsFor at most. A nil Response holds nothing.
 type Response struct {
-	mu     sync.Mutex
-	held   reservation
-	expiry *time.Timer
+	mu       sync.Mutex
+	reserved reservation
+	expiry   *time.Timer
 }
 
 // newResponse returns a Response that owns bytes which the caller has already taken from the memory budget for
 // responses.
 func (n *Node) newResponse(bytes int64) *Response {
-	r := &Response{held: reservation{&n.responses, bytes}}
+	r := &Response{reserved: reservation{&n.responses, bytes}}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.expiry = time.AfterFunc(responseHold, r.Release)
+	r.expiry = time.AfterFunc(responseCountsFor, r.Release)
 	return r
 }
 
@@ -32,7 +32,7 @@ func (r *Response) Release() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.expiry.Stop()
-	r.held.release()
+	r.reserved.release()
 }
 
 // ReserveResponse reserves memory for a response of the estimated size before it is built. It replaces any earlier

@@ -36,7 +36,7 @@ func (c *cluster) addShards(o *catalog.Operation) {
 
 // nextShards chooses the first voters of up to count new shards. If it can found none, obstacle says why.
 func (c *cluster) nextShards(count uint32) (voters [][]string, obstacle string) {
-	if i := slices.IndexFunc(c.v.Operations, catalog.Operation.HoldsUpGrowth); i >= 0 {
+	if i := slices.IndexFunc(c.v.Operations, catalog.Operation.BlocksGrowth); i >= 0 {
 		return nil, fmt.Sprintf("; waiting for an operation %s to end", c.v.Operations[i].Kind)
 	}
 	if shortage := c.tooFewNodes(); shortage != "" {

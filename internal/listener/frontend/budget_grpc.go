@@ -203,14 +203,14 @@ func (c responseCodec) Marshal(v any) (mem.BufferSlice, error) {
 		return nil, err
 	}
 	if held := out.call.TakeResponse(int64(len(encoded))); held != nil {
-		return mem.BufferSlice{mem.NewBuffer(&encoded, releasingPool{held: held})}, nil
+		return mem.BufferSlice{mem.NewBuffer(&encoded, releasingPool{reserved: held})}, nil
 	}
 	return mem.BufferSlice{mem.SliceBuffer(encoded)}, nil
 }
 
 type releasingPool struct {
 	mem.NopBufferPool
-	held *memory.Response
+	reserved *memory.Response
 }
 
-func (p releasingPool) Put(*[]byte) { p.held.Release() }
+func (p releasingPool) Put(*[]byte) { p.reserved.Release() }

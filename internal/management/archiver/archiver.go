@@ -210,8 +210,8 @@ func nameOf(text string) archive.Name {
 	return name
 }
 
-// holdsTurn reports whether a node is the archive's writer and has not stalled.
-func holdsTurn(s *peerv1.ArchiveState) bool { return s.GetWriting() && !s.GetStalled() }
+// hasTurn reports whether a node is the archive's writer and has not stalled.
+func hasTurn(s *peerv1.ArchiveState) bool { return s.GetWriting() && !s.GetStalled() }
 
 // lastWriter returns the node with the best knowledge of the archive's end, or "". It prefers a node that holds the
 // turn to one that reports a later round, because the round numbers start again in a new location.
@@ -221,8 +221,8 @@ func (all states) lastWriter() (best string) {
 		case s.GetRound() == "":
 		case best == "":
 			best = node
-		case holdsTurn(s) != holdsTurn(all[best]):
-			if holdsTurn(s) {
+		case hasTurn(s) != hasTurn(all[best]):
+			if hasTurn(s) {
 				best = node
 			}
 		case nameOf(s.GetRound()).Compare(nameOf(all[best].GetRound())) > 0:
@@ -237,7 +237,7 @@ func (c *clusterState) adopt(all states) {
 	writer := all.lastWriter()
 	s := all[writer]
 	round := nameOf(s.GetRound())
-	if s == nil || !holdsTurn(s) && round.Compare(c.position.Round) <= 0 {
+	if s == nil || !hasTurn(s) && round.Compare(c.position.Round) <= 0 {
 		return
 	}
 	if len(s.GetRestorable()) > 0 || round.Chain != c.position.Round.Chain {

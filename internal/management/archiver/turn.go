@@ -173,7 +173,7 @@ func (all states) anyWriting() bool {
 // mustYield reports whether another writer has the better claim to the turn.
 func (w *writer) mustYield(others states) bool {
 	for node, s := range others {
-		if holdsTurn(s) && (node < w.cfg.NodeID || w.proc.Archive.Load().GetStalled()) {
+		if hasTurn(s) && (node < w.cfg.NodeID || w.proc.Archive.Load().GetStalled()) {
 			return true
 		}
 	}
@@ -186,7 +186,7 @@ func (w *writer) takeTurn(ctx context.Context, others states) bool {
 	// stalled nodes with a lower ID.
 	patient := time.Since(w.started) < stallAfter
 	for node, s := range others {
-		if holdsTurn(s) || node < w.cfg.NodeID && !s.GetFailing() && (patient || !s.GetStalled()) {
+		if hasTurn(s) || node < w.cfg.NodeID && !s.GetFailing() && (patient || !s.GetStalled()) {
 			return false
 		}
 	}
@@ -201,7 +201,7 @@ func (w *writer) takeTurn(ctx context.Context, others states) bool {
 	// Announce the turn before asking the other nodes. If two nodes take it at once, at least one then sees the other.
 	w.setWriting(true)
 	for _, answer := range w.peers.HelloNow(ctx, config.ScaleTimeout(w.cfg, stepEvery)) {
-		if holdsTurn(w.stateIn(answer)) {
+		if hasTurn(w.stateIn(answer)) {
 			w.setWriting(false)
 			return false
 		}
@@ -247,7 +247,7 @@ func (w *writer) standBy(ctx context.Context, others states) error {
 	var wroteLast, stillUnshared bool
 	w.update(func() {
 		w.own.progress = time.Now()
-		if holdsTurn(theirs) {
+		if hasTurn(theirs) {
 			w.own = ownState{err: w.failure, progress: time.Now()}
 		}
 		wroteLast = w.own.round != archive.Name{}
@@ -268,7 +268,7 @@ func (w *writer) standBy(ctx context.Context, others states) error {
 	if err := w.checkShared(ctx, node, round, theirs.GetChecksum()); err != nil {
 		return err
 	}
-	if holdsTurn(theirs) && !theirs.GetFailing() {
+	if hasTurn(theirs) && !theirs.GetFailing() {
 		w.succeeded()
 	}
 	return nil

@@ -212,7 +212,7 @@ func (s *Scheduler) withSeries(ctx context.Context, use func(*backup.Series) err
 }
 
 func (s *Scheduler) list(ctx context.Context, series *backup.Series) (backup.Contents, error) {
-	found, err := series.Contents(ctx, time.Now().Add(maxAhead))
+	found, err := series.Contents(ctx, time.Now().Add(maxFuture))
 	if err != nil {
 		return found, err
 	}

@@ -6,9 +6,9 @@ import (
 )
 
 const (
-	// maxAhead is how far in the future a backup may be dated and still count. A backup dated by a wrong clock must not
+	// maxFuture is how far in the future a backup may be dated and still count. A backup dated by a wrong clock must not
 	// postpone the next backup.
-	maxAhead = time.Minute
+	maxFuture = time.Minute
 	// relistEvery is how often the backup location is listed again. It bounds how long a deleted backup still counts as
 	// the newest.
 	relistEvery = time.Minute
@@ -63,7 +63,7 @@ func (k *backupTracker) recordReports(others schedules) {
 // newest returns when the newest good backup began, or zero.
 func (k *backupTracker) newest() (newest time.Time) {
 	consider := func(began time.Time) {
-		if began.After(newest) && time.Until(began) <= maxAhead {
+		if began.After(newest) && time.Until(began) <= maxFuture {
 			newest = began
 		}
 	}

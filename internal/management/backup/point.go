@@ -63,14 +63,14 @@ func FindPoint(ctx context.Context, location string, goal Goal, progress func(Pr
 	return findPoint(ctx, location, pointSearch{Goal: goal, progress: progress})
 }
 
-// maxUntilAhead is how far Goal.Until may be in the future, because the nodes' clocks may be ahead of this machine's.
-const maxUntilAhead = time.Minute
+// maxUntilFuture is how far Goal.Until may be in the future, because the nodes' clocks may be ahead of this machine's.
+const maxUntilFuture = time.Minute
 
 // findPoint implements FindPoint. It runs a separate copy of search for each cluster in the location.
 func findPoint(ctx context.Context, location string, search pointSearch) (*Point, error) {
 	goal := search.Goal
 	// A time ahead would select the newest point, with the mistake that it is meant to leave out.
-	if ahead := time.Until(goal.Until); ahead > maxUntilAhead {
+	if ahead := time.Until(goal.Until); ahead > maxUntilFuture {
 		return nil, fmt.Errorf("%w: until is %s in the future, and it is now %s; check its zone, since Z means UTC",
 			ErrNoPoint, ahead.Round(time.Minute), time.Now().UTC().Format(time.RFC3339))
 	}

@@ -122,14 +122,14 @@ type taking struct {
 	TakeOptions
 	source Exporter
 	w      *writer
-	hold   hold
+	pin    pin
 }
 
 func (t *taking) run(ctx context.Context) (*Manifest, error) {
-	stopRenewing := wait.Repeat(ctx, renewEvery, func(ctx context.Context) { t.hold.renew(ctx, t.source) })
+	stopRenewing := wait.Repeat(ctx, renewEvery, func(ctx context.Context) { t.pin.renew(ctx, t.source) })
 	defer stopRenewing()
 	err := t.states(ctx)
-	for try := 1; (errors.Is(err, errHoldLapsed) || errors.Is(err, errGrown)) && try < holdTries; try++ {
+	for try := 1; (errors.Is(err, errPinLapsed) || errors.Is(err, errGrown)) && try < pinTries; try++ {
 		if t.Retried != nil {
 			t.Retried(err)
 		}
@@ -216,11 +216,11 @@ func (t *taking) read(ctx context.Context, group uint32, shard *uint32, within t
 		stall.Stop() // the disk or the bucket may be slow, which is not the node's fault
 		if !began {
 			began = timeout.Stop()
-			t.hold.renewed(asked)
-			// If the backup's hold on retention was not renewed in time, retention may have removed records that the
+			t.pin.renewed(asked)
+			// If the backup's pin on retention was not renewed in time, retention may have removed records that the
 			// states copied so far depend on.
-			if lapsed := t.hold.takeLapse(); lapsed && len(t.w.manifest.States) > 0 {
-				return errHoldLapsed
+			if lapsed := t.pin.takeLapse(); lapsed && len(t.w.manifest.States) > 0 {
+				return errPinLapsed
 			}
 		}
 		switch is := part.GetPart().(type) {

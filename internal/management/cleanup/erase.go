@@ -188,7 +188,7 @@ func (c *cleaner) inspect(
 			e.waits = true
 		}
 		err := c.view(ctx, number, func(r record.Reader, now policy.Time) error {
-			if held, err := query.BackupHolds(r, now); err != nil || held {
+			if held, err := query.PinnedByBackup(r, now); err != nil || held {
 				return err
 			}
 			for _, e := range here {

@@ -14,12 +14,12 @@ import (
 
 // A node that is a group's only voter cannot tell a clock that has jumped forward from a long downtime. So it stores
 // the last time that it trusted in its data directory. If the clock is more than longGap past that time, the node
-// suspends removal and expiry for holdFor, which gives NTP or an operator the chance to correct the clock. The stored
+// suspends removal and expiry for suspendFor, which gives NTP or an operator the chance to correct the clock. The stored
 // time advances only after that suspension, so a restart does not end it early.
 const (
-	longGap  = 24 * time.Hour
-	holdFor  = 15 * time.Minute
-	timeNote = "trusted-time"
+	longGap    = 24 * time.Hour
+	suspendFor = 15 * time.Minute
+	timeNote   = "trusted-time"
 	// storeTimeEvery is how often the trusted time is written to the data directory.
 	storeTimeEvery = time.Hour
 	// gapCheckEvery is how often the clock is checked for a large forward jump. A clock that has jumped is trusted
@@ -29,20 +29,20 @@ const (
 
 // gaps holds the state for detecting large forward jumps of this node's wall clock.
 type gaps struct {
-	held atomic.Pointer[hold] // set while removal and expiry are suspended after a jump of the clock
+	suspended atomic.Pointer[suspension] // set while removal and expiry are suspended after a jump of the clock
 	// trusted is the last wall-clock time that this node accepted as correct, from which a jump is measured. It is
 	// persisted in the data directory, and is 0 if no time is known.
 	trusted policy.Time
 }
 
-// hold is a suspension of removal and expiry, caused by a forward jump of the clock by gap.
-type hold struct {
+// suspension is a suspension of removal and expiry, caused by a forward jump of the clock by gap.
+type suspension struct {
 	gap   time.Duration
 	until time.Time
 }
 
 func (g *gaps) fault(node string, votesAlone func() bool) *peerv1.Fault {
-	h := g.held.Load()
+	h := g.suspended.Load()
 	if h == nil || !votesAlone() {
 		return nil
 	}
@@ -80,18 +80,18 @@ func (mb *Member) WatchForGaps(ctx context.Context) {
 // time as trusted, every storeTimeEvery or if mustStore is set.
 func (mb *Member) checkForGap(mustStore bool) error {
 	g, now := &mb.gaps, mb.proc.Wall()
-	gap, h := now.Sub(g.trusted), g.held.Load()
+	gap, h := now.Sub(g.trusted), g.suspended.Load()
 	switch {
 	case h != nil && time.Now().Before(h.until) && gap <= h.gap+longGap:
 		// Removal is already suspended, and the clock has not jumped again.
 		return nil
 	case g.trusted != 0 && gap > longGap && (h == nil || gap > h.gap+longGap):
 		// The clock has jumped for the first time, or again since the last suspension began.
-		mb.proc.Stamper.HoldRemoval(holdFor)
-		g.held.Store(&hold{gap: gap, until: time.Now().Add(holdFor)})
+		mb.proc.Stamper.SuspendRemoval(suspendFor)
+		g.suspended.Store(&suspension{gap: gap, until: time.Now().Add(suspendFor)})
 		return mb.store.SetNote(timeNote, uint64(g.trusted))
 	}
-	g.held.Store(nil)
+	g.suspended.Store(nil)
 	if gap.Abs() < storeTimeEvery && !mustStore {
 		return nil
 	}

@@ -23,7 +23,7 @@ import (
 const (
 	// copyWithin bounds one try to give a shard the pauses. A later change waits for no longer than that.
 	copyWithin = 2 * time.Second
-	// readWithin bounds readAhead, so that a slow shard does not delay the changes to the other shards.
+	// readWithin bounds planAll, so that a slow shard does not delay the changes to the other shards.
 	readWithin = 250 * time.Millisecond
 	// copyRetry is the pause after a try has failed.
 	copyRetry = 250 * time.Millisecond
@@ -73,7 +73,7 @@ func (p *pauseCopier) round(ctx context.Context) error {
 	}
 	reach := &catalog.ReachPauses{Version: cluster.Pauses.Version, Shards: uint32(len(shards))}
 	errs := make([]error, len(shards))
-	ahead := p.readAhead(ctx, shards, reach.Version)
+	ahead := p.planAll(ctx, shards, reach.Version)
 	_ = wait.Each(shards, func(i int, sh *group.Shard) error { // errs has the errors
 		if !p.has(sh, reach.Version) {
 			errs[i] = p.copyTo(ctx, sh, ahead[i])
@@ -119,9 +119,9 @@ func newPausePlan(cluster *catalog.Cluster) *pausePlan {
 	return &pausePlan{shardPauses: shardPauses{version: cluster.Pauses.Version}}
 }
 
-// readAhead plans the change of every shard before any is changed. After a resume, the first shards send their whole
+// planAll plans the change of every shard before any is changed. After a resume, the first shards send their whole
 // backlog at once, which would slow the reads of the rest. The plan is nil for a shard that does not answer in time.
-func (p *pauseCopier) readAhead(ctx context.Context, shards []*group.Shard, version uint64) []*pausePlan {
+func (p *pauseCopier) planAll(ctx context.Context, shards []*group.Shard, version uint64) []*pausePlan {
 	ctx, cancel := context.WithTimeout(ctx, readWithin)
 	defer cancel()
 	plans := make([]*pausePlan, len(shards))

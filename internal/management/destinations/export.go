@@ -74,8 +74,8 @@ func (ins *Installer) exportTarget(v *catalog.Version) (catalog.Version, bool, e
 	return catalog.Newest(ins.groups.Control.State, v.Namespace, v.Spec.DeadLetter.Export)
 }
 
-// heldByExports describes what must be exported or abandoned before a destination can be deleted.
-func heldByExports(format string, args ...any) error {
+// pinnedByExports describes what must be exported or abandoned before a destination can be deleted.
+func pinnedByExports(format string, args ...any) error {
 	return apierr.Violated(apierr.ErrDestinationInUse, "export", "is not settled: "+fmt.Sprintf(format, args...))
 }
 
@@ -99,7 +99,7 @@ func (ins *Installer) nothingExported(ctx context.Context, v catalog.Version, fr
 			return err
 		}
 		if ok && l.Counts.Pending() > 0 {
-			return heldByExports("%d dead letters are held until they are exported to %q",
+			return pinnedByExports("%d dead letters are held until they are exported to %q",
 				l.Counts.Pending(), v.Spec.Name)
 		}
 		return nil

@@ -225,7 +225,7 @@ func (ins *Installer) nothingPending(ctx context.Context, v catalog.Version) err
 				apierr.ErrDestinationInUse, v.Spec.Name, l.Counts.Pending())
 		}
 		if ok && l.Counts.Held > 0 {
-			return heldByExports("%d dead letters of %q are held for it", l.Counts.Held, v.Spec.Name)
+			return pinnedByExports("%d dead letters of %q are held for it", l.Counts.Held, v.Spec.Name)
 		}
 	}
 	return ins.nothingExported(ctx, v, fresh)

@@ -50,7 +50,7 @@ func (w *worker) trim(ctx context.Context) (time.Duration, error) {
 	// Set all flags that make a change in the partition wake this task, before reading the state, so that no change is
 	// missed. The flags that turn out to be unnecessary are cleared below.
 	w.trims.Store(true)
-	w.held.Store(true)
+	w.overLimit.Store(true)
 	began, now := time.Now(), w.replica.Stamper.Stamp()
 	plan, err := w.plan(now)
 	if err != nil {
@@ -66,7 +66,7 @@ func (w *worker) trim(ctx context.Context) (time.Duration, error) {
 	// already set a timer, and newer entries expire later.
 	w.trims.Store(plan.Rule != stream.KeepAll || plan.TrimSettled || plan.MaxAge > 0 && p.Head == p.Trimmed ||
 		plan.Spared)
-	w.held.Store(plan.Spared || (plan.Rule == stream.KeepUnsettled || plan.Delayed) && p.Len() > plan.Maxlen)
+	w.overLimit.Store(plan.Spared || (plan.Rule == stream.KeepUnsettled || plan.Delayed) && p.Len() > plan.Maxlen)
 	// Planning walks over all subscriptions, so pause long enough that it takes about 5% of the time at most.
 	pause := max(trimEvery, 20*time.Since(began))
 	idle := forever

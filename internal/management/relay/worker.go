@@ -28,9 +28,9 @@ type worker struct {
 
 	// These flags say which events must wake a task. A task sets its flags before it reads the state, so that it cannot
 	// miss an event that follows the read.
-	pushes atomic.Bool // wake the relaying task when an entry is published
-	trims  atomic.Bool // wake the trimming task when an entry is published or an endpoint's message ends
-	held   atomic.Bool // wake the trimming task when a subscription advances, as the partition is over its limit
+	pushes    atomic.Bool // wake the relaying task when an entry is published
+	trims     atomic.Bool // wake the trimming task when an entry is published or an endpoint's message ends
+	overLimit atomic.Bool // wake the trimming task when a subscription advances, as the partition is over its limit
 
 	mu        sync.Mutex
 	redefined []string // catalog keys of the definitions that changed since the last relay step
@@ -43,7 +43,7 @@ func (r *Runner) newWorker(l *leadership, part record.Part) *worker {
 	w.trimming = task{ctx: l.ctx, pool: &r.pool, step: w.whileLeading(w.confinedTrim), log: w.log}
 	w.pushes.Store(true)
 	w.trims.Store(true)
-	w.held.Store(true)
+	w.overLimit.Store(true)
 	l.workers[part] = w
 	return w
 }
@@ -116,7 +116,7 @@ func (w *worker) notify(e *command.Effect) {
 // progressed is called when a subscription may have moved past the partition's oldest entry. If the partition is over
 // its retention limit, it wakes the trimming task, which may now be able to remove that entry.
 func (w *worker) progressed() {
-	if w.held.Load() {
+	if w.overLimit.Load() {
 		w.trimming.wake()
 	}
 }

@@ -75,7 +75,7 @@ func (s *Scrubber) cutLog(ctx context.Context, number uint32, through uint64) er
 	}
 	for {
 		if s.mustHurry() {
-			log.DropHolds(through)
+			log.DropPins(through)
 		}
 		if err := g.ShrinkLog(ctx, through, true); err != nil {
 			return err

@@ -294,7 +294,7 @@ func refusedFields(err error) (names []string) {
 	return names
 }
 
-// Attempts that are committed ahead, or are those of a former leader, must not look like requests beyond the limit.
+// Attempts that are committed early, or are those of a former leader, must not look like requests beyond the limit.
 func TestOnlyRequestsWaitForAnswers(t *testing.T) {
 	for requests, want := range map[uint32]string{
 		4: "4 attempts wait for their answers, the limit is 4",

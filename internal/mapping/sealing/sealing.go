@@ -143,7 +143,7 @@ func (s Sealer) resolveSigning(out *Sealed, given scheme, stored Secrets) {
 		}
 	}
 	mentionsRotation := *given.previous != nil || *given.previousUntil != nil
-	if mentionsRotation || stored.PreviousUntil == nil || !s.Holds(stored.Secret, (*given.secret).GetValue()) {
+	if mentionsRotation || stored.PreviousUntil == nil || !s.Seals(stored.Secret, (*given.secret).GetValue()) {
 		return
 	}
 	// Keep the previous secret only if it can still be decrypted. Without its cluster key it cannot sign, and the
@@ -170,8 +170,8 @@ func (s Sealer) reopen(stored *sealanev1.SecretReference) *sealanev1.SecretRefer
 // trim drops the line break that files and YAML blocks end with, as `sealane secret encrypt` does.
 func trim(value string) string { return strings.TrimRight(value, "\r\n") }
 
-// Holds reports whether a stored secret is the encryption of value.
-func (s Sealer) Holds(stored *sealanev1.SecretReference, value string) bool {
+// Seals reports whether a stored secret is the encryption of value.
+func (s Sealer) Seals(stored *sealanev1.SecretReference, value string) bool {
 	have, err := s.Ring.Open(s.Namespace, stored.GetEncrypted())
 	return err == nil && subtle.ConstantTimeCompare([]byte(have), []byte(trim(value))) == 1
 }
@@ -181,7 +181,7 @@ func (s Sealer) Holds(stored *sealanev1.SecretReference, value string) bool {
 func (s Sealer) encrypt(
 	c *request.Checker, field, value string, standard bool, stored *sealanev1.SecretReference,
 ) string {
-	if s.Holds(stored, value) && s.Ring.IsCurrent(stored.GetEncrypted()) {
+	if s.Seals(stored, value) && s.Ring.IsCurrent(stored.GetEncrypted()) {
 		return stored.GetEncrypted()
 	}
 	text, err := s.Ring.Seal(s.Namespace, trim(value))

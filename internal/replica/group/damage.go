@@ -64,7 +64,7 @@ func (gs *Set) rejoin(number uint32, g *replication.Group) {
 	ctx, log := gs.proc.Running, gs.log.With("group", catalog.GroupName(number))
 	logged := time.Now()
 	var term, index uint64
-	for gs.holds(number, g) {
+	for gs.isCurrent(number, g) {
 		var err error
 		if index == 0 {
 			term, index, err = gs.askLeader(ctx, number)
@@ -90,8 +90,8 @@ func (gs *Set) rejoin(number uint32, g *replication.Group) {
 	}
 }
 
-// holds reports whether g is still this node's replica of a group.
-func (gs *Set) holds(number uint32, g *replication.Group) bool {
+// isCurrent reports whether g is still this node's replica of a group.
+func (gs *Set) isCurrent(number uint32, g *replication.Group) bool {
 	have, _ := gs.Group(number)
 	return have == g
 }

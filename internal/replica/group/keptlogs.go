@@ -28,8 +28,8 @@ type keptLog struct {
 	filling bool // the group is sending its state to a replica, or that replica is catching up
 }
 
-// holdBytes returns how much log a group may keep for other replicas.
-func (gs *Set) holdBytes(number uint32) uint64 {
+// pinnedLogBytes returns how much log a group may keep for other replicas.
+func (gs *Set) pinnedLogBytes(number uint32) uint64 {
 	var own keptLog
 	var others []keptLog
 	var all uint64
@@ -46,11 +46,11 @@ func (gs *Set) holdBytes(number uint32) uint64 {
 			others = append(others, log)
 		}
 	}
-	budget := uint64(replication.DefaultHoldBytes)
+	budget := uint64(replication.DefaultPinnedBytes)
 	if gs.space.Watching() {
 		budget = keptBudget(gs.space.Status(), all)
 	}
-	return own.share(cmp.Or(gs.cfg.Seams.HoldBytes, budget), others)
+	return own.share(cmp.Or(gs.cfg.Seams.PinnedLogBytes, budget), others)
 }
 
 // share returns how much of the node's budget this group may use, given what the other groups keep.

@@ -29,13 +29,13 @@ func (gs *Set) AwaitResume(ctx context.Context) bool {
 	}
 }
 
-// holdsHosts reports whether the shards' Hosts must wait: for the floor, or for the end of the pause.
-func (gs *Set) holdsHosts() bool { return gs.AwaitsResume.Load() || !gs.Serves() }
+// hostsMustWait reports whether the shards' Hosts must wait: for the floor, or for the end of the pause.
+func (gs *Set) hostsMustWait() bool { return gs.AwaitsResume.Load() || !gs.Serves() }
 
 // StartHosts starts the Hosts of the shards that this node leads, once the control group says that the cluster has
 // reached the floor and is not paused.
 func (gs *Set) StartHosts() error {
-	if !gs.holdsHosts() {
+	if !gs.hostsMustWait() {
 		return nil
 	}
 	c, _, err := catalog.GetCluster(gs.Control.State)
@@ -51,7 +51,7 @@ func (gs *Set) StartHosts() error {
 		gs.AwaitsResume.Store(false)
 		close(gs.resumed)
 	}
-	if !gs.holdsHosts() {
+	if !gs.hostsMustWait() {
 		for r := range gs.Replicas() {
 			r.resume()
 		}
@@ -63,7 +63,7 @@ func (gs *Set) StartHosts() error {
 func (r *Replica) lead(term uint64) {
 	r.leadership.Lock()
 	defer r.leadership.Unlock()
-	if r.held() {
+	if r.mustWait() {
 		r.waiting = term
 		return
 	}

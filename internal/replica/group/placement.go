@@ -168,7 +168,7 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 		Stamper:       gs.proc.Stamper.ForGroup(meta.Clock),
 		metrics:       gs.metrics,
 		onLed:         func() { gs.events.ShardNeedsDestinations(sh.Number) },
-		held:          gs.holdsHosts,
+		mustWait:      gs.hostsMustWait,
 	}
 	r.Activity.Reset(meta.Clock)
 	r.Host = host.New(host.Options{
@@ -190,7 +190,7 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 		Blocked:         gs.notices.Blocked,
 		Contention:      &gs.Contention,
 		Payloads:        gs.proc.Memory.Deliveries,
-		MaxHeldBytes:    int(min(gs.perShard(gs.proc.Memory.Plan.HeldPayloads), 32<<20)),
+		MaxCachedBytes:  int(min(gs.perShard(gs.proc.Memory.Plan.CachedPayloads), 32<<20)),
 
 		TrimScale: func() uint32 { return gs.trimScale(sh.Number) },
 		ExportLanes: func(namespace, target string) (uint32, uint16) {

@@ -49,9 +49,9 @@ type Replica struct {
 	filled        atomic.Bool // it has caught up with its leader at least once
 	behind        atomic.Bool // it has stopped following, to save disk space
 
-	held       func() bool // see Set.holdsHosts
+	mustWait   func() bool // see Set.hostsMustWait
 	leadership sync.Mutex  // Host is notified of one change at a time
-	waiting    uint64      // the term in which Host will lead once it is not held; 0: none
+	waiting    uint64      // the term in which Host will lead once it may; 0: none
 
 	circuits metrics.Circuits // the last seen phase of each circuit breaker; apply goroutine only
 

@@ -161,7 +161,7 @@ func (gs *Set) openGroup(
 		SnapshotEntries: fault.SnapshotEntries(),
 		TrailingEntries: fault.TrailingEntries(),
 		ElectionTimeout: gs.cfg.ElectionTimeout,
-		HoldBytes:       func() uint64 { return gs.holdBytes(number) },
+		PinnedBytes:     func() uint64 { return gs.pinnedLogBytes(number) },
 		LastIndexes:     func(ctx context.Context) map[string]uint64 { return gs.lastIndexes(ctx, number) },
 		Framed:          true,
 		Archived:        func() uint64 { return gs.Archived(number) },

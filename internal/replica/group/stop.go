@@ -22,8 +22,8 @@ const (
 	CloseGrace = 20 * time.Second
 	// handOverTimeout bounds the transfer of a group's leadership. A healthy transfer takes a fraction of this time.
 	handOverTimeout = 4 * time.Second
-	// holdLapse is how long a StopRequest lasts, so that a stopping node which dies cannot hold a group for ever.
-	holdLapse = 3 * reportWait
+	// stopLapse is how long a StopRequest lasts, so that a stopping node which dies cannot hold a group for ever.
+	stopLapse = 3 * reportWait
 )
 
 // Close stops all groups. After an error some groups may still use the store, so the caller must leave the store open
@@ -94,14 +94,14 @@ func (gs *Set) transferAll(ctx context.Context, transfer func(context.Context, u
 // ReportForStop carries out the request of a stopping node, which may be this one, and then reports. Its own request
 // holds all its shards.
 func (gs *Set) ReportForStop(ctx context.Context, m *peerv1.StopRequest, fromSelf bool) *peerv1.ReportResponse {
-	lapse := config.ScaleTimeout(gs.cfg, holdLapse)
+	lapse := config.ScaleTimeout(gs.cfg, stopLapse)
 	open := map[string]uint32{}
 	for r := range gs.Replicas() {
 		ends := slices.Contains(m.GetGroups(), r.Ref.Number)
 		if !ends && !fromSelf {
 			continue
 		}
-		attempts, err := r.Host.Hold(ctx, lapse)
+		attempts, err := r.Host.StopAdmitting(ctx, lapse)
 		if err != nil || r.Ref.Failure() != nil {
 			continue // no outcome can be recorded, or the caller has given up
 		}

@@ -17,7 +17,7 @@ import (
 func (g *Ref) ReadIndex(ctx context.Context) (uint64, error) {
 	for {
 		index, err := g.TryReadIndex(ctx)
-		if err == nil || !isRetryable(err) || !wait.Idle(ctx, nil, holdPause) {
+		if err == nil || !isRetryable(err) || !wait.Idle(ctx, nil, retryPause) {
 			return index, err
 		}
 	}

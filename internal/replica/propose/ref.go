@@ -23,15 +23,15 @@ import (
 )
 
 // Limits of proposals that wait for a leader. A leadership change takes about two seconds; a client whose submit is
-// held meanwhile sees no error.
+// parked meanwhile sees no error.
 const (
-	// holdFor is how long a proposal that was certainly not accepted is retried before it fails.
-	holdFor = 5 * time.Second
-	// holdPause is the time between two tries.
-	holdPause = 20 * time.Millisecond
-	// maxHeld and maxHeldBytes bound what one group's callers may have waiting.
-	maxHeld      = 4096
-	maxHeldBytes = 32 << 20
+	// retryFor is how long a proposal that was certainly not accepted is retried before it fails.
+	retryFor = 5 * time.Second
+	// retryPause is the time between two tries.
+	retryPause = 20 * time.Millisecond
+	// maxParked and maxParkedBytes bound what one group's callers may have waiting.
+	maxParked      = 4096
+	maxParkedBytes = 32 << 20
 )
 
 // Ref routes proposals to one group, wherever its replicas are. They go to the local replica if it leads, otherwise
@@ -56,7 +56,7 @@ type Ref struct {
 	reported atomic.Uint64 // the newest index whose effects this node has reported to a caller
 
 	mu     sync.Mutex
-	held   []*proposal
+	parked []*proposal
 	bytes  int
 	waking bool
 	closed bool
@@ -93,11 +93,11 @@ type proposal struct {
 	done   func(results []any, index uint64, err error)
 }
 
-// newProposal returns a proposal that waits for a leader for holdFor, or until ctx ends.
+// newProposal returns a proposal that waits for a leader for retryFor, or until ctx ends.
 func newProposal(
 	ctx context.Context, class replication.Class, cmds [][]byte, done func([]any, uint64, error),
 ) *proposal {
-	until := time.Now().Add(holdFor)
+	until := time.Now().Add(retryFor)
 	if deadline, ok := ctx.Deadline(); ok && deadline.Before(until) {
 		until = deadline
 	}
@@ -216,10 +216,10 @@ func (g *Ref) ProposeTo(
 	return nil
 }
 
-// recallFor returns a nil Host unless a proposal may concern attempts that the Host has committed ahead.
+// recallFor returns a nil Host unless a proposal may concern attempts that the Host has committed early.
 func (g *Ref) recallFor(cmds [][]byte) (*host.Host, command.Command) {
 	h := g.Host.Load()
-	if h == nil || !h.CommitsAhead() || len(cmds) != 1 {
+	if h == nil || !h.CommitsEarly() || len(cmds) != 1 {
 		return nil, nil
 	}
 	switch logcodec.KindOf(cmds[0]) {
@@ -231,9 +231,9 @@ func (g *Ref) recallFor(cmds [][]byte) (*host.Host, command.Command) {
 	return nil, nil
 }
 
-// answered completes a proposal, or holds it if it certainly was not accepted and a retry may succeed.
+// answered completes a proposal, or parks it if it certainly was not accepted and a retry may succeed.
 func (g *Ref) answered(p *proposal, results []any, index uint64, err error) {
-	if err != nil && !p.until.IsZero() && isRetryable(err) && g.hold(p) {
+	if err != nil && !p.until.IsZero() && isRetryable(err) && g.park(p) {
 		return
 	}
 	fault.Stall(fault.PointReply)
@@ -250,46 +250,46 @@ func isRetryable(err error) bool {
 		errors.Is(err, apierr.ErrLeaderUnreachable)
 }
 
-func (g *Ref) hold(p *proposal) bool {
+func (g *Ref) park(p *proposal) bool {
 	if time.Now().After(p.until) {
 		return false
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.closed || len(g.held) >= maxHeld || g.bytes+p.size() > maxHeldBytes {
+	if g.closed || len(g.parked) >= maxParked || g.bytes+p.size() > maxParkedBytes {
 		return false
 	}
-	g.held = append(g.held, p)
+	g.parked = append(g.parked, p)
 	g.bytes += p.size()
 	if !g.waking {
 		g.waking = true
-		time.AfterFunc(holdPause, g.retry)
+		time.AfterFunc(retryPause, g.retry)
 	}
 	return true
 }
 
-// retry retries all held proposals, in order.
+// retry retries all parked proposals, in order.
 func (g *Ref) retry() {
 	g.mu.Lock()
-	held := g.held
-	g.held = nil
+	parked := g.parked
+	g.parked = nil
 	g.bytes = 0
 	g.waking = false
 	g.mu.Unlock()
-	for _, p := range held {
+	for _, p := range parked {
 		g.propose(p)
 	}
 }
 
-// Close fails the held proposals as not accepted.
+// Close fails the parked proposals as not accepted.
 func (g *Ref) Close() {
 	g.mu.Lock()
-	held := g.held
-	g.held = nil
+	parked := g.parked
+	g.parked = nil
 	g.bytes = 0
 	g.closed = true
 	g.mu.Unlock()
-	for _, p := range held {
+	for _, p := range parked {
 		p.done(nil, 0, apierr.ErrDraining)
 	}
 }
@@ -298,5 +298,5 @@ func (g *Ref) Close() {
 func (g *Ref) Waiting() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return len(g.held)
+	return len(g.parked)
 }

@@ -32,8 +32,8 @@ func TestProposalsAreHeld(t *testing.T) {
 		if !errors.Is(err, apierr.ErrLeaderUnreachable) || !apierr.NotAccepted(err) {
 			t.Errorf("%v, want ErrLeaderUnreachable, certain", err)
 		}
-		if waited := time.Since(began); waited < holdFor || waited > holdFor+time.Second {
-			t.Errorf("held for %s, want about %s", waited, holdFor)
+		if waited := time.Since(began); waited < retryFor || waited > retryFor+time.Second {
+			t.Errorf("held for %s, want about %s", waited, retryFor)
 		}
 		// A caller that gives up earlier gets "maybe accepted", because the proposal is still pending.
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -54,11 +54,11 @@ func TestGivenUpIsNotHeld(t *testing.T) {
 		if _, _, err := g.Do(ctx, replication.Engine, []byte("c")); !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
-		time.Sleep(2 * holdPause)
+		time.Sleep(2 * retryPause)
 		if g.Waiting() != 0 {
 			t.Errorf("%d proposals are still held", g.Waiting())
 		}
-		time.Sleep(holdFor)
+		time.Sleep(retryFor)
 	})
 }
 
@@ -93,20 +93,20 @@ func TestHeldProposalsAreBounded(t *testing.T) {
 				refused.Add(1)
 			}})
 		}
-		for range maxHeld + 10 {
+		for range maxParked + 10 {
 			propose(1)
 		}
-		if refused.Load() != 10 || g.Waiting() != maxHeld {
-			t.Errorf("%d refused and %d held, want 10 and %d", refused.Load(), g.Waiting(), maxHeld)
+		if refused.Load() != 10 || g.Waiting() != maxParked {
+			t.Errorf("%d refused and %d held, want 10 and %d", refused.Load(), g.Waiting(), maxParked)
 		}
 		g.Close()
-		if ended.Load() != maxHeld || g.Waiting() != 0 {
-			t.Errorf("%d were told of the end, want %d", ended.Load(), maxHeld)
+		if ended.Load() != maxParked || g.Waiting() != 0 {
+			t.Errorf("%d were told of the end, want %d", ended.Load(), maxParked)
 		}
 		synctest.Wait()
 		h := noWay(errors.New("no road"))
 		g = h
-		propose(maxHeldBytes)
+		propose(maxParkedBytes)
 		propose(1)
 		if refused.Load() != 11 {
 			t.Error("bytes held are not bounded")

@@ -23,8 +23,8 @@ type Status struct {
 	members []catalog.Node
 
 	// IDs of the nodes that keep the control group from being raised to the newest version.
-	behind, unreachable, holding []string
-	tooOld                       []string // those of behind whose release is refused
+	behind, unreachable, blocking []string
+	tooOld                        []string // those of behind whose release is refused
 }
 
 // Assess compares the control group's records with the live reports of the nodes, which are keyed by node ID.
@@ -64,7 +64,7 @@ func Assess(
 		if newest < rules.Newest {
 			s.behind = append(s.behind, n.ID)
 		} else if support.GetHold() {
-			s.holding = append(s.holding, n.ID)
+			s.blocking = append(s.blocking, n.ID)
 		}
 	}
 	// A marked data directory shows that the upgrade to that version has begun, and a rollback is no longer possible.
@@ -73,7 +73,7 @@ func Assess(
 		supported = min(supported, marked)
 	}
 	if marked >= rules.Newest {
-		s.holding = nil
+		s.blocking = nil
 	}
 	if len(s.members) > 0 && len(s.unreachable) == 0 {
 		s.target = max(control, supported)
@@ -110,7 +110,7 @@ func (s Status) obstacles() string {
 	}
 	add("a newer binary on %s", s.behind)
 	add("a response from %s", s.unreachable)
-	add("`sealane cluster upgrade` (--hold-upgrade is set on %s)", s.holding)
+	add("`sealane cluster upgrade` (--hold-upgrade is set on %s)", s.blocking)
 	if len(causes) == 0 {
 		causes = append(causes, "the members to register")
 	}

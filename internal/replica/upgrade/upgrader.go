@@ -113,7 +113,7 @@ func (u *Upgrader) Begin(ctx context.Context, actor, reason string) error {
 	if err != nil || s.control >= rules.Newest {
 		return err
 	}
-	s.holding = nil
+	s.blocking = nil
 	if len(s.behind)+len(s.unreachable) > 0 {
 		return fmt.Errorf("%w: %s", catalog.ErrUpgradeRequired, s.obstacles())
 	}

@@ -50,7 +50,7 @@ func (s *Service) Backup(m *sealanev1.BackupRequest, stream sealanev1.ClusterSer
 	s.warnAboutClusterKey(stream.Context())
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
-	if err := s.holdEntries(ctx, cancel); err != nil {
+	if err := s.pinEntries(ctx, cancel); err != nil {
 		return apierr.Response(err)
 	}
 	if m.GetHoldOnly() {

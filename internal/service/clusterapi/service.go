@@ -29,7 +29,7 @@ type Service struct {
 	surveyor *survey.Surveyor
 	meter    *usage.Meter
 	gate     *admission.Gate
-	held     atomic.Pointer[holdRenewal]
+	pinned   atomic.Pointer[pinRenewal]
 
 	lock    chan struct{} // held during a survey; callers that arrive meanwhile share its result
 	last    *sealanev1.Cluster

@@ -343,7 +343,7 @@ func (r *reading) propose(ctx context.Context, c *claim, cmd command.Lease) {
 	defer func() { r.unreserve(c, index) }()
 	cmd.Part = r.d.Part(c.partition)
 	cmd.Consumer = r.consumer
-	cmd.HeldSince = r.heldElsewhere(c)
+	cmd.HeldSince = r.leasedElsewhere(c)
 	sh := r.d.Shards[c.partition]
 	result, err := sh.Do(ctx, replication.Engine, &cmd)
 	for err != nil && (cmd.Recall || !apierr.NotAccepted(err)) && !wait.IsClosed(r.s.draining) &&

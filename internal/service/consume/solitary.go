@@ -46,13 +46,13 @@ func (f *feed) nextChange() <-chan struct{} {
 // eligibility says what kind of lease a consumer may take now, as found by a survey of all partitions. The zero value
 // means that no survey was made.
 type eligibility struct {
-	moved     <-chan struct{} // closed by a change that the survey may have missed
-	turn      query.Turn
-	partition uint32        // the partition whose state decided the kind of lease (turn)
-	bytes     uint64        // average message size in that partition
-	heldSince policy.Time   // when the consumer got its oldest lease; 0 if it holds none
-	due       bool          // a message is ready to be given out in a solitary lease
-	pause     time.Duration // how long this result stays valid if the shards apply no change
+	moved       <-chan struct{} // closed by a change that the survey may have missed
+	turn        query.Turn
+	partition   uint32        // the partition whose state decided the kind of lease (turn)
+	bytes       uint64        // average message size in that partition
+	leasedSince policy.Time   // when the consumer got its oldest lease; 0 if it holds none
+	due         bool          // a message is ready to be given out in a solitary lease
+	pause       time.Duration // how long this result stays valid if the shards apply no change
 }
 
 // mustYield reports whether the consumer group may have messages that other consumers can take but this consumer
@@ -84,12 +84,12 @@ func (r *reading) survey(ctx context.Context, limits *record.Destination, fresh 
 			if err != nil {
 				return err
 			}
-			since, err := query.HeldSince(v.State, g.Lane.ID, r.consumer)
+			since, err := query.LeasedSince(v.State, g.Lane.ID, r.consumer)
 			views[i] = g
 			times[i] = v.Now
 			found = found || g.HasSolitary()
 			// Keep the earliest time that is not zero.
-			s.heldSince = min(cmp.Or(s.heldSince, since), cmp.Or(since, s.heldSince))
+			s.leasedSince = min(cmp.Or(s.leasedSince, since), cmp.Or(since, s.leasedSince))
 			return err
 		})
 	}
@@ -98,7 +98,7 @@ func (r *reading) survey(ctx context.Context, limits *record.Destination, fresh 
 		if g == nil {
 			continue
 		}
-		turn, until := g.TurnOf(r.consumer, s.heldSince, times[i])
+		turn, until := g.TurnOf(r.consumer, s.leasedSince, times[i])
 		s.due = s.due || g.SolitaryDue(times[i])
 		s.pause = min(s.pause, until.Sub(times[i]))
 		if turn > s.turn {
@@ -126,16 +126,16 @@ func (r *reading) claimAlone(s *eligibility) claim {
 	}
 }
 
-// heldElsewhere returns the value for Lease.HeldSince: when the consumer got its oldest lease in the group's other
+// leasedElsewhere returns the value for Lease.HeldSince: when the consumer got its oldest lease in the group's other
 // partitions, 0 if it has none, or MaxTime if that is not known.
-func (r *reading) heldElsewhere(c *claim) policy.Time {
+func (r *reading) leasedElsewhere(c *claim) policy.Time {
 	switch {
 	case len(r.partitionLeases) == 1:
 		return 0
 	case c.alone:
-		return r.eligibility.heldSince
+		return r.eligibility.leasedSince
 	}
-	return cmp.Or(r.eligibility.heldSince, policy.MaxTime) // the same read may be leasing in other partitions
+	return cmp.Or(r.eligibility.leasedSince, policy.MaxTime) // the same read may be leasing in other partitions
 }
 
 // waitWithoutTurn waits for a change to the consumer group outside the feed's queue, so that it blocks no other read.

@@ -127,7 +127,7 @@ func (s Rotator) earlierRotation(
 		done = base.current
 	}
 	rotated := sealing.SecretsOf(done, r.Scheme)
-	other := func(s sealing.Secrets) bool { return !base.Holds(s.Secret, r.Value) }
+	other := func(s sealing.Secrets) bool { return !base.Seals(s.Secret, r.Value) }
 	if len(rotated) == 0 || r.Value != "" && slices.ContainsFunc(rotated, other) {
 		return nil, nil
 	}

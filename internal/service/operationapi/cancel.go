@@ -41,7 +41,7 @@ func (s *Service) cancelWork(ctx context.Context, m *sealanev1.CreateOperationRe
 	}
 	// include_held is ignored for a consumer group, which always skips its unread entries, and for a filter on the
 	// delivery time, which no held entry matches.
-	w.IncludeHeld = p.GetIncludeHeld() && mayHold(w)
+	w.IncludeHeld = p.GetIncludeHeld() && maySelectUnrelayed(w)
 	w.IncludeRestored = p.GetIncludeRestored()
 	if v := checkWork(*w); v != nil {
 		r.Fail(r.field(v.Field), "%s", v.Text)

@@ -124,7 +124,7 @@ type contents struct{ waiting, failed, entries atomic.Uint64 }
 // countContents adds the contents of each shard of a namespace. A shard that cannot be read in time must not hold a
 // deletion up, so it causes an error, and the counts are too low.
 func (s *Service) countContents(ctx context.Context, name string, has *contents) error {
-	ctx, cancel := context.WithTimeout(ctx, heldCountTimeout)
+	ctx, cancel := context.WithTimeout(ctx, unrelayedCountTimeout)
 	defer cancel()
 	shards, err := s.reader.ShardsFor(ctx, name, "", read.Linearizable)
 	if err != nil {

@@ -83,7 +83,7 @@ func (s *Service) countUnrelayed(ctx context.Context, w *controlops.Work) error 
 		if err != nil {
 			return err
 		}
-		held, err := f.countHeld(ctx)
+		held, err := f.countUnrelayed(ctx)
 		if err != nil {
 			return err
 		}
@@ -93,8 +93,8 @@ func (s *Service) countUnrelayed(ctx context.Context, w *controlops.Work) error 
 	})
 }
 
-// CountHeld counts the events that wait for a destination in their streams.
-func (s *Service) CountHeld(ctx context.Context, namespace, destination string) (uint64, error) {
+// CountUnrelayed counts the events that wait for a destination in their streams.
+func (s *Service) CountUnrelayed(ctx context.Context, namespace, destination string) (uint64, error) {
 	w := &controlops.Work{Namespace: namespace, Destination: destination}
 	err := s.countUnrelayed(ctx, w)
 	return w.Unrelayed, err

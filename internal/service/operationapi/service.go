@@ -117,7 +117,7 @@ func (s *Service) create(ctx context.Context, m *sealanev1.CreateOperationReques
 	if err != nil {
 		return nil, err
 	}
-	if err := s.findHeld(ctx, w, preview); err != nil {
+	if err := s.findUnrelayed(ctx, w, preview); err != nil {
 		return nil, err
 	}
 	switch {

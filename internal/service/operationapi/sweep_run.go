@@ -318,7 +318,7 @@ func (w *sweep) needsPart(ctx context.Context, work, preview *controlops.Work) (
 		}
 		err = w.countUnrelayed(ctx, work)
 	} else {
-		err = w.findHeld(ctx, work, preview)
+		err = w.findUnrelayed(ctx, work, preview)
 	}
 	if needed := len(work.Missed) > 0 || work.Unrelayed > 0; needed || err != nil {
 		return needed, err

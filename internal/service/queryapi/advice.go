@@ -117,7 +117,7 @@ func describeEvidence(g *record.Generation, a *record.Attempt) []string {
 	}
 	if again := g.Work != record.WorkNone && !g.State.Terminal(); again && a.Lease != nil {
 		out = append(out, "It goes to the next consumer that reads.")
-	} else if again && g.NextReason == record.NextHeldByRecover {
+	} else if again && g.NextReason == record.NextAwaitsRecover {
 		out = append(out, "A recover sends it again when its turn comes.")
 	} else if again {
 		out = append(out,

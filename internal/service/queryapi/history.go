@@ -68,7 +68,7 @@ func (s *Service) ListHistories(
 			h.DeletedAt = convert.Timestamp(n.DeletedAt)
 		}
 		if m.GetCountHeld() {
-			if h.Held, err = s.CountHeld(ctx, auth.NamespaceOf(ctx), r.destination); err != nil {
+			if h.Held, err = s.CountUnrelayed(ctx, auth.NamespaceOf(ctx), r.destination); err != nil {
 				return nil, err
 			}
 		}

@@ -158,7 +158,7 @@ func (a *absence) explain(ctx context.Context) error {
 			return err
 		}
 		a.explainUnread(pause)
-		return a.noteCancelledWhileHeld(ctx)
+		return a.noteCancelledUnrelayed(ctx)
 	default:
 		return a.explainPassed()
 	}

@@ -157,7 +157,7 @@ func waitForTime(now policy.Time, l *record.LaneRecord, g *record.Generation) *s
 			"The destination keeps failing, so its messages wait until one trial request succeeds.")
 	case g.NextAt <= now:
 		return nil
-	case g.NextReason == record.NextHeldByRecover:
+	case g.NextReason == record.NextAwaitsRecover:
 		return waits(sealanev1.WaitCause_TURN, 0, "A recover sends it when its turn comes.")
 	case g.Attempts == 0:
 		return waits(sealanev1.WaitCause_SCHEDULE, g.NextAt, "It is scheduled for a later time.")

@@ -61,7 +61,7 @@ func TestWaitForTime(t *testing.T) {
 			want:       waitVerdict{sealanev1.WaitCause_SCHEDULE, soon},
 		},
 		"held by a recover operation": {
-			generation: record.Generation{NextAt: soon, NextReason: record.NextHeldByRecover},
+			generation: record.Generation{NextAt: soon, NextReason: record.NextAwaitsRecover},
 			want:       waitVerdict{Cause: sealanev1.WaitCause_TURN},
 		},
 		"the circuit outlasts the backoff": {

@@ -38,7 +38,7 @@ type probeState struct {
 	// attemptsCleared is the generation's number of attempts when a probe last left a retry nothing to wait for. Until
 	// the generation has another attempt, its retry is not held back.
 	attemptsCleared uint32
-	holdsRetry      bool        // an uncertain retry is waiting for a probe
+	defersRetry     bool        // an uncertain retry is waiting for a probe
 	retryDue        policy.Time // the due time of the held retry
 }
 

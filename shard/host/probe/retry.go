@@ -10,9 +10,9 @@ import "github.com/sealane/sealane/shard/record"
 //   - a probe for any message of the lane gets no answer (releaseUnanswered); or
 //   - probing for its generation stops (stopProbing).
 
-// HoldRetry is called before an uncertain retry is claimed. It reports whether the retry must wait for a probe, and if
+// DeferRetry is called before an uncertain retry is claimed. It reports whether the retry must wait for a probe, and if
 // so, records that the retry is held back.
-func (p *Scheduler) HoldRetry(ref record.Ref, g *record.Generation) bool {
+func (p *Scheduler) DeferRetry(ref record.Ref, g *record.Generation) bool {
 	s := p.queue.get(ref)
 	if s == nil {
 		// The generation is queued even if the queue is full, because otherwise nothing would release its retry.
@@ -26,23 +26,23 @@ func (p *Scheduler) HoldRetry(ref record.Ref, g *record.Generation) bool {
 	case s.lane.pause > 0 && !p.awaitsProof(s):
 		return false // the lane's probes get no answer; see releaseUnanswered
 	}
-	s.holdsRetry = true
+	s.defersRetry = true
 	s.retryDue = g.NextAt
 	return true
 }
 
-// IsHeld reports whether a generation's uncertain retry is waiting for a probe.
-func (p *Scheduler) IsHeld(ref record.Ref) bool {
+// IsDeferred reports whether a generation's uncertain retry is waiting for a probe.
+func (p *Scheduler) IsDeferred(ref record.Ref) bool {
 	s := p.queue.get(ref)
-	return s != nil && s.holdsRetry
+	return s != nil && s.defersRetry
 }
 
 // releaseRetry lets a generation's retry be sent, if it is held back.
 func (p *Scheduler) releaseRetry(s *probeState) {
-	if !s.holdsRetry {
+	if !s.defersRetry {
 		return
 	}
-	s.holdsRetry = false
+	s.defersRetry = false
 	p.loop.Requeue(s.retry(s.retryDue))
 }
 
@@ -64,6 +64,6 @@ func (p *Scheduler) awaitsProof(s *probeState) bool { return s.last.CountsFrom >
 // RetryGone records that a generation has left the due index, so that there is no retry to release.
 func (p *Scheduler) RetryGone(ref record.Ref) {
 	if s := p.queue.get(ref); s != nil {
-		s.holdsRetry = false
+		s.defersRetry = false
 	}
 }

@@ -170,7 +170,7 @@ func (p *Scheduler) makeRoom() bool {
 	}
 	p.missed = true
 	for _, s := range p.queue.states {
-		if s.attemptsCleared > 0 && !s.holdsRetry && s.queued() {
+		if s.attemptsCleared > 0 && !s.defersRetry && s.queued() {
 			p.queue.remove(s)
 		}
 	}

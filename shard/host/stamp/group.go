@@ -27,12 +27,12 @@ const FarAhead = policy.ResetAbove
 
 // groupClock is the part of a Stamper that ForGroup adds.
 type groupClock struct {
-	support  Support
-	known    bool        // at the last reading, a majority's clocks were known, so earliest and latest are valid
-	earliest policy.Time // at the last reading, a majority's clocks were at this time or later
-	latest   policy.Time
-	caughtUp bool // the stamp has been aligned with the voters' clocks, so small gaps are now slewed
-	held     bool // removal and expiry are suspended by HoldRemoval, as no other voter can confirm the time
+	support   Support
+	known     bool        // at the last reading, a majority's clocks were known, so earliest and latest are valid
+	earliest  policy.Time // at the last reading, a majority's clocks were at this time or later
+	latest    policy.Time
+	caughtUp  bool // the stamp has been aligned with the voters' clocks, so small gaps are now slewed
+	suspended bool // removal and expiry are suspended by SuspendRemoval, as no other voter can confirm the time
 }
 
 // ForGroup returns a Stamper for a Raft group whose voters confirm the time. The stamp starts at the group's clock, and
@@ -83,13 +83,13 @@ func (s *Stamper) SetBack(to policy.Time) {
 	}
 }
 
-// HoldRemoval keeps the Raft groups whose only voter is this node from removing or expiring anything for the duration
+// SuspendRemoval keeps the Raft groups whose only voter is this node from removing or expiring anything for the duration
 // d. Call it on the node's Stamper.
-func (s *Stamper) HoldRemoval(d time.Duration) {
+func (s *Stamper) SuspendRemoval(d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.advance()
-	s.heldUntil = s.mono + d
+	s.suspendedUntil = s.mono + d
 }
 
 // MayRemove reports whether the stamp is trusted enough to expire messages and to remove what retention allows.
@@ -101,7 +101,7 @@ func (s *Stamper) MayRemove() bool {
 }
 
 func (s *Stamper) mayRemove() bool {
-	held := s.group != nil && s.group.held
+	held := s.group != nil && s.group.suspended
 	return !s.closed && !held && s.aheadOfVoters() <= FarAhead
 }
 
@@ -130,17 +130,17 @@ func (s *Stamper) aheadOfVoters() time.Duration {
 
 // nodeReading is one reading of a node's Stamper.
 type nodeReading struct {
-	mono         time.Duration
-	wall         policy.Time
-	steps        uint64
-	closed, held bool
+	mono              time.Duration
+	wall              policy.Time
+	steps             uint64
+	closed, suspended bool
 }
 
 func (s *Stamper) read() nodeReading {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.advance()
-	return nodeReading{mono: s.mono, wall: s.wall, steps: s.steps, closed: s.closed, held: s.mono < s.heldUntil}
+	return nodeReading{mono: s.mono, wall: s.wall, steps: s.steps, closed: s.closed, suspended: s.mono < s.suspendedUntil}
 }
 
 // advanceGroup advances a group's stamp by the elapsed time, and moves it towards the supported range if it is outside.
@@ -151,7 +151,7 @@ func (s *Stamper) advanceGroup() {
 	s.wall = n.wall
 	s.closed = n.closed
 	// A sole voter can lead before the first SetSupport, with a log whose time has already jumped.
-	g.held = n.held && (g.support.Alone || !g.support.Known)
+	g.suspended = n.suspended && (g.support.Alone || !g.support.Known)
 	g.known = g.support.Known && g.support.Steps == n.steps && !n.closed
 	next := s.stamp.Add(elapsed)
 	if !g.known {

@@ -37,7 +37,7 @@ func TestHoldConcernsOnlySoleVoters(t *testing.T) {
 	alone, supported := node.ForGroup(noon), node.ForGroup(noon)
 	alone.SetSupport(Support{Known: true, Alone: true})
 	supported.SetSupport(Support{Known: true})
-	node.HoldRemoval(time.Minute)
+	node.SuspendRemoval(time.Minute)
 	if alone.MayRemove() || !supported.MayRemove() {
 		t.Errorf("during the hold: alone %t, with other voters %t", alone.MayRemove(), supported.MayRemove())
 	}

@@ -36,7 +36,7 @@ type Stamper struct {
 	steps    uint64        // how many steps of the wall clock have been seen
 	outvoted bool          // most of the cluster agrees on another time
 
-	heldUntil time.Duration // mono time until which groups with this node as sole voter remove and expire nothing
+	suspendedUntil time.Duration // mono time until which groups with this node as sole voter remove and expire nothing
 }
 
 // driftShare bounds the drift of a healthy wall clock against the monotonic clock, to 1/1000 of the elapsed time. That

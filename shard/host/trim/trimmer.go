@@ -54,13 +54,13 @@ type historyKey struct {
 }
 
 // trimProgress is what earlier passes have found for one historyKey, so that the same history is not read again. A
-// generation is called held if it is old enough to be removed, but a Trim had to keep it because something else still
+// generation is called pinned if it is old enough to be removed, but a Trim had to keep it because something else still
 // needs it.
 type trimProgress struct {
-	upTo      policy.Time // generations that ended up to this time are removed or held
+	upTo      policy.Time // generations that ended up to this time are removed or pinned
 	oldest    policy.Time // when the first generation after upTo ended; 0: not known
-	held      policy.Time // when the oldest generation ended that is past retention but still needed; 0: none
-	recheckAt policy.Time // when the held generations are examined again
+	pinned    policy.Time // when the oldest generation ended that is past retention but still needed; 0: none
+	recheckAt policy.Time // when the pinned generations are examined again
 }
 
 // trimWork is one part of a lane's history that is due for removal. With lane 0 it stands for the shard's operation
@@ -71,7 +71,7 @@ type trimWork struct {
 	stale       bool        // the work is finished, or the destination's settings have changed
 	before      policy.Time // history that ended up to this time is removed
 	from        []byte      // where the next Trim continues
-	held        policy.Time // when the oldest generation ended that the Trims had to keep; 0: none
+	pinned      policy.Time // when the oldest generation ended that the Trims had to keep; 0: none
 	recheckAt   policy.Time // when the generations that had to be kept are examined again
 
 	payloads bool // only the payloads are removed, not the messages
@@ -183,7 +183,7 @@ func (tr *Trimmer) scanNextLanes() error {
 	if err != nil {
 		return err
 	}
-	tr.backup, err = query.BackupHolds(reader, tr.loop.Stamp())
+	tr.backup, err = query.PinnedByBackup(reader, tr.loop.Stamp())
 	if err != nil {
 		return err
 	}
@@ -231,11 +231,11 @@ func (tr *Trimmer) scanLane(reader record.Reader, l *record.LaneRecord) error {
 	if err != nil {
 		return err
 	}
-	held, err := tr.heldForBackup(reader, &d)
+	pinned, err := tr.pinnedByBackup(reader, &d)
 	if err != nil {
 		return err
 	}
-	if held {
+	if pinned {
 		tr.early = true // no effect announces the end of the backup, so the trimmer polls
 		return nil
 	}
@@ -277,9 +277,9 @@ func (tr *Trimmer) keepsFailures(reader record.Reader, l *record.LaneRecord, d *
 	return l.Orphaned(d) && tr.loop.Stamp() < l.Kept.OrphanedAt.Add(record.DefaultDeadLetterRetention), nil
 }
 
-// heldForBackup reports whether a running backup needs a destination's history. If the destination hands its messages
+// pinnedByBackup reports whether a running backup needs a destination's history. If the destination hands its messages
 // over to a stream, a restore takes from that history the entries that arrived after the backup had copied the stream.
-func (tr *Trimmer) heldForBackup(reader record.Reader, d *record.Destination) (bool, error) {
+func (tr *Trimmer) pinnedByBackup(reader record.Reader, d *record.Destination) (bool, error) {
 	if !tr.backup {
 		return false, nil
 	}
@@ -353,9 +353,9 @@ func shortestRetention(reader record.Reader, id record.LaneID) (time.Duration, e
 // Those that ended up to the time examined wait for an operator.
 func (tr *Trimmer) scanAge(reader record.Reader, key historyKey, of destinationName, examined policy.Time) error {
 	known := tr.progress[key]
-	if known.held != 0 && known.recheckAt <= tr.loop.Stamp() {
-		// The held generations are due for another try, so the search goes back to the oldest of them.
-		known = trimProgress{upTo: known.held.Add(-1), oldest: known.held}
+	if known.pinned != 0 && known.recheckAt <= tr.loop.Stamp() {
+		// The pinned generations are due for another try, so the search goes back to the oldest of them.
+		known = trimProgress{upTo: known.pinned.Add(-1), oldest: known.pinned}
 	}
 	if known.upTo < examined {
 		known.upTo = examined
@@ -388,7 +388,7 @@ func (tr *Trimmer) consider(w trimWork, known trimProgress) {
 	tr.late = tr.late || due.Add(lateAfter) < now
 	w.before = now.Add(-w.keep)
 	w.from = query.TerminalPlace(known.upTo)
-	w.held = known.held
+	w.pinned = known.pinned
 	w.recheckAt = known.recheckAt
 	tr.pending = append(tr.pending, w)
 }
@@ -445,8 +445,8 @@ func (tr *Trimmer) trimmed(sent []int, results []command.Result, share uint32) e
 	for i, at := range sent {
 		w := &tr.pending[at]
 		r := &results[i]
-		if r.Held != 0 && (w.held == 0 || r.Held < w.held) {
-			w.held = r.Held
+		if r.Pinned != 0 && (w.pinned == 0 || r.Pinned < w.pinned) {
+			w.pinned = r.Pinned
 		}
 		if r.Rejected == nil && (r.More != nil || r.Removed >= share) {
 			w.from = r.More // the command stopped at a limit, so the work stays pending
@@ -466,13 +466,13 @@ func (tr *Trimmer) trimmed(sent []int, results []command.Result, share uint32) e
 
 // noteTrimmed records, for finished work, where the next pass continues and when that is due.
 func (tr *Trimmer) noteTrimmed(w *trimWork) error {
-	known := trimProgress{upTo: w.before, held: w.held, recheckAt: w.recheckAt}
-	if w.held != 0 {
+	known := trimProgress{upTo: w.before, pinned: w.pinned, recheckAt: w.recheckAt}
+	if w.pinned != 0 {
 		if known.recheckAt == 0 {
-			// A held generation is examined again after an eighth of the time by which it is overdue. That bounds how
+			// A pinned generation is examined again after an eighth of the time by which it is overdue. That bounds how
 			// much longer than necessary it stays, and makes long holds cheap. A time that is already set is kept, so
 			// that other removals do not postpone it.
-			known.recheckAt = tr.loop.Stamp().Add(max(w.before.Sub(w.held)/8, MaxPause))
+			known.recheckAt = tr.loop.Stamp().Add(max(w.before.Sub(w.pinned)/8, MaxPause))
 		}
 		tr.earliest = min(tr.earliest, known.recheckAt)
 	}

@@ -45,7 +45,7 @@ var actions = [...]action{
 	record.ActionPurge: {page: neverRefused((*Tx).purgeStep), count: countWaiting, exact: anyFilter},
 	record.ActionAbandonExport: {
 		page:           neverRefused((*Tx).abandonStep),
-		count:          countHeld,
+		count:          countUnrelayed,
 		exact:          allDeadLetters,
 		manyPerMessage: true,
 	},

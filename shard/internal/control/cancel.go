@@ -32,7 +32,7 @@ func (t *Tx) cancelStep(p *Page) (*record.Rejection, error) {
 	}
 	sortLanes(lanes)
 	if len(p.op.Cursor) == 0 {
-		if rej, err := t.skipHeld(p); rej != nil || err != nil {
+		if rej, err := t.skipUnrelayed(p); rej != nil || err != nil {
 			return rej, err
 		}
 		if rej, err := t.skipUnread(p, lanes); rej != nil || err != nil {
@@ -131,7 +131,7 @@ func (p *Page) admitCancel(m *record.Message, g *record.Generation) *record.Reje
 	if g.Reached && !p.IncludeRestored {
 		return record.ErrTooLate.With("state", "the cluster that this one was restored from may have sent it")
 	}
-	if p.Confirms != "" && g.CreatedIndex > p.op.CutOff && p.wasHeld(m) {
+	if p.Confirms != "" && g.CreatedIndex > p.op.CutOff && p.wasUnrelayed(m) {
 		p.op.Limit++ // the dry run counted this message as a held entry, and Limit leaves those out
 		return nil
 	}
@@ -153,7 +153,7 @@ func (p *Page) cancels(m *record.Message, g *record.Generation) bool {
 // it counts all that the lanes have.
 func (t *Tx) countUncancellable(p *Page, lanes []*record.LaneRecord) (n uint64, err error) {
 	// Leases are read from the state, with their lane and partition, which this entry may have created.
-	if err := t.WriteHeld(); err != nil {
+	if err := t.WriteCached(); err != nil {
 		return 0, err
 	}
 	refs, complete, err := t.unsettledOf(lanes)

@@ -27,7 +27,7 @@ func (t *Tx) EraseDefinitions(c *command.EraseDefinitions) (r command.Result, er
 	if rej := t.checkEpoch(c.Epoch); rej != nil {
 		return command.Result{Rejected: rej}, nil
 	}
-	held, err := query.BackupHolds(t.State, t.Now)
+	held, err := query.PinnedByBackup(t.State, t.Now)
 	if err != nil {
 		return command.Result{}, err
 	}
@@ -36,7 +36,7 @@ func (t *Tx) EraseDefinitions(c *command.EraseDefinitions) (r command.Result, er
 	}
 	t.Meta.Epoch = c.Epoch
 	// Remains reads the state, so it must see what earlier commands of this entry have changed.
-	if err := t.WriteHeld(); err != nil {
+	if err := t.WriteCached(); err != nil {
 		return command.Result{}, err
 	}
 	w := definitionEraser{Tx: t, room: command.MaxRemovedRecords}
@@ -169,8 +169,8 @@ func (w *definitionEraser) erasePartition(p record.Part) error {
 	if err := w.SaveUsage(p.Namespace, stored.Day.Start, stored.Day.Usage()); err != nil {
 		return err
 	}
-	if w.Streams != nil && w.Streams.Held[p] != nil {
-		w.Streams.Held[p].Partition = nil
+	if w.Streams != nil && w.Streams.Cached[p] != nil {
+		w.Streams.Cached[p].Partition = nil
 	}
 	return w.State.Delete(record.PartitionKey(nil, p))
 }

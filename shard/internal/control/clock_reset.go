@@ -42,7 +42,7 @@ var resetStages = []resetStage{
 	{record.KeyPartition, (*Tx).RewindPartition},
 	{record.KeyCursor, (*Tx).RewindCursor},
 	{record.KeyConsumers, (*Tx).forgetConsumers},
-	{record.KeyEntryHold, (*Tx).RewindHold},
+	{record.KeyEntryPin, (*Tx).RewindPin},
 	{record.KeyRetainedRun, (*Tx).RewindRetainedRun},
 	{record.KeyUsage, (*Tx).foldUsage},
 	{record.KeyCalendar, (*Tx).rewindCalendar},
@@ -78,7 +78,7 @@ func (t *Tx) ResetClock(c *command.ResetClock) (command.Result, error) {
 
 // resetPage examines records until the entry's budget of items is used up.
 func (t *Tx) resetPage(r *record.ClockReset) error {
-	if err := t.WriteHeld(); err != nil {
+	if err := t.WriteCached(); err != nil {
 		return err
 	}
 	stage := slices.IndexFunc(resetStages, func(s resetStage) bool { return s.kind == r.Cursor[0] })

@@ -37,7 +37,7 @@ type entryEraser struct {
 
 	id      command.EntryToErase
 	name    record.Part
-	home    *txn.HeldPart       // its Partition is nil unless this shard holds the partition
+	home    *txn.CachedPart     // its Partition is nil unless this shard holds the partition
 	entry   *record.StreamEntry // nil unless this shard stores it
 	cursor  []byte              // how far the work on the entry is; see runStage
 	trimmed []uint64            // the ascending offsets for which findTrimmedKeys searches

@@ -103,7 +103,7 @@ func (w *entryEraser) eraseRecords(m *record.Message, gens []*record.Generation)
 		}
 	}
 	var hash [16]byte
-	if m.OrderingKey != "" && slices.ContainsFunc(gens, mayHoldKey) {
+	if m.OrderingKey != "" && slices.ContainsFunc(gens, mayOwnKey) {
 		hash = record.OrderHash(m.OrderingKey)
 	}
 	was := record.ContentBytes(m)
@@ -138,8 +138,8 @@ func EraseContent(m *record.Message, at policy.Time, keyHash [16]byte) {
 	m.KeyHash = keyHash
 }
 
-// mayHoldKey reports whether the record of its ordering key may name the generation, now or later.
-func mayHoldKey(g *record.Generation) bool {
+// mayOwnKey reports whether the record of its ordering key may name the generation, now or later.
+func mayOwnKey(g *record.Generation) bool {
 	return !g.State.Terminal() || g.OpenInFlight > 0 || g.OpenUnknown > 0 || g.OrderAfterUnknown
 }
 

@@ -117,7 +117,7 @@ func (t *Tx) rewindCalendar(_, _ []byte) error {
 // removeUsage takes the daily usage away from the namespace's name. Each page begins with the oldest block again,
 // because a reset of the clock may meanwhile move a day into a block that an earlier page has passed.
 func (w *namespaceDeleter) removeUsage() (done bool, err error) {
-	held, err := query.BackupHolds(w.State, w.Now)
+	held, err := query.PinnedByBackup(w.State, w.Now)
 	if err != nil {
 		return false, err
 	}

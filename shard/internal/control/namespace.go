@@ -60,7 +60,7 @@ func (t *Tx) namespaceStep(p *Page) error {
 		w.from = p.op.Cursor[1:]
 	}
 	// The stages scan the state, so it must hold what earlier commands of this entry have changed.
-	if err := t.WriteHeld(); err != nil {
+	if err := t.WriteCached(); err != nil {
 		return err
 	}
 	stages := clearStages
@@ -226,7 +226,7 @@ func (w *namespaceDeleter) eraseRemains() (done bool, err error) {
 	if len(records) == 0 {
 		return true, nil
 	}
-	held, err := query.BackupHolds(w.State, w.Now)
+	held, err := query.PinnedByBackup(w.State, w.Now)
 	if err != nil {
 		return false, err
 	}

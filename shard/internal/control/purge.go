@@ -104,7 +104,7 @@ func (t *Tx) purgeNow(p *Page, m *record.Message, gens []*record.Generation) err
 
 // keepKey lets the tombstone answer for the message's idempotency key until the key expires.
 func (t *Tx) keepKey(m *record.Message, tombstone *record.Tombstone) error {
-	if !record.HoldsKey(m) {
+	if !record.OwnsKey(m) {
 		return nil
 	}
 	key := record.DedupKey(nil, m.Namespace, m.Destination, m.OrderingKey, m.IdempotencyKey)

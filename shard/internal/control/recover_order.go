@@ -78,7 +78,7 @@ func (r *recovery) demoteHead(id record.MessageID, head *record.Generation) erro
 	if err != nil {
 		return err
 	}
-	if queued && head.NextReason != record.NextHeldByRecover {
+	if queued && head.NextReason != record.NextAwaitsRecover {
 		if err := r.enqueue(key, id, head); err != nil {
 			return err
 		}

@@ -8,7 +8,7 @@ import (
 
 // A recover uses the keys of a replay's queue, with a part before each message's original place. Messages with an
 // ordering key come first (streams.RecoverQueuePart), because new messages of their keys wait behind them. A waiting
-// message is held back by moving its due time streams.RecoverHold ahead. A pause of the lane would also stop new
+// message is held back by moving its due time streams.RecoverWait ahead. A pause of the lane would also stop new
 // traffic, and a hold without a time would never end if the operation were lost. The queue entry keeps the former time
 // and reason, so that a message which the recover does not send gets them back.
 
@@ -52,7 +52,7 @@ func (r *recovery) enqueue(key []byte, id record.MessageID, g *record.Generation
 	if r.p.DryRun || g.Work == record.WorkNone {
 		return nil
 	}
-	if err := r.Schedule(id, g, g.Work, r.Now.Add(streams.RecoverHold), record.NextHeldByRecover); err != nil {
+	if err := r.Schedule(id, g, g.Work, r.Now.Add(streams.RecoverWait), record.NextAwaitsRecover); err != nil {
 		return err
 	}
 	return r.SaveGeneration(id, g)
@@ -64,7 +64,7 @@ func (r *recovery) dequeue(it indexItem) error {
 	if err != nil {
 		return err
 	}
-	if g != nil && g.NextReason == record.NextHeldByRecover && !r.p.DryRun {
+	if g != nil && g.NextReason == record.NextAwaitsRecover && !r.p.DryRun {
 		if err := r.release(it, g); err != nil {
 			return err
 		}
@@ -90,7 +90,7 @@ func (r *recovery) release(it indexItem, g *record.Generation) error {
 	if reset := &r.Meta.Reset; r.p.op.FirstIndex <= reset.Index {
 		at = reset.Rewind(at, reset.To)
 	}
-	if why == record.NextHeldByRecover { // another recover had held it
+	if why == record.NextAwaitsRecover { // another recover had held it
 		at, why = r.Now, policy.ReasonOperator.String()
 	}
 	if err := r.Schedule(it.ref.ID, g, g.Work, at, why); err != nil {

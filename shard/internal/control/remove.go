@@ -46,7 +46,7 @@ func (t *Tx) removeAttempts(id record.MessageID, g *record.Generation) error {
 		return err
 	}
 	for n := range kept {
-		if record.HoldsAttempt(g, n) {
+		if record.ContainsAttempt(g, n) {
 			break
 		}
 		if err := t.State.Delete(record.AttemptKey(t.KeyBuf(), id.Local(), g.Number, n)); err != nil {

@@ -40,7 +40,7 @@ func (t *Tx) seekStep(p *Page) (*record.Rejection, error) {
 }
 
 func (t *Tx) moveCursors(p *Page, name record.Part, to stream.Start) error {
-	return t.EachPart(name.Namespace, name.Key, func(h *txn.HeldPart, partition *record.Partition) error {
+	return t.EachPart(name.Namespace, name.Key, func(h *txn.CachedPart, partition *record.Partition) error {
 		offset, err := record.OffsetBefore(partition, t.State, to.At)
 		if err != nil {
 			return err

@@ -58,7 +58,7 @@ func (t *Tx) lanesFor(p *Page) (ids []record.LaneID, err error) {
 
 func countScheduled(_ *query.DeadLetterFilter, c *record.LaneCounts) uint64 { return c.Scheduled }
 func countUncertain(_ *query.DeadLetterFilter, c *record.LaneCounts) uint64 { return c.Uncertain }
-func countHeld(_ *query.DeadLetterFilter, c *record.LaneCounts) uint64      { return c.Held }
+func countUnrelayed(_ *query.DeadLetterFilter, c *record.LaneCounts) uint64 { return c.Held }
 
 // countWaiting counts a lane's failed generations that match the filter's state and reason and were not replayed.
 func countWaiting(f *query.DeadLetterFilter, c *record.LaneCounts) (n uint64) {

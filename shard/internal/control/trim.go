@@ -16,7 +16,7 @@ import (
 )
 
 // Trim enforces retention: it removes generations of one lane and state that ended at or before the leader's bound. The
-// bound is only a permission. A generation stays if it is not terminal, has an attempt in flight, is held for its
+// bound is only a permission. A generation stays if it is not terminal, has an attempt in flight, is pinned for its
 // export, or is needed for an idempotency key that has not expired. trim_kept.go says which dead letters stay.
 func (t *Tx) Trim(c *command.Trim) (command.Result, error) {
 	if trimsLeftovers(c) {
@@ -40,7 +40,7 @@ func (t *Tx) Trim(c *command.Trim) (command.Result, error) {
 	}
 	err := w.run()
 	w.endKeeping()
-	return command.Result{Removed: uint32(w.removed), More: w.from, Held: w.held}, err
+	return command.Result{Removed: uint32(w.removed), More: w.from, Pinned: w.pinned}, err
 }
 
 func (t *Tx) checkTrim(c *command.Trim) *record.Rejection {
@@ -124,7 +124,7 @@ func (t *Tx) loadTrimmed(refs []record.Ref) error {
 			return fmt.Errorf("%w: %s is in the terminal index and missing", record.ErrCorrupt, id)
 		}
 		t.Trims.Messages[id] = m
-		if record.HoldsKey(m) {
+		if record.OwnsKey(m) {
 			keys = append(keys, record.DedupKey(nil, m.Namespace, m.Destination, m.OrderingKey, m.IdempotencyKey))
 		}
 		if m.SharedIn == 0 {
@@ -149,7 +149,7 @@ type trimmer struct {
 	from     []byte // the last position examined; nil at the end
 	most     int    // how many generations the command may remove
 	removed  int
-	held     policy.Time       // Result.Held
+	pinned   policy.Time       // Result.Pinned
 	first    txn.TerminalRange // the first result of next, if beginTrims has read it
 	hasFirst bool              // first is set and not yet used
 	skipRows bool              // next leaves out the rows of lease records
@@ -191,7 +191,7 @@ func (w *trimmer) run() error {
 	return nil
 }
 
-// next reads entries that are old enough, from where the previous step or Trim stopped, so that held generations cannot
+// next reads entries that are old enough, from where the previous step or Trim stopped, so that pinned generations cannot
 // starve younger ones.
 func (w *trimmer) next(most int) (s txn.TerminalRange, err error) {
 	prefix := record.TerminalPrefix(w.c.Lane, w.c.State)
@@ -246,8 +246,8 @@ func (w *trimmer) trimGeneration(ref record.Ref) error {
 		}
 	}
 	if stays {
-		if w.held == 0 {
-			w.held = g.TerminalAt
+		if w.pinned == 0 {
+			w.pinned = g.TerminalAt
 		}
 		return nil
 	}
@@ -268,7 +268,7 @@ func (w *trimmer) trimRow(id record.MessageID) (isRow bool, err error) {
 		return false, err
 	}
 	if row.AckedAt > w.c.Before {
-		w.held = cmp.Or(w.held, query.RowPlace(id))
+		w.pinned = cmp.Or(w.pinned, query.RowPlace(id))
 		return true, nil
 	}
 	*row = record.LeaseRow{}
@@ -318,7 +318,7 @@ func (t *Tx) removeOne(m *record.Message, g *record.Generation) (err error) {
 // expireKey removes the message's idempotency record if its window has passed, and otherwise reports that the message
 // must be kept for it.
 func (t *Tx) expireKey(m *record.Message) (kept bool, err error) {
-	if !record.HoldsKey(m) {
+	if !record.OwnsKey(m) {
 		return false, nil
 	}
 	key := record.DedupKey(nil, m.Namespace, m.Destination, m.OrderingKey, m.IdempotencyKey)

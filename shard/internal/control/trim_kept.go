@@ -40,7 +40,7 @@ func (w *trimmer) beginKeeping() error {
 
 // endKeeping records how far the Trim has come, unless it has left something for a later Trim to remove.
 func (w *trimmer) endKeeping() {
-	if !w.keeper.advances || w.held != 0 || w.most == 0 {
+	if !w.keeper.advances || w.pinned != 0 || w.most == 0 {
 		return
 	}
 	reached := w.from

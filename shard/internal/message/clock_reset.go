@@ -67,7 +67,7 @@ func RequestedAt(m *record.Message, g *record.Generation) policy.Time {
 func (t *Tx) rewindWork(id record.MessageID, g *record.Generation) error {
 	r := &t.Meta.Reset
 	at := r.Rewind(g.NextAt, r.To)
-	if a := g.Newest; a != nil && a.OutcomeIndex > r.Index && g.NextReason != record.NextHeldByRecover {
+	if a := g.Newest; a != nil && a.OutcomeIndex > r.Index && g.NextReason != record.NextAwaitsRecover {
 		at = min(g.NextAt, a.NextAt) // the true clock has timed this retry
 	}
 	if g.Work == record.WorkNone || max(at, g.DeliverAt) == g.NextAt {

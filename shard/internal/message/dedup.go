@@ -142,7 +142,7 @@ func differingLabel(a, b *stream.Labels) string {
 
 // ReleaseKey lets a message's idempotency key serve only to find the message. The caller saves the message.
 func (t *Tx) ReleaseKey(m *record.Message) error {
-	if !record.HoldsKey(m) {
+	if !record.OwnsKey(m) {
 		return nil
 	}
 	if !m.KeyIndexed {

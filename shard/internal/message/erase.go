@@ -61,7 +61,7 @@ func hiddenKey(orderingKey, idempotencyKey string, payloadHash [32]byte) string 
 // which spells out that key and the ordering key. While the key's window is open, the message gets a hiddenKey in its
 // place, so that a retry of the submit does not bring the content back. The caller saves the message.
 func (t *Tx) HideSubmitKey(m *record.Message) error {
-	if !record.HoldsKey(m) {
+	if !record.OwnsKey(m) {
 		return nil
 	}
 	key := record.DedupKey(nil, m.Namespace, m.Destination, m.OrderingKey, m.IdempotencyKey)

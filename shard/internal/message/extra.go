@@ -38,7 +38,7 @@ func (t *Tx) extraOf(g *record.Generation) string {
 // waitsForRetry reports whether a generation waits for a retry that may be brought forward.
 func waitsForRetry(g *record.Generation) bool {
 	isRetry := g.Work == record.WorkRetry || g.Work == record.WorkUncertainRetry
-	return isRetry && g.Newest != nil && g.NextReason != record.NextHeldByRecover
+	return isRetry && g.Newest != nil && g.NextReason != record.NextAwaitsRecover
 }
 
 // bringForward moves a generation's retry to an earlier time, but not before the receiver's Retry-After. It reports

@@ -141,7 +141,7 @@ func (t *Tx) follow(g *record.Generation) error {
 		return nil
 	}
 	g.UnknownElsewhere = g.UnknownElsewhere || g.OpenUnknown > 0
-	if g.Work != record.WorkInitial && g.NextReason != record.NextHeldByRecover {
+	if g.Work != record.WorkInitial && g.NextReason != record.NextAwaitsRecover {
 		// Its backoff was earned at another receiver.
 		g.NextAt = min(g.NextAt, t.Now)
 		if t.Meta.Reset.Index != 0 {

@@ -69,16 +69,16 @@ func (t *Tx) healthOutcome(ref record.Ref, l *record.LaneRecord, g *record.Gener
 		}
 		s.Ordinary = !notification
 	}
-	heldUp, err := t.newlyHeldUp(ref.ID, l, g)
+	stalled, err := t.newlyStalled(ref.ID, l, g)
 	if err != nil {
 		return err
 	}
-	return t.setback(l, g.Target, s, heldUp)
+	return t.setback(l, g.Target, s, stalled)
 }
 
-// newlyHeldUp returns how many more messages a failed attempt shows to be held up. Its own message counts once, at the
+// newlyStalled returns how many more messages a failed attempt shows to be held up. Its own message counts once, at the
 // first attempt. If enough messages wait behind it in its ordering key, the result is outageMessages.
-func (t *Tx) newlyHeldUp(id record.MessageID, l *record.LaneRecord, g *record.Generation) (uint32, error) {
+func (t *Tx) newlyStalled(id record.MessageID, l *record.LaneRecord, g *record.Generation) (uint32, error) {
 	if rec := l.Target(g.Target); g.OrderHead && rec != nil && t.recentlyRecovered(rec) {
 		m, err := t.ExistingMessage(id)
 		if err != nil {
@@ -104,7 +104,7 @@ func (t *Tx) healthDelivery(l *record.LaneRecord, target record.TargetID) {
 		return
 	}
 	if rec := l.Target(target); rec != nil && t.Follows(rules.BadEventsAreNoOutage) {
-		rec.HeldUp = 0
+		rec.Stalled = 0
 		if l.Failing() {
 			rec.RecoveredAt = t.Now
 		}
@@ -153,8 +153,8 @@ func (t *Tx) healthEvent(l *record.LaneRecord, c *command.LaneEvent) error {
 }
 
 // setback applies a failure to the lane's health. It ignores the failures of an earlier target, so that a corrected URL
-// is not disabled because of the old one. heldUp is how many more messages the failure shows to be held up.
-func (t *Tx) setback(l *record.LaneRecord, target record.TargetID, s lane.Setback, heldUp uint32) error {
+// is not disabled because of the old one. stalled is how many more messages the failure shows to be held up.
+func (t *Tx) setback(l *record.LaneRecord, target record.TargetID, s lane.Setback, stalled uint32) error {
 	d, err := t.Newest(l.Namespace, l.Destination)
 	if err != nil {
 		return err
@@ -168,8 +168,8 @@ func (t *Tx) setback(l *record.LaneRecord, target record.TargetID, s lane.Setbac
 	}
 	cfg := d.Circuit
 	if t.recentlyRecovered(rec) {
-		rec.HeldUp = min(rec.HeldUp+heldUp, outageMessages)
-		if rec.HeldUp < outageMessages {
+		rec.Stalled = min(rec.Stalled+stalled, outageMessages)
+		if rec.Stalled < outageMessages {
 			calmUntil := rec.RecoveredAt.Add(calmFor)
 			cfg.NotifyAfter = max(cfg.NotifyDelay(), calmUntil.Sub(cmp.Or(l.Health.Since, t.Now)))
 		}
@@ -257,7 +257,7 @@ func (t *Tx) EndHealth(l *record.LaneRecord) {
 	l.Health = lane.Health{}
 	for i := range l.Targets {
 		l.Targets[i].RecoveredAt = 0
-		l.Targets[i].HeldUp = 0
+		l.Targets[i].Stalled = 0
 	}
 	t.changeHealth(l)
 	t.reportCondition(l, true)

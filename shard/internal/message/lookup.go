@@ -27,7 +27,7 @@ func (t *Tx) IndexMessage(l *record.LaneRecord, m *record.Message) error {
 		}
 	}
 	l.Listing.Skew = max(l.Listing.Skew, query.MinIDSkew, 1<<bits.Len64(query.IDSkew(m)))
-	foundByDedupRecord := record.HoldsKey(m) && m.OrderingKey == ""
+	foundByDedupRecord := record.OwnsKey(m) && m.OrderingKey == ""
 	if m.IdempotencyKey == "" || foundByDedupRecord {
 		return nil
 	}

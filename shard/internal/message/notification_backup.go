@@ -34,7 +34,7 @@ func (t *Tx) dropKept(l *record.LaneRecord) error {
 	if len(n.Kept) == 0 {
 		return nil
 	}
-	until, err := query.HeldUntil(t.State)
+	until, err := query.PinnedUntil(t.State)
 	if err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ func (t *Tx) EndSharing(m *record.Message) error {
 
 // movedPayload returns the moved payload that a message shares, with its partition. The payload is nil if the message
 // shares none, or shares that of a stored entry.
-func (t *Tx) movedPayload(m *record.Message) (*txn.HeldPart, *record.MovedPayload, error) {
+func (t *Tx) movedPayload(m *record.Message) (*txn.CachedPart, *record.MovedPayload, error) {
 	if m.SharedIn == 0 || !t.Follows(rules.MovedPayloads) {
 		return nil, nil, nil
 	}
@@ -55,7 +55,7 @@ func MayBeMoved(p *record.Partition, offset uint64) bool {
 }
 
 // SourcePartition holds the partition of the entry that a message was made of. Its Partition is nil in other shards.
-func (t *Tx) SourcePartition(m *record.Message) (*txn.HeldPart, error) {
+func (t *Tx) SourcePartition(m *record.Message) (*txn.CachedPart, error) {
 	return t.Part(SourcePart(m))
 }
 

@@ -157,7 +157,7 @@ func (t *Tx) NewMessage(
 	if err := t.AddMessage(l, m); err != nil {
 		return nil, nil, err
 	}
-	if record.HoldsKey(m) {
+	if record.OwnsKey(m) {
 		if err := t.rememberKey(c, t.Now.Add(d.IdempotencyWindow)); err != nil {
 			return nil, nil, err
 		}

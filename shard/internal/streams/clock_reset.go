@@ -104,9 +104,9 @@ func (t *Tx) RewindCursor(_, value []byte) error {
 	return nil
 }
 
-// RewindHold brings forward the end of a backup's hold.
-func (t *Tx) RewindHold(key, _ []byte) error {
-	held, err := query.HeldUntil(t.State)
+// RewindPin brings forward the end of a backup's pin.
+func (t *Tx) RewindPin(key, _ []byte) error {
+	held, err := query.PinnedUntil(t.State)
 	if err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ func submitOfDelayed(c *command.Publish) *command.Submit {
 }
 
 // delay accepts a publish as a scheduled message. displaced is the second result of Deduplicate.
-func (t *Tx) delay(h *txn.HeldPart, c *command.Publish, displaced *record.Message) (command.Result, error) {
+func (t *Tx) delay(h *txn.CachedPart, c *command.Publish, displaced *record.Message) (command.Result, error) {
 	d, s, err := t.StreamDefinition(c.Part)
 	if err != nil {
 		return command.Result{}, err

@@ -23,7 +23,7 @@ const (
 
 // makeRoom frees space for an entry, or returns a rejection that says what keeps the partition full. Both take a walk
 // over the cursors, so one rejection stands for the rest of the log entry.
-func (t *Tx) makeRoom(h *txn.HeldPart, s *stream.Stream, e *record.StreamEntry) (*record.Rejection, error) {
+func (t *Tx) makeRoom(h *txn.CachedPart, s *stream.Stream, e *record.StreamEntry) (*record.Rejection, error) {
 	if rej := checkFits(s, e.PayloadBytes); rej != nil {
 		return rej, nil
 	}
@@ -87,16 +87,16 @@ func (t *Tx) whyKept(p *record.Partition) (why string, err error) {
 
 // trimSettled removes the oldest entries until a payload fits max_bytes, or returns why it cannot. It removes none if
 // too few are settled.
-func (t *Tx) trimSettled(h *txn.HeldPart, s *stream.Stream, size uint64) (why string, err error) {
+func (t *Tx) trimSettled(h *txn.CachedPart, s *stream.Stream, size uint64) (why string, err error) {
 	p := h.Partition
-	if err := t.WriteHeld(); err != nil {
+	if err := t.WriteCached(); err != nil {
 		return "", err
 	}
 	present, err := query.NeedsOf(p, t.State)
 	if err != nil {
 		return "", err
 	}
-	held, err := query.HeldUntil(t.State)
+	held, err := query.PinnedUntil(t.State)
 	if err != nil || present.Readers.Pushes > 0 && held > t.Now {
 		return "a backup keeps its entries for now", err
 	}
@@ -130,19 +130,19 @@ func (t *Tx) trimSettled(h *txn.HeldPart, s *stream.Stream, size uint64) (why st
 
 // overtakeStopped makes room in a full partition by removing entries that only stopped subscriptions hold, and reports
 // whether the payload fits then. Otherwise one dead endpoint would make the stream refuse every publish indefinitely.
-func (t *Tx) overtakeStopped(h *txn.HeldPart, s *stream.Stream, size uint64) (fits bool, err error) {
+func (t *Tx) overtakeStopped(h *txn.CachedPart, s *stream.Stream, size uint64) (fits bool, err error) {
 	if !t.Follows(rules.DestinationHealth) {
 		return false, nil
 	}
 	p := h.Partition
-	if err := t.WriteHeld(); err != nil {
+	if err := t.WriteCached(); err != nil {
 		return false, err
 	}
 	n, err := query.NeedsOf(p, t.State)
 	if err != nil {
 		return false, err
 	}
-	held, err := query.HeldUntil(t.State)
+	held, err := query.PinnedUntil(t.State)
 	if err != nil || n.Running == n.Floor || held > t.Now {
 		return false, err
 	}
@@ -169,7 +169,7 @@ func (t *Tx) overtakeStopped(h *txn.HeldPart, s *stream.Stream, size uint64) (fi
 
 // overtakeOverdue makes room in a full partition by removing unread entries that the built-in age has spared, and
 // reports whether the payload fits then. Otherwise a forgotten consumer group would stop the stream's endpoints.
-func (t *Tx) overtakeOverdue(h *txn.HeldPart, s *stream.Stream, size uint64) (fits bool, err error) {
+func (t *Tx) overtakeOverdue(h *txn.CachedPart, s *stream.Stream, size uint64) (fits bool, err error) {
 	if !t.Follows(rules.DefaultsSpareUnread) {
 		return false, nil
 	}
@@ -187,7 +187,7 @@ func (t *Tx) overtakeOverdue(h *txn.HeldPart, s *stream.Stream, size uint64) (fi
 }
 
 // overtakeThrough removes the entries through an offset, and counts those that were unread.
-func (t *Tx) overtakeThrough(h *txn.HeldPart, through uint64) error {
+func (t *Tx) overtakeThrough(h *txn.CachedPart, through uint64) error {
 	p := h.Partition
 	var gone []*stream.Labels
 	err := p.ScanEntries(t.State, 0, func(e *record.StreamEntry) (bool, error) {

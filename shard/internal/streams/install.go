@@ -52,7 +52,7 @@ func (t *Tx) Define(d *record.Destination) error {
 	if !stream.IsKey(d.Name) {
 		return nil
 	}
-	return t.EachPart(d.Namespace, d.Name, func(h *txn.HeldPart, p *record.Partition) error {
+	return t.EachPart(d.Namespace, d.Name, func(h *txn.CachedPart, p *record.Partition) error {
 		switch {
 		case h.Partition != nil: // d defines the stream itself
 			p.Deleted = p.Deleted || d.Deleted // the leader removes its entries, page by page
@@ -76,7 +76,7 @@ func (t *Tx) noteRead(p *record.Partition, c *record.Cursor) {
 	}
 }
 
-func (t *Tx) defineCursor(h *txn.HeldPart, p *record.Partition, d *record.Destination) error {
+func (t *Tx) defineCursor(h *txn.CachedPart, p *record.Partition, d *record.Destination) error {
 	_, s, err := t.SubscriptionDefinition(h.Name)
 	if err != nil {
 		return err
@@ -121,7 +121,7 @@ func (t *Tx) redefinePush(c *record.Cursor, p *record.Partition, s *stream.Subsc
 		c.OptIn = optIn
 	}
 	// A running backup may have copied a lane's shard before the last entries were relayed to it.
-	held, err := query.HeldUntil(t.State)
+	held, err := query.PinnedUntil(t.State)
 	if held <= t.Now {
 		c.Redefined = record.CursorReached(c, p)
 	}
@@ -162,7 +162,7 @@ func (t *Tx) newCursor(
 // EachPart calls fn for each partition in this shard of a stream, or of a subscription's stream. h holds the partition
 // or the cursor that key names, and is marked as redefined. The partition's revision rises, which outdates any plan to
 // trim, and its list of endpoints is dropped.
-func (t *Tx) EachPart(namespace, key string, fn func(h *txn.HeldPart, p *record.Partition) error) error {
+func (t *Tx) EachPart(namespace, key string, fn func(h *txn.CachedPart, p *record.Partition) error) error {
 	_, s, err := t.StreamDefinition(record.Part{Namespace: namespace, Key: stream.Of(key)})
 	if err != nil {
 		return err

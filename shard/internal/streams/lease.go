@@ -24,8 +24,8 @@ const (
 	skipCost = 256
 	// exportCost covers the frozen body of one dead letter, in which escaping can make a text six times as long.
 	exportCost = 128 << 10
-	// lookAhead bounds the messages that one Lease puts behind the heads of their ordering keys.
-	lookAhead = 256
+	// maxQueuedPerLease bounds the messages that one Lease puts behind the heads of their ordering keys.
+	maxQueuedPerLease = 256
 	// recallScan bounds the deadlines that a recall examines. A lease that it misses ends like any other.
 	recallScan = 32 << 10
 )
@@ -42,7 +42,7 @@ type leasing struct {
 	hash [32]byte // of c.Token
 	left uint64   // leases that it may still grant
 	out  command.LeaseResult
-	rec  *txn.HeldRecord // the lease record that it is filling
+	rec  *txn.CachedRecord // the lease record that it is filling
 }
 
 // Lease grants leases to one consumer of a group, or with c.Recall returns those that the same token already got.
@@ -134,7 +134,7 @@ func (w *leasing) takeEntries(filter *stream.Filter) error {
 		if !head {
 			behindHead++
 		}
-		return w.left > 0 && behindHead < lookAhead, nil
+		return w.left > 0 && behindHead < maxQueuedPerLease, nil
 	})
 }
 

@@ -33,7 +33,7 @@ const maxRowLabels = 2 << 10
 func (w *leasing) addRow() (record.MessageID, *record.LeaseRow, error) {
 	if w.rec == nil || len(w.rec.Rows) == record.MaxRows {
 		first := w.nextRecord(w.Cursor)
-		w.rec = &txn.HeldRecord{LeaseRecord: &record.LeaseRecord{
+		w.rec = &txn.CachedRecord{LeaseRecord: &record.LeaseRecord{
 			First:     first,
 			Consumer:  w.consumer(),
 			Token:     [record.LeaseHashBytes]byte(w.hash[:]),
@@ -162,13 +162,13 @@ func (t *Tx) settleRow(c *command.Settle) (r command.Result, done bool, err erro
 	return t.extensionResult(ref, h.Consumer), true, nil
 }
 
-func (t *Tx) moveRow(h *txn.HeldRecord, row *record.LeaseRow, length time.Duration) {
+func (t *Tx) moveRow(h *txn.CachedRecord, row *record.LeaseRow, length time.Duration) {
 	row.Deadline = t.Now.Add(length)
 	row.Term = t.Entry.Owner.Term
 	t.Records.Change(h)
 }
 
-func (t *Tx) ackRow(c *command.Settle, h *txn.HeldRecord, row *record.LeaseRow, l *record.LaneRecord) error {
+func (t *Tx) ackRow(c *command.Settle, h *txn.CachedRecord, row *record.LeaseRow, l *record.LaneRecord) error {
 	if row.Has(record.RowKeyed) {
 		if err := t.State.Delete(record.OrderHeadKeyOf(t.KeyBuf(), l.ID, row.Key)); err != nil {
 			return err
@@ -216,7 +216,7 @@ func (t *Tx) ackRow(c *command.Settle, h *txn.HeldRecord, row *record.LeaseRow, 
 }
 
 // countAck is AttributeLease for a row, with a shortcut for a circuit that has no failure to forget.
-func (t *Tx) countAck(h *txn.HeldRecord, row *record.LeaseRow, l *record.LaneRecord) error {
+func (t *Tx) countAck(h *txn.CachedRecord, row *record.LeaseRow, l *record.LaneRecord) error {
 	if circuit := &l.Target(query.GroupTarget).Circuit; *circuit == (lane.CircuitState{Run: circuit.Run}) {
 		c, err := t.GroupCursor(l)
 		if err != nil {

@@ -80,7 +80,7 @@ func (t *Tx) repeatedEntry(p *record.Partition, key []byte, e *record.StreamEntr
 // publishNow appends an entry if its partition has room, and serves the local endpoints. See appendEntry for key and
 // first.
 func (t *Tx) publishNow(
-	h *txn.HeldPart, s *stream.Stream, e *record.StreamEntry, key []byte, first record.Published,
+	h *txn.CachedPart, s *stream.Stream, e *record.StreamEntry, key []byte, first record.Published,
 ) (rej *record.Rejection, err error) {
 	p := h.Partition
 	e.PayloadBytes = uint64(len(e.Payload))
@@ -112,7 +112,7 @@ func (t *Tx) nextOffset(p *record.Partition) uint64 {
 
 // appendEntry gives an entry its offset and time, and stores it. Unless key is nil, it completes first and stores that
 // as the record of the entry's idempotency key.
-func (t *Tx) appendEntry(h *txn.HeldPart, e *record.StreamEntry, key []byte, first record.Published) error {
+func (t *Tx) appendEntry(h *txn.CachedPart, e *record.StreamEntry, key []byte, first record.Published) error {
 	p := h.Partition
 	if reset := &t.Meta.Reset; reset.UnderWay() {
 		record.NoteReset(p, reset) // its pages may not have come here yet

@@ -8,8 +8,8 @@ import (
 	"github.com/sealane/sealane/shard/record"
 )
 
-// RecoverHold is the longest time for which a recover holds anything back.
-const RecoverHold = 7 * 24 * time.Hour
+// RecoverWait is the longest time for which a recover holds anything back.
+const RecoverWait = 7 * 24 * time.Hour
 
 // recoverGate keeps a Relay from overtaking a recover. The zero value lets everything pass.
 type recoverGate struct{ op *record.OperationRecord }
@@ -23,7 +23,7 @@ func (t *Tx) recoverGate(l *record.LaneRecord) (recoverGate, error) {
 		return recoverGate{}, err
 	}
 	op, err := record.LoadOperation(t.State, mark.Namespace, mark.Operation)
-	if err != nil || op == nil || op.FirstAt.Add(RecoverHold) < t.Now {
+	if err != nil || op == nil || op.FirstAt.Add(RecoverWait) < t.Now {
 		return recoverGate{}, err
 	}
 	return recoverGate{op}, nil

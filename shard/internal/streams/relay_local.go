@@ -64,7 +64,7 @@ func (w *relaying) takeStored(c *command.Relay) (*record.Rejection, error) {
 }
 
 // share is take for an entry of a partition in this shard.
-func (w *relaying) share(h *txn.HeldPart, e *record.StreamEntry) (*record.Rejection, error) {
+func (w *relaying) share(h *txn.CachedPart, e *record.StreamEntry) (*record.Rejection, error) {
 	p := h.Partition
 	p.Pushed = max(p.Pushed, e.Offset)
 	h.Dirty = true
@@ -74,7 +74,7 @@ func (w *relaying) share(h *txn.HeldPart, e *record.StreamEntry) (*record.Reject
 
 // listEndpoints sets Partition.Endpoints if local has all push subscriptions. The leader may not have seen the
 // newest definitions yet, so its list is compared with the cursors.
-func (t *Tx) listEndpoints(h *txn.HeldPart, local []string) error {
+func (t *Tx) listEndpoints(h *txn.CachedPart, local []string) error {
 	if len(local) == 0 {
 		return nil
 	}
@@ -100,7 +100,7 @@ func (t *Tx) listEndpoints(h *txn.HeldPart, local []string) error {
 }
 
 // fanOut relays a new entry that directly follows Partition.Relayed, and reports whether every endpoint is served.
-func (t *Tx) fanOut(h *txn.HeldPart, e *record.StreamEntry) (bool, error) {
+func (t *Tx) fanOut(h *txn.CachedPart, e *record.StreamEntry) (bool, error) {
 	p := h.Partition
 	if len(p.Endpoints) == 0 || h.FannedOut >= maxFanOut || t.Streams.ShareSpent >= shareBudget {
 		return false, nil
@@ -116,7 +116,7 @@ func (t *Tx) fanOut(h *txn.HeldPart, e *record.StreamEntry) (bool, error) {
 }
 
 // serveEndpoint reports whether an endpoint has taken a new entry, or does not select it.
-func (t *Tx) serveEndpoint(h *txn.HeldPart, key string, e *record.StreamEntry) (bool, error) {
+func (t *Tx) serveEndpoint(h *txn.CachedPart, key string, e *record.StreamEntry) (bool, error) {
 	push, err := t.Part(record.Part{Namespace: h.Name.Namespace, Key: key, Partition: h.Name.Partition})
 	if err != nil || push.Cursor == nil || !push.Cursor.Following {
 		return false, err

@@ -90,7 +90,7 @@ func (t *Tx) findLease(c *command.Settle) (*record.Generation, *record.Attempt, 
 }
 
 // receiptHash returns the hash of a token. It caches the last one, because the receipts of a read are settled together.
-func receiptHash(s *txn.HeldRecords, k record.Token) [32]byte {
+func receiptHash(s *txn.CachedRecords, k record.Token) [32]byte {
 	if k != s.Token || s.Hash == [32]byte{} {
 		s.Token = k
 		s.Hash = record.HashToken(k)

@@ -28,7 +28,7 @@ const (
 func (w *leasing) shareEntry(e *record.StreamEntry) {
 	if e.Offset > w.Partition.Shared {
 		w.Partition.Shared = e.Offset
-		w.Streams.Held[w.Partition.Part].Dirty = true
+		w.Streams.Cached[w.Partition.Part].Dirty = true
 	}
 }
 

@@ -21,7 +21,7 @@ func (w *leasing) turn() (turn query.Turn, err error) {
 		if err := w.WriteLeaseRecords(); err != nil {
 			return 0, err
 		}
-		if here, err = query.HeldSince(w.State, w.Lane.ID, w.c.Consumer); err != nil {
+		if here, err = query.LeasedSince(w.State, w.Lane.ID, w.c.Consumer); err != nil {
 			return 0, err
 		}
 	}

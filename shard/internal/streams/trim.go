@@ -177,13 +177,13 @@ func (t *Tx) removeCursors(p *record.Partition, charge func(cost int) bool) erro
 	})
 }
 
-// HoldEntries begins or extends the hold that a backup puts on trimming.
+// HoldEntries begins or extends the pin that a backup puts on trimming.
 func (t *Tx) HoldEntries(c *command.HoldEntries) error {
-	held, err := query.HeldUntil(t.State)
+	held, err := query.PinnedUntil(t.State)
 	if err != nil {
 		return err
 	}
 	e := record.NewRecord(16)
 	e.Time(max(held, t.Now.Add(c.For)))
-	return t.State.Set(record.NewKey(record.KeyEntryHold), e.B)
+	return t.State.Set(record.NewKey(record.KeyEntryPin), e.B)
 }

@@ -10,34 +10,34 @@ import (
 	"github.com/sealane/sealane/shard/record"
 )
 
-// HeldRecord is a lease record that a log entry has used. It is written back once, however many of its rows change.
-type HeldRecord struct {
+// CachedRecord is a lease record that a log entry has used. It is written back once, however many of its rows change.
+type CachedRecord struct {
 	*record.LeaseRecord
 	stored bool        // the state has the record
 	armed  policy.Time // the deadline under which the state lists it; 0: none
 	dirty  bool
 }
 
-// HeldRecords holds the lease records that one log entry has used.
-type HeldRecords struct {
-	byID  map[record.RecordID]*HeldRecord
-	dirty []*HeldRecord
+// CachedRecords holds the lease records that one log entry has used.
+type CachedRecords struct {
+	byID  map[record.RecordID]*CachedRecord
+	dirty []*CachedRecord
 
 	// The last token that was hashed, and its hash. The receipts of one read share a token and are settled together.
 	Token record.Token
 	Hash  [32]byte
 }
 
-// Keep holds a record for the rest of the entry.
-func (s *HeldRecords) Keep(h *HeldRecord) {
+// Keep caches a record for the rest of the entry.
+func (s *CachedRecords) Keep(h *CachedRecord) {
 	if s.byID == nil {
-		s.byID = map[record.RecordID]*HeldRecord{}
+		s.byID = map[record.RecordID]*CachedRecord{}
 	}
 	s.byID[h.ID()] = h
 }
 
 // Change marks a record to be written back.
-func (s *HeldRecords) Change(h *HeldRecord) {
+func (s *CachedRecords) Change(h *CachedRecord) {
 	if !h.dirty {
 		h.dirty = true
 		s.dirty = append(s.dirty, h)
@@ -45,7 +45,7 @@ func (s *HeldRecords) Change(h *HeldRecord) {
 }
 
 // LeaseRecord returns the record that a message's row would be in, or nil.
-func (t *Tx) LeaseRecord(id record.MessageID) (*HeldRecord, error) {
+func (t *Tx) LeaseRecord(id record.MessageID) (*CachedRecord, error) {
 	local := id.Local()
 	if !record.MayBeRow(local) || record.RecordIDOf(local).Lane() >= t.Meta.NextLane {
 		return nil, nil
@@ -56,7 +56,7 @@ func (t *Tx) LeaseRecord(id record.MessageID) (*HeldRecord, error) {
 		if err != nil || rec == nil {
 			return nil, err
 		}
-		h = &HeldRecord{LeaseRecord: rec, stored: true, armed: rec.Deadline()}
+		h = &CachedRecord{LeaseRecord: rec, stored: true, armed: rec.Deadline()}
 		t.Records.Keep(h)
 	}
 	if !bytes.Equal(h.First[:11], id[:11]) {
@@ -66,7 +66,7 @@ func (t *Tx) LeaseRecord(id record.MessageID) (*HeldRecord, error) {
 }
 
 // Row returns the row that stands for a message, or nil.
-func (t *Tx) Row(id record.MessageID) (*HeldRecord, *record.LeaseRow, error) {
+func (t *Tx) Row(id record.MessageID) (*CachedRecord, *record.LeaseRow, error) {
 	h, err := t.LeaseRecord(id)
 	if err != nil || h == nil {
 		return nil, nil, err
@@ -90,7 +90,7 @@ func (t *Tx) WriteLeaseRecords() error {
 }
 
 // armRecord keeps a record in the indexes of deadlines and of open leases while it has an open row.
-func (t *Tx) armRecord(h *HeldRecord) error {
+func (t *Tx) armRecord(h *CachedRecord) error {
 	was := h.armed
 	h.armed = h.Deadline()
 	if h.armed == was {
@@ -112,7 +112,7 @@ func (t *Tx) armRecord(h *HeldRecord) error {
 }
 
 // saveRecord writes a record, or deletes it if it has no row left.
-func (t *Tx) saveRecord(h *HeldRecord) error {
+func (t *Tx) saveRecord(h *CachedRecord) error {
 	was := h.stored
 	h.dirty = false
 	h.stored = h.LastOffset() > 0

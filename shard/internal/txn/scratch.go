@@ -12,13 +12,13 @@ type scratch struct {
 	Generations slab[record.Generation]
 	Attempts    slab[record.Attempt]
 	Lanes       slab[laneSpace]
-	Parts       slab[HeldPart]
+	Parts       slab[CachedPart]
 	Partitions  slab[record.Partition]
 	Cursors     slab[record.Cursor]
 	Submits     slab[command.Submit]
 
-	heldLanes map[record.LaneID]*record.LaneRecord
-	heldParts map[record.Part]*HeldPart
+	cachedLanes map[record.LaneID]*record.LaneRecord
+	cachedParts map[record.Part]*CachedPart
 }
 
 // laneSpace is a lane's record, with room for the one target that nearly every lane has.
@@ -37,8 +37,8 @@ func (s *scratch) Reset() {
 	s.Partitions.reset()
 	s.Cursors.reset()
 	s.Submits.reset()
-	emptied(&s.heldLanes)
-	emptied(&s.heldParts)
+	emptied(&s.cachedLanes)
+	emptied(&s.cachedParts)
 }
 
 // emptied empties a reusable map and returns it. A large map is replaced instead, because the cost of clearing a map

@@ -15,15 +15,15 @@ const EntryBudget = 4 << 20
 
 // streamState holds the partitions and cursors that one log entry has used.
 type streamState struct {
-	Held       map[record.Part]*HeldPart
-	order      []*HeldPart // the values of Held in the order of first use
-	Budget     int         // what is left of EntryBudget
-	RoomSpent  int         // how much of roomBudget in package streams is used
-	ShareSpent int         // the same of shareBudget
+	Cached     map[record.Part]*CachedPart
+	order      []*CachedPart // the values of Cached in the order of first use
+	Budget     int           // what is left of EntryBudget
+	RoomSpent  int           // how much of roomBudget in package streams is used
+	ShareSpent int           // the same of shareBudget
 }
 
-// HeldPart is a partition or a cursor that the entry holds. Both pointers are nil if the part does not exist.
-type HeldPart struct {
+// CachedPart is a partition or a cursor that the entry holds. Both pointers are nil if the part does not exist.
+type CachedPart struct {
 	Name      record.Part
 	Partition *record.Partition
 	Cursor    *record.Cursor
@@ -38,14 +38,14 @@ type HeldPart struct {
 // StreamState returns t.Streams, and creates it on first use.
 func (t *Tx) StreamState() *streamState {
 	if t.Streams == nil {
-		t.Streams = &streamState{Held: emptied(&t.Workspace.Scratch.heldParts), Budget: EntryBudget}
+		t.Streams = &streamState{Cached: emptied(&t.Workspace.Scratch.cachedParts), Budget: EntryBudget}
 	}
 	return t.Streams
 }
 
-// Part loads a partition or a cursor, and holds it for the rest of the entry. A caller that changes it must set Dirty.
-func (t *Tx) Part(name record.Part) (h *HeldPart, err error) {
-	h = t.StreamState().Held[name]
+// Part loads a partition or a cursor, and caches it for the rest of the entry. A caller that changes it must set Dirty.
+func (t *Tx) Part(name record.Part) (h *CachedPart, err error) {
+	h = t.StreamState().Cached[name]
 	if h != nil {
 		return h, nil
 	}
@@ -61,7 +61,7 @@ func (t *Tx) Part(name record.Part) (h *HeldPart, err error) {
 		key := record.CursorKey(t.KeyBuf(), record.KeyCursor, name)
 		h.Cursor, err = loadInto(&scratch.Cursors, t.State, key, record.DecodeCursorInto)
 	}
-	t.Streams.Held[name] = h
+	t.Streams.Cached[name] = h
 	t.Streams.order = append(t.Streams.order, h)
 	return h, err
 }
@@ -72,7 +72,7 @@ func (t *Tx) peekPartition(name record.Part) (*record.Partition, error) {
 	if p != nil || err != nil || t.Streams == nil {
 		return p, err
 	}
-	if h := t.Streams.Held[name]; h != nil && h.Dirty {
+	if h := t.Streams.Cached[name]; h != nil && h.Dirty {
 		return h.Partition, nil
 	}
 	return nil, nil
@@ -84,7 +84,7 @@ func ValidPart(p record.Part) bool {
 }
 
 // LivePartition returns nil unless the partition exists and is not deleted.
-func (t *Tx) LivePartition(name record.Part) (*HeldPart, error) {
+func (t *Tx) LivePartition(name record.Part) (*CachedPart, error) {
 	h, err := t.Part(name)
 	if err != nil || h.Partition == nil || h.Partition.Deleted {
 		return nil, err
@@ -93,7 +93,7 @@ func (t *Tx) LivePartition(name record.Part) (*HeldPart, error) {
 }
 
 // Subscribed returns a cursor of the given type and its live partition, or nil. It marks the cursor to be written back.
-func (t *Tx) Subscribed(name record.Part, kind stream.Type) (*HeldPart, *record.Partition, error) {
+func (t *Tx) Subscribed(name record.Part, kind stream.Type) (*CachedPart, *record.Partition, error) {
 	h, err := t.Part(name)
 	if err != nil || h.Cursor == nil || h.Cursor.Type != kind {
 		return nil, nil, err
@@ -166,7 +166,7 @@ func (t *Tx) WriteParts() error {
 }
 
 // writePart writes a partition or a cursor. A part that has neither is a cursor that was removed.
-func (t *Tx) writePart(h *HeldPart) error {
+func (t *Tx) writePart(h *CachedPart) error {
 	switch {
 	case h.Partition != nil:
 		if err := t.ListRetained(h.Partition); err != nil {

@@ -11,7 +11,7 @@ import (
 // The commands of an entry mostly change the same few lanes, partitions, cursors and lease records. Decoding and
 // encoding such a record for every command would repeat the same work, so Tx holds one decoded copy, which commands
 // change in place, and writes it back later. Until then the State has the old bytes: code that reads those records from
-// the State must first write them back. Messages, generations and attempts are not held. Each load decodes a new copy,
+// the State must first write them back. Messages, generations and attempts are not cached. Each load decodes a new copy,
 // and a change is lost unless the caller saves it.
 type Tx struct {
 	Workspace *Workspace
@@ -23,10 +23,10 @@ type Tx struct {
 	Meta      record.ShardMeta
 	Effects   []command.Effect
 
-	// Records that are held until they are written back.
+	// Records that are cached until they are written back.
 	Lanes     map[record.LaneID]*record.LaneRecord
 	LaneOrder []record.LaneID // the keys of Lanes in the order of first use, which is the order of writing
-	Records   HeldRecords
+	Records   CachedRecords
 	Streams   *streamState // nil until a command uses a stream
 
 	// Work that the current command leaves for its end.
@@ -46,7 +46,7 @@ type Tx struct {
 func (t *Tx) Begin(w *Workspace, st record.State, e *command.Entry) error {
 	t.Workspace = w
 	t.Entry = e
-	t.Lanes = emptied(&w.Scratch.heldLanes)
+	t.Lanes = emptied(&w.Scratch.cachedLanes)
 	t.Effects = reuse(&w.effects, usualEffects(e.Commands))
 	t.gated = gatedState{State: st, meta: &t.Meta, changed: &w.Changed, uncertain: &w.UncertainChange}
 	t.State = &t.gated
@@ -103,9 +103,9 @@ func (t *Tx) WriteLanes() error {
 	return nil
 }
 
-// WriteHeld writes back the lease records, partitions, cursors and lanes that the entry holds. Call it before a query
+// WriteCached writes back the lease records, partitions, cursors and lanes that the entry holds. Call it before a query
 // of the state, which would otherwise miss what earlier commands of the entry have changed.
-func (t *Tx) WriteHeld() error {
+func (t *Tx) WriteCached() error {
 	if err := t.WriteParts(); err != nil {
 		return err
 	}

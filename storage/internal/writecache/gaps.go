@@ -29,7 +29,7 @@ type gap struct {
 	usedAt   uint64 // the value of changes
 }
 
-func (g *gap) holds(key []byte) bool {
+func (g *gap) contains(key []byte) bool {
 	return bytes.Compare(g.from, key) <= 0 && bytes.Compare(key, g.to) < 0
 }
 
@@ -71,7 +71,7 @@ func (gs *gaps) learn(version uint64, from, to []byte) {
 }
 
 func (gs *gaps) find(key []byte) int {
-	return slices.IndexFunc(gs.known, func(g gap) bool { return g.holds(key) })
+	return slices.IndexFunc(gs.known, func(g gap) bool { return g.contains(key) })
 }
 
 // remember adds a gap as the most recently used, and drops the one at the index replaced, unless that is negative.
@@ -92,7 +92,7 @@ func (gs *gaps) noteWritten(written []*entry) {
 	for i := range gs.known {
 		g := &gs.known[i]
 		for _, e := range written {
-			if !e.deleted && g.holds(e.key) {
+			if !e.deleted && g.contains(e.key) {
 				g.to = bytes.Clone(e.key)
 			}
 		}

@@ -30,7 +30,7 @@ const (
 // in every shard.
 var destinations = []string{"good-wide", "good-a", "slow-hold", "slow-retry", "drop-hold", "drop-retry", "drop-ask-hold", "drop-ask-retry", "lying-a", "sour-a", busy}
 
-// busy gets bursts of messages and has few permits, so that it commits attempts ahead.
+// busy gets bursts of messages and has few permits, so that it commits attempts early.
 const busy = "quick-retry"
 
 // spare is the registers' destination. None of its messages ever becomes due.

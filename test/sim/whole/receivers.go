@@ -275,7 +275,7 @@ func (h *hand) Checkpoint(*delivery.Request) string {
 	return ""
 }
 
-// sentAhead counts the requests whose attempts were committed ahead.
+// sentAhead counts the requests whose attempts were committed early.
 const sentAhead = "sent ahead"
 
 // begin checks a new request against max_in_flight. It counts until end is called.

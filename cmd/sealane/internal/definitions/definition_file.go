@@ -25,8 +25,8 @@ const (
 	definitionFileUsage = "YAML or JSON file, or a directory of them; may be repeated; - is standard input"
 )
 
-// errHoldsNone reports a file without any definition. Callers append the kind of definition to its text.
-var errHoldsNone = errors.New("holds no")
+// errNoDefinition reports a file without any definition. Callers append the kind of definition to its text.
+var errNoDefinition = errors.New("holds no")
 
 // noFileArguments refuses arguments that are files. A shell pattern such as -f d/*.yml passes only its first match to
 // -f, and the rest as arguments.
@@ -68,7 +68,7 @@ func openDefinitions(a *cli.App, paths []string, empty proto.Message) ([]proto.M
 		}
 		some, err := readDefinitions(name, r, empty)
 		r.Close()
-		if errors.Is(err, errHoldsNone) && !slices.Contains(paths, path) {
+		if errors.Is(err, errNoDefinition) && !slices.Contains(paths, path) {
 			continue // a directory may have a file in which all is commented out, or that a template has left empty
 		}
 		if err != nil {
@@ -86,7 +86,7 @@ func openDefinitions(a *cli.App, paths []string, empty proto.Message) ([]proto.M
 		}
 	}
 	if len(all) == 0 {
-		return nil, cli.Usagef("%s: %w %s", strings.Join(paths, ", "), errHoldsNone, nounOf(empty))
+		return nil, cli.Usagef("%s: %w %s", strings.Join(paths, ", "), errNoDefinition, nounOf(empty))
 	}
 	return all, nil
 }
@@ -186,7 +186,7 @@ func readDefinitions[D proto.Message](name string, r io.Reader, empty D) ([]D, e
 		}
 	}
 	if len(all) == 0 {
-		return nil, cli.Usagef("%s: %w %s", name, errHoldsNone, nounOf(empty))
+		return nil, cli.Usagef("%s: %w %s", name, errNoDefinition, nounOf(empty))
 	}
 	return all, nil
 }

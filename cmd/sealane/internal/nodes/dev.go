@@ -43,7 +43,7 @@ func devCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			cfg.InMemory = cfg.DataDir == ""
-			if cfg.Shards == 0 && !holdsData(cfg.DataDir) {
+			if cfg.Shards == 0 && !hasData(cfg.DataDir) {
 				cfg.Shards = config.DevShards
 			}
 			if dir != "" {
@@ -88,8 +88,8 @@ func devCommand(a *cli.App) *cobra.Command {
 	return c
 }
 
-// holdsData reports whether a data directory has been used before, in which case its number of shards is fixed.
-func holdsData(dir string) bool {
+// hasData reports whether a data directory has been used before, in which case its number of shards is fixed.
+func hasData(dir string) bool {
 	entries, err := os.ReadDir(dir)
 	return err == nil && len(entries) > 0
 }

@@ -177,7 +177,7 @@ func (o *initOptions) prepare(p nodePaths) error {
 		data = append(data, filepath.Join(p.state, "IDENTITY"))
 	}
 	// With --keys, existing data is allowed: it may be a restored backup.
-	if !o.adopt && o.keys == "" && holdsData(p.data()) {
+	if !o.adopt && o.keys == "" && hasData(p.data()) {
 		data = append(data, p.data())
 	}
 	occupied := slices.DeleteFunc(slices.Concat(files, data), func(path string) bool { return !exists(path) })

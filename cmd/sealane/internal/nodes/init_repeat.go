@@ -33,7 +33,7 @@ func (o *initOptions) isRepeat(p nodePaths, wanted map[string]string, token *tru
 	invited := exists(credentials.Path(trust.InvitedFile))
 	// Release 0.10 recorded neither the token nor the first start, so judge by the setting join and the data directory.
 	if token != nil && !invited {
-		return have["join"] != "" && !credentials.Started() && !holdsData(have["data-dir"])
+		return have["join"] != "" && !credentials.Started() && !hasData(have["data-dir"])
 	}
 	if token != nil {
 		// The cluster issues no invitation token for a current member. So a new token for a node that has started means

@@ -37,7 +37,7 @@ func Confirm(a *cli.App, cmd *cobra.Command, yes bool, req *sealanev1.CreateOper
 	p := preview.GetProgress()
 	count := fmt.Sprintf("%d %s", p.GetApplied(), countNoun(preview, p.GetApplied()))
 	if n := p.GetHeldCancelled(); n > 0 {
-		count += " and " + heldText(n)
+		count += " and " + unrelayedText(n)
 	}
 	if preview.GetErasure().GetNextPageToken() != "" {
 		count = "at least " + count
@@ -47,7 +47,7 @@ func Confirm(a *cli.App, cmd *cobra.Command, yes bool, req *sealanev1.CreateOper
 	} else {
 		count += " (and any more that match by then)"
 	}
-	noteHeldLeft(a, preview)
+	noteUnrelayedLeft(a, preview)
 	return a.Confirm(false, cli.Printable(strings.Replace(question, "%s", count, 1)))
 }
 
@@ -124,16 +124,16 @@ func adviseConfirming(a *cli.App, op *sealanev1.Operation) {
 	}
 }
 
-func heldText(n uint64) string { return cli.Count(n, "waiting event") }
+func unrelayedText(n uint64) string { return cli.Count(n, "waiting event") }
 
-// noteHeldLeft says how many events a cancellation leaves that wait in a stream, and are not messages yet.
-func noteHeldLeft(a *cli.App, op *sealanev1.Operation) {
+// noteUnrelayedLeft says how many events a cancellation leaves that wait in a stream, and are not messages yet.
+func noteUnrelayedLeft(a *cli.App, op *sealanev1.Operation) {
 	n := op.GetProgress().GetHeldLeft()
 	switch {
 	case n == 0:
 	case op.GetCancelMessages().GetIncludeHeld():
-		fmt.Fprintf(a.Err, "left in the stream: %s that the dry run did not count\n", heldText(n))
+		fmt.Fprintf(a.Err, "left in the stream: %s that the dry run did not count\n", unrelayedText(n))
 	default:
-		fmt.Fprintf(a.Err, "left in the stream: %s; --include-held cancels those too\n", heldText(n))
+		fmt.Fprintf(a.Err, "left in the stream: %s; --include-held cancels those too\n", unrelayedText(n))
 	}
 }

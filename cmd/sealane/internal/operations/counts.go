@@ -105,7 +105,7 @@ func printCounts(a *cli.App, op *sealanev1.Operation) {
 		printUncancelled(w, op)
 	}
 	if n := p.GetHeldCancelled(); n > 0 {
-		fmt.Fprintf(w, "  %s %s\n", heldText(n), verb)
+		fmt.Fprintf(w, "  %s %s\n", unrelayedText(n), verb)
 	}
 	if closed := op.GetCloseLane(); closed.GetDeleteDestination() {
 		fmt.Fprintf(w, "  destination %s is deleted\n", closed.GetDestination())

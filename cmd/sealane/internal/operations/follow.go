@@ -110,7 +110,7 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 		if name := req.GetRecover().GetDestination(); name != "" {
 			a.NoteRemainingStops(ctx, c, name, "recover")
 		}
-		noteHeldLeft(a, op)
+		noteUnrelayedLeft(a, op)
 		if node := req.GetRemoveNode().GetNodeId(); node != "" {
 			warnOfFewerReplicas(ctx, a, c, node)
 		}

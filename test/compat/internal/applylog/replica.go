@@ -79,7 +79,7 @@ func (r *Replica) applyShard(e *Entry) (string, error) {
 			fmt.Fprintf(&b, " rejected=%s(%s)", v.Rejected.Reason, v.Rejected.Field)
 		}
 		fmt.Fprintf(&b, " %s-%d attempt=%d state=%d index=%d deduplicated=%t removed=%d more=%x held=%d",
-			v.Ref.ID, v.Ref.Generation, v.Attempt, v.State, v.Index, v.Deduplicated, v.Removed, v.More, v.Held)
+			v.Ref.ID, v.Ref.Generation, v.Attempt, v.State, v.Index, v.Deduplicated, v.Removed, v.More, v.Pinned)
 		for _, p := range v.Page {
 			fmt.Fprintf(&b, " [%s-%d attempt=%d lane=%d state=%d %s]",
 				p.Ref.ID, p.Ref.Generation, p.Attempt, p.Lane, p.State, p.Refused)

@@ -10,9 +10,9 @@ import (
 	"github.com/sealane/sealane/shard/query"
 )
 
-// noteCancelledWhileHeld marks a waiting event as skipped if it was cancelled while it waited in the stream. A stream
+// noteCancelledUnrelayed marks a waiting event as skipped if it was cancelled while it waited in the stream. A stream
 // may have many stopped subscriptions, so a lane is read only if some operation may have skipped the event.
-func (a *absence) noteCancelledWhileHeld(ctx context.Context) error {
+func (a *absence) noteCancelledUnrelayed(ctx context.Context) error {
 	destination := a.versions[0].Destination
 	if destination == "" || a.fate.Waiting == nil || a.entry == nil {
 		return nil

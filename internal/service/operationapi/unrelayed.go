@@ -17,27 +17,27 @@ import (
 	"github.com/sealane/sealane/shard/record"
 )
 
-// heldCountTimeout bounds the count of the held entries that a cancellation leaves.
-const heldCountTimeout = time.Second
+// unrelayedCountTimeout bounds the count of the unrelayed entries that a cancellation leaves.
+const unrelayedCountTimeout = time.Second
 
-// mayHold reports whether an operation is a cancellation that could select the held entries of push subscriptions.
-func mayHold(w *controlops.Work) bool {
+// maySelectUnrelayed reports whether an operation is a cancellation that could select the unrelayed entries of push subscriptions.
+func maySelectUnrelayed(w *controlops.Work) bool {
 	return w.Kind == controlops.CancelMessages && !stream.IsKey(w.Destination) && w.Filter.DeliverAfter == 0
 }
 
-// findHeld finds the held entries that match a cancellation. It lists those to cancel in Work.Missed, and counts the
+// findUnrelayed finds the unrelayed entries that match a cancellation. It lists those to cancel in Work.Missed, and counts the
 // rest in Work.Unrelayed. preview is the dry run that the cancellation confirms, or nil.
-func (s *Service) findHeld(ctx context.Context, w, preview *controlops.Work) error {
-	if !mayHold(w) {
+func (s *Service) findUnrelayed(ctx context.Context, w, preview *controlops.Work) error {
+	if !maySelectUnrelayed(w) {
 		return nil
 	}
 	if !w.IncludeHeld {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, heldCountTimeout)
+		ctx, cancel = context.WithTimeout(ctx, unrelayedCountTimeout)
 		defer cancel()
 	}
 	s.groups.Control.CatchUp(ctx)
-	err := s.eachFeed(ctx, w, func(f *feed) error { return f.addHeld(ctx, w, preview) })
+	err := s.eachFeed(ctx, w, func(f *feed) error { return f.addUnrelayed(ctx, w, preview) })
 	if !w.IncludeHeld {
 		return nil // the count is only a note, so a stream that cannot be read does not stop the cancellation
 	}
@@ -52,7 +52,7 @@ type feed struct {
 	state     record.Reader
 	cursor    *record.Cursor
 	partition *record.Partition
-	relayed   uint64                         // the entries after this offset are held
+	relayed   uint64                         // the entries after this offset are unrelayed
 	cancelled func(*record.StreamEntry) bool // nil if no entry is cancelled
 }
 
@@ -109,8 +109,8 @@ func (s *Service) readFeed(
 	})
 }
 
-// scanHeld calls fn for each held entry that the destination is going to get.
-func (f *feed) scanHeld(ctx context.Context, fn func(*record.StreamEntry)) error {
+// scanUnrelayed calls fn for each unrelayed entry that the destination is going to get.
+func (f *feed) scanUnrelayed(ctx context.Context, fn func(*record.StreamEntry)) error {
 	s, err := record.Definition[stream.Subscription](f.state, f.cursor.Part)
 	if err != nil || f.relayed >= f.partition.Head {
 		return err
@@ -124,28 +124,28 @@ func (f *feed) scanHeld(ctx context.Context, fn func(*record.StreamEntry)) error
 	})
 }
 
-// countHeld counts the held entries that the destination is going to get.
-func (f *feed) countHeld(ctx context.Context) (n uint64, err error) {
+// countUnrelayed counts the unrelayed entries that the destination is going to get.
+func (f *feed) countUnrelayed(ctx context.Context) (n uint64, err error) {
 	if f.cancelled == nil {
 		return f.cursor.Unrelayed(f.state, f.partition, f.relayed)
 	}
-	err = f.scanHeld(ctx, func(*record.StreamEntry) { n++ })
+	err = f.scanUnrelayed(ctx, func(*record.StreamEntry) { n++ })
 	return n, err
 }
 
-func (f *feed) addHeld(ctx context.Context, w, preview *controlops.Work) error {
-	var held command.Missed
+func (f *feed) addUnrelayed(ctx context.Context, w, preview *controlops.Work) error {
+	var unrelayed command.Missed
 	if w.IncludeHeld {
-		held = f.heldRange(preview)
+		unrelayed = f.unrelayedRange(preview)
 	}
-	shown := held.Entries
-	held.Entries = 0
+	shown := unrelayed.Entries
+	unrelayed.Entries = 0
 	var left uint64
-	err := f.scanHeld(ctx, func(e *record.StreamEntry) {
+	err := f.scanUnrelayed(ctx, func(e *record.StreamEntry) {
 		switch {
 		case !cancels(&w.Filter, e):
-		case e.Offset > held.After && e.Offset <= held.Through:
-			held.Entries++
+		case e.Offset > unrelayed.After && e.Offset <= unrelayed.Through:
+			unrelayed.Entries++
 		default:
 			left++
 		}
@@ -156,19 +156,19 @@ func (f *feed) addHeld(ctx context.Context, w, preview *controlops.Work) error {
 	if err != nil {
 		return err
 	}
-	if preview != nil && held.Entries > shown {
+	if preview != nil && unrelayed.Entries > shown {
 		return apierr.Invalid("confirms", "names a dry run from before a change of subscription %q; make a new one",
 			stream.Name(f.cursor.Key))
 	}
 	// Keep a range even if it was relayed since the dry run. It tells the lanes which new messages the dry run counted.
-	if held.Entries > 0 || shown > 0 {
-		w.Missed = append(w.Missed, held)
+	if unrelayed.Entries > 0 || shown > 0 {
+		w.Missed = append(w.Missed, unrelayed)
 	}
 	return nil
 }
 
-// heldRange returns the offsets that a cancellation may take: those of its dry run, or else all that are held now.
-func (f *feed) heldRange(preview *controlops.Work) command.Missed {
+// unrelayedRange returns the offsets that a cancellation may take: those of its dry run, or else all that are unrelayed now.
+func (f *feed) unrelayedRange(preview *controlops.Work) command.Missed {
 	c := f.cursor
 	if preview == nil {
 		return command.Missed{

@@ -13,7 +13,7 @@ import (
 	"github.com/sealane/sealane/test/support/testreceiver"
 )
 
-// A cancellation is not too late for a message whose attempt was only committed ahead, whichever node takes it.
+// A cancellation is not too late for a message whose attempt was only committed early, whichever node takes it.
 func TestCancelOfAttemptsThatAreCommittedAhead(t *testing.T) {
 	const permits, quick, backlog = 2, 100, 200
 	for _, id := range []string{"n1", "n2", "n3"} {

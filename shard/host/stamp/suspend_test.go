@@ -7,7 +7,7 @@ import (
 
 func TestRemovalIsHeldUntilOtherVotersConfirmTheTime(t *testing.T) {
 	node := New(NewClock(), 0)
-	node.HoldRemoval(time.Hour)
+	node.SuspendRemoval(time.Hour)
 	group := node.ForGroup(node.Stamp())
 	if group.MayRemove() {
 		t.Error("it may remove before its voters are known")

@@ -13,43 +13,43 @@ import (
 	"github.com/sealane/sealane/shard/command"
 )
 
-// entryHold is how long the trimming of streams stays suspended after a backup last renewed the suspension. The time
+// pinFor is how long the trimming of streams stays suspended after a backup last renewed the suspension. The time
 // covers the client's pauses between shards, and lets trimming resume if the client has gone.
-const entryHold = 2 * time.Minute
+const pinFor = 2 * time.Minute
 
-// holdEntries suspends trimming in every shard, so that the entries that a restore needs are kept; see
+// pinEntries suspends trimming in every shard, so that the entries that a restore needs are kept; see
 // command.HoldEntries. The suspension begins before the backup reads anything, and is renewed until ctx ends. If a
 // renewal fails, the backup is cancelled.
-func (s *Service) holdEntries(ctx context.Context, cancel context.CancelCauseFunc) error {
+func (s *Service) pinEntries(ctx context.Context, cancel context.CancelCauseFunc) error {
 	go func() {
-		for wait.Idle(ctx, nil, entryHold/8) {
+		for wait.Idle(ctx, nil, pinFor/8) {
 			err := bug.ErrConfined
-			bug.HandlerOf(ctx).Run(bug.Call, func() { err = s.renewHold(ctx) })
+			bug.HandlerOf(ctx).Run(bug.Call, func() { err = s.renewPin(ctx) })
 			if err != nil {
 				cancel(err)
 			}
 		}
 	}()
-	return s.renewHold(ctx)
+	return s.renewPin(ctx)
 }
 
-// holdRenewal says when a backup last suspended trimming, and in how many shards.
-type holdRenewal struct {
+// pinRenewal says when a backup last suspended trimming, and in how many shards.
+type pinRenewal struct {
 	at     time.Time
 	shards int
 }
 
-func (s *Service) renewHold(ctx context.Context) error {
+func (s *Service) renewPin(ctx context.Context) error {
 	now := time.Now()
 	shards, err := s.groups.CurrentShards()
 	if err != nil {
 		return err
 	}
-	if last := s.held.Load(); last != nil && now.Sub(last.at) < entryHold/8 && last.shards == len(shards) {
+	if last := s.pinned.Load(); last != nil && now.Sub(last.at) < pinFor/8 && last.shards == len(shards) {
 		return nil
 	}
 	err = wait.Each(shards, func(_ int, sh *group.Shard) error {
-		if _, err := propose.Accepted(sh.Do(ctx, replication.Engine, &command.HoldEntries{For: entryHold})); err != nil {
+		if _, err := propose.Accepted(sh.Do(ctx, replication.Engine, &command.HoldEntries{For: pinFor})); err != nil {
 			return fmt.Errorf("suspend trimming in shard %d: %w", sh.Number, err)
 		}
 		return nil
@@ -57,6 +57,6 @@ func (s *Service) renewHold(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.held.Store(&holdRenewal{at: now, shards: len(shards)})
+	s.pinned.Store(&pinRenewal{at: now, shards: len(shards)})
 	return nil
 }

@@ -118,7 +118,7 @@ func TestBusyLaneCommitsAhead(t *testing.T) {
 		if n := b.nodes[0].seen.notSent.Load(); n > 0 || b.rc.count() != busyBacklog {
 			t.Errorf("%d attempts were withdrawn, and %d sent", n, b.rc.count())
 		}
-		if b.nodes[0].host.CommitsAhead() {
+		if b.nodes[0].host.CommitsEarly() {
 			t.Error("an idle lane commits ahead")
 		}
 	})
@@ -142,7 +142,7 @@ func TestLanesThatCommitNothingAhead(t *testing.T) {
 				}
 				for range 200 {
 					elapse(busyCommit)
-					if b.nodes[0].host.CommitsAhead() {
+					if b.nodes[0].host.CommitsEarly() {
 						t.Fatalf("attempts are committed ahead after %d requests", b.rc.count())
 					}
 				}
@@ -154,7 +154,7 @@ func TestLanesThatCommitNothingAhead(t *testing.T) {
 func TestRateLimitHoldsForAttemptsAhead(t *testing.T) {
 	const rate = 1000
 	withBusyLane(t, func(d *record.Destination) { d.Limits.RatePerSecond = rate }, func(b *busyLane) {
-		b.stall(aheadWait / 2)
+		b.stall(earlyWait / 2)
 		b.finish()
 		seen := b.rc.seen()
 		for i, q := range seen[rate/10:] {
@@ -172,7 +172,7 @@ func TestWithdrawnAttemptOpensNoDedupWindow(t *testing.T) {
 		d.Uncertainty.ReceiverDedupWindow = window
 	}
 	withBusyLane(t, dedups, func(b *busyLane) {
-		unsent := b.stall(2 * aheadWait)
+		unsent := b.stall(2 * earlyWait)
 		b.log.do(b.step(record.ActionPauseLane))
 		elapse(2 * window)
 		b.wantWithdrawn(unsent)
@@ -201,7 +201,7 @@ func TestAttemptsAheadAreWithdrawn(t *testing.T) {
 			resume: func(b *busyLane) { b.log.do(b.step(record.ActionResumeLane)) },
 		},
 		"an orderly stop": {stop: func(b *busyLane) {
-			if _, err := b.nodes[0].host.Hold(context.Background(), time.Second); err != nil {
+			if _, err := b.nodes[0].host.StopAdmitting(context.Background(), time.Second); err != nil {
 				b.Fatal(err)
 			}
 		}},
@@ -211,11 +211,11 @@ func TestAttemptsAheadAreWithdrawn(t *testing.T) {
 			b.log.do(&command.InstallDestination{Destination: d})
 		}},
 		"a new term":  {stop: func(b *busyLane) { b.log.lead(b.nodes[0]) }},
-		"a long wait": {stop: func(*busyLane) { elapse(aheadWait) }},
+		"a long wait": {stop: func(*busyLane) { elapse(earlyWait) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBusyLane(t, nil, func(b *busyLane) {
-				unsent := b.stall(2 * aheadWait)
+				unsent := b.stall(2 * earlyWait)
 				c.stop(b)
 				elapse(3 * busyCommit)
 				b.wantWithdrawn(unsent)
@@ -257,9 +257,9 @@ func TestAttemptsAheadExpire(t *testing.T) {
 		expiry := time.Now().Add(time.Second)
 		b.rc.set(func(rc *receiver) { rc.requests = nil })
 		b.ids = b.submit("a", 4*busyBacklog, func(_ int, s *command.Submit) { s.ExpireAt = policy.Time(expiry.UnixNano()) })
-		elapse(time.Until(expiry) - aheadWait/4)
-		b.rc.set(func(rc *receiver) { rc.latency = aheadWait / 2 })
-		elapse(aheadWait)
+		elapse(time.Until(expiry) - earlyWait/4)
+		b.rc.set(func(rc *receiver) { rc.latency = earlyWait / 2 })
+		elapse(earlyWait)
 		b.finish()
 		seen := b.rc.seen()
 		if last := seen[len(seen)-1].at; last.After(expiry) || b.nodes[0].seen.notSent.Load() == 0 {
@@ -270,7 +270,7 @@ func TestAttemptsAheadExpire(t *testing.T) {
 
 func TestCancelRecallsAttemptsAhead(t *testing.T) {
 	withBusyLane(t, nil, func(b *busyLane) {
-		unsent := b.stall(aheadWait / 2)
+		unsent := b.stall(earlyWait / 2)
 		if res := b.recall(&command.Cancel{ID: unsent[1]}); res.State != record.StateCancelled {
 			t.Errorf("the cancel: %+v", res)
 		}
@@ -296,7 +296,7 @@ func TestCancelRecallsAttemptsAhead(t *testing.T) {
 
 func TestAttemptsAheadAfterACrash(t *testing.T) {
 	withBusyLane(t, nil, func(b *busyLane) {
-		b.stall(aheadWait / 2)
+		b.stall(earlyWait / 2)
 		b.crash(b.nodes[0])
 		b.log.lead(b.node("n2", nil))
 		b.finish()

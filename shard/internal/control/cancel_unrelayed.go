@@ -9,12 +9,12 @@ import (
 	"github.com/sealane/sealane/shard/record"
 )
 
-// A held entry waits in its stream because its destination is disabled or full. The stream may be in another shard, so
-// the request lists the held ranges, and each lane notes them in its relay marks. The same log entry also decides which
+// An unrelayed entry waits in its stream because its destination is disabled or full. The stream may be in another shard, so
+// the request lists the unrelayed ranges, and each lane notes them in its relay marks. The same log entry also decides which
 // messages are cancelled, so an entry that is being relayed meanwhile is either skipped or cancelled as a message.
 
-// skipHeld makes the lanes drop the held entries that a cancellation selects.
-func (t *Tx) skipHeld(p *Page) (*record.Rejection, error) {
+// skipUnrelayed makes the lanes drop the unrelayed entries that a cancellation selects.
+func (t *Tx) skipUnrelayed(p *Page) (*record.Rejection, error) {
 	if len(p.Missed) == 0 {
 		return nil, nil
 	}
@@ -23,20 +23,20 @@ func (t *Tx) skipHeld(p *Page) (*record.Rejection, error) {
 		return nil, err
 	}
 	// A refused step must change nothing, so a first pass only checks that every relay mark has room for a skip.
-	if rej, err := t.skipHeldIn(p, lanes, false); rej != nil || err != nil || p.DryRun {
+	if rej, err := t.skipUnrelayedIn(p, lanes, false); rej != nil || err != nil || p.DryRun {
 		return rej, err
 	}
 	lanes, err = t.selectedLanes(p) // creates the lanes that have had no message yet
 	if err != nil {
 		return nil, err
 	}
-	return t.skipHeldIn(p, lanes, true)
+	return t.skipUnrelayedIn(p, lanes, true)
 }
 
-func (t *Tx) skipHeldIn(p *Page, lanes []*record.LaneRecord, save bool) (*record.Rejection, error) {
+func (t *Tx) skipUnrelayedIn(p *Page, lanes []*record.LaneRecord, save bool) (*record.Rejection, error) {
 	for _, l := range lanes {
-		for _, held := range p.Missed {
-			fits, err := t.addRelaySkip(p, l.ID, held, save)
+		for _, unrelayed := range p.Missed {
+			fits, err := t.addRelaySkip(p, l.ID, unrelayed, save)
 			if err != nil {
 				return nil, err
 			}
@@ -103,11 +103,11 @@ func (t *Tx) addRelaySkip(p *Page, l record.LaneID, entries command.Missed, save
 	return true, t.State.Set(key, record.EncodeRelayMark(t.RecordBuf(), mark))
 }
 
-// wasHeld reports whether a message was made of an entry in the cancellation's held ranges.
-func (p *Page) wasHeld(m *record.Message) bool {
-	return m.Source != nil && slices.ContainsFunc(p.Missed, func(held command.Missed) bool {
+// wasUnrelayed reports whether a message was made of an entry in the cancellation's unrelayed ranges.
+func (p *Page) wasUnrelayed(m *record.Message) bool {
+	return m.Source != nil && slices.ContainsFunc(p.Missed, func(unrelayed command.Missed) bool {
 		at := m.Source.Entry
-		inPartition := held.Subscription == m.Source.Subscription && held.Partition == at.Partition
-		return inPartition && at.Offset > held.After && at.Offset <= held.Through
+		inPartition := unrelayed.Subscription == m.Source.Subscription && unrelayed.Partition == at.Partition
+		return inPartition && at.Offset > unrelayed.After && at.Offset <= unrelayed.Through
 	})
 }
