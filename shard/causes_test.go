@@ -5,6 +5,7 @@ import (
 
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
+	"github.com/sealane/sealane/shard/errortext"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -32,7 +33,7 @@ func TestExpiryKeepsTheLanesError(t *testing.T) {
 
 		g, err := query.GetGeneration(s.State, record.Ref{ID: id, Generation: 1})
 		noError(t, err)
-		if got := record.ErrorOf(g); got != want {
+		if got := errortext.Of(g); got != want {
 			t.Errorf("version %d: got %q, want %q", version, got, want)
 		}
 	}

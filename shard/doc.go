@@ -26,10 +26,12 @@
 //
 // # Parts
 //
-// The work is done by eight packages. Each imports only packages above it in this list, and the doc.go of each says
+// The work is done by ten packages. Each imports only packages above it in this list, and the comment of each says
 // what the package owns and how it is tested. Those under internal change the state, so only a Machine may call them.
 //
 //	record             every stored record, key, tag and codec
+//	hold               how long a lane has been held, and the deadlines that follow from it
+//	errortext          why a generation has failed, read from the answers of receivers
 //	command            commands, results and effects
 //	query              reads, listings and the plans of retention
 //	internal/txn       the transaction of one entry: loading, saving and effects

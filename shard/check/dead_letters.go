@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"github.com/sealane/sealane/shard/errortext"
 	"github.com/sealane/sealane/shard/internal/message"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
@@ -74,7 +75,7 @@ func (c *checker) listedDeadLetter(k, v []byte) error {
 			valueFits = valueFits && it.EventType == eventType && (it.Error == errorText || !g.Erased)
 		}
 		if it.HasCause && g.Erased {
-			valueFits = valueFits && it.Cause() == record.CauseOf(g)
+			valueFits = valueFits && it.Cause() == errortext.Cause(g)
 		}
 		return ok && m != nil && keyFits && valueFits
 	})

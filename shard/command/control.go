@@ -94,7 +94,7 @@ type Selection struct {
 	FromVersion  uint64      // Repin: only what is pinned to this version; 0: every other one
 
 	// For Cancel, FailedAfter and FailedBefore bound the time at which a message was submitted or published.
-	Error        string      // see record.ErrorMatches
+	Error        string      // see errortext.Matches
 	EventType    string      // exact, or a prefix followed by *
 	DeliverAfter policy.Time // Cancel: only what is scheduled for this time or a later one
 

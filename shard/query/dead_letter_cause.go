@@ -3,14 +3,15 @@ package query
 import (
 	"fmt"
 
+	"github.com/sealane/sealane/shard/errortext"
 	"github.com/sealane/sealane/shard/record"
 )
 
 // ListedCause returns a generation's cause as the index of dead letters stores it. To save space, that is empty if the
 // cause follows from the listed error.
 func ListedCause(g *record.Generation) string {
-	cause := record.CauseOf(g)
-	if cause == record.ErrorGroup(record.ErrorOf(g)) {
+	cause := errortext.Cause(g)
+	if cause == errortext.Group(errortext.Of(g)) {
 		return ""
 	}
 	return cause
@@ -19,7 +20,7 @@ func ListedCause(g *record.Generation) string {
 // Cause returns the cause of a dead letter that has HasCause set.
 func (it *ListItem) Cause() string {
 	if it.cause == "" {
-		return record.ErrorGroup(it.Error)
+		return errortext.Group(it.Error)
 	}
 	return it.cause
 }
@@ -32,7 +33,7 @@ func (it *ListItem) readCause(r record.Reader) error {
 	if g == nil {
 		return it.missing()
 	}
-	it.cause = record.CauseOf(g)
+	it.cause = errortext.Cause(g)
 	it.HasCause = true
 	return nil
 }

@@ -2,10 +2,11 @@ package query
 
 import (
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/hold"
 	"github.com/sealane/sealane/shard/record"
 )
 
-// Deadline returns record.ExpectedDeadline of a generation, or the stored deadline if the generation has ended.
+// Deadline returns hold.ExpectedDeadline of a generation, or the stored deadline if the generation has ended.
 func Deadline(r record.Reader, g *record.Generation, now policy.Time) (policy.Time, error) {
 	if g.State.Terminal() || !g.DeadlineByLifetime || !g.HasDeadline() {
 		return g.Deadline, nil
@@ -22,10 +23,10 @@ func Deadline(r record.Reader, g *record.Generation, now policy.Time) (policy.Ti
 	if err != nil {
 		return 0, err
 	}
-	held, err := record.LaneHeld(r, &meta, &l, newest.SwitchedOff, now)
+	held, err := hold.OfLane(r, &meta, &l, newest.SwitchedOff, now)
 	if err != nil || !held.Now && held.Total <= g.Holds.Credited {
 		return g.Deadline, err
 	}
 	pinned, _, err := record.GetDestination(r, l.Namespace, l.Destination, g.DestinationVersion)
-	return record.ExpectedDeadline(g, &pinned, held, now), err
+	return hold.ExpectedDeadline(g, &pinned, held, now), err
 }

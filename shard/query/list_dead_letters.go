@@ -7,6 +7,7 @@ import (
 
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/errortext"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -20,9 +21,9 @@ type DeadLetterFilter struct {
 	After       policy.Time // failed at or after
 	Before      policy.Time // failed before; 0: no bound
 	Pending     bool        // only what was not replayed
-	Error       string      // see record.ErrorMatches
+	Error       string      // see errortext.Matches
 	EventType   string      // exact, or a prefix followed by *
-	// ErrorHash and CauseHash are the record.TextHash of the record.ErrorGroup and of the cause; 0: any.
+	// ErrorHash and CauseHash are the errortext.Hash of the errortext.Group and of the cause; 0: any.
 	ErrorHash, CauseHash uint64
 	// Show, if set, replaces the error and the cause of each item before they are compared or returned.
 	Show ShowError
@@ -66,8 +67,8 @@ func (f *DeadLetterFilter) matches(r record.Reader, it *ListItem, need needed) (
 	}
 	typeMatches := f.EventType == "" || stream.TypeMatches(f.EventType, it.EventType)
 	text := it.As(f.Show).Error
-	groupMatches := f.ErrorHash == 0 || f.ErrorHash == record.TextHash(record.ErrorGroup(text))
-	if !typeMatches || !groupMatches || !record.ErrorMatches(f.Error, text) {
+	groupMatches := f.ErrorHash == 0 || f.ErrorHash == errortext.Hash(errortext.Group(text))
+	if !typeMatches || !groupMatches || !errortext.Matches(f.Error, text) {
 		return false, cost, nil
 	}
 	if !it.HasCause && (need == needCause || f.CauseHash != 0) {
@@ -77,7 +78,7 @@ func (f *DeadLetterFilter) matches(r record.Reader, it *ListItem, need needed) (
 		}
 	}
 	*it = it.As(f.Show)
-	return f.CauseHash == 0 || f.CauseHash == record.TextHash(it.Cause()), cost, nil
+	return f.CauseHash == 0 || f.CauseHash == errortext.Hash(it.Cause()), cost, nil
 }
 
 func (it *ListItem) describe(r record.Reader) error {
@@ -103,7 +104,7 @@ func ErrorAndType(m *record.Message, g *record.Generation) (errorText, eventType
 	if !g.Erased {
 		eventType = m.EventType()
 	}
-	return record.ErrorOf(g), eventType
+	return errortext.Of(g), eventType
 }
 
 // ListDeadLetters returns up to limit failed generations before the cursor, newest first. more is the cursor of the

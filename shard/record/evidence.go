@@ -43,13 +43,16 @@ func TruncateEvidence(e *Evidence) {
 }
 
 // CutDetail truncates a text to MaxDetailBytes.
-func CutDetail(s string) string { return cutText(s, MaxDetailBytes) }
+func CutDetail(s string) string { return CutText(s, MaxDetailBytes) }
 
 // CutNack truncates a consumer's error to MaxNackBytes.
-func CutNack(s string) string { return cutText(s, MaxNackBytes) }
+func CutNack(s string) string { return CutText(s, MaxNackBytes) }
 
-// cutText truncates a text at a character boundary, because records are shown in formats that reject invalid UTF-8.
-func cutText(s string, limit int) string {
+// StatementReceiver is the Evidence.Statement of a refusal that the receiver or consumer has stated itself.
+const StatementReceiver = "RECEIVER_STATEMENT"
+
+// CutText truncates a text at a character boundary, because records are shown in formats that reject invalid UTF-8.
+func CutText(s string, limit int) string {
 	if len(s) <= limit {
 		return s
 	}

@@ -28,7 +28,7 @@ const (
 	MaxTraceStateBytes = 512
 	// MaxBodyBytes bounds what evidence keeps of a response.
 	MaxBodyBytes = 2 << 10
-	// MaxNackBytes bounds what evidence keeps of a consumer's error, and MaxErrorBytes the one line of ErrorOf.
+	// MaxNackBytes bounds what evidence keeps of a consumer's error, and MaxErrorBytes the one line of errortext.Of.
 	MaxNackBytes  = 4 << 10
 	MaxErrorBytes = 160
 	// MaxHorizon is how far in the future deliver_at may lie, and MaxExpiry how far expire_at.

@@ -72,14 +72,14 @@ func Stopped(r Reader, namespace string) (bool, error) {
 
 // Stop is like Stopped, for a caller that has already read the shard's ShardMeta.
 func (all *Pauses) Stop(r Reader, namespace string) (bool, error) {
-	if stops, err := all.stops(r, ""); stops || err != nil {
+	if stops, err := all.StopsLevel(r, ""); stops || err != nil {
 		return stops, err
 	}
-	return all.stops(r, namespace)
+	return all.StopsLevel(r, namespace)
 }
 
-// stops reads Pause.Stops of one namespace, or that of the cluster.
-func (all *Pauses) stops(r Reader, namespace string) (bool, error) {
+// StopsLevel reads Pause.Stops of one namespace, or that of the cluster.
+func (all *Pauses) StopsLevel(r Reader, namespace string) (bool, error) {
 	if all.Count == 0 {
 		return false, nil
 	}

@@ -31,6 +31,8 @@ var rules = []rule{
 	{path: "internal/stream", may: []string{"policy"}, pure: true},
 	{path: "lane", may: []string{"policy"}, pure: true},
 	{path: "shard/record", may: shardBelow("record"), pure: true},
+	{path: "shard/hold", may: shardBelow("hold"), pure: true},
+	{path: "shard/errortext", may: shardBelow("errortext"), pure: true},
 	{path: "shard/command", may: shardBelow("command"), pure: true},
 	{path: "shard/query", may: shardBelow("query"), pure: true},
 	{path: "shard/internal/txn", may: shardBelow("internal/txn"), pure: true},
@@ -102,7 +104,8 @@ var rules = []rule{
 
 // shardParts are the packages of the shard's state machine, lowest first.
 var shardParts = []string{
-	"record", "command", "query", "internal/txn", "internal/message", "internal/streams", "internal/control", "check",
+	"record", "hold", "errortext", "command", "query",
+	"internal/txn", "internal/message", "internal/streams", "internal/control", "check",
 }
 
 // shardBelow returns the parts of the state machine below one, and the packages that all parts may import.

@@ -22,7 +22,7 @@ import (
 	"github.com/sealane/sealane/internal/base/access"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/shard/record"
+	"github.com/sealane/sealane/shard/errortext"
 	"github.com/sealane/sealane/test/support/testnode"
 	"github.com/sealane/sealane/test/support/testscale"
 
@@ -322,7 +322,7 @@ func (p *plantation) selectRows(operator *streamer) {
 		row, editors := operator.countRows(query)[0], p.countRows(query)[0]
 		selector, err := request.ExpandSelector("zebra-corp", "", &sealanev1.DeadLetterFilter{Selector: row.Selector})
 		p.must(err)
-		expect(operator, "the selector's hash", selector.ErrorHash|selector.CauseHash, record.TextHash(row.Error+row.Cause))
+		expect(operator, "the selector's hash", selector.ErrorHash|selector.CauseHash, errortext.Hash(row.Error+row.Cause))
 		expect(operator, "the row's dead letters", uint64(len(operator.deadLetters("selector="+row.Selector))), row.Kept)
 		expect(operator, "those of the editor's row", len(operator.deadLetters("selector="+editors.Selector)), 0)
 

@@ -2,6 +2,7 @@ package convert
 
 import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/shard/errortext"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -26,7 +27,7 @@ func DeadLetterOf(
 		Reason:             sealanev1.TerminalReason_Value(d.Reason),
 		FirstErrorClass:    d.FirstErrorClass,
 		LastErrorClass:     d.LastErrorClass,
-		Error:              record.ErrorOf(g.Generation),
+		Error:              errortext.Of(g.Generation),
 		FailedAt:           Timestamp(d.FailedAt),
 		FailedPosition:     PositionText(number, d.FailedIndex),
 		AcceptedAt:         Timestamp(m.AcceptedAt),

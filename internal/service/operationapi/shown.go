@@ -11,8 +11,8 @@ import (
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/mapping/hide"
 	"github.com/sealane/sealane/internal/replica/read"
+	"github.com/sealane/sealane/shard/errortext"
 	"github.com/sealane/sealane/shard/query"
-	"github.com/sealane/sealane/shard/record"
 )
 
 // A shard selects dead letters by their stored errors, of which only an editor sees all. The counts of a dry run would
@@ -74,10 +74,10 @@ func (s *Service) compareErrors(ctx context.Context, w *controlops.Work) (hidden
 		return query.ScanFailed(v.State, scope, &scan, func(stored *query.ListItem) error {
 			shown := stored.As(show)
 			hidden = hidden || shown.Error != stored.Error || shown.Cause() != stored.Cause()
-			if f.CauseHash == record.TextHash(shown.Cause()) {
-				rows[record.TextHash(stored.Cause())] = true
-			} else if f.ErrorHash == record.TextHash(record.ErrorGroup(shown.Error)) {
-				rows[record.TextHash(record.ErrorGroup(stored.Error))] = true
+			if f.CauseHash == errortext.Hash(shown.Cause()) {
+				rows[errortext.Hash(stored.Cause())] = true
+			} else if f.ErrorHash == errortext.Hash(errortext.Group(shown.Error)) {
+				rows[errortext.Hash(errortext.Group(stored.Error))] = true
 			}
 			return ctx.Err()
 		})

@@ -16,6 +16,7 @@ import (
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/errortext"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -113,7 +114,7 @@ func (by *grouping) keyOf(destination string, it *query.ListItem) (key groupKey)
 	case by.request.GetByCause():
 		key.error = it.Cause()
 	default:
-		key.error = record.ErrorGroup(it.Error)
+		key.error = errortext.Group(it.Error)
 	}
 	return key
 }
@@ -138,9 +139,9 @@ func (by *grouping) selectorOf(row *sealanev1.DeadLetterGroup) request.Selector 
 	case by.classes:
 		s.Filter.ErrorClass = row.Error
 	case by.request.GetByCause():
-		s.CauseHash = record.TextHash(row.Error)
+		s.CauseHash = errortext.Hash(row.Error)
 	default:
-		s.ErrorHash = record.TextHash(row.Error)
+		s.ErrorHash = errortext.Hash(row.Error)
 	}
 	return s
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
+	"github.com/sealane/sealane/shard/hold"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -181,7 +182,7 @@ func (t *Tx) resetLifetime(id record.MessageID, g *record.Generation) error {
 	if g.OrderHead {
 		g.Deadline, g.DeadlineByLifetime = policy.GenerationDeadline(t.Now, g.DeliverAt, g.ExpireAt, d.Lifetime())
 		if t.Follows(rules.CustomerHoldsEndQueues) {
-			g.LimitToCustomerHold(d, held, t.Now)
+			hold.LimitLifetime(g, d, held, t.Now)
 		}
 	} else {
 		suspendLifetime(g)

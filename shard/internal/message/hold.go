@@ -4,16 +4,17 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
+	"github.com/sealane/sealane/shard/hold"
 	"github.com/sealane/sealane/shard/record"
 )
 
-// This file keeps the counts of held time up to date, and credits them to generations. The file hold.go of package
-// record explains the counts.
+// This file keeps the counts of held time up to date, and credits them to generations. Package hold explains
+// the counts.
 
 // CountClusterHold must be called before the cluster's hold starts or ends.
 func (t *Tx) CountClusterHold() (err error) {
 	if t.Follows(rules.HeldLifetimes) {
-		_, t.Meta.Holds.Cluster, err = record.ClusterHeld(t.State, &t.Meta, t.Now)
+		_, t.Meta.Holds.Cluster, err = hold.OfCluster(t.State, &t.Meta, t.Now)
 	}
 	return err
 }
@@ -23,7 +24,7 @@ func (t *Tx) CountNamespaceHold(namespace string) error {
 	if !t.Follows(rules.HeldLifetimes) {
 		return nil
 	}
-	_, count, err := record.NamespaceHeld(t.State, &t.Meta, namespace, t.Now)
+	_, count, err := hold.OfNamespace(t.State, &t.Meta, namespace, t.Now)
 	if err != nil {
 		return err
 	}
@@ -48,7 +49,7 @@ func (t *Tx) CountLaneHolds(l *record.LaneRecord) error {
 	if err != nil {
 		return err
 	}
-	held, _, err := record.NamespaceHeld(t.State, &t.Meta, l.Namespace, t.Now)
+	held, _, err := hold.OfNamespace(t.State, &t.Meta, l.Namespace, t.Now)
 	held.AddLane(&l.Holds, l, newest != nil && newest.SwitchedOff)
 	return err
 }
@@ -65,25 +66,25 @@ func (t *Tx) EndRestoredHold() error {
 }
 
 // heldWhileOn is held for a lane whose destination is known not to be switched off, which saves a read.
-func (t *Tx) heldWhileOn(l *record.LaneRecord) (record.Held, error) {
-	return record.LaneHeld(t.State, &t.Meta, l, false, t.Now)
+func (t *Tx) heldWhileOn(l *record.LaneRecord) (hold.Sum, error) {
+	return hold.OfLane(t.State, &t.Meta, l, false, t.Now)
 }
 
 // held returns the held time of a generation's lane.
-func (t *Tx) held(g *record.Generation) (record.Held, error) {
+func (t *Tx) held(g *record.Generation) (hold.Sum, error) {
 	l, err := t.Lane(g.Lane)
 	if err != nil || !t.Follows(rules.HeldLifetimes) || l.Leased() {
-		return record.Held{}, err
+		return hold.Sum{}, err
 	}
 	newest, err := t.Newest(l.Namespace, l.Destination)
 	if err != nil {
-		return record.Held{}, err
+		return hold.Sum{}, err
 	}
-	return record.LaneHeld(t.State, &t.Meta, l, newest != nil && newest.SwitchedOff, t.Now)
+	return hold.OfLane(t.State, &t.Meta, l, newest != nil && newest.SwitchedOff, t.Now)
 }
 
-// credited returns record.CreditedDeadline of a pending generation, and the held time that it includes.
-func (t *Tx) credited(g *record.Generation) (deadline policy.Time, held record.Held, err error) {
+// credited returns hold.CreditedDeadline of a pending generation, and the held time that it includes.
+func (t *Tx) credited(g *record.Generation) (deadline policy.Time, held hold.Sum, err error) {
 	if !t.Follows(rules.HeldLifetimes) {
 		return g.Deadline, held, nil
 	}
@@ -94,7 +95,7 @@ func (t *Tx) credited(g *record.Generation) (deadline policy.Time, held record.H
 	if err != nil {
 		return 0, held, err
 	}
-	return record.CreditedDeadline(g, d, held, t.Now), held, nil
+	return hold.CreditedDeadline(g, d, held, t.Now), held, nil
 }
 
 // PastDeadline reports whether a pending generation can get no further attempt because its time is over.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/hold"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -41,7 +42,7 @@ func (t *Tx) minDelay(
 	if !refused && !(usesRetry && g.PacedByAge) {
 		return 0, nil // a throttle has its own pace, and a request that did not arrive is repeated soon
 	}
-	wait := scheduledWait(d.Retry, attemptsAtAge(d.Retry, g.SendingAge(t.Now)), jitterKey(ref, g, a))
+	wait := scheduledWait(d.Retry, attemptsAtAge(d.Retry, hold.SendingAge(g, t.Now)), jitterKey(ref, g, a))
 	end, last, err := t.lastChance(g, d)
 	if err != nil {
 		return 0, err
@@ -64,7 +65,7 @@ func (t *Tx) refusalDelay(
 	if err != nil || refusal == policy.NoRefusal {
 		return 0, false, err
 	}
-	return policy.RefusalDelay(cfg, g.SendingAge(at)), true, nil
+	return policy.RefusalDelay(cfg, hold.SendingAge(g, at)), true, nil
 }
 
 // lastChance returns the time from which a generation cannot be attempted (end), and the time for its last attempt.
@@ -82,7 +83,7 @@ func (t *Tx) lastChance(g *record.Generation, d *record.Destination) (end, last 
 	if window := d.Uncertainty.ReceiverDedupWindow; window > 0 && g.OpenUnknown > 0 {
 		end = min(end, g.FirstAdmittedAt.Add(window-d.Timeout))
 	}
-	pause := policy.TrialInterval(g.SendingAge(end), cfg.MaxOpenFor)
+	pause := policy.TrialInterval(hold.SendingAge(g, end), cfg.MaxOpenFor)
 	return end, end.Add(-pause), nil
 }
 
@@ -93,7 +94,7 @@ func (t *Tx) scheduleIsOver(g *record.Generation, d *record.Destination, next po
 	if !g.PacedByAge || !g.DeadlineByLifetime || next < g.Deadline {
 		return false
 	}
-	return attemptsAtAge(d.Retry, g.SendingAge(t.Now)) >= d.Retry.MaxAttempts
+	return attemptsAtAge(d.Retry, hold.SendingAge(g, t.Now)) >= d.Retry.MaxAttempts
 }
 
 // attemptsAtAge returns how many attempts a retry policy has made at an age, leaving aside jitter and max_attempts. It

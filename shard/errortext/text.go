@@ -1,26 +1,25 @@
-package record
+package errortext
 
 import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/sealane/sealane/shard/record"
 )
 
-// Operations select dead letters by the functions of this file, so their results are part of what apply computes. They
-// use no part of Unicode's tables that can change between releases of Go.
-
-// ErrorOf returns the last error of a generation in one line of up to MaxErrorBytes, or "" if nothing has failed.
-func ErrorOf(g *Generation) string {
+// Of returns the last error of a generation in one line of up to MaxErrorBytes, or "" if nothing has failed.
+func Of(g *record.Generation) string {
 	prefix, text := errorParts(g)
 	if text == "" {
 		return prefix
 	}
 	// A space at the end would be lost when a user copies the error into a filter.
-	return strings.TrimSuffix(cutText(prefix+text, MaxErrorBytes), " ")
+	return strings.TrimSuffix(record.CutText(prefix+text, record.MaxErrorBytes), " ")
 }
 
 // errorParts splits a generation's last error into a prefix with its class, and one line of text. Either may be empty.
-func errorParts(g *Generation) (prefix, text string) {
+func errorParts(g *record.Generation) (prefix, text string) {
 	if e := g.LaneError; e.Class != "" {
 		return "", oneLine(e.String())
 	}
@@ -33,7 +32,7 @@ func errorParts(g *Generation) (prefix, text string) {
 	switch {
 	case a.Lease == nil && text == "":
 		text = e.Body
-	case a.Lease != nil && e.Statement != StatementReceiver:
+	case a.Lease != nil && e.Statement != record.StatementReceiver:
 		text = "" // the consumer said nothing, and the detail names only the consumer
 	case a.Lease != nil && e.Body != "":
 		text = headline(e.Body)
@@ -49,9 +48,6 @@ func errorParts(g *Generation) (prefix, text string) {
 }
 
 func oneLine(text string) string { return strings.Join(strings.FieldsFunc(text, isSpace), " ") }
-
-// StatementReceiver is the Evidence.Statement of a refusal that the receiver or consumer has stated itself.
-const StatementReceiver = "RECEIVER_STATEMENT"
 
 func isSpace(r rune) bool { return r <= ' ' }
 
@@ -78,8 +74,8 @@ func headline(trace string) string {
 // idDigits is the number of digits from which a word counts as an ID. A status code has fewer.
 const idDigits = 4
 
-// ErrorGroup replaces each word of an error that looks like an ID with *, so that errors of one cause are equal.
-func ErrorGroup(text string) string {
+// Group replaces each word of an error that looks like an ID with *, so that errors of one cause are equal.
+func Group(text string) string {
 	var group []byte
 	copied, word, digits := 0, 0, 0
 	for i := 0; i <= len(text); i++ {
@@ -113,13 +109,13 @@ func lower(b byte) byte {
 	return b
 }
 
-// ErrorMatches reports whether an error or its ErrorGroup contains a text, ignoring case. After a leading =, the text
-// must be the whole ErrorGroup.
-func ErrorMatches(text, errorText string) bool {
+// Matches reports whether an error or its Group contains a text, ignoring case. After a leading =, the text
+// must be the whole Group.
+func Matches(text, errorText string) bool {
 	if group, exact := strings.CutPrefix(text, "="); exact {
-		return ErrorGroup(errorText) == group
+		return Group(errorText) == group
 	}
-	return containsFolded(errorText, text) || strings.Contains(text, "*") && containsFolded(ErrorGroup(errorText), text)
+	return containsFolded(errorText, text) || strings.Contains(text, "*") && containsFolded(Group(errorText), text)
 }
 
 func containsFolded(s, part string) bool {

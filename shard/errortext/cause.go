@@ -1,4 +1,4 @@
-package record
+package errortext
 
 import (
 	"cmp"
@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/sealane/sealane/shard/record"
 )
 
 // A cause is a normalized error text by which dead letters are grouped when they are counted. Operations select by
@@ -21,8 +23,8 @@ const (
 	causeTail     = 80
 )
 
-// CauseOf returns why a generation has failed, without markup and without what differs from request to request.
-func CauseOf(g *Generation) string {
+// Cause returns why a generation has failed, without markup and without what differs from request to request.
+func Cause(g *record.Generation) string {
 	prefix, text := errorParts(g)
 	var phrases phraseList
 	switch {
@@ -32,11 +34,11 @@ func CauseOf(g *Generation) string {
 		phrases = pageText(text)
 	}
 	text = cmp.Or(strings.Join(phrases, "; "), text)
-	return shortenCause(ErrorGroup(prefix + maskTimes(maskEmails(text))))
+	return shortenCause(Group(prefix + maskTimes(maskEmails(text))))
 }
 
-// TextHash identifies a cause or an ErrorGroup. It is never 0.
-func TextHash(text string) uint64 {
+// Hash identifies a cause or an Group. It is never 0.
+func Hash(text string) uint64 {
 	sum := sha256.Sum256([]byte(text))
 	return max(binary.BigEndian.Uint64(sum[:]), 1)
 }
@@ -60,7 +62,7 @@ func shortenCause(text string) string {
 	for tail < len(text) && !utf8.RuneStart(text[tail]) {
 		tail++
 	}
-	return fmt.Sprintf("%s [...%08x] %s", cutText(text, causeHead), uint32(TextHash(text)), text[tail:])
+	return fmt.Sprintf("%s [...%08x] %s", record.CutText(text, causeHead), uint32(Hash(text)), text[tail:])
 }
 
 // maskEmails replaces each email address with *, because a receiver often names the user whom it has refused.
@@ -86,7 +88,7 @@ func maskEmails(text string) string {
 }
 
 // maskTimes replaces each time of day with *, together with the date, fraction and zone that are attached to it.
-// ErrorGroup would keep the minutes and seconds, which are short words.
+// Group would keep the minutes and seconds, which are short words.
 func maskTimes(text string) string {
 	const attached = "0123456789:.+-/TZ"
 	var masked strings.Builder

@@ -1,16 +1,18 @@
-package record
+package errortext
 
 import (
 	"encoding/json"
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/sealane/sealane/shard/record"
 )
 
-func answered(body string) *Generation {
-	a := &Attempt{Settled: true}
-	a.Outcome.Evidence = Evidence{ErrorClass: "HTTP_400", Body: body}
-	return &Generation{Newest: a}
+func answered(body string) *record.Generation {
+	a := &record.Attempt{Settled: true}
+	a.Outcome.Evidence = record.Evidence{ErrorClass: "HTTP_400", Body: body}
+	return &record.Generation{Newest: a}
 }
 
 var causeCases = []struct{ body, want string }{
@@ -33,7 +35,7 @@ var causeCases = []struct{ body, want string }{
 
 func TestCauseOf(t *testing.T) {
 	for _, c := range causeCases {
-		if got := CauseOf(answered(c.body)); got != "HTTP_400: "+c.want {
+		if got := Cause(answered(c.body)); got != "HTTP_400: "+c.want {
 			t.Errorf("the cause of %s is %q, want %q", c.body, got, c.want)
 		}
 	}
@@ -41,7 +43,7 @@ func TestCauseOf(t *testing.T) {
 
 func TestLongCausesStayApart(t *testing.T) {
 	padding := strings.Repeat("ü ", 100)
-	if cause := CauseOf(answered(padding + "a" + padding)); cause == CauseOf(answered(padding+"b"+padding)) {
+	if cause := Cause(answered(padding + "a" + padding)); cause == Cause(answered(padding+"b"+padding)) {
 		t.Errorf("two errors have the cause %q", cause)
 	}
 }
@@ -51,7 +53,7 @@ func FuzzCauseOf(f *testing.F) {
 		f.Add(c.body)
 	}
 	f.Fuzz(func(t *testing.T, body string) {
-		cause := CauseOf(answered(body))
+		cause := Cause(answered(body))
 		if len(cause) > maxCauseBytes || strings.ContainsAny(cause, "\n\r\x1b") {
 			t.Errorf("the cause %q is not one short line", cause)
 		}

@@ -1,15 +1,17 @@
-package record
+package errortext
 
 import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/sealane/sealane/shard/record"
 )
 
-func nacked(text string) *Generation {
-	a := &Attempt{Settled: true, Lease: &LeaseInfo{}}
-	a.Outcome.Evidence = Evidence{Statement: StatementReceiver, ErrorClass: "NACK", Detail: CutDetail(text), Body: text}
-	return &Generation{Newest: a}
+func nacked(text string) *record.Generation {
+	a := &record.Attempt{Settled: true, Lease: &record.LeaseInfo{}}
+	a.Outcome.Evidence = record.Evidence{Statement: record.StatementReceiver, ErrorClass: "NACK", Detail: record.CutDetail(text), Body: text}
+	return &record.Generation{Newest: a}
 }
 
 func TestErrorOfANack(t *testing.T) {
@@ -23,7 +25,7 @@ func TestErrorOfANack(t *testing.T) {
 		strings.Repeat("abc ", 50):     strings.Repeat("abc ", 39) + "abc",
 		"x" + strings.Repeat("é", 200): "x" + strings.Repeat("é", 79),
 	} {
-		if got := ErrorOf(nacked(text)); got != want {
+		if got := Of(nacked(text)); got != want {
 			t.Errorf("%q gives %q, want %q", text, got, want)
 		}
 	}
@@ -31,14 +33,14 @@ func TestErrorOfANack(t *testing.T) {
 
 func TestErrorMatches(t *testing.T) {
 	const text = "ORA-00001: no order ord_81723 at 2026-01-02 ÜBER"
-	if got, want := ErrorGroup(text), "ORA-00001: no order * at * ÜBER"; got != want {
+	if got, want := Group(text), "ORA-00001: no order * at * ÜBER"; got != want {
 		t.Errorf("the group is %q, want %q", got, want)
 	}
 	for filter, want := range map[string]bool{
 		"": true, "NO ORDER": true, "ord_817": true, "order * at": true, "=ORA-00001: no order * at * ÜBER": true, "über": true,
 		"=ORA-00001": false, "=": false, "no invoice": false, text + "!": false,
 	} {
-		if ErrorMatches(filter, text) != want {
+		if Matches(filter, text) != want {
 			t.Errorf("%q matches: %t", filter, !want)
 		}
 	}
@@ -49,14 +51,14 @@ func FuzzErrorText(f *testing.F) {
 	f.Add("Traceback (most recent call last):\n  a\nE: id 12345")
 	f.Add("=* 0000-")
 	f.Fuzz(func(t *testing.T, text string) {
-		line := ErrorOf(nacked(text))
-		if line == "" || len(line) > MaxErrorBytes || strings.Contains(line, "\n") {
+		line := Of(nacked(text))
+		if line == "" || len(line) > record.MaxErrorBytes || strings.Contains(line, "\n") {
 			t.Fatalf("the error is %q", line)
 		}
 		if utf8.ValidString(text) && !utf8.ValidString(line) {
 			t.Fatalf("%q is cut inside a character", line)
 		}
-		if group := ErrorGroup(line); !ErrorMatches("="+group, line) || ErrorGroup(group) != group {
+		if group := Group(line); !Matches("="+group, line) || Group(group) != group {
 			t.Fatalf("%q is counted under %q", line, group)
 		}
 	})
