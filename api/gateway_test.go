@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -88,7 +87,7 @@ func newGateway(t *testing.T) (*backend, http.Handler) {
 	t.Helper()
 	b := &backend{}
 	mux := runtime.NewServeMux(runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.JSONPb{
-		MarshalOptions: protojson.MarshalOptions{UseProtoNames: true},
+		UseProtoNames: true,
 	}))
 	ctx := t.Context()
 	for _, err := range []error{

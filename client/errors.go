@@ -185,8 +185,8 @@ func reasonOf(err error) string {
 // NeverSent reports whether a call failed because no node could be reached. Nothing was sent, so the call had no
 // effect.
 func NeverSent(err error) bool {
-	var unreachable *unreachableError
-	return errors.As(err, &unreachable)
+	_, unreachable := errors.AsType[*unreachableError](err)
+	return unreachable
 }
 
 // changedNothing is the set of reasons that prove that a call had no effect, so that any call may be retried.

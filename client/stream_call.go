@@ -65,7 +65,7 @@ func (k *streamCall) wake() {
 func (k *streamCall) run() {
 	err := k.runRPC()
 	// A call that checkStall has cancelled ends with CANCELLED, which would hide the reason.
-	if stalled := new(stallError); errors.As(context.Cause(k.ctx), &stalled) {
+	if stalled, ok := errors.AsType[*stallError](context.Cause(k.ctx)); ok {
 		err = stalled
 	}
 	k.cancel(nil)

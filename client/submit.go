@@ -251,8 +251,7 @@ func (v *tryHistory) unsent(err error) {
 
 // giveUp returns the final error of a request that will not be tried again.
 func (v *tryHistory) giveUp() error {
-	var e *Error
-	if !v.inDoubt && errors.As(v.last, &e) {
+	if e, ok := errors.AsType[*Error](v.last); ok && !v.inDoubt {
 		return &NotAcceptedError{e}
 	}
 	return &MaybeAcceptedError{IdempotencyKey: v.key, SubmitBy: v.submitBy, Tries: v.tries, Last: v.last}

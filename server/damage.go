@@ -11,11 +11,11 @@ import (
 
 // adviseOnDamage adds recovery instructions to the error of a start that was refused because of damage.
 func adviseOnDamage(err error) error {
-	var damage *storage.DamageError
 	if !errors.Is(err, storage.ErrCorrupt) {
 		return err
 	}
-	if !errors.As(err, &damage) {
+	damage, ok := errors.AsType[*storage.DamageError](err)
+	if !ok {
 		return fmt.Errorf("%w\nIn a cluster, replace this node as a lost one (`sealane cluster remove --gone`). "+
 			"For a single node, restore a backup", err)
 	}

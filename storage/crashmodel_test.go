@@ -3,6 +3,7 @@ package storage_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -40,7 +41,7 @@ type expectation struct {
 }
 
 func newGroupModel(group uint32) *groupModel {
-	return &groupModel{group: group, expectation: expectation{versions: [][]uint64{nil}, markerTerm: map[uint64]uint64{}}}
+	return &groupModel{group: group, versions: [][]uint64{nil}, markerTerm: map[uint64]uint64{}}
 }
 
 func (m *groupModel) attach(store *storage.Store) error {
@@ -57,9 +58,7 @@ func (m *groupModel) frozenLocked() expectation {
 	e := m.expectation
 	e.versions = append([][]uint64(nil), m.versions...)
 	e.markerTerm = map[uint64]uint64{}
-	for k, v := range m.markerTerm {
-		e.markerTerm[k] = v
-	}
+	maps.Copy(e.markerTerm, m.markerTerm)
 	return e
 }
 

@@ -104,7 +104,7 @@ func FuzzDecodeMarker(f *testing.F) {
 }
 
 func FuzzDecodeIdentity(f *testing.F) {
-	id := identityFile{Identity: Identity{FormatVersion: FormatVersion, CreatedBy: "test"}}
+	id := identityFile{FormatVersion: FormatVersion, CreatedBy: "test"}
 	f.Add(id.encode())
 	id.ready, id.node, id.incarnation = true, "n\"1\n", 7
 	f.Add(id.encode())

@@ -267,7 +267,7 @@ func (s *Store) loadIdentity() error {
 	if err := refuseForeign(fs, dir); err != nil {
 		return err
 	}
-	f = identityFile{Identity: Identity{FormatVersion: FormatVersion, CreatedBy: s.opts.CreatedBy}}
+	f = identityFile{FormatVersion: FormatVersion, CreatedBy: s.opts.CreatedBy}
 	rand.Read(f.StoreID[:]) // never fails: the runtime ends the process instead
 	return s.replaceIdentityLocked(f)
 }

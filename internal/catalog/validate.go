@@ -241,12 +241,7 @@ func validPort(s string) bool {
 
 func isReserved(name string) bool {
 	low := strings.ToLower(name)
-	for _, r := range reserved {
-		if low == r {
-			return true
-		}
-	}
-	return strings.HasPrefix(low, "sealane-")
+	return slices.Contains(reserved, low) || strings.HasPrefix(low, "sealane-")
 }
 
 func validPin(s string) bool {

@@ -45,7 +45,7 @@ func readJSON(r io.Reader, m proto.Message, named *[]string) error {
 	defer jsonBuffers.Put(buffer)
 	defer buffer.Reset(nil)
 	buffer.Reset(r)
-	d := jsonDecoder{scanner: scanner{r: buffer}, named: named}
+	d := jsonDecoder{r: buffer, named: named}
 	if d.peek() >= 0xef { // possibly a byte order mark, whose first byte is 0xef, 0xfe or 0xff
 		d.r = bufio.NewReader(decoded(buffer))
 	}

@@ -104,7 +104,7 @@ func decodeAuthority(b []byte, ring *secret.Ring) (*authority, error) {
 	if !key.PublicKey.Equal(certs[0].PublicKey) {
 		return nil, errors.New("its key is not that of its certificate")
 	}
-	return &authority{Signer: Signer{cert: certs[0], key: key}, bridges: certs[1:]}, nil
+	return &authority{cert: certs[0], key: key, bridges: certs[1:]}, nil
 }
 
 // blocks returns the contents of the PEM blocks of one type.

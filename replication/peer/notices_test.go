@@ -15,7 +15,7 @@ func TestAFollowerAsksForNotices(t *testing.T) {
 		answer(follower, nil)
 		asked := make(chan noticeRequest, 1)
 		leader.OnAskedForNotices(func(from raft.ServerAddress, through uint64) {
-			asked <- noticeRequest{RPCHeader: raft.RPCHeader{Addr: []byte(from)}, through: through}
+			asked <- noticeRequest{Addr: []byte(from), through: through}
 		})
 		address := raft.ServerAddress(rid("n2"))
 		mustSend(t, leader, "n2", entries("n1", 1, 10))

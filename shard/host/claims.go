@@ -68,7 +68,7 @@ type claim struct {
 
 func (c *claim) key() attemptKey {
 	ref := record.Ref{ID: c.admit.ID, Generation: c.admit.Generation}
-	return attemptKey{job: job{ref: ref, export: c.export}, attempt: c.admit.Attempt}
+	return attemptKey{ref: ref, export: c.export, attempt: c.admit.Attempt}
 }
 
 // outcomeClass returns the class in which an outcome of the claim is proposed.

@@ -58,7 +58,7 @@ func (r *recovery) readDeadlines(reader record.Reader) error {
 		}
 		for _, o := range page {
 			cursor = o.Cursor
-			if a := r.waiting[attemptKey{job: job{ref: o.Ref, export: o.Export}, attempt: o.Attempt}]; a != nil {
+			if a := r.waiting[attemptKey{ref: o.Ref, export: o.Export, attempt: o.Attempt}]; a != nil {
 				a.until = o.Deadline.Add(SendWindow)
 			}
 		}

@@ -250,11 +250,11 @@ func (l *laneState) untilHealthChanges(now policy.Time) time.Duration {
 }
 
 // connectFailure returns the ConnectError in an error, or a generic one if the adapter gave none.
-func connectFailure(err error) (f *delivery.ConnectError) {
-	if !errors.As(err, &f) {
-		f = &delivery.ConnectError{Class: "CONNECT_FAILED", Detail: delivery.Clean(err.Error())}
+func connectFailure(err error) *delivery.ConnectError {
+	if f, ok := errors.AsType[*delivery.ConnectError](err); ok {
+		return f
 	}
-	return f
+	return &delivery.ConnectError{Class: "CONNECT_FAILED", Detail: delivery.Clean(err.Error())}
 }
 
 // checkHealth runs a health check in a dial slot, or queues the target for a slot. done receives the result on the

@@ -129,7 +129,7 @@ func (p probeLoop) SenderStopped(ref record.Ref, a *record.Attempt) bool {
 	}
 	switch {
 	case h.isMine(a.Owner):
-		return h.flight[attemptKey{job: job{ref: ref}, attempt: a.Number}] == nil
+		return h.flight[attemptKey{ref: ref, attempt: a.Number}] == nil
 	case a.Owner.Node == h.opt.Node:
 		return true // an earlier process of this node has ended, because only one can lock the data directory
 	}

@@ -94,7 +94,7 @@ func (h *Host) readOpen() {
 		if l == nil {
 			return
 		}
-		key := attemptKey{job: job{ref: o.Ref, export: o.Export}, attempt: o.Attempt}
+		key := attemptKey{ref: o.Ref, export: o.Export, attempt: o.Attempt}
 		a := &openAttempt{lane: l, owner: o.Owner, until: o.Deadline.Add(SendWindow)}
 		r.open[key] = a
 		l.openElsewhere++

@@ -37,7 +37,7 @@ const (
 // leaves that to sendEarly, or settles the attempt as not sent. Each admission is handled once, so its request is sent
 // at most once. at is the mono time at which the admission was applied.
 func (h *Host) handleAdmission(e *command.Effect, at time.Duration) {
-	key := attemptKey{job: job{ref: e.Ref, export: e.Export}, attempt: e.Attempt}
+	key := attemptKey{ref: e.Ref, export: e.Export, attempt: e.Attempt}
 	if h.flight[key] != nil {
 		return
 	}
@@ -324,7 +324,7 @@ func (h *Host) settledInState(e *command.Effect) {
 	if !e.First {
 		return
 	}
-	key := attemptKey{job: job{ref: e.Ref, export: e.Export}, attempt: e.Attempt}
+	key := attemptKey{ref: e.Ref, export: e.Export, attempt: e.Attempt}
 	h.recovery.settled(h, key)
 	if l := h.lanes[e.Lane]; l != nil && e.SideEffect != policy.Published {
 		h.reloadLane(e.Lane)

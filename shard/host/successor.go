@@ -69,7 +69,7 @@ func (h *Host) claimSuccessor(s *settlement) *claim {
 	if g == nil || g.Work != record.WorkInitial || g.Target != t.id || g.NextAt > h.stamp {
 		return nil
 	}
-	it := &item{job: job{ref: ref}, target: t, due: g.NextAt, version: g.DestinationVersion, era: t.lane.era, pos: -1}
+	it := &item{ref: ref, target: t, due: g.NextAt, version: g.DestinationVersion, era: t.lane.era, pos: -1}
 	if h.windows.get(it.job) != nil {
 		return nil
 	}

@@ -145,7 +145,7 @@ func TestHeapProperties(t *testing.T) {
 			switch rapid.IntRange(0, 3).Draw(t, "op") {
 			case 0, 1:
 				due := policy.Time(rapid.IntRange(0, 20).Draw(t, "due"))
-				it := &item{job: job{ref: record.Ref{Generation: uint32(i)}}, target: tg, due: due}
+				it := &item{ref: record.Ref{Generation: uint32(i)}, target: tg, due: due}
 				if tg.win.complete || it.due < tg.win.unseen {
 					ws.track(it)
 					ws.insert(it)

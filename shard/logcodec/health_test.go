@@ -18,7 +18,7 @@ func healthSamples() []command.Command {
 		&record.ReportHealth{
 			Namespace: "ns", Destination: "d", Slot: 1, At: 2, Condition: 3, Cause: 2, Since: 5, ErrorClass: "class", Detail: "detail", Silent: true,
 		},
-		&command.WakeRelay{Part: record.Part{Namespace: "ns", Key: "s:p", Partition: 1}},
+		&command.WakeRelay{Namespace: "ns", Key: "s:p", Partition: 1},
 	}
 }
 

@@ -44,7 +44,7 @@ func streamSamples() []command.Command {
 }
 
 func TestVersion14EntriesRoundTrip(t *testing.T) {
-	entry := record.StreamEntry{ExpireAt: 4, Repeated: true, Labels: stream.Labels{Versions: []string{"a", "b"}}}
+	entry := record.StreamEntry{ExpireAt: 4, Repeated: true, Versions: []string{"a", "b"}}
 	for _, c := range []command.Command{
 		&command.Publish{Entry: entry, DeliverAt: 5},
 		&command.Relay{Entries: []record.StreamEntry{entry}},
@@ -74,7 +74,7 @@ func TestSparseStreamCommands(t *testing.T) {
 }
 
 func TestBadStreamCommands(t *testing.T) {
-	receipt := command.Receipt{Ref: record.Ref{ID: sampleID}}.Bytes()
+	receipt := command.Receipt{ID: sampleID}.Bytes()
 	for m, want := range map[*logv1.Command]error{
 		{Kind: &logv1.Command_Publish{Publish: &logv1.Publish{}}}:                            logcodec.ErrMalformed,
 		{Kind: &logv1.Command_Lease{Lease: &logv1.Lease{Token: make([]byte, 13)}}}:           logcodec.ErrMalformed,

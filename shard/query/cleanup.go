@@ -63,7 +63,7 @@ type VersionPlan struct {
 // its credentials from. r must not change meanwhile. If there are old versions, it reads all of the definition's
 // messages.
 func PlanVersions(r record.Reader, namespace, name string) (VersionPlan, error) {
-	plan := VersionPlan{RemoveVersions: command.RemoveVersions{Namespace: namespace, Name: name}}
+	plan := VersionPlan{Namespace: namespace, Name: name}
 	old, _, err := OldVersions(r, namespace, name)
 	if err != nil || len(old) == 0 {
 		return plan, err

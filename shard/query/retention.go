@@ -103,7 +103,7 @@ func (n *needs) ByLength(
 // Settled returns the offset, up to most, through which every subscription has settled the entries, and the key of a
 // subscription that still needs the next entry.
 func (n *needs) Settled(r record.Reader, p *record.Partition, most uint64) (through uint64, holder string, err error) {
-	plan := TrimPlan{TrimEntries: command.TrimEntries{Through: max(min(most, n.Floor), p.Trimmed)}, Oldest: n.slowest}
+	plan := TrimPlan{Through: max(min(most, n.Floor), p.Trimmed), Oldest: n.slowest}
 	if n.pending && plan.Through > p.Trimmed {
 		err = plan.keepUnsettled(r, p, n.departedSince)
 	}

@@ -192,7 +192,7 @@ func version12Codecs() (codecs []recordCodec) {
 		}
 	}
 	mark := &RelayMark{Offset: 1, Highest: 2, Seeks: 3, Restores: 4, Skips: RelaySkips{
-		{Skip: Skip{Through: 9, EventType: "promo.*", After: 503, Before: 504}, From: 5, Seeks: 6, Operation: 7},
+		{Through: 9, EventType: "promo.*", After: 503, Before: 504, From: 5, Seeks: 6, Operation: 7},
 	}}
 	noEmptyList := func(m *RelayMark) { m.Skips = append(RelaySkips(nil), m.Skips...) }
 	codecs = append(codecs, codecOf("version 12 relay mark", mark, noEmptyList, own(EncodeRelayMark), DecodeRelayMark))

@@ -3,7 +3,7 @@ package record
 import "testing"
 
 func TestFullMarkForgetsOnlyPassedSkips(t *testing.T) {
-	skip := func(n uint64) RelaySkip { return RelaySkip{Skip: Skip{Through: 10 + n}, From: 1, Operation: n} }
+	skip := func(n uint64) RelaySkip { return RelaySkip{Through: 10 + n, From: 1, Operation: n} }
 	var m RelayMark
 	for n := range uint64(MaxSkips) {
 		m.AddSkip(skip(n))

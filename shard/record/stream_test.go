@@ -49,7 +49,7 @@ func streamCodecs() []recordCodec {
 				Flags: RowOpen | RowKeyed, Offset: 18, Bytes: 19, Key: [16]byte{20},
 				rowTimes: rowTimes{Deadline: at + 21, Term: 22},
 			},
-			{Flags: RowOpen | RowRestored, Offset: 23, rowTimes: rowTimes{Deadline: at + 21, Term: 22}},
+			{Flags: RowOpen | RowRestored, Offset: 23, Deadline: at + 21, Term: 22},
 		},
 	}
 	waited := *rec

@@ -13,7 +13,7 @@ func acceptedRate(r run) *float64 { return &r.AcceptedRate }
 func clientCPU(r run) *float64    { return &r.ClientCPU }
 func engineCPU(r run) *float64    { return &r.EngineCPU }
 func receiverCPU(r run) *float64  { return &r.ReceiverCPU }
-func allCPU(r run) *float64       { return ptr(r.ClientCPU + r.EngineCPU + r.ReceiverCPU) }
+func allCPU(r run) *float64       { return new(r.ClientCPU + r.EngineCPU + r.ReceiverCPU) }
 func busiestCPU(r run) *float64   { return &r.BusiestCPU }
 func endMemory(r run) *float64    { return &r.EndMemory }
 func kept(r run) *float64         { return &r.KeptBytes }
@@ -167,7 +167,7 @@ func (r *results) latencies(b *strings.Builder) {
 					if of(x) == nil {
 						return nil
 					}
-					return ptr(q(of(x)))
+					return new(q(of(x)))
 				}).median())
 			}
 			return cells

@@ -197,7 +197,7 @@ func (b *bench) backlog(ctx context.Context, c *contender) error {
 		return g.load(ctx, "beside", hundred, nil)
 	}
 	return b.beside(ctx, c, prepare, func(g ground, ratio, _ estimate) error {
-		b.noteGoal(fact{estimate: ratio, Unit: "of empty", Limit: ptr(0.9), AtLeast: true}, "end to end over 100 lanes beside %d pending messages", b.o.backlog)
+		b.noteGoal(fact{estimate: ratio, Unit: "of empty", Limit: new(0.9), AtLeast: true}, "end to end over 100 lanes beside %d pending messages", b.o.backlog)
 		return b.weight(ctx, g, "with this backlog", true)
 	})
 }
@@ -217,7 +217,7 @@ func (b *bench) manyLanes(ctx context.Context, c *contender) error {
 		return g.load(ctx, "active", max(b.o.lanes/100, hundred), nil)
 	}
 	return b.beside(ctx, c, prepare, func(g ground, ratio, _ estimate) error {
-		b.noteGoal(fact{estimate: ratio, Unit: "of 100 lanes", Limit: ptr(0.9), AtLeast: true}, "end to end over one percent of %d lanes, at least 100", b.o.lanes)
+		b.noteGoal(fact{estimate: ratio, Unit: "of 100 lanes", Limit: new(0.9), AtLeast: true}, "end to end over one percent of %d lanes, at least 100", b.o.lanes)
 		return b.weight(ctx, g, "with these lanes", false)
 	})
 }
@@ -334,7 +334,7 @@ func (b *bench) watchIdle(ctx context.Context, c *contender) (err error) {
 		}
 		fmt.Printf("%-8s %2d/%d  %.2f %% of a core\n", partIdle, i+1, len(used), used[i])
 	}
-	b.noteGoal(fact{estimate: estimateOf(used), Unit: "% of a core", Limit: ptr(3.0)}, "an idle node of three, %d shards", defaultShards)
+	b.noteGoal(fact{estimate: estimateOf(used), Unit: "% of a core", Limit: new(3.0)}, "an idle node of three, %d shards", defaultShards)
 	b.note(memoryOf(s.engine.processes())/3, "MiB", "memory of it")
 	return nil
 }

@@ -282,14 +282,14 @@ func (s *stage) meter(ctx context.Context, fn func() (span, error)) (run, error)
 	all, _ := allocated(s.dir)
 	out.KeptBytes = all / float64(max(s.total, 1))
 	if now, known := s.disk.flushes(); known {
-		out.Flushes = ptr((now - flushes) * perThousand)
+		out.Flushes = new((now - flushes) * perThousand)
 	}
 	if now, known := heapAllocated(ctx, s.engine); known {
-		out.Allocated = ptr((now - heapBefore) / float64(sp.messages))
+		out.Allocated = new((now - heapBefore) / float64(sp.messages))
 	}
 	now, known, err := s.engine.syncs(ctx)
 	if known {
-		out.Syncs = ptr((now - syncs) * perThousand)
+		out.Syncs = new((now - syncs) * perThousand)
 	}
 	cancel()
 	out.PeakMemory = <-peak
@@ -322,8 +322,6 @@ func weigh(ctx context.Context, roots []int) <-chan float64 {
 	}()
 	return peak
 }
-
-func ptr[T any](v T) *T { return &v }
 
 // parallel runs fn for 0 to n-1 on several workers, and returns each worker's first error.
 func parallel(n, workers int, fn func(int) error) error {

@@ -62,7 +62,7 @@ func (b *bench) idleGroups(ctx context.Context, _ *contender) error {
 				return err
 			}
 			b.noteGoal(fact{estimate: base, Unit: "/s"}, "published without a subscription")
-			b.noteGoal(fact{estimate: ratio, Unit: "of none", Limit: ptr(0.9), AtLeast: true}, "published with %d idle groups", n)
+			b.noteGoal(fact{estimate: ratio, Unit: "of none", Limit: new(0.9), AtLeast: true}, "published with %d idle groups", n)
 			return nil
 		})
 	})
@@ -98,7 +98,7 @@ func (b *bench) push(ctx context.Context, _ *contender) error {
 				return err
 			}
 			b.noteGoal(fact{estimate: base, Unit: "/s"}, "end to end by direct submits to %d destinations", destinations)
-			b.noteGoal(fact{estimate: ratio, Unit: "of direct", Limit: ptr(0.5), AtLeast: true},
+			b.noteGoal(fact{estimate: ratio, Unit: "of direct", Limit: new(0.5), AtLeast: true},
 				"end to end through %d push subscriptions, one match for each entry", n)
 			return nil
 		})
@@ -134,7 +134,7 @@ func (b *bench) blockedReaders(ctx context.Context, _ *contender) error {
 		}
 		return b.profiledAs(ctx, "blocked", p, func() error {
 			if used := estimateOf([]float64{percent()}); ctx.Err() == nil {
-				b.noteGoal(fact{estimate: used, Unit: "% of a core", Limit: ptr(2.0)}, "a node with %d blocked readers", n)
+				b.noteGoal(fact{estimate: used, Unit: "% of a core", Limit: new(2.0)}, "a node with %d blocked readers", n)
 			}
 			return context.Cause(ctx)
 		})

@@ -115,5 +115,5 @@ func step(x run, family string, of func(took) float64) *float64 {
 	if !ok {
 		return nil
 	}
-	return ptr(of(t))
+	return new(of(t))
 }

@@ -83,7 +83,7 @@ type killAudit struct {
 
 func startKillAudit(t *testing.T, b *broker) *killAudit {
 	p := newProxy(t, b)
-	k := &killAudit{auditedNode: auditedNode{node: startNode(t, p)}, broker: b, proxy: p}
+	k := &killAudit{node: startNode(t, p), broker: b, proxy: p}
 	k.apply("d", b, "", "")
 	return k
 }

@@ -26,7 +26,7 @@ const orderingKeys = 64
 
 // startKafkaRun uses the default policies. target holds further fields of the Kafka target, and p may be nil.
 func startKafkaRun(t *testing.T, k *kafkaTopic, p *proxy, target string) *kafkaRun {
-	r := &kafkaRun{auditedNode: auditedNode{node: startNode(t, p)}, topic: k}
+	r := &kafkaRun{node: startNode(t, p), topic: k}
 	r.apply("d", k.broker, target, "")
 	return r
 }

@@ -214,7 +214,7 @@ func (ApplyFile) do(w *World) Answer {
 	c := w.Customers[w.File.Customer]
 	replaced := c.Targets[saved.Name] != nil && c.Targets[saved.Name].Secret != saved.Secret
 	generated := w.Secrets[w.File.Customer+"/"+saved.Name]
-	answer := w.do(Apply{For: For{Customer: w.File.Customer}, Target: saved.Name, Kind: saved.Kind, Settings: saved.Settings})
+	answer := w.do(Apply{Customer: w.File.Customer, Target: saved.Name, Kind: saved.Kind, Settings: saved.Settings})
 	if answer != Accepted {
 		return answer
 	}

@@ -189,7 +189,7 @@ func TestACustomerUndoesNothingOfThePlatform(t *testing.T) {
 				c := newUndoCase(t, startTenancy(t))
 				names := strings.Fields("reader submitter consumer operator link admin")
 				callers := map[string]*streamer{"link": c.customer}
-				for _, role := range strings.Fields(tenantRoles) {
+				for role := range strings.FieldsSeq(tenantRoles) {
 					callers[role] = c.with(t, c.platform.newKey(c.namespace, role, role).Text)
 				}
 				holds := platformActs[act](c)

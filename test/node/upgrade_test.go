@@ -60,7 +60,7 @@ func (c *trio) follower() string {
 // applyUnchecked stores and installs a definition without the API, so that it can have the form of an older release.
 func applyUnchecked(t *testnode.T, node parts.Node, apply *catalog.ApplyDestination) {
 	t.Helper()
-	caller := &access.Caller{Principal: access.Principal{Name: "test", Namespace: apply.Namespace}}
+	caller := &access.Caller{Name: "test", Namespace: apply.Namespace}
 	_, _, err := node.Installer.ApplyCommand(access.With(t.Context(), caller), apply)
 	t.Must(err)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -208,8 +209,8 @@ func (r *Run) Quiet() {
 	if r.stop != nil {
 		r.loaded = time.Since(r.loading)
 	}
-	for i := len(r.stop) - 1; i >= 0; i-- {
-		r.stop[i]()
+	for _, stop := range slices.Backward(r.stop) {
+		stop()
 	}
 	r.stop = nil
 }

@@ -67,7 +67,7 @@ func (c *cluster) as(id, name string) caller {
 	c.t.Must(err)
 	ring, err := secret.Parse(c.files(id).Read(trust.ClusterKeysFile))
 	c.t.Must(err)
-	who := caller{name: name, Caller: Caller{Cert: &cert, Ring: ring, Replica: id + "@0123456789abcdef"}}
+	who := caller{name: name, Cert: &cert, Ring: ring, Replica: id + "@0123456789abcdef"}
 	if m := c.Machines[id]; m.Config.CredentialsDir != "" {
 		who.Key, err = c.files(id).MemberKey()
 		c.t.Must(err)

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/sealane/sealane/shard/check"
@@ -193,8 +194,7 @@ func (c *Cluster) take(m *member) {
 // install gives a member that is behind the newest snapshot of another one.
 func (c *Cluster) install(m *member) {
 	c.t.Helper()
-	for i := len(c.snapshots) - 1; i >= 0; i-- {
-		s := c.snapshots[i]
+	for _, s := range slices.Backward(c.snapshots) {
 		if s.of != m && s.applied > m.applied() {
 			if at := c.traffic.RaiseAt; m.applied() < at && at <= s.applied {
 				c.did["snapshot installed across a raise"]++

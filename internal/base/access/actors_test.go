@@ -17,7 +17,7 @@ issuers:
 	if err != nil {
 		t.Fatal(err)
 	}
-	caller := &Caller{Principal: Principal{Name: "both/me", Namespace: "acme", Roles: Reader}, from: &Callers{}}
+	caller := &Caller{Name: "both/me", Namespace: "acme", Roles: Reader, from: &Callers{}}
 	caller.from.now.Store(table)
 	for actor, want := range map[string]bool{
 		"ann": true, "own/bob": true, "both/me": true,

@@ -110,7 +110,7 @@ type credential struct {
 
 // Local returns the caller of every call while authentication is off. It has every role in the given namespace.
 func Local(namespace string) *Caller {
-	return &Caller{Principal: Principal{Name: LocalName, Namespace: namespace, Roles: allRoles}}
+	return &Caller{Name: LocalName, Namespace: namespace, Roles: allRoles}
 }
 
 // Nobody returns the caller of a public endpoint that presented no valid credential. It has no role.

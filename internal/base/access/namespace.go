@@ -133,5 +133,5 @@ func (c *Caller) stillVisiting() error {
 // Acting returns a caller with the same name and roles in another namespace. A service uses it for its own work on
 // behalf of a call that it has already authorized.
 func (c *Caller) Acting(namespace string) *Caller {
-	return &Caller{Principal: Principal{Name: c.Name, Namespace: namespace, Roles: c.Roles}}
+	return &Caller{Name: c.Name, Namespace: namespace, Roles: c.Roles}
 }

@@ -28,8 +28,7 @@ func RowOf(err error) Row {
 		if !errors.Is(err, row.err) {
 			continue
 		}
-		var rej *record.Rejection
-		if row.Reason == "" && errors.As(err, &rej) {
+		if rej, ok := errors.AsType[*record.Rejection](err); ok && row.Reason == "" {
 			row.Reason = string(rej.Reason)
 		}
 		return row
@@ -260,8 +259,7 @@ func ViolationsOf(err error) []Violation {
 	if bad, ok := errors.AsType[*InvalidRequest](err); ok {
 		return bad.Violations
 	}
-	var rej *record.Rejection
-	if errors.As(err, &rej) && rej.Field != "" {
+	if rej, ok := errors.AsType[*record.Rejection](err); ok && rej.Field != "" {
 		return []Violation{{rej.Field, rej.Detail}}
 	}
 	return nil

@@ -255,7 +255,7 @@ func (l *Log) Event(call, object, source string, err error) {
 	if l == nil {
 		return
 	}
-	r := record{Caller: Caller{Source: source}, Call: call, Object: text(object), Result: resultOK}
+	r := record{Source: source, Call: call, Object: text(object), Result: resultOK}
 	if err != nil {
 		r.Result = "REFUSED"
 		r.Error = text(err.Error())

@@ -43,7 +43,7 @@ func (c *cluster) nextShards(count uint32) (voters [][]string, obstacle string) 
 		return nil, shortage
 	}
 	for i := range count {
-		chosen := c.firstVoters(&group{Placement: catalog.Placement{Group: c.v.Cluster.Shards + 1 + i}})
+		chosen := c.firstVoters(&group{Group: c.v.Cluster.Shards + 1 + i})
 		if chosen == nil {
 			break
 		}
@@ -72,7 +72,7 @@ func (c *cluster) votersToOpen() (most int) {
 // tooFewNodes returns advice to append to a progress text if too few nodes are ACTIVE for a new shard, or else "".
 func (c *cluster) tooFewNodes() string {
 	needed := c.votersToOpen()
-	next := &group{Placement: catalog.Placement{Group: c.v.Cluster.Shards + 1}}
+	next := &group{Group: c.v.Cluster.Shards + 1}
 	if _, votes := c.wanted(next); votes >= needed {
 		return ""
 	}

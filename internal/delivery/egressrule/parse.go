@@ -132,12 +132,11 @@ func cutPort(text string) (host string, port uint16, err error) {
 	if strings.Contains(text, "://") {
 		return "", 0, errNoAddress
 	}
-	colon := strings.LastIndexByte(text, ':')
-	if colon < 0 {
+	host, digits, found := strings.CutLast(text, ":")
+	if !found {
 		return text, 0, nil
 	}
-	host = text[:colon]
-	number, err := strconv.ParseUint(text[colon+1:], 10, 16)
+	number, err := strconv.ParseUint(digits, 10, 16)
 	isPort := err == nil && number > 0
 	if strings.Count(text, ":") > 1 && !strings.ContainsAny(host, "/]") {
 		if a, err := netip.ParseAddr(host); err == nil && isPort {

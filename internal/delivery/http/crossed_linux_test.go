@@ -380,7 +380,7 @@ func TestBareResetIsReportedOnce(t *testing.T) {
 		defer l.Close()
 		rc := deliverytest.Claim(t, open(t, Spec{URL: "http://" + l.Addr().String()})).(*reservedConn)
 		defer rc.Release()
-		server := &closingServer{closing: closing{ending: endReset, moment: neverComes}}
+		server := &closingServer{ending: endReset, moment: neverComes}
 		if err := server.accept(l); err != nil {
 			t.Fatal(err)
 		}

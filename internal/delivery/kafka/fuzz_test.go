@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/sealane/sealane/internal/delivery"
 	"github.com/sealane/sealane/internal/delivery/endpoint"
 	"github.com/sealane/sealane/internal/delivery/session"
 )
@@ -17,7 +16,7 @@ func FuzzEncode(f *testing.F) {
 	f.Add([]byte{}, "", uint8(0))
 	f.Add(make([]byte, 200), "key", uint8(70))
 	f.Fuzz(func(t *testing.T, payload []byte, key string, more uint8) {
-		a := &session.Attempt{Request: delivery.Request{MessageID: "m", Generation: 2, Payload: payload, OrderingKey: key}}
+		a := &session.Attempt{MessageID: "m", Generation: 2, Payload: payload, OrderingKey: key}
 		raw := &kmsg.FetchResponseTopicPartition{RecordBatches: encode(slices.Repeat([]*session.Attempt{a}, int(more)+1))}
 		page, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{}, raw, &pageDecompressor{}, nil)
 		if page.Err != nil || len(page.Records) != int(more)+1 {

@@ -17,7 +17,7 @@ const (
 )
 
 // monitorCaller is the identity of every caller on the monitor port, which has no authentication.
-var monitorCaller = &access.Caller{Principal: access.Principal{Roles: access.Monitor}}
+var monitorCaller = &access.Caller{Roles: access.Monitor}
 
 // monitorPaths passes the three paths of the monitor port to next. No other is served, also while the node starts.
 func monitorPaths(next http.Handler) http.Handler {

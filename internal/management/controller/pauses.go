@@ -116,7 +116,7 @@ type pausePlan struct {
 }
 
 func newPausePlan(cluster *catalog.Cluster) *pausePlan {
-	return &pausePlan{shardPauses: shardPauses{version: cluster.Pauses.Version}}
+	return &pausePlan{version: cluster.Pauses.Version}
 }
 
 // planAll plans the change of every shard before any is changed. After a resume, the first shards send their whole

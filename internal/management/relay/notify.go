@@ -170,7 +170,7 @@ func (n notifier) wakeSubscriptions(ctx context.Context, l *record.LaneRecord) (
 		v, _, err := catalog.Newest(state, l.Namespace, key)
 		failed = cmp.Or(failed, err)
 		for partition := range v.Spec.Lane.Spread {
-			wake := &command.WakeRelay{Part: record.Part{Namespace: l.Namespace, Key: key, Partition: partition}}
+			wake := &command.WakeRelay{Namespace: l.Namespace, Key: key, Partition: partition}
 			err := proposeIfLed(ctx, n.runner.groups.ShardOfSlot(&v, partition), replication.Engine, wake)
 			if !errors.Is(err, record.ErrSubscriptionNotFound) {
 				failed = cmp.Or(failed, err)

@@ -119,7 +119,7 @@ func (all OldBacklogs) findUnread(v *read.View, p *record.Partition) error {
 		unread := p.Count(at, p.Head)
 		each := (p.Bytes+p.LabelBytes)/p.Len() + entryBytes
 		owner := Object{p.Namespace, kindUnread, stream.Name(c.Key)}
-		all.add(owner, OldBacklog{Size: Size{Messages: unread, Bytes: unread * each}, since: next.At})
+		all.add(owner, OldBacklog{Messages: unread, Bytes: unread * each, since: next.At})
 		return true, nil
 	})
 }

@@ -13,7 +13,7 @@ import (
 )
 
 func callerWith(namespace string, roles access.Roles) *access.Caller {
-	return &access.Caller{Principal: access.Principal{Name: "me", Namespace: namespace, Roles: roles}}
+	return &access.Caller{Name: "me", Namespace: namespace, Roles: roles}
 }
 
 func TestEveryTextOfAResponseIsMarked(t *testing.T) {

@@ -76,7 +76,7 @@ func (rd *Reader) Prefetch(
 		return nil
 	}
 	if run, ok := rd.queries.Load(q.GetKind()); ok {
-		ctx = access.With(ctx, &access.Caller{Principal: access.Principal{Namespace: q.GetNamespace()}})
+		ctx = access.With(ctx, &access.Caller{Namespace: q.GetNamespace()})
 		ctx = group.WithoutCatchUp(ctx)
 		ctx = context.WithValue(ctx, prefetchKey{}, r)
 		// The prefetch is only an optimization, so the view is still served after a panic.

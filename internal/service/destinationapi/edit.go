@@ -46,7 +46,7 @@ func (s *Service) edit(ctx context.Context, name string, exact bool, fn func(*ed
 		} else if err := s.groups.Control.Refresh(ctx); err != nil {
 			return err
 		}
-		base := editBase{Sealer: sealing.Sealer{Namespace: auth.NamespaceOf(ctx)}}
+		base := editBase{Namespace: auth.NamespaceOf(ctx)}
 		if err = s.readBase(&base, name); err == nil {
 			err = fn(&base)
 		}

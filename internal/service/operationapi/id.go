@@ -30,8 +30,8 @@ func registeredID(namespace, id string) string {
 
 // registeredFor returns the namespace part of an ID that registeredID made.
 func registeredFor(registered string) string {
-	if i := strings.LastIndexByte(registered, '/'); i >= 0 {
-		return registered[:i]
+	if namespace, _, found := strings.CutLast(registered, "/"); found {
+		return namespace
 	}
 	return catalog.DefaultNamespace
 }

@@ -102,7 +102,7 @@ func (r *rollout) page(ctx context.Context, names []catalog.Name) error {
 }
 
 func (r *rollout) adopt(ctx context.Context, n catalog.Name) (destinationapi.Adoption, error) {
-	caller := &access.Caller{Principal: access.Principal{Name: r.op.Actor, Namespace: n.Namespace, Roles: access.Platform}}
+	caller := &access.Caller{Name: r.op.Actor, Namespace: n.Namespace, Roles: access.Platform}
 	ctx, cancel := context.WithTimeout(access.With(ctx, caller), stepTimeout)
 	defer cancel()
 	return r.endpoints.AdoptDefaults(ctx, n.Name, r.platform.Defaults, r.op.Params.DryRun, r.op.Params.Force)

@@ -192,7 +192,7 @@ func (tr *Trimmer) scanNextLanes() error {
 			return err
 		}
 		if !page[i].Tally.Complete || page[i].NeedsCovering() {
-			tr.pending = append(tr.pending, trimWork{historyKey: historyKey{lane: page[i].ID}, tally: true})
+			tr.pending = append(tr.pending, trimWork{lane: page[i].ID, tally: true})
 		}
 	}
 	if len(page) == lanePage {
@@ -212,7 +212,7 @@ func (tr *Trimmer) scanNextLanes() error {
 	if found {
 		oldest = min(oldest, at)
 	}
-	tr.consider(trimWork{historyKey: historyKey{keep: leftoverRetention}}, trimProgress{oldest: oldest})
+	tr.consider(trimWork{keep: leftoverRetention}, trimProgress{oldest: oldest})
 	return nil
 }
 
@@ -221,7 +221,7 @@ func (tr *Trimmer) scanLane(reader record.Reader, l *record.LaneRecord) error {
 	tr.lastLane = l.ID
 	tr.lanesScanned++
 	if open := &l.Hour; !open.IsZero() {
-		hours := trimWork{historyKey: historyKey{lane: l.ID, keep: record.HoursKept}}
+		hours := trimWork{lane: l.ID, keep: record.HoursKept}
 		tr.consider(hours, trimProgress{oldest: open.Oldest.Add(HoursTrimmedEvery)})
 	}
 	if l.Counts.Terminal == [5]uint64{} {

@@ -149,7 +149,7 @@ func (a *author) fit(step model.Step) model.Step {
 				Policy: s.Policy, Filter: s.Filter, Export: s.Export, KeepMessages: s.KeepMessages, KeepFailures: s.KeepFailures,
 			}
 		case model.Reader:
-			s.Settings = model.Settings{Policy: model.Policy{Host: workersHost}, Filter: s.Filter}
+			s.Settings = model.Settings{Host: workersHost, Filter: s.Filter}
 		}
 		return s
 	case model.Receiver:

@@ -106,7 +106,7 @@ func (v viewer) streams() {
 
 func (v viewer) targets() {
 	for _, d := range must[*sealanev1.ListDestinationsResponse](v.caller, obj{}).Destinations {
-		shown := model.Settings{Policy: model.Policy{Host: strings.Split(d.GetHttp().GetUrl(), "/")[3]}}
+		shown := model.Settings{Host: strings.Split(d.GetHttp().GetUrl(), "/")[3]}
 		shown.Types = strings.Join(d.Subscribe.GetEventTypes(), ",")
 		if users := d.Subscribe.GetAttributes()["user"].GetValues(); len(users) > 0 {
 			shown.User = users[0].GetStringValue()
@@ -129,7 +129,7 @@ func (v viewer) targets() {
 		if s.OwnedByDestination {
 			continue
 		}
-		shown := model.Settings{Policy: model.Policy{Host: workersHost, Lifetime: s.Lifetime.AsDuration()}}
+		shown := model.Settings{Host: workersHost, Lifetime: s.Lifetime.AsDuration()}
 		shown.Filter = model.Filter{Types: strings.Join(s.EventTypes, ","), User: s.Attributes["user"]}
 		if s.Sources["max_retries"] == "explicit" {
 			shown.Attempts = int(s.GetMaxRetries()) + 1
