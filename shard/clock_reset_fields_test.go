@@ -28,7 +28,7 @@ var storedTimes = map[string][]string{
 		"Pauses: LiftedAt", "FailureTimes: DeadLettered Discarded Expired", "Partition: DroppedAt",
 		"KeptFailures: OrphanedAt",
 	},
-	"it is on a clock that a reset does not set back": {"HoldTime: At", "ShardHolds: From", "Held: from clock"},
+	"it is on a clock that a reset does not set back": {"HoldTime: At", "ShardHolds: From"},
 	"a caller gave it, so it is true": {
 		"Message: DeliverAt ExpireAt", "Generation: ExpireAt", "StreamEntry: ExpireAt", "Generation: RequestedAt", "Grant: ExpiresAt",
 		"Filter: FailedAfter FailedBefore DeliverAfter", "Skip: After Before",

@@ -29,12 +29,19 @@ type recordCodec struct {
 
 // firstConstrained names the field of each record from which on most values cannot be stored. The samples cover them.
 var firstConstrained = map[string]string{
-	"Cursor": "Added", "Generation": "MayArriveAgain", "LaneRecord": "LastDropped", "LeaseInfo": "Term", "Message": "Place",
+	"Cursor": "Added", "LaneRecord": "LastDropped", "LeaseInfo": "Term", "Message": "Place",
 	"OperationRecord": "Queued", "Partition": "HiddenUntil", "ShardMeta": "Version", "StreamEntry": "KeyUntil",
 	"TargetRecord": "Counted", "Published": "Delayed",
 }
 
+// constrainedInGeneration lists such fields of a Generation, where they stand among the others of their subject.
+var constrainedInGeneration = strings.Fields(`MayArriveAgain AckedLate Erased Listed Failures Place RequestedAt Lifetime
+	Throttled LaneError Withdrawn AttemptBytes Test PacedByAge ScheduledAt KeyExtras HadReceiverError Holds CancelledIn`)
+
 func isConstrained(record reflect.Type, field reflect.StructField) bool {
+	if record == reflect.TypeFor[Generation]() {
+		return slices.Contains(constrainedInGeneration, field.Name)
+	}
 	first, ok := record.FieldByName(firstConstrained[record.Name()])
 	return ok && field.Index[0] >= first.Index[0]
 }
