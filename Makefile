@@ -17,8 +17,11 @@ ROOMY := GOGC=400 GOMEMLIMIT=3GiB
 QUICK_FLAGS := -trimpath '-gcflags=all=-dwarf=false -c=1'
 # These spare the build its dearest packages. The tag replaces Pebble's zstd in C by that in Go, which the released
 # binaries have too. The libraries are large, and little of their code runs often enough to repay its inlining.
-NOT_INLINED := redis twmb jackc aws gogo getsentry nats-io chromedp
+NOT_INLINED := redis twmb jackc aws gogo getsentry nats-io
 BUILD_FLAGS := -tags=pebblegozstd $(foreach owner,$(NOT_INLINED),'-gcflags=github.com/$(owner)/...=-dwarf=false -c=1 -l')
+# Tests spend little of their time in these packages, so optimizing them would cost more than it saves.
+NOT_OPTIMIZED := sealane/sealane/test/node getkin/... santhosh-tekuri/... chromedp/...
+BUILD_FLAGS += $(foreach pattern,$(NOT_OPTIMIZED),'-gcflags=github.com/$(pattern)=-dwarf=false -c=1 -l -N')
 # These targets compile each package once between them. GOFLAGS also reaches the builds that tests and scripts start.
 SHARED_BUILD := build test test-build test-fast check check-build nightly compat test-compat compat-logs compat-data \
   docs sdk verify-vet verify-lint verify-proto-compat verify-go-compat verify-bench bench-history bench-customers \
@@ -95,7 +98,7 @@ test: COMPILED_LEVEL := test
 .PHONY: test-build check-build release-binaries
 test-build:
 	@echo "Compiling the tests. The first time, this takes several minutes."
-	@$(ROOMY) SEALANE_TEST_LEVEL=$(COMPILED_LEVEL) test/run -c -vet=off
+	@$(ROOMY) SEALANE_TEST_LEVEL=$(COMPILED_LEVEL) test/run -c
 	@$(BUILD_NODE) -o $(BIN)/test/sealane ./cmd/sealane
 
 check-build: test-build release-binaries
@@ -105,8 +108,8 @@ release-binaries:
 	@$(call for-releases,the tests that need the binary,$(ROOMY) test/compat/release binary $$release)
 
 # No result is cached, because the cache does not see the sources of the binaries that tests start. Simulated clusters
-# make much garbage, which GOGC has collected half as often. The nodes that tests start do not inherit it.
-ALL_TESTS := GOGC=200 test/run -count=1 -vet=off -timeout 20m
+# make much garbage, which GOGC has collected less often. The nodes that tests start do not inherit it.
+ALL_TESTS := GOGC=400 test/run
 
 .PHONY: test
 test: test-build ## every package, simulated clusters, the last release's data and a kill audit; needs Go alone

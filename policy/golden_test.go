@@ -1,33 +1,22 @@
 package policy
 
 import (
-	"flag"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"pgregory.net/rapid"
-)
 
-var rewrite = flag.Bool("rewrite", false, "write the golden vectors anew")
+	"github.com/sealane/sealane/test/support/testfile"
+)
 
 // golden compares lines with a file of testdata. The vectors pin the arithmetic: a change that moves one changes every replica's decisions.
 func golden(t *testing.T, name string, lines []string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
 	got := strings.Join(lines, "\n") + "\n"
-	if *rewrite {
-		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	want, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if string(want) != got {
+	if !testfile.IsGolden(t, path, got) {
 		t.Errorf("%s differs (review, then -rewrite):\n%s", path, got)
 	}
 }

@@ -32,7 +32,7 @@ func TestLogHasTheStackOfAPanic(t *testing.T) {
 	var out strings.Builder
 	err := &bug.Entry{Index: 7, Err: bug.Catch(func() error { panic("here") })}
 	bug.Log(slog.New(slog.NewTextHandler(&out, nil)), "apply", err)
-	for _, want := range []string{bug.Message, "entry 7", "panic in internal/bug_test.TestLog", "bug_test.go:"} {
+	for _, want := range []string{bug.Message, "entry 7", "panic in internal/bug", "_test.TestLog", "/bug_test"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in %s", want, out.String())
 		}

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"flag"
 	"regexp"
 	"slices"
 	"strconv"
@@ -14,8 +13,6 @@ import (
 	"github.com/sealane/sealane/test/support/doctest"
 	"github.com/sealane/sealane/test/support/testnode"
 )
-
-var _ = flag.Bool("rewrite", false, "write the reference page anew")
 
 func TestReferenceOfMetrics(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {

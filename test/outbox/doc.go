@@ -4,5 +4,5 @@
 //
 // testdata/table-NAME.sql is a table as a release has left it. This command writes that of the last release:
 //
-//	go test ./test/outbox -run TestFreshTable -record
+//	go test ./test/outbox -run TestFreshTable -record-table
 package outbox

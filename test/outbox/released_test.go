@@ -19,7 +19,7 @@ import (
 	"github.com/sealane/sealane/test/support/testreceiver"
 )
 
-var recording = flag.Bool("record", false, "let TestFreshTable write the last release's table into testdata")
+var recording = flag.Bool("record-table", false, "let TestFreshTable write the last release's table into testdata")
 
 // TestStoredTable takes over the committed table of each release from 0.14 on.
 func TestStoredTable(t *testing.T) {

@@ -241,7 +241,7 @@ func TestRequestIsWhatItShouldBe(t *testing.T) {
 			}
 			for k, v := range map[string]string{
 				"Webhook-Id": "msg_1-2", "Idempotency-Key": "msg_1-2", "Sealane-Attempt": "3", "Content-Type": "application/json", "X-Tenant": "acme",
-				"Sealane-Attr-Color": "blue", "Traceparent": message().TraceParent, "User-Agent": "Sealane/unknown",
+				"Sealane-Attr-Color": "blue", "Traceparent": message().TraceParent, "User-Agent": delivery.UserAgent,
 			} {
 				if q.Header.Get(k) != v {
 					t.Errorf("%s is %q, want %q", k, q.Header.Get(k), v)
