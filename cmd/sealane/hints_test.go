@@ -117,13 +117,31 @@ func TestHintsAddOnlyFlagsThatExist(t *testing.T) {
 	if hint := a.Advice("`sealane lane list`"); !strings.Contains(hint, "--context x") {
 		t.Fatalf("the hint %s lacks the flags of the command", hint)
 	}
+	for text, want := range map[string]bool{
+		"`sealane secret rotate hook --reason TEXT`": true,
+		"`sealane recover hook --all --reason TEXT`": true,
+		"`sealane api-key list`":                     true,
+		"`sealane api-key list --all-namespaces`":    false,
+		"`sealane lane list --namespace other`":      false,
+		"`sealane platform apply-defaults --all`":    false,
+		"`sealane outbox init`":                      false,
+		"`sealane cluster status`":                   false,
+	} {
+		hint := a.Advice(text)
+		if got := strings.Contains(hint, "--namespace x"); got != want {
+			t.Errorf("%s becomes %s", text, hint)
+		}
+		if again := a.Advice(hint); again != hint {
+			t.Errorf("%s becomes %s the second time", hint, again)
+		}
+	}
 	var check func(c *cobra.Command)
 	check = func(c *cobra.Command) {
 		for _, sub := range c.Commands() {
 			check(sub)
 		}
-		for word := range strings.FieldsSeq(a.Advice("`" + c.CommandPath() + " x")) {
-			if name, isFlag := strings.CutPrefix(word, "--"); isFlag && !c.HasSubCommands() && c.Flag(name) == nil {
+		for word := range strings.FieldsSeq(a.Advice("`" + c.CommandPath() + " x `")) {
+			if name, isFlag := strings.CutPrefix(strings.Trim(word, "`"), "--"); isFlag && !c.HasSubCommands() && c.Flag(name) == nil {
 				t.Errorf("a hint adds %s to %s, which has no such flag", word, c.CommandPath())
 			}
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/gen/openapi"
 	"github.com/sealane/sealane/test/support/doctest"
+	"github.com/sealane/sealane/test/support/testfile"
 )
 
 const referenceDir = "../../docs/reference/"
@@ -92,6 +93,26 @@ type fieldSchema struct {
 	Items                            *fieldSchema
 	AdditionalProperties             json.RawMessage // a schema in a map, else false
 	Properties                       map[string]*fieldSchema
+}
+
+// The console adds --namespace to these commands where a text suggests them.
+func TestReferenceOfNamespacedCommands(t *testing.T) {
+	var names []string
+	var collect func(*cobra.Command)
+	collect = func(c *cobra.Command) {
+		if cli.EntersNamespace(c) {
+			names = append(names, c.CommandPath())
+		}
+		for _, sub := range c.Commands() {
+			collect(sub)
+		}
+	}
+	collect(rootCommand(&cli.App{}))
+	text, err := json.MarshalIndent(names, "", "  ")
+	must(t, err)
+	if !testfile.IsGolden(t, "../../web/src/generated/commands.json", string(text)+"\n") {
+		t.Error("the console's list of commands is out of date; run make docs console")
+	}
 }
 
 func TestReferenceOfDefinitions(t *testing.T) {

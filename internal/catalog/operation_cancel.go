@@ -3,6 +3,7 @@ package catalog
 import (
 	"fmt"
 
+	"github.com/sealane/sealane/internal/phrase/frozen"
 	"github.com/sealane/sealane/internal/rules"
 )
 
@@ -51,7 +52,7 @@ func cancellationOwner(r Reader, m *meta, c *RegisterOperation) (string, error) 
 // cancelOperation ends the cluster operation that a cancellation names. An operation on lanes or messages is only
 // marked as Stopping.
 func cancelOperation(st State, m *meta, c *RegisterOperation) (Result, error) {
-	why := fmt.Sprintf("cancelled by operation %s: %s", c.ID, c.Reason)
+	why := frozen.Cancelled(c.ID, c.Reason)
 	o, _, err := GetOperation(st, c.Params.Operation) // CheckCancel has verified that the operation exists
 	if err != nil {
 		return Result{}, err

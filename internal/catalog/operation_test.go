@@ -348,14 +348,16 @@ func TestCancelOperation(t *testing.T) {
 	}
 }
 
-// TestErrorsAreListed checks that Errors has each error exactly once, because errors are sent between nodes by name.
+// TestErrorsAreListed checks that Rejections has each error exactly once, because errors are sent between nodes by name.
 func TestErrorsAreListed(t *testing.T) {
 	seen := map[string]bool{}
-	for _, err := range catalog.Errors() {
-		if seen[err.Error()] {
-			t.Errorf("%v is listed twice", err)
+	names := map[string]bool{}
+	for _, r := range catalog.Rejections {
+		if seen[r.Err.Error()] || names[r.Name] {
+			t.Errorf("%v is listed twice", r.Err)
 		}
-		seen[err.Error()] = true
+		seen[r.Err.Error()] = true
+		names[r.Name] = true
 	}
 	files, err := filepath.Glob("*.go")
 	must(t, err)

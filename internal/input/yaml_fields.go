@@ -51,8 +51,8 @@ type fileReader struct {
 
 func (f *fileReader) problem(n *yaml.Node, path, format string, args ...any) {
 	if len(f.problems) < maxProblems {
-		text := fmt.Sprintf(format, args...)
-		f.problems = append(f.problems, fmt.Errorf("line %d: %s %s", n.Line, cmp.Or(path, "the document"), text))
+		bad := &FieldError{Path: cmp.Or(path, "the document"), Problem: fmt.Sprintf(format, args...)}
+		f.problems = append(f.problems, fmt.Errorf("line %d: %w", n.Line, bad))
 	}
 }
 

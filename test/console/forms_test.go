@@ -367,9 +367,10 @@ func (e editor) checkRefusals(t *testing.T) {
 		e.click("Create")
 		e.sees(text)
 	}
-	e.step("tamper", "destinations/Rich", "400", `{"code": 9, "message": "2 refused, for example: ALLOW_DUPLICATE_REQUIRED set it"}`)
+	e.step("tamper", "destinations/Rich", "400",
+		`{"code": 9, "message": "set it", "details": [{"reason": "ALLOW_DUPLICATE_REQUIRED"}]}`)
 	e.click("Create")
-	e.sees("for example: the receiver may already have the message")
+	e.sees("The receiver may already have the message")
 	e.step("tamper", "destinations/Rich", "400",
 		"{\"code\": 9, \"message\": \"run `a b` after 2030-01-02T03:04:05Z, \\\"said `c` 2031-01-02T03:04:05Z\\\"\"}")
 	e.click("Create")

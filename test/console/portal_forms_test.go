@@ -234,7 +234,7 @@ func (c *portalCustomer) wordsItsErrors() {
 		"endpoints/ep-gone":                       "This endpoint does not exist, or has been deleted",
 		"endpoints/a%20b":                         "This endpoint does not exist",
 		"events/nonsense":                         "This is not the ID of an event",
-		"events?type=a+b":                         `"a b" is not an event type`,
+		"events?type=a+b":                         `An event type is "a b", which is neither`,
 		"events?find=" + fmt.Sprintf("%0300d", 0): "The key has 300 bytes",
 	} {
 		c.visit(path)
@@ -278,14 +278,14 @@ func (c *portalCustomer) wordsItsErrors() {
 	mistake("URL", url+"#top", url, "The URL must not have a fragment")
 	mistake("URL", "http://example.com/", url, "The URL must begin with https://.")
 	mistake("Description", long, "", "Description has 5000 bytes")
-	mistake("Other event types", "a*b", "", `"a*b" is not an event type`)
+	mistake("Other event types", "a*b", "", `An event type is "a*b", which is neither`)
 	mistake("Name of header 1", "a b", "X-Key", `Header "a b" is not a header name`)
 	mistake("Token URL", "nowhere", url, "The token URL must begin with")
 	mistake("Scopes", long, "", "The scope must have")
 	mistake("Audience", long, "", "The audience must have")
 	c.click("Secret")
 	mistake("Name of header 1", "X-Api-Key", "X-Team",
-		"Header X-Api-Key speaks of a credential, and headers are stored and shown: tick “Secret”")
+		"Header X-Api-Key speaks of a credential, and headers are stored and shown: give it in the headers with “Secret” ticked")
 	const queue = "https://sqs.eu-west-1.amazonaws.com/123456789012/events"
 	c.fill("Send to", "sqs")
 	c.fill("Queue URL", queue)

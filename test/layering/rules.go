@@ -43,7 +43,8 @@ var rules = []rule{
 	{path: "shard", may: append(shardBelow("check"), "internal/algorithm/overlay"), pure: true},
 	{path: "controlops", may: shardBelow("query"), pure: true},
 	{path: "internal/catalog", pure: true, may: []string{
-		"controlops", "internal/catalog/bootid", "internal/rules", "internal/stream", "policy", "shard/command", "shard/record",
+		"controlops", "internal/catalog/bootid", "internal/phrase/frozen", "internal/rules", "internal/stream", "policy",
+		"shard/command", "shard/record",
 	}},
 	{path: "internal/catalog/plan", may: []string{"internal/catalog", "policy"}, pure: true},
 
@@ -56,7 +57,8 @@ var rules = []rule{
 	{path: "internal/delivery/dialtrace"},
 	{path: "internal/delivery/egressrule"},
 	{path: "internal/delivery/exportbody"},
-	{path: "internal/phrase/..."},
+	{path: "internal/phrase/frozen", pure: true},
+	{path: "internal/phrase/...", may: []string{api}},
 	{path: "internal/contract/version"},
 	{path: "internal/secrecy/credential", may: []string{api, "internal/catalog"}},
 	{path: "internal/contract/idempotent", may: []string{api}},
@@ -90,7 +92,9 @@ var rules = []rule{
 	{path: "internal/outboxrelay", may: []string{api, wait, "client", "internal/algorithm/backoff", "internal/catalog", "outbox"}},
 	{path: "internal/program/sink", may: []string{"internal/input"}},
 	{path: "internal/program/demo", may: []string{api, "client", "internal/base/secret", "internal/phrase/failure", "internal/program/sink"}},
-	{path: "internal/program/sdkgen", may: []string{api, "internal/base/apierr", "internal/gen/openapi", "internal/contract/idempotent"}},
+	{path: "internal/program/sdkgen", may: []string{
+		api, "internal/base/apierr", "internal/gen/openapi", "internal/contract/idempotent", "internal/phrase/failure",
+	}},
 	{path: "examples/...", may: []string{api, "client", "outbox"}},
 	{path: "cmd/sealane/internal/powercut", may: []string{"..."}},
 	{path: "cmd/sealane/...", may: []string{
@@ -110,7 +114,7 @@ var shardParts = []string{
 
 // shardBelow returns the parts of the state machine below one, and the packages that all parts may import.
 func shardBelow(part string) []string {
-	may := []string{"internal/rules", "internal/stream", "lane", "policy"}
+	may := []string{"internal/phrase/frozen", "internal/rules", "internal/stream", "lane", "policy"}
 	for _, name := range shardParts[:slices.Index(shardParts, part)] {
 		may = append(may, "shard/"+name)
 	}

@@ -102,7 +102,8 @@ func (n *neighbour) compare(who string, b *bench, r route, header string, strict
 	problem := func(format string, args ...any) {
 		n.t.Errorf("%s, as %s, header %q: %s %s", r.name, who, header, r.request, fmt.Sprintf(format, args...))
 	}
-	if strings.Contains(real.body, "INVALID_JSON") || strings.Contains(real.body, "not a known") {
+	isPage := strings.HasPrefix(real.body, "<!doctype html>") // its script names reasons
+	if !isPage && (strings.Contains(real.body, "INVALID_JSON") || strings.Contains(real.body, "not a known")) {
 		problem("is not understood: %s", real.body)
 	}
 	for _, mark := range contentMarks {

@@ -15,6 +15,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/bug"
+	"github.com/sealane/sealane/internal/phrase/frozen"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -90,7 +91,7 @@ func Plain(err error) string {
 			s = "no such version of the destination"
 		}
 		detail := rej.Detail
-		if !hasSubject(rej) {
+		if !frozen.HasSubject(rej.Field, detail) {
 			detail = strings.TrimSpace(rej.Field + " " + detail)
 		}
 		if detail != "" {
@@ -111,19 +112,6 @@ func Plain(err error) string {
 		s = strings.TrimPrefix(s, prefix)
 	}
 	return s
-}
-
-// hasSubject reports whether a rejection's detail is a complete sentence, so that the field's name must not be put in
-// front of it.
-func hasSubject(rej *record.Rejection) bool {
-	switch first, _, _ := strings.Cut(rej.Detail, " "); first {
-	case "the", "an", "another":
-		return true
-	default:
-		// A detail that begins with a message ID is a sentence about that message, except in a rejection of the field
-		// "export".
-		return strings.HasPrefix(first, "msg_") && rej.Field != "export"
-	}
 }
 
 // rejectionTexts hold a short text for each reason for which a shard rejects a command. In the error that a client

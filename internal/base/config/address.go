@@ -47,7 +47,7 @@ func AwaitListen(ctx context.Context, c *Config, log *slog.Logger, key, address 
 			return false, err
 		}
 		reminder.Do(func() {
-			log.Warn("waiting for this node's name to lead to this machine", key, address, "error", err)
+			log.Warn("waiting for this node's name to lead to this machine", key, address, "error", err, wait.Notice)
 		})
 		return true, err
 	})

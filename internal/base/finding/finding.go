@@ -131,9 +131,11 @@ const EntryAdvice = `see "An entry cannot be applied" in docs/operating/troubles
 // AfterFailure replaces the remedy of NoLeader if all its groups have failed.
 const AfterFailure = "see the finding about the entry that cannot be applied"
 
-// RefillStopped is the remedy for a fault of a single replica. It is used for ReplicaStopped if the other replicas have
-// applied the entry, and for InternalError if a record cannot be read.
-const RefillStopped = "give it the binary of the others; if it has that, run `sealane cluster repair --reason TEXT`"
+// AdviseRefill gives the remedy to a finding about a stopped replica that the others can refill.
+func AdviseRefill(f *sealanev1.Finding) {
+	f.NextStep = "give it the binary of the others; if it has that, run `sealane cluster repair --reason TEXT`"
+	f.Action = "repair_replicas"
+}
 
 // Rules maps every kind of finding to its Rule.
 var Rules = map[Kind]Rule{

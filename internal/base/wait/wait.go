@@ -2,6 +2,7 @@ package wait
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"time"
 )
@@ -69,3 +70,7 @@ func Repeat(ctx context.Context, every time.Duration, fn func(context.Context)) 
 		running.Wait()
 	}
 }
+
+// Notice marks a log record that says what a starting node waits for. Such a node logs one every few seconds, and the
+// command line passes it on to systemd.
+var Notice = slog.Bool("waiting", true)

@@ -152,11 +152,10 @@ func (g *gateway) sameHost(next http.Handler) http.Handler {
 			host = h
 		}
 		if host != "" && host != "localhost" && net.ParseIP(strings.Trim(host, "[]")) == nil {
-			g.reject(w, r,
-				fmt.Errorf("%w: the Host header is %q, "+
-					"and a node without authentication takes only localhost or an IP address; "+
-					"in a proxy, set that header to the node's address",
-					apierr.ErrCrossOrigin, request.Clipped(r.Host)))
+			const text = "%w: the Host header is %q, and a node without authentication takes only localhost or an IP " +
+				"address; in a proxy, set that header to the node's address"
+			host := request.Clipped(r.Host)
+			g.reject(w, r, apierr.WithMetadata(fmt.Errorf(text, apierr.ErrCrossOrigin, host), "host", host))
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -253,14 +252,9 @@ func (g *gateway) restError(
 		g.writeError(w, r, err)
 		return
 	}
-	cause := fmt.Errorf("%w: %s", apierr.ErrInvalidRequest, st.Message())
+	cause := unpackError(st.Message())
 	if body, ok := r.Body.(*limitedBody); ok && body.exceeded {
 		cause = body.err()
-	} else if strings.HasPrefix(st.Message(), invalidJSONPrefix) {
-		cause = fmt.Errorf("%w: %s", apierr.ErrInvalidJSON, strings.TrimPrefix(st.Message(), invalidJSONPrefix))
-	} else if parameter, ok := strings.CutPrefix(st.Message(), queryPrefix); ok {
-		name, complaint, _ := strings.Cut(parameter, " ")
-		cause = apierr.Invalid(name, "%s", complaint)
 	}
 	if st.Code() != codes.InvalidArgument { // the call was made, but its response could not be written
 		g.failCall(w, r, errors.New(st.Message()), false)

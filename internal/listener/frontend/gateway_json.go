@@ -1,6 +1,8 @@
 package frontend
 
 import (
+	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -44,8 +46,32 @@ func (b *limitedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// invalidJSONPrefix marks the decoder's errors, which reach the error handler only as text.
-const invalidJSONPrefix = "invalid JSON: "
+// inputError is a problem with a request that grpc-gateway decodes. That library passes only an error's text on to
+// restError, so the text is this struct as JSON.
+type inputError struct {
+	Field       *input.FieldError
+	InvalidJSON bool
+}
+
+func packError(e inputError) error {
+	text, _ := json.Marshal(e) // strings and booleans cannot fail
+	return errors.New(string(text))
+}
+
+// unpackError returns the API's error for the text of one that has arisen while a request was decoded.
+func unpackError(text string) error {
+	var e inputError
+	switch err := json.Unmarshal([]byte(text), &e); {
+	case err != nil || e.Field == nil:
+		return fmt.Errorf("%w: %s", apierr.ErrInvalidRequest, text)
+	case e.InvalidJSON && e.Field.Path == "":
+		return fmt.Errorf("%w: %w", apierr.ErrInvalidJSON, e.Field)
+	case e.InvalidJSON:
+		field := apierr.Violated(apierr.ErrInvalidJSON, e.Field.Path, e.Field.Problem)
+		return fmt.Errorf("%w: %w", apierr.ErrInvalidJSON, field)
+	}
+	return apierr.Invalid(cmp.Or(e.Field.Path, "the body"), "%s", e.Field.Problem)
+}
 
 // jsonCodec writes protobuf's JSON, and reads it with the spellings and limits of package input.
 type jsonCodec struct{ runtime.JSONPb }
@@ -55,7 +81,7 @@ func (c *jsonCodec) NewDecoder(r io.Reader) runtime.Decoder {
 	return runtime.DecoderFunc(func(v any) error { return bodyProblem(r, decodeBody(r, v)) })
 }
 
-// bodyProblem adds a prefix to a field error of package input, by which restError recognises the error from its text.
+// bodyProblem packs a field error of package input for restError.
 func bodyProblem(r io.Reader, err error) error {
 	bad, ok := errors.AsType[*input.FieldError](err)
 	if !ok {
@@ -66,10 +92,7 @@ func bodyProblem(r io.Reader, err error) error {
 	if _, err := io.Copy(io.Discard, r); err != nil {
 		return err
 	}
-	if bad.TooMany {
-		return errors.New(queryPrefix + bad.Error())
-	}
-	return errors.New(invalidJSONPrefix + bad.Error())
+	return packError(inputError{Field: bad, InvalidJSON: !bad.TooMany})
 }
 
 // decodeBody decodes a JSON body into v. The generated handlers pass either the request message or a pointer to the

@@ -28,7 +28,7 @@ func TestJSONCodec(t *testing.T) {
 		t.Fatal(m, err)
 	}
 	for _, bad := range []string{`{"destinatoin":"a"}`, `{"destination":"a","destination":"b"}`, `{`, `[1]`, `{"payload":"%"}`} {
-		if err := codec.NewDecoder(strings.NewReader(bad)).Decode(&sealanev1.SubmitRequest{}); err == nil || !strings.HasPrefix(err.Error(), invalidJSONPrefix) {
+		if err := codec.NewDecoder(strings.NewReader(bad)).Decode(&sealanev1.SubmitRequest{}); err == nil || !errors.Is(unpackError(err.Error()), apierr.ErrInvalidJSON) {
 			t.Errorf("%s: %v", bad, err)
 		}
 	}

@@ -1,7 +1,6 @@
 package frontend
 
 import (
-	"errors"
 	"maps"
 	"net/http"
 	"net/url"
@@ -14,10 +13,6 @@ import (
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/internal/mapping/request"
 )
-
-// queryPrefix marks an error about a parameter or the length of a list, which reaches the error handler only as text.
-// The name and the problem follow it.
-const queryPrefix = "query parameter: "
 
 // strictQuery parses the query of a call and refuses the unknown parameters that grpc-gateway would ignore. A
 // misspelled filter would otherwise silently select everything.
@@ -34,7 +29,7 @@ func (p *strictQuery) Parse(m proto.Message, values url.Values, filter *utilitie
 		return (&runtime.DefaultQueryParser{}).Parse(m, values, filter)
 	}
 	if bad := input.Query(values, m, filter.HasCommonPrefix); bad != nil {
-		return errors.New(queryPrefix + bad.Error())
+		return packError(inputError{Field: bad})
 	}
 	return nil
 }

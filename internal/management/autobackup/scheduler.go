@@ -330,7 +330,7 @@ func (s *Scheduler) retryLogger() func(error) {
 	return func(err error) {
 		if time.Since(logged) >= 10*time.Second {
 			logged = time.Now()
-			s.log.Warn("waiting for the backup location, trying again", "error", err)
+			s.log.Warn("waiting for the backup location, trying again", "error", err, wait.Notice)
 		}
 	}
 }

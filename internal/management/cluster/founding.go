@@ -109,7 +109,8 @@ func (mb *Member) discoverFounders(ctx context.Context) ([]string, error) {
 		}
 		if time.Now().After(nextLog) {
 			for _, node := range slices.Sorted(maps.Keys(missing)) {
-				mb.log.Info("waiting for the other nodes of the initial cluster", "missing", node, "why", missing[node])
+				mb.log.Info("waiting for the other nodes of the initial cluster", "missing", node, "why", missing[node],
+					wait.Notice)
 			}
 			if err := mb.checkWithCallers(ctx); err != nil {
 				return nil, err
@@ -126,10 +127,10 @@ func (mb *Member) discoverFounders(ctx context.Context) ([]string, error) {
 // abortFounding tells the other reachable founders that this node will not take part, because the founders' settings
 // differ.
 func (mb *Member) abortFounding(ctx context.Context, why error) {
-	text, differ := strings.CutPrefix(why.Error(), apierr.ErrFoundersDiffer.Error()+": ")
-	if !differ {
+	if !errors.Is(why, apierr.ErrFoundersDiffer) {
 		return // other failures concern only this node
 	}
+	text := strings.TrimPrefix(why.Error(), apierr.ErrFoundersDiffer.Error()+": ") // the other node adds that again
 	for node := range config.Founders(mb.cfg) {
 		if node == mb.cfg.NodeID {
 			continue

@@ -46,7 +46,7 @@ func (mb *Member) join(ctx context.Context) error {
 			return fmt.Errorf("%w: join is %q: %s", apierr.ErrJoin, mb.cfg.Join, why)
 		}
 		if time.Now().After(nextLog) {
-			mb.log.Warn("waiting to join the cluster", "at", mb.cfg.Join, "why", why)
+			mb.log.Warn("waiting to join the cluster", "at", mb.cfg.Join, "why", why, wait.Notice)
 			if err := mb.checkWithCallers(ctx); err != nil {
 				return err
 			}

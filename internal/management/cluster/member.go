@@ -117,7 +117,8 @@ func (mb *Member) OpenControl(ctx context.Context) error {
 				text += "; the other nodes must reach this one at " + mb.peers.Address() +
 					"; if every node has moved since, --join with the new peer address of one helps"
 			}
-			mb.log.Info(text, "leader", mb.groups.Control.Ref.Leader(), "asked", strings.Join(mb.peers.Known(), ","))
+			mb.log.Info(text, "leader", mb.groups.Control.Ref.Leader(), "asked", strings.Join(mb.peers.Known(), ","),
+				wait.Notice)
 			nextLog = time.Now().Add(logWaitEvery)
 		}
 		if err := mb.proc.Await(ctx, mb.groups.Control.Changed, peers.AskPause); err != nil {
@@ -157,7 +158,7 @@ func (mb *Member) AwaitLeaders(ctx context.Context) error {
 			return nil
 		}
 		if time.Now().After(nextLog) {
-			mb.log.Info("waiting for leaders", "groups", fmt.Sprint(missing))
+			mb.log.Info("waiting for leaders", "groups", fmt.Sprint(missing), wait.Notice)
 			nextLog = time.Now().Add(logWaitEvery)
 		}
 		if err := mb.proc.Await(ctx, nil, leaderPoll); err != nil {

@@ -23,7 +23,7 @@ func (mb *Member) awaitCertificate(ctx context.Context) error {
 		}
 		if time.Now().After(nextLog) {
 			mb.log.Warn("waiting for a tls-cert that names the host of this node's peer address; no restart is needed",
-				"address", mb.peers.Address(), "error", err)
+				"address", mb.peers.Address(), "error", err, wait.Notice)
 			nextLog = time.Now().Add(logWaitEvery)
 		}
 		if err := wait.Pause(ctx, peers.AskPause); err != nil {

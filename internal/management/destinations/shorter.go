@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/internal/mapping/convert"
-	"github.com/sealane/sealane/internal/phrase/shorter"
+	"github.com/sealane/sealane/internal/phrase/warning"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/host/trim"
@@ -67,7 +66,7 @@ const unlimited = time.Duration(1<<63 - 1)
 // messages sooner. removed is how many go at once. Without force, it refuses to remove undelivered messages sooner.
 func (ins *Installer) ShorterLives(
 	ctx context.Context, last *catalog.Version, next *catalog.Destination, force bool,
-) (warnings []string, removed uint64, refusal error) {
+) (warnings warning.List, removed uint64, refusal error) {
 	was, errLast := convert.ShardDestination(*last)
 	is, err := convert.ShardDestination(catalog.Version{Namespace: last.Namespace, Spec: *next})
 	if errLast != nil || err != nil {
@@ -92,19 +91,19 @@ func (ins *Installer) ShorterLives(
 				countText(n.old))
 			removed += n.old
 		}
-		warning := shorter.Warning(l.field, lifeText(from), lifeText(to), effect)
+		problem := warning.Shortened(lifeText(from), lifeText(to), effect)
 		// A version from before apply version 14 may have had this very value written, so it can be written again.
 		rewritten := !last.Spec.RecordsWritten && !stream.IsKey(next.Name) && to == was.DeadLetterRetention
 		if failures && (err != nil || n.unreplayed > 0) && !force && !rewritten {
-			return nil, 0, apierr.Violated(apierr.ErrRemovesDeadLetters, l.field,
-				strings.TrimPrefix(warning, l.field+" ")+"; set force to accept that")
+			return nil, 0, apierr.Violated(apierr.ErrRemovesDeadLetters, l.field, problem+"; set force to accept that")
 		}
-		warnings = append(warnings, warning)
+		warnings = append(warnings, warning.About(warning.RemovesSooner, l.field, problem))
 	}
 	if from, to := was.Retry.Lifetime, is.Retry.Lifetime; to < from && next.FollowNewest {
 		if n, _ := ins.Unfinished(ctx, last); n > 0 {
 			effect := fmt.Sprintf("the %d waiting messages expire at that age; a recover sends them again", n)
-			warnings = append(warnings, shorter.Warning("retry.lifetime", lifeText(from), lifeText(to), effect))
+			problem := warning.Shortened(lifeText(from), lifeText(to), effect)
+			warnings = append(warnings, warning.About(warning.RemovesSooner, "retry.lifetime", problem))
 		}
 	}
 	return warnings, removed, nil

@@ -9,6 +9,7 @@ import (
 	"github.com/sealane/sealane/internal/base/wait"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/catalog/plan"
+	"github.com/sealane/sealane/internal/phrase/frozen"
 )
 
 // Intervals at which a comparison shows its progress: in its operation, or in the log if it has none.
@@ -57,18 +58,10 @@ func (d *Driver) showProgress(ctx context.Context, s *plan.Step) (stop func()) {
 		if t == nil {
 			return
 		}
-		t.Detail = strings.TrimPrefix(withoutProgress(t.Detail)+"; "+progressNote+d.hashedSince(before, s), "; ")
+		t.Detail = frozen.WithProgress(t.Detail, d.hashedSince(before, s))
 		// A failure is harmless, because the next report follows soon.
 		_ = d.propose(ctx, &catalog.AdvanceOperation{ID: o.ID, ExpectVersion: o.Version, Target: t})
 	})
-}
-
-// progressNote begins the part of a target's Detail that showProgress writes.
-const progressNote = "hashed so far: "
-
-func withoutProgress(detail string) string {
-	detail, _, _ = strings.Cut(detail, progressNote)
-	return strings.TrimSuffix(detail, "; ")
 }
 
 func (d *Driver) hashedSince(before *plan.View, s *plan.Step) string {

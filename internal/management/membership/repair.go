@@ -8,6 +8,7 @@ import (
 
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/catalog/plan"
+	"github.com/sealane/sealane/internal/phrase/frozen"
 )
 
 // repair runs one of the two passes of a group's repair. The first pass compares digests and refills the replicas that
@@ -27,7 +28,7 @@ func (d *Driver) repair(ctx context.Context, s *plan.Step) error {
 	note := ""
 	switch different := append(c.different(), c.stopped...); {
 	case before.Node != "":
-		note = withoutProgress(before.Detail) // second pass: keep the first pass's description of the refill
+		note = frozen.WithoutProgress(before.Detail) // second pass: keep the first pass's description of the refill
 	case len(different) == 0 || c.source == "":
 	case slices.Contains(different, trusted):
 		note = "nothing was refilled: node " + trusted + " is not in the majority"

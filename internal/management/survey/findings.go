@@ -179,7 +179,7 @@ func (c *survey) addNodeFindings(n *sealanev1.Node) {
 		c.noteMissingVoter(id)
 	}
 	for _, f := range vitals.GetFaults() {
-		c.add(finding.Kind(f.GetKind()), id, f.GetCause(), f.GetGroups()...)
+		c.add(finding.Kind(f.GetKind()), id, f.GetCause(), f.GetGroups()...).Settings = f.GetSettings()
 	}
 	if n.GetClockGateClosed() {
 		c.add(finding.ClockWrong, id, "the clock of node "+id+" made a step: it admits nothing until its peers agree")

@@ -38,7 +38,7 @@ func (c *survey) addStoppedFindings(q *quorum) (trouble string) {
 	for _, node := range q.stopped {
 		entry := group.NameOf(reportOf(c.reports[node], q.group).GetFailedEntry())
 		cause := fmt.Sprintf("the replica of %s on node %s cannot apply %s", name, node, entry)
-		c.add(finding.ReplicaStopped, node, cause, q.group).NextStep = finding.RefillStopped
+		finding.AdviseRefill(c.add(finding.ReplicaStopped, node, cause, q.group))
 		trouble = fmt.Sprintf("the replica on node %s has stopped", node)
 	}
 	return trouble

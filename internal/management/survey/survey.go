@@ -98,7 +98,7 @@ func (sv *Surveyor) describe(ctx context.Context, withState bool) (*sealanev1.Cl
 			err := describeState(sh, r)
 			if errors.Is(err, record.ErrCorrupt) { // the operator needs the status most in this case
 				cause := fmt.Sprintf("node %s cannot read a record of its replica", sv.cfg.NodeID)
-				c.add(finding.InternalError, sv.cfg.NodeID, cause, p.Group).NextStep = finding.RefillStopped
+				finding.AdviseRefill(c.add(finding.InternalError, sv.cfg.NodeID, cause, p.Group))
 			} else if err != nil {
 				return nil, err
 			}

@@ -13,7 +13,7 @@ import (
 // accessFault names each setting that decides who has access and differs between nodes, with the nodes of each value. A
 // node that does not report a setting is left out of that comparison.
 func accessFault(self string, own []string, others map[string]peerReport) *peerv1.Fault {
-	var differences []string
+	var settings, differences []string
 	for _, entry := range own {
 		setting, value, _ := strings.Cut(entry, "=")
 		nodesByValue := map[string][]string{value: {self}}
@@ -25,14 +25,17 @@ func accessFault(self string, own []string, others map[string]peerReport) *peerv
 			}
 		}
 		if len(nodesByValue) > 1 {
+			settings = append(settings, setting)
 			differences = append(differences, setting+" is "+describeValues(nodesByValue))
 		}
 	}
 	if len(differences) == 0 {
 		return nil
 	}
-	return finding.Fault(finding.AccessDiffers, "the nodes disagree on who has access: %s",
+	f := finding.Fault(finding.AccessDiffers, "the nodes disagree on who has access: %s",
 		strings.Join(differences, "; "))
+	f.Settings = settings
+	return f
 }
 
 func describeValues(nodesByValue map[string][]string) string {

@@ -263,11 +263,11 @@ func TestHistory(t *testing.T) {
 func TestShortageIsShownAsSuch(t *testing.T) {
 	target := &sealanev1.LaneTarget{Description: "http://x", Blocked: BlockedOf(&record.TargetRecord{}, delivery.ClassNoConnection+": none left")}
 	l := &sealanev1.Lane{Hold: sealanev1.SendHold_CONNECTING, Targets: []*sealanev1.LaneTarget{target}}
-	if got, want := HoldText(l, 0), "the node that leads is short of connections, which says nothing about http://x: none left"; got != want {
+	if got, want := HoldText(l, "ann: repair", 0), "the node that leads is short of connections, which says nothing about http://x: none left"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 	target.Blocked = BlockedOf(&record.TargetRecord{}, egress.ClassRefused+": nobody listens")
-	if got, want := HoldText(l, 0), "no connection to http://x: the receiver refused the connection (nobody listens)"; got != want {
+	if got, want := HoldText(l, "ann: repair", 0), "no connection to http://x: the receiver refused the connection (nobody listens)"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
@@ -304,7 +304,7 @@ func TestOnlyRequestsWaitForAnswers(t *testing.T) {
 			Hold: sealanev1.SendHold_AT_MAX_IN_FLIGHT, OpenAttempts: 36, Limits: &sealanev1.LaneShare{MaxInFlight: 4},
 			Targets: []*sealanev1.LaneTarget{{InFlight: requests}},
 		}
-		if got := HoldText(l, 0); got != want {
+		if got := HoldText(l, "ann: repair", 0); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

@@ -90,15 +90,16 @@ func ShowLoweredLimit(out *sealanev1.Circuit, limit uint32) {
 	}
 }
 
-// HoldText explains in one sentence what a lane is doing or why it is not sending, with the relevant numbers.
-func HoldText(l *sealanev1.Lane, clock policy.Time) string {
+// HoldText explains in one sentence what a lane is doing or why it is not sending, with the relevant numbers. by says
+// who has paused or closed it, as far as the caller may know.
+func HoldText(l *sealanev1.Lane, by string, clock policy.Time) string {
 	switch l.Hold {
 	case sealanev1.SendHold_SENDING:
 		return fmt.Sprintf("sending: %d in flight of %d", l.InFlight, l.GetLimits().GetMaxInFlight())
 	case sealanev1.SendHold_PAUSED:
-		return "paused by " + cmp.Or(l.GateActor, "nobody on record") + because(l.GateReason)
+		return "paused by " + by
 	case sealanev1.SendHold_CLOSED:
-		return "closed by " + cmp.Or(l.GateActor, "nobody on record") + because(l.GateReason)
+		return "closed by " + by
 	case sealanev1.SendHold_NOTHING_DUE:
 		if at := l.OldestDueAt; at != nil {
 			return "nothing is due before " + at.AsTime().UTC().Format(time.RFC3339) + in(at.AsTime(), clock)

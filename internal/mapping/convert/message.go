@@ -14,6 +14,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/phrase/failure"
+	"github.com/sealane/sealane/internal/phrase/frozen"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/query"
@@ -280,6 +281,7 @@ type line struct {
 	attempt    uint32
 	detail     string
 	actor      string
+	reason     string
 	operation  string
 }
 
@@ -310,6 +312,7 @@ func historyOf(v *query.MessageView, number uint16) []*sealanev1.HistoryEntry {
 			Attempt:     l.attempt,
 			Detail:      l.detail,
 			Actor:       l.actor,
+			Reason:      l.reason,
 			OperationId: PublicOperationID(l.operation),
 		}
 	}
@@ -356,6 +359,7 @@ func generationLines(v *query.GenerationView, add func(line)) {
 				attempt:    a.Number,
 				detail:     resolutionText(a, r),
 				actor:      r.Actor,
+				reason:     r.Reason,
 				operation:  r.OperationID,
 			})
 		}
@@ -373,9 +377,7 @@ func generationLines(v *query.GenerationView, add func(line)) {
 			l.actor = g.GivenUpBy
 		case record.ReasonCancelled: // GivenUpBy holds who cancelled it, and why
 			l.operation = g.CancelledIn
-			if g.GivenUpBy != "" {
-				l.detail += ": " + g.GivenUpBy
-			}
+			l.actor, l.reason = frozen.CutSignature(g.GivenUpBy)
 		}
 		add(l)
 	}
@@ -414,9 +416,6 @@ func resolutionText(a *record.Attempt, r *record.Resolution) string {
 	s := fmt.Sprintf("%s %s by %s", a.ShownSideEffect(r.SideEffect, &r.Evidence), r.Effect, r.Evidence.Rule)
 	if r.Override {
 		s += ", override"
-	}
-	if r.Reason != "" {
-		s += ": " + r.Reason
 	}
 	return s
 }

@@ -131,13 +131,6 @@ func (s *scope) prepare(part proto.Message) {
 		if detail := m.GetLedger().GetOutcome().GetEvidence().GetDetail(); s.answer(detail) != detail {
 			m.Known = slices.DeleteFunc(m.Known, func(fact string) bool { return strings.Contains(fact, detail) })
 		}
-	case *sealanev1.HistoryEntry:
-		decision, why, ok := strings.Cut(m.Detail, ": ")
-		if ok && s.foreign {
-			m.Detail = decision
-		} else if ok && m.Event == sealanev1.HistoryEvent_ENDED && s.limits&customer != 0 { // a cancellation
-			m.Detail = decision + ": " + s.attributed(why)
-		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package hide
 
 import (
+	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -8,6 +9,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/sealane/sealane/internal/base/access"
+	"github.com/sealane/sealane/internal/phrase/frozen"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -81,13 +83,9 @@ func TestHotCallsAreNotCopied(t *testing.T) {
 func TestProse(t *testing.T) {
 	s := new(Filter).scopeOf(callerWith("acme", access.Reader))
 	for text, want := range map[string]string{
-		"paused by staff: INC. 1: x":                      "paused by (hidden)",
-		"paused by me: for a day":                         "paused by me: for a day",
-		"closed by portal:staff:Ann Lee: gone":            "closed by portal:(hidden):Ann Lee: gone",
-		"Nothing is sent: closed by staff: INC.":          "Nothing is sent: closed by (hidden)",
-		"The destination is PAUSED by staff: INC.":        "The destination is PAUSED by (hidden)",
 		"msg_1 was purged by staff: INC":                  "msg_1 was purged by (hidden)",
-		"d slot 0 was paused by an operator":              "d slot 0 was paused by an operator",
+		"1 refused: msg_1 was purged by me: a test":       "1 refused: msg_1 was purged by me: a test",
+		"msg_1 was purged by : INC":                       "msg_1 was purged by (hidden)",
 		"cancelled by operation op-1: INC":                "cancelled by operation op-1",
 		"the connection was closed by the peer":           "the connection was closed by the peer",
 		"no connection to https://a.example/T0K: refused": "no connection to https://a.example/(hidden): refused",
@@ -97,4 +95,46 @@ func TestProse(t *testing.T) {
 			t.Errorf("%q is shown as %q, want %q", text, got, want)
 		}
 	}
+}
+
+func TestSigned(t *testing.T) {
+	customer, operator := callerWith("acme", access.Reader), callerWith("default", access.Reader)
+	for _, c := range []struct {
+		caller              *access.Caller
+		actor, reason, want string
+	}{
+		{operator, "staff", "INC. 1: x", "staff: INC. 1: x"},
+		{operator, "staff", "", "staff"},
+		{customer, "staff", "INC. 1: x", "(hidden)"},
+		{customer, "me", "for a day", "me: for a day"},
+		{customer, "portal:staff:Ann Lee", "gone", "portal:(hidden):Ann Lee: gone"},
+		{customer, "", "INC", "(hidden)"},
+		{nil, "staff", "INC", "(hidden)"},
+	} {
+		if got := Signed(c.caller, c.actor, c.reason); got != c.want {
+			t.Errorf("%q with the reason %q is shown as %q, want %q", c.actor, c.reason, got, c.want)
+		}
+	}
+}
+
+// FuzzStoredSentences checks the parsers of package frozen where it matters: no reason can make an operator's words
+// show.
+func FuzzStoredSentences(f *testing.F) {
+	for _, reason := range []string{"", "INC", "a: b", "x was purged by me: y", "cancelled by operation z: \n"} {
+		f.Add(reason)
+	}
+	s := new(Filter).scopeOf(callerWith("acme", access.Reader))
+	f.Fuzz(func(t *testing.T, reason string) {
+		for _, write := range []func(reason string) string{
+			func(reason string) string { return frozen.Purged("msg_1", "staff", reason) },
+			func(reason string) string { return frozen.Cancelled("op-1", reason) },
+		} {
+			if got := s.prose(write(reason)); got != s.prose(write("")) || strings.Contains(got, "staff") {
+				t.Errorf("%q is shown as %q", write(reason), got)
+			}
+		}
+		if actor, got := frozen.CutSignature(frozen.Signature("staff", reason)); actor != "staff" || got != reason {
+			t.Errorf("the signature with %q is read as %q and %q", reason, actor, got)
+		}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/sealane/sealane/internal/base/access"
+	"github.com/sealane/sealane/internal/phrase/frozen"
 	"github.com/sealane/sealane/internal/secrecy/conceal"
 	"github.com/sealane/sealane/internal/secrecy/redact"
 	"github.com/sealane/sealane/shard/query"
@@ -17,12 +18,6 @@ var (
 	webURL      = regexp.MustCompile(`(?i)^https?://`)
 	// quotedURL matches a URL in a sentence, without the punctuation after it.
 	quotedURL = regexp.MustCompile(`(?i)https?://\S*[^\s:;,.)]`)
-	// quotedActor matches the ways in which a node names an actor, which a reason may follow to the end of the text.
-	// Some of these texts are stored, so they cannot be composed for each caller.
-	quotedActor = regexp.MustCompile(
-		`(?s)(^(?:Nothing is sent: )?(?:paused|closed)|^The destination is [A-Z]+| was (?:paused|purged)) by (.+)$`)
-	// quotedCancellation matches the reason of an operation that has cancelled another. The text names no actor.
-	quotedCancellation = regexp.MustCompile(`(?s)^(cancelled by operation \S+): .*`)
 )
 
 // withoutPath replaces the path and query of a URL, if it has any.
@@ -137,16 +132,22 @@ func (s scope) reason(text string) string {
 	return text
 }
 
-// attributed hides a text of the form "ACTOR: REASON" unless the caller may see its actor.
-func (s scope) attributed(text string) string {
-	name, _, _ := strings.Cut(text, ": ")
-	shown := s.actor(name)
-	if name == "" || shown == conceal.Hidden {
+// Signed returns "ACTOR: REASON" as a caller may see it. It is the only way in which a sentence of a response may name
+// an actor, and test/layering checks that. A nil caller sees neither.
+func Signed(caller *access.Caller, actor, reason string) string {
+	if caller == nil || actor == "" {
 		return conceal.Hidden
 	}
-	return shown + text[len(name):]
+	if caller.IsCustomer() {
+		actor = scope{view: &view{caller: caller}}.actor(actor)
+	}
+	if actor == conceal.Hidden || reason == "" {
+		return actor
+	}
+	return actor + ": " + reason
 }
 
+// prose hides the URLs in a sentence, and the actors and reasons in those that operations have stored.
 func (s scope) prose(text string) string {
 	if s.limits&noEditor != 0 {
 		text = quotedURL.ReplaceAllStringFunc(text, func(url string) string { return withoutPath(url, conceal.Hidden) })
@@ -154,9 +155,12 @@ func (s scope) prose(text string) string {
 	if s.limits&customer == 0 {
 		return text
 	}
-	text = quotedCancellation.ReplaceAllString(text, "$1")
-	if at := quotedActor.FindStringSubmatchIndex(text); at != nil && text[at[4]:at[5]] != "an operator" {
-		text = text[:at[4]] + s.attributed(text[at[4]:at[5]]) + text[at[5]:]
+	if id, _, ok := frozen.CutCancelled(text); ok { // the text does not say who has written the reason
+		return strings.TrimSuffix(frozen.Cancelled(id, ""), ": ")
+	}
+	if words, signature, ok := frozen.CutPurged(text); ok {
+		actor, reason := frozen.CutSignature(signature)
+		return words + Signed(s.caller, actor, reason)
 	}
 	return text
 }

@@ -45,7 +45,7 @@ func (c *Checker) withEventType(attributes map[string]string, eventType string) 
 // TypePattern validates a listing's event type filter: a comma-separated list of event types or prefixes.
 func (c *Checker) TypePattern(field, pattern string) string {
 	if !ValidLabel(strings.TrimSuffix(strings.ReplaceAll(pattern, "*,", ","), "*")) {
-		c.Fail(field, "is %q, want an event type, or a prefix such as order.*", Clipped(pattern))
+		c.Fail(field, "is %q, which is neither a valid name nor a prefix such as order.*", Clipped(pattern))
 	}
 	return pattern
 }

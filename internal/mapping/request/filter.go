@@ -27,8 +27,10 @@ func (c *Checker) Choices(field string, m map[string]*structpb.ListValue) (all [
 		one := stream.Choice{Name: name}
 		at := field + "." + Clipped(name)
 		before := len(c.Violations)
-		if n := len(m[name].GetValues()); n == 0 || n > stream.MaxChoices {
-			c.Fail(at, "has %d values, want 1 to %d", n, stream.MaxChoices)
+		if n := len(m[name].GetValues()); n == 0 {
+			c.Fail(at, "needs a value")
+		} else if n > stream.MaxChoices {
+			c.Fail(at, "has %d values, the limit is %d", n, stream.MaxChoices)
 		}
 		for _, v := range m[name].GetValues() {
 			if len(c.Violations) > before {
@@ -60,7 +62,7 @@ func (c *Checker) EventTypes(field string, patterns []string) {
 	}
 	for i, pattern := range patterns {
 		if name := strings.TrimSuffix(pattern, ".*"); pattern != "*" && (name == "" || !ValidLabel(name)) {
-			c.Fail(fmt.Sprintf("%s[%d]", field, i), "is %q, want an event type, or a prefix such as order.*",
+			c.Fail(fmt.Sprintf("%s[%d]", field, i), "is %q, which is neither a valid name nor a prefix such as order.*",
 				Clipped(pattern))
 		}
 	}

@@ -1,8 +1,9 @@
-// Package failure puts error classes, and the reasons for which messages end, into words. The node's explanations and
-// the command line share them.
+// Package failure puts error classes, and the reasons for which messages end, into words. The node's explanations, the
+// command line, the console and the portal share them.
 package failure
 
 import (
+	"cmp"
 	"regexp"
 	"strings"
 )
@@ -10,84 +11,105 @@ import (
 const (
 	checkAddress = "check that the receiver runs, and that the destination has its address"
 	checkLog     = "look at the receiver's log"
-	checkQueue   = "check the destination's queue_url"
+	checkQueue   = "check the queue's URL"
+	permitEgress = "use a public one, or permit it in an egress rule"
+	permitKMS    = "permit kms:GenerateDataKey and kms:Decrypt"
 	lowerRate    = "lower the destination's lane.rate_per_second"
 )
 
 var statusClass = regexp.MustCompile(`^HTTP_\d+$`)
 
-// classes has what happened, and what to check.
-var classes = map[string]struct{ text, advice string }{
-	"DNS":              {"the host name could not be resolved", "check the host name in the destination"},
-	"DIAL_REFUSED":     {"the receiver refused the connection", checkAddress},
-	"DIAL_UNREACHABLE": {"the receiver could not be reached", checkAddress},
-	"DIAL_FAILED":      {"the receiver could not be reached", checkAddress},
-	"DIAL_TIMEOUT":     {"the receiver did not accept the connection in time", checkAddress},
-	"PROXY":            {"the proxy made no connection", "check the proxy of the nodes"},
-	"HEALTH_CHECK":     {"the receiver's health check failed", checkLog},
+// Words explain an error class. A customer may read all but check, so they name neither Sealane nor a node.
+type Words struct {
+	// Text says what happened. Each reader has its own words for {receiver} and {destination}.
+	Text string `json:"text"`
+	// Fix is what the owner of the receiver can do.
+	Fix string `json:"fix"`
+	// check is what an operator can do instead.
+	check string
+}
 
-	"ADDRESS_NOT_PERMITTED": {"the receiver has a private address", "use a public one, or permit it in an egress rule"},
-	"CONNECTIONS_EXHAUSTED": {"the node had no connection to spare", "raise the node's limit of open files"},
+// Classes has the words of each class. `make sdk` copies them to the console and the portal.
+var Classes = map[string]Words{
+	"DNS":              {"the host name could not be resolved", "", "check the host name in the destination"},
+	"DIAL_REFUSED":     {"{receiver} refused the connection", "", checkAddress},
+	"DIAL_UNREACHABLE": {"{receiver} could not be reached", "", checkAddress},
+	"DIAL_FAILED":      {"{receiver} could not be reached", "", checkAddress},
+	"DIAL_TIMEOUT":     {"{receiver} did not accept the connection in time", "", checkAddress},
+	"PROXY":            {"the proxy made no connection", "", "check the proxy of the nodes"},
+	"HEALTH_CHECK":     {"{receiver}'s health check failed", "", checkLog},
 
-	"TLS":                    {"the TLS handshake failed", "check the certificate; a port without TLS needs http://"},
-	"TLS_CLIENT_CERTIFICATE": {"the receiver did not accept the client certificate", "check the destination's tls"},
-	"TLS_IDENTITY_CHANGED":   {"the receiver's key is not the pinned one", "check the destination's tls.pin"},
-	"TLS_RENEGOTIATION":      {"the receiver asked for TLS renegotiation", "turn that off at the receiver"},
-	"SECRET_MISSING":         {"a secret of the destination is unusable", "give every node the variable or file"},
-	"OAUTH2_TOKEN":           {"the OAuth2 server gave no token", "check the token URL, the client ID and the secret"},
-	"AUTHENTICATION":         {"the receiver did not accept the credentials", "check those of the destination"},
-	"RESOURCE_UNUSABLE":      {"the topic or stream is missing or unsuitable", "create or correct it at the receiver"},
-	"MESSAGE_TOO_LARGE":      {"the message is too large for the receiver", "raise the receiver's limit"},
+	"ADDRESS_NOT_PERMITTED": {"{receiver} has a private address", "use a public one", permitEgress},
+	"CONNECTIONS_EXHAUSTED": {"the sender had no connection to spare", "", "raise the node's limit of open files"},
+
+	"TLS": {
+		"the TLS handshake failed", "check the certificate, the TLS version and the cipher suites",
+		"check the certificate; a port without TLS needs http://",
+	},
+	"TLS_CLIENT_CERTIFICATE": {"{receiver} did not accept the client certificate", "", "check the destination's tls"},
+	"TLS_IDENTITY_CHANGED":   {"{receiver}'s key is not the pinned one", "", "check the destination's tls.pin"},
+	"TLS_RENEGOTIATION":      {"{receiver} asked for TLS renegotiation", "turn that off at {receiver}", ""},
+	"SECRET_MISSING":         {"a secret of the destination is unusable", "", "give every node the variable or file"},
+
+	"OAUTH2_TOKEN":      {"the OAuth2 server gave no token", "check the token URL, the client ID and the secret", ""},
+	"AUTHENTICATION":    {"{receiver} did not accept the credentials", "", "check those of the destination"},
+	"RESOURCE_UNUSABLE": {"the topic or stream is missing or unsuitable", "create or correct it at {receiver}", ""},
+	"MESSAGE_TOO_LARGE": {"the message is too large for {receiver}", "raise {receiver}'s limit", ""},
 
 	// These are the subclasses of TLS.
-	"TLS_EXPIRED":    {"the TLS handshake failed on an expired certificate", ""},
-	"TLS_PLAIN_PORT": {"the TLS handshake failed on a port without TLS", ""},
-	"TLS_UNTRUSTED":  {"the TLS handshake failed on an untrusted certificate or a missing intermediate", ""},
-	"TLS_WRONG_NAME": {"the TLS handshake failed on a certificate for another host", ""},
+	"TLS_EXPIRED":    {"the TLS handshake failed on an expired certificate", "", ""},
+	"TLS_PLAIN_PORT": {"the TLS handshake failed on a port without TLS", "check the URL's port", ""},
+	"TLS_UNTRUSTED":  {"the TLS handshake failed on an untrusted certificate or a missing intermediate", "", ""},
+	"TLS_WRONG_NAME": {"the TLS handshake failed on a certificate for another host", "", ""},
 
-	"TIMEOUT": {"the receiver did not answer in time", "speed it up, or raise the timeout of the destination"},
+	"TIMEOUT": {"{receiver} did not answer in time", "", "speed it up, or raise the timeout of the destination"},
 
-	"CONNECTION_LOST":               {"the connection was lost before an answer came", checkLog},
-	"CONNECTION_CLOSED_BEFORE_SEND": {"the receiver closed the connection before the request was sent", ""},
-	"RESPONSE_GARBLED":              {"the answer was not valid HTTP", checkAddress},
-	"RECOVERY":                      {"Sealane interrupted the attempt, as at a change of leader", ""},
-	"WITHDRAWN":                     {"Sealane withdrew the attempt before it was sent", ""},
-	"NACK":                          {"a consumer gave it back", ""},
-	"RELEASED":                      {"a consumer released it", ""},
-	"LEASE_ENDED":                   {"its lease ended without an ack", ""},
+	"CONNECTION_LOST":               {"the connection was lost before an answer came", "", checkLog},
+	"CONNECTION_CLOSED_BEFORE_SEND": {"{receiver} closed the connection before the request was sent", "", ""},
+	"RESPONSE_GARBLED":              {"the answer was not valid HTTP", "", checkAddress},
+	"RECOVERY":                      {"the attempt was interrupted on the sender's side", "", ""},
+	"WITHDRAWN":                     {"the sender withdrew the attempt before it was sent", "", ""},
+	"NACK":                          {"a consumer gave it back", "", ""},
+	"RELEASED":                      {"a consumer released it", "", ""},
+	"LEASE_ENDED":                   {"its lease ended without an ack", "", ""},
 
-	"CHAT_THREAD_MISSING":  {"the Discord channel is a forum", "add ?thread_id= and the ID of a post to the URL"},
-	"CHAT_WEBHOOK_DELETED": {"the chat's webhook was deleted", "create a new one, set its URL, and run recover"},
+	"CHAT_THREAD_MISSING": {"the Discord channel is a forum", "add ?thread_id= and the ID of a post to the URL", ""},
+	"CHAT_WEBHOOK_DELETED": {
+		"the chat's webhook was deleted", "create a new one, and enter its URL",
+		"create a new one, set its URL, and run recover",
+	},
 
-	"SQS_ACCESS_DENIED":     {"SQS denied access", "permit sqs:SendMessage on the queue"},
-	"SQS_CREDENTIALS":       {"SQS did not accept the credentials", "check the access key and its secret"},
-	"SQS_EMPTY_PAYLOAD":     {"SQS takes no empty message", ""},
-	"SQS_INVALID_CHARACTER": {"the payload has bytes that SQS does not take", "have the destination send base64"},
-	"SQS_KMS":               {"SQS could not use the queue's KMS key", "permit kms:GenerateDataKey and kms:Decrypt"},
-	"SQS_MESSAGE_REFUSED":   {"SQS refused the message", ""},
-	"SQS_NODE_IDENTITY":     {"the node has no AWS credentials", "look at the node's log"},
-	"SQS_QUEUE_MISSING":     {"the queue was not found", checkQueue},
-	"SQS_REFUSED":           {"the request to SQS was refused", checkQueue},
-	"SQS_ROLE":              {"the role could not be assumed", "check its ARN and its trust policy"},
-	"SQS_ROLE_UNGUARDED":    {"the role does not demand the external ID", "add the ID to its trust policy"},
-	"SQS_SERVER_ERROR":      {"SQS answered with an error of its own", ""},
-	"SQS_THROTTLED":         {"SQS asked for fewer requests", lowerRate},
-	"SQS_TOO_LARGE":         {"the message is larger than SQS allows", ""},
-	"SQS_WRONG_DIGEST":      {"the answer did not confirm the message", checkQueue},
+	"SQS_ACCESS_DENIED":     {"SQS denied access", "permit sqs:SendMessage on the queue", ""},
+	"SQS_CREDENTIALS":       {"SQS did not accept the credentials", "check the access key and its secret", ""},
+	"SQS_EMPTY_PAYLOAD":     {"SQS takes no empty message", "", ""},
+	"SQS_INVALID_CHARACTER": {"the payload has bytes that SQS does not take", "have {destination} send base64", ""},
+	"SQS_KMS":               {"SQS could not use the queue's KMS key", permitKMS, ""},
+	"SQS_MESSAGE_REFUSED":   {"SQS refused the message", "", ""},
+	"SQS_NODE_IDENTITY":     {"the sender has no AWS credentials", "", "look at the node's log"},
+	"SQS_QUEUE_MISSING":     {"the queue was not found", checkQueue, ""},
+	"SQS_REFUSED":           {"the request to SQS was refused", checkQueue, ""},
+	"SQS_ROLE":              {"the role could not be assumed", "check its ARN and its trust policy", ""},
+	"SQS_ROLE_UNGUARDED":    {"the role does not demand the external ID", "add the ID to its trust policy", ""},
+	"SQS_SERVER_ERROR":      {"SQS answered with an error of its own", "", ""},
+	"SQS_THROTTLED":         {"SQS asked for fewer requests", "", lowerRate},
+	"SQS_TOO_LARGE":         {"the message is larger than SQS allows", "", ""},
+	"SQS_WRONG_DIGEST":      {"the answer did not confirm the message", checkQueue, ""},
 
 	// A message can expire behind these, although nothing has failed.
-	"PAUSED":       {"its destination was paused", ""},
-	"SWITCHED_OFF": {"its destination was switched off", ""},
-	"ORDERING_KEY": {"it waited behind an earlier message with the same ordering key", ""},
+	"PAUSED":       {"{destination} was paused", "", ""},
+	"SWITCHED_OFF": {"{destination} was switched off", "", ""},
+	"ORDERING_KEY": {"it waited behind an earlier message with the same ordering key", "", ""},
 }
+
+var forOperator = strings.NewReplacer("{receiver}", "the receiver", "{destination}", "its destination")
 
 // Text says what happened, in a clause such as "the receiver answered 401". It is empty for an empty class.
 func Text(class string) string {
 	if statusClass.MatchString(class) {
 		return "the receiver answered " + strings.TrimPrefix(class, "HTTP_")
 	}
-	if known, ok := classes[class]; ok || class == "" {
-		return known.text
+	if known, ok := Classes[class]; ok || class == "" {
+		return forOperator.Replace(known.Text)
 	}
 	return "the error was " + class
 }
@@ -96,7 +118,7 @@ func Text(class string) string {
 func Advice(class string) string {
 	switch strings.TrimPrefix(statusClass.FindString(class), "HTTP_") {
 	case "":
-		return classes[class].advice
+		return forOperator.Replace(cmp.Or(Classes[class].check, Classes[class].Fix))
 	case "301", "302", "303", "307", "308":
 		return "redirects are not followed, so give the destination the final URL"
 	case "401", "403":

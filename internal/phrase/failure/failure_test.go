@@ -1,8 +1,6 @@
 package failure
 
 import (
-	"os"
-	"regexp"
 	"strings"
 	"testing"
 )
@@ -17,7 +15,7 @@ func TestWords(t *testing.T) {
 		{"DIAL_REFUSED", "the receiver refused the connection", "runs"},
 		{"TIMEOUT", "the receiver did not answer in time", "timeout"},
 		{"TLS", "the TLS handshake failed", "certificate"},
-		{"SQS_QUEUE_MISSING", "the queue was not found", "queue_url"},
+		{"SQS_QUEUE_MISSING", "the queue was not found", "URL"},
 		{"HTTP_GATE", "the error was HTTP_GATE", ""},
 		{"401", "the error was 401", ""},
 	} {
@@ -30,20 +28,11 @@ func TestWords(t *testing.T) {
 	}
 }
 
-// The console words the classes for customers too, so it has a table of its own.
-func TestClassesOfTheConsoleHaveWords(t *testing.T) {
-	source, err := os.ReadFile("../../../web/src/lib/failures.ts")
-	if err != nil {
-		t.Fatal(err)
-	}
-	table, _, _ := strings.Cut(string(source), "};")
-	rows := regexp.MustCompile(`(?m)^  (\w+): `).FindAllStringSubmatch(table, -1)
-	if len(rows) == 0 {
-		t.Fatal("the console's table was not found")
-	}
-	for _, row := range rows {
-		if classes[row[1]].text == "" {
-			t.Errorf("the class %s has no words", row[1])
+// The portal shows these words to the customers of a platform, who know nothing of what runs it.
+func TestCustomersReadNothingOfTheNodes(t *testing.T) {
+	for class, w := range Classes {
+		if shown := w.Text + " " + w.Fix; strings.Contains(shown, "Sealane") || strings.Contains(shown, "node") {
+			t.Errorf("a customer would read of %s: %s", class, shown)
 		}
 	}
 }

@@ -8,13 +8,14 @@ import (
 
 	"github.com/agnivade/levenshtein"
 
+	"github.com/sealane/sealane/internal/phrase/warning"
 	"github.com/sealane/sealane/internal/stream"
 )
 
 // FilterWarnings returns a warning for each event-type pattern of a filter on this stream that is valid but probably
 // matches nothing. If the stream has no known event types, any type is assumed possible. endpoint says that the filter
 // belongs to an endpoint.
-func (d *Definition) FilterWarnings(field string, patterns []string, endpoint bool) (warnings []string) {
+func (d *Definition) FilterWarnings(field string, patterns []string, endpoint bool) (warnings warning.List) {
 	declared := namesOf(d.Stream.EventTypes)
 	if d.Stream.Notifications != "" {
 		declared = append(declared, stream.NotificationTypes...)
@@ -24,7 +25,8 @@ func (d *Definition) FilterWarnings(field string, patterns []string, endpoint bo
 	}
 	for i, pattern := range patterns {
 		if advice := typeAdvice(pattern, declared); advice != "" {
-			warnings = append(warnings, fmt.Sprintf("%s[%d] is %q, %s", field, i, pattern, advice))
+			at, problem := fmt.Sprintf("%s[%d]", field, i), fmt.Sprintf("is %q, %s", pattern, advice)
+			warnings = append(warnings, warning.About(warning.UnknownEventType, at, problem))
 		}
 	}
 	return warnings

@@ -119,10 +119,10 @@ func CommandResults(results []any) ([]*peerv1.CommandResult, error) {
 }
 
 // wireResult is the JSON form in which a control group's result is sent to another node. The receiver rebuilds the
-// error from the text of its sentinel.
+// error from the name of its sentinel.
 type wireResult struct {
 	Result catalog.Result
-	Kind   string              `json:",omitempty"` // text of the sentinel error that the result's error wraps, if any
+	Kind   string              `json:",omitempty"` // name of the sentinel error that the result's error wraps, if any
 	Text   string              `json:",omitempty"`
 	Quota  *catalog.QuotaError `json:",omitempty"`
 }
@@ -133,9 +133,9 @@ func encodeCatalogResult(r *catalog.Result) ([]byte, error) {
 		t.Text = r.Err.Error()
 		t.Result.Err = nil
 		t.Quota, _ = errors.AsType[*catalog.QuotaError](r.Err)
-		for _, sentinel := range catalog.Errors() {
-			if errors.Is(r.Err, sentinel) {
-				t.Kind = sentinel.Error()
+		for _, sentinel := range catalog.Rejections {
+			if errors.Is(r.Err, sentinel.Err) {
+				t.Kind = sentinel.Name
 			}
 		}
 	}
@@ -164,9 +164,9 @@ func catalogResult(m *peerv1.CommandResult) (any, error) {
 		t.Result.Err = &remoteVerdict{t.Quota, t.Text}
 		return &t.Result, nil
 	}
-	for _, sentinel := range catalog.Errors() {
-		if sentinel.Error() == t.Kind {
-			t.Result.Err = &remoteVerdict{sentinel, t.Text}
+	for _, sentinel := range catalog.Rejections {
+		if sentinel.Name == t.Kind {
+			t.Result.Err = &remoteVerdict{sentinel.Err, t.Text}
 			return &t.Result, nil
 		}
 	}

@@ -34,7 +34,9 @@ func (s *Service) revokeFileKey(
 		s.logChange(ctx, "a key of the file of principals was revoked", m.GetReason(), "id", m.GetId())
 	}
 	key, err := s.fileKeyOf(grants[at])
-	return &sealanev1.RevokeApiKeyResponse{ApiKey: key, Unchanged: !r.Changed, Warnings: warnings}, err
+	out := &sealanev1.RevokeApiKeyResponse{ApiKey: key, Unchanged: !r.Changed}
+	out.Warnings, out.CodedWarnings = warnings.Split()
+	return out, err
 }
 
 func (s *Service) fileKeyOf(g catalog.Grant) (*sealanev1.ApiKey, error) {

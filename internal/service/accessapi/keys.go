@@ -158,7 +158,9 @@ func (s *Service) RevokeApiKey(
 	if r.Changed {
 		s.logChange(ctx, "an API key was revoked", m.GetReason(), "namespace", r.APIKey.Namespace, "id", m.GetId())
 	}
-	return &sealanev1.RevokeApiKeyResponse{ApiKey: apiKeyOf(r.APIKey), Unchanged: !r.Changed, Warnings: warnings}, nil
+	out := &sealanev1.RevokeApiKeyResponse{ApiKey: apiKeyOf(r.APIKey), Unchanged: !r.Changed}
+	out.Warnings, out.CodedWarnings = warnings.Split()
+	return out, nil
 }
 
 // checkRevocable returns an error unless the caller may revoke the stored key with this ID. Another tenant's key is

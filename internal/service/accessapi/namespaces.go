@@ -162,11 +162,12 @@ func (s *Service) RevokeNamespace(
 	if err := access.From(ctx).MayRevokeAll(s.groups.ControlState(), m.GetName()); err != nil {
 		return nil, err
 	}
-	r, warnings, err := s.revoke(ctx, &catalog.RevokeNamespace{
+	r, unconfirmed, err := s.revoke(ctx, &catalog.RevokeNamespace{
 		Name:   m.GetName(),
 		Actor:  auth.ActorOf(ctx),
 		Reason: m.GetReason(),
 	})
+	warnings, coded := unconfirmed.Split()
 	inFile := s.callers.FileNamespaces()
 	if slices.Contains(inFile, m.GetName()) {
 		warnings = append(warnings, stillInFile)
@@ -181,9 +182,10 @@ func (s *Service) RevokeNamespace(
 		s.logChange(ctx, "a namespace was revoked", m.GetReason(), "namespace", m.GetName())
 	}
 	return &sealanev1.RevokeNamespaceResponse{
-		Namespace: s.namespaceOf(r.Namespace, inFile),
-		Unchanged: !r.Changed,
-		Warnings:  warnings,
+		Namespace:     s.namespaceOf(r.Namespace, inFile),
+		Unchanged:     !r.Changed,
+		Warnings:      warnings,
+		CodedWarnings: coded,
 	}, nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/sealane/sealane/internal/management/usage"
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/mapping/request"
+	"github.com/sealane/sealane/internal/phrase/warning"
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
@@ -62,14 +63,15 @@ func (s *Service) begin(ctx context.Context, c *request.Checker) error {
 
 // revoke proposes a revocation and waits until the other nodes enforce it. The returned warning names the nodes that
 // did not confirm.
-func (s *Service) revoke(ctx context.Context, c catalog.Command) (r catalog.Result, warnings []string, err error) {
+func (s *Service) revoke(ctx context.Context, c catalog.Command) (r catalog.Result, warnings warning.List, err error) {
 	if r, err = s.groups.Control.Do(ctx, c); err != nil {
 		return r, nil, err
 	}
 	behind, err := s.reader.NodesBehind(r.Index)
 	if len(behind) > 0 {
-		warnings = []string{"not confirmed by " + strings.Join(behind, ", ") +
-			": a node that is running but cut off accepts revoked keys until it catches up"}
+		text := "not confirmed by " + strings.Join(behind, ", ") +
+			": a node that is running but cut off accepts revoked keys until it catches up"
+		warnings = warning.List{{Code: warning.NotConfirmed, Subjects: behind, Text: text}}
 	}
 	return r, warnings, err
 }

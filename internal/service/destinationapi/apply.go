@@ -23,6 +23,7 @@ import (
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/mapping/sealing"
+	"github.com/sealane/sealane/internal/phrase/warning"
 	"github.com/sealane/sealane/internal/rules"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -140,6 +141,7 @@ func (s *Service) UpdateDestination(
 		Unchanged:       out.GetUnchanged(),
 		CreatedAt:       out.GetCreatedAt(),
 		Warnings:        out.GetWarnings(),
+		CodedWarnings:   out.GetCodedWarnings(),
 		RetrySpan:       out.GetRetrySpan(),
 		GeneratedSecret: out.GetGeneratedSecret(),
 		Repin:           out.GetRepin(),
@@ -219,7 +221,7 @@ func (s *Service) applyOnce(
 		return nil, err
 	}
 	out.GeneratedSecret = p.generated
-	out.Warnings = append(out.Warnings, p.warnings...)
+	out.Warnings, out.CodedWarnings = append(warning.Uncoded(out.Warnings...), p.warnings...).Split()
 	if c.setsSwitch && out.Unchanged {
 		out.Warnings = append(out.Warnings, alreadyOffWarning(&p.cmd.Spec)...)
 	}
@@ -230,7 +232,7 @@ func (s *Service) applyOnce(
 type planned struct {
 	cmd       *catalog.ApplyDestination
 	generated string // the signing secret, if there is a new one
-	warnings  []string
+	warnings  warning.List
 	removed   uint64 // the stored messages that a shorter retention removes at once
 }
 
@@ -302,7 +304,8 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 		return nil, err
 	}
 	if !c.unattended {
-		warnings = append(warnings, s.changeWarnings(ctx, c, base, &sealed, &cmd.Spec)...)
+		warnings = append(warnings, warning.Uncoded(s.changeWarnings(ctx, c, base, &sealed, &cmd.Spec)...)...)
+		warnings = append(warnings, workflowWarning(base.current.GetHttp(), sealed.Destination.GetHttp())...)
 	}
 	p := &planned{cmd: cmd, generated: sealed.Generated, warnings: warnings}
 	if base.current != nil {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/sealane/sealane/internal/delivery/chat"
+	"github.com/sealane/sealane/internal/phrase/warning"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -27,11 +28,12 @@ func defaultsFor(d, defaults *sealanev1.Destination) *sealanev1.Destination {
 
 // workflowWarning warns about a new URL that may be a Teams workflow's, and has no format. Such a workflow answers 202
 // to any JSON, so no attempt would show the mistake.
-func workflowWarning(current, next *sealanev1.HttpTarget) []string {
+func workflowWarning(current, next *sealanev1.HttpTarget) warning.List {
 	unchanged := current.GetUrl() == next.GetUrl() && current.GetFormat() == next.GetFormat()
 	if unchanged || next.GetFormat() != "" || !chat.IsWorkflow(next.GetUrl()) {
 		return nil
 	}
-	return []string{"http.format is not set, so the payload is sent as it is; if the URL is a Teams workflow's, " +
-		"it accepts each event and posts nothing unless the format is teams"}
+	const problem = "is not set, so the payload is sent as it is; if the URL is a Teams workflow's, " +
+		"it accepts each event and posts nothing unless the format is teams"
+	return warning.List{warning.About(warning.FormatMissing, "http.format", problem)}
 }

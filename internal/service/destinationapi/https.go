@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sealane/sealane/internal/base/access"
 	"github.com/sealane/sealane/internal/mapping/adapter/httpkind"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/secrecy/credential"
@@ -29,19 +30,22 @@ func (s *Service) checkHTTPS(ctx context.Context, base *editBase, d *sealanev1.D
 		}
 		// A check that goes where the events go exposes nothing more.
 		if !f.isCheck || !credential.SameOrigin(f.url, d.GetHttp().GetUrl()) {
-			c.Fail(f.path, "%s", s.httpsRefusal(base, f.url))
+			c.Fail(f.path, "%s", s.httpsRefusal(ctx, base, f.url))
 		}
 	}
 	return c.Err()
 }
 
 // httpsRefusal says what is wrong with a URL that https_only forbids. It continues a sentence about the URL's field.
-func (s *Service) httpsRefusal(base *editBase, address string) string {
+func (s *Service) httpsRefusal(ctx context.Context, base *editBase, address string) string {
+	// The platform's settings mean nothing to the user of a portal.
+	if caller, ok := access.Find(ctx); ok && caller.Link != nil {
+		return "must begin with https://"
+	}
 	const needsHTTPS = "must begin with https://, since the platform sends events "
 	if base.platform.Settings.GetHttpsOnly() {
 		return needsHTTPS + "only over TLS (https_only)"
 	}
-	// The portal has refused a private address before, so its users do not get to see the rule.
 	if remedy, _ := httpkind.RefusesURL(s.cfg, base.Namespace, address); remedy != "" {
 		return "leads to a private address, which the nodes permit only with " + remedy
 	}

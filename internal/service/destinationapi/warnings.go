@@ -35,7 +35,6 @@ func (s *Service) changeWarnings(
 		}
 		list = append(list, warning)
 	}
-	list = append(list, workflowWarning(base.current.GetHttp(), next.Destination.GetHttp())...)
 	list = append(list, s.twinWarning(ctx, base.Namespace, spec)...)
 	if base.current == nil {
 		if spec.SwitchedOff && next.Destination.GetNamespace() != "" { // the definition was read, and not written

@@ -22,6 +22,7 @@ import (
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/mapping/request"
+	"github.com/sealane/sealane/internal/phrase/frozen"
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
@@ -227,7 +228,7 @@ func (s *Service) Cancel(ctx context.Context, m *sealanev1.CancelRequest) (*seal
 		return nil, err
 	}
 	// The actor also decides whether a customer sees the reason.
-	reason := strings.TrimSuffix(auth.ActorOf(ctx)+": "+m.GetReason(), ": ")
+	reason := strings.TrimSuffix(frozen.Signature(auth.ActorOf(ctx), m.GetReason()), ": ")
 	res, err := r.Do(ctx, replication.Client, &command.Cancel{ID: id, Generation: m.GetGeneration(), Reason: reason})
 	if err == nil {
 		err = res.Err()

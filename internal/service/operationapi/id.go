@@ -10,6 +10,7 @@ import (
 	"github.com/sealane/sealane/internal/base/auth"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/mapping/convert"
+	"github.com/sealane/sealane/internal/phrase/frozen"
 )
 
 // Callers choose operation IDs, so each namespace has its own ID space, and so does the cluster. Otherwise the second
@@ -39,13 +40,10 @@ func registeredFor(registered string) string {
 // publicDetail returns an operation's detail as callers see it. The detail of a cancelled operation holds the
 // registered ID of the cancellation, which no call accepts.
 func publicDetail(detail string) string {
-	const cancelledBy = "cancelled by operation "
-	rest, cancelled := strings.CutPrefix(detail, cancelledBy)
-	id, reason, complete := strings.Cut(rest, ": ")
-	if !cancelled || !complete {
-		return detail
+	if id, reason, ok := frozen.CutCancelled(detail); ok {
+		return frozen.Cancelled(convert.PublicOperationID(id), reason)
 	}
-	return cancelledBy + convert.PublicOperationID(id) + ": " + reason
+	return detail
 }
 
 // findOperation looks an operation ID up in the caller's namespace, and then among the cluster operations. It returns

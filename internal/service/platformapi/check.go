@@ -20,7 +20,7 @@ import (
 	"github.com/sealane/sealane/internal/base/config"
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/internal/mapping/request"
-	"github.com/sealane/sealane/internal/phrase/shorter"
+	"github.com/sealane/sealane/internal/phrase/warning"
 	"github.com/sealane/sealane/internal/phrase/wording"
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/secrecy/credential"
@@ -82,13 +82,14 @@ func (s *Service) validate(ctx context.Context, given *sealanev1.Platform) (*sea
 }
 
 // shorterGrace warns if a definition shortens the time in which a deleted namespace can be restored.
-func shorterGrace(last, next *sealanev1.Platform) []string {
+func shorterGrace(last, next *sealanev1.Platform) warning.List {
 	from, to := definitions.DeletionGrace(last), definitions.DeletionGrace(next)
 	if to >= from {
 		return nil
 	}
 	const effect = "a namespace that is deleted from now on is gone after that time; earlier deletions keep their grace"
-	return []string{shorter.Warning("deletion_grace", input.FormatDuration(from), input.FormatDuration(to), effect)}
+	problem := warning.Shortened(input.FormatDuration(from), input.FormatDuration(to), effect)
+	return warning.List{warning.About(warning.RemovesSooner, "deletion_grace", problem)}
 }
 
 func checkGrace(c *request.Checker, given *durationpb.Duration) (warnings []string) {

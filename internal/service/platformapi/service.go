@@ -70,7 +70,8 @@ func (s *Service) ApplyPlatform(
 			return nil, apierr.Violated(apierr.ErrVersionMismatch, "if_version", text)
 		}
 		changes.KeepOrder(next, last.Settings)
-		out.Warnings = slices.Concat(changeWarnings(last, next), shorterGrace(last.Settings, next), warnings)
+		out.Warnings, out.CodedWarnings = shorterGrace(last.Settings, next).Split()
+		out.Warnings = slices.Concat(changeWarnings(last, next), out.Warnings, warnings)
 		out.Unchanged = last.Version > 0 && proto.Equal(last.Settings, next)
 		if out.Unchanged {
 			return nil, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/sealane/sealane/internal/mapping/changes"
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/mapping/request"
+	"github.com/sealane/sealane/internal/phrase/warning"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -68,26 +69,24 @@ func (c *call) applyEndpoint(
 		kept.SwitchedOff = cmp.Or(want.SwitchedOff, current.SwitchedOff)
 		done, err := c.change(current, kept, m.IfVersion)
 		out = &sealanev1.ApplyDestinationResponse{
-			Name:      name,
-			Version:   done.GetVersion(),
-			Unchanged: done.GetUnchanged(),
-			CreatedAt: done.GetCreatedAt(),
-			Warnings:  done.GetWarnings(),
+			Name:          name,
+			Version:       done.GetVersion(),
+			Unchanged:     done.GetUnchanged(),
+			CreatedAt:     done.GetCreatedAt(),
+			CodedWarnings: done.GetCodedWarnings(),
 		}
 		return err
 	})
 	if err == nil {
-		out.Warnings = customerWarnings(out.Warnings)
+		out.Warnings, out.CodedWarnings = customerWarnings(out.CodedWarnings).Split()
 	}
 	return out, err
 }
 
 // customerWarnings returns only the warnings about the customer's choice of event types and format. Other warnings may
 // reveal the platform's settings.
-func customerWarnings(all []string) []string {
-	return slices.DeleteFunc(all, func(w string) bool {
-		return !strings.HasPrefix(w, "subscribe.event_types[") && !strings.HasPrefix(w, "http.format is not set")
-	})
+func customerWarnings(all warning.List) warning.List {
+	return all.With(warning.UnknownEventType, warning.FormatMissing)
 }
 
 var errNameTaken = forbidden("name", "is taken; choose another")
@@ -108,7 +107,7 @@ func (c *call) updateEndpoint(
 		return err
 	})
 	if err == nil {
-		out.Warnings = customerWarnings(out.Warnings)
+		out.Warnings, out.CodedWarnings = customerWarnings(out.CodedWarnings).Split()
 	}
 	return out, err
 }

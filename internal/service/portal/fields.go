@@ -75,8 +75,9 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 
 	"ListDestinationsResponse":  "destinations next_page_token",
 	"GetDestinationResponse":    "destination",
-	"ApplyDestinationResponse":  "name version unchanged created_at generated_secret warnings",
-	"UpdateDestinationResponse": "name version unchanged created_at warnings",
+	"ApplyDestinationResponse":  "name version unchanged created_at generated_secret warnings coded_warnings",
+	"UpdateDestinationResponse": "name version unchanged created_at warnings coded_warnings",
+	"Warning":                   "code subjects text",
 	"DeleteDestinationResponse": "operation",
 	"RotateSecretResponse":      "name version unchanged generated_secret previous_secret_expires_at",
 	"RevealSecretResponse":      "secret version secrets",

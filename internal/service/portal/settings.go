@@ -83,7 +83,7 @@ func (d *draft) needOffer(offer, field string, hasIt bool) error {
 	if hasIt || slices.Contains(d.platform.GetPortal().GetOffers(), offer) {
 		return nil
 	}
-	return forbidden(field, notSettable)
+	return forbidden(field, "is not offered by the provider")
 }
 
 // checkPublic refuses a new URL that the nodes would not connect to.

@@ -8,8 +8,10 @@ import (
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/base/access"
 	"github.com/sealane/sealane/internal/mapping/adapter/kinds"
 	"github.com/sealane/sealane/internal/mapping/convert"
+	"github.com/sealane/sealane/internal/mapping/hide"
 	"github.com/sealane/sealane/internal/service/queryapi"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
@@ -199,11 +201,11 @@ func (p *preflight) laneReady() (*sealanev1.PreflightAnswer, error) {
 	switch {
 	case l.GetGate() != sealanev1.Gate_OPEN:
 		reason := cmp.Or(l.GetGateReason(), "no reason was given")
-		gate := l.GetGate().String()
-		if l.GetGateActor() != "" {
-			gate += " by " + l.GetGateActor() // package hide decides by the actor who sees the reason
+		if l.GetGateActor() == "" {
+			return p.newAnswer(q, no, nil, "The destination is %s: %s.", l.GetGate(), reason), nil
 		}
-		return p.newAnswer(q, no, nil, "The destination is %s: %s.", gate, reason), nil
+		by := hide.Signed(access.From(p.ctx), l.GetGateActor(), reason)
+		return p.newAnswer(q, no, nil, "The destination is %s by %s.", l.GetGate(), by), nil
 	case l.GetHold() == sealanev1.SendHold_SWITCHED_OFF, l.GetHold() == sealanev1.SendHold_PAUSED:
 		return p.newAnswer(q, no, nil, "Nothing is sent: %s.", l.GetHoldExplanation()), nil
 	case stream.IsSubscription(p.before.Message.Destination):

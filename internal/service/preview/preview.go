@@ -153,6 +153,7 @@ func (r *rehearsal) preview(ctx context.Context, d *sealanev1.DefinitionRequest)
 type applied interface {
 	GetUnchanged() bool
 	GetWarnings() []string
+	GetCodedWarnings() []*sealanev1.Warning
 }
 
 // call makes one apply call of a rehearsal. given is the definition in its request.
@@ -177,9 +178,10 @@ func call[Request any, Response applied](
 		return nil, err
 	}
 	out := &sealanev1.DefinitionPreview{
-		Kind:      strings.ToLower(string(given.ProtoReflect().Descriptor().Name())),
-		Unchanged: response.GetUnchanged(),
-		Warnings:  response.GetWarnings(),
+		Kind:          strings.ToLower(string(given.ProtoReflect().Descriptor().Name())),
+		Unchanged:     response.GetUnchanged(),
+		Warnings:      response.GetWarnings(),
+		CodedWarnings: response.GetCodedWarnings(),
 	}
 	if !r.findUnchanged {
 		out.Changes = change.Show(given)

@@ -101,7 +101,8 @@ func LaneOf(ctx context.Context, v *read.View, l *record.LaneRecord) (*sealanev1
 	if d.SwitchedOff && l.Gate != lane.GateClosed {
 		convert.ShowSwitchedOff(out)
 	}
-	out.HoldExplanation = convert.HoldText(out, v.Now) + convert.FailureText(out, l.Health.ErrorClass)
+	by := sendstatus.For(ctx, v.Groups()).Signed(l.GateActor, out.GateReason)
+	out.HoldExplanation = convert.HoldText(out, by, v.Now) + convert.FailureText(out, l.Health.ErrorClass)
 	if err := showStatus(ctx, v, l, &d, out); err != nil {
 		return nil, err
 	}
@@ -118,7 +119,7 @@ func showStatus(
 	}
 	if wide := finder.Namespace(l.Namespace); len(wide) > 0 && l.Gate != lane.GateClosed {
 		out.Hold = sealanev1.SendHold_PAUSED
-		out.HoldExplanation = sendstatus.Clause(wide[0])
+		out.HoldExplanation = finder.Clause(wide[0])
 	}
 	if !l.Leased() {
 		out.SendStatus = finder.Destination(v, l, d, out)

@@ -74,7 +74,7 @@ func (s *Service) GetOverview(
 	}
 	out := &sealanev1.GetOverviewResponse{}
 	out.Stops = sendstatus.For(ctx, s.groups).Namespace(auth.NamespaceOf(ctx))
-	if out.Paused, err = s.whyPaused(out.Stops, m.GetAllNamespaces()); err != nil {
+	if out.Paused, err = s.whyPaused(ctx, out.Stops, m.GetAllNamespaces()); err != nil {
 		return nil, err
 	}
 	var views []*read.View
@@ -92,11 +92,11 @@ func (s *Service) GetOverview(
 }
 
 // whyPaused puts the stops of the caller's namespace into words. With all, it also names the paused namespaces.
-func (s *Service) whyPaused(stops []*sealanev1.Stop, all bool) (why string, err error) {
+func (s *Service) whyPaused(ctx context.Context, stops []*sealanev1.Stop, all bool) (why string, err error) {
 	var reasons, paused []string
 	for _, stop := range stops {
 		if !all || stop.Cause != sealanev1.StopCause_NAMESPACE_PAUSED {
-			reasons = append(reasons, sendstatus.Clause(stop))
+			reasons = append(reasons, sendstatus.For(ctx, s.groups).Clause(stop))
 		}
 	}
 	if all {

@@ -209,7 +209,7 @@ func (t *tracer) addMessages(
 		if !stream.IsKey(m.GetDestination()) {
 			fate.Destination = m.GetDestination()
 		}
-		fate.Fate, fate.Explanation = fateOfMessage(m)
+		fate.Fate, fate.Explanation = fateOfMessage(m, false)
 		if out.ErasedAt != nil && (fate.Fate == sealanev1.Fate_FAILED || fate.Fate == sealanev1.Fate_EXPIRED) {
 			fate.Fate = sealanev1.Fate_ERASED
 			fate.Explanation += " " + erasedText
@@ -250,11 +250,12 @@ func (t *tracer) waiting(ctx context.Context, m *sealanev1.MessageSummary) (w *s
 	return w, err
 }
 
-func fateOfMessage(m *sealanev1.MessageSummary) (sealanev1.Fate_Value, string) {
+// fateOfMessage explains the state of a message. delivered says that another message has delivered its event.
+func fateOfMessage(m *sealanev1.MessageSummary, delivered bool) (sealanev1.Fate_Value, string) {
 	cause := failureText(m.GetLaneError(), m.GetLastErrorClass())
 	doubt := ""
-	if (m.GetPossibleDuplicate() || m.GetHadReceiverError()) && m.GetEarlierDeliveryAt() == nil {
-		doubt = doubtText
+	if (m.GetPossibleDuplicate() || m.GetHadReceiverError()) && m.GetEarlierDeliveryAt() == nil && !delivered {
+		doubt = " The receiver may have it all the same."
 	}
 	if m.GetEarlierDeliveryAt() != nil && m.GetReason() == sealanev1.TerminalReason_UNCERTAINTY_GIVEN_UP {
 		doubt = " The resend may have arrived all the same."
@@ -297,10 +298,7 @@ func repeatText(m *sealanev1.MessageSummary) string {
 	return text + " In another attempt, " + failure.Text(m.GetLastErrorClass()) + "."
 }
 
-const (
-	erasedText = "Its content was erased, and it is not sent any more."
-	doubtText  = " The receiver may have it all the same."
-)
+const erasedText = "Its content was erased, and it is not sent any more."
 
 // describe returns what the stream knows of the event.
 func (e *tracedEvent) describe() *sealanev1.EventTrace {

@@ -1,8 +1,6 @@
 package queryapi
 
 import (
-	"strings"
-
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
@@ -36,7 +34,7 @@ func noteOtherDeliveries(fates []*sealanev1.EventFate) {
 	for _, f := range fates {
 		failed := f.Fate == sealanev1.Fate_FAILED || f.Fate == sealanev1.Fate_EXPIRED
 		if id := deliveredBy[f.Message.GetDestination()]; failed && id != "" {
-			f.Explanation = strings.TrimSuffix(f.Explanation, doubtText)
+			_, f.Explanation = fateOfMessage(f.Message, true)
 			f.Explanation += " The event was delivered all the same, as " + id + "."
 		} else if id := f.Message.GetCoveredBy(); failed && id != "" {
 			f.Explanation += " It needs no replay, because " + id + " has taken the event over."

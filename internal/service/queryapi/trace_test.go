@@ -41,7 +41,7 @@ func TestFateOfMessage(t *testing.T) {
 			Attempts:          c.attempts,
 			PossibleDuplicate: c.duplicate,
 		}
-		fate, explanation := fateOfMessage(m)
+		fate, explanation := fateOfMessage(m, false)
 		if fate != c.want {
 			t.Errorf("%v: got %s, want %s", m, fate, c.want)
 		}

@@ -14,6 +14,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/base/access"
+	"github.com/sealane/sealane/internal/mapping/hide"
 	"github.com/sealane/sealane/internal/replica/group"
 )
 
@@ -131,12 +132,17 @@ func Has(status *sealanev1.SendStatus, causes ...sealanev1.StopCause_Value) bool
 	return slices.ContainsFunc(status.GetStops(), isWanted)
 }
 
+// Signed names who has set a stop, and why, as far as the caller may know.
+func (f Finder) Signed(actor, reason string) string {
+	return hide.Signed(f.caller, cmp.Or(actor, "nobody on record"), reason)
+}
+
 // Clause returns a stop as a part of a sentence, for the fields of a response that have only a text.
-func Clause(s *sealanev1.Stop) string {
+func (f Finder) Clause(s *sealanev1.Stop) string {
 	text := strings.ToLower(s.Explanation[:1]) + strings.TrimSuffix(s.Explanation[1:], ".")
 	switch {
-	case s.Cause == sealanev1.StopCause_PAUSED: // package hide knows this form
-		return "paused by " + s.Actor + ": " + s.Reason
+	case s.Cause == sealanev1.StopCause_PAUSED:
+		return "paused by " + f.Signed(s.Actor, s.Reason)
 	case s.Action != "" && s.Command != "":
 		return text + ", until `" + s.Command + "`"
 	}

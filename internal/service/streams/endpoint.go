@@ -15,6 +15,7 @@ import (
 	"github.com/sealane/sealane/internal/management/usage"
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/mapping/request"
+	"github.com/sealane/sealane/internal/phrase/warning"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/stream"
@@ -30,7 +31,8 @@ func (s *Subscriptions) Endpoints() Endpoints { return Endpoints{s.service} }
 
 // Plan adds to an ApplyDestination command the subscription that the definition's subscribe field asks for. Without
 // force, it refuses to move the endpoint off its stream if entries would be lost.
-func (s Endpoints) Plan(ctx context.Context, cmd *catalog.ApplyDestination, force bool) (warnings []string, err error) {
+func (s Endpoints) Plan(ctx context.Context, cmd *catalog.ApplyDestination, force bool) (_ warning.List, err error) {
+	var warnings []string
 	to, name := cmd.Spec.Subscribe, cmd.Spec.Name
 	if to == nil {
 		cmd.Accepted, err = s.Leave(ctx, cmd.Namespace, name, force)
@@ -80,9 +82,8 @@ func (s Endpoints) Plan(ctx context.Context, cmd *catalog.ApplyDestination, forc
 	spec.Name = t.named.NextKey(of.Spec.Name, name)
 	cmd.Subscription = &spec
 	filter := c.Filter(o)
-	return slices.Concat(warnings,
-		of.FilterWarnings("subscribe.event_types", to.EventTypes, true),
-		of.AttributeWarnings("subscribe.attributes", filter.AttributeNames(), true)), err
+	warnings = append(warnings, of.AttributeWarnings("subscribe.attributes", filter.AttributeNames(), true)...)
+	return append(warning.Uncoded(warnings...), of.FilterWarnings("subscribe.event_types", to.EventTypes, true)...), err
 }
 
 // mayOwn checks that an endpoint can own the subscription with its name. An existing subscription that already pushes

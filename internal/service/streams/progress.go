@@ -175,7 +175,7 @@ func (t *tally) addCursor(p *partition, name record.Part) error {
 	out.Blocked = cmp.Or(out.Blocked, c.Blocked)
 	if c.Type == stream.Push && p.view.AwaitsResume() { // under any other pause it goes on relaying
 		for _, s := range t.finder.Namespace(name.Namespace) {
-			out.Blocked = cmp.Or(out.Blocked, sendstatus.Clause(s))
+			out.Blocked = cmp.Or(out.Blocked, t.finder.Clause(s))
 		}
 	}
 	if name.Partition == 0 && c.OwnedUntil > p.view.Now {
@@ -202,7 +202,7 @@ func (t *tally) addStatus(p *partition, reader *query.GroupView) error {
 	t.out.SendStatus = sendstatus.Join(t.out.SendStatus, status)
 	for _, s := range t.out.SendStatus.Stops {
 		if s.Cause != sealanev1.StopCause_UNCERTAIN && s.Cause != sealanev1.StopCause_BEHIND {
-			t.out.Blocked = sendstatus.Clause(s)
+			t.out.Blocked = t.finder.Clause(s)
 			break
 		}
 	}

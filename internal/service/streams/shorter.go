@@ -10,7 +10,7 @@ import (
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/input"
-	"github.com/sealane/sealane/internal/phrase/shorter"
+	"github.com/sealane/sealane/internal/phrase/warning"
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/stream"
@@ -82,7 +82,7 @@ func trimmedAt(s *stream.Stream) uint64 {
 // sooner. last is nil for a new definition.
 func (s *service) shorterEntries(
 	ctx context.Context, last *definitions.Definition, spec *catalog.Destination,
-) (warnings []string) {
+) (warnings warning.List) {
 	for _, l := range s.entryLimits(last, spec) {
 		if !l.stricter() {
 			continue
@@ -100,7 +100,8 @@ func (s *service) shorterEntries(
 		} else if err == nil {
 			effect = fmt.Sprintf("up to %d of the stream's %d entries are removed at once", past, kept)
 		}
-		warnings = append(warnings, shorter.Warning(l.field, from, l.text(l.to), effect))
+		problem := warning.Shortened(from, l.text(l.to), effect)
+		warnings = append(warnings, warning.About(warning.RemovesSooner, l.field, problem))
 	}
 	return warnings
 }

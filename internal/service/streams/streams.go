@@ -52,13 +52,14 @@ func (s *Streams) apply(ctx context.Context, m *sealanev1.ApplyStreamRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	sooner := s.shorterEntries(ctx, t.last, &spec)
+	sooner, coded := s.shorterEntries(ctx, t.last, &spec).Split()
 	cmd := &catalog.ApplyDestination{Namespace: namespace, Spec: spec, Accepted: accepted}
 	v, changed, err := store(ctx, s.service, cmd, showStream)
 	if err != nil {
 		return nil, err
 	}
 	out := &sealanev1.ApplyStreamResponse{Name: t.name, Version: uint32(v.Version), Unchanged: !changed}
+	out.CodedWarnings = coded
 	if lost != "" {
 		out.Warnings = []string{"force was given, so " + lost}
 	}

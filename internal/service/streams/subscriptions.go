@@ -15,6 +15,7 @@ import (
 	"github.com/sealane/sealane/internal/mapping/changes"
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/mapping/request"
+	"github.com/sealane/sealane/internal/phrase/warning"
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/stream"
@@ -61,7 +62,7 @@ func (s *Subscriptions) apply(
 		return nil, err
 	}
 	if lost != "" {
-		warnings = append(warnings, "force was given, so "+lost)
+		warnings = append(warnings, warning.Uncoded("force was given, so "+lost)...)
 	}
 	if t.last != nil {
 		// An earlier release stored a written retention of 30 days like no choice, so it can be written again.
@@ -78,20 +79,18 @@ func (s *Subscriptions) apply(
 		return nil, err
 	}
 	if changed && t.last != nil && retriesDiffer(&t.last.Spec, &v.Spec) {
-		warnings = append(warnings, s.pinWarning(ctx, t.last)...)
+		warnings = append(warnings, warning.Uncoded(s.pinWarning(ctx, t.last)...)...)
 	}
-	warnings = append(warnings, s.retentionWarnings(ctx, given.GetStream(), t.name)...)
-	return &sealanev1.ApplySubscriptionResponse{
-		Name:      t.name,
-		Version:   uint32(v.Version),
-		Unchanged: !changed,
-		Warnings:  warnings,
-	}, nil
+	warnings = append(warnings, warning.Uncoded(s.retentionWarnings(ctx, given.GetStream(), t.name)...)...)
+	out := &sealanev1.ApplySubscriptionResponse{Name: t.name, Version: uint32(v.Version), Unchanged: !changed}
+	out.Warnings, out.CodedWarnings = warnings.Split()
+	return out, nil
 }
 
 func (s *Subscriptions) spec(
 	ctx context.Context, t target, given *sealanev1.Subscription,
-) (d catalog.Destination, warnings []string, err error) {
+) (d catalog.Destination, _ warning.List, err error) {
+	var warnings []string
 	var c request.Checker
 	if t.name == stream.DeadLetterView {
 		c.Fail("name", "is reserved: <stream>:%s names the dead letters of a stream", t.name)
@@ -136,7 +135,6 @@ func (s *Subscriptions) spec(
 		err = s.requireStart(ctx, of)
 	}
 	warnings = append(warnings, failureWarnings(o)...)
-	warnings = append(warnings, of.FilterWarnings("event_types", o.EventTypes, false)...)
 	filter := c.Filter(o)
 	warnings = append(warnings, of.AttributeWarnings("attributes", filter.AttributeNames(), false)...)
 	if o.EnableDlq != nil && !*o.EnableDlq {
@@ -149,7 +147,7 @@ func (s *Subscriptions) spec(
 				o.Stream, o.GetRetentionMaxlen()))
 	}
 	d.Name = t.named.NextKey(of.Spec.Name, t.name)
-	return d, warnings, err
+	return d, append(warning.Uncoded(warnings...), of.FilterWarnings("event_types", o.EventTypes, false)...), err
 }
 
 // requireStart refuses a new push subscription without a start option if its stream has entries. No default is safe:

@@ -17,7 +17,7 @@ export class Api {
 
   /** Revokes a key and ends its open streams. Roles as for CreateApiKey. A key of the responding node's file of principals needs the role cluster, and is then refused by every node. */
   revokeApiKey(id: string, fields: types.RevokeApiKeyBody, options?: CallOptions): Promise<types.RevokeApiKeyResponse> {
-    return this.transport.call({ method: "POST", path: "/v1/apiKeys/{id}:revoke", variables: [id], fields, shape: ["api_key", "unchanged", "warnings"], idempotent: true }, options);
+    return this.transport.call({ method: "POST", path: "/v1/apiKeys/{id}:revoke", variables: [id], fields, shape: ["api_key", "coded_warnings", "unchanged", "warnings"], idempotent: true }, options);
   }
 
   /** The caller's name, namespace and roles. Every role may ask. */
@@ -92,12 +92,12 @@ export class Api {
 
   /** Changes the named fields of a destination and keeps the others, also against a change at the same moment. Over REST the body is a JSON merge patch. */
   updateDestination(name: string, definition: types.Patch<types.Destination>, fields: types.UpdateDestinationQuery = {}, options?: CallOptions): Promise<types.UpdateDestinationResponse> {
-    return this.transport.call({ method: "PATCH", path: "/v1/destinations/{name}", variables: [name], definition, fields, shape: ["created_at", "generated_secret", "name", "repin", "retry_span", "unchanged", "version", "warnings"] }, options);
+    return this.transport.call({ method: "PATCH", path: "/v1/destinations/{name}", variables: [name], definition, fields, shape: ["coded_warnings", "created_at", "generated_secret", "name", "repin", "retry_span", "unchanged", "version", "warnings"] }, options);
   }
 
   /** Registers a destination, or the next version of one. Over REST the body is the destination, in the shape of a destination file. A definition equal to the newest version makes no new one. */
   applyDestination(name: string, definition: types.Destination, fields: types.ApplyDestinationQuery = {}, options?: CallOptions): Promise<types.ApplyDestinationResponse> {
-    return this.transport.call({ method: "PUT", path: "/v1/destinations/{name}", variables: [name], definition, fields, shape: ["created_at", "generated_secret", "name", "repin", "retry_span", "unchanged", "version", "warnings"], idField: "request_id", generateId: true }, options);
+    return this.transport.call({ method: "PUT", path: "/v1/destinations/{name}", variables: [name], definition, fields, shape: ["coded_warnings", "created_at", "generated_secret", "name", "repin", "retry_span", "unchanged", "version", "warnings"], idField: "request_id", generateId: true }, options);
   }
 
   /** Shows a webhook's signing secret again, if the platform allows that. Each call is audited. Role admin. */
@@ -187,7 +187,7 @@ export class Api {
 
   /** Revokes every API key of a namespace and refuses new ones. Its data stays and its deliveries go on. Role platform or cluster. */
   revokeNamespace(name: string, fields: types.RevokeNamespaceBody, options?: CallOptions): Promise<types.RevokeNamespaceResponse> {
-    return this.transport.call({ method: "POST", path: "/v1/namespaces/{name}:revoke", variables: [name], fields, shape: ["namespace", "unchanged", "warnings"], idempotent: true }, options);
+    return this.transport.call({ method: "POST", path: "/v1/namespaces/{name}:revoke", variables: [name], fields, shape: ["coded_warnings", "namespace", "unchanged", "warnings"], idempotent: true }, options);
   }
 
   /** Operations, newest first. */
@@ -222,7 +222,7 @@ export class Api {
 
   /** Replaces the platform's definition. Existing endpoints keep their defaults until the operation apply_endpoint_defaults. */
   applyPlatform(definition: types.Platform, fields: types.ApplyPlatformQuery = {}, options?: CallOptions): Promise<types.ApplyPlatformResponse> {
-    return this.transport.call({ method: "PUT", path: "/v1/platform", variables: [], definition, fields, shape: ["created_at", "unchanged", "version", "warnings"] }, options);
+    return this.transport.call({ method: "PUT", path: "/v1/platform", variables: [], definition, fields, shape: ["coded_warnings", "created_at", "unchanged", "version", "warnings"] }, options);
   }
 
   /** What the caller's link gives access to. Only for the token of a link. */
@@ -252,7 +252,7 @@ export class Api {
 
   /** Creates or changes a stream. Role: admin. */
   applyStream(name: string, definition: types.Stream, fields: types.ApplyStreamQuery = {}, options?: CallOptions): Promise<types.ApplyStreamResponse> {
-    return this.transport.call({ method: "PUT", path: "/v1/streams/{name}", variables: [name], definition, fields, shape: ["name", "unchanged", "version", "warnings"] }, options);
+    return this.transport.call({ method: "PUT", path: "/v1/streams/{name}", variables: [name], definition, fields, shape: ["coded_warnings", "name", "unchanged", "version", "warnings"] }, options);
   }
 
   /** Browses entries without a subscription. */
@@ -287,7 +287,7 @@ export class Api {
 
   /** Creates or changes a subscription, and returns once every partition has it. Role: admin. */
   applySubscription(name: string, definition: types.Subscription, fields: types.ApplySubscriptionQuery = {}, options?: CallOptions): Promise<types.ApplySubscriptionResponse> {
-    return this.transport.call({ method: "PUT", path: "/v1/subscriptions/{name}", variables: [name], definition, fields, shape: ["name", "unchanged", "version", "warnings"] }, options);
+    return this.transport.call({ method: "PUT", path: "/v1/subscriptions/{name}", variables: [name], definition, fields, shape: ["coded_warnings", "name", "unchanged", "version", "warnings"] }, options);
   }
 
   /** Acknowledges leases, through any node. A late ack counts as evidence for its attempt. */

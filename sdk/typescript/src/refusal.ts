@@ -101,7 +101,7 @@ export function refusal(url: string, response: Response, text: string): SealaneE
   if (error.reason === "NO_SUCH_PATH" && url.includes("/v1/v1/")) {
     error.message += "; give the client the address without /v1";
   }
-  if (error.reason === "CROSS_ORIGIN" && !error.message.includes("Host header")) {
+  if (error.reason === "CROSS_ORIGIN" && !error.metadata.host) {
     error.message += "; a proxy must set the Host header to the node's address";
   }
   return error;

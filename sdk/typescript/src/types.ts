@@ -160,6 +160,8 @@ export interface ApplyDestinationRequest {
 
 /** What was registered. */
 export interface ApplyDestinationResponse {
+  /** Those of `warnings` that have a code. */
+  coded_warnings: Warning[];
   /** When that version was made. */
   created_at?: string;
   /** The signing secret, if this call generated one. Only a repeat with request_id returns it again. */
@@ -222,6 +224,8 @@ export interface ApplyPlatformRequest {
 
 /** What was stored. */
 export interface ApplyPlatformResponse {
+  /** Those of `warnings` that have a code. */
+  coded_warnings: Warning[];
   /** When that version was made. */
   created_at?: string;
   /** The definition was equal to the newest version, so no new version was made. */
@@ -250,6 +254,8 @@ export interface ApplyStreamRequest {
 
 /** The result of an apply. */
 export interface ApplyStreamResponse {
+  /** Those of `warnings` that have a code. */
+  coded_warnings: Warning[];
   /** The stream's name. */
   name: string;
   /** The definition was equal to the newest version. */
@@ -278,6 +284,8 @@ export interface ApplySubscriptionRequest {
 
 /** The result of an apply. */
 export interface ApplySubscriptionResponse {
+  /** Those of `warnings` that have a code. */
+  coded_warnings: Warning[];
   /** The subscription's name. */
   name: string;
   /** The definition was equal to the newest version. */
@@ -1142,6 +1150,8 @@ export interface DefinitionPreview {
   apply_subscription?: ApplySubscriptionResponse;
   /** The fields that would change, by path. */
   changes: FieldChange[];
+  /** Those of `warnings` that have a code. */
+  coded_warnings: Warning[];
   /** Its newest version now; 0 if it would be created. */
   current_version: number;
   /** The fields that the request omits, and that keep their values in place of returning to their defaults. */
@@ -1772,6 +1782,8 @@ export interface FindEventResponse {
 
 /** Something that is wrong with the cluster. A finding ends by itself with its cause. Its subject is the node, or else the groups that it names, or else the whole cluster. */
 export interface Finding {
+  /** The operation that next_step advises, if the kind alone does not say: `repair_replicas`. */
+  action: string;
   /** One sentence for a person. */
   cause: string;
   /** It concerns the control group. */
@@ -1784,6 +1796,8 @@ export interface Finding {
   next_step: string;
   /** The node at fault; empty if no single node is. */
   node_id: string;
+  /** For `access_differs`: the settings that differ, such as `auth-config`. */
+  settings: string[];
   /** How urgent it is. */
   severity: Severity;
   /** The shards that it concerns. */
@@ -2220,7 +2234,7 @@ export interface HistoryEntry {
   at?: string;
   /** The attempt concerned, from 1; 0 if the event is about the generation. */
   attempt: number;
-  /** Human-readable text: the decision taken, with its reason. */
+  /** Human-readable text: the decision taken. */
   detail: string;
   /** What happened. */
   event: HistoryEvent;
@@ -2230,6 +2244,8 @@ export interface HistoryEntry {
   operation_id: string;
   /** The position that ordered it. */
   position: string;
+  /** Why the actor did it. */
+  reason: string;
 }
 
 /** The events. - HISTORY_EVENT_UNSPECIFIED: Not stated. - ACCEPTED: A submit was accepted. - GENERATION_CREATED: A generation was made. - ADMITTED: An attempt was recorded and may be sent. From here on a cancel is too late. - OUTCOME: An attempt got its initial outcome; the detail names the decision taken on it. - EVIDENCE: Evidence arrived for an attempt that had its outcome; an override is marked as one. - ENDED: The generation ended. - REMOVED: Payload and listing were purged or trimmed; the tombstone stays. */
@@ -4860,6 +4876,8 @@ export interface RevokeApiKeyBody {
 export interface RevokeApiKeyResponse {
   /** Its record. */
   api_key: ApiKey;
+  /** Those of `warnings` that have a code. */
+  coded_warnings: Warning[];
   /** It was revoked already. */
   unchanged: boolean;
   /** Names the nodes that did not confirm. Without a warning, every node refuses the key. */
@@ -4874,6 +4892,8 @@ export interface RevokeNamespaceBody {
 
 /** The namespace that was revoked. */
 export interface RevokeNamespaceResponse {
+  /** Those of `warnings` that have a code. */
+  coded_warnings: Warning[];
   /** As it is now. */
   namespace: Namespace;
   /** It was revoked already. */
@@ -6030,6 +6050,8 @@ export interface UpdateDestinationRequest {
 
 /** What was changed. */
 export interface UpdateDestinationResponse {
+  /** Those of `warnings` that have a code. */
+  coded_warnings: Warning[];
   /** When that version was made. */
   created_at?: string;
   /** The signing secret, if this call generated one. It is not shown again. */
@@ -6105,6 +6127,16 @@ export interface Waiting {
   stops: StopOutput[];
   /** When the wait ends by itself; absent if that is not known, or if it does not. */
   until?: string;
+}
+
+/** A warning that a program can act on. */
+export interface Warning {
+  /** `REMOVES_SOONER`, `UNKNOWN_EVENT_TYPE`, `FORMAT_MISSING` or `NOT_CONFIRMED`. A later release may add more. */
+  code: string;
+  /** What it is about: a field, such as `retention`, or for `NOT_CONFIRMED` the nodes. */
+  subjects: string[];
+  /** The sentence that `warnings` has too. Its wording may change. */
+  text: string;
 }
 
 /** A message after a change. */

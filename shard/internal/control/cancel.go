@@ -3,6 +3,7 @@ package control
 import (
 	"slices"
 
+	"github.com/sealane/sealane/internal/phrase/frozen"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/query"
@@ -109,7 +110,7 @@ func (t *Tx) cancelWaiting(p *Page, ref record.Ref, ordered, countRefusal bool) 
 		return false, nil
 	}
 	if !p.DryRun {
-		cancel := &command.Cancel{ID: ref.ID, Generation: ref.Generation, Reason: p.Actor + ": " + p.Reason}
+		cancel := &command.Cancel{ID: ref.ID, Generation: ref.Generation, Reason: frozen.Signature(p.Actor, p.Reason)}
 		r, err := t.Cancel(cancel, p.OperationID)
 		if err != nil {
 			return false, err

@@ -3,6 +3,7 @@ package control
 import (
 	"slices"
 
+	"github.com/sealane/sealane/internal/phrase/frozen"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
@@ -156,7 +157,7 @@ func (t *Tx) dropFrom(
 		}
 		g.GivenUpBy = record.CutDetail("seek " + p.OperationID)
 		if t.Follows(rules.CancellingOperations) {
-			g.GivenUpBy = record.CutDetail(p.Actor + ": " + p.Reason)
+			g.GivenUpBy = record.CutDetail(frozen.Signature(p.Actor, p.Reason))
 			g.CancelledIn = p.OperationID
 		}
 		p.noteEnded(record.OperationItem{Ref: it.ref, Lane: g.Lane, State: g.State}, g.TerminalReason, nil)

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/sealane/sealane/internal/phrase/frozen"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
@@ -131,7 +132,7 @@ func (t *Tx) selected(p *Page, id record.MessageID) (*record.Message, record.Ref
 		}
 		if tombstone != nil && tombstone.Namespace == p.Namespace && tombstone.Reason == record.TombstonePurge {
 			return nil, ref, record.ErrMessageRemoved.With("message_id",
-				"%s was purged by %s: %s", id, tombstone.Actor, tombstone.Note), nil
+				"%s", frozen.Purged(id.String(), tombstone.Actor, tombstone.Note)), nil
 		}
 		return nil, ref, record.ErrMessageNotFound.With("message_id", "%s", id), nil
 	}

@@ -1,6 +1,6 @@
 import { useEffect, useState } from "preact/hooks";
 import { asError } from "../api/client";
-import { errorText } from "../api/errors";
+import { operationError } from "../api/errors";
 import { createOperation, follow, isCompleted, isOpen, newId, type Order } from "../api/operations";
 import type { Operation } from "../api/schema";
 import { count, plural } from "../lib/format";
@@ -55,7 +55,7 @@ export function DryRun({ result: { operation, error }, noun, verb }: { result: R
     return (
       <Notice tone="warn">
         <strong>Nothing</strong> would be {verb}.<Refusals operation={operation} />
-        {operation.error && !hasRefusals(operation) && <small>{prose(errorText(operation.error))}</small>}
+        {operation.error && !hasRefusals(operation) && <small>{prose(operationError(operation))}</small>}
       </Notice>
     );
   }
@@ -73,7 +73,7 @@ export function DryRun({ result: { operation, error }, noun, verb }: { result: R
   return (
     <Notice tone="info">
       <strong>{plural(applied, noun)}</strong> would be {verb}.<Refusals operation={operation} />
-      {remainder && <small>Some are left as they are. {prose(errorText(remainder))}</small>}
+      {remainder && <small>Some are left as they are. {prose(operationError(operation))}</small>}
       {!operation.confirmable && <small>More may match by the time that you confirm.</small>}
     </Notice>
   );

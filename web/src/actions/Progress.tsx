@@ -1,4 +1,4 @@
-import { errorText, refusalText } from "../api/errors";
+import { operationError, refusalText } from "../api/errors";
 import { isOpen, kindOf } from "../api/operations";
 import type { FileErasure, Operation, OperationTarget } from "../api/schema";
 import { count, sum, words } from "../lib/format";
@@ -106,7 +106,7 @@ export function Progress({ operation }: { operation: Operation }) {
           <Refusals operation={operation} />
         </div>
       )}
-      {error && <Notice tone="bad">{prose(errorText(error))}</Notice>}
+      {error && <Notice tone="bad">{prose(operationError(operation))}</Notice>}
     </>
   );
 }

@@ -37,8 +37,7 @@ export function useFindingRemedy({ paused }: Cluster) {
     if (finding.kind === "namespaces_paused")
       return may("resume_namespace") && resumeAction("resume_namespace", finding.namespace);
     // A replica can stop for several reasons, and the node advises a repair for only one of them.
-    const refillable = finding.kind === "replica_stopped" && finding.next_step.includes("sealane cluster repair");
-    const kind = refillable ? "repair_replicas" : findingOperations[finding.kind];
+    const kind = finding.action === "repair_replicas" ? finding.action : findingOperations[finding.kind];
     return kind && may(kind) && operationAction({ ...clusterTexts[kind], order: { [kind]: {} } });
   };
 }

@@ -1,6 +1,6 @@
 import { Store } from "../lib/store";
 import { buildUrl, type Params } from "../lib/url";
-import { errorText, metadataOf, reasonOf } from "./errors";
+import { errorText, fieldsOf, metadataOf, reasonOf } from "./errors";
 
 const timeoutMs = 30_000;
 
@@ -32,6 +32,7 @@ export class ApiError extends Error {
     readonly metadata: Record<string, string> = {},
     /** The gRPC code. The answer of a proxy has none. */
     readonly code?: number,
+    readonly fields: string[] = [],
   ) {
     super(message);
   }
@@ -77,7 +78,14 @@ async function send<T>(method: string, url: string, body: unknown, key: string):
   if (response.ok) return response.json();
   const status = await response.json().catch(() => undefined);
   throw status?.message
-    ? new ApiError(response.status, errorText(status), reasonOf(status), metadataOf(status), status.code)
+    ? new ApiError(
+        response.status,
+        errorText(status),
+        reasonOf(status),
+        metadataOf(status),
+        status.code,
+        fieldsOf(status),
+      )
     : new ApiError(response.status, `The server answered with status ${response.status}.`);
 }
 

@@ -1,5 +1,5 @@
 import { words } from "../lib/format";
-import type { Status } from "./schema";
+import type { Operation, Status } from "./schema";
 
 /** Refusals whose own text names an API field that the console shows under another name. */
 const refusals: Record<string, string> = {
@@ -28,15 +28,38 @@ export const reasonOf = ({ details = [] }: Status) => String(details.find((detai
 export const metadataOf = ({ details = [] }: Status): Record<string, string> =>
   Object(details.find((detail) => detail.reason)?.metadata);
 
+type Violation = { field: string; description: string };
+
+const violationsOf = ({ details = [] }: Status) =>
+  details.flatMap((detail) => (detail.field_violations ?? []) as Violation[]);
+
+/** The fields of the request that an error is about. */
+export const fieldsOf = (status: Status) => [
+  metadataOf(status).field ?? "",
+  ...violationsOf(status).map(({ field }) => field),
+];
+
+/** Replaces the API's names of fields in a text. A user's own text is in double quotes, and stays as it is. */
+export const withNames = (text: string, nameOf: (field: string) => string | undefined) =>
+  text.replace(/"(?:[^"\\]|\\.)*"|[\w.[\]-]+/g, (word) => nameOf(word) ?? word);
+
 /** The portal replaces this function, since its readers have other words than an operator. */
-export const audience = { reword: (message: string, _reason: string) => message };
+export const audience = { reword: (message: string, _status: Status) => message };
 
 /** The message of an API error, for someone who filled in a form and wrote no JSON. */
 export function errorText(status: Status) {
   const reason = reasonOf(status);
   const own = refusals[reason] ?? outages.find(([reasons]) => reasons.test(reason))?.[1];
-  if (own) return own;
-  // An operation stores its example of a refusal as text: the code of the reason, and then details for a programmer.
-  const message = status.message.replace(/(?<=refused, for example: )([A-Z_]+) .*/, (_, code) => refusalText(code));
-  return audience.reword(message.replace("invalid JSON: ", "").replace(reason, refusalText(reason)), reason);
+  const [inJson] = reason === "INVALID_JSON" ? violationsOf(status) : [];
+  return own ?? audience.reword(inJson ? `${inJson.field} ${inJson.description}` : status.message, status);
+}
+
+/** Says why an operation has failed, or what it has left undone. It is empty if there is neither. */
+export function operationError({ error, state, progress, targets = [] }: Operation) {
+  const inShards = !!targets[0] && !targets[0].control_group;
+  if (!error) return "";
+  if (!inShards || !state.startsWith("COMPLETED") || !Number(progress?.failed)) return errorText(error);
+  // The node's own example of a refusal is for a programmer.
+  const example = targets.flatMap(({ refusals }) => refusals)[0];
+  return `${progress?.failed} refused${example ? `, for example: ${refusalText(example.reason)}` : ""}`;
 }

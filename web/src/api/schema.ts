@@ -60,6 +60,7 @@ export type ApplyDestinationResponse = {
   retry_span: string;
   generated_secret: string;
   repin?: Operation;
+  coded_warnings: Warning[];
 };
 export type ApplyEndpointDefaults = {
   namespace: string;
@@ -77,6 +78,7 @@ export type ApplyPlatformResponse = {
   unchanged: boolean;
   created_at?: string;
   warnings: string[];
+  coded_warnings: Warning[];
 };
 export type ApplyStreamRequest = {
   name: string;
@@ -88,6 +90,7 @@ export type ApplyStreamResponse = {
   version: number;
   unchanged: boolean;
   warnings: string[];
+  coded_warnings: Warning[];
 };
 export type ApplySubscriptionRequest = {
   name: string;
@@ -99,6 +102,7 @@ export type ApplySubscriptionResponse = {
   version: number;
   unchanged: boolean;
   warnings: string[];
+  coded_warnings: Warning[];
 };
 export type Attempt = {
   number: number;
@@ -440,6 +444,7 @@ export type DefinitionPreview = {
   apply_destination?: ApplyDestinationResponse;
   apply_stream?: ApplyStreamResponse;
   apply_subscription?: ApplySubscriptionResponse;
+  coded_warnings: Warning[];
 };
 export type DefinitionRequest = {
   apply_destination?: ApplyDestinationRequest;
@@ -668,6 +673,8 @@ export type Finding = {
   cause: string;
   next_step: string;
   namespace: string;
+  settings: string[];
+  action: string;
 };
 export type FinishSignInRequest = {
   issuer: string;
@@ -844,6 +851,7 @@ export type HistoryEntry = {
   detail: string;
   actor: string;
   operation_id: string;
+  reason: string;
 };
 export type HistoryEvent = "HISTORY_EVENT_UNSPECIFIED" | "ACCEPTED" | "GENERATION_CREATED" | "ADMITTED" | "OUTCOME" | "EVIDENCE" | "ENDED" | "REMOVED";
 export type HistoryPeriod = {
@@ -1747,6 +1755,7 @@ export type RevokeApiKeyResponse = {
   api_key?: ApiKey;
   unchanged: boolean;
   warnings: string[];
+  coded_warnings: Warning[];
 };
 export type RevokeNamespaceBody = {
   reason: string;
@@ -1755,6 +1764,7 @@ export type RevokeNamespaceResponse = {
   namespace?: Namespace;
   unchanged: boolean;
   warnings: string[];
+  coded_warnings: Warning[];
 };
 export type RevokeSignInRequest = {
   issuer: string;
@@ -2130,6 +2140,7 @@ export type UpdateDestinationResponse = {
   retry_span: string;
   generated_secret: string;
   repin?: Operation;
+  coded_warnings: Warning[];
 };
 export type UpdateNamespaceResponse = {
   namespace?: Namespace;
@@ -2154,6 +2165,11 @@ export type Waiting = {
   behind_message_id: string;
   lane_error?: LaneError;
   stops: Stop[];
+};
+export type Warning = {
+  code: string;
+  subjects: string[];
+  text: string;
 };
 export type WatchMessageResponse = {
   message?: Message;

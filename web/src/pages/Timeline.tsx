@@ -41,8 +41,7 @@ export function Timeline({
   const [shown, setShown] = useState(attemptsShown);
   const delayed = delayedTo(destination);
   const end = history.find((entry) => entry.generation === number && entry.event === "ENDED");
-  // The detail of a cancellation has the form "CANCELLED CANCELLED: ACTOR: REASON".
-  const cancelledBy = generation.reason === "CANCELLED" && end?.detail.replace(/^[A-Z ]*(: )?/, "");
+  const cancelledBy = generation.reason === "CANCELLED" && [end?.actor, end?.reason].filter(Boolean).join(": ");
   return (
     <Card
       title={number > 1 || generations.length > 1 ? `Delivery ${number}` : "Delivery"}
@@ -94,7 +93,7 @@ export function Timeline({
           <Step tone={toneOf(state)} title={words(state)} at={ended_at}>
             <small>
               {cancelledBy ? `By ${cancelledBy}` : (endings[generation.reason] ?? words(generation.reason))}
-              {end?.actor && `, by ${end.actor}`}
+              {end?.actor && !cancelledBy && `, by ${end.actor}`}
             </small>
             {end?.operation_id && <a href={link(["operations", end.operation_id])}>View the operation</a>}
           </Step>

@@ -1,3 +1,6 @@
+import { metadataOf, reasonOf, withNames } from "../api/errors";
+import type { Status } from "../api/schema";
+
 /** Refusals whose own text is for a programmer, by their reasons. */
 const refusals: Record<string, string> = {
   DESTINATION_NOT_FOUND: "this endpoint does not exist, or has been deleted",
@@ -14,42 +17,59 @@ const refusals: Record<string, string> = {
   SWITCHED_OFF: "this endpoint is switched off",
 };
 
-const phrases: [RegExp, string][] = [
-  [/^not allowed with a portal link: /, ""],
-  [/cannot be set with a portal link/g, "is not offered by the provider"],
-  [/^seek\.to .*/, "choose a time in the past"],
-  [/\S*event_type\S* is ("[^;]*"), want an event type[^;]*/g, "$1 is not an event type"],
-  [/, since the platform .*?\(https_only\)/g, ""],
-  [/give it in http\.secret_headers/g, "tick “Secret”"],
-  [/^(event_)?id .*/, "this is not the ID of an event"],
-  [/^(name|destination) is ".*/, "this endpoint does not exist"],
-  [/^idempotency_key\b/, "the key"],
-  [/^(accepted_|attempted_|recover\.)(after|since)\b/, "the start of the period"],
-  [/\b(accepted_|attempted_|recover\.)(before|until)\b/, "the end of the period"],
-  [/has 0 values, want .*/g, "needs a value"],
-  [/, want 1 to (\d+)/g, ", the limit is $1"],
-  [/\bhttp\.url\b/g, "the URL"],
-  [/\bhttp\.(secret_)?headers\./g, "header "],
-  [/\bhttp\.(secret_)?headers\b/g, "the list of headers"],
-  [/\bsubscribe\.event_types(\[\d+\])?/g, "an event type"],
-  [/\bsubscribe\.opt_in(\[\d+\])?/g, "the choice of versions"],
-  [/must have a name of \[a-z0-9_\]\S+/g, "must have a name of lower-case letters, digits, dashes and underscores"],
-  [/\bsubscribe\.attributes\./g, "the filter on "],
-  [/\bsubscribe\.attributes\b/g, "the list of filters"],
-  [/\bhttp\.oauth2\.token_url\b/g, "the token URL"],
-  [/\bhttp\.oauth2\.client_id\b/g, "the client ID"],
-  [/\bhttp\.oauth2\.client_secret\b/g, "the client secret"],
-  [/\bhttp\.oauth2\.(params\.)?(scope|audience)\S*/g, "the $2"],
-  [/\bhttp\.oauth2(\.\S+)?/g, "OAuth2"],
-  [/\bhttp\.tls\.client_cert\b/g, "the certificate"],
-  [/\bhttp\.tls\.client_key\b/g, "the private key"],
-  [/\b(sqs\.)?queue_url\b/g, "the queue URL"],
-  [/\bsqs\.region\b/g, "the region"],
-  [/\bsqs\.role_arn\b/g, "the role ARN"],
-  [/\bsqs\.access_key_id\b/g, "the access key ID"],
-  [/\bsqs\.secret_access_key\b/g, "the secret access key"],
-];
+const invalidArgument = 3;
 
-/** Rewords a refusal or a warning for someone who sees the page and not the API. */
-export const reworded = (message: string, reason = "") =>
-  refusals[reason] ?? phrases.reduce((text, phrase) => text.replace(...phrase), message);
+/** What it means to the reader that one of these fields is invalid. Most are parts of the page's address. */
+const invalid: Record<string, string> = {
+  destination: "this endpoint does not exist",
+  event_id: "this is not the ID of an event",
+  id: "this is not the ID of an event",
+  name: "this endpoint does not exist",
+  "seek.to": "choose a time in the past",
+};
+
+/** The page's words for the API's fields. A name that ends with a dot is followed by a key, and comes first. */
+const names = Object.entries({
+  accepted_after: "the start of the period",
+  accepted_before: "the end of the period",
+  attempted_after: "the start of the period",
+  attempted_before: "the end of the period",
+  "recover.since": "the start of the period",
+  "recover.until": "the end of the period",
+  event_type: "an event type",
+  idempotency_key: "the key",
+  "subscribe.event_types": "an event type",
+  "subscribe.opt_in": "the choice of versions",
+  "subscribe.attributes.": "the filter on ",
+  "subscribe.attributes": "the list of filters",
+  "http.url": "the URL",
+  "http.headers.": "header ",
+  "http.headers": "the list of headers",
+  "http.secret_headers.": "header ",
+  "http.secret_headers": "the headers with “Secret” ticked",
+  "http.oauth2.token_url": "the token URL",
+  "http.oauth2.client_id": "the client ID",
+  "http.oauth2.client_secret": "the client secret",
+  "http.oauth2.scopes": "the scope",
+  "http.oauth2.params.": "the ",
+  "http.oauth2": "OAuth2",
+  "http.tls.client_cert": "the certificate",
+  "http.tls.client_key": "the private key",
+  queue_url: "the queue URL",
+  "sqs.queue_url": "the queue URL",
+  "sqs.region": "the region",
+  "sqs.role_arn": "the role ARN",
+  "sqs.access_key_id": "the access key ID",
+  "sqs.secret_access_key": "the secret access key",
+});
+
+function nameOf(field: string) {
+  const [path = "", name] = names.find(([path]) => field.startsWith(path)) ?? [];
+  return path.endsWith(".") ? name + field.slice(path.length) : name;
+}
+
+/** Rewords a warning or a refusal for someone who sees the page and not the API. */
+export function reworded(message: string, status?: Status) {
+  const ofField = status?.code === invalidArgument ? invalid[metadataOf(status).field ?? ""] : undefined;
+  return (status && refusals[reasonOf(status)]) ?? ofField ?? withNames(message, nameOf);
+}

@@ -1,6 +1,7 @@
 import type { ComponentChildren } from "preact";
 import { useRef, useState } from "preact/hooks";
-import { asError } from "../api/client";
+import { ApiError, asError } from "../api/client";
+import { withNames } from "../api/errors";
 import { newId } from "../api/operations";
 import { refreshAll } from "../api/query";
 import { Button } from "./controls";
@@ -23,10 +24,12 @@ type Props = {
 
 const reveal = (element: HTMLElement | null) => element?.scrollIntoView({ block: "nearest" });
 
-/** Replaces the API's name of a field, where it begins a part of an error, by the label that the form gives it. */
-function withLabels(message: string, form: HTMLFormElement | null) {
+/** Calls the fields that an error is about by the labels that the form gives them. */
+function withLabels(error: Error, form: HTMLFormElement | null) {
+  const fields = new Set(error instanceof ApiError ? error.fields : []);
   const labelOf = (field: string) => form?.querySelector(`label:has([name="${field}"]) > span`)?.textContent;
-  return message.replace(/(?<=^|; )[\w.]+/g, (field) => labelOf(field) ?? field);
+  // Only the first mention is the field, since its name may be an ordinary word too.
+  return withNames(error.message, (word) => (fields.delete(word) ? labelOf(word) : undefined));
 }
 
 /** A form that succeeds at most once, however often it is submitted. */
@@ -64,7 +67,7 @@ export function Form({ label, submit, cancel, dismiss = "Cancel", danger, disabl
       {children}
       {error && (
         <div ref={reveal}>
-          <Notice tone="bad">{prose(withLabels(error.message, element.current))}</Notice>
+          <Notice tone="bad">{prose(withLabels(error, element.current))}</Notice>
         </div>
       )}
       <div class="buttons">

@@ -1,4 +1,5 @@
 import { useMemo, useRef, useState } from "preact/hooks";
+import namespacedCommands from "../generated/commands.json";
 import { bytes, type Count, count, exactTime, relativeTime, sentence, shortId } from "../lib/format";
 import { asHex, asText, fromBase64, indentJson } from "../lib/payload";
 import { laneLink, laneName, link } from "../lib/router";
@@ -29,7 +30,7 @@ export function prose(...phrases: (string | undefined)[]) {
 
 /** A command on a customer's objects must name the customer, or it would act on the namespace of the user's key. */
 function inChosenNamespace(code: string): string {
-  const onObjects = /^sealane (deadletter|destination|lane|message|recover|stream|subscription|uncertain) /.test(code);
+  const onObjects = namespacedCommands.some((command) => `${code} `.startsWith(`${command} `));
   const named = /--(all-)?namespace/.test(code);
   return chosenNamespace && onObjects && !named ? `${code} --namespace ${chosenNamespace}` : code;
 }

@@ -1368,7 +1368,9 @@ type RevokeNamespaceResponse struct {
 	// It was revoked already.
 	Unchanged bool `protobuf:"varint,2,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	// Access that may remain: nodes that did not confirm, and principals in the file.
-	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Those of `warnings` that have a code.
+	CodedWarnings []*Warning `protobuf:"bytes,4,rep,name=coded_warnings,json=codedWarnings,proto3" json:"coded_warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1420,6 +1422,13 @@ func (x *RevokeNamespaceResponse) GetUnchanged() bool {
 func (x *RevokeNamespaceResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *RevokeNamespaceResponse) GetCodedWarnings() []*Warning {
+	if x != nil {
+		return x.CodedWarnings
 	}
 	return nil
 }
@@ -1789,7 +1798,9 @@ type RevokeApiKeyResponse struct {
 	// It was revoked already.
 	Unchanged bool `protobuf:"varint,2,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	// Names the nodes that did not confirm. Without a warning, every node refuses the key.
-	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Those of `warnings` that have a code.
+	CodedWarnings []*Warning `protobuf:"bytes,4,rep,name=coded_warnings,json=codedWarnings,proto3" json:"coded_warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1841,6 +1852,13 @@ func (x *RevokeApiKeyResponse) GetUnchanged() bool {
 func (x *RevokeApiKeyResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *RevokeApiKeyResponse) GetCodedWarnings() []*Warning {
+	if x != nil {
+		return x.CodedWarnings
 	}
 	return nil
 }
@@ -2225,7 +2243,7 @@ var File_sealane_v1_access_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1dsealane/v1/access_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/send_status.proto\x1a\x17sealane/v1/stream.proto\"s\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1asealane/v1/operation.proto\x1a\x1csealane/v1/send_status.proto\x1a\x17sealane/v1/stream.proto\x1a\x18sealane/v1/warning.proto\"s\n" +
 	"\vAuditRecord\x12\x1a\n" +
 	"\x05actor\x18\x01 \x01(\tB\x04\x98\xa7&\bR\x05actor\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1c\n" +
@@ -2356,11 +2374,12 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\toperation\x18\x01 \x01(\v2\x15.sealane.v1.OperationR\toperation\"D\n" +
 	"\x16RevokeNamespaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x8e\x01\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xca\x01\n" +
 	"\x17RevokeNamespaceResponse\x123\n" +
 	"\tnamespace\x18\x01 \x01(\v2\x15.sealane.v1.NamespaceR\tnamespace\x12\x1c\n" +
 	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12 \n" +
-	"\bwarnings\x18\x03 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\"\xd8\x01\n" +
+	"\bwarnings\x18\x03 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\x12:\n" +
+	"\x0ecoded_warnings\x18\x04 \x03(\v2\x13.sealane.v1.WarningR\rcodedWarnings\"\xd8\x01\n" +
 	"\x13CreateApiKeyRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -2386,11 +2405,12 @@ const file_sealane_v1_access_calls_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"=\n" +
 	"\x13RevokeApiKeyRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x83\x01\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xbf\x01\n" +
 	"\x14RevokeApiKeyResponse\x12+\n" +
 	"\aapi_key\x18\x01 \x01(\v2\x12.sealane.v1.ApiKeyR\x06apiKey\x12\x1c\n" +
 	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12 \n" +
-	"\bwarnings\x18\x03 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\"\xd5\x01\n" +
+	"\bwarnings\x18\x03 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\x12:\n" +
+	"\x0ecoded_warnings\x18\x04 \x03(\v2\x13.sealane.v1.WarningR\rcodedWarnings\"\xd5\x01\n" +
 	"\x13RotateSecretRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x05grace\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05grace\x12\x16\n" +
@@ -2471,6 +2491,7 @@ var file_sealane_v1_access_calls_proto_goTypes = []any{
 	(*EventType)(nil),               // 35: sealane.v1.EventType
 	(*fieldmaskpb.FieldMask)(nil),   // 36: google.protobuf.FieldMask
 	(*Operation)(nil),               // 37: sealane.v1.Operation
+	(*Warning)(nil),                 // 38: sealane.v1.Warning
 }
 var file_sealane_v1_access_calls_proto_depIdxs = []int32{
 	32, // 0: sealane.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
@@ -2502,18 +2523,20 @@ var file_sealane_v1_access_calls_proto_depIdxs = []int32{
 	1,  // 26: sealane.v1.UpdateNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
 	37, // 27: sealane.v1.DeleteNamespaceResponse.operation:type_name -> sealane.v1.Operation
 	1,  // 28: sealane.v1.RevokeNamespaceResponse.namespace:type_name -> sealane.v1.Namespace
-	32, // 29: sealane.v1.CreateApiKeyRequest.expires_at:type_name -> google.protobuf.Timestamp
-	4,  // 30: sealane.v1.CreateApiKeyResponse.api_key:type_name -> sealane.v1.ApiKey
-	4,  // 31: sealane.v1.ListApiKeysResponse.api_keys:type_name -> sealane.v1.ApiKey
-	4,  // 32: sealane.v1.RevokeApiKeyResponse.api_key:type_name -> sealane.v1.ApiKey
-	33, // 33: sealane.v1.RotateSecretRequest.grace:type_name -> google.protobuf.Duration
-	32, // 34: sealane.v1.RotateSecretResponse.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
-	28, // 35: sealane.v1.RevealSecretResponse.secrets:type_name -> sealane.v1.RevealedSecret
-	36, // [36:36] is the sub-list for method output_type
-	36, // [36:36] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	38, // 29: sealane.v1.RevokeNamespaceResponse.coded_warnings:type_name -> sealane.v1.Warning
+	32, // 30: sealane.v1.CreateApiKeyRequest.expires_at:type_name -> google.protobuf.Timestamp
+	4,  // 31: sealane.v1.CreateApiKeyResponse.api_key:type_name -> sealane.v1.ApiKey
+	4,  // 32: sealane.v1.ListApiKeysResponse.api_keys:type_name -> sealane.v1.ApiKey
+	4,  // 33: sealane.v1.RevokeApiKeyResponse.api_key:type_name -> sealane.v1.ApiKey
+	38, // 34: sealane.v1.RevokeApiKeyResponse.coded_warnings:type_name -> sealane.v1.Warning
+	33, // 35: sealane.v1.RotateSecretRequest.grace:type_name -> google.protobuf.Duration
+	32, // 36: sealane.v1.RotateSecretResponse.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
+	28, // 37: sealane.v1.RevealSecretResponse.secrets:type_name -> sealane.v1.RevealedSecret
+	38, // [38:38] is the sub-list for method output_type
+	38, // [38:38] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_access_calls_proto_init() }
@@ -2525,6 +2548,7 @@ func file_sealane_v1_access_calls_proto_init() {
 	file_sealane_v1_operation_proto_init()
 	file_sealane_v1_send_status_proto_init()
 	file_sealane_v1_stream_proto_init()
+	file_sealane_v1_warning_proto_init()
 	file_sealane_v1_access_calls_proto_msgTypes[2].OneofWrappers = []any{}
 	file_sealane_v1_access_calls_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}

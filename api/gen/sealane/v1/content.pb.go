@@ -47,7 +47,7 @@ const (
 	Content_ACTOR Content_Value = 8
 	// What the ACTOR of this message, or of one around it, has written. It is hidden with that actor.
 	Content_REASON Content_Value = 9
-	// A node's sentence that may quote a URL, or an actor and a reason. Those are hidden as in their own fields.
+	// A node's sentence. A URL, an actor or a reason in it is hidden as in its own field.
 	Content_PROSE Content_Value = 10
 )
 

@@ -294,7 +294,9 @@ type DefinitionPreview struct {
 	//	*DefinitionPreview_ApplyDestination
 	//	*DefinitionPreview_ApplyStream
 	//	*DefinitionPreview_ApplySubscription
-	Response      isDefinitionPreview_Response `protobuf_oneof:"response"`
+	Response isDefinitionPreview_Response `protobuf_oneof:"response"`
+	// Those of `warnings` that have a code.
+	CodedWarnings []*Warning `protobuf:"bytes,11,rep,name=coded_warnings,json=codedWarnings,proto3" json:"coded_warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -412,6 +414,13 @@ func (x *DefinitionPreview) GetApplySubscription() *ApplySubscriptionResponse {
 	return nil
 }
 
+func (x *DefinitionPreview) GetCodedWarnings() []*Warning {
+	if x != nil {
+		return x.CodedWarnings
+	}
+	return nil
+}
+
 type isDefinitionPreview_Response interface {
 	isDefinitionPreview_Response()
 }
@@ -516,7 +525,7 @@ var File_sealane_v1_definition_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_definition_calls_proto_rawDesc = "" +
 	"\n" +
 	"!sealane/v1/definition_calls.proto\x12\n" +
-	"sealane.v1\x1a\x18sealane/v1/content.proto\x1a\"sealane/v1/destination_calls.proto\x1a\x19sealane/v1/platform.proto\x1a\x1dsealane/v1/stream_calls.proto\x1a#sealane/v1/subscription_calls.proto\"}\n" +
+	"sealane.v1\x1a\x18sealane/v1/content.proto\x1a\"sealane/v1/destination_calls.proto\x1a\x19sealane/v1/platform.proto\x1a\x1dsealane/v1/stream_calls.proto\x1a#sealane/v1/subscription_calls.proto\x1a\x18sealane/v1/warning.proto\"}\n" +
 	"\x13PreviewApplyRequest\x12?\n" +
 	"\vdefinitions\x18\x01 \x03(\v2\x1d.sealane.v1.DefinitionRequestR\vdefinitions\x12%\n" +
 	"\x0efind_unchanged\x18\x02 \x01(\bR\rfindUnchanged\"\xb0\x03\n" +
@@ -529,7 +538,7 @@ const file_sealane_v1_definition_calls_proto_rawDesc = "" +
 	"\arequest\"u\n" +
 	"\x14PreviewApplyResponse\x12?\n" +
 	"\vdefinitions\x18\x01 \x03(\v2\x1d.sealane.v1.DefinitionPreviewR\vdefinitions\x12\x1c\n" +
-	"\tunchanged\x18\x02 \x01(\bR\tunchanged\"\x8f\x04\n" +
+	"\tunchanged\x18\x02 \x01(\bR\tunchanged\"\xcb\x04\n" +
 	"\x11DefinitionPreview\x12\x18\n" +
 	"\x04kind\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04kind\x12\x18\n" +
 	"\x04name\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12'\n" +
@@ -541,7 +550,8 @@ const file_sealane_v1_definition_calls_proto_rawDesc = "" +
 	"\x11apply_destination\x18\b \x01(\v2$.sealane.v1.ApplyDestinationResponseH\x00R\x10applyDestination\x12D\n" +
 	"\fapply_stream\x18\t \x01(\v2\x1f.sealane.v1.ApplyStreamResponseH\x00R\vapplyStream\x12V\n" +
 	"\x12apply_subscription\x18\n" +
-	" \x01(\v2%.sealane.v1.ApplySubscriptionResponseH\x00R\x11applySubscriptionB\n" +
+	" \x01(\v2%.sealane.v1.ApplySubscriptionResponseH\x00R\x11applySubscription\x12:\n" +
+	"\x0ecoded_warnings\x18\v \x03(\v2\x13.sealane.v1.WarningR\rcodedWarningsB\n" +
 	"\n" +
 	"\bresponse\"}\n" +
 	"\vFieldChange\x12\x1a\n" +
@@ -577,6 +587,7 @@ var file_sealane_v1_definition_calls_proto_goTypes = []any{
 	(*ApplyDestinationResponse)(nil),  // 10: sealane.v1.ApplyDestinationResponse
 	(*ApplyStreamResponse)(nil),       // 11: sealane.v1.ApplyStreamResponse
 	(*ApplySubscriptionResponse)(nil), // 12: sealane.v1.ApplySubscriptionResponse
+	(*Warning)(nil),                   // 13: sealane.v1.Warning
 }
 var file_sealane_v1_definition_calls_proto_depIdxs = []int32{
 	1,  // 0: sealane.v1.PreviewApplyRequest.definitions:type_name -> sealane.v1.DefinitionRequest
@@ -591,11 +602,12 @@ var file_sealane_v1_definition_calls_proto_depIdxs = []int32{
 	10, // 9: sealane.v1.DefinitionPreview.apply_destination:type_name -> sealane.v1.ApplyDestinationResponse
 	11, // 10: sealane.v1.DefinitionPreview.apply_stream:type_name -> sealane.v1.ApplyStreamResponse
 	12, // 11: sealane.v1.DefinitionPreview.apply_subscription:type_name -> sealane.v1.ApplySubscriptionResponse
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	13, // 12: sealane.v1.DefinitionPreview.coded_warnings:type_name -> sealane.v1.Warning
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_definition_calls_proto_init() }
@@ -608,6 +620,7 @@ func file_sealane_v1_definition_calls_proto_init() {
 	file_sealane_v1_platform_proto_init()
 	file_sealane_v1_stream_calls_proto_init()
 	file_sealane_v1_subscription_calls_proto_init()
+	file_sealane_v1_warning_proto_init()
 	file_sealane_v1_definition_calls_proto_msgTypes[1].OneofWrappers = []any{
 		(*DefinitionRequest_ApplyDestination)(nil),
 		(*DefinitionRequest_ApplyStream)(nil),

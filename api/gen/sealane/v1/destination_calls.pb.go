@@ -144,7 +144,9 @@ type ApplyDestinationResponse struct {
 	// The signing secret, if this call generated one. Only a repeat with request_id returns it again.
 	GeneratedSecret string `protobuf:"bytes,7,opt,name=generated_secret,json=generatedSecret,proto3" json:"generated_secret,omitempty"`
 	// With repin: the operation that moves the messages.
-	Repin         *Operation `protobuf:"bytes,8,opt,name=repin,proto3" json:"repin,omitempty"`
+	Repin *Operation `protobuf:"bytes,8,opt,name=repin,proto3" json:"repin,omitempty"`
+	// Those of `warnings` that have a code.
+	CodedWarnings []*Warning `protobuf:"bytes,9,rep,name=coded_warnings,json=codedWarnings,proto3" json:"coded_warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -231,6 +233,13 @@ func (x *ApplyDestinationResponse) GetGeneratedSecret() string {
 func (x *ApplyDestinationResponse) GetRepin() *Operation {
 	if x != nil {
 		return x.Repin
+	}
+	return nil
+}
+
+func (x *ApplyDestinationResponse) GetCodedWarnings() []*Warning {
+	if x != nil {
+		return x.CodedWarnings
 	}
 	return nil
 }
@@ -347,7 +356,9 @@ type UpdateDestinationResponse struct {
 	// The signing secret, if this call generated one. It is not shown again.
 	GeneratedSecret string `protobuf:"bytes,7,opt,name=generated_secret,json=generatedSecret,proto3" json:"generated_secret,omitempty"`
 	// With repin: the operation that moves the messages.
-	Repin         *Operation `protobuf:"bytes,8,opt,name=repin,proto3" json:"repin,omitempty"`
+	Repin *Operation `protobuf:"bytes,8,opt,name=repin,proto3" json:"repin,omitempty"`
+	// Those of `warnings` that have a code.
+	CodedWarnings []*Warning `protobuf:"bytes,9,rep,name=coded_warnings,json=codedWarnings,proto3" json:"coded_warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -434,6 +445,13 @@ func (x *UpdateDestinationResponse) GetGeneratedSecret() string {
 func (x *UpdateDestinationResponse) GetRepin() *Operation {
 	if x != nil {
 		return x.Repin
+	}
+	return nil
+}
+
+func (x *UpdateDestinationResponse) GetCodedWarnings() []*Warning {
+	if x != nil {
+		return x.CodedWarnings
 	}
 	return nil
 }
@@ -792,7 +810,7 @@ var File_sealane_v1_destination_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_destination_calls_proto_rawDesc = "" +
 	"\n" +
 	"\"sealane/v1/destination_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/destination.proto\x1a\x1asealane/v1/operation.proto\"\xfe\x01\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/destination.proto\x1a\x1asealane/v1/operation.proto\x1a\x18sealane/v1/warning.proto\"\xfe\x01\n" +
 	"\x17ApplyDestinationRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\vdestination\x18\x02 \x01(\v2\x17.sealane.v1.DestinationR\vdestination\x12\"\n" +
@@ -803,7 +821,7 @@ const file_sealane_v1_destination_calls_proto_rawDesc = "" +
 	"\x06paused\x18\x06 \x01(\bR\x06paused\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\a \x01(\tR\trequestIdB\r\n" +
-	"\v_if_version\"\xe1\x02\n" +
+	"\v_if_version\"\x9d\x03\n" +
 	"\x18ApplyDestinationResponse\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1c\n" +
@@ -814,7 +832,8 @@ const file_sealane_v1_destination_calls_proto_rawDesc = "" +
 	"\n" +
 	"retry_span\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tretrySpan\x12/\n" +
 	"\x10generated_secret\x18\a \x01(\tB\x04\x98\xa7&\x01R\x0fgeneratedSecret\x12+\n" +
-	"\x05repin\x18\b \x01(\v2\x15.sealane.v1.OperationR\x05repin\"\xe9\x01\n" +
+	"\x05repin\x18\b \x01(\v2\x15.sealane.v1.OperationR\x05repin\x12:\n" +
+	"\x0ecoded_warnings\x18\t \x03(\v2\x13.sealane.v1.WarningR\rcodedWarnings\"\xe9\x01\n" +
 	"\x18UpdateDestinationRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x129\n" +
 	"\vdestination\x18\x02 \x01(\v2\x17.sealane.v1.DestinationR\vdestination\x12\"\n" +
@@ -824,7 +843,7 @@ const file_sealane_v1_destination_calls_proto_rawDesc = "" +
 	"\x05force\x18\x05 \x01(\bR\x05force\x12\x1f\n" +
 	"\vupdate_mask\x18\x06 \x03(\tR\n" +
 	"updateMaskB\r\n" +
-	"\v_if_version\"\xe2\x02\n" +
+	"\v_if_version\"\x9e\x03\n" +
 	"\x19UpdateDestinationResponse\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1c\n" +
@@ -835,7 +854,8 @@ const file_sealane_v1_destination_calls_proto_rawDesc = "" +
 	"\n" +
 	"retry_span\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tretrySpan\x12/\n" +
 	"\x10generated_secret\x18\a \x01(\tB\x04\x98\xa7&\x01R\x0fgeneratedSecret\x12+\n" +
-	"\x05repin\x18\b \x01(\v2\x15.sealane.v1.OperationR\x05repin\"E\n" +
+	"\x05repin\x18\b \x01(\v2\x15.sealane.v1.OperationR\x05repin\x12:\n" +
+	"\x0ecoded_warnings\x18\t \x03(\v2\x13.sealane.v1.WarningR\rcodedWarnings\"E\n" +
 	"\x15GetDestinationRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\"S\n" +
@@ -887,24 +907,27 @@ var file_sealane_v1_destination_calls_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),     // 11: google.protobuf.Timestamp
 	(*durationpb.Duration)(nil),       // 12: google.protobuf.Duration
 	(*Operation)(nil),                 // 13: sealane.v1.Operation
+	(*Warning)(nil),                   // 14: sealane.v1.Warning
 }
 var file_sealane_v1_destination_calls_proto_depIdxs = []int32{
 	10, // 0: sealane.v1.ApplyDestinationRequest.destination:type_name -> sealane.v1.Destination
 	11, // 1: sealane.v1.ApplyDestinationResponse.created_at:type_name -> google.protobuf.Timestamp
 	12, // 2: sealane.v1.ApplyDestinationResponse.retry_span:type_name -> google.protobuf.Duration
 	13, // 3: sealane.v1.ApplyDestinationResponse.repin:type_name -> sealane.v1.Operation
-	10, // 4: sealane.v1.UpdateDestinationRequest.destination:type_name -> sealane.v1.Destination
-	11, // 5: sealane.v1.UpdateDestinationResponse.created_at:type_name -> google.protobuf.Timestamp
-	12, // 6: sealane.v1.UpdateDestinationResponse.retry_span:type_name -> google.protobuf.Duration
-	13, // 7: sealane.v1.UpdateDestinationResponse.repin:type_name -> sealane.v1.Operation
-	10, // 8: sealane.v1.GetDestinationResponse.destination:type_name -> sealane.v1.Destination
-	10, // 9: sealane.v1.ListDestinationsResponse.destinations:type_name -> sealane.v1.Destination
-	13, // 10: sealane.v1.DeleteDestinationResponse.operation:type_name -> sealane.v1.Operation
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	14, // 4: sealane.v1.ApplyDestinationResponse.coded_warnings:type_name -> sealane.v1.Warning
+	10, // 5: sealane.v1.UpdateDestinationRequest.destination:type_name -> sealane.v1.Destination
+	11, // 6: sealane.v1.UpdateDestinationResponse.created_at:type_name -> google.protobuf.Timestamp
+	12, // 7: sealane.v1.UpdateDestinationResponse.retry_span:type_name -> google.protobuf.Duration
+	13, // 8: sealane.v1.UpdateDestinationResponse.repin:type_name -> sealane.v1.Operation
+	14, // 9: sealane.v1.UpdateDestinationResponse.coded_warnings:type_name -> sealane.v1.Warning
+	10, // 10: sealane.v1.GetDestinationResponse.destination:type_name -> sealane.v1.Destination
+	10, // 11: sealane.v1.ListDestinationsResponse.destinations:type_name -> sealane.v1.Destination
+	13, // 12: sealane.v1.DeleteDestinationResponse.operation:type_name -> sealane.v1.Operation
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_destination_calls_proto_init() }
@@ -915,6 +938,7 @@ func file_sealane_v1_destination_calls_proto_init() {
 	file_sealane_v1_content_proto_init()
 	file_sealane_v1_destination_proto_init()
 	file_sealane_v1_operation_proto_init()
+	file_sealane_v1_warning_proto_init()
 	file_sealane_v1_destination_calls_proto_msgTypes[0].OneofWrappers = []any{}
 	file_sealane_v1_destination_calls_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}

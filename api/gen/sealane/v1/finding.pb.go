@@ -231,7 +231,11 @@ type Finding struct {
 	// What to do next, with the command to run.
 	NextStep string `protobuf:"bytes,8,opt,name=next_step,json=nextStep,proto3" json:"next_step,omitempty"`
 	// The namespace that the cause names, if any.
-	Namespace     string `protobuf:"bytes,9,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Namespace string `protobuf:"bytes,9,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// For `access_differs`: the settings that differ, such as `auth-config`.
+	Settings []string `protobuf:"bytes,10,rep,name=settings,proto3" json:"settings,omitempty"`
+	// The operation that next_step advises, if the kind alone does not say: `repair_replicas`.
+	Action        string `protobuf:"bytes,11,opt,name=action,proto3" json:"action,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -329,6 +333,20 @@ func (x *Finding) GetNamespace() string {
 	return ""
 }
 
+func (x *Finding) GetSettings() []string {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+func (x *Finding) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
 var File_sealane_v1_finding_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_finding_proto_rawDesc = "" +
@@ -347,7 +365,7 @@ const file_sealane_v1_finding_proto_rawDesc = "" +
 	"\x05Value\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aWARNING\x10\x01\x12\v\n" +
-	"\aPROBLEM\x10\x02\"\xcc\x02\n" +
+	"\aPROBLEM\x10\x02\"\x8c\x03\n" +
 	"\aFinding\x12\x18\n" +
 	"\x04kind\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04kind\x126\n" +
 	"\bseverity\x18\x02 \x01(\x0e2\x1a.sealane.v1.Severity.ValueR\bseverity\x12\x1d\n" +
@@ -357,7 +375,10 @@ const file_sealane_v1_finding_proto_rawDesc = "" +
 	"\x05since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x1a\n" +
 	"\x05cause\x18\a \x01(\tB\x04\x98\xa7&\x01R\x05cause\x12!\n" +
 	"\tnext_step\x18\b \x01(\tB\x04\x98\xa7&\x01R\bnextStep\x12\"\n" +
-	"\tnamespace\x18\t \x01(\tB\x04\x98\xa7&\x01R\tnamespaceB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\tnamespace\x18\t \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12 \n" +
+	"\bsettings\x18\n" +
+	" \x03(\tB\x04\x98\xa7&\x01R\bsettings\x12\x1c\n" +
+	"\x06action\x18\v \x01(\tB\x04\x98\xa7&\x01R\x06actionB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_finding_proto_rawDescOnce sync.Once

@@ -1836,12 +1836,14 @@ type HistoryEntry struct {
 	Generation uint32 `protobuf:"varint,4,opt,name=generation,proto3" json:"generation,omitempty"`
 	// The attempt concerned, from 1; 0 if the event is about the generation.
 	Attempt uint32 `protobuf:"varint,5,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// Human-readable text: the decision taken, with its reason.
+	// Human-readable text: the decision taken.
 	Detail string `protobuf:"bytes,6,opt,name=detail,proto3" json:"detail,omitempty"`
 	// Who caused it; empty for the engine itself.
 	Actor string `protobuf:"bytes,7,opt,name=actor,proto3" json:"actor,omitempty"`
 	// The control operation that caused it; empty if there was none.
-	OperationId   string `protobuf:"bytes,8,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
+	OperationId string `protobuf:"bytes,8,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
+	// Why the actor did it.
+	Reason        string `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1928,6 +1930,13 @@ func (x *HistoryEntry) GetActor() string {
 func (x *HistoryEntry) GetOperationId() string {
 	if x != nil {
 		return x.OperationId
+	}
+	return ""
+}
+
+func (x *HistoryEntry) GetReason() string {
+	if x != nil {
+		return x.Reason
 	}
 	return ""
 }
@@ -2404,7 +2413,7 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\vrecorded_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"recordedAt\x12 \n" +
 	"\bposition\x18\b \x01(\tB\x04\x98\xa7&\x01R\bposition\x12\x1c\n" +
-	"\x06effect\x18\t \x01(\tB\x04\x98\xa7&\x01R\x06effect\"\xaf\x02\n" +
+	"\x06effect\x18\t \x01(\tB\x04\x98\xa7&\x01R\x06effect\"\xcd\x02\n" +
 	"\fHistoryEntry\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12 \n" +
 	"\bposition\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\bposition\x124\n" +
@@ -2416,7 +2425,8 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\x06detail\x18\x06 \x01(\tB\x04\x98\xa7&\n" +
 	"R\x06detail\x12\x1a\n" +
 	"\x05actor\x18\a \x01(\tB\x04\x98\xa7&\bR\x05actor\x12'\n" +
-	"\foperation_id\x18\b \x01(\tB\x04\x98\xa7&\x01R\voperationId\"\xab\x01\n" +
+	"\foperation_id\x18\b \x01(\tB\x04\x98\xa7&\x01R\voperationId\x12\x1c\n" +
+	"\x06reason\x18\t \x01(\tB\x04\x98\xa7&\tR\x06reason\"\xab\x01\n" +
 	"\tTombstone\x129\n" +
 	"\n" +
 	"removed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tremovedAt\x12\x1c\n" +

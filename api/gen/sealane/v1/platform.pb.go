@@ -569,7 +569,9 @@ type ApplyPlatformResponse struct {
 	// When that version was made.
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	// Settings that are valid but probably unintended. Each warning begins with its field.
-	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Those of `warnings` that have a code.
+	CodedWarnings []*Warning `protobuf:"bytes,5,rep,name=coded_warnings,json=codedWarnings,proto3" json:"coded_warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -628,6 +630,13 @@ func (x *ApplyPlatformResponse) GetCreatedAt() *timestamppb.Timestamp {
 func (x *ApplyPlatformResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *ApplyPlatformResponse) GetCodedWarnings() []*Warning {
+	if x != nil {
+		return x.CodedWarnings
 	}
 	return nil
 }
@@ -913,7 +922,7 @@ var File_sealane_v1_platform_proto protoreflect.FileDescriptor
 const file_sealane_v1_platform_proto_rawDesc = "" +
 	"\n" +
 	"\x19sealane/v1/platform.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dsealane/v1/access_calls.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/destination.proto\"\xe5\x04\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dsealane/v1/access_calls.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/destination.proto\x1a\x18sealane/v1/warning.proto\"\xe5\x04\n" +
 	"\bPlatform\x12=\n" +
 	"\vevent_types\x18\x01 \x03(\v2\x1c.sealane.v1.CatalogEventTypeR\n" +
 	"eventTypes\x12D\n" +
@@ -966,13 +975,14 @@ const file_sealane_v1_platform_proto_rawDesc = "" +
 	"\n" +
 	"if_version\x18\x02 \x01(\rH\x00R\tifVersion\x88\x01\x01\x12\x14\n" +
 	"\x05force\x18\x03 \x01(\bR\x05forceB\r\n" +
-	"\v_if_version\"\xac\x01\n" +
+	"\v_if_version\"\xe8\x01\n" +
 	"\x15ApplyPlatformResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1c\n" +
 	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x129\n" +
 	"\n" +
 	"created_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12 \n" +
-	"\bwarnings\x18\x04 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\".\n" +
+	"\bwarnings\x18\x04 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\x12:\n" +
+	"\x0ecoded_warnings\x18\x05 \x03(\v2\x13.sealane.v1.WarningR\rcodedWarnings\".\n" +
 	"\x12GetPlatformRequest\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\"G\n" +
 	"\x13GetPlatformResponse\x120\n" +
@@ -1017,6 +1027,7 @@ var file_sealane_v1_platform_proto_goTypes = []any{
 	(*durationpb.Duration)(nil),    // 14: google.protobuf.Duration
 	(*timestamppb.Timestamp)(nil),  // 15: google.protobuf.Timestamp
 	(*Quota)(nil),                  // 16: sealane.v1.Quota
+	(*Warning)(nil),                // 17: sealane.v1.Warning
 }
 var file_sealane_v1_platform_proto_depIdxs = []int32{
 	1,  // 0: sealane.v1.Platform.event_types:type_name -> sealane.v1.CatalogEventType
@@ -1030,12 +1041,13 @@ var file_sealane_v1_platform_proto_depIdxs = []int32{
 	16, // 8: sealane.v1.NamespaceDefaults.quota:type_name -> sealane.v1.Quota
 	0,  // 9: sealane.v1.ApplyPlatformRequest.platform:type_name -> sealane.v1.Platform
 	15, // 10: sealane.v1.ApplyPlatformResponse.created_at:type_name -> google.protobuf.Timestamp
-	0,  // 11: sealane.v1.GetPlatformResponse.platform:type_name -> sealane.v1.Platform
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	17, // 11: sealane.v1.ApplyPlatformResponse.coded_warnings:type_name -> sealane.v1.Warning
+	0,  // 12: sealane.v1.GetPlatformResponse.platform:type_name -> sealane.v1.Platform
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_platform_proto_init() }
@@ -1046,6 +1058,7 @@ func file_sealane_v1_platform_proto_init() {
 	file_sealane_v1_access_calls_proto_init()
 	file_sealane_v1_content_proto_init()
 	file_sealane_v1_destination_proto_init()
+	file_sealane_v1_warning_proto_init()
 	file_sealane_v1_platform_proto_msgTypes[0].OneofWrappers = []any{}
 	file_sealane_v1_platform_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}

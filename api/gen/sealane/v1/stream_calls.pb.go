@@ -97,7 +97,9 @@ type ApplyStreamResponse struct {
 	// The definition was equal to the newest version.
 	Unchanged bool `protobuf:"varint,3,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	// Settings that are valid but probably unintended. Each warning begins with its field.
-	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Those of `warnings` that have a code.
+	CodedWarnings []*Warning `protobuf:"bytes,5,rep,name=coded_warnings,json=codedWarnings,proto3" json:"coded_warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -156,6 +158,13 @@ func (x *ApplyStreamResponse) GetUnchanged() bool {
 func (x *ApplyStreamResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *ApplyStreamResponse) GetCodedWarnings() []*Warning {
+	if x != nil {
+		return x.CodedWarnings
 	}
 	return nil
 }
@@ -1577,16 +1586,17 @@ var File_sealane_v1_stream_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_stream_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1dsealane/v1/stream_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x18sealane/v1/content.proto\x1a\x1asealane/v1/operation.proto\x1a\x17sealane/v1/stream.proto\"j\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17google/rpc/status.proto\x1a\x18sealane/v1/content.proto\x1a\x1asealane/v1/operation.proto\x1a\x17sealane/v1/stream.proto\x1a\x18sealane/v1/warning.proto\"j\n" +
 	"\x12ApplyStreamRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12*\n" +
 	"\x06stream\x18\x02 \x01(\v2\x12.sealane.v1.StreamR\x06stream\x12\x14\n" +
-	"\x05force\x18\x03 \x01(\bR\x05force\"\x89\x01\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"\xc5\x01\n" +
 	"\x13ApplyStreamResponse\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1c\n" +
 	"\tunchanged\x18\x03 \x01(\bR\tunchanged\x12 \n" +
-	"\bwarnings\x18\x04 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\"&\n" +
+	"\bwarnings\x18\x04 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\x12:\n" +
+	"\x0ecoded_warnings\x18\x05 \x03(\v2\x13.sealane.v1.WarningR\rcodedWarnings\"&\n" +
 	"\x10GetStreamRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"?\n" +
 	"\x11GetStreamResponse\x12*\n" +
@@ -1735,40 +1745,42 @@ var file_sealane_v1_stream_calls_proto_goTypes = []any{
 	(*EntryMessage)(nil),          // 21: sealane.v1.EntryMessage
 	nil,                           // 22: sealane.v1.PublishRequest.AttributesEntry
 	(*Stream)(nil),                // 23: sealane.v1.Stream
-	(*Operation)(nil),             // 24: sealane.v1.Operation
-	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
-	(*status.Status)(nil),         // 26: google.rpc.Status
-	(*Entry)(nil),                 // 27: sealane.v1.Entry
+	(*Warning)(nil),               // 24: sealane.v1.Warning
+	(*Operation)(nil),             // 25: sealane.v1.Operation
+	(*timestamppb.Timestamp)(nil), // 26: google.protobuf.Timestamp
+	(*status.Status)(nil),         // 27: google.rpc.Status
+	(*Entry)(nil),                 // 28: sealane.v1.Entry
 }
 var file_sealane_v1_stream_calls_proto_depIdxs = []int32{
 	23, // 0: sealane.v1.ApplyStreamRequest.stream:type_name -> sealane.v1.Stream
-	23, // 1: sealane.v1.GetStreamResponse.stream:type_name -> sealane.v1.Stream
-	24, // 2: sealane.v1.DeleteStreamResponse.operation:type_name -> sealane.v1.Operation
-	23, // 3: sealane.v1.ListStreamsResponse.streams:type_name -> sealane.v1.Stream
-	25, // 4: sealane.v1.PublishRequest.submit_by:type_name -> google.protobuf.Timestamp
-	22, // 5: sealane.v1.PublishRequest.attributes:type_name -> sealane.v1.PublishRequest.AttributesEntry
-	25, // 6: sealane.v1.PublishRequest.created_at:type_name -> google.protobuf.Timestamp
-	25, // 7: sealane.v1.PublishRequest.deliver_at:type_name -> google.protobuf.Timestamp
-	25, // 8: sealane.v1.PublishRequest.expire_at:type_name -> google.protobuf.Timestamp
-	8,  // 9: sealane.v1.PublishBatchRequest.entries:type_name -> sealane.v1.PublishRequest
-	12, // 10: sealane.v1.PublishBatchResponse.results:type_name -> sealane.v1.PublishResult
-	9,  // 11: sealane.v1.PublishResult.published:type_name -> sealane.v1.PublishResponse
-	26, // 12: sealane.v1.PublishResult.error:type_name -> google.rpc.Status
-	14, // 13: sealane.v1.PublishStreamRequest.items:type_name -> sealane.v1.PublishStreamItem
-	8,  // 14: sealane.v1.PublishStreamItem.entry:type_name -> sealane.v1.PublishRequest
-	16, // 15: sealane.v1.PublishStreamResponse.results:type_name -> sealane.v1.PublishStreamResult
-	9,  // 16: sealane.v1.PublishStreamResult.published:type_name -> sealane.v1.PublishResponse
-	26, // 17: sealane.v1.PublishStreamResult.error:type_name -> google.rpc.Status
-	25, // 18: sealane.v1.ListEntriesRequest.published_after:type_name -> google.protobuf.Timestamp
-	25, // 19: sealane.v1.ListEntriesRequest.published_before:type_name -> google.protobuf.Timestamp
-	27, // 20: sealane.v1.ListEntriesResponse.entries:type_name -> sealane.v1.Entry
-	27, // 21: sealane.v1.GetEntryResponse.entry:type_name -> sealane.v1.Entry
-	21, // 22: sealane.v1.GetEntryResponse.messages:type_name -> sealane.v1.EntryMessage
-	23, // [23:23] is the sub-list for method output_type
-	23, // [23:23] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	24, // 1: sealane.v1.ApplyStreamResponse.coded_warnings:type_name -> sealane.v1.Warning
+	23, // 2: sealane.v1.GetStreamResponse.stream:type_name -> sealane.v1.Stream
+	25, // 3: sealane.v1.DeleteStreamResponse.operation:type_name -> sealane.v1.Operation
+	23, // 4: sealane.v1.ListStreamsResponse.streams:type_name -> sealane.v1.Stream
+	26, // 5: sealane.v1.PublishRequest.submit_by:type_name -> google.protobuf.Timestamp
+	22, // 6: sealane.v1.PublishRequest.attributes:type_name -> sealane.v1.PublishRequest.AttributesEntry
+	26, // 7: sealane.v1.PublishRequest.created_at:type_name -> google.protobuf.Timestamp
+	26, // 8: sealane.v1.PublishRequest.deliver_at:type_name -> google.protobuf.Timestamp
+	26, // 9: sealane.v1.PublishRequest.expire_at:type_name -> google.protobuf.Timestamp
+	8,  // 10: sealane.v1.PublishBatchRequest.entries:type_name -> sealane.v1.PublishRequest
+	12, // 11: sealane.v1.PublishBatchResponse.results:type_name -> sealane.v1.PublishResult
+	9,  // 12: sealane.v1.PublishResult.published:type_name -> sealane.v1.PublishResponse
+	27, // 13: sealane.v1.PublishResult.error:type_name -> google.rpc.Status
+	14, // 14: sealane.v1.PublishStreamRequest.items:type_name -> sealane.v1.PublishStreamItem
+	8,  // 15: sealane.v1.PublishStreamItem.entry:type_name -> sealane.v1.PublishRequest
+	16, // 16: sealane.v1.PublishStreamResponse.results:type_name -> sealane.v1.PublishStreamResult
+	9,  // 17: sealane.v1.PublishStreamResult.published:type_name -> sealane.v1.PublishResponse
+	27, // 18: sealane.v1.PublishStreamResult.error:type_name -> google.rpc.Status
+	26, // 19: sealane.v1.ListEntriesRequest.published_after:type_name -> google.protobuf.Timestamp
+	26, // 20: sealane.v1.ListEntriesRequest.published_before:type_name -> google.protobuf.Timestamp
+	28, // 21: sealane.v1.ListEntriesResponse.entries:type_name -> sealane.v1.Entry
+	28, // 22: sealane.v1.GetEntryResponse.entry:type_name -> sealane.v1.Entry
+	21, // 23: sealane.v1.GetEntryResponse.messages:type_name -> sealane.v1.EntryMessage
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_stream_calls_proto_init() }
@@ -1779,6 +1791,7 @@ func file_sealane_v1_stream_calls_proto_init() {
 	file_sealane_v1_content_proto_init()
 	file_sealane_v1_operation_proto_init()
 	file_sealane_v1_stream_proto_init()
+	file_sealane_v1_warning_proto_init()
 	file_sealane_v1_stream_calls_proto_msgTypes[8].OneofWrappers = []any{}
 	file_sealane_v1_stream_calls_proto_msgTypes[12].OneofWrappers = []any{
 		(*PublishResult_Published)(nil),

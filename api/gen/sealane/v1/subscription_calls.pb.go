@@ -97,7 +97,9 @@ type ApplySubscriptionResponse struct {
 	// The definition was equal to the newest version.
 	Unchanged bool `protobuf:"varint,3,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	// Settings that are valid but probably unintended. Each warning begins with its field.
-	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Those of `warnings` that have a code.
+	CodedWarnings []*Warning `protobuf:"bytes,5,rep,name=coded_warnings,json=codedWarnings,proto3" json:"coded_warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -156,6 +158,13 @@ func (x *ApplySubscriptionResponse) GetUnchanged() bool {
 func (x *ApplySubscriptionResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *ApplySubscriptionResponse) GetCodedWarnings() []*Warning {
+	if x != nil {
+		return x.CodedWarnings
 	}
 	return nil
 }
@@ -1427,16 +1436,17 @@ var File_sealane_v1_subscription_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_subscription_calls_proto_rawDesc = "" +
 	"\n" +
 	"#sealane/v1/subscription_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17google/rpc/status.proto\x1a\x18sealane/v1/content.proto\x1a\x1asealane/v1/operation.proto\x1a\x1dsealane/v1/subscription.proto\"\x82\x01\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17google/rpc/status.proto\x1a\x18sealane/v1/content.proto\x1a\x1asealane/v1/operation.proto\x1a\x1dsealane/v1/subscription.proto\x1a\x18sealane/v1/warning.proto\"\x82\x01\n" +
 	"\x18ApplySubscriptionRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12<\n" +
 	"\fsubscription\x18\x02 \x01(\v2\x18.sealane.v1.SubscriptionR\fsubscription\x12\x14\n" +
-	"\x05force\x18\x03 \x01(\bR\x05force\"\x8f\x01\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"\xcb\x01\n" +
 	"\x19ApplySubscriptionResponse\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1c\n" +
 	"\tunchanged\x18\x03 \x01(\bR\tunchanged\x12 \n" +
-	"\bwarnings\x18\x04 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\",\n" +
+	"\bwarnings\x18\x04 \x03(\tB\x04\x98\xa7&\x01R\bwarnings\x12:\n" +
+	"\x0ecoded_warnings\x18\x05 \x03(\v2\x13.sealane.v1.WarningR\rcodedWarnings\",\n" +
 	"\x16GetSubscriptionRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"W\n" +
 	"\x17GetSubscriptionResponse\x12<\n" +
@@ -1562,31 +1572,33 @@ var file_sealane_v1_subscription_calls_proto_goTypes = []any{
 	(*ConsumeRequest)(nil),             // 21: sealane.v1.ConsumeRequest
 	(*ConsumeResponse)(nil),            // 22: sealane.v1.ConsumeResponse
 	(*Subscription)(nil),               // 23: sealane.v1.Subscription
-	(*Operation)(nil),                  // 24: sealane.v1.Operation
-	(*Delivery)(nil),                   // 25: sealane.v1.Delivery
-	(*durationpb.Duration)(nil),        // 26: google.protobuf.Duration
-	(*status.Status)(nil),              // 27: google.rpc.Status
+	(*Warning)(nil),                    // 24: sealane.v1.Warning
+	(*Operation)(nil),                  // 25: sealane.v1.Operation
+	(*Delivery)(nil),                   // 26: sealane.v1.Delivery
+	(*durationpb.Duration)(nil),        // 27: google.protobuf.Duration
+	(*status.Status)(nil),              // 28: google.rpc.Status
 }
 var file_sealane_v1_subscription_calls_proto_depIdxs = []int32{
 	23, // 0: sealane.v1.ApplySubscriptionRequest.subscription:type_name -> sealane.v1.Subscription
-	23, // 1: sealane.v1.GetSubscriptionResponse.subscription:type_name -> sealane.v1.Subscription
-	24, // 2: sealane.v1.DeleteSubscriptionResponse.operation:type_name -> sealane.v1.Operation
-	23, // 3: sealane.v1.ListSubscriptionsResponse.subscriptions:type_name -> sealane.v1.Subscription
-	23, // 4: sealane.v1.ListProfilesResponse.profiles:type_name -> sealane.v1.Subscription
-	25, // 5: sealane.v1.ReadResponse.deliveries:type_name -> sealane.v1.Delivery
-	18, // 6: sealane.v1.AckResponse.results:type_name -> sealane.v1.ReceiptResult
-	26, // 7: sealane.v1.NackRequest.delay:type_name -> google.protobuf.Duration
-	18, // 8: sealane.v1.NackResponse.results:type_name -> sealane.v1.ReceiptResult
-	26, // 9: sealane.v1.ExtendRequest.lease:type_name -> google.protobuf.Duration
-	18, // 10: sealane.v1.ExtendResponse.results:type_name -> sealane.v1.ReceiptResult
-	27, // 11: sealane.v1.ReceiptResult.error:type_name -> google.rpc.Status
-	25, // 12: sealane.v1.ConsumeResponse.deliveries:type_name -> sealane.v1.Delivery
-	18, // 13: sealane.v1.ConsumeResponse.acks:type_name -> sealane.v1.ReceiptResult
-	14, // [14:14] is the sub-list for method output_type
-	14, // [14:14] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	24, // 1: sealane.v1.ApplySubscriptionResponse.coded_warnings:type_name -> sealane.v1.Warning
+	23, // 2: sealane.v1.GetSubscriptionResponse.subscription:type_name -> sealane.v1.Subscription
+	25, // 3: sealane.v1.DeleteSubscriptionResponse.operation:type_name -> sealane.v1.Operation
+	23, // 4: sealane.v1.ListSubscriptionsResponse.subscriptions:type_name -> sealane.v1.Subscription
+	23, // 5: sealane.v1.ListProfilesResponse.profiles:type_name -> sealane.v1.Subscription
+	26, // 6: sealane.v1.ReadResponse.deliveries:type_name -> sealane.v1.Delivery
+	18, // 7: sealane.v1.AckResponse.results:type_name -> sealane.v1.ReceiptResult
+	27, // 8: sealane.v1.NackRequest.delay:type_name -> google.protobuf.Duration
+	18, // 9: sealane.v1.NackResponse.results:type_name -> sealane.v1.ReceiptResult
+	27, // 10: sealane.v1.ExtendRequest.lease:type_name -> google.protobuf.Duration
+	18, // 11: sealane.v1.ExtendResponse.results:type_name -> sealane.v1.ReceiptResult
+	28, // 12: sealane.v1.ReceiptResult.error:type_name -> google.rpc.Status
+	26, // 13: sealane.v1.ConsumeResponse.deliveries:type_name -> sealane.v1.Delivery
+	18, // 14: sealane.v1.ConsumeResponse.acks:type_name -> sealane.v1.ReceiptResult
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_subscription_calls_proto_init() }
@@ -1597,6 +1609,7 @@ func file_sealane_v1_subscription_calls_proto_init() {
 	file_sealane_v1_content_proto_init()
 	file_sealane_v1_operation_proto_init()
 	file_sealane_v1_subscription_proto_init()
+	file_sealane_v1_warning_proto_init()
 	file_sealane_v1_subscription_calls_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -1,10 +1,6 @@
 package cli
 
 import (
-	"io"
-	"regexp"
-	"strings"
-
 	"google.golang.org/grpc/codes"
 
 	"github.com/sealane/sealane/client"
@@ -129,54 +125,6 @@ var adviceByCode = map[codes.Code]string{
 	codes.Unimplemented: "either the node runs an older binary (`sealane cluster status` shows it), " +
 		"or --addr is its peer address instead of its --grpc-addr",
 	codes.Internal: "this is a fault of the node; its log has the details",
-}
-
-// advisedCommand matches a command in backquotes that calls a node.
-var advisedCommand = regexp.MustCompile("`sealane (api-key|apply|cluster|deadletter|destination|dlq|lane|message|" +
-	"namespace|operation|overview|recover|secret (reveal|rotate)|stream|subscription|trace|uncertain)\\b[^`\n]*")
-
-// localCommand matches the suggested commands that work on local files, and so take no connection flags.
-var localCommand = regexp.MustCompile("^`sealane (api-key new|cluster recover-access)")
-
-// Advice appends connection flags to the sealane commands that a text suggests, so that they reach the same node and
-// namespace as the current command.
-func (a *App) Advice(text string) string {
-	return advisedCommand.ReplaceAllStringFunc(text, func(command string) string {
-		if localCommand.MatchString(command) {
-			return command
-		}
-		return withFlags(command, a.AddrFlag())
-	})
-}
-
-var (
-	namespaceFlag = regexp.MustCompile(` --namespace \S+`)
-	// needsNoNamespace matches a command that has no --namespace, or that chooses its namespaces already.
-	needsNoNamespace = regexp.MustCompile(`sealane (cluster|namespace|api-key revoke)\b| --(all-)?namespace`)
-)
-
-// withFlags appends the flags of AddrFlag to a command, and repeats none, since that would be refused.
-func withFlags(command, flags string) string {
-	if strings.HasSuffix(command, flags) {
-		return command
-	}
-	if needsNoNamespace.MatchString(command) {
-		flags = namespaceFlag.ReplaceAllString(flags, "")
-	}
-	return strings.TrimSuffix(command, flags) + flags
-}
-
-// Advising returns a writer that passes each write through Advice.
-func (a *App) Advising(w io.Writer) io.Writer { return adviser{a, w} }
-
-type adviser struct {
-	a *App
-	w io.Writer
-}
-
-func (x adviser) Write(p []byte) (int, error) {
-	_, err := io.WriteString(x.w, x.a.Advice(string(p)))
-	return len(p), err
 }
 
 // ReasonAdvice says what to do about a refusal with the given reason. It is empty if there is no advice.

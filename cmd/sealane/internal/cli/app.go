@@ -48,6 +48,7 @@ type App struct {
 	// running is the command that has dialed, such as "sealane lane get". Advice to run it would be of no use.
 	running string
 
+	root *cobra.Command
 	args []string // the whole command line
 
 	// reason is nil outside WithReason.
@@ -65,6 +66,7 @@ type App struct {
 
 // ConfigureRoot gives the root command the App's streams, the flags for output and the wording of flag errors.
 func (a *App) ConfigureRoot(root *cobra.Command) {
+	a.root = root
 	root.SetIn(a.In)
 	root.SetOut(a.Out)
 	root.SetErr(a.Err)

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/sealane/sealane/client"
-	"github.com/sealane/sealane/internal/base/access"
 )
 
 // Bounds of --timeout.
@@ -246,33 +245,6 @@ func (a *App) TakeNamespace(cmd *cobra.Command, value string) bool {
 		delete(flag.Annotations, entersNamespace)
 	}
 	return given == value
-}
-
-// AddrFlag returns the flags that a suggested command needs to reach the same node, as the same caller and in the same
-// namespace. It leaves out credentials from the environment. It names a namespace from there, because in another shell
-// the command would act on the objects of those names in the caller's own namespace.
-func (a *App) AddrFlag() string {
-	flags, c := a.ownAddrFlag(), &a.caller
-	if c.plaintext {
-		flags += " --plaintext"
-	}
-	given := [][2]string{
-		{"context", a.context}, {"tls-ca", c.ca}, {"tls-cert", c.cert}, {"tls-key", c.key}, {"api-key", c.apiKey},
-		{"id-token", c.idToken}, {"namespace", cmp.Or(a.suggestedNamespace, a.namespace)},
-	}
-	for _, f := range given {
-		if f[1] != "" && !access.IsKey(f[1]) && !looksLikeToken(f[1]) {
-			flags += " --" + f[0] + " " + ShellWord(f[1])
-		}
-	}
-	return flags
-}
-
-func (a *App) ownAddrFlag() string {
-	if a.savedAddr {
-		return ""
-	}
-	return AddrFlagFor(a.Addr)
 }
 
 // plainWord matches text that a shell reads as one word without quotes.

@@ -111,7 +111,8 @@ func (a *App) report(err error) int {
 		return ExitChanges
 	}
 	f := a.Explain(err)
-	f.Message = conceal.Text(f.Message) // any error may quote an argument, such as a key in place of its file's name
+	// Any error may quote an argument, such as a key in place of its file's name.
+	f.Message = a.Advice(conceal.Text(f.Message))
 	if a.JSON() {
 		b, _ := json.Marshal(struct { // strings and numbers only: cannot fail
 			Error Failure `json:"error"`
@@ -184,7 +185,7 @@ func (a *App) Explain(err error) Failure {
 			ExitCode: ExitPending}
 	case errors.As(err, &left):
 		return Failure{Message: left.Error(), Reason: "NOT_AWAITED",
-			Try: "`sealane operation watch " + left.ID + a.AddrFlag() + "` shows how it goes on", ExitCode: ExitSignal}
+			Try: a.Advice("`sealane operation watch " + left.ID + "` shows how it goes on"), ExitCode: ExitSignal}
 	case errors.As(err, new(SignalError)):
 		return Failure{Message: err.Error(), ExitCode: ExitSignal}
 	case errors.As(err, &maybe):
@@ -225,7 +226,7 @@ func (a *App) explainCall(e *client.Error) Failure {
 	if len(e.Violations) > 0 {
 		f.Fields = make(map[string]string, len(e.Violations))
 		for _, v := range e.Violations {
-			f.Fields[v.Field] = v.Description
+			f.Fields[v.Field] = a.Advice(v.Description)
 		}
 	}
 	_, relative := a.relativeTimes[strings.ReplaceAll(e.Field, "_", "-")]

@@ -65,13 +65,13 @@ var actionEffects = map[string]string{
 	"recover":           "enables it, and sends what it has missed",
 }
 
-// StopRemedy returns the command for a stop with what it does, or "". flags are those that reach the stop's namespace.
-func StopRemedy(s *sealanev1.Stop, flags string) string {
+// StopRemedy returns the command for a stop with what it does, or "".
+func StopRemedy(s *sealanev1.Stop) string {
 	command := Printable(s.GetCommand())
 	if command == "" {
 		return ""
 	}
-	return "`" + withFlags(command, flags) + "` " + cmp.Or(actionEffects[s.GetAction()], "shows more")
+	return "`" + command + "` " + cmp.Or(actionEffects[s.GetAction()], "shows more")
 }
 
 var newEventsTexts = map[sealanev1.NewEvents_Value]string{
@@ -85,7 +85,7 @@ func (a *App) PrintStops(w io.Writer, prefix string, stops []*sealanev1.Stop) {
 	var fate sealanev1.NewEvents_Value
 	for _, s := range stops {
 		fate = max(fate, s.GetNewEvents())
-		remedy := StopRemedy(s, a.AddrFlag())
+		remedy := a.Advice(StopRemedy(s))
 		if strings.HasPrefix(s.GetCommand(), a.running+" ") {
 			remedy = ""
 		}

@@ -18,7 +18,8 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/internal/input"
-	"github.com/sealane/sealane/internal/phrase/shorter"
+	"github.com/sealane/sealane/internal/phrase/frozen"
+	"github.com/sealane/sealane/internal/phrase/warning"
 )
 
 // preview prints what applying definitions would change. It sends all in one call, since one may refer to another.
@@ -41,6 +42,15 @@ func (f *applyFlags) preview(a *cli.App, cmd *cobra.Command, all []proto.Message
 	})
 }
 
+// removalWarnings returns the warnings of a dry run that say what it removes sooner.
+func removalWarnings(d *sealanev1.DefinitionPreview) []string {
+	if len(d.GetCodedWarnings()) == 0 {
+		return slices.DeleteFunc(d.GetWarnings(), func(w string) bool { return !frozen.IsShortened(w) })
+	}
+	texts, _ := warning.List(d.GetCodedWarnings()).With(warning.RemovesSooner).Split()
+	return texts
+}
+
 // confirmRemovals asks for confirmation if applying the definitions would make Sealane remove stored data sooner.
 func (f *applyFlags) confirmRemovals(a *cli.App, cmd *cobra.Command, all []proto.Message) error {
 	if f.yes {
@@ -55,7 +65,7 @@ func (f *applyFlags) confirmRemovals(a *cli.App, cmd *cobra.Command, all []proto
 		defer cancel()
 		resp, err := c.Definitions().PreviewApply(ctx, f.previewRequest(cmd, some))
 		for _, d := range resp.GetDefinitions() {
-			removals := slices.DeleteFunc(d.GetWarnings(), func(w string) bool { return !shorter.IsWarning(w) })
+			removals := removalWarnings(d)
 			a.PrintWarnings(strings.TrimSpace(d.GetKind()+" "+d.GetName()), removals)
 			found += len(removals)
 		}

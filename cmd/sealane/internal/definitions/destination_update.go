@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -179,11 +178,11 @@ func assign(m protoreflect.Message, p input.Path, value string) (err error) {
 	}
 	one := m.New()
 	if err := input.Message(n, one.Interface(), input.IsOutputOnly); err != nil {
-		return errors.New(linePrefix.ReplaceAllString(err.Error(), ""))
+		if bad, ok := errors.AsType[*input.FieldError](err); ok {
+			return bad // without the number of its line, which means nothing for an argument
+		}
+		return err
 	}
 	p.Copy(m, one)
 	return nil
 }
-
-// linePrefix matches the line number that begins each error of package input, which is meaningless for an argument.
-var linePrefix = regexp.MustCompile(`(?m)^line \d+: `)

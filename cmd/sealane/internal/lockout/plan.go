@@ -11,6 +11,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/phrase/warning"
 )
 
 // listKeys returns every API key of the cluster, and those of the responding node's file of principals.
@@ -147,10 +148,13 @@ func (s revocationScope) revokeAll(
 				return plan{}, &cli.AboutError{What: "key " + k.GetId(), Err: err}
 			}
 			a.StatusLine("")
-			onlyOfLost := func(warning string) bool {
-				return strings.HasPrefix(warning, "not confirmed by "+s.lost+":")
+			warnings := resp.GetWarnings()
+			for _, w := range resp.GetCodedWarnings() {
+				if w.GetCode() == warning.NotConfirmed && slices.Equal(w.GetSubjects(), []string{s.lost}) {
+					warnings = slices.DeleteFunc(warnings, func(text string) bool { return text == w.GetText() })
+				}
 			}
-			a.PrintWarnings("key "+k.GetId(), slices.DeleteFunc(resp.GetWarnings(), onlyOfLost))
+			a.PrintWarnings("key "+k.GetId(), warnings)
 			revoked = append(revoked, k)
 		}
 	}

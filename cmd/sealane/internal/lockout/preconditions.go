@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
@@ -37,8 +36,9 @@ func (l *lockOut) checkCluster(ctx context.Context, c *client.Client) (*sealanev
 	}
 	for _, f := range cluster.GetFindings() {
 		// A node does not list the API keys in other nodes' principals files. If the files differ, a key with the role
-		// cluster could be missed.
-		if f.GetKind() == "access_differs" && strings.Contains(f.GetCause(), "auth-config is") {
+		// cluster could be missed. A node of release 0.14 does not say which settings differ.
+		which := f.GetSettings()
+		if f.GetKind() == "access_differs" && (len(which) == 0 || slices.Contains(which, "auth-config")) {
 			return nil, fmt.Errorf("%s; give every node the same auth.yaml, and run this again",
 				cli.Printable(f.GetCause()))
 		}

@@ -57,7 +57,7 @@ func messageGet(a *cli.App) *cobra.Command {
 					return a.PrintJSON(resp)
 				}
 				now := readAt(resp.GetRead(), a.Now())
-				history := historyPrinter{w: a.Advising(a.Out), now: now, m: resp.GetMessage(), addr: a.AddrFlag()}
+				history := historyPrinter{w: a.Advising(a.Out), now: now, m: resp.GetMessage(), app: a}
 				history.verbose = a.Verbose
 				history.probe = nextProbe(ctx, c, history.m)
 				history.destinationDeleted = lostItsDestination(ctx, c, history.m)

@@ -17,8 +17,8 @@ type historyPrinter struct {
 	w     io.Writer
 	now   time.Time
 	m     *sealanev1.Message
-	addr  string // the connection flags for suggested commands
-	probe string // when the receiver is next probed, or ""
+	app   *cli.App // completes suggested commands
+	probe string   // when the receiver is next probed, or ""
 
 	verbose cli.Verbosity
 
@@ -78,7 +78,7 @@ func (s *historyPrinter) printHistory() {
 	}
 	s.line("")
 	s.next()
-	for i, text := range remedies(m.GetWaiting(), m.GetDestination(), lastErrorClass(m), s.addr) {
+	for i, text := range remedies(m.GetWaiting(), m.GetDestination(), lastErrorClass(m)) {
 		s.line("%-5s %s", cli.FirstLabel(i, "Try:"), text)
 	}
 	s.safe()
@@ -183,7 +183,7 @@ func (s *historyPrinter) next() {
 // safe prints which actions an operator can take without risking a duplicate. It suggests a replay with the newest
 // destination version, since fixing the cause of a failure often creates a new version.
 func (s *historyPrinter) safe() {
-	id, addr := s.m.GetId(), s.addr
+	id := s.m.GetId()
 	switch state := s.m.GetState(); state {
 	case sealanev1.GenerationState_SCHEDULED, sealanev1.GenerationState_RETRY_WAIT:
 		if isDoubtful(s.m) {
@@ -191,7 +191,7 @@ func (s *historyPrinter) safe() {
 		} else {
 			s.line("Safe: cancel or reschedule it: no request with it has been accepted by the receiver.")
 		}
-		s.line("      sealane message cancel %s%s", id, addr)
+		s.line("      %s", s.app.Suggest(`sealane message cancel %s`, id))
 	case sealanev1.GenerationState_IN_FLIGHT:
 		s.line("Safe: wait. A cancel comes too late, and submitting it again could deliver it twice.")
 	case sealanev1.GenerationState_UNCERTAIN:
@@ -200,7 +200,7 @@ func (s *historyPrinter) safe() {
 			return
 		}
 		s.line("Safe: look for %s at the receiver, then tell Sealane what you saw:", receiverKey(id, s.m))
-		s.line("      sealane uncertain resolve %s --verdict delivered --reason \"...\"%s", id, addr)
+		s.line("      %s", s.app.Suggest(`sealane uncertain resolve %s --verdict delivered --reason "..."`, id))
 		s.line("      or with --verdict not-delivered, if it is not there,")
 		s.line("      %s", cannotArriveLate)
 		s.line("Not safe without looking: --verdict retry, or a new submit. The receiver could get it twice.")
@@ -225,9 +225,9 @@ func (s *historyPrinter) safe() {
 		if replay {
 			s.noteExpireAt()
 		}
-		replayDuplicate := `sealane deadletter replay %s --version latest --allow-duplicate --reason "..."%s`
+		replayDuplicate := `sealane deadletter replay %s --version latest --allow-duplicate --reason "..."`
 		if s.m.GetHadReceiverError() && !s.mayHaveArrived() && s.m.GetEarlierDeliveryAt() == nil {
-			replayDuplicate = `sealane deadletter replay %s --version latest --reason "..."%s`
+			replayDuplicate = `sealane deadletter replay %s --version latest --reason "..."`
 		}
 		switch risk := isDoubtful(s.m) || s.mayHaveArrived(); {
 		case s.m.GetErasedAt() != nil:
@@ -235,7 +235,7 @@ func (s *historyPrinter) safe() {
 		case s.m.GetEarlierDeliveryAt() != nil:
 			s.line("Safe: nothing needs to be done. The receiver has it from before the resend.")
 			if replay {
-				s.line("      To send it once more: "+replayDuplicate, id, addr)
+				s.line("      To send it once more: %s", s.app.Suggest(replayDuplicate, id))
 			}
 		case s.m.GetCoveredBy() != "":
 			s.line(coveredText, s.m.GetCoveredBy())
@@ -243,7 +243,7 @@ func (s *historyPrinter) safe() {
 			s.line("Not safe without looking: sending it again. The receiver may have it already; look for %s.",
 				receiverKey(id, s.m))
 			if replay {
-				s.line("      If it is not there: "+replayDuplicate, id, addr)
+				s.line("      If it is not there: %s", s.app.Suggest(replayDuplicate, id))
 			}
 		case replay:
 			advice := "Safe: sending it again once the cause is mended."
@@ -251,7 +251,7 @@ func (s *historyPrinter) safe() {
 				advice = "Safe only before that time: sending it again."
 			}
 			s.line("%s Every attempt is known not to have been accepted.", advice)
-			s.line("      sealane deadletter replay %s --version latest --reason \"...\"%s", id, addr)
+			s.line("      %s", s.app.Suggest(`sealane deadletter replay %s --version latest --reason "..."`, id))
 		case s.m.GetStream() != "":
 			s.line("It cannot be replayed. Publishing the entry again would reach every subscription of the stream.")
 		default:

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
 // A tombstone can prove that a receiver has a message, but never that it does not, since the attempts of earlier
@@ -20,7 +21,7 @@ func TestStoryOfRemovedMessagePromisesNothing(t *testing.T) {
 		var out strings.Builder
 		m := &sealanev1.Message{Id: "msg_x", State: state,
 			Tombstone: &sealanev1.Tombstone{Reason: "PURGE", Actor: "ann", AttemptsUnknown: 2}}
-		(&historyPrinter{w: &out, now: time.Now(), m: m}).printHistory()
+		(&historyPrinter{app: &cli.App{}, w: &out, now: time.Now(), m: m}).printHistory()
 		text := out.String()
 		if strings.Contains(text, "Safe:") || !strings.Contains(text,
 			"Not safe without looking") || !strings.Contains(text, "PURGE, by ann") ||
@@ -33,7 +34,7 @@ func TestStoryOfRemovedMessagePromisesNothing(t *testing.T) {
 func TestStoryNamesTheNextProbe(t *testing.T) {
 	var out strings.Builder
 	m := &sealanev1.Message{State: sealanev1.GenerationState_UNCERTAIN, Generations: []*sealanev1.Generation{{}}}
-	(&historyPrinter{w: &out, m: m, probe: "being asked now"}).next()
+	(&historyPrinter{app: &cli.App{}, w: &out, m: m, probe: "being asked now"}).next()
 	if !strings.Contains(out.String(), "the receiver is being asked now") {
 		t.Error(out.String())
 	}
@@ -42,7 +43,7 @@ func TestStoryNamesTheNextProbe(t *testing.T) {
 func TestPossibleDuplicateIsNotCalledUnsent(t *testing.T) {
 	var out strings.Builder
 	m := &sealanev1.Message{State: sealanev1.GenerationState_SCHEDULED, PossibleDuplicate: true}
-	(&historyPrinter{w: &out, m: m}).safe()
+	(&historyPrinter{app: &cli.App{}, w: &out, m: m}).safe()
 	if !strings.Contains(out.String(), "may already have it") {
 		t.Error(out.String())
 	}
@@ -77,7 +78,7 @@ func TestHistoryOfAResendThatExpired(t *testing.T) {
 		EarlierDeliveryAt: timestamppb.Now(),
 		Generations:       []*sealanev1.Generation{resend},
 	}
-	(&historyPrinter{w: &out, m: m}).printHistory()
+	(&historyPrinter{app: &cli.App{}, w: &out, m: m}).printHistory()
 	for _, want := range []string{"the message was delivered at", "the TLS handshake failed: unknown authority", "The receiver has it"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing from\n%s", want, out.String())

@@ -20,7 +20,7 @@ func TestRemovedPayloadIsExplained(t *testing.T) {
 		PayloadRemovedAt: timestamppb.New(time.Unix(1000, 0)),
 	}
 	var out strings.Builder
-	(&historyPrinter{w: &out, m: m}).printHistory()
+	(&historyPrinter{app: &cli.App{}, w: &out, m: m}).printHistory()
 	if !strings.Contains(out.String(), "by payload_retention, so the message cannot be replayed") {
 		t.Errorf("message get prints:\n%s", &out)
 	}

@@ -94,7 +94,7 @@ func printPreflight(a *cli.App, w io.Writer, req *sealanev1.PreflightRequest, p 
 	}
 	t.Print(w)
 	if next := nextCommand(req, p); p.GetAllowed() && next != "" {
-		fmt.Fprintf(a.Err, "next: %s%s\n", next, a.AddrFlag())
+		fmt.Fprintf(a.Err, "next: %s\n", a.Suggest("%s", next))
 	}
 }
 

@@ -151,8 +151,8 @@ func writePayload(a *cli.App, path string, m *sealanev1.Message) error {
 		return fmt.Errorf("the payload was removed (payload_retention of %s, %s)", m.GetDestination(), cli.Time(at))
 	}
 	if m.GetReason() == sealanev1.TerminalReason_DISCARDED {
-		return fmt.Errorf("the payload was discarded; `sealane stream entry %s %s%s` may still show it", m.GetStream(),
-			m.GetEntryId(), a.AddrFlag())
+		return fmt.Errorf("the payload was discarded; `sealane stream entry %s %s` may still show it", m.GetStream(),
+			m.GetEntryId())
 	}
 	if path == "-" {
 		_, err := io.Copy(a.Out, bytes.NewReader(m.GetPayload()))

@@ -91,11 +91,11 @@ func printWait(a *cli.App, m *sealanev1.Message) {
 	w := m.GetWaiting()
 	fmt.Fprintf(a.Err, "%s%s\n", cli.WaitText(w.GetExplanation(), w), untilText(w))
 	if w.GetCause() == sealanev1.WaitCause_DECISION {
-		(&historyPrinter{w: a.Err, m: m, addr: a.AddrFlag()}).safe()
+		(&historyPrinter{w: a.Err, m: m, app: a}).safe()
 		return
 	}
-	for _, text := range remedies(w, m.GetDestination(), lastErrorClass(m), a.AddrFlag()) {
-		fmt.Fprintf(a.Err, "  try: %s\n", text)
+	for _, text := range remedies(w, m.GetDestination(), lastErrorClass(m)) {
+		fmt.Fprintf(a.Err, "  try: %s\n", a.Advice(text))
 	}
 }
 

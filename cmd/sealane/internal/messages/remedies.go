@@ -11,16 +11,16 @@ import (
 )
 
 // remedies says what a person can do about a message's wait and its last error, if anything. w is nil for a message
-// that has ended. flags are those that a suggested command needs.
-func remedies(w *sealanev1.Waiting, destination, errorClass, flags string) (list []string) {
+// that has ended.
+func remedies(w *sealanev1.Waiting, destination, errorClass string) (list []string) {
 	if advice := failure.Advice(cmp.Or(w.GetLaneError().GetErrorClass(), errorClass)); advice != "" {
 		list = append(list, advice)
 	}
 	suggest := func(command, name, effect string) {
-		list = append(list, fmt.Sprintf("`sealane %s%s` %s", fmt.Sprintf(command, cli.Printable(name)), flags, effect))
+		list = append(list, fmt.Sprintf("`sealane %s` %s", fmt.Sprintf(command, cli.Printable(name)), effect))
 	}
 	for _, s := range w.GetStops() {
-		if remedy := cli.StopRemedy(s, flags); remedy != "" {
+		if remedy := cli.StopRemedy(s); remedy != "" {
 			list = append(list, remedy)
 		}
 	}

@@ -42,7 +42,7 @@ func traceCommand(a *cli.App) *cobra.Command {
 				if i > 0 {
 					fmt.Fprintln(a.Out)
 				}
-				printTrace(a.Out, e, req.GetDestination(), a.AddrFlag())
+				printTrace(a.Advising(a.Out), e, req.GetDestination())
 			}
 			return nil
 		}),
@@ -75,7 +75,7 @@ func traceAnywhere(
 	return c.In(owner.GetNamespace()).Query().TraceEvent(ctx, req)
 }
 
-func printTrace(w io.Writer, e *sealanev1.EventTrace, destination, flags string) {
+func printTrace(w io.Writer, e *sealanev1.EventTrace, destination string) {
 	line := func(format string, args ...any) { fmt.Fprintln(w, cli.Printable(fmt.Sprintf(format, args...))) }
 	line("%s%s", e.GetEventId(), cli.Prefixed(", ", e.GetEventType()))
 	if e.GetStream() == "" {
@@ -110,12 +110,12 @@ func printTrace(w io.Writer, e *sealanev1.EventTrace, destination, flags string)
 		line("%s: %s", cmp.Or(receiverOf(f), "delayed publish"), stateName(f.GetFate(), f.GetMessage()))
 		line("  %s%s", cli.WaitText(f.GetExplanation(), f.GetWaiting()), untilText(f.GetWaiting()))
 		for _, s := range f.GetStops() {
-			line("  %s%s", cli.StopText(s), cli.Prefixed(" ", cli.StopRemedy(s, flags)))
+			line("  %s%s", cli.StopText(s), cli.Prefixed(" ", cli.StopRemedy(s)))
 		}
 		if m := f.GetMessage(); m != nil {
 			line("  %s, %s", m.GetId(), cli.Count(m.GetAttempts(), "attempt"))
 		}
-		for _, text := range fateRemedies(e, f, flags) {
+		for _, text := range fateRemedies(e, f) {
 			line("  try: %s", text)
 		}
 	}
@@ -126,11 +126,11 @@ func printTrace(w io.Writer, e *sealanev1.EventTrace, destination, flags string)
 }
 
 // fateRemedies says what a person can do about an event that a receiver has not got.
-func fateRemedies(e *sealanev1.EventTrace, f *sealanev1.EventFate, flags string) []string {
+func fateRemedies(e *sealanev1.EventTrace, f *sealanev1.EventFate) []string {
 	m := f.GetMessage()
 	class := cmp.Or(m.GetLaneError().GetErrorClass(), m.GetLastErrorClass())
 	destination := cmp.Or(f.GetDestination(), e.GetStream()+":"+f.GetSubscription()) // a group has no destination
-	list := remedies(f.GetWaiting(), destination, class, flags)
+	list := remedies(f.GetWaiting(), destination, class)
 	switch fate := f.GetFate(); {
 	case fate == sealanev1.Fate_DELIVERED, fate == sealanev1.Fate_CANCELLED, fate == sealanev1.Fate_ERASED:
 		return nil
@@ -139,14 +139,14 @@ func fateRemedies(e *sealanev1.EventTrace, f *sealanev1.EventFate, flags string)
 	case fate == sealanev1.Fate_OTHER_VERSION, fate == sealanev1.Fate_EXPIRED && m == nil:
 		return nil // a seek would not send it either
 	case m != nil && (terminal(m.GetState()) || f.GetWaiting().GetCause() == sealanev1.WaitCause_DECISION):
-		return append(list, fmt.Sprintf("`sealane message get %s%s` says how to send it again", m.GetId(), flags))
+		return append(list, fmt.Sprintf("`sealane message get %s` says how to send it again", m.GetId()))
 	case m == nil && f.GetWaiting() == nil && fate != sealanev1.Fate_NOT_KNOWN && !e.GetEntryRemoved():
 		if fate == sealanev1.Fate_FILTERED_OUT {
 			list = append(list, "if the event is wanted, first apply a filter that includes it")
 		}
-		return append(list, fmt.Sprintf("`sealane subscription seek %s --to %s --dry-run%s` counts this event and all "+
+		return append(list, fmt.Sprintf("`sealane subscription seek %s --to %s --dry-run` counts this event and all "+
 			"later ones; --reason TEXT in place of --dry-run sends those that match the filter, delivered or not",
-			f.GetSubscription(), cli.Time(e.GetPublishedAt()), flags))
+			f.GetSubscription(), cli.Time(e.GetPublishedAt())))
 	}
 	return list
 }

@@ -148,15 +148,14 @@ func printUncertainList(a *cli.App, all *sealanev1.ListUncertainAttemptsResponse
 	if !full {
 		fmt.Fprintln(a.Err, countSummary(all))
 	}
-	id, addr := rows[0].GetMessageId(), a.AddrFlag()
+	id := rows[0].GetMessageId()
 	fmt.Fprintf(a.Err, "next: look for %s at the receiver. If it is there:\n", receiverKey(id, rows[0]))
-	fmt.Fprintf(a.Err, "  sealane uncertain resolve %s --verdict delivered --reason \"...\"%s\n", id, addr)
+	fmt.Fprintln(a.Err, " ", a.Suggest(`sealane uncertain resolve %s --verdict delivered --reason "..."`, id))
 	fmt.Fprintf(a.Err, "if it is not, %s:\n", cannotArriveLate)
-	fmt.Fprintf(a.Err, "  sealane uncertain resolve %s --verdict not-delivered --reason \"...\"%s\n", id, addr)
+	fmt.Fprintln(a.Err, " ", a.Suggest(`sealane uncertain resolve %s --verdict not-delivered --reason "..."`, id))
 	if !full {
-		fmt.Fprintf(a.Err,
-			"all that is known about it, and what each decision would do:\n  sealane uncertain list --message %s%s\n",
-			id, addr)
+		fmt.Fprintln(a.Err, "all that is known about it, and what each decision would do:")
+		fmt.Fprintln(a.Err, " ", a.Suggest("sealane uncertain list --message %s", id))
 	}
 }
 

@@ -142,8 +142,7 @@ func findUncertain(
 		}
 	}
 	if len(found) == 0 {
-		return nil, fmt.Errorf("%s has no such unknown attempt; `sealane message get %s%s` tells its story", id, id,
-			a.AddrFlag())
+		return nil, fmt.Errorf("%s has no such unknown attempt; `sealane message get %[1]s` tells its story", id)
 	}
 	if !terminal(found[0].GetGenerationState()) && !d.dryRun {
 		found[0].Generation = d.generation

@@ -93,8 +93,8 @@ func printCounts(a *cli.App, op *sealanev1.Operation) {
 		fmt.Fprintln(w, a.Advice("  messages that are in flight or uncertain remain; see `sealane uncertain list`"))
 	}
 	if deleted := op.GetDeleteNamespace(); deleted.GetGrace() != nil {
-		fmt.Fprintf(w, "  namespace %s is suspended until its grace ends; `sealane namespace restore %[1]s "+
-			"--reason TEXT%s` brings it back\n", deleted.GetNamespace(), a.AddrFlag())
+		fmt.Fprintf(a.Advising(w), "  namespace %s is suspended until its grace ends; "+
+			"`sealane namespace restore %[1]s --reason TEXT` brings it back\n", deleted.GetNamespace())
 		return
 	}
 	if op.GetSeek() != nil {
@@ -168,18 +168,18 @@ func sweepLeftSome(op *sealanev1.Operation) bool {
 
 // printLeftBySweep says where an operation on all destinations has left something, and what to do about it.
 func printLeftBySweep(a *cli.App, op *sealanev1.Operation) {
-	left := op.GetError().GetMessage()
-	fmt.Fprintf(a.Out, "  %s\n", cli.Printable(left))
+	fmt.Fprintf(a.Out, "  %s\n", cli.Printable(op.GetError().GetMessage()))
 	try := "run the command for one of them to see what it leaves"
 	switch {
 	case op.GetCancelMessages() == nil:
 	case op.GetProgress().GetFailed() > 0:
 		try = "after a restore from a backup, add --include-restored"
-	case strings.Contains(left, "uncertain"):
-		try = "a retry may still send those. Find them with `sealane message list --namespace NAME --state uncertain " +
-			"--event-type TYPE`, end each with `sealane uncertain resolve ID --namespace NAME --verdict dead-letter " +
-			"--reason TEXT`, and `sealane deadletter purge ID --namespace NAME` it, " +
-			"or a recover would send it. Repeat this command until it leaves nothing"
+	default:
+		try += ". A retry may still send any that are uncertain. Find them with " +
+			"`sealane message list --namespace NAME --state uncertain --event-type TYPE`, end each with " +
+			"`sealane uncertain resolve ID --namespace NAME --verdict dead-letter --reason TEXT`, and " +
+			"`sealane deadletter purge ID --namespace NAME` it, or a recover would send it. " +
+			"Repeat this command until it leaves nothing"
 	}
 	fmt.Fprintf(a.Out, "  %-8s %s\n", "try", a.Advice(try))
 }
@@ -214,10 +214,9 @@ func printDetails(a *cli.App, op *sealanev1.Operation) {
 		fmt.Fprintf(w, "  %-8s %d skipped\n", "missed", p.GetMissedSkipped())
 	}
 	if n := p.GetLeftInStreams(); n > 0 {
-		fmt.Fprintf(w,
-			"  %-8s streams may still store the payload of %d %s; `sealane stream erase%s` removes an entry\n",
-			"note", n, countNoun(op, n),
-			a.AddrFlag())
+		fmt.Fprintf(a.Advising(w),
+			"  %-8s streams may still store the payload of %d %s; `sealane stream erase` removes an entry\n",
+			"note", n, countNoun(op, n))
 	}
 	missing := 0
 	for _, t := range op.GetTargets() {
@@ -291,9 +290,8 @@ func printRollout(w io.Writer, op *sealanev1.Operation) {
 	if p.GetSkipped() > 0 {
 		fmt.Fprintf(w, "  %-8s %d with these defaults already\n", "left", p.GetSkipped())
 	}
-	for i, part := range strings.Split(op.GetTargets()[0].GetNote(), "; ") {
-		fmt.Fprintf(w, "  %-8s %s\n", cli.FirstLabel(i, "with"), cli.Printable(part))
-	}
+	note := cli.Printable(op.GetTargets()[0].GetNote())
+	fmt.Fprintf(w, "  %-8s %s\n", "with", strings.ReplaceAll(note, "; ", "\n           "))
 }
 
 // printMoves prints where a seek has found each partition's cursor, and the command that puts it back.
@@ -301,8 +299,8 @@ func printMoves(a *cli.App, op *sealanev1.Operation) {
 	for _, m := range op.GetProgress().GetMoves() {
 		fmt.Fprintf(a.Out, "  %-8s from %s to %s, %s\n", "next", m.GetFrom(), m.GetTo(), moveText(m))
 		if !isDryRun(op) {
-			fmt.Fprintf(a.Out, "  %-8s `sealane subscription seek %s --to %s --reason TEXT%s`\n", "undo",
-				op.GetSeek().GetSubscription(), m.GetFrom(), a.AddrFlag())
+			fmt.Fprintf(a.Advising(a.Out), "  %-8s `sealane subscription seek %s --to %s --reason TEXT`\n", "undo",
+				op.GetSeek().GetSubscription(), m.GetFrom())
 		}
 	}
 	goesBack := func(m *sealanev1.CursorMove) bool { return m.GetEntries() < 0 }

@@ -179,8 +179,8 @@ func printRegistered(a *cli.App, op *sealanev1.Operation) error {
 	if a.JSON() {
 		return a.PrintJSON(op)
 	}
-	_, err := fmt.Fprintf(a.Out, "operation %s %s; `sealane operation watch %s%s` shows how it goes on\n",
-		op.GetOperationId(), op.GetState(), op.GetOperationId(), a.AddrFlag())
+	_, err := fmt.Fprintf(a.Advising(a.Out), "operation %s %s; `sealane operation watch %[1]s` shows how it goes on\n",
+		op.GetOperationId(), op.GetState())
 	return err
 }
 

@@ -52,12 +52,10 @@ func laneList(a *cli.App) *cobra.Command {
 func noteHeldKeys(a *cli.App, l *sealanev1.Lane) {
 	if l.GetBehindUncertain() > 0 {
 		fmt.Fprintf(a.Out, "\n%s slot %d: %s\n", l.GetDestination(), l.GetSlot(), heldKeysText(l))
-		fmt.Fprintf(a.Out,
-			"  to send it again, at the risk of a duplicate: "+
-				"sealane uncertain resolve %s --verdict retry --reason TEXT%s\n",
-			l.GetUncertainHead(), a.AddrFlag())
-		fmt.Fprintf(a.Out, "  to see all that is uncertain: sealane uncertain list --destination %s%s\n",
-			l.GetDestination(), a.AddrFlag())
+		fmt.Fprintln(a.Out, "  to send it again, at the risk of a duplicate:",
+			a.Suggest("sealane uncertain resolve %s --verdict retry --reason TEXT", l.GetUncertainHead()))
+		fmt.Fprintln(a.Out, "  to see all that is uncertain:",
+			a.Suggest("sealane uncertain list --destination %s", l.GetDestination()))
 	}
 }
 
@@ -180,9 +178,8 @@ func otherLanes(ctx context.Context, a *cli.App, c *client.Client, destination s
 		laneTable(others).Print(a.Out)
 		printStoppedExports(a, others)
 	}
-	_, err := fmt.Fprintf(a.Err, "%s has %d more %s; `sealane lane get %s --slot N%s` shows one\n", destination,
-		len(others), cli.Plural(len(others), "lane"),
-		destination, a.AddrFlag())
+	_, err := fmt.Fprintf(a.Advising(a.Err), "%s has %d more %s; `sealane lane get %[1]s --slot N` shows one\n",
+		destination, len(others), cli.Plural(len(others), "lane"))
 	return err
 }
 

@@ -95,15 +95,15 @@ func printPublished(a *cli.App, p client.Published, deliver *timestamppb.Timesta
 // printScheduled prints the result of a delayed publish, and the commands that act on it.
 func printScheduled(a *cli.App, p client.Published, deliver *timestamppb.Timestamp) error {
 	position := a.Verbose.Detail(" at %s", p.Position)
-	id := p.MessageID + a.AddrFlag()
+	hints := a.Advising(a.Err)
 	if p.Deduplicated { // the first publish may have been appended, cancelled or rescheduled since
 		_, err := fmt.Fprintf(a.Out, "%s had been accepted before%s: no second entry is made\n", p.MessageID, position)
-		fmt.Fprintf(a.Err, "see what became of it with `sealane trace %s`\n", id)
+		fmt.Fprintf(hints, "see what became of it with `sealane trace %s`\n", p.MessageID)
 		return err
 	}
 	_, err := fmt.Fprintf(a.Out, "%s scheduled%s, to be appended at %s\n", p.MessageID, position, cli.Time(deliver))
-	fmt.Fprintf(a.Err, "follow it with `sealane trace %s`\n", id)
-	fmt.Fprintf(a.Err, "cancel it with `sealane message cancel %s`\n", id)
-	fmt.Fprintf(a.Err, "move it with `sealane message reschedule %s --deliver-at TIME`\n", id)
+	fmt.Fprintf(hints, "follow it with `sealane trace %s`\n", p.MessageID)
+	fmt.Fprintf(hints, "cancel it with `sealane message cancel %s`\n", p.MessageID)
+	fmt.Fprintf(hints, "move it with `sealane message reschedule %s --deliver-at TIME`\n", p.MessageID)
 	return err
 }

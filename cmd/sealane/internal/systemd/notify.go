@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/sealane/sealane/internal/base/wait"
 )
 
 const (
@@ -108,8 +110,8 @@ func (s *Service) Watch(log *slog.Logger) *slog.Logger {
 	return slog.New(watcher{log.Handler(), s})
 }
 
-// watcher is a slog.Handler that reports to systemd what a starting node waits for. It relies on a convention of the
-// server: a start that depends on other nodes logs "waiting …" every few seconds.
+// watcher is a slog.Handler that reports to systemd what a starting node waits for. The records that say so have
+// wait.Notice.
 type watcher struct {
 	slog.Handler
 	service *Service
@@ -120,11 +122,17 @@ func (w watcher) Enabled(ctx context.Context, level slog.Level) bool {
 }
 
 func (w watcher) Handle(ctx context.Context, r slog.Record) error {
-	if s := w.service; s.starting.Load() && strings.HasPrefix(r.Message, "waiting ") {
-		text := "not ready: " + r.Message
+	text, waits := "not ready: "+r.Message, false
+	if w.service.starting.Load() {
 		for a := range r.Attrs {
-			text += " " + a.String()
+			if a.Equal(wait.Notice) {
+				waits = true
+			} else {
+				text += " " + a.String()
+			}
 		}
+	}
+	if s := w.service; waits {
 		s.send(status(text))
 		if !s.waited.Swap(true) {
 			s.overdue.Reset(waitGrace)

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/sealane/sealane/internal/base/wait"
 )
 
 // listen returns a service, and a function that checks the messages since its last call.
@@ -53,13 +55,13 @@ func TestWaitingNode(t *testing.T) {
 		time.Sleep(time.Minute)
 		expect("STATUS=starting")
 		for range 2 {
-			log.Info("waiting for the others", "missing", "n2")
+			log.Info("waiting for the others", "missing", "n2", wait.Notice)
 			expect("STATUS=not ready: waiting for the others missing=n2")
 			time.Sleep(waitGrace / 2)
 		}
 		expect("READY=1")
 		s.Ready()
-		log.Info("waiting for something else")
+		log.Info("waiting for something else", wait.Notice)
 		s.Stopping()
 		s.Exit(errors.New("two\nREADY=1"))
 		expect("READY=1\nSTATUS=ready", "STOPPING=1\nSTATUS=stopping", "STATUS=two READY=1")

@@ -51,7 +51,7 @@ def decode(response: httpx.Response, call_id: str, fits: Shape | None) -> Any:
         raise _from_proxy(response)
     if error.reason in ("NO_SUCH_PATH", "CROSS_ORIGIN"):
         error.no_effect = True
-    if error.reason == "CROSS_ORIGIN" and "Host" not in error.message:
+    if error.reason == "CROSS_ORIGIN" and "host" not in error.metadata:
         error.message += "; a node without authentication takes only localhost or an IP address in the Host header"
     raise error
 

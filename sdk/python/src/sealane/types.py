@@ -158,6 +158,8 @@ class ApplyDestinationRequest(TypedDict):
 
 class ApplyDestinationResponse(TypedDict):
     """What was registered."""
+    coded_warnings: list[Warning]
+    """Those of `warnings` that have a code."""
     created_at: NotRequired[str]
     """When that version was made."""
     generated_secret: str
@@ -220,6 +222,8 @@ class ApplyPlatformRequest(TypedDict):
 
 class ApplyPlatformResponse(TypedDict):
     """What was stored."""
+    coded_warnings: list[Warning]
+    """Those of `warnings` that have a code."""
     created_at: NotRequired[str]
     """When that version was made."""
     unchanged: bool
@@ -248,6 +252,8 @@ class ApplyStreamRequest(TypedDict):
 
 class ApplyStreamResponse(TypedDict):
     """The result of an apply."""
+    coded_warnings: list[Warning]
+    """Those of `warnings` that have a code."""
     name: str
     """The stream's name."""
     unchanged: bool
@@ -276,6 +282,8 @@ class ApplySubscriptionRequest(TypedDict):
 
 class ApplySubscriptionResponse(TypedDict):
     """The result of an apply."""
+    coded_warnings: list[Warning]
+    """Those of `warnings` that have a code."""
     name: str
     """The subscription's name."""
     unchanged: bool
@@ -1118,6 +1126,8 @@ class DefinitionPreview(TypedDict):
     """As from ApplySubscription."""
     changes: list[FieldChange]
     """The fields that would change, by path."""
+    coded_warnings: list[Warning]
+    """Those of `warnings` that have a code."""
     current_version: int
     """Its newest version now; 0 if it would be created."""
     kept: list[FieldChange]
@@ -1745,6 +1755,8 @@ class FindEventResponse(TypedDict):
 
 class Finding(TypedDict):
     """Something that is wrong with the cluster. A finding ends by itself with its cause. Its subject is the node, or else the groups that it names, or else the whole cluster."""
+    action: str
+    """The operation that next_step advises, if the kind alone does not say: `repair_replicas`."""
     cause: str
     """One sentence for a person."""
     control_group: bool
@@ -1757,6 +1769,8 @@ class Finding(TypedDict):
     """What to do next, with the command to run."""
     node_id: str
     """The node at fault; empty if no single node is."""
+    settings: list[str]
+    """For `access_differs`: the settings that differ, such as `auth-config`."""
     severity: Severity
     """How urgent it is."""
     shards: list[int]
@@ -2194,7 +2208,7 @@ class HistoryEntry(TypedDict):
     attempt: int
     """The attempt concerned, from 1; 0 if the event is about the generation."""
     detail: str
-    """Human-readable text: the decision taken, with its reason."""
+    """Human-readable text: the decision taken."""
     event: HistoryEvent
     """What happened."""
     generation: int
@@ -2203,6 +2217,8 @@ class HistoryEntry(TypedDict):
     """The control operation that caused it; empty if there was none."""
     position: str
     """The position that ordered it."""
+    reason: str
+    """Why the actor did it."""
 
 
 type HistoryEvent = Literal["HISTORY_EVENT_UNSPECIFIED", "ACCEPTED", "GENERATION_CREATED", "ADMITTED", "OUTCOME", "EVIDENCE", "ENDED", "REMOVED"]
@@ -4837,6 +4853,8 @@ class RevokeApiKeyResponse(TypedDict):
     """The key that was revoked."""
     api_key: ApiKey
     """Its record."""
+    coded_warnings: list[Warning]
+    """Those of `warnings` that have a code."""
     unchanged: bool
     """It was revoked already."""
     warnings: list[str]
@@ -4851,6 +4869,8 @@ class RevokeNamespaceBody(TypedDict):
 
 class RevokeNamespaceResponse(TypedDict):
     """The namespace that was revoked."""
+    coded_warnings: list[Warning]
+    """Those of `warnings` that have a code."""
     namespace: Namespace
     """As it is now."""
     unchanged: bool
@@ -6005,6 +6025,8 @@ class UpdateDestinationRequest(TypedDict):
 
 class UpdateDestinationResponse(TypedDict):
     """What was changed."""
+    coded_warnings: list[Warning]
+    """Those of `warnings` that have a code."""
     created_at: NotRequired[str]
     """When that version was made."""
     generated_secret: str
@@ -6082,6 +6104,16 @@ class Waiting(TypedDict):
     """With SWITCHED_OFF, PAUSED and DISABLED: every stop that somebody must end first."""
     until: NotRequired[str]
     """When the wait ends by itself; absent if that is not known, or if it does not."""
+
+
+class Warning(TypedDict):
+    """A warning that a program can act on."""
+    code: str
+    """`REMOVES_SOONER`, `UNKNOWN_EVENT_TYPE`, `FORMAT_MISSING` or `NOT_CONFIRMED`. A later release may add more."""
+    subjects: list[str]
+    """What it is about: a field, such as `retention`, or for `NOT_CONFIRMED` the nodes."""
+    text: str
+    """The sentence that `warnings` has too. Its wording may change."""
 
 
 class WatchMessageResponse(TypedDict):

@@ -108,12 +108,14 @@ func (r *Replica) applyControl(e *Entry) (string, error) {
 	results, err := catalog.Apply(&r.state, &catalog.Entry{Index: e.Index, Stamp: policy.Time(e.Stamp), Commands: commands})
 	// Releases up to 0.10 passed these two rejections on without a name, so their recorded results have none.
 	unnamed := []string{"catalog: the subscription belongs to its destination", "catalog: the token is not valid"}
-	known := slices.DeleteFunc(catalog.Errors(), func(err error) bool { return slices.Contains(unnamed, err.Error()) })
+	known := slices.DeleteFunc(slices.Clone(catalog.Rejections), func(k catalog.Rejection) bool {
+		return slices.Contains(unnamed, k.Name)
+	})
 	var b strings.Builder
 	for i, v := range results {
 		fmt.Fprintf(&b, "%T changed=%t version=%d rejected=%t", commands[i], v.Changed, v.Version.Version, v.Err != nil)
-		if at := slices.IndexFunc(known, func(k error) bool { return errors.Is(v.Err, k) }); at >= 0 {
-			fmt.Fprintf(&b, " (%v)", known[at]) // nodes pass a rejection to each other by this name
+		if at := slices.IndexFunc(known, func(k catalog.Rejection) bool { return errors.Is(v.Err, k.Err) }); at >= 0 {
+			fmt.Fprintf(&b, " (%v)", known[at].Name) // nodes pass a rejection to each other by this name
 		}
 		b.WriteByte('\n')
 	}

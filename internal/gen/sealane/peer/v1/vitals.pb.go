@@ -257,7 +257,9 @@ type Fault struct {
 	// Its sentence.
 	Cause string `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`
 	// The groups that it concerns, if only some.
-	Groups        []uint32 `protobuf:"varint,3,rep,packed,name=groups,proto3" json:"groups,omitempty"`
+	Groups []uint32 `protobuf:"varint,3,rep,packed,name=groups,proto3" json:"groups,omitempty"`
+	// The settings that it concerns.
+	Settings      []string `protobuf:"bytes,4,rep,name=settings,proto3" json:"settings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -309,6 +311,13 @@ func (x *Fault) GetCause() string {
 func (x *Fault) GetGroups() []uint32 {
 	if x != nil {
 		return x.Groups
+	}
+	return nil
+}
+
+func (x *Fault) GetSettings() []string {
+	if x != nil {
+		return x.Settings
 	}
 	return nil
 }
@@ -462,11 +471,12 @@ const file_sealane_peer_v1_vitals_proto_rawDesc = "" +
 	"\vloses_large\x18\x04 \x01(\bR\n" +
 	"losesLarge\x12!\n" +
 	"\funknown_host\x18\x05 \x01(\bR\vunknownHostB\x0f\n" +
-	"\r_heard_millis\"I\n" +
+	"\r_heard_millis\"e\n" +
 	"\x05Fault\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
-	"\x06groups\x18\x03 \x03(\rR\x06groups\"S\n" +
+	"\x06groups\x18\x03 \x03(\rR\x06groups\x12\x1a\n" +
+	"\bsettings\x18\x04 \x03(\tR\bsettings\"S\n" +
 	"\x13TryReceiversRequest\x12\x1c\n" +
 	"\taddresses\x18\x01 \x03(\tR\taddresses\x12\x1e\n" +
 	"\n" +
