@@ -23,7 +23,7 @@ BUILD_FLAGS := -tags=pebblegozstd $(foreach owner,$(NOT_INLINED),'-gcflags=githu
 NOT_OPTIMIZED := sealane/sealane/test/node getkin/... santhosh-tekuri/... chromedp/...
 BUILD_FLAGS += $(foreach pattern,$(NOT_OPTIMIZED),'-gcflags=github.com/$(pattern)=-dwarf=false -c=1 -l -N')
 # These targets compile each package once between them. GOFLAGS also reaches the builds that tests and scripts start.
-SHARED_BUILD := build test test-build test-fast check check-build nightly compat test-compat compat-logs compat-data \
+SHARED_BUILD := build test test-build test-fast test-repeat check check-build nightly compat test-compat compat-logs compat-data \
   docs sdk verify-vet verify-lint verify-proto-compat verify-go-compat verify-bench bench-history bench-customers \
   bench-pause bench-console bench-sdk bench-kafka
 GIVEN_FLAGS := $(shell $(GO) env GOFLAGS)
@@ -120,6 +120,10 @@ test: test-build ## every package, simulated clusters, the last release's data a
 	@echo "  make nightly        adds the long tests, the race detector, fuzzing, chaos and new seeds"
 	@echo "  make release-check  adds all versions, the packages, the image, systemd, Kubernetes and soaks"
 
+.PHONY: test-repeat
+test-repeat: ## the tests that a change has touched, 30 times on a busy machine; BASE=main names where the change begins
+	@test/repeat $(BASE)
+
 NPM_PROJECTS := web sdk/typescript test/integration/testdata/verifiers test/console/testdata/provider
 
 %/node_modules/.package-lock.json: %/package-lock.json
@@ -213,7 +217,7 @@ verify-shell: ## shellcheck
 	@test/support/programs/install shellcheck
 	@PATH=$(BIN)/programs:$$PATH; if command -v shellcheck >/dev/null; then set -x; \
 	  shellcheck -S warning deploy/{dist,dist-sdk,version} deploy/debian/{postinst,prerm} test/compat/{record,release} \
-	  test/deploy/hosts test/support/programs/install test/outbox/install test/{fuzz,nightly,run}; fi
+	  test/deploy/hosts test/support/programs/install test/outbox/install test/{fuzz,nightly,repeat,run}; fi
 
 .PHONY: verify-proto
 verify-proto: $(TOOLS)/buf ## lint the protos
