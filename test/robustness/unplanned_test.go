@@ -95,7 +95,7 @@ func TestMinority(t *testing.T) {
 		}
 		cancel()
 	}
-	call, cancel := context.WithTimeout(ctx, 2*time.Second)
+	call, cancel := context.WithTimeout(ctx, testwait.Limit)
 	defer cancel()
 	a, err := m.Query().GetMessage(call, &sealanev1.GetMessageRequest{Id: known.MessageID, Consistency: sealanev1.Consistency_local})
 	switch {

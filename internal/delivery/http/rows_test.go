@@ -21,6 +21,7 @@ import (
 	"github.com/sealane/sealane/internal/delivery/egress"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/test/support/deliverytest"
+	"github.com/sealane/sealane/test/support/testwait"
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 	"go.uber.org/goleak"
 )
@@ -386,7 +387,7 @@ func TestConnectFailures(t *testing.T) {
 		{"another key", tlsServer.URL, "sha256/" + base64.StdEncoding.EncodeToString(other[:]), egress.ClassTLS, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), testwait.Limit)
 			defer cancel()
 			target := open(t, Spec{URL: c.url, TLSPin: c.pin})
 			// Nothing may leave the machine, even if the address guard is broken.
