@@ -61,6 +61,7 @@ func hookWithSecret(url, value string) string {
 func TestUnchangedAppliesCanBeLeftOut(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		c := startCluster(t, 5, t.WithClusterKey()) // two nodes have no replica of each shard
+		pass(10 * time.Second)                      // leaders move to their preferred nodes, which adds entries
 		url := newReceiver(t).URL
 		hook, other := hookWithSecret(url, "one"), hookWithSecret(url, "two")
 		const events = `{"apply_stream": {"name": "events"}}`

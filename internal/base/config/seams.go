@@ -2,6 +2,7 @@ package config
 
 import (
 	"context"
+	"io"
 	"net"
 	"time"
 
@@ -19,6 +20,7 @@ type Seams struct {
 	Dial    func(ctx context.Context, address string) (net.Conn, error)
 	Clock   stamp.Clock
 	Carrier host.Carrier
+	Random  io.Reader // for message IDs
 	// Webhooks is the network through which the HTTP adapter reaches receivers. Dial is for peers and issuers.
 	Webhooks delivery.Network
 	// SnapshotEntries and TrailingEntries make every group take snapshots early and keep a short log; 0 for the node's

@@ -30,6 +30,7 @@ type Process struct {
 	clock   stamp.Clock
 	Stamper *stamp.Stamper
 	Memory  *memory.Node
+	Random  Random
 	// Descriptors is the division of the limit of open files.
 	Descriptors *descriptors.Budget
 	Planted     bug.Planted // set only by tests
@@ -67,6 +68,7 @@ func New(cfg *config.Config, log *slog.Logger, version string) *Process {
 	p.Memory = memory.NewNode(memory.NewPlan(cfg))
 	p.Descriptors = descriptors.Divide(descriptors.Limit(), log)
 	p.Planted = bug.Planted(cmp.Or(cfg.Seams.Bug, fault.Bug()))
+	p.Random.source = cmp.Or(cfg.Seams.Random, rand.Reader)
 	p.Bugs = p.confine
 	p.confined = newBugRecord()
 	p.Running, p.Stop = context.WithCancel(context.Background())

@@ -1,24 +1,27 @@
-package ingest
+package process
 
 import (
-	"crypto/rand"
+	"io"
 	"sync"
 )
 
-// randomPool reads the system's random generator in blocks, so that one system call serves many ids.
-type randomPool struct {
-	mu   sync.Mutex
-	buf  [4096]byte
-	left int
+// Random gives the random bytes of message IDs, which also choose a message's slot and the jitter of its retries. It
+// reads its source in blocks, so that one system call serves many IDs.
+type Random struct {
+	mu     sync.Mutex
+	source io.Reader
+	buf    [4096]byte
+	left   int
 }
 
-func (p *randomPool) read(dst []byte) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.left < len(dst) {
-		rand.Read(p.buf[:]) // never fails: the runtime ends the process instead
-		p.left = len(p.buf)
+// Fill fills a few bytes.
+func (r *Random) Fill(dst []byte) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.left < len(dst) {
+		r.source.Read(r.buf[:]) // never fails: the runtime ends the process instead
+		r.left = len(r.buf)
 	}
-	copy(dst, p.buf[len(p.buf)-p.left:])
-	p.left -= len(dst)
+	copy(dst, r.buf[len(r.buf)-r.left:])
+	r.left -= len(dst)
 }

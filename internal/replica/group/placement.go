@@ -2,7 +2,6 @@ package group
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -198,7 +197,7 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 		},
 		NewMessageID: func(now policy.Time) record.MessageID {
 			var random [10]byte
-			rand.Read(random[:]) // never fails: the runtime ends the process instead
+			gs.proc.Random.Fill(random[:])
 			return record.NewMessageID(gs.Cluster.Incarnation, sh.Number, int64(now)/int64(time.Millisecond), random)
 		},
 	})

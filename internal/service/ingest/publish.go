@@ -169,7 +169,7 @@ func (p Publisher) prepare(
 // partition's shard.
 func (p Publisher) route(d *definitions.Definition, cmd *command.Publish) *group.Shard {
 	var random [4]byte
-	p.s.random.read(random[:])
+	p.s.random.Fill(random[:])
 	partition := catalog.SlotOf(cmd.Entry.OrderingKey, cmd.Entry.IdempotencyKey, random[:], uint32(len(d.Shards)))
 	cmd.Part = d.Part(partition)
 	cmd.Entry.PayloadHash = sha256.Sum256(cmd.Entry.Payload)

@@ -45,7 +45,7 @@ type Service struct {
 	definitions *definitions.Cache
 	reader      *read.Reader
 	draining    <-chan struct{} // closed when the node begins to stop
-	random      randomPool
+	random      *process.Random
 	intake      *quota.Intake
 	security    *auth.Security
 }
@@ -58,6 +58,7 @@ func New(
 	return &Service{
 		cfg:         proc.Config,
 		planted:     proc.Planted,
+		random:      &proc.Random,
 		metrics:     m,
 		tracer:      tracer,
 		groups:      groups,
@@ -104,7 +105,7 @@ func (s *Service) prepare(
 	}
 	cmd.TraceParent, cmd.TraceState = traceOf(cmd.TraceParent, cmd.TraceState, e)
 	var random [10]byte
-	s.random.read(random[:])
+	s.random.Fill(random[:])
 	cmd.Slot = catalog.SlotOf(cmd.OrderingKey, cmd.IdempotencyKey, random[:], d.Spec.Lane.Spread)
 	r := s.groups.ShardOfSlot(&d, cmd.Slot)
 	cmd.ID = record.NewMessageID(s.groups.Cluster.Incarnation, r.Number, now.UnixMilli(), random)

@@ -66,6 +66,7 @@ func (t *T) StartCluster(size int, change ...func(*server.Config)) *Cluster {
 	t.Helper()
 	c := t.NewCluster(size, change...)
 	c.StartAll()
+	t.alignClock(size)
 	return c
 }
 

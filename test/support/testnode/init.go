@@ -21,7 +21,9 @@ func (t *T) InitCluster(size int, change ...func(*server.Config)) *Cluster {
 // InitClusterAt is InitCluster with an authority that was made at another time.
 func (t *T) InitClusterAt(authorityMade time.Time, size int, change ...func(*server.Config)) *Cluster {
 	t.Helper()
-	return t.Init(authorityMade, change...).Grow(size)
+	c := t.Init(authorityMade, change...).Grow(size)
+	t.alignClock(size)
+	return c
 }
 
 // Init returns the first machine of a cluster from `sealane init`, which has not started.

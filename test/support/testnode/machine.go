@@ -87,7 +87,9 @@ func Persistent(cfg *server.Config) {
 // StartNode starts a cluster of one node.
 func (t *T) StartNode(change ...func(*server.Config)) *server.Node {
 	t.Helper()
-	return t.NewMachine(server.DefaultConfig().NodeID, change...).Start()
+	node := t.NewMachine(server.DefaultConfig().NodeID, change...).Start()
+	t.alignClock(1)
+	return node
 }
 
 // Boot prepares a process with the machine's current settings and disk. Listen and Dial hooks that the test has set in
@@ -112,6 +114,7 @@ func (m *Machine) Boot() *Process {
 	p.Network = m.t.Network.Boot(m.Config.NodeID)
 	seams.Webhooks = p.Network
 	seams.Clock = m.Clock
+	seams.Random = m.t.random
 	if seams.Listen == nil {
 		seams.Listen = p.Network.Listen
 	}

@@ -2,6 +2,7 @@ package testnode
 
 import (
 	"fmt"
+	"io"
 	"runtime/debug"
 	"testing"
 	"testing/synctest"
@@ -24,6 +25,7 @@ type T struct {
 	own     *simnet.Process // the test's own process on Network
 	trace   *trace
 	bugs    *bugGuard
+	random  io.Reader // for the message IDs of all nodes; nil if they are not seeded
 }
 
 // epoch is the time at which every simulation begins. The clock of testing/synctest starts in 2000, which is earlier
@@ -44,7 +46,7 @@ func Simulate(t *testing.T, test func(t *T)) {
 	SimulateSeeded(t, 1, test)
 }
 
-// SimulateSeeded is Simulate with a seed for the random faults of the network.
+// SimulateSeeded is Simulate with a seed for the random faults of the network, and for message IDs.
 func SimulateSeeded(t *testing.T, seed uint64, test func(t *T)) {
 	t.Helper()
 	events := &trace{began: epoch}
@@ -65,7 +67,7 @@ func SimulateSeeded(t *testing.T, seed uint64, test func(t *T)) {
 			// Fake time stops with the test. Goroutines of closed clients and servers may still wait for a timer.
 			time.Sleep(time.Minute)
 		})
-		test(&T{TB: t, Network: network, own: own, trace: events, bugs: newBugGuard(t)})
+		test(&T{TB: t, Network: network, own: own, trace: events, bugs: newBugGuard(t), random: seededIDs(t, seed)})
 	})
 }
 

@@ -52,6 +52,9 @@ func Check(t testing.TB) {
 	skipBelow(t, "check")
 }
 
+// InNightly reports whether the environment asks for make nightly, or for more.
+func InNightly() bool { return reaches("nightly") }
+
 // Nightly leaves a test to make nightly, because it is long and is not the main path of its suite.
 func Nightly(t testing.TB) {
 	t.Helper()
