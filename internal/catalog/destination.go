@@ -46,11 +46,14 @@ type Destination struct {
 	SwitchedOff bool `json:"switched_off,omitempty"`
 	// OffByPlatform keeps a customer from switching the destination on. It needs apply version 15.
 	OffByPlatform bool `json:"off_by_platform,omitempty"`
-	// Written lists the settings with a default that the definition has set itself, and that new defaults therefore
-	// leave alone even if they equal the present ones. It needs apply version 13.
+	// Written lists the policies and timeouts that the user has set, for the shards and for the nodes of release 0.14.
+	// It needs apply version 13.
 	Written []string `json:"set_by_endpoint,omitempty"`
 	// RecordsWritten says that Written is complete. Before apply version 14 only an endpoint had it, and only in part.
 	RecordsWritten bool `json:"records_written,omitempty"`
+	// Given is the definition as its user gave it, without its secrets, as the API layer encodes it. All other fields
+	// are resolved from Given and Defaults. It needs apply version 15.
+	Given []byte `json:"given,omitempty"`
 }
 
 // HTTPTarget is a webhook. Secrets are references, never values.
@@ -206,20 +209,12 @@ func (d Destination) WithDefaults() Destination {
 	return d
 }
 
-// Given records which fields a client set explicitly, where a zero value cannot show that.
-type Given struct {
-	OnServerErrors bool
-}
-
-// WithOutageDefaults replaces WithDefaults from apply version 8 on. It also fills in the defaults that let messages
-// outlast an outage of the receiver: the standard retry preset and an adaptive circuit breaker. Call it on the
-// definition as the client gave it, before any other defaults are filled in.
-func (d Destination) WithOutageDefaults(given Given) Destination {
+// WithReceiverDefaults is WithDefaults for a destination that sends to a receiver, unlike a stream or a consumer group.
+// Its messages must outlast an outage, so it gets the standard retry preset and an adaptive circuit breaker. Call it
+// before any other defaults are filled in.
+func (d Destination) WithReceiverDefaults() Destination {
 	d.Retry.Preset = policy.PresetStandard
 	c := &d.Circuit
-	if !given.OnServerErrors {
-		c.OnServerErrors = true
-	}
 	if c.OpenFor == 0 {
 		c.Adaptive = true
 		c.OpenFor = min(policy.DefaultCircuit().OpenFor, c.MaxOpenFor) // if MaxOpenFor is 0, WithDefaults sets both

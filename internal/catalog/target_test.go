@@ -33,7 +33,7 @@ func TestOpaqueTargets(t *testing.T) {
 	}
 	do(&catalog.FoundCluster{Incarnation: 1, Shards: 1}, nil)
 	do(queue, catalog.ErrUpgradeRequired)
-	preset := catalog.Destination{Name: "preset", HTTP: &catalog.HTTPTarget{}}.WithOutageDefaults(catalog.Given{})
+	preset := catalog.Destination{Name: "preset", HTTP: &catalog.HTTPTarget{}}.WithReceiverDefaults()
 	do(&catalog.ApplyDestination{Spec: preset}, catalog.ErrUpgradeRequired)
 	do(&catalog.RaiseVersion{To: 8}, nil)
 	do(&catalog.ApplyDestination{Spec: preset}, nil)

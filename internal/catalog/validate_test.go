@@ -298,7 +298,7 @@ func TestValidateReachesEveryField(t *testing.T) {
 			if f.Name == "Target" {
 				continue // it excludes HTTP, on which these rules build; see TestOpaqueTargets
 			}
-			if slices.Contains([]string{"Description", "Labels", "Subscribe", "Profile", "SetByProfile", "Written", "RecordsWritten", "Defaults"}, f.Name) {
+			if slices.Contains([]string{"Description", "Labels", "Subscribe", "Profile", "SetByProfile", "Written", "RecordsWritten", "Defaults", "Given"}, f.Name) {
 				continue // the API layer checks these as it converts them; see badEndpointInput in package server
 			}
 			switches := []string{"FollowNewest", "SwitchedOff", "OffByPlatform", "ExportExpired", "OnServerErrors", "Adaptive", "HeadersAsTyped"}

@@ -343,6 +343,9 @@ const (
 	// Parties records whether the platform or a customer has made an operation, a pause, a seek or a definition.
 	// Earlier versions take only a portal link for a customer, and know it by its name.
 	Parties Rule = 15
+	// GivenDefinitions stores a destination as its user gave it, beside the resolved form. Earlier versions store only
+	// that form, and write the platform's default versions of event types into a new endpoint.
+	GivenDefinitions Rule = 15
 	// FormerMessagesStay keeps a replay by filter and a recover from sending the messages of a deleted destination to
 	// another target that has got its name.
 	FormerMessagesStay Rule = 15

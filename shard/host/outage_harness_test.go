@@ -36,7 +36,7 @@ type outage struct {
 	until  time.Time
 }
 
-// onlyURL has the policies of a destination that sets none. TestOutageDefaults in package catalog checks that the
+// onlyURL has the policies of a destination that sets none. TestReceiverDefaults in package catalog checks that the
 // server fills in the same, also for the two variants below.
 func onlyURL() record.Destination {
 	d := record.Destination{Retry: policy.StandardRetry(), Circuit: policy.DefaultCircuit()}

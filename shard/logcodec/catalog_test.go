@@ -284,6 +284,7 @@ func normal(d *catalog.Destination) {
 	if len(d.Defaults) == 0 {
 		d.Defaults = nil
 	}
+	d.Given = append([]byte(nil), d.Given...)
 	d.Retry.Jitter %= 3
 	d.Retry.Preset %= 2
 	d.Uncertainty.OnUncertain %= 2

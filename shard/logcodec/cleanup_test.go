@@ -43,7 +43,7 @@ func catalogCleanupSamples() []catalog.Command {
 func endpointSample() catalog.Destination {
 	return catalog.Destination{
 		PayloadRetention: 6, Description: "d", Labels: "a=b\n", Profile: "customer", SetByProfile: []string{"f"}, FollowNewest: true,
-		Written: []string{"g"}, RecordsWritten: true, Defaults: []byte("e"), SwitchedOff: true, OffByPlatform: true, DeadLetter: catalog.DeadLetter{ExportExpired: true},
+		Written: []string{"g"}, RecordsWritten: true, Defaults: []byte("e"), Given: []byte("h"), SwitchedOff: true, OffByPlatform: true, DeadLetter: catalog.DeadLetter{ExportExpired: true},
 		HTTP:      &catalog.HTTPTarget{HeadersAsTyped: true},
 		Subscribe: &catalog.Subscribe{Stream: "s", EventTypes: []string{"t"}, OptIn: []string{"u"}, Attributes: []catalog.AttributeChoice{{Name: "n", Values: []string{"v"}}}},
 	}

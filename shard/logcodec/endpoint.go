@@ -55,6 +55,7 @@ func endpointToLog(s *catalog.Destination, m *logv1.DestinationSpec) {
 	m.SwitchedOff = s.SwitchedOff
 	m.OffByPlatform = s.OffByPlatform
 	m.Defaults = s.Defaults
+	m.Given = s.Given
 	m.Labels = string(s.Labels)
 	if to := s.Subscribe; to != nil {
 		m.Subscribe = &logv1.Subscribe{Stream: to.Stream, EventTypes: to.EventTypes, OptIn: to.OptIn}
@@ -77,6 +78,7 @@ func endpointFromLog(m *logv1.DestinationSpec, s *catalog.Destination) (err erro
 	s.SwitchedOff = m.GetSwitchedOff()
 	s.OffByPlatform = m.GetOffByPlatform()
 	s.Defaults = m.GetDefaults()
+	s.Given = m.GetGiven()
 	s.Labels = catalog.Labels(m.GetLabels())
 	if to := m.GetSubscribe(); to != nil {
 		s.Subscribe = &catalog.Subscribe{Stream: to.Stream, EventTypes: to.EventTypes, OptIn: to.OptIn}

@@ -152,13 +152,17 @@ func (s session) write() {
 
 // applyDestinations applies a file after replacing $URL, $KAFKA and $SECRET in it.
 func (s session) applyDestinations(file string) {
-	template, err := os.ReadFile(file)
-	must(s.t, err)
 	encrypt := []string{"secret", "encrypt", "--cluster-key", s.path("cluster.keys")}
 	if s.namespace != "" {
 		encrypt = append(encrypt, "--namespace", s.namespace)
 	}
 	secret, err := s.program.output(step(s.t), signingSecret, encrypt...)
+	must(s.t, err)
+	s.applyWithSecret(file, secret)
+}
+
+func (s session) applyWithSecret(file, secret string) {
+	template, err := os.ReadFile(file)
 	must(s.t, err)
 	filled := filepath.Join(s.t.TempDir(), "destinations.yaml")
 	replacer := strings.NewReplacer("$URL", "http://"+s.Receiver, "$KAFKA", s.Kafka, "$SECRET", secret)

@@ -106,6 +106,9 @@ func checkOpens(t *testing.T, f *fixture, version rules.Version, cli, current pr
 	}
 
 	s.finishWork()
+	if f.version.Has(rules.Pauses) {
+		s.checkInferredForms()
+	}
 	s.applyWhatWasRead()
 	must(t, checkVersionAt(node.HTTPAddr(), f.shards(), version))
 	machine.Stop()

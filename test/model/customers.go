@@ -20,7 +20,9 @@ type ApplyDefaults struct{ For }
 
 func (ApplyDefaults) do(w *World, c *Customer) Answer {
 	for _, t := range c.Targets {
-		t.DefaultVersion = w.Platform.DefaultVersion
+		if w.Upgraded { // before version 15, they have no default version
+			t.DefaultVersion = w.Platform.DefaultVersion
+		}
 	}
 	return Accepted
 }

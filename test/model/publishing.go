@@ -184,7 +184,7 @@ func (w *World) offer(t *Target, e *Event) (made []*Message) {
 // endpoint's default, and otherwise the oldest. If the event lacks that version, it is the newest that the event has.
 func (w *World) versionsFor(t *Target, e *Event) []int {
 	chosen := cmp.Or(t.Version, t.DefaultVersion, 1)
-	if t.Kind != Endpoint || w.Departs("default-version-is-written") {
+	if t.Kind != Endpoint {
 		chosen = max(t.Version, 1)
 	}
 	switch {

@@ -84,7 +84,7 @@ func (s Apply) do(w *World, c *Customer) Answer {
 	if s.Kind.Webhook() && c.MaxTargets > 0 && len(webhooks) >= c.MaxTargets {
 		return "QUOTA_EXCEEDED"
 	}
-	if s.Kind == Endpoint && w.Departs("default-version-is-written") {
+	if s.Kind == Endpoint && !w.Upgraded { // before version 15, the default is written into the endpoint
 		s.Version = cmp.Or(s.Version, w.Platform.DefaultVersion)
 	}
 	t := &Target{Name: s.Target, Kind: s.Kind, Settings: s.Settings, DefaultVersion: w.Platform.DefaultVersion}

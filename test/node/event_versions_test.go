@@ -152,14 +152,21 @@ func defaultVersions(s *streamer, r *receiver) {
 		s.versioned(r, "old", ``, ``)
 		s.versioned(r, "new", ``, ``)
 		s.versioned(r, "pinned", ``, `,"opt_in":["task.created"]`)
-		s.operate(`"apply_endpoint_defaults":{}`)
 		expect(s, "an existing endpoint", chosen("old"), "")
 		expect(s, "a new endpoint", chosen("new"), "task.created.v2")
 		expect(s, "its version", s.getDestination("new").Version, 1)
 		expect(s, "one that chooses the oldest", chosen("pinned"), "task.created")
 	}
-	s.patchDestination("new", `{"subscribe":{"opt_in":[]}}`)
-	expect(s, "after an update", chosen("new"), "")
+	s.operate(`"apply_endpoint_defaults":{}`)
+	expect(s, "with the new defaults", chosen("old"), "task.created.v2")
+	expect(s, "its own choice with them", chosen("pinned"), "task.created")
+	s.patchDestination("pinned", `{"subscribe":{"opt_in":[]}}`)
+	expect(s, "without its own choice", chosen("pinned"), "task.created.v2")
+
+	s.versioned(r, "new", ``, `,"event_types":["job.created"]`)
+	expect(s, "the version that a filter names", chosen("new"), "job.created")
+	s.versioned(r, "new", ``, ``)
+	expect(s, "after the file is reverted", chosen("new"), "task.created.v2")
 }
 
 func mistakesWithVersions(s *streamer, r *receiver) {

@@ -87,6 +87,16 @@ func DestinationSpec(d *sealanev1.Destination) (catalog.Destination, error) {
 	return out, r.Err()
 }
 
+// CompleteSpec is DestinationSpec with Sealane's own defaults for all that d leaves out.
+func CompleteSpec(d *sealanev1.Destination) (catalog.Destination, error) {
+	spec, err := DestinationSpec(d)
+	// The catalog's form cannot tell false from unset.
+	if c := d.GetCircuit(); c == nil || c.OnServerErrors == nil {
+		spec.Circuit.OnServerErrors = true
+	}
+	return spec.WithReceiverDefaults(), err
+}
+
 func durationIfSet(d time.Duration) *durationpb.Duration {
 	if d == 0 {
 		return nil
@@ -226,12 +236,6 @@ func DestinationOf(v *catalog.Version) (*sealanev1.Destination, error) {
 func RetrySpan(d *catalog.Destination) *durationpb.Duration {
 	span, _ := d.Retry.Span()
 	return durationpb.New(span)
-}
-
-// GivenIn reports whether a definition sets circuit.on_server_errors explicitly.
-func GivenIn(d *sealanev1.Destination) catalog.Given {
-	c := d.GetCircuit()
-	return catalog.Given{OnServerErrors: c != nil && c.OnServerErrors != nil}
 }
 
 func retryOf(p *policy.Retry) *sealanev1.RetryPolicy {

@@ -19,7 +19,7 @@ func TestManualQuotesTheDefaultPace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := catalog.Destination{Uncertainty: uncertainty}.WithOutageDefaults(catalog.Given{})
+		d := catalog.Destination{Uncertainty: uncertainty}.WithReceiverDefaults()
 		if want := retryPace(&d); !strings.Contains(strings.ReplaceAll(string(text), "\n> ", " "), want) {
 			t.Errorf("%s does not quote this: %s", page, want)
 		}

@@ -84,19 +84,8 @@ func DecodePlatform(stored catalog.Platform) (p *Platform, err error) {
 	}
 	p.versions = VersionsIn(p.Settings.GetEventTypes())
 	p.templates = ChatTemplates(p.Settings.GetEventTypes())
-	defaults := StoredDefaults(p.Settings.GetEndpointDefaults())
-	p.Defaults, err = proto.MarshalOptions{Deterministic: true}.Marshal(defaults)
+	p.Defaults, err = proto.MarshalOptions{Deterministic: true}.Marshal(p.Settings.GetEndpointDefaults())
 	return p, err
-}
-
-// StoredDefaults returns the endpoint defaults of which each endpoint stores a copy. They lack subscribe.opt_in, which
-// is only for new endpoints: giving the newest defaults to an existing one must not change the payloads that it gets.
-func StoredDefaults(defaults *sealanev1.Destination) *sealanev1.Destination {
-	if defaults.GetSubscribe() != nil {
-		defaults = proto.CloneOf(defaults)
-		defaults.Subscribe = nil
-	}
-	return defaults
 }
 
 // audience summarizes the subscriptions of a stream, for the warnings about event types.

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/mapping/changes"
 	"github.com/sealane/sealane/internal/mapping/convert"
@@ -24,6 +26,9 @@ type Adoption struct {
 func (s *Service) AdoptDefaults(
 	ctx context.Context, name string, defaults []byte, dryRun, force bool,
 ) (a Adoption, err error) {
+	if defaults, err = s.storableDefaults(defaults); err != nil {
+		return a, err
+	}
 	err = s.edit(ctx, name, false, func(base *editBase) error {
 		a = (Adoption{})
 		if base.current.GetProfile() != catalog.ProfileCustomer {
@@ -41,7 +46,8 @@ func (s *Service) AdoptDefaults(
 			return err
 		}
 		base.defaults = defaults
-		p, err := s.plan(ctx, &change{name: name, update: true, force: force, unattended: true}, base, own)
+		next := func(*editBase) *sealanev1.Destination { return own }
+		p, err := s.plan(ctx, &change{name: name, update: true, force: force, unattended: true, next: next}, base)
 		if err != nil {
 			return err
 		}
@@ -58,8 +64,8 @@ func (s *Service) AdoptDefaults(
 
 // adoptingSettings returns what an endpoint keeps when it adopts the defaults next.
 func adoptingSettings(base *editBase, next []byte) (*sealanev1.Destination, error) {
-	own := ownSettings(base.current)
-	defaults, err := decodeDefaults(base.defaults)
+	own := proto.CloneOf(base.given)
+	defaults, err := decode(base.defaults)
 	if err != nil {
 		return nil, err
 	}
@@ -68,10 +74,10 @@ func adoptingSettings(base *editBase, next []byte) (*sealanev1.Destination, erro
 	if h != nil && defaults.GetHttp().GetHeaderCase() == sealanev1.HeaderCase_HEADER_CASE_UNSPECIFIED {
 		h.HeaderCase = sealanev1.HeaderCase_HEADER_CASE_UNSPECIFIED
 	}
-	defaults, err = decodeDefaults(next)
+	defaults, err = decode(next)
 	// A destination's first version fixes its spread, so the new defaults must not change it.
 	if base.current.GetLane().GetSpread() != max(defaults.GetLane().GetSpread(), 1) {
-		pathsOf([]string{"lane.spread"})[0].Copy(own.ProtoReflect(), base.current.ProtoReflect())
+		copyFields(own, base.current, "lane.spread")
 	}
 	return own, err
 }

@@ -4,13 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
-	"unicode"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/base/auth"
@@ -19,7 +16,6 @@ import (
 	"github.com/sealane/sealane/internal/contract/newfields"
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/internal/mapping/adapter/sqskind"
-	"github.com/sealane/sealane/internal/mapping/changes"
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/mapping/sealing"
@@ -39,9 +35,8 @@ type change struct {
 	setsSwitch   bool // the update's mask names switched_off
 	paused       bool // create the destination paused; ignored if it exists
 	unattended   bool // nobody reads the warnings
-	// next builds the complete new definition from the newest version, which is nil if the destination does not exist.
-	// The result must be a copy, because the caller modifies it.
-	next func(current *sealanev1.Destination) *sealanev1.Destination
+	// next returns the complete new definition as a copy, which the caller modifies.
+	next func(*editBase) *sealanev1.Destination
 }
 
 // ApplyDestination creates a destination or its next version. By the time it returns, every shard that can hold the
@@ -68,9 +63,7 @@ func (s *Service) ApplyDestination(
 		force:     m.GetForce(),
 		repin:     m.GetRepin(),
 		paused:    m.GetPaused(),
-		next: func(current *sealanev1.Destination) *sealanev1.Destination {
-			return withKeptFields(given, current)
-		},
+		next:      func(base *editBase) *sealanev1.Destination { return applied(given, base) },
 	})
 }
 
@@ -80,28 +73,6 @@ func (s *Service) RequireNewFields(ctx context.Context, m proto.Message) error {
 		return s.upgrader.Require(ctx, rules.Rule(rules.Newest), strings.Join(fields, " with "))
 	}
 	return nil
-}
-
-// withKeptFields returns a copy of the given definition in which an omitted description, subscribe, profile, labels,
-// switched_off, subscribe.opt_in or http.header_case keeps its value from the current version. Package preview names
-// these fields.
-func withKeptFields(given, current *sealanev1.Destination) *sealanev1.Destination {
-	d := proto.CloneOf(given)
-	if current == nil {
-		return d
-	}
-	d.Description = cmp.Or(d.Description, current.Description)
-	d.Subscribe = cmp.Or(d.Subscribe, current.Subscribe)
-	d.Profile = cmp.Or(d.Profile, current.Profile)
-	d.SwitchedOff = cmp.Or(d.SwitchedOff, current.SwitchedOff)
-	keepHeaderCase(d, current)
-	if to := d.Subscribe; to != nil && len(to.OptIn) == 0 && strings.EqualFold(d.Profile, current.Profile) {
-		to.OptIn = current.GetSubscribe().GetOptIn()
-	}
-	if len(d.Labels) == 0 {
-		d.Labels = maps.Clone(current.Labels)
-	}
-	return d
 }
 
 // UpdateDestination changes some fields of a destination.
@@ -126,14 +97,7 @@ func (s *Service) UpdateDestination(
 		repin:      m.GetRepin(),
 		update:     true,
 		setsSwitch: slices.ContainsFunc(paths, isSwitch),
-		next: func(current *sealanev1.Destination) *sealanev1.Destination {
-			d := ownSettings(current)
-			values := proto.CloneOf(given)
-			for _, p := range paths {
-				p.Copy(d.ProtoReflect(), values.ProtoReflect())
-			}
-			return d
-		},
+		next:       func(base *editBase) *sealanev1.Destination { return updated(given, paths, base) },
 	})
 	return &sealanev1.UpdateDestinationResponse{
 		Name:            out.GetName(),
@@ -206,9 +170,7 @@ func (c *change) check(current *sealanev1.Destination) error {
 func (s *Service) applyOnce(
 	ctx context.Context, c *change, base *editBase,
 ) (out *sealanev1.ApplyDestinationResponse, err error) {
-	next := c.next(base.current)
-	changes.KeepOrder(next, base.current)
-	p, err := s.plan(ctx, c, base, next)
+	p, err := s.plan(ctx, c, base)
 	if err != nil {
 		return nil, err
 	}
@@ -236,28 +198,23 @@ type planned struct {
 	removed   uint64 // the stored messages that a shorter retention removes at once
 }
 
-// plan fills in the defaults of definition d, encrypts its secrets and validates it, and returns the command that makes
-// d the version after base.
-func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealanev1.Destination) (*planned, error) {
-	trimAddresses(d.ProtoReflect())
-	defaults, err := decodeDefaults(base.defaults)
+// plan resolves the definition that a change makes, encrypts its secrets and validates it, and returns the command that
+// makes it the version after base.
+func (s *Service) plan(ctx context.Context, c *change, base *editBase) (*planned, error) {
+	defaults, err := decode(base.defaults)
 	if err != nil {
 		return nil, err
 	}
-	editsPolicy := c.update && !proto.Equal(d.GetUncertainty(), ownSettings(base.current).GetUncertainty())
-	d = withoutRepeatedDefaults(d, base.current, defaults, !c.update)
-	byProfile, err := applyProfile(d, base.current, defaults)
+	given, err := c.given(base, defaults)
 	if err != nil {
 		return nil, err
 	}
-	if editsPolicy {
-		keepResends(d.GetUncertainty(), base.current.GetUncertainty())
-	}
-	if err := chooseVersions(d, base); err != nil {
+	r := resolve(given, defaults, base.current)
+	d := r.Destination
+	if err := chooseVersions(d.Subscribe, given, defaults, base); err != nil {
 		return nil, err
 	}
-	settleHeaderCase(d, base.current)
-	if err := s.checkHTTPS(ctx, base, d, byProfile); err != nil {
+	if err := s.checkHTTPS(ctx, base, d, r.from(byPlatform)); err != nil {
 		return nil, err
 	}
 	if err := sqskind.CheckMove(base.current, d); err != nil {
@@ -282,14 +239,10 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 	if err := refuseFormerReceiver(base, d, &cmd.Spec); err != nil {
 		return nil, err
 	}
-	cmd.Spec.SetByProfile = byProfile
 	if cmd.Spec.OffByPlatform, err = s.offByPlatform(ctx, c, base, cmd.Spec.SwitchedOff); err != nil {
 		return nil, err
 	}
-	if d.Profile == catalog.ProfileCustomer && len(base.defaults) > 0 {
-		cmd.Spec.Defaults = base.defaults
-	}
-	if err := s.recordWritten(&cmd.Spec, d, base); err != nil {
+	if err := s.recordGiven(&cmd.Spec, c, base, given, r); err != nil {
 		return nil, err
 	}
 	if err := s.refuseRetired(base, sealed.Destination, c.force); err != nil {
@@ -313,17 +266,6 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase, d *sealan
 		p.warnings = append(p.warnings, warnings...)
 	}
 	return p, err
-}
-
-// keepResends completes an update between accept_duplicates and a dedup window. The new policy needs a setting that was
-// only a default of the former one, and that the caller sees no reason to name.
-func keepResends(u, former *sealanev1.UncertaintyPolicy) {
-	switch {
-	case u.GetAcceptDuplicates() && former.GetReceiverDedupWindow() != nil:
-		u.OnUncertain = cmp.Or(u.OnUncertain, former.OnUncertain)
-	case u.GetReceiverDedupWindow() != nil && former.GetAcceptDuplicates():
-		u.MaxRetries = cmp.Or(u.MaxRetries, former.MaxRetries)
-	}
 }
 
 func isEndpoint(d *sealanev1.Destination) bool {
@@ -388,24 +330,5 @@ func (s *Service) startRepin(ctx context.Context, out *sealanev1.ApplyDestinatio
 	if err != nil {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("repin: the operation may not have started (%s); run `%s`",
 			apierr.StatusOf(err).Message(), repinCommand(out.Name)))
-	}
-}
-
-// isInvisible reports whether r is white space or a format character, such as the zero-width space.
-func isInvisible(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) }
-
-// trimAddresses drops the invisible characters that a pasted URL or address brings with it.
-func trimAddresses(m protoreflect.Message) {
-	for fd, v := range m.Range {
-		switch name := string(fd.Name()); {
-		case name == "url" || name == "address" || strings.HasSuffix(name, "_url"):
-			m.Set(fd, protoreflect.ValueOfString(strings.TrimFunc(v.String(), isInvisible)))
-		case name == "brokers":
-			for i := range v.List().Len() {
-				v.List().Set(i, protoreflect.ValueOfString(strings.TrimFunc(v.List().Get(i).String(), isInvisible)))
-			}
-		case fd.Message() != nil && fd.Cardinality() != protoreflect.Repeated:
-			trimAddresses(v.Message())
-		}
 	}
 }

@@ -1,29 +1,26 @@
 package destinationapi
 
 import (
-	"slices"
-
 	"github.com/sealane/sealane/internal/delivery/chat"
 	"github.com/sealane/sealane/internal/phrase/warning"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// notForChat are the platform's defaults that an endpoint with a format would be refused for.
-var notForChat = []string{"http.method", "uncertainty.probe", "uncertainty.receiver_dedup_window"}
-
-// defaultsFor returns the platform's defaults that suit endpoint d. They are written for customers' own servers, so one
-// with a format gets neither what contradicts the format, nor a higher rate than its service takes.
-func defaultsFor(d, defaults *sealanev1.Destination) *sealanev1.Destination {
+// unsuitedForChat returns the platform's defaults that an endpoint with a format does not get. They are written for
+// customers' own servers, and may contradict the format, or have a higher rate than its service takes.
+func unsuitedForChat(d, defaults *sealanev1.Destination) []string {
 	limit := chat.Named(d.GetHttp().GetFormat()).RatePerMinute()
-	if limit == 0 || defaults == nil {
-		return defaults
+	if limit == 0 {
+		return nil
 	}
-	unsuited := slices.Concat(notForChat, []string{"lane.rate_per_second"})
+	unsuited := []string{
+		"http.method", "uncertainty.probe", "uncertainty.receiver_dedup_window", "lane.rate_per_second",
+	}
 	if defaults.GetLane().GetRatePerMinute() > limit {
 		unsuited = append(unsuited, "lane.rate_per_minute")
 	}
-	return without(defaults, unsuited)
+	return unsuited
 }
 
 // workflowWarning warns about a new URL that may be a Teams workflow's, and has no format. Such a workflow answers 202

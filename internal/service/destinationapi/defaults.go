@@ -3,10 +3,8 @@ package destinationapi
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -15,7 +13,6 @@ import (
 	"github.com/sealane/sealane/internal/input"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/mapping/sealing"
-	"github.com/sealane/sealane/internal/replica/definitions"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -45,68 +42,45 @@ var exclusiveFields = [][2]string{
 // would change the preset's attempts and waits.
 var presetFields = []string{"retry.schedule", "retry.initial_backoff", "retry.multiplier", "retry.max_attempts"}
 
-// inherited returns the fields of a stored definition that came from the profile or the platform's defaults instead of
-// the request. It includes the fields that those defaults exclude. For example, a default schedule is stored with a
-// multiplier, which would replace the schedule if an edit took it for the endpoint's own setting.
-func inherited(current *sealanev1.Destination) []input.Path {
-	fields := slices.Clone(current.GetSetByProfile())
+// resendFields are the defaults that an endpoint which holds unknown outcomes has no use for.
+var resendFields = []string{
+	uncertainRetries, "uncertainty.accept_duplicates", "uncertainty.receiver_dedup_window",
+	"uncertainty.when_exhausted",
+}
+
+// excludedBy returns the fields that cannot be set together with one of the given ones.
+func excludedBy(fields []string) (excluded []string) {
 	for _, pair := range exclusiveFields {
 		for i, field := range pair {
-			if slices.Contains(current.GetSetByPlatform(), field) {
-				fields = append(fields, pair[1-i])
+			if slices.Contains(fields, field) {
+				excluded = append(excluded, pair[1-i])
 			}
 		}
 	}
-	return pathsOf(fields)
+	return excluded
 }
 
-func decodeDefaults(stored []byte) (*sealanev1.Destination, error) {
-	d := &sealanev1.Destination{}
-	if err := proto.Unmarshal(stored, d); err != nil {
-		return nil, fmt.Errorf("%w: the defaults of an endpoint: %w", catalog.ErrCorrupt, err)
+// suitedDefaults returns the platform's defaults without those that endpoint d contradicts or cannot have.
+func suitedDefaults(d, defaults *sealanev1.Destination) *sealanev1.Destination {
+	unsuited := slices.Concat(excludedBy(settingsOf(d)), unsuitedForChat(d, defaults))
+	if d.GetHttp() == nil {
+		unsuited = append(unsuited, "http", "uncertainty.probe")
 	}
-	return d, nil
-}
-
-// defaultPaths returns the fields that the defaults set and that d can have. Those below http are for webhooks only,
-// and so is a probe.
-func defaultPaths(d, defaults *sealanev1.Destination) []input.Path {
-	return pathsOf(slices.DeleteFunc(input.SetPaths(defaults.ProtoReflect()), func(field string) bool {
-		forWebhooks := strings.HasPrefix(field, "http.") || strings.HasPrefix(field, "uncertainty.probe.")
-		return forWebhooks && d.GetHttp() == nil
-	}))
-}
-
-// applyDefaults fills in the defaults that d neither sets nor contradicts, and returns their paths.
-func applyDefaults(d, defaults *sealanev1.Destination) (set []string) {
-	own := input.SetPaths(d.ProtoReflect())
-	holds := holdsUncertain(d)
-	contradicted := func(field string) bool {
-		if header, ok := strings.CutPrefix(field, "http.headers."); ok {
-			return hasHeader(d.GetHttp(), header)
-		}
-		if holds && strings.HasPrefix(field, "uncertainty.") && !strings.HasPrefix(field, "uncertainty.probe.") {
-			return true
-		}
-		if d.GetRetry().GetPreset() == sealanev1.RetryPreset_standard && slices.Contains(presetFields, field) {
-			return true
-		}
-		return slices.ContainsFunc(exclusiveFields, func(pair [2]string) bool {
-			i := slices.Index(pair[:], field)
-			return i >= 0 && slices.Contains(own, pair[1-i])
-		})
+	if d.Subscribe == nil {
+		unsuited = append(unsuited, "subscribe")
 	}
-	for _, p := range defaultPaths(d, defaults) {
-		if field := p.String(); !slices.Contains(own, field) && !contradicted(field) {
-			p.Copy(d.ProtoReflect(), defaults.ProtoReflect())
-			set = append(set, field)
+	if holdsUncertain(d) {
+		unsuited = append(unsuited, resendFields...)
+	}
+	if d.GetRetry().GetPreset() == sealanev1.RetryPreset_standard {
+		unsuited = append(unsuited, presetFields...)
+	}
+	for name := range defaults.GetHttp().GetHeaders() {
+		if hasHeader(d.GetHttp(), name) {
+			unsuited = append(unsuited, "http.headers."+name)
 		}
 	}
-	// An endpoint with few attempts must not be refused for a limit that it has not written.
-	if attempts := d.GetRetry().GetMaxAttempts(); attempts > 0 && slices.Contains(set, uncertainRetries) {
-		d.Uncertainty.MaxRetries = min(d.Uncertainty.MaxRetries, max(attempts-1, 1))
-	}
-	return set
+	return without(defaults, unsuited...)
 }
 
 // signHMAC fills in the secret of an HMAC signature that the platform's defaults ask for, and reports whether it did.
@@ -134,16 +108,6 @@ func signHMAC(d, current, defaults *sealanev1.Destination) bool {
 	return true
 }
 
-// setByPlatform returns the fields in a definition's set_by_profile whose values came from the platform's defaults.
-func setByPlatform(d, defaults *sealanev1.Destination) (set []string) {
-	for _, field := range input.SetPaths(defaults.ProtoReflect()) {
-		if slices.Contains(d.GetSetByProfile(), field) {
-			set = append(set, field)
-		}
-	}
-	return set
-}
-
 // CheckDefaults validates the platform's endpoint_defaults and returns warnings about them. It clears the fields that
 // have no effect in defaults, such as output-only fields.
 func (s *Service) CheckDefaults(ctx context.Context, defaults *sealanev1.Destination) (warnings []string, err error) {
@@ -151,7 +115,7 @@ func (s *Service) CheckDefaults(ctx context.Context, defaults *sealanev1.Destina
 	var c request.Checker
 	checkDefaultFields(&c, defaults)
 	if c.Err() == nil {
-		warnings, err = s.checkSampleEndpoint(ctx, definitions.StoredDefaults(defaults))
+		warnings, err = s.checkSampleEndpoint(ctx, defaults)
 		c.Violations = apierr.ViolationsOf(err)
 	}
 	for i := range c.Violations {
@@ -208,10 +172,7 @@ func (s *Service) checkSampleEndpoint(ctx context.Context, defaults *sealanev1.D
 			Signing: signedWith(secret),
 		}},
 	}
-	if _, err := applyProfile(d, nil, defaults); err != nil {
-		return nil, err
-	}
-	spec, err := s.spec("", d)
+	spec, err := s.spec("", resolve(d, defaults, nil).Destination)
 	if err != nil {
 		return nil, err
 	}

@@ -29,6 +29,7 @@ type editBase struct {
 	sealing.Sealer                        // its cluster keys are loaded only to encrypt a secret
 	last           catalog.Version        // zero for a new name
 	current        *sealanev1.Destination // last as the API shows it; nil if there is none or it is deleted
+	given          *sealanev1.Destination // what its user has written; nil if current is
 	defaults       []byte                 // endpoint defaults: the endpoint's stored copy, or the platform's
 	platform       *definitions.Platform  // nil if the name is invalid
 }
@@ -67,7 +68,7 @@ func (s *Service) readBase(base *editBase, name string) (err error) {
 	}
 	base.last, _, err = catalog.Newest(s.groups.ControlState(), base.Namespace, name)
 	if err == nil && base.last.Version > 0 && !base.last.Deleted {
-		base.current, err = s.show(&base.last)
+		base.current, base.given, err = s.describe(&base.last)
 	}
 	if err != nil {
 		return err

@@ -65,7 +65,7 @@ func New(
 // spec converts a request's definition to its stored form, fills in defaults and validates it. The error lists every
 // problem by field.
 func (s *Service) spec(name string, d *sealanev1.Destination) (catalog.Destination, error) {
-	spec, err := convert.DestinationSpec(d)
+	spec, err := convert.CompleteSpec(d)
 	if err != nil {
 		return spec, err
 	}
@@ -76,7 +76,6 @@ func (s *Service) spec(name string, d *sealanev1.Destination) (catalog.Destinati
 		return spec, apierr.Invalid("name", "is %q in the path and %q in the definition", request.Clipped(name),
 			request.Clipped(spec.Name))
 	}
-	spec = spec.WithOutageDefaults(convert.GivenIn(d))
 	var c request.Checker
 	for _, p := range spec.Validate(s.groups.Count()) {
 		c.Fail(p.Field, "%s", p.Reason)
@@ -177,51 +176,57 @@ func (s *Service) GetDestination(
 	return &sealanev1.GetDestinationResponse{Destination: d}, nil
 }
 
-// show converts a stored version for the API. It omits subscribe from the newest version if the endpoint's subscription
-// was deleted together with its stream.
+// show converts a stored version for the API.
 func (s *Service) show(v *catalog.Version) (*sealanev1.Destination, error) {
-	d, defaults, err := s.showValues(v)
-	if err != nil {
-		return nil, err
+	d, _, err := s.describe(v)
+	return d, err
+}
+
+// describe returns a stored version as the API shows it, and as its user has given it.
+func (s *Service) describe(v *catalog.Version) (d, given *sealanev1.Destination, err error) {
+	if d, err = valuesOf(v); err != nil {
+		return nil, nil, err
 	}
-	d.SetByDefault = setByDefault(&v.Spec, d, defaults)
-	first, err := catalog.FirstAppliedAt(s.groups.ControlState(), *v)
+	if err := s.showState(v, d); err != nil {
+		return nil, nil, err
+	}
+	defaults, err := decode(v.Spec.Defaults)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
+	}
+	if h := d.GetHttp(); h != nil && defaults.GetHttp().GetMethod() != "" {
+		h.Method = cmp.Or(h.Method, "POST") // an empty one would be taken for the platform's
+	}
+	if given, err = givenOf(&v.Spec, d, defaults); err != nil {
+		return nil, nil, err
+	}
+	showLayers(d, resolve(given, defaults, d))
+	return d, given, nil
+}
+
+// showState adds to d what the catalog stores outside version v. It removes subscribe from the newest version if the
+// endpoint's subscription was deleted together with its stream.
+func (s *Service) showState(v *catalog.Version, d *sealanev1.Destination) error {
+	state := s.groups.ControlState()
+	first, err := catalog.FirstAppliedAt(state, *v)
+	if err != nil {
+		return err
 	}
 	d.FirstAppliedAt = convert.Timestamp(first)
-	owner, _, err := catalog.GetNamespace(s.groups.ControlState(), v.Namespace)
+	owner, _, err := catalog.GetNamespace(state, v.Namespace)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	d.NamespaceCreationId = owner.CreationID()
 	if d.Subscribe == nil {
-		return d, nil
+		return nil
 	}
-	_, owns, errOwned := catalog.OwnedSubscription(s.groups.ControlState(), v.Namespace, v.Spec.Name)
-	newest, err := catalog.NewestNumber(s.groups.ControlState(), catalog.Name{
-		Namespace: v.Namespace,
-		Name:      v.Spec.Name,
-	})
+	_, owns, errOwned := catalog.OwnedSubscription(state, v.Namespace, v.Spec.Name)
+	newest, err := catalog.NewestNumber(state, catalog.Name{Namespace: v.Namespace, Name: v.Spec.Name})
 	if !owns && newest == v.Version {
 		d.Subscribe = nil
 	}
-	return d, cmp.Or(errOwned, err)
-}
-
-// showValues returns the values of a stored version, and the platform's defaults that it has.
-func (s *Service) showValues(v *catalog.Version) (d, defaults *sealanev1.Destination, err error) {
-	if d, err = convert.DestinationOf(v); err != nil {
-		return nil, nil, err
-	}
-	if defaults, err = decodeDefaults(v.Spec.Defaults); err != nil {
-		return nil, nil, err
-	}
-	convert.HideKeptRetention(v, d)
-	d.SetByPlatform = setByPlatform(d, defaults)
-	showOverrides(d, defaults)
-	showHeaderCase(d)
-	return d, defaults, nil
+	return cmp.Or(errOwned, err)
 }
 
 func (s *Service) read(ctx context.Context, namespace, name string, version uint64) (catalog.Version, error) {

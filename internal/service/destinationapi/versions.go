@@ -18,13 +18,14 @@ import (
 
 const optInField = "subscribe.opt_in"
 
-// chooseVersions checks an endpoint's subscribe.opt_in, and completes it for the types of which it lists no version.
-func chooseVersions(d *sealanev1.Destination, base *editBase) error {
-	to := d.GetSubscribe()
+// chooseVersions checks the given subscribe.opt_in of an endpoint, and sets the resolved one in to. An event type has
+// the endpoint's own choice, or else a newer version that its filter names, or else the platform's default.
+func chooseVersions(to *sealanev1.Subscribe, given, defaults *sealanev1.Destination, base *editBase) error {
 	if to == nil || base.platform == nil {
 		return nil
 	}
-	if d.Profile != catalog.ProfileCustomer {
+	to.OptIn = given.Subscribe.GetOptIn()
+	if given.Profile != catalog.ProfileCustomer {
 		if len(to.OptIn) > 0 {
 			return apierr.Invalid(optInField, "is only for the profile customer; others get every version")
 		}
@@ -32,20 +33,10 @@ func chooseVersions(d *sealanev1.Destination, base *editBase) error {
 	}
 	var c request.Checker
 	CheckOptIn(&c, optInField, to.OptIn, base.current.GetSubscribe().GetOptIn(), base.platform.VersionsOf)
-	choose := func(name string) {
+	for _, name := range slices.Concat(to.EventTypes, defaults.GetSubscribe().GetOptIn()) {
 		versions := base.platform.VersionsOf(name)
-		listed := func(version string) bool { return slices.Contains(to.OptIn, version) }
-		if len(versions) > 0 && name != versions[0] && !slices.ContainsFunc(versions, listed) {
+		if len(versions) > 0 && name != versions[0] && len(common(versions, to.OptIn)) == 0 {
 			to.OptIn = append(slices.Clip(to.OptIn), name)
-		}
-	}
-	// A filter that names a newer version would otherwise select nothing.
-	for _, name := range to.EventTypes {
-		choose(name)
-	}
-	if base.current == nil {
-		for _, name := range base.platform.Settings.GetEndpointDefaults().GetSubscribe().GetOptIn() {
-			choose(name)
 		}
 	}
 	return c.Err()

@@ -63,11 +63,12 @@ func (c *call) applyEndpoint(
 		kept := proto.CloneOf(want)
 		kept.Description = cmp.Or(want.Description, current.Description)
 		kept.Subscribe = cmp.Or(want.Subscribe, current.Subscribe)
-		if len(kept.Subscribe.OptIn) == 0 {
+		chooses := len(want.GetSubscribe().GetOptIn()) > 0
+		if !chooses {
 			kept.Subscribe.OptIn = current.Subscribe.OptIn
 		}
 		kept.SwitchedOff = cmp.Or(want.SwitchedOff, current.SwitchedOff)
-		done, err := c.change(current, kept, m.IfVersion)
+		done, err := c.change(current, kept, chooses, m.IfVersion)
 		out = &sealanev1.ApplyDestinationResponse{
 			Name:          name,
 			Version:       done.GetVersion(),
@@ -103,7 +104,8 @@ func (c *call) updateEndpoint(
 		if err := patch(want, m.GetDestination(), m.GetUpdateMask()); err != nil {
 			return err
 		}
-		out, err = c.change(current, want, m.IfVersion)
+		chooses := len(m.GetDestination().GetSubscribe().GetOptIn()) > 0
+		out, err = c.change(current, want, chooses, m.IfVersion)
 		return err
 	})
 	if err == nil {
@@ -145,8 +147,9 @@ func patch(want, from *sealanev1.Destination, mask []string) error {
 	return nil
 }
 
+// change gives an endpoint the settable fields of want. chooses says that the request itself lists subscribe.opt_in.
 func (c *call) change(
-	current, want *sealanev1.Destination, ifVersion *uint32,
+	current, want *sealanev1.Destination, chooses bool, ifVersion *uint32,
 ) (*sealanev1.UpdateDestinationResponse, error) {
 	if ifVersion != nil && *ifVersion != current.GetVersion() {
 		return nil, fmt.Errorf("%w: %d", apierr.ErrVersionMismatch, current.GetVersion())
@@ -165,11 +168,16 @@ func (c *call) change(
 	if d.GetSqs() != nil {
 		ofKind = queuePaths
 	}
+	mask := slices.Concat(commonPaths, ofKind, []string{"labels"})
+	// The current list may have the platform's default versions, which must not become the customer's choice.
+	if !chooses && slices.Equal(d.Subscribe.OptIn, current.GetSubscribe().GetOptIn()) {
+		mask = slices.DeleteFunc(mask, func(field string) bool { return field == "subscribe.opt_in" })
+	}
 	return c.inner.Destination.UpdateDestination(c.ctx, &sealanev1.UpdateDestinationRequest{
 		Name:        current.GetName(),
 		Destination: d,
 		IfVersion:   &current.Version,
-		UpdateMask:  slices.Concat(commonPaths, ofKind, []string{"labels"}),
+		UpdateMask:  mask,
 	})
 }
 

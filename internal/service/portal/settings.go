@@ -1,7 +1,6 @@
 package portal
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
@@ -47,7 +46,11 @@ func (c *call) settings(current, want *sealanev1.Destination) (*sealanev1.Destin
 	}
 	var filterMarks []string
 	out.Subscribe.Attributes, filterMarks, err = d.filters(want.GetSubscribe().GetAttributes())
-	maps.Copy(out.Labels, current.GetLabels())
+	for name, value := range current.GetLabels() {
+		if !slices.Contains(current.SetByPlatform, "labels."+name) {
+			out.Labels[name] = value
+		}
+	}
 	setMarks(out.Labels, catalog.CustomerHeadersLabel, d.marks)
 	setMarks(out.Labels, customerFiltersLabel, filterMarks)
 	return out, err

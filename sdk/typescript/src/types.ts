@@ -1350,7 +1350,7 @@ export interface Destination {
   set_by_default?: string[];
   /** Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults. */
   set_by_platform?: string[];
-  /** Output only, ignored in a request. The fields whose values the profile set, such as `http.webhook_id`. */
+  /** Output only. The fields whose values the profile set, such as `http.webhook_id`. If a request repeats this list, those fields remain the profile's unless their values were changed. */
   set_by_profile?: string[];
   /** A queue of Amazon SQS. */
   sqs?: SqsTarget;
@@ -1438,7 +1438,7 @@ export interface DestinationOutput {
   set_by_default: string[];
   /** Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults. */
   set_by_platform: string[];
-  /** Output only, ignored in a request. The fields whose values the profile set, such as `http.webhook_id`. */
+  /** Output only. The fields whose values the profile set, such as `http.webhook_id`. If a request repeats this list, those fields remain the profile's unless their values were changed. */
   set_by_profile: string[];
   /** A queue of Amazon SQS. */
   sqs?: SqsTargetOutput;
@@ -5512,7 +5512,7 @@ export interface Subscribe {
   attributes?: Record<string, unknown[]>;
   /** Only these event types, up to 64. `invoice.*` matches every type that begins with `invoice.`. Empty: all. */
   event_types?: string[];
-  /** For the profile `customer`: up to 64 types of the catalog, each of which is sent in place of its older versions, wherever event_types selects one of those. Empty: an apply leaves them as they are; list the older type to go back. */
+  /** For the profile `customer`: up to 64 types of the catalog, each of which is sent in place of its older versions, wherever event_types selects one of those. A response also lists the types that event_types names, and the platform's defaults. Empty: an apply leaves the endpoint's own choices as they are; list the older type to go back. */
   opt_in?: string[];
   /** A stream of the same namespace. Required. A change starts again at the end of the other stream. */
   stream?: string;
@@ -5524,7 +5524,7 @@ export interface SubscribeOutput {
   attributes: Record<string, unknown[]>;
   /** Only these event types, up to 64. `invoice.*` matches every type that begins with `invoice.`. Empty: all. */
   event_types: string[];
-  /** For the profile `customer`: up to 64 types of the catalog, each of which is sent in place of its older versions, wherever event_types selects one of those. Empty: an apply leaves them as they are; list the older type to go back. */
+  /** For the profile `customer`: up to 64 types of the catalog, each of which is sent in place of its older versions, wherever event_types selects one of those. A response also lists the types that event_types names, and the platform's defaults. Empty: an apply leaves the endpoint's own choices as they are; list the older type to go back. */
   opt_in: string[];
   /** A stream of the same namespace. Required. A change starts again at the end of the other stream. */
   stream: string;

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -308,6 +309,9 @@ func (c caller) applyFile() model.Answer {
 		encrypted := map[string]string{"http.signing.standard_webhooks.secret": secret.GetEncrypted()}
 		file.SavedSecrets = &sealanev1.SavedSecrets{Destination: file.Name, Encrypted: encrypted}
 		file.GetHttp().Signing = nil
+	}
+	if slices.Contains(file.SetByPlatform, "subscribe.opt_in") { // the file has it as a comment
+		file.Subscribe.OptIn = nil
 	}
 	return c.applyDestination(&sealanev1.ApplyDestinationRequest{Destination: file}, file.Namespace)
 }

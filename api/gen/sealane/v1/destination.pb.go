@@ -98,7 +98,8 @@ type Destination struct {
 	RetrySpan *durationpb.Duration `protobuf:"bytes,35,opt,name=retry_span,json=retrySpan,proto3" json:"retry_span,omitempty"`
 	// Output only, ignored in a request. The reason of the secret rotation that made this version, if one did.
 	RotationReason string `protobuf:"bytes,36,opt,name=rotation_reason,json=rotationReason,proto3" json:"rotation_reason,omitempty"`
-	// Output only, ignored in a request. The fields whose values the profile set, such as `http.webhook_id`.
+	// Output only. The fields whose values the profile set, such as `http.webhook_id`. If a request repeats this list,
+	// those fields remain the profile's unless their values were changed.
 	SetByProfile []string `protobuf:"bytes,37,rep,name=set_by_profile,json=setByProfile,proto3" json:"set_by_profile,omitempty"`
 	// Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults.
 	SetByPlatform []string `protobuf:"bytes,38,rep,name=set_by_platform,json=setByPlatform,proto3" json:"set_by_platform,omitempty"`
@@ -557,7 +558,8 @@ type Subscribe struct {
 	// needs no list.
 	Attributes map[string]*structpb.ListValue `protobuf:"bytes,3,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// For the profile `customer`: up to 64 types of the catalog, each of which is sent in place of its older versions,
-	// wherever event_types selects one of those. Empty: an apply leaves them as they are; list the older type to go back.
+	// wherever event_types selects one of those. A response also lists the types that event_types names, and the platform's
+	// defaults. Empty: an apply leaves the endpoint's own choices as they are; list the older type to go back.
 	OptIn         []string `protobuf:"bytes,4,rep,name=opt_in,json=optIn,proto3" json:"opt_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

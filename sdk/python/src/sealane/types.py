@@ -1327,7 +1327,7 @@ class Destination(TypedDict):
     set_by_platform: NotRequired[list[str]]
     """Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults."""
     set_by_profile: NotRequired[list[str]]
-    """Output only, ignored in a request. The fields whose values the profile set, such as `http.webhook_id`."""
+    """Output only. The fields whose values the profile set, such as `http.webhook_id`. If a request repeats this list, those fields remain the profile's unless their values were changed."""
     sqs: NotRequired[SqsTarget]
     """A queue of Amazon SQS."""
     stream: NotRequired[StreamTarget]
@@ -1415,7 +1415,7 @@ class DestinationOutput(TypedDict):
     set_by_platform: list[str]
     """Output only, ignored in a request. Those of set_by_profile whose values are the platform's endpoint_defaults."""
     set_by_profile: list[str]
-    """Output only, ignored in a request. The fields whose values the profile set, such as `http.webhook_id`."""
+    """Output only. The fields whose values the profile set, such as `http.webhook_id`. If a request repeats this list, those fields remain the profile's unless their values were changed."""
     sqs: NotRequired[SqsTargetOutput]
     """A queue of Amazon SQS."""
     stream: NotRequired[StreamTargetOutput]
@@ -5488,7 +5488,7 @@ class Subscribe(TypedDict):
     event_types: NotRequired[list[str]]
     """Only these event types, up to 64. `invoice.*` matches every type that begins with `invoice.`. Empty: all."""
     opt_in: NotRequired[list[str]]
-    """For the profile `customer`: up to 64 types of the catalog, each of which is sent in place of its older versions, wherever event_types selects one of those. Empty: an apply leaves them as they are; list the older type to go back."""
+    """For the profile `customer`: up to 64 types of the catalog, each of which is sent in place of its older versions, wherever event_types selects one of those. A response also lists the types that event_types names, and the platform's defaults. Empty: an apply leaves the endpoint's own choices as they are; list the older type to go back."""
     stream: NotRequired[str]
     """A stream of the same namespace. Required. A change starts again at the end of the other stream."""
 
@@ -5500,7 +5500,7 @@ class SubscribeOutput(TypedDict):
     event_types: list[str]
     """Only these event types, up to 64. `invoice.*` matches every type that begins with `invoice.`. Empty: all."""
     opt_in: list[str]
-    """For the profile `customer`: up to 64 types of the catalog, each of which is sent in place of its older versions, wherever event_types selects one of those. Empty: an apply leaves them as they are; list the older type to go back."""
+    """For the profile `customer`: up to 64 types of the catalog, each of which is sent in place of its older versions, wherever event_types selects one of those. A response also lists the types that event_types names, and the platform's defaults. Empty: an apply leaves the endpoint's own choices as they are; list the older type to go back."""
     stream: str
     """A stream of the same namespace. Required. A change starts again at the end of the other stream."""
 

@@ -467,6 +467,8 @@ type DestinationSpec struct {
 	RecordsWritten bool `protobuf:"varint,31,opt,name=records_written,json=recordsWritten,proto3" json:"records_written,omitempty"`
 	// From apply version 15: the platform has switched it off, so its customer cannot switch it on.
 	OffByPlatform bool `protobuf:"varint,40,opt,name=off_by_platform,json=offByPlatform,proto3" json:"off_by_platform,omitempty"`
+	// From apply version 15: the definition as its user gave it, without its secrets, as an encoded sealane.v1.Destination.
+	Given         []byte `protobuf:"bytes,41,opt,name=given,proto3" json:"given,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -681,6 +683,13 @@ func (x *DestinationSpec) GetOffByPlatform() bool {
 		return x.OffByPlatform
 	}
 	return false
+}
+
+func (x *DestinationSpec) GetGiven() []byte {
+	if x != nil {
+		return x.Given
+	}
+	return nil
 }
 
 // What an endpoint receives.
@@ -1382,7 +1391,7 @@ const file_sealane_log_v1_destination_proto_rawDesc = "" +
 	"maxPending\x12*\n" +
 	"\x11max_pending_bytes\x18\x04 \x01(\x04R\x0fmaxPendingBytes\x12-\n" +
 	"\x13max_bytes_in_flight\x18\x05 \x01(\x04R\x10maxBytesInFlight\x12&\n" +
-	"\x0frate_per_minute\x18\x06 \x01(\rR\rratePerMinute\"\xf7\b\n" +
+	"\x0frate_per_minute\x18\x06 \x01(\rR\rratePerMinute\"\x8d\t\n" +
 	"\x0fDestinationSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x04http\x18\x02 \x01(\v2\x1a.sealane.log.v1.HttpTargetR\x04http\x12+\n" +
@@ -1410,7 +1419,8 @@ const file_sealane_log_v1_destination_proto_rawDesc = "" +
 	"\x1adead_letter_export_expired\x18\x17 \x01(\bR\x17deadLetterExportExpired\x12&\n" +
 	"\x0fset_by_endpoint\x18\x1e \x03(\tR\rsetByEndpoint\x12'\n" +
 	"\x0frecords_written\x18\x1f \x01(\bR\x0erecordsWritten\x12&\n" +
-	"\x0foff_by_platform\x18( \x01(\bR\roffByPlatform\"\x9c\x01\n" +
+	"\x0foff_by_platform\x18( \x01(\bR\roffByPlatform\x12\x14\n" +
+	"\x05given\x18) \x01(\fR\x05given\"\x9c\x01\n" +
 	"\tSubscribe\x12\x16\n" +
 	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x1f\n" +
 	"\vevent_types\x18\x02 \x03(\tR\n" +

@@ -9,22 +9,22 @@ import (
 )
 
 // The outage scenarios in shard/host run with these values.
-func TestOutageDefaults(t *testing.T) {
+func TestReceiverDefaults(t *testing.T) {
 	retry, circuit := policy.StandardRetry(), policy.DefaultCircuit()
-	circuit.Adaptive, circuit.OnServerErrors = true, true
-	check := func(d catalog.Destination, given catalog.Given, u policy.Uncertainty) {
+	circuit.Adaptive = true
+	check := func(d catalog.Destination, u policy.Uncertainty) {
 		t.Helper()
-		if d = d.WithOutageDefaults(given); !reflect.DeepEqual(d.Retry, retry) || d.Circuit != circuit || d.Uncertainty != u {
+		if d = d.WithReceiverDefaults(); !reflect.DeepEqual(d.Retry, retry) || d.Circuit != circuit || d.Uncertainty != u {
 			t.Errorf("got %+v\nwant %+v, %+v, %+v", d, retry, circuit, u)
 		}
 	}
-	check(catalog.Destination{}, catalog.Given{}, policy.Uncertainty{})
+	check(catalog.Destination{}, policy.Uncertainty{})
 
 	u := policy.Uncertainty{OnUncertain: policy.UncertainRetry, AcceptDuplicates: true}
 	atLeastOnce := catalog.Destination{Uncertainty: u}
 	u.MaxRetries = 11
-	check(atLeastOnce, catalog.Given{}, u)
+	check(atLeastOnce, u)
 
 	retry.MaxAttempts = 3
-	check(catalog.Destination{Retry: policy.Retry{MaxAttempts: 3}}, catalog.Given{}, policy.Uncertainty{})
+	check(catalog.Destination{Retry: policy.Retry{MaxAttempts: 3}}, policy.Uncertainty{})
 }

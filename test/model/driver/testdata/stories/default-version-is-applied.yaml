@@ -1,4 +1,4 @@
-# The default version is written into an endpoint, which then ignores a later default.
+# An endpoint that has chosen no version gets the default one from apply-defaults.
 - sign up: {customer: default}
 - apply: {customer: default, target: billing, kind: endpoint, host: b}
 - add version: {default: 2}

@@ -1,0 +1,76 @@
+package destinationapi
+
+import (
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/sealane/sealane/internal/input"
+	"github.com/sealane/sealane/internal/mapping/sealing"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+)
+
+// settingsOf returns the sorted paths of the settings that a definition has. A secret is one setting.
+func settingsOf(d *sealanev1.Destination) (fields []string) {
+	secrets := sealing.References(d)
+	for _, field := range input.SetPaths(d.ProtoReflect()) {
+		top, _, _ := strings.Cut(field, ".")
+		fd := d.ProtoReflect().Descriptor().Fields().ByName(protoreflect.Name(top))
+		if top == "name" || top == "saved_secrets" || input.IsOutputOnly(fd) {
+			continue
+		}
+		if parent, _, _ := strings.CutLast(field, "."); secrets[parent] != nil && secrets[field] == nil {
+			field = parent
+		}
+		fields = append(fields, field)
+	}
+	return fields
+}
+
+// pathsOf parses field paths of a Destination. It skips unknown paths, which a later release may have stored.
+func pathsOf(texts []string) (paths []input.Path) {
+	for _, text := range texts {
+		if p, err := input.ParsePath((*sealanev1.Destination)(nil).ProtoReflect().Descriptor(), text); err == nil {
+			paths = append(paths, p)
+		}
+	}
+	return paths
+}
+
+// copyFields gives some fields of dst the values that they have in src.
+func copyFields(dst, src *sealanev1.Destination, fields ...string) {
+	for _, p := range pathsOf(fields) {
+		p.Copy(dst.ProtoReflect(), src.ProtoReflect())
+	}
+}
+
+// without returns a copy of d that lacks the given fields.
+func without(d *sealanev1.Destination, fields ...string) *sealanev1.Destination {
+	d = proto.CloneOf(d)
+	for _, p := range pathsOf(fields) {
+		p.Prune(d.ProtoReflect())
+	}
+	return d
+}
+
+// sameAt reports whether two definitions have the same value at a path.
+func sameAt(p input.Path, a, b *sealanev1.Destination) bool {
+	x, inA := p.Get(a.ProtoReflect())
+	y, inB := p.Get(b.ProtoReflect())
+	return inA && inB && x.Equal(y)
+}
+
+// except returns the fields that are not among the others. It sorts those first, because a request can have many.
+func except(fields, others []string) []string {
+	others = slices.Sorted(slices.Values(others))
+	return slices.DeleteFunc(slices.Clone(fields), func(field string) bool {
+		_, found := slices.BinarySearch(others, field)
+		return found
+	})
+}
+
+// common returns the fields that are also among the others.
+func common(fields, others []string) []string { return except(fields, except(fields, others)) }
