@@ -4,128 +4,139 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
-	"slices"
+	"encoding/json"
 
 	"github.com/sealane/sealane/shard/command"
-	"github.com/sealane/sealane/shard/record"
 )
 
-// Hash is the canonical hash of an operation: kind, scope, parameters and reason in a fixed order, with texts prefixed
-// by their length. The actor and the order of message IDs do not matter.
+// Hasher computes the canonical hash of an operation, by which a repeated request is told from another request with
+// the same ID.
+//
+// A hash must stay the same in every release, because a request may be repeated through any node and after an upgrade.
+// So the parameters of release 0.14 keep the encoding that they had. The methods that write one also clear it, and Sum
+// adds whatever is left. A new parameter thus needs no code here, and cannot be forgotten.
+type Hasher []byte
+
+// Text moves a string into the hash.
+func (h *Hasher) Text(s *string) {
+	h.Number(new(uint64(len(*s))))
+	*h = append(*h, *s...)
+	*s = ""
+}
+
+// Number moves a number into the hash.
+func (h *Hasher) Number[T ~uint8 | ~uint32 | ~uint64 | ~int64](n *T) {
+	*h = binary.BigEndian.AppendUint64(*h, uint64(*n))
+	*n = 0
+}
+
+// Uint32 is Number for the parameters that were encoded in four bytes.
+func (h *Hasher) Uint32(n *uint32) {
+	*h = binary.BigEndian.AppendUint32(*h, *n)
+	*n = 0
+}
+
+// Flag moves a boolean into the hash.
+func (h *Hasher) Flag(set *bool) {
+	var b byte
+	if *set {
+		b = 1
+	}
+	*h = append(*h, b)
+	*set = false
+}
+
+// word moves a boolean into the hash as a word if it is set, and as nothing otherwise.
+func (h *Hasher) word(set *bool, word string) {
+	if *set {
+		h.Text(&word)
+	}
+	*set = false
+}
+
+// Sum returns the hash. rest has the parameters that were not moved into it, which are added in their stored form.
+func (h Hasher) Sum[T any](rest T) [32]byte {
+	var zero T
+	left, _ := json.Marshal(rest) // parameters always encode
+	if none, _ := json.Marshal(zero); !bytes.Equal(left, none) {
+		h = append(h, left...)
+	}
+	return sha256.Sum256(h)
+}
+
+// requested returns the work without what a node or the control group has added to the request. A repeated request may
+// find other values for these fields.
+func (w Work) requested() Work {
+	w.Named = 0
+	w.Latest = 0
+	w.Missed = nil
+	w.Confirms = ""
+	w.AsOf = 0
+	w.NextPage = ""
+	w.Unrelayed = 0
+	w.Dropped = 0
+	w.Party = 0
+	return w
+}
+
+// Hash is the canonical hash of an operation: its kind, scope, parameters and reason. The actor and the order of
+// message IDs do not matter. The sequence of calls is frozen; see Hasher.
 func (w *Work) Hash(reason string) [32]byte {
-	b := []byte("sealane control operation 1")
-	text := func(s string) {
-		b = binary.BigEndian.AppendUint64(b, uint64(len(s)))
-		b = append(b, s...)
-	}
-	number := func(n uint64) { b = binary.BigEndian.AppendUint64(b, n) }
-	flag := func(v bool) {
-		if v {
-			b = append(b, 1)
-		} else {
-			b = append(b, 0)
-		}
-	}
-	b = append(b, byte(w.Kind))
-	text(w.Namespace)
-	text(w.Destination)
-	number(uint64(w.Slot))
-	flag(w.AllSlots)
-	text(w.Filter.Destination)
-	number(uint64(w.Filter.Reason))
-	text(w.Filter.ErrorClass)
-	number(uint64(w.Filter.FailedAfter))
-	number(uint64(w.Filter.FailedBefore))
-	number(uint64(w.Filter.State))
+	rest := w.requested()
+	rest.Kind = 0
+	f := &rest.Filter
+	h := append(Hasher("sealane control operation 1"), byte(w.Kind))
+	h.Text(&rest.Namespace)
+	h.Text(&rest.Destination)
+	h.Number(&rest.Slot)
+	h.Flag(&rest.AllSlots)
+	h.Text(&f.Destination)
+	h.Number(&f.Reason)
+	h.Text(&f.ErrorClass)
+	h.Number(&f.FailedAfter)
+	h.Number(&f.FailedBefore)
+	h.Number(&f.State)
 	ids := SortIDs(w.Messages)
-	number(uint64(len(ids)))
-	for _, id := range ids {
-		b = append(b, id[:]...)
-	}
-	number(uint64(w.Generation))
-	number(uint64(w.Attempt))
-	number(uint64(w.Verdict))
-	text(w.Evidence)
-	number(w.Version)
-	number(w.FromVersion)
-	number(uint64(w.Rate))
-	flag(w.AllowDuplicate)
-	flag(w.DryRun)
-	text(reason)
-	// The remaining parameters are appended only where they apply, so that they do not change the hashes of other
-	// operations.
+	h.Number(new(uint64(len(ids))))
+	h = append(h, PackIDs(ids)...)
+	h.Number(&rest.Generation)
+	h.Number(&rest.Attempt)
+	h.Number(&rest.Verdict)
+	h.Text(&rest.Evidence)
+	h.Number(&rest.Version)
+	h.Number(&rest.FromVersion)
+	h.Number(&rest.Rate)
+	h.Flag(&rest.AllowDuplicate)
+	h.Flag(&rest.DryRun)
+	h.Text(&reason)
 	if w.Kind.OnStreams() {
-		text(w.SeekTo)
-		flag(w.Force)
+		h.Text(&rest.SeekTo)
+		h.Flag(&rest.Force)
 	}
 	if w.SkipMissed {
-		flag(true)
+		h.Flag(&rest.SkipMissed)
 	}
 	if w.Kind == Erase {
-		number(w.Offset)
-		b = append(b, command.PackEntries(w.Entries)...)
+		h.Number(&rest.Offset)
 	}
-	if w.IncludeHeld {
-		text("held")
+	h = append(h, command.PackEntries(w.Entries)...)
+	h.word(&rest.IncludeHeld, "held")
+	h.word(&rest.IncludeRestored, "restored")
+	if f.ErrorHash|f.CauseHash != 0 {
+		h.Text(new("row"))
+		h.Number(&f.ErrorHash)
+		h.Number(&f.CauseHash)
 	}
-	if w.IncludeRestored {
-		text("restored")
-	}
-	if w.Filter.ErrorHash|w.Filter.CauseHash != 0 {
-		text("row")
-		number(w.Filter.ErrorHash)
-		number(w.Filter.CauseHash)
-	}
-	if w.Part {
-		text("part")
-	}
-	if w.Urgent {
-		text("urgent")
-	}
-	if w.IgnoreExpireAt {
-		text("ignore_expire_at")
-	}
+	h.word(&rest.Part, "part")
+	h.word(&rest.Urgent, "urgent")
+	h.word(&rest.IgnoreExpireAt, "ignore_expire_at")
 	if w.Kind == Recover {
-		flag(w.IncludeDelivered)
+		h.Flag(&rest.IncludeDelivered)
 	}
 	if w.SelectsByContent() {
-		text(w.Filter.Error)
-		text(w.Filter.EventType)
-		number(uint64(w.Filter.DeliverAfter))
+		h.Text(&f.Error)
+		h.Text(&f.EventType)
+		h.Number(&f.DeliverAfter)
 	}
-	return sha256.Sum256(b)
-}
-
-// SortIDs returns a sorted copy of ids without duplicates.
-func SortIDs(ids []record.MessageID) []record.MessageID {
-	out := slices.Clone(ids)
-	slices.SortFunc(out, func(a, b record.MessageID) int { return bytes.Compare(a[:], b[:]) })
-	return slices.Compact(out)
-}
-
-// PackIDs concatenates ids, for storing them in a record.
-func PackIDs(ids []record.MessageID) []byte {
-	b := make([]byte, 0, len(ids)*len(record.MessageID{}))
-	for _, id := range ids {
-		b = append(b, id[:]...)
-	}
-	return b
-}
-
-// UnpackIDs reads what PackIDs wrote.
-func UnpackIDs(b []byte) ([]record.MessageID, error) {
-	var ids []record.MessageID
-	for len(b) > 0 {
-		var id record.MessageID
-		if len(b) < len(id) {
-			return nil, record.ErrInvalidID
-		}
-		copy(id[:], b)
-		if err := id.Validate(); err != nil {
-			return nil, err
-		}
-		ids = append(ids, id)
-		b = b[len(id):]
-	}
-	return ids, nil
+	return h.Sum(rest)
 }

@@ -1,11 +1,6 @@
 package controlops
 
-import (
-	"fmt"
-
-	"github.com/sealane/sealane/shard/command"
-	"github.com/sealane/sealane/shard/record"
-)
+import "github.com/sealane/sealane/shard/command"
 
 // Order is an operation in the form that its shards receive.
 type Order struct {
@@ -21,26 +16,24 @@ type Order struct {
 func (o *Order) Step(number uint16, slots []uint32, executed, most uint32, end bool) *command.ControlStep {
 	w := o.Work
 	c := &command.ControlStep{
-		OperationID:     o.ID,
-		Hash:            o.Hash,
-		Actor:           o.Actor,
-		Party:           w.Party,
-		Reason:          o.Reason,
-		Action:          w.Kind.traits().action,
-		Namespace:       w.Namespace,
-		Step:            executed + 1,
-		Missed:          w.Missed,
-		Max:             most,
-		End:             end,
-		DryRun:          w.DryRun,
-		AllowDuplicate:  w.AllowDuplicate,
-		IgnoreExpireAt:  w.IgnoreExpireAt,
-		Version:         w.Version,
-		Verdict:         w.Verdict,
-		Evidence:        w.Evidence,
-		Confirms:        w.Confirms,
-		IncludeHeld:     w.IncludeHeld,
-		IncludeRestored: w.IncludeRestored,
+		OperationID:      o.ID,
+		Hash:             o.Hash,
+		Actor:            o.Actor,
+		Reason:           o.Reason,
+		Action:           w.Kind.traits().action,
+		Namespace:        w.Namespace,
+		Step:             executed + 1,
+		Missed:           w.Missed,
+		Max:              most,
+		End:              end,
+		Options:          w.Options,
+		Version:          w.Version,
+		Verdict:          w.Verdict,
+		Evidence:         w.Evidence,
+		Confirms:         w.Confirms,
+		IncludeHeld:      w.IncludeHeld,
+		IncludeRestored:  w.IncludeRestored,
+		IncludeDelivered: w.IncludeDelivered,
 		Selection: command.Selection{
 			Generation:   w.Generation,
 			Attempt:      w.Attempt,
@@ -58,11 +51,9 @@ func (o *Order) Step(number uint16, slots []uint32, executed, most uint32, end b
 			DeliverAfter: w.Filter.DeliverAfter,
 		},
 	}
-	c.SeekTo = w.SeekTo
 	if w.RemovesDestination() {
 		c.Verdict = command.ResolveDeadLetter
 	}
-	c.IncludeDelivered = w.IncludeDelivered
 	if w.Kind == DeleteNamespace {
 		c.Selection.Destination = w.Destination
 	}
@@ -88,59 +79,4 @@ func (o *Order) Step(number uint16, slots []uint32, executed, most uint32, end b
 		}
 	}
 	return c
-}
-
-// stillPaused is the detail that a recover operation reports for a shard in which an operator has paused a lane.
-const stillPaused = "an operator has paused the destination; nothing is sent until resume_lane"
-
-// MoreToErase is the detail of an erasure by attribute that may have left matches.
-const MoreToErase = "more may have the attribute; repeat the erasure with its next_page_token"
-
-// Stage derives a target's stage from its shard's record of the operation. detail describes what is being waited for,
-// was refused or is still open. refused is set only if the shard has rejected the operation as a whole.
-func Stage(r *record.OperationRecord) (state TargetState, detail string, refused record.Reason) {
-	switch {
-	case r.Done && r.Cancelled:
-		return TargetCancelled, "", ""
-	case !r.Done && r.Waiting != "":
-		return TargetApplying, "waits: " + string(r.Waiting), ""
-	case r.Sorting() > 0:
-		return TargetApplying, fmt.Sprintf("sorting messages with an ordering key: %d found so far", r.Sorting()), ""
-	case r.Selecting():
-		return TargetApplying, "looking for what was missed", ""
-	case !r.Done:
-		return TargetApplying, "", ""
-	case r.Recovered.Paused > 0:
-		return TargetCompleted, stillPaused, ""
-	case r.Action == record.ActionReplay && r.Failed == 0:
-		return TargetCompleted, "", "" // even if every message was skipped
-	case r.Applied == 0 && len(r.Refusals) > 0 && r.Action != record.ActionRecover && !onlyUnpreviewed(r):
-		// Every item was refused, so the operation had no effect here. A recover is an exception, because it also
-		// opens the lanes.
-		first := r.Refusals[0]
-		return TargetRejected, first.Detail, first.Reason
-	case r.Failed > r.Recovered.Erased && !r.DryRun: // nothing remains to be done for an erased message
-		return TargetCompleted, remainder{refused: r.Failed, example: commonestRefusal(r)}.String(), ""
-	case r.Outstanding > 0 && r.Action == record.ActionErase:
-		return TargetCompleted, MoreToErase, ""
-	case r.Outstanding > 0:
-		return TargetCompleted, remainder{open: r.Outstanding}.String(), ""
-	}
-	return TargetCompleted, "", ""
-}
-
-// onlyUnpreviewed reports whether an operation has refused only items that the dry run it confirms did not count.
-func onlyUnpreviewed(r *record.OperationRecord) bool {
-	return len(r.Refusals) == 1 && r.Refusals[0].Reason == record.ErrNotInPreview.Reason
-}
-
-// commonestRefusal describes the refusal that has occurred most often.
-func commonestRefusal(r *record.OperationRecord) string {
-	var most record.Refusal
-	for _, f := range r.Refusals {
-		if f.Count > most.Count && f.Reason != record.ErrNotInPreview.Reason {
-			most = f
-		}
-	}
-	return string(most.Reason) + " " + most.Detail
 }

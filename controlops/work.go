@@ -21,7 +21,7 @@ type Filter struct {
 	Reason      record.TerminalReason `json:"reason,omitempty"`
 	ErrorClass  string                `json:"error_class,omitempty"`
 	// FailedAfter (inclusive) and FailedBefore (exclusive) bound when a generation failed, or when an attempt became
-	// UNKNOWN.
+	// UNKNOWN. For cancel_messages and recover they bound when a message was submitted or published.
 	FailedAfter  policy.Time `json:"failed_after,omitempty"`
 	FailedBefore policy.Time `json:"failed_before,omitempty"`
 	// State is record.StateDeadLettered or record.StateExpired. 0 selects both states for abandon_export, and
@@ -38,8 +38,12 @@ type Filter struct {
 	CauseHash uint64 `json:"cause_hash,omitempty"`
 }
 
-// Work is what an operation is to do: its kind and its parameters. The struct has the parameters of all kinds, and
-// those that a kind does not use are zero.
+// Work is what an operation on lanes or messages is to do: its kind and its parameters. The struct has the parameters
+// of all kinds, and those that a kind does not use are zero.
+//
+// It is the only copy of a request's parameters: the control group stores it, Hash covers it, and responses show it. A
+// field has the name of its field in the log's OperationWork and, where it can, of that in the public API, because the
+// copies go by name. A new parameter that only the shards act on belongs in command.Options.
 type Work struct {
 	Kind      Kind   `json:"kind"`
 	Namespace string `json:"namespace"`
@@ -73,15 +77,10 @@ type Work struct {
 	// than Version.
 	FromVersion uint64 `json:"from_version,omitempty"`
 	// Rate is the limit in items per second, over all shards. 0 selects the kind's default.
-	Rate           uint32 `json:"rate,omitempty"`
-	AllowDuplicate bool   `json:"allow_duplicate,omitempty"`
-	DryRun         bool   `json:"dry_run,omitempty"`
-	// IgnoreExpireAt gives the new generations of a replay or recover no expire_at.
-	IgnoreExpireAt bool `json:"ignore_expire_at,omitempty"`
-	// SeekTo is the next entry to read after a seek. Force deletes a subscription or stream even if it has unsettled
-	// work.
-	SeekTo string `json:"seek_to,omitempty"`
-	Force  bool   `json:"force,omitempty"`
+	Rate uint32 `json:"rate,omitempty"`
+	command.Options
+	// Force deletes a subscription or stream even if it has unsettled work.
+	Force bool `json:"force,omitempty"`
 	// SkipMissed makes resume_lane skip the stream entries that the destination has missed. Missed lists those entries
 	// as they were found at the time of the request; it is not part of the request itself.
 	SkipMissed bool             `json:"skip_missed,omitempty"`
@@ -114,8 +113,6 @@ type Work struct {
 	// request.
 	Unrelayed uint64 `json:"unrelayed,omitempty"`
 	Dropped   uint64 `json:"dropped,omitempty"`
-	// Party is that of the actor. Like the actor, it is not part of the request.
-	Party record.Party `json:"party,omitempty"`
 }
 
 // PerSecond returns Rate, or the kind's default if Rate is 0.
@@ -123,7 +120,7 @@ func (w *Work) PerSecond() uint32 {
 	switch {
 	case w.Rate != 0:
 		return w.Rate
-	case w.Kind == Replay || w.Kind == Recover:
+	case w.Kind.CreatesMessages():
 		return DefaultReplayRate
 	}
 	return DefaultRate
@@ -132,7 +129,7 @@ func (w *Work) PerSecond() uint32 {
 // Queued reports whether the operation waits in its namespace's own queue, where it does not count towards the
 // cluster's limits on operations. That holds for a recover, a replay of a single message, and a part.
 func (w *Work) Queued() bool {
-	return w.Kind.traits().queued || w.Part || w.Kind == Replay && len(w.Messages) == 1
+	return w.Kind.has(queued) || w.Part || w.Kind == Replay && len(w.Messages) == 1
 }
 
 // ErasesMany reports whether the operation erases lists of entries and messages, and not one entry of one stream.
@@ -163,7 +160,7 @@ func violation(field, format string, args ...any) *Violation {
 // Check returns the first parameter that is invalid regardless of the cluster's state, or nil.
 func (w *Work) Check() *Violation {
 	switch {
-	case !w.Kind.Known():
+	case !w.Kind.HasWork():
 		return violation("kind", "is %d, which is not an operation on lanes or messages", w.Kind)
 	case w.Rate > MaxRate:
 		return violation("rate_per_second", "is %d, the limit is %d", w.Rate, MaxRate)
@@ -250,7 +247,7 @@ func (w *Work) checkSelection() *Violation {
 // carry other destinations' dead letters to it. Export lanes are paused, resumed and reset with the destination, but
 // never closed.
 func (w *Work) CoversExports() bool {
-	return w.AllSlots && w.Kind.traits().exports
+	return w.AllSlots && w.Kind.has(exports)
 }
 
 // ExportSlot is the slot number of the lane that carries a shard's dead letters to another destination.

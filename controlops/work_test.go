@@ -1,6 +1,7 @@
 package controlops_test
 
 import (
+	"cmp"
 	"errors"
 	"reflect"
 	"slices"
@@ -16,32 +17,24 @@ func message(shardNumber uint16, n byte) record.MessageID {
 	return record.NewMessageID(7, shardNumber, 1, [10]byte{n})
 }
 
-// TestHashCountsEveryParameter: each field of a request changes the hash, and what is no part of the request does not.
+// notRequested are the fields of a Work that a node or the control group fills in.
+var notRequested = []string{"Named", "Latest", "Missed", "Confirms", "AsOf", "NextPage", "Unrelayed", "Dropped", "Party"}
+
+// TestHashCountsEveryParameter: each field of a request changes the hash, whatever the kind, and what is no part of the
+// request does not.
 func TestHashCountsEveryParameter(t *testing.T) {
 	seen := map[[32]byte]string{}
 	add := func(what string, w *controlops.Work, reason string) {
 		t.Helper()
 		h := w.Hash(reason)
 		if have, ok := seen[h]; ok {
-			t.Errorf("%s hashes like %s", what, have)
+			t.Errorf("%s of %s hashes like %s", what, w.Kind, have)
 		}
-		seen[h] = what
+		seen[h] = what + " of " + w.Kind.String()
 	}
-	add("nothing", &controlops.Work{Kind: controlops.Seek}, "")
-	add("no entry", &controlops.Work{Kind: controlops.Erase}, "")
-	add("no recover", &controlops.Work{Kind: controlops.Recover}, "")
-	add("the reason", &controlops.Work{Kind: controlops.Seek}, "x")
 	var set func(prefix string, w *controlops.Work, v reflect.Value)
 	set = func(prefix string, w *controlops.Work, v reflect.Value) {
-		for i := range v.NumField() {
-			name, f := prefix+v.Type().Field(i).Name, v.Field(i)
-			w.Kind = controlops.Seek // older kinds keep their hashes, and so leave out the newer fields
-			if name == "Offset" || name == "AsOf" || name == "Entries" {
-				w.Kind = controlops.Erase
-			}
-			if name == "IncludeDelivered" || name == "Unrelayed" || name == "Dropped" {
-				w.Kind = controlops.Recover
-			}
+		for field, f := range v.Fields() {
 			switch f.Kind() {
 			case reflect.String:
 				f.SetString("x")
@@ -52,21 +45,29 @@ func TestHashCountsEveryParameter(t *testing.T) {
 			case reflect.Slice:
 				f.Set(reflect.MakeSlice(f.Type(), 1, 1))
 			case reflect.Struct:
-				set(name+".", w, f)
+				set(field.Name+".", w, f)
 				continue
 			default:
+				if field.Name == "Kind" {
+					continue
+				}
 				f.SetUint(1)
 			}
-			if name != "Latest" && name != "Named" && name != "Missed" && name != "AsOf" && name != "Unrelayed" && name != "Dropped" && name != "Confirms" && name != "NextPage" && name != "Party" {
-				add(name, w, "")
+			if !slices.Contains(notRequested, field.Name) {
+				add(prefix+field.Name, w, "")
 			} else if w.Hash("") != (&controlops.Work{Kind: w.Kind}).Hash("") {
-				t.Errorf("%s is part of the hash, and not of the request", name)
+				t.Errorf("%s is part of the hash, and not of the request", field.Name)
 			}
 			f.SetZero()
 		}
 	}
-	var w controlops.Work
-	set("", &w, reflect.ValueOf(&w).Elem())
+	for kind := controlops.Kind(1); kind.Known(); kind++ {
+		if w := (&controlops.Work{Kind: kind}); kind.HasWork() {
+			add("nothing", w, "")
+			add("the reason", w, "x")
+			set("", w, reflect.ValueOf(w).Elem())
+		}
+	}
 }
 
 // TestHashIgnoresTheOrderOfIDs: the same messages in another order, or twice, are the same request.
@@ -196,14 +197,22 @@ func TestWhole(t *testing.T) {
 	}
 }
 
-// TestNames: the kinds are named like the public parameter fields, whose numbers they have (api/contract_test.go knows the fields).
+// TestNames: a name leads back to its kind, or to the kind that a request for it begins as.
 func TestNames(t *testing.T) {
-	for k := controlops.Replay; k.Known(); k++ {
-		if strings.Contains(k.String(), "Kind") {
-			t.Errorf("%d has no name", k)
+	beginsAs := map[controlops.Kind]controlops.Kind{
+		controlops.SuspendNamespace: controlops.DeleteNamespace,
+		controlops.CancelSweep:      controlops.CancelMessages,
+		controlops.RecoverSweep:     controlops.Recover,
+	}
+	for k := controlops.AddNode; k <= controlops.RecoverSweep; k++ {
+		if got := controlops.KindNamed(k.String()); got != cmp.Or(beginsAs[k], k) {
+			t.Errorf("kind %d is named %s, like kind %d", k, k, got)
 		}
 	}
-	if got := controlops.Kind(9).String(); got != "Kind(9)" {
+	if got := controlops.KindNamed("backup"); got.Known() {
+		t.Errorf("an unknown name gives %s", got)
+	}
+	if got := controlops.Kind(200).String(); got != "Kind(200)" {
 		t.Error(got)
 	}
 	if (&controlops.Work{Kind: controlops.Replay}).PerSecond() != controlops.DefaultReplayRate || (&controlops.Work{Kind: controlops.Purge}).PerSecond() != controlops.DefaultRate ||

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/base/quota"
 	"github.com/sealane/sealane/internal/base/tracing"
 	"github.com/sealane/sealane/internal/bug"
@@ -136,8 +137,8 @@ func (n *Node) assemble() {
 func (n *Node) startServices() *frontend.Services {
 	control := operationapi.New(n.proc, n.peers, n.groups, n.definitions, n.reader, n.controller, n.upgrader)
 	// Sweeps run side by side, so that a slow recover does not hold up a cancellation.
-	n.controller.Runner.Add(catalog.CancelSweep, runner.Kind{Step: control.Sweep})
-	n.controller.Runner.Add(catalog.RecoverSweep, runner.Kind{Step: control.Sweep})
+	n.controller.Runner.Add(controlops.CancelSweep, runner.Kind{Step: control.Sweep})
+	n.controller.Runner.Add(controlops.RecoverSweep, runner.Kind{Step: control.Sweep})
 	logs, subscriptions := streams.New(n.cfg, n.groups, n.definitions, n.reader, n.installer, control)
 	read.Serve(n.reader, logs.GetStream)
 	read.Serve(n.reader, logs.ListStreams)
@@ -160,7 +161,7 @@ func (n *Node) startServices() *frontend.Services {
 	})
 	consumers := consume.New(n.proc, n.groups, n.definitions, n.reader, n.refusing)
 	platform := platformapi.New(n.groups, n.definitions, n.reader, destination)
-	n.controller.Runner.Add(catalog.ApplyEndpointDefaults, runner.Kind{Step: platform.Rollout, Serial: true})
+	n.controller.Runner.Add(controlops.ApplyEndpointDefaults, runner.Kind{Step: platform.Rollout, Serial: true})
 	s := &frontend.Services{
 		Platform:     platform,
 		Delivery:     n.ingest,

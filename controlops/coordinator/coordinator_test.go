@@ -262,7 +262,7 @@ func TestCancelCallsBack(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		c, wait := f.coordinate(ctx)
 		time.Sleep(5 * time.Second)
-		why := &catalog.RegisterOperation{ID: "stop", Kind: catalog.CancelOperation, Params: catalog.OperationParams{Operation: "a"}, Reason: "a mistake"}
+		why := &catalog.RegisterOperation{ID: "stop", Kind: controlops.CancelOperation, Params: catalog.OperationParams{Operation: "a"}, Reason: "a mistake"}
 		if o := f.must(why); o.State != catalog.OperationApplying {
 			t.Errorf("the cancellation is %s while a shard has not been told", o.State)
 		}

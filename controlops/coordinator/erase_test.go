@@ -21,7 +21,7 @@ func newErasure(t *testing.T) (*fake, *fakeShard) {
 	}
 	f.must(&catalog.ApplyDestination{Namespace: "small", Spec: catalog.Destination{Name: "d", Lane: catalog.LaneLimits{Spread: 2}}})
 	w := &controlops.Work{Kind: controlops.Erase, Namespace: "small"}
-	o := f.must(&catalog.RegisterOperation{ID: "a", Kind: catalog.OperationKind(w.Kind), Work: w})
+	o := f.must(&catalog.RegisterOperation{ID: "a", Kind: w.Kind, Work: w})
 	if len(o.Targets) != 2 {
 		t.Fatalf("targets: %s", f)
 	}

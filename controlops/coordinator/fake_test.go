@@ -79,7 +79,7 @@ func (f *fake) must(c catalog.Command) *catalog.Operation {
 func (f *fake) order(w controlops.Work) {
 	f.t.Helper()
 	w.Namespace = "ns"
-	f.must(&catalog.RegisterOperation{ID: "a", Hash: w.Hash("why"), Kind: catalog.OperationKind(w.Kind), Work: &w, Actor: "ann", Reason: "why"})
+	f.must(&catalog.RegisterOperation{ID: "a", Hash: w.Hash("why"), Kind: w.Kind, Work: &w, Actor: "ann", Reason: "why"})
 }
 
 func (f *fake) operation() catalog.Operation {

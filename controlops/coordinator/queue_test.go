@@ -50,7 +50,7 @@ func (c *crowd) Step(ctx context.Context, number uint16, s *command.ControlStep)
 }
 
 func (c *crowd) register(id string, w controlops.Work) {
-	c.must(&catalog.RegisterOperation{ID: id, Hash: w.Hash("why"), Kind: catalog.OperationKind(w.Kind), Work: &w, Reason: "why"})
+	c.must(&catalog.RegisterOperation{ID: id, Hash: w.Hash("why"), Kind: w.Kind, Work: &w, Reason: "why"})
 }
 
 func (c *crowd) resend(namespace, id string) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
+	"github.com/sealane/sealane/internal/rules"
 )
 
 // run is the work on one operation. Each of its targets has a goroutine that proposes pages to one shard, and drive
@@ -17,6 +18,7 @@ import (
 type run struct {
 	c          *Coordinator
 	order      controlops.Order
+	remainders bool // every member of the control group can read a target's Remainder
 	pace       *pacer
 	version    uint64 // the version of the operation's record; only the goroutine of drive uses it
 	targets    []*target
@@ -39,7 +41,12 @@ func newRun(c *Coordinator, r catalog.Reader, o *catalog.Operation) (*run, error
 	if err != nil || len(hash) != 32 {
 		return nil, fmt.Errorf("%w: hash %q", catalog.ErrCorrupt, o.Hash)
 	}
+	cluster, _, err := catalog.GetCluster(r)
+	if err != nil {
+		return nil, err
+	}
 	x := &run{
+		remainders:    rules.Stored(cluster.ApplyVersion).Has(rules.Remainders),
 		c:             c,
 		order:         controlops.Order{ID: o.ID, Hash: [32]byte(hash), Actor: o.Actor, Reason: o.Reason, Work: work},
 		version:       o.Version,
@@ -129,20 +136,13 @@ func (x *run) changes() (changed []catalog.OperationTarget, moved, done bool) {
 	for _, t := range x.targets {
 		now := t.read()
 		done = done && now.State.Done()
-		if sameProgress(&now, &t.recorded) {
+		if now.SameProgress(t.recorded) {
 			continue
 		}
 		changed = append(changed, now)
 		moved = moved || now.State != t.recorded.State || now.Detail != t.recorded.Detail
 	}
 	return changed, moved, done
-}
-
-func sameProgress(a, b *catalog.OperationTarget) bool {
-	sameStage := a.State == b.State && a.Detail == b.Detail && a.Reason == b.Reason
-	sameIndexes := a.FirstIndex == b.FirstIndex && a.LastIndex == b.LastIndex
-	sameCounts := a.Matched == b.Matched && a.Applied == b.Applied && a.Skipped == b.Skipped && a.Failed == b.Failed
-	return sameStage && sameIndexes && sameCounts
 }
 
 // maxRecordTries bounds how often a write of progress is tried if it conflicts with other changes of the same

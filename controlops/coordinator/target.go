@@ -100,7 +100,7 @@ func (t *target) work(ctx context.Context) {
 		}
 		executed = r.Steps
 		matched = r.Matched
-		t.set(func(o *catalog.OperationTarget) { copyProgress(o, r) })
+		t.set(func(o *catalog.OperationTarget) { t.run.copyProgress(o, r) })
 		if r.Done {
 			return
 		}
@@ -155,10 +155,14 @@ func (t *target) noteNoLeader(ctx context.Context, err error) {
 }
 
 // copyProgress copies the stage and the counts from a shard's record of the operation into the target.
-func copyProgress(o *catalog.OperationTarget, r *record.OperationRecord) {
-	var reason record.Reason
-	o.State, o.Detail, reason = controlops.Stage(r)
-	o.Reason = string(reason)
+func (x *run) copyProgress(o *catalog.OperationTarget, r *record.OperationRecord) {
+	result := controlops.ResultOf(r)
+	o.State = result.State
+	o.Detail = result.Detail
+	o.Reason = string(result.Reason)
+	if x.remainders {
+		o.Remainder = result.Remainder
+	}
 	o.FirstIndex = r.FirstIndex
 	o.LastIndex = r.LastIndex
 	o.Matched = r.Matched

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
@@ -11,7 +12,7 @@ import (
 
 func TestSetClockBack(t *testing.T) {
 	g := foundedGroup(t, 1, 2)
-	operation := &catalog.RegisterOperation{ID: "reset", Kind: catalog.ResetClock}
+	operation := &catalog.RegisterOperation{ID: "reset", Kind: controlops.ResetClock}
 	raised := raise(1)
 	raised.To = 9
 	g.one(raised)

@@ -44,7 +44,8 @@ const firstSeedIndex = 2
 // BlocksGrowth reports whether no shard may be added while the operation is open. These operations must reach every
 // shard, and know only those that the cluster had when they began.
 func (o Operation) BlocksGrowth() bool {
-	return slices.Contains([]OperationKind{RemoveNode, RotateKeys, ResetClock, OperationKind(controlops.Erase)}, o.Kind)
+	kinds := []OperationKind{controlops.RemoveNode, controlops.RotateKeys, controlops.ResetClock, controlops.Erase}
+	return slices.Contains(kinds, o.Kind)
 }
 
 func foundShards(st State, m *meta, c *FoundShards) (Result, error) {
@@ -126,10 +127,10 @@ func checkCount(r Reader, kind OperationKind, count uint32) (verdict, err error)
 	switch {
 	case err != nil:
 		return nil, err
-	case kind == AddShards && (count < cluster.Shards || count > ShardLimit):
+	case kind == controlops.AddShards && (count < cluster.Shards || count > ShardLimit):
 		return fmt.Errorf("%w: add_shards.to is %d, want %d to %d: shards are never removed", ErrInvalid, count,
 			cluster.Shards, ShardLimit), nil
-	case kind == SetReplicas && count != DefaultReplicationFactor && count != MaxReplicationFactor:
+	case kind == controlops.SetReplicas && count != DefaultReplicationFactor && count != MaxReplicationFactor:
 		return fmt.Errorf("%w: set_replicas.replicas is %d, want %d or %d", ErrInvalid, count,
 			DefaultReplicationFactor, MaxReplicationFactor), nil
 	}

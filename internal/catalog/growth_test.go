@@ -88,18 +88,18 @@ func (g *group) wantIndexes() {
 func TestGrowthNeedsItsVersion(t *testing.T) {
 	g := foundedGroup(t, 3, 2)
 	g.must(raiseTo(rules.Growth - 1))
-	g.refused(register("a", catalog.AddShards, catalog.OperationParams{Count: 4}), catalog.ErrUpgradeRequired)
-	g.refused(register("b", catalog.SetReplicas, catalog.OperationParams{Count: 5}), catalog.ErrUpgradeRequired)
+	g.refused(register("a", controlops.AddShards, catalog.OperationParams{Count: 4}), catalog.ErrUpgradeRequired)
+	g.refused(register("b", controlops.SetReplicas, catalog.OperationParams{Count: 5}), catalog.ErrUpgradeRequired)
 }
 
 func TestRefusedGrowth(t *testing.T) {
 	g := foundedGroup(t, 3, 4)
 	g.must(raiseTo(rules.Growth))
 	for _, count := range []uint32{0, 3, catalog.ShardLimit + 1} {
-		g.refused(register("a", catalog.AddShards, catalog.OperationParams{Count: count}), catalog.ErrInvalid)
+		g.refused(register("a", controlops.AddShards, catalog.OperationParams{Count: count}), catalog.ErrInvalid)
 	}
 	for _, count := range []uint32{0, 1, 4, 7} {
-		g.refused(register("b", catalog.SetReplicas, catalog.OperationParams{Count: count}), catalog.ErrInvalid)
+		g.refused(register("b", controlops.SetReplicas, catalog.OperationParams{Count: count}), catalog.ErrInvalid)
 	}
 	voters := raise(3).Confirmed
 	g.refused(foundShards(3, 1), catalog.ErrStale)
@@ -107,7 +107,7 @@ func TestRefusedGrowth(t *testing.T) {
 	g.refused(&catalog.FoundShards{From: 4, Voters: [][]string{voters[:2]}}, catalog.ErrInvalid)
 	g.refused(&catalog.FoundShards{From: 4, Voters: [][]string{voters, {replicaID("stranger", 1)}}}, catalog.ErrStale)
 
-	g.must(register("reset", catalog.ResetClock, catalog.OperationParams{}))
+	g.must(register("reset", controlops.ResetClock, catalog.OperationParams{}))
 	g.refused(foundShards(4, 1), catalog.ErrStale)
 }
 

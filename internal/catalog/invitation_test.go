@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/rules"
 )
@@ -90,7 +91,7 @@ func TestRegistrationChecksTheInvitation(t *testing.T) {
 
 func TestRotationEndsInvitations(t *testing.T) {
 	g, register := invitingGroup(t)
-	rotation := g.one(&catalog.RegisterOperation{ID: "rotate", Kind: catalog.RotateKeys}).Operation
+	rotation := g.one(&catalog.RegisterOperation{ID: "rotate", Kind: controlops.RotateKeys}).Operation
 	g.refused(register, catalog.ErrInvitation)
 
 	g.redeem(register.Node)

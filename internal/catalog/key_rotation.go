@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/rules"
 )
 
@@ -84,7 +85,7 @@ func (k *KeyRotation) OpenRotation(r Reader) (*Operation, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !ok || o.Kind != RotateKeys || o.State.Done() {
+	if !ok || o.Kind != controlops.RotateKeys || o.State.Done() {
 		return nil, nil
 	}
 	return &o, nil

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/rules"
 )
@@ -13,19 +14,19 @@ func rotatingGroup(t *testing.T) *group {
 	raised := raise(1)
 	raised.To = uint32(rules.KeyRotation)
 	g.one(raised)
-	g.check(g.one(&catalog.RegisterOperation{ID: "first", Kind: catalog.RotateKeys}).Err)
+	g.check(g.one(&catalog.RegisterOperation{ID: "first", Kind: controlops.RotateKeys}).Err)
 	return g
 }
 
 func TestKeyRotationNeedsVersion10(t *testing.T) {
 	g := foundedGroup(t, 3, 2)
 	g.one(raiseTo9())
-	g.refused(&catalog.RegisterOperation{ID: "first", Kind: catalog.RotateKeys}, catalog.ErrUpgradeRequired)
+	g.refused(&catalog.RegisterOperation{ID: "first", Kind: controlops.RotateKeys}, catalog.ErrUpgradeRequired)
 }
 
 func TestChooseKey(t *testing.T) {
 	g := rotatingGroup(t)
-	second := &catalog.RegisterOperation{ID: "second", Kind: catalog.RotateKeys}
+	second := &catalog.RegisterOperation{ID: "second", Kind: controlops.RotateKeys}
 	g.refused(second, catalog.ErrTooManyOperations)
 	g.refused(&catalog.ChooseKey{Operation: "first"}, catalog.ErrInvalid)
 	g.check(g.one(&catalog.ChooseKey{Operation: "first", Key: "b"}).Err)

@@ -5,14 +5,15 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/test/support/shardtest"
 	"pgregory.net/rapid"
 )
 
 var operationKinds = []catalog.OperationKind{
-	catalog.AddNode, catalog.RemoveNode, catalog.MoveReplica, catalog.TransferLeadership, catalog.Snapshot, catalog.VerifyDigests, catalog.DrainNode,
-	catalog.ActivateNode, catalog.CancelOperation,
+	controlops.AddNode, controlops.RemoveNode, controlops.MoveReplica, controlops.TransferLeadership, controlops.Snapshot, controlops.VerifyDigests, controlops.DrainNode,
+	controlops.ActivateNode, controlops.CancelOperation,
 }
 
 // drawCommand generates any command about the cluster, often one that makes sense in the current state.

@@ -73,7 +73,7 @@ func (*ClearNamespace) command() {}
 
 // DeletesNamespace reports whether the operation is the deletion of a namespace.
 func (o *Operation) DeletesNamespace() bool {
-	return o.Kind == OperationKind(controlops.DeleteNamespace)
+	return o.Kind == controlops.DeleteNamespace
 }
 
 // Deletions returns up to limit open operations that delete a namespace, oldest first.

@@ -95,7 +95,7 @@ func TestDeletingANamespace(t *testing.T) {
 	} {
 		g.refused(c, catalog.ErrNamespaceDeleted)
 	}
-	g.refused(register("/cancel", catalog.CancelOperation, catalog.OperationParams{Operation: "/first"}), catalog.ErrInvalid)
+	g.refused(register("/cancel", controlops.CancelOperation, catalog.OperationParams{Operation: "/first"}), catalog.ErrInvalid)
 	if _, cleared := g.clear(name); cleared {
 		t.Fatal("it is cleared while two of its operations are open")
 	}
@@ -157,7 +157,7 @@ func TestDeletionsRefuseNobodyElse(t *testing.T) {
 		}
 	}
 	g.must(order("pause", controlops.Work{Kind: controlops.PauseLane, Destination: "d", AllSlots: true}))
-	g.must(register("/snapshot", catalog.Snapshot, catalog.OperationParams{AllShards: true}))
+	g.must(register("/snapshot", controlops.Snapshot, catalog.OperationParams{AllShards: true}))
 	g.end("/c0", catalog.TargetCompleted)
 	if running, err := catalog.Deletions(g.st, catalog.RunningDeletions); len(running) != catalog.RunningDeletions || running[0].ID != "/c1" {
 		t.Errorf("%d deletions run: %v", len(running), err)

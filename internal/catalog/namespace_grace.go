@@ -229,14 +229,8 @@ func ageGraces(st State, m *meta, c *AgeGraces) (Result, error) {
 // too many deletions are open, the namespace waits for a later tick.
 func deleteSuspended(st State, m *meta, n *Namespace, out *Result) error {
 	w := &controlops.Work{Kind: controlops.DeleteNamespace, Destination: n.Name}
-	r, err := registerOperation(st, m, &RegisterOperation{
-		ID:     fmt.Sprintf("/delete-%s-%d", n.Name, m.index),
-		Hash:   w.Hash(n.Grace.Deleted.Reason),
-		Kind:   OperationKind(w.Kind),
-		Work:   w,
-		Actor:  n.Grace.Deleted.Actor,
-		Reason: n.Grace.Deleted.Reason,
-	})
+	id := fmt.Sprintf("/delete-%s-%d", n.Name, m.index)
+	r, err := registerOperation(st, m, NewWorkOperation(id, w, n.Grace.Deleted.Actor, n.Grace.Deleted.Reason))
 	if r.Changed {
 		out.Deleted = append(out.Deleted, n.Name)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/record"
 )
 
 // Errors of the commands about operations.
@@ -57,108 +58,8 @@ const (
 	MaxDetailBytes      = 512
 )
 
-// OperationKind says what an operation does.
-type OperationKind uint8
-
-// The kinds of cluster operations. The numbers are part of the format. Replacing a node is a removal and a join.
-// Operations on lanes and messages use controlops.Kind, which has its own numbers.
-const (
-	AddNode            OperationKind = 1
-	RemoveNode         OperationKind = 2
-	MoveReplica        OperationKind = 3
-	TransferLeadership OperationKind = 4
-	Snapshot           OperationKind = 5
-	VerifyDigests      OperationKind = 6
-	DrainNode          OperationKind = 7 // done once no leadership is left on the node
-	ActivateNode       OperationKind = 8 // undoes DrainNode
-	ResumeCluster      OperationKind = 9 // ends the pause of a restored cluster
-	// CancelOperation cancels another operation, and is done when the cancelled operation has ended.
-	CancelOperation OperationKind = 19
-	// UpgradeCluster records who requested an upgrade. It is done once the features of the apply version are enabled.
-	UpgradeCluster OperationKind = 20
-	// RepairReplicas replaces the state of replicas that have diverged. It works on Params.Group, which may be the
-	// control group, or with Params.AllShards on every group. Params.From names the node whose replica is trusted if no
-	// majority of the replicas agrees.
-	RepairReplicas OperationKind = 21
-	// ResetClock sets back the clock of every Raft group that is ahead of the clocks of its voters.
-	ResetClock OperationKind = 29
-	// RotateKeys encrypts the stored secrets again with the newest cluster key. Its one target is the control group.
-	RotateKeys OperationKind = 30
-	// ApplyEndpointDefaults gives existing endpoints the platform's defaults. Its one target is the control group.
-	ApplyEndpointDefaults OperationKind = 31
-	// AddShards adds shards until the cluster has Params.Count. SetReplicas gives every group Params.Count voters. The
-	// one target of both is the control group.
-	AddShards   OperationKind = 32
-	SetReplicas OperationKind = 33
-
-	// The kinds below are from apply version 13. The one target of each is the control group.
-
-	// These kinds change the Pause of the cluster or of Params.Namespace, as ResumeCluster may.
-	PauseCluster     OperationKind = 34
-	PauseNamespace   OperationKind = 35
-	ResumeNamespace  OperationKind = 36
-	SuspendNamespace OperationKind = 37 // a deletion with Params.Grace
-	RestoreNamespace OperationKind = 38
-	// A sweep runs Params.Each for every destination of Params.Namespace, or of all namespaces. Each such part is an
-	// operation of its own.
-	CancelSweep  OperationKind = 39
-	RecoverSweep OperationKind = 40
-)
-
-var kindNames = [...]string{
-	"none", "add_node", "remove_node", "move_replica", "transfer_leadership", "snapshot", "verify_digests",
-	"drain_node", "activate_node", "resume_cluster",
-
-	CancelOperation:       "cancel_operation",
-	UpgradeCluster:        "upgrade_cluster",
-	RepairReplicas:        "repair_replicas",
-	ResetClock:            "reset_clock",
-	RotateKeys:            "rotate_keys",
-	ApplyEndpointDefaults: "apply_endpoint_defaults",
-	AddShards:             "add_shards",
-	SetReplicas:           "set_replicas",
-	PauseCluster:          "pause_cluster",
-	PauseNamespace:        "pause_namespace",
-	ResumeNamespace:       "resume_namespace",
-	SuspendNamespace:      "delete_namespace",
-	RestoreNamespace:      "restore_namespace",
-	CancelSweep:           "cancel_messages",
-	RecoverSweep:          "recover",
-}
-
-// String returns the kind's name, which is also the name of its parameter field in the public API.
-func (k OperationKind) String() string {
-	switch {
-	case k.control():
-		return controlops.Kind(k).String()
-	case int(k) < len(kindNames):
-		return kindNames[k]
-	}
-	return fmt.Sprintf("OperationKind(%d)", uint8(k))
-}
-
-func (k OperationKind) known() bool { return k >= AddNode && int(k) < len(kindNames) }
-
-func (k OperationKind) pauses() bool { return k >= PauseCluster && k <= RestoreNamespace }
-
-// Sweeps reports whether an operation of the kind runs another operation for every destination.
-func (k OperationKind) Sweeps() bool { return k == CancelSweep || k == RecoverSweep }
-
-// Swept returns the kind of a sweep's parts.
-func (k OperationKind) Swept() controlops.Kind {
-	if k == CancelSweep {
-		return controlops.CancelMessages
-	}
-	return controlops.Recover
-}
-
-func (k OperationKind) grows() bool { return k == AddShards || k == SetReplicas }
-
-func (k OperationKind) maintenance() bool { return k == UpgradeCluster || k == RepairReplicas }
-
-// control reports whether operations of this kind work on lanes or messages. Such operations are applied in the shards'
-// own logs.
-func (k OperationKind) control() bool { return controlops.Kind(k).Known() }
+// OperationKind says what an operation does. See [controlops.Kind] for the kinds.
+type OperationKind = controlops.Kind
 
 // OperationState says how far an operation has progressed. See [controlops.State] for its methods.
 type OperationState = controlops.State
@@ -186,7 +87,7 @@ const (
 )
 
 // OperationParams holds the parameters of all kinds of cluster operation. A field that an operation's kind does not use
-// is zero.
+// is zero. As in controlops.Work, the fields are copied from and to the log and the public API by their names.
 type OperationParams struct {
 	// Node is the ID of the node that add_node, remove_node, drain_node or activate_node works on.
 	Node string `json:"node,omitempty"`
@@ -199,7 +100,8 @@ type OperationParams struct {
 	Group uint32 `json:"group,omitempty"`
 	// AllShards makes snapshot and verify_digests work on every shard, and repair_replicas on every group.
 	AllShards bool `json:"all_shards,omitempty"`
-	// From, for move_replica, is the node that holds the replica now. For repair_replicas it is the node to trust.
+	// From, for move_replica, is the node that holds the replica now. For repair_replicas it is the node to trust if
+	// no majority of the replicas agrees.
 	From string `json:"from,omitempty"`
 	// To is the destination node of move_replica and transfer_leadership. If empty, a transfer picks the most advanced
 	// voter.
@@ -250,7 +152,27 @@ type OperationTarget struct {
 	// Replicas holds the result of verify_digests for each replica, sorted by replica ID.
 	Replicas []ReplicaResult `json:"replicas,omitempty"`
 	// Sweep is how far a sweep has come. The counts above are the sums over its parts.
-	Sweep Sweep `json:"sweep,omitzero"`
+	Sweep `json:"sweep,omitzero"`
+	// Remainder is set from rules.Remainders. Read it through Result, which also knows older records.
+	Remainder controlops.Remainder `json:"remainder,omitzero"`
+}
+
+// Result returns how far an operation on lanes or messages is in the target's shard.
+func (t *OperationTarget) Result() controlops.TargetResult {
+	return controlops.TargetResult{
+		State:     t.State,
+		Detail:    t.Detail,
+		Reason:    record.Reason(t.Reason),
+		Failed:    t.Failed,
+		Remainder: t.Remainder,
+	}
+}
+
+// SameProgress reports whether two targets of an operation on lanes or messages are equal.
+func (t OperationTarget) SameProgress(u OperationTarget) bool {
+	samePlace := t.Group == u.Group && t.Node == u.Node && t.FirstIndex == u.FirstIndex && t.LastIndex == u.LastIndex
+	sameCounts := t.Matched == u.Matched && t.Applied == u.Applied && t.Skipped == u.Skipped
+	return samePlace && sameCounts && t.Result() == u.Result()
 }
 
 // Sweep is the progress from which the next leader continues a sweep.

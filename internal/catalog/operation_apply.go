@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/sealane/sealane/controlops"
 )
 
 // AdvanceOperation sets a cluster operation to APPLYING, and records the progress of one target.
@@ -113,7 +115,7 @@ func saveOperation(st State, m *meta, o *Operation) (Result, error) {
 			return Result{}, err
 		}
 		err = st.Set(doneKey(o), []byte(o.ID))
-	case o.Kind == CancelOperation:
+	case o.Kind == controlops.CancelOperation:
 	// An open cancellation is not indexed. It ends together with the operation that it cancels, so it needs no
 	// worker and counts against no limit.
 	default:
@@ -199,12 +201,12 @@ func advanceOperation(st State, m *meta, c *AdvanceOperation) (Result, error) {
 	if string(before) == string(after) {
 		return Result{Operation: &o}, nil
 	}
-	if next.Kind == RotateKeys && next.Targets[0].State == TargetCompleted {
+	if next.Kind == controlops.RotateKeys && next.Targets[0].State == TargetCompleted {
 		if err := endAllInvitations(st, m); err != nil {
 			return Result{}, err
 		}
 	}
-	if next.Kind == ResumeCluster {
+	if next.Kind == controlops.ResumeCluster {
 		if err := resume(st, m, &next); err != nil {
 			return Result{}, err
 		}

@@ -3,6 +3,7 @@ package catalog
 import (
 	"fmt"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/phrase/frozen"
 	"github.com/sealane/sealane/internal/rules"
 )
@@ -42,7 +43,7 @@ func CheckCancel(r Reader, id string) (verdict, err error) {
 // cancelled operation. The owner is stored rather than derived, so that a cancellation from before
 // rules.CancellationsStayInNamespace is still found under the key by which it was indexed.
 func cancellationOwner(r Reader, m *meta, c *RegisterOperation) (string, error) {
-	if c.Kind != CancelOperation || !m.version.Has(rules.CancellationsStayInNamespace) {
+	if c.Kind != controlops.CancelOperation || !m.version.Has(rules.CancellationsStayInNamespace) {
 		return "", nil
 	}
 	subject, _, err := GetOperation(r, c.Params.Operation)

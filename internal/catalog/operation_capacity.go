@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+
+	"github.com/sealane/sealane/controlops"
 )
 
 // owner returns the namespace whose limits an operation counts against. It returns "" for a cluster operation, and
@@ -56,7 +58,7 @@ func (c *RegisterOperation) checkOpenLimits(open []Operation) error {
 		}
 		return fmt.Errorf("%w: the limit is %d %s", ErrTooManyOperations, limit, of)
 	}
-	if c.Kind == CancelOperation {
+	if c.Kind == controlops.CancelOperation {
 		return nil // a cancellation ends an open operation, so no limit may refuse it
 	}
 	own := cmp.Or(c.Work, c.Params.Each)

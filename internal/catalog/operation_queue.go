@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 )
@@ -132,7 +133,7 @@ func (c *RegisterOperation) queued(r Reader, m *meta) (bool, error) {
 	if !m.version.Has(rules.QueuedOperations) {
 		return false, nil
 	}
-	if c.Kind != CancelOperation {
+	if c.Kind != controlops.CancelOperation {
 		return c.Work != nil && c.Work.Queued(), nil
 	}
 	subject, _, err := GetOperation(r, c.Params.Operation)
@@ -156,7 +157,7 @@ func (c *RegisterOperation) reserveQueueCapacity(st State, m *meta, namespace st
 	if err != nil {
 		return nil, err
 	}
-	if count[stageOpen] >= MaxQueuedOfNamespace && c.Kind != CancelOperation {
+	if count[stageOpen] >= MaxQueuedOfNamespace && c.Kind != controlops.CancelOperation {
 		return fmt.Errorf("%w: the limit is %d recovers and single replays in a namespace", ErrTooManyOperations,
 			MaxQueuedOfNamespace), nil
 	}
@@ -205,7 +206,7 @@ func indexQueued(st State, m *meta, o *Operation) (err error) {
 			return err
 		}
 		err = st.Set(queueDoneKey(o.CompletedAt, o.Sequence), id)
-	case o.Kind == CancelOperation:
+	case o.Kind == controlops.CancelOperation:
 		stage = stageCancelling
 	case o.Stopping:
 		err = st.Set(sequenceKey(keyQueueStopping, o.Sequence), id)

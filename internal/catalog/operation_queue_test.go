@@ -53,8 +53,8 @@ func TestRecoversRefuseNobodyElse(t *testing.T) {
 	g.must(resend("customer0", "another's", false))
 	g.must(order("replay", controlops.Work{Kind: controlops.Replay}))
 	g.must(order("pause", controlops.Work{Kind: controlops.PauseLane, Destination: "d"}))
-	g.must(register("snapshot", catalog.Snapshot, catalog.OperationParams{Group: 1}))
-	if o := g.must(register("cancel", catalog.CancelOperation, catalog.OperationParams{Operation: "resend7"})).Operation; !o.Queued {
+	g.must(register("snapshot", controlops.Snapshot, catalog.OperationParams{Group: 1}))
+	if o := g.must(register("cancel", controlops.CancelOperation, catalog.OperationParams{Operation: "resend7"})).Operation; !o.Queued {
 		t.Errorf("the cancellation is not kept with what it cancels: %+v", o)
 	}
 

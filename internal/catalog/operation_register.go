@@ -1,8 +1,6 @@
 package catalog
 
 import (
-	"crypto/sha256"
-	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 	"unicode/utf8"
@@ -28,47 +26,43 @@ type RegisterOperation struct {
 
 func (*RegisterOperation) command() {}
 
-// OperationHash returns the canonical hash of a cluster operation, by which a repeated request is told from a different
-// request with the same ID. It hashes the kind, the parameters and the reason in a fixed order, and each string with
-// its length, so equal operations have equal hashes however they were requested.
+// OperationHash returns the canonical hash of a cluster operation: its kind, parameters and reason. The sequence of
+// calls is frozen; see controlops.Hasher.
 func OperationHash(kind OperationKind, p OperationParams, reason string) [32]byte {
-	b := []byte("sealane cluster operation 1")
-	text := func(s string) {
-		b = binary.BigEndian.AppendUint64(b, uint64(len(s)))
-		b = append(b, s...)
-	}
-	flag := func(v bool) {
-		if v {
-			b = append(b, 1)
-		} else {
-			b = append(b, 0)
+	h := append(controlops.Hasher("sealane cluster operation 1"), byte(kind))
+	h.Text(&p.Node)
+	h.Text(&p.PeerAddress)
+	h.Flag(&p.Gone)
+	h.Uint32(&p.Group)
+	h.Flag(&p.AllShards)
+	h.Text(&p.From)
+	h.Text(&p.To)
+	h.Text(&p.Operation)
+	h.Text(&reason)
+	switch {
+	case kind == controlops.RotateKeys && p.Authority:
+		h.Flag(&p.Authority)
+	case kind == controlops.ApplyEndpointDefaults || kind.Pauses():
+		h.Text(&p.Namespace)
+		h.Flag(&p.DryRun)
+		if p.Force {
+			h.Flag(&p.Force)
 		}
+	case kind == controlops.AddShards || kind == controlops.SetReplicas:
+		h.Uint32(&p.Count)
 	}
-	b = append(b, byte(kind))
-	text(p.Node)
-	text(p.PeerAddress)
-	flag(p.Gone)
-	b = binary.BigEndian.AppendUint32(b, p.Group)
-	flag(p.AllShards)
-	text(p.From)
-	text(p.To)
-	text(p.Operation)
-	text(reason)
-	// The fields below are hashed only where they apply, so that the hashes of stored operations stay valid.
-	if p.Authority {
-		flag(true)
-	}
-	if kind == ApplyEndpointDefaults || kind.pauses() {
-		text(p.Namespace)
-		flag(p.DryRun)
-	}
-	if p.Force {
-		flag(true)
-	}
-	if kind.grows() {
-		b = binary.BigEndian.AppendUint32(b, p.Count)
-	}
-	return sha256.Sum256(b)
+	return h.Sum(p)
+}
+
+// NewWorkOperation returns the command that registers an operation on lanes or messages.
+func NewWorkOperation(id string, w *controlops.Work, actor, reason string) *RegisterOperation {
+	return &RegisterOperation{ID: id, Hash: w.Hash(reason), Kind: w.Kind, Work: w, Actor: actor, Reason: reason}
+}
+
+// NewClusterOperation returns the command that registers a cluster operation.
+func NewClusterOperation(id string, kind OperationKind, p OperationParams, actor, reason string) *RegisterOperation {
+	hash := OperationHash(kind, p, reason)
+	return &RegisterOperation{ID: id, Hash: hash, Kind: kind, Params: p, Actor: actor, Reason: reason}
 }
 
 func registerOperation(st State, m *meta, c *RegisterOperation) (Result, error) {
@@ -89,7 +83,7 @@ func registerOperation(st State, m *meta, c *RegisterOperation) (Result, error) 
 	if err := c.check(); err != nil {
 		return Result{Err: err}, nil
 	}
-	if err := c.Kind.checkAvailable(m.version); err != nil {
+	if err := checkAvailable(c.Kind, m.version); err != nil {
 		return Result{Err: err}, nil
 	}
 	if c.Work != nil {
@@ -176,11 +170,11 @@ func numberOperation(st State, m *meta, o *Operation) error {
 // another operation, beginning a key rotation, setting the number of replicas, or deleting a destination.
 func (c *RegisterOperation) applyAtRegistration(st State, m *meta) (Result, error) {
 	switch {
-	case c.Kind == CancelOperation:
+	case c.Kind == controlops.CancelOperation:
 		return cancelOperation(st, m, c)
-	case c.Kind == RotateKeys:
+	case c.Kind == controlops.RotateKeys:
 		return Result{}, beginRotation(st, m, c.ID)
-	case c.Kind == SetReplicas:
+	case c.Kind == controlops.SetReplicas:
 		return Result{}, setReplicas(st, c.Params.Count)
 	case c.removes(m):
 		return deleteForRemoval(st, m, c)
@@ -199,15 +193,15 @@ func (c *RegisterOperation) check() error {
 		return bad("reason", "must be at most %d bytes of UTF-8", MaxReasonBytes)
 	case len(c.Actor) > MaxActorBytes || !utf8.ValidString(c.Actor):
 		return bad("actor", "must be at most %d bytes of UTF-8", MaxActorBytes)
-	case !c.Kind.known():
+	case !c.Kind.Known():
 		return bad("kind", "%d is not known", c.Kind)
-	case c.Kind.control() != (c.Work != nil) || c.Work != nil && OperationKind(c.Work.Kind) != c.Kind:
+	case c.Kind.HasWork() != (c.Work != nil) || c.Work != nil && c.Work.Kind != c.Kind:
 		return bad("kind", "%s does not go with its parameters", c.Kind)
 	case c.Kind.Sweeps() != (c.Params.Each != nil) || c.Kind.Sweeps() && c.Params.Each.Kind != c.Kind.Swept():
 		return bad("kind", "%s does not go with its parameters", c.Kind)
-	case c.Kind.pauses() && (c.Kind == PauseCluster) != (c.Params.Namespace == ""):
+	case c.Kind.Pauses() && (c.Kind == controlops.PauseCluster) != (c.Params.Namespace == ""):
 		return bad("namespace", "does not go with %s", c.Kind)
-	case (c.Kind.pauses() || c.Kind.Sweeps()) && len(c.Params.Namespace) > MaxNameBytes:
+	case (c.Kind.Pauses() || c.Kind.Sweeps()) && len(c.Params.Namespace) > MaxNameBytes:
 		return bad("namespace", "must be at most %d bytes", MaxNameBytes)
 	case len(c.Params.PeerAddress) > MaxAddressBytes || !utf8.ValidString(c.Params.PeerAddress):
 		return bad("peer_address", "must be at most %d bytes of UTF-8", MaxAddressBytes)
@@ -240,33 +234,33 @@ func (c *RegisterOperation) targets(
 // targetsOf checks a cluster operation against the state, and returns the groups that the operation works on.
 func targetsOf(r Reader, kind OperationKind, p *OperationParams) (targets []OperationTarget, verdict, err error) {
 	switch kind {
-	case AddNode:
+	case controlops.AddNode:
 		verdict, err = checkAdd(r, p)
-		return []OperationTarget{{Group: ControlGroup, State: TargetPending}}, verdict, err
-	case CancelOperation:
+	case controlops.ResumeCluster:
+		verdict, err = checkAwaitsResume(r)
+	case controlops.RotateKeys:
+		verdict, err = checkNoRotation(r)
+	case controlops.AddShards, controlops.SetReplicas:
+		verdict, err = checkCount(r, kind, p.Count)
+	case controlops.CancelOperation:
 		verdict, err = CheckCancel(r, p.Operation)
 		return nil, verdict, err // trackCancellation derives its target from the cancelled operation
-	case RemoveNode, DrainNode, ActivateNode:
+	case controlops.RemoveNode, controlops.DrainNode, controlops.ActivateNode:
 		return nodeTargets(r, kind, p.Node)
-	case ResumeCluster:
-		verdict, err = checkAwaitsResume(r)
-		return []OperationTarget{{Group: ControlGroup, State: TargetPending}}, verdict, err
-	case RotateKeys:
-		verdict, err = checkNoRotation(r)
-		return []OperationTarget{{Group: ControlGroup, State: TargetPending}}, verdict, err
-	case UpgradeCluster, ApplyEndpointDefaults, CancelSweep, RecoverSweep:
-		return []OperationTarget{{Group: ControlGroup, State: TargetPending}}, nil, nil
-	case AddShards, SetReplicas:
-		verdict, err = checkCount(r, kind, p.Count)
-		return []OperationTarget{{Group: ControlGroup, State: TargetPending}}, verdict, err
-	case RepairReplicas:
+	case controlops.RepairReplicas:
 		return repairTargets(r, p)
-	case ResetClock:
+	case controlops.ResetClock:
 		return repairTargets(r, &OperationParams{AllShards: true})
-	case Snapshot, VerifyDigests:
-		if p.AllShards {
-			return allShards(r)
-		}
+	case controlops.Snapshot, controlops.VerifyDigests, controlops.MoveReplica, controlops.TransferLeadership:
+		return shardTargets(r, kind, p)
+	}
+	return []OperationTarget{{Group: ControlGroup, State: TargetPending}}, verdict, err
+}
+
+// shardTargets is targetsOf for an operation on one shard, or on all.
+func shardTargets(r Reader, kind OperationKind, p *OperationParams) (targets []OperationTarget, verdict, err error) {
+	if p.AllShards && (kind == controlops.Snapshot || kind == controlops.VerifyDigests) {
+		return allShards(r)
 	}
 	placement, ok, err := GetPlacement(r, p.Group)
 	if err != nil {
@@ -276,9 +270,9 @@ func targetsOf(r Reader, kind OperationKind, p *OperationParams) (targets []Oper
 		return nil, fmt.Errorf("%w: %s", ErrNoSuchGroup, GroupName(p.Group)), nil
 	}
 	switch kind {
-	case MoveReplica:
+	case controlops.MoveReplica:
 		verdict, err = checkMove(r, &placement, p)
-	case TransferLeadership:
+	case controlops.TransferLeadership:
 		if p.To == "" {
 			break
 		}
@@ -379,7 +373,7 @@ func nodeTargets(r Reader, kind OperationKind, node string) (targets []Operation
 	case n.State == NodeRemoved:
 		return nil, fmt.Errorf("%w: %s", ErrNodeRemoved, n.Replica), nil
 	}
-	if kind != ActivateNode {
+	if kind != controlops.ActivateNode {
 		last, err := isLastActive(r, node)
 		if err != nil {
 			return nil, nil, err
@@ -389,7 +383,7 @@ func nodeTargets(r Reader, kind OperationKind, node string) (targets []Operation
 		}
 	}
 	targets = []OperationTarget{{Group: ControlGroup, State: TargetPending, Node: n.Replica}}
-	if kind != RemoveNode {
+	if kind != controlops.RemoveNode {
 		return targets, nil, nil
 	}
 	placements, err := Placements(r)

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/test/support/testscale"
 )
@@ -37,7 +38,7 @@ func (g *group) must(c catalog.Command) catalog.Result {
 // hash is a conflict.
 func TestRegisterOperation(t *testing.T) {
 	g := foundedGroup(t, 3, 4)
-	cmd := register("op-1", catalog.Snapshot, catalog.OperationParams{AllShards: true})
+	cmd := register("op-1", controlops.Snapshot, catalog.OperationParams{AllShards: true})
 	r := g.must(cmd)
 	o := *r.Operation
 	if o.State != catalog.OperationRegistered || o.Sequence != 1 || o.Version != 1 || o.RegisteredIndex != g.index || o.RegisteredAt != 1000 || o.Actor != "ann" || o.Reason != "why" {
@@ -63,10 +64,10 @@ func TestRegisterOperation(t *testing.T) {
 	if r := g.one(cmd); r.Err != nil || r.Changed || r.Operation.State != catalog.OperationCancelled || r.Operation.CompletedAt != 5000 {
 		t.Errorf("again after its end: %+v", r)
 	}
-	g.refused(register("op-1", catalog.Snapshot, catalog.OperationParams{Group: 1}), catalog.ErrOperationConflict)
+	g.refused(register("op-1", controlops.Snapshot, catalog.OperationParams{Group: 1}), catalog.ErrOperationConflict)
 }
 
-// TestOperationHash: every parameter counts.
+// TestOperationHash: every parameter counts, whatever the kind.
 func TestOperationHash(t *testing.T) {
 	seen := map[[32]byte]string{}
 	add := func(what string, kind catalog.OperationKind, p catalog.OperationParams, reason string) {
@@ -77,30 +78,26 @@ func TestOperationHash(t *testing.T) {
 		}
 		seen[h] = what
 	}
-	add("nothing", catalog.AddNode, catalog.OperationParams{}, "")
-	add("kind", catalog.RemoveNode, catalog.OperationParams{}, "")
-	add("the kind with the most parameters", catalog.ApplyEndpointDefaults, catalog.OperationParams{}, "")
-	add("reason", catalog.AddNode, catalog.OperationParams{}, "x")
-	v := reflect.TypeFor[catalog.OperationParams]()
-	for i := range v.NumField() {
-		if slices.Contains([]string{"Grace", "Each", "DryRunIndex"}, v.Field(i).Name) {
-			continue // they follow from a request whose hash is that of its controlops.Work
-		}
+	for kind := controlops.AddNode; kind.Known(); kind++ {
+		add(kind.String(), kind, catalog.OperationParams{}, "")
+		add("reason", kind, catalog.OperationParams{}, "x")
 		var p catalog.OperationParams
-		switch f := reflect.ValueOf(&p).Elem().Field(i); f.Kind() {
-		case reflect.String:
-			f.SetString("x")
-		case reflect.Bool:
-			f.SetBool(true)
-		default:
-			f.SetUint(1)
+		for field, f := range reflect.ValueOf(&p).Elem().Fields() {
+			switch f.Kind() {
+			case reflect.String:
+				f.SetString("x")
+			case reflect.Bool:
+				f.SetBool(true)
+			case reflect.Int64:
+				f.SetInt(1)
+			case reflect.Pointer:
+				f.Set(reflect.New(f.Type().Elem()))
+			default:
+				f.SetUint(1)
+			}
+			add(field.Name+" of "+kind.String(), kind, p, "")
+			f.SetZero()
 		}
-		kind := catalog.ApplyEndpointDefaults
-		if p.Count > 0 {
-			kind = catalog.AddShards
-			add("no count", kind, catalog.OperationParams{}, "")
-		}
-		add(v.Field(i).Name, kind, p, "")
 	}
 }
 
@@ -111,28 +108,28 @@ func TestRegisterOperationRefused(t *testing.T) {
 		cmd  *catalog.RegisterOperation
 		want error
 	}{
-		"no id":                        {register("", catalog.Snapshot, params{AllShards: true}), catalog.ErrInvalid},
-		"a long id":                    {register(strings.Repeat("x", catalog.MaxOperationIDBytes+1), catalog.Snapshot, params{AllShards: true}), catalog.ErrInvalid},
+		"no id":                        {register("", controlops.Snapshot, params{AllShards: true}), catalog.ErrInvalid},
+		"a long id":                    {register(strings.Repeat("x", catalog.MaxOperationIDBytes+1), controlops.Snapshot, params{AllShards: true}), catalog.ErrInvalid},
 		"no kind":                      {register("a", 0, params{}), catalog.ErrInvalid},
 		"a kind of the future":         {register("a", 99, params{}), catalog.ErrInvalid},
-		"adding one that is elsewhere": {register("a", catalog.AddNode, params{Node: "n04", PeerAddress: "new:1"}), catalog.ErrAddressConflict},
-		"adding at another's address":  {register("a", catalog.AddNode, params{Node: "n09", PeerAddress: testNode("n04", 1).PeerAddress}), catalog.ErrAddressConflict},
-		"cancelling nothing":           {register("a", catalog.CancelOperation, params{Operation: "b"}), catalog.ErrOperationNotFound},
-		"a node id that cannot be":     {register("a", catalog.AddNode, params{Node: "a@b"}), catalog.ErrInvalid},
-		"a long peer address":          {register("a", catalog.AddNode, params{Node: "a", PeerAddress: strings.Repeat("x", 300)}), catalog.ErrInvalid},
-		"removing nobody":              {register("a", catalog.RemoveNode, params{Node: "n99"}), catalog.ErrNodeNotFound},
-		"removing a removed one":       {register("a", catalog.RemoveNode, params{Node: "n03"}), catalog.ErrNodeRemoved},
-		"draining nobody":              {register("a", catalog.DrainNode, params{Node: "n99"}), catalog.ErrNodeNotFound},
-		"activating a removed one":     {register("a", catalog.ActivateNode, params{Node: "n03"}), catalog.ErrNodeRemoved},
-		"no such shard":                {register("a", catalog.Snapshot, params{Group: 9}), catalog.ErrNoSuchGroup},
-		"the control group":            {register("a", catalog.VerifyDigests, params{}), catalog.ErrNoSuchGroup},
-		"moving from nobody":           {register("a", catalog.MoveReplica, params{Group: 1, From: "n99", To: "n04"}), catalog.ErrNodeNotFound},
-		"moving from one without":      {register("a", catalog.MoveReplica, params{Group: 1, From: "n04", To: "n05"}), catalog.ErrIllegalStep},
-		"moving to nobody":             {register("a", catalog.MoveReplica, params{Group: 1, From: "n01", To: "n99"}), catalog.ErrNodeNotFound},
-		"moving to a holder":           {register("a", catalog.MoveReplica, params{Group: 1, From: "n01", To: "n02"}), catalog.ErrIllegalStep},
-		"moving to a draining one":     {register("a", catalog.MoveReplica, params{Group: 1, From: "n01", To: "n05"}), catalog.ErrIllegalStep},
-		"a leader that does not vote":  {register("a", catalog.TransferLeadership, params{Group: 1, To: "n04"}), catalog.ErrIllegalStep},
-		"a leader nobody knows":        {register("a", catalog.TransferLeadership, params{Group: 1, To: "n99"}), catalog.ErrNodeNotFound},
+		"adding one that is elsewhere": {register("a", controlops.AddNode, params{Node: "n04", PeerAddress: "new:1"}), catalog.ErrAddressConflict},
+		"adding at another's address":  {register("a", controlops.AddNode, params{Node: "n09", PeerAddress: testNode("n04", 1).PeerAddress}), catalog.ErrAddressConflict},
+		"cancelling nothing":           {register("a", controlops.CancelOperation, params{Operation: "b"}), catalog.ErrOperationNotFound},
+		"a node id that cannot be":     {register("a", controlops.AddNode, params{Node: "a@b"}), catalog.ErrInvalid},
+		"a long peer address":          {register("a", controlops.AddNode, params{Node: "a", PeerAddress: strings.Repeat("x", 300)}), catalog.ErrInvalid},
+		"removing nobody":              {register("a", controlops.RemoveNode, params{Node: "n99"}), catalog.ErrNodeNotFound},
+		"removing a removed one":       {register("a", controlops.RemoveNode, params{Node: "n03"}), catalog.ErrNodeRemoved},
+		"draining nobody":              {register("a", controlops.DrainNode, params{Node: "n99"}), catalog.ErrNodeNotFound},
+		"activating a removed one":     {register("a", controlops.ActivateNode, params{Node: "n03"}), catalog.ErrNodeRemoved},
+		"no such shard":                {register("a", controlops.Snapshot, params{Group: 9}), catalog.ErrNoSuchGroup},
+		"the control group":            {register("a", controlops.VerifyDigests, params{}), catalog.ErrNoSuchGroup},
+		"moving from nobody":           {register("a", controlops.MoveReplica, params{Group: 1, From: "n99", To: "n04"}), catalog.ErrNodeNotFound},
+		"moving from one without":      {register("a", controlops.MoveReplica, params{Group: 1, From: "n04", To: "n05"}), catalog.ErrIllegalStep},
+		"moving to nobody":             {register("a", controlops.MoveReplica, params{Group: 1, From: "n01", To: "n99"}), catalog.ErrNodeNotFound},
+		"moving to a holder":           {register("a", controlops.MoveReplica, params{Group: 1, From: "n01", To: "n02"}), catalog.ErrIllegalStep},
+		"moving to a draining one":     {register("a", controlops.MoveReplica, params{Group: 1, From: "n01", To: "n05"}), catalog.ErrIllegalStep},
+		"a leader that does not vote":  {register("a", controlops.TransferLeadership, params{Group: 1, To: "n04"}), catalog.ErrIllegalStep},
+		"a leader nobody knows":        {register("a", controlops.TransferLeadership, params{Group: 1, To: "n99"}), catalog.ErrNodeNotFound},
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := foundedGroup(t, 3, 2)
@@ -144,16 +141,16 @@ func TestRegisterOperationRefused(t *testing.T) {
 		})
 	}
 	g := foundedGroup(t, 1, 1)
-	g.refused(register("a", catalog.RemoveNode, catalog.OperationParams{Node: "n01"}), catalog.ErrLastNode)
-	g.refused(register("a", catalog.DrainNode, catalog.OperationParams{Node: "n01"}), catalog.ErrLastNode)
-	newGroup(t).refused(register("a", catalog.Snapshot, catalog.OperationParams{AllShards: true}), catalog.ErrNoSuchGroup)
+	g.refused(register("a", controlops.RemoveNode, catalog.OperationParams{Node: "n01"}), catalog.ErrLastNode)
+	g.refused(register("a", controlops.DrainNode, catalog.OperationParams{Node: "n01"}), catalog.ErrLastNode)
+	newGroup(t).refused(register("a", controlops.Snapshot, catalog.OperationParams{AllShards: true}), catalog.ErrNoSuchGroup)
 }
 
 // TestTargets checks that an operation on a node records its replica ID, so that it cannot affect a later node of the
 // same name.
 func TestTargets(t *testing.T) {
 	g := foundedGroup(t, 4, 4)
-	o := g.must(register("r", catalog.RemoveNode, catalog.OperationParams{Node: "n02"})).Operation
+	o := g.must(register("r", controlops.RemoveNode, catalog.OperationParams{Node: "n02"})).Operation
 	var groups []uint32
 	for _, target := range o.Targets {
 		if groups = append(groups, target.Group); target.Node != replicaID("n02", 1) {
@@ -163,13 +160,13 @@ func TestTargets(t *testing.T) {
 	if !slices.Equal(groups, []uint32{0, 1, 2, 4}) {
 		t.Errorf("targets %v", groups)
 	}
-	if o := g.must(register("m", catalog.MoveReplica, catalog.OperationParams{Group: 1, From: "n01", To: "n04"})).Operation; len(o.Targets) != 1 || o.Targets[0].Group != 1 {
+	if o := g.must(register("m", controlops.MoveReplica, catalog.OperationParams{Group: 1, From: "n01", To: "n04"})).Operation; len(o.Targets) != 1 || o.Targets[0].Group != 1 {
 		t.Errorf("%+v", o.Targets)
 	}
-	if o := g.must(register("t", catalog.TransferLeadership, catalog.OperationParams{Group: 2})).Operation; len(o.Targets) != 1 || o.Targets[0].Group != 2 {
+	if o := g.must(register("t", controlops.TransferLeadership, catalog.OperationParams{Group: 2})).Operation; len(o.Targets) != 1 || o.Targets[0].Group != 2 {
 		t.Errorf("%+v", o.Targets)
 	}
-	if o := g.must(register("d", catalog.DrainNode, catalog.OperationParams{Node: "n03"})).Operation; len(o.Targets) != 1 || o.Targets[0].Group != catalog.ControlGroup {
+	if o := g.must(register("d", controlops.DrainNode, catalog.OperationParams{Node: "n03"})).Operation; len(o.Targets) != 1 || o.Targets[0].Group != catalog.ControlGroup {
 		t.Errorf("%+v", o.Targets)
 	}
 }
@@ -184,7 +181,7 @@ func TestTargetSteps(t *testing.T) {
 		for to := catalog.TargetState(0); to <= 7; to++ {
 			t.Run(from.String()+" to "+to.String(), func(t *testing.T) {
 				g := foundedGroup(t, 3, 2)
-				g.must(register("a", catalog.Snapshot, catalog.OperationParams{AllShards: true}))
+				g.must(register("a", controlops.Snapshot, catalog.OperationParams{AllShards: true}))
 				g.must(&catalog.AdvanceOperation{ID: "a", ExpectVersion: 1, Target: &catalog.OperationTarget{Group: 1, State: from, Node: "x"}})
 				cmd := &catalog.AdvanceOperation{ID: "a", ExpectVersion: 2, Target: &catalog.OperationTarget{Group: 1, State: to, LastIndex: 9, Matched: 3}}
 				if !slices.Contains(next, to) {
@@ -208,7 +205,7 @@ func TestTargetSteps(t *testing.T) {
 
 func TestAdvanceRefused(t *testing.T) {
 	g := foundedGroup(t, 3, 2)
-	g.must(register("a", catalog.Snapshot, catalog.OperationParams{Group: 1}))
+	g.must(register("a", controlops.Snapshot, catalog.OperationParams{Group: 1}))
 	g.refused(&catalog.AdvanceOperation{ID: "b", ExpectVersion: 1}, catalog.ErrOperationNotFound)
 	g.refused(&catalog.AdvanceOperation{ID: "a", ExpectVersion: 2}, catalog.ErrStale)
 	g.refused(&catalog.AdvanceOperation{ID: "a", ExpectVersion: 1, Target: &catalog.OperationTarget{Group: 2, State: 2}}, catalog.ErrIllegalTransition)
@@ -246,7 +243,7 @@ func TestFinish(t *testing.T) {
 		for to := catalog.OperationState(0); to <= 8; to++ {
 			t.Run(fmt.Sprintf("%s with %s to %s", c.state, c.target, to), func(t *testing.T) {
 				g := foundedGroup(t, 3, 1)
-				version := g.must(register("a", catalog.Snapshot, catalog.OperationParams{Group: 1})).Operation.Version
+				version := g.must(register("a", controlops.Snapshot, catalog.OperationParams{Group: 1})).Operation.Version
 				if c.state == applying {
 					version = g.must(&catalog.AdvanceOperation{ID: "a", ExpectVersion: 1, Target: &catalog.OperationTarget{Group: 1, State: c.target}}).Operation.Version
 				}
@@ -272,7 +269,7 @@ func TestFinish(t *testing.T) {
 		}
 	}
 	g := foundedGroup(t, 3, 1)
-	g.must(register("a", catalog.Snapshot, catalog.OperationParams{Group: 1}))
+	g.must(register("a", controlops.Snapshot, catalog.OperationParams{Group: 1}))
 	g.refused(&catalog.FinishOperation{ID: "a", State: rejected}, catalog.ErrStale)
 	g.refused(&catalog.FinishOperation{ID: "b", State: cancelled}, catalog.ErrOperationNotFound)
 }
@@ -283,7 +280,7 @@ func TestRegisterIsBounded(t *testing.T) {
 	testscale.Check(t)
 	g := foundedGroup(t, 3, 1)
 	add := func(id string) catalog.Result {
-		return g.one(register(id, catalog.Snapshot, catalog.OperationParams{Group: 1}))
+		return g.one(register(id, controlops.Snapshot, catalog.OperationParams{Group: 1}))
 	}
 	for i := range catalog.MaxOpenOperations {
 		if r := add(fmt.Sprintf("open-%d", i)); r.Err != nil {
@@ -328,9 +325,9 @@ func TestRegisterIsBounded(t *testing.T) {
 func TestCancelOperation(t *testing.T) {
 	g := foundedGroup(t, 3, 1)
 	for i := range catalog.MaxOpenOperations {
-		g.must(register(fmt.Sprintf("add-%d", i), catalog.AddNode, catalog.OperationParams{Node: "n09", PeerAddress: "nobody:1"}))
+		g.must(register(fmt.Sprintf("add-%d", i), controlops.AddNode, catalog.OperationParams{Node: "n09", PeerAddress: "nobody:1"}))
 	}
-	cancel := register("stop", catalog.CancelOperation, catalog.OperationParams{Operation: "add-7"})
+	cancel := register("stop", controlops.CancelOperation, catalog.OperationParams{Operation: "add-7"})
 	r := g.must(cancel)
 	if o := r.Operation; o.ID != "stop" || o.State != catalog.OperationCompleted || o.CompletedAt == 0 || o.Targets[0].State != catalog.TargetCompleted {
 		t.Errorf("%+v", o)
@@ -342,7 +339,7 @@ func TestCancelOperation(t *testing.T) {
 	if again := g.one(cancel); again.Err != nil || again.Changed || !reflect.DeepEqual(again.Operation, r.Operation) {
 		t.Errorf("the same again: %+v", again)
 	}
-	g.refused(register("stop too", catalog.CancelOperation, catalog.OperationParams{Operation: "add-7"}), catalog.ErrIllegalTransition)
+	g.refused(register("stop too", controlops.CancelOperation, catalog.OperationParams{Operation: "add-7"}), catalog.ErrIllegalTransition)
 	if open, err := catalog.OpenOperations(g.st); err != nil || len(open) != catalog.MaxOpenOperations-1 {
 		t.Errorf("%d are open, %v", len(open), err)
 	}

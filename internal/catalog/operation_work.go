@@ -182,13 +182,9 @@ func recordTargets(st State, m *meta, c *RecordTargets) (Result, error) {
 		}
 		*t = c.Targets[i]
 		t.Detail = truncateDetail(t.Detail)
+		t.Remainder.Example = truncateDetail(t.Remainder.Example)
 	}
-	unchanged := slices.EqualFunc(o.Targets, next.Targets, func(a, b OperationTarget) bool {
-		a.Replicas = nil
-		b.Replicas = nil
-		return sameTarget(&a, &b)
-	})
-	if unchanged {
+	if slices.EqualFunc(o.Targets, next.Targets, OperationTarget.SameProgress) {
 		return Result{Operation: &o}, nil
 	}
 	if err := addErasureTargets(st, m, &next); err != nil {
@@ -199,12 +195,6 @@ func recordTargets(st State, m *meta, c *RecordTargets) (Result, error) {
 		return Result{}, err
 	}
 	return saveOperation(st, m, &next)
-}
-
-func sameTarget(a, b *OperationTarget) bool {
-	return a.Group == b.Group && a.State == b.State && a.FirstIndex == b.FirstIndex && a.LastIndex == b.LastIndex &&
-		a.Matched == b.Matched && a.Applied == b.Applied && a.Skipped == b.Skipped && a.Failed == b.Failed &&
-		a.Node == b.Node && a.Detail == b.Detail && a.Reason == b.Reason
 }
 
 // deriveState sets the state and the detail of an operation on lanes or messages from its targets. The Detail of a
@@ -228,7 +218,7 @@ func (o *Operation) deriveState() {
 			t.State = TargetCompleted
 		}
 		states[i] = t.State
-		all[i] = controlops.TargetResult{Detail: t.Detail, Reason: t.Reason, Failed: t.Failed}
+		all[i] = t.Result()
 		if firstDetail == "" && t.State.Done() {
 			firstDetail = t.Detail
 		}

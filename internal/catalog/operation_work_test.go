@@ -16,7 +16,7 @@ import (
 // order makes the command for an operation on lanes or messages.
 func order(id string, w controlops.Work) *catalog.RegisterOperation {
 	w.Namespace = "ns"
-	return &catalog.RegisterOperation{ID: id, Hash: w.Hash("why"), Kind: catalog.OperationKind(w.Kind), Work: &w, Actor: "ann", Reason: "why"}
+	return &catalog.RegisterOperation{ID: id, Hash: w.Hash("why"), Kind: w.Kind, Work: &w, Actor: "ann", Reason: "why"}
 }
 
 // workGroup is a founded control group with the destination "d" of three slots, in its second version, and "gone", which was deleted.
@@ -63,7 +63,7 @@ func TestRegisterWork(t *testing.T) {
 		t.Errorf("the same again: %+v", r)
 	}
 	g.refused(order("p", controlops.Work{Kind: controlops.Purge, Messages: ids[:1]}), catalog.ErrOperationConflict)
-	g.refused(register("p", catalog.Snapshot, catalog.OperationParams{Group: 1}), catalog.ErrOperationConflict)
+	g.refused(register("p", controlops.Snapshot, catalog.OperationParams{Group: 1}), catalog.ErrOperationConflict)
 }
 
 // TestRegisterWorkRefused: what cannot be done is refused at registration and stores nothing.
@@ -89,9 +89,9 @@ func TestRegisterWorkRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) { g.refused(order("a", c.w), c.want) })
 	}
 	mixed := order("a", work{Kind: controlops.Replay})
-	mixed.Kind = catalog.Snapshot
+	mixed.Kind = controlops.Snapshot
 	g.refused(mixed, catalog.ErrInvalid)
-	g.refused(register("a", catalog.OperationKind(controlops.Replay), catalog.OperationParams{}), catalog.ErrInvalid)
+	g.refused(register("a", controlops.Replay, catalog.OperationParams{}), catalog.ErrInvalid)
 	g.must(order("a", work{Kind: controlops.Purge, Filter: on("gone")})) // its dead letters are still there
 }
 
@@ -197,11 +197,11 @@ func TestCancellationEndsWithWork(t *testing.T) {
 	}{catalog.TargetCancelled: {1, 0, ""}, catalog.TargetCompleted: {0, 1, "was COMPLETED before"}} {
 		g := workGroup(t)
 		g.must(order("a", controlops.Work{Kind: controlops.PauseLane, Destination: "d"}))
-		cancel := register("stop", catalog.CancelOperation, catalog.OperationParams{Operation: "a"})
+		cancel := register("stop", controlops.CancelOperation, catalog.OperationParams{Operation: "a"})
 		if c := g.must(cancel).Operation; c.State != catalog.OperationApplying || c.CompletedAt != 0 || !strings.Contains(c.Targets[0].Detail, "have not all been told") {
 			t.Errorf("%+v", c)
 		}
-		g.refused(register("stop too", catalog.CancelOperation, catalog.OperationParams{Operation: "a"}), catalog.ErrIllegalTransition)
+		g.refused(register("stop too", controlops.CancelOperation, catalog.OperationParams{Operation: "a"}), catalog.ErrIllegalTransition)
 		open, err := catalog.OpenOperations(g.st)
 		if err != nil || len(open) != 1 || !open[0].Stopping || !strings.Contains(open[0].Detail, "stop: why") {
 			t.Fatalf("%+v %v", open, err)
@@ -252,7 +252,7 @@ func TestWorkLeavesRoom(t *testing.T) {
 		g.must(order(fmt.Sprint("lane", i), controlops.Work{Kind: controlops.PauseLane, Destination: "d"}))
 	}
 	full(order("lane more", controlops.Work{Kind: controlops.PauseLane, Destination: "d"}), "16 on lanes in a namespace")
-	g.must(register("repair", catalog.Snapshot, catalog.OperationParams{Group: 1}))
+	g.must(register("repair", controlops.Snapshot, catalog.OperationParams{Group: 1}))
 	g.must(&catalog.FinishOperation{ID: "ns0", State: catalog.OperationCancelled})
 }
 
@@ -272,7 +272,7 @@ func TestKeptPerNamespace(t *testing.T) {
 			t.Errorf("%s is kept: %v, %v", id, ok, err)
 		}
 	}
-	g.must(register("cluster", catalog.Snapshot, catalog.OperationParams{Group: 1}))
+	g.must(register("cluster", controlops.Snapshot, catalog.OperationParams{Group: 1}))
 	g.must(&catalog.FinishOperation{ID: "cluster", State: catalog.OperationCancelled})
 	done("theirs", "n", true) // a prefix of the other namespace's name
 	done("real", "ns", false)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/rules"
 )
 
@@ -122,8 +123,8 @@ func forgetPause(st State, m *meta, namespace string) error {
 // changesPause reports whether the operation that is being registered changes a Pause. While the cluster is paused
 // after a restore, a resume_cluster lifts only that pause, which is not a Pause record.
 func (c *RegisterOperation) changesPause(r Reader, m *meta) (bool, error) {
-	if c.Kind != ResumeCluster || !m.version.Has(rules.Pauses) {
-		return c.Kind.pauses(), nil
+	if c.Kind != controlops.ResumeCluster || !m.version.Has(rules.Pauses) {
+		return c.Kind.Pauses(), nil
 	}
 	cluster, _, err := GetCluster(r)
 	return !cluster.AwaitsResume, err
@@ -193,17 +194,17 @@ func registerPause(st State, m *meta, o *Operation) (Result, error) {
 
 // changePause applies an operation to the record of its namespace or of the cluster.
 func (o *Operation) changePause(st State, m *meta, p *Pause) (verdict, err error) {
-	if o.Kind == RestoreNamespace {
+	if o.Kind == controlops.RestoreNamespace {
 		return restoreNamespace(st, m, o, p)
 	}
 	if _, verdict, err := liveNamespace(st, m, p.Namespace); verdict != nil || err != nil {
 		return verdict, err
 	}
 	switch o.Kind {
-	case SuspendNamespace:
+	case controlops.SuspendNamespace:
 		return suspendNamespace(st, m, o, p)
-	case ResumeCluster, ResumeNamespace:
-		if p.By.IsZero() && o.Kind == ResumeCluster {
+	case controlops.ResumeCluster, controlops.ResumeNamespace:
+		if p.By.IsZero() && o.Kind == controlops.ResumeCluster {
 			return ErrNotPaused, nil
 		}
 		p.By = Audit{}
@@ -218,17 +219,17 @@ func (o *Operation) changePause(st State, m *meta, p *Pause) (verdict, err error
 // remainingPauses returns a note for the caller of an applied operation about pauses that the caller may not expect:
 // those still in force after a resume or a restore, or, for a pause, an earlier pause that was already in force.
 func (o *Operation) remainingPauses(r Reader, before *Pause) (string, error) {
-	if o.Kind == SuspendNamespace {
+	if o.Kind == controlops.SuspendNamespace {
 		return "", nil
 	}
-	if o.Kind == PauseCluster || o.Kind == PauseNamespace {
+	if o.Kind == controlops.PauseCluster || o.Kind == controlops.PauseNamespace {
 		if before.By.IsZero() {
 			return "", nil
 		}
 		return truncateDetail("it was paused already by " + before.By.String()), nil
 	}
 	var notes []string
-	if o.Kind == ResumeNamespace && before.By.IsZero() {
+	if o.Kind == controlops.ResumeNamespace && before.By.IsZero() {
 		notes = append(notes, "the namespace was not paused")
 	}
 	if name := o.Params.Namespace; name != "" {

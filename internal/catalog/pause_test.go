@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/rules"
 )
@@ -29,7 +30,7 @@ func (g *group) pauses() catalog.Pauses {
 }
 
 func pauseOf(namespace, id string) *catalog.RegisterOperation {
-	return &catalog.RegisterOperation{ID: id, Kind: catalog.PauseNamespace, Params: catalog.OperationParams{Namespace: namespace}}
+	return &catalog.RegisterOperation{ID: id, Kind: controlops.PauseNamespace, Params: catalog.OperationParams{Namespace: namespace}}
 }
 
 func TestShardThatIsBehindHoldsUpOnlyItsNamespaces(t *testing.T) {
@@ -67,7 +68,7 @@ func TestShardThatIsBehindHoldsUpOnlyItsNamespaces(t *testing.T) {
 		t.Errorf("one more that waits: %v", r.Err)
 	}
 	g.must(pauseOf("free", "free"))
-	g.must(&catalog.RegisterOperation{ID: "all", Kind: catalog.PauseCluster})
+	g.must(&catalog.RegisterOperation{ID: "all", Kind: controlops.PauseCluster})
 	changed, err := catalog.ChangedPauses(g.st, late.Version)
 	if g.check(err); !slices.EqualFunc(changed, []string{"", "free"}, func(p catalog.Pause, name string) bool { return p.Namespace == name }) {
 		t.Errorf("the changes are %v", changed)

@@ -21,11 +21,11 @@ func founder(node string, directory int) catalog.Node {
 // TestRestore: a restored control group has one node, keeps what was registered, has ended what was under way, and is paused until it is resumed, once.
 func TestRestore(t *testing.T) {
 	g := foundedGroup(t, 3, 4)
-	resume := &catalog.RegisterOperation{ID: "r", Kind: catalog.ResumeCluster, Reason: "x"}
+	resume := &catalog.RegisterOperation{ID: "r", Kind: controlops.ResumeCluster, Reason: "x"}
 	if r := g.one(resume); !errors.Is(r.Err, catalog.ErrNotPaused) {
 		t.Errorf("resume of a cluster that was never restored: %+v", r)
 	}
-	if r := g.one(&catalog.RegisterOperation{ID: "open", Kind: catalog.Snapshot, Params: catalog.OperationParams{AllShards: true}, Reason: "x"}); r.Err != nil {
+	if r := g.one(&catalog.RegisterOperation{ID: "open", Kind: controlops.Snapshot, Params: catalog.OperationParams{AllShards: true}, Reason: "x"}); r.Err != nil {
 		t.Fatal(r.Err)
 	}
 	last := []uint64{9, 5, 5, 5, 2 * 100_000_000_000_000}
@@ -72,7 +72,7 @@ func TestRestore(t *testing.T) {
 	if cluster, _, err = catalog.GetCluster(g.st); err != nil || cluster.AwaitsResume {
 		t.Errorf("after the resume: %+v %v", cluster, err)
 	}
-	if r := g.one(&catalog.RegisterOperation{ID: "r2", Kind: catalog.ResumeCluster, Reason: "x"}); !errors.Is(r.Err, catalog.ErrNotPaused) {
+	if r := g.one(&catalog.RegisterOperation{ID: "r2", Kind: controlops.ResumeCluster, Reason: "x"}); !errors.Is(r.Err, catalog.ErrNotPaused) {
 		t.Errorf("another resume: %+v", r)
 	}
 }

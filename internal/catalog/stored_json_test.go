@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/shard/command"
 )
 
 // storedTypes has one value for each type in storedValue, and for each definition that a Target holds as JSON.
@@ -142,6 +143,8 @@ func (g *goldenJSON) fill(v reflect.Value, full bool) {
 
 func (g *goldenJSON) set(v reflect.Value, full bool) {
 	switch kind := v.Kind(); {
+	case v.Type() == reflect.TypeFor[command.Options]():
+		g.fill(v, full) // its fields stand among those of Work, and their place there is part of the format
 	case kind == reflect.Struct:
 		g.nested = append(g.nested, v.Type())
 	case kind == reflect.Pointer:

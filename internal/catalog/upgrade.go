@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/rules"
 )
 
@@ -103,30 +102,8 @@ func (n *Node) checkSupports(v rules.Version) error {
 }
 
 // checkAvailable refuses a kind of operation that the apply version does not have.
-func (k OperationKind) checkAvailable(v rules.Version) error {
-	rule := rules.Rule(controlops.Kind(k).MinVersion())
-	if k.maintenance() {
-		rule = rules.MaintenanceOperations
-	}
-	if k == ResetClock {
-		rule = rules.ClockReset
-	}
-	if k == RotateKeys {
-		rule = rules.KeyRotation
-	}
-	if k == ApplyEndpointDefaults {
-		rule = rules.PlatformDefinition
-	}
-	if k.grows() {
-		rule = rules.Growth
-	}
-	if k.pauses() {
-		rule = rules.Pauses
-	}
-	if k.Sweeps() {
-		rule = rules.Sweeps
-	}
-	if !v.Has(rule) {
+func checkAvailable(k OperationKind, v rules.Version) error {
+	if rule := k.Rule(); !v.Has(rule) {
 		return fmt.Errorf("%w: %s needs apply version %d, the cluster is at %d", ErrUpgradeRequired, k, rule, v)
 	}
 	return nil

@@ -93,7 +93,7 @@ func TestOldNodeIsRefusedAfterTheRaise(t *testing.T) {
 func TestMaintenanceOperations(t *testing.T) {
 	type params = catalog.OperationParams
 	g := foundedGroup(t, 3, 2)
-	upgrade, repair := register("u", catalog.UpgradeCluster, params{}), register("r", catalog.RepairReplicas, params{AllShards: true})
+	upgrade, repair := register("u", controlops.UpgradeCluster, params{}), register("r", controlops.RepairReplicas, params{AllShards: true})
 	g.refused(upgrade, catalog.ErrUpgradeRequired)
 	g.refused(repair, catalog.ErrUpgradeRequired)
 	g.must(raise(3))
@@ -101,10 +101,10 @@ func TestMaintenanceOperations(t *testing.T) {
 	if got := groupsOf(g.must(repair).Operation); !slices.Equal(got, []uint32{0, 1, 2}) {
 		t.Errorf("a repair of everything has the targets %v", got)
 	}
-	g.must(register("control", catalog.RepairReplicas, params{From: "n02"}))
-	g.refused(register("x", catalog.RepairReplicas, params{Group: 3}), catalog.ErrNoSuchGroup)
-	g.refused(register("x", catalog.RepairReplicas, params{Group: 1, From: "n09"}), catalog.ErrNodeNotFound)
-	g.refused(register("x", catalog.RepairReplicas, params{AllShards: true, From: "n02"}), catalog.ErrInvalid)
+	g.must(register("control", controlops.RepairReplicas, params{From: "n02"}))
+	g.refused(register("x", controlops.RepairReplicas, params{Group: 3}), catalog.ErrNoSuchGroup)
+	g.refused(register("x", controlops.RepairReplicas, params{Group: 1, From: "n09"}), catalog.ErrNodeNotFound)
+	g.refused(register("x", controlops.RepairReplicas, params{AllShards: true, From: "n02"}), catalog.ErrInvalid)
 }
 
 // With the cluster's history full, a cancellation in a namespace evicts from it at version 7 only.
@@ -115,13 +115,13 @@ func TestCancellationsStayInNamespace(t *testing.T) {
 		for range n {
 			id := fmt.Sprint("snapshot-", snapshots)
 			snapshots++
-			g.must(register(id, catalog.Snapshot, catalog.OperationParams{Group: 1}))
+			g.must(register(id, controlops.Snapshot, catalog.OperationParams{Group: 1}))
 			g.must(&catalog.FinishOperation{ID: id, State: catalog.OperationCancelled})
 		}
 	}
 	cancel := func(id string) {
 		o := g.must(order(id, controlops.Work{Kind: controlops.Replay, Filter: controlops.Filter{Destination: "d"}})).Operation
-		g.must(register("cancel-"+id, catalog.CancelOperation, catalog.OperationParams{Operation: id}))
+		g.must(register("cancel-"+id, controlops.CancelOperation, catalog.OperationParams{Operation: id}))
 		for i := range o.Targets {
 			o.Targets[i].State = catalog.TargetCancelled
 		}

@@ -356,6 +356,9 @@ const (
 	// ErasuresEndTogether ends an erasure's submitted messages in the same page as the first messages of its entries.
 	// Earlier versions end them a page earlier, which lets an entry's message that waited behind one be sent.
 	ErasuresEndTogether Rule = 15
+	// Remainders records what an operation has left undone in a shard as fields. Earlier versions have it only in the
+	// text of the target's detail.
+	Remainders Rule = 15
 )
 
 // Has reports whether a Raft group at this version follows the rule.

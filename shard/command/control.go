@@ -22,10 +22,8 @@ type ControlStep struct {
 	// record is Done.
 	End       bool
 	Selection Selection
-	DryRun    bool // only count
+	Options
 
-	AllowDuplicate bool // Replay: also what may have been delivered
-	IgnoreExpireAt bool // Replay, Recover: give the new generations no expire_at.
 	// Version is the destination version that Repin moves to, or that Replay gives the new generations. Replay also
 	// takes NewestVersion, and 0 for the version that they had.
 	Version uint64
@@ -33,8 +31,6 @@ type ControlStep struct {
 	// Verdict is the decision of Resolve. CloseLane with ResolveDeadLetter also ends what is in flight or UNCERTAIN.
 	Verdict  ResolveVerdict
 	Evidence string // what the operator offers as proof, recorded as an override unless something verifies it
-
-	SeekTo string // Seek: "beginning", "end", a time or an entry ID
 
 	// Epoch is the control group's erasure epoch, in the steps of a removal; see EraseDefinitions.
 	Epoch uint64
@@ -52,8 +48,24 @@ type ControlStep struct {
 	IncludeHeld bool   // Cancel: the lanes drop the cancelled entries when they are relayed.
 	// IncludeRestored makes Cancel take the messages that were restored from a backup.
 	IncludeRestored bool
+}
 
-	Party record.Party // of Actor
+// Options are what an operation hands to each of its steps unchanged. The control group stores them too, as a part of
+// controlops.Work, so each needs a JSON tag with omitempty.
+//
+// A new option needs only a field here, one of the same name in the log's ControlOptions, and one in the public API.
+// It is then read from the request, stored, hashed, shown and given to the shards.
+type Options struct {
+	// AllowDuplicate makes Replay and Recover also send what may have been delivered.
+	AllowDuplicate bool `json:"allow_duplicate,omitempty"`
+	// DryRun only counts.
+	DryRun bool `json:"dry_run,omitempty"`
+	// IgnoreExpireAt gives the new generations of a Replay or Recover no expire_at.
+	IgnoreExpireAt bool `json:"ignore_expire_at,omitempty"`
+	// SeekTo is the next entry to read after a Seek: "beginning", "end", a time or an entry ID.
+	SeekTo string `json:"seek_to,omitempty"`
+	// Party is that of the actor. Like the actor, it is not part of the request.
+	Party record.Party `json:"party,omitempty"`
 }
 
 func (*ControlStep) Kind() record.Kind { return record.KindControlStep }

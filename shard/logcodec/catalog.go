@@ -140,14 +140,11 @@ func DecodeCatalog(b []byte) (catalog.Command, error) {
 	case *logv1.CatalogCommand_RegisterOperation:
 		return registerOperationFromLog(k.RegisterOperation)
 	case *logv1.CatalogCommand_AdvanceOperation:
-		return advanceOperationFromLog(k.AdvanceOperation)
+		return byNameFromLog[catalog.AdvanceOperation](k.AdvanceOperation)
 	case *logv1.CatalogCommand_RecordTargets:
-		return recordTargetsFromLog(k.RecordTargets)
+		return byNameFromLog[catalog.RecordTargets](k.RecordTargets)
 	case *logv1.CatalogCommand_FinishOperation:
-		v := k.FinishOperation
-		return &catalog.FinishOperation{
-			ID: v.Id, ExpectVersion: v.ExpectVersion, State: catalog.OperationState(v.State), Detail: v.Detail,
-		}, known(v, v.State)
+		return byNameFromLog[catalog.FinishOperation](k.FinishOperation)
 	}
 	return catalogCleanupFromLog(&m)
 }

@@ -43,9 +43,9 @@ func catalogSamples() []catalog.Command {
 		&catalog.ChangePlacement{Group: 3, ExpectVersion: 9, Replica: "n1@0123456789abcdef", State: catalog.ReplicaTombstone},
 		&catalog.PreferLeader{Group: 3, ExpectVersion: 9, Node: "n1"},
 		&catalog.RegisterOperation{
-			ID: "op-1", Hash: [32]byte{1, 31: 2}, Kind: catalog.CancelOperation, Actor: "ann", Reason: "why",
+			ID: "op-1", Hash: [32]byte{1, 31: 2}, Kind: controlops.CancelOperation, Actor: "ann", Reason: "why",
 			Params: catalog.OperationParams{Node: "n1", PeerAddress: "a:1", Gone: true, Group: 3, AllShards: true, From: "n2", To: "n3", Operation: "op-0"},
-			Work:   sampleWork(controlops.Kind(catalog.CancelOperation)),
+			Work:   sampleWork(controlops.Kind(controlops.CancelOperation)),
 		},
 		&catalog.RecordTargets{ID: "op-1", ExpectVersion: 2, Targets: []catalog.OperationTarget{{Group: 3, State: catalog.TargetRejected, Reason: "TOO_LATE"}, {Group: 4}}},
 		&catalog.AdvanceOperation{ID: "op-1", ExpectVersion: 2, Target: &catalog.OperationTarget{
@@ -204,7 +204,7 @@ func TestCatalogRoundTrip(t *testing.T) {
 		}
 		state.State %= catalog.NodeRemoved + 1
 		placement.State %= catalog.ReplicaTombstone + 1
-		register.Kind %= catalog.ActivateNode + 1
+		register.Kind %= controlops.ActivateNode + 1
 		normalWork(register.Kind, register.Work)
 		normalWork(catalog.OperationKind(register.Kind.Swept()), register.Params.Each)
 		record := rapid.Make[catalog.RecordTargets]().Draw(t, "record")

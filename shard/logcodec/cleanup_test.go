@@ -70,21 +70,21 @@ func TestVersion9RoundTrips(t *testing.T) {
 	}
 	for _, c := range append(catalogCleanupSamples(), &catalog.ApplyDestination{Spec: endpointSample(), Subscription: &catalog.Destination{Name: "s:d"}},
 		&catalog.DeleteDestination{Accepted: catalog.Exposure{Group: "s:g", Maxlen: 2}},
-		&catalog.RegisterOperation{Kind: catalog.OperationKind(controlops.Erase), Work: &controlops.Work{Kind: controlops.Erase, Offset: 7, AsOf: 8}},
+		&catalog.RegisterOperation{Kind: controlops.Erase, Work: &controlops.Work{Kind: controlops.Erase, Offset: 7, AsOf: 8}},
 		&catalog.RegisterOperation{
-			Kind: catalog.OperationKind(controlops.Erase),
+			Kind: controlops.Erase,
 			Work: &controlops.Work{Kind: controlops.Erase, Entries: []command.EntryToErase{{Stream: "s:", Offset: 2}}, NextPage: "p"},
 		},
 		&catalog.RegisterOperation{
-			Kind: catalog.OperationKind(controlops.Recover), Work: &controlops.Work{Kind: controlops.Recover, IncludeDelivered: true, IgnoreExpireAt: true, Unrelayed: 7, Dropped: 8},
+			Kind: controlops.Recover, Work: &controlops.Work{Kind: controlops.Recover, IncludeDelivered: true, IgnoreExpireAt: true, Unrelayed: 7, Dropped: 8},
 		},
 		&catalog.ApplyDestination{Accepted: catalog.Exposure{Group: "s:g", Maxlen: 2, MaxAge: 3}},
 		&catalog.RegisterOperation{
-			Kind: catalog.OperationKind(controlops.CancelMessages),
+			Kind: controlops.CancelMessages,
 			Work: &controlops.Work{Kind: controlops.CancelMessages, Filter: controlops.Filter{Error: "e", EventType: "t", DeliverAfter: 4}},
 		},
 		&catalog.RegisterOperation{
-			Kind: catalog.OperationKind(controlops.Purge),
+			Kind: controlops.Purge,
 			Work: &controlops.Work{
 				Kind: controlops.Purge, Confirms: "dry", IncludeHeld: true, IncludeRestored: true,
 				Filter: controlops.Filter{ErrorHash: 6, CauseHash: 7},
@@ -92,10 +92,10 @@ func TestVersion9RoundTrips(t *testing.T) {
 		},
 		&catalog.ApplyDestination{Party: record.PartyKey}, &catalog.DeleteDestination{Party: record.PartyLink},
 		&catalog.RegisterOperation{
-			Kind: catalog.OperationKind(controlops.Seek), Work: &controlops.Work{Kind: controlops.Seek, Party: record.PartyPlatform},
+			Kind: controlops.Seek, Work: &controlops.Work{Kind: controlops.Seek, Party: record.PartyPlatform},
 		},
 		&catalog.ApplyDestination{AdoptedKey: "k", Home: "s:", Avoid: []uint16{0, 255}},
-		&catalog.RegisterOperation{Kind: catalog.RotateKeys, Params: catalog.OperationParams{Authority: true}},
+		&catalog.RegisterOperation{Kind: controlops.RotateKeys, Params: catalog.OperationParams{Authority: true}},
 		&catalog.RegisterOperation{Accepted: catalog.Exposure{Group: "s:g", Maxlen: 2}}) {
 		if got, err := logcodec.DecodeCatalog(mustAppendCatalog(t, c)); err != nil || !reflect.DeepEqual(got, c) {
 			t.Errorf("%+v is read as %+v (%v)", c, got, err)

@@ -177,7 +177,7 @@ func fromLog(m *logv1.Command) (command.Command, error) {
 	case *logv1.Command_ExportOutcome:
 		return exportOutcomeFromLog(k.ExportOutcome)
 	case *logv1.Command_ControlStep:
-		return controlFromLog(k.ControlStep)
+		return byNameFromLog[command.ControlStep](k.ControlStep)
 	case *logv1.Command_Trim:
 		v := k.Trim
 		return &command.Trim{

@@ -8,5 +8,6 @@
 // that log entry, because skipping it would make replicas diverge.
 //
 // Start with codec.go for the commands of a shard, and catalog.go for the commands of the control group. frequent.go is
-// the fast path for the commands that every delivery goes through. The other files hold the conversions, by subject.
+// the fast path for the commands that every delivery goes through. by_name.go copies the commands about operations.
+// The other files hold the conversions, by subject.
 package logcodec

@@ -85,32 +85,3 @@ func oneByte(n uint32) error {
 	}
 	return nil
 }
-
-func missedToLog(all []command.Missed) (out []*logv1.Missed) {
-	for _, m := range all {
-		out = append(out, &logv1.Missed{
-			Subscription: m.Subscription,
-			Partition:    m.Partition,
-			Seeks:        m.Seeks,
-			Through:      m.Through,
-			Entries:      m.Entries,
-			After:        m.After,
-		})
-	}
-	return out
-}
-
-func missedFromLog(all []*logv1.Missed) (out []command.Missed, err error) {
-	for _, m := range all {
-		err = cmp.Or(err, known(m))
-		out = append(out, command.Missed{
-			Subscription: m.Subscription,
-			Partition:    m.Partition,
-			Seeks:        m.Seeks,
-			Through:      m.Through,
-			Entries:      m.Entries,
-			After:        m.After,
-		})
-	}
-	return out, err
-}

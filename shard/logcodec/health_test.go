@@ -40,7 +40,7 @@ func TestHealthRoundTrips(t *testing.T) {
 	for _, c := range []catalog.Command{
 		&catalog.ApplyDestination{Spec: catalog.Destination{Circuit: circuit, Lane: catalog.LaneLimits{RatePerMinute: 4}}},
 		&catalog.RegisterOperation{
-			Kind: catalog.OperationKind(controlops.ResumeLane), Work: &controlops.Work{Kind: controlops.ResumeLane, SkipMissed: true, Missed: missed},
+			Kind: controlops.ResumeLane, Work: &controlops.Work{Kind: controlops.ResumeLane, SkipMissed: true, Missed: missed},
 		},
 	} {
 		if got, err := logcodec.DecodeCatalog(mustAppendCatalog(t, c)); err != nil || !reflect.DeepEqual(got, c) {

@@ -46,7 +46,7 @@ var rules = []rule{
 		"controlops", "internal/catalog/bootid", "internal/phrase/frozen", "internal/rules", "internal/stream", "policy",
 		"shard/command", "shard/record",
 	}},
-	{path: "internal/catalog/plan", may: []string{"internal/catalog", "policy"}, pure: true},
+	{path: "internal/catalog/plan", may: []string{"controlops", "internal/catalog", "policy"}, pure: true},
 
 	// The contracts, and small libraries.
 	{path: "api/...", may: []string{"api/..."}},

@@ -20,8 +20,8 @@ import (
 
 // mayMatch lists the files and folders that may match a sentence, each with the reason.
 var mayMatch = map[string]string{
-	"internal/phrase/frozen":  "the sentences that earlier releases have stored, or send",
-	"controlops/remainder.go": "the details of operations that earlier releases have stored",
+	"internal/phrase/frozen": "the sentences that earlier releases have stored, or send",
+	"controlops/result.go":   "the details of operations that earlier releases have stored",
 
 	"internal/delivery":                    "the texts of receivers, brokers and their libraries",
 	"internal/base/s3/errors.go":           "crypto/x509's, which the AWS SDK passes on as text",

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/server"
 	"github.com/sealane/sealane/test/support/testnode"
@@ -517,7 +518,7 @@ func TestPlatformRolloutIsInterrupted(t *testing.T) {
 		}
 		begin := func(id, timeout string) {
 			p.put("platform", `{"endpoint_defaults": {"http": {"timeout": "`+timeout+`"}}}`)
-			op := &catalog.RegisterOperation{ID: id, Kind: catalog.ApplyEndpointDefaults, Actor: "ada", Reason: "test"}
+			op := &catalog.RegisterOperation{ID: id, Kind: controlops.ApplyEndpointDefaults, Actor: "ada", Reason: "test"}
 			op.Hash = catalog.OperationHash(op.Kind, op.Params, op.Reason)
 			nodes.command(t.Context(), "n1", op) // the API would wait for the end
 		}

@@ -21,7 +21,7 @@ func TestUnreadableCommandsAreRefused(t *testing.T) {
 	purge := func(work controlops.Work) catalog.Command {
 		work.Kind = controlops.Purge
 		work.Namespace = "default"
-		kind := catalog.OperationKind(work.Kind)
+		kind := work.Kind
 		return &catalog.RegisterOperation{ID: "purge", Kind: kind, Work: &work, Actor: "test", Reason: "test"}
 	}
 	ofShard := &command.Trim{State: noState}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 )
 
@@ -106,7 +107,7 @@ func (c *cluster) readOperations() {
 			continue
 		}
 		switch o.Kind {
-		case catalog.RemoveNode:
+		case controlops.RemoveNode:
 			// A node counts as leaving only once it is DRAINING or REMOVED, because until then the operation may still
 			// be rejected. The exception is a node that was declared gone but cannot be REMOVED yet, because a
 			// leaderless group may need it. The other groups already treat that node as leaving.
@@ -119,7 +120,7 @@ func (c *cluster) readOperations() {
 			if draining || gone {
 				n.leaving = true
 			}
-		case catalog.MoveReplica:
+		case controlops.MoveReplica:
 			if g := c.group(o.Params.Group); g != nil && g.move == nil {
 				g.move = o
 			}

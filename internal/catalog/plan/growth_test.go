@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 )
 
@@ -21,9 +22,9 @@ func TestGrowthSimulation(t *testing.T) {
 			for range 50 {
 				switch c.rand.IntN(12) {
 				case 0:
-					c.operate(catalog.AddShards, catalog.OperationParams{Count: uint32(len(c.raft) + c.rand.IntN(2))})
+					c.operate(controlops.AddShards, catalog.OperationParams{Count: uint32(len(c.raft) + c.rand.IntN(2))})
 				case 1:
-					c.operate(catalog.SetReplicas, catalog.OperationParams{Count: uint32(3 + 2*c.rand.IntN(2))})
+					c.operate(controlops.SetReplicas, catalog.OperationParams{Count: uint32(3 + 2*c.rand.IntN(2))})
 				default:
 					c.event()
 				}
@@ -47,7 +48,7 @@ func TestManyShardsAreAddedOnAllNodes(t *testing.T) {
 	c := zonedWorld(t, 1, 7, 2, 5)
 	c.label("aabbccc")
 	c.settle()
-	c.order(catalog.AddShards, 40)
+	c.order(controlops.AddShards, 40)
 	c.settle()
 	c.good()
 	if cluster := c.view().Cluster; cluster.OpenShards() != 40 || cluster.FoundingShards() != 2 {
@@ -59,7 +60,7 @@ func TestNoShardIsFoundedWithTooFewVoters(t *testing.T) {
 	c := zonedWorld(t, 1, 3, 1, 3)
 	c.settle()
 	c.kill(c.nodes[2])
-	c.order(catalog.AddShards, 2)
+	c.order(controlops.AddShards, 2)
 	c.settle()
 	if v := c.view(); v.Cluster.Shards != 1 || !strings.Contains(v.Operations[0].Targets[0].Detail, "n3 does not answer") {
 		t.Fatalf("with a node down: %+v, %+v", v.Cluster, v.Operations)

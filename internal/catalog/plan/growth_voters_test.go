@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/catalog/plan"
 )
@@ -51,7 +52,7 @@ func (c *chaos) provideNodes() {
 	// The states are read again for each node, because an activation can let the removal of another node finish.
 	for i := range c.view().Nodes {
 		if n := c.view().Nodes[i]; n.State == catalog.NodeDraining {
-			c.orderFor(catalog.ActivateNode, n.ID)
+			c.orderFor(controlops.ActivateNode, n.ID)
 		}
 	}
 	members := 0
@@ -97,10 +98,10 @@ func TestGrowthWaitsForADrainedNode(t *testing.T) {
 		}
 		must(t, c.propose(raise))
 		c.settle()
-		c.orderFor(catalog.DrainNode, "n3")
-		c.order(catalog.AddShards, 3)
+		c.orderFor(controlops.DrainNode, "n3")
+		c.order(controlops.AddShards, 3)
 		c.expectWait("activate node n3")
-		c.orderFor(catalog.ActivateNode, "n3")
+		c.orderFor(controlops.ActivateNode, "n3")
 		c.expectOpen(3)
 	}
 }
@@ -109,9 +110,9 @@ func TestGrowthWaitsForTheSuccessorOfARemovedNode(t *testing.T) {
 	c := zonedWorld(t, 1, 3, 1, 3)
 	c.settle()
 	c.kill(c.node("n3"))
-	c.order(catalog.AddShards, 3)
+	c.order(controlops.AddShards, 3)
 	c.expectWait("n3 does not answer")
-	c.orderFor(catalog.RemoveNode, "n3")
+	c.orderFor(controlops.RemoveNode, "n3")
 	c.expectWait("add a node")
 	c.join()
 	c.expectOpen(3)
@@ -122,9 +123,9 @@ func TestGrowthNeedsNoMoreVotersThanOtherShardsHave(t *testing.T) {
 		c := zonedWorld(t, 1, size.nodes, 1, uint32(size.replicas))
 		c.settle()
 		if size.nodes > 1 {
-			c.orderFor(catalog.DrainNode, "n2")
+			c.orderFor(controlops.DrainNode, "n2")
 		}
-		c.order(catalog.AddShards, 3)
+		c.order(controlops.AddShards, 3)
 		c.expectOpen(3)
 	}
 }
@@ -134,8 +135,8 @@ func TestShardsFoundedWithOneVoterGetTheOthers(t *testing.T) {
 	for _, opened := range []bool{false, true} {
 		c := zonedWorld(t, 1, 3, 1, 3)
 		c.settle()
-		c.orderFor(catalog.DrainNode, "n3")
-		c.order(catalog.AddShards, 2)
+		c.orderFor(controlops.DrainNode, "n3")
+		c.order(controlops.AddShards, 2)
 		must(t, c.propose(&catalog.FoundShards{From: 1, Voters: [][]string{{c.node("n1").replica}}}))
 		c.addGroups()
 		if !opened {
@@ -143,7 +144,7 @@ func TestShardsFoundedWithOneVoterGetTheOthers(t *testing.T) {
 		} else if err := c.propose(&catalog.FoundShards{From: 2}); err != nil {
 			t.Fatal(err)
 		}
-		c.orderFor(catalog.ActivateNode, "n3")
+		c.orderFor(controlops.ActivateNode, "n3")
 		c.expectOpen(2)
 	}
 }

@@ -1,6 +1,9 @@
 package plan
 
-import "github.com/sealane/sealane/internal/catalog"
+import (
+	"github.com/sealane/sealane/controlops"
+	"github.com/sealane/sealane/internal/catalog"
+)
 
 // balanceLeaders moves a group's leadership off a node that should not lead, and otherwise balances the leaderships of
 // shards. Each shard has a preferred leader. The preferences are balanced over the nodes, and leadership follows the
@@ -42,7 +45,7 @@ func (c *cluster) transferRequested(g *group) bool {
 	for i := range c.v.Operations {
 		o := &c.v.Operations[i]
 		t := o.Target(g.Group)
-		if o.Kind == catalog.TransferLeadership && !o.State.Done() && t != nil && !t.State.Done() {
+		if o.Kind == controlops.TransferLeadership && !o.State.Done() && t != nil && !t.State.Done() {
 			return true
 		}
 	}

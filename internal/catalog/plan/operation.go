@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 )
 
@@ -27,39 +28,39 @@ func (c *cluster) operation(o *catalog.Operation) {
 		return
 	}
 	switch o.Kind {
-	case catalog.AddNode:
+	case controlops.AddNode:
 		c.addNode(o)
-	case catalog.RemoveNode:
+	case controlops.RemoveNode:
 		c.removeNode(o)
-	case catalog.MoveReplica:
+	case controlops.MoveReplica:
 		c.moveReplica(o)
-	case catalog.TransferLeadership:
+	case controlops.TransferLeadership:
 		c.transferLeadership(o)
-	case catalog.Snapshot:
+	case controlops.Snapshot:
 		c.planLongSteps(o, TakeSnapshot)
-	case catalog.VerifyDigests:
+	case controlops.VerifyDigests:
 		c.planLongSteps(o, CompareDigests)
-	case catalog.RepairReplicas:
+	case controlops.RepairReplicas:
 		c.planLongSteps(o, Repair)
-	case catalog.ResetClock:
+	case controlops.ResetClock:
 		c.planLongSteps(o, ResetClock)
-	case catalog.DrainNode:
+	case controlops.DrainNode:
 		c.drainNode(o)
-	case catalog.ActivateNode:
+	case controlops.ActivateNode:
 		c.activateNode(o)
-	case catalog.ResumeCluster:
+	case controlops.ResumeCluster:
 		// Wait until all shards have the pauses. A shard whose backup predates a pause would otherwise start sending.
 		if t := o.Targets[0]; !t.State.Done() && !c.v.Cluster.PausesPending() {
 			c.advance(o, done(t), "the record of it is its effect")
 		}
-	case catalog.UpgradeCluster:
+	case controlops.UpgradeCluster:
 		c.upgradeCluster(o)
-	case catalog.AddShards:
+	case controlops.AddShards:
 		c.addShards(o)
-	case catalog.SetReplicas:
+	case controlops.SetReplicas:
 		c.setReplicas(o)
-	case catalog.RotateKeys, catalog.ApplyEndpointDefaults: // packages keyrotation and platformapi record the progress
-	case catalog.CancelSweep, catalog.RecoverSweep: // package operationapi records the progress
+	case controlops.RotateKeys, controlops.ApplyEndpointDefaults: // keyrotation and platformapi record the progress
+	case controlops.CancelSweep, controlops.RecoverSweep: // package operationapi records the progress
 	}
 	c.finish(o)
 }
@@ -130,7 +131,7 @@ func (c *cluster) finish(o *catalog.Operation) {
 		}
 		// Skipped items are outstanding work, except in apply_endpoint_defaults and sweeps, which skip what needs no
 		// change.
-		left := t.Skipped > 0 && o.Kind != catalog.ApplyEndpointDefaults && !o.Kind.Sweeps()
+		left := t.Skipped > 0 && o.Kind != controlops.ApplyEndpointDefaults && !o.Kind.Sweeps()
 		if o.Kind.Sweeps() && t.Sweep.Left != "" {
 			c.end(o, catalog.OperationOutstanding,
 				fmt.Sprintf("something is left in %d of the destinations: %s", t.Sweep.Incomplete, t.Sweep.Left))

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/catalog/plan"
 	"github.com/sealane/sealane/policy"
@@ -42,7 +43,7 @@ func (s *scene) view() *plan.View {
 		}
 		if has(w, "leaving") {
 			v.Operations = append(v.Operations, catalog.Operation{
-				ID: "remove-" + n.ID, Kind: catalog.RemoveNode, State: catalog.OperationApplying, Params: catalog.OperationParams{Node: n.ID},
+				ID: "remove-" + n.ID, Kind: controlops.RemoveNode, State: catalog.OperationApplying, Params: catalog.OperationParams{Node: n.ID},
 				Targets: []catalog.OperationTarget{
 					{Group: 0, State: catalog.TargetApplying, Node: n.Replica, Detail: "the replica is LEARNER"},
 					{Group: 1, State: catalog.TargetApplying, Node: n.Replica, Detail: "the replica is VOTER"},
@@ -330,7 +331,7 @@ func TestGoneIsNotSlow(t *testing.T) {
 			v.Observed[1].Contacts = c.second
 			v.Observed[2].Since = sceneNow - policy.Time(c.silent)
 			v.Operations = append(v.Operations, catalog.Operation{
-				ID: "gone", Kind: catalog.RemoveNode, State: catalog.OperationApplying, Params: catalog.OperationParams{Node: "n3", Gone: true},
+				ID: "gone", Kind: controlops.RemoveNode, State: catalog.OperationApplying, Params: catalog.OperationParams{Node: "n3", Gone: true},
 				RegisteredAt: sceneNow - policy.Time(c.open), Targets: []catalog.OperationTarget{{Group: 0, State: catalog.TargetPending, Node: n3}},
 			})
 		}
@@ -356,7 +357,7 @@ func TestGoneIsNotNeeded(t *testing.T) {
 		s.edit = func(v *plan.View) {
 			v.Observed[2].Since = sceneNow - policy.Time(time.Minute)
 			v.Operations = append(v.Operations, catalog.Operation{
-				ID: "gone", Kind: catalog.RemoveNode, State: catalog.OperationApplying, Params: catalog.OperationParams{Node: "n3", Gone: true},
+				ID: "gone", Kind: controlops.RemoveNode, State: catalog.OperationApplying, Params: catalog.OperationParams{Node: "n3", Gone: true},
 				RegisteredAt: sceneNow - policy.Time(time.Minute), Targets: []catalog.OperationTarget{{Group: 0, State: catalog.TargetPending, Node: replicaID("n3", 1)}},
 			})
 		}
@@ -372,7 +373,7 @@ func TestRemovalNamesTheNodeToStart(t *testing.T) {
 	v := s.view()
 	v.Observed[2].Since = sceneNow - policy.Time(time.Minute)
 	v.Operations = append(v.Operations, catalog.Operation{
-		ID: "gone", Kind: catalog.RemoveNode, State: catalog.OperationApplying, Params: catalog.OperationParams{Node: "n3", Gone: true},
+		ID: "gone", Kind: controlops.RemoveNode, State: catalog.OperationApplying, Params: catalog.OperationParams{Node: "n3", Gone: true},
 		RegisteredAt: sceneNow - policy.Time(time.Minute), Targets: []catalog.OperationTarget{{Group: 0, State: catalog.TargetPending, Node: replicaID("n3", 1)}},
 	})
 	var details []string

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 )
 
@@ -24,13 +25,13 @@ func TestRemovalBesideADrainedNodeKeepsTheVoters(t *testing.T) {
 					}
 				}
 			}
-			operate(catalog.DrainNode, "n2")
-			operate(catalog.RemoveNode, "n3")
+			operate(controlops.DrainNode, "n2")
+			operate(controlops.RemoveNode, "n3")
 			advises := func(target catalog.OperationTarget) bool { return strings.Contains(target.Detail, "activate n2") }
 			if open := w.view().Operations; len(open) != 1 || !slices.ContainsFunc(open[0].Targets, advises) {
 				t.Errorf("the removal does not name the drained node: %+v", open)
 			}
-			operate(catalog.ActivateNode, "n2")
+			operate(controlops.ActivateNode, "n2")
 			w.good()
 		})
 	}
@@ -43,10 +44,10 @@ func (w *world) activateAdvised() {
 			return strings.Contains(t.Detail, "activate "+n.id+",") || strings.Contains(t.Detail, "activate "+n.id+" ")
 		}
 		waits := func(o catalog.Operation) bool {
-			return o.Kind == catalog.RemoveNode && slices.ContainsFunc(o.Targets, advises)
+			return o.Kind == controlops.RemoveNode && slices.ContainsFunc(o.Targets, advises)
 		}
 		if slices.ContainsFunc(w.view().Operations, waits) {
-			w.carryOut(catalog.ActivateNode, n.id)
+			w.carryOut(controlops.ActivateNode, n.id)
 			w.activateAdvised()
 			return
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/catalog/plan"
 	"github.com/sealane/sealane/test/support/testscale"
@@ -94,18 +95,18 @@ func (c *chaos) event() {
 	case 4:
 		c.revive(n)
 	case 5:
-		c.operate(catalog.DrainNode, catalog.OperationParams{Node: n.id})
+		c.operate(controlops.DrainNode, catalog.OperationParams{Node: n.id})
 	case 6, 7:
-		c.operate(catalog.ActivateNode, catalog.OperationParams{Node: n.id})
+		c.operate(controlops.ActivateNode, catalog.OperationParams{Node: n.id})
 	case 8:
-		c.operate(catalog.RemoveNode, catalog.OperationParams{Node: n.id, Gone: !n.alive})
+		c.operate(controlops.RemoveNode, catalog.OperationParams{Node: n.id, Gone: !n.alive})
 	case 9:
 		to := w.nodes[w.rand.IntN(len(w.nodes))]
-		c.operate(catalog.MoveReplica, catalog.OperationParams{Group: c.shard(), From: n.id, To: to.id})
+		c.operate(controlops.MoveReplica, catalog.OperationParams{Group: c.shard(), From: n.id, To: to.id})
 	case 10:
-		c.operate(catalog.TransferLeadership, catalog.OperationParams{Group: c.shard(), To: n.id})
+		c.operate(controlops.TransferLeadership, catalog.OperationParams{Group: c.shard(), To: n.id})
 	case 11:
-		kind := catalog.Snapshot + catalog.OperationKind(w.rand.IntN(2))
+		kind := controlops.Snapshot + catalog.OperationKind(w.rand.IntN(2))
 		c.operate(kind, catalog.OperationParams{AllShards: true})
 	}
 }
@@ -263,7 +264,7 @@ func (w *world) shared(v *plan.View, preferred map[string]int) {
 
 // mayWait reports whether an operation is right to wait at rest: a drain does while everyone who could lead instead is draining too.
 func (w *world) mayWait(o *catalog.Operation, v *plan.View) bool {
-	if o.Kind != catalog.DrainNode {
+	if o.Kind != controlops.DrainNode {
 		return false
 	}
 	for i := range v.Placements {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/catalog/plan"
 	"github.com/sealane/sealane/internal/rules"
@@ -434,7 +435,7 @@ func (w *world) checkKeepsLiving(v *plan.View, s *plan.Step) {
 		return
 	}
 	for _, o := range v.Operations {
-		moved := o.Kind == catalog.MoveReplica && o.Params.Group == s.Group && o.Params.From == s.Node
+		moved := o.Kind == controlops.MoveReplica && o.Params.Group == s.Group && o.Params.From == s.Node
 		if moved && w.works(r, w.node(o.Params.To).replica) {
 			return
 		}
@@ -451,7 +452,7 @@ func (w *world) checkKeepsLiving(v *plan.View, s *plan.Step) {
 // leaves reports whether a replica's node was or is being removed.
 func leaves(v *plan.View, replica string) bool {
 	member := func(n catalog.Node) bool { return n.Replica == replica && n.State != catalog.NodeRemoved }
-	removal := func(o catalog.Operation) bool { return o.Kind == catalog.RemoveNode && o.Targets[0].Node == replica }
+	removal := func(o catalog.Operation) bool { return o.Kind == controlops.RemoveNode && o.Targets[0].Node == replica }
 	return !slices.ContainsFunc(v.Nodes, member) || slices.ContainsFunc(v.Operations, removal)
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/catalog/plan"
 	"github.com/sealane/sealane/internal/rules"
@@ -174,15 +175,15 @@ func TestZonesSurviveOperations(t *testing.T) {
 	testscale.Check(t)
 	for name, do := range map[string]func(w *chaos){
 		"join":   func(w *chaos) { w.join() },
-		"drain":  func(w *chaos) { w.operate(catalog.DrainNode, catalog.OperationParams{Node: "n1"}) },
-		"remove": func(w *chaos) { w.operate(catalog.RemoveNode, catalog.OperationParams{Node: "n1"}) },
+		"drain":  func(w *chaos) { w.operate(controlops.DrainNode, catalog.OperationParams{Node: "n1"}) },
+		"remove": func(w *chaos) { w.operate(controlops.RemoveNode, catalog.OperationParams{Node: "n1"}) },
 		"remove a lost node": func(w *chaos) {
 			w.kill(w.node("n3"))
-			w.operate(catalog.RemoveNode, catalog.OperationParams{Node: "n3", Gone: true})
+			w.operate(controlops.RemoveNode, catalog.OperationParams{Node: "n3", Gone: true})
 		},
 		"remove while the zone's other node restarts": func(w *chaos) {
 			w.kill(w.node("n2"))
-			w.operate(catalog.RemoveNode, catalog.OperationParams{Node: "n1"})
+			w.operate(controlops.RemoveNode, catalog.OperationParams{Node: "n1"})
 			for range 20 {
 				w.tick()
 				w.round()
@@ -203,8 +204,8 @@ func TestZonesSurviveOperations(t *testing.T) {
 
 func TestRemovingAWholeZoneFinishes(t *testing.T) {
 	w := spreadWorld(t)
-	w.operate(catalog.RemoveNode, catalog.OperationParams{Node: "n5"})
-	w.operate(catalog.RemoveNode, catalog.OperationParams{Node: "n6"})
+	w.operate(controlops.RemoveNode, catalog.OperationParams{Node: "n5"})
+	w.operate(controlops.RemoveNode, catalog.OperationParams{Node: "n6"})
 	w.settle()
 	w.good()
 }
@@ -221,7 +222,7 @@ func TestMoveBetweenZones(t *testing.T) {
 				p.To = n.id
 			}
 		}
-		w.operate(catalog.MoveReplica, p)
+		w.operate(controlops.MoveReplica, p)
 		w.settle()
 		o, _, err := catalog.GetOperation(w.st, fmt.Sprint("op-", w.operations))
 		must(t, err)

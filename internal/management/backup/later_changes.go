@@ -57,7 +57,7 @@ func (l *changeList) begin(control catalog.Reader, at time.Time) error {
 	// The parts of a cancellation across destinations get no rows, so one that is under way needs its own.
 	open, err := catalog.OpenOperations(control)
 	for _, o := range open {
-		if o.Kind == catalog.CancelSweep {
+		if o.Kind == controlops.CancelSweep {
 			l.noteOperation(&catalog.RegisterOperation{ID: o.ID, Kind: o.Kind, Params: o.Params})
 		}
 	}
@@ -186,23 +186,23 @@ func changedParts(before, after catalog.Destination) (parts []string) {
 func (l *changeList) noteOperation(c *catalog.RegisterOperation) {
 	namespace := c.Params.Namespace
 	switch c.Kind {
-	case catalog.PauseCluster, catalog.ResumeCluster:
-		l.noteClusterPause(c.Kind == catalog.PauseCluster)
-	case catalog.PauseNamespace:
+	case controlops.PauseCluster, controlops.ResumeCluster:
+		l.noteClusterPause(c.Kind == controlops.PauseCluster)
+	case controlops.PauseNamespace:
 		l.add("pause", namespace, wholeNamespace)
-	case catalog.ResumeNamespace:
+	case controlops.ResumeNamespace:
 		l.add("resume", namespace, wholeNamespace)
-	case catalog.SuspendNamespace:
+	case controlops.SuspendNamespace:
 		l.add("deletion", namespace, "the namespace, with a grace")
-	case catalog.RestoreNamespace:
+	case controlops.RestoreNamespace:
 		l.add("change", namespace, "the namespace was restored after its deletion")
-	case catalog.CancelSweep:
+	case controlops.CancelSweep:
 		scope := "all destinations"
 		if namespace == "" {
 			scope = "all namespaces"
 		}
 		l.noteSelection("cancellation", "messages of "+scope, c.ID, c.Params.Each)
-	case catalog.CancelOperation:
+	case controlops.CancelOperation:
 		if l.selections[c.Params.Operation] {
 			l.add("change", "", "operation %s was stopped before its end", strings.TrimPrefix(c.Params.Operation, "/"))
 		}

@@ -272,7 +272,7 @@ func (f *fake) remove(name string) {
 		w.Verdict = command.ResolveDeadLetter
 	}
 	order := controlops.Order{ID: fmt.Sprint("default/op-", f.index), Hash: w.Hash(""), Work: w}
-	r := f.order(&catalog.RegisterOperation{ID: order.ID, Hash: order.Hash, Kind: catalog.OperationKind(w.Kind), Work: w})
+	r := f.order(&catalog.RegisterOperation{ID: order.ID, Hash: order.Hash, Kind: w.Kind, Work: w})
 	f.install(r.Version)
 	epoch, err := catalog.Epoch(&f.catalog)
 	f.must(err)
@@ -283,7 +283,7 @@ func (f *fake) remove(name string) {
 		f.must(err)
 		step := order.Step(number, slots, 0, 0, false)
 		step.Epoch = epoch
-		target.State, _, _ = controlops.Stage(f.send(number, step).Operation)
+		target.State = controlops.ResultOf(f.send(number, step).Operation).State
 	}
 	f.order(&catalog.RecordTargets{ID: order.ID, ExpectVersion: r.Operation.Version, Targets: r.Operation.Targets})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/base/wait"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/replica/group"
@@ -43,14 +44,9 @@ func (mb *Member) tryReplicas(ctx context.Context) (done bool, err error) {
 	if done, err := settled(); done || err != nil {
 		return done, err
 	}
-	op := &catalog.RegisterOperation{
-		ID:     firstReplicasID,
-		Kind:   catalog.SetReplicas,
-		Params: catalog.OperationParams{Count: mb.cfg.Replicas},
-		Actor:  "node " + mb.cfg.NodeID,
-		Reason: "the setting replicas",
-	}
-	op.Hash = catalog.OperationHash(op.Kind, op.Params, op.Reason)
+	params := catalog.OperationParams{Count: mb.cfg.Replicas}
+	actor := "node " + mb.cfg.NodeID
+	op := catalog.NewClusterOperation(firstReplicasID, controlops.SetReplicas, params, actor, "the setting replicas")
 	_, err = mb.groups.Control.Do(ctx, op)
 	return err == nil, err
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/controlops/coordinator"
 	"github.com/sealane/sealane/internal/base/config"
 	"github.com/sealane/sealane/internal/base/metrics"
@@ -66,7 +67,7 @@ func New(
 		installer: installer, upgrader: upgrader, reader: reader,
 	}
 	s.Runner = runner.New(runnerPorts{groups}, s.log)
-	s.Runner.Add(catalog.RotateKeys, runner.Kind{Step: s.rotateKeys})
+	s.Runner.Add(controlops.RotateKeys, runner.Kind{Step: s.rotateKeys})
 	s.steps = s.Wakes()
 	s.pauses = s.Wakes()
 	s.graces = s.Wakes()

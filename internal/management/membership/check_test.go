@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/catalog/plan"
 	"github.com/sealane/sealane/internal/management/membership"
@@ -98,7 +99,7 @@ func (c *checked) wantCheck(noMajority bool, quarantined ...string) {
 
 func (c *checked) wantRepair(id, from string, state catalog.OperationState, detail string) {
 	c.t.Helper()
-	c.order(id, catalog.RepairReplicas, catalog.OperationParams{Group: 1, From: from})
+	c.order(id, controlops.RepairReplicas, catalog.OperationParams{Group: 1, From: from})
 	pass(time.Minute)
 	if o := c.operation(id); o.State != state || !strings.Contains(o.Targets[0].Detail, detail) {
 		c.t.Fatalf("%s: %s %+v, want %s with %q", id, o.State, o.Targets, state, detail)
@@ -135,7 +136,7 @@ func TestComparisonsWithoutASchedule(t *testing.T) {
 	runChecked(t, 0, func(t *testing.T, c *checked) {
 		c.wantMarks(time.Hour, 0)
 		c.raise()
-		c.order("upgrade", catalog.UpgradeCluster, catalog.OperationParams{})
+		c.order("upgrade", controlops.UpgradeCluster, catalog.OperationParams{})
 		c.wantMarks(time.Minute, 0)
 		before := c.operation("upgrade").State
 		c.mustApply(&catalog.OpenFeatures{Version: 8})
@@ -143,7 +144,7 @@ func TestComparisonsWithoutASchedule(t *testing.T) {
 		if after := c.operation("upgrade").State; before != catalog.OperationApplying || after != catalog.OperationCompleted {
 			t.Errorf("the upgrade is %s before the features open and %s after", before, after)
 		}
-		c.order("verify", catalog.VerifyDigests, catalog.OperationParams{AllShards: true})
+		c.order("verify", controlops.VerifyDigests, catalog.OperationParams{AllShards: true})
 		c.wantMarks(time.Minute, 4) // the control group too
 	})
 }
@@ -151,7 +152,7 @@ func TestComparisonsWithoutASchedule(t *testing.T) {
 func TestMajorityDecidesOnceItAnswers(t *testing.T) {
 	runChecked(t, 0, func(t *testing.T, c *checked) {
 		c.locked(func() { c.sums["n1"], c.node["n3"].dead = 1, true })
-		c.order("verify", catalog.VerifyDigests, catalog.OperationParams{Group: 1})
+		c.order("verify", controlops.VerifyDigests, catalog.OperationParams{Group: 1})
 		c.wantCheck(true)
 		c.locked(func() { c.node["n3"].dead, c.deaf = false, "n1" })
 		c.wantCheck(true)
@@ -160,7 +161,7 @@ func TestMajorityDecidesOnceItAnswers(t *testing.T) {
 
 		// A second replica with the same fault does not outvote the last sound one.
 		c.locked(func() { c.sums["n2"] = 1 })
-		c.order("again", catalog.VerifyDigests, catalog.OperationParams{Group: 1})
+		c.order("again", controlops.VerifyDigests, catalog.OperationParams{Group: 1})
 		c.wantCheck(true, "n1")
 		c.raise()
 		c.wantRepair("undecided", "", catalog.OperationOutstanding, "no majority")

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/catalog/plan"
 	"github.com/sealane/sealane/internal/management/membership"
@@ -77,7 +78,7 @@ func TestCrashAtEveryCall(t *testing.T) {
 			f.join("n2")
 			f.join("n3")
 			f.join("n4")
-			f.order("remove", catalog.RemoveNode, catalog.OperationParams{Node: "n1"})
+			f.order("remove", controlops.RemoveNode, catalog.OperationParams{Node: "n1"})
 			_, stop := f.drive(nil)
 			settled := make(chan struct{})
 			go func() {
@@ -255,7 +256,7 @@ func TestSlowFilling(t *testing.T) {
 		f := newFake(t, 2, "n1", "n2", "n3")
 		f.fill = 10 * time.Minute
 		f.join("n4")
-		f.order("move", catalog.MoveReplica, catalog.OperationParams{Group: 1, From: "n1", To: "n4"})
+		f.order("move", controlops.MoveReplica, catalog.OperationParams{Group: 1, From: "n1", To: "n4"})
 		_, stop := f.drive(nil)
 		time.Sleep(9 * time.Minute)
 		if got := f.operation("move").State; got.Done() {
@@ -297,7 +298,7 @@ func TestDeadNode(t *testing.T) {
 		if after := f.shape(); !slices.Equal(before, after) {
 			t.Errorf("it was %q and is %q", before, after)
 		}
-		f.order("gone", catalog.RemoveNode, catalog.OperationParams{Node: "n3", Gone: true})
+		f.order("gone", controlops.RemoveNode, catalog.OperationParams{Node: "n3", Gone: true})
 		f.settle()
 		if o := f.operation("gone"); o.State != catalog.OperationCompleted {
 			t.Errorf("the removal is %s %q %+v", o.State, o.Detail, o.Targets)

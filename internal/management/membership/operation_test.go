@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/replication"
 )
@@ -45,7 +46,7 @@ func TestVerifyDigests(t *testing.T) {
 				f.node["n3"].dead = c.dead
 				f.raft[1].leader = replicaID("n1", 1)
 				f.mu.Unlock()
-				f.order("verify", catalog.VerifyDigests, catalog.OperationParams{Group: 1})
+				f.order("verify", controlops.VerifyDigests, catalog.OperationParams{Group: 1})
 				time.Sleep(5 * time.Minute)
 				o := f.operation("verify")
 				target := o.Targets[0]
@@ -76,7 +77,7 @@ func TestSnapshotAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t, 6, "n1", "n2", "n3")
 		_, stop := f.drive(nil)
-		f.order("all", catalog.Snapshot, catalog.OperationParams{AllShards: true})
+		f.order("all", controlops.Snapshot, catalog.OperationParams{AllShards: true})
 		f.settle()
 		o := f.operation("all")
 		if o.State != catalog.OperationCompleted || len(o.Targets) != 6 {
@@ -97,7 +98,7 @@ func TestCancelledMeanwhile(t *testing.T) {
 		f := newFake(t, 1, "n1", "n2", "n3")
 		f.digests = map[string]fakeDigest{replicaID("n2", 1): {err: errors.New("hangs")}}
 		_, stop := f.drive(nil)
-		f.order("verify", catalog.VerifyDigests, catalog.OperationParams{Group: 1})
+		f.order("verify", controlops.VerifyDigests, catalog.OperationParams{Group: 1})
 		time.Sleep(20 * time.Second)
 		f.mustApply(&catalog.FinishOperation{ID: "verify", State: catalog.OperationCancelled, Detail: "enough"})
 		time.Sleep(5 * time.Minute)
@@ -115,12 +116,12 @@ func TestTransferAndDrain(t *testing.T) {
 		_, stop := f.drive(nil)
 		f.settle()
 		shape := f.shape()
-		f.order("transfer", catalog.TransferLeadership, catalog.OperationParams{Group: 1, To: "n2"})
+		f.order("transfer", controlops.TransferLeadership, catalog.OperationParams{Group: 1, To: "n2"})
 		f.settle()
 		if o := f.operation("transfer"); o.State != catalog.OperationCompleted {
 			t.Errorf("the transfer is %s %+v", o.State, o.Targets)
 		}
-		f.order("drain", catalog.DrainNode, catalog.OperationParams{Node: "n2"})
+		f.order("drain", controlops.DrainNode, catalog.OperationParams{Node: "n2"})
 		f.settle()
 		if o := f.operation("drain"); o.State != catalog.OperationCompleted {
 			t.Errorf("the drain is %s %+v", o.State, o.Targets)
@@ -133,7 +134,7 @@ func TestTransferAndDrain(t *testing.T) {
 		if got := f.shape(); !slices.Equal(got, shape) {
 			t.Errorf("%q", got)
 		}
-		f.order("activate", catalog.ActivateNode, catalog.OperationParams{Node: "n2"})
+		f.order("activate", controlops.ActivateNode, catalog.OperationParams{Node: "n2"})
 		f.settle()
 		leads := 0
 		for group, r := range f.raft {
@@ -154,10 +155,10 @@ func TestTransferEndsWhenItsReplicaHasMoved(t *testing.T) {
 		_, stop := f.drive(nil)
 		f.join("n4")
 		f.settle()
-		f.order("drain", catalog.DrainNode, catalog.OperationParams{Node: "n2"}) // so that the transfer must wait
+		f.order("drain", controlops.DrainNode, catalog.OperationParams{Node: "n2"}) // so that the transfer must wait
 		f.settle()
-		f.order("transfer", catalog.TransferLeadership, catalog.OperationParams{Group: 1, To: "n2"})
-		f.order("move", catalog.MoveReplica, catalog.OperationParams{Group: 1, From: "n2", To: "n4"})
+		f.order("transfer", controlops.TransferLeadership, catalog.OperationParams{Group: 1, To: "n2"})
+		f.order("move", controlops.MoveReplica, catalog.OperationParams{Group: 1, From: "n2", To: "n4"})
 		time.Sleep(45 * time.Second)
 		if o := f.operation("transfer"); !strings.Contains(o.Detail, "no longer holds a replica") {
 			t.Errorf("%s %q %+v", o.State, o.Detail, o.Targets)
@@ -171,7 +172,7 @@ func TestRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t, 1, "n1", "n2", "n3")
 		_, stop := f.drive(nil)
-		f.order("gone", catalog.RemoveNode, catalog.OperationParams{Node: "n3", Gone: true})
+		f.order("gone", controlops.RemoveNode, catalog.OperationParams{Node: "n3", Gone: true})
 		f.settle()
 		if o := f.operation("gone"); o.State != catalog.OperationRejected || !strings.Contains(o.Detail, "answers") {
 			t.Errorf("%s %q", o.State, o.Detail)
@@ -180,12 +181,12 @@ func TestRejected(t *testing.T) {
 		f.node["n2"].dead = true
 		f.mu.Unlock()
 		time.Sleep(10 * time.Second)
-		f.order("transfer", catalog.TransferLeadership, catalog.OperationParams{Group: 1, To: "n2"})
+		f.order("transfer", controlops.TransferLeadership, catalog.OperationParams{Group: 1, To: "n2"})
 		time.Sleep(3 * time.Minute)
 		if o := f.operation("transfer"); o.State != catalog.OperationOutstanding || !strings.Contains(o.Detail, "did not take over") {
 			t.Errorf("%s %q %+v", o.State, o.Detail, o.Targets)
 		}
-		f.order("add", catalog.AddNode, catalog.OperationParams{Node: "n4", PeerAddress: "n4:7452"})
+		f.order("add", controlops.AddNode, catalog.OperationParams{Node: "n4", PeerAddress: "n4:7452"})
 		time.Sleep(time.Minute)
 		if o := f.operation("add"); o.State != catalog.OperationApplying || !strings.Contains(o.Targets[0].Detail, "register") {
 			t.Errorf("%s %+v", o.State, o.Targets)
@@ -211,7 +212,7 @@ func TestGoneWhileLeadersChange(t *testing.T) {
 		f.node["n3"].dead = true
 		f.raft[0].leader, f.raft[1].leader = replicaID("n1", 1), replicaID("n1", 1)
 		f.mu.Unlock()
-		f.order("gone", catalog.RemoveNode, catalog.OperationParams{Node: "n3", Gone: true})
+		f.order("gone", controlops.RemoveNode, catalog.OperationParams{Node: "n3", Gone: true})
 		state := func() catalog.NodeState {
 			f.mu.Lock()
 			defer f.mu.Unlock()

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/catalog/plan"
 	"github.com/sealane/sealane/internal/management/membership"
@@ -72,12 +73,12 @@ func (s *slow) wantWaiting(after time.Duration, want int) {
 
 func TestComparisonThatMakesProgressHasNoDeadline(t *testing.T) {
 	runSlow(t, 0, "", func(t *testing.T, s *slow) {
-		s.order("verify", catalog.VerifyDigests, catalog.OperationParams{Group: 1})
+		s.order("verify", controlops.VerifyDigests, catalog.OperationParams{Group: 1})
 		pass(30*time.Minute + 30*time.Second)
 		if note := s.operation("verify").Targets[0].Detail; !strings.Contains(note, "n2 30 MiB, n3 30 MiB") {
 			t.Errorf("the progress is %q", note)
 		}
-		s.order("snapshot", catalog.Snapshot, catalog.OperationParams{Group: 1})
+		s.order("snapshot", controlops.Snapshot, catalog.OperationParams{Group: 1})
 		pass(time.Minute)
 		if o := s.operation("snapshot"); o.State != catalog.OperationCompleted {
 			t.Errorf("another operation on the shard is %s", o.State)
@@ -91,7 +92,7 @@ func TestComparisonThatMakesProgressHasNoDeadline(t *testing.T) {
 
 func TestComparisonFailsWithoutProgress(t *testing.T) {
 	runSlow(t, 0, "n1", func(t *testing.T, s *slow) {
-		s.order("verify", catalog.VerifyDigests, catalog.OperationParams{Group: 1})
+		s.order("verify", controlops.VerifyDigests, catalog.OperationParams{Group: 1})
 		s.wantWaiting(15*time.Minute, 0)
 		if o := s.operation("verify"); o.State != catalog.OperationRejected {
 			t.Errorf("%s: %+v", o.State, o.Targets)
@@ -102,7 +103,7 @@ func TestComparisonFailsWithoutProgress(t *testing.T) {
 func TestAbandonedComparisonsEnd(t *testing.T) {
 	runSlow(t, time.Hour, "n2", func(_ *testing.T, s *slow) {
 		s.wantWaiting(time.Hour+80*time.Minute, 2) // the scheduled comparison has given up on n2 only
-		s.order("verify", catalog.VerifyDigests, catalog.OperationParams{Group: 1})
+		s.order("verify", controlops.VerifyDigests, catalog.OperationParams{Group: 1})
 		s.wantWaiting(time.Minute, 3)
 		s.mustApply(&catalog.FinishOperation{ID: "verify", State: catalog.OperationCancelled})
 		s.wantWaiting(time.Minute, 0)

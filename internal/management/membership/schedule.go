@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/catalog/plan"
 	"github.com/sealane/sealane/policy"
@@ -51,7 +52,7 @@ type attempt struct {
 // checkNext starts comparing the group that has waited longest among those that are due.
 func (d *Driver) checkNext(ctx context.Context, v *plan.View) {
 	for i := range v.Operations {
-		if o := &v.Operations[i]; o.Kind == catalog.VerifyDigests && o.Params.AllShards {
+		if o := &v.Operations[i]; o.Kind == controlops.VerifyDigests && o.Params.AllShards {
 			d.schedule.ordered = min(o.RegisteredAt, v.Now)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/management/runner"
 	"github.com/sealane/sealane/internal/rules"
@@ -111,17 +112,17 @@ func hang(ctx context.Context, t *runner.Task) error {
 func TestStuckKindHoldsUpNoOtherAndTheNextLeaderResumes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newControl(t)
-		c.register("rotation", catalog.RotateKeys)
-		c.register("rollout", catalog.ApplyEndpointDefaults)
+		c.register("rotation", controlops.RotateKeys)
+		c.register("rollout", controlops.ApplyEndpointDefaults)
 		depose := c.lead(map[catalog.OperationKind]runner.Kind{
-			catalog.RotateKeys:            {Step: hang},
-			catalog.ApplyEndpointDefaults: {Step: complete},
+			controlops.RotateKeys:            {Step: hang},
+			controlops.ApplyEndpointDefaults: {Step: complete},
 		})
 		if got := c.target("rollout"); got.State != catalog.TargetCompleted {
 			t.Errorf("behind a stuck rotation, the rollout is %s", got.State)
 		}
 		depose()
-		defer c.lead(map[catalog.OperationKind]runner.Kind{catalog.RotateKeys: {Step: complete}})()
+		defer c.lead(map[catalog.OperationKind]runner.Kind{controlops.RotateKeys: {Step: complete}})()
 		if got := c.target("rotation"); got.State != catalog.TargetCompleted || got.Applied != 2 {
 			t.Errorf("under the next leader, the rotation is %s and has applied %d, want 2", got.State, got.Applied)
 		}
@@ -136,8 +137,8 @@ func TestStuckKindHoldsUpNoOtherAndTheNextLeaderResumes(t *testing.T) {
 func TestSerialOperationsKeepTheirOrderAcrossAFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newControl(t)
-		c.register("first", catalog.ApplyEndpointDefaults)
-		c.register("second", catalog.ApplyEndpointDefaults)
+		c.register("first", controlops.ApplyEndpointDefaults)
+		c.register("second", controlops.ApplyEndpointDefaults)
 		var begun []string
 		var steps atomic.Int32
 		step := func(ctx context.Context, task *runner.Task) error {
@@ -148,7 +149,7 @@ func TestSerialOperationsKeepTheirOrderAcrossAFailure(t *testing.T) {
 			return complete(ctx, task)
 		}
 		serial := runner.Kind{Step: step, Serial: true}
-		depose := c.lead(map[catalog.OperationKind]runner.Kind{catalog.ApplyEndpointDefaults: serial})
+		depose := c.lead(map[catalog.OperationKind]runner.Kind{controlops.ApplyEndpointDefaults: serial})
 		if n := steps.Load(); n != 1 {
 			t.Errorf("before the pause has passed, there were %d steps", n)
 		}

@@ -6,7 +6,6 @@ import (
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/stream"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -15,16 +14,7 @@ import (
 // cancelWork reads and validates the parameters of a cancel_messages operation.
 func (s *Service) cancelWork(ctx context.Context, m *sealanev1.CreateOperationRequest, r *workReader) error {
 	p, w := m.GetCancelMessages(), r.w
-	w.Kind = controlops.CancelMessages
-	w.AllSlots = true
-	w.Rate = p.GetRatePerSecond()
-	w.DryRun = p.GetDryRun()
-	w.Filter = controlops.Filter{
-		EventType:    r.TypePattern(r.field("event_type"), p.GetEventType()),
-		FailedAfter:  r.Time(r.field("accepted_after"), p.GetAcceptedAfter(), false),
-		FailedBefore: r.Time(r.field("accepted_before"), p.GetAcceptedBefore(), true),
-		DeliverAfter: r.Time(r.field("deliver_after"), p.GetDeliverAfter(), false),
-	}
+	r.TypePattern(r.field("event_type"), p.GetEventType())
 	switch {
 	case sweepOf(m) != nil:
 		r.noDestination(p.GetDestination() + p.GetSubscription())
@@ -42,7 +32,6 @@ func (s *Service) cancelWork(ctx context.Context, m *sealanev1.CreateOperationRe
 	// include_held is ignored for a consumer group, which always skips its unread entries, and for a filter on the
 	// delivery time, which no held entry matches.
 	w.IncludeHeld = p.GetIncludeHeld() && maySelectUnrelayed(w)
-	w.IncludeRestored = p.GetIncludeRestored()
 	if v := checkWork(*w); v != nil {
 		r.Fail(r.field(v.Field), "%s", v.Text)
 	}
@@ -51,7 +40,6 @@ func (s *Service) cancelWork(ctx context.Context, m *sealanev1.CreateOperationRe
 
 // findCancelled sets the destination of a cancellation, which for a consumer group is the name of its lanes.
 func (s *Service) findCancelled(ctx context.Context, p *sealanev1.CancelMessages, w *controlops.Work) error {
-	w.Destination = p.GetDestination()
 	if stream.IsKey(w.Destination) {
 		return s.checkGroup(ctx, w)
 	}
@@ -71,23 +59,4 @@ func (s *Service) findCancelled(ctx context.Context, p *sealanev1.CancelMessages
 	}
 	w.Destination = d.Spec.Name
 	return nil
-}
-
-func cancelOf(w *controlops.Work) *sealanev1.CancelMessages {
-	out := &sealanev1.CancelMessages{
-		Destination:     w.Destination,
-		EventType:       w.Filter.EventType,
-		AcceptedAfter:   convert.Timestamp(w.Filter.FailedAfter),
-		AcceptedBefore:  convert.Timestamp(w.Filter.FailedBefore),
-		DeliverAfter:    convert.Timestamp(w.Filter.DeliverAfter),
-		RatePerSecond:   w.Rate,
-		DryRun:          w.DryRun,
-		IncludeHeld:     w.IncludeHeld,
-		IncludeRestored: w.IncludeRestored,
-	}
-	if stream.IsSubscription(w.Destination) {
-		out.Destination = ""
-		out.Subscription = stream.Name(w.Destination)
-	}
-	return out
 }

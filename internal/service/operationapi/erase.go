@@ -19,9 +19,6 @@ import (
 func (s *Service) eraseWork(ctx context.Context, m *sealanev1.CreateOperationRequest, r *workReader) error {
 	w := r.w
 	p := m.GetErase()
-	w.Kind = controlops.Erase
-	w.DryRun = p.GetDryRun()
-	w.Urgent = p.GetUrgent()
 	if len(p.GetEventIds())+len(p.GetMessageIds()) > 0 || p.GetAttribute()+p.GetPageToken() != "" {
 		return s.eraseManyWork(ctx, m, r)
 	}
@@ -136,19 +133,6 @@ func (s *Service) findEntry(ctx context.Context, w *controlops.Work) error {
 		w.AsOf = max(meta.Clock, e.At)
 		return nil
 	})
-}
-
-func eraseOf(w *controlops.Work, messageIDs []string) *sealanev1.Erase {
-	if w.ErasesMany() {
-		return &sealanev1.Erase{EventIds: w.EventIDs(), MessageIds: messageIDs, DryRun: w.DryRun, Urgent: w.Urgent}
-	}
-	id := stream.EntryID{Partition: w.Slot, Offset: w.Offset}
-	return &sealanev1.Erase{
-		Stream:  stream.Name(w.Destination),
-		EntryId: id.String(),
-		DryRun:  w.DryRun,
-		Urgent:  w.Urgent,
-	}
 }
 
 // fileErasure reports which nodes have removed the erased content from their files, according to the latest handshake

@@ -42,10 +42,7 @@ func (s *Service) eraseManyWork(ctx context.Context, m *sealanev1.CreateOperatio
 	if p.GetAttribute() != "" {
 		return s.findByAttribute(ctx, m, r.w)
 	}
-	for i, id := range p.GetMessageIds() {
-		r.message(fmt.Sprintf("message_ids[%d]", i), id)
-	}
-	r.w.Messages = controlops.SortIDs(r.w.Messages)
+	r.messages(p.GetMessageIds())
 	return r.events(p.GetEventIds())
 }
 
@@ -98,7 +95,7 @@ func (s *Service) erasureResult(o *catalog.Operation, w *controlops.Work) (*seal
 		out.Events = uint32(len(w.Entries))
 	}
 	// A shard has seen a message go into a stream behind the search, so the search must begin again.
-	sawCopy := func(t catalog.OperationTarget) bool { return t.Detail == controlops.MoreToErase }
+	sawCopy := func(t catalog.OperationTarget) bool { return t.Result().Left().MoreToErase }
 	if slices.ContainsFunc(o.Targets, sawCopy) {
 		out.NextPageToken = searchPlace{}.token()
 	}

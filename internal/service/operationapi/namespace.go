@@ -3,7 +3,6 @@ package operationapi
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -43,33 +42,26 @@ func (s *Service) deleteNamespace(
 	}
 	// A suspension is hashed like a deletion, so a repeated request finds its operation even if the grace has changed.
 	w := &controlops.Work{Kind: controlops.DeleteNamespace, Destination: name}
-	op := &catalog.RegisterOperation{ID: stored, Hash: w.Hash(m.GetReason()), Actor: caller.Name, Reason: m.GetReason()}
+	op := catalog.NewWorkOperation(stored, w, caller.Name, m.GetReason())
 	grace, err := s.graceOf(ctx, name, m.GetDeleteNamespace().GetNow())
 	if err != nil {
 		return nil, err
 	}
 	var warnings []string
 	if grace > 0 {
-		op.Kind = catalog.SuspendNamespace
+		op.Kind = controlops.SuspendNamespace
 		op.Params = catalog.OperationParams{Namespace: name, Grace: grace}
+		op.Work = nil
 	} else {
-		op.Kind = catalog.OperationKind(w.Kind)
-		op.Work = w
 		warnings = s.warnOfWaiting(ctx, name)
 	}
-	r, err := s.groups.Control.Do(ctx, op)
-	switch {
-	case errors.Is(err, catalog.ErrOperationConflict):
-		return nil, apierr.FieldError("operation_id", err)
-	case err != nil:
+	r, err := s.propose(ctx, op)
+	if err != nil {
 		return nil, err
-	case r.Operation == nil:
-		return nil, fmt.Errorf("%w: no receipt", catalog.ErrCorrupt)
 	}
 	if err := s.checkStillDeleted(name, grace, r.Operation); err != nil {
 		return nil, err
 	}
-	s.controller.Poke()
 	if r.Changed {
 		behind, err := s.reader.NodesBehind(r.Index)
 		s.proc.Log.Info("a namespace is being deleted", "namespace", name, "operation", m.GetOperationId(),
@@ -169,7 +161,7 @@ func (s *Service) checkStillDeleted(name string, grace time.Duration, op *catalo
 		return err
 	case n.CreatedAt >= op.RegisteredAt:
 		did = "deleted an earlier namespace %q; use another ID to delete the present one"
-	case op.Kind != catalog.SuspendNamespace || n.Deletion != "" || n.Suspended() && grace > 0:
+	case op.Kind != controlops.SuspendNamespace || n.Deletion != "" || n.Suspended() && grace > 0:
 		return nil
 	case n.Suspended():
 		did = "suspended %q; use another ID to delete it now"

@@ -13,21 +13,12 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// readSelector reads the filter of an operation on dead letters, which may name a row of a count.
-func (r *workReader) readSelector(m *sealanev1.CreateOperationRequest) (err error) {
-	f := cmp.Or(m.GetReplay().GetFilter(), m.GetPurge().GetFilter(), m.GetAbandonExport().GetFilter())
-	r.selector, err = request.ExpandSelector(r.w.Namespace, request.KindOf(m)+".filter.", f)
-	return err
-}
-
 // checkConfirms validates the field confirms, which only some kinds of operation accept.
 func checkConfirms(c *request.Checker, m *sealanev1.CreateOperationRequest) {
 	if m.GetConfirms() == "" || m.GetParameters() == nil {
 		return
 	}
-	r := m.ProtoReflect()
-	kind := controlops.Kind(r.WhichOneof(r.Descriptor().Oneofs().ByName("parameters")).Number())
-	switch {
+	switch kind, _ := parametersOf(m); {
 	case !kind.Confirmable():
 		c.Fail("confirms", "goes only with replay, resolve, purge, abandon_export, repin_messages and cancel_messages")
 	case !validOperationID(m.GetConfirms()):

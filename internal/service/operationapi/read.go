@@ -82,12 +82,12 @@ func (s *Service) show(o *catalog.Operation) *sealanev1.Operation {
 	}
 	out := OperationOf(o)
 	out.Confirmable = confirmable(o)
-	if (o.ChangesPause || o.Kind == catalog.ResumeCluster) && !o.State.Done() {
+	if (o.ChangesPause || o.Kind == controlops.ResumeCluster) && !o.State.Done() {
 		if cluster, _, err := catalog.GetCluster(s.groups.ControlState()); err == nil {
 			out.Targets[0].Note = cmp.Or(cluster.Pauses.Waiting, out.Targets[0].Note)
 		}
 	}
-	if o.Kind == catalog.RemoveNode && o.State == catalog.OperationCompleted && len(out.Targets) > 0 {
+	if o.Kind == controlops.RemoveNode && o.State == catalog.OperationCompleted && len(out.Targets) > 0 {
 		out.Targets[0].Note = cmp.Or(s.removalAdvice(o.Params.Node), out.Targets[0].Note)
 	}
 	return out
@@ -117,12 +117,12 @@ func visible(ctx context.Context, o *catalog.Operation) bool {
 	switch {
 	case o.Kind.Sweeps() && o.Params.Namespace != "":
 		return seesOperation(ctx, o.Params.Namespace)
-	case o.DeletesNamespace(), o.Kind == catalog.ApplyEndpointDefaults, o.Kind.Sweeps(),
+	case o.DeletesNamespace(), o.Kind == controlops.ApplyEndpointDefaults, o.Kind.Sweeps(),
 		o.ChangesPause && o.Params.Namespace != "":
 		return access.From(ctx).May(access.Anywhere|access.Monitor|access.Cluster) == nil
 	case o.Work != nil:
 		return seesOperation(ctx, o.Work.Namespace)
-	case o.Kind == catalog.CancelOperation:
+	case o.Kind == controlops.CancelOperation:
 		return seesOperation(ctx, registeredFor(o.Params.Operation))
 	}
 	return seesOperation(ctx, onCluster)

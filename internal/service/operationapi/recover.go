@@ -3,13 +3,11 @@ package operationapi
 import (
 	"context"
 	"math"
-	"strings"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
@@ -19,22 +17,12 @@ import (
 func (s *Service) recoverWork(ctx context.Context, m *sealanev1.CreateOperationRequest, r *workReader) error {
 	w := r.w
 	p := m.GetRecover()
-	w.Kind = controlops.Recover
-	w.Destination = p.GetDestination()
-	w.AllSlots = true
 	w.Version = controlops.VersionLatest
-	w.AllowDuplicate = p.GetAllowDuplicate()
-	w.IgnoreExpireAt = p.GetIgnoreExpireAt()
-	w.IncludeDelivered = p.GetIncludeDelivered()
-	w.Rate = p.GetRatePerSecond()
-	w.DryRun = p.GetDryRun()
 	if sweepOf(m) != nil {
 		r.noDestination(p.GetDestination() + p.GetMessageId())
 	} else {
 		r.Object(r.field("destination"), w.Destination)
 	}
-	w.Filter.FailedAfter = r.Time(r.field("since"), p.GetSince(), false)
-	w.Filter.FailedBefore = r.Time(r.field("until"), p.GetUntil(), true)
 	if p.GetMessageId() != "" {
 		r.message("message_id", p.GetMessageId())
 	}
@@ -112,20 +100,6 @@ func (s *Service) relayedThrough(ctx context.Context, d *catalog.Version, c *rec
 		})
 	}
 	return lowest, err
-}
-
-func recoverOf(w *controlops.Work, ids []string) *sealanev1.Recover {
-	return &sealanev1.Recover{
-		Destination:      w.Destination,
-		Since:            convert.Timestamp(w.Filter.FailedAfter),
-		Until:            convert.Timestamp(w.Filter.FailedBefore),
-		AllowDuplicate:   w.AllowDuplicate,
-		IgnoreExpireAt:   w.IgnoreExpireAt,
-		IncludeDelivered: w.IncludeDelivered,
-		RatePerSecond:    w.Rate,
-		DryRun:           w.DryRun,
-		MessageId:        strings.Join(ids, ""), // one at most
-	}
 }
 
 // addRecovered adds a shard's counts to a result.

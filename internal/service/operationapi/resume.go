@@ -18,7 +18,8 @@ import (
 func (s *Service) checkResume(
 	ctx context.Context, m *sealanev1.CreateOperationRequest, op *catalog.RegisterOperation,
 ) (warnings []string, err error) {
-	if op.Kind != catalog.ResumeCluster && op.Kind != catalog.ResumeNamespace && op.Kind != catalog.RestoreNamespace {
+	resumes := op.Kind == controlops.ResumeCluster || op.Kind == controlops.ResumeNamespace
+	if !resumes && op.Kind != controlops.RestoreNamespace {
 		return nil, nil
 	}
 	if err := s.groups.Control.Refresh(ctx); err != nil {
@@ -28,7 +29,7 @@ func (s *Service) checkResume(
 		return nil, err
 	}
 	lifted, err := catalog.GetPause(s.groups.ControlState(), op.Params.Namespace)
-	afterRestore := op.Kind == catalog.ResumeCluster && s.groups.AwaitsResume.Load()
+	afterRestore := op.Kind == controlops.ResumeCluster && s.groups.AwaitsResume.Load()
 	if err != nil || !lifted.Stops() && !afterRestore {
 		return nil, err
 	}

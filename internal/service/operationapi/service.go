@@ -81,15 +81,13 @@ func (s *Service) create(ctx context.Context, m *sealanev1.CreateOperationReques
 	if err := checkOperation(m); err != nil {
 		return nil, err
 	}
-	if m.GetDeleteNamespace() != nil {
+	switch kind, _ := parametersOf(m); {
+	case !kind.Known():
+		return nil, fmt.Errorf("%w: this release has no %s operations", apierr.ErrUnimplemented, request.KindOf(m))
+	case kind == controlops.DeleteNamespace:
 		return s.deleteNamespace(ctx, m)
-	}
-	reg, ok, err := s.clusterOperation(ctx, m)
-	if err != nil {
-		return nil, err
-	}
-	if ok {
-		return s.registerCluster(ctx, m, reg)
+	case !kind.HasWork():
+		return s.registerCluster(ctx, m)
 	}
 	w, err := s.workOf(ctx, m)
 	if err != nil {
@@ -161,15 +159,9 @@ func (s *Service) registerWork(
 	if err := s.checkIDUnused(ctx, m.GetOperationId(), stored); err != nil {
 		return nil, err
 	}
-	r, err := s.groups.Control.Do(ctx, &catalog.RegisterOperation{
-		ID:       stored,
-		Hash:     w.Hash(m.GetReason()),
-		Kind:     catalog.OperationKind(w.Kind),
-		Work:     w,
-		Actor:    auth.ActorOf(ctx),
-		Reason:   m.GetReason(),
-		Accepted: accepted,
-	})
+	op := catalog.NewWorkOperation(stored, w, auth.ActorOf(ctx), m.GetReason())
+	op.Accepted = accepted
+	_, err := s.propose(ctx, op)
 	switch {
 	case errors.Is(err, catalog.ErrNotFound) && stream.IsKey(w.OnDestination()):
 		return nil, record.Part{Key: w.OnDestination()}.NotFound()
@@ -180,16 +172,26 @@ func (s *Service) registerWork(
 		return nil, apierr.FieldError("dead_letter.export.destination", err)
 	case errors.Is(err, catalog.ErrInvalid):
 		return nil, s.outOfRangeError(ctx, w)
-	case errors.Is(err, catalog.ErrOperationConflict):
-		return nil, apierr.FieldError("operation_id", fmt.Errorf("%w; a changed request needs a new ID", err))
 	case err != nil:
 		return nil, err
-	case r.Operation == nil:
-		return nil, fmt.Errorf("%w: no receipt", catalog.ErrCorrupt)
 	}
-	s.controller.Poke()
 	s.settle(ctx, stored)
 	return s.operation(ctx, m.GetOperationId(), true)
+}
+
+// propose has the control group register an operation, or find the one that the request repeats.
+func (s *Service) propose(ctx context.Context, op *catalog.RegisterOperation) (catalog.Result, error) {
+	r, err := s.groups.Control.Do(ctx, op)
+	switch {
+	case errors.Is(err, catalog.ErrOperationConflict):
+		return r, apierr.FieldError("operation_id", fmt.Errorf("%w; a changed request needs a new ID", err))
+	case err != nil:
+		return r, err
+	case r.Operation == nil:
+		return r, fmt.Errorf("%w: no receipt", catalog.ErrCorrupt)
+	}
+	s.controller.Poke()
+	return r, nil
 }
 
 // outOfRangeError explains why the control group refused an operation as invalid. The cause must be a slot or version

@@ -114,16 +114,15 @@ func (s *Service) readShardRecord(
 
 // showRecord copies the state, counts and sample from a shard's own record of an operation into the operation's target.
 func showRecord(t *sealanev1.OperationTarget, r *record.OperationRecord, number uint16) {
-	state, note, refused := controlops.Stage(r)
+	result := controlops.ResultOf(r)
 	if t.State == sealanev1.TargetState_CANCELLED && !r.Done {
 		// A restore cancels an operation only in the control group.
-		state = controlops.TargetCancelled
-		note = ""
+		result = controlops.TargetResult{State: controlops.TargetCancelled}
 	}
-	t.State = sealanev1.TargetState_Value(state)
-	t.Note = cmp.Or(note, leftInStreams(r))
+	t.State = sealanev1.TargetState_Value(result.State)
+	t.Note = cmp.Or(result.Detail, leftInStreams(r))
 	t.Error = nil
-	if refused != "" {
+	if result.Reason != "" {
 		t.Note = ""
 		t.Error = apierr.StatusOf(r.Refusals[0].Rejection()).Proto()
 	}

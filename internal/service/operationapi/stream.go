@@ -21,22 +21,14 @@ func (s *Service) streamWork(ctx context.Context, m *sealanev1.CreateOperationRe
 	w, object := r.w, catalog.Subscriptions
 	name := cmp.Or(m.GetSeek().GetSubscription(), m.GetDeleteSubscription().GetSubscription(),
 		m.GetDeleteStream().GetStream())
-	w.AllSlots = true
-	w.Force = m.GetDeleteSubscription().GetForce() || m.GetDeleteStream().GetForce()
-	var to stream.Start
-	switch {
-	case m.GetSeek() != nil:
-		to = r.Start("seek.to", m.GetSeek().GetTo())
-		w.Kind = controlops.Seek
+	switch w.Kind {
+	case controlops.Seek:
+		to := r.Start("seek.to", m.GetSeek().GetTo())
 		w.SeekTo = to.String()
-		w.DryRun = m.GetSeek().GetDryRun()
 		w.Slot = to.Entry.Partition
 		w.AllSlots = to.Entry.Offset == 0
-	case m.GetDeleteStream() != nil:
-		w.Kind = controlops.DeleteStream
+	case controlops.DeleteStream:
 		object = catalog.Streams
-	default:
-		w.Kind = controlops.DeleteSubscription
 	}
 	if err := r.Err(); err != nil {
 		return err
@@ -113,24 +105,6 @@ func (s *Service) checkGroup(ctx context.Context, w *controlops.Work) error {
 		return apierr.Invalid(field, "is the lane of a consumer group; delete the subscription instead")
 	}
 	return nil
-}
-
-func setStreamParameters(out *sealanev1.Operation, w *controlops.Work) {
-	switch name := stream.Name(w.Destination); w.Kind {
-	case controlops.Seek:
-		out.Parameters = &sealanev1.Operation_Seek{
-			Seek: &sealanev1.Seek{Subscription: name, To: w.SeekTo, DryRun: w.DryRun},
-		}
-	case controlops.DeleteSubscription:
-		out.Parameters = &sealanev1.Operation_DeleteSubscription{DeleteSubscription: &sealanev1.DeleteSubscription{
-			Subscription: name,
-			Force:        w.Force,
-		}}
-	case controlops.DeleteStream:
-		out.Parameters = &sealanev1.Operation_DeleteStream{
-			DeleteStream: &sealanev1.DeleteStream{Stream: name, Force: w.Force},
-		}
-	}
 }
 
 // movesOf lists the cursors that a seek has moved in one shard.

@@ -3,7 +3,6 @@ package operationapi
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/sealane/sealane/controlops"
@@ -66,26 +65,18 @@ func (s *Service) registerSweep(
 	op := &catalog.RegisterOperation{
 		ID:     registeredID(w.Namespace, m.GetOperationId()),
 		Hash:   w.Hash(m.GetReason()),
-		Kind:   catalog.RecoverSweep,
+		Kind:   w.Kind.Sweep(),
 		Params: catalog.OperationParams{Namespace: w.Namespace, Each: w},
 		Actor:  auth.ActorOf(ctx),
 		Reason: m.GetReason(),
-	}
-	if w.Kind == controlops.CancelMessages {
-		op.Kind = catalog.CancelSweep
 	}
 	s.groups.Control.CatchUp(ctx)
 	if err := cmp.Or(s.checkIDUnused(ctx, m.GetOperationId(), op.ID), s.limitToDryRun(m, op)); err != nil {
 		return nil, err
 	}
-	_, err := s.groups.Control.Do(ctx, op)
-	if errors.Is(err, catalog.ErrOperationConflict) {
-		err = apierr.FieldError("operation_id", fmt.Errorf("%w; a changed request needs a new ID", err))
-	}
-	if err != nil {
+	if _, err := s.propose(ctx, op); err != nil {
 		return nil, err
 	}
-	s.controller.Poke()
 	s.settle(ctx, op.ID)
 	return s.operation(ctx, m.GetOperationId(), false)
 }
@@ -111,17 +102,4 @@ func (s *Service) limitToDryRun(m *sealanev1.CreateOperationRequest, op *catalog
 	}
 	op.Params.DryRunIndex = preview.RegisteredIndex
 	return nil
-}
-
-func setSweepParameters(out *sealanev1.Operation, p *catalog.OperationParams) {
-	out.Namespace = p.Namespace
-	setWorkParameters(out, p.Each)
-	if c := out.GetCancelMessages(); c != nil {
-		c.AllDestinations = p.Namespace != ""
-		c.AllNamespaces = p.Namespace == ""
-	}
-	if r := out.GetRecover(); r != nil {
-		r.AllDestinations = p.Namespace != ""
-		r.AllNamespaces = p.Namespace == ""
-	}
 }

@@ -24,7 +24,7 @@ func includesGroups(each *controlops.Work) bool {
 
 // visits reports whether a definition may need a part.
 func (w *sweep) visits(n catalog.Name) bool {
-	return !stream.IsKey(n.Name) || w.op.Kind == catalog.CancelSweep
+	return !stream.IsKey(n.Name) || w.op.Kind == controlops.CancelSweep
 }
 
 // groupHasWork reports whether a subscription is a consumer group with unread entries or waiting messages.

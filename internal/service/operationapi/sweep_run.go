@@ -116,7 +116,7 @@ func (w *sweep) startPage(ctx context.Context, names []catalog.Name, earlier <-c
 			defer func() { <-w.underWay }()
 			makeRoom := sync.OnceFunc(func() { <-w.young })
 			defer makeRoom()
-			if w.op.Kind == catalog.CancelSweep {
+			if w.op.Kind == controlops.CancelSweep {
 				defer time.AfterFunc(slowPart, makeRoom).Stop()
 			}
 			var part catalog.Operation
@@ -286,14 +286,7 @@ func (w *sweep) registerPart(ctx context.Context, id string, n catalog.Name) (ne
 		}
 		return false, err
 	}
-	_, err = w.groups.Control.Do(ctx, &catalog.RegisterOperation{
-		ID:     id,
-		Hash:   work.Hash(w.op.Reason),
-		Kind:   catalog.OperationKind(work.Kind),
-		Work:   &work,
-		Actor:  w.op.Actor,
-		Reason: w.op.Reason,
-	})
+	_, err = w.groups.Control.Do(ctx, catalog.NewWorkOperation(id, &work, w.op.Actor, w.op.Reason))
 	w.controller.Poke()
 	return true, err
 }
@@ -344,14 +337,8 @@ func (w *sweep) lanesHaveWork(ctx context.Context, d *catalog.Version, work *con
 func (w *sweep) cancelPart(ctx context.Context, part *catalog.Operation) {
 	const reason = "the operation on all destinations was cancelled"
 	params := catalog.OperationParams{Operation: part.ID}
-	_, _ = w.groups.Control.Do(ctx, &catalog.RegisterOperation{
-		ID:     part.ID + ":cancel",
-		Hash:   catalog.OperationHash(catalog.CancelOperation, params, reason),
-		Kind:   catalog.CancelOperation,
-		Params: params,
-		Actor:  w.op.Actor,
-		Reason: reason,
-	})
+	op := catalog.NewClusterOperation(part.ID+":cancel", controlops.CancelOperation, params, w.op.Actor, reason)
+	_, _ = w.groups.Control.Do(ctx, op)
 }
 
 // noteWaiting shows why a page does not end. A note that cannot be recorded is left out.

@@ -6,10 +6,19 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/sealane/sealane/controlops"
-
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
+
+func readReplay(t *testing.T, p *sealanev1.Replay) *workReader {
+	t.Helper()
+	m := &sealanev1.CreateOperationRequest{Parameters: &sealanev1.CreateOperationRequest_Replay{Replay: p}}
+	r, err := newWorkReader(nil, "default", m)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.replay(p)
+	return r
+}
 
 // What an operation shows of its parameters is what was asked for.
 func TestReplayParametersRoundTrip(t *testing.T) {
@@ -17,9 +26,7 @@ func TestReplayParametersRoundTrip(t *testing.T) {
 		asked := &sealanev1.Replay{
 			Filter: &sealanev1.DeadLetterFilter{Destination: "billing"}, Version: version, RatePerSecond: 5, DryRun: true,
 		}
-		r := &workReader{w: &controlops.Work{}}
-		r.selector.Filter = asked.Filter
-		r.replay(asked)
+		r := readReplay(t, asked)
 		if err := r.Err(); err != nil {
 			t.Fatal(err)
 		}
@@ -32,8 +39,7 @@ func TestReplayParametersRoundTrip(t *testing.T) {
 }
 
 func TestReplayNeedsASelection(t *testing.T) {
-	r := &workReader{w: &controlops.Work{}}
-	r.replay(&sealanev1.Replay{})
+	r := readReplay(t, &sealanev1.Replay{})
 	if err := r.Err(); err == nil || !strings.Contains(err.Error(), "replay.filter") {
 		t.Errorf("%v, want an error that names replay.filter", err)
 	}

@@ -136,13 +136,13 @@ func namespaceLives() error {
 	}
 	for _, name := range []string{"gone", "back"} {
 		g.signUp(name)
-		pause(catalog.PauseNamespace, name, 0)
-		pause(catalog.SuspendNamespace, name, time.Hour)
+		pause(controlops.PauseNamespace, name, 0)
+		pause(controlops.SuspendNamespace, name, time.Hour)
 	}
-	pause(catalog.PauseCluster, "", 0)
-	pause(catalog.RestoreNamespace, "back", 0)
-	pause(catalog.ResumeNamespace, "back", 0)
-	pause(catalog.ResumeCluster, "", 0)
+	pause(controlops.PauseCluster, "", 0)
+	pause(controlops.RestoreNamespace, "back", 0)
+	pause(controlops.ResumeNamespace, "back", 0)
+	pause(controlops.ResumeCluster, "", 0)
 	g.expect(catalog.ErrNamespaceDeleted, &catalog.CreateNamespace{Name: "gone"})
 	live(30 * time.Minute)
 
@@ -172,7 +172,7 @@ func (g *controlGroup) restore() {
 	g.index = catalog.FirstIndex(last)
 	c := &catalog.RestoreCluster{From: 7, Incarnation: 8, Began: g.now, Last: last, First: g.index, Founder: founder}
 	g.check(catalog.Restore(g.state, &catalog.Entry{Index: g.index, Stamp: g.now}, c))
-	g.register("resume", catalog.ResumeCluster, catalog.OperationParams{}, nil)
+	g.register("resume", controlops.ResumeCluster, catalog.OperationParams{}, nil)
 	done := catalog.OperationTarget{Group: catalog.ControlGroup, State: catalog.TargetCompleted, Applied: 1}
 	g.apply(&catalog.AdvanceOperation{ID: "resume", ExpectVersion: 1, Target: &done})
 }

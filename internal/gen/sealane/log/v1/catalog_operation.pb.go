@@ -21,7 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// What a cluster operation does. Numbers are those of package catalog.
+// What an operation does. Numbers are those of package controlops.
 type OperationKind int32
 
 const (
@@ -593,8 +593,8 @@ type OperationWork struct {
 	Entries []byte `protobuf:"bytes,54,opt,name=entries,proto3" json:"entries,omitempty"`
 	// Erase: where the search by attribute goes on, if it has not reached the end. From apply version 14.
 	NextPage string `protobuf:"bytes,55,opt,name=next_page,json=nextPage,proto3" json:"next_page,omitempty"`
-	// Whose side the actor is on, as a record.Party. From apply version 15.
-	Party         uint32 `protobuf:"varint,60,opt,name=party,proto3" json:"party,omitempty"`
+	// From apply version 15.
+	Options       *ControlOptions `protobuf:"bytes,61,opt,name=options,proto3" json:"options,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -853,11 +853,11 @@ func (x *OperationWork) GetNextPage() string {
 	return ""
 }
 
-func (x *OperationWork) GetParty() uint32 {
+func (x *OperationWork) GetOptions() *ControlOptions {
 	if x != nil {
-		return x.Party
+		return x.Options
 	}
-	return 0
+	return nil
 }
 
 // Selects failed generations or UNKNOWN attempts. Fields that are set must all match.
@@ -1211,7 +1211,9 @@ type OperationTarget struct {
 	// A sweep: what the first incomplete parts have left.
 	Left string `protobuf:"bytes,22,opt,name=left,proto3" json:"left,omitempty"`
 	// A sweep: the destinations in which something was left.
-	Incomplete    uint64 `protobuf:"varint,23,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	Incomplete uint64 `protobuf:"varint,23,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// What an operation on lanes or messages has left undone in the shard. From apply version 15.
+	Remainder     *OperationRemainder `protobuf:"bytes,30,opt,name=remainder,proto3" json:"remainder,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1358,6 +1360,77 @@ func (x *OperationTarget) GetIncomplete() uint64 {
 	return 0
 }
 
+func (x *OperationTarget) GetRemainder() *OperationRemainder {
+	if x != nil {
+		return x.Remainder
+	}
+	return nil
+}
+
+// What a finished operation has left undone in one shard.
+type OperationRemainder struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One of the refusals.
+	Example string `protobuf:"bytes,1,opt,name=example,proto3" json:"example,omitempty"`
+	// Generations that are still in flight or UNCERTAIN.
+	Open uint64 `protobuf:"varint,2,opt,name=open,proto3" json:"open,omitempty"`
+	// Erase: a message went into a stream behind the search by attribute.
+	MoreToErase   bool `protobuf:"varint,3,opt,name=more_to_erase,json=moreToErase,proto3" json:"more_to_erase,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OperationRemainder) Reset() {
+	*x = OperationRemainder{}
+	mi := &file_sealane_log_v1_catalog_operation_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OperationRemainder) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OperationRemainder) ProtoMessage() {}
+
+func (x *OperationRemainder) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_log_v1_catalog_operation_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OperationRemainder.ProtoReflect.Descriptor instead.
+func (*OperationRemainder) Descriptor() ([]byte, []int) {
+	return file_sealane_log_v1_catalog_operation_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *OperationRemainder) GetExample() string {
+	if x != nil {
+		return x.Example
+	}
+	return ""
+}
+
+func (x *OperationRemainder) GetOpen() uint64 {
+	if x != nil {
+		return x.Open
+	}
+	return 0
+}
+
+func (x *OperationRemainder) GetMoreToErase() bool {
+	if x != nil {
+		return x.MoreToErase
+	}
+	return false
+}
+
 // What was found at one replica.
 type ReplicaResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1373,7 +1446,7 @@ type ReplicaResult struct {
 
 func (x *ReplicaResult) Reset() {
 	*x = ReplicaResult{}
-	mi := &file_sealane_log_v1_catalog_operation_proto_msgTypes[6]
+	mi := &file_sealane_log_v1_catalog_operation_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1385,7 +1458,7 @@ func (x *ReplicaResult) String() string {
 func (*ReplicaResult) ProtoMessage() {}
 
 func (x *ReplicaResult) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_operation_proto_msgTypes[6]
+	mi := &file_sealane_log_v1_catalog_operation_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1398,7 +1471,7 @@ func (x *ReplicaResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaResult.ProtoReflect.Descriptor instead.
 func (*ReplicaResult) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_operation_proto_rawDescGZIP(), []int{6}
+	return file_sealane_log_v1_catalog_operation_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReplicaResult) GetReplica() string {
@@ -1437,7 +1510,7 @@ type AdvanceOperation struct {
 
 func (x *AdvanceOperation) Reset() {
 	*x = AdvanceOperation{}
-	mi := &file_sealane_log_v1_catalog_operation_proto_msgTypes[7]
+	mi := &file_sealane_log_v1_catalog_operation_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1449,7 +1522,7 @@ func (x *AdvanceOperation) String() string {
 func (*AdvanceOperation) ProtoMessage() {}
 
 func (x *AdvanceOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_operation_proto_msgTypes[7]
+	mi := &file_sealane_log_v1_catalog_operation_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1462,7 +1535,7 @@ func (x *AdvanceOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceOperation.ProtoReflect.Descriptor instead.
 func (*AdvanceOperation) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_operation_proto_rawDescGZIP(), []int{7}
+	return file_sealane_log_v1_catalog_operation_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AdvanceOperation) GetId() string {
@@ -1501,7 +1574,7 @@ type RecordTargets struct {
 
 func (x *RecordTargets) Reset() {
 	*x = RecordTargets{}
-	mi := &file_sealane_log_v1_catalog_operation_proto_msgTypes[8]
+	mi := &file_sealane_log_v1_catalog_operation_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1513,7 +1586,7 @@ func (x *RecordTargets) String() string {
 func (*RecordTargets) ProtoMessage() {}
 
 func (x *RecordTargets) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_operation_proto_msgTypes[8]
+	mi := &file_sealane_log_v1_catalog_operation_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1526,7 +1599,7 @@ func (x *RecordTargets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordTargets.ProtoReflect.Descriptor instead.
 func (*RecordTargets) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_operation_proto_rawDescGZIP(), []int{8}
+	return file_sealane_log_v1_catalog_operation_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RecordTargets) GetId() string {
@@ -1567,7 +1640,7 @@ type FinishOperation struct {
 
 func (x *FinishOperation) Reset() {
 	*x = FinishOperation{}
-	mi := &file_sealane_log_v1_catalog_operation_proto_msgTypes[9]
+	mi := &file_sealane_log_v1_catalog_operation_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1579,7 +1652,7 @@ func (x *FinishOperation) String() string {
 func (*FinishOperation) ProtoMessage() {}
 
 func (x *FinishOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_catalog_operation_proto_msgTypes[9]
+	mi := &file_sealane_log_v1_catalog_operation_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1592,7 +1665,7 @@ func (x *FinishOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishOperation.ProtoReflect.Descriptor instead.
 func (*FinishOperation) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_catalog_operation_proto_rawDescGZIP(), []int{9}
+	return file_sealane_log_v1_catalog_operation_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *FinishOperation) GetId() string {
@@ -1627,7 +1700,7 @@ var File_sealane_log_v1_catalog_operation_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\n" +
-	"&sealane/log/v1/catalog_operation.proto\x12\x0esealane.log.v1\x1a\x1bsealane/log/v1/health.proto\"\xba\x02\n" +
+	"&sealane/log/v1/catalog_operation.proto\x12\x0esealane.log.v1\x1a\x1csealane/log/v1/control.proto\x1a\x1bsealane/log/v1/health.proto\"\xba\x02\n" +
 	"\x11RegisterOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\x121\n" +
@@ -1640,7 +1713,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\bExposure\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06maxlen\x18\x02 \x01(\x04R\x06maxlen\x12\x17\n" +
-	"\amax_age\x18\x03 \x01(\x03R\x06maxAge\"\xf7\a\n" +
+	"\amax_age\x18\x03 \x01(\x03R\x06maxAge\"\x9b\b\n" +
 	"\rOperationWork\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
@@ -1677,8 +1750,8 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x10include_restored\x184 \x01(\bR\x0fincludeRestored\x12\x12\n" +
 	"\x04part\x185 \x01(\bR\x04part\x12\x18\n" +
 	"\aentries\x186 \x01(\fR\aentries\x12\x1b\n" +
-	"\tnext_page\x187 \x01(\tR\bnextPage\x12\x14\n" +
-	"\x05party\x18< \x01(\rR\x05party\"\xe2\x02\n" +
+	"\tnext_page\x187 \x01(\tR\bnextPage\x128\n" +
+	"\aoptions\x18= \x01(\v2\x1e.sealane.log.v1.ControlOptionsR\aoptions\"\xe2\x02\n" +
 	"\x0fOperationFilter\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\rR\x06reason\x12\x1f\n" +
@@ -1713,7 +1786,7 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x05grace\x18\r \x01(\x03R\x05grace\x121\n" +
 	"\x04each\x18\x0e \x01(\v2\x1d.sealane.log.v1.OperationWorkR\x04each\x12\"\n" +
 	"\rdry_run_index\x18\x0f \x01(\x04R\vdryRunIndex\x12\x14\n" +
-	"\x05force\x18\x14 \x01(\bR\x05force\"\xfa\x03\n" +
+	"\x05force\x18\x14 \x01(\bR\x05force\"\xbc\x04\n" +
 	"\x0fOperationTarget\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12:\n" +
 	"\x05state\x18\x02 \x01(\x0e2$.sealane.log.v1.OperationTargetStateR\x05state\x12\x1f\n" +
@@ -1735,7 +1808,12 @@ const file_sealane_log_v1_catalog_operation_proto_rawDesc = "" +
 	"\x04left\x18\x16 \x01(\tR\x04left\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x17 \x01(\x04R\n" +
-	"incomplete\"Y\n" +
+	"incomplete\x12@\n" +
+	"\tremainder\x18\x1e \x01(\v2\".sealane.log.v1.OperationRemainderR\tremainder\"f\n" +
+	"\x12OperationRemainder\x12\x18\n" +
+	"\aexample\x18\x01 \x01(\tR\aexample\x12\x12\n" +
+	"\x04open\x18\x02 \x01(\x04R\x04open\x12\"\n" +
+	"\rmore_to_erase\x18\x03 \x01(\bR\vmoreToErase\"Y\n" +
 	"\rReplicaResult\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12\x16\n" +
 	"\x06result\x18\x02 \x01(\tR\x06result\x12\x16\n" +
@@ -1824,22 +1902,24 @@ func file_sealane_log_v1_catalog_operation_proto_rawDescGZIP() []byte {
 }
 
 var file_sealane_log_v1_catalog_operation_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_sealane_log_v1_catalog_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_sealane_log_v1_catalog_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_sealane_log_v1_catalog_operation_proto_goTypes = []any{
-	(OperationKind)(0),        // 0: sealane.log.v1.OperationKind
-	(OperationTargetState)(0), // 1: sealane.log.v1.OperationTargetState
-	(OperationEnd)(0),         // 2: sealane.log.v1.OperationEnd
-	(*RegisterOperation)(nil), // 3: sealane.log.v1.RegisterOperation
-	(*Exposure)(nil),          // 4: sealane.log.v1.Exposure
-	(*OperationWork)(nil),     // 5: sealane.log.v1.OperationWork
-	(*OperationFilter)(nil),   // 6: sealane.log.v1.OperationFilter
-	(*OperationParams)(nil),   // 7: sealane.log.v1.OperationParams
-	(*OperationTarget)(nil),   // 8: sealane.log.v1.OperationTarget
-	(*ReplicaResult)(nil),     // 9: sealane.log.v1.ReplicaResult
-	(*AdvanceOperation)(nil),  // 10: sealane.log.v1.AdvanceOperation
-	(*RecordTargets)(nil),     // 11: sealane.log.v1.RecordTargets
-	(*FinishOperation)(nil),   // 12: sealane.log.v1.FinishOperation
-	(*Missed)(nil),            // 13: sealane.log.v1.Missed
+	(OperationKind)(0),         // 0: sealane.log.v1.OperationKind
+	(OperationTargetState)(0),  // 1: sealane.log.v1.OperationTargetState
+	(OperationEnd)(0),          // 2: sealane.log.v1.OperationEnd
+	(*RegisterOperation)(nil),  // 3: sealane.log.v1.RegisterOperation
+	(*Exposure)(nil),           // 4: sealane.log.v1.Exposure
+	(*OperationWork)(nil),      // 5: sealane.log.v1.OperationWork
+	(*OperationFilter)(nil),    // 6: sealane.log.v1.OperationFilter
+	(*OperationParams)(nil),    // 7: sealane.log.v1.OperationParams
+	(*OperationTarget)(nil),    // 8: sealane.log.v1.OperationTarget
+	(*OperationRemainder)(nil), // 9: sealane.log.v1.OperationRemainder
+	(*ReplicaResult)(nil),      // 10: sealane.log.v1.ReplicaResult
+	(*AdvanceOperation)(nil),   // 11: sealane.log.v1.AdvanceOperation
+	(*RecordTargets)(nil),      // 12: sealane.log.v1.RecordTargets
+	(*FinishOperation)(nil),    // 13: sealane.log.v1.FinishOperation
+	(*Missed)(nil),             // 14: sealane.log.v1.Missed
+	(*ControlOptions)(nil),     // 15: sealane.log.v1.ControlOptions
 }
 var file_sealane_log_v1_catalog_operation_proto_depIdxs = []int32{
 	0,  // 0: sealane.log.v1.RegisterOperation.kind:type_name -> sealane.log.v1.OperationKind
@@ -1847,18 +1927,20 @@ var file_sealane_log_v1_catalog_operation_proto_depIdxs = []int32{
 	5,  // 2: sealane.log.v1.RegisterOperation.work:type_name -> sealane.log.v1.OperationWork
 	4,  // 3: sealane.log.v1.RegisterOperation.accepted:type_name -> sealane.log.v1.Exposure
 	6,  // 4: sealane.log.v1.OperationWork.filter:type_name -> sealane.log.v1.OperationFilter
-	13, // 5: sealane.log.v1.OperationWork.missed:type_name -> sealane.log.v1.Missed
-	5,  // 6: sealane.log.v1.OperationParams.each:type_name -> sealane.log.v1.OperationWork
-	1,  // 7: sealane.log.v1.OperationTarget.state:type_name -> sealane.log.v1.OperationTargetState
-	9,  // 8: sealane.log.v1.OperationTarget.replicas:type_name -> sealane.log.v1.ReplicaResult
-	8,  // 9: sealane.log.v1.AdvanceOperation.target:type_name -> sealane.log.v1.OperationTarget
-	8,  // 10: sealane.log.v1.RecordTargets.targets:type_name -> sealane.log.v1.OperationTarget
-	2,  // 11: sealane.log.v1.FinishOperation.state:type_name -> sealane.log.v1.OperationEnd
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	14, // 5: sealane.log.v1.OperationWork.missed:type_name -> sealane.log.v1.Missed
+	15, // 6: sealane.log.v1.OperationWork.options:type_name -> sealane.log.v1.ControlOptions
+	5,  // 7: sealane.log.v1.OperationParams.each:type_name -> sealane.log.v1.OperationWork
+	1,  // 8: sealane.log.v1.OperationTarget.state:type_name -> sealane.log.v1.OperationTargetState
+	10, // 9: sealane.log.v1.OperationTarget.replicas:type_name -> sealane.log.v1.ReplicaResult
+	9,  // 10: sealane.log.v1.OperationTarget.remainder:type_name -> sealane.log.v1.OperationRemainder
+	8,  // 11: sealane.log.v1.AdvanceOperation.target:type_name -> sealane.log.v1.OperationTarget
+	8,  // 12: sealane.log.v1.RecordTargets.targets:type_name -> sealane.log.v1.OperationTarget
+	2,  // 13: sealane.log.v1.FinishOperation.state:type_name -> sealane.log.v1.OperationEnd
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_catalog_operation_proto_init() }
@@ -1866,6 +1948,7 @@ func file_sealane_log_v1_catalog_operation_proto_init() {
 	if File_sealane_log_v1_catalog_operation_proto != nil {
 		return
 	}
+	file_sealane_log_v1_control_proto_init()
 	file_sealane_log_v1_health_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1873,7 +1956,7 @@ func file_sealane_log_v1_catalog_operation_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_log_v1_catalog_operation_proto_rawDesc), len(file_sealane_log_v1_catalog_operation_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -237,8 +237,8 @@ type ControlStep struct {
 	IncludeRestored bool `protobuf:"varint,52,opt,name=include_restored,json=includeRestored,proto3" json:"include_restored,omitempty"`
 	// Erase without a stream in the selection: the entries, as command.PackEntries writes them. From apply version 14.
 	Entries []byte `protobuf:"bytes,53,opt,name=entries,proto3" json:"entries,omitempty"`
-	// Whose side the actor is on, as a record.Party. From apply version 15.
-	Party         uint32 `protobuf:"varint,60,opt,name=party,proto3" json:"party,omitempty"`
+	// From apply version 15.
+	Options       *ControlOptions `protobuf:"bytes,61,opt,name=options,proto3" json:"options,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -448,7 +448,54 @@ func (x *ControlStep) GetEntries() []byte {
 	return nil
 }
 
-func (x *ControlStep) GetParty() uint32 {
+func (x *ControlStep) GetOptions() *ControlOptions {
+	if x != nil {
+		return x.Options
+	}
+	return nil
+}
+
+// What an operation hands to each of its steps unchanged, as in command.Options. The options of apply version 14 are
+// fields of ControlStep and of OperationWork instead.
+type ControlOptions struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Whose side the actor is on, as a record.Party.
+	Party         uint32 `protobuf:"varint,1,opt,name=party,proto3" json:"party,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ControlOptions) Reset() {
+	*x = ControlOptions{}
+	mi := &file_sealane_log_v1_control_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ControlOptions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ControlOptions) ProtoMessage() {}
+
+func (x *ControlOptions) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_log_v1_control_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ControlOptions.ProtoReflect.Descriptor instead.
+func (*ControlOptions) Descriptor() ([]byte, []int) {
+	return file_sealane_log_v1_control_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ControlOptions) GetParty() uint32 {
 	if x != nil {
 		return x.Party
 	}
@@ -470,7 +517,7 @@ type EntryToErase struct {
 
 func (x *EntryToErase) Reset() {
 	*x = EntryToErase{}
-	mi := &file_sealane_log_v1_control_proto_msgTypes[1]
+	mi := &file_sealane_log_v1_control_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -482,7 +529,7 @@ func (x *EntryToErase) String() string {
 func (*EntryToErase) ProtoMessage() {}
 
 func (x *EntryToErase) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_control_proto_msgTypes[1]
+	mi := &file_sealane_log_v1_control_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -495,7 +542,7 @@ func (x *EntryToErase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryToErase.ProtoReflect.Descriptor instead.
 func (*EntryToErase) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_control_proto_rawDescGZIP(), []int{1}
+	return file_sealane_log_v1_control_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *EntryToErase) GetPartition() uint32 {
@@ -560,7 +607,7 @@ type ControlSelection struct {
 
 func (x *ControlSelection) Reset() {
 	*x = ControlSelection{}
-	mi := &file_sealane_log_v1_control_proto_msgTypes[2]
+	mi := &file_sealane_log_v1_control_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -572,7 +619,7 @@ func (x *ControlSelection) String() string {
 func (*ControlSelection) ProtoMessage() {}
 
 func (x *ControlSelection) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_control_proto_msgTypes[2]
+	mi := &file_sealane_log_v1_control_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -585,7 +632,7 @@ func (x *ControlSelection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlSelection.ProtoReflect.Descriptor instead.
 func (*ControlSelection) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_control_proto_rawDescGZIP(), []int{2}
+	return file_sealane_log_v1_control_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ControlSelection) GetMessages() [][]byte {
@@ -704,7 +751,7 @@ var File_sealane_log_v1_control_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/control.proto\x12\x0esealane.log.v1\x1a\x1bsealane/log/v1/health.proto\x1a\x1csealane/log/v1/message.proto\"\xbf\a\n" +
+	"\x1csealane/log/v1/control.proto\x12\x0esealane.log.v1\x1a\x1bsealane/log/v1/health.proto\x1a\x1csealane/log/v1/message.proto\"\xe3\a\n" +
 	"\vControlStep\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\x12\x14\n" +
@@ -730,11 +777,13 @@ const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\bconfirms\x182 \x01(\tR\bconfirms\x12!\n" +
 	"\finclude_held\x183 \x01(\bR\vincludeHeld\x12)\n" +
 	"\x10include_restored\x184 \x01(\bR\x0fincludeRestored\x12\x18\n" +
-	"\aentries\x185 \x01(\fR\aentries\x12\x14\n" +
-	"\x05party\x18< \x01(\rR\x05partyJ\x04\b\a\x10\bJ\x04\b\b\x10\tJ\x04\b\t\x10\n" +
+	"\aentries\x185 \x01(\fR\aentries\x128\n" +
+	"\aoptions\x18= \x01(\v2\x1e.sealane.log.v1.ControlOptionsR\aoptionsJ\x04\b\a\x10\bJ\x04\b\b\x10\tJ\x04\b\t\x10\n" +
 	"J\x04\b\n" +
 	"\x10\vJ\x04\b\v\x10\fR\vdestinationR\x04slotR\x02idR\n" +
-	"generationR\aattempt\"Y\n" +
+	"generationR\aattempt\"&\n" +
+	"\x0eControlOptions\x12\x14\n" +
+	"\x05party\x18\x01 \x01(\rR\x05party\"Y\n" +
 	"\fEntryToErase\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x13\n" +
@@ -800,28 +849,30 @@ func file_sealane_log_v1_control_proto_rawDescGZIP() []byte {
 }
 
 var file_sealane_log_v1_control_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_sealane_log_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_sealane_log_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_sealane_log_v1_control_proto_goTypes = []any{
 	(ControlAction)(0),       // 0: sealane.log.v1.ControlAction
 	(ResolveVerdict)(0),      // 1: sealane.log.v1.ResolveVerdict
 	(*ControlStep)(nil),      // 2: sealane.log.v1.ControlStep
-	(*EntryToErase)(nil),     // 3: sealane.log.v1.EntryToErase
-	(*ControlSelection)(nil), // 4: sealane.log.v1.ControlSelection
-	(*Missed)(nil),           // 5: sealane.log.v1.Missed
-	(GenerationState)(0),     // 6: sealane.log.v1.GenerationState
+	(*ControlOptions)(nil),   // 3: sealane.log.v1.ControlOptions
+	(*EntryToErase)(nil),     // 4: sealane.log.v1.EntryToErase
+	(*ControlSelection)(nil), // 5: sealane.log.v1.ControlSelection
+	(*Missed)(nil),           // 6: sealane.log.v1.Missed
+	(GenerationState)(0),     // 7: sealane.log.v1.GenerationState
 }
 var file_sealane_log_v1_control_proto_depIdxs = []int32{
 	0, // 0: sealane.log.v1.ControlStep.action:type_name -> sealane.log.v1.ControlAction
 	1, // 1: sealane.log.v1.ControlStep.verdict:type_name -> sealane.log.v1.ResolveVerdict
-	4, // 2: sealane.log.v1.ControlStep.selection:type_name -> sealane.log.v1.ControlSelection
-	3, // 3: sealane.log.v1.ControlStep.erase:type_name -> sealane.log.v1.EntryToErase
-	5, // 4: sealane.log.v1.ControlStep.missed:type_name -> sealane.log.v1.Missed
-	6, // 5: sealane.log.v1.ControlSelection.state:type_name -> sealane.log.v1.GenerationState
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	5, // 2: sealane.log.v1.ControlStep.selection:type_name -> sealane.log.v1.ControlSelection
+	4, // 3: sealane.log.v1.ControlStep.erase:type_name -> sealane.log.v1.EntryToErase
+	6, // 4: sealane.log.v1.ControlStep.missed:type_name -> sealane.log.v1.Missed
+	3, // 5: sealane.log.v1.ControlStep.options:type_name -> sealane.log.v1.ControlOptions
+	7, // 6: sealane.log.v1.ControlSelection.state:type_name -> sealane.log.v1.GenerationState
+	7, // [7:7] is the sub-list for method output_type
+	7, // [7:7] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_control_proto_init() }
@@ -837,7 +888,7 @@ func file_sealane_log_v1_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_log_v1_control_proto_rawDesc), len(file_sealane_log_v1_control_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
