@@ -229,8 +229,9 @@ func ageGraces(st State, m *meta, c *AgeGraces) (Result, error) {
 // too many deletions are open, the namespace waits for a later tick.
 func deleteSuspended(st State, m *meta, n *Namespace, out *Result) error {
 	w := &controlops.Work{Kind: controlops.DeleteNamespace, Destination: n.Name}
-	id := fmt.Sprintf("/delete-%s-%d", n.Name, m.index)
-	r, err := registerOperation(st, m, NewWorkOperation(id, w, n.Grace.Deleted.Actor, n.Grace.Deleted.Reason))
+	deletion := NewWorkOperation("", w, n.Grace.Deleted.Actor, n.Grace.Deleted.Reason)
+	deletion.ID = fmt.Sprintf("/delete-%s-%d", n.Name, m.index)
+	r, err := registerOperation(st, m, deletion)
 	if r.Changed {
 		out.Deleted = append(out.Deleted, n.Name)
 	}

@@ -27,6 +27,7 @@ func OperationOf(o *catalog.Operation) *sealanev1.Operation {
 		CompletedAt:        convert.Timestamp(o.CompletedAt),
 	}
 	switch {
+	case !o.Kind.Known(): // it has no parameters
 	case o.Work != nil:
 		out.Namespace = o.Work.Namespace
 		out.Confirms = convert.PublicOperationID(o.Work.Confirms)
@@ -34,7 +35,7 @@ func OperationOf(o *catalog.Operation) *sealanev1.Operation {
 	case o.Kind.Sweeps():
 		out.Namespace = o.Params.Namespace
 		setWorkParameters(out, o.Params.Each)
-	case o.Kind.Known():
+	default:
 		setClusterParameters(out, o.Kind, &o.Params)
 	}
 	for i := range o.Targets {
