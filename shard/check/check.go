@@ -1,8 +1,10 @@
 package check
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"fmt"
 
 	"github.com/sealane/sealane/internal/rules"
@@ -47,43 +49,39 @@ func run(r record.Reader, x *expectations) ([]string, error) {
 		freed:    map[uint32]uint64{},
 	}
 	// compareLanes comes last, because the steps before it add up the recount.
-	steps := []func() error{
+	steps := []func(){
 		c.noteFreed, c.generations, c.messages, c.leaseRecords, c.openLeases, c.dueIndex, c.deadlineIndex, c.openIndex,
 		c.uncertainIndex, c.terminalIndex, c.deadLetters, c.exports, c.orderIndex, c.dedup, c.keyIndex, c.leftovers,
 		c.replayQueues, c.streams, c.health, c.history, c.pauses, c.compareLanes,
 	}
 	for _, step := range steps {
-		if err := step(); err != nil {
-			_ = c.tickOff() // the mismatches before a malformed record are still worth a report
-			return c.problems, err
-		}
+		step()
 	}
-	return c.problems, c.tickOff()
+	c.fail(c.tickOff()) // the mismatches before a malformed record are still worth a report
+	return c.problems, c.err
 }
 
 // pauses compares the stored pauses with their count. With a count of 0, admissions would ignore them.
-func (c *checker) pauses() error {
-	meta, err := record.ReadMeta(c.r)
-	if err != nil {
-		return err
-	}
-	all, err := record.AllPauses(c.r)
-	if count := meta.Pauses.Count; err == nil && count != uint64(len(all)) {
+func (c *checker) pauses() {
+	count := c.read(record.ReadMeta(c.r)).Pauses.Count
+	all := c.read(record.AllPauses(c.r))
+	if count != uint64(len(all)) {
 		c.report("the shard counts %d pauses, and stores %d", count, len(all))
 	}
-	return err
 }
 
 // maxProblems bounds the report; more would not help with a state this damaged.
 const maxProblems = 1000
 
-// checker is one run of Check. Its methods report a mismatch and go on. They return an error only if the state cannot
-// be read or decoded.
+// checker is one run of Check. Its methods report a mismatch and go on. The first record that cannot be read or
+// decoded ends the run: the checker keeps that error, and from then on neither scans nor reports. So a step may treat
+// what it could not read as missing.
 type checker struct {
 	r        record.Reader
 	now      policy.Time
 	version  rules.Version
 	problems []string
+	err      error
 	lanes    map[record.LaneID]*record.LaneCounts // the recount of each lane
 	tallies  map[record.LaneID]*record.Tally      // the recount of the messages that each lane's tally covers
 
@@ -104,9 +102,28 @@ type laneTarget struct {
 }
 
 func (c *checker) report(format string, args ...any) {
-	if len(c.problems) < maxProblems {
+	if c.err == nil && len(c.problems) < maxProblems {
 		c.problems = append(c.problems, fmt.Sprintf(format, args...))
 	}
+}
+
+// fail ends the run if err is not nil, and reports whether the run has ended.
+func (c *checker) fail(err error) bool {
+	c.err = cmp.Or(c.err, err)
+	return c.err != nil
+}
+
+// read returns the result of a read. If that has failed, it ends the run and returns the zero value.
+func (c *checker) read[T any](v T, err error) (result T) {
+	if c.fail(err) {
+		return result
+	}
+	return v
+}
+
+// unreadable reports whether a read has failed. Unless a damaged record is the reason, that ends the run.
+func (c *checker) unreadable(err error) bool {
+	return errors.Is(err, record.ErrCorrupt) || c.fail(err)
 }
 
 // counts returns a lane's recount so far.
@@ -118,62 +135,86 @@ func (c *checker) counts(l record.LaneID) *record.LaneCounts {
 }
 
 // lane returns a lane's record, which is empty if there is none. It keeps the record for the lane's other messages.
-func (c *checker) lane(id record.LaneID) (*record.LaneRecord, error) {
+func (c *checker) lane(id record.LaneID) *record.LaneRecord {
 	if c.stored[id] == nil {
-		l, _, err := record.GetLane(c.r, id)
-		if err != nil {
-			return nil, err
-		}
-		c.stored[id] = &l
+		c.stored[id] = cmp.Or(c.findLane(id), &record.LaneRecord{})
 	}
-	return c.stored[id], nil
+	return c.stored[id]
+}
+
+// findLane returns a lane's record, or nil if there is none.
+func (c *checker) findLane(id record.LaneID) *record.LaneRecord {
+	return c.read(record.GetRecord(c.r, record.LaneKey(nil, id), record.DecodeLane))
+}
+
+// exists reports whether a key is stored.
+func (c *checker) exists(key []byte) bool {
+	_, ok, err := c.r.Get(key)
+	return !c.fail(err) && ok
+}
+
+// scan calls fn for every record whose key has a prefix.
+func (c *checker) scan(prefix []byte, fn func(k, v []byte)) {
+	if c.err != nil {
+		return
+	}
+	c.fail(c.r.Scan(prefix, record.PrefixEnd(prefix), false, func(k, v []byte) (bool, error) {
+		fn(k, v)
+		return true, c.err
+	}))
+}
+
+// count counts the keys that have a prefix.
+func (c *checker) count(prefix []byte) (n uint64) {
+	c.scan(prefix, func(_, _ []byte) { n++ })
+	return n
 }
 
 // each calls fn for every record of one kind, and reports records whose format the shard's apply version does not
 // allow.
-func (c *checker) each(kind byte, fn func(k, v []byte) error) error {
-	return c.r.Scan(record.NewKey(kind), record.NewKey(kind+1), false, func(k, v []byte) (bool, error) {
+func (c *checker) each(kind byte, fn func(k, v []byte)) {
+	c.scan(record.NewKey(kind), func(k, v []byte) {
 		if err := txn.CheckFormat(c.version, k, v); err != nil {
 			c.report("%v", err)
 		}
-		return true, fn(k, v)
+		fn(k, v)
+	})
+}
+
+// eachRecord is like each, and decodes the records.
+func (c *checker) eachRecord[T any](kind byte, decode func([]byte) (*T, error), fn func(k []byte, rec *T)) {
+	c.each(kind, func(k, v []byte) {
+		if rec := c.read(decode(v)); rec != nil {
+			fn(k, rec)
+		}
 	})
 }
 
 // countKeys counts the records of one kind.
-func (c *checker) countKeys(kind byte) (n uint64, err error) {
-	err = c.each(kind, func(_, _ []byte) error {
-		n++
-		return nil
-	})
-	return n, err
+func (c *checker) countKeys(kind byte) (n uint64) {
+	c.each(kind, func(_, _ []byte) { n++ })
+	return n
 }
 
 // has reports a mismatch unless the presence of a key is as wanted. what and ref describe the key in the report.
-func (c *checker) has(what string, ref record.Ref, key []byte, want bool) error {
-	_, ok, err := c.r.Get(key)
-	if err == nil && ok != want {
+func (c *checker) has(what string, ref record.Ref, key []byte, want bool) {
+	if ok := c.exists(key); ok != want {
 		c.report("%s-%d: %s entry present=%v, want %v", ref.ID, ref.Generation, what, ok, want)
 	}
-	return err
 }
 
 // indexed reports a mismatch unless an index has a key. The index is sorted differently from the caller's scan, so the
 // look-up is deferred; see expect.go.
-func (c *checker) indexed(what string, ref record.Ref, key []byte) error {
-	return c.expect(keyExists(key), func() error { return c.has(what, ref, key, true) })
+func (c *checker) indexed(what string, ref record.Ref, key []byte) {
+	c.expect(keyExists(key), func() { c.has(what, ref, key, true) })
 }
 
 // explained reports an index entry unless the generation that it names exists and fits the entry.
-func (c *checker) explained(what string, ref record.Ref, fits func(g *record.Generation) bool) error {
-	g, err := query.LoadGeneration(c.r, nil, ref.ID.Local(), ref.Generation)
-	if err != nil {
-		return err
-	}
+func (c *checker) explained(what string, ref record.Ref, fits func(g *record.Generation) bool) {
+	g := c.read(query.GetGeneration(c.r, ref))
 	if g == nil || !fits(g) {
 		c.report("%s-%d: %s entry without a record that explains it", ref.ID, ref.Generation, what)
 	}
-	return nil
 }
 
 // Digest hashes the whole state in key order. Two replicas at the same applied index have the same digest.

@@ -58,20 +58,20 @@ func (x *expectations) mustLookUp(f fact) bool {
 }
 
 // expect defers lookUp, which the second run calls if no scan confirms f. lookUp must report nothing if f holds.
-func (c *checker) expect(f fact, lookUp func() error) error {
+func (c *checker) expect(f fact, lookUp func()) {
 	x := c.expected
 	if x.mustLookUp(f) {
-		return lookUp()
+		lookUp()
+		return
 	}
 	if x.secondRun {
-		return nil
+		return
 	}
 	x.kinds[f.kind] = true
 	x.waiting = append(x.waiting, f.fingerprint)
-	if len(x.waiting) < x.limit {
-		return nil
+	if len(x.waiting) >= x.limit {
+		c.fail(c.tickOff())
 	}
-	return c.tickOff()
 }
 
 // tickOff scans for all waiting facts, and remembers those that it does not find for the second run.

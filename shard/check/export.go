@@ -7,36 +7,21 @@ import (
 
 // exports recounts the lanes that dead letters are exported through, and looks for the entries that each export must
 // and must not have.
-func (c *checker) exports() error {
-	err := c.each(record.KeyExport, func(_, v []byte) error {
-		x, err := record.DecodeExport(v)
-		if err != nil {
-			return err
-		}
-		return c.export(x)
-	})
-	if err != nil {
-		return err
-	}
-	return c.each(record.KeyExportBody, func(k, _ []byte) error {
+func (c *checker) exports() {
+	c.eachRecord(record.KeyExport, record.DecodeExport, c.export)
+	c.each(record.KeyExportBody, func(k, _ []byte) {
 		if len(k) != 1+16+4 {
 			c.report("body of an export with a key of %d bytes", len(k))
-			return nil
+			return
 		}
-		b, ok, err := c.r.Get(append(record.NewKey(record.KeyExport), k[1:]...))
-		if err != nil {
-			return err
-		}
-		if !ok {
+		exportKey := append(record.NewKey(record.KeyExport), k[1:]...)
+		if c.read(record.GetRecord(c.r, exportKey, record.DecodeExport)) == nil {
 			c.report("body %x of an export that is not there", k[1:])
-			return nil
 		}
-		_, err = record.DecodeExport(b)
-		return err
 	})
 }
 
-func (c *checker) export(x *record.Export) error {
+func (c *checker) export(_ []byte, x *record.Export) {
 	ref := record.Ref{ID: x.ID, Generation: x.Generation}
 	id := x.ID.Local()
 	n := c.counts(x.Lane)
@@ -63,29 +48,22 @@ func (c *checker) export(x *record.Export) error {
 		c.report("%s-%d: export keeps not the first and the last of its %d attempts", x.ID, x.Generation, x.Attempts)
 	}
 	if x.Waiting {
-		if err := c.has("export due", ref, record.ExportDueKey(x), true); err != nil {
-			return err
-		}
+		c.has("export due", ref, record.ExportDueKey(x), true)
 	}
 	if x.Last != nil {
 		key := record.OpenExportKey(id, x.Generation, x.Last.Number)
-		if err := c.has("open export", ref, key, x.InFlight()); err != nil {
-			return err
-		}
+		c.has("open export", ref, key, x.InFlight())
 	}
-	if err := c.has("export body", ref, record.ExportBodyKey(id, x.Generation), held); err != nil {
-		return err
-	}
-	return c.explained("export", ref, func(g *record.Generation) bool {
+	c.has("export body", ref, record.ExportBodyKey(id, x.Generation), held)
+	c.explained("export", ref, func(g *record.Generation) bool {
 		return record.IsFailure(g.State) && g.Lane == x.Source
 	})
 }
 
 // exportExplains reports an index entry unless the export that it names exists and fits the entry.
-func (c *checker) exportExplains(what string, ref record.Ref, fits func(x *record.Export) bool) error {
-	x, err := record.GetExport(c.r, ref)
-	if err == nil && (x == nil || !fits(x)) {
+func (c *checker) exportExplains(what string, ref record.Ref, fits func(x *record.Export) bool) {
+	x := c.read(record.GetExport(c.r, ref))
+	if x == nil || !fits(x) {
 		c.report("%s-%d: %s entry without an export that explains it", ref.ID, ref.Generation, what)
 	}
-	return err
 }

@@ -11,34 +11,23 @@ import (
 )
 
 // generations walks every generation, recounts its attempts, and looks for the index entries it must and must not have.
-func (c *checker) generations() error {
-	return c.each(record.KeyGeneration, func(k, v []byte) error {
-		g, err := record.DecodeGeneration(v)
-		if err != nil {
-			return err
-		}
+func (c *checker) generations() {
+	c.eachRecord(record.KeyGeneration, record.DecodeGeneration, func(k []byte, g *record.Generation) {
 		if len(k) != 1+16+4 {
-			return fmt.Errorf("%w: generation key of %d bytes", record.ErrCorrupt, len(k))
+			c.fail(fmt.Errorf("%w: generation key of %d bytes", record.ErrCorrupt, len(k)))
+			return
 		}
-		var local record.LocalID
-		copy(local[:], k[1:17])
-		b, ok, err := c.r.Get(record.MessageKey(nil, local))
-		if err != nil {
-			return err
-		}
-		if !ok {
+		local := record.LocalID(k[1:])
+		m := c.read(record.GetRecord(c.r, record.MessageKey(nil, local), record.DecodeMessage))
+		if m == nil {
 			c.report("generation %x-%d has no message", local, g.Number)
-			return nil
+			return
 		}
-		m, err := record.DecodeMessage(b)
-		if err != nil {
-			return err
-		}
-		return c.generation(m, g)
+		c.generation(m, g)
 	})
 }
 
-func (c *checker) generation(m *record.Message, g *record.Generation) error {
+func (c *checker) generation(m *record.Message, g *record.Generation) {
 	ref := record.Ref{ID: m.ID, Generation: g.Number}
 	n := c.counts(g.Lane)
 	message.CountIn(n, g.State)
@@ -50,20 +39,14 @@ func (c *checker) generation(m *record.Message, g *record.Generation) error {
 			c.report("%s-%d is %s but generation %d is current", m.ID, g.Number, g.State, m.Current)
 		}
 	}
-	if err := c.pinnedVersion(m, g); err != nil {
-		return err
-	}
-	if err := c.attempts(ref, g, n); err != nil {
-		return err
-	}
+	c.pinnedVersion(m, g)
+	c.attempts(ref, g, n)
 	id := m.ID.Local()
 	if g.Work != record.WorkNone && g.State.Terminal() {
 		c.report("%s-%d is %s and has work", m.ID, g.Number, g.State)
 	}
 	if message.IsWaiting(g) {
-		if err := c.indexed("due", ref, record.DueKey(nil, g, id)); err != nil {
-			return err
-		}
+		c.indexed("due", ref, record.DueKey(nil, g, id))
 	}
 	// A waiting generation may lack an armed deadline only if the deadline has passed.
 	waits := !g.State.Terminal() && g.OpenInFlight == 0 && g.HasDeadline()
@@ -72,36 +55,27 @@ func (c *checker) generation(m *record.Message, g *record.Generation) error {
 			m.ID, g.Number, g.State, g.OpenInFlight, g.DeadlineArmed)
 	}
 	armed := g.DeadlineArmed || query.OpenAttemptOf(g) != nil && g.Newest.Deadline == g.Deadline
-	if err := c.has("deadline", ref, record.DeadlineKey(nil, g.Deadline, id, g.Number), armed); err != nil {
-		return err
-	}
+	c.has("deadline", ref, record.DeadlineKey(nil, g.Deadline, id, g.Number), armed)
 	if g.Ordered {
-		if err := c.has("order", ref, record.OrderKey(m, g), !g.State.Terminal()); err != nil {
-			return err
-		}
+		c.has("order", ref, record.OrderKey(m, g), !g.State.Terminal())
 	}
 	if g.State.Terminal() {
-		if err := c.indexed("terminal", ref, record.TerminalKey(nil, g, id)); err != nil {
-			return err
-		}
+		c.indexed("terminal", ref, record.TerminalKey(nil, g, id))
 	}
-	return c.failed(m, g, n)
+	c.failed(m, g, n)
 }
 
 // attempts recounts a generation's attempts, compares them with its counters and its state, and looks for their index
 // entries.
-func (c *checker) attempts(ref record.Ref, g *record.Generation, n *record.LaneCounts) error {
+func (c *checker) attempts(ref record.Ref, g *record.Generation, n *record.LaneCounts) {
 	var stored, unknown, open, excused uint32
 	id := ref.ID.Local()
 	kept, err := message.KeptAttempts(c.r, ref.ID, g)
-	if err != nil {
-		return err
+	if c.fail(err) {
+		return
 	}
 	for number := range kept {
-		a, err := record.LoadAttempt(c.r, nil, id, g, number)
-		if err != nil {
-			return err
-		}
+		a := c.read(record.LoadAttempt(c.r, nil, id, g, number))
 		if a == nil {
 			c.report("%s-%d: attempt %d of %d is missing", ref.ID, g.Number, number, g.Attempts)
 			break // the count itself may be damaged; the recount below reports that
@@ -119,15 +93,11 @@ func (c *checker) attempts(ref record.Ref, g *record.Generation, n *record.LaneC
 			excused++
 		}
 		if a.Lease == nil || !a.Settled { // a later deadline may have the key of a settled lease
-			if err := c.has("open attempt", ref, message.OpenKeyOf(a, nil, ref), !a.Settled); err != nil {
-				return err
-			}
+			c.has("open attempt", ref, message.OpenKeyOf(a, nil, ref), !a.Settled)
 		}
 		if a.Settled {
 			key := record.UncertainKey(a.OutcomeAt, id, g.Number, number)
-			if err := c.has("uncertain", ref, key, isUnknown && !g.State.Terminal()); err != nil {
-				return err
-			}
+			c.has("uncertain", ref, key, isUnknown && !g.State.Terminal())
 		}
 	}
 	n.OpenAttempts += uint64(open)
@@ -139,9 +109,7 @@ func (c *checker) attempts(ref record.Ref, g *record.Generation, n *record.LaneC
 		c.report("%s-%d: stores %d attempts and counts %d throttled ones, but %d were admitted",
 			ref.ID, g.Number, stored, omitted, g.Attempts)
 	}
-	if err := c.boundedLedger(ref, g, excused); err != nil {
-		return err
-	}
+	c.boundedLedger(ref, g, excused)
 	if want := stateOf(g); !g.State.Terminal() && g.State != want {
 		c.report("%s-%d: is %s, its attempts say %s", ref.ID, g.Number, g.State, want)
 	}
@@ -149,10 +117,8 @@ func (c *checker) attempts(ref record.Ref, g *record.Generation, n *record.LaneC
 		c.report("%s-%d: the record does not hold attempt %d", ref.ID, g.Number, g.Attempts)
 	}
 	newest := record.AttemptKey(nil, id, g.Number, g.Attempts)
-	if err := c.has("record of the newest attempt", ref, newest, false); err != nil {
-		return err
-	}
-	return c.has("attempt past the last", ref, record.AttemptKey(nil, id, g.Number, g.Attempts+1), false)
+	c.has("record of the newest attempt", ref, newest, false)
+	c.has("attempt past the last", ref, record.AttemptKey(nil, id, g.Number, g.Attempts+1), false)
 }
 
 // stateOf returns the state that a pending generation must have, given its attempts.
@@ -170,25 +136,25 @@ func stateOf(g *record.Generation) record.GenerationState {
 
 // boundedLedger compares a generation with the recount of its excused UNKNOWN attempts, and checks that the last
 // attempt that it omits is gone.
-func (c *checker) boundedLedger(ref record.Ref, g *record.Generation, excused uint32) error {
+func (c *checker) boundedLedger(ref record.Ref, g *record.Generation, excused uint32) {
 	if excused != g.Failures.Excused {
 		c.report("%s-%d: counts %d unknown attempts that used no retry; recount %d",
 			ref.ID, g.Number, g.Failures.Excused, excused)
 	}
 	if g.Failures.Omitted == 0 {
-		return nil
+		return
 	}
 	lastOmitted := query.ExportFirst + g.Failures.Omitted
-	return c.has("omitted attempt", ref, record.AttemptKey(nil, ref.ID.Local(), g.Number, lastOmitted), false)
+	c.has("omitted attempt", ref, record.AttemptKey(nil, ref.ID.Local(), g.Number, lastOmitted), false)
 }
 
 // pinnedVersion checks that cleanup has not removed the version that a generation is pinned to.
-func (c *checker) pinnedVersion(m *record.Message, g *record.Generation) error {
+func (c *checker) pinnedVersion(m *record.Message, g *record.Generation) {
 	name := txn.DestinationName{Namespace: m.Namespace, Name: m.Destination, Version: g.DestinationVersion}
 	if name == c.pinned {
-		return nil
+		return
 	}
 	c.pinned = name
 	ref := record.Ref{ID: m.ID, Generation: g.Number}
-	return c.has("pinned version", ref, record.DestinationKey(name.Namespace, name.Name, name.Version), true)
+	c.has("pinned version", ref, record.DestinationKey(name.Namespace, name.Name, name.Version), true)
 }

@@ -11,12 +11,8 @@ import (
 )
 
 // compareLanes compares the recount with each lane's counters.
-func (c *checker) compareLanes() error {
-	err := c.each(record.KeyLane, func(_, v []byte) error {
-		l, err := record.DecodeLane(v)
-		if err != nil {
-			return err
-		}
+func (c *checker) compareLanes() {
+	c.eachRecord(record.KeyLane, record.DecodeLane, func(_ []byte, l *record.LaneRecord) {
 		want := c.counts(l.ID)
 		if l.Counts != *want {
 			c.report("lane %d (%s/%s slot %d): counts %+v, recount %+v", l.ID, l.Namespace, l.Destination, l.Slot,
@@ -32,26 +28,15 @@ func (c *checker) compareLanes() error {
 		}
 		c.targets(l, want)
 		delete(c.lanes, l.ID)
-		return c.has("lane name", record.Ref{}, record.LaneNameKey(l.Namespace, l.Destination, l.Slot), true)
+		c.has("lane name", record.Ref{}, record.LaneNameKey(l.Namespace, l.Destination, l.Slot), true)
 	})
-	if err != nil {
-		return err
-	}
-	err = c.each(record.KeyLaneByName, func(k, v []byte) error {
-		d := record.OpenRecord("lane name", v)
-		id := record.LaneID(d.U32())
-		if err := d.Finish(); err != nil {
-			return err
-		}
-		l, ok, err := record.GetLane(c.r, id)
-		if err == nil && (!ok || string(record.LaneNameKey(l.Namespace, l.Destination, l.Slot)) != string(k)) {
+	c.each(record.KeyLaneByName, func(k, v []byte) {
+		id := c.read(record.LaneOfName(k, v))
+		l := c.findLane(id)
+		if l == nil || string(record.LaneNameKey(l.Namespace, l.Destination, l.Slot)) != string(k) {
 			c.report("lane name %x names lane %d, which is not there or is called otherwise", k, id)
 		}
-		return err
 	})
-	if err != nil {
-		return err
-	}
 	// The recounts that are left belong to lanes without a record.
 	left := make([]record.LaneID, 0, len(c.lanes))
 	for id := range c.lanes { //nolint:maprange // sorted below
@@ -63,7 +48,6 @@ func (c *checker) compareLanes() error {
 			c.report("lane %d has generations but no record", id)
 		}
 	}
-	return nil
 }
 
 // targets checks that a lane has every target that is in use, and that the counted uses are right.
@@ -86,44 +70,32 @@ func (c *checker) targets(l *record.LaneRecord, recount *record.LaneCounts) {
 
 // health checks that the index of health timers lists exactly the lanes that have a timer, that a disabled lane is
 // paused, and that each lane's queues of notifications are bounded.
-func (c *checker) health() error {
-	err := c.each(record.KeyHealthDue, func(k, _ []byte) error {
+func (c *checker) health() {
+	c.each(record.KeyHealthDue, func(k, _ []byte) {
 		if len(k) != 1+8+4 {
-			return fmt.Errorf("%w: health key of %d bytes", record.ErrCorrupt, len(k))
+			c.fail(fmt.Errorf("%w: health key of %d bytes", record.ErrCorrupt, len(k)))
+			return
 		}
 		id := record.Uint32At(k[9:])
-		l, _, err := record.GetLane(c.r, record.LaneID(id))
-		if err != nil {
-			return err
-		}
-		if l.HealthDue != record.TimeFromOrdered(record.Uint64At(k[1:])) {
+		if c.lane(record.LaneID(id)).HealthDue != record.TimeFromOrdered(record.Uint64At(k[1:])) {
 			c.report("lane %d: has a health timer that its record does not name", id)
 		}
-		return nil
 	})
-	if err != nil {
-		return err
-	}
-	return c.r.Scan(record.NewKey(record.KeyLane), record.NewKey(record.KeyLane+1), false,
-		func(_, v []byte) (bool, error) {
-			l, err := record.DecodeLane(v)
-			if err != nil {
-				return false, err
-			}
-			_, listed, err := c.r.Get(record.HealthDueKey(l.HealthDue, l.ID))
-			if err != nil {
-				return false, err
-			}
-			if l.HealthDue != message.NextHealthDue(l) || listed != (l.HealthDue != 0) {
-				c.report("lane %d: its health timer is wrong or missing", l.ID)
-			}
-			if l.Disabled() && l.Gate != lane.GatePaused {
-				c.report("lane %d: is disabled and %s", l.ID, l.Gate)
-			}
-			tooLong := func(b record.Outbox) bool { return len(b.Queue) > record.MaxQueuedNotifications }
-			if l.Notices != nil && slices.ContainsFunc(l.Notices.Boxes[:], tooLong) {
-				c.report("lane %d: owes more than %d notifications", l.ID, record.MaxQueuedNotifications)
-			}
-			return true, nil
-		})
+	c.scan(record.NewKey(record.KeyLane), func(_, v []byte) {
+		l, err := record.DecodeLane(v)
+		if c.fail(err) {
+			return
+		}
+		listed := c.exists(record.HealthDueKey(l.HealthDue, l.ID))
+		if l.HealthDue != message.NextHealthDue(l) || listed != (l.HealthDue != 0) {
+			c.report("lane %d: its health timer is wrong or missing", l.ID)
+		}
+		if l.Disabled() && l.Gate != lane.GatePaused {
+			c.report("lane %d: is disabled and %s", l.ID, l.Gate)
+		}
+		tooLong := func(b record.Outbox) bool { return len(b.Queue) > record.MaxQueuedNotifications }
+		if l.Notices != nil && slices.ContainsFunc(l.Notices.Boxes[:], tooLong) {
+			c.report("lane %d: owes more than %d notifications", l.ID, record.MaxQueuedNotifications)
+		}
+	})
 }

@@ -8,23 +8,21 @@ import (
 
 // orderIndex checks that each ordering key with waiting generations has exactly one head, the first in order unless it
 // was admitted, and that the key's record names it.
-func (c *checker) orderIndex() error {
+func (c *checker) orderIndex() {
 	var q orderQueue
-	err := c.each(record.KeyOrder, func(k, v []byte) error {
+	c.each(record.KeyOrder, func(k, v []byte) {
 		const lead = 1 + 4 + 16 // kind, lane, hash of the ordering key
 		if p := string(k[:min(lead, len(k))]); p != q.prefix {
-			if err := c.queue(&q); err != nil {
-				return err
-			}
+			c.queue(&q)
 			q = orderQueue{prefix: p}
 		}
 		ref, err := record.RefFromIndex(k[min(lead+8+8+4, len(k)):], v)
-		if err != nil {
-			return err
+		if c.fail(err) {
+			return
 		}
 		first := q.waiting == 0
 		q.waiting++
-		return c.explained("order", ref, func(g *record.Generation) bool {
+		c.explained("order", ref, func(g *record.Generation) bool {
 			if g.OrderHead {
 				q.heads++
 				q.head = ref
@@ -35,33 +33,22 @@ func (c *checker) orderIndex() error {
 			return g.Ordered && !g.State.Terminal() && (g.OrderHead || g.Attempts == 0 || demoted)
 		})
 	})
-	if err != nil {
-		return err
-	}
-	if err := c.queue(&q); err != nil {
-		return err
-	}
-	return c.orderHeads()
+	c.queue(&q)
+	c.orderHeads()
 }
 
 // orderHeads checks that the record of each ordering key names its head, or else the ended generation whose mark of an
 // UNKNOWN attempt it keeps.
-func (c *checker) orderHeads() error {
-	return c.each(record.KeyOrderHead, func(_, v []byte) error {
-		h, err := record.DecodeOrderHead(v)
-		if err != nil {
-			return err
-		}
+func (c *checker) orderHeads() {
+	c.eachRecord(record.KeyOrderHead, record.DecodeOrderHead, func(_ []byte, h *record.OrderHead) {
 		keepsMark := func(g *record.Generation) bool {
 			return h.AfterUnknown && g.Ordered &&
 				(message.GivenUp(g) || c.version.Has(rules.OrderMarkSurvivesCancel) && message.PassesMarkOn(g))
 		}
 		if h.CauseState == record.CauseOpen {
-			if err := c.explained("order mark", h.Cause, keepsMark); err != nil {
-				return err
-			}
+			c.explained("order mark", h.Cause, keepsMark)
 		}
-		return c.explained("order head", h.Ref, func(g *record.Generation) bool {
+		c.explained("order head", h.Ref, func(g *record.Generation) bool {
 			return g.OrderHead && !g.State.Terminal() || keepsMark(g)
 		})
 	})
@@ -78,24 +65,18 @@ type orderQueue struct {
 }
 
 // queue compares what was found under one ordering key with the key's record.
-func (c *checker) queue(q *orderQueue) error {
+func (c *checker) queue(q *orderQueue) {
 	if q.prefix == "" {
-		return nil
+		return
 	}
 	if q.heads != 1 || q.outOfTurn {
 		c.report("ordering key %x has %d heads, out of turn=%v", q.prefix[1:], q.heads, q.outOfTurn)
 	}
-	b, ok, err := c.r.Get(append(record.NewKey(record.KeyOrderHead), q.prefix[1:]...))
-	if err != nil {
-		return err
-	}
-	if !ok {
+	key := append(record.NewKey(record.KeyOrderHead), q.prefix[1:]...)
+	h := c.read(record.GetRecord(c.r, key, record.DecodeOrderHead))
+	if h == nil {
 		c.report("ordering key %x has %d waiting and no record of its head", q.prefix[1:], q.waiting)
-		return nil
-	}
-	h, err := record.DecodeOrderHead(b)
-	if err != nil {
-		return err
+		return
 	}
 	if h.Ref != q.head {
 		c.report("ordering key %x: the record names %s-%d, the head is %s-%d",
@@ -104,5 +85,4 @@ func (c *checker) queue(q *orderQueue) error {
 	if h.First && !q.first {
 		c.report("ordering key %x: a message waits before the place from which the next head is sought", q.prefix[1:])
 	}
-	return nil
 }

@@ -2,7 +2,6 @@ package check
 
 import (
 	"bytes"
-	"errors"
 	"slices"
 
 	"github.com/sealane/sealane/internal/stream"
@@ -22,56 +21,44 @@ type streamTotals struct {
 }
 
 // streams recounts each partition, and checks its cursors and the index of messages by entry.
-func (c *checker) streams() error {
+func (c *checker) streams() {
 	var totals streamTotals
 	ids := map[uint32]bool{}
-	err := query.ScanPartitions(c.r, func(p *record.Partition) (bool, error) {
+	c.fail(query.ScanPartitions(c.r, func(p *record.Partition) (bool, error) {
 		if ids[p.ID] {
 			c.report("%v: another partition has its number %d", p.Part, p.ID)
 		}
 		ids[p.ID] = true
-		return true, c.partition(p, &totals)
-	})
-	if err != nil {
-		return err
-	}
-	if _, err := query.PinnedUntil(c.r); err != nil { // a backup's pin can only be checked for being readable
-		return err
-	}
-	if _, err := record.OffsetFloor(c.r); err != nil {
-		return err
-	}
-	for _, step := range []func() error{c.definedParts, c.relayMarks, c.groupLanes, c.consumers, c.byAge} {
-		if err := step(); err != nil {
-			return err
-		}
-	}
-	if err := c.compareTotals(&totals); err != nil {
-		return err
-	}
-	return c.each(record.KeyEntryMessage, c.entryMessage)
+		c.partition(p, &totals)
+		return true, c.err
+	}))
+	c.read(query.PinnedUntil(c.r)) // a backup's pin can only be checked for being readable
+	c.read(record.OffsetFloor(c.r))
+	c.definedParts()
+	c.relayMarks()
+	c.groupLanes()
+	c.consumers()
+	c.byAge()
+	c.compareTotals(&totals)
+	c.each(record.KeyEntryMessage, c.entryMessage)
 }
 
 // entryMessage checks an item of the index of messages by entry.
-func (c *checker) entryMessage(k, v []byte) error {
+func (c *checker) entryMessage(k, v []byte) {
 	id, _ := record.IDFromTail(k[max(len(k)-len(record.LocalID{}), 0):], v) // the look-up reports a malformed item
-	return c.expect(messageHas(k, id), func() error {
+	c.expect(messageHas(k, id), func() {
 		m, err := query.EntryMessage(c.r, k, v)
-		if err != nil && !errors.Is(err, record.ErrCorrupt) {
-			return err
-		}
-		if err != nil || !bytes.Equal(k, record.EntryMessageKey(nil, m)) {
+		if c.unreadable(err) || !bytes.Equal(k, record.EntryMessageKey(nil, m)) {
 			c.report("entry index %x names no message that was made of that entry", k)
 		}
-		return nil
 	})
 }
 
 // partition checks that a partition's entries are consecutive and match its counters, and checks its other records.
-func (c *checker) partition(p *record.Partition, totals *streamTotals) error {
+func (c *checker) partition(p *record.Partition, totals *streamTotals) {
 	last := p.Trimmed
 	var size, labels uint64
-	err := p.ScanEntries(c.r, 0, func(e *record.StreamEntry) (bool, error) {
+	c.fail(p.ScanEntries(c.r, 0, func(e *record.StreamEntry) (bool, error) {
 		if e.Offset != p.Forward(last, 1) {
 			c.report("%v: entry %d is followed by %d", p.Part, last, e.Offset)
 		}
@@ -82,39 +69,32 @@ func (c *checker) partition(p *record.Partition, totals *streamTotals) error {
 		if e.PayloadBytes > record.SmallPayload {
 			totals.payloads++
 		}
-		return true, c.entry(p, e)
-	})
-	if err != nil {
-		return err
-	}
+		c.entry(p, e)
+		return true, c.err
+	}))
 	if last != p.Head || size != p.Bytes || p.Relayed > p.Head {
 		c.report("%v: head %d, relayed %d, %d bytes; recount head %d, %d bytes",
 			p.Part, p.Head, p.Relayed, p.Bytes, last, size)
 	}
-	if err := c.retained(p, totals, labels); err != nil {
-		return err
-	}
-	if err := c.movedPayloads(p, totals); err != nil {
-		return err
-	}
-	if err := c.entryKeys(p, totals); err != nil {
-		return err
-	}
-	return p.ScanCursors(c.r, func(cursor *record.Cursor) (bool, error) {
+	c.retained(p, totals, labels)
+	c.movedPayloads(p, totals)
+	c.entryKeys(p, totals)
+	c.fail(p.ScanCursors(c.r, func(cursor *record.Cursor) (bool, error) {
 		totals.cursors++
 		if keys := p.Endpoints; len(keys) > 0 && cursor.Type == stream.Push &&
 			!slices.Contains(keys, cursor.Key) {
 			c.report("%v: publishes relay for themselves, and would leave out %s", p.Part, cursor.Key)
 		}
-		return true, c.cursor(p, cursor)
-	})
+		c.cursor(p, cursor)
+		return true, c.err
+	}))
 }
 
 // retained recounts the trimmed entries whose records a partition keeps, and adds them to the totals. labels is the
 // sum of LabelBytes over the other entries.
-func (c *checker) retained(p *record.Partition, totals *streamTotals, labels uint64) error {
+func (c *checker) retained(p *record.Partition, totals *streamTotals, labels uint64) {
 	var n, size, newest, listed uint64
-	err := streams.ScanRetained(p, c.r, p.Trimmed, func(e *record.StreamEntry) (bool, error) {
+	c.fail(streams.ScanRetained(p, c.r, p.Trimmed, func(e *record.StreamEntry) (bool, error) {
 		n++
 		size += e.PayloadBytes
 		newest = e.Offset
@@ -124,19 +104,14 @@ func (c *checker) retained(p *record.Partition, totals *streamTotals, labels uin
 			totals.payloads++
 		}
 		e.IdempotencyKey = "" // the trim has removed the key, or listed it for later removal
-		return true, c.entry(p, e)
-	})
-	if err != nil {
-		return err
-	}
-	err = query.ScanRetainedRuns(p, c.r, func(run query.RetainedRun) (bool, error) {
+		c.entry(p, e)
+		return true, c.err
+	}))
+	c.fail(query.ScanRetainedRuns(p, c.r, func(run query.RetainedRun) (bool, error) {
 		totals.runs++
 		listed = run.Last
 		return true, nil
-	})
-	if err != nil {
-		return err
-	}
+	}))
 	if labels != p.LabelBytes {
 		c.report("%v: counts %d bytes of labels; recount %d", p.Part, p.LabelBytes, labels)
 	}
@@ -144,102 +119,85 @@ func (c *checker) retained(p *record.Partition, totals *streamTotals, labels uin
 		c.report("%v: retains %d entries of %d bytes, listed through %d; recount %d, %d, through %d", p.Part,
 			p.Retained, p.RetainedBytes, listed, n, size, newest)
 	}
-	return nil
 }
 
 // entryKeys checks and counts a partition's idempotency keys. Each must go with its entry, or be listed for later
 // removal.
-func (c *checker) entryKeys(p *record.Partition, totals *streamTotals) error {
+func (c *checker) entryKeys(p *record.Partition, totals *streamTotals) {
 	prefix := record.KeyInPartition(p, nil, record.KeyEntryDedup)
-	err := c.r.Scan(prefix, record.PrefixEnd(prefix), false, func(k, v []byte) (bool, error) {
+	c.scan(prefix, func(k, v []byte) {
 		totals.keys++
 		first, err := record.DecodePublished(v)
-		if err != nil {
-			return false, err
+		if c.fail(err) {
+			return
 		}
 		keptKey := record.KeyInPartition(p, nil, record.KeyKeptEntryKey).Time(first.Until).U64(first.Offset)
 		owned := entryHasKey(k, first)
 		if first.Offset <= p.Trimmed || bytes.HasPrefix(k, streams.HiddenKeyPrefix(p)) {
 			owned = keyIsKept(keptKey, k)
 		}
-		return true, c.expect(owned, func() error { return c.keyOwner(p, k, keptKey, first) })
+		c.expect(owned, func() { c.keyOwner(p, k, keptKey, first) })
 	})
-	if err != nil {
-		return err
-	}
-	return query.ScanKeptKeys(p, c.r, policy.MaxTime, func(until policy.Time, _, key []byte) (bool, error) {
+	c.fail(query.ScanKeptKeys(p, c.r, policy.MaxTime, func(until policy.Time, _, key []byte) (bool, error) {
 		totals.keptKeys++
 		if until < c.now || p.Deleted {
 			return true, nil
 		}
-		return true, c.expect(newFact(record.KeyEntryDedup, key), func() error {
-			_, ok, err := c.r.Get(key)
-			if err == nil && !ok {
+		c.expect(newFact(record.KeyEntryDedup, key), func() {
+			if !c.exists(key) {
 				c.report("%v: the idempotency key %x of a trimmed entry is not remembered", p.Part, key)
 			}
-			return err
 		})
-	})
+		return true, c.err
+	}))
 }
 
 // keyOwner checks that an idempotency key is that of its entry, or is listed under keptKey.
-func (c *checker) keyOwner(p *record.Partition, k, keptKey []byte, first *record.Published) error {
+func (c *checker) keyOwner(p *record.Partition, k, keptKey []byte, first *record.Published) {
 	owner, _, err := c.r.Get(keptKey)
-	if err != nil {
-		return err
+	if c.fail(err) {
+		return
 	}
-	e, err := query.StoredEntry(p, c.r, first.Offset)
-	if err != nil {
-		return err
-	}
+	e := c.read(query.StoredEntry(p, c.r, first.Offset))
 	if e != nil && e.KeyUntil == first.Until && streams.EntryFingerprints(e) == first.Fingerprints {
 		owner = streams.EntryDedupKey(p, e)
 	}
 	if !bytes.Equal(owner, k) {
 		c.report("%v: idempotency key %x is not that of entry %d", p.Part, k, first.Offset)
 	}
-	return nil
 }
 
 // entry checks an entry's payload against its hash, and that its idempotency key is remembered until it expires.
-func (c *checker) entry(p *record.Partition, e *record.StreamEntry) error {
-	if err := c.entryPayload(p, e); err != nil {
-		return err
-	}
+func (c *checker) entry(p *record.Partition, e *record.StreamEntry) {
+	c.entryPayload(p, e)
 	if e.IdempotencyKey == "" || e.KeyUntil < c.now || p.Deleted {
-		return nil
+		return
 	}
 	key := streams.EntryDedupKey(p, e)
-	return c.expect(entryDedupNames(key, e.Offset), func() error {
-		first, err := record.GetRecord(c.r, key, record.DecodePublished)
-		if err != nil {
-			return err
-		}
+	c.expect(entryDedupNames(key, e.Offset), func() {
+		first := c.read(record.GetRecord(c.r, key, record.DecodePublished))
 		if first == nil || first.Offset != e.Offset {
 			c.report("%v: the idempotency key of entry %d is not remembered", p.Part, e.Offset)
 		}
-		return nil
 	})
 }
 
 // cursor checks a cursor's position, and the queues and the lane of a group.
-func (c *checker) cursor(p *record.Partition, cursor *record.Cursor) error {
+func (c *checker) cursor(p *record.Partition, cursor *record.Cursor) {
 	at := record.CursorReached(cursor, p)
 	groupBehindTrim := cursor.Type == stream.Group && at < p.Trimmed && !p.Deleted
 	if at > p.Head || groupBehindTrim {
 		c.report("%v: the cursor is at %d, outside %d to %d", cursor.Part, at, p.Trimmed, p.Head)
 	}
 	if cursor.Type != stream.Group {
-		return nil
+		return
 	}
-	if err := c.groupQueues(cursor); err != nil {
-		return err
-	}
-	return c.has("group lane", record.Ref{}, record.GroupLanePrefix(p.Namespace, p.Key).Lane(cursor.Lane), true)
+	c.groupQueues(cursor)
+	c.has("group lane", record.Ref{}, record.GroupLanePrefix(p.Namespace, p.Key).Lane(cursor.Lane), true)
 }
 
 // compareTotals finds the records that belong to no partition.
-func (c *checker) compareTotals(totals *streamTotals) error {
+func (c *checker) compareTotals(totals *streamTotals) {
 	for _, total := range []struct {
 		what string
 		kind byte
@@ -252,17 +210,12 @@ func (c *checker) compareTotals(totals *streamTotals) error {
 		{"entries", record.KeyEntry, totals.entries},
 		{"cursors", record.KeyCursor, totals.cursors},
 	} {
-		have, err := c.countKeys(total.kind)
-		if err != nil {
-			return err
-		}
+		have := c.countKeys(total.kind)
 		if have != total.want {
 			c.report("%d %s are stored, and the partitions have %d", have, total.what, total.want)
 		}
 	}
-	have, err := c.countPayloads()
-	if err == nil && have != totals.payloads {
+	if have := c.countPayloads(); have != totals.payloads {
 		c.report("%d payloads of entries are stored, and the partitions have %d", have, totals.payloads)
 	}
-	return err
 }

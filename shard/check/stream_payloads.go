@@ -2,7 +2,6 @@ package check
 
 import (
 	"crypto/sha256"
-	"errors"
 
 	"github.com/sealane/sealane/shard/record"
 )
@@ -14,42 +13,36 @@ import (
 func payloadsMatch() fact { return newFact(record.KeyEntryPayload) }
 
 // entryPayload checks an entry's payload against its hash, or leaves that to countPayloads.
-func (c *checker) entryPayload(p *record.Partition, e *record.StreamEntry) error {
+func (c *checker) entryPayload(p *record.Partition, e *record.StreamEntry) {
 	if hasSeparatePayload(e) {
 		c.separatePayloads++
 		if !c.expected.mustLookUp(payloadsMatch()) {
-			return nil
+			return
 		}
 	}
-	err := p.LoadPayload(c.r, e)
-	if err != nil && !errors.Is(err, record.ErrCorrupt) {
-		return err
-	}
-	if err != nil || sha256.Sum256(e.Payload) != e.PayloadHash {
+	if c.unreadable(p.LoadPayload(c.r, e)) || sha256.Sum256(e.Payload) != e.PayloadHash {
 		c.report("%v: the payload of entry %d is missing or not what was published", p.Part, e.Offset)
 	}
-	return nil
 }
 
 func hasSeparatePayload(e *record.StreamEntry) bool { return uint64(len(e.Payload)) != e.PayloadBytes }
 
 // countPayloads counts the stored payloads of entries, and compares each with its entry.
-func (c *checker) countPayloads() (stored uint64, err error) {
+func (c *checker) countPayloads() (stored uint64) {
 	var matching uint64
-	err = c.each(record.KeyEntryPayload, func(k, payload []byte) error {
+	c.each(record.KeyEntryPayload, func(k, payload []byte) {
 		stored++
 		entryKey := append([]byte{record.KeyEntry}, k[1:]...)
-		e, err := record.GetRecord(c.r, entryKey, record.DecodeEntry)
+		e := c.read(record.GetRecord(c.r, entryKey, record.DecodeEntry))
 		if e == nil || !hasSeparatePayload(e) {
-			return err // a moved payload has no entry
+			return // a moved payload has no entry
 		}
 		if uint64(len(payload)) == e.PayloadBytes && sha256.Sum256(payload) == e.PayloadHash {
 			matching++
 		}
-		return err
 	})
 	if matching != c.separatePayloads {
 		c.expected.doubt(payloadsMatch().fingerprint)
 	}
-	return stored, err
+	return stored
 }
