@@ -51,7 +51,7 @@ func (s *oneEvent) addBystander() {
 }
 
 func (s *oneEvent) attempt(id record.MessageID, effect policy.SideEffect, disposition policy.Disposition) {
-	m, err := query.LoadMessage(s.State, nil, id)
+	m, err := query.LoadMessage(s.State, id)
 	noError(s.t, err)
 	outcome := record.Outcome{SideEffect: effect, Disposition: disposition, Evidence: record.Evidence{Rule: "TEST"}}
 	s.must(&command.Admit{ID: id, Generation: m.Current, Attempt: 1},

@@ -135,7 +135,7 @@ func TestErasedSubmitLeavesWithItsRetention(t *testing.T) {
 	s.noTraces(c)
 
 	s.Advance(31 * 24 * time.Hour)
-	m, err := query.LoadMessage(s.State, nil, submit.ID)
+	m, err := query.LoadMessage(s.State, submit.ID)
 	noError(t, err)
 	s.must(&command.Trim{Lane: m.Lane, State: record.StateCancelled, Before: s.Now, Max: 10})
 	s.recount()

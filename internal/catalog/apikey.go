@@ -2,12 +2,12 @@ package catalog
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/record"
 )
 
 // Errors of the API key commands.
@@ -165,16 +165,8 @@ func APIKeys(r Reader, namespace, after string, limit int) (out []APIKey, err er
 }
 
 // AllAPIKeys is like APIKeys, but lists the keys of every namespace.
-func AllAPIKeys(r Reader, after string, limit int) (out []APIKey, err error) {
-	err = r.Scan(apiKeyKey(after+"\x00"), []byte{keyAPIKey + 1}, false, func(_, value []byte) (bool, error) {
-		var k APIKey
-		if err := json.Unmarshal(value, &k); err != nil {
-			return false, fmt.Errorf("%w: API key: %w", ErrCorrupt, err)
-		}
-		out = append(out, k)
-		return len(out) < limit, nil
-	})
-	return out, err
+func AllAPIKeys(r Reader, after string, limit int) ([]APIKey, error) {
+	return record.Collect(r, apiKeyKey(after+"\x00"), []byte{keyAPIKey + 1}, limit, decode[APIKey])
 }
 
 func apiKeyKey(id string) []byte { return append([]byte{keyAPIKey}, id...) }

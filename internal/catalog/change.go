@@ -1,10 +1,8 @@
 package catalog
 
 import (
-	"encoding/json"
-	"fmt"
-
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/record"
 )
 
 // When a customer changes an endpoint in the portal, the platform must be notified. The command that changes the
@@ -68,16 +66,8 @@ func recordChange(st State, m *meta, last, v *Version) error {
 }
 
 // Changes returns up to limit Change records that wait to be published, oldest first.
-func Changes(r Reader, limit int) (all []Change, err error) {
-	err = r.Scan([]byte{keyChange}, []byte{keyChange + 1}, false, func(key, b []byte) (bool, error) {
-		var c Change
-		if err := json.Unmarshal(b, &c); err != nil {
-			return false, fmt.Errorf("%w: key %x: %w", ErrCorrupt, key, err)
-		}
-		all = append(all, c)
-		return len(all) < limit, nil
-	})
-	return all, err
+func Changes(r Reader, limit int) ([]Change, error) {
+	return record.Collect(r, []byte{keyChange}, []byte{keyChange + 1}, limit, decode[Change])
 }
 
 func forgetChanges(st State, c *ForgetChanges) (Result, error) {

@@ -8,6 +8,7 @@ import (
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/record"
 )
 
 // Two indexes list the definitions that cleanup must examine, so that a cluster with nothing to clean up pays for only
@@ -144,16 +145,10 @@ type Name struct{ Namespace, Name string }
 
 // scanNames returns the names in up to limit state keys that nameKey built. It starts at the state key from, and stops
 // after the last key with the same first byte.
-func scanNames(r Reader, from []byte, limit int) (names []Name, err error) {
-	err = r.Scan(from, []byte{from[0] + 1}, false, func(k, _ []byte) (bool, error) {
-		n, err := parseName(k[1:])
-		if err != nil {
-			return false, err
-		}
-		names = append(names, n)
-		return len(names) < limit, nil
+func scanNames(r Reader, from []byte, limit int) ([]Name, error) {
+	return record.Collect(r, from, []byte{from[0] + 1}, limit, func(k, _ []byte) (Name, error) {
+		return parseName(k[1:])
 	})
-	return names, err
 }
 
 // parseName reads the namespace and the name with which a state key ends.

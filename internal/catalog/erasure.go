@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/shard/record"
 )
 
 // Erasure removes every record of a deleted definition, so that the name can be used afresh and its versions count from
@@ -107,11 +108,8 @@ func ErasureWaits(r Reader, open []Operation, n Name) (waits bool, err error) {
 		return waits, nil
 	}
 	lower, upper := nameKey(keyNewest, n.Namespace, n.Name+"\x00"), nameKey(keyNewest, n.Namespace, n.Name+"\xff")
-	err = r.Scan(lower, upper, false, func(_, _ []byte) (bool, error) {
-		waits = true
-		return false, nil
-	})
-	return waits, err
+	subscriptions, err := record.CountKeys(r, lower, upper, 1)
+	return subscriptions > 0, err
 }
 
 // stage reports whether the definition is deleted and e.Version is still its newest version, and whether BeginErasure

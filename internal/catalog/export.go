@@ -104,14 +104,10 @@ func Exporter(r Reader, namespace, target string) (string, error) {
 }
 
 // exporters returns the names of the first destinations that export their dead letters to target, up to limit.
-func exporters(r Reader, namespace, target string, limit int) (names []string, err error) {
+func exporters(r Reader, namespace, target string, limit int) ([]string, error) {
 	prefix := exporterKey(namespace, target, "")
 	upper := append(append([]byte(nil), prefix[:len(prefix)-1]...), 1)
-	err = r.Scan(prefix, upper, false, func(k, _ []byte) (bool, error) {
-		names = append(names, string(k[len(prefix):]))
-		return len(names) < limit, nil
-	})
-	return names, err
+	return suffixes(r, prefix, upper, limit)
 }
 
 // Holders returns, in ascending order, the shards in which a version must be installed. These are the shards that hold

@@ -1,6 +1,10 @@
 package catalog
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/sealane/sealane/shard/record"
+)
 
 // API keys can also be listed in a node's principals file. A node cannot edit that file, and an operator edits the
 // files of several nodes one by one. So the control group records which of these keys are revoked. A revocation is
@@ -24,12 +28,8 @@ func FileKeyRevocation(r Reader, id string) (Audit, bool, error) {
 }
 
 // RevokedFileKeys returns the sorted IDs of the revoked API keys from the principals file.
-func RevokedFileKeys(r Reader) (ids []string, err error) {
-	err = r.Scan([]byte{keyRevokedFileKey}, []byte{keyRevokedFileKey + 1}, false, func(key, _ []byte) (bool, error) {
-		ids = append(ids, string(key[1:]))
-		return true, nil
-	})
-	return ids, err
+func RevokedFileKeys(r Reader) ([]string, error) {
+	return suffixes(r, []byte{keyRevokedFileKey}, []byte{keyRevokedFileKey + 1}, record.NoLimit)
 }
 
 func revokeFileKey(st State, m *meta, c *RevokeFileKey) (Result, error) {

@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"bytes"
-
 	"encoding/binary"
 	"fmt"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/record"
 )
 
 // A namespace is deleted by an operation. Registering the operation marks the namespace, which then accepts nothing
@@ -261,15 +261,11 @@ func (o *Operation) endsByItself() bool { return !o.State.Done() && (o.Work == n
 
 // firstKeys returns up to limit state keys that have a prefix. It misses keys in which the byte 0xff follows the
 // prefix.
-func firstKeys(r Reader, prefix []byte, limit int) (keys [][]byte, err error) {
+func firstKeys(r Reader, prefix []byte, limit int) ([][]byte, error) {
 	if limit <= 0 {
 		return nil, nil
 	}
-	err = r.Scan(prefix, append(bytes.Clone(prefix), 0xff), false, func(k, _ []byte) (bool, error) {
-		keys = append(keys, bytes.Clone(k))
-		return len(keys) < limit, nil
-	})
-	return keys, err
+	return record.Keys(r, prefix, append(bytes.Clone(prefix), 0xff), limit)
 }
 
 func clearNamespace(st State, m *meta, c *ClearNamespace) (Result, error) {

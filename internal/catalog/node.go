@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"github.com/sealane/sealane/internal/catalog/bootid"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/record"
 )
 
 // Errors of the commands about nodes.
@@ -193,16 +193,7 @@ func GetNode(r Reader, id string) (Node, bool, error) { return get[Node](r, node
 
 // Nodes reads all nodes in the order of their ids, REMOVED ones included.
 func Nodes(r Reader) ([]Node, error) {
-	var out []Node
-	err := r.Scan([]byte{keyNode}, []byte{keyNode + 1}, false, func(_, b []byte) (bool, error) {
-		var n Node
-		if err := json.Unmarshal(b, &n); err != nil {
-			return false, fmt.Errorf("%w: node: %w", ErrCorrupt, err)
-		}
-		out = append(out, n)
-		return true, nil
-	})
-	return out, err
+	return record.Collect(r, []byte{keyNode}, []byte{keyNode + 1}, record.NoLimit, decode[Node])
 }
 
 func nodeKey(id string) []byte { return append([]byte{keyNode}, id...) }

@@ -1,9 +1,6 @@
 package catalog
 
-import (
-	"bytes"
-	"slices"
-)
+import "slices"
 
 // A shard that has failed, or has no leader, takes no pause. It must not hold up the namespaces that do not use it. So
 // ReachPauses names the shards that are behind, and completes the operations of the other namespaces. Should such a
@@ -62,14 +59,5 @@ func forgetPauseChanges(st State, after, through uint64) error {
 	if after == through {
 		return nil
 	}
-	var keys [][]byte
-	from, to := sequenceKey(keyPauseChange, after+1), sequenceKey(keyPauseChange, through+1)
-	err := st.Scan(from, to, false, func(k, _ []byte) (bool, error) {
-		keys = append(keys, bytes.Clone(k))
-		return true, nil
-	})
-	if err != nil {
-		return err
-	}
-	return deleteKeys(st, keys...)
+	return clearRange(st, sequenceKey(keyPauseChange, after+1), sequenceKey(keyPauseChange, through+1))
 }

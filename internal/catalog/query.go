@@ -10,20 +10,30 @@ import (
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/record"
 )
 
 func get[T any](r Reader, key []byte) (v T, ok bool, err error) {
 	b, ok, err := r.Get(key)
-	if err != nil {
+	if err != nil || !ok {
 		return v, false, err
 	}
-	if !ok {
-		return v, false, nil
-	}
+	v, err = decode[T](key, b)
+	return v, err == nil, err
+}
+
+func decode[T any](key, b []byte) (v T, err error) {
 	if err := json.Unmarshal(b, &v); err != nil {
-		return v, false, fmt.Errorf("%w: key %x: %w", ErrCorrupt, key, err)
+		return v, fmt.Errorf("%w: key %x: %w", ErrCorrupt, key, err)
 	}
-	return v, true, nil
+	return v, nil
+}
+
+// suffixes returns what follows prefix in up to limit keys below upper.
+func suffixes(r Reader, prefix, upper []byte, limit int) ([]string, error) {
+	return record.Collect(r, prefix, upper, limit, func(k, _ []byte) (string, error) {
+		return string(k[len(prefix):]), nil
+	})
 }
 
 func readMeta(r Reader) (meta, error) {

@@ -2,11 +2,12 @@ package catalog
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/sealane/sealane/shard/record"
 )
 
 // Errors of the commands about placement.
@@ -162,16 +163,7 @@ func GetPlacement(r Reader, group uint32) (Placement, bool, error) {
 
 // Placements reads the placements of all groups, sorted by group number, so the control group comes first.
 func Placements(r Reader) ([]Placement, error) {
-	var out []Placement
-	err := r.Scan([]byte{keyPlacement}, []byte{keyPlacement + 1}, false, func(_, b []byte) (bool, error) {
-		var p Placement
-		if err := json.Unmarshal(b, &p); err != nil {
-			return false, fmt.Errorf("%w: placement: %w", ErrCorrupt, err)
-		}
-		out = append(out, p)
-		return true, nil
-	})
-	return out, err
+	return record.Collect(r, []byte{keyPlacement}, []byte{keyPlacement + 1}, record.NoLimit, decode[Placement])
 }
 
 func placementKey(group uint32) []byte {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/record"
 )
 
 // ErrNotPaused means that there is nothing to resume: neither a restore nor an operator has paused the cluster.
@@ -169,17 +170,11 @@ func Restore(st State, e *Entry, c *RestoreCluster) error {
 func clearKind(st State, kind byte) error { return clearRange(st, []byte{kind}, []byte{kind + 1}) }
 
 func clearRange(st State, lower, upper []byte) error {
-	var keys [][]byte
-	err := st.Scan(lower, upper, false, func(k, _ []byte) (bool, error) {
-		keys = append(keys, slices.Clone(k))
-		return true, nil
-	})
-	for _, k := range keys {
-		if err == nil {
-			err = st.Delete(k)
-		}
+	keys, err := record.Keys(st, lower, upper, record.NoLimit)
+	if err != nil {
+		return err
 	}
-	return err
+	return deleteKeys(st, keys...)
 }
 
 // endOperations adapts the stored operations to a restore. It cancels the open operations: the old cluster may have

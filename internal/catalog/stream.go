@@ -154,13 +154,8 @@ func flowsTo(r Reader, namespace, name string) ([]string, error) {
 }
 
 // linked lists up to limit names that read from a target (keyReader) or send to it (keySender).
-func linked(r Reader, kind byte, namespace, target string, limit int) (names []string, err error) {
-	prefix := nameKey(kind, namespace, target+"\x00")
-	err = r.Scan(prefix, nameKey(kind, namespace, target+"\x01"), false, func(k, _ []byte) (bool, error) {
-		names = append(names, string(k[len(prefix):]))
-		return len(names) < limit, nil
-	})
-	return names, err
+func linked(r Reader, kind byte, namespace, target string, limit int) ([]string, error) {
+	return suffixes(r, nameKey(kind, namespace, target+"\x00"), nameKey(kind, namespace, target+"\x01"), limit)
 }
 
 // updateLinks updates the indexes of names and links when the version next follows last.

@@ -87,12 +87,7 @@ func (e *Erasure) readLanes(r record.Reader, left *Remains) error {
 }
 
 func scanLaneNames(r record.Reader, prefix []byte, fn func(record.LaneID) error) error {
-	var ids []record.LaneID
-	err := r.Scan(prefix, record.PrefixEnd(prefix), false, func(_, v []byte) (bool, error) {
-		d := record.OpenRecord("lane name", v)
-		ids = append(ids, record.LaneID(d.U32()))
-		return true, d.Finish()
-	})
+	ids, err := record.Collect(r, prefix, record.PrefixEnd(prefix), record.NoLimit, record.LaneOfName)
 	if err != nil {
 		return err
 	}
@@ -160,14 +155,10 @@ func (e *Erasure) readStream(r record.Reader, left *Remains) (err error) {
 }
 
 // AnyKey reports whether a key begins with one of the prefixes.
-func AnyKey(r record.Reader, prefixes ...[]byte) (found bool, err error) {
+func AnyKey(r record.Reader, prefixes ...[]byte) (bool, error) {
 	for _, prefix := range prefixes {
-		err := r.Scan(prefix, record.PrefixEnd(prefix), false, func(_, _ []byte) (bool, error) {
-			found = true
-			return false, nil
-		})
-		if err != nil || found {
-			return found, err
+		if n, err := record.CountKeys(r, prefix, record.PrefixEnd(prefix), 1); err != nil || n > 0 {
+			return n > 0, err
 		}
 	}
 	return false, nil

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"bytes"
 	"fmt"
 
 	"github.com/sealane/sealane/policy"
@@ -68,17 +69,14 @@ type DeadlineItem struct {
 
 // ScanDeadlines returns up to limit generations whose deadline is at or before upTo, earliest first.
 func ScanDeadlines(r record.Reader, upTo policy.Time, limit int) ([]DeadlineItem, error) {
-	var items []DeadlineItem
 	lower, upper := record.NewKey(record.KeyDeadline), record.NewKey(record.KeyDeadline).Time(upTo.Add(1))
-	err := r.Scan(lower, upper, false, func(k, v []byte) (bool, error) {
+	return record.Collect(r, lower, upper, limit, func(k, v []byte) (DeadlineItem, error) {
 		if len(k) < 9 {
-			return false, fmt.Errorf("%w: deadline key of %d bytes", record.ErrCorrupt, len(k))
+			return DeadlineItem{}, fmt.Errorf("%w: deadline key of %d bytes", record.ErrCorrupt, len(k))
 		}
 		ref, err := record.RefFromIndex(k[9:], v)
-		items = append(items, DeadlineItem{Ref: ref, At: record.TimeFromOrdered(record.Uint64At(k[1:]))})
-		return len(items) < limit, err
+		return DeadlineItem{Ref: ref, At: record.TimeFromOrdered(record.Uint64At(k[1:]))}, err
 	})
-	return items, err
 }
 
 // NextDeadline returns the earliest deadline in the shard, if there is one.
@@ -92,14 +90,8 @@ func NextDeadline(r record.Reader) (at policy.Time, ok bool, err error) {
 
 // ScanOpenAttempts returns up to limit admitted attempts without an outcome, after the cursor.
 func ScanOpenAttempts(r record.Reader, cursor record.OpenCursor, limit int) ([]record.OpenAttempt, error) {
-	var items []record.OpenAttempt
 	lower, upper := KeyFrom(record.NewKey(record.KeyOpenAttempt), cursor), record.NewKey(record.KeyOpenAttempt+1)
-	err := r.Scan(lower, upper, false, func(k, v []byte) (bool, error) {
-		o, err := record.DecodeOpenAttempt(k, v)
-		items = append(items, o)
-		return len(items) < limit, err
-	})
-	return items, err
+	return record.Collect(r, lower, upper, limit, record.DecodeOpenAttempt)
 }
 
 // UncertainItem is one attempt that waits for evidence or a decision.
@@ -114,18 +106,12 @@ type UncertainItem struct {
 
 // ScanUncertain returns up to limit unresolved UNKNOWN attempts after the cursor, oldest first.
 func ScanUncertain(r record.Reader, cursor []byte, limit int) ([]UncertainItem, error) {
-	var items []UncertainItem
 	lower, upper := KeyFrom(record.NewKey(record.KeyUncertain), cursor), record.NewKey(record.KeyUncertain+1)
-	err := r.Scan(lower, upper, false, func(k, v []byte) (bool, error) {
+	return record.Collect(r, lower, upper, limit, func(k, v []byte) (UncertainItem, error) {
 		it, err := decodeUncertain(k, v)
-		if err != nil {
-			return false, err
-		}
-		it.Cursor = append([]byte(nil), k...)
-		items = append(items, it)
-		return len(items) < limit, nil
+		it.Cursor = bytes.Clone(k)
+		return it, err
 	})
-	return items, err
 }
 
 // decodeUncertain decodes an entry of the index of uncertain attempts. It leaves Cursor empty.

@@ -91,7 +91,7 @@ func (d *ExportDelivery) load(r record.Reader, ref record.Ref) error {
 	if !found {
 		return fmt.Errorf("%w: %s-%d is to be exported and has no body", record.ErrCorrupt, ref.ID, ref.Generation)
 	}
-	m, err := LoadMessage(r, nil, ref.ID)
+	m, err := LoadMessage(r, ref.ID)
 	if err != nil {
 		return err
 	}

@@ -50,11 +50,7 @@ func LeasesOf(r record.Reader, ref record.Ref) ([]OpenLease, error) {
 	if ref.Generation == 0 {
 		return openRows(r, ref)
 	}
-	m, err := LoadMessage(r, nil, ref.ID)
-	if err != nil {
-		return nil, err
-	}
-	g, err := GetGeneration(r, ref)
+	m, g, err := Load(r, ref)
 	if err != nil {
 		return nil, err
 	}

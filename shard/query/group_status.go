@@ -140,11 +140,7 @@ func (v *GroupView) oldestOf(r record.Reader, list record.AgeList) (*record.Mess
 }
 
 func loadPending(r record.Reader, ref record.Ref) (*record.Message, *record.Generation, error) {
-	m, err := LoadMessage(r, nil, ref.ID)
-	if err != nil {
-		return nil, nil, err
-	}
-	g, err := GetGeneration(r, ref)
+	m, g, err := Load(r, ref)
 	if err != nil {
 		return nil, nil, err
 	}

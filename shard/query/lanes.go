@@ -16,9 +16,8 @@ func LaneByName(r record.Reader, namespace, destination string, slot uint32) (re
 	if err != nil || !ok {
 		return record.LaneRecord{}, false, err
 	}
-	d := record.OpenRecord("lane name", b)
-	id := record.LaneID(d.U32())
-	if err := d.Finish(); err != nil {
+	id, err := record.LaneOfName(nil, b)
+	if err != nil {
 		return record.LaneRecord{}, false, err
 	}
 	return record.GetLane(r, id)
@@ -37,14 +36,9 @@ func LaneIDs(r record.Reader, namespace, destination string) ([]record.LaneID, e
 // OwnLaneIDs returns the lanes that carry a destination's own messages, by slot, without the lane for exports to it.
 // There are at most MaxControlPage. Those of a stream have its delayed publishes.
 func OwnLaneIDs(r record.Reader, namespace, destination string) ([]record.LaneID, error) {
-	var ids []record.LaneID
 	prefix := record.LaneNamePrefix(namespace, destination)
-	err := r.Scan(prefix, append(prefix, byte(record.ExportSlots>>24)), false, func(_, v []byte) (bool, error) {
-		d := record.OpenRecord("lane name", v)
-		ids = append(ids, record.LaneID(d.U32()))
-		return len(ids) < record.MaxControlPage, d.Finish()
-	})
-	return ids, err
+	upper := append(prefix, byte(record.ExportSlots>>24))
+	return record.Collect(r, prefix, upper, record.MaxControlPage, record.LaneOfName)
 }
 
 // ScanLanes returns up to limit lanes with a number greater than from.
@@ -81,18 +75,12 @@ func ScanLaneNames(
 // LanesOf returns the lanes of one destination, ordered by slot.
 func LanesOf(r record.Reader, namespace, destination string) ([]record.LaneRecord, error) {
 	prefix := record.NewKey(record.KeyLaneByName).Text(namespace).Text(destination)
-	const noLimit = 1<<31 - 1
-	return lanesNamed(r, prefix, record.PrefixEnd(prefix), noLimit)
+	return lanesNamed(r, prefix, record.PrefixEnd(prefix), record.NoLimit)
 }
 
 // lanesNamed reads up to limit lanes that a range of the index of names lists.
 func lanesNamed(r record.Reader, lower, upper []byte, limit int) ([]record.LaneRecord, error) {
-	var ids []record.LaneID
-	err := r.Scan(lower, upper, false, func(_, v []byte) (bool, error) {
-		d := record.OpenRecord("lane name", v)
-		ids = append(ids, record.LaneID(d.U32()))
-		return len(ids) < limit, d.Finish()
-	})
+	ids, err := record.Collect(r, lower, upper, limit, record.LaneOfName)
 	if err != nil {
 		return nil, err
 	}
@@ -126,18 +114,12 @@ func EachLane(r record.Reader, namespace string, fn func(*record.LaneRecord)) er
 func WalkLanes(
 	r record.Reader, namespace string, first record.LaneID, fn func(*record.LaneRecord) (bool, error),
 ) error {
-	var ids []record.LaneID
 	prefix := record.NewKey(record.KeyLaneByName).Text(namespace)
-	err := r.Scan(prefix, record.PrefixEnd(prefix), false, func(_, v []byte) (bool, error) {
-		d := record.OpenRecord("lane name", v)
-		if id := record.LaneID(d.U32()); id >= first {
-			ids = append(ids, id)
-		}
-		return true, d.Finish()
-	})
+	ids, err := record.Collect(r, prefix, record.PrefixEnd(prefix), record.NoLimit, record.LaneOfName)
 	if err != nil {
 		return err
 	}
+	ids = slices.DeleteFunc(ids, func(id record.LaneID) bool { return id < first })
 	slices.Sort(ids)
 	for more := true; more && len(ids) > 0; {
 		n := 1
@@ -179,10 +161,7 @@ func CheckBacklog(l *record.LaneRecord, d *record.Destination, size uint64) *rec
 
 // PendingBytes is how many bytes of payload one lane may hold.
 func PendingBytes(d *record.Destination) uint64 {
-	if d.Limits.MaxPendingBytes == 0 {
-		return record.DefaultLaneBytes
-	}
-	return d.Limits.MaxPendingBytes
+	return cmp.Or(d.Limits.MaxPendingBytes, record.DefaultLaneBytes)
 }
 
 // KeepsNothing reports whether the lane has no message, pending or ended.

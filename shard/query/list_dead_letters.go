@@ -82,11 +82,7 @@ func (f *DeadLetterFilter) matches(r record.Reader, it *ListItem, need needed) (
 }
 
 func (it *ListItem) describe(r record.Reader) error {
-	m, err := LoadMessage(r, nil, it.Ref.ID)
-	if err != nil {
-		return err
-	}
-	g, err := GetGeneration(r, it.Ref)
+	m, g, err := Load(r, it.Ref)
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ func NewestMessages(
 		return MessagePage{}, err
 	}
 	if local := f.holder.Local(); !f.holder.IsZero() && isBelow(local[:], place) {
-		m, err := LoadMessage(r, nil, f.holder)
+		m, err := LoadMessage(r, f.holder)
 		if err != nil {
 			return MessagePage{}, err
 		}
@@ -137,7 +137,7 @@ func EventMessages(
 
 // OneMessage lists a single message, if it is of the namespace and matches.
 func OneMessage(r record.Reader, namespace string, id record.MessageID, filter MessageFilter) (MessagePage, error) {
-	m, err := LoadMessage(r, nil, id)
+	m, err := LoadMessage(r, id)
 	if err != nil || m == nil || m.Namespace != namespace {
 		return MessagePage{}, err
 	}

@@ -151,7 +151,7 @@ func (f *finder) addHolder(start []byte) (err error) {
 	if err != nil || f.holder.IsZero() || len(f.cursor) > 0 {
 		return err
 	}
-	m, err := LoadMessage(f.r, nil, f.holder)
+	m, err := LoadMessage(f.r, f.holder)
 	if err != nil || m == nil || m.Lane != f.lane.ID { // purged, or in another lane of the destination
 		return err
 	}
@@ -196,7 +196,7 @@ func (f *finder) scanIndex(index, lower, upper []byte, fn func(k, v []byte) (boo
 
 // listed loads a message that an index names.
 func (f *finder) listed(id record.MessageID) (*record.Message, error) {
-	m, err := LoadMessage(f.r, nil, id)
+	m, err := LoadMessage(f.r, id)
 	if err == nil && m == nil {
 		err = fmt.Errorf("%w: %s is listed but missing", record.ErrCorrupt, id)
 	}
@@ -240,7 +240,7 @@ func (f *finder) addIfMatching(m *record.Message, place []byte) error {
 	if selected, err := f.selects(m); err != nil || !selected {
 		return err
 	}
-	g, err := LoadGeneration(f.r, nil, m.ID.Local(), m.Current)
+	g, err := LoadGeneration(f.r, m.ID.Local(), m.Current)
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ type GenerationView struct {
 // GetMessage reads a message with all generations and attempts that are kept. A nil view without an error means that
 // there is none.
 func GetMessage(r record.Reader, id record.MessageID, withPayload bool) (*MessageView, error) {
-	m, err := LoadMessage(r, nil, id)
+	m, err := LoadMessage(r, id)
 	if err != nil || m == nil {
 		return nil, err
 	}
@@ -96,9 +96,9 @@ func generationView(r record.Reader, id record.MessageID, g *record.Generation) 
 	return v, err
 }
 
-// LoadMessage reads a message, or derives it from its row; nil if there is none. space is a buffer for the key, or nil.
-func LoadMessage(r record.Reader, space record.KeyBuilder, id record.MessageID) (*record.Message, error) {
-	m, err := record.StoredMessage(r, space, id)
+// LoadMessage reads a message, or derives it from its row; nil if there is none.
+func LoadMessage(r record.Reader, id record.MessageID) (*record.Message, error) {
+	m, err := record.StoredMessage(r, nil, id)
 	if err != nil {
 		return nil, err
 	}
@@ -112,10 +112,8 @@ func LoadMessage(r record.Reader, space record.KeyBuilder, id record.MessageID) 
 }
 
 // LoadGeneration is LoadMessage for a generation.
-func LoadGeneration(
-	r record.Reader, space record.KeyBuilder, id record.LocalID, number uint32,
-) (*record.Generation, error) {
-	b, ok, err := r.Get(record.GenerationKey(space, id, number))
+func LoadGeneration(r record.Reader, id record.LocalID, number uint32) (*record.Generation, error) {
+	b, ok, err := r.Get(record.GenerationKey(nil, id, number))
 	if err != nil {
 		return nil, err
 	}
@@ -129,28 +127,30 @@ func LoadGeneration(
 	return record.DecodeGeneration(b)
 }
 
+// Load reads a generation and its message. Either is nil if it is missing.
+func Load(r record.Reader, ref record.Ref) (*record.Message, *record.Generation, error) {
+	m, err := LoadMessage(r, ref.ID)
+	if err != nil {
+		return nil, nil, err
+	}
+	g, err := GetGeneration(r, ref)
+	return m, g, err
+}
+
 // GetGeneration reads one generation, nil if there is none.
 func GetGeneration(r record.Reader, ref record.Ref) (*record.Generation, error) {
-	return LoadGeneration(r, nil, ref.ID.Local(), ref.Generation)
+	return LoadGeneration(r, ref.ID.Local(), ref.Generation)
 }
 
 // GetDeadLetter reads the record of a dead letter or an expired generation, nil if there is none.
 func GetDeadLetter(r record.Reader, ref record.Ref) (*record.DeadLetter, error) {
-	b, ok, err := r.Get(record.DeadLetterKey(ref.ID.Local(), ref.Generation))
-	if err != nil || !ok {
-		return nil, err
-	}
-	return record.DecodeDeadLetter(b)
+	return record.GetRecord(r, record.DeadLetterKey(ref.ID.Local(), ref.Generation), record.DecodeDeadLetter)
 }
 
 // GetTombstone reads what stayed of a removed message, nil if nothing did.
 func GetTombstone(r record.Reader, id record.MessageID) (*record.Tombstone, error) {
-	b, ok, err := r.Get(record.TombstoneKey(id.Local()))
-	if err != nil || !ok {
-		return nil, err
-	}
-	s, err := record.DecodeTombstone(b)
-	if err != nil || s.ID != id {
+	s, err := record.GetRecord(r, record.TombstoneKey(id.Local()), record.DecodeTombstone)
+	if err != nil || s == nil || s.ID != id {
 		return nil, err
 	}
 	return s, nil
@@ -175,11 +175,11 @@ type Delivery struct {
 
 // LoadDelivery reads a generation with its message and payload. ok is false when it is gone.
 func LoadDelivery(r record.Reader, ref record.Ref) (d Delivery, ok bool, err error) {
-	d.Message, err = LoadMessage(r, nil, ref.ID)
+	d.Message, err = LoadMessage(r, ref.ID)
 	if err != nil || d.Message == nil {
 		return Delivery{}, false, err
 	}
-	d.Generation, err = LoadGeneration(r, nil, ref.ID.Local(), ref.Generation)
+	d.Generation, err = LoadGeneration(r, ref.ID.Local(), ref.Generation)
 	if err != nil || d.Generation == nil {
 		return Delivery{}, false, err
 	}
@@ -189,7 +189,7 @@ func LoadDelivery(r record.Reader, ref record.Ref) (d Delivery, ok bool, err err
 	d.Payload, err = PayloadOf(d.Message, r)
 	if err != nil {
 		// The payload is missing for a good reason if an erasure came between the reads.
-		current, reloadErr := LoadMessage(r, nil, ref.ID)
+		current, reloadErr := LoadMessage(r, ref.ID)
 		if reloadErr == nil && (current == nil || current.PayloadRemovedAt != 0) {
 			return Delivery{}, false, nil
 		}
@@ -200,7 +200,7 @@ func LoadDelivery(r record.Reader, ref record.Ref) (d Delivery, ok bool, err err
 
 // Payload is PayloadOf for the message with this ID, which must exist.
 func Payload(r record.Reader, id record.MessageID) ([]byte, error) {
-	m, err := LoadMessage(r, nil, id)
+	m, err := LoadMessage(r, id)
 	if err != nil {
 		return nil, err
 	}
@@ -277,7 +277,7 @@ func entryPayload(m *record.Message, r record.Reader) ([]byte, error) {
 // LoadEventID returns the event ID of a message without reading its payload. ok is false if the message or its payload
 // was removed.
 func LoadEventID(r record.Reader, id record.MessageID) (eventID string, ok bool, err error) {
-	m, err := LoadMessage(r, nil, id)
+	m, err := LoadMessage(r, id)
 	if err != nil || m == nil || m.PayloadRemovedAt != 0 {
 		return "", false, err
 	}
@@ -288,9 +288,4 @@ func LoadEventID(r record.Reader, id record.MessageID) (eventID string, ok bool,
 func HasStableID(r record.Reader, m *record.Message) (bool, error) {
 	meta, err := record.ReadMeta(r)
 	return record.HasStableID(&meta, m.AcceptedIndex), err
-}
-
-// GetAttempt reads one attempt of a message's generation. It returns nil if the attempt is not kept.
-func GetAttempt(r record.Reader, id record.MessageID, g *record.Generation, number uint32) (*record.Attempt, error) {
-	return record.LoadAttempt(r, nil, id.Local(), g, number)
 }

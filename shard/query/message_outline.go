@@ -11,7 +11,7 @@ import (
 // GetOutline is GetMessage without the attempts and the payload. Listings use it, because a message may have any number
 // of attempts.
 func GetOutline(r record.Reader, id record.MessageID) (*MessageView, error) {
-	m, err := LoadMessage(r, nil, id)
+	m, err := LoadMessage(r, id)
 	if err != nil || m == nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func GetOutline(r record.Reader, id record.MessageID) (*MessageView, error) {
 	return out, nil
 }
 
-func generationsOf(r record.Reader, m *record.Message) (generations []*record.Generation, err error) {
+func generationsOf(r record.Reader, m *record.Message) ([]*record.Generation, error) {
 	if m.Current == 1 { // the message may be a row, whose generation a scan would not find
 		g, err := GetGeneration(r, record.Ref{ID: m.ID, Generation: 1})
 		if err != nil || g == nil {
@@ -43,18 +43,19 @@ func generationsOf(r record.Reader, m *record.Message) (generations []*record.Ge
 		}
 		return []*record.Generation{g}, nil
 	}
-	prefix := record.GenerationPrefix(m.ID.Local())
-	err = record.ScanRecords(r, prefix, record.PrefixEnd(prefix), record.DecodeGeneration,
-		func(g *record.Generation) (bool, error) {
-			generations = append(generations, g)
-			return true, nil
-		})
-	return generations, err
+	return StoredGenerations(r, m.ID)
+}
+
+// StoredGenerations returns the records of a message's generations, oldest first.
+func StoredGenerations(r record.Reader, id record.MessageID) ([]*record.Generation, error) {
+	prefix := record.GenerationPrefix(id.Local())
+	decode := func(_, v []byte) (*record.Generation, error) { return record.DecodeGeneration(v) }
+	return record.Collect(r, prefix, record.PrefixEnd(prefix), record.NoLimit, decode)
 }
 
 // UncertainOf returns the items of ScanUncertain that belong to one message, without reading the index.
 func UncertainOf(r record.Reader, id record.MessageID) (items []UncertainItem, err error) {
-	m, err := LoadMessage(r, nil, id)
+	m, err := LoadMessage(r, id)
 	if err != nil || m == nil {
 		return nil, err
 	}

@@ -27,13 +27,10 @@ func FirstInQueue(r record.Reader, m *record.Message, start []byte) (record.Ref,
 }
 
 // QueuedBehind counts the generations that sort after g in the queue of m's ordering key, up to most.
-func QueuedBehind(r record.Reader, m *record.Message, g *record.Generation, most uint32) (n uint32, err error) {
+func QueuedBehind(r record.Reader, m *record.Message, g *record.Generation, most uint32) (uint32, error) {
 	after := append(record.OrderKey(m, g), 0)
-	err = r.Scan(after, record.PrefixEnd(record.OrderPrefix(m)), false, func(_, _ []byte) (bool, error) {
-		n++
-		return n < most, nil
-	})
-	return n, err
+	count, err := record.CountKeys(r, after, record.PrefixEnd(record.OrderPrefix(m)), int(most))
+	return uint32(count), err
 }
 
 // Successor returns the generation that waits directly behind the head of an ordering key, or nil.
@@ -157,12 +154,9 @@ func keyQueues(r record.Reader, l record.LaneID, only []byte, limit int) (queues
 
 // heldHead returns the head of an ordering key, and whether it is held.
 func heldHead(r record.Reader, l record.LaneID, hash [16]byte) (record.Ref, bool, error) {
-	b, ok, err := r.Get(append(record.NewKey(record.KeyOrderHead).Lane(l), hash[:]...))
-	if err != nil || !ok {
-		return record.Ref{}, false, err
-	}
-	h, err := record.DecodeOrderHead(b)
-	if err != nil {
+	key := append(record.NewKey(record.KeyOrderHead).Lane(l), hash[:]...)
+	h, err := record.GetRecord(r, key, record.DecodeOrderHead)
+	if err != nil || h == nil {
 		return record.Ref{}, false, err
 	}
 	g, err := GetGeneration(r, h.Ref)

@@ -129,6 +129,3 @@ func RestoredSinceSeek(c *record.Cursor, p *record.Partition) bool {
 // RestoredSeeks spaces the numbers of seeks before and after a restore. A lane that was backed up later than the
 // cursor may know of seeks that the cursor does not, and must not mistake a new one for those.
 const RestoredSeeks = 1 << 20
-
-// Cancelled reports whether a consumer group will pass an entry without reading it, because it was cancelled.
-func Cancelled(c *record.Cursor, e *record.StreamEntry) bool { return record.SkipsOf(c).Have(e) }

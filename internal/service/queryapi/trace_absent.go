@@ -209,7 +209,7 @@ func (a *absence) explainUnread(pause *sealanev1.Waiting) {
 	switch newest := a.versions[0]; {
 	case a.refuses(newest):
 		a.refusedBy(newest, "is")
-	case query.Cancelled(a.cursor, a.entry):
+	case record.SkipsOf(a.cursor).Have(a.entry):
 		a.is(sealanev1.Fate_SKIPPED, "It was cancelled before the group had read it.")
 	case a.entry != nil && a.entry.ExpireAt != 0 && a.entry.ExpireAt <= a.now && newest.Type != stream.EventStore:
 		a.is(sealanev1.Fate_EXPIRED, "Its expire_at passed at %s, while it waited in the stream.",

@@ -84,7 +84,7 @@ func uncertainRow(row mergeRow) (*sealanev1.UncertainAttempt, error) {
 	if g == nil {
 		return nil, nil
 	}
-	a, err := query.GetAttempt(row.v.State, row.ref.ID, g.Generation, row.num)
+	a, err := record.LoadAttempt(row.v.State, nil, row.ref.ID.Local(), g.Generation, row.num)
 	if err != nil || a == nil {
 		return nil, err
 	}

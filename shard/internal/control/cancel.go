@@ -168,11 +168,7 @@ func (t *Tx) countUncancellable(p *Page, lanes []*record.LaneRecord) (n uint64, 
 		return n, nil
 	}
 	for _, ref := range refs {
-		m, err := query.LoadMessage(t.State, nil, ref.ID)
-		if err != nil {
-			return 0, err
-		}
-		g, err := query.GetGeneration(t.State, ref)
+		m, g, err := query.Load(t.State, ref)
 		if err != nil {
 			return 0, err
 		}

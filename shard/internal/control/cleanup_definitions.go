@@ -1,7 +1,6 @@
 package control
 
 import (
-	"bytes"
 	"slices"
 
 	"github.com/sealane/sealane/internal/stream"
@@ -118,11 +117,7 @@ func (w *definitionEraser) eachKey(lower, upper []byte, remove func(key []byte) 
 	if w.room <= 0 {
 		return nil
 	}
-	var keys [][]byte
-	err := w.State.Scan(lower, upper, false, func(k, _ []byte) (bool, error) {
-		keys = append(keys, bytes.Clone(k))
-		return len(keys) < w.room, nil
-	})
+	keys, err := record.Keys(w.State, lower, upper, w.room)
 	if err != nil {
 		return err
 	}

@@ -145,10 +145,9 @@ func (w *namespaceDeleter) each(prefix []byte, fn func(k, v []byte) (finished bo
 
 // eachLane is each for the namespace's lanes. fn must not change the record that it is given.
 func (w *namespaceDeleter) eachLane(fn func(*record.LaneRecord) (finished bool, err error)) (done bool, err error) {
-	return w.each(record.NewKey(record.KeyLaneByName).Text(w.namespace), func(_, v []byte) (bool, error) {
-		d := record.OpenRecord("lane name", v)
-		id := record.LaneID(d.U32())
-		if err := d.Finish(); err != nil {
+	return w.each(record.NewKey(record.KeyLaneByName).Text(w.namespace), func(k, v []byte) (bool, error) {
+		id, err := record.LaneOfName(k, v)
+		if err != nil {
 			return false, err
 		}
 		l, err := w.Peek(id)

@@ -118,12 +118,8 @@ func (w *namespaceDeleter) removeKey(m *record.Message) error {
 	if m.IdempotencyKey == "" {
 		return nil
 	}
-	key := record.DedupKey(nil, m.Namespace, m.Destination, m.OrderingKey, m.IdempotencyKey)
-	b, ok, err := w.State.Get(key)
-	if err != nil || !ok {
-		return err
-	}
-	if id, _, err := record.DecodeDedup(b); err != nil || id != m.ID {
+	key, _, err := w.HeldKey(m)
+	if err != nil || key == nil {
 		return err
 	}
 	return w.State.Delete(key)

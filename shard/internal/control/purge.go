@@ -107,14 +107,9 @@ func (t *Tx) keepKey(m *record.Message, tombstone *record.Tombstone) error {
 	if !record.OwnsKey(m) {
 		return nil
 	}
-	key := record.DedupKey(nil, m.Namespace, m.Destination, m.OrderingKey, m.IdempotencyKey)
-	b, ok, err := t.State.Get(key)
-	if err != nil || !ok {
+	key, until, err := t.HeldKey(m)
+	if err != nil || key == nil {
 		return err
-	}
-	id, until, err := record.DecodeDedup(b)
-	if err != nil || id != m.ID {
-		return err // the key was used again after its window
 	}
 	if t.Now > until {
 		return t.State.Delete(key)

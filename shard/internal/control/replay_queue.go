@@ -1,7 +1,6 @@
 package control
 
 import (
-	"bytes"
 	"fmt"
 
 	"github.com/sealane/sealane/internal/rules"
@@ -97,17 +96,12 @@ func (t *Tx) replayQueued(p *Page, listed record.Ref) (wait *record.Rejection, e
 }
 
 // scanReplayQueue reads up to most entries after the cursor from the queue of the operation with this key.
-func scanReplayQueue(r record.Reader, operation, cursor []byte, most int) (items []indexItem, err error) {
+func scanReplayQueue(r record.Reader, operation, cursor []byte, most int) ([]indexItem, error) {
 	if most <= 0 {
 		return nil, nil
 	}
 	prefix := record.ReplayQueuePrefix(operation)
-	err = r.Scan(query.KeyFrom(prefix, cursor), record.PrefixEnd(prefix), false, func(k, v []byte) (bool, error) {
-		ref, err := record.RefFromKey(k, v)
-		items = append(items, indexItem{ref, bytes.Clone(k)})
-		return len(items) < most, err
-	})
-	return items, err
+	return record.Collect(r, query.KeyFrom(prefix, cursor), record.PrefixEnd(prefix), most, indexItemOf)
 }
 
 // trimReplayQueue removes up to most entries that a cancelled replay left in its queue. It does nothing if the given

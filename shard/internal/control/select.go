@@ -151,6 +151,12 @@ type indexItem struct {
 	key []byte
 }
 
+// indexItemOf decodes an item of an index whose keys end in the generation.
+func indexItemOf(k, v []byte) (indexItem, error) {
+	ref, err := record.RefFromKey(k, v)
+	return indexItem{ref, bytes.Clone(k)}, err
+}
+
 // pendingAfter reads up to n generations of the lanes from the due index or the order index; the keys of both end in
 // the generation. Fewer than n means that the end was reached. The lanes must be sorted by ID.
 func (t *Tx) pendingAfter(
@@ -162,14 +168,11 @@ func (t *Tx) pendingAfter(
 		if bytes.Compare(lower, upper) >= 0 || len(items) >= n {
 			continue
 		}
-		err := t.State.Scan(lower, upper, false, func(k, v []byte) (bool, error) {
-			ref, err := record.RefFromKey(k, v)
-			items = append(items, indexItem{ref, append([]byte(nil), k...)})
-			return len(items) < n, err
-		})
+		found, err := record.Collect(t.State, lower, upper, n-len(items), indexItemOf)
 		if err != nil {
 			return nil, err
 		}
+		items = append(items, found...)
 	}
 	return items, nil
 }

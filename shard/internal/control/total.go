@@ -49,9 +49,9 @@ func (t *Tx) lanesFor(p *Page) (ids []record.LaneID, err error) {
 		if _, exports := record.ExportShard(slot); exports {
 			return true, nil
 		}
-		d := record.OpenRecord("lane name", v)
-		ids = append(ids, record.LaneID(d.U32()))
-		return len(ids) < record.MaxControlScan, d.Finish()
+		id, err := record.LaneOfName(k, v)
+		ids = append(ids, id)
+		return len(ids) < record.MaxControlScan, err
 	})
 	return ids, err
 }

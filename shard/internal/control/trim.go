@@ -321,17 +321,9 @@ func (t *Tx) expireKey(m *record.Message) (kept bool, err error) {
 	if !record.OwnsKey(m) {
 		return false, nil
 	}
-	key := record.DedupKey(nil, m.Namespace, m.Destination, m.OrderingKey, m.IdempotencyKey)
-	b, ok, err := t.State.Get(key)
-	if err != nil || !ok {
+	key, until, err := t.HeldKey(m)
+	if err != nil || key == nil {
 		return false, err
-	}
-	id, until, err := record.DecodeDedup(b)
-	if err != nil {
-		return false, err
-	}
-	if id != m.ID {
-		return false, nil // the key was used again after its window
 	}
 	if t.Now <= until {
 		return true, nil

@@ -15,14 +15,10 @@ func trimsLeftovers(c *command.Trim) bool { return c.Lane == 0 && c.State == rec
 
 // trimLeftovers removes the leftovers that nothing has needed since the leader's bound, and then old usage.
 func (t *Tx) trimLeftovers(c *command.Trim) (command.Result, error) {
-	var keys [][]byte
 	most := int(min(c.Max, record.MaxTrim))
 	lower := record.NewKey(record.KeyLeftover)
 	upper := record.NewKey(record.KeyLeftover).Time(c.Before.Add(1))
-	err := t.State.Scan(lower, upper, false, func(k, _ []byte) (bool, error) {
-		keys = append(keys, append([]byte(nil), k...))
-		return len(keys) < most, nil
-	})
+	keys, err := record.Keys(t.State, lower, upper, most)
 	if err != nil || c.Max == 0 {
 		return command.Result{}, err
 	}

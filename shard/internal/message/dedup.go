@@ -140,6 +140,21 @@ func differingLabel(a, b *stream.Labels) string {
 	return ""
 }
 
+// HeldKey returns the key of a message's idempotency record, and the end of its window. The key is nil if the record
+// is gone, or if a later message has used the idempotency key again.
+func (t *Tx) HeldKey(m *record.Message) (key []byte, until policy.Time, err error) {
+	key = record.DedupKey(nil, m.Namespace, m.Destination, m.OrderingKey, m.IdempotencyKey)
+	b, ok, err := t.State.Get(key)
+	if err != nil || !ok {
+		return nil, 0, err
+	}
+	holder, until, err := record.DecodeDedup(b)
+	if err != nil || holder != m.ID {
+		return nil, 0, err
+	}
+	return key, until, nil
+}
+
 // ReleaseKey lets a message's idempotency key serve only to find the message. The caller saves the message.
 func (t *Tx) ReleaseKey(m *record.Message) error {
 	if !record.OwnsKey(m) {
@@ -150,13 +165,8 @@ func (t *Tx) ReleaseKey(m *record.Message) error {
 			return err
 		}
 	}
-	key := record.DedupKey(nil, m.Namespace, m.Destination, m.OrderingKey, m.IdempotencyKey)
-	b, ok, err := t.State.Get(key)
-	if err != nil || !ok {
-		return err
-	}
-	holder, _, err := record.DecodeDedup(b)
-	if err != nil || holder != m.ID {
+	key, _, err := t.HeldKey(m)
+	if err != nil || key == nil {
 		return err
 	}
 	return t.State.Delete(key)

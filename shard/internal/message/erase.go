@@ -64,17 +64,12 @@ func (t *Tx) HideSubmitKey(m *record.Message) error {
 	if !record.OwnsKey(m) {
 		return nil
 	}
-	key := record.DedupKey(nil, m.Namespace, m.Destination, m.OrderingKey, m.IdempotencyKey)
+	key, until, err := t.HeldKey(m)
 	hidden := &command.Submit{ID: m.ID, Namespace: m.Namespace, Destination: m.Destination}
 	hidden.IdempotencyKey = hiddenKey(m.OrderingKey, m.IdempotencyKey, m.PayloadHash)
 	m.IdempotencyKey = ""
-	b, ok, err := t.State.Get(key)
-	if err != nil || !ok {
+	if err != nil || key == nil {
 		return err
-	}
-	id, until, err := record.DecodeDedup(b)
-	if err != nil || id != m.ID {
-		return err // the key was used again after its window
 	}
 	if err := t.State.Delete(key); err != nil || until < t.Now {
 		return err

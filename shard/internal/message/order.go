@@ -18,11 +18,7 @@ func (t *Tx) KeepsOrder(d *record.Destination) bool {
 
 // LoadOrderHead returns the head record of the message's ordering key, or nil.
 func (t *Tx) LoadOrderHead(m *record.Message) (*record.OrderHead, error) {
-	b, ok, err := t.State.Get(record.OrderHeadKey(m))
-	if err != nil || !ok {
-		return nil, err
-	}
-	return record.DecodeOrderHead(b)
+	return record.GetRecord(t.State, record.OrderHeadKey(m), record.DecodeOrderHead)
 }
 
 // SaveOrderHead writes the head record of the message's ordering key.

@@ -75,9 +75,8 @@ func (t *Tx) LaneID(n LaneName) (record.LaneID, bool, error) {
 	if err != nil || !ok {
 		return 0, false, err
 	}
-	d := record.OpenRecord("lane name", b)
-	id := record.LaneID(d.U32())
-	if err := d.Finish(); err != nil {
+	id, err := record.LaneOfName(nil, b)
+	if err != nil {
 		return 0, false, err
 	}
 	t.Workspace.rememberLane(n, id)

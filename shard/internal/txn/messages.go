@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -138,13 +139,7 @@ func (t *Tx) PendingGeneration(ref record.Ref) (*record.Generation, error) {
 
 // KeptGenerations returns the generations that retention has left of a message, from the oldest to the current one.
 func (t *Tx) KeptGenerations(m *record.Message) ([]*record.Generation, error) {
-	var gens []*record.Generation
-	prefix := record.GenerationPrefix(m.ID.Local())
-	err := t.State.Scan(prefix, record.PrefixEnd(prefix), false, func(_, v []byte) (bool, error) {
-		g, err := record.DecodeGeneration(v)
-		gens = append(gens, g)
-		return true, err
-	})
+	gens, err := query.StoredGenerations(t.State, m.ID)
 	if err != nil {
 		return nil, err
 	}
