@@ -175,10 +175,6 @@ func (k *Keeper) share(ctx context.Context, s trust.Shared, exact bool) error {
 func (k *Keeper) send(ctx context.Context, node string, m *peerv1.ShareCredentialsRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, config.ScaleTimeout(k.proc.Config, shareTimeout))
 	defer cancel()
-	l, err := k.Peers.Link(node)
-	if err != nil {
-		return err
-	}
-	_, err = l.Peer().ShareCredentials(ctx, m)
+	_, err := k.Peers.Client(node).ShareCredentials(ctx, m)
 	return err
 }

@@ -112,13 +112,9 @@ func (w *writer) readLog(
 	if node == w.cfg.NodeID {
 		return w.groups.ReadLog(request)
 	}
-	link, err := w.peers.Link(node)
-	if err != nil {
-		return nil, err
-	}
 	ctx, cancel := context.WithTimeout(ctx, config.ScaleTimeout(w.cfg, roundEvery))
 	defer cancel()
-	got, err := link.Peer().ReadLog(ctx, request)
+	got, err := w.peers.Client(node).ReadLog(ctx, request)
 	if err != nil {
 		return nil, fmt.Errorf("log of %s on node %s: %w", catalog.GroupName(number), node, apierr.PeerError(err))
 	}

@@ -167,12 +167,8 @@ func nameOf(node, join string) string {
 func (mb *Member) registerThrough(ctx context.Context, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, group.RefreshWait+askTimeout)
 	defer cancel()
-	l, err := mb.peers.Link(node)
-	if err != nil {
-		return err
-	}
 	self := mb.info()
-	answer, err := l.Peer().Register(ctx, &peerv1.RegisterRequest{Node: NodeToPeer(&self)})
+	answer, err := mb.peers.Client(node).Register(ctx, &peerv1.RegisterRequest{Node: NodeToPeer(&self)})
 	if err != nil {
 		return err
 	}

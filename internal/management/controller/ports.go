@@ -70,18 +70,15 @@ func (p *driverPorts) Report(ctx context.Context, node catalog.Node) (plan.NodeV
 	if node.ID == p.cfg.NodeID {
 		report = p.groups.Report()
 	} else {
-		l, err := p.peers.Link(node.ID)
-		if err != nil {
-			return v, err
-		}
-		hello, err := l.Peer().Hello(ctx, &peerv1.HelloRequest{})
+		peer := p.peers.Client(node.ID)
+		hello, err := peer.Hello(ctx, &peerv1.HelloRequest{})
 		if err != nil {
 			return v, apierr.PeerError(err)
 		}
 		v.Replica = hello.GetReplica()
 		v.Draining = hello.GetDraining()
 		vitals = hello.GetVitals()
-		if report, err = l.Peer().Report(ctx, &peerv1.ReportRequest{}); err != nil {
+		if report, err = peer.Report(ctx, &peerv1.ReportRequest{}); err != nil {
 			return v, apierr.PeerError(err)
 		}
 	}
@@ -111,11 +108,7 @@ func (p *driverPorts) change(
 	if node == p.cfg.NodeID {
 		return p.groups.ChangeGroup(ctx, m)
 	}
-	l, err := p.peers.Link(node)
-	if err != nil {
-		return nil, err
-	}
-	out, err := l.Peer().ChangeGroup(ctx, m)
+	out, err := p.peers.Client(node).ChangeGroup(ctx, m)
 	if err != nil {
 		return nil, cause.Of(err).Mark(apierr.PeerError(err))
 	}

@@ -110,15 +110,12 @@ func (gs *Set) askLeader(ctx context.Context, number uint32) (term, index uint64
 func (gs *Set) askNode(ctx context.Context, node string, number uint32) (term, index uint64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, rejoinAskTimeout)
 	defer cancel()
-	l, err := gs.peers.Link(node)
+	peer := gs.peers.Client(node)
+	read, err := peer.ReadIndex(ctx, &peerv1.ReadIndexRequest{Group: number})
 	if err != nil {
 		return 0, 0, err
 	}
-	read, err := l.Peer().ReadIndex(ctx, &peerv1.ReadIndexRequest{Group: number})
-	if err != nil {
-		return 0, 0, err
-	}
-	report, err := l.Peer().Report(ctx, &peerv1.ReportRequest{})
+	report, err := peer.Report(ctx, &peerv1.ReportRequest{})
 	if err != nil {
 		return 0, 0, err
 	}

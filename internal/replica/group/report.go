@@ -244,11 +244,7 @@ func (gs *Set) gatherReports(
 			continue
 		}
 		wg.Go(func() {
-			l, err := gs.peers.Link(node)
-			if err != nil {
-				return
-			}
-			report, err := l.Peer().Report(ctx, m)
+			report, err := gs.peers.Client(node).Report(ctx, m)
 			if err != nil {
 				return
 			}

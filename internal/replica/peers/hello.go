@@ -123,13 +123,9 @@ func (p *Peers) sendHello(ctx context.Context, node string, o Observer) {
 
 // Hello calls a node, and compares its clock with this node's.
 func (p *Peers) Hello(ctx context.Context, node string, m *peerv1.HelloRequest) (HelloResult, error) {
-	l, err := p.Link(node)
-	if err != nil {
-		return HelloResult{}, err
-	}
 	steps := p.proc.Stamper.State().Steps
 	began, wall := time.Now(), p.proc.Wall()
-	answer, err := l.Peer().Hello(ctx, m)
+	answer, err := p.Client(node).Hello(ctx, m)
 	if err != nil {
 		return HelloResult{}, err
 	}

@@ -14,14 +14,10 @@ const shareWithin = 2 * time.Second
 // does not wait for them. A lost report is not repeated, so a node that was unreachable starts from an empty count.
 func (p *Peers) ShareIntake(ctx context.Context, accepted map[string]uint64) {
 	for _, node := range p.Others() {
-		l, err := p.Link(node)
-		if err != nil {
-			continue
-		}
 		p.proc.Background.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, shareWithin)
 			defer cancel()
-			_, _ = l.Peer().ShareIntake(ctx, &peerv1.ShareIntakeRequest{Accepted: accepted})
+			_, _ = p.Client(node).ShareIntake(ctx, &peerv1.ShareIntakeRequest{Accepted: accepted})
 		})
 	}
 }

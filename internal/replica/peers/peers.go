@@ -161,6 +161,24 @@ func (p *Peers) Disagreed() error {
 	return p.foundingErr
 }
 
+// Client returns a client for another node's peer service. If there is no link to the node, its calls fail.
+func (p *Peers) Client(node string) peerv1.PeerServiceClient {
+	l, err := p.Link(node)
+	if err != nil {
+		return peerv1.NewPeerServiceClient(noConn{err})
+	}
+	return l.Peer()
+}
+
+// noConn is a connection whose calls all fail with one error.
+type noConn struct{ err error }
+
+func (c noConn) Invoke(context.Context, string, any, any, ...grpc.CallOption) error { return c.err }
+
+func (c noConn) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+	return nil, c.err
+}
+
 // Link returns the link to another node.
 func (p *Peers) Link(node string) (*Link, error) {
 	if p.Network == nil {

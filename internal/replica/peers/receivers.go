@@ -22,12 +22,11 @@ func (p *Peers) TryReceivers(
 	rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	for _, node := range nodes {
 		g := hellos[node]
-		l, err := p.Link(node)
-		if err != nil || !g.Reachable() || g.Answer.GetVitals() == nil {
+		if !g.Reachable() || g.Answer.GetVitals() == nil {
 			continue
 		}
 		bounded, cancel := context.WithTimeout(ctx, config.ScaleTimeout(p.cfg, tryAnswerWithin))
-		got, err := l.Peer().TryReceivers(bounded, m)
+		got, err := p.Client(node).TryReceivers(bounded, m)
 		cancel()
 		if err != nil {
 			continue

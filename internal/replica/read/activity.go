@@ -21,13 +21,10 @@ func (v *View) Activity(ctx context.Context, namespace string) (h activity.Histo
 		}
 		return h, false
 	}
-	link, err := v.reader.peers.Link(v.Read.GetNode())
-	if err != nil {
-		return h, false
-	}
 	ctx, cancel := context.WithTimeout(ctx, runtimeWait)
 	defer cancel()
-	out, err := link.Peer().Activity(ctx, &peerv1.ActivityRequest{Group: v.Shard.Ref.Number, Namespace: namespace})
+	m := &peerv1.ActivityRequest{Group: v.Shard.Ref.Number, Namespace: namespace}
+	out, err := v.reader.peers.Client(v.Read.GetNode()).Activity(ctx, m)
 	if err == nil {
 		err = json.Unmarshal(out.GetHistory(), &h)
 	}

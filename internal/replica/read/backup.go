@@ -14,11 +14,9 @@ import (
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/base/wait"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/replica/group"
-	"github.com/sealane/sealane/internal/replica/peers"
-	"github.com/sealane/sealane/internal/replica/propose"
-
 	peerv1 "github.com/sealane/sealane/internal/gen/sealane/peer/v1"
+	"github.com/sealane/sealane/internal/replica/group"
+	"github.com/sealane/sealane/internal/replica/propose"
 )
 
 // Limits of reading a group's state for a backup.
@@ -127,11 +125,7 @@ func (rd *Reader) RelayBackup(ctx context.Context, m *peerv1.BackupRequest, out 
 	}
 	failed := fmt.Errorf("%w: %s", apierr.ErrNoReplica, catalog.GroupName(number))
 	for _, node := range rd.holders(ref) {
-		begun := false
-		l, err := rd.peers.Link(node)
-		if err == nil {
-			begun, err = relay(ctx, l, node, m, out)
-		}
+		begun, err := rd.relay(ctx, node, m, out)
 		if err == nil || begun || ctx.Err() != nil {
 			return err
 		}
@@ -141,12 +135,12 @@ func (rd *Reader) RelayBackup(ctx context.Context, m *peerv1.BackupRequest, out 
 }
 
 // relay forwards one node's stream. begun means that the header was forwarded, so no other node can take over.
-func relay(
-	ctx context.Context, l *peers.Link, node string, m *peerv1.BackupRequest, out backupOut,
+func (rd *Reader) relay(
+	ctx context.Context, node string, m *peerv1.BackupRequest, out backupOut,
 ) (begun bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := l.Peer().Backup(ctx, m)
+	stream, err := rd.peers.Client(node).Backup(ctx, m)
 	if err != nil {
 		return begun, apierr.PeerError(err)
 	}

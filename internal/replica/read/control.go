@@ -70,15 +70,12 @@ func (c remoteControl) view(read func(*remoteState, *time.Timer) error) error {
 }
 
 func (c remoteControl) viewOn(node string, read func(*remoteState, *time.Timer) error) (opened bool, err error) {
-	l, err := c.reader.peers.Link(node)
-	if err != nil {
-		return false, err
-	}
 	ctx, cancel := context.WithCancel(c.reader.proc.Running)
 	defer cancel()
 	timeout := time.AfterFunc(controlStepWait, cancel)
 	defer timeout.Stop()
-	state, _, err := openRemote(ctx, l, &peerv1.OpenView{Group: catalog.ControlGroup, Index: c.index})
+	open := &peerv1.OpenView{Group: catalog.ControlGroup, Index: c.index}
+	state, _, err := openRemote(ctx, c.reader.peers.Client(node), open)
 	if err != nil {
 		return false, err
 	}

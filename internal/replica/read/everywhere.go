@@ -21,13 +21,12 @@ func (r *Reader) AwaitEverywhere(ctx context.Context) {
 	open := &peerv1.OpenView{Group: catalog.ControlGroup, Index: r.groups.Control.Group.Applied()}
 	var waiting sync.WaitGroup
 	for _, node := range r.peers.Others() {
-		l, err := r.peers.Link(node)
-		if _, answers := r.peers.Disk(node); err != nil || !answers {
+		if _, answers := r.peers.Disk(node); !answers {
 			continue
 		}
 		waiting.Go(func() {
 			// The view opens once the node has the index. A node that fails catches up by itself.
-			view, err := l.Peer().View(ctx)
+			view, err := r.peers.Client(node).View(ctx)
 			if err == nil && view.Send(&peerv1.ViewRequest{Step: &peerv1.ViewRequest_Open{Open: open}}) == nil {
 				_, _ = view.Recv()
 			}

@@ -215,12 +215,7 @@ func (rd *Reader) RemoteView(ctx context.Context, sh *group.Shard, w Need) (v *V
 	}
 	err = fmt.Errorf("%w: shard %d", apierr.ErrNoReplica, sh.Number)
 	for _, node := range rd.holders(sh.Ref) {
-		l, linkErr := rd.peers.Link(node)
-		if linkErr != nil {
-			err = errors.Join(err, linkErr)
-			continue
-		}
-		state, opened, openErr := openRemote(ctx, l, open)
+		state, opened, openErr := openRemote(ctx, rd.peers.Client(node), open)
 		if openErr != nil {
 			err = errors.Join(err, fmt.Errorf("node %s: %w", node, openErr))
 			continue
@@ -230,7 +225,7 @@ func (rd *Reader) RemoteView(ctx context.Context, sh *group.Shard, w Need) (v *V
 			Leader:  opened.GetLeader(),
 			Contact: time.Duration(opened.GetLeaderContactMillis()) * time.Millisecond,
 			State:   state,
-			Close:   state.close,
+			Close:   state.cancel,
 			Now:     policy.Time(opened.GetNow()),
 			Read:    &sealanev1.ReadMetadata{Node: node},
 		}
@@ -239,7 +234,7 @@ func (rd *Reader) RemoteView(ctx context.Context, sh *group.Shard, w Need) (v *V
 		}
 		meta, err := record.ReadMeta(state)
 		if err != nil {
-			state.close()
+			state.cancel()
 			return nil, false, err
 		}
 		v.Clock = meta.Clock

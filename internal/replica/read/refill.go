@@ -30,17 +30,13 @@ var (
 // FetchState copies another node's state of a group to w, using the same stream as a backup. It implements
 // group.Remote.
 func (rd *Reader) FetchState(ctx context.Context, node string, number uint32, w io.Writer) error {
-	l, err := rd.peers.Link(node)
-	if err != nil {
-		return err
-	}
 	out := &refill{to: w, log: rd.proc.Log.With("group", catalog.GroupName(number), "from", node)}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	out.stall = time.AfterFunc(math.MaxInt64, func() { cancel(errSourceStalled) })
 	defer out.stall.Stop()
 	for {
-		begun, err := relay(ctx, l, node, &peerv1.BackupRequest{Group: number}, out)
+		begun, err := rd.relay(ctx, node, &peerv1.BackupRequest{Group: number}, out)
 		if err != nil && ctx.Err() != nil {
 			return context.Cause(ctx)
 		}

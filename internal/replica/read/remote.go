@@ -8,7 +8,6 @@ import (
 
 	"github.com/sealane/sealane/internal/base/apierr"
 	peerv1 "github.com/sealane/sealane/internal/gen/sealane/peer/v1"
-	"github.com/sealane/sealane/internal/replica/peers"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -26,8 +25,6 @@ type remoteState struct {
 	cancel context.CancelFunc
 	known  knownReads // what came with the view
 }
-
-func (s *remoteState) close() { s.cancel() }
 
 func (s *remoteState) step(step *peerv1.ViewRequest) (*peerv1.ViewResponse, error) {
 	if known := s.known[keyOfStep(step)]; known != nil {
@@ -82,10 +79,12 @@ func (s *remoteState) Scan(lower, upper []byte, reverse bool, fn func(key, value
 	}
 }
 
-// openRemote opens a view of a shard on the node at the other end of a link.
-func openRemote(ctx context.Context, l *peers.Link, open *peerv1.OpenView) (*remoteState, *peerv1.ViewOpened, error) {
+// openRemote opens a view of a shard on another node.
+func openRemote(
+	ctx context.Context, node peerv1.PeerServiceClient, open *peerv1.OpenView,
+) (*remoteState, *peerv1.ViewOpened, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	stream, err := l.Peer().View(ctx)
+	stream, err := node.View(ctx)
 	if err == nil {
 		err = stream.Send(&peerv1.ViewRequest{Step: &peerv1.ViewRequest_Open{Open: open}})
 	}

@@ -79,17 +79,13 @@ func (v *View) askLeader(ctx context.Context, ids []record.LaneID) [][]byte {
 	if node == "" || node == v.reader.cfg.NodeID {
 		return nil
 	}
-	l, err := v.reader.peers.Link(node)
-	if err != nil {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, runtimeWait)
 	defer cancel()
 	m := &peerv1.LaneStatusRequest{Group: v.Shard.Ref.Number}
 	for _, id := range ids {
 		m.Lanes = append(m.Lanes, uint64(id))
 	}
-	out, err := l.Peer().LaneStatus(ctx, m)
+	out, err := v.reader.peers.Client(node).LaneStatus(ctx, m)
 	if err != nil {
 		return nil
 	}
@@ -109,10 +105,6 @@ func (v *View) ProbesOf(ctx context.Context, refs []record.Ref) []probe.Report {
 	if node == "" || node == v.reader.cfg.NodeID || v.prefetching {
 		return reports
 	}
-	l, err := v.reader.peers.Link(node)
-	if err != nil {
-		return reports
-	}
 	ctx, cancel := context.WithTimeout(ctx, runtimeWait)
 	defer cancel()
 	m := &peerv1.ProbesRequest{Group: v.Shard.Ref.Number}
@@ -122,7 +114,7 @@ func (v *View) ProbesOf(ctx context.Context, refs []record.Ref) []probe.Report {
 			Generation: refs[i].Generation,
 		})
 	}
-	out, err := l.Peer().Probes(ctx, m)
+	out, err := v.reader.peers.Client(node).Probes(ctx, m)
 	if err != nil {
 		return reports
 	}

@@ -37,11 +37,7 @@ func (v *View) suspectsAt(ctx context.Context, node string, most int) (ids []rec
 		ids, err := r.Suspects(ctx, most)
 		return ids, err == nil
 	}
-	link, err := v.reader.peers.Link(node)
-	if err != nil {
-		return nil, false
-	}
-	out, err := link.Peer().LaneStatus(ctx, &peerv1.LaneStatusRequest{
+	out, err := v.reader.peers.Client(node).LaneStatus(ctx, &peerv1.LaneStatusRequest{
 		Group:       v.Shard.Ref.Number,
 		MaxSuspects: uint32(most),
 	})

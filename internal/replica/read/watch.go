@@ -31,11 +31,8 @@ func (rd *Reader) remoteWatch(ctx context.Context, sh *group.Shard, id record.Me
 
 func (rd *Reader) followRemote(ctx context.Context, sh *group.Shard, id record.MessageID, w *watch.Watcher) {
 	for _, node := range rd.holders(sh.Ref) {
-		l, err := rd.peers.Link(node)
-		if err != nil {
-			continue
-		}
-		stream, err := l.Peer().Watch(ctx, &peerv1.WatchRequest{Group: sh.Ref.Number, MessageId: id[:]})
+		m := &peerv1.WatchRequest{Group: sh.Ref.Number, MessageId: id[:]}
+		stream, err := rd.peers.Client(node).Watch(ctx, m)
 		if err != nil {
 			continue
 		}

@@ -20,13 +20,9 @@ func (u *Upgrader) markMember(ctx context.Context, n *catalog.Node, version rule
 	if n.Replica == u.proc.Replica {
 		return u.Mark(uint32(version))
 	}
-	l, err := u.peers.Link(n.ID)
-	if err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	resp, err := l.Peer().MarkFormat(ctx, &peerv1.MarkFormatRequest{Version: uint32(version)})
+	resp, err := u.peers.Client(n.ID).MarkFormat(ctx, &peerv1.MarkFormatRequest{Version: uint32(version)})
 	if err != nil {
 		return apierr.PeerError(err)
 	}
