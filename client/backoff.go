@@ -62,10 +62,8 @@ func (p *retryBackoff) wait(ctx context.Context) bool {
 
 // wait pauses for half of d and a random part of the other half; false means that the context ended first.
 func wait(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d/2 + rand.N(d/2+1))
-	defer t.Stop()
 	select {
-	case <-t.C:
+	case <-time.After(d/2 + rand.N(d/2+1)):
 		return ctx.Err() == nil
 	case <-ctx.Done():
 		return false

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -128,9 +129,7 @@ func (m *member) awaitHandlers(handlers *sync.WaitGroup) {
 }
 
 func (m *member) failLocked(err error) {
-	if m.err == nil {
-		m.err = err
-	}
+	m.err = cmp.Or(m.err, err)
 	m.stop()
 }
 

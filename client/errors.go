@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -128,9 +129,7 @@ func fromStatus(st *status.Status, cause error) *Error {
 	if e.Field == "" && len(e.Violations) > 0 {
 		e.Field = e.Violations[0].Field
 	}
-	if e.Field == "" {
-		e.Field = e.Metadata["field"]
-	}
+	e.Field = cmp.Or(e.Field, e.Metadata["field"])
 	if e.Reason == "" {
 		e.recognizeProxy()
 	}

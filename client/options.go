@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -89,18 +90,10 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.RetryFor == 0 {
-		o.RetryFor = DefaultRetryFor
-	}
-	if o.TryFor == 0 {
-		o.TryFor = DefaultTryFor
-	}
-	if o.SubmitBy == 0 {
-		o.SubmitBy = max(DefaultSubmitBy, o.RetryFor)
-	}
-	if o.StreamWindow == 0 {
-		o.StreamWindow = DefaultStreamWindow
-	}
+	o.RetryFor = cmp.Or(o.RetryFor, DefaultRetryFor)
+	o.TryFor = cmp.Or(o.TryFor, DefaultTryFor)
+	o.SubmitBy = cmp.Or(o.SubmitBy, max(DefaultSubmitBy, o.RetryFor))
+	o.StreamWindow = cmp.Or(o.StreamWindow, DefaultStreamWindow)
 	return o
 }
 

@@ -316,9 +316,7 @@ func (p *pool) recordResult(e *endpoint, err error) {
 	if !isNodeFailure(err) {
 		e.failures = 0
 		e.probeAfter = time.Time{}
-		if p.current == nil {
-			p.current = e
-		}
+		p.current = cmp.Or(p.current, e)
 		return
 	}
 	e.probeAfter = time.Now().Add(min(firstProbeDelay<<min(e.failures, 8), longestProbeDelay))

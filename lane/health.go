@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/sealane/sealane/policy"
@@ -134,9 +135,7 @@ func (h *Health) noteGone(message uint64, now policy.Time) {
 		h.Gone = [GoneMessages]uint64{}
 		return
 	}
-	if h.GoneSince == 0 {
-		h.GoneSince = now
-	}
+	h.GoneSince = cmp.Or(h.GoneSince, now)
 	if free := slices.Index(h.Gone[:], 0); free >= 0 && !slices.Contains(h.Gone[:], message) {
 		h.Gone[free] = message
 	}

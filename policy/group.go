@@ -1,6 +1,9 @@
 package policy
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Unlimited, as Retry.MaxAttempts and Uncertainty.MaxRetries of a consumer group, means that its retries never run out.
 const Unlimited = 1<<32 - 1
@@ -15,14 +18,10 @@ const (
 // GroupCircuit returns the circuit settings for one partition of a consumer group, from the settings of the whole
 // group. It fills in the defaults.
 func GroupCircuit(c Circuit, partitions uint32) Circuit {
-	if c.FailureThreshold == 0 {
-		c.FailureThreshold = groupFailureThreshold
-	}
+	c.FailureThreshold = cmp.Or(c.FailureThreshold, groupFailureThreshold)
 	share := (c.FailureThreshold-1)/max(partitions, 1) + 1
 	c.FailureThreshold = max(share, min(c.FailureThreshold, leastGroupShare))
-	if c.MaxOpenFor == 0 {
-		c.MaxOpenFor = max(time.Minute, c.OpenFor)
-	}
+	c.MaxOpenFor = cmp.Or(c.MaxOpenFor, max(time.Minute, c.OpenFor))
 	if c.OpenFor == 0 {
 		c.Adaptive = true
 		c.OpenFor = min(time.Second, c.MaxOpenFor)

@@ -3,6 +3,7 @@ package replication
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/hashicorp/raft"
 )
@@ -84,12 +85,7 @@ func NotAccepted(err error) bool {
 	if err == nil || errors.Is(err, ErrMaybeAccepted) {
 		return false
 	}
-	for _, sentinel := range notAccepted {
-		if errors.Is(err, sentinel) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(notAccepted, func(sentinel error) bool { return errors.Is(err, sentinel) })
 }
 
 func maybeAccepted(cause error) error {

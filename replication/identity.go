@@ -24,13 +24,8 @@ func ReplicaID(node string, store [16]byte) string {
 // possible result of ReplicaID.
 func SplitReplicaID(id string) (node, store string, ok bool) {
 	node, store, found := strings.Cut(id, replicaSeparator)
-	if !found || !validNode(node) || len(store) != storeDigits {
+	if !found || !validNode(node) || len(store) != storeDigits || strings.Trim(store, "0123456789abcdef") != "" {
 		return "", "", false
-	}
-	for i := range len(store) {
-		if c := store[i]; (c < '0' || c > '9') && (c < 'a' || c > 'f') {
-			return "", "", false
-		}
 	}
 	return node, store, true
 }

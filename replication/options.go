@@ -326,9 +326,7 @@ func (o Options) withDefaults() Options {
 	if o.Observer == nil {
 		o.Observer = NopObserver{}
 	}
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	if o.BatchBytes <= 0 || o.BatchBytes > applyBatchBytes {
 		o.BatchBytes = applyBatchBytes
 	}
@@ -339,15 +337,9 @@ func (o Options) withDefaults() Options {
 	// Half of LogBytes goes to the trailing entries, and a quarter to the entries between two snapshots. The last
 	// quarter is for removed entries that await compaction.
 	half := cmp.Or(o.LogBytes/2, math.MaxUint64)
-	if o.TrailingEntries == 0 {
-		o.TrailingEntries = min(defaultTrailingEntries, max(half/MaxEntryBytes, leastTrailingEntries))
-	}
-	if o.snapshotBytes == 0 {
-		o.snapshotBytes = min(defaultSnapshotBytes, half/2)
-	}
-	if o.SnapshotEntries == 0 {
-		o.SnapshotEntries = defaultSnapshotEntries
-	}
+	o.TrailingEntries = cmp.Or(o.TrailingEntries, min(defaultTrailingEntries, max(half/MaxEntryBytes, leastTrailingEntries)))
+	o.snapshotBytes = cmp.Or(o.snapshotBytes, min(defaultSnapshotBytes, half/2))
+	o.SnapshotEntries = cmp.Or(o.SnapshotEntries, defaultSnapshotEntries)
 	if o.Transport == nil {
 		o.Transport = newLoopback(raft.ServerAddress(o.ReplicaID))
 	}

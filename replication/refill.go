@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -91,9 +92,7 @@ type backlog struct{ next, last uint64 }
 func (b *backlog) add(logs []*raft.Log) []any {
 	out := make([]any, len(logs))
 	for i, l := range logs {
-		if b.next == 0 {
-			b.next = l.Index
-		}
+		b.next = cmp.Or(b.next, l.Index)
 		b.last = max(b.last, l.Index)
 		out[i] = &applied{err: errReplacing}
 	}

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -63,9 +64,7 @@ func (g *Group) neededFollowers() []string {
 
 // noteResponse updates a follower's usual response time with that of an append of entries.
 func (f *followerProgress) noteResponse(took time.Duration) {
-	if f.usual == 0 {
-		f.usual = took
-	}
+	f.usual = cmp.Or(f.usual, took)
 	f.usual += (took - f.usual) / 8
 }
 

@@ -147,21 +147,14 @@ func (o Options) withDefaults() Options {
 	if o.OnFatal == nil {
 		o.OnFatal = func(err error) { panic(fmt.Sprintf("storage failed, the process must stop: %v", err)) }
 	}
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
-	if o.CreatedBy == "" {
-		o.CreatedBy = "sealane"
-	}
+	o.Logger = cmp.Or(o.Logger, slog.Default())
+	o.CreatedBy = cmp.Or(o.CreatedBy, "sealane")
 	return o
 }
 
 // fs gives the file system for the store's own files.
 func (o Options) fs() vfs.FS {
-	if o.FS == nil {
-		return vfs.Default
-	}
-	return o.FS
+	return cmp.Or(o.FS, vfs.Default)
 }
 
 func unprintable(r rune) bool { return r < 0x20 || r > 0x7e }

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -13,16 +14,10 @@ func (v *verifier) checkGroups(log, state *pebble.DB) error {
 	if log == nil && state == nil {
 		return nil
 	}
-	first, second := log, state
-	if first == nil {
-		first = state
-	}
-	if second == nil {
-		second = log
-	}
+
 	var groups []uint32
 	listed := v.try("groups", func() (err error) {
-		groups, err = listGroups(first, second)
+		groups, err = listGroups(cmp.Or(log, state), cmp.Or(state, log))
 		return err
 	})
 	if !listed {

@@ -121,9 +121,7 @@ func foundCluster(st State, m *meta, c *FoundCluster) (Result, error) {
 			return Result{Err: err}, nil
 		}
 		next.ReplicationFactor = c.ReplicationFactor
-		if next.ReplicationFactor == 0 {
-			next.ReplicationFactor = DefaultReplicationFactor
-		}
+		next.ReplicationFactor = cmp.Or(next.ReplicationFactor, DefaultReplicationFactor)
 		if err := saveFounders(st, m, next, c.Founders); err != nil {
 			return Result{}, err
 		}

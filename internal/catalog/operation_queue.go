@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -66,9 +67,7 @@ func StoppingOperations(r Reader) ([]Operation, error) {
 // QueuedOperationsOf returns up to limit queued operations of a namespace, open or finished, newest first. The page
 // starts below the sequence number before, or at the newest operation if before is 0.
 func QueuedOperationsOf(r Reader, namespace string, before uint64, limit int) (out []Operation, err error) {
-	if before == 0 {
-		before = endOfSequences
-	}
+	before = cmp.Or(before, endOfSequences)
 	if limit <= 0 {
 		return nil, nil
 	}
@@ -198,9 +197,7 @@ func indexQueued(st State, m *meta, o *Operation) (err error) {
 		if o.Work != nil && o.Work.DryRun {
 			stage = stageDryRunDone
 		}
-		if o.CompletedAt == 0 {
-			o.CompletedAt = m.Clock
-		}
+		o.CompletedAt = cmp.Or(o.CompletedAt, m.Clock)
 		err = deleteKeys(st, sequenceKey(keyQueue, o.Sequence), sequenceKey(keyQueueStopping, o.Sequence))
 		if err != nil {
 			return err

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -147,9 +148,7 @@ func Restore(st State, e *Entry, c *RestoreCluster) error {
 	if next.Pauses.Version != 0 { // a shard may have been copied before the last change of a pause
 		next.Pauses = Pauses{Version: c.First}
 	}
-	if next.ReplicationFactor == 0 {
-		next.ReplicationFactor = DefaultReplicationFactor
-	}
+	next.ReplicationFactor = cmp.Or(next.ReplicationFactor, DefaultReplicationFactor)
 	if err := endOperations(st, &m, c); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"sync"
 
@@ -33,10 +34,7 @@ func (c *serviceConn) Invoke(
 		c.l.redialIfNoCommonKey(err)
 		return err
 	}
-	if wrong := c.checkResponder(header); wrong != nil {
-		return wrong
-	}
-	return err
+	return cmp.Or(c.checkResponder(header), err)
 }
 
 // NewStream opens a stream.

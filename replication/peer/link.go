@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,10 +60,7 @@ func newLink(n *Network, node string, stats *counters) (*link, error) {
 	}
 	l.resolving = make(chan struct{}, 1)
 	l.ctx, l.stop = context.WithCancel(n.ctx)
-	secure := n.opts.Credentials
-	if secure == nil {
-		secure = insecure.NewCredentials()
-	}
+	secure := cmp.Or(n.opts.Credentials, insecure.NewCredentials())
 	var err error
 	l.cc, err = grpc.NewClient("passthrough:///"+node,
 		grpc.WithTransportCredentials(hostCredentials{secure.Clone()}),

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,10 +52,7 @@ func New(o Options) (*Network, error) {
 		receiving: make(chan struct{}, maxReceiving),
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	credentials := o.Credentials
-	if credentials == nil {
-		credentials = insecure.NewCredentials()
-	}
+	credentials := cmp.Or(o.Credentials, insecure.NewCredentials())
 	options := []grpc.ServerOption{
 		grpc.Creds(credentials),
 		grpc.ForceServerCodecV2(n.codec),

@@ -104,9 +104,7 @@ func (o Options) withDefaults() Options {
 	if o.Refused == nil {
 		o.Refused = func(string) {}
 	}
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return o
 }
 

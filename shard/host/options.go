@@ -168,9 +168,7 @@ func LimitsOf(d *record.Destination, slot, shards uint32) record.LaneLimits {
 		number = uint32(of)
 	}
 	l := d.Limits
-	if l.MaxInFlight == 0 {
-		l.MaxInFlight = DefaultMaxInFlight
-	}
+	l.MaxInFlight = cmp.Or(l.MaxInFlight, DefaultMaxInFlight)
 	l.MaxInFlight = share(l.MaxInFlight, lanes, number)
 	l.MaxBytesInFly /= uint64(max(lanes, 1))
 	if l.RatePerMinute > 0 {

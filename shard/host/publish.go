@@ -2,6 +2,7 @@ package host
 
 import (
 	"errors"
+	"maps"
 	"strings"
 	"sync"
 	"time"
@@ -84,11 +85,7 @@ func (s *feedSet) remove(p record.Part) {
 func (s *feedSet) forgetUnused(before time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for p, f := range s.byPart {
-		if f.usedAt < before {
-			delete(s.byPart, p)
-		}
-	}
+	maps.DeleteFunc(s.byPart, func(_ record.Part, f *feed) bool { return f.usedAt < before })
 }
 
 // streamChanged keeps the feeds up to date with an EffectStream.

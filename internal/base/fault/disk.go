@@ -3,6 +3,7 @@
 package fault
 
 import (
+	"cmp"
 	"os"
 	"strings"
 	"syscall"
@@ -15,9 +16,7 @@ import (
 func FS(inner vfs.FS) vfs.FS { return wrapFS(process, inner) }
 
 func wrapFS(c *control, inner vfs.FS) vfs.FS {
-	if inner == nil {
-		inner = vfs.Default
-	}
+	inner = cmp.Or(inner, vfs.Default)
 	return &disk{FS: inner, c: c}
 }
 
@@ -77,10 +76,8 @@ func (d *disk) sync(name string) error {
 	}
 	if delay := s.spec.Disk.SyncDelay; delay > 0 {
 		d.c.count("disk.slow_sync")
-		t := time.NewTimer(delay)
-		defer t.Stop()
 		select {
-		case <-t.C:
+		case <-time.After(delay):
 		case <-s.changed:
 		}
 	}

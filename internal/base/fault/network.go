@@ -3,6 +3,7 @@
 package fault
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -330,9 +331,7 @@ func (p *pipe) read(b []byte) (int, error) {
 func (p *pipe) fail(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.err == nil {
-		p.err = err
-	}
+	p.err = cmp.Or(p.err, err)
 	p.changed.Broadcast()
 }
 
@@ -340,9 +339,7 @@ func (p *pipe) fail(err error) {
 func (p *pipe) finish(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.end == nil {
-		p.end = err
-	}
+	p.end = cmp.Or(p.end, err)
 	p.changed.Broadcast()
 }
 

@@ -18,10 +18,8 @@ func (c *control) stall(point string) {
 		<-s.changed
 		return
 	}
-	t := time.NewTimer(p.For)
-	defer t.Stop()
 	select {
-	case <-t.C:
+	case <-time.After(p.For):
 	case <-s.changed:
 	}
 }

@@ -158,14 +158,12 @@ func (p *Provider) await() error {
 	done := p.fetched
 	p.mu.Unlock()
 	wait.Signal(p.wanted)
-	timeout := time.NewTimer(awaitFor)
-	defer timeout.Stop()
 	select {
 	case <-done:
 		if p.lastProblem() == nil {
 			return nil
 		}
-	case <-timeout.C:
+	case <-time.After(awaitFor):
 	}
 	return fmt.Errorf("%w: its keys cannot be fetched; `sealane cluster status` says why", ErrUnavailable)
 }

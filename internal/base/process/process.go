@@ -90,12 +90,10 @@ func (p *Process) Wall() policy.Time {
 
 // Await waits for a signal, a timeout, the end of the context or the failure of the node.
 func (p *Process) Await(ctx context.Context, signal <-chan struct{}, most time.Duration) error {
-	t := time.NewTimer(most)
-	defer t.Stop()
 	select {
 	case <-signal:
 		return nil
-	case <-t.C:
+	case <-time.After(most):
 		return nil
 	case err := <-p.Failed:
 		p.Failed <- err

@@ -11,6 +11,7 @@ package quota
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"time"
 
@@ -209,9 +210,5 @@ func (in *Intake) takeUnshared() (accepted map[string]uint64, accounts int) {
 func (in *Intake) forgetIdle() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	for name, a := range in.accounts {
-		if time.Since(a.used) >= idleAfter {
-			delete(in.accounts, name)
-		}
-	}
+	maps.DeleteFunc(in.accounts, func(_ string, a *account) bool { return time.Since(a.used) >= idleAfter })
 }

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -151,10 +152,7 @@ func (c *cluster) finish(o *catalog.Operation) {
 }
 
 func (c *cluster) end(o *catalog.Operation, state catalog.OperationState, detail string) {
-	why := "every target is done"
-	if detail != "" {
-		why = detail
-	}
+	why := cmp.Or(detail, "every target is done")
 	c.emit(Step{
 		Kind: Finish, Group: o.Targets[0].Group, Operation: o.ID, Why: why,
 		Command: &catalog.FinishOperation{ID: o.ID, ExpectVersion: o.Version, State: state, Detail: detail},

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/base/access"
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/base/auth"
@@ -28,8 +31,6 @@ import (
 	"github.com/sealane/sealane/internal/mapping/hide"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/service/portal"
-
-	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 // Limits of the gRPC server.
@@ -125,9 +126,7 @@ func newGRPC(guard *guard, s *Services) (*grpc.Server, *readiness) {
 		srv.RegisterService(guard.unaryAsStreams(one.desc), one.server)
 	}
 	reporter := &readiness{Server: health.NewServer(), services: []string{""}, unready: s.Unready}
-	for name := range srv.GetServiceInfo() {
-		reporter.services = append(reporter.services, name)
-	}
+	reporter.services = slices.AppendSeq(reporter.services, maps.Keys(srv.GetServiceInfo()))
 	srv.RegisterService(guard.unaryAsStreams(&healthpb.Health_ServiceDesc), reporter)
 	reflection.Register(srv)
 	return srv, reporter

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -145,8 +146,5 @@ func (d *Driver) execute(ctx context.Context, s *plan.Step) error {
 // propose proposes a command. A rejection is returned as an error too.
 func (d *Driver) propose(ctx context.Context, c catalog.Command) error {
 	r, err := d.opts.Control.Propose(ctx, c)
-	if err != nil {
-		return err
-	}
-	return r.Err
+	return cmp.Or(err, r.Err)
 }

@@ -1,6 +1,7 @@
 package request
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"mime"
@@ -60,10 +61,7 @@ func (c *Checker) Err() error {
 	if len(c.Violations) == 0 {
 		return nil
 	}
-	kind := c.Kind
-	if kind == nil {
-		kind = apierr.ErrInvalidRequest
-	}
+	kind := cmp.Or(c.Kind, apierr.ErrInvalidRequest)
 	return &apierr.InvalidRequest{Kind: kind, Violations: c.Violations}
 }
 

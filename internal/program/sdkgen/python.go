@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -48,10 +49,7 @@ func pythonTypes(m *model) string {
 			fmt.Fprintf(out, "\n\n%s = TypedDict(%[1]q, {\n%s})\n", id, strings.Join(keys, ""))
 			continue
 		}
-		text := docstring(comment(name, s), "    ") + strings.Join(attributes, "")
-		if text == "" {
-			text = "    pass\n"
-		}
+		text := cmp.Or(docstring(comment(name, s), "    ")+strings.Join(attributes, ""), "    pass\n")
 		fmt.Fprintf(out, "\n\nclass %s(TypedDict):\n%s", id, text)
 	}
 	return out.String()

@@ -2,6 +2,7 @@ package sink
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -88,9 +89,7 @@ type requestKey struct{ path, id string }
 func New(o Options) (*Sink, error) {
 	s := &Sink{opt: o, requestCounts: map[requestKey]int{}, closed: make(chan struct{})}
 	s.modes.Store(&map[string]string{})
-	if s.opt.Records == 0 {
-		s.opt.Records = DefaultRecords
-	}
+	s.opt.Records = cmp.Or(s.opt.Records, DefaultRecords)
 	if o.RecordFile != "" {
 		f, err := os.OpenFile(o.RecordFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 		if err != nil {

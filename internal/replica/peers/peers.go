@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -17,10 +18,9 @@ import (
 	"github.com/sealane/sealane/internal/base/fault"
 	"github.com/sealane/sealane/internal/base/process"
 	"github.com/sealane/sealane/internal/catalog"
+	peerv1 "github.com/sealane/sealane/internal/gen/sealane/peer/v1"
 	"github.com/sealane/sealane/replication/peer"
 	"github.com/sealane/sealane/storage"
-
-	peerv1 "github.com/sealane/sealane/internal/gen/sealane/peer/v1"
 )
 
 // Peers holds this node's connections to the other nodes, and what it knows of their addresses, health and clocks.
@@ -149,9 +149,7 @@ func (p *Peers) Listen(ctx context.Context, gate Gate, service peerv1.PeerServic
 func (p *Peers) Disagree(why error) {
 	p.addressMu.Lock()
 	defer p.addressMu.Unlock()
-	if p.foundingErr == nil {
-		p.foundingErr = why
-	}
+	p.foundingErr = cmp.Or(p.foundingErr, why)
 }
 
 // Disagreed returns the reason that Disagree has recorded, or nil.
@@ -221,10 +219,7 @@ func (p *Peers) forgetRemoved() {
 		return // Others, which listed them all, reports the error
 	}
 	for i := range nodes {
-		if nodes[i].State != catalog.NodeRemoved {
-			continue
-		}
-		if !p.Linked(nodes[i].ID) {
+		if nodes[i].State != catalog.NodeRemoved || !p.Linked(nodes[i].ID) {
 			continue
 		}
 		if err := p.Network.Forget(nodes[i].ID); err != nil {

@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -151,10 +152,7 @@ func (p *preflight) answer() (*sealanev1.PreflightResponse, error) {
 	if p.before == nil || p.before.Message.Namespace != p.namespace {
 		return nil, apierr.MessageNotFound(p.ID)
 	}
-	number := p.generation
-	if number == 0 {
-		number = p.before.Message.Current
-	}
+	number := cmp.Or(p.generation, p.before.Message.Current)
 	p.subject = queryapi.GenerationNumber(p.before, number)
 	if p.subject == nil {
 		return nil, apierr.FieldError("generation", apierr.MessageNotFound(p.ID))

@@ -1,6 +1,7 @@
 package queryapi
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -81,10 +82,7 @@ func (l *messageLister) readFilters() error {
 	} else if m.GetEventId() != "" {
 		l.event = c.EventID("event_id", id)
 	}
-	if c.Err() != nil {
-		return c.Err()
-	}
-	return err
+	return cmp.Or(c.Err(), err)
 }
 
 // selectSubscription restricts a listing to the messages that a subscription created. For a deleted subscription it

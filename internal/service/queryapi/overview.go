@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -176,17 +177,11 @@ func addTotals(sum *sealanev1.MessageTotals, l *record.LaneRecord) {
 
 // largest returns the n highest counts, with ties by name.
 func largest(counts map[string]uint64, n int) (top []*sealanev1.DestinationCount) {
-	for name, count := range counts {
-		at := len(top)
-		for at > 0 && cmp.Or(cmp.Compare(top[at-1].Count, count), cmp.Compare(name, top[at-1].Destination)) < 0 {
-			at--
-		}
-		if at < n {
-			top = slices.Insert(top[:min(len(top), n-1)], at, &sealanev1.DestinationCount{
-				Destination: name,
-				Count:       count,
-			})
-		}
+	names := slices.SortedFunc(maps.Keys(counts), func(a, b string) int {
+		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a, b))
+	})
+	for _, name := range names[:min(len(names), n)] {
+		top = append(top, &sealanev1.DestinationCount{Destination: name, Count: counts[name]})
 	}
 	return top
 }

@@ -139,9 +139,7 @@ func (t *Tx) selected(p *Page, id record.MessageID) (*record.Message, record.Ref
 	if m.Namespace != p.Namespace {
 		return nil, ref, record.ErrMessageNotFound.With("message_id", "%s", id), nil
 	}
-	if ref.Generation == 0 {
-		ref.Generation = m.Current
-	}
+	ref.Generation = cmp.Or(ref.Generation, m.Current)
 	return m, ref, nil, nil
 }
 

@@ -246,9 +246,7 @@ func (w *trimmer) trimGeneration(ref record.Ref) error {
 		}
 	}
 	if stays {
-		if w.pinned == 0 {
-			w.pinned = g.TerminalAt
-		}
+		w.pinned = cmp.Or(w.pinned, g.TerminalAt)
 		return nil
 	}
 	if m.Kept == 1 {

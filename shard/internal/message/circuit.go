@@ -1,6 +1,7 @@
 package message
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/sealane/sealane/internal/rules"
@@ -41,9 +42,7 @@ func (t *Tx) circuitOutcome(
 	if ev == lane.EventFailure || ev == lane.EventThrottle {
 		rec.LastError = o.Evidence.ErrorClass
 		rec.LastDetail = o.Evidence.Detail
-		if rec.LastError == "" {
-			rec.LastError = o.Evidence.Rule
-		}
+		rec.LastError = cmp.Or(rec.LastError, o.Evidence.Rule)
 	}
 	if ev == lane.EventFailure {
 		return t.circuitFailure(l, rec, f)

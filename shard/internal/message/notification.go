@@ -1,6 +1,7 @@
 package message
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -146,10 +147,7 @@ func tallyDue(b *record.Outbox) policy.Time {
 
 // NextHealthDue is when the leader next has something to do for the lane, or 0.
 func NextHealthDue(l *record.LaneRecord) policy.Time {
-	due := policy.MaxTime
-	if l.Health.NotifyAt != 0 {
-		due = l.Health.NotifyAt
-	}
+	due := cmp.Or(l.Health.NotifyAt, policy.MaxTime)
 	if n := l.Notices; n != nil {
 		for i := range record.Audiences {
 			due = min(due, n.Boxes[i].OfferDue(), tallyDue(&n.Boxes[i]))

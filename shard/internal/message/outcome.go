@@ -1,6 +1,8 @@
 package message
 
 import (
+	"cmp"
+
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/lane"
 	"github.com/sealane/sealane/policy"
@@ -142,12 +144,8 @@ func (t *Tx) isWithdrawn(o *record.Outcome) bool {
 }
 
 func noteError(g *record.Generation, class, rule string) {
-	if class == "" {
-		class = rule
-	}
-	if g.FirstErrorClass == "" {
-		g.FirstErrorClass = class
-	}
+	class = cmp.Or(class, rule)
+	g.FirstErrorClass = cmp.Or(g.FirstErrorClass, class)
 	g.LastErrorClass = class
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +12,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/base/wait"
 )
 
 const errNotWatched = cli.SignalError("the message is not watched any more; it goes on")
@@ -65,26 +65,14 @@ const explainEvery = 2 * time.Second
 // startExplaining prints what a message waits for, each time that changes. It polls, because a pause or a receiver
 // that is down changes nothing in the message. Nothing is printed after stop has returned.
 func startExplaining(ctx context.Context, a *cli.App, c *client.Client, id string) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var explaining sync.WaitGroup
-	explaining.Go(func() {
-		for told := ""; ; {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(explainEvery):
-			}
-			resp, _ := c.Query().GetMessage(ctx, &sealanev1.GetMessageRequest{Id: id}) // the watch reports errors
-			if m := resp.GetMessage(); m.GetWaiting() != nil && m.GetWaiting().GetExplanation() != told {
-				told = m.GetWaiting().GetExplanation()
-				printWait(a, m)
-			}
+	told := ""
+	return wait.Repeat(ctx, explainEvery, func(ctx context.Context) {
+		resp, _ := c.Query().GetMessage(ctx, &sealanev1.GetMessageRequest{Id: id}) // the watch reports errors
+		if m := resp.GetMessage(); m.GetWaiting() != nil && m.GetWaiting().GetExplanation() != told {
+			told = m.GetWaiting().GetExplanation()
+			printWait(a, m)
 		}
 	})
-	return func() {
-		cancel()
-		explaining.Wait()
-	}
 }
 
 func printWait(a *cli.App, m *sealanev1.Message) {

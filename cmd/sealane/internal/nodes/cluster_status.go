@@ -183,13 +183,9 @@ func healthSummary(c *sealanev1.Cluster) string {
 func because(list []string) string { return cli.Prefixed("; ", strings.Join(list, "; ")) }
 
 // currentNodes returns the nodes that have not been removed.
-func currentNodes(c *sealanev1.Cluster) (list []*sealanev1.Node) {
-	for _, n := range c.GetNodes() {
-		if n.GetState() != sealanev1.NodeState_REMOVED {
-			list = append(list, n)
-		}
-	}
-	return list
+func currentNodes(c *sealanev1.Cluster) []*sealanev1.Node {
+	removed := func(n *sealanev1.Node) bool { return n.GetState() == sealanev1.NodeState_REMOVED }
+	return slices.DeleteFunc(slices.Clone(c.GetNodes()), removed)
 }
 
 // notes returns remarks on conditions that leave the cluster healthy, such as drained nodes and moving replicas.

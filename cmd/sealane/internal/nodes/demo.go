@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -56,11 +57,6 @@ func demoCommand(a *cli.App) *cobra.Command {
 }
 
 // withoutSealaneVars removes the SEALANE_ variables from an environment, so that only the demo configures its node.
-func withoutSealaneVars(env []string) (kept []string) {
-	for _, kv := range env {
-		if !strings.HasPrefix(kv, envPrefix) {
-			kept = append(kept, kv)
-		}
-	}
-	return kept
+func withoutSealaneVars(env []string) []string {
+	return slices.DeleteFunc(slices.Clone(env), func(kv string) bool { return strings.HasPrefix(kv, envPrefix) })
 }
