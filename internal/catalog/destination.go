@@ -269,16 +269,16 @@ func (d Destination) Validate(shards uint32) []policy.Problem {
 	if d.HTTP != nil {
 		v.http(d.HTTP)
 	}
-	v.add("", d.Retry.Validate())
-	v.add("", d.Uncertainty.Validate())
+	v.add(d.Retry.Validate())
+	v.add(d.Uncertainty.Validate())
 	if d.HTTP != nil {
-		v.add("", policy.ValidateTogether(d.Retry, d.Uncertainty, d.HTTP.Timeout))
+		v.add(policy.ValidateTogether(d.Retry, d.Uncertainty, d.HTTP.Timeout))
 	}
 	if d.Probe != nil {
 		v.probe(d.Probe)
 	}
 	v.lane(d.Lane, shards)
-	v.add("", d.Circuit.Validate())
+	v.add(d.Circuit.Validate())
 	v.between("retention", d.Retention, time.Minute, MaxRetention)
 	v.check(d.PayloadRetention == 0 || d.PayloadRetention >= time.Second && d.PayloadRetention <= d.Retention,
 		"payload_retention", fmt.Sprintf("must be from 1s to retention, which is %s", d.Retention))

@@ -64,5 +64,5 @@ func (v *validator) target(d *Destination) {
 	v.check(d.HTTP == nil && d.Probe == nil, t.Kind, "excludes another adapter")
 	v.check(len(t.Spec) <= MaxTargetBytes, t.Kind, fmt.Sprintf("must be at most %d bytes", MaxTargetBytes))
 	v.between(t.Kind+".timeout", t.Timeout, minTimeout, MaxTimeout)
-	v.add("", policy.ValidateTogether(d.Retry, d.Uncertainty, t.Timeout))
+	v.add(policy.ValidateTogether(d.Retry, d.Uncertainty, t.Timeout))
 }

@@ -54,12 +54,7 @@ func (v *validator) check(ok bool, field, reason string) {
 	}
 }
 
-func (v *validator) add(prefix string, ps []policy.Problem) {
-	for _, p := range ps {
-		p.Field = prefix + p.Field
-		v.problems = append(v.problems, p)
-	}
-}
+func (v *validator) add(ps []policy.Problem) { v.problems = append(v.problems, ps...) }
 
 func (v *validator) between(field string, d, low, high time.Duration) {
 	v.check(d >= low && d <= high, field, fmt.Sprintf("must be from %s to %s", low, high))

@@ -99,7 +99,7 @@ func (d *ExportDelivery) load(r record.Reader, ref record.Ref) error {
 		return fmt.Errorf("%w: message %s is to be exported and missing", record.ErrCorrupt, ref.ID)
 	}
 	d.TraceParent = m.TraceParent
-	payload, err := Payload(r, ref.ID)
+	payload, err := PayloadOf(m, r)
 	if err != nil {
 		return err
 	}

@@ -1,8 +1,6 @@
 package query
 
 import (
-	"time"
-
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/record"
@@ -146,10 +144,4 @@ func UsageDue(r record.Reader) (policy.Time, error) {
 	}
 	// The calendar has too few days to allow a removal. Each Trim adds the present day, so one is due every day.
 	return max(due, c.Days[len(c.Days)-1].Add(record.Day)), nil
-}
-
-// ResponseBounds returns the inclusive upper bounds of Outcomes.Responses. The last bucket has no bound.
-func ResponseBounds() []time.Duration {
-	bounds := record.ResponseBounds
-	return bounds[:]
 }

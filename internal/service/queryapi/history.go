@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sealane/sealane/internal/base/access"
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/base/auth"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/mapping/convert"
@@ -16,8 +16,6 @@ import (
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
-
-	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 type historyRequest struct {
@@ -39,9 +37,9 @@ func (r *historyRequest) linearizable() bool {
 func (s *Service) ListHistories(
 	ctx context.Context, m *sealanev1.ListHistoriesRequest,
 ) (*sealanev1.ListHistoriesResponse, error) {
-	notPlatform := access.From(ctx).May(access.Anywhere)
+	notPlatform := mayViewAllNamespaces(ctx)
 	if m.GetAllNamespaces() && notPlatform != nil {
-		return nil, fmt.Errorf("all_namespaces: %w", notPlatform)
+		return nil, notPlatform
 	}
 	r, err := s.historyRequest(m)
 	if err != nil {

@@ -11,7 +11,6 @@ import (
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/policy"
-	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -170,7 +169,7 @@ func outcomeCountsOf(o *record.Outcomes) *sealanev1.OutcomeCounts {
 	for _, count := range o.Responses {
 		out.ResponseTimes = append(out.ResponseTimes, &sealanev1.ResponseTimeBucket{Count: count})
 	}
-	for i, bound := range query.ResponseBounds() {
+	for i, bound := range record.ResponseBounds {
 		out.ResponseTimes[i].UpTo = durationpb.New(bound)
 	}
 	return out

@@ -59,8 +59,6 @@ func mergeRows(parts []shardRows, limit int, order func(a, b []byte) int) (rows 
 	return rows, next
 }
 
-func ascending(a, b []byte) int { return bytes.Compare(a, b) }
-
 func descending(a, b []byte) int { return bytes.Compare(b, a) }
 
 // filter holds the criteria by which a listing chooses its shards, and selects uncertain attempts.

@@ -9,7 +9,7 @@ import (
 
 // Merging shards page by page gives every row once, in order, whatever each shard looked at per page.
 func TestMergedPages(t *testing.T) {
-	for name, order := range map[string]func(a, b []byte) int{"ascending": ascending, "descending": descending} {
+	for name, order := range map[string]func(a, b []byte) int{"ascending": bytes.Compare, "descending": descending} {
 		t.Run(name, func(t *testing.T) {
 			rapid.Check(t, func(rt *rapid.T) {
 				shards := rapid.SliceOfN(rapid.SliceOfNDistinct(rapid.ByteRange(0, 255), 0, 30, rapid.ID), 1, 4).Draw(rt, "shards")

@@ -12,7 +12,7 @@ import (
 	"github.com/sealane/sealane/shard/record"
 )
 
-// mayViewAllNamespaces refuses the overview of all namespaces to a caller without the role platform.
+// mayViewAllNamespaces refuses a view of all namespaces to a caller without the role platform.
 func mayViewAllNamespaces(ctx context.Context) error {
 	if err := access.From(ctx).May(access.Anywhere); err != nil {
 		return fmt.Errorf("all_namespaces: %w", err)

@@ -39,7 +39,7 @@ func (s *Service) ListUncertainAttempts(
 				return err
 			}
 		}
-		rows, token, err := page.rows(vs, f, uncertainPart, ascending)
+		rows, token, err := page.rows(vs, f, uncertainPart, bytes.Compare)
 		if err != nil {
 			return err
 		}
