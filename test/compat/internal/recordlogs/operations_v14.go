@@ -24,7 +24,7 @@ func (s *endpointShard) setPause() {
 // operationBy returns an operation of the platform's operator, or of the customer in the portal.
 func (s *endpointShard) operationBy(a record.ControlAction, key string, ids ...record.MessageID) command.ControlStep {
 	c := s.operation(a, key, ids...)
-	c.Actor = oneOf(s.sharingShard, "ada", "ada", record.LinkPrefix+"link")
+	c.Actor = oneOf(s.sharingShard, "ada", "ada", "portal:link")
 	c.OperationID = c.Actor + c.OperationID
 	c.Reason = "test"
 	c.Verdict = 0
