@@ -100,6 +100,7 @@ func TestPlantedMatchesAreFound(t *testing.T) {
 		`_ = "paused by " + l.GateActor`:                                1,
 		`_ = fmt.Sprintf("by %s", cmp.Or(s.GetActor(), "nobody"))`:      1,
 		`_ = strings.HasPrefix(id, "msg_") || w.GetExplanation() == ""`: 0,
+		`id := fmt.Sprintf("delete-%s", name); register(id, by.Actor)`:  0,
 		`_ = errors.Is(err, ErrFull) && op.Actor == name`:               0,
 	} {
 		p := parsePackage(t, map[string]string{"planted.go": "package p; func f() { " + code + " }"})
@@ -309,6 +310,13 @@ func isProse(e ast.Expr) bool {
 // isMark reports whether e is a literal with more than white space, which only divides a text into lines or words.
 func isMark(e ast.Expr) bool { return strings.TrimSpace(textOf(e)) != "" }
 
+func isFormat(e ast.Expr) bool { return verbInWords.MatchString(textOf(e)) }
+
+func isCall(e ast.Expr) bool {
+	_, ok := e.(*ast.CallExpr)
+	return ok
+}
+
 func isErrorText(e ast.Expr) bool {
 	call, ok := e.(*ast.CallExpr)
 	if !ok {
@@ -360,7 +368,7 @@ func (p *sources) namesActor(locals scope, n ast.Node) bool {
 		return n.Tok == token.ADD_ASSIGN && isActor(n.Rhs[0])
 	case *ast.CallExpr: // any function that takes a format
 		format := slices.IndexFunc(n.Args, func(e ast.Expr) bool {
-			return p.has(locals, e, func(e ast.Expr) bool { return verbInWords.MatchString(textOf(e)) })
+			return p.has(locals, e, isFormat) && !p.has(locals, e, isCall) // what Sprintf returns is no format
 		})
 		return format >= 0 && slices.ContainsFunc(n.Args[format+1:], isActor)
 	}
