@@ -169,6 +169,7 @@ func changedParts(before, after catalog.Destination) (parts []string) {
 	switched := before.SwitchedOff != after.SwitchedOff
 	before.SwitchedOff = after.SwitchedOff
 	before.OffByPlatform = after.OffByPlatform
+	before.Given = after.Given // it has the switch too
 	oldText, _ := json.Marshal(before)
 	newText, _ := json.Marshal(after)
 	if len(parts) == 0 && (!switched || !bytes.Equal(oldText, newText)) {
