@@ -62,10 +62,7 @@ type CreateAPIKey struct {
 // RevokeAPIKey revokes an API key. A key that is already revoked keeps its audit record.
 type RevokeAPIKey struct{ ID, Actor, Reason string }
 
-func (*CreateAPIKey) command() {}
-func (*RevokeAPIKey) command() {}
-
-func createAPIKey(st State, m *meta, c *CreateAPIKey) (Result, error) {
+func (c *CreateAPIKey) apply(st State, m *meta) (Result, error) {
 	if verdict := m.requireOnboarding(); verdict != nil {
 		return Result{Err: verdict}, nil
 	}
@@ -127,7 +124,7 @@ func reserveAPIKey(st State, now policy.Time, g *Grant) (verdict, err error) {
 	return nil, deleteKeys(st, apiKeyKey(oldest), nameKey(keyAPIKeyIndex, g.Namespace, oldest))
 }
 
-func revokeAPIKey(st State, m *meta, c *RevokeAPIKey) (Result, error) {
+func (c *RevokeAPIKey) apply(st State, m *meta) (Result, error) {
 	if verdict := m.requireOnboarding(); verdict != nil {
 		return Result{Err: verdict}, nil
 	}

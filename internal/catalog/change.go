@@ -26,8 +26,6 @@ type Change struct {
 // ForgetChanges deletes the Change records numbered up to and including Through.
 type ForgetChanges struct{ Through uint64 }
 
-func (*ForgetChanges) command() {}
-
 // recordChange stores a Change for the new version v, whose predecessor is last. It does so only if a portal link
 // changed an endpoint, a platform is defined, and some stream receives the notifications of the whole cluster.
 func recordChange(st State, m *meta, last, v *Version) error {
@@ -70,6 +68,6 @@ func Changes(r Reader, limit int) ([]Change, error) {
 	return record.Collect(r, []byte{keyChange}, []byte{keyChange + 1}, limit, decode[Change])
 }
 
-func forgetChanges(st State, c *ForgetChanges) (Result, error) {
+func (c *ForgetChanges) apply(st State, _ *meta) (Result, error) {
 	return Result{Changed: true}, clearRange(st, []byte{keyChange}, append(sequenceKey(keyChange, c.Through), 0))
 }

@@ -33,9 +33,6 @@ type RemoveVersions struct {
 	Versions        []uint64
 }
 
-func (*IndexDefinitions) command() {}
-func (*RemoveVersions) command()   {}
-
 // countLive updates the counters for a definition that is about to get a version that is not deleted. It refuses a new
 // or deleted definition if the cluster already has as many live ones as it may. known says whether the name has any
 // stored version. Applying a deleted destination again also cancels the destination's erasure.
@@ -95,7 +92,7 @@ func Unindexed(r Reader) (bool, error) {
 	return m.IndexFrom != "" || m.ShardIndexFrom != "", err
 }
 
-func indexDefinitions(st State, m *meta) (Result, error) {
+func (*IndexDefinitions) apply(st State, m *meta) (Result, error) {
 	switch {
 	case m.IndexFrom != "":
 		return indexNextPage(st, &m.IndexFrom, func(v *Version) error {
@@ -181,7 +178,7 @@ func VersionsUpTo(r Reader, n Name, last uint64) (versions []uint64, err error) 
 	return versions, err
 }
 
-func removeVersions(st State, c *RemoveVersions) (Result, error) {
+func (c *RemoveVersions) apply(st State, _ *meta) (Result, error) {
 	if len(c.Versions) > MaxRemovedVersions {
 		return Result{Err: fmt.Errorf("%w: versions must be at most %d", ErrInvalid, MaxRemovedVersions)}, nil
 	}

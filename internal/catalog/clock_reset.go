@@ -17,8 +17,6 @@ type SetClockBack struct {
 	To    policy.Time
 }
 
-func (*SetClockBack) command() {}
-
 // ClockReset describes the last reset of the control group's clock.
 type ClockReset struct {
 	Order uint64      `json:"order"`
@@ -36,7 +34,7 @@ func LastClockReset(r Reader) (ClockReset, error) {
 	return m.Reset, err
 }
 
-func setClockBack(st State, m *meta, c *SetClockBack) (Result, error) {
+func (c *SetClockBack) apply(st State, m *meta) (Result, error) {
 	switch {
 	case c.To == 0 && m.Reset.Fenced:
 		m.Reset.Fenced = false

@@ -50,8 +50,6 @@ type FoundCluster struct {
 	Founders []Node
 }
 
-func (*FoundCluster) command() {}
-
 // Cluster is the cluster-wide record that FoundCluster creates.
 type Cluster struct {
 	Incarnation uint64      `json:"incarnation"`
@@ -102,7 +100,7 @@ func (c *Cluster) VotersOf(group uint32) int {
 // GetCluster reads the cluster record; ok is false before the cluster is founded.
 func GetCluster(r Reader) (Cluster, bool, error) { return get[Cluster](r, []byte{keyCluster}) }
 
-func foundCluster(st State, m *meta, c *FoundCluster) (Result, error) {
+func (c *FoundCluster) apply(st State, m *meta) (Result, error) {
 	have, ok, err := GetCluster(st)
 	if err != nil {
 		return Result{}, err

@@ -91,9 +91,9 @@ func RefuseOwned(r Reader, namespace, key string) (verdict, err error) {
 		stream.Name(key)), nil
 }
 
-// applyWithSubscription applies a definition and, for an endpoint, also creates, updates or deletes the subscription
+// apply stores a definition and, for an endpoint, also creates, updates or deletes the subscription
 // that the endpoint owns. If any part is refused, nothing changes.
-func applyWithSubscription(st State, m *meta, c *ApplyDestination) (Result, error) {
+func (c *ApplyDestination) apply(st State, m *meta) (Result, error) {
 	if c.Spec.DeadLetter.ExportExpired && !m.version.Has(rules.ExpiredExports) {
 		verdict := fmt.Errorf("%w: include_expired needs apply version %d", ErrUpgradeRequired, rules.ExpiredExports)
 		return Result{Err: verdict}, nil
@@ -179,6 +179,10 @@ func (r *Result) include(one *Result) {
 	}
 	r.Subscriptions = append(r.Subscriptions, one.Version)
 	r.Changed = r.Changed || one.Changed
+}
+
+func (c *DeleteDestination) apply(st State, m *meta) (Result, error) {
+	return deleteWithSubscription(st, m, c, false, "")
 }
 
 // deleteWithSubscription deletes a definition and the subscription that it owns. If either deletion is refused, nothing

@@ -40,9 +40,6 @@ type FinishErasure struct {
 	Definitions []Erasure
 }
 
-func (*BeginErasure) command()  {}
-func (*FinishErasure) command() {}
-
 // Epoch returns the erasure epoch, a counter by which shards recognise and refuse a late install of a definition that
 // has since been erased or re-encrypted. The epoch is 0 until a definition is erased or a secret is re-encrypted.
 func Epoch(r Reader) (uint64, error) {
@@ -134,7 +131,7 @@ func tooManyErasures(definitions []Erasure) error {
 	return nil
 }
 
-func beginErasure(st State, m *meta, c *BeginErasure) (r Result, err error) {
+func (c *BeginErasure) apply(st State, m *meta) (r Result, err error) {
 	if verdict := tooManyErasures(c.Definitions); verdict != nil {
 		return Result{Err: verdict}, nil
 	}
@@ -165,7 +162,7 @@ func beginErasure(st State, m *meta, c *BeginErasure) (r Result, err error) {
 	return r, nil
 }
 
-func finishErasure(st State, m *meta, c *FinishErasure) (r Result, err error) {
+func (c *FinishErasure) apply(st State, m *meta) (r Result, err error) {
 	if verdict := tooManyErasures(c.Definitions); verdict != nil {
 		return Result{Err: verdict}, nil
 	}

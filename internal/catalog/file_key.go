@@ -17,8 +17,6 @@ const MaxRevokedFileKeys = 10_000
 // record.
 type RevokeFileKey struct{ ID, Actor, Reason string }
 
-func (*RevokeFileKey) command() {}
-
 func fileKeyKey(id string) []byte { return append([]byte{keyRevokedFileKey}, id...) }
 
 // FileKeyRevocation returns the audit record of the revocation of an API key from the principals file, or false if the
@@ -32,7 +30,7 @@ func RevokedFileKeys(r Reader) ([]string, error) {
 	return suffixes(r, []byte{keyRevokedFileKey}, []byte{keyRevokedFileKey + 1}, record.NoLimit)
 }
 
-func revokeFileKey(st State, m *meta, c *RevokeFileKey) (Result, error) {
+func (c *RevokeFileKey) apply(st State, m *meta) (Result, error) {
 	if c.ID == "" || len(c.ID) > maxKeyIDBytes {
 		return Result{Err: fmt.Errorf("%w: the ID of a key must have 1 to %d bytes", ErrInvalid, maxKeyIDBytes)}, nil
 	}

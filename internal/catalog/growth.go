@@ -27,8 +27,6 @@ type FoundShards struct {
 	Voters [][]string
 }
 
-func (*FoundShards) command() {}
-
 // Seed describes the first log entry of an added shard, from which each of its founders computes the same first state.
 // The shard therefore never applies a command at an older apply version than the rest of the cluster.
 type Seed struct {
@@ -48,7 +46,7 @@ func (o Operation) BlocksGrowth() bool {
 	return slices.Contains(kinds, o.Kind)
 }
 
-func foundShards(st State, m *meta, c *FoundShards) (Result, error) {
+func (c *FoundShards) apply(st State, m *meta) (Result, error) {
 	cluster, _, err := GetCluster(st)
 	if err != nil {
 		return Result{}, err

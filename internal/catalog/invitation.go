@@ -57,10 +57,6 @@ type Redeem struct{ Token, Member string }
 // WithdrawInvitation deletes a node's invitation, if the node has one.
 type WithdrawInvitation struct{ Node string }
 
-func (*Invite) command()             {}
-func (*Redeem) command()             {}
-func (*WithdrawInvitation) command() {}
-
 // GetInvitations reads all stored invitations, including expired ones.
 func GetInvitations(r Reader) (Invitations, error) {
 	all, _, err := get[Invitations](r, []byte{keyInvitations})
@@ -92,7 +88,7 @@ func validPublicKey(key string) bool {
 	return len(key) == publicKeyDigits && strings.Trim(key, "0123456789abcdef") == ""
 }
 
-func invite(st State, m *meta, c *Invite) (Result, error) {
+func (c *Invite) apply(st State, m *meta) (Result, error) {
 	if !ValidNodeID(c.Node) || !validPublicKey(c.Token) {
 		return Result{Err: fmt.Errorf("%w: an invitation needs a node id and a public key", ErrInvalid)}, nil
 	}
@@ -114,7 +110,7 @@ func invite(st State, m *meta, c *Invite) (Result, error) {
 	return Result{Changed: true}, put(st, []byte{keyInvitations}, all)
 }
 
-func redeem(st State, m *meta, c *Redeem) (Result, error) {
+func (c *Redeem) apply(st State, m *meta) (Result, error) {
 	if !validPublicKey(c.Member) {
 		return Result{Err: fmt.Errorf("%w: a member key has %d hexadecimal digits", ErrInvalid, publicKeyDigits)}, nil
 	}
@@ -134,7 +130,7 @@ func redeem(st State, m *meta, c *Redeem) (Result, error) {
 	return Result{Changed: true}, put(st, []byte{keyInvitations}, all)
 }
 
-func withdrawInvitation(st State, m *meta, c *WithdrawInvitation) (Result, error) {
+func (c *WithdrawInvitation) apply(st State, m *meta) (Result, error) {
 	all, err := GetInvitations(st)
 	if err != nil {
 		return Result{}, err

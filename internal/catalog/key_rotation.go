@@ -67,9 +67,6 @@ type Replacement struct {
 	Old, New        string
 }
 
-func (*ChooseKey) command() {}
-func (*Reencrypt) command() {}
-
 // GetKeyRotation reads the record of the cluster keys. The record is zero if no rotation was ever registered.
 func GetKeyRotation(r Reader) (KeyRotation, error) {
 	k, _, err := get[KeyRotation](r, []byte{keyKeyRotation})
@@ -116,7 +113,7 @@ func beginRotation(st State, m *meta, operation string) error {
 	return put(st, []byte{keyKeyRotation}, KeyRotation{Operation: operation, Key: k.Key, Retired: k.Retired})
 }
 
-func chooseKey(st State, c *ChooseKey) (Result, error) {
+func (c *ChooseKey) apply(st State, _ *meta) (Result, error) {
 	malformed := func(id string) bool { return id == "" || len(id) > maxKeyIDBytes }
 	if malformed(c.Key) || slices.ContainsFunc(c.Retired, malformed) {
 		return Result{Err: fmt.Errorf("%w: the ID of a key must have 1 to %d bytes", ErrInvalid, maxKeyIDBytes)}, nil
@@ -164,7 +161,7 @@ func (c *ApplyDestination) checkAdoptedKey(r Reader, m *meta) (verdict, err erro
 	return verdict, err
 }
 
-func reencrypt(st State, m *meta, c *Reencrypt) (r Result, err error) {
+func (c *Reencrypt) apply(st State, m *meta) (r Result, err error) {
 	malformed := func(one Replacement) bool { return one.Old == "" || len(one.Old) != len(one.New) }
 	if slices.ContainsFunc(c.Replacements, malformed) {
 		return Result{Err: fmt.Errorf("%w: a ciphertext must keep its length", ErrInvalid)}, nil

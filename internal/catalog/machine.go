@@ -68,7 +68,10 @@ type Entry struct {
 }
 
 // Command is one command in an Entry. Only the types of this package implement it.
-type Command interface{ command() }
+type Command interface {
+	// apply refuses the command in Result.Err. An error stops the control group.
+	apply(st State, m *meta) (Result, error)
+}
 
 // ApplyDestination creates the next version of a destination, unless the newest version has the same definition. The
 // API layer has filled in the defaults of Spec and validated it.
@@ -104,9 +107,6 @@ type DeleteDestination struct {
 	// subscription.
 	Accepted Exposure
 }
-
-func (*ApplyDestination) command()  {}
-func (*DeleteDestination) command() {}
 
 // Result is the outcome of one command. It holds the record that the command concerns, as it is after the command.
 type Result struct {
@@ -231,7 +231,10 @@ func Apply(st State, e *Entry) ([]Result, error) {
 	}
 	results := make([]Result, len(e.Commands))
 	for i, c := range e.Commands {
-		r, err := apply(st, &m, c)
+		if c == nil {
+			return nil, fmt.Errorf("index %d, command %d: %w", e.Index, i, ErrUnknownCommand)
+		}
+		r, err := c.apply(st, &m)
 		if err != nil {
 			return nil, fmt.Errorf("index %d, command %d: %w", e.Index, i, err)
 		}
@@ -239,83 +242,6 @@ func Apply(st State, e *Entry) ([]Result, error) {
 		results[i] = r
 	}
 	return results, put(st, []byte{keyMeta}, m)
-}
-
-// apply calls the function that applies one command.
-func apply(st State, m *meta, c Command) (Result, error) {
-	switch c := c.(type) {
-	case *FoundCluster:
-		return foundCluster(st, m, c)
-	case *ApplyDestination:
-		return applyWithSubscription(st, m, c)
-	case *DeleteDestination:
-		return deleteWithSubscription(st, m, c, false, "")
-	case *CreateNamespace:
-		return createNamespace(st, m, c)
-	case *UpdateNamespace:
-		return updateNamespace(st, m, c)
-	case *RevokeNamespace:
-		return revokeNamespace(st, m, c)
-	case *CreateAPIKey:
-		return createAPIKey(st, m, c)
-	case *RevokeAPIKey:
-		return revokeAPIKey(st, m, c)
-	case *RegisterNode:
-		return registerNode(st, m, c)
-	case *SetNodeState:
-		return setNodeState(st, m, c)
-	case *ChangePlacement:
-		return changePlacement(st, m, c)
-	case *PreferLeader:
-		return preferLeader(st, m, c)
-	case *RegisterOperation:
-		return registerOperation(st, m, c)
-	case *AdvanceOperation:
-		return advanceOperation(st, m, c)
-	case *RecordTargets:
-		return recordTargets(st, m, c)
-	case *FinishOperation:
-		return finishOperation(st, m, c)
-	case *RaiseVersion:
-		return raiseVersion(st, m, c)
-	case *OpenFeatures:
-		return openFeatures(st, m, c)
-	case *SetClockBack:
-		return setClockBack(st, m, c)
-	case *ChooseKey:
-		return chooseKey(st, c)
-	case *Reencrypt:
-		return reencrypt(st, m, c)
-	case *SetPlatform:
-		return setPlatform(st, m, c)
-	case *ForgetChanges:
-		return forgetChanges(st, c)
-	case *Invite:
-		return invite(st, m, c)
-	case *Redeem:
-		return redeem(st, m, c)
-	case *WithdrawInvitation:
-		return withdrawInvitation(st, m, c)
-	case *RevokeFileKey:
-		return revokeFileKey(st, m, c)
-	case *ReachPauses:
-		return reachPauses(st, m, c)
-	case *AgeGraces:
-		return ageGraces(st, m, c)
-	case *FoundShards:
-		return foundShards(st, m, c)
-	case *IndexDefinitions:
-		return indexDefinitions(st, m)
-	case *RemoveVersions:
-		return removeVersions(st, c)
-	case *ClearNamespace:
-		return clearNamespace(st, m, c)
-	case *BeginErasure:
-		return beginErasure(st, m, c)
-	case *FinishErasure:
-		return finishErasure(st, m, c)
-	}
-	return Result{}, fmt.Errorf("%w: %T", ErrUnknownCommand, c)
 }
 
 // applyDestination stores the next version of one definition, unless the definition is unchanged or a check refuses it.

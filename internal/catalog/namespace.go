@@ -97,10 +97,7 @@ type CreateNamespace struct {
 // RevokeNamespace revokes a namespace and all its API keys. Its data stays.
 type RevokeNamespace struct{ Name, Actor, Reason string }
 
-func (*CreateNamespace) command() {}
-func (*RevokeNamespace) command() {}
-
-func createNamespace(st State, m *meta, c *CreateNamespace) (Result, error) {
+func (c *CreateNamespace) apply(st State, m *meta) (Result, error) {
 	valid := ValidName
 	rule := NameRule
 	limit := uint32(MaxNamespaces)
@@ -168,7 +165,7 @@ func checkNamespace(r Reader, m *meta, c *ApplyDestination, last *Version, gone 
 	return n.checkQuota(r, &c.Spec)
 }
 
-func revokeNamespace(st State, m *meta, c *RevokeNamespace) (Result, error) {
+func (c *RevokeNamespace) apply(st State, m *meta) (Result, error) {
 	if verdict := m.requireOnboarding(); verdict != nil {
 		return Result{Err: verdict}, nil
 	}
@@ -188,7 +185,8 @@ func revokeNamespace(st State, m *meta, c *RevokeNamespace) (Result, error) {
 		return Result{}, err
 	}
 	for _, k := range keys {
-		if _, err := revokeAPIKey(st, m, &RevokeAPIKey{ID: k.ID, Actor: c.Actor, Reason: c.Reason}); err != nil {
+		revoke := &RevokeAPIKey{ID: k.ID, Actor: c.Actor, Reason: c.Reason}
+		if _, err := revoke.apply(st, m); err != nil {
 			return Result{}, err
 		}
 	}

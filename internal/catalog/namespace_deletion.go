@@ -69,8 +69,6 @@ func definitionPrefixes(r Reader, namespace string) ([][]byte, error) {
 // Propose it until NamespaceCleared reports true.
 type ClearNamespace struct{ Name string }
 
-func (*ClearNamespace) command() {}
-
 // DeletesNamespace reports whether the operation is the deletion of a namespace.
 func (o *Operation) DeletesNamespace() bool {
 	return o.Kind == controlops.DeleteNamespace
@@ -123,7 +121,7 @@ func liveNamespace(r Reader, m *meta, name string) (n Namespace, verdict, err er
 	return n, verdict, err
 }
 
-// registerDeletion completes registerOperation for an operation that deletes a namespace. If the namespace is already
+// registerDeletion completes RegisterOperation for an operation that deletes a namespace. If the namespace is already
 // being deleted, it registers nothing and returns the operation that is under way.
 func registerDeletion(st State, m *meta, o *Operation) (Result, error) {
 	name := o.Work.Destination
@@ -169,7 +167,7 @@ func registerDeletion(st State, m *meta, o *Operation) (Result, error) {
 	if err := numberOperation(st, m, o); err != nil {
 		return Result{}, err
 	}
-	if _, err := clearNamespace(st, m, &ClearNamespace{name}); err != nil {
+	if _, err := (&ClearNamespace{name}).apply(st, m); err != nil {
 		return Result{}, err
 	}
 	r, err := saveOperation(st, m, o)
@@ -268,7 +266,7 @@ func firstKeys(r Reader, prefix []byte, limit int) ([][]byte, error) {
 	return record.Keys(r, prefix, append(bytes.Clone(prefix), 0xff), limit)
 }
 
-func clearNamespace(st State, m *meta, c *ClearNamespace) (Result, error) {
+func (c *ClearNamespace) apply(st State, m *meta) (Result, error) {
 	n, _, err := GetNamespace(st, c.Name)
 	if err != nil {
 		return Result{}, err

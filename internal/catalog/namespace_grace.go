@@ -54,8 +54,6 @@ type AgeGraces struct {
 	Elapsed time.Duration // on the proposer's monotonic clock, since its last AgeGraces
 }
 
-func (*AgeGraces) command() {}
-
 // Suspended reports whether the namespace was deleted with a grace, and can still be restored.
 func (n Namespace) Suspended() bool { return n.Grace.Length > 0 && n.Grace.Restored.IsZero() }
 
@@ -192,7 +190,7 @@ func restoreNamespace(st State, m *meta, o *Operation, p *Pause) (verdict, err e
 	return nil, beginGrace(st, m, &n, restored)
 }
 
-func ageGraces(st State, m *meta, c *AgeGraces) (Result, error) {
+func (c *AgeGraces) apply(st State, m *meta) (Result, error) {
 	// The control group's clock limits the step too, so that two leaders cannot both count the same time.
 	m.Graces.Lived += max(min(c.Elapsed, m.Clock.Sub(m.Graces.At), GraceTick), 0)
 	m.Graces.At = m.Clock
@@ -231,7 +229,7 @@ func deleteSuspended(st State, m *meta, n *Namespace, out *Result) error {
 	w := &controlops.Work{Kind: controlops.DeleteNamespace, Destination: n.Name}
 	deletion := NewWorkOperation("", w, n.Grace.Deleted.Actor, n.Grace.Deleted.Reason)
 	deletion.ID = fmt.Sprintf("/delete-%s-%d", n.Name, m.index)
-	r, err := registerOperation(st, m, deletion)
+	r, err := deletion.apply(st, m)
 	if r.Changed {
 		out.Deleted = append(out.Deleted, n.Name)
 	}

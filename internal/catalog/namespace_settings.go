@@ -37,9 +37,7 @@ type UpdateNamespace struct {
 	Actor, Reason string
 }
 
-func (*UpdateNamespace) command() {}
-
-func updateNamespace(st State, m *meta, c *UpdateNamespace) (Result, error) {
+func (c *UpdateNamespace) apply(st State, m *meta) (Result, error) {
 	if verdict := m.requirePlatform(); verdict != nil {
 		return Result{Err: verdict}, nil
 	}

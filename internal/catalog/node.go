@@ -121,9 +121,6 @@ type SetNodeState struct {
 	Gone bool
 }
 
-func (*RegisterNode) command() {}
-func (*SetNodeState) command() {}
-
 // ValidNodeID reports whether id is a valid node ID: 1 to MaxNodeIDBytes of printable ASCII, without space, '@', '='
 // and ','.
 func ValidNodeID(id string) bool {
@@ -200,7 +197,7 @@ func nodeKey(id string) []byte { return append([]byte{keyNode}, id...) }
 
 func saveNode(st State, n Node) error { return put(st, nodeKey(n.ID), n) }
 
-func registerNode(st State, m *meta, c *RegisterNode) (Result, error) {
+func (c *RegisterNode) apply(st State, m *meta) (Result, error) {
 	if err := c.Node.check(); err != nil {
 		return Result{Err: err}, nil
 	}
@@ -334,7 +331,7 @@ func reserveNodeRecord(st State) (full bool, err error) {
 	return false, nil
 }
 
-func setNodeState(st State, m *meta, c *SetNodeState) (Result, error) {
+func (c *SetNodeState) apply(st State, m *meta) (Result, error) {
 	if c.State < NodeActive || c.State > NodeRemoved {
 		verdict := fmt.Errorf("%w: node state %d, must be ACTIVE, DRAINING or REMOVED", ErrInvalid, c.State)
 		return Result{Err: verdict}, nil

@@ -29,9 +29,6 @@ type FinishOperation struct {
 	Detail string
 }
 
-func (*AdvanceOperation) command() {}
-func (*FinishOperation) command()  {}
-
 // GetOperation reads one operation.
 func GetOperation(r Reader, id string) (Operation, bool, error) {
 	return get[Operation](r, operationKey(id))
@@ -156,7 +153,7 @@ func operationAtVersion(st State, id string, expect uint64) (Operation, *Result,
 	return o, nil, nil
 }
 
-func advanceOperation(st State, m *meta, c *AdvanceOperation) (Result, error) {
+func (c *AdvanceOperation) apply(st State, m *meta) (Result, error) {
 	o, refused, err := operationAtVersion(st, c.ID, c.ExpectVersion)
 	if err != nil {
 		return Result{}, err
@@ -214,7 +211,7 @@ func advanceOperation(st State, m *meta, c *AdvanceOperation) (Result, error) {
 	return saveOperation(st, m, &next)
 }
 
-func finishOperation(st State, m *meta, c *FinishOperation) (Result, error) {
+func (c *FinishOperation) apply(st State, m *meta) (Result, error) {
 	expect := c.ExpectVersion
 	if expect == 0 && c.State == OperationCancelled {
 		have, _, err := GetOperation(st, c.ID)

@@ -59,7 +59,8 @@ func cancelOperation(st State, m *meta, c *RegisterOperation) (Result, error) {
 		return Result{}, err
 	}
 	if o.Work == nil {
-		return finishOperation(st, m, &FinishOperation{ID: o.ID, State: OperationCancelled, Detail: why})
+		finish := &FinishOperation{ID: o.ID, State: OperationCancelled, Detail: why}
+		return finish.apply(st, m)
 	}
 	o.Stopping = true
 	o.StoppedBy = c.ID

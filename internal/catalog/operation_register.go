@@ -24,8 +24,6 @@ type RegisterOperation struct {
 	Accepted Exposure
 }
 
-func (*RegisterOperation) command() {}
-
 // OperationHash returns the canonical hash of a cluster operation: its kind, parameters and reason. The sequence of
 // calls is frozen; see controlops.Hasher.
 func OperationHash(kind OperationKind, p OperationParams, reason string) [32]byte {
@@ -65,7 +63,7 @@ func NewClusterOperation(id string, kind OperationKind, p OperationParams, actor
 	return &RegisterOperation{ID: id, Hash: hash, Kind: kind, Params: p, Actor: actor, Reason: reason}
 }
 
-func registerOperation(st State, m *meta, c *RegisterOperation) (Result, error) {
+func (c *RegisterOperation) apply(st State, m *meta) (Result, error) {
 	have, ok, err := GetOperation(st, c.ID)
 	if err != nil {
 		return Result{}, err

@@ -19,8 +19,6 @@ type RecordTargets struct {
 	Targets []OperationTarget
 }
 
-func (*RecordTargets) command() {}
-
 func messagesKey(id string) []byte { return append([]byte{keyMessages}, id...) }
 
 // entriesKey is the key of the entries that an erasure names. No ID has the last byte, because IDs are UTF-8.
@@ -151,7 +149,7 @@ var workTransitions = [...][]TargetState{
 	TargetCancelled: {TargetCancelled},
 }
 
-func recordTargets(st State, m *meta, c *RecordTargets) (Result, error) {
+func (c *RecordTargets) apply(st State, m *meta) (Result, error) {
 	o, refused, err := operationAtVersion(st, c.ID, c.ExpectVersion)
 	if err != nil {
 		return Result{}, err

@@ -67,8 +67,6 @@ type ReachPauses struct {
 	Behind  []uint32 // from apply version 14
 }
 
-func (*ReachPauses) command() {}
-
 func pauseKey(namespace string) []byte { return append([]byte{keyPause}, namespace...) }
 
 // GetPause reads the Pause of a namespace, or with an empty name that of the cluster.
@@ -147,7 +145,7 @@ func pauseLimit(r Reader, namespace string) (int, error) {
 	return limit, err
 }
 
-// registerPause completes registerOperation for an operation that changes a Pause.
+// registerPause completes RegisterOperation for an operation that changes a Pause.
 func registerPause(st State, m *meta, o *Operation) (Result, error) {
 	limit, err := pauseLimit(st, o.Params.Namespace)
 	if err != nil {
@@ -251,7 +249,7 @@ func (o *Operation) remainingPauses(r Reader, before *Pause) (string, error) {
 	return truncateDetail(strings.Join(notes, "; ")), err
 }
 
-func reachPauses(st State, m *meta, c *ReachPauses) (Result, error) {
+func (c *ReachPauses) apply(st State, m *meta) (Result, error) {
 	cluster, _, err := GetCluster(st)
 	if err != nil {
 		return Result{}, err

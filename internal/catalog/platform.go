@@ -28,9 +28,7 @@ type SetPlatform struct {
 	Delete   bool
 }
 
-func (*SetPlatform) command() {}
-
-func setPlatform(st State, m *meta, c *SetPlatform) (Result, error) {
+func (c *SetPlatform) apply(st State, m *meta) (Result, error) {
 	if c.Replaces != m.Platform {
 		return Result{Err: fmt.Errorf("%w: the platform's definition is at version %d", ErrStale, m.Platform)}, nil
 	}

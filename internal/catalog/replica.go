@@ -153,9 +153,6 @@ type PreferLeader struct {
 	Node string
 }
 
-func (*ChangePlacement) command() {}
-func (*PreferLeader) command()    {}
-
 // GetPlacement reads where a Raft group's replicas are.
 func GetPlacement(r Reader, group uint32) (Placement, bool, error) {
 	return get[Placement](r, placementKey(group))
@@ -172,7 +169,7 @@ func placementKey(group uint32) []byte {
 
 func savePlacement(st State, p Placement) error { return put(st, placementKey(p.Group), p) }
 
-func changePlacement(st State, m *meta, c *ChangePlacement) (Result, error) {
+func (c *ChangePlacement) apply(st State, m *meta) (Result, error) {
 	p, ok, err := GetPlacement(st, c.Group)
 	if err != nil {
 		return Result{}, err
@@ -275,7 +272,7 @@ func stateOn(r Reader, p *Placement, node string) (ReplicaState, error) {
 	return p.State(n.Replica), nil
 }
 
-func preferLeader(st State, m *meta, c *PreferLeader) (Result, error) {
+func (c *PreferLeader) apply(st State, m *meta) (Result, error) {
 	p, ok, err := GetPlacement(st, c.Group)
 	if err != nil {
 		return Result{}, err

@@ -26,9 +26,6 @@ type RaiseVersion struct {
 // lowers the feature version. A version that the control group has not reached yet is refused with ErrStale.
 type OpenFeatures struct{ Version uint32 }
 
-func (*RaiseVersion) command() {}
-func (*OpenFeatures) command() {}
-
 // supported returns an error, which stops the control group, if this build does not implement the apply version v.
 func supported(v rules.Version) error {
 	if v > rules.Newest {
@@ -37,7 +34,7 @@ func supported(v rules.Version) error {
 	return nil
 }
 
-func raiseVersion(st State, m *meta, c *RaiseVersion) (Result, error) {
+func (c *RaiseVersion) apply(st State, m *meta) (Result, error) {
 	to := rules.Version(c.To)
 	if err := supported(to); err != nil {
 		return Result{}, err
@@ -76,7 +73,7 @@ func raiseVersion(st State, m *meta, c *RaiseVersion) (Result, error) {
 	return Result{Changed: true}, put(st, []byte{keyCluster}, cluster)
 }
 
-func openFeatures(st State, m *meta, c *OpenFeatures) (Result, error) {
+func (c *OpenFeatures) apply(st State, m *meta) (Result, error) {
 	cluster, ok, err := GetCluster(st)
 	switch v := rules.Version(c.Version); {
 	case err != nil:
