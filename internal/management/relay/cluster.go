@@ -3,7 +3,6 @@ package relay
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -93,14 +92,5 @@ func clusterEntry(n notification) (record.StreamEntry, error) {
 	n.Destination = wholeCluster
 	n.NamespaceLabels = map[string]string{}
 	n.Labels = map[string]string{}
-	payload, err := json.Marshal(n)
-	labels := stream.Labels{
-		EventType:  n.Type,
-		Origin:     record.NotificationOrigin,
-		Attributes: []stream.Attribute{{Name: "destination", Value: wholeCluster}},
-	}
-	return record.StreamEntry{
-		Labels: labels, OrderingKey: wholeCluster, IdempotencyKey: n.ID, ContentType: "application/json",
-		Payload: payload, PayloadHash: sha256.Sum256(payload),
-	}, err
+	return n.encode(wholeCluster, stream.Attribute{Name: "destination", Value: wholeCluster})
 }

@@ -72,12 +72,16 @@ func (n notification) entry(control catalog.Reader, to record.Audience) (record.
 	if to != record.AudienceCluster {
 		clear(n.NamespaceLabels)
 	}
+	return n.encode(n.Namespace+"/"+n.Destination,
+		stream.Attribute{Name: "destination", Value: n.Destination},
+		stream.Attribute{Name: "namespace", Value: n.Namespace})
+}
+
+func (n notification) encode(orderingKey string, attributes ...stream.Attribute) (record.StreamEntry, error) {
 	payload, err := json.Marshal(n)
 	return record.StreamEntry{
-		Labels: stream.Labels{EventType: n.Type, Origin: record.NotificationOrigin, Attributes: []stream.Attribute{
-			{Name: "destination", Value: n.Destination}, {Name: "namespace", Value: n.Namespace},
-		}},
-		OrderingKey: n.Namespace + "/" + n.Destination, IdempotencyKey: n.ID, ContentType: "application/json",
+		Labels:      stream.Labels{EventType: n.Type, Origin: record.NotificationOrigin, Attributes: attributes},
+		OrderingKey: orderingKey, IdempotencyKey: n.ID, ContentType: "application/json",
 		Payload: payload, PayloadHash: sha256.Sum256(payload),
 	}, err
 }
