@@ -149,12 +149,9 @@ func (t *Tx) Promote(m *record.Message, h *record.OrderHead, left *record.Genera
 	if ref.ID.IsZero() {
 		return t.releaseKey(m, h, left)
 	}
-	g, err := t.Generation(ref)
+	g, err := t.PendingGeneration(ref)
 	if err != nil {
 		return err
-	}
-	if g == nil || g.State.Terminal() {
-		return fmt.Errorf("%w: %s-%d waits in order but is not pending", record.ErrCorrupt, ref.ID, ref.Generation)
 	}
 	h.Ref = ref
 	h.AfterUnknown = h.AfterUnknown || GivenUp(left) || g.OrderAfterUnknown
