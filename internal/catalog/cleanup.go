@@ -169,13 +169,11 @@ func WithOldVersions(r Reader, after Name, limit int) ([]Name, error) {
 }
 
 // VersionsUpTo returns the numbers of a definition's stored versions, oldest first, up to and including last.
-func VersionsUpTo(r Reader, n Name, last uint64) (versions []uint64, err error) {
-	upper := append(versionKey(n.Namespace, n.Name, last), 0)
-	err = r.Scan(versionKey(n.Namespace, n.Name, 0), upper, false, func(k, _ []byte) (bool, error) {
-		versions = append(versions, binary.BigEndian.Uint64(k[len(k)-8:]))
-		return true, nil
+func VersionsUpTo(r Reader, n Name, last uint64) ([]uint64, error) {
+	lower, upper := versionKey(n.Namespace, n.Name, 0), append(versionKey(n.Namespace, n.Name, last), 0)
+	return record.Collect(r, lower, upper, record.NoLimit, func(k, _ []byte) (uint64, error) {
+		return binary.BigEndian.Uint64(k[len(k)-8:]), nil
 	})
-	return versions, err
 }
 
 func (c *RemoveVersions) apply(st State, _ *meta) (Result, error) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/shard/record"
 )
 
 // MaxListeners bounds the listeners, which are streams that receive notifications. It applies separately to the
@@ -66,14 +67,12 @@ func Listeners(r Reader, namespace string) ([]Name, error) {
 	return scanListeners(r, nameKey(keyListener, namespace, ""))
 }
 
-func scanListeners(r Reader, prefix []byte) (all []Name, err error) {
+func scanListeners(r Reader, prefix []byte) ([]Name, error) {
 	end := append(prefix[:len(prefix):len(prefix)], 0xff)
-	err = r.Scan(prefix, end, false, func(k, _ []byte) (bool, error) {
+	return record.Collect(r, prefix, end, record.NoLimit, func(k, _ []byte) (Name, error) {
 		namespace, key, _ := strings.Cut(string(k[len(prefix):]), "/")
-		all = append(all, Name{Namespace: namespace, Name: key})
-		return true, nil
+		return Name{Namespace: namespace, Name: key}, nil
 	})
-	return all, err
 }
 
 // PushesTo returns the internal names of the push subscriptions that send to a destination.

@@ -1,6 +1,10 @@
 package catalog
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/sealane/sealane/shard/record"
+)
 
 // A shard that has failed, or has no leader, takes no pause. It must not hold up the namespaces that do not use it. So
 // ReachPauses names the shards that are behind, and completes the operations of the other namespaces. Should such a
@@ -34,12 +38,7 @@ func MayLackPause(r Reader, shard uint16, namespace string) (bool, error) {
 // ChangedPauses returns the present Pause of each namespace whose record has changed after a Pauses.Version. The result
 // is complete if that version is not below Pauses.Reached, and was read at apply version 14 or later.
 func ChangedPauses(r Reader, after uint64) (changed []Pause, err error) {
-	var names []string
-	from := sequenceKey(keyPauseChange, after+1)
-	err = r.Scan(from, []byte{keyPauseChange + 1}, false, func(k, _ []byte) (bool, error) {
-		names = append(names, string(k[len(from):]))
-		return true, nil
-	})
+	names, err := suffixes(r, sequenceKey(keyPauseChange, after+1), []byte{keyPauseChange + 1}, record.NoLimit)
 	if err != nil {
 		return nil, err
 	}
