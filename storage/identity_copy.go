@@ -60,18 +60,20 @@ func (s *Store) repairIdentity() error {
 	return nil
 }
 
+// writeSynced creates a small file and syncs it, but not its directory.
+func writeSynced(fs vfs.FS, path string, content []byte) error {
+	file, err := fs.Create(path, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	_, err = file.Write(content)
+	return errors.Join(err, file.Sync(), file.Close())
+}
+
 // replaceFile replaces a small file atomically and durably.
 func replaceFile(fs vfs.FS, dir, name string, content []byte) error {
 	temp := fs.PathJoin(dir, name+".new")
-	file, err := fs.Create(temp, vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return fmt.Errorf("create %s: %w", temp, err)
-	}
-	_, err = file.Write(content)
-	if err == nil {
-		err = file.Sync()
-	}
-	if err = errors.Join(err, file.Close()); err != nil {
+	if err := writeSynced(fs, temp, content); err != nil {
 		return fmt.Errorf("write %s: %w", temp, err)
 	}
 	if err := fs.Rename(temp, fs.PathJoin(dir, name)); err != nil {

@@ -193,17 +193,9 @@ func (r *Receiver) beginFrame(p []byte) (n int, err error) {
 // writeHeader keeps a measured header beside the tables, so that they can be checked again after a restart.
 func (r *Receiver) writeHeader() error {
 	fs := r.store.opts.fs()
-	file, err := fs.Create(fs.PathJoin(r.dir, headerName), vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return err
-	}
 	measured := *r.header
 	measured.framed = false
-	_, err = file.Write(measured.encode())
-	if err == nil {
-		err = file.Sync()
-	}
-	return errors.Join(err, file.Close())
+	return writeSynced(fs, fs.PathJoin(r.dir, headerName), measured.encode())
 }
 
 func (r *Receiver) takeTable(p []byte) (int, error) {

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // ErrRestoring means that the directory holds a restore that was never finished. It cannot be used. Run the restore
@@ -56,11 +54,7 @@ func (s *Store) enterRestore() error {
 	if unfinished {
 		return syncDir(fs, dir)
 	}
-	file, err := fs.Create(fs.PathJoin(dir, restoringName), vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return fmt.Errorf("begin a restore of %s: %w", dir, err)
-	}
-	if err := errors.Join(file.Sync(), file.Close()); err != nil {
+	if err := writeSynced(fs, fs.PathJoin(dir, restoringName), nil); err != nil {
 		return fmt.Errorf("begin a restore of %s: %w", dir, err)
 	}
 	return syncDir(fs, dir)
