@@ -72,9 +72,5 @@ func wait(ctx context.Context, d time.Duration) bool {
 
 // retryPause returns the backoff before a message is submitted again, given the number of tries so far.
 func retryPause(tries int) time.Duration {
-	d := firstPause
-	for range min(tries, 8) - 1 {
-		d *= 2
-	}
-	return min(d, longestPause)
+	return min(firstPause<<min(max(tries-1, 0), 7), longestPause)
 }

@@ -2,15 +2,12 @@ package client
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
+	"uuid"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -181,17 +178,4 @@ func (c *Client) Subscriptions() sealanev1.SubscriptionServiceClient { return c.
 
 // NewKey generates a random version 7 UUID, for use as an idempotency key, request ID or operation ID. It begins with
 // the time, so consecutive keys are adjacent in a node's tables, which is cheaper for the node than random positions.
-func NewKey() string {
-	var b [16]byte
-	rand.Read(b[:]) // never fails: the runtime ends the process instead
-	ms := uint64(time.Now().UnixMilli())
-	binary.BigEndian.PutUint16(b[:], uint16(ms>>32))
-	binary.BigEndian.PutUint32(b[2:], uint32(ms))
-	b[6] = b[6]&0x0f | 0x70
-	b[8] = b[8]&0x3f | 0x80
-	text := hex.AppendEncode(make([]byte, 0, 36), b[:4])
-	for _, part := range [...][]byte{b[4:6], b[6:8], b[8:10], b[10:]} {
-		text = hex.AppendEncode(append(text, '-'), part)
-	}
-	return string(text)
-}
+func NewKey() string { return uuid.NewV7().String() }

@@ -214,9 +214,7 @@ func unansweredError(call, ctx error) *Error {
 	if e, ok := AsError(call); ok {
 		return e
 	}
-	if call == nil {
-		call = ctx
-	}
+	call = cmp.Or(call, ctx)
 	return &Error{Code: codes.Unavailable, Message: fmt.Sprintf("the stream ended: %v", call), cause: call}
 }
 

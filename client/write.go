@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"time"
 	"unicode/utf8"
@@ -144,10 +145,7 @@ func resultOf(sequence uint64, response writeResponse, refusal error) writeResul
 	if checkResponse(nil, response, refusal) == nil {
 		return writeResult{sequence: sequence, response: response}
 	}
-	if refusal == nil {
-		refusal = errResponseMismatch
-	}
-	return writeResult{sequence: sequence, refusal: refusal}
+	return writeResult{sequence: sequence, refusal: cmp.Or(refusal, errResponseMismatch)}
 }
 
 type submitWire struct{}

@@ -323,9 +323,7 @@ type Options struct {
 
 // withDefaults returns the options with defaults in place of zero fields.
 func (o Options) withDefaults() Options {
-	if o.Observer == nil {
-		o.Observer = NopObserver{}
-	}
+	o.Observer = cmp.Or[Observer](o.Observer, NopObserver{})
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	if o.BatchBytes <= 0 || o.BatchBytes > applyBatchBytes {
 		o.BatchBytes = applyBatchBytes

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/sealane/sealane/shard/command"
@@ -59,9 +60,7 @@ func (m *Machine) ApplyEntry(
 		if err != nil {
 			return nil, nil, fmt.Errorf("index %d, command %d: %w", e.Index, i, err)
 		}
-		if r.Index == 0 {
-			r.Index = e.Index
-		}
+		r.Index = cmp.Or(r.Index, e.Index)
 		r.At = t.Now
 		results[i] = r
 	}

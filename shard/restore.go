@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -161,10 +162,7 @@ func (r *Restore) settleOpenAttempts(m *Machine, st record.State, e *command.Ent
 	for i := range open {
 		o := &open[i]
 		res, err := t.command(i, restoredOutcome(o, t.Now))
-		if err == nil {
-			err = res.Err()
-		}
-		if err != nil {
+		if err = cmp.Or(err, res.Err()); err != nil {
 			return false, fmt.Errorf("attempt %d of %s-%d: %w", o.Attempt, o.Ref.ID, o.Ref.Generation, err)
 		}
 		if !o.Export {

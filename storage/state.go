@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -249,14 +250,11 @@ func (s *Snapshot) Applied() (uint64, error) {
 		return 0, ErrClosed
 	}
 	defer s.state.store.users.leave()
-	v, found, err := getCopy(snapshotOf(s), s.state.keys.Prefix)
-	if err == nil {
-		err = s.intact()
-	}
-	if err != nil || !found {
+	applied, err := readApplied(snapshotOf(s), s.state.group)
+	if err = cmp.Or(err, s.intact()); err != nil {
 		return 0, err
 	}
-	return decodeApplied(s.state.group, v)
+	return applied, nil
 }
 
 // Close releases the snapshot. A Scan that has already called its function runs to its end.

@@ -124,15 +124,8 @@ type SetNodeState struct {
 // ValidNodeID reports whether id is a valid node ID: 1 to MaxNodeIDBytes of printable ASCII, without space, '@', '='
 // and ','.
 func ValidNodeID(id string) bool {
-	if id == "" || len(id) > MaxNodeIDBytes {
-		return false
-	}
-	for i := range len(id) {
-		if c := id[i]; c <= ' ' || c >= 0x7f || c == '@' || c == '=' || c == ',' {
-			return false
-		}
-	}
-	return true
+	forbidden := func(c rune) bool { return c <= ' ' || c >= 0x7f || c == '@' || c == '=' || c == ',' }
+	return id != "" && len(id) <= MaxNodeIDBytes && !strings.ContainsFunc(id, forbidden)
 }
 
 // splitReplica parses a replica ID.

@@ -215,15 +215,8 @@ func validHost(s string) bool {
 		s = ascii
 	}
 	s = strings.TrimSuffix(s, ".")
-	if s == "" || len(s) > 253 {
-		return false
-	}
-	for label := range strings.SplitSeq(s, ".") {
-		if label == "" || len(label) > 63 {
-			return false
-		}
-	}
-	return true
+	badLabel := func(label string) bool { return label == "" || len(label) > 63 }
+	return len(s) <= 253 && !slices.ContainsFunc(strings.Split(s, "."), badLabel)
 }
 
 func validPort(s string) bool {

@@ -28,13 +28,11 @@ func (t *Transport) sendHeartbeat(
 	if overdue, ok := t.overdue.LoadAndDelete(to); ok && overdue.(*heartbeatCall).term == args.Term {
 		oldest = overdue.(*heartbeatCall)
 	}
-	timeout := time.NewTimer(t.n.scaleTimeout(controlTimeout))
-	defer timeout.Stop()
 	select {
 	case <-sent.done:
 	case <-oldest.done:
 		sent = oldest
-	case <-timeout.C:
+	case <-time.After(t.n.scaleTimeout(controlTimeout)):
 		t.overdue.Store(to, oldest)
 		sent.session.l.stats.timedOut.Add(1)
 		return ErrTimeout

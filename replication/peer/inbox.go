@@ -130,12 +130,10 @@ func (t *Transport) dispatch(r request) {
 		r.refuse(codeClosed, "")
 		return
 	}
-	timeout := time.NewTimer(answerTimeout)
-	defer timeout.Stop()
 	select {
 	case answer := <-answers:
 		r.answer(appendAnswer(nil, answer))
-	case <-timeout.C:
+	case <-time.After(answerTimeout):
 		r.refuse(codeBusy, "")
 	case <-t.closing:
 		r.refuse(codeClosed, "")

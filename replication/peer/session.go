@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -120,9 +121,7 @@ func (s *session) end(err error) {
 		s.mu.Unlock()
 		return
 	}
-	if err == nil {
-		err = ErrUnreachable
-	}
+	err = cmp.Or(err, ErrUnreachable)
 	s.ended = true
 	s.reason = err
 	numbers := slices.Collect(maps.Keys(s.pending))

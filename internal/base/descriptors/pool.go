@@ -1,6 +1,7 @@
 package descriptors
 
 import (
+	"maps"
 	"net"
 	"net/netip"
 	"sync"
@@ -84,11 +85,7 @@ func (p *Pool) add(conn net.Conn) (victim *Conn) {
 }
 
 func (p *Pool) forgetClosed() {
-	for key, c := range p.conns {
-		if c.closed() {
-			delete(p.conns, key)
-		}
-	}
+	maps.DeleteFunc(p.conns, func(_ addresses, c *Conn) bool { return c.closed() })
 	p.pruneAt = min(2*len(p.conns)+1, p.size)
 }
 

@@ -56,10 +56,6 @@ func (n *Node) Usage() map[string]Usage {
 
 // RefusesSubmits reports whether a write was refused for lack of memory a moment ago.
 func (n *Node) RefusesSubmits() bool {
-	for _, b := range []*Budget{&n.small, &n.large, &n.Proposals} {
-		if time.Since(b.Usage().LastRefusal) < refusalShownFor {
-			return true
-		}
-	}
-	return false
+	refused := func(b *Budget) bool { return time.Since(b.Usage().LastRefusal) < refusalShownFor }
+	return refused(&n.small) || refused(&n.large) || refused(&n.Proposals)
 }

@@ -27,10 +27,8 @@ func IsClosed(ch <-chan struct{}) bool {
 
 // Pause sleeps for d. It returns the context's error if that ends first.
 func Pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
 	select {
-	case <-t.C:
+	case <-time.After(d):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -39,11 +37,9 @@ func Pause(ctx context.Context, d time.Duration) error {
 
 // Idle waits until wake is signalled, the duration most has passed, or ctx ends. It returns false if ctx has ended.
 func Idle(ctx context.Context, wake <-chan struct{}, most time.Duration) bool {
-	t := time.NewTimer(most)
-	defer t.Stop()
 	select {
 	case <-wake:
-	case <-t.C:
+	case <-time.After(most):
 	case <-ctx.Done():
 	}
 	return ctx.Err() == nil

@@ -145,11 +145,9 @@ func (r *reading) waitWithoutTurn(ctx context.Context, pause time.Duration, dead
 	if left <= 0 {
 		return false
 	}
-	timer := time.NewTimer(min(pause, left))
-	defer timer.Stop()
 	select {
 	case <-r.eligibility.moved:
-	case <-timer.C:
+	case <-time.After(min(pause, left)):
 	case <-r.s.draining:
 		return false
 	case <-ctx.Done():

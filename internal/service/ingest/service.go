@@ -149,10 +149,7 @@ func (s *Service) Submit(ctx context.Context, m *sealanev1.SubmitRequest) (*seal
 // submitResponse converts the result of one Submit command to either a response or an error status. Exactly one of the
 // two is nil.
 func submitResponse(r *group.Shard, res command.Result, err error) (*sealanev1.SubmitResponse, *status.Status) {
-	if err == nil {
-		err = res.Err()
-	}
-	if err != nil {
+	if err = cmp.Or(err, res.Err()); err != nil {
 		return nil, apierr.SubmitStatus(err, false)
 	}
 	out := &sealanev1.SubmitResponse{
@@ -231,10 +228,7 @@ func (s *Service) Cancel(ctx context.Context, m *sealanev1.CancelRequest) (*seal
 	// The actor also decides whether a customer sees the reason.
 	reason := strings.TrimSuffix(frozen.Signature(auth.ActorOf(ctx), m.GetReason()), ": ")
 	res, err := r.Do(ctx, replication.Client, &command.Cancel{ID: id, Generation: m.GetGeneration(), Reason: reason})
-	if err == nil {
-		err = res.Err()
-	}
-	if err != nil {
+	if err = cmp.Or(err, res.Err()); err != nil {
 		return nil, err
 	}
 	return &sealanev1.CancelResponse{
@@ -265,10 +259,7 @@ func (s *Service) Reschedule(
 		return nil, err
 	}
 	res, err := r.Do(ctx, replication.Client, cmd)
-	if err == nil {
-		err = res.Err()
-	}
-	if err != nil {
+	if err = cmp.Or(err, res.Err()); err != nil {
 		return nil, err
 	}
 	return &sealanev1.RescheduleResponse{

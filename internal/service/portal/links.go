@@ -1,6 +1,7 @@
 package portal
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/base/access"
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/base/auth"
@@ -20,8 +22,6 @@ import (
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/shard/record"
-
-	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 const (
@@ -234,10 +234,7 @@ func (s *Service) ring() (*secret.Ring, error) {
 // only the file of principals names.
 func (s *Service) namespace(name string) (*catalog.Namespace, error) {
 	n, err := s.security.Namespaces.FindNamespace(name)
-	if n == nil {
-		n = &catalog.Namespace{}
-	}
-	return n, err
+	return cmp.Or(n, &catalog.Namespace{}), err
 }
 
 // creationOf returns a value that changes when a namespace is deleted and created again, or revoked and reopened. A

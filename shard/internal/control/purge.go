@@ -1,6 +1,8 @@
 package control
 
 import (
+	"cmp"
+
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/shard/internal/message"
 	"github.com/sealane/sealane/shard/query"
@@ -28,9 +30,7 @@ func (t *Tx) purge(p *Page, id record.MessageID) (wait *record.Rejection, err er
 	if err != nil {
 		return nil, err
 	}
-	if rej == nil {
-		rej = p.checkPreview(g.TerminalIndex)
-	}
+	rej = cmp.Or(rej, p.checkPreview(g.TerminalIndex))
 	if rej == nil && t.Follows(rules.EntryErasure) {
 		left, err := t.leftInStream(m)
 		if err != nil {

@@ -1,6 +1,8 @@
 package control
 
 import (
+	"cmp"
+
 	"github.com/sealane/sealane/shard/internal/message"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -90,9 +92,7 @@ func (t *Tx) repin(p *Page, ref record.Ref, d *record.Destination, ordered bool)
 		rej = record.ErrBudgetUsed.With("max_attempts",
 			"%d are used, version %d allows %d", used, d.Version, d.Retry.MaxAttempts)
 	}
-	if rej == nil {
-		rej = p.checkPreview(g.CreatedIndex)
-	}
+	rej = cmp.Or(rej, p.checkPreview(g.CreatedIndex))
 	if rej == nil && !p.DryRun {
 		if err := t.repinNow(ref, g, d); err != nil {
 			return err

@@ -31,9 +31,7 @@ func deadLetterList(a *cli.App) *cobra.Command {
 		req.PageSize = size
 		req.PageToken = token
 		resp, err := c.Query().ListDeadLetters(ctx, req)
-		if err == nil {
-			err = cli.CheckReads(r.Position, resp.GetReads()...)
-		}
+		err = cmp.Or(err, cli.CheckReads(r.Position, resp.GetReads()...))
 		return resp.GetDeadLetters(), resp.GetNextPageToken(), err
 	}
 	c := cli.List[*sealanev1.DeadLetter]{

@@ -44,10 +44,7 @@ func messageGet(a *cli.App) *cobra.Command {
 					Id: args[0], IncludePayload: payload != "", Consistency: level, Position: r.Position,
 					Wait: durationpb.New(r.Wait),
 				})
-				if err == nil {
-					err = cli.CheckReads(r.Position, resp.GetRead())
-				}
-				if err != nil {
+				if err = cmp.Or(err, cli.CheckReads(r.Position, resp.GetRead())); err != nil {
 					return err
 				}
 				if payload != "" {

@@ -29,9 +29,7 @@ func messageList(a *cli.App) *cobra.Command {
 		req.PageSize = size
 		req.PageToken = token
 		resp, err := c.Query().ListMessages(ctx, req)
-		if err == nil {
-			err = cli.CheckReads(r.Position, resp.GetReads()...)
-		}
+		err = cmp.Or(err, cli.CheckReads(r.Position, resp.GetReads()...))
 		return resp.GetMessages(), resp.GetNextPageToken(), err
 	}
 	c := cli.List[*sealanev1.MessageSummary]{

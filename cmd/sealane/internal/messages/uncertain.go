@@ -35,9 +35,7 @@ func uncertainList(a *cli.App) *cobra.Command {
 		req.PageSize = size
 		req.PageToken = token
 		resp, err := c.Query().ListUncertainAttempts(ctx, req)
-		if err == nil {
-			err = cli.CheckReads(r.Position, resp.GetReads()...)
-		}
+		err = cmp.Or(err, cli.CheckReads(r.Position, resp.GetReads()...))
 		if req.IncludeCounts {
 			all.Counts = resp.GetCounts()
 			all.CountsCapped = resp.GetCountsCapped()
@@ -55,10 +53,7 @@ func uncertainList(a *cli.App) *cobra.Command {
 			"JSON has a row for each unknown attempt.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			level, err := r.Level()
-			if err == nil {
-				err = p.Check()
-			}
-			if err != nil {
+			if err = cmp.Or(err, p.Check()); err != nil {
 				return err
 			}
 			req.Consistency = level
