@@ -130,8 +130,7 @@ func (h *Host) reread(c *claim) {
 		return
 	}
 	g, err := query.GetGeneration(h.opt.Store.Reader(), it.ref)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return
 	}
 	if g == nil || g.Work == record.WorkNone || g.Ordered && !g.OrderHead {

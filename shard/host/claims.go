@@ -216,16 +216,14 @@ func (h *Host) serve(t *target, budget int64, batch []*claim) ([]*claim, int64) 
 // claim claims the next item of a target. Without a claim, it returns the obstacle and the mono time at which to try
 // again. WhySending without a claim means that the caller should try again at once.
 func (h *Host) claim(t *target) (*claim, Why, time.Duration) {
-	if err := h.windows.refill(t); err != nil {
-		h.fail(err)
+	if h.fails(h.windows.refill(t)) {
 		return nil, WhyFailed, never
 	}
 	if len(t.win.heap) == 0 || t.win.heap[0].due > h.stamp {
 		return nil, WhySending, never // the refill found nothing due, which the next call of obstacle reports
 	}
 	it, err := h.choose(t)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return nil, WhyFailed, never
 	}
 	if it == nil || it.version == 0 && !h.resolveItem(it) {
@@ -328,8 +326,7 @@ func (h *Host) resolveItem(it *item) bool {
 		return h.resolveExport(it)
 	}
 	g, err := query.GetGeneration(h.opt.Store.Reader(), it.ref)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return false
 	}
 	// The store may be ahead of the window: the generation may have ended, been moved to another target or been
@@ -394,8 +391,7 @@ func (c *claim) render(s *command.Submit) {
 func (h *Host) loadDelivery(c *claim) bool {
 	it := c.item
 	d, ok, err := query.LoadDelivery(h.opt.Store.Reader(), it.ref)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return false
 	}
 	if !ok || d.Generation.Work == record.WorkNone {
@@ -472,8 +468,7 @@ func (c *claim) addEarlierAttempts() {
 		return
 	}
 	view, _, err := query.GetLedger(h.opt.Store.Reader(), c.item.ref)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return
 	}
 	for _, a := range view.Attempts {

@@ -15,16 +15,14 @@ import (
 func (h *Host) installedVersion(l *laneState, version uint64) (record.Destination, error) {
 	namespace, name := l.name.Namespace, l.name.Destination
 	d, ok, err := record.GetDestination(h.opt.Store.Reader(), namespace, name, version)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return d, err
 	}
 	if ok {
 		return d, nil
 	}
 	removed, err := query.IsOldVersion(h.opt.Store.Reader(), namespace, name, version)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return d, err
 	}
 	if removed {
@@ -56,8 +54,7 @@ func (h *Host) credentialsVersion(l *laneState, pinned uint64) (uint64, error) {
 		return 0, err
 	}
 	newest, err := query.NewestOfTarget(h.opt.Store.Reader(), &d)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return 0, err
 	}
 	if !bytes.Equal(newest.Target, d.Target) {

@@ -59,8 +59,7 @@ func (c *claim) admission() command.Command {
 // returns false.
 func (h *Host) resolveExport(it *item) bool {
 	x, err := record.GetExport(h.opt.Store.Reader(), it.ref)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return false
 	}
 	if x == nil || !x.Waiting || x.NextAt > h.stamp {
@@ -93,8 +92,7 @@ func (h *Host) loadExport(c *claim) bool {
 		h.reloadLane(l.id)
 	}
 	d, ok, err := query.LoadExport(h.opt.Store.Reader(), it.ref)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return false
 	}
 	if !ok || !d.Export.Waiting {
@@ -117,8 +115,7 @@ func (h *Host) loadExport(c *claim) bool {
 // rereadExport looks up what became of an export whose admission the log refused.
 func (h *Host) rereadExport(it *item) {
 	x, err := record.GetExport(h.opt.Store.Reader(), it.ref)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return
 	}
 	if x == nil || !x.Waiting {

@@ -301,3 +301,9 @@ func (h *Host) fail(err error) {
 	}
 	h.endTerm()
 }
+
+// fails reports whether err is an error, and fails the Host if it is.
+func (h *Host) fails(err error) bool {
+	h.fail(err)
+	return err != nil
+}

@@ -114,8 +114,7 @@ func (h *Host) lane(id record.LaneID) *laneState {
 		return l
 	}
 	rec, ok, err := record.GetLane(h.opt.Store.Reader(), id)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return nil
 	}
 	if !ok {
@@ -165,16 +164,14 @@ func (h *Host) updateLane(l *laneState, rec *record.LaneRecord) {
 		h.poke(t)
 	}
 	d, ok, err := record.NewestDestination(h.opt.Store.Reader(), l.name.Namespace, l.name.Destination)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return
 	}
 	if !ok {
 		d.Circuit = policy.DefaultCircuit()
 	}
 	stopped, err := record.Stopped(h.opt.Store.Reader(), l.name.Namespace)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return
 	}
 	if (d.SwitchedOff || stopped) && l.gate == lane.GateOpen {
@@ -224,8 +221,7 @@ func (h *Host) target(id record.LaneID, n record.TargetID) *target {
 
 func (h *Host) addTarget(l *laneState, n record.TargetID, position int) *target {
 	rec, ok, err := record.GetLane(h.opt.Store.Reader(), l.id)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return nil
 	}
 	if !ok {
@@ -271,8 +267,7 @@ func (h *Host) reloadLanes() {
 	for _, l := range h.reload {
 		l.reloading = false
 		rec, ok, err := record.GetLane(r, l.id)
-		if err != nil {
-			h.fail(err)
+		if h.fails(err) {
 			return
 		}
 		if ok {

@@ -316,8 +316,7 @@ func (h *Host) beginTerm(term uint64) {
 	}
 	h.endTerm() // in case Lead was called again without a Depose
 	meta, err := h.anchor()
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return
 	}
 	h.readClock()

@@ -41,8 +41,7 @@ func (h *Host) mayProbe() bool {
 // probeEarlier looks for messages to probe if a destination has uncertain ones, and its new version can be probed.
 func (h *Host) probeEarlier(n destinationName) {
 	lanes, err := query.LanesOf(h.opt.Store.Reader(), n.namespace, n.name)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return
 	}
 	i := slices.IndexFunc(lanes, func(l record.LaneRecord) bool { return l.Counts.Uncertain > 0 })
@@ -50,8 +49,7 @@ func (h *Host) probeEarlier(n destinationName) {
 		return
 	}
 	newest, _, err := record.NewestVersion(h.opt.Store.Reader(), nil, n.namespace, n.name)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return
 	}
 	if h.probeReceiver(lanes[i].ID, newest) != nil {

@@ -110,8 +110,7 @@ func (h *Host) claimPublished(p *command.Publish, claims []*claim) []*claim {
 	f.usedAt = h.mono
 	if f.endpoints == nil {
 		local, err := query.LocalEndpoints(h.opt.Store.Reader(), p.Part)
-		if err != nil {
-			h.fail(err)
+		if h.fails(err) {
 			return claims
 		}
 		for _, l := range local {
@@ -152,8 +151,7 @@ var errMessageGone = errors.New("host: the message was erased before it was sent
 // entry's offset and time, which only apply has decided.
 func (h *Host) readEventID(c *claim) error {
 	id, ok, err := query.LoadEventID(h.opt.Store.Reader(), c.key().ref.ID)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return err
 	}
 	if !ok {

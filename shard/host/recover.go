@@ -82,8 +82,7 @@ func (h *Host) recover() {
 func (h *Host) readOpen() {
 	r := &h.recovery
 	page, err := query.ScanOpenAttempts(h.opt.Store.Reader(), r.cursor, openPage)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return
 	}
 	lost := 0
@@ -169,8 +168,7 @@ func (h *Host) readLanes() {
 	r := &h.recovery
 	reader := h.opt.Store.Reader()
 	page, err := query.ScanLanes(reader, r.lane, lanePage)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return
 	}
 	for i := range page {
@@ -180,8 +178,7 @@ func (h *Host) readLanes() {
 			continue
 		}
 		for n := range rec.Targets {
-			if err := h.findWork(reader, rec, rec.Targets[n].ID); err != nil {
-				h.fail(err)
+			if h.fails(h.findWork(reader, rec, rec.Targets[n].ID)) {
 				return
 			}
 		}

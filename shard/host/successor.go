@@ -62,8 +62,7 @@ func (h *Host) claimSuccessor(s *settlement) *claim {
 		return nil
 	}
 	ref, g, err := query.Successor(h.opt.Store.Reader(), s.claim.key().ref)
-	if err != nil {
-		h.fail(err)
+	if h.fails(err) {
 		return nil
 	}
 	if g == nil || g.Work != record.WorkInitial || g.Target != t.id || g.NextAt > h.stamp {

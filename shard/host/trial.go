@@ -265,8 +265,7 @@ func (h *Host) claimable(t *target, d *query.DueItem) *item {
 // firstDue returns a target's earliest due item, with its destination version known, or nil if nothing is due.
 func (h *Host) firstDue(t *target) *item {
 	for h.leading != 0 {
-		if err := h.windows.refill(t); err != nil {
-			h.fail(err)
+		if h.fails(h.windows.refill(t)) {
 			break
 		}
 		if len(t.win.heap) == 0 || t.win.heap[0].due > h.stamp {
