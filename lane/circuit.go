@@ -16,12 +16,7 @@ const (
 var phaseNames = [...]string{"CLOSED", "OPEN", "HALF_OPEN"}
 
 // String gives the name that records, protos and metrics use.
-func (p CircuitPhase) String() string {
-	if int(p) < len(phaseNames) {
-		return phaseNames[p]
-	}
-	return "CIRCUIT_UNSPECIFIED"
-}
+func (p CircuitPhase) String() string { return policy.NameOf(p, phaseNames[:], "CIRCUIT_UNSPECIFIED") }
 
 // CircuitState is one target's circuit breaker as it is stored. The circuit keeps messages from spending their attempts
 // on a target that is down. Consecutive failures open it. After the open time and a successful connection it is half
@@ -75,10 +70,7 @@ var circuitEventNames = [...]string{
 
 // String names the event for logs and tests.
 func (ev CircuitEvent) String() string {
-	if int(ev) < len(circuitEventNames) {
-		return circuitEventNames[ev]
-	}
-	return circuitEventNames[0]
+	return policy.NameOf(ev, circuitEventNames[:], circuitEventNames[0])
 }
 
 // Why a circuit opened.

@@ -1,6 +1,10 @@
 package lane
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/sealane/sealane/policy"
+)
 
 // Gate says whether an operator lets a lane send. It changes through the shard's log. The zero value is open.
 type Gate uint8
@@ -15,12 +19,7 @@ const (
 var gateNames = [...]string{"OPEN", "PAUSED", "CLOSED"}
 
 // String gives the name that records, protos and metrics use.
-func (g Gate) String() string {
-	if int(g) < len(gateNames) {
-		return gateNames[g]
-	}
-	return "GATE_UNSPECIFIED"
-}
+func (g Gate) String() string { return policy.NameOf(g, gateNames[:], "GATE_UNSPECIFIED") }
 
 // GateEvent is what an operator asks of a gate.
 type GateEvent uint8
@@ -35,12 +34,7 @@ const (
 var gateEventNames = [...]string{"NONE", "PAUSE", "RESUME", "CLOSE"}
 
 // String names the event for logs and tests.
-func (ev GateEvent) String() string {
-	if int(ev) < len(gateEventNames) {
-		return gateEventNames[ev]
-	}
-	return gateEventNames[0]
-}
+func (ev GateEvent) String() string { return policy.NameOf(ev, gateEventNames[:], gateEventNames[0]) }
 
 // The errors of Gate.On. Each means that the gate has not changed, and is the answer to the operation that asked.
 var (

@@ -1,5 +1,7 @@
 package lane
 
+import "github.com/sealane/sealane/policy"
+
 // Readiness is what the leader has verified about a target. It is not in the log, so every target is Recovering again
 // under a new leader.
 type Readiness uint8
@@ -15,8 +17,5 @@ var readinessNames = [...]string{"RECOVERING", "READY", "BLOCKED"}
 
 // String gives the name that protos and metrics use.
 func (r Readiness) String() string {
-	if int(r) < len(readinessNames) {
-		return readinessNames[r]
-	}
-	return "READINESS_UNSPECIFIED"
+	return policy.NameOf(r, readinessNames[:], "READINESS_UNSPECIFIED")
 }

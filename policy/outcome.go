@@ -17,12 +17,7 @@ const (
 var sideEffectNames = [...]string{"SIDE_EFFECT_UNSPECIFIED", "PUBLISHED", "NOT_PUBLISHED", "UNKNOWN"}
 
 // String gives the name that records, protos and metrics use.
-func (s SideEffect) String() string {
-	if int(s) < len(sideEffectNames) {
-		return sideEffectNames[s]
-	}
-	return sideEffectNames[0]
-}
+func (s SideEffect) String() string { return NameOf(s, sideEffectNames[:], sideEffectNames[0]) }
 
 // Disposition is the second dimension of an outcome: whether the message, the lane or the sender is at fault.
 type Disposition uint8
@@ -51,12 +46,7 @@ var dispositionNames = [...]string{
 }
 
 // String gives the name that records, protos and metrics use.
-func (d Disposition) String() string {
-	if int(d) < len(dispositionNames) {
-		return dispositionNames[d]
-	}
-	return dispositionNames[0]
-}
+func (d Disposition) String() string { return NameOf(d, dispositionNames[:], dispositionNames[0]) }
 
 // LegalOutcome reports whether the two dimensions are consistent: the side effect is PUBLISHED exactly when the
 // disposition is OK.
@@ -131,3 +121,11 @@ func EffectOf(s SideEffect, d Disposition) (Budget, CircuitEffect) {
 // Problem is one invalid setting of a policy. Field is named as in a destination's file ("retry.max_attempts"), and
 // Reason states the limit that the setting breaks.
 type Problem struct{ Field, Reason string }
+
+// NameOf returns the name of an enum's value, or unknown if it has none.
+func NameOf[E ~uint8](value E, names []string, unknown string) string {
+	if int(value) < len(names) {
+		return names[value]
+	}
+	return unknown
+}

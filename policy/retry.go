@@ -95,12 +95,7 @@ var retryReasonNames = [...]string{
 	"UNCERTAIN_RETRY", "OPERATOR",
 }
 
-func (r RetryReason) String() string {
-	if int(r) < len(retryReasonNames) {
-		return retryReasonNames[r]
-	}
-	return retryReasonNames[0]
-}
+func (r RetryReason) String() string { return NameOf(r, retryReasonNames[:], retryReasonNames[0]) }
 
 // RetryInput describes, for NextRetry, an attempt that has failed. No value of it makes NextRetry fail or overflow.
 type RetryInput struct {

@@ -1,5 +1,7 @@
 package record
 
+import "github.com/sealane/sealane/policy"
+
 // ControlAction is what a control operation does in this shard.
 type ControlAction uint8
 
@@ -39,9 +41,4 @@ var actionNames = [...]string{
 	ActionCancel:          "CANCEL",
 }
 
-func (a ControlAction) String() string {
-	if int(a) < len(actionNames) {
-		return actionNames[a]
-	}
-	return actionNames[0]
-}
+func (a ControlAction) String() string { return policy.NameOf(a, actionNames[:], actionNames[0]) }

@@ -81,10 +81,7 @@ var exportStateNames = [...]string{
 }
 
 func (s ExportState) String() string {
-	if int(s) < len(exportStateNames) {
-		return exportStateNames[s]
-	}
-	return exportStateNames[0]
+	return policy.NameOf(s, exportStateNames[:], exportStateNames[0])
 }
 
 // Held reports whether the dead letter is protected from retention and purge.

@@ -1,5 +1,7 @@
 package record
 
+import "github.com/sealane/sealane/policy"
+
 // GenerationState is the state of one delivery of a message.
 type GenerationState uint8
 
@@ -22,12 +24,7 @@ var stateNames = [...]string{
 	"EXPIRED", "SUPERSEDED",
 }
 
-func (s GenerationState) String() string {
-	if int(s) < len(stateNames) {
-		return stateNames[s]
-	}
-	return stateNames[0]
-}
+func (s GenerationState) String() string { return policy.NameOf(s, stateNames[:], stateNames[0]) }
 
 // Terminal reports whether a generation in this state never changes state again.
 func (s GenerationState) Terminal() bool { return s >= StateDelivered && s <= StateSuperseded }
@@ -86,9 +83,4 @@ var reasonNames = [...]string{
 	"LANE_CLOSED", "EXPIRE_AT", "LIFETIME", "CANCELLED", "RESCHEDULED", "REPLAYED", "DISCARDED", "ERASED",
 }
 
-func (r TerminalReason) String() string {
-	if int(r) < len(reasonNames) {
-		return reasonNames[r]
-	}
-	return reasonNames[0]
-}
+func (r TerminalReason) String() string { return policy.NameOf(r, reasonNames[:], reasonNames[0]) }
