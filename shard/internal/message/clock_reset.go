@@ -109,9 +109,7 @@ func (t *Tx) rewindWindows(id record.MessageID, g *record.Generation, lifetime t
 	if !arm {
 		return nil
 	}
-	t.Emit(command.Effect{
-		Kind: command.EffectDeadline, Ref: record.Ref{ID: id, Generation: g.Number}, Lane: g.Lane, Due: g.Deadline,
-	})
+	t.emitDeadline(id, g)
 	return t.armDeadline(id, g)
 }
 
@@ -224,10 +222,7 @@ func (t *Tx) RewindExport(_, value []byte) error {
 	if !x.Waiting || x.Last != nil && x.Last.OutcomeIndex > r.Index {
 		return nil
 	}
-	t.Emit(command.Effect{
-		Kind: command.EffectWorkGone, Export: true, Ref: record.Ref{ID: x.ID, Generation: x.Generation},
-		Lane: x.Lane, Target: record.ExportTarget,
-	})
+	t.emitExport(x, command.Effect{Kind: command.EffectWorkGone})
 	if err := t.planExport(x, r.Rewind(x.NextAt, r.To), x.NextReason); err != nil {
 		return err
 	}

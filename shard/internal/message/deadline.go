@@ -187,9 +187,7 @@ func (t *Tx) resetLifetime(id record.MessageID, g *record.Generation) error {
 	} else {
 		suspendLifetime(g)
 	}
-	t.Emit(command.Effect{
-		Kind: command.EffectDeadline, Ref: record.Ref{ID: id, Generation: g.Number}, Lane: g.Lane, Due: g.Deadline,
-	})
+	t.emitDeadline(id, g)
 	return t.armDeadline(id, g)
 }
 
@@ -213,4 +211,10 @@ func (t *Tx) changeVersion(g *record.Generation, d *record.Destination) error {
 	}
 	g.DestinationVersion = d.Version
 	return nil
+}
+
+// emitDeadline tells the Host of a generation's deadline.
+func (t *Tx) emitDeadline(id record.MessageID, g *record.Generation) {
+	ref := record.Ref{ID: id, Generation: g.Number}
+	t.Emit(command.Effect{Kind: command.EffectDeadline, Ref: ref, Lane: g.Lane, Due: g.Deadline})
 }

@@ -119,10 +119,7 @@ func (t *Tx) planExport(x *record.Export, at policy.Time, why string) error {
 	x.NextAt = at
 	x.NextReason = why
 	x.Waiting = true
-	t.Emit(command.Effect{
-		Kind: command.EffectWork, Export: true, Ref: record.Ref{ID: x.ID, Generation: x.Generation}, Lane: x.Lane,
-		Target: record.ExportTarget, Due: at, Attempt: x.Attempts + 1,
-	})
+	t.emitExport(x, command.Effect{Kind: command.EffectWork, Due: at, Attempt: x.Attempts + 1})
 	return t.State.Set(record.ExportDueKey(x), append(record.IDTail(t.RecordBuf(), x.ID), byte(record.WorkExport)))
 }
 
@@ -175,10 +172,7 @@ func (t *Tx) SettleExport(x *record.Export, to record.ExportState) error {
 		if err := t.unplanExport(x); err != nil {
 			return err
 		}
-		t.Emit(command.Effect{
-			Kind: command.EffectWorkGone, Export: true, Ref: record.Ref{ID: x.ID, Generation: x.Generation},
-			Lane: x.Lane, Target: record.ExportTarget,
-		})
+		t.emitExport(x, command.Effect{Kind: command.EffectWorkGone})
 	}
 	x.State = to
 	x.SettledAt = t.Now
@@ -207,4 +201,11 @@ func (t *Tx) Export(r record.Ref) (*record.Export, error) {
 func (t *Tx) Held(ref record.Ref) (bool, error) {
 	x, err := t.Export(ref)
 	return x != nil && (x.State.Held() || x.InFlight()), err
+}
+
+// emitExport emits an effect that is about an export.
+func (t *Tx) emitExport(x *record.Export, e command.Effect) {
+	e.Export, e.Target = true, record.ExportTarget
+	e.Ref, e.Lane = record.Ref{ID: x.ID, Generation: x.Generation}, x.Lane
+	t.Emit(e)
 }

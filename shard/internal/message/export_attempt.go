@@ -79,10 +79,7 @@ func (t *Tx) admitExport(
 	if err := t.RecountExport(x, was); err != nil {
 		return command.Result{}, err
 	}
-	t.Emit(command.Effect{
-		Kind: command.EffectAdmitted, Export: true, Ref: ref, Lane: x.Lane, Target: record.ExportTarget,
-		Attempt: a.Number, Due: a.Deadline,
-	})
+	t.emitExport(x, command.Effect{Kind: command.EffectAdmitted, Attempt: a.Number, Due: a.Deadline})
 	return command.Result{Ref: ref, Attempt: a.Number}, t.SaveExport(x)
 }
 
@@ -175,10 +172,9 @@ func (t *Tx) firstExportOutcome(x *record.Export, o *record.Outcome) error {
 	if err := t.circuitOutcome(l, record.ExportTarget, &a.Attempt, o, effect, lane.FailureIndefinite); err != nil {
 		return err
 	}
-	t.Emit(command.Effect{
-		Kind: command.EffectSettled, Export: true, Ref: ref, Lane: x.Lane, Target: record.ExportTarget,
-		Attempt: a.Number, SideEffect: o.SideEffect, Disposition: o.Disposition, First: true,
-		ReceiverError: a.ReceiverError,
+	t.emitExport(x, command.Effect{
+		Kind: command.EffectSettled, Attempt: a.Number, SideEffect: o.SideEffect, Disposition: o.Disposition,
+		First: true, ReceiverError: a.ReceiverError,
 	})
 	switch o.SideEffect {
 	case policy.NotPublished:
@@ -289,10 +285,7 @@ func (t *Tx) lateExportOutcome(x *record.Export, n uint32, o *record.Outcome) er
 			Effect: record.EffectResolved,
 		})
 	}
-	t.Emit(command.Effect{
-		Kind: command.EffectSettled, Export: true, Ref: record.Ref{ID: x.ID, Generation: x.Generation}, Lane: x.Lane,
-		Target: record.ExportTarget, Attempt: n, SideEffect: o.SideEffect,
-	})
+	t.emitExport(x, command.Effect{Kind: command.EffectSettled, Attempt: n, SideEffect: o.SideEffect})
 	if o.SideEffect == policy.Published {
 		x.Late = &record.LateExport{Attempt: n, Outcome: *o, At: t.Now, Index: t.Entry.Index}
 		if !x.State.Held() {

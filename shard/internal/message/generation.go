@@ -47,9 +47,7 @@ func (t *Tx) BeginGeneration(m *record.Message, g *record.Generation, sub *comma
 
 // SaveNew stores a generation that has entered its lane, with its deadline.
 func (t *Tx) SaveNew(m *record.Message, g *record.Generation) error {
-	t.Emit(command.Effect{
-		Kind: command.EffectDeadline, Ref: record.Ref{ID: m.ID, Generation: g.Number}, Lane: g.Lane, Due: g.Deadline,
-	})
+	t.emitDeadline(m.ID, g)
 	if t.Claimed.G == g {
 		return nil // the next command saves it
 	}
