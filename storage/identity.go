@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"strconv"
 	"strings"
 
@@ -167,17 +166,12 @@ func identityFields(text []byte, f *identityFile) (int, error) {
 
 // readIdentity reads the identity file of a directory. found is false if the file does not exist.
 func readIdentity(fs vfs.FS, dir string) (f identityFile, found bool, err error) {
-	file, err := fs.Open(fs.PathJoin(dir, identityName))
+	text, err := readFile(fs, fs.PathJoin(dir, identityName), maxIdentity)
 	if isNotExist(err) {
 		return f, false, nil
 	}
 	if err != nil {
-		return f, false, fmt.Errorf("open %s in %s: %w", identityName, dir, err)
-	}
-	defer func() { err = errors.Join(err, file.Close()) }()
-	text, err := io.ReadAll(io.LimitReader(file, maxIdentity+1))
-	if err != nil {
-		return f, false, fmt.Errorf("read %s in %s: %w", identityName, dir, err)
+		return f, false, err
 	}
 	f, err = decodeIdentity(text)
 	if err != nil {
