@@ -3,6 +3,7 @@ package definitions
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -93,12 +94,15 @@ func destinationList(a *cli.App) *cobra.Command {
 
 func destinationTable(rows []*sealanev1.Destination) *cli.Table {
 	t := &cli.Table{}
-	t.Add("NAME", "VERSION", "URL", "ATTEMPTS", "ON UNCERTAIN", "CREATED")
+	t.Add("NAME", "VERSION", "URL", "ATTEMPTS", "ON UNCERTAIN", "CREATED", "SWITCHED OFF")
 	for _, d := range rows {
 		t.Add(d.GetName(), cli.Number(d.GetVersion()), cmp.Or(d.GetTargetDescription(), d.GetHttp().GetUrl()),
-			cli.Number(d.GetRetry().GetMaxAttempts()), holdOr(d), cli.Time(d.GetFirstAppliedAt()))
+			cli.Number(d.GetRetry().GetMaxAttempts()), holdOr(d), cli.Time(d.GetFirstAppliedAt()),
+			cli.YesNo(d.GetSwitchedOff()))
 	}
-	addOffColumn(t, rows)
+	if !slices.ContainsFunc(rows, (*sealanev1.Destination).GetSwitchedOff) {
+		t.Omit("SWITCHED OFF")
+	}
 	return t
 }
 

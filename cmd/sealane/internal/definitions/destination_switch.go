@@ -2,7 +2,6 @@ package definitions
 
 import (
 	"context"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -66,15 +65,4 @@ func planSwitch(ctx context.Context, a *cli.App, c *client.Client, name string, 
 		a.Warnf("it would also skip the events that wait in its stream by then; there are up to %d now", n)
 	}
 	return nil
-}
-
-// addOffColumn adds a column to a table of destinations if any of them is switched off.
-func addOffColumn(t *cli.Table, rows []*sealanev1.Destination) {
-	if !slices.ContainsFunc(rows, (*sealanev1.Destination).GetSwitchedOff) {
-		return
-	}
-	t.Extend(0, "SWITCHED OFF")
-	for i, d := range rows {
-		t.Extend(i+1, cli.YesNo(d.GetSwitchedOff()))
-	}
 }

@@ -194,7 +194,7 @@ func namespaceState(n *sealanev1.Namespace) string {
 // same field names.
 func printQuota(w io.Writer, n *sealanev1.Namespace) {
 	t := &cli.Table{}
-	t.Add("QUOTA", "LIMIT")
+	t.Add("QUOTA", "LIMIT", "USE")
 	fields, names := quotaFields()
 	quota, use := n.GetQuota().ProtoReflect(), n.GetUse().ProtoReflect()
 	number := func(m protoreflect.Message, f protoreflect.FieldDescriptor) string {
@@ -204,13 +204,11 @@ func printQuota(w io.Writer, n *sealanev1.Namespace) {
 		return m.Get(f).String()
 	}
 	for i, f := range fields {
-		t.Add(names[i], cmp.Or(number(quota, f), noLimit))
-		if use.IsValid() {
-			t.Extend(i+1, cmp.Or(number(use, use.Descriptor().Fields().ByName(f.Name())), "-"))
-		}
+		used := number(use, use.Descriptor().Fields().ByName(f.Name()))
+		t.Add(names[i], cmp.Or(number(quota, f), noLimit), cmp.Or(used, "-"))
 	}
-	if use.IsValid() {
-		t.Extend(0, "USE")
+	if !use.IsValid() {
+		t.Omit("USE")
 	}
 	fmt.Fprintln(w)
 	t.Print(w)

@@ -107,27 +107,18 @@ func age(d time.Duration) string {
 func wideDeadLetterTable(rows []*sealanev1.DeadLetter) *cli.Table {
 	t := &cli.Table{}
 	t.Add("MESSAGE", "GEN", "DESTINATION", "REASON", "LAST ERROR", "ATTEMPTS", "FAILED", "MAY BE DELIVERED",
-		"REPLAYED", "EXPORT")
+		"REPLAYED", "EXPORT", "STREAM", "ENTRY", "SUBSCRIPTION", "EVENT TYPE", "RETRIES", "CONSUMER", "KEY")
 	for _, d := range rows {
 		t.Add(d.GetMessageId(), cli.Number(d.GetGeneration()), d.GetDestination(), d.GetReason().String(),
 			cmp.Or(d.GetError(), d.GetLastErrorClass(), "-"),
 			cli.Number(d.GetAttemptCount()), cli.Time(d.GetFailedAt()), cli.YesNo(mayBeDelivered(d)),
-			replayedAs(d), d.GetExport().GetState().String())
+			replayedAs(d), d.GetExport().GetState().String(),
+			cmp.Or(d.GetOriginalStream(), "-"), cmp.Or(d.GetOriginalId(), "-"), cmp.Or(d.GetConsumerGroup(), "-"),
+			cmp.Or(cli.Printable(d.GetEventType()), "-"), cli.Number(d.GetRetryCount()),
+			cmp.Or(cli.Printable(d.GetConsumer()), "-"), cmp.Or(d.GetIdempotencyKey(), "-"))
 	}
-	addEntryColumns(t, rows)
-	addKeyColumn(t, rows)
-	return t
-}
-
-// addEntryColumns adds columns about the stream entry to the table, if any dead letter came from a stream.
-func addEntryColumns(t *cli.Table, rows []*sealanev1.DeadLetter) {
 	if !slices.ContainsFunc(rows, func(d *sealanev1.DeadLetter) bool { return d.GetOriginalStream() != "" }) {
-		return
+		t.Omit("STREAM", "ENTRY", "SUBSCRIPTION", "EVENT TYPE", "RETRIES", "CONSUMER")
 	}
-	t.Extend(0, "STREAM", "ENTRY", "SUBSCRIPTION", "EVENT TYPE", "RETRIES", "CONSUMER")
-	for i, d := range rows {
-		t.Extend(i+1, cmp.Or(d.GetOriginalStream(), "-"), cmp.Or(d.GetOriginalId(), "-"),
-			cmp.Or(d.GetConsumerGroup(), "-"), cmp.Or(cli.Printable(d.GetEventType()), "-"),
-			cli.Number(d.GetRetryCount()), cmp.Or(cli.Printable(d.GetConsumer()), "-"))
-	}
+	return t
 }

@@ -98,14 +98,6 @@ func readAt(r *sealanev1.ReadMetadata, now time.Time) time.Time {
 	return now
 }
 
-// addKeyColumn adds idempotency keys as the last column, since they can be long and contain spaces.
-func addKeyColumn[R interface{ GetIdempotencyKey() string }](t *cli.Table, rows []R) {
-	t.Extend(0, "KEY")
-	for i, row := range rows {
-		t.Extend(i+1, cmp.Or(row.GetIdempotencyKey(), "-"))
-	}
-}
-
 func stateFlag(state string) (sealanev1.GenerationState_Value, error) {
 	return cli.EnumFlag[sealanev1.GenerationState_Value]("state", state,
 		"SCHEDULED, IN_FLIGHT, RETRY_WAIT, UNCERTAIN, DELIVERED, DEAD_LETTERED, CANCELLED, EXPIRED or SUPERSEDED")

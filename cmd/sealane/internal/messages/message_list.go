@@ -75,7 +75,8 @@ func completeListing(
 
 func messageTable(rows []*sealanev1.MessageSummary, verbose cli.Verbosity) *cli.Table {
 	t := &cli.Table{}
-	t.Add("ID", "DESTINATION", "STATE", "REASON", "GEN", "ATTEMPTS", "ACCEPTED", "NEXT ATTEMPT", "LAST ERROR")
+	t.Add("ID", "DESTINATION", "STATE", "REASON", "GEN", "ATTEMPTS", "ACCEPTED", "NEXT ATTEMPT", "LAST ERROR",
+		"DELIVERED EARLIER", "EVENT TYPE", "KEY")
 	for _, m := range rows {
 		lastError := cmp.Or(m.GetLaneError().GetErrorClass(), m.GetLastErrorClass())
 		if !verbose {
@@ -83,23 +84,17 @@ func messageTable(rows []*sealanev1.MessageSummary, verbose cli.Verbosity) *cli.
 		}
 		t.Add(m.GetId(), m.GetDestination(), stateName(m.GetState(), m), reason(m.GetReason()),
 			cli.Number(m.GetGeneration()), cli.Number(m.GetAttempts()),
-			cli.Time(m.GetAcceptedAt()), cli.Time(m.GetNextAttemptAt()), cmp.Or(lastError, "-"))
+			cli.Time(m.GetAcceptedAt()), cli.Time(m.GetNextAttemptAt()), cmp.Or(lastError, "-"),
+			cli.Time(m.GetEarlierDeliveryAt()), cmp.Or(m.GetEventType(), "-"), cmp.Or(m.GetIdempotencyKey(), "-"))
 	}
 	if !verbose {
 		t.Omit("REASON", "GEN")
 	}
-	if slices.ContainsFunc(rows, func(m *sealanev1.MessageSummary) bool { return m.GetEarlierDeliveryAt() != nil }) {
-		t.Extend(0, "DELIVERED EARLIER")
-		for i, m := range rows {
-			t.Extend(i+1, cli.Time(m.GetEarlierDeliveryAt()))
-		}
+	if !slices.ContainsFunc(rows, func(m *sealanev1.MessageSummary) bool { return m.GetEarlierDeliveryAt() != nil }) {
+		t.Omit("DELIVERED EARLIER")
 	}
-	if slices.ContainsFunc(rows, func(m *sealanev1.MessageSummary) bool { return m.GetEventType() != "" }) {
-		t.Extend(0, "EVENT TYPE")
-		for i, m := range rows {
-			t.Extend(i+1, cmp.Or(m.GetEventType(), "-"))
-		}
+	if !slices.ContainsFunc(rows, func(m *sealanev1.MessageSummary) bool { return m.GetEventType() != "" }) {
+		t.Omit("EVENT TYPE")
 	}
-	addKeyColumn(t, rows)
 	return t
 }

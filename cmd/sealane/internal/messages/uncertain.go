@@ -102,13 +102,12 @@ const noneUncertain = "nothing is uncertain"
 
 func uncertainTable(a *cli.App, rows []*sealanev1.UncertainAttempt) *cli.Table {
 	t := &cli.Table{}
-	t.Add("UNKNOWN SINCE", "DESTINATION", "CAUSE", "MESSAGE", "GEN", "ATTEMPTS", "RECEIVER SAYS", "NEXT")
+	t.Add("UNKNOWN SINCE", "DESTINATION", "CAUSE", "MESSAGE", "GEN", "ATTEMPTS", "RECEIVER SAYS", "NEXT", "KEY")
 	for _, u := range rows {
 		t.Add(cli.Duration(u.GetAge().AsDuration())+" ago", u.GetDestination(), cmp.Or(u.GetCause(), "-"),
 			u.GetMessageId(), cli.Number(u.GetGeneration()), cli.Number(u.GetAttemptsUnknown()),
-			probeSummary(u.GetLastProbe()), automaticNextStep(u))
+			probeSummary(u.GetLastProbe()), automaticNextStep(u), cmp.Or(u.GetIdempotencyKey(), "-"))
 	}
-	addKeyColumn(t, rows)
 	if !a.Verbose {
 		t.Omit("GEN")
 	}
