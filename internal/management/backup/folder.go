@@ -92,7 +92,7 @@ type watchedReader struct {
 	ctx      context.Context
 	in       io.Reader
 	at       Progress
-	progress func(Progress) // may be nil
+	progress Reporter
 }
 
 func (w *watchedReader) Read(p []byte) (int, error) {
@@ -101,8 +101,6 @@ func (w *watchedReader) Read(p []byte) (int, error) {
 	}
 	n, err := w.in.Read(p)
 	w.at.Done += int64(n)
-	if w.progress != nil {
-		w.progress(w.at)
-	}
+	w.progress.Report(w.at)
 	return n, err
 }

@@ -65,7 +65,7 @@ type laterSearch struct {
 	state    *scratchState
 	restored uint64 // the index of the control group's state at the restored point
 	applied  uint64 // the index of the last entry that was read
-	progress func(Progress)
+	progress Reporter
 }
 
 // findLater reads the control group's entries after the point, in the cluster's own archive and in those of the
@@ -116,9 +116,7 @@ func (s *laterSearch) readArchive(
 		}
 		first := slices.MaxFunc([]archive.Name{c.First, reached.Next()}, archive.Name.Compare)
 		for step := range rounds.Walk(ctx, first, c.Last, archive.Front) {
-			if s.progress != nil {
-				s.progress(Progress{File: "later changes in round " + step.Name.String()})
-			}
+			s.progress.Report(Progress{File: "later changes in round " + step.Name.String()})
 			if err := s.read(step, step.Name == first, reached); err != nil {
 				return err
 			}

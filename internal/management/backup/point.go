@@ -59,7 +59,7 @@ type Point struct {
 // Otherwise the point is a round of the log archive, or a backup if that has more. FindPoint does not fall back from a
 // damaged point to an older one, because that loses messages and is for the operator to decide. progress may be nil.
 // Errors: ErrUnfinished, ErrAmbiguous, ErrNoPoint, ErrDamaged.
-func FindPoint(ctx context.Context, location string, goal Goal, progress func(Progress)) (*Point, error) {
+func FindPoint(ctx context.Context, location string, goal Goal, progress Reporter) (*Point, error) {
 	return findPoint(ctx, location, pointSearch{Goal: goal, progress: progress})
 }
 

@@ -21,7 +21,7 @@ type pointSearch struct {
 	Goal
 	archive  *archive.Archive
 	backups  []Listed // oldest first
-	progress func(Progress)
+	progress Reporter
 	// registeredAt, unless 0, is the index at which the operation of BeforeOperation is known to have been registered.
 	registeredAt uint64
 
@@ -199,9 +199,7 @@ func (s *pointSearch) findOperation(ctx context.Context) error {
 	found := map[string]*foundOperation{} // the newest registration of each ID that may be meant
 	for _, c := range slices.Backward(s.chains) {
 		for step := range s.archive.Walk(ctx, c.Last, c.First, archive.Front) {
-			if s.progress != nil {
-				s.progress(Progress{File: "searching round " + step.Name.String()})
-			}
+			s.progress.Report(Progress{File: "searching round " + step.Name.String()})
 			switch {
 			case errors.Is(step.Err, ErrDamaged):
 				unread = fmt.Sprintf(", unless in a round that cannot be read (%v)", step.Err)

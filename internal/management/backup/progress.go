@@ -16,7 +16,7 @@ const progressBytes = 1 << 20
 type scanProgress struct {
 	ctx      context.Context
 	at       Progress
-	progress func(Progress) // may be nil
+	progress Reporter
 	reported int64
 }
 
@@ -26,9 +26,7 @@ func (p *scanProgress) add(bytes int) error {
 		return nil
 	}
 	p.reported = p.at.Done
-	if p.progress != nil {
-		p.progress(p.at)
-	}
+	p.progress.Report(p.at)
 	return p.ctx.Err()
 }
 

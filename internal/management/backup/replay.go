@@ -81,9 +81,7 @@ func (r *restoring) replay(ctx context.Context, rounds *archive.Archive) error {
 		at.File = fmt.Sprintf("round %d of %d, at %s", r.out.Replayed.Rounds, end.Sequence-first.Sequence+1,
 			step.Round.Began.UTC().Format(time.RFC3339))
 		at.Done += step.Round.Bytes
-		if r.Progress != nil {
-			r.Progress(at)
-		}
+		r.Progress.Report(at)
 	}
 	// A round reads the control group last, so it may list new shards that the round lacks. They start empty.
 	cluster, _, err := catalog.GetCluster(r.controlState())

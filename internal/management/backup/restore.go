@@ -34,7 +34,7 @@ type RestoreOptions struct {
 	// CreatedBy names the program.
 	CreatedBy string
 	// Progress may be nil. It is called by one goroutine at a time.
-	Progress func(Progress)
+	Progress Reporter
 	// Logger receives the store's log messages.
 	Logger *slog.Logger
 	// Now is the time of the restore, for a node that runs on a clock of its own. Zero: the machine's time.
@@ -270,9 +270,7 @@ func workers() int { return min(runtime.GOMAXPROCS(0), 16) }
 func (r *restoring) report(at Progress) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.Progress != nil {
-		r.Progress(at)
-	}
+	r.Progress.Report(at)
 }
 
 // fileProgress returns the function to which one file reports its own bytes. Progress gets the sum of all files.
@@ -284,9 +282,7 @@ func (r *restoring) fileProgress() func(Progress) {
 		defer r.mu.Unlock()
 		r.read += at.Done - reported
 		reported = at.Done
-		if r.Progress != nil {
-			r.Progress(Progress{File: at.File, Done: r.read, Total: total})
-		}
+		r.Progress.Report(Progress{File: at.File, Done: r.read, Total: total})
 	}
 }
 
@@ -325,7 +321,7 @@ func (r *restoring) markFormat(group uint32) error {
 
 // fill loads one state file into the store, in the same way as a replica is filled, and compares its index and digest
 // with the manifest.
-func (r *restoring) fill(ctx context.Context, s *State, progress func(Progress)) error {
+func (r *restoring) fill(ctx context.Context, s *State, progress Reporter) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ type SalvageOptions struct {
 	// CreatedBy names the program.
 	CreatedBy string
 	// Progress may be nil.
-	Progress func(Progress)
+	Progress Reporter
 }
 
 // workName is the subdirectory of the backup that holds copies of the data directories while Salvage runs. For a backup
@@ -75,9 +75,6 @@ func Salvage(ctx context.Context, dir string, o SalvageOptions) (*Salvaged, erro
 		if work, err = os.MkdirTemp("", "sealane-backup-"); err != nil {
 			return nil, errors.Join(err, w.abandon(ctx))
 		}
-	}
-	if o.Progress == nil {
-		o.Progress = func(Progress) {}
 	}
 	s := &salvaging{SalvageOptions: o, w: w, work: work}
 	err = s.run(ctx)
@@ -167,7 +164,7 @@ func (s *salvaging) openCopy(ctx context.Context, dir string) error {
 	var copied int64
 	whole, err := s.copyDir(ctx, dir, to, func(n int64) {
 		copied += n
-		s.Progress(Progress{File: dir, Done: copied})
+		s.Progress.Report(Progress{File: dir, Done: copied})
 	})
 	if errors.Is(err, storage.ErrLocked) {
 		return fmt.Errorf("%w: stop the node of %s first", storage.ErrLocked, dir)
@@ -292,7 +289,7 @@ func (s *salvaging) write(ctx context.Context, number uint32, store *storage.Sto
 		e, err = store.ExportFramed(ctx, number, digester.Add)
 	} else {
 		e, err = store.Export(ctx, number, digester.Add, func(p storage.ExportProgress) {
-			s.Progress(Progress{File: fileOf(number), Done: int64(p.Bytes)})
+			s.Progress.Report(Progress{File: fileOf(number), Done: int64(p.Bytes)})
 		})
 	}
 	if err != nil {

@@ -78,6 +78,6 @@ func (s *salvaging) applyLog(ctx context.Context, number uint32, from *survivor)
 func (s *salvaging) applyTo(ctx context.Context, number uint32, r replica) (*bug.Entry, error) {
 	file := "log of " + catalog.GroupName(number)
 	return group.ApplyStopped(ctx, r.Stopped, number, s.cluster.Incarnation, func(bytes int64) {
-		s.Progress(Progress{File: file, Done: bytes})
+		s.Progress.Report(Progress{File: file, Done: bytes})
 	})
 }

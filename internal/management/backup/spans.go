@@ -161,7 +161,7 @@ const maxRoundProblems = 100
 // continues the one before, and that the rounds continue the backups. It goes on after a problem, and err is then
 // ErrDamaged. A damaged backup that the point steps over is a problem too. The result is nil if there is no log
 // archive. progress may be nil.
-func (p *Point) VerifyRounds(ctx context.Context, progress func(Progress)) (v *VerifiedRounds, err error) {
+func (p *Point) VerifyRounds(ctx context.Context, progress Reporter) (v *VerifiedRounds, err error) {
 	if len(p.stored) == 0 {
 		return nil, nil
 	}
@@ -188,9 +188,7 @@ func (p *Point) VerifyRounds(ctx context.Context, progress func(Progress)) (v *V
 				return nil, err
 			}
 			at.Done = min(v.Bytes, at.Total)
-			if progress != nil {
-				progress(at)
-			}
+			progress.Report(at)
 		}
 	}
 	if len(v.Problems) > 0 {

@@ -27,7 +27,7 @@ type TakeOptions struct {
 	// BytesPerSecond limits the rate at which states are read and sent. It must be 0, for no limit, or at least 64 KiB.
 	BytesPerSecond uint64
 	// Progress may be nil. Progress.Total is the estimated size of the current file, or 0 while that is unknown.
-	Progress func(Progress)
+	Progress Reporter
 	// Retried, which may be nil, is called with the reason when a state is requested again.
 	Retried func(error)
 	// Patience bounds the wait for some node to start sending a state, for example while its shard has no leader. Zero
@@ -241,8 +241,8 @@ func (t *taking) read(ctx context.Context, group uint32, shard *uint32, within t
 			p.Total = max(p.Total, p.Done)
 			_, err = t.w.Write(is.Data)
 		}
-		if err == nil && t.Progress != nil {
-			t.Progress(p)
+		if err == nil {
+			t.Progress.Report(p)
 		}
 		if hasHeader || p.Done > 0 { // until then the node may be waiting for other exports
 			stall.Reset(takeStall)

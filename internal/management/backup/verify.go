@@ -20,6 +20,16 @@ type Progress struct {
 	Done, Total int64  // bytes of the backup; while Total is 0, Done counts the bytes read for File
 }
 
+// A Reporter is told of progress. It may be nil.
+type Reporter func(Progress)
+
+// Report calls r, unless it is nil.
+func (r Reporter) Report(p Progress) {
+	if r != nil {
+		r(p)
+	}
+}
+
 // Problem describes one fault in a backup.
 type Problem struct {
 	File string `json:"file"`
@@ -29,7 +39,7 @@ type Problem struct {
 // VerifyOptions say how a backup is checked.
 type VerifyOptions struct {
 	// Progress may be nil.
-	Progress func(Progress)
+	Progress Reporter
 	// Memory is the size up to which a file in a bucket is read into memory and checked in full. Zero means 128 MiB.
 	Memory int64
 	// NotRecounted, which may be nil, is called for each file in a bucket that is larger than Memory. Of such a file
@@ -54,9 +64,7 @@ func Verify(ctx context.Context, location string, o VerifyOptions) (m *Manifest,
 	for i := range m.States {
 		s := &m.States[i]
 		at.File = s.File
-		if o.Progress != nil {
-			o.Progress(at)
-		}
+		o.Progress.Report(at)
 		var found []string
 		if _, local := f.(directory); local {
 			reading := &scanProgress{ctx: ctx, at: Progress{File: s.File}, progress: o.Progress}

@@ -25,7 +25,7 @@ type DrillOptions struct {
 	// ClusterKey is the file of cluster keys. If it is empty, no encrypted secret can be decrypted.
 	ClusterKey string
 	// Progress may be nil.
-	Progress func(backup.Progress)
+	Progress backup.Reporter
 }
 
 // DrillReport holds the results of Drill.
@@ -139,9 +139,7 @@ func Drill(ctx context.Context, point *backup.Point, o DrillOptions) (_ *DrillRe
 		return nil
 	}
 	progress := func(p VerifyProgress) {
-		if o.Progress != nil {
-			o.Progress(backup.Progress{File: p.String(), Done: p.Bytes})
-		}
+		o.Progress.Report(backup.Progress{File: p.String(), Done: p.Bytes})
 	}
 	r.Verify, err = Verify(ctx, dir, progress, trySecrets)
 	if err != nil && !errors.Is(err, apierr.ErrVerify) {
