@@ -77,8 +77,11 @@ func (r *Report) add(p Problem) {
 
 func (r *Report) problem(where string, err error) { r.add(Problem{Where: where, Err: err}) }
 
+// inGroup adds a problem of a group, unless err is nil.
 func (r *Report) inGroup(where string, group uint32, err error) {
-	r.add(Problem{Where: where, Group: group, InGroup: true, Err: err})
+	if err != nil {
+		r.add(Problem{Where: where, Group: group, InGroup: true, Err: err})
+	}
 }
 
 // Verify checks the data directory of a stopped node, and changes nothing in it but the lock file. It checks the

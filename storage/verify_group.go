@@ -117,9 +117,8 @@ func (v *verifier) readState(db *pebble.DB, r *GroupReport) (readable bool, err 
 			continue
 		}
 		hasApplied = true
-		if r.DurableApplied, err = decodeApplied(r.Group, value); err != nil {
-			v.report.inGroup(stateName, r.Group, err)
-		}
+		r.DurableApplied, err = decodeApplied(r.Group, value)
+		v.report.inGroup(stateName, r.Group, err)
 	}
 	if err := errors.Join(it.Error(), it.Close()); err != nil {
 		v.report.inGroup(stateName, r.Group, fmt.Errorf("%w: %w", ErrCorrupt, err))
@@ -138,14 +137,10 @@ func (v *verifier) checkLog(db *pebble.DB, stateKnown bool, r *GroupReport) erro
 		return err // the next start finishes the removal
 	}
 	sentinel, err := readSentinel(db, r.Group)
-	if err != nil {
-		problem(err)
-	}
+	problem(err)
 	r.SentinelIndex = sentinel.index
 	marker, hasMarker, err := readMarker(db, r.Group)
-	if err != nil {
-		problem(err)
-	}
+	problem(err)
 	r.MarkerIndex = marker.Index
 	if pending, found, err := readPending(db, r.Group); err != nil {
 		problem(err)
@@ -160,16 +155,10 @@ func (v *verifier) checkLog(db *pebble.DB, stateKnown bool, r *GroupReport) erro
 		return err
 	}
 	stable, err := readStable(db, r.Group)
-	if err != nil {
-		problem(err)
-	}
+	problem(err)
 	if stateKnown {
-		if err := logMeetsState(r.Group, r.FirstIndex, sentinel, r.DurableApplied); err != nil {
-			problem(err)
-		}
-		if err := v.checkAhead(db, r, stable); err != nil {
-			problem(err)
-		}
+		problem(logMeetsState(r.Group, r.FirstIndex, sentinel, r.DurableApplied))
+		problem(v.checkAhead(db, r, stable))
 	}
 	if !hasMarker {
 		return nil
