@@ -246,3 +246,13 @@ func (d *demo) until(ctx context.Context, ask func(context.Context) (bool, error
 		}
 	}
 }
+
+// submitUntil submits a message and waits until it is in the given state.
+func (d *demo) submitUntil(
+	ctx context.Context, destination, payload string, want sealanev1.GenerationState_Value,
+) (id string, m *sealanev1.Message, err error) {
+	if id, err = d.submit(ctx, destination, payload); err == nil {
+		m, err = d.await(ctx, id, want)
+	}
+	return id, m, err
+}

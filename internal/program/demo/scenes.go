@@ -33,11 +33,7 @@ func (d *demo) delivered(ctx context.Context) error {
 
 // retried is the scene in which the receiver answers 503 with Retry-After, and then 200.
 func (d *demo) retried(ctx context.Context) error {
-	id, err := d.submit(ctx, stock, `{"item": "anchor", "left": 3}`)
-	if err != nil {
-		return err
-	}
-	m, err := d.await(ctx, id, sealanev1.GenerationState_DELIVERED)
+	id, m, err := d.submitUntil(ctx, stock, `{"item": "anchor", "left": 3}`, sealanev1.GenerationState_DELIVERED)
 	if err != nil {
 		return err
 	}
@@ -59,11 +55,8 @@ func (d *demo) retried(ctx context.Context) error {
 
 // deadLettered is the scene in which the receiver answers 422, which makes the message a dead letter.
 func (d *demo) deadLettered(ctx context.Context) error {
-	id, err := d.submit(ctx, invoices, `{"invoice": "without a customer"}`)
-	if err != nil {
-		return err
-	}
-	m, err := d.await(ctx, id, sealanev1.GenerationState_DEAD_LETTERED)
+	id, m, err := d.submitUntil(ctx, invoices, `{"invoice": "without a customer"}`,
+		sealanev1.GenerationState_DEAD_LETTERED)
 	if err != nil {
 		return err
 	}
@@ -115,11 +108,7 @@ func (d *demo) replayed(ctx context.Context) error {
 // uncertain is the scene in which an attempt's outcome is unknown, until an operator checks the receiver and resolves
 // it.
 func (d *demo) uncertain(ctx context.Context) error {
-	id, err := d.submit(ctx, payments, `{"pay": 100, "currency": "EUR"}`)
-	if err != nil {
-		return err
-	}
-	m, err := d.await(ctx, id, sealanev1.GenerationState_UNCERTAIN)
+	id, m, err := d.submitUntil(ctx, payments, `{"pay": 100, "currency": "EUR"}`, sealanev1.GenerationState_UNCERTAIN)
 	if err != nil {
 		return err
 	}

@@ -54,11 +54,9 @@ func (d *demo) circuit(ctx context.Context) error {
 
 // passThrough shows that other lanes are unaffected: an order is delivered while the lane of shipping is stopped.
 func (d *demo) passThrough(ctx context.Context) error {
-	id, err := d.submit(ctx, orders, `{"order": "while shipping is stopped"}`)
+	_, _, err := d.submitUntil(ctx, orders, `{"order": "while shipping is stopped"}`,
+		sealanev1.GenerationState_DELIVERED)
 	if err != nil {
-		return err
-	}
-	if _, err := d.await(ctx, id, sealanev1.GenerationState_DELIVERED); err != nil {
 		return err
 	}
 	d.out.tell("Meanwhile an order goes through: the other destinations do not notice.")
