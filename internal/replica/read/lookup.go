@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/base/access"
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/replica/group"
@@ -71,4 +72,17 @@ func (rd *Reader) LaneIn(
 	}
 	defer look.Close()
 	return query.LaneByName(look.State, namespace, name, slot)
+}
+
+// BeginAccessChange runs the checks that precede a change to API keys, namespaces or invitations, and refreshes this
+// node's control state. It then checks the caller's API key again, so that the holder of a revoked key cannot get a
+// replacement, or the cluster keys, through a node that lags.
+func (rd *Reader) BeginAccessChange(ctx context.Context, c *request.Checker) error {
+	if err := c.Err(); err != nil {
+		return err
+	}
+	if err := rd.groups.Control.Refresh(ctx); err != nil {
+		return err
+	}
+	return access.From(ctx).Still()
 }

@@ -46,7 +46,7 @@ func (s *Service) CreateApiKey(
 		}
 	}
 	c.Reason(m.GetReason())
-	if err := s.begin(ctx, &c); err != nil {
+	if err := s.reader.BeginAccessChange(ctx, &c); err != nil {
 		return nil, err
 	}
 	if err := caller.MayGrant(grant.Namespace, roles, expires); err != nil {
@@ -140,7 +140,7 @@ func (s *Service) RevokeApiKey(
 	var c request.Checker
 	checkKeyID(&c, m.GetId())
 	c.Reason(m.GetReason())
-	if err := s.begin(ctx, &c); err != nil {
+	if err := s.reader.BeginAccessChange(ctx, &c); err != nil {
 		return nil, err
 	}
 	caller := access.From(ctx)

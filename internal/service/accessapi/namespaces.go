@@ -59,7 +59,7 @@ func (s *Service) CreateNamespace(
 	if create.Reopen && create.Settings != (catalog.NamespaceSettings{}) {
 		c.Fail("reopen", "keeps the description, labels and quota that the namespace has; update them afterwards")
 	}
-	if err := s.begin(ctx, &c); err != nil {
+	if err := s.reader.BeginAccessChange(ctx, &c); err != nil {
 		return nil, err
 	}
 	r, err := s.create(ctx, create, given, m.GetAllowExisting())
@@ -156,7 +156,7 @@ func (s *Service) RevokeNamespace(
 		c.Fail("name", "is the caller's own namespace")
 	}
 	c.Reason(m.GetReason())
-	if err := s.begin(ctx, &c); err != nil {
+	if err := s.reader.BeginAccessChange(ctx, &c); err != nil {
 		return nil, err
 	}
 	if err := access.From(ctx).MayRevokeAll(s.groups.ControlState(), m.GetName()); err != nil {

@@ -6,19 +6,17 @@ import (
 	"strings"
 	"time"
 
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/base/access"
 	"github.com/sealane/sealane/internal/base/auth"
 	"github.com/sealane/sealane/internal/base/quota"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/management/usage"
 	"github.com/sealane/sealane/internal/mapping/convert"
-	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/phrase/warning"
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
-
-	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 // Service manages namespaces and API keys.
@@ -47,18 +45,6 @@ func New(
 	log *slog.Logger, callers *access.Callers, groups *group.Set, reader *read.Reader, others Dependencies,
 ) *Service {
 	return &Service{log: log, callers: callers, groups: groups, reader: reader, others: others}
-}
-
-// begin runs the checks that precede a change to API keys or namespaces, and refreshes this node's control state. It
-// then checks the caller's API key again, so that a revoked key cannot create a replacement through a node that lags.
-func (s *Service) begin(ctx context.Context, c *request.Checker) error {
-	if err := c.Err(); err != nil {
-		return err
-	}
-	if err := s.groups.Control.Refresh(ctx); err != nil {
-		return err
-	}
-	return access.From(ctx).Still()
 }
 
 // revoke proposes a revocation and waits until the other nodes enforce it. The returned warning names the nodes that

@@ -32,7 +32,7 @@ func (s *Service) UpdateNamespace(
 	if update.Reason != "" {
 		c.Reason(update.Reason)
 	}
-	if err := s.begin(ctx, &c); err != nil {
+	if err := s.reader.BeginAccessChange(ctx, &c); err != nil {
 		return nil, err
 	}
 	before, _, err := catalog.GetNamespace(s.groups.ControlState(), update.Name)

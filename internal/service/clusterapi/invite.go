@@ -7,13 +7,11 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/sealane/sealane/internal/base/access"
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/base/config"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/mapping/request"
-
-	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 // CreateInvitation generates the token with which one new node can join the cluster.
@@ -25,7 +23,7 @@ func (s *Service) CreateInvitation(
 	if m.GetReason() != "" {
 		c.Reason(m.GetReason())
 	}
-	if err := s.beginInvitation(ctx, &c); err != nil {
+	if err := s.reader.BeginAccessChange(ctx, &c); err != nil {
 		return nil, err
 	}
 	token, expires, err := s.gate.Invite(ctx, m.GetNodeId())
@@ -37,19 +35,6 @@ func checkNodeID(c *request.Checker, id string) {
 		const text = "must be 1 to 63 of a-z, A-Z, 0-9, '.', '_' and '-', beginning with a letter or digit, and not %q"
 		c.Fail("node_id", text, config.JoinName)
 	}
-}
-
-// beginInvitation runs the checks that precede a change to invitations, and refreshes this node's control state. It
-// then checks the caller's API key again, so that the holder of a revoked API key cannot get the cluster keys through a
-// node that lags.
-func (s *Service) beginInvitation(ctx context.Context, c *request.Checker) error {
-	if err := c.Err(); err != nil {
-		return err
-	}
-	if err := s.groups.Control.Refresh(ctx); err != nil {
-		return err
-	}
-	return access.From(ctx).Still()
 }
 
 // ListInvitations lists the open invitations, and the invitations that were redeemed by a machine that has not joined
@@ -82,7 +67,7 @@ func (s *Service) WithdrawInvitation(
 	var c request.Checker
 	checkNodeID(&c, m.GetNodeId())
 	c.Reason(m.GetReason())
-	if err := s.beginInvitation(ctx, &c); err != nil {
+	if err := s.reader.BeginAccessChange(ctx, &c); err != nil {
 		return nil, err
 	}
 	all, err := catalog.GetInvitations(s.groups.ControlState())
