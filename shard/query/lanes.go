@@ -47,11 +47,8 @@ func ScanLanes(r record.Reader, from record.LaneID, limit int) ([]record.LaneRec
 	if from == 1<<32-1 {
 		return nil, nil
 	}
-	err := r.Scan(record.LaneKey(nil, from+1), record.NewKey(record.KeyLane+1), false, func(_, v []byte) (bool, error) {
-		l, err := record.DecodeLane(v)
-		if err != nil {
-			return false, err
-		}
+	lower, upper := record.LaneKey(nil, from+1), record.NewKey(record.KeyLane+1)
+	err := record.ScanRecords(r, lower, upper, record.DecodeLane, func(l *record.LaneRecord) (bool, error) {
 		lanes = append(lanes, *l)
 		return len(lanes) < limit, nil
 	})

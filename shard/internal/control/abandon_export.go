@@ -1,6 +1,8 @@
 package control
 
 import (
+	"slices"
+
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/shard/internal/message"
 	"github.com/sealane/sealane/shard/record"
@@ -37,21 +39,13 @@ func (t *Tx) abandonExport(p *Page, id record.MessageID) (wait *record.Rejection
 
 // abandonAll abandons the exports of all retained generations. If none is held, the current one supplies the rejection.
 func (t *Tx) abandonAll(p *Page, id record.MessageID, current uint32) error {
-	var held []*record.Export
 	prefix := []byte(record.NewKey(record.KeyExport).Local(id.Local()))
-	err := t.State.Scan(prefix, record.PrefixEnd(prefix), false, func(_, v []byte) (bool, error) {
-		x, err := record.DecodeExport(v)
-		if err != nil {
-			return false, err
-		}
-		if x.State.Held() {
-			held = append(held, x)
-		}
-		return true, nil
-	})
+	held, err := record.Collect(t.State, prefix, record.PrefixEnd(prefix), record.NoLimit,
+		func(_, v []byte) (*record.Export, error) { return record.DecodeExport(v) })
 	if err != nil {
 		return err
 	}
+	held = slices.DeleteFunc(held, func(x *record.Export) bool { return !x.State.Held() })
 	for _, x := range held {
 		if err := t.abandonOne(p, record.Ref{ID: id, Generation: x.Generation}, x); err != nil {
 			return err

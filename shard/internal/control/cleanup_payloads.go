@@ -17,12 +17,9 @@ import (
 // DropPayloads removes the payloads of a lane's messages that were delivered at or before c.Before. It sets Result.More
 // if it stopped before the last of those messages.
 func (t *Tx) DropPayloads(c *command.DropPayloads) (r command.Result, err error) {
-	l, err := t.LaneIfKept(c.Lane)
-	if err != nil {
-		return command.Result{}, err
-	}
+	l, rej, err := t.RequestedLane(c.Lane)
 	if l == nil {
-		return command.Result{Rejected: record.ErrLaneNotFound.With("lane", "%d", c.Lane)}, nil
+		return command.Result{Rejected: rej}, err
 	}
 	before := min(c.Before, t.Now.Add(-1)) // another message may still be delivered at this very time
 	w := t.newTrimmer(&command.Trim{

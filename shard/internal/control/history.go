@@ -14,12 +14,9 @@ import (
 
 // trimHours removes a lane's counts for the hours that ended by c.Before.
 func (t *Tx) trimHours(c *command.Trim) (command.Result, error) {
-	l, err := t.LaneIfKept(c.Lane)
-	if err != nil {
-		return command.Result{}, err
-	}
+	l, rej, err := t.RequestedLane(c.Lane)
 	if l == nil {
-		return command.Result{Rejected: record.ErrLaneNotFound.With("lane", "%d", c.Lane)}, nil
+		return command.Result{Rejected: rej}, err
 	}
 	open := &l.Hour
 	// The leader may have computed its bound before a reset of the clock.

@@ -12,12 +12,9 @@ import (
 // TallyMessages counts the next page of a lane's messages. It sets Result.More unless the tally is then complete.
 // Once it is, the command goes on to the dead letters that need covering.
 func (t *Tx) TallyMessages(c *command.TallyMessages) (command.Result, error) {
-	l, err := t.LaneIfKept(c.Lane)
-	if err != nil {
-		return command.Result{}, err
-	}
+	l, rej, err := t.RequestedLane(c.Lane)
 	if l == nil {
-		return command.Result{Rejected: record.ErrLaneNotFound.With("lane", "%d", c.Lane)}, nil
+		return command.Result{Rejected: rej}, err
 	}
 	tally := &l.Tally
 	most := min(max(int(c.Max), 1), record.MaxTrim)

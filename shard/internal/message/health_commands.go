@@ -21,12 +21,9 @@ func (t *Tx) AdvanceHealth(c *command.AdvanceHealth) (command.Result, error) {
 	if c.Audience >= record.Audiences {
 		return command.Result{Rejected: record.ErrInvalidArgument.With("audience", "%d is none", c.Audience)}, nil
 	}
-	l, err := t.LaneIfKept(c.Lane)
-	if err != nil {
-		return command.Result{}, err
-	}
+	l, rej, err := t.RequestedLane(c.Lane)
 	if l == nil {
-		return command.Result{Rejected: record.ErrLaneNotFound.With("lane", "%d", c.Lane)}, nil
+		return command.Result{Rejected: rej}, err
 	}
 	if err := t.worsenHealth(l, l.Health.At(t.Now)); err != nil {
 		return command.Result{}, err

@@ -12,12 +12,9 @@ import (
 
 // LaneEvent records what the runtime learned about a target without an attempt.
 func (t *Tx) LaneEvent(c *command.LaneEvent) (command.Result, error) {
-	l, err := t.LaneIfKept(c.Lane)
-	if err != nil {
-		return command.Result{}, err
-	}
+	l, rej, err := t.RequestedLane(c.Lane)
 	if l == nil {
-		return command.Result{Rejected: record.ErrLaneNotFound.With("lane", "%d", c.Lane)}, nil
+		return command.Result{Rejected: rej}, err
 	}
 	rec := l.Target(c.Target)
 	if rec == nil {

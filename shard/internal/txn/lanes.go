@@ -137,3 +137,12 @@ func (t *Tx) CreateLane(n LaneName) (*record.LaneRecord, error) {
 	t.KeepLane(l)
 	return l, nil
 }
+
+// RequestedLane returns the lane that a command names. If the lane is nil, there is a rejection or an error.
+func (t *Tx) RequestedLane(id record.LaneID) (*record.LaneRecord, *record.Rejection, error) {
+	l, err := t.LaneIfKept(id)
+	if err == nil && l == nil {
+		return nil, record.ErrLaneNotFound.With("lane", "%d", id), nil
+	}
+	return l, nil, err
+}
