@@ -109,10 +109,7 @@ func (d Directory) put(name string, data []byte, publish func(temporary, final s
 		return err
 	}
 	_, err = file.Write(data)
-	if err == nil {
-		err = file.Sync()
-	}
-	if err = errors.Join(err, file.Close()); err == nil {
+	if err = errors.Join(err, file.Sync(), file.Close()); err == nil {
 		err = publish(temporary, d.Path(name))
 	}
 	_ = d.FS.Remove(temporary) // a rename has removed it already

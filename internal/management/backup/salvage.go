@@ -43,8 +43,7 @@ type SalvageOptions struct {
 	AcceptLoss bool
 	// CreatedBy names the program.
 	CreatedBy string
-	// Progress may be nil.
-	Progress Reporter
+	Progress  Reporter
 }
 
 // workName is the subdirectory of the backup that holds copies of the data directories while Salvage runs. For a backup

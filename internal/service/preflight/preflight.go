@@ -47,9 +47,7 @@ func Run(
 	if err != nil {
 		return nil, err
 	}
-	if out == nil {
-		out = &sealanev1.PreflightResponse{} // the replica did not reach the requested log position in time
-	}
+	out = cmp.Or(out, &sealanev1.PreflightResponse{}) // nil if the replica did not reach the log position in time
 	out.Read = read
 	return out, nil
 }
