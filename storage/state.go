@@ -227,10 +227,7 @@ func (s *Snapshot) Get(key []byte) (value []byte, ok bool, err error) {
 		return watchOf(s).cursors.get(key)
 	}
 	value, ok, err = getFrom(s.state, snapshotOf(s), key)
-	if err == nil {
-		err = s.intact()
-	}
-	if err != nil {
+	if err = cmp.Or(err, s.intact()); err != nil {
 		return nil, false, err
 	}
 	return value, ok, nil

@@ -9,6 +9,7 @@ package relay
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -260,14 +261,8 @@ func usedPartitions(state record.Reader) (parts []*usedPartition, err error) {
 		}
 		return true, nil
 	})
-	var urgent, rest []*usedPartition
-	for _, p := range parts {
-		if p.unrelayed {
-			urgent = append(urgent, p)
-		} else {
-			rest = append(rest, p)
-		}
-	}
+	urgent := slices.DeleteFunc(slices.Clone(parts), func(p *usedPartition) bool { return !p.unrelayed })
+	rest := slices.DeleteFunc(parts, func(p *usedPartition) bool { return p.unrelayed })
 	return append(urgent, rest...), err
 }
 

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -158,8 +159,8 @@ func (gs *Set) openGroup(
 		Bootstrap:       voters,
 		Observer:        gs.metrics.Replication(),
 		OnFailure:       func(err error) { gs.replicaFailed(number, err) },
-		SnapshotEntries: fault.SnapshotEntries(),
-		TrailingEntries: fault.TrailingEntries(),
+		SnapshotEntries: cmp.Or(gs.cfg.Seams.SnapshotEntries, fault.SnapshotEntries()),
+		TrailingEntries: cmp.Or(gs.cfg.Seams.TrailingEntries, fault.TrailingEntries()),
 		ElectionTimeout: gs.cfg.ElectionTimeout,
 		PinnedBytes:     func() uint64 { return gs.pinnedLogBytes(number) },
 		LastIndexes:     func(ctx context.Context) map[string]uint64 { return gs.lastIndexes(ctx, number) },
@@ -172,12 +173,6 @@ func (gs *Set) openGroup(
 		o.Tenant = logcodec.Tenant
 		o.Watched = machine.(*Replica).watched
 		o.Compress = true
-	}
-	if gs.cfg.Seams.SnapshotEntries != 0 {
-		o.SnapshotEntries = gs.cfg.Seams.SnapshotEntries
-	}
-	if gs.cfg.Seams.TrailingEntries != 0 {
-		o.TrailingEntries = gs.cfg.Seams.TrailingEntries
 	}
 	unplug = func() error { return nil }
 	if gs.peers.Network != nil {
