@@ -2,7 +2,6 @@ package policy
 
 import (
 	"cmp"
-	"fmt"
 	"time"
 )
 
@@ -82,11 +81,7 @@ func DefaultCircuit() Circuit {
 // Validate returns every problem, in the order of the fields.
 func (c Circuit) Validate() []Problem {
 	var ps []Problem
-	check := func(ok bool, field, format string, args ...any) {
-		if !ok {
-			ps = append(ps, Problem{Field: "circuit." + field, Reason: fmt.Sprintf(format, args...)})
-		}
-	}
+	check := checker("circuit", &ps)
 	check(c.FailureThreshold >= 1 && c.FailureThreshold <= 10_000, "failure_threshold", "must be from 1 to 10000")
 	check(c.OpenFor >= MinOpenFor && c.OpenFor <= MaxOpenForLimit, "open_for", "must be from %s to %s",
 		time.Duration(MinOpenFor), time.Duration(MaxOpenForLimit))

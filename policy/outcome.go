@@ -1,5 +1,7 @@
 package policy
 
+import "fmt"
+
 // SideEffect is the first dimension of an outcome: what the attempt did at its destination.
 type SideEffect uint8
 
@@ -128,4 +130,13 @@ func NameOf[E ~uint8](value E, names []string, unknown string) string {
 		return names[value]
 	}
 	return unknown
+}
+
+// checker returns a function that adds a problem with a field of a section to ps, unless ok is true.
+func checker(section string, ps *[]Problem) func(ok bool, field, format string, args ...any) {
+	return func(ok bool, field, format string, args ...any) {
+		if !ok {
+			*ps = append(*ps, Problem{Field: section + "." + field, Reason: fmt.Sprintf(format, args...)})
+		}
+	}
 }

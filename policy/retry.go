@@ -52,11 +52,7 @@ func DefaultRetry() Retry {
 // Validate returns every problem, in the order of the fields.
 func (r Retry) Validate() []Problem {
 	var ps []Problem
-	check := func(ok bool, field, format string, args ...any) {
-		if !ok {
-			ps = append(ps, Problem{Field: "retry." + field, Reason: fmt.Sprintf(format, args...)})
-		}
-	}
+	check := checker("retry", &ps)
 	check(r.MaxAttempts >= 1 && r.MaxAttempts <= MaxAttemptsLimit, "max_attempts", "must be from 1 to %d",
 		MaxAttemptsLimit)
 	check(r.MaxBackoff >= 0 && r.MaxBackoff <= MaxBackoffLimit, "max_backoff", "must be from 0s to %s",

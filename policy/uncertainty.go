@@ -46,11 +46,7 @@ type Uncertainty struct {
 // Validate returns every problem, in a fixed order: choices first, then what retry needs or hold must not set.
 func (u Uncertainty) Validate() []Problem {
 	var ps []Problem
-	check := func(ok bool, field, format string, args ...any) {
-		if !ok {
-			ps = append(ps, Problem{Field: "uncertainty." + field, Reason: fmt.Sprintf(format, args...)})
-		}
-	}
+	check := checker("uncertainty", &ps)
 	window := u.ReceiverDedupWindow
 	check(u.OnUncertain <= UncertainRetry, "on_uncertain", "must be hold or retry")
 	check(u.WhenExhausted <= ExhaustedDeadLetter, "when_exhausted", "must be hold or dead_letter")
