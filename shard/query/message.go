@@ -51,11 +51,8 @@ func generationViews(r record.Reader, m *record.Message) (views []GenerationView
 		}
 	}
 	prefix := record.GenerationPrefix(m.ID.Local()) // a scan, because few of many generations may be kept
-	err = r.Scan(prefix, record.PrefixEnd(prefix), false, func(_, b []byte) (bool, error) {
-		g, err := record.DecodeGeneration(b)
-		if err != nil {
-			return false, err
-		}
+	end := record.PrefixEnd(prefix)
+	err = record.ScanRecords(r, prefix, end, record.DecodeGeneration, func(g *record.Generation) (bool, error) {
 		v, err := generationView(r, m.ID, g)
 		views = append(views, v)
 		return true, err

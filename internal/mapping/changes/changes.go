@@ -6,6 +6,7 @@
 package changes
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -13,9 +14,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/sealane/sealane/internal/input"
-
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/input"
 )
 
 // Change is a definition before and after a call, as the API shows it. Before is a nil pointer for a new definition.
@@ -40,9 +40,7 @@ func Note[M proto.Message](ctx context.Context, before, after M) {
 	if !watched {
 		return
 	}
-	if c.Before == nil {
-		c.Before = before
-	}
+	c.Before = cmp.Or[proto.Message](c.Before, before)
 	if _, sameKind := c.Before.(M); sameKind {
 		c.After = after
 	}
