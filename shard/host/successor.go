@@ -62,10 +62,7 @@ func (h *Host) claimSuccessor(s *settlement) *claim {
 		return nil
 	}
 	ref, g, err := query.Successor(h.opt.Store.Reader(), s.claim.key().ref)
-	if h.fails(err) {
-		return nil
-	}
-	if g == nil || g.Work != record.WorkInitial || g.Target != t.id || g.NextAt > h.stamp {
+	if h.fails(err) || g == nil || g.Work != record.WorkInitial || g.Target != t.id || g.NextAt > h.stamp {
 		return nil
 	}
 	it := &item{ref: ref, target: t, due: g.NextAt, version: g.DestinationVersion, era: t.lane.era, pos: -1}
