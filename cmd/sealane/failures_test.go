@@ -64,10 +64,10 @@ func TestCommonFailuresAreExplained(t *testing.T) {
 			s.says(t, fmt.Sprint("message watch --for 3s msg_", len(s.ids)), "UNCERTAIN", "until an operator", "--verdict delivered")
 		}
 	}
-	s.says(t, "trace k --destination choosy", "invoice.paid", "left out by the filter, which was user.*", "first apply a filter",
+	s.says(t, "trace k --destination choosy", "invoice.paid", "left out by the filter, which is user.*", "first apply a filter",
 		"subscription seek choosy", "--reason TEXT")
 	s.says(t, "stream publish events --idempotency-key untyped --payload x", "published")
-	s.says(t, "trace untyped --destination choosy", "It has no type, so it was left out by the filter, which was user.*")
+	s.says(t, "trace untyped --destination choosy", "It has no type, so it is left out by the filter, which is user.*")
 	s.stdin = s.real("{name: choosy, profile: none, http: {url: http://SINK/ok}, subscribe: {stream: events}}")
 	s.says(t, "destination apply -f -", "applied")
 	s.says(t, "subscription seek choosy --to earliest --reason wanted --wait", "reads up to 2 events again")

@@ -178,8 +178,12 @@ func (a *absence) refuses(v pastVersion) bool {
 	return v.Filter.None || a.entry != nil && !v.Filter.MatchesAt(a.entry.Labels, a.entry.Offset)
 }
 
-// refusedBy sets the fate of an event that a version has refused. tense is "is" or "was".
-func (a *absence) refusedBy(v pastVersion, tense string) {
+// refusedBy sets the fate of an event that a version has refused.
+func (a *absence) refusedBy(v pastVersion) {
+	tense := "was"
+	if v.number == a.versions[0].number {
+		tense = "is"
+	}
 	whenOn := v.Filter
 	whenOn.None = false
 	if v.Filter.None && (a.entry == nil || whenOn.MatchesAt(a.entry.Labels, a.entry.Offset)) {
@@ -208,7 +212,7 @@ func (a *absence) refusedBy(v pastVersion, tense string) {
 func (a *absence) explainUnread(pause *sealanev1.Waiting) {
 	switch newest := a.versions[0]; {
 	case a.refuses(newest):
-		a.refusedBy(newest, "is")
+		a.refusedBy(newest)
 	case record.SkipsOf(a.cursor).Have(a.entry):
 		a.is(sealanev1.Fate_SKIPPED, "It was cancelled before the group had read it.")
 	case a.entry != nil && a.entry.ExpireAt != 0 && a.entry.ExpireAt <= a.now && newest.Type != stream.EventStore:
@@ -250,7 +254,7 @@ func (a *absence) explainPassed() error {
 	readAgain := a.cursor.Seeks > 0 && atPublish > 0 && removable
 	switch {
 	case atPublish >= 0 && a.refuses(a.versions[atPublish]) && !readAgain:
-		a.refusedBy(a.versions[atPublish], "was")
+		a.refusedBy(a.versions[atPublish])
 	case a.versions[0].Type == stream.EventStore && a.entry != nil && refusing < 0 && skippedBy == "":
 		a.is(sealanev1.Fate_DELIVERED, "The subscription's reader has committed a later position.")
 	case removable:
@@ -258,7 +262,7 @@ func (a *absence) explainPassed() error {
 	case a.entry == nil:
 		a.is(sealanev1.Fate_NOT_KNOWN, "It had no message, and retention has removed the entry that would tell why.")
 	case refusing >= 0 && skippedBy == "":
-		a.refusedBy(a.versions[refusing], "was")
+		a.refusedBy(a.versions[refusing])
 	case skippedBy != "" && (refusing < 0 || atPublish >= 0 && refusing > atPublish):
 		a.is(sealanev1.Fate_SKIPPED, "It was skipped by %s.", skippedBy)
 	default:
