@@ -123,8 +123,7 @@ func (a *App) contextList() *cobra.Command {
 
 // printContexts lists the contexts without their API keys and tokens.
 func (a *App) printContexts(contexts Contexts) error {
-	var t Table
-	t.Add("CURRENT", "NAME", "ADDRESSES", "AUTHORITY")
+	t := NewTable("CURRENT", "NAME", "ADDRESSES", "AUTHORITY")
 	for _, name := range slices.Sorted(maps.Keys(contexts.All)) {
 		c := contexts.All[name]
 		c.APIKey = ""

@@ -91,18 +91,20 @@ type Table struct {
 	rows   [][]string
 }
 
-// Add appends a row.
-func (t *Table) Add(cells ...string) {
-	t.rows = append(t.rows, nil)
-	t.Extend(len(t.rows)-1, cells...)
+// NewTable returns a table whose first row has the headings.
+func NewTable(headings ...string) *Table {
+	t := &Table{}
+	t.Add(headings...)
+	return t
 }
 
-// Extend appends cells to a row. Row 0 is the heading. It replaces control characters, because cells often hold
-// untrusted text.
-func (t *Table) Extend(row int, cells ...string) {
-	for _, cell := range cells {
-		t.rows[row] = append(t.rows[row], Printable(cell))
+// Add appends a row. It replaces control characters, because cells often hold untrusted text.
+func (t *Table) Add(cells ...string) {
+	row := make([]string, len(cells))
+	for i, cell := range cells {
+		row[i] = Printable(cell)
 	}
+	t.rows = append(t.rows, row)
 }
 
 // Prepend adds a first column, with a cell for each row below the heading.

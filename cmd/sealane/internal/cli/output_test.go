@@ -9,8 +9,7 @@ import (
 func TestTablesShowNoControlCharacters(t *testing.T) {
 	var out strings.Builder
 	cells := &Table{}
-	cells.Add("a\x1b[2Jb", "c\u202ed\u2066")
-	cells.Extend(0, "e\nf", "größe שלום")
+	cells.Add("a\x1b[2Jb", "c\u202ed\u2066", "e\nf", "größe שלום")
 	cells.Print(&out)
 	if want := "a?[2Jb  c?d?  e?f  größe שלום\n"; out.String() != want {
 		t.Errorf("%q, want %q", out.String(), want)

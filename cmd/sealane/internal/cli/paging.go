@@ -133,8 +133,7 @@ func (l List[M]) Command(a *App, short string) *cobra.Command {
 // Columns returns a List's Table that has one row for each object.
 func Columns[M any](head []string, row func(M) []string) func([]M) *Table {
 	return func(objects []M) *Table {
-		t := &Table{}
-		t.Add(head...)
+		t := NewTable(head...)
 		for _, m := range objects {
 			t.Add(row(m)...)
 		}

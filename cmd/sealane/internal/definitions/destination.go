@@ -93,8 +93,7 @@ func destinationList(a *cli.App) *cobra.Command {
 }
 
 func destinationTable(rows []*sealanev1.Destination) *cli.Table {
-	t := &cli.Table{}
-	t.Add("NAME", "VERSION", "URL", "ATTEMPTS", "ON UNCERTAIN", "CREATED", "SWITCHED OFF")
+	t := cli.NewTable("NAME", "VERSION", "URL", "ATTEMPTS", "ON UNCERTAIN", "CREATED", "SWITCHED OFF")
 	for _, d := range rows {
 		t.Add(d.GetName(), cli.Number(d.GetVersion()), cmp.Or(d.GetTargetDescription(), d.GetHttp().GetUrl()),
 			cli.Number(d.GetRetry().GetMaxAttempts()), holdOr(d), cli.Time(d.GetFirstAppliedAt()),

@@ -57,8 +57,7 @@ func summaryOf(ctx context.Context, c *client.Client, name string) ([]*sealanev1
 }
 
 func summaryTable(rows []*sealanev1.DestinationSummary) *cli.Table {
-	t := &cli.Table{}
-	t.Add("NAME", "PENDING", "UNCERTAIN", "DELIVERED", "DEAD LETTERS", "EXPIRED", "STATE", "WHY")
+	t := cli.NewTable("NAME", "PENDING", "UNCERTAIN", "DELIVERED", "DEAD LETTERS", "EXPIRED", "STATE", "WHY")
 	for _, d := range rows {
 		n, status := d.GetTotals(), d.GetSendStatus()
 		t.Add(d.GetName(), cli.Number(n.GetPending()), cli.Number(n.GetUncertain()), cli.Number(n.GetDelivered()),

@@ -193,8 +193,7 @@ func namespaceState(n *sealanev1.Namespace) string {
 // printQuota prints each quota limit, and its current use if that is known. The messages for quota and use have the
 // same field names.
 func printQuota(w io.Writer, n *sealanev1.Namespace) {
-	t := &cli.Table{}
-	t.Add("QUOTA", "LIMIT", "USE")
+	t := cli.NewTable("QUOTA", "LIMIT", "USE")
 	fields, names := quotaFields()
 	quota, use := n.GetQuota().ProtoReflect(), n.GetUse().ProtoReflect()
 	number := func(m protoreflect.Message, f protoreflect.FieldDescriptor) string {

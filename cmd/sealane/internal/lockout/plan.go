@@ -171,8 +171,7 @@ func printKeys(w io.Writer, heading string, keys []*sealanev1.ApiKey) {
 	newestFirst := slices.SortedStableFunc(slices.Values(keys), func(a, b *sealanev1.ApiKey) int {
 		return b.GetCreated().GetAt().AsTime().Compare(a.GetCreated().GetAt().AsTime())
 	})
-	t := &cli.Table{}
-	t.Add("  ID", "NAMESPACE", "NAME", "ROLES", "CREATED", "BY")
+	t := cli.NewTable("  ID", "NAMESPACE", "NAME", "ROLES", "CREATED", "BY")
 	for _, k := range newestFirst[:min(len(keys), shownKeys)] {
 		by := k.GetCreated().GetActor()
 		if k.GetInFile() {

@@ -168,8 +168,7 @@ func countsJSON(groups []*sealanev1.DeadLetterGroup, textKey string) []map[strin
 }
 
 func countTable(groups []*sealanev1.DeadLetterGroup) *cli.Table {
-	t := &cli.Table{}
-	t.Add("DESTINATION", "REASON", "KEPT", "REPLAYED", "SELECTOR", "ERROR")
+	t := cli.NewTable("DESTINATION", "REASON", "KEPT", "REPLAYED", "SELECTOR", "ERROR")
 	for _, g := range groups {
 		t.Add(g.GetDestination(), g.GetReason().String(), cli.Number(g.GetKept()), cli.Number(g.GetReplayed()),
 			cmp.Or(g.GetSelector(), "-"), cmp.Or(rowText(g), "-"))
@@ -225,8 +224,7 @@ func (sums reasonCounts) print(a *cli.App) error {
 		return a.PrintRaw(map[string]any{"counts": sums.rows()})
 	}
 	keys := sums.keys()
-	t := &cli.Table{}
-	t.Add("DESTINATION", "REASON", "KEPT", "REPLAYED")
+	t := cli.NewTable("DESTINATION", "REASON", "KEPT", "REPLAYED")
 	for _, k := range keys {
 		t.Add(k.destination, k.reason.String(), cli.Number(sums[k].GetKept()), cli.Number(sums[k].GetReplayed()))
 	}

@@ -105,8 +105,7 @@ func age(d time.Duration) string {
 }
 
 func wideDeadLetterTable(rows []*sealanev1.DeadLetter) *cli.Table {
-	t := &cli.Table{}
-	t.Add("MESSAGE", "GEN", "DESTINATION", "REASON", "LAST ERROR", "ATTEMPTS", "FAILED", "MAY BE DELIVERED",
+	t := cli.NewTable("MESSAGE", "GEN", "DESTINATION", "REASON", "LAST ERROR", "ATTEMPTS", "FAILED", "MAY BE DELIVERED",
 		"REPLAYED", "EXPORT", "STREAM", "ENTRY", "SUBSCRIPTION", "EVENT TYPE", "RETRIES", "CONSUMER", "KEY")
 	for _, d := range rows {
 		t.Add(d.GetMessageId(), cli.Number(d.GetGeneration()), d.GetDestination(), d.GetReason().String(),

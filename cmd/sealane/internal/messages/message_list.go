@@ -74,8 +74,7 @@ func completeListing(
 }
 
 func messageTable(rows []*sealanev1.MessageSummary, verbose cli.Verbosity) *cli.Table {
-	t := &cli.Table{}
-	t.Add("ID", "DESTINATION", "STATE", "REASON", "GEN", "ATTEMPTS", "ACCEPTED", "NEXT ATTEMPT", "LAST ERROR",
+	t := cli.NewTable("ID", "DESTINATION", "STATE", "REASON", "GEN", "ATTEMPTS", "ACCEPTED", "NEXT ATTEMPT", "LAST ERROR",
 		"DELIVERED EARLIER", "EVENT TYPE", "KEY")
 	for _, m := range rows {
 		lastError := cmp.Or(m.GetLaneError().GetErrorClass(), m.GetLastErrorClass())

@@ -115,12 +115,11 @@ func printOutboxStatus(a *cli.App, s outboxrelay.Status) error {
 	if a.JSON() {
 		return a.PrintRaw(s)
 	}
-	var totals, rows cli.Table
 	expired, dropped := "-", "-"
 	if s.Ended != nil {
 		expired, dropped = fmt.Sprint(s.Expired), fmt.Sprint(s.Dropped)
 	}
-	totals.Add("PENDING", "LAG", "PARKED", "POSSIBLE DUPLICATES", "EXPIRED", "DROPPED")
+	totals := cli.NewTable("PENDING", "LAG", "PARKED", "POSSIBLE DUPLICATES", "EXPIRED", "DROPPED")
 	totals.Add(fmt.Sprint(s.Pending), cli.Duration(time.Duration(s.Seconds*float64(time.Second))),
 		fmt.Sprint(s.Parked), fmt.Sprint(s.PossibleDuplicates), expired, dropped)
 	totals.Print(a.Out)
@@ -130,7 +129,7 @@ func printOutboxStatus(a *cli.App, s outboxrelay.Status) error {
 	if len(s.Failures) == 0 {
 		return nil
 	}
-	rows.Add("ID", "NAMESPACE", "TARGET", "KEY", "PARKED", "TRIES", "ERROR")
+	rows := cli.NewTable("ID", "NAMESPACE", "TARGET", "KEY", "PARKED", "TRIES", "ERROR")
 	for _, f := range s.Failures {
 		rows.Add(f.ID, cmp.Or(f.Namespace, "-"), f.Target, cmp.Or(f.OrderingKey, "-"), cli.YesNo(f.Parked),
 			cli.Number(f.Tries), f.Error)

@@ -118,8 +118,7 @@ func printBackup(a *cli.App, dir string, m *backup.Manifest) error {
 	}
 	fmt.Fprintf(a.Out, "%s: backup %s of cluster %s, begun %s\n\n", dir, m.ID, m.Incarnation,
 		m.Began.UTC().Format(time.RFC3339))
-	t := &cli.Table{}
-	t.Add("FILE", "POSITION", "SIZE", "DIGEST")
+	t := cli.NewTable("FILE", "POSITION", "SIZE", "DIGEST")
 	for _, s := range m.States {
 		t.Add(s.File, s.Position, cli.Size(s.Bytes), s.Digest[:16])
 	}

@@ -73,8 +73,8 @@ func printBackups(out io.Writer, all []backup.Listed) {
 		fmt.Fprintln(out, "no backups")
 		return
 	}
-	t, unverified := &cli.Table{}, false
-	t.Add("BEGUN", "STATUS", "SIZE", "CLUSTER", "LOCATION", "KEYS")
+	t := cli.NewTable("BEGUN", "STATUS", "SIZE", "CLUSTER", "LOCATION", "KEYS")
+	unverified := false
 	for _, b := range all {
 		began, status := "-", string(b.Status)
 		if !b.Began.IsZero() {
@@ -103,8 +103,7 @@ func printSpans(out io.Writer, spans []backup.Span) {
 	if len(spans) == 0 {
 		return
 	}
-	t := &cli.Table{}
-	t.Add("RESTORABLE FROM", "TO", "ROUND", "ROUNDS", "SIZE", "CLUSTER", "KEYS")
+	t := cli.NewTable("RESTORABLE FROM", "TO", "ROUND", "ROUNDS", "SIZE", "CLUSTER", "KEYS")
 	var notes []string
 	var previous backup.Span // the last span so far that can be restored
 	for _, s := range spans {

@@ -104,8 +104,7 @@ func printLater(a *cli.App, later *backup.Later) {
 	const heading = "\nthe restore undoes %s; repeat what must stay, in this order, before the resume\n"
 	fmt.Fprintf(a.Out, heading, later.Summary())
 	if len(later.Changes) > 0 {
-		t := &cli.Table{}
-		t.Add("TIME", "UNDONE", "NAMESPACE", "OF")
+		t := cli.NewTable("TIME", "UNDONE", "NAMESPACE", "OF")
 		for _, c := range later.Changes {
 			t.Add(c.At.UTC().Format(time.RFC3339), c.Kind, cli.Printable(cmp.Or(c.Namespace, "-")), cli.Printable(c.Of))
 		}

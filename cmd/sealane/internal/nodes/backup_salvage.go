@@ -49,8 +49,8 @@ func salvage(ctx context.Context, a *cli.App, dir string, o backup.SalvageOption
 		return a.PrintRaw(s)
 	}
 	fmt.Fprintf(a.Out, "%s: backup %s of cluster %s\n\n", dir, s.ID, s.Incarnation)
-	t, complete := &cli.Table{}, true
-	t.Add("POSITION", "FROM", "LAST ENTRY", "PENDING", "REPLICAS NOT READ")
+	t := cli.NewTable("POSITION", "FROM", "LAST ENTRY", "PENDING", "REPLICAS NOT READ")
+	complete := true
 	for i, src := range s.Sources {
 		last, pending := "-", "-"
 		if !src.LastEntry.IsZero() {

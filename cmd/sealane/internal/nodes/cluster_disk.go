@@ -52,8 +52,7 @@ func clusterDisk(a *cli.App) *cobra.Command {
 }
 
 func printDisks(w io.Writer, c *sealanev1.Cluster) {
-	t := &cli.Table{}
-	t.Add("NODE", "LEVEL", "SIZE", "FREE", "RESERVE", "FULL IN")
+	t := cli.NewTable("NODE", "LEVEL", "SIZE", "FREE", "RESERVE", "FULL IN")
 	for _, n := range currentNodes(c) {
 		d := n.GetDisk()
 		if d == nil {
@@ -76,15 +75,13 @@ func printUsage(w io.Writer, u *sealanev1.GetDiskUsageResponse) {
 		fmt.Fprintln(w, "\nNo messages or entries are kept.")
 		return
 	}
-	namespaces := &cli.Table{}
-	namespaces.Add("NAMESPACE", "MESSAGES", "SIZE")
+	namespaces := cli.NewTable("NAMESPACE", "MESSAGES", "SIZE")
 	for _, n := range u.GetNamespaces() {
 		namespaces.Add(n.GetNamespace(), cli.Number(n.GetMessages()), cli.Size(n.GetBytes()))
 	}
 	fmt.Fprintln(w)
 	namespaces.Print(w)
-	objects := &cli.Table{}
-	objects.Add("NAMESPACE", "KIND", "NAME", "MESSAGES", "SIZE")
+	objects := cli.NewTable("NAMESPACE", "KIND", "NAME", "MESSAGES", "SIZE")
 	for _, o := range u.GetObjects() {
 		objects.Add(o.GetNamespace(), o.GetKind(), o.GetName(), cli.Number(o.GetMessages()), cli.Size(o.GetBytes()))
 	}

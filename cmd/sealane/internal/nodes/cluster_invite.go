@@ -46,8 +46,7 @@ func clusterInvitations(a *cli.App) *cobra.Command {
 	list := func(ctx context.Context, c *client.Client) error {
 		resp, err := c.Cluster().ListInvitations(ctx, &sealanev1.ListInvitationsRequest{})
 		return a.Print(resp, err, func() error {
-			t := &cli.Table{}
-			t.Add("NODE", "REDEEMED", "EXPIRES")
+			t := cli.NewTable("NODE", "REDEEMED", "EXPIRES")
 			for _, i := range resp.GetInvitations() {
 				t.Add(cli.Printable(i.GetNodeId()), cli.Time(i.GetRedeemedAt()), cli.Time(i.GetExpiresAt()))
 			}

@@ -60,8 +60,7 @@ func printCluster(w io.Writer, c *sealanev1.Cluster) {
 	fmt.Fprintln(w)
 	printNodes(w, currentNodes(c))
 	fmt.Fprintln(w)
-	shards := &cli.Table{}
-	shards.Add("SHARD", "LEADER", "TERM", "PENDING", "UNCERTAIN", "REPLICAS")
+	shards := cli.NewTable("SHARD", "LEADER", "TERM", "PENDING", "UNCERTAIN", "REPLICAS")
 	for _, s := range c.GetShards() {
 		pending, uncertain := "-", "-"
 		if s.GetCounted() {
@@ -96,21 +95,16 @@ func toleranceOf(c *sealanev1.Cluster) string {
 }
 
 func printNodes(w io.Writer, list []*sealanev1.Node) {
-	zoned := slices.ContainsFunc(list, func(n *sealanev1.Node) bool { return n.GetZone() != "" })
-	nodes := &cli.Table{}
-	add := func(zone string, cells ...string) {
-		if zoned {
-			cells = append(cells, zone)
-		}
-		nodes.Add(cells...)
-	}
-	add("ZONE", "NODE", "STATE", "REACHABLE", "LEADS", "VERSION", "BOOT", "GRPC", "PEERS")
+	t := cli.NewTable("NODE", "STATE", "REACHABLE", "LEADS", "VERSION", "BOOT", "GRPC", "PEERS", "ZONE")
 	for _, n := range list {
-		add(cmp.Or(n.GetZone(), "-"), n.GetId(), nodeState(n), cli.YesNo(n.GetReachable()), cli.Number(n.GetLeading()),
+		t.Add(n.GetId(), nodeState(n), cli.YesNo(n.GetReachable()), cli.Number(n.GetLeading()),
 			cmp.Or(n.GetVersion(), "-"), cmp.Or(n.GetBootId(), "-"),
-			cmp.Or(n.GetGrpcAddress(), "-"), cmp.Or(n.GetPeerAddress(), "-"))
+			cmp.Or(n.GetGrpcAddress(), "-"), cmp.Or(n.GetPeerAddress(), "-"), cmp.Or(n.GetZone(), "-"))
 	}
-	nodes.Print(w)
+	if !slices.ContainsFunc(list, func(n *sealanev1.Node) bool { return n.GetZone() != "" }) {
+		t.Omit("ZONE")
+	}
+	t.Print(w)
 }
 
 func nodeState(n *sealanev1.Node) string {

@@ -46,8 +46,7 @@ func verifyCommand(a *cli.App) *cobra.Command {
 
 func printVerify(a *cli.App, r offline.VerifyReport) error {
 	fmt.Fprintf(a.Out, "node %s, format %d, incarnation %s, %d tables\n\n", r.Node, r.Format, r.Incarnation, r.Tables)
-	t := &cli.Table{}
-	t.Add("GROUP", "LOG", "ENTRIES", "DURABLE", "KEYS", "BYTES", "DIGEST")
+	t := cli.NewTable("GROUP", "LOG", "ENTRIES", "DURABLE", "KEYS", "BYTES", "DIGEST")
 	for _, g := range r.Groups {
 		t.Add(g.Name, fmt.Sprintf("%d-%d", g.FirstIndex, g.LastIndex), cli.Number(g.LogEntries),
 			cli.Number(g.DurableApplied), cli.Number(g.StateKeys), cli.Number(g.StateBytes),

@@ -133,8 +133,7 @@ func targetName(t *sealanev1.OperationTarget) string {
 
 // targetTable lists an operation's targets.
 func targetTable(targets []*sealanev1.OperationTarget, verbose cli.Verbosity) *cli.Table {
-	t := &cli.Table{}
-	t.Add("TARGET", "STATE", "POSITION", "MATCHED", "APPLIED", "SKIPPED", "FAILED", "NOTE")
+	t := cli.NewTable("TARGET", "STATE", "POSITION", "MATCHED", "APPLIED", "SKIPPED", "FAILED", "NOTE")
 	for _, x := range targets {
 		p := x.GetProgress()
 		t.Add(targetName(x), x.GetState().String(), cmp.Or(x.GetPosition(), "-"), cli.Number(p.GetMatched()),
@@ -150,8 +149,7 @@ func targetTable(targets []*sealanev1.OperationTarget, verbose cli.Verbosity) *c
 // digestTable lists what verify_digests found. It also counts the Raft groups whose replicas differ and the replicas
 // that have no digest.
 func digestTable(targets []*sealanev1.OperationTarget) (t *cli.Table, differ, missing int) {
-	t = &cli.Table{}
-	t.Add("TARGET", "POSITION", "NODE", "DIGEST", "RESULT")
+	t = cli.NewTable("TARGET", "POSITION", "NODE", "DIGEST", "RESULT")
 	for _, x := range targets {
 		found := map[string]int{}
 		for _, d := range x.GetDigests() {

@@ -58,8 +58,7 @@ func printOverview(a *cli.App, o *sealanev1.GetOverviewResponse) {
 	} else if why := o.GetPaused(); why != "" { // of all namespaces
 		fmt.Fprintln(a.Out, "STOPPED:", cli.Printable(why))
 	}
-	t := &cli.Table{}
-	t.Add("NAMESPACE", "DESTINATION", "SLOT", "STATE", "PENDING", "DUE", "WHY")
+	t := cli.NewTable("NAMESPACE", "DESTINATION", "SLOT", "STATE", "PENDING", "DUE", "WHY")
 	lanes := o.GetTroubledLanes()
 	for _, l := range lanes {
 		t.Add(l.GetNamespace(), l.GetDestination(), slotOf(l), cli.SendState(l.GetSendStatus()),

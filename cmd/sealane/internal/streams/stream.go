@@ -93,8 +93,7 @@ func printStream(a *cli.App, s *sealanev1.Stream) error {
 	if n := s.GetScheduled(); n > 0 {
 		fmt.Fprintf(a.Out, "# scheduled %d, to be appended when they are due\n", n)
 	}
-	t := &cli.Table{}
-	t.Add("PARTITION", "SHARD", "FIRST", "HEAD", "BYTES", "KEEPS", "KEPT FOR")
+	t := cli.NewTable("PARTITION", "SHARD", "FIRST", "HEAD", "BYTES", "KEEPS", "KEPT FOR")
 	for _, p := range s.GetPartitionStatus() {
 		t.Add(cli.Number(p.GetPartition()), cli.Number(p.GetShard()), cli.Number(p.GetFirst()), cli.Number(p.GetHead()),
 			cli.Number(p.GetBytes()), keeps(p.GetRetentionMaxlen(), s.GetRetentionMaxAge().AsDuration()),

@@ -123,8 +123,7 @@ func browse(
 }
 
 func printEntries(a *cli.App, partition uint32, found *sealanev1.ListEntriesResponse) {
-	t := &cli.Table{}
-	t.Add("ENTRY", "PUBLISHED", "EVENT TYPE", "ORDERING KEY", "PAYLOAD")
+	t := cli.NewTable("ENTRY", "PUBLISHED", "EVENT TYPE", "ORDERING KEY", "PAYLOAD")
 	for _, e := range found.GetEntries() {
 		t.Add(e.GetEntryId(), cli.Time(e.GetPublishedAt()), cmp.Or(e.GetEventType(), "-"),
 			cmp.Or(e.GetOrderingKey(), "-"),

@@ -62,8 +62,7 @@ func searchEntries(
 		if a.JSON() {
 			return cli.PrintRowsJSON(a, "entries", entries, req.GetPageToken())
 		}
-		t := &cli.Table{}
-		t.Add("ENTRY", "EVENT ID", "PUBLISHED", "EVENT TYPE", "KEY", "PAYLOAD")
+		t := cli.NewTable("ENTRY", "EVENT ID", "PUBLISHED", "EVENT TYPE", "KEY", "PAYLOAD")
 		for _, e := range entries {
 			t.Add(e.GetEntryId(), e.GetEventId(), cli.Time(e.GetPublishedAt()), cmp.Or(e.GetEventType(), "-"),
 				cmp.Or(cli.Printable(e.GetIdempotencyKey()), "-"), entryPreview(e))

@@ -183,12 +183,11 @@ func subscriptionProfiles(a *cli.App) *cobra.Command {
 
 // profileTable has a column for each profile, and a row for each option that any of them sets.
 func profileTable(profiles []*sealanev1.Subscription) *cli.Table {
-	t := &cli.Table{}
 	head := []string{"OPTION"}
 	for _, p := range profiles {
 		head = append(head, p.GetProfile())
 	}
-	t.Add(head...)
+	t := cli.NewTable(head...)
 	for _, f := range subscriptionFlags {
 		row, set := []string{f.Field}, false
 		for _, p := range profiles {

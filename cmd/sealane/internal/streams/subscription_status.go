@@ -106,8 +106,8 @@ func statusOf(s *sealanev1.Subscription) string {
 
 func printLag(a *cli.App, rows []*sealanev1.Subscription) {
 	w := a.Advising(a.Out)
-	t, pushed := &cli.Table{}, false
-	t.Add("NAME", "TYPE", "STREAM", "LAG", "OLDEST", "PENDING", "DEAD LETTERS", "CONSUMERS", "UNSETTLED", "STATUS")
+	t := cli.NewTable("NAME", "TYPE", "STREAM", "LAG", "OLDEST", "PENDING", "DEAD LETTERS", "CONSUMERS", "UNSETTLED", "STATUS")
+	pushed := false
 	for _, s := range rows {
 		pending, dead := cli.Optional(s.Pending), cli.Optional(s.DlqDepth)
 		if s.GetDestination() != "" {
@@ -182,8 +182,7 @@ func printPositions(w io.Writer, s *sealanev1.Subscription) {
 		}
 		fmt.Fprintln(w)
 	}
-	t := &cli.Table{}
-	t.Add("PARTITION", "POSITION", "HEAD")
+	t := cli.NewTable("PARTITION", "POSITION", "HEAD")
 	for _, p := range s.GetPositions() {
 		t.Add(cli.Number(p.GetPartition()), cli.Number(p.GetPosition()), cli.Number(p.GetHead()))
 	}
@@ -195,8 +194,7 @@ func printConsumers(w io.Writer, consumers []*sealanev1.SubscriptionConsumer) {
 	if len(consumers) == 0 {
 		return
 	}
-	t := &cli.Table{}
-	t.Add("CONSUMER", "LEASES", "OLDEST LEASE", "LAST CALL")
+	t := cli.NewTable("CONSUMER", "LEASES", "OLDEST LEASE", "LAST CALL")
 	for _, c := range consumers {
 		t.Add(cli.Printable(c.GetName()), cli.Number(c.GetLeases()), age(c.OldestLeaseSeconds),
 			cli.Time(c.GetLastCallAt()))

@@ -140,12 +140,11 @@ func (r *report) print(dryRun, complete bool) (notMoved int, err error) {
 	if len(r.problems) > 0 {
 		fmt.Fprintln(a.Out)
 	}
-	t := &cli.Table{}
 	heading := "MOVED"
 	if dryRun {
 		heading = "WOULD MOVE"
 	}
-	t.Add("", heading, "ALREADY THERE", "NOT MOVED")
+	t := cli.NewTable("", heading, "ALREADY THERE", "NOT MOVED")
 	for _, row := range []struct {
 		name string
 		kind
