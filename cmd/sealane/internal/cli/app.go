@@ -130,6 +130,12 @@ func (a *App) resolveOutput(cmd *cobra.Command) error {
 	return Usagef("output is %q, want table or json", bad)
 }
 
+// Getenv is os.Getenv for the App's environment.
+func (a *App) Getenv(name string) string {
+	v, _ := a.LookupEnv(name)
+	return v
+}
+
 // LookupEnv is os.LookupEnv for the App's environment. The last of several definitions counts.
 func (a *App) LookupEnv(name string) (string, bool) {
 	for _, kv := range slices.Backward(a.Env) {

@@ -153,7 +153,7 @@ func (a *App) givenAddr(cmd *cobra.Command) string {
 	if cmd.Flags().Changed("addr") {
 		return a.Addr
 	}
-	return a.variable(envAddr)
+	return a.Getenv(envAddr)
 }
 
 func (a *App) open(target Context) (*client.Client, error) {
@@ -214,7 +214,7 @@ func (a *App) inNamespace(cmd *cobra.Command, c *client.Client) *client.Client {
 		return c
 	}
 	if !flag.Changed {
-		a.namespace = a.variable(EnvNamespace)
+		a.namespace = a.Getenv(EnvNamespace)
 	}
 	if a.namespace == "" {
 		return c
@@ -239,7 +239,7 @@ func (a *App) TakeNamespace(cmd *cobra.Command, value string) bool {
 	flag := cmd.Flags().Lookup("namespace")
 	given := a.namespace
 	if !flag.Changed {
-		given = a.variable(EnvNamespace)
+		given = a.Getenv(EnvNamespace)
 	}
 	if given == value {
 		delete(flag.Annotations, entersNamespace)

@@ -50,10 +50,10 @@ type Contexts struct {
 
 // ConfigDir returns the user's directory for Sealane's settings, or "" if the environment names no home.
 func (a *App) ConfigDir() string {
-	if dir := a.variable("XDG_CONFIG_HOME"); dir != "" {
+	if dir := a.Getenv("XDG_CONFIG_HOME"); dir != "" {
 		return filepath.Join(dir, "sealane")
 	}
-	if home := a.variable("HOME"); home != "" {
+	if home := a.Getenv("HOME"); home != "" {
 		return filepath.Join(home, ".config", "sealane")
 	}
 	return ""
@@ -125,7 +125,7 @@ func (c Contexts) find(name string) (Context, error) {
 // server. It is therefore used only if it has its own certificate authority, which authenticates the server. It is
 // never used for another loopback address, which is probably that of `sealane dev`.
 func (a *App) chooseContext(addr string) (Context, error) {
-	named := cmp.Or(a.context, a.variable(envContext))
+	named := cmp.Or(a.context, a.Getenv(envContext))
 	if named == NoContext {
 		return Context{}, nil
 	}

@@ -52,12 +52,6 @@ func (c *credentials) flags(cmd *cobra.Command) {
 		"file that contains a token of an issuer ("+envTokenFile+", or "+envToken+" for the token itself)")
 }
 
-// variable returns the value of an environment variable, or "".
-func (a *App) variable(name string) string {
-	v, _ := a.LookupEnv(name)
-	return v
-}
-
 // withOverrides returns the saved Context c with its fields overridden by the flags and environment variables that are
 // set.
 func (a *App) withOverrides(c Context, addr string) (Context, error) {
@@ -65,7 +59,7 @@ func (a *App) withOverrides(c Context, addr string) (Context, error) {
 	if err != nil {
 		return c, err
 	}
-	cert := cmp.Or(a.caller.cert, a.variable(envCert))
+	cert := cmp.Or(a.caller.cert, a.Getenv(envCert))
 	if cert != "" {
 		c.APIKey = "" // the saved API key would take precedence over the certificate
 	}
@@ -79,11 +73,11 @@ func (a *App) withOverrides(c Context, addr string) (Context, error) {
 		c.token = token
 	}
 	c.Addr = cmp.Or(addr, c.Addr)
-	c.CA = cmp.Or(a.caller.ca, a.variable(envCA), c.CA)
+	c.CA = cmp.Or(a.caller.ca, a.Getenv(envCA), c.CA)
 	c.Cert = cmp.Or(cert, c.Cert)
-	c.Key = cmp.Or(a.caller.key, a.variable(envKey), c.Key)
+	c.Key = cmp.Or(a.caller.key, a.Getenv(envKey), c.Key)
 	c.APIKey = cmp.Or(apiKey, c.APIKey)
-	plaintext, err := input.Bool(cmp.Or(a.variable(envPlaintext), "false"))
+	plaintext, err := input.Bool(cmp.Or(a.Getenv(envPlaintext), "false"))
 	if err != nil {
 		return c, Usagef("%s: %w", envPlaintext, err)
 	}
@@ -99,9 +93,9 @@ func (a *App) givenKey() (string, error) {
 		return "", Usagef("api-key names a file, and here stands a key: others can see it, so take it as lost. "+
 			"Put the next one into a file or into %s", EnvAPIKey)
 	}
-	apiKey := a.variable(EnvAPIKey)
+	apiKey := a.Getenv(EnvAPIKey)
 	if path == "" && apiKey == "" {
-		path = a.variable(EnvAPIKeyFile)
+		path = a.Getenv(EnvAPIKeyFile)
 	}
 	if path != "" {
 		b, err := os.ReadFile(path)
@@ -135,10 +129,10 @@ func (a *App) givenToken(hasKey bool) (token, file string, err error) {
 	case file != "" || hasKey:
 		return "", file, nil
 	}
-	if token = a.variable(envToken); token != "" {
+	if token = a.Getenv(envToken); token != "" {
 		return token, "", nil
 	}
-	return "", a.variable(envTokenFile), nil
+	return "", a.Getenv(envTokenFile), nil
 }
 
 // checkTokenFile returns an error if a token file is missing, empty or too large. Without this check, the client would

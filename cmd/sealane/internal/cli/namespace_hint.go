@@ -45,7 +45,7 @@ func (a *App) hintAtNamespaces(cmd *cobra.Command, c *client.Client, err error) 
 // UsesOwnNamespace reports whether a command can act in other namespaces, and the user has chosen none.
 func (a *App) UsesOwnNamespace(cmd *cobra.Command) bool {
 	flags := cmd.Flags()
-	chosen := flags.Changed("namespace") || a.variable(EnvNamespace) != "" || AllNamespaces(cmd)
+	chosen := flags.Changed("namespace") || a.Getenv(EnvNamespace) != "" || AllNamespaces(cmd)
 	return flags.Lookup("namespace") != nil && !chosen
 }
 

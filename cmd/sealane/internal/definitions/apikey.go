@@ -26,8 +26,7 @@ func storedKeyCommands(a *cli.App) []*cobra.Command {
 // namespace in a request field, which the role cluster may use too. The header that ClientFlags would send needs the
 // role platform.
 func keyNamespace(a *cli.App, flag string) string {
-	variable, _ := a.LookupEnv(cli.EnvNamespace)
-	return cmp.Or(flag, variable)
+	return cmp.Or(flag, a.Getenv(cli.EnvNamespace))
 }
 
 const apiKeyCreateHelp = `Creates an API key that works on every node at once. Standard output gets the key and nothing else. It cannot be

@@ -89,7 +89,7 @@ func platformApplyDefaults(a *cli.App) *cobra.Command {
 		applyDefaultsHelp, nil,
 		func(cmd *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
 			if !cmd.Flags().Changed("namespace") {
-				p.Namespace, _ = a.LookupEnv(cli.EnvNamespace)
+				p.Namespace = a.Getenv(cli.EnvNamespace)
 			}
 			if p.AllNamespaces == (p.Namespace != "") {
 				return cli.Usagef("give either --all, or one customer with --namespace or %s", cli.EnvNamespace)

@@ -33,8 +33,8 @@ type api struct {
 }
 
 func connect(a *cli.App, account string) (*api, error) {
-	host, _ := a.LookupEnv("KUBERNETES_SERVICE_HOST")
-	port, _ := a.LookupEnv("KUBERNETES_SERVICE_PORT")
+	host := a.Getenv("KUBERNETES_SERVICE_HOST")
+	port := a.Getenv("KUBERNETES_SERVICE_PORT")
 	if host == "" || port == "" {
 		return nil, cli.Usagef(
 			"this command runs in a pod: KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT are not set")

@@ -18,16 +18,12 @@ import (
 
 // browserOf returns the program that opens a page for the person at this terminal, or "".
 func browserOf(a *cli.App) string {
-	variable := func(name string) string {
-		value, _ := a.LookupEnv(name)
-		return value
-	}
 	switch {
-	case variable("BROWSER") != "":
-		return variable("BROWSER")
-	case runtime.GOOS == "darwin" && variable("SSH_CONNECTION") == "":
+	case a.Getenv("BROWSER") != "":
+		return a.Getenv("BROWSER")
+	case runtime.GOOS == "darwin" && a.Getenv("SSH_CONNECTION") == "":
 		return "open"
-	case variable("DISPLAY")+variable("WAYLAND_DISPLAY") != "":
+	case a.Getenv("DISPLAY")+a.Getenv("WAYLAND_DISPLAY") != "":
 		return "xdg-open"
 	}
 	return ""

@@ -37,10 +37,7 @@ func noOutboxArgs(cmd *cobra.Command, got []string) error {
 
 // withOutbox runs f with the database that the flag or the variable names.
 func withOutbox(a *cli.App, cmd *cobra.Command, f func(*outboxrelay.Database) error) error {
-	connection := cmd.Flag("database").Value.String()
-	if connection == "" {
-		connection, _ = a.LookupEnv(varOutboxDatabase)
-	}
+	connection := cmp.Or(cmd.Flag("database").Value.String(), a.Getenv(varOutboxDatabase))
 	if connection == "" {
 		return cli.Usagef("database is missing: give --database or set %s", varOutboxDatabase)
 	}

@@ -44,7 +44,7 @@ type nodePaths struct {
 }
 
 func pathsFor(a *cli.App, dir string) (nodePaths, error) {
-	home, _ := a.LookupEnv("HOME")
+	home := a.Getenv("HOME")
 	switch {
 	case dir != "":
 		abs, err := filepath.Abs(dir)

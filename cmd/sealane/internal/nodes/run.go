@@ -45,16 +45,14 @@ func serve(ctx context.Context, a *cli.App, cfg server.Config, ready func(*serve
 	signal.Notify(r.reloads, syscall.SIGHUP)
 	defer ignoreReloads()
 
-	socket, _ := a.LookupEnv("NOTIFY_SOCKET")
-	r.service = systemd.Start(socket)
+	r.service = systemd.Start(a.Getenv("NOTIFY_SOCKET"))
 	defer func() { r.service.Exit(err) }()
 	if err := r.checkPaths(); err != nil {
 		return &cli.UsageError{Err: err} // a usage error exits with 2, after which systemd does not restart the node
 	}
 	r.log = r.service.Watch(cli.NewLogger(a.Err, cfg.LogFormat, cfg.LogLevel))
 	libraryLog(r.log)
-	traceback, _ := a.LookupEnv("GOTRACEBACK")
-	if err := r.service.AbortOnCrash(traceback == "crash"); err != nil {
+	if err := r.service.AbortOnCrash(a.Getenv("GOTRACEBACK") == "crash"); err != nil {
 		r.log.Warn("core files cannot be turned off, so the node may not be restarted after a crash", "error", err)
 	}
 	var restarted time.Time

@@ -119,8 +119,7 @@ func (o *options) account(a *cli.App) (*account, error) {
 	if err != nil {
 		return nil, err
 	}
-	fromEnv, _ := a.LookupEnv(envURL)
-	address := strings.TrimRight(strings.TrimSpace(cmp.Or(o.url, fromEnv, regionOf(token))), "/")
+	address := strings.TrimRight(strings.TrimSpace(cmp.Or(o.url, a.Getenv(envURL), regionOf(token))), "/")
 	address = strings.TrimSuffix(address, "/api/v1")
 	u, err := url.Parse(address)
 	if err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" || u.User != nil || u.RawQuery != "" {
@@ -138,7 +137,7 @@ func (o *options) account(a *cli.App) (*account, error) {
 }
 
 func (o *options) token(a *cli.App) (string, error) {
-	token, _ := a.LookupEnv(envToken)
+	token := a.Getenv(envToken)
 	if o.tokenFile != "" {
 		_, file, err := a.Open("token-file", o.tokenFile)
 		if err != nil {
