@@ -10,11 +10,9 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -172,7 +170,7 @@ func submitLines(a *cli.App, cmd *cobra.Command, m client.Message, s submission)
 	}
 	defer file.Close()
 	return a.Call(cmd, func(_ context.Context, c *client.Client) error {
-		signalled, release := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
+		signalled, release := cli.UntilSignal(cmd.Context())
 		defer release()
 		context.AfterFunc(signalled, release) // a second signal ends the process without waiting for results
 		ctx, stop := context.WithCancel(signalled)

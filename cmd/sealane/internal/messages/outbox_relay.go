@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -61,7 +59,7 @@ func outboxRelayCommand(a *cli.App) *cobra.Command {
 }
 
 func runRelay(ctx context.Context, a *cli.App, relay *outboxrelay.Relay, metricsAddr string) error {
-	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
+	ctx, stop := cli.UntilSignal(ctx)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 	started := "sealane: outbox relay started"

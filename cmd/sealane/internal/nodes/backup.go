@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os/signal"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -42,7 +40,7 @@ that was acknowledged before the command began.
 The backup is complete once DIR has a MANIFEST, which is written last. Until then a second command for the
 same DIR is refused. An interrupted command removes only the files that it wrote.` + s3Help + salvageHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, stop := signal.NotifyContext(backupContext(a, cmd), syscall.SIGTERM, syscall.SIGINT)
+			ctx, stop := cli.UntilSignal(backupContext(a, cmd))
 			defer stop()
 			if len(stopped.DataDirs) > 0 {
 				return salvage(ctx, a, args[0], stopped)
@@ -154,7 +152,7 @@ func backupRestore(a *cli.App) *cobra.Command {
 			if err := cfg.Validate(); err != nil {
 				return &cli.UsageError{Err: err, Try: ""}
 			}
-			ctx, stop := signal.NotifyContext(backupContext(a, cmd), syscall.SIGTERM, syscall.SIGINT)
+			ctx, stop := cli.UntilSignal(backupContext(a, cmd))
 			defer stop()
 			point, err := flags.find(ctx, a, args[0])
 			if err != nil {

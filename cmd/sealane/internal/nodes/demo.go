@@ -36,7 +36,7 @@ func demoCommand(a *cli.App) *cobra.Command {
 			// A reader that goes away (`| head`) must not end this process before the node is stopped and everything is
 			// removed.
 			signal.Ignore(syscall.SIGPIPE)
-			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
+			ctx, stop := cli.UntilSignal(cmd.Context())
 			defer stop()
 			_, plain := a.LookupEnv("NO_COLOR")
 			run := demo.Run

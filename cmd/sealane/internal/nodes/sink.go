@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -43,7 +41,7 @@ func sinkCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "sink", Short: "Start a test webhook receiver with scriptable responses", Long: sinkHelp, Args: cli.Args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
+			ctx, stop := cli.UntilSignal(cmd.Context())
 			defer stop()
 			// A program may read only the first line from a pipe, so further lines would block the sink.
 			if cli.IsTerminal(a.Out) || o.SecretsFile != "" || bool(a.Verbose) {

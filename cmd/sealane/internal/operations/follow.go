@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/signal"
 	"slices"
-	"syscall"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
@@ -124,7 +122,7 @@ func Start(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperati
 			return printRegistered(a, op)
 		}
 		fmt.Fprintf(a.Err, "operation %s registered; it goes on if you leave\n", op.GetOperationId())
-		waiting, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
+		waiting, stop := cli.UntilSignal(cmd.Context())
 		defer stop()
 		return follow(waiting, a, c, op, a.Progress())
 	})

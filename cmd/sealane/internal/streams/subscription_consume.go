@@ -115,7 +115,7 @@ func consume(ctx context.Context, a *cli.App, c *client.Client, s *sealanev1.Sub
 	if s.GetBlocked() != "" {
 		fmt.Fprintf(a.Err, "waiting: %s\n", cli.Printable(s.GetBlocked()))
 	}
-	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
+	ctx, stop := cli.UntilSignal(ctx)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 	// Catch SIGPIPE, so that a closed pipe fails the write instead of ending the process, which must still release its

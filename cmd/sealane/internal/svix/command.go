@@ -10,11 +10,9 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os/signal"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"unicode"
 
 	"github.com/spf13/cobra"
@@ -86,7 +84,7 @@ func Command(a *cli.App) *cobra.Command {
 var appName = regexp.MustCompile(`^[\w.-]+$`)
 
 func runAndReport(cmd *cobra.Command, im *importer) error {
-	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
+	ctx, stop := cli.UntilSignal(cmd.Context())
 	defer stop()
 	failure := im.run(ctx)
 	notMoved, err := im.report.print(im.dryRun, failure == nil)
