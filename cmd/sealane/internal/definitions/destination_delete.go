@@ -30,9 +30,7 @@ func destinationDelete(a *cli.App) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if force {
 				closing := &sealanev1.CloseLane{Destination: args[0], DeleteDestination: true}
-				return operations.Start(a, cmd, o, &sealanev1.CreateOperationRequest{
-					Parameters: &sealanev1.CreateOperationRequest_CloseLane{CloseLane: closing},
-				})
+				return operations.Start(a, cmd, o, operations.Request(closing))
 			}
 			if o.OperationID != "" || o.Wait || o.NoWait {
 				return cli.Usagef("operation-id, wait and no-wait go with --force, which starts an operation")

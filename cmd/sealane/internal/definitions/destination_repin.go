@@ -16,10 +16,9 @@ func destinationRepin(a *cli.App) *cobra.Command {
 	var p sealanev1.RepinMessages
 	c := operations.NewCommand(a, "repin NAME", "Move pending messages to another version of their destination",
 		repinHelp, []string{"NAME"},
-		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
+		func(_ *cobra.Command, args []string) (*sealanev1.CreateOperationRequest, error) {
 			p.Destination = args[0]
-			req.Parameters = &sealanev1.CreateOperationRequest_RepinMessages{RepinMessages: &p}
-			return nil
+			return operations.Request(&p), nil
 		})
 	f := c.Flags()
 	f.StringVar(&p.Version, "version", "latest", "the version to move to: latest or a number")

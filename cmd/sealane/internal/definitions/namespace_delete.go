@@ -10,6 +10,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/cmd/sealane/internal/operations"
 	"github.com/sealane/sealane/internal/input"
 )
 
@@ -28,10 +29,8 @@ that has callers in the file of principals.`
 func namespaceDelete(a *cli.App) *cobra.Command {
 	var now bool
 	c := namespaceOperation(a, "delete", "Delete a namespace, after a grace for restoring it", namespaceDeleteHelp,
-		func(req *sealanev1.CreateOperationRequest, name string) {
-			req.Parameters = &sealanev1.CreateOperationRequest_DeleteNamespace{
-				DeleteNamespace: &sealanev1.DeleteNamespace{Namespace: name, Now: now},
-			}
+		func(name string) *sealanev1.CreateOperationRequest {
+			return operations.Request(&sealanev1.DeleteNamespace{Namespace: name, Now: now})
 		})
 	c.Flags().BoolVar(&now, "now", false, "delete for good at once, also during the deletion_grace")
 	yes := c.Flags().BoolP("yes", "y", false, "do not ask; a script needs this for a final deletion")

@@ -11,12 +11,11 @@ import (
 
 // namespaceOperation builds a command that runs an operation on the namespace in its argument, and waits for it.
 func namespaceOperation(
-	a *cli.App, verb, short, long string, set func(req *sealanev1.CreateOperationRequest, name string),
+	a *cli.App, verb, short, long string, build func(name string) *sealanev1.CreateOperationRequest,
 ) *cobra.Command {
 	return operations.WaitByDefault(operations.NewCommand(a, verb+" NAME", short, long, []string{"NAME"},
-		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
-			set(req, args[0])
-			return nil
+		func(_ *cobra.Command, args []string) (*sealanev1.CreateOperationRequest, error) {
+			return build(args[0]), nil
 		}))
 }
 
@@ -25,10 +24,8 @@ func namespacePause(a *cli.App) *cobra.Command {
 "namespace resume". Its own keys and portal links cannot lift the pause. Messages are still accepted, and wait.
 Only an expire_at or a lifetime that you have written ends that wait.`
 	return namespaceOperation(a, "pause", "Stop the sending of a namespace", long,
-		func(req *sealanev1.CreateOperationRequest, name string) {
-			req.Parameters = &sealanev1.CreateOperationRequest_PauseNamespace{
-				PauseNamespace: &sealanev1.PauseNamespace{Namespace: name},
-			}
+		func(name string) *sealanev1.CreateOperationRequest {
+			return operations.Request(&sealanev1.PauseNamespace{Namespace: name})
 		})
 }
 
@@ -36,10 +33,8 @@ func namespaceResume(a *cli.App) *cobra.Command {
 	const long = `Lifts the pause of a namespace. Destinations that were paused by themselves stay paused.`
 	var force bool
 	c := namespaceOperation(a, "resume", "Let a paused namespace send again", long,
-		func(req *sealanev1.CreateOperationRequest, name string) {
-			req.Parameters = &sealanev1.CreateOperationRequest_ResumeNamespace{
-				ResumeNamespace: &sealanev1.ResumeNamespace{Namespace: name, Force: force},
-			}
+		func(name string) *sealanev1.CreateOperationRequest {
+			return operations.Request(&sealanev1.ResumeNamespace{Namespace: name, Force: force})
 		})
 	c.Flags().BoolVar(&force, "force", false, operations.ForceResumeUsage)
 	return c
@@ -50,10 +45,8 @@ func namespaceRestore(a *cli.App) *cobra.Command {
 again, and waiting messages are sent.`
 	var force bool
 	c := namespaceOperation(a, "restore", "Bring a deleted namespace back", long,
-		func(req *sealanev1.CreateOperationRequest, name string) {
-			req.Parameters = &sealanev1.CreateOperationRequest_RestoreNamespace{
-				RestoreNamespace: &sealanev1.RestoreNamespace{Namespace: name, Force: force},
-			}
+		func(name string) *sealanev1.CreateOperationRequest {
+			return operations.Request(&sealanev1.RestoreNamespace{Namespace: name, Force: force})
 		})
 	c.Flags().BoolVar(&force, "force", false, operations.ForceResumeUsage)
 	return c

@@ -87,15 +87,14 @@ func platformApplyDefaults(a *cli.App) *cobra.Command {
 	var p sealanev1.ApplyEndpointDefaults
 	c := operations.NewCommand(a, "apply-defaults", "Give existing endpoints the present defaults",
 		applyDefaultsHelp, nil,
-		func(cmd *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
+		func(cmd *cobra.Command, _ []string) (*sealanev1.CreateOperationRequest, error) {
 			if !cmd.Flags().Changed("namespace") {
 				p.Namespace = a.Getenv(cli.EnvNamespace)
 			}
 			if p.AllNamespaces == (p.Namespace != "") {
-				return cli.Usagef("give either --all, or one customer with --namespace or %s", cli.EnvNamespace)
+				return nil, cli.Usagef("give either --all, or one customer with --namespace or %s", cli.EnvNamespace)
 			}
-			req.Parameters = &sealanev1.CreateOperationRequest_ApplyEndpointDefaults{ApplyEndpointDefaults: &p}
-			return nil
+			return operations.Request(&p), nil
 		})
 	c.Flags().StringVar(&p.Namespace, "namespace", "", "the customer whose endpoints it changes ("+cli.EnvNamespace+")")
 	c.Flags().BoolVar(&p.AllNamespaces, "all", false, "change the endpoints of all customers")

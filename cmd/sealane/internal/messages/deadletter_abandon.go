@@ -19,14 +19,14 @@ func deadLetterAbandon(a *cli.App) *cobra.Command {
 	var yes bool
 	var c *cobra.Command
 	c = deadLetterOperation(a, "abandon-export", "Stop trying to export dead letters", abandonHelp, &p.DryRun,
-		func(req *sealanev1.CreateOperationRequest, filter *sealanev1.DeadLetterFilter, ids []string) error {
+		func(filter *sealanev1.DeadLetterFilter, ids []string) (*sealanev1.CreateOperationRequest, error) {
 			p.Filter = filter
 			p.MessageIds = ids
-			req.Parameters = &sealanev1.CreateOperationRequest_AbandonExport{AbandonExport: &p}
+			req := operations.Request(&p)
 			if filter == nil {
-				return nil
+				return req, nil
 			}
-			return operations.Confirm(a, c, yes, req, "Give up on %s, for good?")
+			return req, operations.Confirm(a, c, yes, req, "Give up on %s, for good?")
 		})
 	c.Flags().Lookup("state").Usage = "DEAD_LETTERED or EXPIRED; default: both"
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")

@@ -97,17 +97,17 @@ func (d *deadLetterChoice) operationFilter(
 // message IDs.
 func deadLetterOperation(
 	a *cli.App, use, short, long string, dryRun *bool,
-	build func(req *sealanev1.CreateOperationRequest, filter *sealanev1.DeadLetterFilter, ids []string) error,
+	build func(filter *sealanev1.DeadLetterFilter, ids []string) (*sealanev1.CreateOperationRequest, error),
 ) *cobra.Command {
 	var d deadLetterChoice
 	var all bool
 	c := operations.NewCommand(a, use+" [MESSAGE_ID...]", short, long,
-		nil, func(cmd *cobra.Command, ids []string, req *sealanev1.CreateOperationRequest) error {
+		nil, func(cmd *cobra.Command, ids []string) (*sealanev1.CreateOperationRequest, error) {
 			filter, err := d.operationFilter(a, cmd, ids, all)
 			if err != nil {
-				return err
+				return nil, err
 			}
-			return build(req, filter, ids)
+			return build(filter, ids)
 		})
 	c.Args = cobra.ArbitraryArgs
 	d.flags(a, c)
@@ -119,11 +119,10 @@ func deadLetterOperation(
 func deadLetterReplay(a *cli.App) *cobra.Command {
 	var p sealanev1.Replay
 	c := deadLetterOperation(a, "replay", "Deliver dead letters again", replayHelp, &p.DryRun,
-		func(req *sealanev1.CreateOperationRequest, filter *sealanev1.DeadLetterFilter, ids []string) error {
+		func(filter *sealanev1.DeadLetterFilter, ids []string) (*sealanev1.CreateOperationRequest, error) {
 			p.Filter = filter
 			p.MessageIds = ids
-			req.Parameters = &sealanev1.CreateOperationRequest_Replay{Replay: &p}
-			return nil
+			return operations.Request(&p), nil
 		})
 	f := c.Flags()
 	f.StringVar(&p.Version, "version", operations.Pinned,
@@ -142,14 +141,14 @@ func deadLetterPurge(a *cli.App) *cobra.Command {
 	var yes bool
 	var c *cobra.Command
 	c = deadLetterOperation(a, "purge", "Delete dead letters permanently", purgeHelp, &p.DryRun,
-		func(req *sealanev1.CreateOperationRequest, filter *sealanev1.DeadLetterFilter, ids []string) error {
+		func(filter *sealanev1.DeadLetterFilter, ids []string) (*sealanev1.CreateOperationRequest, error) {
 			p.Filter = filter
 			p.MessageIds = ids
-			req.Parameters = &sealanev1.CreateOperationRequest_Purge{Purge: &p}
+			req := operations.Request(&p)
 			if filter == nil {
-				return nil
+				return req, nil
 			}
-			return operations.Confirm(a, c, yes, req, "Remove %s, for good?")
+			return req, operations.Confirm(a, c, yes, req, "Remove %s, for good?")
 		})
 	f := c.Flags()
 	f.Uint32Var(&p.RatePerSecond, "rate", 0, "messages per second across all shards, up to 100000; 0 means 1000")

@@ -104,9 +104,7 @@ func (p *cancelChoice) start(a *cli.App, cmd *cobra.Command, o operations.Flags)
 	if p.AcceptedAfter, p.AcceptedBefore, err = p.accepted.Bounds("accepted"); err != nil {
 		return err
 	}
-	req := &sealanev1.CreateOperationRequest{
-		Parameters: &sealanev1.CreateOperationRequest_CancelMessages{CancelMessages: &p.CancelMessages},
-	}
+	req := operations.Request(&p.CancelMessages)
 	// The resume that follows in a script must not overtake the cancellation.
 	o.Wait = o.Wait || (p.AllDestinations || p.AllNamespaces) && !o.NoWait
 	if err := operations.Confirm(a, cmd, p.yes, req, "Cancel %s of "+p.scope()+"?"); err != nil {

@@ -63,7 +63,5 @@ func resolveMany(a *cli.App, cmd *cobra.Command, d *resolution, m *uncertainSele
 	if m.age > 0 {
 		resolve.Filter.SinceBefore = timestamppb.New(a.Now().Add(-m.age))
 	}
-	return operations.Start(a, cmd, d.operation, &sealanev1.CreateOperationRequest{
-		Parameters: &sealanev1.CreateOperationRequest_Resolve{Resolve: resolve},
-	})
+	return operations.Start(a, cmd, d.operation, operations.Request(resolve))
 }

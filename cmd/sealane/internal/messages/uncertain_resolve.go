@@ -87,12 +87,11 @@ func resolveOne(a *cli.App, cmd *cobra.Command, id string, d resolution) error {
 		if target.GetAttempt() != 0 {
 			subject += fmt.Sprintf(" attempt %d", target.GetAttempt())
 		}
-		return operations.Run(ctx, a, c, d.operation, &sealanev1.CreateOperationRequest{
-			Parameters: &sealanev1.CreateOperationRequest_Resolve{Resolve: &sealanev1.Resolve{
-				MessageId: id, Generation: target.GetGeneration(), Attempt: target.GetAttempt(),
-				Verdict: d.chosen, Evidence: d.evidence,
-			}},
-		}, subject+": resolved as "+d.verdict)
+		req := operations.Request(&sealanev1.Resolve{
+			MessageId: id, Generation: target.GetGeneration(), Attempt: target.GetAttempt(),
+			Verdict: d.chosen, Evidence: d.evidence,
+		})
+		return operations.Run(ctx, a, c, d.operation, req, subject+": resolved as "+d.verdict)
 	})
 }
 

@@ -43,13 +43,11 @@ address and follows the cluster. If it never does, end the operation with `+"`se
 Start the node itself with
 
   sealane serve --node-id NODE --peer-addr HOST:PORT --join PEER-ADDRESS-OF-A-MEMBER …`, []string{"NODE"},
-		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
+		func(_ *cobra.Command, args []string) (*sealanev1.CreateOperationRequest, error) {
 			if _, _, err := net.SplitHostPort(peer); err != nil {
-				return cli.Usagef("peer-addr is %q, want host:port of the node's --peer-addr", peer)
+				return nil, cli.Usagef("peer-addr is %q, want host:port of the node's --peer-addr", peer)
 			}
-			req.Parameters = &sealanev1.CreateOperationRequest_AddNode{AddNode: &sealanev1.AddNode{NodeId: args[0],
-				PeerAddress: peer}}
-			return nil
+			return operations.Request(&sealanev1.AddNode{NodeId: args[0], PeerAddress: peer}), nil
 		})
 	c.Flags().StringVar(&peer, "peer-addr", "", "host:port at which other nodes reach the new node; required")
 	return c
@@ -67,11 +65,8 @@ flight become UNKNOWN. Make sure that the node is not running.
 
 If others may get at its disk, use `+"`sealane cluster lock-out`"+`, which also ends the keys that the host had.`,
 		[]string{"NODE"},
-		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
-			req.Parameters = &sealanev1.CreateOperationRequest_RemoveNode{
-				RemoveNode: &sealanev1.RemoveNode{NodeId: args[0], Gone: gone},
-			}
-			return nil
+		func(_ *cobra.Command, args []string) (*sealanev1.CreateOperationRequest, error) {
+			return operations.Request(&sealanev1.RemoveNode{NodeId: args[0], Gone: gone}), nil
 		})
 	c.Flags().BoolVar(&gone, "gone", false, "the node is lost and will never come back")
 	return c
@@ -80,21 +75,15 @@ If others may get at its disk, use `+"`sealane cluster lock-out`"+`, which also 
 func clusterDrain(a *cli.App) *cobra.Command {
 	return operations.NewCommand(a, "drain NODE",
 		"Move shard leadership off a node until it is activated, as before maintenance", "", []string{"NODE"},
-		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
-			req.Parameters = &sealanev1.CreateOperationRequest_DrainNode{
-				DrainNode: &sealanev1.DrainNode{NodeId: args[0]},
-			}
-			return nil
+		func(_ *cobra.Command, args []string) (*sealanev1.CreateOperationRequest, error) {
+			return operations.Request(&sealanev1.DrainNode{NodeId: args[0]}), nil
 		})
 }
 
 func clusterActivate(a *cli.App) *cobra.Command {
 	return operations.NewCommand(a, "activate NODE", "Let a drained node lead again", "", []string{"NODE"},
-		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
-			req.Parameters = &sealanev1.CreateOperationRequest_ActivateNode{
-				ActivateNode: &sealanev1.ActivateNode{NodeId: args[0]},
-			}
-			return nil
+		func(_ *cobra.Command, args []string) (*sealanev1.CreateOperationRequest, error) {
+			return operations.Request(&sealanev1.ActivateNode{NodeId: args[0]}), nil
 		})
 }
 
@@ -102,19 +91,17 @@ func clusterMove(a *cli.App) *cobra.Command {
 	var from, to string
 	c := operations.NewCommand(a, "move SHARD --from NODE --to NODE", "Move a replica of a shard to another node", "",
 		[]string{"SHARD"},
-		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
+		func(_ *cobra.Command, args []string) (*sealanev1.CreateOperationRequest, error) {
 			n, err := shardNumber(args[0])
 			switch {
 			case err != nil:
-				return err
+				return nil, err
 			case from == "":
-				return cli.Usagef("from is missing: the node that holds the replica")
+				return nil, cli.Usagef("from is missing: the node that holds the replica")
 			case to == "":
-				return cli.Usagef("to is missing: the node that shall hold it")
+				return nil, cli.Usagef("to is missing: the node that shall hold it")
 			}
-			req.Parameters = &sealanev1.CreateOperationRequest_MoveReplica{MoveReplica: &sealanev1.MoveReplica{Shard: n,
-				FromNodeId: from, ToNodeId: to}}
-			return nil
+			return operations.Request(&sealanev1.MoveReplica{Shard: n, FromNodeId: from, ToNodeId: to}), nil
 		})
 	c.Flags().StringVar(&from, "from", "", "node that has the replica now; required")
 	c.Flags().StringVar(&to, "to", "", "node to move the replica to; required")
@@ -125,15 +112,12 @@ func clusterTransfer(a *cli.App) *cobra.Command {
 	var to string
 	c := operations.NewCommand(a, "transfer SHARD [--to NODE]", "Transfer the leadership of a shard", "",
 		[]string{"SHARD"},
-		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
+		func(_ *cobra.Command, args []string) (*sealanev1.CreateOperationRequest, error) {
 			n, err := shardNumber(args[0])
 			if err != nil {
-				return err
+				return nil, err
 			}
-			req.Parameters = &sealanev1.CreateOperationRequest_TransferLeadership{
-				TransferLeadership: &sealanev1.TransferLeadership{Shard: n, ToNodeId: to},
-			}
-			return nil
+			return operations.Request(&sealanev1.TransferLeadership{Shard: n, ToNodeId: to}), nil
 		})
 	c.Flags().StringVar(&to, "to", "", "the new leader; default: the most up-to-date replica")
 	return c
@@ -142,10 +126,8 @@ func clusterTransfer(a *cli.App) *cobra.Command {
 func clusterSnapshot(a *cli.App) *cobra.Command {
 	var shard uint32
 	c := operations.NewCommand(a, "snapshot [--shard N]", "Take a snapshot of one shard or of all shards", "", nil,
-		func(cmd *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
-			s := &sealanev1.Snapshot{Shard: cli.IfGiven(cmd, "shard", &shard)}
-			req.Parameters = &sealanev1.CreateOperationRequest_Snapshot{Snapshot: s}
-			return nil
+		func(cmd *cobra.Command, _ []string) (*sealanev1.CreateOperationRequest, error) {
+			return operations.Request(&sealanev1.Snapshot{Shard: cli.IfGiven(cmd, "shard", &shard)}), nil
 		})
 	c.Flags().Uint32Var(&shard, "shard", 0, "only this shard; default: all")
 	return c
@@ -158,10 +140,8 @@ func clusterVerify(a *cli.App) *cobra.Command {
 		`Every replica computes a digest of its state at the same log index, while it keeps working. Exits with 1
 if the digests differ or one is missing. A replica that differs from the majority is quarantined until it
 is repaired. To check the data directory of a stopped node, use `+"`sealane verify`"+`.`, nil,
-		func(cmd *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
-			v := &sealanev1.VerifyDigests{Shard: cli.IfGiven(cmd, "shard", &shard)}
-			req.Parameters = &sealanev1.CreateOperationRequest_VerifyDigests{VerifyDigests: v}
-			return nil
+		func(cmd *cobra.Command, _ []string) (*sealanev1.CreateOperationRequest, error) {
+			return operations.Request(&sealanev1.VerifyDigests{Shard: cli.IfGiven(cmd, "shard", &shard)}), nil
 		})
 	c.Flags().Uint32Var(&shard, "shard", 0, "only this shard; default: all")
 	return c
@@ -175,9 +155,8 @@ Waiting messages, retries and leases then go by the true time. What was sent, ex
 
 func clusterResetClock(a *cli.App) *cobra.Command {
 	return operations.NewCommand(a, "reset-clock", "Set back the time of shards that are ahead of the clocks",
-		resetClockHelp, nil, func(_ *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
-			req.Parameters = &sealanev1.CreateOperationRequest_ResetClock{ResetClock: &sealanev1.ResetClock{}}
-			return nil
+		resetClockHelp, nil, func(_ *cobra.Command, _ []string) (*sealanev1.CreateOperationRequest, error) {
+			return operations.Request(&sealanev1.ResetClock{}), nil
 		})
 }
 
@@ -191,10 +170,9 @@ func clusterRepair(a *cli.App) *cobra.Command {
 	r := &sealanev1.RepairReplicas{}
 	c := operations.NewCommand(a, "repair [--shard N | --control-group] [--from NODE]",
 		"Rebuild replicas that differ from the majority",
-		repairHelp, nil, func(cmd *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
+		repairHelp, nil, func(cmd *cobra.Command, _ []string) (*sealanev1.CreateOperationRequest, error) {
 			r.Shard = cli.IfGiven(cmd, "shard", &shard)
-			req.Parameters = &sealanev1.CreateOperationRequest_RepairReplicas{RepairReplicas: r}
-			return nil
+			return operations.Request(r), nil
 		})
 	c.Flags().Uint32Var(&shard, "shard", 0, "only this shard; default: all shards and the control group")
 	c.Flags().BoolVar(&r.ControlGroup, "control-group", false, "only the control group")
@@ -209,9 +187,8 @@ that wait. Backups, retention and the outbox go on. The pauses of single destina
 
 func clusterPause(a *cli.App) *cobra.Command {
 	return operations.WaitByDefault(operations.NewCommand(a, "pause", "Stop all sending", pauseHelp, nil,
-		func(_ *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
-			req.Parameters = &sealanev1.CreateOperationRequest_PauseCluster{PauseCluster: &sealanev1.PauseCluster{}}
-			return nil
+		func(_ *cobra.Command, _ []string) (*sealanev1.CreateOperationRequest, error) {
+			return operations.Request(&sealanev1.PauseCluster{}), nil
 		}))
 }
 
@@ -224,9 +201,8 @@ its pending messages first: the old cluster may have delivered them since the ba
 func clusterResume(a *cli.App) *cobra.Command {
 	var p sealanev1.ResumeCluster
 	c := operations.NewCommand(a, "resume", "Send again after a pause or a restore from a backup", resumeHelp, nil,
-		func(_ *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
-			req.Parameters = &sealanev1.CreateOperationRequest_ResumeCluster{ResumeCluster: &p}
-			return nil
+		func(_ *cobra.Command, _ []string) (*sealanev1.CreateOperationRequest, error) {
+			return operations.Request(&p), nil
 		})
 	c.Flags().BoolVar(&p.Force, "force", false, operations.ForceResumeUsage)
 	return c

@@ -22,9 +22,8 @@ Add any new nodes first, so that the new shards are placed on them. After an int
 func clusterAddShards(a *cli.App) *cobra.Command {
 	add := &sealanev1.AddShards{}
 	c := operations.NewCommand(a, "add-shards --to N", "Give the cluster more shards", addShardsHelp, nil,
-		func(_ *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
-			req.Parameters = &sealanev1.CreateOperationRequest_AddShards{AddShards: add}
-			return nil
+		func(_ *cobra.Command, _ []string) (*sealanev1.CreateOperationRequest, error) {
+			return operations.Request(add), nil
 		})
 	c.Flags().Uint32Var(&add.To, "to", 0, "the number of shards that the cluster is to have, up to 256")
 	dryRun := c.Flags().Bool("dry-run", false, "show what the added shards would cost while idle, and change nothing")
@@ -53,14 +52,12 @@ operation does not undo it: set the earlier number again.`
 
 func clusterSetReplicas(a *cli.App) *cobra.Command {
 	c := operations.NewCommand(a, "set-replicas 3|5", "Set the number of replicas of each shard", setReplicasHelp,
-		[]string{"REPLICAS"}, func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
+		[]string{"REPLICAS"}, func(_ *cobra.Command, args []string) (*sealanev1.CreateOperationRequest, error) {
 			n, err := strconv.ParseUint(args[0], 10, 32)
 			if err != nil || n != 3 && n != 5 {
-				return &cli.UsageError{Err: fmt.Errorf("REPLICAS is %q, want 3 or 5", args[0])}
+				return nil, &cli.UsageError{Err: fmt.Errorf("REPLICAS is %q, want 3 or 5", args[0])}
 			}
-			set := &sealanev1.SetReplicas{Replicas: uint32(n)}
-			req.Parameters = &sealanev1.CreateOperationRequest_SetReplicas{SetReplicas: set}
-			return nil
+			return operations.Request(&sealanev1.SetReplicas{Replicas: uint32(n)}), nil
 		})
 	c.ValidArgs = []string{"3", "5"}
 	return c

@@ -18,11 +18,8 @@ In any other, first run ` + "`sealane secret new-key FILE`" + ` and copy that fi
 func clusterRotateKeys(a *cli.App) *cobra.Command {
 	var authority bool
 	c := operations.NewCommand(a, "rotate-keys", "Encrypt all stored secrets with a new cluster key",
-		rotateKeysHelp, nil, func(_ *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
-			req.Parameters = &sealanev1.CreateOperationRequest_RotateKeys{
-				RotateKeys: &sealanev1.RotateKeys{Authority: authority},
-			}
-			return nil
+		rotateKeysHelp, nil, func(_ *cobra.Command, _ []string) (*sealanev1.CreateOperationRequest, error) {
+			return operations.Request(&sealanev1.RotateKeys{Authority: authority}), nil
 		})
 	c.Flags().BoolVar(&authority, "authority", false,
 		"also replace the nodes' certificate authority; only in a cluster made by init")

@@ -21,17 +21,15 @@ upgrades itself. Every node must be reachable and run a binary that supports the
 
 This cannot be undone: afterwards older binaries refuse the data directories and new backups.`
 	return operations.NewCommand(a, "upgrade", "Finish an upgrade that --hold-upgrade has put off", long, nil,
-		func(cmd *cobra.Command, _ []string, req *sealanev1.CreateOperationRequest) error {
-			req.Parameters = &sealanev1.CreateOperationRequest_UpgradeCluster{
-				UpgradeCluster: &sealanev1.UpgradeCluster{},
-			}
-			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
+		func(cmd *cobra.Command, _ []string) (*sealanev1.CreateOperationRequest, error) {
+			err := a.Call(cmd, func(ctx context.Context, c *client.Client) error {
 				resp, err := c.Cluster().GetCluster(ctx, &sealanev1.GetClusterRequest{})
 				if err != nil {
 					return err
 				}
 				return checkSameBinaries(resp.GetCluster().GetNodes())
 			})
+			return operations.Request(&sealanev1.UpgradeCluster{}), err
 		})
 }
 

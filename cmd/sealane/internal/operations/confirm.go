@@ -89,27 +89,28 @@ counted as NOT_IN_PREVIEW.`
 func operationConfirm(a *cli.App) *cobra.Command {
 	var rate uint32
 	c := NewCommand(a, "confirm ID", "Carry out what a dry run has shown", confirmHelp, []string{"ID"},
-		func(cmd *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
-			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-				preview, err := get(ctx, c, args[0])
-				if err != nil {
-					return err
-				}
-				kind := parametersOf(preview)
-				if !preview.GetConfirmable() || kind == nil {
-					return cli.Usagef("operation %s is not a finished dry run that can be confirmed; see --help",
-						preview.GetOperationId())
-				}
-				r := req.ProtoReflect()
-				r.Set(r.Descriptor().Fields().ByName(kind.Name()), preview.ProtoReflect().Get(kind))
-				setParameter(req, "dry_run", false)
-				// The console and the prompts count at the highest rate, which is more than a receiver can take.
-				if cmd.Flags().Changed("rate") || req.GetReplay().GetRatePerSecond() == highestRate {
-					setParameter(req, "rate_per_second", rate)
-				}
-				req.Confirms = preview.GetOperationId()
-				return nil
+		func(cmd *cobra.Command, args []string) (*sealanev1.CreateOperationRequest, error) {
+			var preview *sealanev1.Operation
+			err := a.Call(cmd, func(ctx context.Context, c *client.Client) (err error) {
+				preview, err = get(ctx, c, args[0])
+				return err
 			})
+			if err != nil {
+				return nil, err
+			}
+			kind := parametersOf(preview)
+			if !preview.GetConfirmable() || kind == nil {
+				return nil, cli.Usagef("operation %s is not a finished dry run that can be confirmed; see --help",
+					preview.GetOperationId())
+			}
+			req := Request(preview.ProtoReflect().Get(kind).Message().Interface())
+			setParameter(req, "dry_run", false)
+			// The console and the prompts count at the highest rate, which is more than a receiver can take.
+			if cmd.Flags().Changed("rate") || req.GetReplay().GetRatePerSecond() == highestRate {
+				setParameter(req, "rate_per_second", rate)
+			}
+			req.Confirms = preview.GetOperationId()
+			return req, nil
 		})
 	c.Flags().Uint32Var(&rate, "rate", 0,
 		"items per second; default: the dry run's rate, or 100 if a replay's dry run had the highest rate")

@@ -10,23 +10,39 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
-// NewCommand builds a command that starts a control operation. build fills the request from the arguments and flags.
+// Request returns a request for the operation that has these parameters, such as a *sealanev1.DrainNode.
+func Request(parameters proto.Message) *sealanev1.CreateOperationRequest {
+	req := &sealanev1.CreateOperationRequest{}
+	m := parameters.ProtoReflect()
+	kinds := req.ProtoReflect().Descriptor().Oneofs().ByName("parameters").Fields()
+	for i := range kinds.Len() {
+		if kinds.Get(i).Message() == m.Descriptor() {
+			req.ProtoReflect().Set(kinds.Get(i), protoreflect.ValueOfMessage(m))
+			return req
+		}
+	}
+	panic(fmt.Sprintf("no operation has the parameters %T", parameters))
+}
+
+// NewCommand builds a command that starts a control operation. build makes the request from the arguments and flags.
 func NewCommand(
 	a *cli.App, use, short, long string, names []string,
-	build func(cmd *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error,
+	build func(cmd *cobra.Command, args []string) (*sealanev1.CreateOperationRequest, error),
 ) *cobra.Command {
 	var o Flags
 	c := &cobra.Command{
 		Use: use + " --reason TEXT", Short: short, Long: long, Args: cli.Args(names...),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req := &sealanev1.CreateOperationRequest{}
-			if err := build(cmd, args, req); err != nil {
+			req, err := build(cmd, args)
+			if err != nil {
 				return err
 			}
 			return Start(a, cmd, o, req)

@@ -333,11 +333,7 @@ func rateOf(s *sealanev1.LaneShare) string {
 func lanePause(a *cli.App) *cobra.Command {
 	return gateCommand(a, "pause", "Stop sending; messages still arrive, and wait",
 		"paused", func(name string, slot *uint32) *sealanev1.CreateOperationRequest {
-			return &sealanev1.CreateOperationRequest{
-				Parameters: &sealanev1.CreateOperationRequest_PauseLane{
-					PauseLane: &sealanev1.PauseLane{Destination: name, Slot: slot},
-				},
-			}
+			return Request(&sealanev1.PauseLane{Destination: name, Slot: slot})
 		})
 }
 
@@ -349,9 +345,7 @@ func laneResume(a *cli.App) *cobra.Command {
 	var skipMissed bool
 	c := gateCommand(a, "resume", "Resume sending after a pause, or enable a disabled destination",
 		"resumed", func(name string, slot *uint32) *sealanev1.CreateOperationRequest {
-			return &sealanev1.CreateOperationRequest{Parameters: &sealanev1.CreateOperationRequest_ResumeLane{
-				ResumeLane: &sealanev1.ResumeLane{Destination: name, Slot: slot, SkipMissed: skipMissed},
-			}}
+			return Request(&sealanev1.ResumeLane{Destination: name, Slot: slot, SkipMissed: skipMissed})
 		})
 	c.Long = resumeHelp
 	c.Flags().BoolVar(&skipMissed, "skip-missed", false,
@@ -367,11 +361,7 @@ temporarily, use pause.`
 func laneClose(a *cli.App) *cobra.Command {
 	c := gateCommand(a, "close", "Close a queue and dead-letter what was not sent",
 		"closed", func(name string, slot *uint32) *sealanev1.CreateOperationRequest {
-			return &sealanev1.CreateOperationRequest{
-				Parameters: &sealanev1.CreateOperationRequest_CloseLane{
-					CloseLane: &sealanev1.CloseLane{Destination: name, Slot: slot},
-				},
-			}
+			return Request(&sealanev1.CloseLane{Destination: name, Slot: slot})
 		})
 	var yes bool
 	c.Long = closeHelp
@@ -391,12 +381,7 @@ func laneClose(a *cli.App) *cobra.Command {
 func laneReset(a *cli.App) *cobra.Command {
 	return gateCommand(a, "reset", "Reset the circuit breaker, and accept a topic or stream that was recreated",
 		"circuit reset", func(name string, slot *uint32) *sealanev1.CreateOperationRequest {
-			return &sealanev1.CreateOperationRequest{
-				Parameters: &sealanev1.CreateOperationRequest_ResetCircuit{ResetCircuit: &sealanev1.ResetCircuit{
-					Destination: name,
-					Slot:        slot,
-				}},
-			}
+			return Request(&sealanev1.ResetCircuit{Destination: name, Slot: slot})
 		})
 }
 

@@ -26,11 +26,8 @@ func operationCommand(a *cli.App) *cobra.Command {
 func operationCancel(a *cli.App) *cobra.Command {
 	return NewCommand(a, "cancel ID", "Cancel an unfinished operation",
 		"Completed steps are not undone. For example, a node that was being removed stays drained.", []string{"ID"},
-		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
-			req.Parameters = &sealanev1.CreateOperationRequest_CancelOperation{
-				CancelOperation: &sealanev1.CancelOperation{OperationId: args[0]},
-			}
-			return nil
+		func(_ *cobra.Command, args []string) (*sealanev1.CreateOperationRequest, error) {
+			return Request(&sealanev1.CancelOperation{OperationId: args[0]}), nil
 		})
 }
 

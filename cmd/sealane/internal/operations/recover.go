@@ -40,16 +40,15 @@ func recoverCommand(a *cli.App) *cobra.Command {
 	var all bool
 	c := NewCommand(a, "recover DESTINATION --since TIME", "Send what a destination has missed", recoverHelp,
 		[]string{"DESTINATION"},
-		func(cmd *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
+		func(cmd *cobra.Command, args []string) (*sealanev1.CreateOperationRequest, error) {
 			switch {
 			case p.MessageId != "" && (all || p.Since != nil || p.Until != nil):
-				return cli.Usagef("message excludes --since, --until and --all")
+				return nil, cli.Usagef("message excludes --since, --until and --all")
 			case p.MessageId == "" && all == (p.Since != nil):
-				return cli.Usagef("give either --since, for example --since 2h, or --all")
+				return nil, cli.Usagef("give either --since, for example --since 2h, or --all")
 			}
 			p.Destination = strings.Join(args, "")
-			req.Parameters = &sealanev1.CreateOperationRequest_Recover{Recover: &p}
-			return a.RepeatableTimes(cmd, "operation-id")
+			return Request(&p), a.RepeatableTimes(cmd, "operation-id")
 		})
 	c.Args = func(cmd *cobra.Command, args []string) error {
 		if p.AllDestinations || p.AllNamespaces {

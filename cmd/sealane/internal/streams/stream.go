@@ -130,13 +130,12 @@ that is later given the same name starts empty.`
 func streamDelete(a *cli.App) *cobra.Command {
 	var p sealanev1.DeleteStream
 	c := operations.NewCommand(a, "delete NAME", "Remove a stream and its entries", streamDeleteHelp, []string{"NAME"},
-		func(cmd *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
+		func(cmd *cobra.Command, args []string) (*sealanev1.CreateOperationRequest, error) {
 			p.Stream = args[0]
 			if p.Force {
 				warnOfDestinations(a, cmd, p.Stream)
 			}
-			req.Parameters = &sealanev1.CreateOperationRequest_DeleteStream{DeleteStream: &p}
-			return nil
+			return operations.Request(&p), nil
 		})
 	c.Flags().BoolVar(&p.Force, "force", false,
 		"also delete unread entries and its subscriptions, and dead-letter their unsettled messages")

@@ -38,7 +38,7 @@ func streamErase(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			req := &sealanev1.CreateOperationRequest{Parameters: &sealanev1.CreateOperationRequest_Erase{Erase: &p}}
+			req := operations.Request(&p)
 			if cli.AllNamespaces(cmd) {
 				if p.Stream != "" {
 					return cli.Usagef("all-namespaces goes with --attribute or IDs, not with a stream")

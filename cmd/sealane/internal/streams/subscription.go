@@ -224,23 +224,22 @@ func subscriptionSeek(a *cli.App) *cobra.Command {
 	var p sealanev1.Seek
 	c := operations.NewCommand(a, "seek NAME --to PLACE", "Move a subscription back or forward", seekHelp,
 		[]string{"NAME"},
-		func(cmd *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
+		func(cmd *cobra.Command, args []string) (*sealanev1.CreateOperationRequest, error) {
 			if p.To == "" {
-				return cli.Usagef("to is missing: %s", places)
+				return nil, cli.Usagef("to is missing: %s", places)
 			}
 			// A --to of "0" parses as a duration from now, but the user more likely means the beginning of the stream.
 			// It is therefore not converted to a time, and the node refuses it.
 			if d, err := input.Relative(p.To); err == nil && d != 0 {
 				to, _ := a.ParseTime("to", p.To, cli.FromNow) // cannot fail for a duration
 				if err := a.RepeatableTimes(cmd, "operation-id"); err != nil {
-					return err
+					return nil, err
 				}
 				p.To = to.UTC().Format(time.RFC3339Nano)
 			}
 			p.Subscription = args[0]
 			p.To = input.Place(p.To)
-			req.Parameters = &sealanev1.CreateOperationRequest_Seek{Seek: &p}
-			return nil
+			return operations.Request(&p), nil
 		})
 	c.Flags().StringVar(&p.To, "to", "", places+"; required")
 	c.Flags().BoolVar(&p.DryRun, "dry-run", false, "show how far each partition would move, and change nothing")
@@ -254,10 +253,9 @@ read. Its dead letters stay for their retention.`
 func subscriptionDelete(a *cli.App) *cobra.Command {
 	var p sealanev1.DeleteSubscription
 	c := operations.NewCommand(a, "delete NAME", "Remove a subscription", subscriptionDeleteHelp, []string{"NAME"},
-		func(_ *cobra.Command, args []string, req *sealanev1.CreateOperationRequest) error {
+		func(_ *cobra.Command, args []string) (*sealanev1.CreateOperationRequest, error) {
 			p.Subscription = args[0]
-			req.Parameters = &sealanev1.CreateOperationRequest_DeleteSubscription{DeleteSubscription: &p}
-			return nil
+			return operations.Request(&p), nil
 		})
 	c.Flags().BoolVar(&p.Force, "force", false,
 		"accept all that a refusal names; pending messages become dead letters")
