@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -29,17 +28,14 @@ func AllNamespaces(cmd *cobra.Command) bool {
 
 // NamespaceNames returns the names of all namespaces, in order.
 func (a *App) NamespaceNames(ctx context.Context, c *client.Client) (names []string, err error) {
-	page := func(size int32, token string) ([]*sealanev1.Namespace, string, error) {
-		ctx, cancel := context.WithTimeout(ctx, a.Timeout)
-		defer cancel()
-		resp, err := c.Access().ListNamespaces(ctx, &sealanev1.ListNamespacesRequest{PageSize: size, PageToken: token})
-		return resp.GetNamespaces(), resp.GetNextPageToken(), err
+	req := &sealanev1.ListNamespacesRequest{PageSize: MaxPage}
+	for page, err := range a.Pages(ctx, c.Access().ListNamespaces, req) {
+		if err != nil {
+			return nil, err
+		}
+		names = append(names, namesOf(page.GetNamespaces())...)
 	}
-	all, _, err := FetchPages(Paging{Limit: math.MaxInt}, page)
-	for _, n := range all {
-		names = append(names, n.GetName())
-	}
-	return names, err
+	return names, nil
 }
 
 // EachNamespace calls visit for each name until that returns false, and shows the progress. It skips a namespace that

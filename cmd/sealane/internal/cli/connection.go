@@ -83,6 +83,15 @@ func (a *App) Calling(
 	}
 }
 
+// Invoke makes one call within --timeout, for a command whose calls together may take longer.
+func (a *App) Invoke[Request, Response any](
+	ctx context.Context, method func(context.Context, Request, ...grpc.CallOption) (Response, error), req Request,
+) (Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+	defer cancel()
+	return method(ctx, req)
+}
+
 // CheckTimeout validates --timeout.
 func (a *App) CheckTimeout() error {
 	if a.Timeout < time.Millisecond || a.Timeout > maxTimeout {

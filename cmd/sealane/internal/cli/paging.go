@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"iter"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/sealane/sealane/client"
 )
@@ -34,6 +37,23 @@ func (p Paging) Check() error {
 		return Usagef("limit is %d, want 1 to %d", p.Limit, maxLimit)
 	}
 	return nil
+}
+
+// Pages iterates over all pages of a list, and stops after an error. Each call has --timeout. It advances the
+// page_token of req.
+func (a *App) Pages[Request proto.Message, Page interface{ GetNextPageToken() string }](
+	ctx context.Context, list func(context.Context, Request, ...grpc.CallOption) (Page, error), req Request,
+) iter.Seq2[Page, error] {
+	return func(yield func(Page, error) bool) {
+		m := req.ProtoReflect()
+		for {
+			page, err := a.Invoke(ctx, list, req)
+			if !yield(page, err) || err != nil || page.GetNextPageToken() == "" {
+				return
+			}
+			m.Set(m.Descriptor().Fields().ByName("page_token"), protoreflect.ValueOfString(page.GetNextPageToken()))
+		}
+	}
 }
 
 // FetchPages reads pages up to the limit. next is the token of the following page, and is empty after the last.

@@ -61,9 +61,7 @@ func (f *applyFlags) confirmRemovals(a *cli.App, cmd *cobra.Command, all []proto
 	// others remove, so check then tries both halves. The apply reports that refusal.
 	var check func(c *client.Client, some []proto.Message) error
 	check = func(c *client.Client, some []proto.Message) error {
-		ctx, cancel := context.WithTimeout(cmd.Context(), a.Timeout)
-		defer cancel()
-		resp, err := c.Definitions().PreviewApply(ctx, f.previewRequest(cmd, some))
+		resp, err := a.Invoke(cmd.Context(), c.Definitions().PreviewApply, f.previewRequest(cmd, some))
 		for _, d := range resp.GetDefinitions() {
 			removals := removalWarnings(d)
 			a.PrintWarnings(strings.TrimSpace(d.GetKind()+" "+d.GetName()), removals)
@@ -110,11 +108,9 @@ const (
 func (f *applyFlags) findUnchanged(
 	a *cli.App, cmd *cobra.Command, c *client.Client, batch []proto.Message,
 ) map[proto.Message]*sealanev1.DefinitionPreview {
-	ctx, cancel := context.WithTimeout(cmd.Context(), a.Timeout)
-	defer cancel()
 	req := f.previewRequest(cmd, batch)
 	req.FindUnchanged = true
-	resp, err := c.Definitions().PreviewApply(ctx, req)
+	resp, err := a.Invoke(cmd.Context(), c.Definitions().PreviewApply, req)
 	if err != nil || len(resp.GetDefinitions()) != len(batch) {
 		return nil
 	}

@@ -96,8 +96,7 @@ func countUnrelayed(ctx context.Context, a *cli.App, c *client.Client, name stri
 // warnOfExports names a destination whose export would prevent a deletion, even with --force.
 func warnOfExports(ctx context.Context, a *cli.App, c *client.Client, name string) error {
 	req := &sealanev1.ListDestinationsRequest{PageSize: cli.MaxPage}
-	for {
-		page, err := c.Destinations().ListDestinations(ctx, req)
+	for page, err := range a.Pages(ctx, c.Destinations().ListDestinations, req) {
 		if err != nil {
 			return err
 		}
@@ -107,11 +106,8 @@ func warnOfExports(ctx context.Context, a *cli.App, c *client.Client, name strin
 				return nil
 			}
 		}
-		req.PageToken = page.GetNextPageToken()
-		if req.PageToken == "" {
-			return nil
-		}
 	}
+	return nil
 }
 
 func deleteEmpty(ctx context.Context, a *cli.App, c *client.Client, name string) error {

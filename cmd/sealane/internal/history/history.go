@@ -74,10 +74,7 @@ func (q *query) run(a *cli.App, cmd *cobra.Command, columns []column) error {
 func (q *query) readPages(ctx context.Context, a *cli.App, c *client.Client, r *report) error {
 	defer a.StatusLine("")
 	show := a.Progress()
-	for {
-		bounded, cancel := context.WithTimeout(ctx, a.Timeout)
-		page, err := c.Query().ListHistories(bounded, &q.request)
-		cancel()
+	for page, err := range a.Pages(ctx, c.Query().ListHistories, &q.request) {
 		if err != nil {
 			return err
 		}
@@ -87,10 +84,9 @@ func (q *query) readPages(ctx context.Context, a *cli.App, c *client.Client, r *
 		for _, h := range page.GetHistories() {
 			r.add(h)
 		}
-		q.request.PageToken = page.GetNextPageToken()
-		if q.request.PageToken == "" {
-			return nil
+		if page.GetNextPageToken() != "" {
+			show(fmt.Sprintf("%d namespaces read", r.count))
 		}
-		show(fmt.Sprintf("%d namespaces read", r.count))
 	}
+	return nil
 }

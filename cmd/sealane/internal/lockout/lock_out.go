@@ -177,7 +177,7 @@ func (l *lockOut) endAccess(ctx context.Context, c *client.Client, s revocationS
 
 // warnOfRoles warns if the revoked API keys had roles that the new key lacks, and says how to regain them.
 func (l *lockOut) warnOfRoles(ctx context.Context, c *client.Client, done plan) error {
-	caller, err := callerOf(ctx, l.a, c)
+	caller, err := l.a.Invoke(ctx, c.Query().GetCaller, &sealanev1.GetCallerRequest{})
 	if lacking := done.rolesBeyond(caller.GetRoles()); err == nil && len(lacking) > 0 {
 		fmt.Fprintf(l.a.Err, "warning: revoked keys had roles that your new key lacks: %s; on a node's host, "+
 			"`sealane cluster recover-access` makes a key with every role\n", strings.Join(lacking, ", "))

@@ -148,7 +148,7 @@ func (k *newKey) works(ctx context.Context, a *cli.App, target cli.Context) (boo
 		return false, nil
 	}
 	err := a.DialTarget(k.in(target), func(c *client.Client) error {
-		caller, err := callerOf(ctx, a, c)
+		caller, err := a.Invoke(ctx, c.Query().GetCaller, &sealanev1.GetCallerRequest{})
 		if err == nil && caller.GetName() != k.name+"#"+k.ID {
 			return k.usedElsewhere()
 		}
@@ -181,7 +181,7 @@ func (k *newKey) usedElsewhere() error {
 func (k *newKey) create(
 	ctx context.Context, a *cli.App, c *client.Client, callerKey *sealanev1.ApiKey, reason string,
 ) error {
-	caller, err := callerOf(ctx, a, c)
+	caller, err := a.Invoke(ctx, c.Query().GetCaller, &sealanev1.GetCallerRequest{})
 	if err != nil {
 		return err
 	}
@@ -194,9 +194,7 @@ func (k *newKey) create(
 			return cli.Usagef("new-key: %s: %w", k.file, cli.Cause(err))
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
-	defer cancel()
-	_, err = c.Access().CreateApiKey(ctx, &sealanev1.CreateApiKeyRequest{
+	_, err = a.Invoke(ctx, c.Access().CreateApiKey, &sealanev1.CreateApiKeyRequest{
 		Id:        k.ID,
 		Sha256:    k.SHA256,
 		Name:      k.name,
@@ -205,12 +203,6 @@ func (k *newKey) create(
 		Reason:    reason,
 	})
 	return err
-}
-
-func callerOf(ctx context.Context, a *cli.App, c *client.Client) (*sealanev1.GetCallerResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
-	defer cancel()
-	return c.Query().GetCaller(ctx, &sealanev1.GetCallerRequest{})
 }
 
 // replaceInContexts puts the new API key into the saved CLI contexts whose keys are about to be revoked. A failure is

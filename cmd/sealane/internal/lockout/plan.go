@@ -17,19 +17,13 @@ import (
 // listKeys returns every API key of the cluster, and those of the responding node's file of principals.
 func listKeys(ctx context.Context, a *cli.App, c *client.Client) (all []*sealanev1.ApiKey, err error) {
 	request := &sealanev1.ListApiKeysRequest{AllNamespaces: true, PageSize: 1000}
-	for {
-		call, cancel := context.WithTimeout(ctx, a.Timeout)
-		page, err := c.Access().ListApiKeys(call, request)
-		cancel()
+	for page, err := range a.Pages(ctx, c.Access().ListApiKeys, request) {
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, page.GetApiKeys()...)
-		request.PageToken = page.GetNextPageToken()
-		if request.PageToken == "" {
-			return all, nil
-		}
 	}
+	return all, nil
 }
 
 func keyWithID(all []*sealanev1.ApiKey, id string) *sealanev1.ApiKey {
@@ -141,9 +135,8 @@ func (s revocationScope) revokeAll(
 		key.replaceInContexts(a, p.revokes)
 		for _, k := range p.revoke {
 			a.StatusLine(fmt.Sprintf("revoking key %s (%d done)", k.GetId(), len(revoked)))
-			call, cancel := context.WithTimeout(ctx, a.Timeout)
-			resp, err := c.Access().RevokeApiKey(call, &sealanev1.RevokeApiKeyRequest{Id: k.GetId(), Reason: reason})
-			cancel()
+			req := &sealanev1.RevokeApiKeyRequest{Id: k.GetId(), Reason: reason}
+			resp, err := a.Invoke(ctx, c.Access().RevokeApiKey, req)
 			if err != nil {
 				return plan{}, &cli.AboutError{What: "key " + k.GetId(), Err: err}
 			}

@@ -11,9 +11,7 @@ import (
 )
 
 func (l *lockOut) status(ctx context.Context, c *client.Client) (*sealanev1.Cluster, error) {
-	ctx, cancel := context.WithTimeout(ctx, l.a.Timeout)
-	defer cancel()
-	resp, err := c.Cluster().GetCluster(ctx, &sealanev1.GetClusterRequest{})
+	resp, err := l.a.Invoke(ctx, c.Cluster().GetCluster, &sealanev1.GetClusterRequest{})
 	return resp.GetCluster(), err
 }
 
@@ -79,15 +77,14 @@ func (l *lockOut) wasRemovedBefore(ctx context.Context, c *client.Client) (bool,
 	ctx, cancel := context.WithTimeout(ctx, l.a.Timeout)
 	defer cancel()
 	request := &sealanev1.ListOperationsRequest{Kind: "remove_node", State: sealanev1.OperationState_COMPLETED}
-	for {
-		page, err := c.Control().ListOperations(ctx, request)
+	ofNode := func(o *sealanev1.Operation) bool { return o.GetRemoveNode().GetNodeId() == l.node }
+	for page, err := range l.a.Pages(ctx, c.Control().ListOperations, request) {
 		if err != nil {
 			return false, err
 		}
-		ofNode := func(o *sealanev1.Operation) bool { return o.GetRemoveNode().GetNodeId() == l.node }
-		if found := slices.ContainsFunc(page.GetOperations(), ofNode); found || page.GetNextPageToken() == "" {
-			return found, nil
+		if slices.ContainsFunc(page.GetOperations(), ofNode) {
+			return true, nil
 		}
-		request.PageToken = page.GetNextPageToken()
 	}
+	return false, nil
 }

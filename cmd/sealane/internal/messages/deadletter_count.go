@@ -104,15 +104,11 @@ func sumPages(
 	for _, state := range states {
 		req := &sealanev1.CountDeadLettersRequest{Filter: proto.CloneOf(filter), ByCause: byCause}
 		req.Filter.State = state
-		for more := true; more; more = req.PageToken != "" {
-			ctx, cancel := context.WithTimeout(cmd.Context(), a.Timeout)
-			page, err := c.Query().CountDeadLetters(ctx, req)
-			cancel()
+		for page, err := range a.Pages(cmd.Context(), c.Query().CountDeadLetters, req) {
 			if err != nil {
 				return nil, err
 			}
 			sum.add(page)
-			req.PageToken = page.GetNextPageToken()
 			show(fmt.Sprintf("%d dead letters examined", sum.examined))
 		}
 	}

@@ -54,9 +54,7 @@ func (e *erasure) inAllNamespaces(ctx context.Context, c *client.Client, req *se
 	eventIDs, messageIDs := p.GetEventIds(), p.GetMessageIds()
 	owners := map[string]string{}
 	for _, id := range slices.Concat(eventIDs, messageIDs) {
-		call, cancel := context.WithTimeout(ctx, e.a.Timeout)
-		owner, err := c.Platform().FindEvent(call, &sealanev1.FindEventRequest{Id: id})
-		cancel()
+		owner, err := e.a.Invoke(ctx, c.Platform().FindEvent, &sealanev1.FindEventRequest{Id: id})
 		if err != nil {
 			return &cli.AboutError{What: "nothing was erased: " + id, Err: err}
 		}

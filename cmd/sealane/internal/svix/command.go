@@ -60,7 +60,7 @@ func Command(a *cli.App) *cobra.Command {
 			}
 			defer from.http.CloseIdleConnections()
 			return a.Dial(cmd, func(c *client.Client) error {
-				im := &importer{options: o, from: from, to: c, timeout: a.Timeout, report: newReport(a)}
+				im := &importer{options: o, from: from, to: c, a: a, report: newReport(a)}
 				from.waiting = im.report.waiting
 				return runAndReport(cmd, im)
 			})

@@ -24,13 +24,11 @@ type customer struct {
 
 func (c *customer) readDestinations(ctx context.Context) error {
 	req := &sealanev1.ListDestinationsRequest{PageSize: 1000}
-	for more := true; more; more = req.PageToken != "" {
-		page, err := call(ctx, c.importer, c.client.Destinations().ListDestinations, req)
+	for page, err := range c.a.Pages(ctx, c.client.Destinations().ListDestinations, req) {
 		if err != nil {
 			return err
 		}
 		c.before = append(c.before, page.GetDestinations()...)
-		req.PageToken = page.GetNextPageToken()
 	}
 	return nil
 }
@@ -199,14 +197,14 @@ func (c *customer) importedFrom(e *endpoint) *sealanev1.Destination {
 
 func (c *customer) read(ctx context.Context, name string) (*sealanev1.Destination, error) {
 	req := &sealanev1.GetDestinationRequest{Name: name}
-	found, err := call(ctx, c.importer, c.client.Destinations().GetDestination, req)
+	found, err := c.a.Invoke(ctx, c.client.Destinations().GetDestination, req)
 	return found.GetDestination(), err
 }
 
 // apply stores an endpoint. It leaves out the headers that the cluster refuses, such as those that Sealane sets itself.
 func (c *customer) apply(ctx context.Context, req *sealanev1.ApplyDestinationRequest, lost *losses) error {
 	for {
-		applied, err := call(ctx, c.importer, c.client.Destinations().ApplyDestination, req)
+		applied, err := c.a.Invoke(ctx, c.client.Destinations().ApplyDestination, req)
 		*lost = append(*lost, applied.GetWarnings()...)
 		e, refused := client.AsError(err)
 		if !refused || !dropRefusedHeaders(req.Destination.GetHttp(), e.Violations, lost) {
@@ -247,7 +245,7 @@ func (c *customer) markHeaders(ctx context.Context, d *sealanev1.Destination, ex
 	}
 	labels := maps.Clone(d.GetLabels())
 	labels[catalog.CustomerHeadersLabel] = strings.Join(marks, " ")
-	_, err := call(ctx, c.importer, c.client.Destinations().UpdateDestination, &sealanev1.UpdateDestinationRequest{
+	_, err := c.a.Invoke(ctx, c.client.Destinations().UpdateDestination, &sealanev1.UpdateDestinationRequest{
 		Name:        d.GetName(),
 		Destination: &sealanev1.Destination{Labels: labels},
 		UpdateMask:  []string{"labels"},

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
@@ -14,31 +13,23 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
 // importer copies one account. It keeps no state of its own: it asks the cluster what exists, so an import that was
 // interrupted at any point is finished by the next.
 type importer struct {
 	options
-	from    *account
-	to      *client.Client
-	timeout time.Duration // of one call to the cluster
-	report  *report
+	from   *account
+	to     *client.Client
+	a      *cli.App
+	report *report
 
 	typeNames []string
 	httpsOnly *bool // of the platform
 	// The namespaces that imports have made, and those that this one is making. A uid can change in Svix, so an
 	// application is known by its ID.
 	namespaceOfApp, appOfNamespace map[string]string
-}
-
-// call makes one call to the cluster, within the timeout.
-func call[Request, Response, Option any](
-	ctx context.Context, im *importer, method func(context.Context, Request, ...Option) (Response, error), req Request,
-) (Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, im.timeout)
-	defer cancel()
-	return method(ctx, req)
 }
 
 func hasCode(err error, wanted ...codes.Code) bool {
@@ -91,8 +82,7 @@ func (im *importer) findImported(ctx context.Context) error {
 	im.namespaceOfApp = map[string]string{}
 	im.appOfNamespace = map[string]string{}
 	req := &sealanev1.ListNamespacesRequest{Label: []string{idLabel}, PageSize: 1000}
-	for more := true; more; more = req.PageToken != "" {
-		page, err := call(ctx, im, im.to.Access().ListNamespaces, req)
+	for page, err := range im.a.Pages(ctx, im.to.Access().ListNamespaces, req) {
 		if err != nil {
 			return err
 		}
@@ -100,7 +90,6 @@ func (im *importer) findImported(ctx context.Context) error {
 			im.namespaceOfApp[n.GetLabels()[idLabel]] = n.GetName()
 			im.appOfNamespace[n.GetName()] = n.GetLabels()[idLabel]
 		}
-		req.PageToken = page.GetNextPageToken()
 	}
 	return nil
 }
@@ -122,7 +111,7 @@ func (im *importer) claimName(app *application, create *sealanev1.CreateNamespac
 // moveEventTypes adds the event types that the platform's catalog lacks. It also gives the platform the defaults that
 // it does not have yet, so that later customers and endpoints are like the imported ones.
 func (im *importer) moveEventTypes(ctx context.Context) error {
-	found, err := call(ctx, im, im.to.Platform().GetPlatform, &sealanev1.GetPlatformRequest{})
+	found, err := im.a.Invoke(ctx, im.to.Platform().GetPlatform, &sealanev1.GetPlatformRequest{})
 	if err != nil && !hasCode(err, codes.NotFound) {
 		return err
 	}
@@ -146,7 +135,7 @@ func (im *importer) moveEventTypes(ctx context.Context) error {
 	if im.dryRun || proto.Equal(next, before) {
 		return nil
 	}
-	_, err = call(ctx, im, im.to.Platform().ApplyPlatform,
+	_, err = im.a.Invoke(ctx, im.to.Platform().ApplyPlatform,
 		&sealanev1.ApplyPlatformRequest{Platform: next, IfVersion: &before.Version})
 	return err
 }
@@ -222,7 +211,7 @@ var errNameTaken = errors.New("its name is taken")
 func (im *importer) ensureNamespace(
 	ctx context.Context, app *application, create *sealanev1.CreateNamespaceRequest,
 ) (outcome, error) {
-	found, err := call(ctx, im, im.to.Access().GetNamespace, &sealanev1.GetNamespaceRequest{Name: create.GetName()})
+	found, err := im.a.Invoke(ctx, im.to.Access().GetNamespace, &sealanev1.GetNamespaceRequest{Name: create.GetName()})
 	result := present
 	switch owner := found.GetNamespace().GetLabels()[idLabel]; {
 	case hasCode(err, codes.NotFound):
@@ -239,6 +228,6 @@ func (im *importer) ensureNamespace(
 		return result, nil
 	}
 	// A cancelled write may still take effect, so an aborted import waits for the answer, and counts the application.
-	_, err = call(context.WithoutCancel(ctx), im, im.to.Access().CreateNamespace, create)
+	_, err = im.a.Invoke(context.WithoutCancel(ctx), im.to.Access().CreateNamespace, create)
 	return result, err
 }

@@ -50,7 +50,7 @@ func TestAbortedImportCountsWhatItHasMoved(t *testing.T) {
 	defer c.Close()
 
 	from := &account{http: &http.Client{Transport: &script{`200 {"data": [], "done": true}`}}}
-	im := &importer{from: from, to: c, timeout: time.Minute, report: newReport(&cli.App{Err: io.Discard})}
+	im := &importer{from: from, to: c, a: &cli.App{Timeout: time.Minute}, report: newReport(&cli.App{Err: io.Discard})}
 	err = im.moveApplication(ctx, &application{ID: "acme"}, &sealanev1.CreateNamespaceRequest{Name: "acme"}, nil)
 	if got := im.report.counts[applications].Moved; got != 1 {
 		t.Errorf("%d applications count as moved, want 1; the error is %v", got, err)
@@ -92,7 +92,7 @@ func TestEndpointWithATransformationIsPaused(t *testing.T) {
 		`200 {"enabled": true}`: true, "403": true, `200 {"enabled": false}`: false, "404": false,
 	} {
 		answers := &script{`200 {"key": "whsec_YQ=="}`, `200 {"headers": {}}`, transformation, "404"}
-		im := &importer{from: &account{http: &http.Client{Transport: answers}}, timeout: time.Minute}
+		im := &importer{from: &account{http: &http.Client{Transport: answers}}, a: &cli.App{Timeout: time.Minute}}
 		acme := &customer{importer: im, app: &application{ID: "acme"}, client: c}
 		var lost losses
 		if _, err := acme.ensureEndpoint(t.Context(), &endpoint{ID: "ep_1", URL: "https://a.test"}, &lost); err != nil {
