@@ -7,7 +7,6 @@ package history
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -36,13 +35,7 @@ func (q *query) register(a *cli.App, c *cobra.Command, unit, usual string) {
 	cli.OfferCSV(c)
 }
 
-func (q *query) parse(a *cli.App, cmd *cobra.Command) (err error) {
-	// An empty value is probably an unset shell variable, and would select the wrong periods or namespaces.
-	for _, name := range []string{"since", "until", "name-prefix"} {
-		if cmd.Flags().Changed(name) && strings.TrimSpace(cmd.Flag(name).Value.String()) == "" {
-			return cli.Usagef("%s is empty; give a value, or leave the flag out", name)
-		}
-	}
+func (q *query) parse(a *cli.App) (err error) {
 	if q.bom && a.Output != cli.OutputCSV {
 		return cli.Usagef("bom needs --output csv")
 	}
@@ -56,7 +49,7 @@ func (q *query) parse(a *cli.App, cmd *cobra.Command) (err error) {
 
 // run reads all pages, and then prints them with the columns.
 func (q *query) run(a *cli.App, cmd *cobra.Command, columns []column) error {
-	if err := q.parse(a, cmd); err != nil {
+	if err := q.parse(a); err != nil {
 		return err
 	}
 	return a.Dial(cmd, func(c *client.Client) error {

@@ -23,9 +23,6 @@ func HoursCommand(a *cli.App) *cobra.Command {
 		Use: "history NAME", Short: "Show a destination's outcomes and response times by the hour", Long: hoursHelp,
 		Args: cli.Args("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if args[0] == "" { // the node would answer with the namespace's usage
-				return cli.Usagef("NAME is empty")
-			}
 			q.request.Destination = args[0]
 			return q.run(a, cmd, hourColumns())
 		},
