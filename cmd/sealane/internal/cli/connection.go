@@ -36,6 +36,12 @@ func (a *App) ClientFlags(commands ...*cobra.Command) {
 	}
 }
 
+// ClientGroup is Group for commands that all take ClientFlags.
+func (a *App) ClientGroup(use, short string, commands ...*cobra.Command) *cobra.Command {
+	a.ClientFlags(commands...)
+	return Group(use, short, commands...)
+}
+
 // ConnectionFlags is ClientFlags without --namespace, for a command that names namespaces in its own way.
 func (a *App) ConnectionFlags(commands ...*cobra.Command) {
 	for _, c := range commands {

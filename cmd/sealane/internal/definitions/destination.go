@@ -14,13 +14,10 @@ import (
 )
 
 func destinationCommand(a *cli.App) *cobra.Command {
-	commands := []*cobra.Command{
+	return a.ClientGroup("destination", "Manage destinations, the targets that messages are delivered to",
 		destinationApply(a), destinationUpdate(a), destinationList(a), destinationGet(a), destinationStatus(a),
 		destinationDelete(a), destinationRepin(a), destinationSwitch(a, true), destinationSwitch(a, false),
-		history.HoursCommand(a),
-	}
-	a.ClientFlags(commands...)
-	return cli.Group("destination", "Manage destinations, the targets that messages are delivered to", commands...)
+		history.HoursCommand(a))
 }
 
 const applyHelp = `Registers the destinations of a YAML file, one per document. A changed definition makes a new version,

@@ -19,9 +19,7 @@ else. Whoever has it can act as the customer until it expires or your key is rev
   sealane portal link --namespace acme --ttl 30m`
 
 func portalCommand(a *cli.App) *cobra.Command {
-	link := portalLink(a)
-	a.ClientFlags(link)
-	return cli.Group("portal", "Let customers manage their own endpoints", link)
+	return a.ClientGroup("portal", "Let customers manage their own endpoints", portalLink(a))
 }
 
 func portalLink(a *cli.App) *cobra.Command {

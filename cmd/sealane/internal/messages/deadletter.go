@@ -15,10 +15,9 @@ import (
 )
 
 func deadLetterCommand(a *cli.App) *cobra.Command {
-	commands := []*cobra.Command{deadLetterList(a), deadLetterCount(a), deadLetterGet(a), deadLetterReplay(a),
-		deadLetterPurge(a), deadLetterAbandon(a)}
-	a.ClientFlags(commands...)
-	c := cli.Group("deadletter", "Inspect, replay and purge messages that failed permanently", commands...)
+	c := a.ClientGroup("deadletter", "Inspect, replay and purge messages that failed permanently",
+		deadLetterList(a), deadLetterCount(a), deadLetterGet(a), deadLetterReplay(a),
+		deadLetterPurge(a), deadLetterAbandon(a))
 	c.Aliases = []string{"dlq"}
 	return c
 }

@@ -16,12 +16,9 @@ import (
 )
 
 func messageCommand(a *cli.App) *cobra.Command {
-	commands := []*cobra.Command{
+	return a.ClientGroup("message", "Submit, inspect, cancel and reschedule messages",
 		messageSubmit(a), messageGet(a), messageList(a), messageCancel(a), messageReschedule(a), messageWatch(a),
-		messagePreflight(a),
-	}
-	a.ClientFlags(commands...)
-	return cli.Group("message", "Submit, inspect, cancel and reschedule messages", commands...)
+		messagePreflight(a))
 }
 
 func messageGet(a *cli.App) *cobra.Command {

@@ -18,9 +18,8 @@ import (
 )
 
 func uncertainCommand(a *cli.App) *cobra.Command {
-	list, resolve := uncertainList(a), uncertainResolve(a)
-	a.ClientFlags(list, resolve)
-	return cli.Group("uncertain", "List and resolve delivery attempts whose outcome is unknown", list, resolve)
+	return a.ClientGroup("uncertain", "List and resolve delivery attempts whose outcome is unknown",
+		uncertainList(a), uncertainResolve(a))
 }
 
 func uncertainList(a *cli.App) *cobra.Command {

@@ -19,9 +19,8 @@ import (
 )
 
 func laneCommand(a *cli.App) *cobra.Command {
-	commands := []*cobra.Command{laneList(a), laneGet(a), lanePause(a), laneResume(a), laneClose(a), laneReset(a)}
-	a.ClientFlags(commands...)
-	c := cli.Group("lane", "Inspect and control lanes, the delivery queues of destinations", commands...)
+	c := a.ClientGroup("lane", "Inspect and control lanes, the delivery queues of destinations",
+		laneList(a), laneGet(a), lanePause(a), laneResume(a), laneClose(a), laneReset(a))
 	c.Long = c.Short + ".\n\nA consumer group is named STREAM:SUBSCRIPTION here, and has one slot for each partition."
 	return c
 }

@@ -16,11 +16,8 @@ import (
 )
 
 func operationCommand(a *cli.App) *cobra.Command {
-	commands := []*cobra.Command{
-		operationList(a), operationGet(a), operationWatch(a), operationConfirm(a), operationCancel(a),
-	}
-	a.ClientFlags(commands...)
-	return cli.Group("operation", "Inspect and cancel control operations", commands...)
+	return a.ClientGroup("operation", "Inspect and cancel control operations",
+		operationList(a), operationGet(a), operationWatch(a), operationConfirm(a), operationCancel(a))
 }
 
 func operationCancel(a *cli.App) *cobra.Command {

@@ -20,12 +20,9 @@ import (
 )
 
 func streamCommand(a *cli.App) *cobra.Command {
-	commands := []*cobra.Command{
+	return a.ClientGroup("stream", "Manage streams, the append-only logs that subscriptions read",
 		streamApply(a), streamList(a), streamGet(a), streamPublish(a), streamRead(a), streamEntry(a), streamErase(a),
-		definitions.StreamUpdate(a), streamDelete(a),
-	}
-	a.ClientFlags(commands...)
-	return cli.Group("stream", "Manage streams, the append-only logs that subscriptions read", commands...)
+		definitions.StreamUpdate(a), streamDelete(a))
 }
 
 const streamApplyHelp = `Creates a stream or replaces its definition: an option that is left out goes back to its

@@ -20,13 +20,9 @@ import (
 )
 
 func subscriptionCommand(a *cli.App) *cobra.Command {
-	commands := []*cobra.Command{
+	return a.ClientGroup("subscription", "Manage subscriptions: consumer groups, projections and push to destinations",
 		subscriptionApply(a), subscriptionList(a), subscriptionGet(a), subscriptionStatus(a), subscriptionProfiles(a),
-		subscriptionConsume(a), subscriptionSeek(a), subscriptionDelete(a),
-	}
-	a.ClientFlags(commands...)
-	return cli.Group("subscription", "Manage subscriptions: consumer groups, projections and push to destinations",
-		commands...)
+		subscriptionConsume(a), subscriptionSeek(a), subscriptionDelete(a))
 }
 
 const subscriptionApplyHelp = `Creates a subscription or replaces its definition. An option that is left out comes from the profile, then from the
