@@ -6,6 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -25,16 +27,22 @@ func (r *ReadFlags) Register(c *cobra.Command) {
 	DurationVar(c.Flags(), &r.Wait, "wait", 5*time.Second, "how long to wait for the position, up to 60s")
 }
 
-func (r ReadFlags) Level() (sealanev1.Consistency_Value, error) {
-	return EnumFlag[sealanev1.Consistency_Value]("consistency", r.consistency, "local, position or linearizable")
-}
-
-// Positions returns --position as the list that list requests take.
-func (r ReadFlags) Positions() []string {
-	if r.Position == "" {
-		return nil
+// Fill writes the flags into a request's fields consistency, wait, and position or, for a list, positions.
+func (r ReadFlags) Fill(req proto.Message) error {
+	level, err := EnumFlag[sealanev1.Consistency_Value]("consistency", r.consistency, "local, position or linearizable")
+	if err != nil {
+		return err
 	}
-	return []string{r.Position}
+	m := req.ProtoReflect()
+	fields := m.Descriptor().Fields()
+	m.Set(fields.ByName("consistency"), protoreflect.ValueOfEnum(level.Number()))
+	m.Set(fields.ByName("wait"), protoreflect.ValueOfMessage(durationpb.New(r.Wait).ProtoReflect()))
+	if single := fields.ByName("position"); single != nil {
+		m.Set(single, protoreflect.ValueOfString(r.Position))
+	} else if r.Position != "" {
+		m.Mutable(fields.ByName("positions")).List().Append(protoreflect.ValueOfString(r.Position))
+	}
+	return nil
 }
 
 // CheckReads turns a read that did not reach its position into an error.

@@ -9,7 +9,6 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
@@ -35,15 +34,13 @@ func (q *query) register(a *cli.App, c *cobra.Command, unit, usual string) {
 	cli.OfferCSV(c)
 }
 
-func (q *query) parse(a *cli.App) (err error) {
+func (q *query) parse(a *cli.App) error {
 	if q.bom && a.Output != cli.OutputCSV {
 		return cli.Usagef("bom needs --output csv")
 	}
-	if q.request.Consistency, err = q.reads.Level(); err != nil {
+	if err := q.reads.Fill(&q.request); err != nil {
 		return err
 	}
-	q.request.Positions = q.reads.Positions()
-	q.request.Wait = durationpb.New(q.reads.Wait)
 	return a.CheckTimeout()
 }
 

@@ -7,7 +7,6 @@ import (
 	"io"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
@@ -45,15 +44,12 @@ func deadLetterGet(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "get MESSAGE_ID", Short: "Show a dead letter with its attempts", Args: cli.Args("MESSAGE_ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			level, err := r.Level()
-			if err != nil {
+			req := &sealanev1.GetDeadLetterRequest{MessageId: args[0], Generation: generation}
+			if err := r.Fill(req); err != nil {
 				return err
 			}
 			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-				resp, err := c.Query().GetDeadLetter(ctx, &sealanev1.GetDeadLetterRequest{
-					MessageId: args[0], Generation: generation, Consistency: level, Position: r.Position,
-					Wait: durationpb.New(r.Wait),
-				})
+				resp, err := c.Query().GetDeadLetter(ctx, req)
 				show := func(w io.Writer, d *sealanev1.DeadLetter) { printDeadLetter(w, d, a.Verbose) }
 				return cli.PrintRead(a, &r, resp.GetDeadLetter(), resp.GetRead(), err, show)
 			})

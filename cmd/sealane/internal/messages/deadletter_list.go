@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
@@ -53,10 +52,7 @@ func deadLetterList(a *cli.App) *cobra.Command {
 		}
 		req = operations.ListingOf(filter)
 		req.Unreplayed = unreplayed
-		req.Positions = r.Positions()
-		req.Wait = durationpb.New(r.Wait)
-		req.Consistency, err = r.Level()
-		return err
+		return r.Fill(req)
 	}
 	r.Register(c)
 	d.flags(a, c)

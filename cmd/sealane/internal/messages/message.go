@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
@@ -32,15 +31,12 @@ func messageGet(a *cli.App) *cobra.Command {
 			"ID is a message ID, or the webhook-id that a receiver saw. Every command accepts either.\n" +
 			"For one that begins with evt_, `sealane trace` finds the messages.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			level, err := r.Level()
-			if err != nil {
+			req := &sealanev1.GetMessageRequest{Id: args[0], IncludePayload: payload != ""}
+			if err := r.Fill(req); err != nil {
 				return err
 			}
 			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-				resp, err := c.Query().GetMessage(ctx, &sealanev1.GetMessageRequest{
-					Id: args[0], IncludePayload: payload != "", Consistency: level, Position: r.Position,
-					Wait: durationpb.New(r.Wait),
-				})
+				resp, err := c.Query().GetMessage(ctx, req)
 				if err = cmp.Or(err, cli.CheckReads(r.Position, resp.GetRead())); err != nil {
 					return err
 				}

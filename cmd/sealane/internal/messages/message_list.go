@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
@@ -61,12 +60,10 @@ func messageList(a *cli.App) *cobra.Command {
 func completeListing(
 	req *sealanev1.ListMessagesRequest, state string, accepted cli.Period, r cli.ReadFlags,
 ) (err error) {
-	req.Positions = r.Positions()
-	req.Wait = durationpb.New(r.Wait)
 	if req.State, err = stateFlag(state); err != nil {
 		return err
 	}
-	if req.Consistency, err = r.Level(); err != nil {
+	if err := r.Fill(req); err != nil {
 		return err
 	}
 	req.AcceptedAfter, req.AcceptedBefore, err = accepted.Bounds("accepted")

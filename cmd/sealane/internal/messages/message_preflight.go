@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
@@ -31,8 +30,8 @@ func messagePreflight(a *cli.App) *cobra.Command {
 		Use: "preflight ID --action ACTION", Short: "Show what an action on a message would do", Long: preflightHelp,
 		Args: cli.Args("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var err error
-			if req.Consistency, err = r.Level(); err != nil {
+			err := r.Fill(req)
+			if err != nil {
 				return err
 			}
 			words := "cancel, reschedule, replay, resolve-delivered, resolve-not-delivered, resolve-retry, " +
@@ -46,8 +45,6 @@ func messagePreflight(a *cli.App) *cobra.Command {
 				return err
 			}
 			req.Id = args[0]
-			req.Position = r.Position
-			req.Wait = durationpb.New(r.Wait)
 			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
 				resp, err := c.Control().Preflight(ctx, req)
 				show := func(w io.Writer, p *sealanev1.PreflightResponse) { printPreflight(a, w, req, p) }

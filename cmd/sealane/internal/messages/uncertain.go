@@ -51,14 +51,11 @@ func uncertainList(a *cli.App) *cobra.Command {
 			"--message ID shows one message in full detail,\nand what each verdict would do. " +
 			"JSON has a row for each unknown attempt.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			level, err := r.Level()
-			if err = cmp.Or(err, p.Check()); err != nil {
+			err := cmp.Or(r.Fill(req), p.Check())
+			if err != nil {
 				return err
 			}
-			req.Consistency = level
 			req.ByMessage = req.MessageId == "" && !a.JSON()
-			req.Positions = r.Positions()
-			req.Wait = durationpb.New(r.Wait)
 			if age > 0 {
 				req.MinAge = durationpb.New(age)
 			}

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
@@ -108,15 +107,11 @@ func laneGet(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use: "get DESTINATION", Short: "Show a lane's state, and why it is not sending", Args: cli.Args("DESTINATION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			level, err := r.Level()
-			if err != nil {
+			req := &sealanev1.GetLaneRequest{Destination: args[0], Slot: slot}
+			if err := r.Fill(req); err != nil {
 				return err
 			}
 			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-				req := &sealanev1.GetLaneRequest{
-					Destination: args[0], Slot: slot, Consistency: level, Position: r.Position,
-					Wait: durationpb.New(r.Wait),
-				}
 				resp, err := getLane(ctx, c, req)
 				args[0] = req.GetDestination()
 				show := func(_ io.Writer, l *sealanev1.Lane) { printLane(a, l) }
