@@ -91,7 +91,9 @@ var rules = []rule{
 	{path: "client/internal/examplenode", may: []string{"client/clienttest", "internal/bug", "test/support/testbuild"}},
 	{path: "internal/outboxrelay", may: []string{api, wait, "client", "internal/algorithm/backoff", "internal/catalog", "outbox"}},
 	{path: "internal/program/sink", may: []string{"internal/input"}},
-	{path: "internal/program/demo", may: []string{api, "client", "internal/base/secret", "internal/phrase/failure", "internal/program/sink"}},
+	{path: "internal/program/demo", may: []string{
+		api, wait, "client", "internal/base/secret", "internal/phrase/failure", "internal/program/sink",
+	}},
 	{path: "internal/program/sdkgen", may: []string{
 		api, "internal/base/apierr", "internal/gen/openapi", "internal/contract/idempotent", "internal/phrase/failure",
 	}},

@@ -40,13 +40,8 @@ func writeHealth(w http.ResponseWriter, caller *access.Caller, reasons []string)
 			answer.Reasons = nil
 		}
 	}
-	body, err := json.Marshal(answer)
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusInternalServerError)
-		return
-	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(code)
-	_, _ = w.Write(append(body, '\n')) // the prober may be gone
+	_ = json.NewEncoder(w).Encode(answer) // the prober may be gone
 }

@@ -14,6 +14,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/base/wait"
 )
 
 // ErrAudit means that the receiver's record and the ledger disagree. The audit's table shows where, and the data
@@ -224,8 +225,6 @@ func (d *demo) await(
 func (d *demo) until(ctx context.Context, ask func(context.Context) (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, stepBound)
 	defer cancel()
-	tick := time.NewTicker(pollEvery)
-	defer tick.Stop()
 	for {
 		yes, err := ask(ctx)
 		if e, ok := client.AsError(err); ok && (e.Code == codes.Unavailable || e.Code == codes.DeadlineExceeded) {
@@ -239,10 +238,8 @@ func (d *demo) until(ctx context.Context, ask func(context.Context) (bool, error
 				return err
 			}
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return fmt.Errorf("not within %s: %w", stepBound, ctx.Err())
+		if err := wait.Pause(ctx, pollEvery); err != nil {
+			return fmt.Errorf("not within %s: %w", stepBound, err)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
+	"github.com/sealane/sealane/internal/base/wait"
 )
 
 const (
@@ -128,12 +129,7 @@ func (s *shop) order(ctx context.Context, n int) {
 
 // analyze consumes the analytics subscription for only a few seconds each minute, so that the subscription shows lag.
 func (s *shop) analyze(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(time.Minute):
-		}
+	for wait.Idle(ctx, nil, time.Minute) {
 		working, stop := context.WithTimeout(ctx, 5*time.Second)
 		_ = s.client.Consume(working, analytics, func(context.Context, *client.Delivery) error { return nil })
 		stop()

@@ -80,7 +80,7 @@ func howToCall(a *cli.App, dir, http string) {
 
 // MakeDevCerts writes development certificates, principals and keys to a new or empty directory.
 func MakeDevCerts(dir string, hosts []string) error {
-	if entries, err := os.ReadDir(dir); err == nil && len(entries) > 0 {
+	if hasData(dir) {
 		return cli.Usagef("%s is not empty: name a new directory, nothing is overwritten", dir)
 	}
 	contents, err := devCertificates(append([]string{"localhost", "127.0.0.1", "::1"}, hosts...))
@@ -168,10 +168,4 @@ func UseDevCerts(cfg *server.Config, dir string) {
 	cfg.TLSKey = in(devNode + ".key")
 	cfg.TLSCA = in(devCA)
 	cfg.AuthConfig = in(devPrincipals)
-}
-
-// isSecured reports whether MakeDevCerts has already filled a directory.
-func isSecured(dir string) bool {
-	entries, err := os.ReadDir(dir)
-	return err == nil && slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == devPrincipals })
 }

@@ -47,7 +47,7 @@ func devCommand(a *cli.App) *cobra.Command {
 				cfg.Shards = config.DevShards
 			}
 			if dir != "" {
-				if !isSecured(dir) {
+				if !exists(filepath.Join(dir, devPrincipals)) {
 					if err := MakeDevCerts(dir, nil); err != nil {
 						return err
 					}
