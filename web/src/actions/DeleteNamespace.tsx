@@ -4,8 +4,8 @@ import type { Namespace } from "../api/schema";
 import { duration } from "../lib/format";
 import { link } from "../lib/router";
 import { CheckField } from "../ui/controls";
-import { closeDialog, Dialog } from "../ui/Dialog";
-import { Form, type IdFor } from "../ui/Form";
+import { closeDialog } from "../ui/Dialog";
+import { FormDialog, type IdFor } from "../ui/Form";
 import { ReasonField } from "./OperationDialog";
 
 export function DeleteNamespaceDialog({ customer: { name, suspended, deletion_grace } }: { customer: Namespace }) {
@@ -21,16 +21,14 @@ export function DeleteNamespaceDialog({ customer: { name, suspended, deletion_gr
     if (!created.delete_namespace?.grace) location.assign(`./${link(["namespaces"])}`);
   }
   return (
-    <Dialog title={`Delete: ${name}`}>
-      <Form label={now ? "Delete for good" : "Delete"} danger submit={submit} cancel={closeDialog}>
-        <p>
-          {now
-            ? "Its keys, endpoints, events and waiting messages are removed, and cannot be restored. Its usage stays."
-            : `Its keys and links stop, and nothing is sent. Unless it is empty, it can be restored for ${duration(deletion_grace)}.`}
-        </p>
-        {hasGrace && <CheckField label="Skip the grace period" value={atOnce} onValue={setAtOnce} />}
-        <ReasonField focused value={reason} onValue={setReason} />
-      </Form>
-    </Dialog>
+    <FormDialog title={`Delete: ${name}`} label={now ? "Delete for good" : "Delete"} danger submit={submit}>
+      <p>
+        {now
+          ? "Its keys, endpoints, events and waiting messages are removed, and cannot be restored. Its usage stays."
+          : `Its keys and links stop, and nothing is sent. Unless it is empty, it can be restored for ${duration(deletion_grace)}.`}
+      </p>
+      {hasGrace && <CheckField label="Skip the grace period" value={atOnce} onValue={setAtOnce} />}
+      <ReasonField focused value={reason} onValue={setReason} />
+    </FormDialog>
   );
 }

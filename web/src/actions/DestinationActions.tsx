@@ -6,8 +6,8 @@ import { plural, sum } from "../lib/format";
 import { link, navigate } from "../lib/router";
 import { useRights } from "../shell/session";
 import { type Action, Actions } from "../ui/Actions";
-import { closeDialog, Dialog, openDialog } from "../ui/Dialog";
-import { Form, type IdFor } from "../ui/Form";
+import { openDialog } from "../ui/Dialog";
+import { FormDialog, type IdFor } from "../ui/Form";
 import { Notice } from "../ui/states";
 import { cancelAction } from "./Cancel";
 import { hasStop, useLaneActions } from "./laneActions";
@@ -109,17 +109,15 @@ function DeleteDialog({ name, pending }: Props & { pending?: number }) {
     if (operation) openDialog(<ProgressDialog title={title} created={operation} />);
   }
   return (
-    <Dialog title={title}>
-      <Form label="Delete" danger submit={submit} cancel={closeDialog}>
-        {pending === undefined && <Notice tone="warn">Its pending messages could not be counted.</Notice>}
-        {!!pending && <Notice tone="warn">It has {plural(pending, "pending message")}.</Notice>}
-        {held > 0 && <Notice tone="warn">It will also miss {plural(held, "queued event")}.</Notice>}
-        <p>
-          Nothing more is sent, and pending messages become dead letters, also any that arrive before you confirm. Its
-          history stays until its retention ends.
-        </p>
-        <ReasonField focused value={reason} onValue={setReason} />
-      </Form>
-    </Dialog>
+    <FormDialog title={title} label="Delete" danger submit={submit}>
+      {pending === undefined && <Notice tone="warn">Its pending messages could not be counted.</Notice>}
+      {!!pending && <Notice tone="warn">It has {plural(pending, "pending message")}.</Notice>}
+      {held > 0 && <Notice tone="warn">It will also miss {plural(held, "queued event")}.</Notice>}
+      <p>
+        Nothing more is sent, and pending messages become dead letters, also any that arrive before you confirm. Its
+        history stays until its retention ends.
+      </p>
+      <ReasonField focused value={reason} onValue={setReason} />
+    </FormDialog>
   );
 }

@@ -8,7 +8,7 @@ import { link } from "../lib/router";
 import type { Action } from "../ui/Actions";
 import { Button, TextField } from "../ui/controls";
 import { closeDialog, Dialog, openDialog } from "../ui/Dialog";
-import { Form, type IdFor } from "../ui/Form";
+import { FormDialog, type IdFor } from "../ui/Form";
 import { Notice } from "../ui/states";
 import { prose } from "../ui/values";
 import { Progress } from "./Progress";
@@ -37,12 +37,10 @@ export function OperationDialog({ title, order, onCreated, children, ...form }: 
     openDialog(<ProgressDialog title={title} created={created} />);
   }
   return (
-    <Dialog title={title}>
-      <Form {...form} submit={submit} cancel={closeDialog}>
-        {children}
-        <ReasonField focused value={reason} onValue={setReason} />
-      </Form>
-    </Dialog>
+    <FormDialog title={title} {...form} submit={submit}>
+      {children}
+      <ReasonField focused value={reason} onValue={setReason} />
+    </FormDialog>
   );
 }
 

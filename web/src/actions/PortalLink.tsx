@@ -3,7 +3,7 @@ import { api, request } from "../api/client";
 import type { CreatePortalLinkResponse } from "../api/schema";
 import { Button, SelectField, TextField } from "../ui/controls";
 import { closeDialog, Dialog, openDialog } from "../ui/Dialog";
-import { Form } from "../ui/Form";
+import { FormDialog } from "../ui/Form";
 import { Notice } from "../ui/states";
 import { Copyable, prose, Time } from "../ui/values";
 
@@ -19,20 +19,18 @@ export function PortalLinkDialog() {
     openDialog(<CreatedDialog {...created} />);
   }
   return (
-    <Dialog title="Create a portal link">
-      <Form label="Create" submit={submit} cancel={closeDialog}>
-        <TextField
-          label="User"
-          name="user"
-          hint="Optional. Who gets the link, such as their ID in your application. The audit log names them beside you."
-          focused
-          maxBytes={100}
-          value={user}
-          onValue={setUser}
-        />
-        <SelectField label="Valid for" options={lifetimes} value={ttl} onValue={setTtl} />
-      </Form>
-    </Dialog>
+    <FormDialog title="Create a portal link" label="Create" submit={submit}>
+      <TextField
+        label="User"
+        name="user"
+        hint="Optional. Who gets the link, such as their ID in your application. The audit log names them beside you."
+        focused
+        maxBytes={100}
+        value={user}
+        onValue={setUser}
+      />
+      <SelectField label="Valid for" options={lifetimes} value={ttl} onValue={setTtl} />
+    </FormDialog>
   );
 }
 

@@ -3,8 +3,8 @@ import { api, request } from "../api/client";
 import type { Message } from "../api/schema";
 import { localTime, zoneName } from "../lib/format";
 import { TextField } from "../ui/controls";
-import { closeDialog, Dialog } from "../ui/Dialog";
-import { Form, type IdFor } from "../ui/Form";
+import { closeDialog } from "../ui/Dialog";
+import { FormDialog, type IdFor } from "../ui/Form";
 import { ReasonField } from "./OperationDialog";
 
 async function change({ id }: Message, verb: string, body: object) {
@@ -25,27 +25,25 @@ export function RescheduleDialog({ message }: { message: Message }) {
   const unchanged = times.deliver_at === deliver_at && times.expire_at === expire_at;
   const submit = (idFor: IdFor) => change(message, "reschedule", { ...times, request_id: idFor(times) });
   return (
-    <Dialog title="Reschedule this message">
-      <Form label="Reschedule" disabled={unchanged} submit={submit} cancel={closeDialog}>
-        <TextField
-          label="Deliver at"
-          name="deliver_at"
-          type="datetime-local"
-          required
-          value={deliver}
-          onValue={setDeliver}
-        />
-        <TextField
-          label="Expire at"
-          name="expire_at"
-          type="datetime-local"
-          required={!!expire_at}
-          value={expire}
-          onValue={setExpire}
-        />
-        <small>Times are in {zoneName()}. An expiry time can be changed, but not removed.</small>
-      </Form>
-    </Dialog>
+    <FormDialog title="Reschedule this message" label="Reschedule" disabled={unchanged} submit={submit}>
+      <TextField
+        label="Deliver at"
+        name="deliver_at"
+        type="datetime-local"
+        required
+        value={deliver}
+        onValue={setDeliver}
+      />
+      <TextField
+        label="Expire at"
+        name="expire_at"
+        type="datetime-local"
+        required={!!expire_at}
+        value={expire}
+        onValue={setExpire}
+      />
+      <small>Times are in {zoneName()}. An expiry time can be changed, but not removed.</small>
+    </FormDialog>
   );
 }
 
@@ -53,11 +51,9 @@ export function CancelMessageDialog({ message }: { message: Message }) {
   const [reason, setReason] = useState("");
   const submit = () => change(message, "cancel", { reason });
   return (
-    <Dialog title="Cancel this message">
-      <Form label="Cancel it" dismiss="Keep it" danger submit={submit} cancel={closeDialog}>
-        <p>It will not be delivered. This cannot be undone.</p>
-        <ReasonField focused value={reason} onValue={setReason} />
-      </Form>
-    </Dialog>
+    <FormDialog title="Cancel this message" label="Cancel it" dismiss="Keep it" danger submit={submit}>
+      <p>It will not be delivered. This cannot be undone.</p>
+      <ReasonField focused value={reason} onValue={setReason} />
+    </FormDialog>
   );
 }

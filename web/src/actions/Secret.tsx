@@ -5,7 +5,7 @@ import { useQuery } from "../api/query";
 import type { Destination, RotateSecretResponse } from "../api/schema";
 import { Button, CheckField, focus, SelectField } from "../ui/controls";
 import { closeDialog, Dialog, openLastingDialog } from "../ui/Dialog";
-import { Form, type IdFor } from "../ui/Form";
+import { FormDialog, type IdFor } from "../ui/Form";
 import { Notice } from "../ui/states";
 import { Copyable, Time } from "../ui/values";
 
@@ -100,18 +100,16 @@ export function RotateDialog({ destination, reason, revealable, children }: Prop
     );
   }
   return (
-    <Dialog title="Rotate the signing secret">
-      <Form label="Rotate" submit={rotate} cancel={closeDialog}>
-        <SelectField
-          label="Keep signing with the old secret"
-          hint="Until then every request has both signatures, so the receiver can change over at any time."
-          options={graces}
-          value={grace}
-          onValue={setGrace}
-        />
-        {force !== undefined && <CheckField label="Stop the oldest secret now" value={force} onValue={setForce} />}
-        {children}
-      </Form>
-    </Dialog>
+    <FormDialog title="Rotate the signing secret" label="Rotate" submit={rotate}>
+      <SelectField
+        label="Keep signing with the old secret"
+        hint="Until then every request has both signatures, so the receiver can change over at any time."
+        options={graces}
+        value={grace}
+        onValue={setGrace}
+      />
+      {force !== undefined && <CheckField label="Stop the oldest secret now" value={force} onValue={setForce} />}
+      {children}
+    </FormDialog>
   );
 }

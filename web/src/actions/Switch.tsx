@@ -5,8 +5,8 @@ import type { ListDestinationSummariesResponse } from "../api/schema";
 import { useHeld } from "../history/held";
 import { plural } from "../lib/format";
 import type { Action } from "../ui/Actions";
-import { closeDialog, Dialog } from "../ui/Dialog";
-import { Form } from "../ui/Form";
+import { closeDialog } from "../ui/Dialog";
+import { FormDialog } from "../ui/Form";
 import { Notice } from "../ui/states";
 
 type Props = {
@@ -35,32 +35,30 @@ function SwitchDialog({ name, off, subscribes, noun, qualify = (promise) => prom
     closeDialog();
   }
   return (
-    <Dialog title={`Switch this ${noun} ${to}`}>
-      <Form label={`Switch ${to}`} submit={submit} cancel={closeDialog}>
-        {off ? (
-          qualify(
-            <p>
-              It receives what comes from now on, and what was already waiting when it was switched off.
-              {subscribes && " The events from while it was off are not sent unless you ask for them."}
-            </p>,
-          )
-        ) : (
+    <FormDialog title={`Switch this ${noun} ${to}`} label={`Switch ${to}`} submit={submit}>
+      {off ? (
+        qualify(
           <p>
-            Nothing is sent until it is switched on again.
-            {subscribes &&
-              " New events are skipped, and so are those that queued up while it was disabled or full; to have them wait instead, pause it."}
-            {noun === "destination" && " Submits are refused."}
-          </p>
-        )}
-        {!off && pending > 0 && (
-          <Notice tone="info">
-            <strong>{plural(pending, noun === "endpoint" ? "waiting event" : "waiting message")}</strong> will be kept
-            for when it is switched on again, unless {pending > 1 ? "they expire" : "it expires"} first.
-          </Notice>
-        )}
-        {!off && subscribes && <HeldEvents name={name} />}
-      </Form>
-    </Dialog>
+            It receives what comes from now on, and what was already waiting when it was switched off.
+            {subscribes && " The events from while it was off are not sent unless you ask for them."}
+          </p>,
+        )
+      ) : (
+        <p>
+          Nothing is sent until it is switched on again.
+          {subscribes &&
+            " New events are skipped, and so are those that queued up while it was disabled or full; to have them wait instead, pause it."}
+          {noun === "destination" && " Submits are refused."}
+        </p>
+      )}
+      {!off && pending > 0 && (
+        <Notice tone="info">
+          <strong>{plural(pending, noun === "endpoint" ? "waiting event" : "waiting message")}</strong> will be kept for
+          when it is switched on again, unless {pending > 1 ? "they expire" : "it expires"} first.
+        </Notice>
+      )}
+      {!off && subscribes && <HeldEvents name={name} />}
+    </FormDialog>
   );
 }
 

@@ -4,8 +4,7 @@ import type { SubmitResponse } from "../api/schema";
 import { toBase64 } from "../lib/payload";
 import { link, navigate } from "../lib/router";
 import { CodeField, TextField } from "../ui/controls";
-import { closeDialog, Dialog } from "../ui/Dialog";
-import { Form, type IdFor } from "../ui/Form";
+import { FormDialog, type IdFor } from "../ui/Form";
 
 /** The mark has the message tried at once while the circuit is open. */
 const attributes = { "test-event": "true" };
@@ -22,17 +21,15 @@ export function TestMessageDialog({ destination }: { destination: string }) {
     navigate(link(["messages", accepted.message_id]));
   }
   return (
-    <Dialog title={`Send a test message to ${destination}`}>
-      <Form label="Send" submit={send} cancel={closeDialog}>
-        <CodeField
-          label="Payload"
-          hint="It is delivered, signed and retried like any other message."
-          rows={7}
-          value={payload}
-          onValue={setPayload}
-        />
-        <TextField label="Content type" name="content_type" value={contentType} onValue={setContentType} />
-      </Form>
-    </Dialog>
+    <FormDialog title={`Send a test message to ${destination}`} label="Send" submit={send}>
+      <CodeField
+        label="Payload"
+        hint="It is delivered, signed and retried like any other message."
+        rows={7}
+        value={payload}
+        onValue={setPayload}
+      />
+      <TextField label="Content type" name="content_type" value={contentType} onValue={setContentType} />
+    </FormDialog>
   );
 }

@@ -13,7 +13,7 @@ import { link, navigate } from "../lib/router";
 import type { Offer } from "../ui/Actions";
 import { Button, CheckField, SelectField } from "../ui/controls";
 import { closeDialog, Dialog, openDialog, openLastingDialog } from "../ui/Dialog";
-import { Form, type IdFor } from "../ui/Form";
+import { FormDialog, type IdFor } from "../ui/Form";
 import { Notice } from "../ui/states";
 import { Code, Copyable } from "../ui/values";
 import { ChatPreview } from "./Chat";
@@ -40,18 +40,12 @@ function closeUnlessLeft(operation: Operation) {
   closeDialog();
 }
 
-function Confirm({ title, order, onDone = closeUnlessLeft, children, ...form }: ConfirmProps) {
+function Confirm({ order, onDone = closeUnlessLeft, ...form }: ConfirmProps) {
   async function submit(idFor: IdFor) {
     const end = Date.now() + followMs;
     onDone(await follow(await createOperation(idFor(order), reason, order), () => Date.now() < end));
   }
-  return (
-    <Dialog title={title}>
-      <Form {...form} submit={submit} cancel={closeDialog}>
-        {children}
-      </Form>
-    </Dialog>
-  );
+  return <FormDialog {...form} submit={submit} />;
 }
 
 type Props = { name: string };
@@ -187,29 +181,26 @@ export function TestDialog({ endpoint: { name, subscribe, http } }: { endpoint: 
     navigate(link(["events", sent.message_id]));
   }
   return (
-    <Dialog title="Send a test event">
-      <Form label="Send" submit={send} cancel={closeDialog}>
-        {http?.format ? (
-          <p>The channel gets a message that begins with “Test:”.</p>
-        ) : (
-          <p>
-            It is signed and retried like any other event, and has the header <code>Sealane-Attr-Test-Event: true</code>
-            .
-          </p>
-        )}
-        <SelectField
-          label="Event type"
-          options={Object.fromEntries([testType, ...catalog.map((one) => one.name)].map((one) => [one, one]))}
-          value={type}
-          onValue={setType}
-        />
-        {http?.format ? (
-          <ChatPreview types={[type]} />
-        ) : (
-          <Code>{indentJson(example || JSON.stringify({ type, data: {} }))}</Code>
-        )}
-      </Form>
-    </Dialog>
+    <FormDialog title="Send a test event" label="Send" submit={send}>
+      {http?.format ? (
+        <p>The channel gets a message that begins with “Test:”.</p>
+      ) : (
+        <p>
+          It is signed and retried like any other event, and has the header <code>Sealane-Attr-Test-Event: true</code>.
+        </p>
+      )}
+      <SelectField
+        label="Event type"
+        options={Object.fromEntries([testType, ...catalog.map((one) => one.name)].map((one) => [one, one]))}
+        value={type}
+        onValue={setType}
+      />
+      {http?.format ? (
+        <ChatPreview types={[type]} />
+      ) : (
+        <Code>{indentJson(example || JSON.stringify({ type, data: {} }))}</Code>
+      )}
+    </FormDialog>
   );
 }
 
@@ -244,11 +235,9 @@ export function RevealDialog({ name }: Props) {
     );
   }
   return (
-    <Dialog title="Show the signing secret">
-      <Form label="Show" submit={reveal} cancel={closeDialog}>
-        <p>Whoever has it can sign requests to your server. It is recorded that you have seen it.</p>
-      </Form>
-    </Dialog>
+    <FormDialog title="Show the signing secret" label="Show" submit={reveal}>
+      <p>Whoever has it can sign requests to your server. It is recorded that you have seen it.</p>
+    </FormDialog>
   );
 }
 
@@ -258,10 +247,8 @@ export function DeleteDialog({ name }: Props) {
     navigate(link([]));
   }
   return (
-    <Dialog title="Delete this endpoint">
-      <Form label="Delete" danger submit={submit} cancel={closeDialog}>
-        <p>It receives nothing more, not even the events that are waiting. This cannot be undone.</p>
-      </Form>
-    </Dialog>
+    <FormDialog title="Delete this endpoint" label="Delete" danger submit={submit}>
+      <p>It receives nothing more, not even the events that are waiting. This cannot be undone.</p>
+    </FormDialog>
   );
 }

@@ -5,6 +5,7 @@ import { withNames } from "../api/errors";
 import { newId } from "../api/operations";
 import { refreshAll } from "../api/query";
 import { Button } from "./controls";
+import { closeDialog, Dialog } from "./Dialog";
 import { Notice } from "./states";
 import { prose } from "./values";
 
@@ -79,3 +80,10 @@ export function Form({ label, submit, cancel, dismiss = "Cancel", danger, disabl
     </form>
   );
 }
+
+/** A dialog with nothing but a form. Cancelling closes it. */
+export const FormDialog = ({ title, ...form }: Omit<Props, "cancel"> & { title: string }) => (
+  <Dialog title={title}>
+    <Form {...form} cancel={closeDialog} />
+  </Dialog>
+);
