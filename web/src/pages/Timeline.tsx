@@ -1,15 +1,12 @@
-import { Fragment } from "preact";
-import { useState } from "preact/hooks";
 import type { Attempt, Generation, Message, Resolution } from "../api/schema";
 import { useTargets } from "../api/targets";
 import { classOfAnswer, explainFailure, resultText } from "../lib/failures";
-import { bytes, duration, plural, sentence, words } from "../lib/format";
+import { bytes, duration, sentence, words } from "../lib/format";
 import { indentJson } from "../lib/payload";
 import { delayedTo, link } from "../lib/router";
+import { AttemptList } from "../ui/AttemptList";
 import { State, toneOf } from "../ui/Badge";
-import { Button } from "../ui/controls";
 import { Card, Facts } from "../ui/layout";
-import { OmittedAttempts } from "../ui/OmittedAttempts";
 import { Step } from "../ui/Step";
 import { Code, Time } from "../ui/values";
 
@@ -22,7 +19,6 @@ const endings: Record<string, string> = {
   LIFETIME: "Its lifetime has ended",
   CANCELLED: "Who cancelled it was not recorded",
 };
-const attemptsShown = 20;
 
 const extraCauses: Record<string, string> = {
   WAKE: "The receiver was expected to work again",
@@ -38,7 +34,6 @@ export function Timeline({
 }) {
   const targets = useTargets(destination, generation);
   const { number, state, origin, origin_id, attempts, next_attempt_at, ended_at, lane_error } = generation;
-  const [shown, setShown] = useState(attemptsShown);
   const delayed = delayedTo(destination);
   const end = history.find((entry) => entry.generation === number && entry.event === "ENDED");
   const cancelledBy = generation.reason === "CANCELLED" && [end?.actor, end?.reason].filter(Boolean).join(": ");
@@ -60,19 +55,10 @@ export function Timeline({
           </small>
           {!attempts.length && targets.current && <code>{targets.current}</code>}
         </Step>
-        {attempts.length > shown && (
-          <li class="plain">
-            <Button onClick={() => setShown(Infinity)}>
-              Show {plural(attempts.length - shown, "earlier attempt")}
-            </Button>
-          </li>
-        )}
-        {attempts.slice(-shown).map((attempt) => (
-          <Fragment key={attempt.number}>
-            <OmittedAttempts attempts={attempts} before={attempt} />
-            <AttemptStep attempt={attempt} target={targets.of(attempt)} />
-          </Fragment>
-        ))}
+        <AttemptList
+          attempts={attempts}
+          step={(attempt) => <AttemptStep attempt={attempt} target={targets.of(attempt)} />}
+        />
         {next_attempt_at && (
           <Step tone="info" title="Next attempt" at={next_attempt_at}>
             <small>

@@ -1,18 +1,15 @@
-import { Fragment } from "preact";
-import { useState } from "preact/hooks";
 import { api } from "../api/client";
 import { usePart, useQuery } from "../api/query";
 import type { Attempt, Destination, Generation, GetMessageResponse, Message, Waiting } from "../api/schema";
 import { useTargets } from "../api/targets";
 import { classOfAnswer, resultText } from "../lib/failures";
-import { duration, plural } from "../lib/format";
+import { duration } from "../lib/format";
 import { indentJson } from "../lib/payload";
 import { link } from "../lib/router";
 import { Actions } from "../ui/Actions";
+import { AttemptList } from "../ui/AttemptList";
 import { toneOf } from "../ui/Badge";
-import { Button } from "../ui/controls";
 import { Card, Facts, PageHeader } from "../ui/layout";
-import { OmittedAttempts } from "../ui/OmittedAttempts";
 import { PayloadCard } from "../ui/PayloadCard";
 import { Step } from "../ui/Step";
 import { Loaded, Notice } from "../ui/states";
@@ -105,7 +102,6 @@ function EventView({ message }: { message: Message }) {
   );
 }
 
-const attemptsShown = 20;
 const endings: Record<string, string> = { DEAD_LETTERED: "Given up", EXPIRED: "Expired", CANCELLED: "Cancelled" };
 
 type AttemptsProps = { destination: string; generation: Generation; waiting?: Waiting };
@@ -113,22 +109,16 @@ type AttemptsProps = { destination: string; generation: Generation; waiting?: Wa
 function Attempts({ destination, generation, waiting }: AttemptsProps) {
   const { origin, attempts, state, next_attempt_at } = generation;
   const laneError = generation.ended_at ? generation.lane_error : waiting?.lane_error;
-  const [shown, setShown] = useState(attemptsShown);
   const targets = useTargets(destination, generation);
   return (
     <>
       <Step tone="plain" title={origin === "REPLAY" ? "Resent" : "Queued"} at={generation.created_at} />
-      {attempts.length > shown && (
-        <li class="plain">
-          <Button onClick={() => setShown(Infinity)}>Show {plural(attempts.length - shown, "earlier attempt")}</Button>
-        </li>
-      )}
-      {attempts.slice(-shown).map((attempt) => (
-        <Fragment key={attempt.number}>
-          <OmittedAttempts attempts={attempts} before={attempt} />
+      <AttemptList
+        attempts={attempts}
+        step={(attempt) => (
           <AttemptStep attempt={attempt} target={targets.of(attempt)} open={attempt === attempts.at(-1)} />
-        </Fragment>
-      ))}
+        )}
+      />
       {laneError && (
         <Step tone="bad" title="Could not be sent">
           {targets.current && <code class="muted">{targets.current}</code>}
