@@ -12,7 +12,7 @@ import { link } from "../lib/router";
 import { SendBadge } from "../ui/Badge";
 import { Card, Facts, PageHeader, Stat } from "../ui/layout";
 import { Loaded } from "../ui/states";
-import { Code, prose, Time } from "../ui/values";
+import { FoldedCode, prose, Time } from "../ui/values";
 import { deadLetterReasons, unreplayedLink } from "./DeadLetters";
 import { LaneCard, useLanes, useSummaries } from "./Lanes";
 import { pendingLink, RecentMessages } from "./Messages";
@@ -133,10 +133,7 @@ function Settings({ destination }: { destination: Destination }) {
         }}
       />
       <p>{prose(destination.retry_pace)}</p>
-      <details>
-        <summary>Full definition</summary>
-        <Code>{JSON.stringify(destination, null, 2)}</Code>
-      </details>
+      <FoldedCode title="Full definition" text={JSON.stringify(destination, null, 2)} />
     </Card>
   );
 }

@@ -19,7 +19,7 @@ import { Tabs, TextFilter } from "../ui/filters";
 import { Card, Facts, PageHeader, Stat } from "../ui/layout";
 import { Empty, Loaded, Notice } from "../ui/states";
 import { type Column, PagedTable, Table } from "../ui/Table";
-import { Amount, Code, LaneLink, prose, Time } from "../ui/values";
+import { Amount, FoldedCode, LaneLink, prose, Time } from "../ui/values";
 import { unreplayedLink } from "./DeadLetters";
 import { useLanes, useSummaries } from "./Lanes";
 import { pendingLink, RecentMessages } from "./Messages";
@@ -231,10 +231,7 @@ function SubscriptionView({ stored }: { stored: Subscription }) {
               Retention: subscription.holds_retention && "It keeps old entries from being trimmed",
             }}
           />
-          <details>
-            <summary>Full definition</summary>
-            <Code>{JSON.stringify(stored, null, 2)}</Code>
-          </details>
+          <FoldedCode title="Full definition" text={JSON.stringify(stored, null, 2)} />
         </Card>
       </div>
       {lane && <RecentMessages destination={lane} />}

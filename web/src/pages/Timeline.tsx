@@ -8,7 +8,7 @@ import { AttemptList } from "../ui/AttemptList";
 import { State, toneOf } from "../ui/Badge";
 import { Card, Facts } from "../ui/layout";
 import { Step } from "../ui/Step";
-import { Code, Time } from "../ui/values";
+import { Code, FoldedCode, Time } from "../ui/values";
 
 const origins: Record<string, string> = { SUBMIT: "Accepted", RESCHEDULE: "Rescheduled", REPLAY: "Replayed" };
 const endings: Record<string, string> = {
@@ -129,10 +129,7 @@ function AttemptStep({ attempt, target }: { attempt: Attempt; target?: string })
           <Facts of={evidence?.details ?? {}} />
         </details>
         {attempt.request_headers.length > 0 && (
-          <details>
-            <summary>Request headers</summary>
-            <Code>{attempt.request_headers.join("\n")}</Code>
-          </details>
+          <FoldedCode title="Request headers" text={attempt.request_headers.join("\n")} />
         )}
       </Step>
       {attempt.resolutions.map((resolution) => (

@@ -13,7 +13,7 @@ import { Card, Facts, PageHeader } from "../ui/layout";
 import { PayloadCard } from "../ui/PayloadCard";
 import { Step } from "../ui/Step";
 import { Loaded, Notice } from "../ui/states";
-import { Code, Copyable, Time } from "../ui/values";
+import { Copyable, FoldedCode, Time } from "../ui/values";
 import { isChat } from "./Chat";
 import { ResendDialog, SendNowDialog, useStopOffers } from "./dialogs";
 import { useMay } from "./session";
@@ -142,6 +142,7 @@ function AttemptStep({ attempt: { number, outcome, admitted_at, request_headers 
   const result = outcome?.side_effect ?? "IN_FLIGHT";
   const evidence = outcome?.evidence;
   const answered = Object.entries(evidence?.details ?? {}).map((header) => header.join(": "));
+  const response = [answered.join("\n"), indentJson(evidence?.response_body ?? "")].filter(Boolean).join("\n\n");
   const redirect = evidence?.details.Location;
   const what = failureText(classOfAnswer(evidence?.status, evidence?.error_class));
   return (
@@ -155,17 +156,9 @@ function AttemptStep({ attempt: { number, outcome, admitted_at, request_headers 
         </p>
       )}
       {request_headers.length > 0 && (
-        <details open={open}>
-          <summary>Request headers</summary>
-          <Code>{request_headers.join("\n")}</Code>
-        </details>
+        <FoldedCode title="Request headers" text={request_headers.join("\n")} open={open} />
       )}
-      {(answered.length > 0 || evidence?.response_body) && (
-        <details open={open}>
-          <summary>Response</summary>
-          <Code>{[answered.join("\n"), indentJson(evidence?.response_body ?? "")].filter(Boolean).join("\n\n")}</Code>
-        </details>
-      )}
+      {response && <FoldedCode title="Response" text={response} open={open} />}
     </Step>
   );
 }

@@ -75,6 +75,13 @@ export function Copyable({ text }: { text: string }) {
 // biome-ignore lint/a11y/noNoninteractiveTabindex: a long text scrolls, and the keyboard must reach it
 export const Code = ({ children }: { children: string }) => <pre tabIndex={0}>{children}</pre>;
 
+export const FoldedCode = ({ title, text, open }: { title: string; text: string; open?: boolean }) => (
+  <details open={open}>
+    <summary>{title}</summary>
+    <Code>{text}</Code>
+  </details>
+);
+
 const shownBytes = 48 << 10;
 
 export function Payload({ base64, name }: { base64: string; name: string }) {
