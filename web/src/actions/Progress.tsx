@@ -1,7 +1,7 @@
 import { operationError, refusalText } from "../api/errors";
 import { isOpen, kindOf } from "../api/operations";
 import type { FileErasure, Operation, OperationTarget } from "../api/schema";
-import { count, sum, words } from "../lib/format";
+import { count, listed, sum, words } from "../lib/format";
 import { toneOf } from "../ui/Badge";
 import { Notice } from "../ui/states";
 import { prose, Time } from "../ui/values";
@@ -18,16 +18,12 @@ function appliedLabel(operation: Operation) {
 
 export function progressText(operation: Operation) {
   const { applied, held_cancelled, skipped, failed } = operation.progress ?? {};
-  const parts = {
+  return listed({
     [appliedLabel(operation)]: applied,
     "waiting in a stream and included": held_cancelled,
     skipped,
     refused: failed,
-  };
-  return Object.entries(parts)
-    .filter(([, n]) => Number(n))
-    .map(([what, n]) => `${count(n)} ${what}`)
-    .join(", ");
+  });
 }
 
 export function ProgressBar({ operation: { progress } }: { operation: Operation }) {
@@ -42,16 +38,14 @@ export function ProgressBar({ operation: { progress } }: { operation: Operation 
 /** Says why things were skipped or refused, summed over the shards. */
 export function Refusals({ operation }: { operation: Operation }) {
   const all = operation.targets.flatMap((target) => target.refusals);
-  const reasons = [...new Set(all.map(({ reason }) => reason))];
   const held = Number(operation.progress?.held_left);
-  const total = (reason: string) => sum(all, (refusal) => (refusal.reason === reason ? refusal.count : 0));
   // The control group has the number of refusals, but only a shard that can be read has their reasons.
   const unexplained = sum(operation.targets, ({ refusals, progress }) => (refusals.length ? 0 : progress?.failed));
   return (
     <>
-      {reasons.map((reason) => (
+      {[...Map.groupBy(all, ({ reason }) => reason)].map(([reason, refusals]) => (
         <small key={reason}>
-          {count(total(reason))} left out: {refusalText(reason)}
+          {count(sum(refusals, (refusal) => refusal.count))} left out: {refusalText(reason)}
         </small>
       ))}
       {unexplained > 0 && <small>{count(unexplained)} left out for reasons that could not be read</small>}

@@ -1,13 +1,7 @@
 import { isCompleted } from "../api/operations";
 import type { Operation, RecoverResult } from "../api/schema";
-import { type Count, count, plural } from "../lib/format";
+import { count, listed, plural } from "../lib/format";
 import { Notice } from "../ui/states";
-
-const listed = (groups: Record<string, Count>) =>
-  Object.entries(groups)
-    .filter(([, n]) => Number(n))
-    .map(([what, n]) => `${count(n)} ${what}`)
-    .join(", ");
 
 export const recoverResult = (operation: Operation) =>
   operation.recover && isCompleted(operation) ? operation.progress?.recover : undefined;

@@ -60,11 +60,9 @@ export function missingText({ pending, dead_letters, expired }: MessageTotals, h
 
 /** Groups hours by the quarter of the local day in which they begin, so that a week's bars line up with its days. */
 export function quartersOfDays(hours: HistoryPeriod[]) {
-  const quarters = new Map<string, HistoryPeriod[]>();
-  for (const hour of hours) {
+  const quarters = Map.groupBy(hours, (hour) => {
     const start = new Date(hour.start ?? "");
-    const key = `${start.getDate()} ${Math.floor(start.getHours() / 6)}`;
-    quarters.set(key, [...(quarters.get(key) ?? []), hour]);
-  }
+    return `${start.getDate()} ${Math.floor(start.getHours() / 6)}`;
+  });
   return [...quarters.values()];
 }

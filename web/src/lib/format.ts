@@ -4,6 +4,13 @@ export type Count = string | number | undefined;
 const numbers = new Intl.NumberFormat("en");
 export const count = (n: Count) => (n === undefined ? "–" : numbers.format(Number(n)));
 export const plural = (n: Count, noun: string) => `${count(n)} ${noun}${Number(n) === 1 ? "" : "s"}`;
+/** Lists the counts that are not zero, as in "3 applied, 1 skipped". */
+export const listed = (groups: Record<string, Count>) =>
+  Object.entries(groups)
+    .filter(([, n]) => Number(n))
+    .map(([what, n]) => `${count(n)} ${what}`)
+    .join(", ");
+
 export const sum = <T>(items: T[], value: (item: T) => Count) =>
   items.reduce((total, item) => total + Number(value(item) ?? 0), 0);
 /** Capitalizes the first word, unless it is the name of a field, such as http.url. */
