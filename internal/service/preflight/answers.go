@@ -22,6 +22,11 @@ import (
 // maxAnswerPositions bounds the log positions that one preflight answer cites. The newest are kept.
 const maxAnswerPositions = 20
 
+const (
+	yes = sealanev1.PreflightVerdict_YES
+	no  = sealanev1.PreflightVerdict_NO
+)
+
 // answers returns the answers to all preflight questions, in the order of the questions' enum values.
 func (p *preflight) answers() ([]*sealanev1.PreflightAnswer, error) {
 	within, err := p.withinPolicy()
@@ -54,13 +59,6 @@ func (p *preflight) newAnswer(
 	return a
 }
 
-func verdictOf(is bool) sealanev1.PreflightVerdict_Value {
-	if is {
-		return sealanev1.PreflightVerdict_YES
-	}
-	return sealanev1.PreflightVerdict_NO
-}
-
 // outcomesDefinite answers whether all earlier attempts have a definite outcome. It examines every stored attempt of
 // every generation.
 func (p *preflight) outcomesDefinite() *sealanev1.PreflightAnswer {
@@ -83,18 +81,18 @@ func (p *preflight) outcomesDefinite() *sealanev1.PreflightAnswer {
 	}
 	switch {
 	case p.sentElsewhere():
-		return p.newAnswer(q, sealanev1.PreflightVerdict_NO, open,
+		return p.newAnswer(q, no, open,
 			"The cluster that this one was restored from may have sent it after the backup.")
 	case unknown > 0 || inFlight > 0:
-		return p.newAnswer(q, sealanev1.PreflightVerdict_NO, open,
+		return p.newAnswer(q, no, open,
 			"Unknown attempts: %d, in flight: %d. The receiver may have the message.", unknown, inFlight)
 	case convert.HadReceiverError(p.before):
-		return p.newAnswer(q, sealanev1.PreflightVerdict_NO, settled,
+		return p.newAnswer(q, no, settled,
 			"The receiver answered with an error, and may have acted on the message before that.")
 	case len(settled) == 0:
-		return p.newAnswer(q, sealanev1.PreflightVerdict_YES, nil, "Nothing was ever sent.")
+		return p.newAnswer(q, yes, nil, "Nothing was ever sent.")
 	}
-	return p.newAnswer(q, sealanev1.PreflightVerdict_YES, settled, "All %d attempts ended with evidence.", len(settled))
+	return p.newAnswer(q, yes, settled, "All %d attempts ended with evidence.", len(settled))
 }
 
 // sentElsewhere reports whether the message may have reached the receiver through an attempt that this cluster has no
@@ -120,21 +118,19 @@ func (p *preflight) withinPolicy() (*sealanev1.PreflightAnswer, error) {
 	case g.State.Terminal() && p.action == sealanev1.IntendedAction_replay:
 		return p.replayWithinTimes(), nil
 	case g.State.Terminal():
-		return p.newAnswer(q, sealanev1.PreflightVerdict_NO, []uint64{g.TerminalIndex}, "Delivery %d has ended: %s.",
-			g.Number, g.State), nil
+		return p.newAnswer(q, no, []uint64{g.TerminalIndex}, "Delivery %d has ended: %s.", g.Number, g.State), nil
 	case !g.HasDeadline() && g.Ordered && !g.OrderHead && !stream.IsSubscription(m.Destination):
-		return p.newAnswer(q, sealanev1.PreflightVerdict_YES, made,
-			"Its lifetime starts when it becomes the head of its ordering key."), nil
+		return p.newAnswer(q, yes, made, "Its lifetime starts when it becomes the head of its ordering key."), nil
 	case g.Deadline <= p.v.Now:
-		return p.newAnswer(q, sealanev1.PreflightVerdict_NO, made, "Its time for attempts ended at %s.", until), nil
+		return p.newAnswer(q, no, made, "Its time for attempts ended at %s.", until), nil
 	case known && used >= d.Retry.MaxAttempts:
-		return p.newAnswer(q, sealanev1.PreflightVerdict_NO, made, "All %d attempts that version %d permits are used.",
+		return p.newAnswer(q, no, made, "All %d attempts that version %d permits are used.",
 			d.Retry.MaxAttempts, d.Version), nil
 	case !g.HasDeadline():
-		return p.newAnswer(q, sealanev1.PreflightVerdict_YES, made,
+		return p.newAnswer(q, yes, made,
 			"No lifetime is running for it, and it has used %d of %d attempts.", used, d.Retry.MaxAttempts), nil
 	default:
-		return p.newAnswer(q, sealanev1.PreflightVerdict_YES, made,
+		return p.newAnswer(q, yes, made,
 			"%d of %d attempts are used, and attempts may begin until %s.", used, d.Retry.MaxAttempts, until), nil
 	}
 }
@@ -146,14 +142,14 @@ func (p *preflight) replayWithinTimes() *sealanev1.PreflightAnswer {
 	g := p.subject.Generation
 	ended := []uint64{g.TerminalIndex}
 	if p.refused != nil && p.refused.Is(record.ErrExpireAtPassed) {
-		return p.newAnswer(q, verdictOf(false), ended, "It is past its expire_at; a replay needs ignore_expire_at.")
+		return p.newAnswer(q, no, ended, "It is past its expire_at; a replay needs ignore_expire_at.")
 	}
 	expireAt := g.ExpireAt
 	if repeated := queryapi.GenerationNumber(p.before, g.Repeats); repeated != nil && g.State == record.StateCancelled {
 		expireAt = cmp.Or(expireAt, repeated.Generation.ExpireAt)
 	}
 	if expireAt != 0 && expireAt <= p.v.Now {
-		return p.newAnswer(q, verdictOf(false), ended,
+		return p.newAnswer(q, no, ended,
 			"Its expire_at passed at %s; a replay would be later than its sender allowed.", timeText(expireAt))
 	}
 	kept := ""
@@ -197,7 +193,6 @@ func (p *preflight) laneReady() (*sealanev1.PreflightAnswer, error) {
 	if i := slices.IndexFunc(rec.Targets, func(r record.TargetRecord) bool { return r.ID == g.Target }); i >= 0 {
 		t = l.GetTargets()[i]
 	}
-	no := sealanev1.PreflightVerdict_NO
 	switch {
 	case l.GetGate() != sealanev1.Gate_OPEN:
 		reason := cmp.Or(l.GetGateReason(), "no reason was given")
@@ -209,7 +204,7 @@ func (p *preflight) laneReady() (*sealanev1.PreflightAnswer, error) {
 	case l.GetHold() == sealanev1.SendHold_SWITCHED_OFF, l.GetHold() == sealanev1.SendHold_PAUSED:
 		return p.newAnswer(q, no, nil, "Nothing is sent: %s.", l.GetHoldExplanation()), nil
 	case stream.IsSubscription(p.before.Message.Destination):
-		return p.newAnswer(q, sealanev1.PreflightVerdict_YES, nil, "The group's consumers can read it."), nil
+		return p.newAnswer(q, yes, nil, "The group's consumers can read it."), nil
 	case t.GetBlocked() != nil:
 		return p.newAnswer(q, no, nil, "The target is not as the destination says: %s %s.", t.GetBlocked().GetClass(),
 			t.GetBlocked().GetDetail()), nil
@@ -217,8 +212,7 @@ func (p *preflight) laneReady() (*sealanev1.PreflightAnswer, error) {
 		return p.newAnswer(q, no, nil, "The target's circuit is %s after %s.", t.GetCircuit().GetPhase(),
 			cmp.Or(t.GetCircuit().GetLastErrorClass(), "failures")), nil
 	case t.GetReadiness() == sealanev1.Readiness_READY:
-		return p.newAnswer(q, sealanev1.PreflightVerdict_YES, nil,
-			"The receiver was reached and verified."), nil
+		return p.newAnswer(q, yes, nil, "The receiver was reached and verified."), nil
 	case t.GetReadiness() == sealanev1.Readiness_RECOVERING:
 		return p.newAnswer(q, sealanev1.PreflightVerdict_NOT_KNOWN, nil,
 			"Nothing stops it, but there has been no recent connection to the receiver."), nil
@@ -243,7 +237,7 @@ func (p *preflight) newGeneration() (*sealanev1.PreflightAnswer, error) {
 	next := p.before.Message.Current + 1
 	switch {
 	case makes && p.after == nil:
-		return p.newAnswer(q, verdictOf(true), nil, "It would start delivery %d.", next), nil
+		return p.newAnswer(q, yes, nil, "It would start delivery %d.", next), nil
 	case makes:
 		g := p.after.Generations[len(p.after.Generations)-1].Generation
 		before, errBefore := queryapi.ReceiverKey(p.v, p.before.Message,
@@ -254,11 +248,11 @@ func (p *preflight) newGeneration() (*sealanev1.PreflightAnswer, error) {
 			effect = "stays the same: a receiver that has seen it may drop it"
 		}
 		moved, errMoved := p.otherReceiver(g)
-		return p.newAnswer(q, verdictOf(true), nil,
+		return p.newAnswer(q, yes, nil,
 			"It starts delivery %d under version %d of the destination.%s The %s %s.",
 			next, g.DestinationVersion, moved, key.GetName(), effect), errors.Join(errBefore, err, errMoved)
 	}
-	return p.newAnswer(q, verdictOf(false), nil, "No new delivery starts."), nil
+	return p.newAnswer(q, no, nil, "No new delivery starts."), nil
 }
 
 // otherReceiver returns a sentence if the next generation goes to another target than the one that it follows.
@@ -288,23 +282,22 @@ func (p *preflight) duplicate() *sealanev1.PreflightAnswer {
 	}
 	switch gone := p.before.Message.TrimmedUnknown; {
 	case !p.sends():
-		return p.newAnswer(q, verdictOf(false), nil, "Nothing is sent because of it.")
+		return p.newAnswer(q, no, nil, "Nothing is sent because of it.")
 	case len(may) == 0 && gone == 0 && !p.needsAllow && !p.sentElsewhere() && !convert.HadReceiverError(p.before):
-		return p.newAnswer(q, verdictOf(false), nil, "No earlier attempt can have reached the receiver.")
+		return p.newAnswer(q, no, nil, "No earlier attempt can have reached the receiver.")
 	case p.action == sealanev1.IntendedAction_resolve_not_published:
-		return p.newAnswer(q, verdictOf(true), may,
+		return p.newAnswer(q, yes, may,
 			"If the receiver has the message after all, it gets it twice: nothing verifies your word.")
 	}
-	return p.newAnswer(q, verdictOf(true), may,
-		"An earlier attempt may have reached the receiver, and the message is sent again.")
+	return p.newAnswer(q, yes, may, "An earlier attempt may have reached the receiver, and the message is sent again.")
 }
 
 func (p *preflight) audited() *sealanev1.PreflightAnswer {
 	const q = sealanev1.PreflightQuestion_REGISTERED_AND_AUDITED
 	if p.action == sealanev1.IntendedAction_cancel || p.action == sealanev1.IntendedAction_reschedule {
-		return p.newAnswer(q, verdictOf(false), nil,
+		return p.newAnswer(q, no, nil,
 			"It is a client's call, not a control operation: the message's history keeps it with its position.")
 	}
-	return p.newAnswer(q, verdictOf(true), nil,
+	return p.newAnswer(q, yes, nil,
 		"It is a control operation: registered under your operation id, as %s, with your reason.", p.actor)
 }
