@@ -75,15 +75,6 @@ def with_numbers(response: object) -> Any:
     return copy
 `
 
-func pythonTables(m *model) string {
-	reasons := &strings.Builder{}
-	for _, reason := range apierr.Reasons() {
-		fmt.Fprintf(reasons, "    %s = %[1]q\n", reason)
-	}
-	counts, opaque := m.countFields()
-	return fmt.Sprintf(pythonTablesText, notice, reasons, quoted(counts, ", "), quoted(opaque, ", "))
-}
-
 const typescriptTablesText = `// %s
 
 /** The reasons of errors. A newer node may give others. */
@@ -95,11 +86,12 @@ export const countFields = [%s] as const;
 export const opaqueFields = [%s] as const;
 `
 
-func typescriptTables(m *model) string {
+// tables fills in the text of a language's tables. reasonFormat is the line that declares one reason.
+func (m *model) tables(text, reasonFormat string) string {
 	reasons := &strings.Builder{}
 	for _, reason := range apierr.Reasons() {
-		fmt.Fprintf(reasons, "  %s: %[1]q,\n", reason)
+		fmt.Fprintf(reasons, reasonFormat, reason)
 	}
 	counts, opaque := m.countFields()
-	return fmt.Sprintf(typescriptTablesText, notice, reasons, quoted(counts, ", "), quoted(opaque, ", "))
+	return fmt.Sprintf(text, notice, reasons, quoted(counts, ", "), quoted(opaque, ", "))
 }
