@@ -34,8 +34,8 @@ type answer struct {
 //	/drop                  the whole body is read, then the connection is closed without an answer
 //	anything else          200
 func (s *Sink) choose(path, id, verification string) answer {
-	if as, changed := (*s.modes.Load())[path]; changed {
-		path = as
+	if as, changed := s.modes.Load(path); changed {
+		path = as.(string)
 	}
 	head, rest, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 	switch head {

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"hash"
 	"io"
-	"maps"
 	"net/http"
 	"os"
 	"slices"
@@ -77,10 +76,9 @@ type Sink struct {
 	file          *os.File
 	ended         bool               // the file is closed
 	requestCounts map[requestKey]int // requests so far, for /flaky and /retry-after
-	// modes maps a path to the path whose response it gives instead. The map is replaced, never modified.
-	modes  atomic.Pointer[map[string]string]
-	closed chan struct{}
-	once   sync.Once
+	modes         sync.Map           // by path: the path whose response it gives instead
+	closed        chan struct{}
+	once          sync.Once
 }
 
 type requestKey struct{ path, id string }
@@ -88,7 +86,6 @@ type requestKey struct{ path, id string }
 // New returns a sink. Call Close to close its record file and end the requests that are hanging.
 func New(o Options) (*Sink, error) {
 	s := &Sink{opt: o, requestCounts: map[requestKey]int{}, closed: make(chan struct{})}
-	s.modes.Store(&map[string]string{})
 	s.opt.Records = cmp.Or(s.opt.Records, DefaultRecords)
 	if o.RecordFile != "" {
 		f, err := os.OpenFile(o.RecordFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -140,20 +137,16 @@ func (s *Sink) Records(from uint64, limit int) (list []Record, dropped, next uin
 // SetMode makes requests to path get the response of the path as, and an empty as restores the default. Use it to
 // change the behaviour of a running sink.
 func (s *Sink) SetMode(path, as string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	m := maps.Clone(*s.modes.Load())
 	if as == "" {
-		delete(m, path)
+		s.modes.Delete(path)
 	} else {
-		m[path] = as
+		s.modes.Store(path, as)
 	}
-	s.modes.Store(&m)
 }
 
 // bodySummary holds the size and hash of a request body, and the error that ended reading it.
 type bodySummary struct {
-	size         int
+	size         int64
 	sum          [sha256.Size]byte
 	err          error
 	verification string // the result of verify, or empty without Options.SecretsFile
@@ -172,21 +165,11 @@ func receive(w http.ResponseWriter, r *http.Request, hashed bool) (got bodySumma
 	c := scratches.Get().(*scratch)
 	defer scratches.Put(c)
 	c.sum.Reset()
-	body := http.MaxBytesReader(w, r.Body, MaxBody)
-	for {
-		n, err := body.Read(c.buf[:])
-		got.size += n
-		if hashed {
-			c.sum.Write(c.buf[:n])
-		}
-		if err == io.EOF {
-			break
-		}
-		if err != nil {
-			got.err = err
-			break
-		}
+	to := io.Discard
+	if hashed {
+		to = c.sum
 	}
+	got.size, got.err = io.CopyBuffer(to, http.MaxBytesReader(w, r.Body, MaxBody), c.buf[:])
 	if hashed {
 		c.sum.Sum(got.sum[:0])
 	}
@@ -248,7 +231,7 @@ func (s *Sink) record(r *http.Request, id string, got bodySummary, status int) e
 		Attempt:    attempt,
 		Path:       r.URL.Path,
 		Answered:   status,
-		Size:       got.size,
+		Size:       int(got.size),
 		SHA256:     hex.EncodeToString(got.sum[:]),
 		At:         time.Now().UTC(),
 		Incomplete: got.err != nil,
