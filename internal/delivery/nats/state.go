@@ -2,6 +2,7 @@ package nats
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -57,14 +58,7 @@ func (s *state) markText() string {
 	return fmt.Sprintf(markFormat, s.State.Last, latest(s.Now, s.State.LastAt, s.Created).UnixNano())
 }
 
-func latest(t time.Time, others ...time.Time) time.Time {
-	for _, other := range others {
-		if other.After(t) {
-			t = other
-		}
-	}
-	return t
-}
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
 
 // continues reports whether this stream may still be the one that was recorded with the given identity and mark. It
 // returns false if the stream has not reached the recorded sequence, or holds a message there that is newer than the
