@@ -1,5 +1,5 @@
 import type { HttpTarget } from "../api/schema";
-import { CheckField, CodeField, TextField } from "../ui/controls";
+import { binderOf, CheckField, CodeField, TextField } from "../ui/controls";
 import { Card } from "../ui/layout";
 import { useOffer } from "./session";
 
@@ -42,10 +42,7 @@ export function AuthenticationFields({ values, onValues, stored }: Props) {
   const showsOAuth2 = useOffer("oauth2") || Boolean(stored?.oauth2);
   const showsCertificate = useOffer("client_certificate") || Boolean(stored?.tls);
   if (!showsOAuth2 && !showsCertificate) return null;
-  const bind = <Name extends keyof Values>(name: Name) => ({
-    value: values[name],
-    onValue: (value: Values[Name]) => onValues({ ...values, [name]: value }),
-  });
+  const bind = binderOf(values, (change) => onValues({ ...values, ...change }));
   const kept = stored?.tls ? "Leave both empty to keep the current ones." : "";
   return (
     <Card title="Authentication" padded>

@@ -8,7 +8,7 @@ import { addressOf } from "../api/targets";
 import { chatName } from "../lib/chat";
 import { sentence } from "../lib/format";
 import { link, navigate } from "../lib/router";
-import { CheckField, SelectField, TextField } from "../ui/controls";
+import { binderOf, CheckField, SelectField, TextField } from "../ui/controls";
 import { openLastingDialog } from "../ui/Dialog";
 import { Form } from "../ui/Form";
 import { Card, PageHeader } from "../ui/layout";
@@ -109,6 +109,7 @@ function Editor({ original }: { original?: Destination }) {
   });
   const { name, version, url, description, stream, all, ticked, others, paused } = values;
   const { kind, headers, authentication, queue, filters, optIn } = values;
+  const bind = binderOf(values, set);
   const isQueue = kind === "sqs";
   const chat = chats[kind];
   const catalog = useCatalog(stream);
@@ -190,9 +191,7 @@ function Editor({ original }: { original?: Destination }) {
       />
       <Form label={original ? "Save" : "Add"} submit={save} cancel={() => navigate(parent.href)}>
         <Card padded>
-          {Object.keys(kinds).length > 1 && (
-            <SelectField label="Send to" options={kinds} value={kind} onValue={(kind) => set({ kind })} />
-          )}
+          {Object.keys(kinds).length > 1 && <SelectField label="Send to" options={kinds} {...bind("kind")} />}
           <TextField
             label={isQueue ? "Queue URL" : "URL"}
             placeholder={isQueue ? exampleQueue : (chat?.example ?? "https://example.com/webhooks")}
@@ -207,20 +206,8 @@ function Editor({ original }: { original?: Destination }) {
               arrives twice{!chat && ", signed with different secrets"}.
             </Notice>
           )}
-          <TextField
-            label="Description"
-            placeholder="Optional"
-            value={description}
-            onValue={(description) => set({ description })}
-          />
-          {!original && (
-            <CheckField
-              label="Start paused"
-              hint="Events wait until you resume it."
-              value={paused}
-              onValue={(paused) => set({ paused })}
-            />
-          )}
+          <TextField label="Description" placeholder="Optional" {...bind("description")} />
+          {!original && <CheckField label="Start paused" hint="Events wait until you resume it." {...bind("paused")} />}
         </Card>
         {isQueue && (
           <QueueFields url={url} values={queue} onValues={(queue) => set({ queue })} stored={original?.sqs} />
@@ -230,8 +217,7 @@ function Editor({ original }: { original?: Destination }) {
             <SelectField
               label="Source"
               options={Object.fromEntries(streams.map((one) => [one.name, one.name]))}
-              value={stream}
-              onValue={(stream) => set({ stream })}
+              {...bind("stream")}
             />
           )}
           {filtered && (
@@ -240,19 +226,13 @@ function Editor({ original }: { original?: Destination }) {
               here.
             </Notice>
           )}
-          <CheckField
-            label="All events"
-            hint="Including types that are added later."
-            value={all}
-            onValue={(all) => set({ all })}
-          />
+          <CheckField label="All events" hint="Including types that are added later." {...bind("all")} />
           {!all && <TypeChoice types={offered} ticked={ticked} onTicked={(ticked) => set({ ticked })} />}
           {!all && (
             <TextField
               label={offered.length ? "Other event types" : "Event types"}
               hint="Separate them with commas. invoice.* matches every type that begins with “invoice.”."
-              value={others}
-              onValue={(others) => set({ others })}
+              {...bind("others")}
             />
           )}
           {selected

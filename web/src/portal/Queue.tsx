@@ -1,6 +1,6 @@
 import { useContext } from "preact/hooks";
 import type { SqsTarget } from "../api/schema";
-import { CheckField, SelectField, TextField } from "../ui/controls";
+import { binderOf, CheckField, SelectField, TextField } from "../ui/controls";
 import { Card } from "../ui/layout";
 import { Notice } from "../ui/states";
 import { Copyable } from "../ui/values";
@@ -67,10 +67,7 @@ type Props = { url: string; values: Values; onValues: (values: Values) => void; 
 export function QueueFields({ url, values, onValues, stored }: Props) {
   const { external_id } = useContext(Link);
   const { access, keyId } = values;
-  const bind = <Name extends keyof Values>(name: Name) => ({
-    value: values[name],
-    onValue: (value: Values[Name]) => onValues({ ...values, [name]: value }),
-  });
+  const bind = binderOf(values, (change) => onValues({ ...values, ...change }));
   const keepsSecret = Boolean(keyId) && keyId === stored?.access_key_id;
   return (
     <Card title="Queue" padded>

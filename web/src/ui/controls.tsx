@@ -21,6 +21,15 @@ export function IconButton({ icon, label, onClick }: { icon: IconName; label: st
 }
 
 type FieldProps<T> = { label: string; hint?: string; value: T; onValue: (value: T) => void };
+
+/** Returns a function that gives a field the props with which it shows and changes one of a form's values. */
+export function binderOf<Values>(values: Values, set: (change: object) => void) {
+  return <Name extends keyof Values>(name: Name) => ({
+    value: values[name],
+    onValue: (value: Values[Name]) => set({ [name]: value }),
+  });
+}
+
 type TextProps = FieldProps<string> & {
   /** The API's name of the field. An error that names it is shown with the label instead. */
   name?: string;
