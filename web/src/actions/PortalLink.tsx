@@ -4,8 +4,8 @@ import type { CreatePortalLinkResponse } from "../api/schema";
 import { Button, SelectField, TextField } from "../ui/controls";
 import { closeDialog, Dialog, openDialog } from "../ui/Dialog";
 import { FormDialog } from "../ui/Form";
-import { Notice } from "../ui/states";
-import { Copyable, prose, Time } from "../ui/values";
+import { warningNotices } from "../ui/states";
+import { Copyable, Time } from "../ui/values";
 
 const lifetimes = { "3600s": "1 hour", "28800s": "8 hours", "86400s": "24 hours" };
 
@@ -40,11 +40,7 @@ const CreatedDialog = ({ url, expires_at, warnings }: CreatePortalLinkResponse) 
       Whoever has it can use this customer's portal with your rights until <Time at={expires_at} exact />.
     </p>
     <Copyable text={url} />
-    {warnings.map((warning) => (
-      <Notice key={warning} tone="warn">
-        {prose(warning)}
-      </Notice>
-    ))}
+    {warningNotices(warnings)}
     <div class="buttons">
       <Button look="primary" onClick={closeDialog}>
         Done

@@ -9,8 +9,7 @@ import { Button, CodeField } from "../ui/controls";
 import { openDialog, openLastingDialog } from "../ui/Dialog";
 import { Form } from "../ui/Form";
 import { Card, PageHeader } from "../ui/layout";
-import { Loaded, Notice } from "../ui/states";
-import { prose } from "../ui/values";
+import { Loaded, Notice, warningNotices } from "../ui/states";
 import { DestinationFields, signedWebhook } from "./DestinationFields";
 
 export const NewDestinationPage = () => <Editor />;
@@ -152,11 +151,7 @@ function Editor({ original }: { original?: Destination }) {
 function Saved({ saved }: { saved: ApplyDestinationResponse }) {
   return (
     <SecretDialog title={`Saved ${saved.name}`} destination={saved.name} secret={saved.generated_secret}>
-      {saved.warnings.map((warning) => (
-        <Notice key={warning} tone="warn">
-          {prose(warning)}
-        </Notice>
-      ))}
+      {warningNotices(saved.warnings)}
     </SecretDialog>
   );
 }

@@ -12,7 +12,7 @@ import { binderOf, CheckField, SelectField, TextField } from "../ui/controls";
 import { openLastingDialog } from "../ui/Dialog";
 import { Form } from "../ui/Form";
 import { Card, PageHeader } from "../ui/layout";
-import { Loaded, Notice } from "../ui/states";
+import { Loaded, Notice, warningNotices } from "../ui/states";
 import { AuthenticationFields, authenticationSettings, authenticationValues } from "./Authentication";
 import { choicesOf, TypeChoice, VersionChoice } from "./Catalog";
 import { ChatPreview, chats } from "./Chat";
@@ -172,11 +172,7 @@ function Editor({ original }: { original?: Destination }) {
         secret={secret}
         revealable={reveal_secrets}
       >
-        {saved.warnings.map((warning) => (
-          <Notice key={warning} tone="warn">
-            {sentence(reworded(warning))}
-          </Notice>
-        ))}
+        {warningNotices(saved.warnings, (warning) => sentence(reworded(warning)))}
       </SecretDialog>,
     );
   }

@@ -16,6 +16,13 @@ export function Notice({ tone, children }: { tone: Tone; children: ComponentChil
   );
 }
 
+export const warningNotices = (warnings: string[], show: (warning: string) => ComponentChildren = prose) =>
+  warnings.map((warning) => (
+    <Notice key={warning} tone="warn">
+      {show(warning)}
+    </Notice>
+  ));
+
 export function Empty({ icon, title, children }: { icon: IconName; title: string; children?: ComponentChildren }) {
   return (
     <div class="empty">
