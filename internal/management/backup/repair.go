@@ -216,9 +216,7 @@ func (m *repairer) publishOf(l *missingEntry) (command.Command, error) {
 		TraceState:  sent.TraceState,
 		Payload:     sent.Payload,
 		ExpireAt:    sent.ExpireAt,
-	}
-	for _, a := range sent.Attributes {
-		request.Attributes = append(request.Attributes, delivery.Attribute(a))
+		Attributes:  sent.Attributes,
 	}
 	c := streamkind.Publish(request)
 	c.Part = l.to.part(l.Entry.Partition)
