@@ -75,8 +75,8 @@ var families = []family{
 	metric("dead_letters_held", "Dead letters of a destination that are held until their export is settled.",
 		"destination"),
 	metric("exports_waiting",
-		"Dead letters that still have to be exported to a destination, by what is known: unknown ones may have "+
-			"arrived.", "destination", "state"),
+		"Dead letters that still have to be exported to a destination, by what is known: "+
+			"unknown ones may have arrived.", "destination", "state"),
 	metric("destination_oldest_due_seconds", "How long the oldest message that is due has waited; 0 without one.",
 		"destination"),
 	metric("destination_circuit_open", "1 while an open or half-open circuit holds back a target that is in use.",
@@ -129,8 +129,8 @@ var families = []family{
 	metric("storage_free_bytes", "Room left on the data directory's disk; absent where it cannot be told."),
 	metric("cluster_info", "Always 1; the label is the incarnation of the cluster.", "cluster_id"),
 	metric("shard_failed",
-		"1 for a shard that has stopped at a log entry, with the entry's index and its failing command. Absent "+
-			"otherwise.", "shard", "index", "command", "command_namespace"),
+		"1 for a shard that has stopped at a log entry, with the entry's index and its failing command. "+
+			"Absent otherwise.", "shard", "index", "command", "command_namespace"),
 	metric("finding",
 		"Findings that this node knows, by kind, the node at fault if one is, and severity. Absent without one.",
 		"kind", "node", "severity"),
@@ -171,8 +171,8 @@ var families = []family{
 	metric("digests_compared_time_seconds",
 		"Unix time of the last comparison of the group's replicas; 0 before the first.", "group"),
 	metric("groups_short_of_voters",
-		"Groups with fewer recorded voters than the replication factor, the control group included; 0 in a "+
-			"cluster of one node."),
+		"Groups with fewer recorded voters than the replication factor, the control group included; "+
+			"0 in a cluster of one node."),
 	metric("proposals_held", "Commands of callers that wait for a leader."),
 	metric("memory_limit_bytes", "The memory limit in effect, configured or detected."),
 	metric("memory_budget_bytes", "Size of each memory budget.", "budget"),

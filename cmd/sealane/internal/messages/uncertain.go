@@ -97,7 +97,8 @@ func uncertainList(a *cli.App) *cobra.Command {
 const noneUncertain = "nothing is uncertain"
 
 func uncertainTable(a *cli.App, rows []*sealanev1.UncertainAttempt) *cli.Table {
-	t := cli.NewTable("UNKNOWN SINCE", "DESTINATION", "CAUSE", "MESSAGE", "GEN", "ATTEMPTS", "RECEIVER SAYS", "NEXT", "KEY")
+	t := cli.NewTable("UNKNOWN SINCE", "DESTINATION", "CAUSE", "MESSAGE", "GEN", "ATTEMPTS",
+		"RECEIVER SAYS", "NEXT", "KEY")
 	for _, u := range rows {
 		t.Add(cli.Duration(u.GetAge().AsDuration())+" ago", u.GetDestination(), cmp.Or(u.GetCause(), "-"),
 			u.GetMessageId(), cli.Number(u.GetGeneration()), cli.Number(u.GetAttemptsUnknown()),

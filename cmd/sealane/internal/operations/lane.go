@@ -64,7 +64,8 @@ func heldKeysText(l *sealanev1.Lane) string {
 }
 
 func laneTable(rows []*sealanev1.Lane) *cli.Table {
-	t := cli.NewTable("DESTINATION", "SLOT", "SHARD", "STATE", "CIRCUIT", "PENDING", "IN FLIGHT", "UNCERTAIN", "OLDEST DUE", "WHY")
+	t := cli.NewTable("DESTINATION", "SLOT", "SHARD", "STATE", "CIRCUIT", "PENDING", "IN FLIGHT", "UNCERTAIN",
+		"OLDEST DUE", "WHY")
 	for _, l := range rows {
 		t.Add(l.GetDestination(), slotOf(l), cli.Number(l.GetShard()), cli.SendState(l.GetSendStatus()), circuit(l),
 			cli.Number(l.GetPending()), cli.Number(l.GetInFlight()), cli.Number(l.GetUncertain()),

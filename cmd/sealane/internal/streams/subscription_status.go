@@ -106,7 +106,8 @@ func statusOf(s *sealanev1.Subscription) string {
 
 func printLag(a *cli.App, rows []*sealanev1.Subscription) {
 	w := a.Advising(a.Out)
-	t := cli.NewTable("NAME", "TYPE", "STREAM", "LAG", "OLDEST", "PENDING", "DEAD LETTERS", "CONSUMERS", "UNSETTLED", "STATUS")
+	t := cli.NewTable("NAME", "TYPE", "STREAM", "LAG", "OLDEST", "PENDING", "DEAD LETTERS", "CONSUMERS",
+		"UNSETTLED", "STATUS")
 	pushed := false
 	for _, s := range rows {
 		pending, dead := cli.Optional(s.Pending), cli.Optional(s.DlqDepth)
