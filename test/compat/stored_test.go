@@ -83,6 +83,7 @@ func checkOpens(t *testing.T, f *fixture, version rules.Version, cli, current pr
 	contents := s.contents()
 	for name, want := range f.Contents {
 		got := contents[name]
+		joinSignatures(got, want)
 		if !f.version.Has(rules.HeldLifetimes) {
 			reword(got, wordsOf13)
 			rewordPace(got, want)
@@ -202,6 +203,28 @@ func rewordPace(got, released any) {
 		text, _ := was["retry_pace"].(string)
 		if schedule, _, found := strings.Cut(text, ". "); found && strings.HasPrefix(fmt.Sprint(is["retry_pace"]), schedule+". ") {
 			is["retry_pace"] = text
+		}
+	}
+}
+
+// joinSignatures puts the actor and the reason of a decoded message's history where releases up to 0.14 had them, at the
+// end of the detail. The CLI of such a release does not show the field reason.
+func joinSignatures(got, released any) {
+	message, _ := got.(map[string]any)
+	old, _ := released.(map[string]any)
+	history, _ := message["history"].([]any)
+	before, _ := old["history"].([]any)
+	for i := range min(len(history), len(before)) {
+		is, was := history[i].(map[string]any), before[i].(map[string]any)
+		rest, moved := strings.CutPrefix(fmt.Sprint(was["detail"]), fmt.Sprint(is["detail"], ": "))
+		if !moved {
+			continue
+		}
+		if actor, reason, _ := strings.Cut(rest, ": "); was["actor"] == "" && is["actor"] == actor {
+			is["actor"], rest = "", reason
+		}
+		if reason, shown := is["reason"]; !shown || reason == rest {
+			is["detail"] = was["detail"]
 		}
 	}
 }
