@@ -1,6 +1,6 @@
 // Command bundle runs the tests of many packages from one binary. test/run calls it in the module's root.
 //
-//	bundle [-c] [-simulated REGEXP] PACKAGE...
+//	bundle [-c] [-simulated REGEXP] [-serial REGEXP] PACKAGE...
 //
 // The go command links a binary for each package. Most of ours contain nearly a whole node, so linking them takes as
 // long as running them, and they fill gigabytes. Here an overlay shows the go command every test file as an ordinary
@@ -26,13 +26,14 @@ import (
 func main() {
 	compileOnly := flag.Bool("c", false, "compile the tests, and run none")
 	simulated := flag.String("simulated", "^$", "the import paths of the packages that run on fake time")
+	serial := flag.String("serial", "^$", "those of long suites whose tests can run side by side only in separate processes")
 	flag.Parse()
 	log.SetFlags(0)
 	suites, err := build(flag.Args())
 	if err != nil {
 		log.Fatal(err)
 	}
-	if !*compileOnly && !run(suites, regexp.MustCompile(*simulated)) {
+	if !*compileOnly && !run(suites, regexp.MustCompile(*simulated), regexp.MustCompile(*serial)) {
 		os.Exit(1)
 	}
 }

@@ -60,7 +60,7 @@ func TestEveryKindOfTestCanFail(t *testing.T) {
 	for _, simulated := range []string{"^$", "."} {
 		for _, place := range []string{"", "own", "corpus", "external", "example", "cycle", "main", "program"} {
 			t.Setenv("FAIL", place)
-			if passed := run(suites, regexp.MustCompile(simulated)); passed != (place == "") {
+			if passed := run(suites, regexp.MustCompile(simulated), regexp.MustCompile("^$")); passed != (place == "") {
 				t.Errorf("with -simulated %s and a failure in %q, passed is %t", simulated, place, passed)
 			}
 		}

@@ -20,7 +20,7 @@ type job struct {
 
 // run runs the suites, which start in their order, and reports whether all have passed. There is one process more than
 // there are cores, because many tests wait for a node or a timer.
-func run(suites []*suite, simulated *regexp.Regexp) bool {
+func run(suites []*suite, simulated, serial *regexp.Regexp) bool {
 	cores := runtime.GOMAXPROCS(0)
 	jobs := make(chan job)
 	var failed atomic.Bool
@@ -35,13 +35,18 @@ func run(suites []*suite, simulated *regexp.Regexp) bool {
 		})
 	}
 	for _, s := range suites {
-		if !simulated.MatchString(s.ImportPath) {
-			jobs <- job{suite: s, share: s.tests}
-			continue
+		processes := 1
+		var flags []string
+		if serial.MatchString(s.ImportPath) {
+			processes = cores
 		}
 		// On fake time goroutines mostly hand work to each other, which costs a quarter less within one thread.
-		for _, share := range deal(s.tests, cores) {
-			jobs <- job{suite: s, share: share, flags: []string{"-test.cpu=1"}}
+		if simulated.MatchString(s.ImportPath) {
+			processes = cores
+			flags = []string{"-test.cpu=1"}
+		}
+		for _, share := range deal(s.tests, processes) {
+			jobs <- job{suite: s, share: share, flags: flags}
 		}
 	}
 	close(jobs)
@@ -60,12 +65,15 @@ func deal(tests []string, n int) [][]string {
 
 func (j job) run() (passed bool) {
 	only := "-test.run=^(" + strings.Join(j.share, "|") + ")$"
-	command := exec.Command(j.binary, append(j.flags, only, "-test.paniconexit0", "-test.timeout=20m")...)
+	command := exec.Command(j.binary, append([]string{only, "-test.paniconexit0", "-test.timeout=20m"}, j.flags...)...)
 	command.Dir = j.Dir
 	command.WaitDelay = time.Minute // a process that a test has left behind keeps the output open
 	began := time.Now()
 	output, err := command.CombinedOutput()
 	summary := fmt.Sprintf("%s\t%.3fs", j.ImportPath, time.Since(began).Seconds())
+	if ended := command.ProcessState; ended != nil {
+		summary += fmt.Sprintf("\tCPU %.1fs", (ended.UserTime() + ended.SystemTime()).Seconds())
+	}
 	if len(j.share) < len(j.tests) {
 		summary += fmt.Sprintf(" (%d of %d tests)", len(j.share), len(j.tests))
 	}
