@@ -93,6 +93,8 @@ function initialValues(stream: string, catalog: string[], offersRole: boolean, o
   };
 }
 
+const sameItems = (a: string[], b: string[]) => a.length === b.length && a.every((item) => b.includes(item));
+
 function Editor({ original }: { original?: Destination }) {
   const { streams, https_only, reveal_secrets, external_id, portal, opt_in: defaults } = useContext(Link);
   const kinds = kindsOf(portal?.offers ?? [], original);
@@ -153,10 +155,12 @@ function Editor({ original }: { original?: Destination }) {
     const opt_in = selected
       .filter(({ explicit }) => explicit)
       .reduce((names, { versions, version }) => withVersion(names, versions, version.name), optIn);
+    // The stored list may have the provider's defaults. Sending it back would make them the customer's own choice.
+    const untouched = stored && sameItems(opt_in, stored.opt_in) && sameItems(event_types, stored.event_types);
     const endpoint = {
       description,
       [isQueue ? "sqs" : "http"]: settings,
-      subscribe: { stream, event_types, opt_in, attributes: filterSettings(filters) },
+      subscribe: { stream, event_types, opt_in: untouched ? [] : opt_in, attributes: filterSettings(filters) },
     };
     const target = api(["destinations", name], { if_version: String(version), paused, request_id: values.requestId });
     const saved = await request<ApplyDestinationResponse>("PUT", target, endpoint).catch((error) =>
