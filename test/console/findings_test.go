@@ -89,7 +89,7 @@ func TestFindingsAreShownAsReported(t *testing.T) {
 	for _, kind := range []string{"replica_quarantined", "replica_stopped"} {
 		t.Run(kind, func(t *testing.T) {
 			report.Store(degraded + fmt.Sprintf(`"findings": [{"kind": %q, "shards": [], "cause": "a bug",
-				"next_step": "run sealane cluster repair"}],`, kind))
+				"next_step": "repair it", "action": "repair_replicas"}],`, kind))
 			u := browse(t, proxy.URL+"/#/cluster")
 			u.click("Repair replicas")
 			u.fill("Reason", "as advised")

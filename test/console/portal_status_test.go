@@ -191,7 +191,7 @@ func (c *portalCustomer) everyStop(t *testing.T) []*portalStop {
 			"certificate has expired"),
 		failing("misnamed", serveCertificate(t, authority.Issue("other", testcert.Hosts("other.example"))),
 			"is for another host name"),
-		failing("plain", secured(revoked.URL), "failed on a port without TLS"),
+		failing("plain", secured(revoked.URL), "does not speak TLS on this port"),
 	}
 }
 

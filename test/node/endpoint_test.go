@@ -254,7 +254,7 @@ func badEndpointInput(s *streamer, r *receiver) {
 	for body, words := range map[string]string{
 		`{"subscribe": {"stream": null}}`:                          "subscribe.stream is required",
 		`{"subscribe": {"event_types": ["a b"]}}`:                  "subscribe.event_types[0]",
-		`{"subscribe": {"attributes": {"region": []}}}`:            "subscribe.attributes.region has 0 values",
+		`{"subscribe": {"attributes": {"region": []}}}`:            "subscribe.attributes.region needs a value",
 		`{"subscribe": {"attributes": {"Region": "eu"}}}`:          "subscribe.attributes.Region",
 		`{"profile": "gold"}`:                                      "want customer or none",
 		`{"labels": {"a b": "c"}}`:                                 "labels has the key",

@@ -57,10 +57,12 @@ var Classes = map[string]Words{
 	"MESSAGE_TOO_LARGE": {"the message is too large for {receiver}", "raise {receiver}'s limit", ""},
 
 	// These are the subclasses of TLS.
-	"TLS_EXPIRED":    {"the TLS handshake failed on an expired certificate", "", ""},
-	"TLS_PLAIN_PORT": {"the TLS handshake failed on a port without TLS", "check the URL's port", ""},
-	"TLS_UNTRUSTED":  {"the TLS handshake failed on an untrusted certificate or a missing intermediate", "", ""},
-	"TLS_WRONG_NAME": {"the TLS handshake failed on a certificate for another host", "", ""},
+	"TLS_EXPIRED":    {"{receiver}'s certificate has expired, or is not valid yet", "", ""},
+	"TLS_PLAIN_PORT": {"{receiver} does not speak TLS on this port", "check the URL's port", ""},
+	"TLS_WRONG_NAME": {"{receiver}'s certificate is for another host name than the URL's", "", ""},
+	"TLS_UNTRUSTED": {
+		"{receiver}'s certificate lacks an intermediate certificate, or is not from a trusted authority", "", "",
+	},
 
 	"TIMEOUT": {"{receiver} did not answer in time", "", "speed it up, or raise the timeout of the destination"},
 
