@@ -113,7 +113,10 @@ type Delete struct {
 
 func (s Delete) do(w *World, c *Customer, t *Target) Answer {
 	exporting := func(m *Message) bool { return m.Exporting }
-	waits := func(m *Message) bool { return m.Pending() || m.Unread && m.is(Skipped) && !c.Event(m.Event).Erased }
+	countsErased := t.Filter == Filter{} && w.Departs("erased-event-counts-as-unread")
+	waits := func(m *Message) bool {
+		return m.Pending() || m.Unread && m.is(Skipped) && (countsErased || !c.Event(m.Event).Erased)
+	}
 	switch {
 	case w.onHold(c, t, s.Side()), t.StaysOff && s.Side() != ByPlatform:
 		return "ON_HOLD"

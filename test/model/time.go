@@ -143,7 +143,7 @@ func (w *World) applyRetention(c *Customer) {
 		keptFor := cmp.Or(t.KeepMessages, 7*day)
 		old := passed(m.Ended.Add(keptFor), w.Now) && (m.FailedAt.IsZero() || outlived(m.FailedAt))
 		if m.failed() {
-			old = outlived(m.Ended) && (old || m.FailedAt.IsZero())
+			old = outlived(m.Ended) && (old || !m.is(Cancelled))
 		}
 		ended := m.Listed() && !m.Queued() && !m.Exporting
 		remembered := c.Event(m.Event).SubmittedTo != "" && w.Remembers(c, c.Event(m.Event))

@@ -44,7 +44,7 @@ func possible(w *m.World, step m.Step) bool {
 		return !w.Restored && !w.Upgraded
 	case m.Wait:
 		// Before version 15, the messages of an ordering key outlast their 30 days.
-		return w.Upgraded || s.For < 30*day
+		return (w.Upgraded || s.For < 30*day) && (s.For < time.Hour || !expiryRacesRetention(w))
 	case m.Restore:
 		return w.Backup != nil
 	case interface{ Who() m.For }:
@@ -53,6 +53,20 @@ func possible(w *m.World, step m.Step) bool {
 		return c != nil && offered && possibleFor(w, c, step) && !meetsFault(w, c, step)
 	}
 	return true
+}
+
+// expiryRacesRetention reports whether an event waits for room in a queue while its stream has a written retention. No
+// node runs during a long wait, so nothing says afterwards whether an expiry has made room before the event was removed.
+func expiryRacesRetention(w *m.World) bool {
+	for _, c := range w.Customers {
+		for _, t := range c.Targets {
+			waits := t.Has(func(message *m.Message) bool { return message.State == m.InStream })
+			if c.KeepEvents > 0 && t.Backlog > 0 && waits && t.Has((*m.Message).Queued) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // versioned reports whether an event can be published in both versions, which needs an ordering key.
@@ -92,7 +106,9 @@ func possibleFor(w *m.World, c *m.Customer, step m.Step) bool {
 	case m.Withdraw:
 		return s.Type != "" || s.Since > 0
 	case m.Erase:
-		forgotten := e != nil && e.Cancelled && !w.Within(e.SentAt, 7*day)
+		// The ID of a message that retention has removed may be unknown by now.
+		removed := e != nil && e.SubmittedTo != "" && c.Newest(e.SubmittedTo, e.Name) == nil
+		forgotten := removed || e != nil && e.Cancelled && !w.Within(e.SentAt, 7*day)
 		return s.Event == "" && s.User != "" || e != nil && s.User == "" && !forgotten
 	case interface{ Where() m.At }:
 		return t != nil && possibleAt(w, c, t, step) && !overfills(w, c, t, step)
