@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -29,6 +30,9 @@ var inPortal = []string{
 // possible reports whether a user could make a step now, and whether its result is defined. A step that is possible may
 // still be refused.
 func possible(w *m.World, step m.Step) bool {
+	if keepsOtherPartitions(w, step) {
+		return false
+	}
 	switch s := step.(type) {
 	case m.SignUp:
 		return s.Customer != m.Own || w.Customers[m.Own] == nil
@@ -53,6 +57,27 @@ func possible(w *m.World, step m.Step) bool {
 		return c != nil && offered && possibleFor(w, c, step) && !meetsFault(w, c, step)
 	}
 	return true
+}
+
+// keepsOtherPartitions reports whether a wait leaves several events past their retention, in a stream with several
+// partitions. One that must stay keeps the later ones only in its own partition, which the model does not know.
+func keepsOtherPartitions(w *m.World, step m.Step) bool {
+	wait, ok := step.(m.Wait)
+	if !ok || wait.For < day {
+		return false
+	}
+	after := m.Clone(w)
+	after.Advance(w.Now.Add(wait.For))
+	for _, c := range after.Customers {
+		overdue := slices.DeleteFunc(c.Events, func(e *m.Event) bool {
+			inStream := e.SubmittedTo == "" && !e.Delayed && !e.Cancelled && e.RemovedAt.IsZero()
+			return !inStream || after.Within(e.At, cmp.Or(c.KeepEvents, 30*day))
+		})
+		if c.Partitions > 1 && len(overdue) > 1 && (c.Name != m.Own || c.KeepEvents > 0) {
+			return true
+		}
+	}
+	return false
 }
 
 // expiryRacesRetention reports whether an event waits for room in a queue while its stream has a written retention. No
