@@ -167,6 +167,11 @@ func defaultVersions(s *streamer, r *receiver) {
 	expect(s, "the version that a filter names", chosen("new"), "job.created")
 	s.versioned(r, "new", ``, ``)
 	expect(s, "after the file is reverted", chosen("new"), "task.created.v2")
+
+	before := s.getDestination("new").Version
+	s.put("platform?force=true", `{}`)
+	s.versioned(r, "new", ``, ``)
+	expect(s, "the same file after the version has left the catalog", s.getDestination("new").Version, before)
 }
 
 func mistakesWithVersions(s *streamer, r *receiver) {

@@ -32,10 +32,13 @@ func chooseVersions(to *sealanev1.Subscribe, given, defaults *sealanev1.Destinat
 		return nil
 	}
 	var c request.Checker
-	CheckOptIn(&c, optInField, to.OptIn, base.current.GetSubscribe().GetOptIn(), base.platform.VersionsOf)
+	before := base.current.GetSubscribe().GetOptIn()
+	CheckOptIn(&c, optInField, to.OptIn, before, base.platform.VersionsOf)
 	for _, name := range slices.Concat(to.EventTypes, defaults.GetSubscribe().GetOptIn()) {
 		versions := base.platform.VersionsOf(name)
-		if len(versions) > 0 && name != versions[0] && len(common(versions, to.OptIn)) == 0 {
+		newer := len(versions) > 0 && name != versions[0] && len(common(versions, to.OptIn)) == 0
+		leftCatalog := len(versions) == 0 && slices.Contains(before, name) && !slices.Contains(to.OptIn, name)
+		if newer || leftCatalog {
 			to.OptIn = append(slices.Clip(to.OptIn), name)
 		}
 	}
