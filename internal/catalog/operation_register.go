@@ -73,7 +73,7 @@ func (c *RegisterOperation) apply(st State, m *meta) (Result, error) {
 		if have.Hash != hash {
 			return Result{
 				Operation: &have,
-				Err:       fmt.Errorf("%w: %q is a %s", ErrOperationConflict, c.ID, have.Kind),
+				Err:       fmt.Errorf("%w: its kind is %s", ErrOperationConflict, have.Kind),
 			}, nil
 		}
 		return Result{Operation: &have}, nil

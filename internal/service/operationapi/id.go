@@ -74,7 +74,7 @@ func (s *Service) checkIDUnused(ctx context.Context, id, stored string) error {
 
 func idConflict(o *catalog.Operation) error {
 	return apierr.FieldError("operation_id",
-		fmt.Errorf("%w: %q is a %s", catalog.ErrOperationConflict, convert.PublicOperationID(o.ID), o.Kind))
+		fmt.Errorf("%w: the kind of %q is %s", catalog.ErrOperationConflict, convert.PublicOperationID(o.ID), o.Kind))
 }
 
 // seesOperation reports whether the caller may see the operations of a namespace; "" stands for cluster operations.

@@ -2701,9 +2701,9 @@ export interface LaneLimits {
   max_pending?: number | string;
   /** Maximum pending payload bytes, divided among the lanes, at least 1. 0 means 10 GiB. A submit to a lane that has used its share fails with RESOURCE_EXHAUSTED. */
   max_pending_bytes?: number | string;
-  /** Maximum attempts per minute, up to 60,000, evenly spaced: for rates below one a second. 0: no limit. Excludes rate_per_second. */
+  /** Maximum attempts per minute, up to 60,000, evenly spaced: for rates below one a second. 0: as for rate_per_second, which it excludes. */
   rate_per_minute?: number;
-  /** Maximum attempts per second, from `spread` to 1,000,000. 0: no limit. */
+  /** Maximum attempts per second, from `spread` to 1,000,000. 0: that of the platform's endpoint_defaults, or else no limit. */
   rate_per_second?: number;
   /** Number of lanes, from 1 to the number of shards and at most 64; fixed at the first apply. 0 means 1. */
   spread?: number;
@@ -2719,9 +2719,9 @@ export interface LaneLimitsOutput {
   max_pending: string;
   /** Maximum pending payload bytes, divided among the lanes, at least 1. 0 means 10 GiB. A submit to a lane that has used its share fails with RESOURCE_EXHAUSTED. */
   max_pending_bytes: string;
-  /** Maximum attempts per minute, up to 60,000, evenly spaced: for rates below one a second. 0: no limit. Excludes rate_per_second. */
+  /** Maximum attempts per minute, up to 60,000, evenly spaced: for rates below one a second. 0: as for rate_per_second, which it excludes. */
   rate_per_minute: number;
-  /** Maximum attempts per second, from `spread` to 1,000,000. 0: no limit. */
+  /** Maximum attempts per second, from `spread` to 1,000,000. 0: that of the platform's endpoint_defaults, or else no limit. */
   rate_per_second: number;
   /** Number of lanes, from 1 to the number of shards and at most 64; fixed at the first apply. 0 means 1. */
   spread: number;

@@ -2651,7 +2651,8 @@ type LaneLimits struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Maximum attempts in flight, from `spread` to 10,000. 0 means 32.
 	MaxInFlight uint32 `protobuf:"varint,1,opt,name=max_in_flight,json=maxInFlight,proto3" json:"max_in_flight,omitempty"`
-	// Maximum attempts per second, from `spread` to 1,000,000. 0: no limit.
+	// Maximum attempts per second, from `spread` to 1,000,000. 0: that of the platform's endpoint_defaults, or else no
+	// limit.
 	RatePerSecond uint32 `protobuf:"varint,2,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
 	// Number of lanes, from 1 to the number of shards and at most 64; fixed at the first apply. 0 means 1.
 	Spread uint32 `protobuf:"varint,3,opt,name=spread,proto3" json:"spread,omitempty"`
@@ -2664,8 +2665,8 @@ type LaneLimits struct {
 	// Maximum payload bytes in flight, divided among the lanes. The share of each lane must be at least the payload
 	// limit. 0 means 64 MiB.
 	MaxBytesInFlight uint64 `protobuf:"varint,6,opt,name=max_bytes_in_flight,json=maxBytesInFlight,proto3" json:"max_bytes_in_flight,omitempty"`
-	// Maximum attempts per minute, up to 60,000, evenly spaced: for rates below one a second. 0: no limit. Excludes
-	// rate_per_second.
+	// Maximum attempts per minute, up to 60,000, evenly spaced: for rates below one a second. 0: as for
+	// rate_per_second, which it excludes.
 	RatePerMinute uint32 `protobuf:"varint,7,opt,name=rate_per_minute,json=ratePerMinute,proto3" json:"rate_per_minute,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

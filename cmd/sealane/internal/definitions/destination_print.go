@@ -102,13 +102,17 @@ const shortRetries = 10 * time.Minute
 // noteShortRetries names the destinations whose retries would not outlast an ordinary outage, and says what to do.
 func noteShortRetries(w io.Writer, rows []*sealanev1.Destination) {
 	var short []string
+	advice := "to retry for about 2 days, run `sealane destination update NAME --remove retry`"
 	for _, d := range rows {
 		if span := d.GetRetrySpan(); span != nil && span.AsDuration() < shortRetries {
+			if slices.ContainsFunc(d.GetSetByPlatform(), func(field string) bool { return strings.HasPrefix(field, "retry.") }) {
+				advice = "the platform's endpoint_defaults set such retries; change them, and run `sealane platform apply-defaults`"
+			}
 			short = append(short, fmt.Sprintf("%s (%s)", d.GetName(), input.About(span.AsDuration())))
 		}
 	}
 	if len(short) > 0 {
 		fmt.Fprintf(w, "retries last less than %s: %s\n", input.FormatDuration(shortRetries), strings.Join(short, ", "))
-		fmt.Fprintln(w, "to retry for about 2 days, run `sealane destination update NAME --remove retry`")
+		fmt.Fprintln(w, advice)
 	}
 }

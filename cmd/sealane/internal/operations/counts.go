@@ -308,7 +308,8 @@ func printMoves(a *cli.App, op *sealanev1.Operation) {
 		fmt.Fprintln(a.Out, "  nothing was changed")
 	} else if slices.ContainsFunc(op.GetProgress().GetMoves(), goesBack) {
 		fmt.Fprintf(a.Out, "  %-8s %s\n", "note",
-			a.Advice("messages made of those entries meanwhile stay; `sealane message cancel` ends them"))
+			a.Advice("messages made of those entries meanwhile stay; to end them, run "+
+				"`sealane message cancel --destination NAME --since TIME --reason TEXT`"))
 	}
 }
 

@@ -2675,9 +2675,9 @@ class LaneLimits(TypedDict):
     max_pending_bytes: NotRequired[int | str]
     """Maximum pending payload bytes, divided among the lanes, at least 1. 0 means 10 GiB. A submit to a lane that has used its share fails with RESOURCE_EXHAUSTED."""
     rate_per_minute: NotRequired[int]
-    """Maximum attempts per minute, up to 60,000, evenly spaced: for rates below one a second. 0: no limit. Excludes rate_per_second."""
+    """Maximum attempts per minute, up to 60,000, evenly spaced: for rates below one a second. 0: as for rate_per_second, which it excludes."""
     rate_per_second: NotRequired[int]
-    """Maximum attempts per second, from `spread` to 1,000,000. 0: no limit."""
+    """Maximum attempts per second, from `spread` to 1,000,000. 0: that of the platform's endpoint_defaults, or else no limit."""
     spread: NotRequired[int]
     """Number of lanes, from 1 to the number of shards and at most 64; fixed at the first apply. 0 means 1."""
 
@@ -2693,9 +2693,9 @@ class LaneLimitsOutput(TypedDict):
     max_pending_bytes: str
     """Maximum pending payload bytes, divided among the lanes, at least 1. 0 means 10 GiB. A submit to a lane that has used its share fails with RESOURCE_EXHAUSTED."""
     rate_per_minute: int
-    """Maximum attempts per minute, up to 60,000, evenly spaced: for rates below one a second. 0: no limit. Excludes rate_per_second."""
+    """Maximum attempts per minute, up to 60,000, evenly spaced: for rates below one a second. 0: as for rate_per_second, which it excludes."""
     rate_per_second: int
-    """Maximum attempts per second, from `spread` to 1,000,000. 0: no limit."""
+    """Maximum attempts per second, from `spread` to 1,000,000. 0: that of the platform's endpoint_defaults, or else no limit."""
     spread: int
     """Number of lanes, from 1 to the number of shards and at most 64; fixed at the first apply. 0 means 1."""
 
