@@ -73,7 +73,7 @@ func TestWeNeverGotItForAWrongCertificate(t *testing.T) {
 		url:     untrusted.URL,
 		class:   "TLS",
 		detail:  "unknown authority",
-		support: "TLS handshake failed",
+		support: "lacks an intermediate certificate",
 		words:   "lacks an intermediate certificate",
 	})
 }
