@@ -31,6 +31,7 @@ func (w *World) rerun(m *Message, round int) {
 	m.Requests = 0
 	m.Counted = 0
 	m.Age = 0
+	m.AgeStopped = 0
 	m.Held = 0
 }
 
@@ -41,7 +42,7 @@ func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Ti
 // of its failures counts.
 func (t *Target) covered(m *Message) bool {
 	return t.Kind.Webhook() && t.Has(func(other *Message) bool {
-		failedSince := other.failed() && !other.Gone && other.Turn > m.Turn
+		failedSince := other.failed() && other.Turn > m.Turn
 		return other.Event == m.Event && other.Version == m.Version && (other.Had || other.Queued() || failedSince)
 	})
 }

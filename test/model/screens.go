@@ -60,6 +60,9 @@ func (w *World) align(c *Customer, t *Target, messages []*Message, rows []Row) b
 			w.end(c, t, m, DeadLetter)
 		case state == Waiting && m.inStream():
 			w.queue(t, m)
+		case state == Expired && m.inStream():
+			w.queue(t, m)
+			w.end(c, t, m, Expired)
 		case state == "" && m.is(Waiting):
 			m.State = InStream
 		}
@@ -72,6 +75,8 @@ func (w *World) align(c *Customer, t *Target, messages []*Message, rows []Row) b
 func (w *World) listedAs(t *Target, m *Message) []State {
 	outage := t.Kind == Group && t.Health.Failures >= circuitOpensAt
 	switch {
+	case m.inStream() && outage && passed(m.ExpireAt, w.Now):
+		return []State{"", Expired}
 	case m.inStream() && (w.Restored && t.Kind == Endpoint || outage):
 		return []State{"", Waiting}
 	case m.is(Waiting) && (t.Disabled || outage) && m.Requests == 0 && t.Health.Last.Sub(m.Due) < 5*time.Second:

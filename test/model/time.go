@@ -46,8 +46,11 @@ func (w *World) age(c *Customer, t *Target, m *Message) {
 	elapsed := max(0, w.Now.Sub(latest(w.Clock, m.Due)))
 	switch {
 	case t.Kind.Webhook() && w.ahead(c, t, m) != nil:
-	case t.policyOf(m).Lifetime > 0, !w.stopped(c, t):
+	case !w.stopped(c, t):
 		m.Age += elapsed
+	case t.policyOf(m).Lifetime > 0:
+		m.Age += elapsed
+		m.AgeStopped += elapsed
 	}
 	if !w.heldByPlatform(c, t) {
 		m.Held += elapsed
@@ -120,7 +123,7 @@ func (w *World) outOfTime(c *Customer, t *Target, m *Message) bool {
 	case written > 0:
 		return m.Age >= written
 	}
-	return t.Kind.Webhook() && m.Age >= 3*day || w.abandoned(c, t) && m.Held >= 30*day
+	return t.Kind.Webhook() && m.Age-m.AgeStopped >= 3*day || w.abandoned(c, t) && m.Held >= 30*day
 }
 
 // expire ends a message whose time has run out. One that may have arrived never counts as expired: it is given up if its

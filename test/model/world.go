@@ -128,6 +128,7 @@ type Message struct {
 
 	Made, Due, ExpireAt, Ended time.Time
 	Age                        time.Duration // how much of its lifetime it has used
+	AgeStopped                 time.Duration // the part of Age that only a written lifetime counts
 	Held                       time.Duration // how long it has been queued, apart from the platform's pauses
 
 	// Of the present run, which a replay begins anew.

@@ -1,0 +1,12 @@
+# Workers that keep failing may still come to an event, and find it expired.
+- sign up: {customer: default}
+- apply: {customer: default, target: workers, kind: group, host: office}
+- receiver: {host: office, becomes: refusing}
+- publish: {customer: default, event: e1, type: invoice.paid}
+- publish: {customer: default, event: e2, type: invoice.paid}
+- replay all: {customer: default, target: workers, type: invoice.paid}
+- publish: {customer: default, event: e4, type: invoice.paid}
+- pause: {customer: default, target: workers}
+- publish: {customer: default, event: e6, type: invoice.paid, expiry: 20m}
+- wait: {for: 1h7m}
+- resume: {customer: default, target: workers}
