@@ -71,7 +71,7 @@ func TestGivenFormsAreInferred(t *testing.T) {
 		}
 		for _, again := range []string{d.a.String(), protojson.Format(d.read), protojson.Format(got)} {
 			if !api.apply(d.name, again).Unchanged {
-				t.Fatalf("%s under %s: a new version by %s", d.a, d.defaults, again)
+				t.Errorf("%s under %s: a new version by %s", d.a, d.defaults, again)
 			}
 		}
 		// The release does not record who has chosen a version of an event type, so the update names the choice.

@@ -172,6 +172,9 @@ func repeatsOlder(next *catalog.Destination, c *change, base *editBase, given *s
 	// A file may write more than the older version could record.
 	written := common(next.Written, base.current.SetByDefault)
 	omitted := except(next.SetByProfile, last.SetByProfile)
+	if !slices.Contains(last.Written, "retry.schedule") && slices.Equal(last.Retry.Schedule, []time.Duration{0}) {
+		omitted = except(omitted, []string{"retry.initial_backoff"}) // it does not say who has given a backoff of zero
+	}
 	if !last.RecordsWritten {
 		return len(omitted) == 0 && !slices.Contains(written, "retry.lifetime")
 	}
