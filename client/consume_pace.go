@@ -30,8 +30,8 @@ func (p *handlerPace) observe(took time.Duration) {
 	p.mean += (took - p.mean) / time.Duration(min(p.samples, 8))
 }
 
-// prefetch returns how many messages the given number of handlers finish in prefetchFor. The result is at most the number of
-// calls observed, so that a few quick calls do not lease a whole backlog.
+// prefetch returns how many messages the given number of handlers finish in prefetchFor. The result is at most the
+// number of calls observed, so that a few quick calls do not lease a whole backlog.
 func (p *handlerPace) prefetch(handlers int) int {
 	return int(min(time.Duration(handlers)*prefetchFor/max(p.mean, 1), time.Duration(p.samples)))
 }

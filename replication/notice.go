@@ -160,8 +160,8 @@ func (n *commitNotifier) begin(
 }
 
 // chooseCommit lets an append carry the commit index, unless the follower may go on lagging. Then it lowers the
-// append's commit index to the one that the follower knows, which is always safe. An append that was deferred has lagged
-// enough. The caller holds mu.
+// append's commit index to the one that the follower knows, which is always safe. An append that was deferred has
+// lagged enough. The caller holds mu.
 func (n *commitNotifier) chooseCommit(f *followerProgress, in *raft.AppendEntriesRequest, held bool) {
 	now := time.Now()
 	if len(in.Entries) > 0 {

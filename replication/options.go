@@ -301,8 +301,8 @@ type Options struct {
 	// tenants are served round-robin. work is the number of records that the command may process, if that can be more
 	// than one. ProposeVector passes only its first command. Default: all commands have the same tenant.
 	Tenant func(command []byte) (name []byte, work int)
-	// PinnedBytes returns how much log may be kept from truncation now, for the members that are absent, behind or being
-	// sent the state. It is called again every few seconds while entries are kept. Default: DefaultPinnedBytes.
+	// PinnedBytes returns how much log may be kept from truncation now, for the members that are absent, behind or
+	// being sent the state. It is called again every few seconds while entries are kept. Default: DefaultPinnedBytes.
 	PinnedBytes func() uint64
 	// LastIndexes returns Status.LastIndex of the members that answer within a short time, by replica ID. If it is
 	// set, this replica keeps the entries that another member may lack, while they are smaller than the state.
@@ -335,7 +335,8 @@ func (o Options) withDefaults() Options {
 	// Half of LogBytes goes to the trailing entries, and a quarter to the entries between two snapshots. The last
 	// quarter is for removed entries that await compaction.
 	half := cmp.Or(o.LogBytes/2, math.MaxUint64)
-	o.TrailingEntries = cmp.Or(o.TrailingEntries, min(defaultTrailingEntries, max(half/MaxEntryBytes, leastTrailingEntries)))
+	trailing := min(defaultTrailingEntries, max(half/MaxEntryBytes, leastTrailingEntries))
+	o.TrailingEntries = cmp.Or(o.TrailingEntries, trailing)
 	o.snapshotBytes = cmp.Or(o.snapshotBytes, min(defaultSnapshotBytes, half/2))
 	o.SnapshotEntries = cmp.Or(o.SnapshotEntries, defaultSnapshotEntries)
 	if o.Transport == nil {

@@ -20,10 +20,11 @@ import (
 //   - A follower that may not lag (see lag.go) is never spare.
 const (
 	spareTick = 50 * time.Millisecond
-	// spareEntries bounds the entries that are deferred. The log always keeps more, so deferring causes no snapshot transfer.
+	// spareEntries bounds the entries that are deferred. The log always keeps more, so deferring causes no snapshot
+	// transfer.
 	spareEntries = leastTrailingEntries / 2
-	// emptyDeferralTicks is how many ticks an append without entries waits for some. Raft sends such an append after each
-	// deferral during which entries arrived, although the deferred append has taken those along.
+	// emptyDeferralTicks is how many ticks an append without entries waits for some. Raft sends such an append after
+	// each deferral during which entries arrived, although the deferred append has taken those along.
 	emptyDeferralTicks = 4
 	// responseJitter is the variation in a follower's response time that counts as no difference.
 	responseJitter = time.Millisecond
@@ -44,8 +45,8 @@ type deferral struct {
 	bytes       int    // the size of the entries after that one
 	released    chan struct{}
 
-	// watchdog ends the deferral unless the entry awaited is committed within patience. awaited is 0 while the timer is not
-	// running.
+	// watchdog ends the deferral unless the entry awaited is committed within patience. awaited is 0 while the timer is
+	// not running.
 	watchdog *time.Timer
 	patience time.Duration
 	awaited  uint64
@@ -137,8 +138,8 @@ func (n *commitNotifier) isSpare(f *followerProgress, in *raft.AppendEntriesRequ
 	return n.canAsk(f.address)
 }
 
-// checkDeferral releases a follower's deferred append if too many entries wait, and otherwise keeps the watchdog running while
-// an entry is not committed. The caller holds mu.
+// checkDeferral releases a follower's deferred append if too many entries wait, and otherwise keeps the watchdog
+// running while an entry is not committed. The caller holds mu.
 func (n *commitNotifier) checkDeferral(f *followerProgress) {
 	h, last := f.deferral, n.spare.last
 	if h == nil {
@@ -160,8 +161,8 @@ func (n *commitNotifier) checkDeferral(f *followerProgress) {
 	}
 }
 
-// commitIsLate is called by the watchdog of a deferral. The entry may be committed although the notifier has not been told,
-// because it hears of a commit only when the state machine is free.
+// commitIsLate is called by the watchdog of a deferral. The entry may be committed although the notifier has not been
+// told, because it hears of a commit only when the state machine is free.
 func (n *commitNotifier) commitIsLate(f *followerProgress, h *deferral, index uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -190,8 +191,8 @@ func (f *followerProgress) release() {
 	}
 }
 
-// endDeferral is called at a tick or after a release. It ends the deferral unless there is no entry to send yet, and returns
-// the newest stored entry.
+// endDeferral is called at a tick or after a release. It ends the deferral unless there is no entry to send yet, and
+// returns the newest stored entry.
 func (n *commitNotifier) endDeferral(f *followerProgress, h *deferral, evenIfEmpty bool) (last uint64, ended bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -201,8 +202,8 @@ func (n *commitNotifier) endDeferral(f *followerProgress, h *deferral, evenIfEmp
 	return n.spare.last, f.deferral != h
 }
 
-// extend adds the entries up to last to an append that was deferred, and brings its commit index up to date. Raft reads the
-// request again after the call, so it learns what was sent.
+// extend adds the entries up to last to an append that was deferred, and brings its commit index up to date. Raft reads
+// the request again after the call, so it learns what was sent.
 func (n *commitNotifier) extend(in *raft.AppendEntriesRequest, last uint64) {
 	next := in.PrevLogEntry + uint64(len(in.Entries)) + 1
 	for ; next <= last && len(in.Entries) < maxAppendEntries; next++ {

@@ -10,9 +10,9 @@ import (
 
 // A member that has missed more than the trailing entries would need the whole state, however short its absence was. So
 // before a replica truncates its log, it asks the other members what they have stored. It keeps the entries that they
-// lack, if those are smaller than the state and fit into Options.PinnedBytes. Followers do so too, since any of them may
-// lead when the member returns. Nothing is recorded on disk: a member that does not answer (a silent member) is assumed
-// to lack any entry that is still in the log, so a restarted replica keeps the same entries again.
+// lack, if those are smaller than the state and fit into Options.PinnedBytes. Followers do so too, since any of them
+// may lead when the member returns. Nothing is recorded on disk: a member that does not answer (a silent member) is
+// assumed to lack any entry that is still in the log, so a restarted replica keeps the same entries again.
 //
 // ShrinkLog keeps nothing for these members, because its callers erase data or free a full disk.
 //

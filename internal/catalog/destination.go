@@ -314,8 +314,8 @@ func (v *validator) lane(l LaneLimits, shards uint32) {
 }
 
 // checkRules refuses a definition that uses a field of apply version 8 or 9 while the cluster is at an older version.
-// Fields of later versions need no check here: the API refuses every field that internal/contract/newfields lists until the
-// cluster has reached that field's version.
+// Fields of later versions need no check here: the API refuses every field that internal/contract/newfields lists until
+// the cluster has reached that field's version.
 func (d *Destination) checkRules(version rules.Version) error {
 	if d.Target != nil && !version.Has(rules.AdapterTargets) {
 		return fmt.Errorf("%w: the target needs apply version %d", ErrUpgradeRequired, rules.AdapterTargets)

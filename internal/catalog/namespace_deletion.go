@@ -30,9 +30,9 @@ const (
 	// clearPage is roughly the number of records that one command removes. It is large enough for all API keys of a
 	// namespace.
 	clearPage = 4 * MaxAPIKeys
-	// deletedNameReservedFor is how long definitions are still refused in a namespace after its deletion has ended. It is
-	// longer than any call that was authorized before the deletion can take. Afterwards the name is treated like that
-	// of any namespace which only a principals file mentions.
+	// deletedNameReservedFor is how long definitions are still refused in a namespace after its deletion has ended. It
+	// is longer than any call that was authorized before the deletion can take. Afterwards the name is treated like
+	// that of any namespace which only a principals file mentions.
 	deletedNameReservedFor = 2 * time.Minute
 	// deletionsOwner stands in for a namespace as the owner of the history of deletions. No namespace can have this
 	// name.
@@ -42,7 +42,7 @@ const (
 // The first bytes of the state keys for deletions of namespaces. The other state keys are listed with keyMeta.
 const (
 	keyDeletion  byte = 0x40 // sequence -> id of an open deletion of a namespace
-	keyDeletedAt byte = 0x41 // name -> when the deletion of that namespace ended; kept for at least deletedNameReservedFor
+	keyDeletedAt byte = 0x41 // name -> when its deletion ended; kept for at least deletedNameReservedFor
 )
 
 // definitionPrefixes returns the prefixes of all state keys that belong to the definitions of a namespace. The keys are

@@ -30,7 +30,8 @@ type Result struct {
 	Removed uint32
 	// More is where a Trim continues, if more generations are old enough.
 	More []byte
-	// Pinned is the end time of the oldest generation that a Trim had to leave, other than for its idempotency key, or 0.
+	// Pinned is the end time of the oldest generation that a Trim had to leave, other than for its idempotency key, or
+	// 0.
 	Pinned policy.Time
 
 	Operation *record.OperationRecord // ControlStep: the operation's record after the step

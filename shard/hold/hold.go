@@ -66,7 +66,9 @@ func OfCluster(r record.Reader, meta *record.ShardMeta, now policy.Time) (h Sum,
 }
 
 // OfNamespace returns the levels of the cluster and of a namespace, and the namespace's count as of now.
-func OfNamespace(r record.Reader, meta *record.ShardMeta, namespace string, now policy.Time) (h Sum, count record.HoldTime, err error) {
+func OfNamespace(
+	r record.Reader, meta *record.ShardMeta, namespace string, now policy.Time,
+) (h Sum, count record.HoldTime, err error) {
 	if h, _, err = OfCluster(r, meta, now); err != nil {
 		return h, count, err
 	}
@@ -86,7 +88,9 @@ func OfNamespace(r record.Reader, meta *record.ShardMeta, namespace string, now 
 
 // OfLane returns all levels of a lane. It is zero before apply version 14, and for a consumer group, which has no
 // default lifetime.
-func OfLane(r record.Reader, meta *record.ShardMeta, l *record.LaneRecord, switchedOff bool, now policy.Time) (Sum, error) {
+func OfLane(
+	r record.Reader, meta *record.ShardMeta, l *record.LaneRecord, switchedOff bool, now policy.Time,
+) (Sum, error) {
 	if meta.Holds.From == 0 || l.Leased() {
 		return Sum{}, nil
 	}

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// StopAdmitting stops new admissions for a time, also if this process becomes the leader meanwhile. It returns, by the node
-// that admitted them, how many attempts have an outcome that is worth waiting for. Leases do not count.
+// StopAdmitting stops new admissions for a time, also if this process becomes the leader meanwhile. It returns, by the
+// node that admitted them, how many attempts have an outcome that is worth waiting for. Leases do not count.
 func (h *Host) StopAdmitting(ctx context.Context, lapse time.Duration) (map[string]int, error) {
 	open := map[string]int{}
 	err := h.runOnLoop(ctx, func() {

@@ -173,7 +173,7 @@ func (h *Host) initState() {
 	h.windows = windowSet{
 		loop:      &h.loopState,
 		store:     o.Store,
-		deferred:  func(ref record.Ref) bool { return h.probes.IsDeferred(ref) }, // a closure, as h.probes is new each term
+		deferred:  func(ref record.Ref) bool { return h.probes.IsDeferred(ref) }, // h.probes is new each term
 		perTarget: o.windowPerTarget,
 		maxSize:   o.maxWindowed,
 		maxCached: o.MaxCachedBytes,

@@ -124,8 +124,8 @@ type Options struct {
 	// MaxInFlight bounds the shard's requests in flight, and so its sender goroutines. One lane can have half of them,
 	// and lanes whose receivers hang leave some for other lanes (policy.HasRoom).
 	MaxInFlight int
-	// MaxCachedBytes bounds the memory for newly submitted messages that are kept so that they need not be read back from
-	// the store. Default 32 MiB.
+	// MaxCachedBytes bounds the memory for newly submitted messages that are kept so that they need not be read back
+	// from the store. Default 32 MiB.
 	MaxCachedBytes int
 	// Payloads bounds the payload bytes in flight, together with the Hosts of the node's other shards. Default: no
 	// bound.

@@ -9,8 +9,8 @@ import (
 	"github.com/sealane/sealane/shard/record"
 )
 
-// PinnedByBackup reports whether a backup suspends the erasure of definitions. A backup reads the control group last, and
-// the control group must then still know every definition that the backup found in a shard.
+// PinnedByBackup reports whether a backup suspends the erasure of definitions. A backup reads the control group last,
+// and the control group must then still know every definition that the backup found in a shard.
 func PinnedByBackup(r record.Reader, now policy.Time) (bool, error) {
 	until, err := PinnedUntil(r)
 	return until > now, err

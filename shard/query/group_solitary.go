@@ -49,8 +49,8 @@ func (v *GroupView) solitaryAt() policy.Time {
 	return DueAt(v.Cursor, record.QueueSolitary)
 }
 
-// TurnOf returns a consumer's turn, and when the end of a drain may change it. leasedSince is the earliest LeasedSince of
-// all partitions, or 0 if it holds nothing.
+// TurnOf returns a consumer's turn, and when the end of a drain may change it. leasedSince is the earliest LeasedSince
+// of all partitions, or 0 if it holds nothing.
 func (v *GroupView) TurnOf(consumer string, heldSince, now policy.Time) (Turn, policy.Time) {
 	s, name := &v.Cursor.Queues.SolitaryState, ConsumerName(consumer)
 	if s.Holder(name) >= 0 {

@@ -26,7 +26,8 @@ type Seams struct {
 	// SnapshotEntries and TrailingEntries make every group take snapshots early and keep a short log; 0 for the node's
 	// own rule.
 	SnapshotEntries, TrailingEntries uint64
-	// PinnedLogBytes bounds the total size of the logs that the node keeps for other replicas; 0 for the node's own rule.
+	// PinnedLogBytes bounds the total size of the logs that the node keeps for other replicas; 0 for the node's own
+	// rule.
 	PinnedLogBytes uint64
 	// CleanupEvery is the pause between two rounds of clean-up; 0 for the default.
 	CleanupEvery time.Duration

@@ -21,8 +21,8 @@ const (
 	// A request body that arrives steadily does not count as slow: it gets another slowAfter if at least
 	// 1/progressParts of it, and at least 8*SmallBytes, arrived during the last one.
 	progressParts = 32
-	// responseCountsFor is the longest that a response counts against the memory budget for responses, so that clients which
-	// do not read their responses cannot block other clients.
+	// responseCountsFor is the longest that a response counts against the memory budget for responses, so that clients
+	// which do not read their responses cannot block other clients.
 	responseCountsFor = 5 * time.Second
 )
 

@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// maxFuture is how far in the future a backup may be dated and still count. A backup dated by a wrong clock must not
-	// postpone the next backup.
+	// maxFuture is how far in the future a backup may be dated and still count. A backup dated by a wrong clock must
+	// not postpone the next backup.
 	maxFuture = time.Minute
 	// relistEvery is how often the backup location is listed again. It bounds how long a deleted backup still counts as
 	// the newest.

@@ -14,8 +14,8 @@ import (
 
 // A node that is a group's only voter cannot tell a clock that has jumped forward from a long downtime. So it stores
 // the last time that it trusted in its data directory. If the clock is more than longGap past that time, the node
-// suspends removal and expiry for suspendFor, which gives NTP or an operator the chance to correct the clock. The stored
-// time advances only after that suspension, so a restart does not end it early.
+// suspends removal and expiry for suspendFor, which gives NTP or an operator the chance to correct the clock. The
+// stored time advances only after that suspension, so a restart does not end it early.
 const (
 	longGap    = 24 * time.Hour
 	suspendFor = 15 * time.Minute

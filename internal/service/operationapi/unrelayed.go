@@ -20,13 +20,14 @@ import (
 // unrelayedCountTimeout bounds the count of the unrelayed entries that a cancellation leaves.
 const unrelayedCountTimeout = time.Second
 
-// maySelectUnrelayed reports whether an operation is a cancellation that could select the unrelayed entries of push subscriptions.
+// maySelectUnrelayed reports whether an operation is a cancellation that could select the unrelayed entries of push
+// subscriptions.
 func maySelectUnrelayed(w *controlops.Work) bool {
 	return w.Kind == controlops.CancelMessages && !stream.IsKey(w.Destination) && w.Filter.DeliverAfter == 0
 }
 
-// findUnrelayed finds the unrelayed entries that match a cancellation. It lists those to cancel in Work.Missed, and counts the
-// rest in Work.Unrelayed. preview is the dry run that the cancellation confirms, or nil.
+// findUnrelayed finds the unrelayed entries that match a cancellation. It lists those to cancel in Work.Missed, and
+// counts the rest in Work.Unrelayed. preview is the dry run that the cancellation confirms, or nil.
 func (s *Service) findUnrelayed(ctx context.Context, w, preview *controlops.Work) error {
 	if !maySelectUnrelayed(w) {
 		return nil
@@ -167,7 +168,8 @@ func (f *feed) addUnrelayed(ctx context.Context, w, preview *controlops.Work) er
 	return nil
 }
 
-// unrelayedRange returns the offsets that a cancellation may take: those of its dry run, or else all that are unrelayed now.
+// unrelayedRange returns the offsets that a cancellation may take: those of its dry run, or else all that are unrelayed
+// now.
 func (f *feed) unrelayedRange(preview *controlops.Work) command.Missed {
 	c := f.cursor
 	if preview == nil {

@@ -83,8 +83,8 @@ func (s *Stamper) SetBack(to policy.Time) {
 	}
 }
 
-// SuspendRemoval keeps the Raft groups whose only voter is this node from removing or expiring anything for the duration
-// d. Call it on the node's Stamper.
+// SuspendRemoval keeps the Raft groups whose only voter is this node from removing or expiring anything for the
+// duration d. Call it on the node's Stamper.
 func (s *Stamper) SuspendRemoval(d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -140,7 +140,8 @@ func (s *Stamper) read() nodeReading {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.advance()
-	return nodeReading{mono: s.mono, wall: s.wall, steps: s.steps, closed: s.closed, suspended: s.mono < s.suspendedUntil}
+	suspended := s.mono < s.suspendedUntil
+	return nodeReading{mono: s.mono, wall: s.wall, steps: s.steps, closed: s.closed, suspended: suspended}
 }
 
 // advanceGroup advances a group's stamp by the elapsed time, and moves it towards the supported range if it is outside.

@@ -9,9 +9,10 @@ import (
 	"github.com/sealane/sealane/shard/record"
 )
 
-// An unrelayed entry waits in its stream because its destination is disabled or full. The stream may be in another shard, so
-// the request lists the unrelayed ranges, and each lane notes them in its relay marks. The same log entry also decides which
-// messages are cancelled, so an entry that is being relayed meanwhile is either skipped or cancelled as a message.
+// An unrelayed entry waits in its stream because its destination is disabled or full. The stream may be in another
+// shard, so the request lists the unrelayed ranges, and each lane notes them in its relay marks. The same log entry
+// also decides which messages are cancelled, so an entry that is being relayed meanwhile is either skipped or cancelled
+// as a message.
 
 // skipUnrelayed makes the lanes drop the unrelayed entries that a cancellation selects.
 func (t *Tx) skipUnrelayed(p *Page) (*record.Rejection, error) {

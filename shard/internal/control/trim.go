@@ -191,8 +191,8 @@ func (w *trimmer) run() error {
 	return nil
 }
 
-// next reads entries that are old enough, from where the previous step or Trim stopped, so that pinned generations cannot
-// starve younger ones.
+// next reads entries that are old enough, from where the previous step or Trim stopped, so that pinned generations
+// cannot starve younger ones.
 func (w *trimmer) next(most int) (s txn.TerminalRange, err error) {
 	prefix := record.TerminalPrefix(w.c.Lane, w.c.State)
 	lower := prefix

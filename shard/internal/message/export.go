@@ -205,7 +205,9 @@ func (t *Tx) Held(ref record.Ref) (bool, error) {
 
 // emitExport emits an effect that is about an export.
 func (t *Tx) emitExport(x *record.Export, e command.Effect) {
-	e.Export, e.Target = true, record.ExportTarget
-	e.Ref, e.Lane = record.Ref{ID: x.ID, Generation: x.Generation}, x.Lane
+	e.Export = true
+	e.Target = record.ExportTarget
+	e.Ref = record.Ref{ID: x.ID, Generation: x.Generation}
+	e.Lane = x.Lane
 	t.Emit(e)
 }

@@ -11,8 +11,8 @@ import (
 // The commands of an entry mostly change the same few lanes, partitions, cursors and lease records. Decoding and
 // encoding such a record for every command would repeat the same work, so Tx holds one decoded copy, which commands
 // change in place, and writes it back later. Until then the State has the old bytes: code that reads those records from
-// the State must first write them back. Messages, generations and attempts are not cached. Each load decodes a new copy,
-// and a change is lost unless the caller saves it.
+// the State must first write them back. Messages, generations and attempts are not cached. Each load decodes a new
+// copy, and a change is lost unless the caller saves it.
 type Tx struct {
 	Workspace *Workspace
 	State     record.State // points to gated

@@ -99,14 +99,17 @@ func profileValue(d *sealanev1.Destination, p input.Path, v protoreflect.Value) 
 // on apply uses the same threshold.
 const shortRetries = 10 * time.Minute
 
+func isRetrySetting(field string) bool { return strings.HasPrefix(field, "retry.") }
+
 // noteShortRetries names the destinations whose retries would not outlast an ordinary outage, and says what to do.
 func noteShortRetries(w io.Writer, rows []*sealanev1.Destination) {
 	var short []string
 	advice := "to retry for about 2 days, run `sealane destination update NAME --remove retry`"
 	for _, d := range rows {
 		if span := d.GetRetrySpan(); span != nil && span.AsDuration() < shortRetries {
-			if slices.ContainsFunc(d.GetSetByPlatform(), func(field string) bool { return strings.HasPrefix(field, "retry.") }) {
-				advice = "the platform's endpoint_defaults set such retries; change them, and run `sealane platform apply-defaults`"
+			if slices.ContainsFunc(d.GetSetByPlatform(), isRetrySetting) {
+				advice = "the platform's endpoint_defaults set such retries; " +
+					"change them, and run `sealane platform apply-defaults`"
 			}
 			short = append(short, fmt.Sprintf("%s (%s)", d.GetName(), input.About(span.AsDuration())))
 		}

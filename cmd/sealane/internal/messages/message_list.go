@@ -71,8 +71,8 @@ func completeListing(
 }
 
 func messageTable(rows []*sealanev1.MessageSummary, verbose cli.Verbosity) *cli.Table {
-	t := cli.NewTable("ID", "DESTINATION", "STATE", "REASON", "GEN", "ATTEMPTS", "ACCEPTED", "NEXT ATTEMPT", "LAST ERROR",
-		"DELIVERED EARLIER", "EVENT TYPE", "KEY")
+	t := cli.NewTable("ID", "DESTINATION", "STATE", "REASON", "GEN", "ATTEMPTS", "ACCEPTED", "NEXT ATTEMPT",
+		"LAST ERROR", "DELIVERED EARLIER", "EVENT TYPE", "KEY")
 	for _, m := range rows {
 		lastError := cmp.Or(m.GetLaneError().GetErrorClass(), m.GetLastErrorClass())
 		if !verbose {
