@@ -69,7 +69,7 @@ export function Timeline({
         )}
         {lane_error && (
           <Step tone="bad" title="Could not be sent">
-            <p>{explainFailure(lane_error.error_class)}</p>
+            <p>{explainFailure(lane_error.error_subclass || lane_error.error_class)}</p>
             <small class="breakable">
               {lane_error.detail || "The message waited for this reason until it expired."}
             </small>
