@@ -55,7 +55,7 @@ func TestCommonFailuresAreExplained(t *testing.T) {
 		"refusing": {"the receiver answered 401", "signing secret"},
 		"down":     {"the receiver refused the connection", "check that the receiver runs"},
 		"slow":     {"the receiver did not answer in time", "raise the timeout"},
-		"plain":    {"the TLS handshake failed", "needs http://"},
+		"plain":    {"the receiver does not speak TLS", "needs http://"},
 		"paused":   {"paused (local: maintenance)", "`sealane lane resume paused"},
 	} {
 		s.says(t, "trace k --destination "+name, texts...)
