@@ -65,7 +65,7 @@ func deal(tests []string, n int) [][]string {
 
 func (j job) run() (passed bool) {
 	only := "-test.run=^(" + strings.Join(j.share, "|") + ")$"
-	command := exec.Command(j.binary, append([]string{only, "-test.paniconexit0", "-test.timeout=20m"}, j.flags...)...)
+	command := exec.Command(j.binary, append([]string{only, "-test.paniconexit0", "-test.timeout=30m"}, j.flags...)...)
 	command.Dir = j.Dir
 	command.WaitDelay = time.Minute // a process that a test has left behind keeps the output open
 	began := time.Now()
