@@ -2,11 +2,10 @@ package record
 
 import (
 	"bytes"
-	"math"
 )
 
 // NoLimit as the limit of Collect, Keys or CountKeys reads the whole range.
-const NoLimit = math.MaxInt
+const NoLimit = 1<<31 - 1
 
 // Collect decodes the items in [lower, upper), until it has limit of them. decode must not keep k.
 func Collect[T any](r Reader, lower, upper []byte, limit int, decode func(k, v []byte) (T, error)) ([]T, error) {
