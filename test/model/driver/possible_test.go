@@ -30,9 +30,6 @@ var inPortal = []string{
 // possible reports whether a user could make a step now, and whether its result is defined. A step that is possible may
 // still be refused.
 func possible(w *m.World, step m.Step) bool {
-	if keepsOtherPartitions(w, step) {
-		return false
-	}
 	switch s := step.(type) {
 	case m.SignUp:
 		return s.Customer != m.Own || w.Customers[m.Own] == nil
@@ -48,7 +45,10 @@ func possible(w *m.World, step m.Step) bool {
 		return !w.Restored && !w.Upgraded
 	case m.Wait:
 		// Before version 15, the messages of an ordering key outlast their 30 days.
-		return (w.Upgraded || s.For < 30*day) && (s.For < time.Hour || !expiryRacesRetention(w))
+		if !w.Upgraded && s.For >= 30*day {
+			return false
+		}
+		return (s.For < time.Hour || !expiryRacesRetention(w)) && !keepsOtherPartitions(w, s)
 	case m.Restore:
 		return w.Backup != nil
 	case interface{ Who() m.For }:
@@ -61,9 +61,8 @@ func possible(w *m.World, step m.Step) bool {
 
 // keepsOtherPartitions reports whether a wait leaves several events past their retention, in a stream with several
 // partitions. One that must stay keeps the later ones only in its own partition, which the model does not know.
-func keepsOtherPartitions(w *m.World, step m.Step) bool {
-	wait, ok := step.(m.Wait)
-	if !ok || wait.For < day {
+func keepsOtherPartitions(w *m.World, wait m.Wait) bool {
+	if wait.For < day {
 		return false
 	}
 	after := m.Clone(w)
