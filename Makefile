@@ -179,7 +179,7 @@ race-short: ## a minute of make race: the store and Raft
 check: announce-installs ## what CI runs: make test, the linters, and the main path of each suite with its real servers
 	@$(MAKE) --no-print-directory -j2 dependencies before-tests
 	@$(MAKE) --no-print-directory -j2 -o announce-installs check-build test-programs
-	@nice -n 19 $(MAKE) --no-print-directory --keep-going beside-tests & beside=$$!; \
+	@nice -n 19 $(MAKE) --no-print-directory --keep-going -o test-build beside-tests & beside=$$!; \
 	  status=0; SEALANE_TEST_LEVEL=check $(ALL_TESTS) || status=$$?; wait $$beside; exit $$status
 
 # The quick checks mostly wait for downloads, so other modules' packages are compiled meanwhile. Ours cannot be, because
@@ -208,9 +208,13 @@ fix-format: ## format the code
 verify-vet: ## go vet
 	$(ROOMY) $(GO) vet ./...
 
+# Runs a command in the copies of the module from which the tests were compiled. Tests are ordinary files there, and
+# end in _test_.go. In the module itself, a linter would have them compiled again, and read each package twice.
+in-test-sources = for source in $(BIN)/test/*.source; do (set -x; cd $$source; $(1)); done
+
 .PHONY: verify-lint
-verify-lint: $(TOOLS)/staticcheck ## staticcheck; the project's own rules are in test/layering
-	$(ROOMY) $(TOOLS)/staticcheck ./...
+verify-lint: $(TOOLS)/staticcheck test-build ## staticcheck; the project's own rules are in test/layering
+	@$(call in-test-sources,$(ROOMY) $(TOOLS)/staticcheck -tests=false ./...)
 
 .PHONY: verify-shell
 verify-shell: ## shellcheck

@@ -3,9 +3,9 @@
 //	bundle [-c] [-simulated REGEXP] [-serial REGEXP] PACKAGE...
 //
 // The go command links a binary for each package. Most of ours contain nearly a whole node, so linking them takes as
-// long as running them, and they fill gigabytes. Here an overlay shows the go command every test file as an ordinary
+// long as running them, and they fill gigabytes. So this command copies the module, makes every test file an ordinary
 // file of its package, and adds one package whose tests call them (source.go). As under go test, each package then runs
-// in a process of its own, in its own directory (run.go).
+// in a process of its own, in its own directory (run.go). The linters read the copy too, since it is compiled already.
 //
 // Tests notice one difference: the variables of all test files are initialized in each process. So such a variable
 // must be cheap and change nothing else, and two packages cannot define the same flag.
@@ -43,6 +43,7 @@ type pkg struct {
 	ImportPath, Name, Dir                        string
 	Module                                       struct{ Path, Dir string }
 	GoFiles, CgoFiles, TestGoFiles, XTestGoFiles []string
+	EmbedFiles, TestEmbedPatterns                []string
 	Imports, TestImports                         []string
 }
 
@@ -67,7 +68,7 @@ func build(paths []string) ([]*suite, error) {
 		suites = append(suites, &suite{pkg: all[path]})
 	}
 	for i, members := range partition(suites, all) {
-		if err := compile(fmt.Sprint("bundle", i+1), members); err != nil {
+		if err := compile(fmt.Sprint("bundle", i+1), members, all); err != nil {
 			return nil, err
 		}
 	}
@@ -75,8 +76,8 @@ func build(paths []string) ([]*suite, error) {
 }
 
 func listPackages() (map[string]*pkg, error) {
-	list := exec.Command("go", "list",
-		"-json=ImportPath,Name,Dir,Module,GoFiles,CgoFiles,TestGoFiles,XTestGoFiles,Imports,TestImports", "./...")
+	list := exec.Command("go", "list", "-json=ImportPath,Name,Dir,Module,GoFiles,CgoFiles,TestGoFiles,XTestGoFiles,"+
+		"EmbedFiles,TestEmbedPatterns,Imports,TestImports", "./...")
 	list.Stderr = os.Stderr
 	out, err := list.Output()
 	if err != nil {

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"encoding/json"
+	"errors"
 	"fmt"
 	"go/ast"
 	"go/doc"
@@ -19,27 +19,29 @@ import (
 // renamedSuffix ends the names under which the go command sees the test files.
 const renamedSuffix = "_test_.go"
 
+// asTest ends each test file, and keeps the exception that staticcheck makes for tests.
+const asTest = "\n//lint:file-ignore ST1001 a test may import with a dot\nvar _ int\n"
+
 var (
 	testName   = regexp.MustCompile(`^(Test|Fuzz)($|\P{Ll})`)
 	mainClause = regexp.MustCompile(`(?m)^package main$`)
 )
 
-// source is the overlay of one binary.
+// source is a copy of the module in which the test files of some packages are ordinary files.
 type source struct {
-	module, root string
-	replaced     map[string]string // the path that the go command sees -> the file that it reads instead
-	generated    map[string]string // the path that the go command sees -> its content
-	calls        map[string]string // the functions of the binary's own test file, by name
+	module string
+	files  map[string]string // the contents, by path in the module
+	calls  map[string]string // the functions of the binary's own test file, by name
 }
 
-// compile writes the binary of some suites into bin/test, unless it is current.
-func compile(name string, members []*suite) error {
+// compile writes the source of some suites into bin/test, and their binary unless it is current.
+func compile(name string, members []*suite, all map[string]*pkg) error {
 	module := members[0].Module
-	s := &source{
-		module: module.Path, root: module.Dir,
-		replaced: map[string]string{}, generated: map[string]string{}, calls: map[string]string{},
+	s := &source{module: module.Path, files: map[string]string{}, calls: map[string]string{}}
+	if err := s.copyModule(module.Dir, all); err != nil {
+		return err
 	}
-	binary := filepath.Join(s.root, "bin/test", name)
+	binary := filepath.Join(module.Dir, "bin/test", name)
 	for i, m := range members {
 		m.binary = binary
 		if err := s.add(m, i); err != nil {
@@ -47,15 +49,33 @@ func compile(name string, members []*suite) error {
 		}
 	}
 	s.generate(s.module+"/bundled/registry", "registry.go", "package registry\nvar Funcs = map[string]any{}\n")
-	calls := slices.Sorted(maps.Values(s.calls))
-	s.generate(s.module+"/bundled", "main_test.go", fmt.Sprintf(mainFile, s.module, strings.Join(calls, "\n")))
-	overlay, err := s.write(binary + ".source")
-	if err != nil {
+	calls := strings.Join(slices.Sorted(maps.Values(s.calls)), "\n")
+	s.generate(s.module+"/bundled", "main_test.go", fmt.Sprintf(mainFile, s.module, calls))
+	if err := s.write(binary + ".source"); err != nil {
 		return err
 	}
-	test := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlay, "-o", binary, s.module+"/bundled")
+	test := exec.Command("go", "test", "-C", binary+".source", "-c", "-vet=off", "-ldflags=-s -w", "-o", binary, "./bundled")
 	test.Stdout, test.Stderr = os.Stdout, os.Stderr
 	return test.Run()
+}
+
+// copyModule copies what the compiler needs of each package, apart from the tests themselves.
+func (s *source) copyModule(root string, all map[string]*pkg) error {
+	paths, _ := filepath.Glob(filepath.Join(root, "go.*"))
+	for _, p := range all {
+		for _, pattern := range slices.Concat(p.GoFiles, p.CgoFiles, p.EmbedFiles, p.TestEmbedPatterns) {
+			matches, _ := filepath.Glob(filepath.Join(p.Dir, pattern)) // the go command has checked the pattern
+			paths = append(paths, matches...)
+		}
+	}
+	for _, path := range paths {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		s.files[strings.TrimPrefix(path, root)] = string(text)
+	}
+	return nil
 }
 
 // mainFile runs the tests of the package in whose directory the binary starts. That also suits a test that starts its
@@ -78,19 +98,16 @@ func TestMain(m *testing.M) {
 
 // add puts a package's own tests into the package, and its external tests into a new package below it.
 func (s *source) add(m *suite, number int) error {
-	name := m.Name
-	if name == "main" { // which cannot be imported
-		name = "program"
-		for _, file := range slices.Concat(m.GoFiles, m.CgoFiles, m.TestGoFiles) {
-			text, err := os.ReadFile(filepath.Join(m.Dir, file))
-			if err != nil {
-				return err
-			}
-			s.generate(m.ImportPath, renamed(file), mainClause.ReplaceAllString(string(text), "package program"))
-		}
-	}
-	if err := s.addTests(m, m.ImportPath, name, m.TestGoFiles, 2*number); err != nil {
+	if err := s.addTests(m, m.ImportPath, m.Name, m.TestGoFiles, 2*number); err != nil {
 		return err
+	}
+	if m.Name == "main" { // which cannot be imported
+		s.generate(m.ImportPath, "bundled_main.go", "package main\nvar _ = main\n")
+		for path, text := range s.files {
+			if filepath.Dir(path) == s.fileOf(m.ImportPath, "") {
+				s.files[path] = mainClause.ReplaceAllString(text, "package program")
+			}
+		}
 	}
 	return s.addTests(m, m.ImportPath+"/external_test", m.Name+"_test", m.XTestGoFiles, 2*number+1)
 }
@@ -102,9 +119,12 @@ func (s *source) addTests(m *suite, path, name string, files []string, number in
 	var registered strings.Builder
 	for _, file := range files {
 		actual := filepath.Join(m.Dir, file)
-		s.replaced[actual] = "" // absent
-		s.replaced[s.fileOf(path, renamed(file))] = actual
-		parsed, err := parser.ParseFile(token.NewFileSet(), actual, nil, parser.ParseComments|parser.SkipObjectResolution)
+		text, err := os.ReadFile(actual)
+		if err != nil {
+			return err
+		}
+		s.generate(path, strings.Replace(file, "_test.go", renamedSuffix, 1), string(text)+asTest)
+		parsed, err := parser.ParseFile(token.NewFileSet(), actual, text, parser.ParseComments|parser.SkipObjectResolution)
 		if err != nil {
 			return err
 		}
@@ -165,29 +185,22 @@ func (s *source) link(path string, number int) {
 	s.generate(s.module+"/bundled", fmt.Sprintf("import%d.go", number), imports)
 }
 
-func renamed(file string) string { return strings.Replace(file, "_test.go", renamedSuffix, 1) }
-
 func (s *source) fileOf(path, file string) string {
-	return filepath.Join(s.root, strings.TrimPrefix(path, s.module), file)
+	return filepath.Join("/", strings.TrimPrefix(path, s.module), file)
 }
 
-func (s *source) generate(path, file, content string) { s.generated[s.fileOf(path, file)] = content }
+func (s *source) generate(path, file, content string) { s.files[s.fileOf(path, file)] = content }
 
-// write stores the generated files in a directory, and returns the path of the overlay.
-func (s *source) write(dir string) (string, error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return "", err
+// write replaces a directory by the source.
+func (s *source) write(dir string) error {
+	if err := os.RemoveAll(dir); err != nil {
+		return err
 	}
-	for i, path := range slices.Sorted(maps.Keys(s.generated)) {
-		s.replaced[path] = filepath.Join(dir, fmt.Sprint(i))
-		if err := os.WriteFile(s.replaced[path], []byte(s.generated[path]), 0o644); err != nil {
-			return "", err
+	for path, text := range s.files {
+		path = filepath.Join(dir, path)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)); err != nil {
+			return err
 		}
 	}
-	text, err := json.Marshal(map[string]any{"Replace": s.replaced})
-	if err != nil {
-		return "", err
-	}
-	overlay := filepath.Join(dir, "overlay.json")
-	return overlay, os.WriteFile(overlay, text, 0o644)
+	return nil
 }
