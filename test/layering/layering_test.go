@@ -2,8 +2,10 @@ package layering
 
 import (
 	"go/ast"
+	"go/parser"
 	"go/token"
 	"go/types"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -15,16 +17,32 @@ import (
 	"github.com/sealane/sealane/test/support/testscale"
 )
 
+// loadOnce checks the types of all source, also that of other modules. Asking the go command for their types would
+// compile every test, which takes ten times as long.
 var loadOnce = sync.OnceValues(func() ([]*packages.Package, error) {
-	cfg := &packages.Config{
-		Mode:  packages.NeedName | packages.NeedFiles | packages.NeedSyntax | packages.NeedTypes | packages.NeedTypesInfo | packages.NeedImports,
-		Dir:   "../..",
-		Tests: true,
+	root, err := filepath.Abs("../..")
+	if err != nil {
+		return nil, err
 	}
-	return packages.Load(cfg, "./...")
+	parse := func(files *token.FileSet, name string, source []byte) (*ast.File, error) {
+		f, err := parser.ParseFile(files, name, source, parser.ParseComments|parser.SkipObjectResolution)
+		if err == nil && filepath.Ext(name) == ".go" && !strings.HasPrefix(name, root+"/") {
+			dropBodies(f)
+		}
+		return f, err
+	}
+	return packages.Load(&packages.Config{Mode: packages.LoadAllSyntax, Dir: root, Tests: true, ParseFile: parse}, "./...")
 })
 
-// load returns every package with its types and tests. That costs as much as a linter, so it is left to make check.
+func dropBodies(f *ast.File) {
+	for _, declaration := range f.Decls {
+		if function, ok := declaration.(*ast.FuncDecl); ok {
+			function.Body = nil
+		}
+	}
+}
+
+// load returns every package with its types and tests. That takes half a minute, so it is left to make check.
 func load(t *testing.T) []*packages.Package {
 	t.Helper()
 	testscale.Check(t)
