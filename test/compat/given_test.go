@@ -42,23 +42,30 @@ func TestGivenFormsAreInferred(t *testing.T) {
 		read           *sealanev1.Destination
 	}
 	var all []stored
+	store := func(defaults string, a, b testdefinition.Definition) {
+		d := stored{name: fmt.Sprint("d", len(all)), defaults: defaults, a: a, b: b}
+		api.setDefaults(defaults)
+		api.apply(d.name, a.String())
+		d.read = api.get(d.name)
+		all = append(all, d)
+	}
 	random := rand.New(rand.NewPCG(14, 0))
 	for i, defaults := range testdefinition.Defaults {
 		for range testscale.Pick(3, 40) {
 			for _, shape := range testdefinition.Shapes {
-				if i > 0 && !shape.Endpoint {
-					continue
+				if i == 0 || shape.Endpoint {
+					store(defaults, shape.Draw(random, host), shape.Draw(random, host))
 				}
-				d := stored{name: fmt.Sprint("d", len(all)), defaults: defaults}
-				d.a = shape.Draw(random, host)
-				d.b = shape.Draw(random, host)
-				api.setDefaults(defaults)
-				api.apply(d.name, d.a.String())
-				d.read = api.get(d.name)
-				all = append(all, d)
 			}
 		}
 	}
+	// The release records for nobody a backoff of zero that both the user and the platform have written.
+	zeroBackoff := testdefinition.Definition{
+		"profile": "customer",
+		"http":    map[string]any{"url": "https://" + host + "/a"},
+		"retry":   map[string]any{"initial_backoff": "0s", "max_attempts": 12},
+	}
+	store(`{"retry": {"initial_backoff": "0s"}}`, zeroBackoff, zeroBackoff)
 
 	must(t, c.Terminate(step(t), m))
 	c.Use(string(current), "--cluster-key", key)
