@@ -42,6 +42,9 @@ func (e *Event) cancel() {
 func (w *World) cancel(c *Customer, t *Target, m *Message, by Caller) {
 	w.end(c, t, m, Cancelled)
 	m.Final = by == ByPlatform
+	if m.Lifted {
+		m.ExpireAt = c.Event(m.Event).ExpireAt
+	}
 }
 
 func (w *World) skip(m *Message, by Caller) {

@@ -24,6 +24,7 @@ func (w *World) rerun(m *Message, round int) {
 	m.State = Waiting
 	m.Unknown = m.Unknown || m.Restored
 	m.Restored = false
+	m.Lifted = false
 	m.MustBeMarked = false
 	m.Round = round
 	m.Due = latest(m.Due, w.Now)
@@ -79,19 +80,21 @@ type Replay struct {
 
 func (s Replay) do(w *World, c *Customer, t *Target) Answer {
 	m := c.Newest(t.Name, s.Event)
-	tooLate := passed(m.ExpireAt, w.Now) && (s.By == ByLink || !m.is(Expired))
+	tooLate := passed(m.ExpireAt, w.Now) && (s.By == ByLink || m.failure() != Expired)
 	switch answer := s.replayable(c, t, m, s.AllowDuplicate || tooLate); {
 	case answer != Accepted:
 		return answer
 	case tooLate:
 		return "EXPIRE_AT_PASSED"
-	case passed(m.ExpireAt, w.Now):
-		m.ExpireAt = time.Time{}
 	}
 	if s.By == ByLink {
 		m.Policy = t.Policy // the portal resends with the present settings
 	}
 	w.rerun(m, w.next())
+	if passed(m.ExpireAt, w.Now) {
+		m.ExpireAt = time.Time{}
+		m.Lifted = true
+	}
 	return Accepted
 }
 

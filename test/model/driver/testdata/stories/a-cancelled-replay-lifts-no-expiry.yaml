@@ -1,0 +1,12 @@
+# Once the replay that lifted an expire_at is cancelled, only another replay by ID sends the message.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a}
+- pause: {customer: acme, target: billing}
+- submit: {customer: acme, target: billing, event: e1, type: invoice.paid, expiry: 20m}
+- wait: {for: 1h7m}
+- replay: {customer: acme, target: billing, event: e1}
+- cancel: {customer: acme, target: billing, event: e1}
+- recover: {customer: acme, target: billing}
+- replay all: {customer: acme, target: billing, expired: true}
+- replay: {customer: acme, target: billing, event: e1}
+- resume: {customer: acme, target: billing}
