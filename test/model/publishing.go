@@ -136,7 +136,7 @@ func (s Reschedule) do(w *World, c *Customer) Answer {
 	default:
 		w.rerun(m, w.next())
 		m.Due = due
-		m.Earlier = ""
+		m.Rescheduled = w.Now
 	}
 	return Accepted
 }

@@ -19,12 +19,12 @@ func (c *Customer) Newest(target, event string) (found *Message) {
 func (w *World) rerun(m *Message, round int) {
 	if m.failed() {
 		m.Earlier, m.FailedAt = m.failure(), m.Ended
+		m.Lifted = false
 	}
 	m.MayBeMarked = m.MayBeMarked || m.Had || m.Unknown
 	m.State = Waiting
 	m.Unknown = m.Unknown || m.Restored
 	m.Restored = false
-	m.Lifted = false
 	m.MustBeMarked = false
 	m.Round = round
 	m.Due = latest(m.Due, w.Now)

@@ -148,6 +148,7 @@ func (w *World) applyRetention(c *Customer) {
 		if m.failed() {
 			old = outlived(m.Ended) && (old || !m.is(Cancelled))
 		}
+		old = old && !w.Now.Before(m.Rescheduled.Add(keptFor))
 		ended := m.Listed() && !m.Queued() && !m.Exporting
 		remembered := c.Event(m.Event).SubmittedTo != "" && w.Remembers(c, c.Event(m.Event))
 		if ended && old && !remembered {

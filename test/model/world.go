@@ -148,6 +148,7 @@ type Message struct {
 	Unread              bool      // the target has not come past the event in the stream, even if it will not get it
 	Earlier             State     // how its last failed run has ended, if it was replayed
 	FailedAt            time.Time // and when
+	Rescheduled         time.Time // when it last was
 	Lifted              bool      // the present replay has lifted its expire_at, which holds again if the replay is cancelled
 	Final, WithHeld     bool      // the platform has cancelled or skipped it; and has done so with IncludeHeld
 	Former              bool      // it belongs to a deleted target of this name
