@@ -54,12 +54,13 @@ func givenOf(spec *catalog.Destination, values, defaults *sealanev1.Destination)
 // of a secret's rotation, which an edit keeps unless it names it.
 func canonical(given, values *sealanev1.Destination) *sealanev1.Destination {
 	fields := slices.DeleteFunc(settingsOf(given), isRotation)
+	resolved := settingsOf(values)
 	// The resolved opt_in has the choices of other layers too.
-	spelled := except(common(fields, settingsOf(values)), []string{optInField})
+	spelled := except(common(fields, resolved), []string{optInField})
 	d := &sealanev1.Destination{}
 	// A region that only repeats the URL's is not kept, so that an update can move the queue to another region.
 	copyFields(d, given, except(fields, []string{"sqs.region"})...)
-	copyFields(d, values, slices.Concat(spelled, rotationIn(values))...)
+	copyFields(d, values, slices.Concat(spelled, rotationIn(resolved))...)
 	return proto.CloneOf(d)
 }
 
@@ -67,8 +68,8 @@ func isRotation(field string) bool {
 	return isSigning(field) && strings.Contains(field, ".previous_secret")
 }
 
-func rotationIn(d *sealanev1.Destination) []string {
-	return slices.DeleteFunc(settingsOf(d), func(field string) bool { return !isRotation(field) })
+func rotationIn(settings []string) []string {
+	return slices.DeleteFunc(slices.Clone(settings), func(field string) bool { return !isRotation(field) })
 }
 
 // recordGiven adds to the next version's spec what it was resolved from.
@@ -102,7 +103,7 @@ func (s *Service) recordGiven(
 
 // encodeGiven returns the stored bytes of a canonical given form. They have nothing that a rotation changes.
 func encodeGiven(given *sealanev1.Destination) ([]byte, error) {
-	d := without(given, rotationIn(given)...)
+	d := without(given, rotationIn(settingsOf(given))...)
 	for _, ref := range sealing.References(d) {
 		ref.Source = &sealanev1.SecretReference_Generate{Generate: true}
 	}

@@ -8,26 +8,35 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/sealane/sealane/internal/input"
-	"github.com/sealane/sealane/internal/mapping/sealing"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
 // settingsOf returns the sorted paths of the settings that a definition has. A secret is one setting.
 func settingsOf(d *sealanev1.Destination) (fields []string) {
-	secrets := sealing.References(d)
 	for _, field := range input.SetPaths(d.ProtoReflect()) {
 		top, _, _ := strings.Cut(field, ".")
 		fd := d.ProtoReflect().Descriptor().Fields().ByName(protoreflect.Name(top))
 		if top == "name" || top == "saved_secrets" || input.IsOutputOnly(fd) {
 			continue
 		}
-		if parent, _, _ := strings.CutLast(field, "."); secrets[parent] != nil && secrets[field] == nil {
-			field = parent
-		}
-		fields = append(fields, field)
+		fields = append(fields, wholeSecret(field))
 	}
 	return fields
+}
+
+// wholeSecret returns the path of a secret for that of its source, and any other path unchanged.
+func wholeSecret(field string) string {
+	secret := (*sealanev1.SecretReference)(nil).ProtoReflect().Descriptor()
+	parent, last, _ := strings.CutLast(field, ".")
+	if secret.Fields().ByName(protoreflect.Name(last)) == nil {
+		return field
+	}
+	// The key of a map may end in the same way.
+	if p := pathsOf([]string{field}); len(p) == 1 && p[0].Field().ContainingMessage() == secret {
+		return parent
+	}
+	return field
 }
 
 // pathsOf parses field paths of a Destination. It skips unknown paths, which a later release may have stored.
