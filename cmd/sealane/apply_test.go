@@ -212,9 +212,10 @@ func TestApplyWithOneChangeMakesFewLogEntries(t *testing.T) {
 		return metrics.ByName()["sealane_control_applied_index"] + metrics.ByName()["sealane_shard_applied_index"]
 	}
 	file := strings.Join(manyDefinitions(300), "\n---\n")
-	mustRun(t, n.GRPCAddr(), file, "apply -f -")
+	const apply = "apply -f - --timeout 10m" // under the race detector, the dry run outlasts the default
+	mustRun(t, n.GRPCAddr(), file, apply)
 	before := entries()
-	out := mustRun(t, n.GRPCAddr(), strings.Replace(file, "hook270,", "hook270, description: new,", 1), "apply -f -")
+	out := mustRun(t, n.GRPCAddr(), strings.Replace(file, "hook270,", "hook270, description: new,", 1), apply)
 	if got := entries() - before; got > 50 {
 		t.Errorf("the apply has made %v log entries", got)
 	}
