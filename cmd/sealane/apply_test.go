@@ -212,10 +212,9 @@ func TestApplyWithOneChangeMakesFewLogEntries(t *testing.T) {
 		return metrics.ByName()["sealane_control_applied_index"] + metrics.ByName()["sealane_shard_applied_index"]
 	}
 	file := strings.Join(manyDefinitions(300), "\n---\n")
-	const apply = "apply -f - --timeout 10m" // under the race detector, the dry run outlasts the default
-	mustRun(t, n.GRPCAddr(), file, apply)
+	mustRun(t, n.GRPCAddr(), file, "apply -f -")
 	before := entries()
-	out := mustRun(t, n.GRPCAddr(), strings.Replace(file, "hook270,", "hook270, description: new,", 1), apply)
+	out := mustRun(t, n.GRPCAddr(), strings.Replace(file, "hook270,", "hook270, description: new,", 1), "apply -f -")
 	if got := entries() - before; got > 50 {
 		t.Errorf("the apply has made %v log entries", got)
 	}

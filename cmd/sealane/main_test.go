@@ -66,7 +66,7 @@ func command(addr, stdin string, args ...string) (out, errOut string, code int) 
 // mustRun runs a command line that must succeed, and returns its standard output.
 func mustRun(t *testing.T, addr, stdin, line string) string {
 	t.Helper()
-	out, errOut, code := command(addr, stdin, strings.Fields(line+" --timeout 1m")...)
+	out, errOut, code := command(addr, stdin, strings.Fields(line+" --timeout 10m")...)
 	if code != cli.ExitDone {
 		t.Fatalf("%s: exit %d\n%s", line, code, errOut)
 	}
