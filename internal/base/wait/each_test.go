@@ -39,7 +39,7 @@ func TestEachStopsAfterAFailure(t *testing.T) {
 
 func TestEachPanicsInTheCaller(t *testing.T) {
 	defer func() {
-		if text := fmt.Sprint(recover()); !strings.Contains(text, "planted") || !strings.Contains(text, "each_test.go") {
+		if text := fmt.Sprint(recover()); !strings.Contains(text, "planted") || !strings.Contains(text, "wait/each_test") {
 			t.Errorf("got %q, want the visit's panic with its stack", text)
 		}
 	}()
