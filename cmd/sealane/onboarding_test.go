@@ -27,7 +27,7 @@ func TestOnboardingCommands(t *testing.T) {
 	run := func(as []string, stdin, line, want string) string {
 		t.Helper()
 		env := append([]string{"SEALANE_ADDR=" + n.GRPCAddr(), "SEALANE_CLIENT_TLS_CA=" + dir + "/ca.pem"}, as...)
-		out, errOut, _ := runWithEnv(env, stdin, strings.Fields(line+" --timeout 10m")...)
+		out, errOut, _ := runWithEnv(env, stdin, strings.Fields(line+" --timeout 1m")...)
 		if !regexp.MustCompile(want).MatchString(out + errOut) {
 			t.Fatalf("%s: want %s, got\n%s%s", line, want, out, errOut)
 		}
