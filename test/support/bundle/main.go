@@ -5,7 +5,7 @@
 // The go command links a binary for each package. Most of ours contain nearly a whole node, so linking them takes as
 // long as running them, and they fill gigabytes. So this command copies the module, makes every test file an ordinary
 // file of its package, and adds one package whose tests call them (source.go). As under go test, each package then runs
-// in a process of its own, in its own directory (run.go). The linters read the copy too, since it is compiled already.
+// in a process of its own, in its own directory (run.go). Staticcheck reads the copy too, since it is compiled already.
 //
 // Tests notice one difference: the variables of all test files are initialized in each process. So such a variable
 // must be cheap and change nothing else, and two packages cannot define the same flag.
