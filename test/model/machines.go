@@ -1,10 +1,5 @@
 package model
 
-import (
-	"maps"
-	"strings"
-)
-
 // Kill ends a node's process without warning, and starts it again. Maintain is an operator's work on the cluster. Upgrade
 // takes a cluster that was held at the previous apply version to the newest. No customer notices any of them.
 type (
@@ -42,9 +37,6 @@ func (Restore) do(w *World) Answer {
 		}
 		for _, e := range c.Events {
 			e.Restored = e.Restored || e.Delayed
-			if e.Delayed && w.Departs("restore-changes-delayed-id") {
-				maps.DeleteFunc(w.IDs, func(name, _ string) bool { return strings.Fields(name)[0] == e.Name })
-			}
 		}
 	}
 	w.Outage(w.Now) // the restored cluster has not run since the backup

@@ -18,7 +18,8 @@ type Content struct {
 }
 
 // Publish adds an event to a customer's stream, at once or after its delay. Each event has a name of its own, which is
-// also its idempotency key, unless it takes the KeyOf another event.
+// also its idempotency key, unless it takes the KeyOf another event. With BothVersions it is still one event, with one ID
+// and one count in usage.
 type Publish struct {
 	For
 	Event string
@@ -29,7 +30,6 @@ type Publish struct {
 
 func (s Publish) do(w *World, c *Customer) Answer {
 	e := w.newEvent(s.Event, s.KeyOf, s.Content)
-	e.Catalogued = w.Platform.HasVersions && s.Type == InvoicePaid
 	if s.BothVersions {
 		e.Versions = 2
 	}
@@ -67,7 +67,7 @@ func (s Submit) do(w *World, c *Customer, t *Target) Answer {
 	}
 	c.Events = append(c.Events, e)
 	c.Usage.Accepted++
-	m := w.newMessage(t, e, 1)
+	m := w.newMessage(t, e)
 	w.queue(t, m)
 	m.Due = e.At
 	return Accepted
@@ -107,15 +107,14 @@ type Repeat struct {
 	Changed string
 }
 
-func (s Repeat) do(w *World, c *Customer) Answer {
-	overlooked := w.Departs("repeat-ignores-time") && s.Changed == "deliver_at" && c.Event(s.Event).SubmittedTo == ""
-	if s.Changed != "" && !overlooked {
+func (s Repeat) do(*World, *Customer) Answer {
+	if s.Changed != "" {
 		return "IDEMPOTENCY_CONFLICT"
 	}
 	return Deduplicated
 }
 
-// Reschedule gives a delayed event, or a waiting message at a Target, a new deliver_at. Its expire_at stays.
+// Reschedule gives a delayed event, by either of its IDs or by its keys, or a waiting message at a Target, a new deliver_at. Its expire_at stays.
 type Reschedule struct {
 	For
 	Target string
@@ -150,9 +149,6 @@ func (w *World) append(c *Customer, e *Event) {
 	e.Delayed = false
 	e.At = w.Now
 	c.Usage.Published++
-	if w.Departs("versions-are-billed-each") {
-		c.Usage.Published += e.Versions - 1
-	}
 	for _, t := range ByName(c.Targets) {
 		if t.Kind != Destination && !t.Deleted {
 			w.offer(t, e)
@@ -161,46 +157,35 @@ func (w *World) append(c *Customer, e *Event) {
 }
 
 // offer makes an event wait in the stream for a target, or records why the target does not get it.
-func (w *World) offer(t *Target, e *Event) (made []*Message) {
-	for _, version := range w.versionsFor(t, e) {
-		m := w.newMessage(t, e, version)
-		m.Unread = !t.Kind.Webhook()
-		switch {
-		case version > e.Versions:
-			m.State = NoVersion
-		case !w.selects(t, e, version):
-			m.State = FilteredOut
-		case t.Off:
-			m.State = SwitchedOff
-		case e.Erased, e.Withdrawn && t.Kind != Reader:
-			m.State = Skipped
-		}
-		made = append(made, m)
+func (w *World) offer(t *Target, e *Event) *Message {
+	m := w.newMessage(t, e)
+	m.Unread = !t.Kind.Webhook()
+	switch {
+	case !t.selects(e):
+		m.State = FilteredOut
+	case t.Off:
+		m.State = SwitchedOff
+	case e.Erased:
+		m.State = Skipped
 	}
-	return made
+	return m
 }
 
-// versionsFor returns the version of an event that a target gets. It is exactly one: the target's own choice, or else an
-// endpoint's default, and otherwise the oldest. If the event lacks that version, it is the newest that the event has.
-func (w *World) versionsFor(t *Target, e *Event) []int {
-	chosen := cmp.Or(t.Version, t.DefaultVersion, 1)
-	if t.Kind != Endpoint {
-		chosen = max(t.Version, 1)
-	}
+// versionOf returns the version in which a target takes an event from the stream. It is exactly one: the target's own
+// choice, or else the one that its filter names, or else an endpoint's default, or else the oldest. If the event lacks
+// that version, it is the newest that the event has. Only a Reader gets all.
+func (t *Target) versionOf(e *Event) int {
 	switch {
-	case t.Kind != Endpoint && e.Versions == 2 && w.Departs("workers-get-every-version"):
-		return []int{1, 2}
-	case e.Catalogued && w.Departs("chosen-version-or-none"):
-		return []int{chosen}
+	case t.Kind == Reader:
+		return e.Versions
+	case t.Version == 0 && (t.Types == InvoicePaid || t.Kind != Endpoint):
+		return 1
 	}
-	return []int{min(chosen, e.Versions)}
+	return min(cmp.Or(t.Version, t.DefaultVersion, 1), e.Versions)
 }
 
 // selects reports whether a target's filter selects an event. A filter that names a type selects all its versions.
-func (w *World) selects(t *Target, e *Event, version int) bool {
-	if t.Kind != Endpoint && t.Types == InvoicePaid && version == 2 && w.Departs("workers-get-every-version") {
-		return false
-	}
+func (t *Target) selects(e *Event) bool {
 	return matches(t.Types, e.Type) && (t.User == "" || t.User == e.User)
 }
 
@@ -209,8 +194,8 @@ func matches(pattern, eventType string) bool {
 	return pattern == "" || pattern == eventType || wildcard && strings.HasPrefix(eventType, prefix)
 }
 
-func (w *World) newMessage(t *Target, e *Event, version int) *Message {
-	m := &Message{Event: e.Name, Version: version, State: InStream, Turn: w.next(), ExpireAt: e.ExpireAt}
+func (w *World) newMessage(t *Target, e *Event) *Message {
+	m := &Message{Event: e.Name, Version: t.versionOf(e), State: InStream, Turn: w.next(), ExpireAt: e.ExpireAt}
 	m.Made = w.Now
 	m.MayBeMarked = e.Restored
 	t.Messages = append(t.Messages, m)
@@ -224,8 +209,12 @@ func (w *World) take(c *Customer, t *Target, m *Message) {
 	if !m.inStream() {
 		return
 	}
-	if !w.selects(t, e, m.Version) {
+	if !t.selects(e) {
 		m.State = FilteredOut
+		return
+	}
+	if e.Withdrawn() && t.Kind != Reader {
+		m.State = Skipped
 		return
 	}
 	w.queue(t, m)
@@ -250,15 +239,10 @@ func (w *World) Takes(c *Customer, t *Target) bool {
 
 func (t *Target) full() bool { return t.Backlog > 0 && len(t.where((*Message).Queued)) >= t.Backlog }
 
-// Identify judges the ID under which Sealane has named a version of an event, in an answer or in a request. An event has
-// one ID from its publish on, in all its versions and after a restore. An ID never names two events.
-func (w *World) Identify(event string, version int, id string) error {
-	if w.Departs("versions-have-own-ids") {
-		event = fmt.Sprint(event, " in version ", version)
-	}
-	if id == "" && w.Departs("delayed-event-has-no-id") {
-		return nil
-	} else if id == "" {
+// Identify judges the ID under which Sealane has named an event, in an answer or in a request. An event has one ID from
+// its publish on, in all its versions and after a restore. An ID never names two events.
+func (w *World) Identify(event, id string) error {
+	if id == "" {
 		return fmt.Errorf("%s has no ID", event)
 	}
 	for other, known := range w.IDs {

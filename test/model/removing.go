@@ -14,7 +14,7 @@ func (c *Customer) unsent(target, event string) (*Event, *Message, Answer) {
 	return nil, nil, "ALREADY_TERMINAL"
 }
 
-// Cancel ends a delayed event, or an event's waiting message at a Target. No request follows.
+// Cancel ends a delayed event, by either of its IDs or by its keys, or an event's waiting message at a Target. No request follows.
 type Cancel struct {
 	For
 	Target string
@@ -60,6 +60,25 @@ type Selection struct {
 	IncludeRestored bool
 }
 
+func (s Selection) has(w *World, e *Event) bool {
+	return e.named(s.Type) && w.Within(e.acceptedAt(), s.Since)
+}
+
+// CancelDelayed cancels the selected events that have not entered the stream, and nothing that waits for a target.
+type CancelDelayed struct {
+	For
+	Selection
+}
+
+func (s CancelDelayed) do(w *World, c *Customer) Answer {
+	for _, e := range c.Events {
+		if e.Delayed && s.has(w, e) && (s.IncludeRestored || !e.Restored) {
+			e.cancel()
+		}
+	}
+	return Accepted
+}
+
 // CancelAll cancels the selected messages that wait for a target. Uncertain and failed ones stay. The events that wait
 // in the stream are skipped too if the target is a group, or with IncludeHeld.
 type CancelAll struct {
@@ -73,7 +92,7 @@ func (s CancelAll) do(w *World, c *Customer, t *Target) Answer {
 	for _, m := range t.Messages {
 		e := c.Event(m.Event)
 		switch {
-		case !w.named(s.Type, e, m.Version), !w.Within(e.acceptedAt(), s.Since):
+		case !s.has(w, e):
 		case m.is(Waiting) && (s.IncludeRestored || !m.Restored):
 			w.cancel(c, t, m, s.Side())
 			m.WithHeld = s.IncludeHeld
@@ -96,25 +115,47 @@ func (e *Event) acceptedAt() time.Time {
 }
 
 // Withdraw is CancelAll with IncludeHeld for all of a customer's webhooks and groups. It withdraws the events
-// themselves, also the delayed ones, and trace says so. Nothing sends them again: no retry, recover, replay by filter,
-// seek or new group. Only a Reader still gets them, marked as withdrawn.
+// themselves, and trace says so. It also ends the delayed ones, and the uncertain and restored messages. Nothing sends
+// them again: no retry, recover, replay by filter, seek or new group. Only a Reader still gets them, marked as withdrawn.
 type Withdraw struct {
 	For
 	Selection
 }
 
 func (s Withdraw) do(w *World, c *Customer) Answer {
+	s.IncludeRestored = true
+	for t, m := range c.messages() {
+		if m.is(Uncertain) && s.has(w, c.Event(m.Event)) && t.Kind != Reader {
+			m.State = Waiting
+			m.MayBeMarked = true
+		}
+	}
 	for _, t := range c.Targets {
 		if t.Kind != Reader {
 			CancelAll{At{For: s.For}, s.Selection, true}.do(w, c, t)
 		}
 	}
 	for _, e := range c.Events {
-		if w.named(s.Type, e, 1) && w.Within(e.acceptedAt(), s.Since) {
-			e.Withdrawn = !w.Departs("withdrawal-only-cancels")
-			if e.Delayed && (s.IncludeRestored || !e.Restored) {
-				e.cancel()
-			}
+		if s.has(w, e) {
+			e.WithdrawnBy.Platform = e.WithdrawnBy.Platform || s.Side() == ByPlatform
+			e.WithdrawnBy.Customer = e.WithdrawnBy.Customer || s.Side() != ByPlatform
+		}
+	}
+	return CancelDelayed(s).do(w, c)
+}
+
+// Reinstate takes a withdrawal back, but a customer only its own. It sends nothing: what the withdrawal has cancelled or
+// skipped needs a Seek, and what had failed a Recover or a replay.
+type Reinstate struct {
+	For
+	Selection
+}
+
+func (s Reinstate) do(w *World, c *Customer) Answer {
+	for _, e := range c.Events {
+		if s.has(w, e) {
+			e.WithdrawnBy.Platform = e.WithdrawnBy.Platform && s.Side() != ByPlatform
+			e.WithdrawnBy.Customer = false
 		}
 	}
 	return Accepted

@@ -8,7 +8,7 @@ import (
 // Newest returns the message that a user finds by looking an event up at a target, or nil.
 func (c *Customer) Newest(target, event string) (found *Message) {
 	for t, m := range c.messages() {
-		if t.Name == target && m.Event == event && m.Listed() && (found == nil || m.Version >= found.Version) {
+		if t.Name == target && m.Event == event && m.Listed() {
 			found = m
 		}
 	}
@@ -44,7 +44,7 @@ func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Ti
 func (t *Target) covered(m *Message) bool {
 	return t.Kind.Webhook() && t.Has(func(other *Message) bool {
 		failedSince := other.failed() && other.Turn > m.Turn
-		return other.Event == m.Event && other.Version == m.Version && (other.Had || other.Queued() || failedSince)
+		return other.Event == m.Event && (other.Had || other.Queued() || failedSince)
 	})
 }
 
@@ -55,13 +55,17 @@ func (t *Target) WaitsFor(event string) bool {
 
 func (c *Customer) payloadRemoved(m *Message) bool { return m.Emptied || c.Event(m.Event).Erased }
 
-// replayable says whether a message that has ended may be sent again. A customer cannot undo the platform's withdrawal.
+// replayable says whether a message that has ended may be sent again. A withdrawn event needs whoever could take that back.
 func (s At) replayable(c *Customer, t *Target, m *Message, allowDuplicate bool) Answer {
-	delivers := func(other *Message) bool { return other.Event == m.Event && other.Version == m.Version && other.Had }
-	switch {
+	delivers := func(other *Message) bool { return other.Event == m.Event && other.Had }
+	switch by := c.Event(m.Event).WithdrawnBy; {
 	case c.payloadRemoved(m):
 		return "PAYLOAD_REMOVED"
-	case m.Pending(), m.is(Cancelled) && (!m.failed() && !m.Had || m.Final && m.WithHeld && s.Side() != ByPlatform):
+	case m.Pending(), m.is(Cancelled) && !m.failed() && !m.Had:
+		return "NOT_REPLAYABLE"
+	case by.Platform && s.Side() != ByPlatform, by.Customer && s.By == ByLink:
+		return "EVENT_WITHDRAWN"
+	case m.is(Cancelled) && m.Final && m.WithHeld && s.Side() != ByPlatform:
 		return "NOT_REPLAYABLE"
 	case (m.Had || m.Unknown || m.Restored || t.Kind.Webhook() && t.Has(delivers)) && !allowDuplicate:
 		return "ALLOW_DUPLICATE_REQUIRED"
@@ -121,15 +125,12 @@ func (s ReplayAll) do(w *World, c *Customer, t *Target) Answer {
 func (w *World) failures(c *Customer, t *Target, eventType string, expired bool) []*Message {
 	return t.where(func(m *Message) bool {
 		selected := expired && m.failure() == Expired || !expired && w.deadLetter(t, m)
-		return selected && !m.Gone && w.named(eventType, c.Event(m.Event), m.Version)
+		return selected && !m.Gone && c.Event(m.Event).named(eventType)
 	})
 }
 
 // named reports whether a selector names the type of an event. One that names any version selects the event.
-func (w *World) named(pattern string, e *Event, version int) bool {
-	if pattern == InvoicePaid && version == 2 && w.Departs("selector-names-one-version") {
-		return false
-	}
+func (e *Event) named(pattern string) bool {
 	return pattern == "" || !e.Erased && matches(pattern, e.Type)
 }
 
@@ -140,7 +141,7 @@ func (t *Target) Foreign(m *Message) bool { return m.Former && m.Policy.Host != 
 // missed reports whether a failed message is one that its target still lacks, and may get.
 func (w *World) missed(c *Customer, t *Target, m *Message) bool {
 	wanted := !t.covered(m) && !t.Foreign(m) && (t.Kind == Group || !t.WaitsFor(m.Event))
-	return wanted && !c.Event(m.Event).Withdrawn && !passed(m.ExpireAt, w.Now)
+	return wanted && !c.Event(m.Event).Withdrawn() && !passed(m.ExpireAt, w.Now)
 }
 
 // Recover sends a webhook what it has missed of the events between Since and Until, with its present policy. It
@@ -162,7 +163,7 @@ func (s Recover) do(w *World, c *Customer, t *Target) Answer {
 	round := w.next()
 	for _, m := range slices.Backward(t.Messages) { // of an event's messages, the newest is sent
 		e := c.Event(m.Event)
-		chosen := w.Within(e.At, s.Since) && (s.Until == 0 || !w.Within(e.At, s.Until)) && !e.Withdrawn
+		chosen := w.Within(e.At, s.Since) && (s.Until == 0 || !w.Within(e.At, s.Until)) && !e.Withdrawn()
 		chosen = chosen || m.is(Uncertain) && (m.MayRetry || t.policyOf(m).OnUnknown == Retry) // it has a retry coming
 		again := false
 		switch {
@@ -245,10 +246,9 @@ func (s Seek) do(w *World, c *Customer, t *Target) Answer {
 			return ofEvent(m) && (t.Kind == Reader || !m.Listed() && (!m.Had || w.Departs("trace-forgets")))
 		})
 		if !t.WaitsFor(e.Name) {
-			for _, m := range w.offer(t, e) {
-				m.Round = round
-				m.MayBeMarked = true
-			}
+			m := w.offer(t, e)
+			m.Round = round
+			m.MayBeMarked = true
 		}
 	}
 	return Accepted

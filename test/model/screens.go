@@ -12,9 +12,9 @@ type Fact struct{ Customer, Target, Event, What string }
 
 // Row is a message as a list shows it.
 type Row struct {
-	State    State
-	Marked   bool // as a possible duplicate
-	Readable bool // its payload can be read
+	State   State
+	Marked  bool // as a possible duplicate
+	Version int  // of its payload; 0 if that cannot be read
 }
 
 // Notice tells the model whether the screens show a target as disabled, which it believes only if that is allowed.
@@ -22,18 +22,18 @@ func (t *Target) Notice(disabled bool) {
 	t.Disabled = t.Disabled || t.Health.MustDisable || t.Health.MayDisable && disabled
 }
 
-// Lists judges the rows that a list has for one version of an event at a target, oldest first. Where the model allows
+// Lists judges the rows that a list has for an event at a target, oldest first. Where the model allows
 // several states, it goes on from the one that the list shows.
-func (w *World) Lists(c *Customer, t *Target, event string, version int, rows []Row) error {
-	messages := t.where(func(m *Message) bool { return m.Event == event && m.Version == version })
+func (w *World) Lists(c *Customer, t *Target, event string, rows []Row) error {
+	messages := t.where(func(m *Message) bool { return m.Event == event })
 	if w.align(c, t, messages, rows) {
 		w.settle()
 		return nil
 	}
 	var want []string
 	for _, m := range messages {
-		want = append(want, fmt.Sprintf("{%q, must be marked: %t, may be marked: %t, readable: %t}",
-			w.listedAs(t, m), m.MustBeMarked, m.MayBeMarked, !c.payloadRemoved(m)))
+		want = append(want, fmt.Sprintf("{%q, must be marked: %t, may be marked: %t, version: %d, readable: %t}",
+			w.listedAs(t, m), m.MustBeMarked, m.MayBeMarked, m.Version, !c.payloadRemoved(m)))
 	}
 	return fmt.Errorf("are %+v, want %s", rows, want)
 }
@@ -94,7 +94,7 @@ func (w *World) listedAs(t *Target, m *Message) []State {
 // fits reports whether a row has the mark of a duplicate and its payload where it must, and only where it may.
 func (w *World) fits(c *Customer, m *Message, row Row) bool {
 	marked := row.Marked && m.MayBeMarked || !row.Marked && !m.MustBeMarked
-	return marked && row.Readable != c.payloadRemoved(m)
+	return marked && (c.payloadRemoved(m) && row.Version == 0 || !c.payloadRemoved(m) && row.Version == m.Version)
 }
 
 // Facts returns all that the screens show apart from lists of messages, each with the values that are right.
@@ -119,7 +119,7 @@ func (w *World) show(c *Customer, want map[Fact][]string) {
 	say("", "", "paused", c.Paused)
 	say("", "", "suspended", c.suspended())
 	say("", "", "usage", fmt.Sprintf("%+v", c.Usage))
-	erased := func(event string) bool { return c.Event(event).Erased && !w.Departs("erasure-misses-exports") }
+	erased := func(event string) bool { return c.Event(event).Erased }
 	say("", "", "exports that can be read", len(slices.DeleteFunc(slices.Clone(c.Exports), erased)))
 
 	for _, t := range c.Targets {
@@ -159,8 +159,8 @@ func (w *World) show(c *Customer, want map[Fact][]string) {
 
 // Fates has the right answers of trace. Of an event's several messages at a target, the first that applies is its fate.
 var Fates = []string{
-	"DELIVERED", "WAITING", "DISABLED", "ERASED", "FAILED", "EXPIRED", "CANCELLED", "SKIPPED", "NOT_KNOWN",
-	"SWITCHED_OFF", "FILTERED_OUT", "CREATED_LATER", "OTHER_VERSION",
+	"DELIVERED", "WAITING", "DISABLED", "ERASED", "WITHDRAWN", "FAILED", "EXPIRED", "CANCELLED", "SKIPPED", "NOT_KNOWN",
+	"SWITCHED_OFF", "FILTERED_OUT", "CREATED_LATER",
 }
 
 // fate says what has become of an event at a target. It is known for as long as the stream keeps the event.
@@ -171,6 +171,8 @@ func (w *World) fate(c *Customer, t *Target, e *Event) string {
 		case m.Former && m.Gone:
 		case m.Had:
 			fates = append(fates, "DELIVERED")
+		case e.Withdrawn() && t.Kind != Reader && m.is(InStream, Skipped, Cancelled, DeadLetter, Expired):
+			fates = append(fates, "WITHDRAWN")
 		case m.Pending() && t.Disabled:
 			fates = append(fates, "DISABLED")
 		case m.Pending():

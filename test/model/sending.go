@@ -38,6 +38,7 @@ type Request struct {
 	Event            string
 	Version          int
 	Type, User       string
+	Withdrawn        bool // the mark that a Reader sees
 	Host             string
 	Secrets          [2]int // the numbers of the secrets that have signed it, the newer one first
 }
@@ -86,7 +87,7 @@ func (w *World) forbidden(c *Customer, t *Target, m *Message) error {
 		return errors.New("sending is stopped")
 	case w.Now.Before(m.Due):
 		return errors.New("it is not due")
-	case c.Event(m.Event).Withdrawn && m.Round == 0: // only a replay by ID sends it
+	case c.Event(m.Event).Withdrawn() && m.Round == 0 && t.Kind != Reader: // only a replay by ID sends it
 		return errors.New("it was withdrawn")
 	case m.is(Uncertain) && t.policyOf(m).OnUnknown == Hold && !m.MayRetry:
 		return errors.New("its outcome is unknown, and nobody has allowed a retry")
@@ -140,6 +141,7 @@ func (w *World) request(c *Customer, t *Target, m *Message) Request {
 	e := c.Event(m.Event)
 	r := Request{Customer: c.Name, Target: t.Name, Event: e.Name, Version: m.Version, Type: e.Type, User: e.User}
 	r.Host = t.policyOf(m).Host
+	r.Withdrawn = t.Kind == Reader && e.Withdrawn()
 	r.Secrets[0] = t.Secret
 	if w.Now.Before(t.OldSecretUntil) {
 		r.Secrets[1] = t.OldSecret
@@ -290,5 +292,5 @@ func (w *World) deadLetter(t *Target, m *Message) bool {
 }
 
 func actedKey(c *Customer, t *Target, m *Message) string {
-	return fmt.Sprint(c.Name, "/", t.Name, "/", m.Event, "/", m.Version)
+	return fmt.Sprint(c.Name, "/", t.Name, "/", m.Event)
 }

@@ -102,7 +102,7 @@ var rank = map[Caller]int{ByReader: 1, ByOperator: 2, ByAdmin: 3, ByLink: 3, ByP
 func weakestKey(step Step) Caller {
 	switch step.(type) {
 	case Pause, Resume, ResetCircuit, Repin, Replay, ReplayAll, Recover, Seek, Resolve,
-		Cancel, CancelAll, Withdraw, Reschedule:
+		Cancel, CancelDelayed, CancelAll, Withdraw, Reinstate, Reschedule:
 		return ByOperator
 	case Apply, ChangeURL, ChangeFilter, ChooseVersion, RotateSecret, SaveFile, SwitchOff, SwitchOn, Close, Delete,
 		RevokeKey, KeepEvents, Purge, Erase, Publish, Submit, Repeat:

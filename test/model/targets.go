@@ -141,7 +141,7 @@ func (s ChangeFilter) do(_ *World, _ *Customer, t *Target) Answer {
 	return Accepted
 }
 
-// ChooseVersion holds for the events that enter the stream afterwards. A message keeps its version.
+// ChooseVersion holds for the events that the target takes from the stream afterwards. A message keeps its version.
 type ChooseVersion struct {
 	At
 	Version int

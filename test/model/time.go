@@ -86,6 +86,9 @@ func (w *World) settle() {
 			}
 		}
 		for t, m := range c.messages() {
+			if m.inStream() {
+				m.Version = t.versionOf(c.Event(m.Event))
+			}
 			if (m.inStream() || m.Unread) && w.Takes(c, t) {
 				w.take(c, t, m)
 			}

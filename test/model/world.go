@@ -72,14 +72,13 @@ type Event struct {
 	SubmittedTo string // empty if it was published
 	Key         string // its idempotency key
 	Versions    int    // it has the versions from 1 to this
-	Catalogued  bool   // its type had a second version when it was published
 	SentAt      time.Time
 	At          time.Time // when it entered the stream, or will
 	ExpireAt    time.Time // zero if it has none
 	Delayed     bool      // it has not entered the stream yet
 	Cancelled   bool      // while it was delayed
 	Restored    bool      // it was delayed in the backup from which the cluster was restored
-	Withdrawn   bool
+	WithdrawnBy struct{ Platform, Customer bool }
 	Erased      bool
 	RemovedAt   time.Time // by the stream's retention
 }
@@ -120,7 +119,7 @@ const (
 // Message is what has become of one event at one target. Sending an event again after a seek makes a second one.
 type Message struct {
 	Event   string
-	Version int
+	Version int // the one that it has, or would get now; a Reader's has all up to this
 	State   State
 	Policy  Policy // as it was when the message was made
 	Turn    int    // its place among the messages with its ordering key
@@ -172,7 +171,6 @@ const (
 	FilteredOut State = "FILTERED_OUT"
 	SwitchedOff State = "SWITCHED_OFF"
 	Skipped     State = "SKIPPED"
-	NoVersion   State = "OTHER_VERSION"
 )
 
 const day = 24 * time.Hour
@@ -248,6 +246,9 @@ func (c *Customer) suspended() bool { return !c.SuspendedUntil.IsZero() }
 func (e *Event) inStream() bool {
 	return e.SubmittedTo == "" && !e.Delayed && !e.Cancelled && e.RemovedAt.IsZero()
 }
+
+// Withdrawn reports whether nothing may send the event any more, unless it names a message.
+func (e *Event) Withdrawn() bool { return e.WithdrawnBy.Platform || e.WithdrawnBy.Customer }
 
 // Webhook reports whether Sealane sends to the target. The other targets fetch their events.
 func (k Kind) Webhook() bool { return k == Endpoint || k == Destination }
