@@ -31,6 +31,7 @@ const (
 	ReasonDestinationTargetInvalid = "DESTINATION_TARGET_INVALID"
 	ReasonDiskFull                 = "DISK_FULL"
 	ReasonDiskLow                  = "DISK_LOW"
+	ReasonEventWithdrawn           = "EVENT_WITHDRAWN"
 	ReasonExpireAtPassed           = "EXPIRE_AT_PASSED"
 	ReasonExportDestinationInvalid = "EXPORT_DESTINATION_INVALID"
 	ReasonForeignIncarnation       = "FOREIGN_INCARNATION"

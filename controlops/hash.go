@@ -76,6 +76,9 @@ func (w Work) requested() Work {
 	w.Unrelayed = 0
 	w.Dropped = 0
 	w.Party = 0
+	w.Withdraws = false
+	w.Listed = false
+	w.OtherVersions = ""
 	return w
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
@@ -98,7 +97,7 @@ type Work struct {
 	Offset uint64 `json:"offset,omitempty"`
 	// AsOf is a time at which the entry to erase existed, so that a later entry with the same ID is left alone; see
 	// command.EntryToErase. In an erasure by attribute it is when the search began. With a Filter of dead letters, it
-	// leaves out those that fail later. It is not part of the request.
+	// leaves out those that fail later. A withdrawal begins then. It is not part of the request.
 	AsOf policy.Time `json:"as_of,omitempty"`
 	// Entries are what an erasure without a Destination erases, beside Messages. They are stored apart like Messages.
 	Entries []command.EntryToErase `json:"-"`
@@ -138,11 +137,13 @@ func (w *Work) ErasesMany() bool { return w.Kind == Erase && w.Destination == ""
 // EventIDs returns the event IDs of Entries.
 func (w *Work) EventIDs() (ids []string) {
 	for _, e := range w.Entries {
-		entry := stream.EntryID{Partition: e.Partition, Offset: e.Offset}
-		ids = append(ids, stream.NewEventID(w.Namespace, e.Stream, entry, e.AsOf).String())
+		ids = append(ids, e.EventID(w.Namespace).String())
 	}
 	return ids
 }
+
+// EventTypes returns the selector of the filter's event types; see stream.Selects.
+func (w *Work) EventTypes() string { return w.Filter.EventType + w.OtherVersions }
 
 // SelectsByContent reports whether the filter selects by an error, an event type or a delivery time.
 func (w *Work) SelectsByContent() bool {

@@ -124,7 +124,7 @@ func (n *Node) assemble() {
 		Refused:     n.relay.QuotaRefused,
 	})
 	n.ingest = ingest.New(n.proc, n.metrics, n.tracer, n.groups, n.definitions, n.reader, n.security, n.intake,
-		n.refusing)
+		n.upgrader, n.refusing)
 	stored := usage.NewCollector(n.proc, n.space, n.meter)
 	n.surveyor.LargestOld = stored.LargestOld
 	n.metrics.Registry.MustRegister(

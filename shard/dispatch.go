@@ -77,6 +77,8 @@ func (t *tx) apply(c command.Command) (command.Result, error) {
 		return t.Reencrypt(c)
 	case *command.SetPauses:
 		return t.SetPauses(c)
+	case *command.Withdraw:
+		return t.Withdraw(c)
 	case *command.ExportAdmit:
 		return t.ExportAdmit(c)
 	case *command.ExportOutcome:

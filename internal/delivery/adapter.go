@@ -9,6 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -61,6 +62,26 @@ type Request struct {
 	ExpireAt policy.Time
 	// PayloadHash is the SHA-256 of Payload, or zero if the caller does not have it.
 	PayloadHash [32]byte
+	// Event is for a target that is a stream of the cluster.
+	Event Event
+}
+
+// Event is what a stream needs beside the request, in order to make an entry of it.
+type Event struct {
+	Paired    bool   // the message was made of an entry that may be one of a pair
+	Payload   []byte // of all versions
+	Parts     stream.Parts
+	Originals stream.Originals // without the request's own event
+}
+
+// SetEvent completes a request with what its message keeps of its event. ofEntry says that the message was made of an
+// entry. Of several versions, any target but a stream gets the oldest.
+func (r *Request) SetEvent(e *record.OfEvent, ofEntry bool) {
+	r.Event = Event{Paired: ofEntry && !e.Whole, Payload: r.Payload, Parts: e.Parts, Originals: e.Originals}
+	if len(e.Parts) > 0 {
+		r.Payload = r.Payload[:e.Parts[0].Bytes]
+		r.PayloadHash = e.Parts[0].Hash
+	}
 }
 
 // PayloadSum returns the SHA-256 of the payload. It computes the hash only if the request does not have it.

@@ -359,6 +359,21 @@ const (
 	// Remainders records what an operation has left undone in a shard as fields. Earlier versions have it only in the
 	// text of the target's detail.
 	Remainders Rule = 15
+
+	// WholeEvents lets one entry have all versions of an event, of which each subscription gets one.
+	WholeEvents Rule = 15
+
+	// GivenIDs gives a delayed publish its event ID at once, which its entry and that entry's messages keep.
+	GivenIDs Rule = 15
+
+	// RepeatsKeepTheirTime refuses a repeated publish with another deliver_at.
+	RepeatsKeepTheirTime Rule = 15
+
+	// TracedCopies records what an export or a copy in a stream was made of, so that an erasure finds it.
+	TracedCopies Rule = 15
+
+	// Withdrawals records which events are withdrawn, and keeps those from being sent.
+	Withdrawals Rule = 15
 )
 
 // Has reports whether a Raft group at this version follows the rule.

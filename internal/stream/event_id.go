@@ -13,7 +13,7 @@ import (
 const EventIDPrefix = "evt_"
 
 // EventID is the permanent name of an entry. It is computed from data that the entry and each of its messages already
-// have, so it is never stored. Offsets repeat when a stream's name is reused, and after a restore before apply version
+// have, so only one from NewGivenID is stored. Offsets repeat when a stream's name is reused, and after a restore before apply version
 // 10, so the ID also includes the nanosecond at which the entry was published.
 //
 // Its parts are that time, the partition, the offset, and a hash of these with the namespace and the stream's internal
@@ -43,6 +43,24 @@ func NewEventID(namespace, key string, entry EntryID, publishedAt policy.Time) E
 	return id.in(namespace, key)
 }
 
+// givenFlag is added to the partition's number in a given ID. No partition has such a number.
+const givenFlag = 2 * MaxPartitions
+
+// NewGivenID returns the ID of an event that has no offset yet, because it is delayed. It has the time at which the
+// event was accepted, and in place of the offset a number that its shard uses only once.
+func NewGivenID(namespace, key string, partition uint32, serial uint64, acceptedAt policy.Time) EventID {
+	return NewEventID(namespace, key, EntryID{Partition: partition | givenFlag, Offset: serial}, acceptedAt)
+}
+
+// IsGiven reports whether this is the Entry of a given ID, and so no place in a stream.
+func (id EntryID) IsGiven() bool { return id.Partition&givenFlag != 0 }
+
+// Home returns the number of the partition that has the entry, also for a given ID.
+func (id EntryID) Home() uint32 { return id.Partition &^ givenFlag }
+
+// IsZero reports whether there is no ID.
+func (id EventID) IsZero() bool { return id == EventID{} }
+
 // in returns the ID with its hash computed for the given namespace and the stream's internal name, key.
 func (id EventID) in(namespace, key string) EventID {
 	b := make([]byte, 0, 192)
@@ -56,7 +74,20 @@ func (id EventID) in(namespace, key string) EventID {
 // BelongsTo reports whether the ID names an entry of the stream with this namespace and internal name (see Key).
 func (id EventID) BelongsTo(namespace, key string) bool { return id == id.in(namespace, key) }
 
-// Entry is the entry's place in its stream.
+// maxUses is how many uses of a stream's name BelongsToName tries.
+const maxUses = 64
+
+// BelongsToName is BelongsTo for the name that users know, which several streams may have had.
+func (id EventID) BelongsToName(namespace, name string) bool {
+	for use := range uint32(maxUses) {
+		if id.BelongsTo(namespace, Key(name, use+1)) {
+			return true
+		}
+	}
+	return false
+}
+
+// Entry is the entry's place in its stream, or what stands for that in a given ID.
 func (id EventID) Entry() EntryID {
 	const offsetBits = 8 * (hashAt - offsetAt)
 	return EntryID{
@@ -65,7 +96,7 @@ func (id EventID) Entry() EntryID {
 	}
 }
 
-// PublishedAt is when the entry was published.
+// PublishedAt is when the entry was published, or when the publish with a given ID was accepted.
 func (id EventID) PublishedAt() policy.Time { return policy.Time(binary.BigEndian.Uint64(id[:])) }
 
 func (id EventID) String() string {

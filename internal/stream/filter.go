@@ -29,7 +29,7 @@ type Filter struct {
 	Choices []Choice `json:"choices,omitempty"`
 	// None selects no entry, whatever the other parts are.
 	None bool `json:"none,omitempty"`
-	// Versions says which versions of an event type an endpoint selects.
+	// Versions says which version of an event the subscription gets.
 	Versions Versions `json:"versions,omitzero"`
 
 	earlier    EarlierChoice
@@ -43,13 +43,17 @@ type Labels struct {
 	// Versions has all versions of EventType, oldest first, as the platform's catalog had them at the publish. It is
 	// nil for a type without other versions.
 	Versions []string
+	// Whole is set with Versions if the entry is the whole event; see Paired. From apply version 15, like Parts.
+	Whole bool
+	// Parts are the versions that the payload has, beginning with EventType.
+	Parts Parts
 }
 
-// SelectsAll reports whether the filter selects every entry of a partition. versioned says that some of those entries
-// may have Versions.
-func (f *Filter) SelectsAll(versioned bool) bool {
+// SelectsAll reports whether the filter selects every entry of a partition. paired says that some of those entries may
+// be Paired.
+func (f *Filter) SelectsAll(paired bool) bool {
 	conditions := len(f.EventTypes) + len(f.Origin) + len(f.OriginPrefix) + len(f.Attributes) + len(f.Choices)
-	return !f.None && conditions == 0 && !(versioned && f.takesOneVersion())
+	return !f.None && conditions == 0 && !(paired && f.takesOneOfPair())
 }
 
 // AttributeNames returns the sorted names of the attributes that the filter tests.
@@ -85,18 +89,12 @@ func (f *Filter) MatchesAt(e Labels, offset uint64) bool {
 	return f.MatchesType(e, offset)
 }
 
-// MatchesType reports whether the filter selects the type of the entry at an offset, and that version of it.
+// MatchesType reports whether the filter selects the type of the entry at an offset. Any version selects the event.
 func (f *Filter) MatchesType(e Labels, offset uint64) bool {
-	if len(e.Versions) == 0 || !f.takesOneVersion() {
-		return f.listsType(e.EventType)
+	if e.Paired() {
+		return f.matchesPaired(e, offset)
 	}
-	if f.VersionAt(e, offset) != e.EventType {
-		return false
-	}
-	// A version takes the place of the older ones. The filter may name the version that is chosen now, although an
-	// earlier choice holds for this entry.
-	newest := max(slices.Index(e.Versions, e.EventType), chosen(e.Versions, f.Versions.OptIn))
-	return slices.ContainsFunc(e.Versions[:newest+1], f.listsType)
+	return f.listsType(e.EventType) || slices.ContainsFunc(f.lineOf(&e), f.listsType)
 }
 
 func (f *Filter) listsType(eventType string) bool {
@@ -190,6 +188,9 @@ func (f *Filter) conditions() (all [][]Attribute) {
 		}
 	}
 	if types != nil {
+		for _, version := range slices.Concat(f.Versions.Lines...) {
+			types = append(types, Attribute{termType, version})
+		}
 		all = append(all, types)
 	}
 	return all

@@ -1,60 +1,109 @@
 package stream
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
-// An event type can replace an older one, and the publisher then publishes each event in every version. A customer's
-// endpoint must get only one of them. Apply cannot read the platform's catalog, so the node that takes a publish writes
-// the type's versions into the entry. An entry from before the newer version existed has none, and so still reaches the
-// endpoints that have chosen the newer version since.
+// An event type can replace an older one. One entry then has the event in several versions, and each subscription gets
+// one of them. Apply cannot read the platform's catalog, so the node that takes a publish writes the type's versions
+// into the entry, and the node that takes a subscription's definition writes them into the filter.
 
 // MaxVersions is how many versions an event type may have.
 const MaxVersions = 8
 
-// Versions is an endpoint's choice among the versions of event types.
+// Versions is a subscription's choice among the versions of event types.
 type Versions struct {
-	// OptIn lists the chosen versions. Of a type with no listed version, the endpoint gets the oldest.
+	// OptIn lists the chosen versions.
 	OptIn []string `json:"opt_in,omitempty"`
-	// All is set for an endpoint that is not a customer's, which gets every version like a consumer group.
+	// All is set for an endpoint that is not a customer's, which gets both entries of a pair.
 	All bool `json:"all,omitempty"`
+	// Lines has a list for each newer version that the subscription names: the versions up to that one, oldest first.
+	// An entry from before that version existed does not list it. From apply version 15.
+	Lines [][]string `json:"lines,omitempty"`
 }
 
-// EndpointFilter returns the filter by which an endpoint selects event types.
-func EndpointFilter(eventTypes []string, versions Versions) *Filter {
-	return &Filter{EventTypes: eventTypes, Versions: versions, ofEndpoint: true}
-}
-
-func (f *Filter) takesOneVersion() bool { return f.ofEndpoint && !f.Versions.All }
-
-// VersionAt returns the version in which the filter takes the event of the entry at an offset.
-func (f *Filter) VersionAt(e Labels, offset uint64) string {
-	switch {
-	case len(e.Versions) == 0 || !f.takesOneVersion():
-		return e.EventType
-	case offset < f.earlier.Before:
-		return e.Versions[chosen(e.Versions, f.earlier.OptIn)]
+// lineOf returns all versions of an entry's type that the entry or the filter knows, oldest first.
+func (f *Filter) lineOf(e *Labels) []string {
+	line := e.Versions
+	for _, own := range f.Versions.Lines {
+		if len(own) > len(line) && slices.Contains(own, e.EventType) {
+			line = own
+		}
 	}
-	return e.Versions[chosen(e.Versions, f.Versions.OptIn)]
+	return line
 }
 
-// chosen returns the index of the newest version that optIn lists, or else of the oldest.
-func chosen(versions, optIn []string) int {
-	for i, version := range slices.Backward(versions) {
-		if slices.Contains(optIn, version) {
+// Wanted returns the index of the version that a subscription asks for: the one that it has chosen, or else the one
+// that its filter names, or else the oldest.
+func (f *Filter) Wanted(versions []string) int {
+	if chosen := newestOf(versions, f.Versions.OptIn); chosen >= 0 {
+		return chosen
+	}
+	return max(newestOf(versions, f.EventTypes), 0)
+}
+
+// Choose returns the index in e.Parts of the version that a subscription gets: the one that it asks for, or else the
+// newest older one, or else the oldest that the event has.
+func (f *Filter) Choose(e *Labels) int {
+	line := f.lineOf(e)
+	for i, part := range slices.Backward(e.Parts) {
+		if at := slices.Index(line, part.Type); at >= 0 && at <= f.Wanted(line) {
 			return i
 		}
 	}
 	return 0
 }
 
-// EarlierChoice is the OptIn that holds for the entries of a partition from before an endpoint changed its choice. The
-// relay may have taken one version of an event and not yet passed the other, which the new choice would send as well.
-type EarlierChoice struct {
-	OptIn  []string
-	Before uint64 // the offset of the first entry after the change; 0 if there was no change
+// newestOf returns the index of the newest version that names lists, or -1.
+func newestOf(versions, names []string) int {
+	for i, version := range slices.Backward(versions) {
+		if slices.Contains(names, version) {
+			return i
+		}
+	}
+	return -1
 }
 
-// With returns the filter for a partition in which an earlier choice holds.
-func (f Filter) With(earlier EarlierChoice) *Filter {
-	f.earlier = earlier
-	return &f
+// Part is one version within the payload of an event.
+type Part struct {
+	Type  string
+	Bytes uint64
+	Hash  [32]byte // SHA-256
+}
+
+// Parts divides a payload that has several versions, one after another and oldest first. Storage, retention and erasure
+// thus see one payload. It is nil for a payload with one version.
+type Parts []Part
+
+// Start returns where the version with an index begins.
+func (p Parts) Start(index int) (n uint64) {
+	for _, part := range p[:index] {
+		n += part.Bytes
+	}
+	return n
+}
+
+// Split returns the oldest version of a payload, and the newer ones by their types. A payload that was not read, or was
+// removed, has none.
+func (p Parts) Split(payload []byte) (oldest []byte, newer map[string][]byte) {
+	if len(p) == 0 || uint64(len(payload)) != p.Start(len(p)) {
+		return payload, nil
+	}
+	newer = map[string][]byte{}
+	for i := 1; i < len(p); i++ {
+		newer[p[i].Type] = payload[p.Start(i):p.Start(i+1)]
+	}
+	return payload[:p[0].Bytes], newer
+}
+
+// Selects reports whether a selector takes an event type. A selector is a pattern as for TypeMatches, followed by the
+// other versions of the types that it matches, each after a space. An empty selector takes every type.
+func Selects(selector, eventType string) bool {
+	for pattern := range strings.FieldsSeq(selector) {
+		if TypeMatches(pattern, eventType) {
+			return true
+		}
+	}
+	return selector == ""
 }

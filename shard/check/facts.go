@@ -103,6 +103,9 @@ func messageFacts(k, v []byte, holds func(fact)) {
 	if err != nil || string(k) != string(record.MessageKey(nil, m.ID.Local())) {
 		return
 	}
+	if !m.Given.IsZero() {
+		holds(messageHas(record.GivenMessageKey(nil, m), m.ID))
+	}
 	if m.Source != nil {
 		holds(messageHas(record.EntryMessageKey(nil, m), m.ID))
 	} else {

@@ -24,6 +24,9 @@ func (c *checker) messages() {
 		if m.Source != nil {
 			c.indexed("message of an entry", ref, record.EntryMessageKey(nil, m))
 		}
+		if !m.Given.IsZero() {
+			c.indexed("message of a given ID", ref, record.GivenMessageKey(nil, m))
+		}
 		if kept := c.count(record.GenerationPrefix(id)); kept != uint64(m.Kept) {
 			c.report("%s: keeps %d generations, recount %d", m.ID, m.Kept, kept)
 		}
@@ -51,7 +54,8 @@ func (c *checker) content(m *record.Message) {
 		c.sharing(m)
 	}
 	partition := m.SharedIn
-	if partition == 0 || m.ErasedAt != 0 || m.PayloadRemovedAt != 0 || m.Source.Entry.Offset <= c.freed[partition] {
+	if partition == 0 || m.ErasedAt != 0 || m.PayloadRemovedAt != 0 || m.Source.Entry.Offset <= c.freed[partition] ||
+		m.Slice != (record.Slice{}) {
 		lookUp()
 		return
 	}

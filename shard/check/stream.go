@@ -41,6 +41,24 @@ func (c *checker) streams() {
 	c.byAge()
 	c.compareTotals(&totals)
 	c.each(record.KeyEntryMessage, c.entryMessage)
+	c.each(record.KeyGiven, c.givenID)
+	c.eachRecord(record.KeyWithdrawals, record.DecodeWithdrawals, func(k []byte, all *record.Withdrawals) {
+		if len(*all) == 0 || !bytes.Equal(k, record.WithdrawalsKey((*all)[0].Namespace)) {
+			c.report("the withdrawals under %x are not those of that namespace", k)
+		}
+	})
+}
+
+// givenID checks that an item of the index of given IDs names the entry that has the ID.
+func (c *checker) givenID(k, v []byte) {
+	offset, err := record.DecodeGivenOffset(v)
+	if !c.unreadable(err) && len(k) > 5 {
+		p := &record.Partition{ID: record.Uint32At(k[1:])}
+		if e := c.read(query.StoredEntry(p, c.r, *offset)); e != nil && bytes.Equal(k, record.GivenKey(nil, p, e.Given)) {
+			return
+		}
+	}
+	c.report("index of given IDs %x names no entry with that ID", k)
 }
 
 // entryMessage checks an item of the index of messages by entry.
@@ -48,7 +66,8 @@ func (c *checker) entryMessage(k, v []byte) {
 	id, _ := record.IDFromTail(k[max(len(k)-len(record.LocalID{}), 0):], v) // the look-up reports a malformed item
 	c.expect(messageHas(k, id), func() {
 		m, err := query.EntryMessage(c.r, k, v)
-		if c.unreadable(err) || !bytes.Equal(k, record.EntryMessageKey(nil, m)) {
+		if c.unreadable(err) || !bytes.Equal(k, record.GivenMessageKey(nil, m)) &&
+			(m.Source == nil || !bytes.Equal(k, record.EntryMessageKey(nil, m))) {
 			c.report("entry index %x names no message that was made of that entry", k)
 		}
 	})

@@ -54,7 +54,7 @@ func (c *checker) movedPayload(p *record.Partition, offset uint64, moved *record
 		var id record.LocalID
 		copy(id[:], k[len(prefix):])
 		m := c.read(record.GetRecord(c.r, record.MessageKey(nil, id), record.DecodeMessage))
-		if m != nil && m.SharedIn == p.ID && m.PayloadBytes == moved.Bytes {
+		if m != nil && m.SharedIn == p.ID && max(m.PayloadBytes, m.Slice.Of) == moved.Bytes {
 			sharers++
 		}
 	})

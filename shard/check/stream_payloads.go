@@ -14,6 +14,9 @@ func payloadsMatch() fact { return newFact(record.KeyEntryPayload) }
 
 // entryPayload checks an entry's payload against its hash, or leaves that to countPayloads.
 func (c *checker) entryPayload(p *record.Partition, e *record.StreamEntry) {
+	if !e.Given.IsZero() {
+		c.has("given ID", record.Ref{}, record.GivenKey(nil, p, e.Given), true)
+	}
 	if hasSeparatePayload(e) {
 		c.separatePayloads++
 		if !c.expected.mustLookUp(payloadsMatch()) {

@@ -36,7 +36,7 @@ type ControlStep struct {
 	Epoch uint64
 
 	// Erase is the one entry that an erasure names. An erasure of many has Entries and Selection.Messages instead, and
-	// Erase.AsOf is then the time at which a search for them began, or 0 if the caller has listed them.
+	// Erase.AsOf is then the time at which a search for them or their copies began, or 0.
 	Erase   EntryToErase
 	Entries []EntryToErase // in the order of SortEntries
 
@@ -66,9 +66,29 @@ type Options struct {
 	SeekTo string `json:"seek_to,omitempty"`
 	// Party is that of the actor. Like the actor, it is not part of the request.
 	Party record.Party `json:"party,omitempty"`
+	// Withdraws makes a Cancel end the uncertain messages too, and those in flight once their attempts fail. It follows
+	// from the request and from the apply version.
+	Withdraws bool `json:"withdraws,omitempty"`
+	// Undo makes a sweep take a withdrawal back.
+	Undo bool `json:"undo,omitempty"`
+	// OtherVersions completes the selector of event types; see stream.Selects. It follows from the platform's catalog.
+	OtherVersions string `json:"other_versions,omitempty"`
+	// Listed says that the caller has named the messages of an Erase, although it has searched for their copies.
+	Listed bool `json:"listed,omitempty"`
 }
 
 func (*ControlStep) Kind() record.Kind { return record.KindControlStep }
+
+// MaxSelectorBytes bounds a selector of event types.
+const MaxSelectorBytes = 32 << 10
+
+// EventTypes returns the selector of the step's event types; see stream.Selects.
+func (c *ControlStep) EventTypes() string { return c.Selection.EventType + c.OtherVersions }
+
+// Withdraw stores a withdrawal. A repetition changes nothing.
+type Withdraw struct{ record.Withdrawal }
+
+func (*Withdraw) Kind() record.Kind { return record.KindWithdraw }
 
 // Removes reports whether the step belongs to the removal of a destination, stream, subscription or namespace.
 func (c *ControlStep) Removes() bool {

@@ -27,6 +27,16 @@ type EntryToErase struct {
 	AsOf policy.Time
 }
 
+// EntryToEraseOf names the entry of an event. Partition and Offset are those of the ID, even if it is a given one.
+func EntryToEraseOf(key string, id stream.EventID) EntryToErase {
+	return EntryToErase{Stream: key, Partition: id.Entry().Partition, Offset: id.Entry().Offset, AsOf: id.PublishedAt()}
+}
+
+// EventID is the inverse of EntryToEraseOf.
+func (e EntryToErase) EventID(namespace string) stream.EventID {
+	return stream.NewEventID(namespace, e.Stream, stream.EntryID{Partition: e.Partition, Offset: e.Offset}, e.AsOf)
+}
+
 // ErasesMany reports whether the step belongs to an erasure of lists of entries and messages.
 func (c *ControlStep) ErasesMany() bool {
 	return c.Action == record.ActionErase && c.Selection.Destination == ""

@@ -29,17 +29,13 @@ type Submit struct {
 	// namespace starts an epoch, so a late command cannot reach the name's next owner. From apply version 14.
 	EpochLimit uint64
 
-	Source  *record.Source // in an effect, if the message was made of an entry
-	Delayed *stream.Labels // within apply, for a delayed publish; see record.Message
+	Source         *record.Source // in an effect, if the message was made of an entry
+	Delayed        *stream.Labels // within apply, for a delayed publish; see record.Message
+	record.OfEvent                // within apply and in an effect
 }
 
 // EventID is Message.EventID for the Submit of an EffectWork.
-func (c *Submit) EventID() string {
-	if c.Source == nil {
-		return c.ID.String()
-	}
-	return record.EventID(c.Source, c.Namespace).String()
-}
+func (c *Submit) EventID() string { return c.OfEvent.ID(c.ID, c.Source, c.Namespace) }
 
 // Cancel ends a generation that has no open obligation.
 type Cancel struct {

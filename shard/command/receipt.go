@@ -85,6 +85,7 @@ func (r *LeaseResult) LeasedRow(id record.MessageID, row *record.LeaseRow, entry
 const (
 	leaseRedelivered = 1 << iota
 	leaseExpires     // the message's expire_at follows
+	leaseGiven       // the event's given ID follows
 )
 
 func (r *LeaseResult) add(
@@ -97,11 +98,18 @@ func (r *LeaseResult) add(
 	if redelivered {
 		flags |= leaseRedelivered
 	}
-	if entry.ExpireAt == 0 {
-		r.Uint(flags)
-	} else {
-		r.Uint(flags | leaseExpires)
+	if entry.ExpireAt != 0 {
+		flags |= leaseExpires
+	}
+	if !entry.Given.IsZero() {
+		flags |= leaseGiven
+	}
+	r.Uint(flags)
+	if flags&leaseExpires != 0 {
 		r.Time(entry.ExpireAt)
+	}
+	if flags&leaseGiven != 0 {
+		r.Raw(entry.Given[:])
 	}
 	r.Time(deadline)
 	r.Labels(entry)
@@ -127,10 +135,15 @@ func DecodeLeases(b []byte, token record.Token) (out []Leased, err error) {
 		if flags&leaseExpires != 0 {
 			expireAt = d.Time()
 		}
+		var given stream.EventID
+		if flags&leaseGiven != 0 {
+			d.Fixed(given[:])
+		}
 		l.Redelivered = flags&leaseRedelivered != 0
 		l.Deadline = d.Time()
 		l.Entry = d.Entry()
 		l.Entry.ExpireAt = expireAt
+		l.Entry.Given = given
 		out = append(out, l)
 		if len(out) == 1 { // the others are probably of a similar size
 			firstSize := len(b) - len(d.B)

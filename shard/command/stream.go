@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -160,7 +161,7 @@ type StreamResult struct {
 	Mark      uint64 // Relay: the last offset that the lane has taken
 	Dropped   uint64 // TrimEntries: how many unread entries it removed
 	Available uint64 // Lease: about how many more messages it could have had
-	Leases    []byte // Lease: see DecodeLeases; Settle: see ExtendedBy
+	Leases    []byte // Lease: see DecodeLeases; Settle: see ExtendedBy; Publish: see Given
 
 	// FirstPublishedAt is the time of the entry of a deduplicated Publish. It is 0 where that is not known: before
 	// apply version 9, and for a key from that time whose entry is gone.
@@ -197,6 +198,22 @@ func (r *StreamResult) ExtendedBy() string {
 		return ""
 	}
 	return string(r.Leases)
+}
+
+// SetGiven adds the event ID of a delayed publish to its result, unless it has none.
+func (r *Result) SetGiven(id stream.EventID) {
+	if !id.IsZero() {
+		r.Stream = cmp.Or(r.Stream, &StreamResult{})
+		r.Stream.Leases = id[:]
+	}
+}
+
+// Given returns the ID that SetGiven has added, or zero.
+func (r *Result) Given() (id stream.EventID) {
+	if r.Stream != nil {
+		copy(id[:], r.Stream.Leases)
+	}
+	return id
 }
 
 // MaxRelay bounds the entries of one Relay and the cursors of one SaveRelay.

@@ -383,6 +383,7 @@ func (c *claim) render(s *command.Submit) {
 		EventID:     s.EventID(),
 		ExpireAt:    s.ExpireAt,
 	}
+	c.delivery.SetEvent(&s.OfEvent, s.Source != nil)
 	c.expiring = s.ExpireAt != 0
 	c.prepareAdmission(c.item)
 }
@@ -423,6 +424,7 @@ func (h *Host) loadDelivery(c *claim) bool {
 		EventID:     m.EventID(),
 		ExpireAt:    d.Generation.ExpireAt,
 	}
+	c.delivery.SetEvent(&m.OfEvent, m.Source != nil)
 	c.prepareAdmission(it)
 	return true
 }

@@ -107,6 +107,7 @@ func (h *Host) loadExport(c *claim) bool {
 		Payload:     d.Body,
 		ContentType: query.ExportContentType,
 		TraceParent: d.TraceParent,
+		Event:       delivery.Event{Originals: d.Originals},
 	}
 	c.prepareAdmission(it)
 	return true

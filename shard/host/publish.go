@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
@@ -46,9 +47,9 @@ type feed struct {
 
 type endpoint struct {
 	query.LocalEndpoint
-	// atBroker says that the endpoint's admissions record a checkpoint. That may depend on the event ID, so such a
-	// message is admitted only after its publish.
-	atBroker bool
+	// afterPublish says that the endpoint's messages are admitted only after their publish. Its admissions record a
+	// checkpoint, which may depend on the event ID, or it publishes to a stream, which gets all versions.
+	afterPublish bool
 }
 
 // feedSet holds the feeds of a term. The loop changes it, and the callers of Publish read it.
@@ -119,7 +120,7 @@ func (h *Host) claimPublished(p *command.Publish, claims []*claim) []*claim {
 	}
 	for i := 0; i < len(f.endpoints) && len(claims) < submitVector; i++ {
 		e := &f.endpoints[i]
-		if s := e.Message(p); s != nil && !e.atBroker {
+		if s := e.Message(p); s != nil && !e.afterPublish {
 			claims = h.claimForEndpoint(e, s, claims)
 		}
 	}
@@ -133,8 +134,8 @@ func (h *Host) claimForEndpoint(e *endpoint, s *command.Submit, claims []*claim)
 	if c == nil {
 		return claims
 	}
-	if c.admit.Checkpoint != "" {
-		e.atBroker = true
+	if c.admit.Checkpoint != "" || c.opened.dest.Adapter == stream.KindStream {
+		e.afterPublish = true
 		h.shares.giveBack(s.Namespace, c.share)
 		h.releaseClaim(c)
 		h.windows.forget(c.item)
@@ -147,16 +148,22 @@ func (h *Host) claimForEndpoint(e *endpoint, s *command.Submit, claims []*claim)
 // errMessageGone stops an admitted attempt whose message was erased before the request could be completed.
 var errMessageGone = errors.New("host: the message was erased before it was sent")
 
+// errOtherVersion stops an attempt that was prepared just before its endpoint chose another version of the event.
+var errOtherVersion = errors.New("host: the message has another version than its request")
+
 // readEventID completes the request of a message that was admitted with its publish. The event ID depends on the
 // entry's offset and time, which only apply has decided.
 func (h *Host) readEventID(c *claim) error {
-	id, ok, err := query.LoadEventID(h.opt.Store.Reader(), c.key().ref.ID)
+	m, err := query.LoadMessage(h.opt.Store.Reader(), c.key().ref.ID)
 	if h.fails(err) {
 		return err
 	}
-	if !ok {
+	if m == nil || m.PayloadRemovedAt != 0 {
 		return errMessageGone
 	}
-	c.delivery.EventID = id
+	if m.PayloadHash != c.delivery.PayloadHash {
+		return errOtherVersion
+	}
+	c.delivery.EventID = m.EventID()
 	return nil
 }

@@ -68,6 +68,17 @@ func streamToLog(c command.Command) (*logv1.Command, error) {
 		m.Kind = &logv1.Command_SaveRelay{SaveRelay: v}
 	case *command.TrimEntries:
 		m.Kind = &logv1.Command_TrimEntries{TrimEntries: trimToLog(c)}
+	case *command.Withdraw:
+		m.Kind = &logv1.Command_Withdraw{Withdraw: &logv1.Withdraw{
+			Namespace:  c.Namespace,
+			Order:      c.Order,
+			EventTypes: c.EventTypes,
+			After:      int64(c.After),
+			Before:     int64(c.Before),
+			Began:      int64(c.Began),
+			ByCustomer: c.ByCustomer,
+			Undo:       c.Undo,
+		}}
 	case *command.HoldEntries:
 		m.Kind = &logv1.Command_HoldEntries{HoldEntries: &logv1.HoldEntries{Duration: int64(c.For)}}
 	case *command.NoteConsumers:
@@ -99,6 +110,12 @@ func entryToLog(m *logv1.StreamEntry, e *record.StreamEntry) *logv1.StreamEntry 
 		ExpireAt:       int64(e.ExpireAt),
 		Versions:       e.Versions,
 		Repeated:       e.Repeated,
+		Whole:          e.Whole,
+		Parts:          record.PackParts(e.Parts),
+		Originals:      []byte(e.Originals),
+	}
+	if !e.Given.IsZero() {
+		m.Given = e.Given[:]
 	}
 	return m
 }
@@ -178,6 +195,19 @@ func (r *streamReader) command(m *logv1.Command) command.Command {
 		return c
 	case *logv1.Command_TrimEntries:
 		return r.trim(k.TrimEntries)
+	case *logv1.Command_Withdraw:
+		v := k.Withdraw
+		r.check(known(v))
+		return &command.Withdraw{
+			Namespace:  v.Namespace,
+			Order:      v.Order,
+			EventTypes: v.EventTypes,
+			After:      timeOf(v.After),
+			Before:     timeOf(v.Before),
+			Began:      timeOf(v.Began),
+			ByCustomer: v.ByCustomer,
+			Undo:       v.Undo,
+		}
 	case *logv1.Command_HoldEntries:
 		r.check(known(k.HoldEntries))
 		return &command.HoldEntries{For: duration(k.HoldEntries.Duration)}
@@ -205,7 +235,12 @@ func (r *streamReader) token(b []byte) (token record.Token) {
 func (r *streamReader) entry(m *logv1.StreamEntry) record.StreamEntry {
 	hash, errHash := hashOf(m.GetPayloadHash())
 	attributes, err := pairsFromLog(m.GetAttributes())
+	parts, errParts := record.UnpackParts(m.GetParts())
 	r.check(known(m), errHash, err)
+	var given stream.EventID
+	if n := copy(given[:], m.GetGiven()); errParts != nil || n > 0 && len(m.GetGiven()) != len(given) {
+		r.check(fmt.Errorf("%w: the versions or the ID of an entry", ErrMalformed))
+	}
 	return record.StreamEntry{
 		Offset:         m.GetOffset(),
 		At:             timeOf(m.GetAt()),
@@ -216,6 +251,8 @@ func (r *streamReader) entry(m *logv1.StreamEntry) record.StreamEntry {
 			Origin:     m.GetOrigin(),
 			Attributes: record.CastAttributes[stream.Attribute](attributes),
 			Versions:   m.GetVersions(),
+			Whole:      m.GetWhole(),
+			Parts:      parts,
 		},
 		ContentType:  m.GetContentType(),
 		TraceParent:  m.GetTraceParent(),
@@ -225,6 +262,8 @@ func (r *streamReader) entry(m *logv1.StreamEntry) record.StreamEntry {
 		PayloadHash:  hash,
 		ExpireAt:     timeOf(m.GetExpireAt()),
 		Repeated:     m.GetRepeated(),
+		Given:        given,
+		Originals:    stream.Originals(m.GetOriginals()),
 	}
 }
 

@@ -69,8 +69,9 @@ func ExportText(
 	return append(w.b, '"'), nil
 }
 
-// withPayload returns the whole body of an export.
-func withPayload(text, payload []byte) []byte {
+// withPayload returns the whole body of an export. Of several versions it has the oldest, which its event type names.
+func withPayload(text []byte, m *record.Message, payload []byte) []byte {
+	payload, _ = m.Parts.Split(payload)
 	body := make([]byte, 0, len(text)+base64.StdEncoding.EncodedLen(len(payload))+len(`"}`))
 	body = append(body, text...)
 	return append(base64.StdEncoding.AppendEncode(body, payload), '"', '}')
@@ -81,6 +82,7 @@ type ExportDelivery struct {
 	Export      *record.Export
 	TraceParent string
 	Body        []byte // the same bytes every time
+	Originals   stream.Originals
 }
 
 func (d *ExportDelivery) load(r record.Reader, ref record.Ref) error {
@@ -103,8 +105,19 @@ func (d *ExportDelivery) load(r record.Reader, ref record.Ref) error {
 	if err != nil {
 		return err
 	}
-	d.Body = withPayload(frozen, payload)
+	d.Body = withPayload(frozen, m, payload)
+	d.Originals = originalsOfExport(m)
 	return nil
+}
+
+// originalsOfExport returns what the export of a message is a copy of. The attributes are among it, because the export
+// has them only in its body.
+func originalsOfExport(m *record.Message) stream.Originals {
+	originals := m.Originals.With(m.EventID())
+	for _, a := range m.Attributes {
+		originals = originals.With(a.Name + "=" + a.Value)
+	}
+	return originals
 }
 
 // LoadExport reads an export with what it sends. ok is false when it is gone or settled, even if that happens between

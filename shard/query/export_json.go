@@ -119,7 +119,11 @@ func (w *jsonText) deadLetter(m *record.Message, l *record.DeadLetter) {
 	if len(m.Headers) > 0 {
 		w.pairs("headers", m.Headers)
 	}
-	w.number("payload_size", m.PayloadBytes)
+	size := m.PayloadBytes
+	if len(m.Parts) > 0 {
+		size = m.Parts[0].Bytes
+	}
+	w.number("payload_size", size)
 }
 
 func (w *jsonText) attempt(a *record.Attempt) {

@@ -67,12 +67,19 @@ func DeriveRow(
 	switch {
 	case e != nil && e.Erased():
 		m.Source.PublishedAt = e.At
+		m.Given = e.Given
 		m.ErasedAt = e.ErasedAt
 		m.PayloadRemovedAt = e.ErasedAt
 		if row.Has(record.RowKeyed) {
 			m.KeyHash = row.Key
 		}
+	case e != nil && row.Version >= max(len(e.Parts), 1):
+		return nil, nil, fmt.Errorf("%w: the entry of %s lacks its version", record.ErrCorrupt, m.ID)
 	case e != nil:
+		e = e.In(row.Version)
+		m.Given = e.Given
+		m.Originals = e.Originals
+		m.Slice = e.Slice
 		m.OrderingKey = e.OrderingKey
 		m.ContentType = e.ContentType
 		m.TraceParent = e.TraceParent

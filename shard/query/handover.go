@@ -40,6 +40,9 @@ type HandedOver struct {
 	Attributes               []record.Attribute
 	Payload                  []byte
 	ExpireAt                 policy.Time
+	EventID                  string // empty for an export
+	record.OfEvent
+	OfEntry bool // the message was made of an entry
 }
 
 // DetailEntryID is the detail in which the evidence of a hand-over names the entry.
@@ -161,6 +164,7 @@ func LoadHandOver(r record.Reader, h *HandOver) (*HandedOver, error) {
 		return &HandedOver{
 			Name: m.ID.String(), OrderingKey: m.OrderingKey, ContentType: m.ContentType, TraceParent: m.TraceParent,
 			TraceState: m.TraceState, Attributes: m.Attributes, Payload: d.Payload, ExpireAt: d.Generation.ExpireAt,
+			EventID: m.EventID(), OfEvent: m.OfEvent, OfEntry: m.Source != nil,
 		}, nil
 	}
 	ledger, _, err := GetLedger(r, h.Ref)
@@ -185,6 +189,6 @@ func LoadHandOver(r record.Reader, h *HandOver) (*HandedOver, error) {
 	}
 	return &HandedOver{
 		Name: record.ExportName(m.ID), ContentType: ExportContentType, TraceParent: m.TraceParent,
-		Payload: withPayload(text, d.Payload),
+		Payload: withPayload(text, m, d.Payload), Originals: originalsOfExport(m),
 	}, nil
 }

@@ -22,7 +22,7 @@ type DeadLetterFilter struct {
 	Before      policy.Time // failed before; 0: no bound
 	Pending     bool        // only what was not replayed
 	Error       string      // see errortext.Matches
-	EventType   string      // exact, or a prefix followed by *
+	EventType   string      // see stream.Selects
 	// ErrorHash and CauseHash are the errortext.Hash of the errortext.Group and of the cause; 0: any.
 	ErrorHash, CauseHash uint64
 	// Show, if set, replaces the error and the cause of each item before they are compared or returned.
@@ -65,7 +65,7 @@ func (f *DeadLetterFilter) matches(r record.Reader, it *ListItem, need needed) (
 			return false, cost, err
 		}
 	}
-	typeMatches := f.EventType == "" || stream.TypeMatches(f.EventType, it.EventType)
+	typeMatches := stream.Selects(f.EventType, it.EventType)
 	text := it.As(f.Show).Error
 	groupMatches := f.ErrorHash == 0 || f.ErrorHash == errortext.Hash(errortext.Group(text))
 	if !typeMatches || !groupMatches || !errortext.Matches(f.Error, text) {

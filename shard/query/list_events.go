@@ -107,7 +107,8 @@ func EventMessages(
 	prefix := record.EntryMessagePrefix(nil, p, entry.Offset)
 	f := &finder{r: r, MessageFilter: filter, limit: limit, budget: budget}
 	add := func(m *record.Message, k []byte) error {
-		if m.Source.PublishedAt != id.PublishedAt() { // the offset was used again after a restore
+		if m.Given != id && (m.Source == nil || m.Source.PublishedAt != id.PublishedAt()) {
+			// The offset was used again after a restore.
 			return nil
 		}
 		return f.addIfMatching(m, k)
@@ -126,7 +127,17 @@ func EventMessages(
 	if err != nil {
 		return MessagePage{}, err
 	}
-	err = scanEntryRows(r, p, entry.Offset, entry.Offset, func(m *record.Message) (bool, error) {
+	// Rows are only in the partition's shard, and are found by their offsets.
+	p.Partition = entry.Home()
+	home, err := GetPartition(r, p)
+	if err != nil || home == nil {
+		return f.inPlaces(len(prefix)), err
+	}
+	at, appended, err := Position(r, home, id)
+	if err != nil || !appended {
+		return f.inPlaces(len(prefix)), err
+	}
+	err = scanEntryRows(r, p, at.Entry().Offset, at.Entry().Offset, func(m *record.Message) (bool, error) {
 		if local := m.ID.Local(); isBelow(local[:], place) {
 			return true, add(m, slices.Concat(prefix, local[:]))
 		}

@@ -223,11 +223,11 @@ func (f *MessageFilter) hasType(eventType string) bool {
 		return strings.Contains(strings.ToLower(eventType), strings.ToLower(strings.TrimSuffix(part, "*")))
 	}
 	for pattern := range strings.SplitSeq(f.EventType, ",") {
-		if pattern != "" && stream.TypeMatches(pattern, eventType) {
+		if pattern != "" && stream.Selects(pattern, eventType) {
 			return true
 		}
 	}
-	return stream.TypeMatches(f.EventType, eventType)
+	return stream.Selects(f.EventType, eventType)
 }
 
 // consider adds a message if it matches, and counts it.

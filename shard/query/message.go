@@ -246,12 +246,16 @@ func sharedPayload(m *record.Message, r record.Reader) ([]byte, error) {
 func entryPayload(m *record.Message, r record.Reader) ([]byte, error) {
 	p := &record.Partition{ID: m.SharedIn}
 	offset := m.Source.Entry.Offset
-	if m.PayloadBytes > record.SmallPayload {
-		e := &record.StreamEntry{Offset: offset, PayloadBytes: m.PayloadBytes}
-		if err := p.LoadPayload(r, e); err != nil {
+	own := func(stored []byte) ([]byte, error) {
+		payload, err := m.Slice.Cut(stored, m.PayloadBytes)
+		return append([]byte{}, payload...), err
+	}
+	if max(m.PayloadBytes, m.Slice.Of) > record.SmallPayload {
+		stored, _, err := r.Get(record.KeyInPartition(p, nil, record.KeyEntryPayload).U64(offset))
+		if err != nil {
 			return nil, err
 		}
-		return append([]byte{}, e.Payload...), nil
+		return own(stored)
 	}
 	// A small payload is inside the entry's record until it is moved. Reading in that order cannot miss a move.
 	e, err := StoredEntry(p, r, offset)
@@ -259,7 +263,7 @@ func entryPayload(m *record.Message, r record.Reader) ([]byte, error) {
 		return nil, err
 	}
 	if e != nil {
-		return append([]byte{}, e.Payload...), nil
+		return own(e.Payload)
 	}
 	moved, err := record.GetMovedPayload(r, p, offset)
 	if err != nil {
@@ -268,17 +272,7 @@ func entryPayload(m *record.Message, r record.Reader) ([]byte, error) {
 	if moved == nil {
 		return nil, fmt.Errorf("%w: the shared payload of %s is missing", record.ErrCorrupt, m.ID)
 	}
-	return append([]byte{}, moved.Small...), nil
-}
-
-// LoadEventID returns the event ID of a message without reading its payload. ok is false if the message or its payload
-// was removed.
-func LoadEventID(r record.Reader, id record.MessageID) (eventID string, ok bool, err error) {
-	m, err := LoadMessage(r, id)
-	if err != nil || m == nil || m.PayloadRemovedAt != 0 {
-		return "", false, err
-	}
-	return m.EventID(), true, nil
+	return own(moved.Small)
 }
 
 // HasStableID reports whether a message keeps its webhook ID in a replay, unless its destination says otherwise.

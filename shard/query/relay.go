@@ -60,7 +60,7 @@ func CountMissed(r record.Reader, cursor record.Part, stop func() error) (comman
 	}
 	m := command.Missed{Subscription: cursor.Key, Partition: cursor.Partition, Seeks: c.Seeks, Through: p.Head}
 	s, err := record.Definition[stream.Subscription](r, cursor)
-	if err != nil || s.Filter.SelectsAll(p.Versioned) && p.Erasures == 0 {
+	if err != nil || s.Filter.SelectsAll(p.Paired) && p.Erasures == 0 {
 		m.Entries = p.Count(c.Position(p), p.Head)
 		return m, err
 	}
@@ -85,7 +85,13 @@ func (l *LocalEndpoint) Message(c *command.Publish) *command.Submit {
 	if !c.Entry.SelectedBy(&l.filter) {
 		return nil
 	}
-	s := SubmitOfRelayed(&c.Entry)
+	e := &c.Entry
+	if len(e.Parts) > 0 {
+		whole := *e
+		whole.PayloadBytes = uint64(len(e.Payload)) // only apply sets it
+		e = whole.In(l.filter.Choose(&e.Labels))
+	}
+	s := SubmitOfRelayed(e)
 	s.Namespace = c.Namespace
 	s.Destination = l.Destination
 	return &s
@@ -144,5 +150,6 @@ func SubmitOfEntry(e *record.StreamEntry) *command.Submit {
 		Payload:     e.Payload,
 		PayloadHash: e.PayloadHash,
 		ExpireAt:    e.ExpireAt,
+		OfEvent:     record.OfEvent{Given: e.Given, Originals: e.Originals, Parts: e.Parts},
 	}
 }

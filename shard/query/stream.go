@@ -104,7 +104,7 @@ func EntryMessage(r record.Reader, k, v []byte) (*record.Message, error) {
 		return nil, err
 	}
 	m, err := record.StoredMessage(r, nil, id)
-	if err == nil && (m == nil || m.Source == nil) {
+	if err == nil && (m == nil || m.Source == nil && m.Given.IsZero()) {
 		err = fmt.Errorf("%w: %s is listed for an entry and was not made of one", record.ErrCorrupt, id)
 	}
 	return m, err

@@ -63,7 +63,6 @@ func (s *KeySearch) add(r record.Reader, p *record.Partition, value []byte) erro
 		}
 		first.At = e.At
 	}
-	entry := stream.EntryID{Partition: p.Partition, Offset: first.Offset}
-	s.Found = append(s.Found, stream.NewEventID(p.Namespace, p.Key, entry, first.At))
+	s.Found = append(s.Found, first.EventID(p.Part))
 	return nil
 }

@@ -203,6 +203,16 @@ const (
 	tagCoveredThrough   fieldTag = 214 // LaneRecord
 	tagParty            fieldTag = 230 // LaneRecord, Cursor
 	tagCustomerSkips    fieldTag = 231 // RelayMark
+	tagWholeVersions    fieldTag = 232 // StreamEntry, in place of tagVersions
+	tagParts            fieldTag = 233 // StreamEntry, Message
+	tagGiven            fieldTag = 234 // StreamEntry, Message, Published
+	tagOriginals        fieldTag = 235 // StreamEntry, Message
+	tagWhole            fieldTag = 236 // Message
+	tagSlice            fieldTag = 237 // Message
+	tagRowVersion       fieldTag = 238 // LeaseRecord
+	tagDeliverAt        fieldTag = 239 // Published
+	tagWithdrawals      fieldTag = 240 // ShardMeta
+	tagHasCopies        fieldTag = 241 // Partition
 )
 
 // Optional adds a field at the current position, unless its value is empty.

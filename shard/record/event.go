@@ -21,23 +21,82 @@ const AttributeEventType = "event-type"
 // AttributeTest, with the value "true", marks a message by which somebody tries a receiver.
 const AttributeTest = "test-event"
 
-// EventID returns the event ID of the entry that s names.
+// EventID returns the event ID that has the position and the time of the entry that s names.
 func EventID(s *Source, namespace string) stream.EventID {
 	return stream.NewEventID(namespace, s.Subscription, s.Entry, s.PublishedAt)
 }
 
-// EventID is the event ID of the entry at an offset. p may name the stream or one of its subscriptions.
-func (p Part) EventID(offset uint64, publishedAt policy.Time) string {
-	entry := stream.EntryID{Partition: p.Partition, Offset: offset}
-	return stream.NewEventID(p.Namespace, p.Key, entry, publishedAt).String()
+// EventID is the event ID of an entry. p may name the stream or one of its subscriptions.
+func (p Part) EventID(e *StreamEntry) stream.EventID {
+	if !e.Given.IsZero() {
+		return e.Given
+	}
+	return stream.NewEventID(p.Namespace, p.Key, stream.EntryID{Partition: p.Partition, Offset: e.Offset}, e.At)
 }
 
 // EventID is the event ID of the entry that the message was made of, or else the message's own ID.
-func (m *Message) EventID() string {
-	if m.Source == nil {
-		return m.ID.String()
+func (m *Message) EventID() string { return m.OfEvent.ID(m.ID, m.Source, m.Namespace) }
+
+// OfEvent is what a message keeps of its event, beside its content. From apply version 15.
+type OfEvent struct {
+	Given     stream.EventID // zero unless the event was delayed
+	Originals stream.Originals
+	// Whole is set only for a message that is going to be an entry, and says that it is not one of a pair.
+	Whole bool
+	Parts stream.Parts // of the payload of such a message
+}
+
+// ID returns the event ID of a message.
+func (o *OfEvent) ID(message MessageID, s *Source, namespace string) string {
+	switch {
+	case !o.Given.IsZero():
+		return o.Given.String()
+	case s == nil:
+		return message.String()
 	}
-	return EventID(m.Source, m.Namespace).String()
+	return EventID(s, namespace).String()
+}
+
+func (e *Encoder) ofEvent(o *OfEvent) {
+	e.given(o.Given)
+	e.Optional(tagOriginals, []byte(o.Originals))
+	e.optionalBool(tagWhole, o.Whole)
+	e.Optional(tagParts, PackParts(o.Parts))
+}
+
+func (d *Decoder) ofEvent() OfEvent {
+	return OfEvent{
+		Given:     d.given(),
+		Originals: stream.Originals(d.Optional(tagOriginals)),
+		Whole:     d.optionalBool(tagWhole),
+		Parts:     d.parts(),
+	}
+}
+
+func (e *Encoder) given(id stream.EventID) {
+	if !id.IsZero() {
+		e.Optional(tagGiven, id[:])
+	}
+}
+
+func (d *Decoder) given() (id stream.EventID) {
+	if b := d.Optional(tagGiven); b != nil && (copy(id[:], b) != len(id) || len(b) != len(id) || id.IsZero()) {
+		d.fail("malformed event ID")
+	}
+	return id
+}
+
+// EncodeGivenOffset returns the value under a GivenKey.
+func EncodeGivenOffset(space []byte, offset uint64) []byte {
+	e := NewRecordIn(space, 0)
+	e.Uint(offset)
+	return e.B
+}
+
+func DecodeGivenOffset(b []byte) (*uint64, error) {
+	d := OpenRecord("offset of an event", b)
+	offset := d.Uint()
+	return &offset, d.Finish()
 }
 
 // EventType is the event type of the entry that the message was made of. A directly submitted message has its type in

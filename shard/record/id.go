@@ -169,3 +169,13 @@ func RefFromIndex(k, v []byte) (Ref, error) {
 
 // RefFromKey is RefFromIndex for a whole key, whatever comes before the local id.
 func RefFromKey(k, v []byte) (Ref, error) { return RefFromIndex(k[max(len(k)-20, 0):], v) }
+
+// SerialMarker is the first two bytes of the tail of an ID that a shard has made from its counter.
+const SerialMarker = 0xff
+
+// IsSerial reports whether a shard may have made the ID, as it does for a delayed publish. A submit's is random.
+func (id MessageID) IsSerial() bool {
+	local := id.Local()
+	tail := local[len(local)-10:]
+	return tail[0] == SerialMarker && tail[1] == SerialMarker
+}

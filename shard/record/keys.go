@@ -241,6 +241,27 @@ func EntryMessagePrefix(space KeyBuilder, p Part, offset uint64) KeyBuilder {
 	return space.kind(KeyEntryMessage).Text(p.Namespace).Text(stream.Of(p.Key)).U32(p.Partition).U64(offset)
 }
 
+// GivenMessageKey is the second key of a message with a given event ID in the index by entry. It has the place that the
+// ID names, so the ID finds the message before the entry is appended, and after it is trimmed.
+func GivenMessageKey(space KeyBuilder, m *Message) []byte {
+	p := Part{Namespace: m.Namespace, Key: m.Destination}
+	if m.Source != nil {
+		p.Key = m.Source.Subscription
+	}
+	return GivenMessagePrefix(space, p, m.Given).Local(m.ID.Local())
+}
+
+// GivenMessagePrefix begins the keys of the messages with a given event ID. p names the stream.
+func GivenMessagePrefix(space KeyBuilder, p Part, id stream.EventID) KeyBuilder {
+	p.Partition = id.Entry().Partition
+	return EntryMessagePrefix(space, p, id.Entry().Offset)
+}
+
+// GivenKey is the key under which a partition has the offset of the entry with a given ID.
+func GivenKey(space KeyBuilder, p *Partition, id stream.EventID) []byte {
+	return append(KeyInPartition(p, space, KeyGiven), id[:]...)
+}
+
 func ErasureMarkKey(p Part, offset uint64) KeyBuilder {
 	return NewKey(KeyErasedEntry).Text(p.Namespace).Text(stream.Of(p.Key)).U32(p.Partition).U64(offset)
 }

@@ -60,3 +60,6 @@ const KindTallyMessages Kind = 43
 
 // KindSetPauses pauses and resumes the cluster or namespaces, from apply version 13.
 const KindSetPauses Kind = 44
+
+// KindWithdraw withdraws events or takes that back, from apply version 15.
+const KindWithdraw Kind = 45

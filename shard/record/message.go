@@ -57,6 +57,8 @@ type Message struct {
 	HadReceiverError bool
 	// Delayed has the labels, without the attributes, of a delayed publish that has not been appended.
 	Delayed *stream.Labels
+	OfEvent
+	Slice Slice // of the payload that it shares
 }
 
 // Attribute is one name and value that the client gave with a message. The order of attributes is kept.
@@ -132,6 +134,8 @@ func EncodeMessage(space []byte, m *Message) []byte {
 		list.pairs(m.Headers)
 		e.Optional(tagHeaders, list.B)
 	}
+	e.ofEvent(&m.OfEvent)
+	e.optionalUints(tagSlice, m.Slice.From, m.Slice.Of)
 	return e.B
 }
 
@@ -187,6 +191,8 @@ func DecodeMessage(b []byte) (*Message, error) {
 			d.fail("malformed headers")
 		}
 	}
+	m.OfEvent = d.ofEvent()
+	d.optionalUints(tagSlice, &m.Slice.From, &m.Slice.Of)
 	return m, d.Finish()
 }
 

@@ -30,6 +30,13 @@ type ShardMeta struct {
 	// StableIDsAfter is the log index at which the shard was raised to apply version 14, or 0.
 	StableIDsAfter uint64
 	Holds          ShardHolds
+
+	// Withdrawn has the highest values of all withdrawals, so that newer events and messages need not be compared with
+	// them. From apply version 15.
+	Withdrawn struct {
+		Began policy.Time
+		Index uint64
+	}
 }
 
 // HasStableID reports whether a message that was accepted at a log index keeps its webhook ID in a replay, unless its
@@ -89,6 +96,7 @@ func EncodeMeta(space []byte, m *ShardMeta) []byte {
 	e.optionalUint(tagStableIDsAfter, m.StableIDsAfter)
 	e.shardHolds(&m.Holds)
 	e.optionalUint(tagErased, uint64(m.HiddenUntil))
+	e.optionalUints(tagWithdrawals, uint64(m.Withdrawn.Began), m.Withdrawn.Index)
 	return e.B
 }
 
@@ -118,5 +126,8 @@ func DecodeMeta(b []byte) (ShardMeta, error) {
 	m.StableIDsAfter = d.optionalUint(tagStableIDsAfter, maxUint64)
 	m.Holds = d.shardHolds()
 	m.HiddenUntil = policy.Time(d.optionalUint(tagErased, uint64(policy.MaxTime)))
+	var began uint64
+	d.optionalUints(tagWithdrawals, &began, &m.Withdrawn.Index)
+	m.Withdrawn.Began = policy.Time(began)
 	return m, d.Finish()
 }

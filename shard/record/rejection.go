@@ -86,6 +86,8 @@ var (
 	// ErrNotReplayable: a replay begins from DEAD_LETTERED, EXPIRED or DELIVERED, or from a replay that was CANCELLED
 	// before it was sent; Detail names the state.
 	ErrNotReplayable = &Rejection{Reason: "NOT_REPLAYABLE"}
+	// ErrWithdrawn: the message's event is withdrawn, so it is not sent again.
+	ErrWithdrawn = &Rejection{Reason: "EVENT_WITHDRAWN"}
 	// ErrPayloadRemoved: the message cannot be replayed, because payload_retention or an erasure has removed its
 	// payload.
 	ErrPayloadRemoved = &Rejection{Reason: "PAYLOAD_REMOVED"}
@@ -149,6 +151,7 @@ func Rejections() []*Rejection {
 		ErrOrderingKey, ErrLaneClosed, ErrBacklogFull, ErrMessageNotFound, ErrLaneNotFound, ErrTooLate,
 		ErrAlreadyTerminal, ErrVersionConflict, ErrStale, ErrAttemptNotUncertain, ErrBudgetUsed, ErrOperationConflict,
 		ErrAlreadyOpen, ErrAlreadyPaused, ErrNotSupported, ErrInvalidArgument, ErrOutcomeIllegal, ErrNotReplayable,
+		ErrWithdrawn,
 		ErrAllowDuplicate, ErrHeld, ErrNotHeld, ErrMessageRemoved, ErrStreamNotFound, ErrSubscriptionNotFound,
 		ErrStreamFull, ErrInvalidReceipt, ErrLeaseEnded, ErrAlreadyOwned, ErrNotOwner, ErrOffsetOutOfRange,
 		ErrPayloadRemoved, ErrLaneDisabled, ErrSwitchedOff, ErrExpireAtPassed, ErrNotInPreview,

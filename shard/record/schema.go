@@ -54,7 +54,7 @@ const (
 	KeyEntryPayload     byte = 0x21 // partition id, offset -> payload bytes
 	KeyEntryDedup       byte = 0x22 // partition id, ordering key, idempotency key -> Published
 	KeyKeptEntryKey     byte = 0x23 // partition id, expiry, offset -> the KeyEntryDedup key of a trimmed entry
-	KeyEntryMessage     byte = 0x24 // namespace, stream, partition, offset, local id -> nothing
+	KeyEntryMessage     byte = 0x24 // namespace, stream, partition, offset, local id -> nothing; see GivenMessageKey
 	KeyGroupLane        byte = 0x25 // namespace, stream, lane -> nothing
 	KeyRelayMark        byte = 0x26 // lane, subscription, partition -> RelayMark
 	KeyEntryPin         byte = 0x27 // -> until when a backup suspends trimming
@@ -65,6 +65,7 @@ const (
 	KeyErasedEntry      byte = 0x2c // namespace, stream, partition, offset -> erasureMark
 	KeyOffsetFloor      byte = 0x2d // -> the offset above which the partitions of a restored shard go on
 	KeyMovedPayload     byte = 0x2e // partition id, offset -> MovedPayload
+	KeyGiven            byte = 0x2f // partition id, given event ID -> the offset of its stored entry
 	KeyByAge            byte = 0x38 // lane, list, since, local id, generation -> nothing
 	KeyHealthDue        byte = 0x4a // time, lane -> nothing
 	KeyRecover          byte = 0x4e // namespace, destination -> RecoverMark
@@ -73,6 +74,7 @@ const (
 	KeyCalendar         byte = 0x52 // -> Calendar
 	KeyPause            byte = 0x53 // namespace, empty for the cluster -> Pause
 	KeyHold             byte = 0x58 // namespace -> HoldTime
+	KeyWithdrawals      byte = 0x59 // namespace, empty for all -> Withdrawals
 )
 
 // NewKinds are the first bytes of keys that are nearly always looked up before they are first written: unused

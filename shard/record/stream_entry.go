@@ -25,6 +25,10 @@ type StreamEntry struct {
 	// Repeated marks the entry of a delayed publish that the cluster from before a restore may have appended too. Its
 	// messages are possible duplicates.
 	Repeated bool
+
+	Given     stream.EventID // the event's ID if it was delayed, or else zero; from apply version 15, like Originals
+	Originals stream.Originals
+	Slice     Slice // not stored; see In
 }
 
 // entryOverhead is the Size of an empty entry.
@@ -40,7 +44,10 @@ func (e *StreamEntry) Size() int {
 	for _, version := range e.Versions {
 		n += 2 + len(version)
 	}
-	return n
+	for _, part := range e.Parts {
+		n += 4 + len(part.Type) + len(part.Hash)
+	}
+	return n + len(e.Originals)
 }
 
 // Erased reports whether the entry was erased. Only its offset and time may be shown then. Two things keep an erased
@@ -75,8 +82,15 @@ func (e *Encoder) Entry(v *StreamEntry, payload []byte) {
 	e.Labels(v)
 	e.optionalUint(tagErased, uint64(v.ErasedAt))
 	e.optionalUint(tagEntryExpireAt, uint64(v.ExpireAt))
-	e.optionalTexts(tagVersions, v.Versions)
+	if v.Whole {
+		e.optionalTexts(tagWholeVersions, v.Versions)
+	} else {
+		e.optionalTexts(tagVersions, v.Versions)
+	}
 	e.optionalBool(tagRepeated, v.Repeated)
+	e.Optional(tagParts, PackParts(v.Parts))
+	e.given(v.Given)
+	e.Optional(tagOriginals, []byte(v.Originals))
 	e.Bytes(payload)
 }
 
@@ -113,8 +127,14 @@ func (d *Decoder) Entry() StreamEntry {
 	d.Fixed(v.PayloadHash[:])
 	v.ErasedAt = policy.Time(d.optionalUint(tagErased, uint64(policy.MaxTime)))
 	v.ExpireAt = policy.Time(d.optionalUint(tagEntryExpireAt, uint64(policy.MaxTime)))
-	v.Versions = d.optionalTexts(tagVersions)
+	v.Versions = d.optionalTexts(tagWholeVersions)
+	if v.Whole = v.Versions != nil; !v.Whole {
+		v.Versions = d.optionalTexts(tagVersions)
+	}
 	v.Repeated = d.optionalBool(tagRepeated)
+	v.Parts = d.parts()
+	v.Given = d.given()
+	v.Originals = stream.Originals(d.Optional(tagOriginals))
 	v.Payload = d.take(d.Uint())
 	return v
 }
@@ -133,6 +153,14 @@ type Published struct {
 	Fingerprints  [len(ComparedFields)]uint64
 	At            policy.Time // when the entry was published, for its event ID; 0 before apply version 9
 	Delayed       MessageID   // the scheduled message that became the entry, if any
+	// Given and DeliverAt are those of that message. From apply version 15.
+	Given     stream.EventID
+	DeliverAt policy.Time
+}
+
+// EventID returns the ID of the event that has used the key in a partition.
+func (f *Published) EventID(p Part) stream.EventID {
+	return p.EventID(&StreamEntry{Offset: f.Offset, At: f.At, Given: f.Given})
 }
 
 // ComparedFields names the fields of an entry that Published.Fingerprints stand for, in the same order.
@@ -147,6 +175,8 @@ func (f *Published) Encode(space []byte) []byte {
 	if !f.Delayed.IsZero() {
 		e.Optional(tagDelayed, f.Delayed[:])
 	}
+	e.given(f.Given)
+	e.optionalUint(tagDeliverAt, uint64(f.DeliverAt))
 	return e.B
 }
 
@@ -167,5 +197,7 @@ func DecodePublished(b []byte) (*Published, error) {
 			d.fail("malformed ID of a delayed publish")
 		}
 	}
+	f.Given = d.given()
+	f.DeliverAt = policy.Time(d.optionalUint(tagDeliverAt, uint64(policy.MaxTime)))
 	return f, d.Finish()
 }

@@ -96,7 +96,7 @@ func (w *labelWindow) loss(c *Cursor, through uint64) (Loss, error) {
 	if err != nil {
 		return Loss{}, err
 	}
-	if s.Filter.SelectsAll(w.p.Versioned) {
+	if s.Filter.SelectsAll(w.p.Paired) {
 		return Loss{Key: c.Key, Entries: w.p.Count(at, through)}, nil
 	}
 	if len(w.labels) == 0 {

@@ -73,9 +73,10 @@ type Partition struct {
 
 	Day OpenDay // from apply version 12
 
-	// Delays is set by the first delayed publish, and Versioned by the first entry with Versions. Other partitions are
-	// spared the reads that those need. From apply version 14.
-	Delays, Versioned bool
+	// Delays is set by the first delayed publish, and Paired by the first entry of a pair. Other partitions are spared the
+	// reads that those need. From apply version 14.
+	Delays, Paired bool
+	HasCopies      bool // set by the first entry with Originals
 
 	Departed []Departure  // oldest first
 	Resets   []entryReset // oldest first; see EntryTime
@@ -124,7 +125,8 @@ func EncodePartition(space []byte, p *Partition) []byte {
 	e.optionalUint(tagDroppedAt, uint64(p.DroppedAt))
 	e.optionalUint(tagReadThrough, p.ReadThrough)
 	e.optionalBool(tagDelayed, p.Delays)
-	e.optionalBool(tagVersioned, p.Versioned)
+	e.optionalBool(tagVersioned, p.Paired)
+	e.optionalBool(tagHasCopies, p.HasCopies)
 	return e.B
 }
 
@@ -165,7 +167,8 @@ func DecodePartitionInto(p *Partition, b []byte) error {
 	p.DroppedAt = policy.Time(d.optionalUint(tagDroppedAt, maxUint64))
 	p.ReadThrough = d.optionalUint(tagReadThrough, maxUint64)
 	p.Delays = d.optionalBool(tagDelayed)
-	p.Versioned = d.optionalBool(tagVersioned)
+	p.Paired = d.optionalBool(tagVersioned)
+	p.HasCopies = d.optionalBool(tagHasCopies)
 	return d.Finish()
 }
 

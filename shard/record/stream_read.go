@@ -35,12 +35,12 @@ func (p *Partition) LoadPayload(r Reader, e *StreamEntry) (err error) {
 	if uint64(len(e.Payload)) == e.PayloadBytes {
 		return nil
 	}
-	e.Payload, _, err = r.Get(KeyInPartition(p, nil, KeyEntryPayload).U64(e.Offset))
+	stored, _, err := r.Get(KeyInPartition(p, nil, KeyEntryPayload).U64(e.Offset))
 	if err != nil {
 		return err
 	}
-	if uint64(len(e.Payload)) != e.PayloadBytes {
-		return fmt.Errorf("%w: the payload of entry %d of %v is missing", ErrCorrupt, e.Offset, p.Part)
+	if e.Payload, err = e.Slice.Cut(stored, e.PayloadBytes); err != nil {
+		return fmt.Errorf("the payload of entry %d of %v is missing: %w", e.Offset, p.Part, err)
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func (p *Partition) CheckSeek(next uint64) *Rejection {
 
 // EntryFilter selects entries of a partition. Fields that are set must all match.
 type EntryFilter struct {
-	EventType      string // exact, or a prefix followed by *
+	EventType      string // see stream.Selects
 	IdempotencyKey string
 	Attribute      Attribute
 	After          policy.Time // published at or after
@@ -107,7 +107,7 @@ func (f *EntryFilter) matches(e *StreamEntry) bool {
 	if e.Erased() {
 		return false
 	}
-	typeMatches := f.EventType == "" || stream.TypeMatches(f.EventType, e.EventType)
+	typeMatches := stream.Selects(f.EventType, e.EventType)
 	keyMatches := f.IdempotencyKey == "" || e.IdempotencyKey == f.IdempotencyKey
 	return typeMatches && keyMatches
 }

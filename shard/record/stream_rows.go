@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 )
 
@@ -44,7 +45,8 @@ type LeaseRow struct {
 	Bytes  uint64   // of the payload
 	Key    [16]byte // the OrderHash of the ordering key, if RowKeyed is set
 	// Waited is how much of its lifetime the entry had used up before the grant. From apply version 13.
-	Waited time.Duration
+	Waited  time.Duration
+	Version int // the index of its version in the entry's Parts; from apply version 15
 	rowTimes
 }
 
@@ -201,6 +203,7 @@ func EncodeLeaseRecord(space []byte, rec *LeaseRecord) []byte {
 			}
 		}
 		e.Uints(r.Offset-last.Offset, r.Bytes)
+		e.optionalUint(tagRowVersion, uint64(r.Version))
 		if r.Has(RowKeyed) {
 			e.Raw(r.Key[:])
 		}
@@ -262,6 +265,7 @@ func DecodeLeaseRecord(k, b []byte) (*LeaseRecord, error) {
 		}
 		r.Offset = last.Offset + d.Uint()
 		r.Bytes = d.Uint()
+		r.Version = int(d.optionalUint(tagRowVersion, stream.MaxVersions-1))
 		if r.Has(RowKeyed) {
 			d.Fixed(r.Key[:])
 		}

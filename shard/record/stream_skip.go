@@ -10,7 +10,7 @@ import (
 // Skip selects entries that a consumer group passes without reading them, because they were cancelled.
 type Skip struct {
 	Through       uint64      // the partition's head when they were cancelled
-	EventType     string      // exact, or a prefix followed by *; empty: all
+	EventType     string      // see stream.Selects
 	After, Before policy.Time // published at or after, and before; 0: no bound
 }
 
@@ -20,7 +20,7 @@ const MaxSkips = 16
 // Matches reports whether an event type and a time are selected, whatever the offset.
 func (s Skip) Matches(eventType string, at policy.Time) bool {
 	inTime := at >= s.After && (s.Before == 0 || at < s.Before)
-	return inTime && (s.EventType == "" || stream.TypeMatches(s.EventType, eventType))
+	return inTime && stream.Selects(s.EventType, eventType)
 }
 
 // HasAll reports whether every entry up to Through is skipped.

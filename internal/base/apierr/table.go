@@ -94,6 +94,7 @@ var errorTable = []Row{
 	{err: record.ErrAlreadyOpen, code: codes.FailedPrecondition},
 	{err: record.ErrAlreadyPaused, code: codes.FailedPrecondition},
 	{err: record.ErrNotReplayable, code: codes.FailedPrecondition},
+	{err: record.ErrWithdrawn, code: codes.FailedPrecondition},
 	{err: record.ErrPayloadRemoved, code: codes.FailedPrecondition},
 	{err: record.ErrAllowDuplicate, code: codes.FailedPrecondition},
 	{err: record.ErrExpireAtPassed, code: codes.FailedPrecondition},

@@ -7,5 +7,16 @@ package newfields
 // TestNewFieldsAreListed in test/compat compares this list with the descriptors of the previous release. It also names
 // the few fields that an older node may ignore.
 var added = map[string]bool{
-	"Resolve.message_ids": true,
+	"CancelMessages.stream":             true,
+	"CancelMessages.undo":               true,
+	"CancelRequest.idempotency_key":     true,
+	"CancelRequest.ordering_key":        true,
+	"CancelRequest.stream":              true,
+	"CatalogEventType.retired":          true,
+	"PublishRequest.versions":           true,
+	"RescheduleRequest.idempotency_key": true,
+	"RescheduleRequest.ordering_key":    true,
+	"RescheduleRequest.stream":          true,
+	"Resolve.message_ids":               true,
+	"Subscription.opt_in":               true,
 }

@@ -3,7 +3,6 @@ package backup
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"maps"
 	"slices"
@@ -217,12 +216,17 @@ func (m *repairer) publishOf(l *missingEntry) (command.Command, error) {
 		Payload:     sent.Payload,
 		ExpireAt:    sent.ExpireAt,
 		Attributes:  sent.Attributes,
+		EventID:     sent.EventID,
+	}
+	request.SetEvent(&sent.OfEvent, sent.OfEntry)
+	version, err := record.ApplyVersion(m.shardState(l.to.shards[l.Entry.Partition]))
+	if err != nil {
+		return nil, err
 	}
 	c := streamkind.Publish(request)
 	c.Part = l.to.part(l.Entry.Partition)
 	c.Entry.Offset = l.Entry.Offset
-	c.Entry.Versions = m.platform.VersionsOf(c.Entry.EventType)
-	c.Entry.PayloadHash = sha256.Sum256(c.Entry.Payload)
+	m.platform.Label(&c.Entry, rules.Version(version).Has(rules.WholeEvents))
 	m.last = l.to
 	m.out.Mended++
 	return c, nil

@@ -33,10 +33,12 @@ const (
 type subscriber struct {
 	stored      command.RelayProgress // the subscription's progress as last saved in the shard's state
 	cursor      *record.Cursor        // the subscription's cursor record when it was loaded; not kept up to date
+	filter      *stream.Filter
 	destination string
 	shards      []*group.Shard // the shard of each of the destination's lanes, by slot; nil until looked up
 	owned       bool           // an endpoint owns the subscription, so its destination never changes
 	local       bool           // the lookup found an endpoint that was placed in this shard
+	toStream    bool           // the lookup found a destination that publishes to a stream, and so gets all versions
 
 	// scanned is the offset up to which the matching entries are queued or relayed. It is used while the subscription
 	// is behind the shared scan.
@@ -219,7 +221,8 @@ func (f *fanOut) add(state record.Reader, c *record.Cursor) error {
 	s.destination = definition.Destination
 	s.owned = definition.Owned
 	f.subscribers[c.Key] = s
-	f.index.Set(s, definition.Filter.With(c.Earlier))
+	s.filter = definition.Filter.With(c.Earlier)
+	f.index.Set(s, s.filter)
 	f.fallBehind(s, c.Position(f.p))
 	return nil
 }
@@ -246,8 +249,13 @@ func (f *fanOut) scan(
 	}
 	through = min(through, f.p.Forward(after, scanPage))
 	f.unsaved = true
-	err := f.readEntries(state, after, through, func(e *record.StreamEntry) (bool, error) {
-		if !e.Erased() {
+	// The lanes check this too, but one in a shard that the namespace has got since does not know the withdrawal.
+	withdrawn, err := record.GetWithdrawals(state, f.part.Namespace)
+	if err != nil {
+		return after, err
+	}
+	err = f.readEntries(state, after, through, func(e *record.StreamEntry) (bool, error) {
+		if !e.Erased() && !withdrawn.Have(e) {
 			f.index.Match(e.Labels, e.Offset, func(s *subscriber) { offer(s, e) })
 		}
 		after = e.Offset

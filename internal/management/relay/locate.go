@@ -2,19 +2,28 @@ package relay
 
 import (
 	"context"
+	"slices"
 
 	"github.com/sealane/sealane/internal/replica/definitions"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/command"
+	"github.com/sealane/sealane/shard/record"
 )
 
-// locate finds the shards of a subscription's destination, unless they are known.
+// locate finds the shards of a subscription's destination, unless they are known. A destination may change its
+// kind, so it is looked up again for entries with several versions.
 func (f *fanOut) locate(ctx context.Context, lookup *definitions.Lookup, s *subscriber) error {
-	if s.shards != nil {
+	hasVersions := func(e *record.StreamEntry) bool { return len(e.Parts) > 0 }
+	if s.shards != nil && (s.local || !slices.ContainsFunc(s.queue[:min(len(s.queue), command.MaxRelay)], hasVersions)) {
 		return nil
 	}
 	d, err := lookup.Destination(ctx, f.part.Namespace, s.destination)
 	if err != nil {
 		return err
+	}
+	s.toStream = d.Spec.Target != nil && d.Spec.Target.Kind == stream.KindStream
+	if s.shards != nil {
+		return nil
 	}
 	for slot := range d.Spec.Lane.Spread {
 		s.shards = append(s.shards, f.runner.groups.ShardOfSlot(&d, slot))

@@ -165,6 +165,9 @@ func (f *fanOut) newRound(state record.Reader, s *subscriber, most int) (*round,
 			r.entries++
 			continue
 		}
+		if !s.toStream {
+			queued = queued.In(s.filter.Choose(&queued.Labels))
+		}
 		if r.entries > 0 && r.bytes+queued.Size() > roundBytes {
 			break
 		}

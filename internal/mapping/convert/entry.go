@@ -11,7 +11,7 @@ import (
 const ResponseBytes = 2 << 20
 
 // EntryOf converts an entry for browsing.
-func EntryOf(p record.Part, e *record.StreamEntry) *sealanev1.Entry {
+func EntryOf(p record.Part, e *record.StreamEntry, withdrawn record.Withdrawals) *sealanev1.Entry {
 	d := DeliveryOf(p, e)
 	// An erased entry keeps its payload until the erasure has reached all its messages, so hide the payload.
 	if e.Erased() {
@@ -23,28 +23,32 @@ func EntryOf(p record.Part, e *record.StreamEntry) *sealanev1.Entry {
 		}
 	}
 	return &sealanev1.Entry{
-		EntryId:        d.EntryId,
-		Payload:        d.Payload,
-		ContentType:    d.ContentType,
-		Attributes:     d.Attributes,
-		OrderingKey:    d.OrderingKey,
-		EventType:      d.EventType,
-		OriginStream:   d.OriginStream,
-		Traceparent:    d.Traceparent,
-		Tracestate:     d.Tracestate,
-		PublishedAt:    d.PublishedAt,
-		IdempotencyKey: e.IdempotencyKey,
-		EventId:        d.EventId,
-		ExpireAt:       d.ExpireAt,
-		Versions:       e.Versions,
+		EntryId:         d.EntryId,
+		Payload:         d.Payload,
+		ContentType:     d.ContentType,
+		Attributes:      d.Attributes,
+		OrderingKey:     d.OrderingKey,
+		EventType:       d.EventType,
+		OriginStream:    d.OriginStream,
+		Traceparent:     d.Traceparent,
+		Tracestate:      d.Tracestate,
+		PublishedAt:     d.PublishedAt,
+		IdempotencyKey:  e.IdempotencyKey,
+		EventId:         d.EventId,
+		ExpireAt:        d.ExpireAt,
+		Versions:        e.Versions,
+		VersionPayloads: d.Versions,
+		Withdrawn:       withdrawn.Have(e),
 	}
 }
 
 // DeliveryOf converts an entry for a subscription.
 func DeliveryOf(p record.Part, e *record.StreamEntry) *sealanev1.Delivery {
+	oldest, newer := e.Parts.Split(e.Payload)
 	return &sealanev1.Delivery{
 		EntryId:      stream.EntryID{Partition: p.Partition, Offset: e.Offset}.String(),
-		Payload:      e.Payload,
+		Payload:      oldest,
+		Versions:     newer,
 		ContentType:  e.ContentType,
 		Attributes:   pairsOf(record.CastAttributes[record.Attribute](e.Attributes)),
 		OrderingKey:  e.OrderingKey,
@@ -53,7 +57,7 @@ func DeliveryOf(p record.Part, e *record.StreamEntry) *sealanev1.Delivery {
 		Traceparent:  e.TraceParent,
 		Tracestate:   e.TraceState,
 		PublishedAt:  Timestamp(e.At),
-		EventId:      p.EventID(e.Offset, e.At),
+		EventId:      p.EventID(e).String(),
 		ExpireAt:     Timestamp(e.ExpireAt),
 	}
 }

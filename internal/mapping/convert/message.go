@@ -63,7 +63,7 @@ func MessageOf(v *query.MessageView, number uint16, withPayload bool) *sealanev1
 		out.PayloadSha256 = ""
 	}
 	if withPayload {
-		out.Payload = v.Payload
+		out.Payload, out.Versions = m.Parts.Split(v.Payload)
 	}
 	for i := range v.Generations {
 		g := generationOf(&v.Generations[i], number)

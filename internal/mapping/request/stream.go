@@ -1,12 +1,15 @@
 package request
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
@@ -63,6 +66,7 @@ func (c *Checker) Publish(m *sealanev1.PublishRequest, limit int) *command.Publi
 	}
 	c.Object("stream", m.GetStream())
 	c.Payload("payload", len(e.Payload), limit)
+	c.versions(m, limit)
 	c.contentType("content_type", e.ContentType)
 	c.Key("idempotency_key", e.IdempotencyKey)
 	c.Key("ordering_key", e.OrderingKey)
@@ -77,6 +81,34 @@ func (c *Checker) Publish(m *sealanev1.PublishRequest, limit int) *command.Publi
 		DeliverAt: c.Time("deliver_at", m.GetDeliverAt(), false),
 		SubmitBy:  c.Time("submit_by", m.GetSubmitBy(), true),
 	}
+}
+
+// versions checks the sizes of an event's newer versions.
+func (c *Checker) versions(m *sealanev1.PublishRequest, limit int) {
+	if n := len(m.GetVersions()); n == 0 {
+		return
+	} else if n >= stream.MaxVersions {
+		c.Fail("versions", "has %d entries, the limit is %d", n, stream.MaxVersions-1)
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.GetVersions())) {
+		c.Payload("versions."+Clipped(name), len(m.GetVersions()[name]), limit)
+	}
+	if n := PayloadBytes(m); n > record.MaxPayloadBytes && len(c.Violations) == 0 {
+		c.Kind = apierr.ErrTooLarge
+		c.Fail("versions", "and payload have %d bytes together, the limit is %d", n, record.MaxPayloadBytes)
+	}
+}
+
+// PayloadBytes returns the size of a request's payload, in all its versions.
+func PayloadBytes(m interface{ GetPayload() []byte }) int {
+	n := len(m.GetPayload())
+	if p, ok := m.(*sealanev1.PublishRequest); ok {
+		for _, payload := range p.GetVersions() {
+			n += len(payload)
+		}
+	}
+	return n
 }
 
 // Filter checks what a subscription selects.

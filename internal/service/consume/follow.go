@@ -175,6 +175,10 @@ func (f *eventStoreRead) scan(ctx context.Context, v *read.View, partition uint3
 	if err != nil || stopped || v.AwaitsResume() || len(f.out) == int(f.count) {
 		return err
 	}
+	withdrawn, err := record.GetWithdrawals(v.State, c.Namespace)
+	if err != nil {
+		return err
+	}
 	return p.ScanEntries(v.State, from, func(e *record.StreamEntry) (bool, error) {
 		if e.SelectedBy(&f.d.Subscription.Filter) {
 			f.size += e.Size()
@@ -191,7 +195,9 @@ func (f *eventStoreRead) scan(ctx context.Context, v *read.View, partition uint3
 			if err := p.LoadPayload(v.State, e); err != nil {
 				return false, err
 			}
-			f.out = append(f.out, convert.DeliveryOf(p.Part, e))
+			d := convert.DeliveryOf(p.Part, e)
+			d.Withdrawn = withdrawn.Have(e)
+			f.out = append(f.out, d)
 		}
 		f.after[partition] = e.Offset
 		f.scanned = true

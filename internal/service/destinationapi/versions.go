@@ -110,7 +110,10 @@ func receives(d *catalog.Destination, eventType string, platform *definitions.Pl
 	if d.Subscribe == nil {
 		return false
 	}
-	versions := stream.Versions{OptIn: d.Subscribe.OptIn, All: d.Profile != catalog.ProfileCustomer}
-	filter := stream.EndpointFilter(d.Subscribe.EventTypes, versions)
-	return filter.MatchesType(stream.Labels{EventType: eventType, Versions: platform.VersionsOf(eventType)}, 0)
+	filter := stream.Filter{EventTypes: d.Subscribe.EventTypes, Versions: stream.Versions{OptIn: d.Subscribe.OptIn}}
+	versions := platform.VersionsOf(eventType)
+	if len(versions) > 0 && versions[filter.Wanted(versions)] != eventType {
+		return false
+	}
+	return filter.MatchesType(stream.Labels{EventType: eventType, Versions: versions, Whole: true}, 0)
 }

@@ -63,7 +63,7 @@ func checkBatch[M payloadCarrier](field string, items []M) error {
 		if m == missing {
 			return apierr.Invalid(fmt.Sprintf("%s[%d]", field, i), "is missing")
 		}
-		total += len(m.GetPayload())
+		total += request.PayloadBytes(m)
 	}
 	if total > request.MaxBatchBytes && len(items) > 1 {
 		return apierr.Violated(apierr.ErrTooLarge, field,

@@ -28,8 +28,9 @@ type envelope struct {
 
 // perRequest holds what the items of one request share. A streaming call resets it for each request.
 type perRequest struct {
-	refused    map[string]error // by namespace; see refuseRest
-	epochLimit uint64           // for their commands; see Service.fence
+	refused     map[string]error // by namespace; see refuseRest
+	epochLimit  uint64           // for their commands; see Service.fence
+	wholeEvents *bool            // see Publisher.takesWholeEvents
 }
 
 // refuseRest makes a refusal apply to the request's later items of the same namespace, so that none is accepted ahead

@@ -3,7 +3,6 @@ package ingest
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/shard/command"
@@ -118,6 +118,9 @@ func publishResponse(p record.Part, sh *group.Shard, r *command.Result) *sealane
 		return out
 	}
 	out.MessageId = r.Ref.ID.String()
+	if id := r.Given(); !id.IsZero() {
+		out.EventId = id.String()
+	}
 	if r.State.Terminal() && r.State != record.StateDelivered {
 		const text = "idempotency_key belongs to a delayed publish that is %s, so nothing is appended; use a new key"
 		out.Warnings = []string{fmt.Sprintf(text, r.State)}
@@ -135,7 +138,7 @@ func eventID(p record.Part, r *command.Result) string {
 	if at == 0 {
 		return ""
 	}
-	return p.EventID(r.Stream.Offset, at)
+	return p.EventID(&record.StreamEntry{Offset: r.Stream.Offset, At: at}).String()
 }
 
 // prepare validates a publish request and builds its command. After an error the entry was certainly not accepted,
@@ -161,19 +164,19 @@ func (p Publisher) prepare(
 		return nil, nil, err
 	}
 	entry := &cmd.Entry
+	if err := p.addVersions(ctx, e, d.Platform(), m, entry); err != nil {
+		return nil, nil, err
+	}
 	entry.TraceParent, entry.TraceState = traceOf(entry.TraceParent, entry.TraceState, e)
 	return cmd, d, checkSubmitBy(cmd.SubmitBy, entry.IdempotencyKey, d.Spec.IdempotencyWindow, time.Now())
 }
 
-// route chooses the partition of an entry, sets the command's partition, payload hash and versions, and returns the
-// partition's shard.
+// route chooses the partition of an entry, sets it in the command, and returns the partition's shard.
 func (p Publisher) route(d *definitions.Definition, cmd *command.Publish) *group.Shard {
 	var random [4]byte
 	p.s.random.Fill(random[:])
 	partition := catalog.SlotOf(cmd.Entry.OrderingKey, cmd.Entry.IdempotencyKey, random[:], uint32(len(d.Shards)))
 	cmd.Part = d.Part(partition)
-	cmd.Entry.PayloadHash = sha256.Sum256(cmd.Entry.Payload)
-	cmd.Entry.Versions = d.VersionsOf(cmd.Entry.EventType)
 	return d.Shards[partition]
 }
 
@@ -187,6 +190,7 @@ func (p Publisher) Append(
 	if err != nil {
 		return "", err
 	}
+	d.Platform().Label(&cmd.Entry, len(cmd.Entry.Parts) > 0 || p.s.upgrader.Available(rules.TracedCopies))
 	// The entry continues work that was already accepted, so it uses the Raft log's queue for internal commands, which
 	// a lack of disk space refuses only once the reserve is exhausted.
 	r, err := p.route(d, cmd).Do(ctx, replication.Engine, cmd)

@@ -26,11 +26,11 @@ import (
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
+	"github.com/sealane/sealane/internal/replica/upgrade"
 	"github.com/sealane/sealane/internal/service/sendstatus"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/replication"
 	"github.com/sealane/sealane/shard/command"
-	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -48,12 +48,14 @@ type Service struct {
 	random      *process.Random
 	intake      *quota.Intake
 	security    *auth.Security
+	upgrader    *upgrade.Upgrader
 }
 
 // New returns the service.
 func New(
 	proc *process.Process, m *metrics.Metrics, tracer *tracing.Tracer, groups *group.Set, defs *definitions.Cache,
-	reader *read.Reader, security *auth.Security, intake *quota.Intake, draining <-chan struct{},
+	reader *read.Reader, security *auth.Security, intake *quota.Intake, upgrader *upgrade.Upgrader,
+	draining <-chan struct{},
 ) *Service {
 	return &Service{
 		cfg:         proc.Config,
@@ -67,6 +69,7 @@ func New(
 		draining:    draining,
 		intake:      intake,
 		security:    security,
+		upgrader:    upgrader,
 	}
 }
 
@@ -216,7 +219,7 @@ func submitResult(ok *sealanev1.SubmitResponse, st *status.Status) *sealanev1.Su
 
 // Cancel cancels the current generation of a message.
 func (s *Service) Cancel(ctx context.Context, m *sealanev1.CancelRequest) (*sealanev1.CancelResponse, error) {
-	id, r, err := s.find(ctx, m.GetId())
+	id, r, err := s.find(ctx, m)
 	if err != nil {
 		return nil, err
 	}
@@ -243,7 +246,7 @@ func (s *Service) Cancel(ctx context.Context, m *sealanev1.CancelRequest) (*seal
 func (s *Service) Reschedule(
 	ctx context.Context, m *sealanev1.RescheduleRequest,
 ) (*sealanev1.RescheduleResponse, error) {
-	id, r, err := s.find(ctx, m.GetId())
+	id, r, err := s.find(ctx, m)
 	if err != nil {
 		return nil, err
 	}
@@ -268,43 +271,4 @@ func (s *Service) Reschedule(
 		Position:     convert.PositionText(r.Number, res.Index),
 		Deduplicated: res.Deduplicated,
 	}, nil
-}
-
-// find parses a message ID, finds the message's shard, and checks that the message is in the caller's namespace. A
-// message never changes its namespace, so a stale read is enough.
-func (s *Service) find(ctx context.Context, text string) (record.MessageID, *group.Shard, error) {
-	id, err := request.MessageID("id", text)
-	if err != nil {
-		return id, nil, err
-	}
-	r, err := s.groups.ShardFor(id)
-	if err != nil {
-		return id, nil, apierr.FieldError("id", err)
-	}
-	namespace, err := s.namespaceOfMessage(ctx, r, id)
-	if err == nil && namespace != auth.NamespaceOf(ctx) {
-		err = apierr.MessageNotFound(id)
-	}
-	if err != nil {
-		return id, nil, s.groups.Restored(id, err)
-	}
-	return id, r, nil
-}
-
-// namespaceOfMessage reads a message's namespace. It never changes, so a stale read is enough if it finds the message.
-func (s *Service) namespaceOfMessage(
-	ctx context.Context, sh *group.Shard, id record.MessageID,
-) (namespace string, err error) {
-	f := read.Freshness{Consistency: sealanev1.Consistency_local, Confirm: true, Wait: read.DefaultWait}
-	_, err = s.reader.Look(ctx, sh, f, func(v *read.View) error {
-		m, err := query.GetOutline(v.State, id)
-		if err == nil && m == nil {
-			err = apierr.MessageNotFound(id)
-		}
-		if err == nil {
-			namespace = m.Message.Namespace
-		}
-		return err
-	})
-	return namespace, err
 }

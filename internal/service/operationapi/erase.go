@@ -10,6 +10,7 @@ import (
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -19,7 +20,7 @@ import (
 func (s *Service) eraseWork(ctx context.Context, m *sealanev1.CreateOperationRequest, r *workReader) error {
 	w := r.w
 	p := m.GetErase()
-	if len(p.GetEventIds())+len(p.GetMessageIds()) > 0 || p.GetAttribute()+p.GetPageToken() != "" {
+	if len(p.GetEventIds())+len(p.GetMessageIds()) > 0 || p.GetAttribute() != "" {
 		return s.eraseManyWork(ctx, m, r)
 	}
 	if p.GetStream() == "" {
@@ -61,9 +62,9 @@ func (s *Service) eraseWork(ctx context.Context, m *sealanev1.CreateOperationReq
 	id := r.EntryOrEvent(r.field("entry_id"), p.GetEntryId(), int(last.Spec.Lane.Spread))
 	switch {
 	case r.Err() != nil:
-	case id.ByEvent && (!id.Event.BelongsTo(w.Namespace, w.Destination) || id.Partition >= last.Spec.Lane.Spread):
+	case id.ByEvent && (!id.Event.BelongsTo(w.Namespace, w.Destination) || id.Home() >= last.Spec.Lane.Spread):
 		r.Fail(r.field("entry_id"), "is no event of stream %q", p.GetStream())
-	case id.Offset == 0:
+	case id.Offset == 0 && !id.IsGiven():
 		r.Fail(r.field("entry_id"), "is %s, and offsets start at 1", id.EntryID)
 	}
 	w.Slot = id.Partition
@@ -71,11 +72,20 @@ func (s *Service) eraseWork(ctx context.Context, m *sealanev1.CreateOperationReq
 	if r.Err() != nil {
 		return r.Err()
 	}
+	event := id.Event
 	if id.ByEvent {
-		w.AsOf = id.Event.PublishedAt() // so a later entry at the same offset is left alone
-		return nil
+		w.AsOf = event.PublishedAt() // so a later entry at the same offset is left alone
+	} else if event, err = s.findEntry(ctx, w); err != nil || event.IsZero() {
+		return err
 	}
-	return s.findEntry(ctx, w)
+	streams, began, err := s.copyStreams(ctx, w.Namespace)
+	if err != nil || len(streams) == 0 && !event.Entry().IsGiven() {
+		return err
+	}
+	// Only the erasure of a list takes copies and given IDs.
+	w.Entries = []command.EntryToErase{command.EntryToEraseOf(w.Destination, event)}
+	w.Destination, w.Slot, w.Offset, w.AsOf = "", 0, 0, 0
+	return s.findCopies(ctx, m, w, streams, began)
 }
 
 // streamOfEvent returns the catalog key of the stream that an event was published to. A name can be reused, so it
@@ -93,14 +103,15 @@ func (s *Service) streamOfEvent(namespace, newest string, event stream.EventID) 
 }
 
 // findEntry checks that the entry to erase has been published, and sets Work.AsOf. It accepts an entry that was lost in
-// a restore, because the restored copy of another shard may still hold messages made from that entry.
-func (s *Service) findEntry(ctx context.Context, w *controlops.Work) error {
+// a restore, because the restored copy of another shard may still hold messages made from that entry. It returns the
+// ID of the entry's event, if the entry is stored.
+func (s *Service) findEntry(ctx context.Context, w *controlops.Work) (event stream.EventID, err error) {
 	name := record.Part{Namespace: w.Namespace, Key: w.Destination, Partition: w.Slot}
 	sh, err := s.groups.FindSlot(ctx, name.Namespace, name.Key, name.Partition)
 	if err != nil {
-		return err
+		return event, err
 	}
-	return s.reader.Confirmed(ctx, sh, true, func(v *read.View) error {
+	err = s.reader.Confirmed(ctx, sh, true, func(v *read.View) error {
 		p, err := query.GetPartition(v.State, name)
 		if err != nil {
 			return err
@@ -131,8 +142,10 @@ func (s *Service) findEntry(ctx context.Context, w *controlops.Work) error {
 			return err
 		}
 		w.AsOf = max(meta.Clock, e.At)
+		event = p.EventID(e)
 		return nil
 	})
+	return event, err
 }
 
 // fileErasure reports which nodes have removed the erased content from their files, according to the latest handshake

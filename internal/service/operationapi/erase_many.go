@@ -12,6 +12,7 @@ import (
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/command"
+	"google.golang.org/protobuf/proto"
 )
 
 // eraseManyWork reads the parameters of an erasure that has lists of IDs or an attribute.
@@ -24,8 +25,6 @@ func (s *Service) eraseManyWork(ctx context.Context, m *sealanev1.CreateOperatio
 		r.Fail(r.field("stream"), "and entry_id exclude event_ids, message_ids and attribute, which cover all streams")
 	case r.Err() == nil && attribute.Name != "" && attribute.Value == "": // most likely a variable that was not set
 		r.Fail(r.field("attribute"), "has an empty value")
-	case p.GetAttribute() == "" && p.GetPageToken() != "":
-		r.Fail(r.field("page_token"), "goes only with attribute")
 	case p.GetAttribute() != "" && events+messages > 0:
 		r.Fail(r.field("attribute"), "excludes event_ids and message_ids")
 	case events > command.MaxErasedEntries:
@@ -40,10 +39,20 @@ func (s *Service) eraseManyWork(ctx context.Context, m *sealanev1.CreateOperatio
 		return err
 	}
 	if p.GetAttribute() != "" {
-		return s.findByAttribute(ctx, m, r.w)
+		return s.find(ctx, m.GetOperationId(), proto.CloneOf(p), nil, r.w)
 	}
 	r.messages(p.GetMessageIds())
-	return r.events(p.GetEventIds())
+	if err := r.events(p.GetEventIds()); err != nil {
+		return err
+	}
+	if err := s.replaceDelayed(ctx, r.w); err != nil {
+		return err
+	}
+	streams, began, err := s.copyStreams(ctx, r.w.Namespace)
+	if err != nil {
+		return err
+	}
+	return s.findCopies(ctx, m, r.w, streams, began)
 }
 
 // warnOfAttribute warns of an erasure by a misspelt attribute, which finds nothing and so looks like a success.
@@ -77,12 +86,7 @@ func (r *workReader) events(ids []string) error {
 				request.Clipped(text))
 			break
 		}
-		r.w.Entries = append(r.w.Entries, command.EntryToErase{
-			Stream:    streams[at],
-			Partition: id.Entry().Partition,
-			Offset:    id.Entry().Offset,
-			AsOf:      id.PublishedAt(),
-		})
+		r.w.Entries = append(r.w.Entries, command.EntryToEraseOf(streams[at], id))
 	}
 	r.w.Entries = command.SortEntries(r.w.Entries)
 	return r.Err()
@@ -99,24 +103,7 @@ func (s *Service) erasureResult(o *catalog.Operation, w *controlops.Work) (*seal
 	if slices.ContainsFunc(o.Targets, sawCopy) {
 		out.NextPageToken = searchPlace{}.token()
 	}
-	targets, err := catalog.ExportTargets(s.groups.ControlState(), w.Namespace)
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range targets {
-		v, _, err := catalog.Newest(s.groups.ControlState(), w.Namespace, name)
-		if err != nil {
-			return nil, err
-		}
-		if target := v.Spec.Target; target != nil && target.Kind == stream.KindStream {
-			to, err := stream.Decode[stream.Stream](target.Spec)
-			if err != nil {
-				return nil, err
-			}
-			out.ExportStreams = append(out.ExportStreams, to.Name)
-		}
-	}
-	slices.Sort(out.ExportStreams)
-	out.ExportStreams = slices.Compact(out.ExportStreams)
-	return out, nil
+	var err error
+	out.ExportStreams, err = s.exportStreams(w.Namespace)
+	return out, err
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -14,6 +15,7 @@ import (
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/query"
@@ -86,13 +88,15 @@ func (p searchPlace) before(q searchPlace) bool {
 	return p.after < q.after
 }
 
-// findByAttribute sets the entries and messages of an erasure to those that have the request's attribute.
+// find adds to an erasure the entries and messages that have an attribute, or else the copies of some IDs in streams.
 //
 // A repeated request cannot be recognized by its attribute. So it searches again, as far as its first try came, and
 // takes the first try's IDs if it finds no others. Otherwise its hash differs, and it is refused as a conflict. An
 // operation ID that is used again for another person thus never reports an erasure that has not happened.
-func (s *Service) findByAttribute(ctx context.Context, m *sealanev1.CreateOperationRequest, w *controlops.Work) error {
-	first, err := catalog.GetWork(s.groups.ControlState(), registeredID(w.Namespace, m.GetOperationId()))
+func (s *Service) find(
+	ctx context.Context, operationID string, wanted *sealanev1.Erase, streams []string, w *controlops.Work,
+) error {
+	first, err := catalog.GetWork(s.groups.ControlState(), registeredID(w.Namespace, operationID))
 	if err != nil {
 		return err
 	}
@@ -102,7 +106,8 @@ func (s *Service) findByAttribute(ctx context.Context, m *sealanev1.CreateOperat
 			return err
 		}
 	}
-	if err := s.search(ctx, m.GetErase(), end, w); err != nil {
+	wanted.Stream = strings.Join(streams, " ") // a search is sent to other nodes as a request
+	if err := s.search(ctx, wanted, end, w); err != nil {
 		return err
 	}
 	w.Entries = command.SortEntries(w.Entries)
@@ -139,12 +144,15 @@ func (s *Service) search(ctx context.Context, p *sealanev1.Erase, end searchPlac
 			w.NextPage = place.token()
 			return nil
 		}
-		page, err := s.searchPage(ctx, &sealanev1.Erase{Attribute: p.GetAttribute(), PageToken: place.token()})
+		p.PageToken = place.token()
+		page, err := s.searchPage(ctx, p)
 		if err != nil {
 			return err
 		}
 		place.began = cmp.Or(place.began, page.at)
-		w.AsOf = place.began
+		if w.Listed || p.GetAttribute() != "" {
+			w.AsOf = place.began
+		}
 		for _, match := range page.Matches {
 			previous := place
 			place.after = string(match.Key)
@@ -162,7 +170,7 @@ func (s *Service) search(ctx context.Context, p *sealanev1.Erase, end searchPlac
 }
 
 // addMatch adds a match to w unless it is an entry that was seen before. It reports false if w is full.
-func addMatch(w *controlops.Work, match query.AttributeMatch, seen map[command.EntryToErase]bool) bool {
+func addMatch(w *controlops.Work, match query.ErasureMatch, seen map[command.EntryToErase]bool) bool {
 	switch submitted := !match.Message.IsZero(); {
 	case submitted && len(w.Messages) < controlops.MaxMessages:
 		w.Messages = append(w.Messages, match.Message)
@@ -178,7 +186,7 @@ func addMatch(w *controlops.Work, match query.AttributeMatch, seen map[command.E
 
 // searchedPage is a page of a search, and the time of its shard.
 type searchedPage struct {
-	query.AttributeSearch
+	query.ErasureSearch
 	at policy.Time
 }
 
@@ -193,10 +201,25 @@ func (s *Service) searchPage(ctx context.Context, p *sealanev1.Erase) (page sear
 		return page, err
 	}
 	namespace := auth.NamespaceOf(ctx)
-	attribute := new(request.Checker).Attribute("attribute", p.GetAttribute())
-	search := query.AttributeSearch{Namespace: namespace, Attribute: attribute, After: []byte(place.after)}
+	search := query.ErasureSearch{
+		Namespace: namespace,
+		Attribute: new(request.Checker).Attribute("attribute", p.GetAttribute()),
+		Originals: map[stream.Originals]bool{},
+		After:     []byte(place.after),
+	}
+	if p.GetAttribute() == "" {
+		search.Streams = strings.Fields(p.GetStream())
+	} else {
+		search.Originals[stream.Original(search.Attribute.Name+"="+search.Attribute.Value)] = true
+	}
+	for _, text := range slices.Concat(p.GetEventIds(), p.GetMessageIds()) {
+		search.Originals[stream.Original(text)] = true
+		if id, ok := stream.ParseEventID(text); ok {
+			search.Events = append(search.Events, id)
+		}
+	}
 	err = s.reader.Confirmed(read.Whole(ctx, namespace, p), sh, true, func(v *read.View) error {
-		page = searchedPage{AttributeSearch: search, at: v.Now}
+		page = searchedPage{ErasureSearch: search, at: v.Now}
 		if place.messages {
 			return page.Messages(v.State)
 		}

@@ -23,6 +23,7 @@ import (
 	"github.com/sealane/sealane/internal/replica/peers"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/replica/upgrade"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/service/preflight"
 	"github.com/sealane/sealane/internal/service/sendstatus"
 	"github.com/sealane/sealane/internal/stream"
@@ -95,6 +96,12 @@ func (s *Service) create(ctx context.Context, m *sealanev1.CreateOperationReques
 	}
 	if w.Party, err = auth.PartyOf(ctx, s.groups.ControlState()); err != nil {
 		return nil, err
+	}
+	if w.Filter.EventType != "" && s.upgrader.Available(rules.WholeEvents) {
+		s.groups.Control.CatchUp(ctx)
+		if w.OtherVersions, err = s.definitions.OtherVersions(w.Filter.EventType); err != nil {
+			return nil, err
+		}
 	}
 	stops := sendstatus.For(ctx, s.groups)
 	if w.Kind == controlops.ResumeLane || w.Kind == controlops.CloseLane || w.RemovesDestination() {

@@ -75,6 +75,9 @@ func setWorkParameters(out *sealanev1.Operation, w *controlops.Work) {
 		if stream.IsSubscription(w.Destination) {
 			p.Destination = ""
 			p.Subscription = stream.Name(w.Destination)
+		} else if stream.IsStream(w.Destination) {
+			p.Destination = ""
+			p.Stream = stream.Name(w.Destination)
 		}
 	case *sealanev1.Recover:
 		p.AllDestinations = allDestinations

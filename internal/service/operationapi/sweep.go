@@ -36,7 +36,7 @@ func sweepOf(m *sealanev1.CreateOperationRequest) sweepScope {
 // noDestination refuses a sweep that also names a destination, a subscription or a message.
 func (r *workReader) noDestination(named string) {
 	if named != "" {
-		r.Fail(r.field("all_destinations"), "and all_namespaces exclude a destination, a subscription and a message")
+		r.Fail(r.field("all_destinations"), "and all_namespaces exclude a destination, a subscription, a stream and a message")
 	}
 }
 
@@ -62,6 +62,10 @@ func (s *Service) registerSweep(
 		w.Namespace = onCluster
 	}
 	w.Part = true
+	s.groups.Control.CatchUp(ctx)
+	if err := s.prepareWithdrawal(ctx, w); err != nil {
+		return nil, err
+	}
 	op := &catalog.RegisterOperation{
 		ID:     registeredID(w.Namespace, m.GetOperationId()),
 		Hash:   w.Hash(m.GetReason()),
@@ -70,7 +74,6 @@ func (s *Service) registerSweep(
 		Actor:  auth.ActorOf(ctx),
 		Reason: m.GetReason(),
 	}
-	s.groups.Control.CatchUp(ctx)
 	if err := cmp.Or(s.checkIDUnused(ctx, m.GetOperationId(), op.ID), s.limitToDryRun(m, op)); err != nil {
 		return nil, err
 	}
@@ -101,5 +104,9 @@ func (s *Service) limitToDryRun(m *sealanev1.CreateOperationRequest, op *catalog
 		return apierr.Invalid("confirms", "must name a finished dry run with the same parameters")
 	}
 	op.Params.DryRunIndex = preview.RegisteredIndex
+	if w.Withdraws { // it takes the events that the dry run has seen, whatever has become of their messages since
+		w.AsOf = cmp.Or(preview.Params.Each.AsOf, preview.RegisteredAt)
+		w.Confirms = ""
+	}
 	return nil
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -73,6 +74,22 @@ type sweep struct {
 }
 
 func (w *sweep) run(ctx context.Context) error {
+	each := w.op.Params.Each
+	if !each.Undo {
+		if err := w.runParts(ctx); err != nil {
+			return err
+		}
+	}
+	if each.Withdraws && !each.DryRun {
+		if err := w.storeWithdrawal(ctx); err != nil {
+			return err
+		}
+	}
+	w.target.State = catalog.TargetCompleted
+	return w.task.Record(ctx, w.target)
+}
+
+func (w *sweep) runParts(ctx context.Context) error {
 	counted := make(chan error, 1) // gets the outcome of the pages so far, once they are all counted
 	counted <- nil
 	for names, err := range catalog.Names(w.groups.ControlState(), w.op.Params.Namespace, sweepPage) {
@@ -89,11 +106,7 @@ func (w *sweep) run(ctx context.Context) error {
 			counted = w.startPage(ctx, names, counted)
 		}
 	}
-	if err := <-counted; err != nil {
-		return err
-	}
-	w.target.State = catalog.TargetCompleted
-	return w.task.Record(ctx, w.target)
+	return <-counted
 }
 
 // passed reports whether a definition comes no later than a recorded position, in the order of catalog.Names.
@@ -199,11 +212,18 @@ func (w *sweep) add(n catalog.Name, part *partResult) {
 	if part.matched > 0 {
 		t.Sweep.Destinations++
 	}
-	if part.left == "" {
-		return
+	if part.left != "" {
+		w.leave(shownName(n) + ": " + part.left)
 	}
+}
+
+func shownName(n catalog.Name) string { return n.Namespace + "/" + stream.Name(n.Name) }
+
+// leave adds something that was left undone to the result.
+func (w *sweep) leave(one string) {
+	t := &w.target
 	t.Sweep.Incomplete++
-	switch one := fmt.Sprintf("%s/%s: %s", n.Namespace, stream.Name(n.Name), part.left); {
+	switch {
 	case t.Sweep.Left == "":
 		t.Sweep.Left = one
 	case len(t.Sweep.Left)+len(one) < maxLeftBytes:
@@ -236,10 +256,10 @@ func (w *sweep) part(ctx context.Context, n catalog.Name) (catalog.Operation, er
 			case code == codes.InvalidArgument, code == codes.FailedPrecondition, errors.Is(err, bug.ErrShardFailed):
 				return catalog.Operation{Detail: apierr.Plain(err)}, nil
 			case err != nil:
-				w.noteWaiting(ctx, n, apierr.Plain(err))
+				w.noteWaiting(ctx, shownName(n), apierr.Plain(err))
 			}
 		} else if pause == partRetry {
-			w.noteWaiting(ctx, n, "operation "+convert.PublicOperationID(id))
+			w.noteWaiting(ctx, shownName(n), "operation "+convert.PublicOperationID(id))
 		}
 		if err := wait.Pause(ctx, pause); err != nil {
 			return part, err
@@ -260,6 +280,12 @@ func (w *sweep) registerPart(ctx context.Context, id string, n catalog.Name) (ne
 	work := *w.op.Params.Each
 	work.Namespace = n.Namespace
 	work.Destination = n.Name
+	if work.Withdraws {
+		work.Filter.FailedBefore = min(cmp.Or(work.Filter.FailedBefore, policy.MaxTime), work.AsOf+1)
+		if work.Filter.FailedBefore <= work.Filter.FailedAfter {
+			return false, nil
+		}
+	}
 	if stream.IsKey(n.Name) {
 		work.IncludeHeld = false // a group's unread entries are always included
 		if !includesGroups(w.op.Params.Each) {
@@ -342,7 +368,7 @@ func (w *sweep) cancelPart(ctx context.Context, part *catalog.Operation) {
 }
 
 // noteWaiting shows why a page does not end. A note that cannot be recorded is left out.
-func (w *sweep) noteWaiting(ctx context.Context, n catalog.Name, why string) {
+func (w *sweep) noteWaiting(ctx context.Context, what, why string) {
 	select {
 	case w.writer <- struct{}{}:
 		defer func() { <-w.writer }()
@@ -350,6 +376,6 @@ func (w *sweep) noteWaiting(ctx context.Context, n catalog.Name, why string) {
 		return // something else is being recorded, and this part must not wait for that commit
 	}
 	noted := w.target
-	noted.Detail = fmt.Sprintf("waits for %s/%s: %s", n.Namespace, stream.Name(n.Name), why)
+	noted.Detail = fmt.Sprintf("waits for %s: %s", what, why)
 	_ = w.task.Note(ctx, noted, noteEvery)
 }

@@ -144,7 +144,7 @@ func (f *feed) addUnrelayed(ctx context.Context, w, preview *controlops.Work) er
 	var left uint64
 	err := f.scanUnrelayed(ctx, func(e *record.StreamEntry) {
 		switch {
-		case !cancels(&w.Filter, e):
+		case !cancels(w, e):
 		case e.Offset > unrelayed.After && e.Offset <= unrelayed.Through:
 			unrelayed.Entries++
 		default:
@@ -186,7 +186,7 @@ func (f *feed) unrelayedRange(preview *controlops.Work) command.Missed {
 	return preview.Missed[i]
 }
 
-func cancels(f *controlops.Filter, e *record.StreamEntry) bool {
-	inTime := e.At >= f.FailedAfter && (f.FailedBefore == 0 || e.At < f.FailedBefore)
-	return inTime && (f.EventType == "" || stream.TypeMatches(f.EventType, e.EventType))
+func cancels(w *controlops.Work, e *record.StreamEntry) bool {
+	selected := record.Skip{EventType: w.EventTypes(), After: w.Filter.FailedAfter, Before: w.Filter.FailedBefore}
+	return selected.Matches(e.EventType, e.At)
 }

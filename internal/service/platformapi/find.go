@@ -27,8 +27,7 @@ func (s *Service) FindEvent(ctx context.Context, m *sealanev1.FindEventRequest) 
 	return s.findEntry(ctx, id)
 }
 
-// findEntry finds the namespace and stream of an event ID. The ID holds only a hash of the two, so every stream of the
-// cluster is tried.
+// findEntry finds the namespace and stream of an event ID.
 func (s *Service) findEntry(ctx context.Context, text string) (*sealanev1.FindEventResponse, error) {
 	var c request.Checker
 	id := c.EventID("id", text)
@@ -36,15 +35,12 @@ func (s *Service) findEntry(ctx context.Context, text string) (*sealanev1.FindEv
 		return nil, err
 	}
 	s.groups.Control.CatchUp(ctx)
-	for names, err := range catalog.Names(s.groups.ControlState(), "", nameBatchSize) {
-		if err != nil {
-			return nil, err
-		}
-		for _, n := range names {
-			if stream.IsStream(n.Name) && id.BelongsTo(n.Namespace, n.Name) {
-				return &sealanev1.FindEventResponse{Namespace: n.Namespace, Stream: stream.Name(n.Name)}, nil
-			}
-		}
+	of, found, err := catalog.StreamOfEvent(s.groups.ControlState(), "", id)
+	if err != nil {
+		return nil, err
+	}
+	if found {
+		return &sealanev1.FindEventResponse{Namespace: of.Namespace, Stream: stream.Name(of.Spec.Name)}, nil
 	}
 	return nil, &record.Rejection{
 		Reason: record.ErrStreamNotFound.Reason,

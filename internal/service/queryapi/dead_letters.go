@@ -58,7 +58,9 @@ func (s *Service) deadLetterFilter(
 	f.Reason = c.DeadLetterReason(prefix+"reason", m.GetReason())
 	c.Key(prefix+"error_class", f.ErrorClass)
 	c.Key(prefix+"error", f.Error)
-	f.EventType = c.TypePattern(prefix+"event_type", m.GetEventType())
+	if f.EventType, err = s.definitions.Selector(c.TypePattern(prefix+"event_type", m.GetEventType())); err != nil {
+		return nil, err
+	}
 	f.After = c.Time(prefix+"failed_after", m.GetFailedAfter(), false)
 	f.Before = c.Time(prefix+"failed_before", m.GetFailedBefore(), false)
 	if err := c.Err(); err != nil {

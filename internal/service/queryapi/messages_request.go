@@ -40,6 +40,9 @@ func (s *Service) messageLister(
 	}
 	page, err := s.mergedPage(request.ListMessages, m)
 	l.limit = page.limit
+	if err == nil {
+		l.filter.EventType, err = s.definitions.Selector(m.GetEventType())
+	}
 	if err == nil && m.GetSubscription() != "" {
 		err = s.selectSubscription(ctx, l, m.GetSubscription())
 	}

@@ -298,10 +298,10 @@ func sameMessage(now, last *sealanev1.Message) bool {
 	if last == nil {
 		return false
 	}
-	payload := last.Payload
-	last.Payload = now.Payload
+	payload, versions := last.Payload, last.Versions
+	last.Payload, last.Versions = now.Payload, now.Versions
 	same := proto.Equal(now, last)
-	last.Payload = payload
+	last.Payload, last.Versions = payload, versions
 	return same
 }
 

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/base/auth"
@@ -19,6 +17,7 @@ import (
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -115,32 +114,34 @@ func (t *tracer) trace(ctx context.Context, id string) (*sealanev1.EventTrace, e
 	var err error
 	out := &sealanev1.EventTrace{EventId: id}
 	if eventID, ok := stream.ParseEventID(id); ok {
-		if e, err = t.readEvent(ctx, eventID); e == nil || err != nil {
+		if e, err = t.readEvent(ctx, eventID); err != nil || e == nil && !eventID.Entry().IsGiven() {
 			return nil, err
 		}
-		out = e.describe()
+	}
+	if e != nil {
+		out = e.describe(id)
 	}
 	list := &sealanev1.ListMessagesRequest{EventId: id, Destination: t.destination}
 	messages, more, err := t.messages(ctx, list, maxFates)
 	if err != nil || e == nil && len(messages) == 0 {
 		return nil, err
 	}
-	if e == nil && isAppended(messages[0]) && messages[0].GetEventId() != id {
+	if e == nil && isDelayed(messages[0]) && messages[0].GetEventId() != id {
 		return t.trace(ctx, messages[0].GetEventId())
 	}
 	if e == nil {
 		out.EventId = messages[0].GetEventId()
 		out.PublishedAt = messages[0].GetAcceptedAt()
 	}
+	if (e == nil || e.entry == nil) && len(messages) > 0 {
+		if err := t.describeByMessage(ctx, out, messages[0].GetId()); err != nil {
+			return nil, err
+		}
+	}
 	if i := slices.IndexFunc(messages, isDelayed); i >= 0 {
 		out.DelayedMessageId = messages[i].GetId()
 		out.Stream = stream.Name(messages[i].GetDestination())
 		messages = slices.DeleteFunc(messages, isAppended)
-	}
-	if e == nil {
-		if out.ExpireAt, err = t.expiryOf(ctx, id); err != nil {
-			return nil, err
-		}
 	}
 	out.FatesCapped = more
 	if err := t.addMessages(ctx, out, messages); err != nil {
@@ -157,13 +158,31 @@ func (t *tracer) trace(ctx context.Context, id string) (*sealanev1.EventTrace, e
 	return out, nil
 }
 
-// expiryOf returns the expire_at of a message's current generation, or nil.
-func (t *tracer) expiryOf(ctx context.Context, id string) (at *timestamppb.Timestamp, err error) {
-	found, err := t.GetMessage(ctx, &sealanev1.GetMessageRequest{Id: id})
-	for _, g := range found.GetMessage().GetGenerations() {
-		at = g.GetExpireAt()
-	}
-	return at, err
+// describeByMessage adds what a message knows of an event that has no entry.
+func (t *tracer) describeByMessage(ctx context.Context, out *sealanev1.EventTrace, id string) error {
+	fresh := func(*group.Shard) (read.Freshness, error) { return read.Linearizable, nil }
+	_, err := t.reader.ReadOne(ctx, "id", id, fresh, func(v *read.View, id record.MessageID) error {
+		m, err := query.LoadMessage(v.State, id)
+		if err != nil || m == nil {
+			return err
+		}
+		g, err := query.GetGeneration(v.State, record.Ref{ID: id, Generation: m.Current})
+		if err != nil || g == nil {
+			return err
+		}
+		if m.Source != nil {
+			out.Stream = stream.Name(stream.Of(m.Source.Subscription))
+			out.PublishedAt = convert.Timestamp(m.Source.PublishedAt)
+			out.EntryRemoved = true
+		}
+		out.ExpireAt = convert.Timestamp(g.ExpireAt)
+		all, err := record.GetWithdrawals(v.State, m.Namespace)
+		if w := all.Of(m.Publication()); w != nil {
+			out.WithdrawnAt = convert.Timestamp(w.Began)
+		}
+		return err
+	})
+	return err
 }
 
 // isDelayed reports whether a message is a delayed publish.
@@ -213,6 +232,11 @@ func (t *tracer) addMessages(
 		if out.ErasedAt != nil && (fate.Fate == sealanev1.Fate_FAILED || fate.Fate == sealanev1.Fate_EXPIRED) {
 			fate.Fate = sealanev1.Fate_ERASED
 			fate.Explanation += " " + erasedText
+		}
+		undelivered := []sealanev1.Fate_Value{sealanev1.Fate_FAILED, sealanev1.Fate_EXPIRED, sealanev1.Fate_CANCELLED}
+		if out.WithdrawnAt != nil && m.GetEarlierDeliveryAt() == nil && slices.Contains(undelivered, fate.Fate) {
+			fate.Fate = sealanev1.Fate_WITHDRAWN
+			fate.Explanation += " " + withdrawnText
 		}
 		if fate.Fate == sealanev1.Fate_WAITING && explained < maxExplainedWaits {
 			explained++
@@ -298,12 +322,15 @@ func repeatText(m *sealanev1.MessageSummary) string {
 	return text + " In another attempt, " + failure.Text(m.GetLastErrorClass()) + "."
 }
 
-const erasedText = "Its content was erased, and it is not sent any more."
+const (
+	erasedText    = "Its content was erased, and it is not sent any more."
+	withdrawnText = "Its sender has withdrawn the event, so it is not sent any more."
+)
 
-// describe returns what the stream knows of the event.
-func (e *tracedEvent) describe() *sealanev1.EventTrace {
+// describe returns what the stream knows of the event with an ID.
+func (e *tracedEvent) describe(id string) *sealanev1.EventTrace {
 	out := &sealanev1.EventTrace{
-		EventId:      e.id.String(),
+		EventId:      id,
 		Stream:       stream.Name(e.streamKey),
 		PublishedAt:  convert.Timestamp(e.id.PublishedAt()),
 		EntryRemoved: e.entry == nil,
@@ -313,6 +340,9 @@ func (e *tracedEvent) describe() *sealanev1.EventTrace {
 		out.IdempotencyKey = e.entry.IdempotencyKey
 		out.ErasedAt = convert.Timestamp(e.entry.ErasedAt)
 		out.ExpireAt = convert.Timestamp(e.entry.ExpireAt)
+	}
+	if e.withdrawn != nil {
+		out.WithdrawnAt = convert.Timestamp(e.withdrawn.Began)
 	}
 	return out
 }

@@ -152,6 +152,8 @@ func (a *absence) explain(ctx context.Context) error {
 	case offset <= a.cursor.Origin && (a.cursor.Seeks == 0 || startsLater):
 		a.is(sealanev1.Fate_CREATED_LATER, "The subscription begins after this event. %s",
 			a.remedy("A seek sends earlier events."))
+	case offset > a.cursor.Position(a.partition) && a.isWithdrawn() && !a.refuses(a.versions[0]):
+		a.is(sealanev1.Fate_WITHDRAWN, withdrawnText)
 	case offset > a.cursor.Position(a.partition):
 		pause, err := a.pause(ctx)
 		if err != nil {
@@ -165,10 +167,16 @@ func (a *absence) explain(ctx context.Context) error {
 	return nil
 }
 
+// isWithdrawn reports whether a withdrawal keeps the event from the subscription.
+func (a *absence) isWithdrawn() bool { return a.withdrawn != nil && a.cursor.Type != stream.EventStore }
+
 // remedy returns the advice to seek only while a seek can still send the event.
 func (a *absence) remedy(seek string) string {
 	if a.entry == nil {
 		return "Retention has removed the event, so it must be published again."
+	}
+	if a.isWithdrawn() {
+		return withdrawnText
 	}
 	return seek
 }
@@ -263,6 +271,8 @@ func (a *absence) explainPassed() error {
 		a.is(sealanev1.Fate_NOT_KNOWN, "It had no message, and retention has removed the entry that would tell why.")
 	case refusing >= 0 && skippedBy == "":
 		a.refusedBy(a.versions[refusing])
+	case a.isWithdrawn():
+		a.is(sealanev1.Fate_WITHDRAWN, withdrawnText)
 	case skippedBy != "" && (refusing < 0 || atPublish >= 0 && refusing > atPublish):
 		a.is(sealanev1.Fate_SKIPPED, "It was skipped by %s.", skippedBy)
 	default:
@@ -386,7 +396,7 @@ func (a *absence) maySkip(o *catalog.Operation) bool {
 	if w.Kind == controlops.CancelMessages {
 		f := &w.Filter
 		inTime := published >= f.FailedAfter && (f.FailedBefore == 0 || published < f.FailedBefore)
-		ofType := f.EventType == "" || a.entry == nil || stream.TypeMatches(f.EventType, a.entry.EventType)
+		ofType := a.entry == nil || stream.Selects(w.EventTypes(), a.entry.EventType)
 		if !inTime || !ofType {
 			return false
 		}

@@ -24,7 +24,8 @@ const (
 
 // tracedEvent is what the shard of an event's partition knows of it.
 type tracedEvent struct {
-	id        stream.EventID
+	id        stream.EventID     // has the position and time of the entry, which a given ID lacks
+	withdrawn *record.Withdrawal // nil unless one holds for the entry
 	streamKey string
 	now       policy.Time
 	partition *record.Partition         // nil if the stream was deleted
@@ -35,15 +36,15 @@ type tracedEvent struct {
 	pauses map[string]*sealanev1.Waiting // of the subscriptions that have not reached the event, by their keys
 }
 
-// streams returns the newest version of each stream of the namespace that is wanted, deleted streams included.
-func (t *tracer) streams(wanted func(key string) bool) (found []catalog.Version, err error) {
+// streams returns the newest version of each stream of the namespace from a key on, deleted streams included.
+func (t *tracer) streams(from string) (found []catalog.Version, err error) {
 	control := t.groups.ControlState()
 	for names, err := range catalog.Names(control, t.namespace, namesAtOnce) {
 		if err != nil {
 			return nil, err
 		}
 		for _, n := range names {
-			if !stream.IsStream(n.Name) || !wanted(n.Name) {
+			if !stream.IsStream(n.Name) || n.Name < from {
 				continue
 			}
 			v, ok, err := catalog.Newest(control, t.namespace, n.Name)
@@ -59,23 +60,27 @@ func (t *tracer) streams(wanted func(key string) bool) (found []catalog.Version,
 }
 
 // readEvent reads an event's entry and the cursors of its partition. It returns nil for an event of no stream that the
-// namespace has.
+// namespace has, and for one with a given ID whose position is not known.
 func (t *tracer) readEvent(ctx context.Context, id stream.EventID) (*tracedEvent, error) {
-	streams, err := t.streams(func(key string) bool { return id.BelongsTo(t.namespace, key) })
-	if err != nil || len(streams) == 0 || id.Entry().Partition >= streams[0].Spec.Lane.Spread {
+	of, found, err := catalog.StreamOfEvent(t.groups.ControlState(), t.namespace, id)
+	if err != nil || !found {
 		return nil, err
 	}
-	name := record.Part{Namespace: t.namespace, Key: streams[0].Spec.Name, Partition: id.Entry().Partition}
+	name := record.Part{Namespace: t.namespace, Key: of.Spec.Name, Partition: id.Entry().Home()}
 	e := &tracedEvent{
 		id: id, streamKey: name.Key,
 		cursors: map[string]*record.Cursor{}, pauses: map[string]*sealanev1.Waiting{},
 	}
-	sh := t.groups.ShardOfSlot(&streams[0], name.Partition)
-	return e, t.reader.Confirmed(ctx, sh, true, func(v *read.View) error {
+	err = t.reader.Confirmed(ctx, t.groups.ShardOfSlot(&of, name.Partition), true, func(v *read.View) error {
 		p, err := query.GetPartition(v.State, name)
 		if err != nil || p == nil || p.Deleted {
 			return err
 		}
+		at, appended, err := query.Position(v.State, p, id)
+		if err != nil || !appended {
+			return err
+		}
+		e.id = at
 		e.now = v.Now
 		e.partition = p
 		if err := e.readEntry(v.State); err != nil {
@@ -84,12 +89,16 @@ func (t *tracer) readEvent(ctx context.Context, id stream.EventID) (*tracedEvent
 		return p.ScanCursors(v.State, func(c *record.Cursor) (more bool, err error) {
 			e.cursors[c.Key] = c
 			shown := t.destination == "" // the trace of one destination has no groups
-			if shown && c.Type != stream.Push && c.Position(p) < id.Entry().Offset {
+			if shown && c.Type != stream.Push && c.Position(p) < at.Entry().Offset {
 				e.pauses[c.Key], err = pauseOf(ctx, v, c)
 			}
 			return true, err
 		})
 	})
+	if e.id.Entry().IsGiven() {
+		return nil, err
+	}
+	return e, err
 }
 
 func (e *tracedEvent) readEntry(r record.Reader) error {
@@ -103,10 +112,13 @@ func (e *tracedEvent) readEntry(r record.Reader) error {
 		return err
 	}
 	e.lost = p.IsPlaceholder(entry) || entry.At != e.id.PublishedAt()
-	if !e.lost {
-		e.entry = entry
+	if e.lost {
+		return nil
 	}
-	return nil
+	e.entry = entry
+	all, err := record.GetWithdrawals(r, p.Namespace)
+	e.withdrawn = all.Of(entry.Publication())
+	return err
 }
 
 // keyPlace is where the search for a key goes on.
@@ -157,7 +169,7 @@ func (t *tracer) eventsOfKey(
 func (t *tracer) searchStreams(
 	ctx context.Context, search *query.KeySearch, from keyPlace,
 ) (stopped *keyPlace, err error) {
-	streams, err := t.streams(func(key string) bool { return key >= from.Stream })
+	streams, err := t.streams(from.Stream)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -54,10 +55,13 @@ func (s *Streams) GetEntry(ctx context.Context, m *sealanev1.GetEntryRequest) (*
 	if err := c.Err(); err != nil {
 		return nil, err
 	}
-	id := want.EntryID
-	if want.ByEvent && (!want.Event.BelongsTo(d.Namespace, d.Spec.Name) || int(id.Partition) >= len(d.Shards)) {
+	if want.ByEvent && (!want.Event.BelongsTo(d.Namespace, d.Spec.Name) || int(want.Home()) >= len(d.Shards)) {
 		return nil, noSuchEntry("is no event of stream %q", d.Stream.Name)
 	}
+	if err := s.findPosition(ctx, d, &want); err != nil {
+		return nil, err
+	}
+	id := want.EntryID
 	// A push subscription makes its messages in the destination's shards.
 	shards, err := s.groups.ShardsOf(d.Namespace, "")
 	if err != nil {
@@ -75,6 +79,11 @@ func (s *Streams) GetEntry(ctx context.Context, m *sealanev1.GetEntryRequest) (*
 		out.Messages = append(out.Messages, parts[i].Messages...)
 		out.MessagesCapped = out.MessagesCapped || parts[i].MessagesCapped
 	}
+	if id.IsGiven() && len(out.Messages) == 0 {
+		return nil, noSuchEntry("is of an event that is not in the stream: it is still delayed, was cancelled, or was trimmed")
+	} else if id.IsGiven() {
+		return out, nil
+	}
 	err = s.browse(ctx, d, "entry_id", id, func(r record.Reader, p *record.Partition) error {
 		gone := noSuchEntry("was trimmed; the oldest offset that is kept is %d", p.Forward(p.Trimmed, 1))
 		skipped := noSuchEntry("was not published before the backup that this cluster was restored from")
@@ -89,8 +98,9 @@ func (s *Streams) GetEntry(ctx context.Context, m *sealanev1.GetEntryRequest) (*
 			case p.IsPlaceholder(e):
 				gone = skipped
 			case want.Is(e.At):
-				err = p.LoadPayload(r, e)
-				out.Entry = convert.EntryOf(p.Part, e)
+				withdrawn, err := record.GetWithdrawals(r, d.Namespace)
+				err = cmp.Or(err, p.LoadPayload(r, e))
+				out.Entry = convert.EntryOf(p.Part, e, withdrawn)
 				return err
 			default:
 				gone = noSuchEntry("is of an entry that a restore or a deletion has removed; %s is now another one", id)
@@ -103,6 +113,22 @@ func (s *Streams) GetEntry(ctx context.Context, m *sealanev1.GetEntryRequest) (*
 		return gone
 	})
 	return out, err
+}
+
+// findPosition replaces a given event ID by the position of its entry, if that is known.
+func (s *Streams) findPosition(ctx context.Context, d *definitions.Definition, want *request.Entry) error {
+	if !want.IsGiven() {
+		return nil
+	}
+	id := want.Event
+	return s.browse(ctx, d, "entry_id", stream.EntryID{Partition: want.Home()},
+		func(r record.Reader, p *record.Partition) error {
+			at, appended, err := query.Position(r, p, id)
+			if appended {
+				*want = request.Entry{EntryID: at.Entry(), ByEvent: true, Event: at}
+			}
+			return err
+		})
 }
 
 func noSuchEntry(format string, args ...any) *record.Rejection {
@@ -119,7 +145,7 @@ func (s *Streams) listMessages(
 	return s.reader.Confirmed(ctx, sh, false, func(v *read.View) error {
 		out.Messages = nil // the read may be repeated
 		return query.ScanEntryMessages(v.State, p, want.Offset, want.Offset, func(m *record.Message) (bool, error) {
-			if !want.Is(m.Source.PublishedAt) {
+			if m.Source == nil || !want.Is(m.Source.PublishedAt) && m.Given != want.Event {
 				return true, nil
 			}
 			if len(out.Messages) == maxEntryMessages {

@@ -34,8 +34,9 @@ type entryLister struct {
 // listedPart is one partition's state while a page of entries is built. The page token stores each partition's edge,
 // the offset beyond which the next page resumes.
 type listedPart struct {
-	number uint32
-	edge   uint64 // the offset beyond which the listing continues, in its direction
+	withdrawn record.Withdrawals
+	number    uint32
+	edge      uint64 // the offset beyond which the listing continues, in its direction
 
 	head    uint64
 	matches []listedEntry // in the order of the listing
@@ -61,6 +62,9 @@ func (s *Streams) ListEntries(
 	}
 	l := &entryLister{req: m, stream: d, limit: limit}
 	if err := l.readRequest(); err != nil {
+		return nil, err
+	}
+	if l.filter.EventType, err = s.definitions.Selector(l.filter.EventType); err != nil {
 		return nil, err
 	}
 	for _, part := range l.parts {
@@ -135,6 +139,10 @@ func (l *entryLister) scan(r record.Reader, p *record.Partition, part *listedPar
 		part.edge = min(part.edge, p.Head+1) // so that later pages leave out what is published meanwhile
 	} else {
 		part.edge = max(part.edge, p.Trimmed)
+	}
+	var err error
+	if part.withdrawn, err = record.GetWithdrawals(r, p.Namespace); err != nil {
+		return err
 	}
 	budget := query.MaxListScan / len(l.parts)
 	size := 0
@@ -222,7 +230,7 @@ func (l *entryLister) respond(page []listedEntry) *sealanev1.ListEntriesResponse
 		} else if e.lacksPayload() {
 			continue
 		}
-		out.Entries = append(out.Entries, convert.EntryOf(l.stream.Part(e.part.number), e.StreamEntry))
+		out.Entries = append(out.Entries, convert.EntryOf(l.stream.Part(e.part.number), e.StreamEntry, e.part.withdrawn))
 	}
 	var edges []byte
 	more := false

@@ -374,8 +374,14 @@ export interface BlockedReason {
 export interface CancelBody {
   /** The generation that must be current, from 1; another one is VERSION_CONFLICT. 0: whichever is current. */
   generation?: number;
+  /** Its idempotency key. */
+  idempotency_key?: string;
+  /** Its ordering key, if it has one. */
+  ordering_key?: string;
   /** For the history, up to 256 bytes; a longer one is cut. */
   reason?: string;
+  /** With the next two fields, in place of id: the stream of a delayed publish. */
+  stream?: string;
 }
 
 /** Cancels waiting messages, and makes a consumer group skip the entries that it has not read. A message that the receiver may have is refused with TOO_LATE, and what arrives after the operation has begun is left alone. Fields that are set must all match. */
@@ -384,17 +390,17 @@ export interface CancelMessages {
   accepted_after?: Time;
   /** Only what was submitted or published before this time. */
   accepted_before?: Time;
-  /** Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. Consumer groups are included with include_held and a filter by type or time of acceptance. Otherwise the result names those that have a match. */
+  /** Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. With include_held and a filter by type or time of acceptance it is a withdrawal: it includes consumer groups and delayed publishes, and nothing sends those events again. Otherwise the result names the groups that have a match. */
   all_destinations?: boolean;
   /** The same for every namespace. Needs the role platform too. */
   all_namespaces?: boolean;
   /** Only messages whose deliver_at is this time or a later one. */
   deliver_after?: Time;
-  /** Name of the destination; either this or subscription. */
+  /** Name of the destination; one of this, subscription and stream. */
   destination?: string;
   /** Only count. */
   dry_run?: boolean;
-  /** Only of this event type, or of a prefix such as `invoice.*`. */
+  /** Only of this event type, in any of its versions, or of a prefix such as `invoice.*`. */
   event_type?: string;
   /** Also cancel the entries that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages. */
   include_held?: boolean;
@@ -402,8 +408,12 @@ export interface CancelMessages {
   include_restored?: boolean;
   /** Messages per second over all shards, up to 100,000. 0 means 1,000. */
   rate_per_second?: number;
+  /** Name of a stream, whose delayed publishes are cancelled. */
+  stream?: string;
   /** Name of the consumer group. */
   subscription?: string;
+  /** With the parameters of a withdrawal: take back the withdrawal of the selected events. That sends nothing; a recover or a seek can then send them. */
+  undo?: boolean;
 }
 
 /** Cancels waiting messages, and makes a consumer group skip the entries that it has not read. A message that the receiver may have is refused with TOO_LATE, and what arrives after the operation has begun is left alone. Fields that are set must all match. */
@@ -412,17 +422,17 @@ export interface CancelMessagesOutput {
   accepted_after?: string;
   /** Only what was submitted or published before this time. */
   accepted_before?: string;
-  /** Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. Consumer groups are included with include_held and a filter by type or time of acceptance. Otherwise the result names those that have a match. */
+  /** Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. With include_held and a filter by type or time of acceptance it is a withdrawal: it includes consumer groups and delayed publishes, and nothing sends those events again. Otherwise the result names the groups that have a match. */
   all_destinations: boolean;
   /** The same for every namespace. Needs the role platform too. */
   all_namespaces: boolean;
   /** Only messages whose deliver_at is this time or a later one. */
   deliver_after?: string;
-  /** Name of the destination; either this or subscription. */
+  /** Name of the destination; one of this, subscription and stream. */
   destination: string;
   /** Only count. */
   dry_run: boolean;
-  /** Only of this event type, or of a prefix such as `invoice.*`. */
+  /** Only of this event type, in any of its versions, or of a prefix such as `invoice.*`. */
   event_type: string;
   /** Also cancel the entries that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages. */
   include_held: boolean;
@@ -430,8 +440,12 @@ export interface CancelMessagesOutput {
   include_restored: boolean;
   /** Messages per second over all shards, up to 100,000. 0 means 1,000. */
   rate_per_second: number;
+  /** Name of a stream, whose delayed publishes are cancelled. */
+  stream: string;
   /** Name of the consumer group. */
   subscription: string;
+  /** With the parameters of a withdrawal: take back the withdrawal of the selected events. That sends nothing; a recover or a seek can then send them. */
+  undo: boolean;
 }
 
 /** Stops an operation. Completed steps are not undone. */
@@ -484,8 +498,10 @@ export interface CatalogEventType {
   example?: string | object;
   /** As in PublishRequest.event_type, for example `invoice.paid`. Required. */
   name?: string;
-  /** The older type of which this is a new version. Customers' endpoints get it only if subscribe.opt_in lists it. */
+  /** The older type of which this is a new version. A publish carries it in PublishRequest.versions. */
   replaces?: string;
+  /** This version need not be published any more, so a publish may begin with the next one. Its older versions must be retired too. While subscriptions still get it, retiring it needs force. */
+  retired?: boolean;
   /** A JSON Schema of its payloads, written like example. It is shown and never enforced. */
   schema?: string | object;
   /** What an endpoint with http.format is sent, such as `Invoice {{.invoice.number}} was paid.` Up to 1,024 bytes. Empty: only the type if another version has a text, and otherwise the type and the shortened payload. */
@@ -502,8 +518,10 @@ export interface CatalogEventTypeOutput {
   example: string;
   /** As in PublishRequest.event_type, for example `invoice.paid`. Required. */
   name: string;
-  /** The older type of which this is a new version. Customers' endpoints get it only if subscribe.opt_in lists it. */
+  /** The older type of which this is a new version. A publish carries it in PublishRequest.versions. */
   replaces: string;
+  /** This version need not be published any more, so a publish may begin with the next one. Its older versions must be retired too. While subscriptions still get it, retiring it needs force. */
+  retired: boolean;
   /** A JSON Schema of its payloads, written like example. It is shown and never enforced. */
   schema: string;
   /** What an endpoint with http.format is sent, such as `Invoice {{.invoice.number}} was paid.` Up to 1,024 bytes. Empty: only the type if another version has a text, and otherwise the type and the shortened payload. */
@@ -1276,7 +1294,7 @@ export interface Delivery {
   ordering_key: string;
   /** As published. */
   origin_stream: string;
-  /** As published; base64 in JSON. */
+  /** As published, in the version that event_type names; base64 in JSON. */
   payload: string;
   /** When the entry was accepted. */
   published_at: string;
@@ -1288,6 +1306,10 @@ export interface Delivery {
   traceparent: string;
   /** Goes with traceparent. */
   tracestate: string;
+  /** event_store: PublishRequest.versions, as published. A consumer group gets only one version. */
+  versions: Record<string, string>;
+  /** event_store: the event is withdrawn. A consumer group gets no such event. */
+  withdrawn: boolean;
 }
 
 /** A destination, with the same fields as a destination file. A version is immutable: applying a change creates the next version. A message keeps the adapter, timeout, retry and uncertainty settings of the version that accepted it, unless it moves as `follow_newest` says. The other settings follow the newest version. Durations are written `5400s` in JSON (protobuf's form) and `1h30m` in files. */
@@ -1549,8 +1571,12 @@ export interface Entry {
   traceparent: string;
   /** Goes with traceparent. */
   tracestate: string;
-  /** The versions that its event type had when it was published, oldest first. A customer's endpoint gets one of them. */
+  /** PublishRequest.versions, as published. */
+  version_payloads: Record<string, string>;
+  /** The versions that its event type had when it was published, oldest first. */
   versions: string[];
+  /** The event is withdrawn, so only event_store subscriptions get it. */
+  withdrawn: boolean;
 }
 
 /** A message that was made of an entry. */
@@ -1571,9 +1597,9 @@ export interface Erase {
   entry_id?: string;
   /** Up to 1,000 entries of any of the namespace's streams. A listing of operations leaves them out. */
   event_ids?: string[];
-  /** Up to 1,000 messages that were submitted directly. A listing of operations leaves them out. */
+  /** Up to 1,000 submitted messages and delayed publishes. A listing of operations leaves them out. */
   message_ids?: string[];
-  /** Input only, with attribute: ErasureResult.next_page_token of the previous operation. */
+  /** Input only: ErasureResult.next_page_token of the previous operation. */
   page_token?: string;
   /** The name of the stream. An entry ID means the last stream that had the name, and an event ID its own. */
   stream?: string;
@@ -1591,9 +1617,9 @@ export interface EraseOutput {
   entry_id: string;
   /** Up to 1,000 entries of any of the namespace's streams. A listing of operations leaves them out. */
   event_ids: string[];
-  /** Up to 1,000 messages that were submitted directly. A listing of operations leaves them out. */
+  /** Up to 1,000 submitted messages and delayed publishes. A listing of operations leaves them out. */
   message_ids: string[];
-  /** Input only, with attribute: ErasureResult.next_page_token of the previous operation. */
+  /** Input only: ErasureResult.next_page_token of the previous operation. */
   page_token: string;
   /** The name of the stream. An entry ID means the last stream that had the name, and an event ID its own. */
   stream: string;
@@ -1605,11 +1631,11 @@ export interface EraseOutput {
 export interface ErasureResult {
   /** How many entries it names. */
   events: number;
-  /** The streams to which dead letters of the namespace are or were exported. Such a copy has its attributes inside its payload, so no erasure matches it. */
+  /** The streams to which dead letters of the namespace are or were exported. The erasure includes the exports in them. */
   export_streams: string[];
   /** How many submitted messages it names. */
   messages: number;
-  /** More may have the attribute, so the operation ends as COMPLETED_WITH_OUTSTANDING. Repeat the request with a new operation_id and this page_token. Read it once the operation is done. */
+  /** More may have the attribute, or be copies, so the operation ends as COMPLETED_WITH_OUTSTANDING. Repeat the request with a new operation_id and this page_token. Read it once the operation is done. */
   next_page_token: string;
 }
 
@@ -1644,7 +1670,7 @@ export interface EventFate {
 
 /** One event, and what each reader of its stream has made of it. */
 export interface EventTrace {
-  /** The scheduled message of a delayed publish. Until that is appended, it is the only fate, and event_id is its ID. */
+  /** The scheduled message of a delayed publish. Until that is appended, it is the only fate. */
   delayed_message_id: string;
   /** The stream no longer has its entry. */
   entry_removed: boolean;
@@ -1666,6 +1692,8 @@ export interface EventTrace {
   published_at?: string;
   /** Its stream; empty for a message that was submitted to a destination. */
   stream: string;
+  /** When the withdrawal began that holds for it. Absent: it is not withdrawn. */
+  withdrawn_at?: string;
 }
 
 /** An event type that a stream declares. */
@@ -1737,8 +1765,8 @@ export interface FailedCount {
   replayed: string;
 }
 
-/** The fates. - FATE_UNSPECIFIED: Not stated. - DELIVERED: The receiver has accepted it, or a consumer has acked it, whatever has become of a resend. - WAITING: It has not ended yet, or has not left the stream yet. - FAILED: It is a dead letter, or its group has discarded it. - EXPIRED: Its time ran out. - CANCELLED: Its message was cancelled. - ERASED: Its content was erased before it was delivered. - FILTERED_OUT: The filter did not select it. - SWITCHED_OFF: The endpoint was switched off. - DISABLED: It waits because the system has disabled the destination. - CREATED_LATER: The subscription begins after it. - SKIPPED: An operation has skipped it: a seek, a cancellation, or a resume with skip_missed. - NOT_KNOWN: There is no message, and what is still stored does not tell why. - OTHER_VERSION: The endpoint takes another version of the event's type. */
-export type Fate = "FATE_UNSPECIFIED" | "DELIVERED" | "WAITING" | "FAILED" | "EXPIRED" | "CANCELLED" | "ERASED" | "FILTERED_OUT" | "SWITCHED_OFF" | "DISABLED" | "CREATED_LATER" | "SKIPPED" | "NOT_KNOWN" | "OTHER_VERSION";
+/** The fates. - FATE_UNSPECIFIED: Not stated. - DELIVERED: The receiver has accepted it, or a consumer has acked it, whatever has become of a resend. - WAITING: It has not ended yet, or has not left the stream yet. - FAILED: It is a dead letter, or its group has discarded it. - EXPIRED: Its time ran out. - CANCELLED: Its message was cancelled. - ERASED: Its content was erased before it was delivered. - FILTERED_OUT: The filter did not select it. - SWITCHED_OFF: The endpoint was switched off. - DISABLED: It waits because the system has disabled the destination. - CREATED_LATER: The subscription begins after it. - SKIPPED: An operation has skipped it: a seek, a cancellation, or a resume with skip_missed. - NOT_KNOWN: There is no message, and what is still stored does not tell why. - OTHER_VERSION: The entry is one of a pair from before apply version 15, and the endpoint takes the other. - WITHDRAWN: The event is withdrawn, and was not delivered before that. */
+export type Fate = "FATE_UNSPECIFIED" | "DELIVERED" | "WAITING" | "FAILED" | "EXPIRED" | "CANCELLED" | "ERASED" | "FILTERED_OUT" | "SWITCHED_OFF" | "DISABLED" | "CREATED_LATER" | "SKIPPED" | "NOT_KNOWN" | "OTHER_VERSION" | "WITHDRAWN";
 
 /** One field of a definition, before and after an apply. The values are texts for display, cut at 1,024 bytes. They have `(hidden)` in place of whatever may be a secret, so two equal texts can stand for different values. */
 export interface FieldChange {
@@ -3259,6 +3287,8 @@ export interface Message {
   tracestate: string;
   /** Attempts that were still UNKNOWN when their generation was removed by retention. */
   trimmed_unknown_attempts: number;
+  /** With the payload of a delayed publish, or of an event on its way to a stream: PublishRequest.versions. The size and the hash of the payload then cover all versions. */
+  versions: Record<string, string>;
   /** What it waits for. Only GetMessage and TraceEvent set it, and only while the message is pending. */
   waiting?: Waiting;
 }
@@ -4120,7 +4150,7 @@ export interface PublishRequest {
   created_at?: Time;
   /** When the entry is appended, up to 366 days ahead. Until then it is a scheduled message. Absent or past: at once. */
   deliver_at?: Time;
-  /** Up to 255 bytes of printable ASCII without spaces and `*`, for example `order.created`. */
+  /** Up to 255 bytes of printable ASCII without spaces and `*`, for example `order.created`. With versions, the oldest. */
   event_type?: string;
   /** After this time the event is not sent to an endpoint, or handed to a worker. Later than deliver_at and than now. Absent: only the lifetimes of the subscribers apply. */
   expire_at?: Time;
@@ -4142,15 +4172,17 @@ export interface PublishRequest {
   traceparent?: string;
   /** Goes with traceparent. */
   tracestate?: string;
+  /** The payload of each newer version of event_type, by its type in the platform's catalog. The limit on a payload holds for each, and the hard limit for their sum. Every subscription gets one of them, or `payload`. */
+  versions?: Record<string, Payload>;
 }
 
 /** An accepted entry. */
 export interface PublishResponse {
   /** An earlier publish with the same key was accepted, and this is its response. */
   deduplicated: boolean;
-  /** `<partition>-<offset>`. Empty for a delayed publish, like event_id. */
+  /** `<partition>-<offset>`. Empty for a delayed publish. */
   entry_id: string;
-  /** The entry's Entry.event_id. It can be empty for a deduplicated publish whose key was first used before apply version 9. */
+  /** The entry's Entry.event_id, which a delayed publish has at once. It can be empty for a deduplicated publish whose key was first used before apply version 9, and is for a publish that was delayed before version 15. */
   event_id: string;
   /** Only for a delayed publish: the scheduled message, which can be traced, cancelled and rescheduled. */
   message_id: string;
@@ -4595,8 +4627,14 @@ export interface RescheduleBody {
   expire_at?: Time;
   /** The generation that must be current, from 1; another one is VERSION_CONFLICT. 0: whichever is current. */
   generation?: number;
+  /** Its idempotency key. */
+  idempotency_key?: string;
+  /** Its ordering key, if it has one. */
+  ordering_key?: string;
   /** Up to 255 bytes. Repeating a call with the same ID returns the first response. Empty: a repeated call creates another generation. */
   request_id?: string;
+  /** With the next two fields, in place of id: the stream of a delayed publish. */
+  stream?: string;
 }
 
 /** What was rescheduled. */
@@ -5512,7 +5550,7 @@ export interface Subscribe {
   attributes?: Record<string, unknown[]>;
   /** Only these event types, up to 64. `invoice.*` matches every type that begins with `invoice.`. Empty: all. */
   event_types?: string[];
-  /** For the profile `customer`: up to 64 types of the catalog, each of which is sent in place of its older versions, wherever event_types selects one of those. A response also lists the types that event_types names, and the platform's defaults. Empty: an apply leaves the endpoint's own choices as they are; list the older type to go back. */
+  /** Up to 64 types of the catalog, each of which is sent in place of the type's other versions. Of any other type the endpoint gets the version that event_types names, or else the platform's default, which a response lists here too, or else the oldest. Empty: an apply leaves the endpoint's own choices as they are; list the older type to go back. */
   opt_in?: string[];
   /** A stream of the same namespace. Required. A change starts again at the end of the other stream. */
   stream?: string;
@@ -5524,7 +5562,7 @@ export interface SubscribeOutput {
   attributes: Record<string, unknown[]>;
   /** Only these event types, up to 64. `invoice.*` matches every type that begins with `invoice.`. Empty: all. */
   event_types: string[];
-  /** For the profile `customer`: up to 64 types of the catalog, each of which is sent in place of its older versions, wherever event_types selects one of those. A response also lists the types that event_types names, and the platform's defaults. Empty: an apply leaves the endpoint's own choices as they are; list the older type to go back. */
+  /** Up to 64 types of the catalog, each of which is sent in place of the type's other versions. Of any other type the endpoint gets the version that event_types names, or else the platform's default, which a response lists here too, or else the oldest. Empty: an apply leaves the endpoint's own choices as they are; list the older type to go back. */
   opt_in: string[];
   /** A stream of the same namespace. Required. A change starts again at the end of the other stream. */
   stream: string;
@@ -5588,6 +5626,8 @@ export interface Subscription {
   oldest_unsettled_seconds?: number;
   /** stream: what happens after a lease expires. Default: retry. */
   on_uncertain?: OnUncertain;
+  /** stream, push: up to 64 types of the catalog, each of which it gets in place of the type's other versions. Of any other type it gets the version that event_types names, or else the oldest. */
+  opt_in?: string[];
   /** Only entries with this origin. `user-*` matches every origin that begins with `user-`. */
   origin_stream?: string;
   /** Output only. push: it is the `subscribe` of its destination, and is changed and deleted only through that. */
@@ -5724,6 +5764,8 @@ export interface SubscriptionOutput {
   oldest_unsettled_seconds?: number;
   /** stream: what happens after a lease expires. Default: retry. */
   on_uncertain: OnUncertain;
+  /** stream, push: up to 64 types of the catalog, each of which it gets in place of the type's other versions. Of any other type it gets the version that event_types names, or else the oldest. */
+  opt_in: string[];
   /** Only entries with this origin. `user-*` matches every origin that begins with `user-`. */
   origin_stream: string;
   /** Output only. push: it is the `subscribe` of its destination, and is changed and deleted only through that. */

@@ -5,7 +5,6 @@ import (
 
 	"github.com/sealane/sealane/internal/phrase/frozen"
 	"github.com/sealane/sealane/internal/stream"
-	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -13,6 +12,9 @@ import (
 // A cancellation walks the order index and then the due index. Traffic goes on between its pages, so a message may be
 // in flight while the walk passes its place, and wait for a retry at an earlier place afterwards. The walk is therefore
 // repeated until it finds nothing more. What is in flight or UNCERTAIN at the end is counted as outstanding.
+//
+// The part of a withdrawal leaves nothing. It first walks the open attempts, whose generations it marks so that a failure
+// ends them, and then the UNKNOWN attempts, whose generations it ends at once.
 
 // cancelScan bounds the messages that one page examines.
 const cancelScan = 1024
@@ -44,7 +46,7 @@ func (t *Tx) cancelStep(p *Page) (*record.Rejection, error) {
 		if end, err := t.countSkipped(p); err != nil || !end {
 			return nil, err
 		}
-		p.op.Cursor = []byte{stageFirstWalk, record.KeyOrder}
+		p.op.Cursor = []byte{stageFirstWalk, p.cancelIndexes()[0]}
 	}
 	for left := cancelScan; !p.op.Done; {
 		end, err := t.cancelFrom(p, lanes, &left)
@@ -53,32 +55,50 @@ func (t *Tx) cancelStep(p *Page) (*record.Rejection, error) {
 		}
 		p.op.Cursor, p.op.Done = afterIndex(p)
 	}
-	p.op.Outstanding, err = t.countUncancellable(p, lanes)
+	if !p.Withdraws {
+		p.op.Outstanding, err = t.countUncancellable(p, lanes)
+	}
 	return nil, err
+}
+
+// cancelIndexes returns the indexes of one walk, in their order.
+func (p *Page) cancelIndexes() []byte {
+	if p.Withdraws {
+		return []byte{record.KeyOpenAttempt, record.KeyUncertain, record.KeyOrder, record.KeyDue}
+	}
+	return []byte{record.KeyOrder, record.KeyDue}
 }
 
 // afterIndex returns the cursor that follows the end of an index, or reports that the operation is done.
 func afterIndex(p *Page) (cursor []byte, done bool) {
-	stage, index := p.op.Cursor[0], p.op.Cursor[1]
-	if index == record.KeyOrder {
-		return []byte{stage, record.KeyDue}, false
+	stage, indexes := p.op.Cursor[0], p.cancelIndexes()
+	if next := slices.Index(indexes, p.op.Cursor[1]) + 1; next < len(indexes) {
+		return []byte{stage, indexes[next]}, false
 	}
 	// Nothing can have moved during an operation of one page.
-	return []byte{stageEmptyWalk, record.KeyOrder}, stage == stageEmptyWalk || p.DryRun || p.op.Steps == 1
+	return []byte{stageEmptyWalk, indexes[0]}, stage == stageEmptyWalk || p.DryRun || p.op.Steps == 1
 }
 
 // cancelFrom goes on in the cursor's index for at most left messages, and reports whether it has reached the end.
 func (t *Tx) cancelFrom(p *Page, lanes []*record.LaneRecord, left *int) (end bool, err error) {
 	stage, index := p.op.Cursor[0], p.op.Cursor[1]
-	items, err := t.pendingAfter(index, lanes, p.op.Cursor[1:], *left)
+	var items []indexItem
+	switch cursor := p.op.Cursor[1:]; index {
+	case record.KeyOpenAttempt:
+		items, err = t.openAfter(lanes, cursor, *left)
+	case record.KeyUncertain:
+		items, err = t.unknownAfter(lanes, cursor, *left)
+	default:
+		items, err = t.pendingAfter(index, lanes, cursor, *left)
+	}
 	if err != nil {
 		return false, err
 	}
 	for _, it := range items {
-		if len(p.items) == p.maxItems() {
+		if len(p.items)+p.uncounted == p.maxItems() {
 			return false, nil
 		}
-		cancelled, err := t.cancelWaiting(p, it.ref, index == record.KeyOrder, stage == stageFirstWalk)
+		cancelled, err := t.cancelListed(p, it, stage == stageFirstWalk)
 		if err != nil {
 			return false, err
 		}
@@ -91,18 +111,25 @@ func (t *Tx) cancelFrom(p *Page, lanes []*record.LaneRecord, left *int) (end boo
 	return *left > 0, nil
 }
 
-// cancelWaiting cancels a generation if the operation selects it and it waits. A generation with an ordering key may be
-// in both indexes, and is taken only from the order index.
-func (t *Tx) cancelWaiting(p *Page, ref record.Ref, ordered, countRefusal bool) (cancelled bool, err error) {
-	g, err := t.PendingGeneration(ref)
-	if err != nil || g.Ordered != ordered || g.OpenInFlight+g.OpenUnknown > 0 {
+// cancelListed cancels the generation of an index item, if the operation selects it.
+func (t *Tx) cancelListed(p *Page, item indexItem, countRefusal bool) (cancelled bool, err error) {
+	g, err := t.takenFrom(item)
+	if err != nil || g == nil {
 		return false, err
 	}
-	m, err := t.ExistingMessage(ref.ID)
+	m, err := t.ExistingMessage(item.ref.ID)
 	if err != nil || !p.cancels(m, g) {
 		return false, err
 	}
-	it := record.OperationItem{Ref: ref, Lane: g.Lane, State: g.State}
+	if g.OpenInFlight > 0 {
+		if p.DryRun || g.Withdrawn {
+			return false, nil
+		}
+		p.noteUncounted()
+		g.Withdrawn = true
+		return true, t.SaveGeneration(m.ID, g)
+	}
+	it := record.OperationItem{Ref: item.ref, Lane: g.Lane, State: g.State}
 	if rej := p.admitCancel(m, g); rej != nil {
 		if countRefusal {
 			p.note(it, rej)
@@ -110,12 +137,10 @@ func (t *Tx) cancelWaiting(p *Page, ref record.Ref, ordered, countRefusal bool) 
 		return false, nil
 	}
 	if !p.DryRun {
-		cancel := &command.Cancel{ID: ref.ID, Generation: ref.Generation, Reason: frozen.Signature(p.Actor, p.Reason)}
-		r, err := t.Cancel(cancel, p.OperationID)
-		if err != nil {
+		if err := t.CancelGeneration(m.ID, g, frozen.Signature(p.Actor, p.Reason), p.OperationID); err != nil {
 			return false, err
 		}
-		it.State = r.State
+		it.State = g.State
 		if err := t.withdrawReplay(p, m); err != nil {
 			return false, err
 		}
@@ -123,13 +148,52 @@ func (t *Tx) cancelWaiting(p *Page, ref record.Ref, ordered, countRefusal bool) 
 			return false, err
 		}
 	}
-	p.note(it, nil)
+	if p.Withdraws && p.wasUnrelayed(m) { // it was counted in its stream, and has been relayed since
+		p.noteUncounted()
+	} else {
+		p.note(it, nil)
+	}
 	return true, nil
+}
+
+// takenFrom returns the pending generation of an index item, or nil if the walk takes it from another item. A
+// generation may be in several indexes, and a dry run must count it once.
+func (t *Tx) takenFrom(item indexItem) (*record.Generation, error) {
+	if item.ref.ID.IsZero() {
+		return nil, nil
+	}
+	index := item.key[0]
+	if index == record.KeyOrder || index == record.KeyDue {
+		g, err := t.PendingGeneration(item.ref)
+		if err != nil || g.Ordered != (index == record.KeyOrder) || g.OpenInFlight+g.OpenUnknown > 0 {
+			return nil, err
+		}
+		return g, nil
+	}
+	g, err := t.Generation(item.ref)
+	if err != nil || g == nil || g.State.Terminal() {
+		return nil, err
+	}
+	if index == record.KeyUncertain {
+		open, err := t.unknownAttempts(item.ref, func(*record.Attempt) bool { return true })
+		if err != nil || len(open) == 0 || open[0] != record.Uint32At(item.key[len(item.key)-4:]) {
+			return nil, err
+		}
+	} else if g.OpenInFlight == 0 {
+		return nil, nil
+	}
+	return g, nil
+}
+
+// noteUncounted charges the page for a generation that it has changed and does not count.
+func (p *Page) noteUncounted() {
+	p.uncounted++
+	p.queued = max(p.queued, len(p.items)+p.uncounted)
 }
 
 // admitCancel returns why a waiting generation may not be cancelled, or nil.
 func (p *Page) admitCancel(m *record.Message, g *record.Generation) *record.Rejection {
-	if g.Reached && !p.IncludeRestored {
+	if g.Reached && !p.IncludeRestored && !p.Withdraws {
 		return record.ErrTooLate.With("state", "the cluster that this one was restored from may have sent it")
 	}
 	if p.Confirms != "" && g.CreatedIndex > p.op.CutOff && p.wasUnrelayed(m) {

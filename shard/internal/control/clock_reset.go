@@ -73,6 +73,9 @@ func (t *Tx) ResetClock(c *command.ResetClock) (command.Result, error) {
 	t.Now = c.To
 	t.Meta.Clock = c.To
 	t.Meta.Pauses.LiftedAt = min(t.Meta.Pauses.LiftedAt, c.To)
+	if err := t.rewindWithdrawals(); err != nil {
+		return command.Result{}, err
+	}
 	return command.Result{}, nil
 }
 

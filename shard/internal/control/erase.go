@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/internal/streams"
 	"github.com/sealane/sealane/shard/internal/txn"
@@ -36,7 +37,9 @@ type entryEraser struct {
 	scanned int // idempotency keys of trimmed entries that the page has passed over
 
 	id      command.EntryToErase
-	name    record.Part
+	name    record.Part         // with the partition that id names, under which its messages are listed
+	given   stream.EventID      // if id stands for a given ID
+	offset  uint64              // of the entry; 0 if it has a given ID that this shard cannot find
 	home    *txn.CachedPart     // its Partition is nil unless this shard holds the partition
 	entry   *record.StreamEntry // nil unless this shard stores it
 	cursor  []byte              // how far the work on the entry is; see runStage
@@ -106,11 +109,27 @@ func (w *entryEraser) load(key string, id command.EntryToErase, hiding bool) (er
 	w.id = id
 	w.name = record.Part{Namespace: w.p.Namespace, Key: key, Partition: id.Partition}
 	w.entry = nil
-	w.home, err = w.Part(w.name)
+	w.offset = id.Offset
+	w.given = stream.EventID{}
+	home := w.name
+	if at := (stream.EntryID{Partition: id.Partition}); at.IsGiven() && w.p.ErasesMany() && w.Follows(rules.GivenIDs) {
+		w.given = id.EventID(home.Namespace)
+		w.offset = 0
+		home.Partition = at.Home()
+	}
+	w.home, err = w.Part(home)
 	if err != nil || w.home.Partition == nil {
 		return err
 	}
-	e, err := query.StoredEntry(w.home.Partition, w.State, id.Offset)
+	if !w.given.IsZero() {
+		at, appended, err := query.Position(w.State, w.home.Partition, w.given)
+		if err != nil || !appended {
+			return err
+		}
+		w.offset = at.Entry().Offset
+		id.AsOf = at.PublishedAt()
+	}
+	e, err := query.StoredEntry(w.home.Partition, w.State, w.offset)
 	if err != nil || e == nil {
 		return err
 	}
@@ -137,8 +156,24 @@ func (w *entryEraser) hide() (fresh bool, err error) {
 	w.home.Redefined = true
 	if fresh {
 		err = w.hideEntry()
+	} else if !w.given.IsZero() {
+		err = w.stopDelayed()
 	}
 	return fresh, err
+}
+
+// stopDelayed keeps an event that is still delayed from being appended. The walk over its messages erases the rest.
+func (w *entryEraser) stopDelayed() error {
+	m, err := query.DelayedPublish(w.State, w.name, w.given)
+	if err != nil || m == nil || m.Source != nil {
+		return err
+	}
+	w.p.queued++
+	g, err := w.Current(m)
+	if err != nil || g.Erased {
+		return err
+	}
+	return w.eraseGeneration(m.ID, g)
 }
 
 // begin chooses the first stage, and keeps a late Relay from making more messages of the entry.
@@ -180,6 +215,7 @@ func (w *entryEraser) hideEntry() error {
 		PayloadBytes: e.PayloadBytes,
 		Payload:      bytes.Clone(e.Payload),
 		ErasedAt:     erasedAt,
+		Given:        e.Given,
 	}
 	return w.SaveEntry(p, e)
 }
@@ -231,9 +267,9 @@ func (w *entryEraser) countRows() (end bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		if l.Slot == w.name.Partition {
+		if l.Slot == w.home.Name.Partition {
 			w.p.queued += laneSearchItems
-			if err := query.ScanRows(w.State, id, w.id.Offset, w.id.Offset, w.countRow); err != nil {
+			if err := query.ScanRows(w.State, id, w.offset, w.offset, w.countRow); err != nil {
 				return false, err
 			}
 		}

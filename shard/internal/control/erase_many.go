@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -63,7 +64,7 @@ func (w *entryEraser) runTask(task int) (done bool, err error) {
 // eraseSubmitted erases a message that the operation names.
 func (w *entryEraser) eraseSubmitted(id record.MessageID) (done bool, err error) {
 	m, ref, rej, err := w.selected(w.p, id)
-	searched := w.p.Erase.AsOf != 0
+	searched := w.p.Erase.AsOf != 0 && !w.p.Listed
 	switch {
 	case err != nil:
 		return false, err
@@ -72,6 +73,7 @@ func (w *entryEraser) eraseSubmitted(id record.MessageID) (done bool, err error)
 	case m == nil:
 		w.p.note(record.OperationItem{Ref: ref}, rej)
 	case m.Source == nil:
+		w.given = stream.EventID{}
 		return w.eraseMessage(id)
 	case searched: // a delayed publish has become an entry since, which only another search finds
 		w.p.op.Outstanding++
@@ -100,7 +102,11 @@ func (w *entryEraser) eraseListed(index int) (done bool, err error) {
 		return entries[i].Stream == w.id.Stream && entries[i].Partition == w.id.Partition
 	}
 	w.trimmed = nil
-	if index == 0 || !inPartition(index-1) {
+	if !w.given.IsZero() {
+		if w.entry == nil && w.offset != 0 {
+			w.trimmed = []uint64{w.offset}
+		}
+	} else if index == 0 || !inPartition(index-1) {
 		for i := index; i < len(entries) && inPartition(i); i++ {
 			w.trimmed = append(w.trimmed, entries[i].Offset)
 		}

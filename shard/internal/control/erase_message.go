@@ -22,7 +22,7 @@ func (w *entryEraser) eraseMessage(id record.MessageID) (done bool, err error) {
 	switch {
 	case err != nil:
 		return false, err
-	case m.Source != nil && m.Source.PublishedAt > w.id.AsOf:
+	case m.Source != nil && w.given.IsZero() && m.Source.PublishedAt > w.id.AsOf, !w.given.IsZero() && m.Given != w.given:
 		w.p.queued++
 		return true, nil
 	case m.ErasedAt != 0:
@@ -54,8 +54,8 @@ func (w *entryEraser) eraseMessage(id record.MessageID) (done bool, err error) {
 	return true, nil
 }
 
-// noteLateCopy counts a message as outstanding if it may have been published into a stream since the search by
-// attribute began. That search can have missed the copy, so another must follow.
+// noteLateCopy counts a message as outstanding if it may have been published into a stream since the erasure's
+// search began. That search can have missed the copy, so another must follow.
 func (w *entryEraser) noteLateCopy(m *record.Message, g *record.Generation) error {
 	began := w.p.Erase.AsOf
 	sent := g.OpenInFlight+g.OpenUnknown > 0 || g.State == record.StateDelivered && g.TerminalAt >= began
@@ -63,6 +63,25 @@ func (w *entryEraser) noteLateCopy(m *record.Message, g *record.Generation) erro
 		return nil
 	}
 	d, err := w.Newest(m.Namespace, m.Destination)
+	// The entry of a delayed publish with a given ID is no copy, but the event that is being erased.
+	if d != nil && d.Adapter == stream.KindStream && (w.given.IsZero() || !stream.IsStream(d.Name)) {
+		w.p.op.Outstanding++
+	}
+	return err
+}
+
+// noteLateExport is noteLateCopy for the export of a dead letter.
+func (w *entryEraser) noteLateExport(x *record.Export) error {
+	began := w.p.Erase.AsOf
+	sent := x.Attempts > 0 && (x.State.Held() || x.SettledAt >= began)
+	if !w.p.ErasesMany() || began == 0 || !sent || !w.Follows(rules.TracedCopies) {
+		return nil
+	}
+	l, err := w.LaneIfKept(x.Lane)
+	if err != nil || l == nil {
+		return err
+	}
+	d, err := w.Newest(l.Namespace, l.Destination)
 	if d != nil && d.Adapter == stream.KindStream {
 		w.p.op.Outstanding++
 	}
@@ -124,6 +143,7 @@ func EraseContent(m *record.Message, at policy.Time, keyHash [16]byte) {
 	m.Attributes = nil
 	m.Headers = nil
 	m.Delayed = nil
+	m.OfEvent = record.OfEvent{Given: m.Given}
 	if m.Source != nil {
 		m.Source.EventType = ""
 		m.Source.Origin = ""
@@ -253,6 +273,9 @@ func (w *entryEraser) eraseExport(ref record.Ref) error {
 	}
 	if x.Late != nil {
 		message.EraseEvidence(&x.Late.Outcome.Evidence)
+	}
+	if err := w.noteLateExport(x); err != nil {
+		return err
 	}
 	if x.State.Held() {
 		if err := w.giveUpExport(w.p, x); err != nil {

@@ -19,6 +19,8 @@ type Page struct {
 	// queued measures work that yields no item, such as messages put into a queue, or records written or removed.
 	// The log entry is charged the larger of queued and len(items).
 	queued int
+	// uncounted is how many generations a cancellation has changed beside its items.
+	uncounted int
 }
 
 // maxItems returns how many items this page may process.
@@ -35,7 +37,8 @@ func (p *Page) note(it record.OperationItem, why *record.Rejection) {
 	switch {
 	case why == nil:
 		p.op.Applied++
-	case nothingToDo(why), p.skipsLate(why), why.Is(record.ErrNotInPreview):
+	case nothingToDo(why), p.skipsLate(why), why.Is(record.ErrNotInPreview),
+		why.Is(record.ErrWithdrawn) && len(p.Selection.Messages) == 0:
 		p.op.Skipped++
 	default:
 		p.op.Failed++

@@ -74,6 +74,11 @@ func (t *Tx) removeRecords(m *record.Message) error {
 			return err
 		}
 	}
+	if !m.Given.IsZero() {
+		if err := t.State.Delete(record.GivenMessageKey(t.KeyBuf(), m)); err != nil {
+			return err
+		}
+	}
 	if err := t.NoteUnshared(m); err != nil {
 		return err
 	}

@@ -69,6 +69,9 @@ func (t *Tx) mayReplay(
 	if rej := checkReplayable(m, g, ref); rej != nil {
 		return nil, rej, nil
 	}
+	if rej, err := t.refuseWithdrawn(p, m); rej != nil || err != nil {
+		return nil, rej, err
+	}
 	if g.Withdrawn && t.isCustomer(p.Party, p.Actor) {
 		return nil, record.ErrNotReplayable.With("state", "%s by its sender", g.State), nil
 	}

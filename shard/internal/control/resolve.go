@@ -102,7 +102,7 @@ func (t *Tx) resolveListed(p *Page, it query.UncertainItem) error {
 	if !t.Follows(rules.MessageVerdicts) {
 		return t.resolveAttempt(p, it.Ref, it.Attempt)
 	}
-	open, err := t.unknownAttempts(p, it.Ref)
+	open, err := t.unknownAttempts(it.Ref, p.selectsAttempt)
 	if err != nil || len(open) == 0 || open[0] != it.Attempt {
 		return err // the message gets its verdict at the first of its attempts
 	}
@@ -119,7 +119,7 @@ func (t *Tx) resolveMessage(p *Page, id record.MessageID) error {
 	if p.Selection.Attempt != 0 {
 		return t.resolveAttempt(p, ref, p.Selection.Attempt)
 	}
-	open, err := t.unknownAttempts(p, ref)
+	open, err := t.unknownAttempts(ref, p.selectsAttempt)
 	if err != nil {
 		return err
 	}
@@ -137,8 +137,8 @@ func (t *Tx) resolveMessage(p *Page, id record.MessageID) error {
 	return nil
 }
 
-// unknownAttempts returns the UNKNOWN attempts of a generation that the operation selects.
-func (t *Tx) unknownAttempts(p *Page, ref record.Ref) ([]uint32, error) {
+// unknownAttempts returns the UNKNOWN attempts of a generation that are selected.
+func (t *Tx) unknownAttempts(ref record.Ref, selects func(*record.Attempt) bool) ([]uint32, error) {
 	g, err := t.Generation(ref)
 	if err != nil || g == nil || g.OpenUnknown == 0 {
 		return nil, err
@@ -153,7 +153,7 @@ func (t *Tx) unknownAttempts(p *Page, ref record.Ref) ([]uint32, error) {
 		if err != nil {
 			return nil, err
 		}
-		if a != nil && a.Settled && a.SideEffect == policy.Unknown && p.selectsAttempt(a) {
+		if a != nil && a.Settled && a.SideEffect == policy.Unknown && selects(a) {
 			open = append(open, n)
 		}
 	}

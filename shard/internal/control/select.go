@@ -67,7 +67,7 @@ func (t *Tx) filter(p *Page) *query.DeadLetterFilter {
 		Reason:      s.Reason,
 		ErrorClass:  s.ErrorClass,
 		Error:       s.Error,
-		EventType:   s.EventType,
+		EventType:   p.EventTypes(),
 		ErrorHash:   s.ErrorHash,
 		CauseHash:   s.CauseHash,
 		After:       s.FailedAfter,

@@ -102,6 +102,8 @@ func (t *Tx) validateStep(c *command.ControlStep) *record.Rejection {
 		return command.TooLong("error", record.MaxKeyBytes)
 	case len(s.EventType) > record.MaxKeyBytes:
 		return command.TooLong("event_type", record.MaxKeyBytes)
+	case len(c.OtherVersions) > command.MaxSelectorBytes-len(s.EventType):
+		return record.ErrInvalidArgument.With("event_type", "selects too many versions; name fewer types")
 	case len(s.Messages) > record.MaxControlMessages:
 		return record.ErrInvalidArgument.With("message_ids", "must be at most %d", record.MaxControlMessages)
 	case len(s.Slots) > record.MaxControlPage:

@@ -68,6 +68,9 @@ func (t *Tx) Admit(
 	if rej, err := t.checkCredentials(c, d); err != nil || rej != nil {
 		return refusedAdmit(c, g, rej), err
 	}
+	if ended, err := t.EndIfWithdrawn(c.ID, g); err != nil || ended {
+		return refusedAdmit(c, g, record.ErrStale.With("state", "its event is withdrawn")), err
+	}
 	if g.Work == record.WorkUncertainRetry && dedupClosed(t.Now, g, d) {
 		if err := t.RevokeRetry(ref, g); err != nil {
 			return command.Result{}, err

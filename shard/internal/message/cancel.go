@@ -14,27 +14,38 @@ func (t *Tx) Cancel(c *command.Cancel, operationID string) (command.Result, erro
 	if err != nil || r.Rejected != nil {
 		return r, err
 	}
-	if err := t.Terminate(c.ID, g, record.StateCancelled, record.ReasonCancelled); err != nil {
-		return command.Result{}, err
+	err = t.CancelGeneration(c.ID, g, c.Reason, operationID)
+	r.State = g.State
+	return r, err
+}
+
+// CancelGeneration ends and saves a pending generation. Only a withdrawal cancels one with an UNKNOWN attempt, which
+// stays in its ledger. by is the signature of whoever has cancelled it, if that is known.
+func (t *Tx) CancelGeneration(id record.MessageID, g *record.Generation, by, operationID string) error {
+	if g.OpenUnknown > 0 {
+		g.PossibleDuplicate = true
+		g.MayArriveAgain = g.Ordered
 	}
-	g.GivenUpBy = record.CutDetail(c.Reason)
+	if err := t.Terminate(id, g, record.StateCancelled, record.ReasonCancelled); err != nil {
+		return err
+	}
+	g.GivenUpBy = record.CutDetail(by)
 	if t.Follows(rules.CancellingOperations) {
 		g.CancelledIn = operationID
 	}
-	r.State = g.State
 	if g.Repeats != 0 {
 		// The cancelled generation was a replay, so its dead letter can be replayed again.
-		if err := t.DeadLetterReplayed(record.Ref{ID: c.ID, Generation: g.Repeats}, 0); err != nil {
-			return command.Result{}, err
+		if err := t.DeadLetterReplayed(record.Ref{ID: id, Generation: g.Repeats}, 0); err != nil {
+			return err
 		}
 	}
-	if err := t.SaveGeneration(c.ID, g); err != nil {
-		return command.Result{}, err
+	if err := t.SaveGeneration(id, g); err != nil {
+		return err
 	}
 	if l, err := t.Lane(g.Lane); err != nil || l.Counts.Failed == (record.LaneCounts{}).Failed {
-		return r, err
+		return err
 	}
-	return r, t.Cover(c.ID) // the dead letters that it has covered are missed again
+	return t.Cover(id) // the dead letters that it has covered are missed again
 }
 
 // reversible loads a message and its current generation for a cancel or a reschedule. The result has a rejection if the

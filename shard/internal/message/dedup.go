@@ -3,6 +3,7 @@ package message
 import (
 	"slices"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
@@ -95,6 +96,9 @@ func (t *Tx) repeat(c *command.Submit, m *record.Message) (command.Result, error
 		rej := record.ErrIdempotencyConflict.With(field, "the key was first used for %s with another %s", m.ID, field)
 		return command.Result{Rejected: rej}, nil
 	}
+	if c.Delayed != nil && c.DeliverAt != m.DeliverAt && t.Follows(rules.RepeatsKeepTheirTime) {
+		return command.Result{Rejected: OtherTime(m.EventID())}, nil
+	}
 	g, err := t.Current(m)
 	if err != nil {
 		return command.Result{}, err
@@ -104,12 +108,20 @@ func (t *Tx) repeat(c *command.Submit, m *record.Message) (command.Result, error
 	}, nil
 }
 
+// OtherTime refuses a publish that repeats an event with another deliver_at.
+func OtherTime(eventID string) *record.Rejection {
+	return record.ErrIdempotencyConflict.With("deliver_at", "the key was first used for %s with another deliver_at; "+
+		"reschedule changes the time of an event that is still delayed", eventID)
+}
+
 // differingField names the first field in which a submit differs from the accepted message, or returns "". The trace
 // context may differ, because a retry is a new span.
 func differingField(c *command.Submit, m *record.Message) string {
 	switch {
 	case c.PayloadHash != m.PayloadHash || uint64(len(c.Payload)) != m.PayloadBytes:
 		return "payload"
+	case !slices.Equal(c.Parts, m.Parts):
+		return "versions"
 	case c.ContentType != m.ContentType:
 		return "content_type"
 	case !slices.Equal(c.Attributes, m.Attributes):
@@ -128,8 +140,8 @@ func differingField(c *command.Submit, m *record.Message) string {
 	return ""
 }
 
-// differingLabel ends the comparison for a delayed publish. Its key means what that of any other publish means, so the
-// times may differ.
+// differingLabel ends the comparison for a delayed publish. Its key means what that of any other publish means, so
+// expire_at may differ.
 func differingLabel(a, b *stream.Labels) string {
 	switch {
 	case a.EventType != b.EventType:

@@ -113,6 +113,12 @@ func (t *Tx) decide(ref record.Ref, g *record.Generation, a *record.Attempt, o *
 	if g.Erased && o.SideEffect != policy.Published {
 		return t.decideErased(ref, g, a)
 	}
+	if g.Withdrawn {
+		g.Withdrawn = false // the withdrawal itself says from now on what may be sent again
+		if o.SideEffect != policy.Published {
+			return t.decideWithdrawn(ref, g, a)
+		}
+	}
 	switch o.SideEffect {
 	case policy.Published:
 		a.Decision = record.StateDelivered.String()

@@ -10,6 +10,12 @@ import (
 type SharedPayload struct {
 	Partition uint32 // the ID of the entry's partition
 	Bytes     uint64
+	Slice     record.Slice
+}
+
+// Sharing returns how a message shares the payload of an entry.
+func Sharing(p *record.Partition, e *record.StreamEntry) *SharedPayload {
+	return &SharedPayload{Partition: p.ID, Bytes: e.PayloadBytes, Slice: e.Slice}
 }
 
 // StorePayload gives a message its own payload. The caller saves the message.

@@ -141,10 +141,12 @@ func (t *Tx) NewMessage(
 		TraceParent: c.TraceParent, TraceState: c.TraceState,
 		PayloadHash: c.PayloadHash, PayloadBytes: uint64(len(c.Payload)), DeliverAt: c.DeliverAt, ExpireAt: c.ExpireAt,
 		AcceptedAt: t.Now, AcceptedIndex: t.Entry.Index, Current: 1, Kept: 1, Source: source, Delayed: c.Delayed,
+		OfEvent: c.OfEvent,
 	}
 	if shared != nil {
 		m.SharedIn = shared.Partition
 		m.PayloadBytes = shared.Bytes
+		m.Slice = shared.Slice
 	} else if err := t.StorePayload(m, c.Payload); err != nil {
 		return nil, nil, err
 	}
@@ -155,6 +157,9 @@ func (t *Tx) NewMessage(
 		return nil, nil, err
 	}
 	if err := t.AddMessage(l, m); err != nil {
+		return nil, nil, err
+	}
+	if err := t.IndexGiven(m); err != nil {
 		return nil, nil, err
 	}
 	if record.OwnsKey(m) {

@@ -3,6 +3,7 @@ package streams
 import (
 	"bytes"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
@@ -15,7 +16,7 @@ import (
 // future deliver_at is a scheduled message of the stream's own definition, in a lane beside its partition. Cancelling,
 // rescheduling, pauses and ordering keys work as for any message. When the message is due, the command that admits it
 // also appends the entry and records the outcome. No attempt is ever open, so none can become UNKNOWN, and the entry is
-// appended once.
+// appended once. The event gets its ID with the publish, so the ID is the same whenever and wherever the entry is appended.
 
 // submitOfDelayed returns the message that a publish becomes if it is delayed, without an ID.
 func submitOfDelayed(c *command.Publish) *command.Submit {
@@ -27,7 +28,21 @@ func submitOfDelayed(c *command.Publish) *command.Submit {
 	s.IdempotencyKey = e.IdempotencyKey
 	s.DeliverAt = c.DeliverAt
 	s.Delayed = &stream.Labels{EventType: e.EventType, Origin: e.Origin, Versions: e.Versions}
+	s.Whole = e.Whole
 	return s
+}
+
+// repeatedDelay is Deduplicate for a publish whose idempotency key may belong to a delayed one.
+func (t *Tx) repeatedDelay(c *command.Publish) (first *command.Result, displaced *record.Message, err error) {
+	first, displaced, err = t.Deduplicate(submitOfDelayed(c))
+	if err != nil || first == nil || first.Rejected != nil {
+		return first, displaced, err
+	}
+	m, err := t.Message(first.Ref.ID)
+	if m != nil {
+		first.SetGiven(m.Given)
+	}
+	return first, nil, err
 }
 
 // delay accepts a publish as a scheduled message. displaced is the second result of Deduplicate.
@@ -43,7 +58,14 @@ func (t *Tx) delay(h *txn.CachedPart, c *command.Publish, displaced *record.Mess
 	h.Dirty = true
 	submit := submitOfDelayed(c)
 	submit.ID = t.nextMessageID()
-	return t.Enqueue(submit, d, displaced)
+	if t.Follows(rules.GivenIDs) {
+		submit.Given = stream.NewGivenID(c.Namespace, c.Key, c.Partition, t.Meta.Submitted, t.Now)
+	}
+	r, err := t.Enqueue(submit, d, displaced)
+	if r.Rejected == nil {
+		r.SetGiven(submit.Given)
+	}
+	return r, err
 }
 
 // AppendDue makes the whole attempt of a delayed publish whose admission has passed its checks.
@@ -100,6 +122,10 @@ func (t *Tx) appendMessage(
 	}
 	// The window runs from the publish, as it does without a delay.
 	first := record.Published{Index: m.AcceptedIndex, Until: m.AcceptedAt.Add(d.IdempotencyWindow), Delayed: m.ID}
+	if t.Follows(rules.RepeatsKeepTheirTime) {
+		first.Given = m.Given
+		first.DeliverAt = m.DeliverAt
+	}
 	if rej, err := t.publishNow(h, s, e, key, first); err != nil || rej != nil {
 		return rej, err
 	}
@@ -107,6 +133,7 @@ func (t *Tx) appendMessage(
 		return nil, err
 	}
 	m.Delayed = nil
+	m.Parts = nil
 	m.Source = &record.Source{
 		Subscription: m.Destination,
 		Entry:        stream.EntryID{Partition: m.Slot, Offset: e.Offset},
@@ -133,7 +160,10 @@ func (t *Tx) entryOfDelayed(m *record.Message, g *record.Generation) (*record.St
 		Payload:        bytes.Clone(payload), // an effect keeps it
 		ExpireAt:       g.ExpireAt,
 		Repeated:       g.PossibleDuplicate,
+		Given:          m.Given,
 	}
+	e.Whole = m.Whole
+	e.Parts = m.Parts
 	e.Attributes = record.CastAttributes[stream.Attribute](m.Attributes)
 	return e, err
 }
@@ -145,7 +175,7 @@ func (t *Tx) keyToPass(p *record.Partition, e *record.StreamEntry) ([]byte, erro
 		return nil, nil
 	}
 	key := EntryDedupKey(p, e)
-	other, err := t.repeatedEntry(p, key, e)
+	other, err := t.repeatedEntry(p, key, &command.Publish{Entry: *e})
 	if other != nil {
 		e.IdempotencyKey = ""
 		key = nil

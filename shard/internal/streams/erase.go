@@ -56,6 +56,16 @@ func (t *Tx) erasedIn(c *command.Relay) (marks map[uint64]policy.Time, err error
 	return marks, err
 }
 
+// erasedByID reports whether an entry of a batch has a given ID, and an erasure has left a mark under that.
+func (t *Tx) erasedByID(p record.Part, e *record.StreamEntry) (marked bool, err error) {
+	if t.Meta.ErasureMarks == 0 || e.Given.IsZero() {
+		return false, nil
+	}
+	p.Partition = e.Given.Entry().Partition
+	m, err := record.GetRecord(t.State, record.ErasureMarkKey(p, e.Given.Entry().Offset), record.DecodeErasureMark)
+	return m != nil && e.Given.PublishedAt() <= m.AsOf, err
+}
+
 // HiddenKeyPrefix returns the prefix of the hashed idempotency keys of erased entries. It is the record key of an empty
 // idempotency key, which is never stored.
 func HiddenKeyPrefix(p *record.Partition) record.KeyBuilder {
@@ -104,7 +114,7 @@ func (t *Tx) HideKey(p *record.Partition, key []byte, until policy.Time, offset 
 }
 
 // repeatErased answers a publish that repeats an erased entry. It returns nil for any other publish.
-func (t *Tx) repeatErased(p *record.Partition, key []byte, e *record.StreamEntry) (*command.Result, error) {
+func (t *Tx) repeatErased(p *record.Partition, key []byte, c *command.Publish) (*command.Result, error) {
 	if p.HiddenUntil < t.Now {
 		return nil, nil
 	}
@@ -112,11 +122,11 @@ func (t *Tx) repeatErased(p *record.Partition, key []byte, e *record.StreamEntry
 	if err != nil || first == nil || first.Until < t.Now {
 		return nil, err
 	}
-	if first.Fingerprints != hiddenFingerprints(key, EntryFingerprints(e)) {
+	if first.Fingerprints != hiddenFingerprints(key, EntryFingerprints(&c.Entry)) {
 		rej := record.ErrIdempotencyConflict.With("idempotency_key",
 			"was first used for entry %d-%d, which was erased, with other content", p.Partition, first.Offset)
 		return &command.Result{Rejected: rej}, nil
 	}
-	r, err := t.firstAnswer(p, first)
+	r, err := t.firstAnswer(p, first, c.DeliverAt)
 	return &r, err
 }

@@ -94,7 +94,7 @@ func (t *Tx) Lease(c *command.Lease) (command.Result, error) {
 }
 
 // takeEntries advances the cursor, and makes a message of each entry that the filter selects.
-func (w *leasing) takeEntries(filter *stream.Filter) error {
+func (w *leasing) takeEntries(filter *stream.Filter) (err error) {
 	if w.left == 0 || w.Full() {
 		return nil
 	}
@@ -106,10 +106,16 @@ func (w *leasing) takeEntries(filter *stream.Filter) error {
 		current = d.Entry()
 		return &current, d.Finish()
 	}
+	var withdrawn record.Withdrawals
+	if w.Meta.Withdrawn.Index != 0 {
+		if withdrawn, err = record.GetWithdrawals(w.State, w.c.Namespace); err != nil {
+			return err
+		}
+	}
 	skips := record.SkipsOf(w.Cursor)
 	defer record.SetSkips(w.Cursor, skips)
 	return record.ScanEntries(w.Partition, w.State, w.Cursor.Offset, decode, func(e *record.StreamEntry) (bool, error) {
-		if !e.SelectedBy(filter) || skips.Have(e) {
+		if !e.SelectedBy(filter) || skips.Have(e) || withdrawn.Have(e) {
 			w.Cursor.Offset = e.Offset
 			w.Streams.Budget -= skipCost
 			return w.Streams.Budget > 0, nil
@@ -117,6 +123,8 @@ func (w *leasing) takeEntries(filter *stream.Filter) error {
 		if w.Full() {
 			return false, nil
 		}
+		version := filter.Choose(&e.Labels)
+		e = e.In(version)
 		if fits := w.charge(e); !fits {
 			return false, nil
 		}
@@ -126,7 +134,7 @@ func (w *leasing) takeEntries(filter *stream.Filter) error {
 				return false, err
 			}
 		}
-		head, err := w.takeEntry(e)
+		head, err := w.takeEntry(e, version)
 		if err != nil {
 			return false, err
 		}
@@ -139,8 +147,8 @@ func (w *leasing) takeEntries(filter *stream.Filter) error {
 }
 
 // takeEntry makes a message of an entry, and leases it unless its lifetime is over or it has to wait behind the head
-// of its ordering key.
-func (w *leasing) takeEntry(e *record.StreamEntry) (head bool, err error) {
+// of its ordering key. e has only the version with the given index.
+func (w *leasing) takeEntry(e *record.StreamEntry, version int) (head bool, err error) {
 	var m *record.Message
 	var g *record.Generation
 	waited := w.waited(e)
@@ -152,11 +160,12 @@ func (w *leasing) takeEntry(e *record.StreamEntry) (head bool, err error) {
 		}
 		granted, err := w.grantRow(id, row, e, waited)
 		if err != nil || granted {
+			row.Version = version
 			return true, err
 		}
 		c := query.SubmitOfEntry(e)
 		c.ID = id
-		shared := &message.SharedPayload{Partition: w.Partition.ID, Bytes: e.PayloadBytes}
+		shared := message.Sharing(w.Partition, e)
 		if m, g, err = w.namedMessageOf(w.Cursor, e, c, w.Limits, w.Lane, shared); err != nil {
 			return false, err
 		}
@@ -198,6 +207,9 @@ func (w *leasing) takeMessage(ref record.Ref) (taken bool, err error) {
 	}
 	if g.Deadline <= w.Now {
 		return true, w.expire(ref)
+	}
+	if ended, err := w.EndIfWithdrawn(ref.ID, g); err != nil || ended {
+		return true, err
 	}
 	return true, w.grant(ref.ID, g, e)
 }

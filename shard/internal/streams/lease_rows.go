@@ -286,6 +286,7 @@ func (w *leasing) recallRow(id record.MessageID) (isRow bool, err error) {
 	if err != nil {
 		return true, err
 	}
+	e = e.In(row.Version)
 	if err := w.Partition.LoadPayload(w.State, e); err != nil || e.Erased() || w.isPast(e.ExpireAt) {
 		return true, err
 	}

@@ -24,7 +24,7 @@ func (t *Tx) messageOf(
 // nextMessageID returns the ID of the next message that is made of an entry.
 func (t *Tx) nextMessageID() record.MessageID {
 	// The counter is unique, and it orders the messages of one command, which share their position in the log.
-	serial := [10]byte{0xff, 0xff}
+	serial := [10]byte{record.SerialMarker, record.SerialMarker}
 	binary.BigEndian.PutUint64(serial[2:], t.Meta.Submitted)
 	return record.NewMessageID(t.Workspace.Incarnation, t.Workspace.Shard, query.Millis(t.Now), serial)
 }
@@ -74,6 +74,7 @@ func entryOfMessage(m *record.Message, r record.Reader) (e *record.StreamEntry, 
 		},
 		TraceParent: m.TraceParent,
 		TraceState:  m.TraceState,
+		Given:       m.Given,
 	}
 	e.Payload, err = query.PayloadOf(m, r)
 	e.PayloadBytes = uint64(len(e.Payload)) // an erased message keeps the size and not the bytes

@@ -32,9 +32,9 @@ func (t *Tx) Publish(c *command.Publish) (command.Result, error) {
 	var displaced *record.Message
 	if e.IdempotencyKey != "" {
 		key = EntryDedupKey(h.Partition, &e)
-		first, err := t.repeatedEntry(h.Partition, key, &e)
+		first, err := t.repeatedEntry(h.Partition, key, c)
 		if err == nil && first == nil && h.Partition.Delays {
-			first, displaced, err = t.Deduplicate(submitOfDelayed(c))
+			first, displaced, err = t.repeatedDelay(c)
 		}
 		if err != nil {
 			return command.Result{}, err
@@ -65,15 +65,15 @@ func (t *Tx) Publish(c *command.Publish) (command.Result, error) {
 }
 
 // repeatedEntry answers a publish whose idempotency key belongs to an entry, and returns nil for any other.
-func (t *Tx) repeatedEntry(p *record.Partition, key []byte, e *record.StreamEntry) (*command.Result, error) {
+func (t *Tx) repeatedEntry(p *record.Partition, key []byte, c *command.Publish) (*command.Result, error) {
 	first, err := record.GetRecord(t.State, key, record.DecodePublished)
 	if err != nil {
 		return nil, err
 	}
 	if first == nil || t.Now > first.Until {
-		return t.repeatErased(p, key, e)
+		return t.repeatErased(p, key, c)
 	}
-	r, err := t.repeatPublish(p, first, e)
+	r, err := t.repeatPublish(p, first, c)
 	return &r, err
 }
 
@@ -125,7 +125,8 @@ func (t *Tx) appendEntry(h *txn.CachedPart, e *record.StreamEntry, key []byte, f
 	}
 	p.Head++
 	p.Bytes += e.PayloadBytes
-	p.Versioned = p.Versioned || len(e.Versions) > 0
+	p.Paired = p.Paired || e.Paired()
+	p.HasCopies = p.HasCopies || e.Originals != ""
 	h.Dirty = true
 	h.Announce = true
 	e.Offset = p.Head
@@ -141,6 +142,12 @@ func (t *Tx) appendEntry(h *txn.CachedPart, e *record.StreamEntry, key []byte, f
 			first.At = e.At
 		}
 		if err := t.State.Set(key, first.Encode(t.RecordBuf())); err != nil {
+			return err
+		}
+	}
+	if !e.Given.IsZero() {
+		key := record.GivenKey(t.KeyBuf(), p, e.Given)
+		if err := t.State.Set(key, record.EncodeGivenOffset(t.RecordBuf(), e.Offset)); err != nil {
 			return err
 		}
 	}
@@ -187,7 +194,10 @@ func (t *Tx) validateEntry(e *record.StreamEntry) *record.Rejection {
 		return needsVersion("expire_at", rules.PublishTimes)
 	case len(e.Versions) > 0 && !t.Follows(rules.EventVersions):
 		return needsVersion("event_type", rules.EventVersions)
-	case e.ExpireAt < 0 || len(e.Versions) > stream.MaxVersions || slices.ContainsFunc(e.Versions, tooLong):
+	case (e.Whole || len(e.Parts) > 0 || e.Originals != "" || !e.Given.IsZero()) && !t.Follows(rules.WholeEvents):
+		return needsVersion("versions", rules.WholeEvents)
+	case e.ExpireAt < 0 || len(e.Versions) > stream.MaxVersions || slices.ContainsFunc(e.Versions, tooLong),
+		len(e.Originals) > stream.MaxOriginalsBytes, !validParts(e):
 		return record.ErrInvalidArgument.With("entry", "is malformed")
 	case len(e.EventType) > record.MaxKeyBytes:
 		return command.TooLong("event_type", record.MaxKeyBytes)
@@ -197,6 +207,14 @@ func (t *Tx) validateEntry(e *record.StreamEntry) *record.Rejection {
 	c := query.SubmitOfEntry(e)
 	c.IdempotencyKey = e.IdempotencyKey
 	return command.ValidateSubmit(c)
+}
+
+// validParts reports whether an entry has no parts, or parts that are versions of its type and make up its payload.
+func validParts(e *record.StreamEntry) bool {
+	n := len(e.Parts)
+	foreign := func(part stream.Part) bool { return !slices.Contains(e.Versions, part.Type) }
+	return n == 0 || e.Whole && n <= stream.MaxVersions && !slices.ContainsFunc(e.Parts, foreign) &&
+		e.Parts.Start(n) == uint64(len(e.Payload))
 }
 
 // SaveEntry stores an entry. A large payload gets a record of its own, so that filters and trimming do not read it.
@@ -216,21 +234,27 @@ func (t *Tx) SaveEntry(p *record.Partition, e *record.StreamEntry) error {
 
 // repeatPublish answers a publish whose idempotency key is in use: with the first answer, or with the field that
 // differs.
-func (t *Tx) repeatPublish(p *record.Partition, f *record.Published, e *record.StreamEntry) (command.Result, error) {
-	for i, sum := range EntryFingerprints(e) {
+func (t *Tx) repeatPublish(p *record.Partition, f *record.Published, c *command.Publish) (command.Result, error) {
+	for i, sum := range EntryFingerprints(&c.Entry) {
 		if field := record.ComparedFields[i]; sum != f.Fingerprints[i] {
 			rej := record.ErrIdempotencyConflict.With(field, "differs from that of entry %d-%d", p.Partition, f.Offset)
 			return command.Result{Rejected: rej}, nil
 		}
 	}
-	return t.firstAnswer(p, f)
+	return t.firstAnswer(p, f, c.DeliverAt)
 }
 
-// firstAnswer is the result of a deduplicated publish.
-func (t *Tx) firstAnswer(p *record.Partition, f *record.Published) (command.Result, error) {
+// firstAnswer is the result of a publish that repeats the content of an entry. It is refused if it asks for another
+// time. An entry that was not delayed stores none, and stands for every time that had come.
+func (t *Tx) firstAnswer(p *record.Partition, f *record.Published, deliverAt policy.Time) (command.Result, error) {
+	otherTime := f.DeliverAt != 0 && deliverAt != f.DeliverAt || f.Delayed.IsZero() && f.At != 0 && deliverAt > f.At
+	if otherTime && t.Follows(rules.RepeatsKeepTheirTime) {
+		return command.Result{Rejected: message.OtherTime(f.EventID(p.Part).String())}, nil
+	}
 	r := command.Result{Index: f.Index, Deduplicated: true}
 	r.Stream = command.NewStreamResult(record.KindPublish, f.Offset, nil)
 	r.Stream.FirstPublishedAt = f.At
+	r.SetGiven(f.Given)
 	if !f.Delayed.IsZero() {
 		r.Ref = record.Ref{ID: f.Delayed, Generation: 1}
 		r.State = record.StateDelivered
@@ -252,7 +276,8 @@ func EntryFingerprints(e *record.StreamEntry) (out [len(record.ComparedFields)]u
 		attributes.Texts(a.Name, a.Value)
 	}
 	out[0] = record.Uint64At(e.PayloadHash[:])
-	for i, text := range [...]string{e.ContentType, e.EventType, e.Origin, string(attributes.B)} {
+	types := e.EventType + string(record.PackParts(e.Parts))
+	for i, text := range [...]string{e.ContentType, types, e.Origin, string(attributes.B)} {
 		out[i+1] = uint64(crc32.Checksum([]byte(text), record.CRCTable))
 	}
 	return out

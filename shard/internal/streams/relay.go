@@ -101,7 +101,11 @@ func (w *relaying) takeCopies(c *command.Relay) (*record.Rejection, error) {
 		if e.Offset <= w.mark.Offset {
 			continue
 		}
-		if asOf, marked := erased[e.Offset]; marked && e.At <= asOf {
+		byID, err := w.erasedByID(c.Part, e)
+		if err != nil {
+			return nil, err
+		}
+		if asOf, marked := erased[e.Offset]; byID || marked && e.At <= asOf {
 			w.mark.Offset = e.Offset
 			continue
 		}
@@ -117,7 +121,11 @@ func (w *relaying) takeCopies(c *command.Relay) (*record.Rejection, error) {
 
 // take makes a message of one entry and moves the mark to it, unless the lane refuses. See messageOf for shared.
 func (w *relaying) take(e *record.StreamEntry, shared *message.SharedPayload) (*record.Rejection, error) {
-	if w.mark.Skips.Have(&w.from, e) {
+	withdrawal, err := w.WithdrawalOf(w.from.Namespace, e.Publication())
+	if err != nil {
+		return nil, err
+	}
+	if withdrawal != nil || w.mark.Skips.Have(&w.from, e) {
 		w.mark.Offset = e.Offset
 		return nil, nil
 	}
@@ -136,6 +144,7 @@ func (w *relaying) take(e *record.StreamEntry, shared *message.SharedPayload) (*
 	if w.Follows(rules.EventLookups) {
 		c.IdempotencyKey = e.IdempotencyKey
 	}
+	c.Whole = w.toStream() && !e.Paired() && w.Follows(rules.WholeEvents)
 	c.ID = w.proposedID
 	if c.ID.IsZero() {
 		c.ID = w.nextMessageID()
@@ -158,6 +167,9 @@ func (w *relaying) take(e *record.StreamEntry, shared *message.SharedPayload) (*
 	}
 	return nil, nil
 }
+
+// toStream reports whether the destination publishes to a stream, and so gets all versions of an event.
+func (w *relaying) toStream() bool { return w.destination.Adapter == stream.KindStream }
 
 func validRelay(c *command.Relay) bool {
 	_, exportLane := record.ExportShard(c.Slot)

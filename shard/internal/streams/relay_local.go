@@ -65,11 +65,22 @@ func (w *relaying) takeStored(c *command.Relay) (*record.Rejection, error) {
 
 // share is take for an entry of a partition in this shard.
 func (w *relaying) share(h *txn.CachedPart, e *record.StreamEntry) (*record.Rejection, error) {
+	if len(e.Parts) > 0 && !w.toStream() {
+		d, err := w.Newest(w.from.Namespace, w.from.Key)
+		if err != nil || d == nil {
+			return w.from.NotFound(), err
+		}
+		_, s, err := w.SubscriptionDefinition(w.from.Part)
+		if err != nil {
+			return nil, err
+		}
+		e = e.In(s.Filter.Choose(&e.Labels))
+	}
 	p := h.Partition
 	p.Pushed = max(p.Pushed, e.Offset)
 	h.Dirty = true
 	w.Streams.ShareSpent += leaseCost + e.Size() - int(e.PayloadBytes)
-	return w.take(e, &message.SharedPayload{Partition: p.ID, Bytes: e.PayloadBytes})
+	return w.take(e, message.Sharing(p, e))
 }
 
 // listEndpoints sets Partition.Endpoints if local has all push subscriptions. The leader may not have seen the

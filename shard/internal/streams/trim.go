@@ -131,6 +131,11 @@ func (t *Tx) deleteEntry(p *record.Partition, e *record.StreamEntry) error {
 // deleteLabels deletes an entry's own record, but not the record of a large payload.
 func (t *Tx) deleteLabels(p *record.Partition, e *record.StreamEntry) error {
 	p.LabelBytes -= record.LabelBytes(p, e)
+	if !e.Given.IsZero() {
+		if err := t.State.Delete(record.GivenKey(t.KeyBuf(), p, e.Given)); err != nil {
+			return err
+		}
+	}
 	return t.State.Delete(record.KeyInPartition(p, t.KeyBuf(), record.KeyEntry).U64(e.Offset))
 }
 

@@ -159,7 +159,18 @@ func (t *Tx) Expand(id record.MessageID) (bool, error) {
 	if err := t.SaveGeneration(id, g); err != nil {
 		return false, err
 	}
+	if err := t.IndexGiven(m); err != nil {
+		return false, err
+	}
 	return true, t.State.Set(record.EntryMessageKey(t.KeyBuf(), m), record.IDTail(t.RecordBuf(), id))
+}
+
+// IndexGiven lists a new message under the given ID of its event, if it has one.
+func (t *Tx) IndexGiven(m *record.Message) error {
+	if m.Given.IsZero() {
+		return nil
+	}
+	return t.State.Set(record.GivenMessageKey(t.KeyBuf(), m), record.IDTail(t.RecordBuf(), m.ID))
 }
 
 // indexExpandedGeneration writes the index entries that depend on the state of a row: settled, or still leased.

@@ -141,6 +141,9 @@ export type BlockedReason = {
 export type CancelBody = {
   generation: number;
   reason: string;
+  stream: string;
+  idempotency_key: string;
+  ordering_key: string;
 };
 export type CancelMessages = {
   destination: string;
@@ -155,6 +158,8 @@ export type CancelMessages = {
   include_restored: boolean;
   all_destinations: boolean;
   all_namespaces: boolean;
+  stream: string;
+  undo: boolean;
 };
 export type CancelOperation = {
   operation_id: string;
@@ -177,6 +182,7 @@ export type CatalogEventType = {
   deprecated: boolean;
   text: string;
   replaces: string;
+  retired: boolean;
 };
 export type Circuit = {
   phase: CircuitPhase;
@@ -487,6 +493,8 @@ export type Delivery = {
   lease: string;
   event_id: string;
   expire_at?: string;
+  versions: Record<string, string>;
+  withdrawn: boolean;
 };
 export type Destination = {
   name: string;
@@ -574,6 +582,8 @@ export type Entry = {
   payload_hidden: boolean;
   expire_at?: string;
   versions: string[];
+  version_payloads: Record<string, string>;
+  withdrawn: boolean;
 };
 export type EntryMessage = {
   message_id: string;
@@ -616,6 +626,7 @@ export type EventTrace = {
   fates_capped: boolean;
   delayed_message_id: string;
   expire_at?: string;
+  withdrawn_at?: string;
 };
 export type EventType = {
   name: string;
@@ -647,7 +658,7 @@ export type FailedCount = {
   kept: string;
   replayed: string;
 };
-export type Fate = "FATE_UNSPECIFIED" | "DELIVERED" | "WAITING" | "FAILED" | "EXPIRED" | "CANCELLED" | "ERASED" | "FILTERED_OUT" | "SWITCHED_OFF" | "DISABLED" | "CREATED_LATER" | "SKIPPED" | "NOT_KNOWN" | "OTHER_VERSION";
+export type Fate = "FATE_UNSPECIFIED" | "DELIVERED" | "WAITING" | "FAILED" | "EXPIRED" | "CANCELLED" | "ERASED" | "FILTERED_OUT" | "SWITCHED_OFF" | "DISABLED" | "CREATED_LATER" | "SKIPPED" | "NOT_KNOWN" | "OTHER_VERSION" | "WITHDRAWN";
 export type FieldChange = {
   field: string;
   before: string;
@@ -1138,6 +1149,7 @@ export type Message = {
   payload_hidden: boolean;
   had_receiver_error: boolean;
   covered_by: string;
+  versions: Record<string, string>;
 };
 export type MessageSummary = {
   id: string;
@@ -1502,6 +1514,7 @@ export type PublishRequest = {
   created_at?: string;
   deliver_at?: string;
   expire_at?: string;
+  versions: Record<string, string>;
 };
 export type PublishResponse = {
   entry_id: string;
@@ -1661,6 +1674,9 @@ export type RescheduleBody = {
   deliver_at?: string;
   expire_at?: string;
   request_id: string;
+  stream: string;
+  idempotency_key: string;
+  ordering_key: string;
 };
 export type RescheduleResponse = {
   message_id: string;
@@ -2016,6 +2032,7 @@ export type Subscription = {
   attribute_values: Record<string, unknown[]>;
   rate_per_second: number;
   rate_per_minute: number;
+  opt_in: string[];
   version: number;
   created_at?: string;
   namespace: string;

@@ -779,12 +779,18 @@ func (*SubmitStreamResult_Error) isSubmitStreamResult_Result() {}
 // What to cancel.
 type CancelRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Message id.
+	// Message id, or the event ID of a delayed publish. With stream it is empty, or `-` in a URL.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The generation that must be current, from 1; another one is VERSION_CONFLICT. 0: whichever is current.
 	Generation uint32 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	// For the history, up to 256 bytes; a longer one is cut.
-	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// With the next two fields, in place of id: the stream of a delayed publish.
+	Stream string `protobuf:"bytes,4,opt,name=stream,proto3" json:"stream,omitempty"`
+	// Its idempotency key.
+	IdempotencyKey string `protobuf:"bytes,5,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	// Its ordering key, if it has one.
+	OrderingKey   string `protobuf:"bytes,6,opt,name=ordering_key,json=orderingKey,proto3" json:"ordering_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -836,6 +842,27 @@ func (x *CancelRequest) GetGeneration() uint32 {
 func (x *CancelRequest) GetReason() string {
 	if x != nil {
 		return x.Reason
+	}
+	return ""
+}
+
+func (x *CancelRequest) GetStream() string {
+	if x != nil {
+		return x.Stream
+	}
+	return ""
+}
+
+func (x *CancelRequest) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
+	}
+	return ""
+}
+
+func (x *CancelRequest) GetOrderingKey() string {
+	if x != nil {
+		return x.OrderingKey
 	}
 	return ""
 }
@@ -916,7 +943,7 @@ func (x *CancelResponse) GetPosition() string {
 // What to reschedule.
 type RescheduleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Message id.
+	// Message id, or the event ID of a delayed publish. With stream it is empty, or `-` in a URL.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The generation that must be current, from 1; another one is VERSION_CONFLICT. 0: whichever is current.
 	Generation uint32 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
@@ -926,7 +953,13 @@ type RescheduleRequest struct {
 	ExpireAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=expire_at,json=expireAt,proto3" json:"expire_at,omitempty"`
 	// Up to 255 bytes. Repeating a call with the same ID returns the first response. Empty: a repeated call creates
 	// another generation.
-	RequestId     string `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	RequestId string `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// With the next two fields, in place of id: the stream of a delayed publish.
+	Stream string `protobuf:"bytes,6,opt,name=stream,proto3" json:"stream,omitempty"`
+	// Its idempotency key.
+	IdempotencyKey string `protobuf:"bytes,7,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	// Its ordering key, if it has one.
+	OrderingKey   string `protobuf:"bytes,8,opt,name=ordering_key,json=orderingKey,proto3" json:"ordering_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -992,6 +1025,27 @@ func (x *RescheduleRequest) GetExpireAt() *timestamppb.Timestamp {
 func (x *RescheduleRequest) GetRequestId() string {
 	if x != nil {
 		return x.RequestId
+	}
+	return ""
+}
+
+func (x *RescheduleRequest) GetStream() string {
+	if x != nil {
+		return x.Stream
+	}
+	return ""
+}
+
+func (x *RescheduleRequest) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
+	}
+	return ""
+}
+
+func (x *RescheduleRequest) GetOrderingKey() string {
+	if x != nil {
+		return x.OrderingKey
 	}
 	return ""
 }
@@ -1142,13 +1196,16 @@ const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12:\n" +
 	"\tsubmitted\x18\x02 \x01(\v2\x1a.sealane.v1.SubmitResponseH\x00R\tsubmitted\x120\n" +
 	"\x05error\x18\x03 \x01(\v2\x12.google.rpc.StatusB\x04\x98\xa7&\x01H\x00R\x05errorB\b\n" +
-	"\x06result\"W\n" +
+	"\x06result\"\xbb\x01\n" +
 	"\rCancelRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\rR\n" +
 	"generation\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xb0\x01\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x16\n" +
+	"\x06stream\x18\x04 \x01(\tR\x06stream\x12'\n" +
+	"\x0fidempotency_key\x18\x05 \x01(\tR\x0eidempotencyKey\x12!\n" +
+	"\fordering_key\x18\x06 \x01(\tR\vorderingKey\"\xb0\x01\n" +
 	"\x0eCancelResponse\x12#\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tmessageId\x12\x1e\n" +
@@ -1156,7 +1213,7 @@ const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"generation\x18\x02 \x01(\rR\n" +
 	"generation\x127\n" +
 	"\x05state\x18\x03 \x01(\x0e2!.sealane.v1.GenerationState.ValueR\x05state\x12 \n" +
-	"\bposition\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\bposition\"\xd6\x01\n" +
+	"\bposition\x18\x04 \x01(\tB\x04\x98\xa7&\x01R\bposition\"\xba\x02\n" +
 	"\x11RescheduleRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
@@ -1166,7 +1223,10 @@ const file_sealane_v1_delivery_calls_proto_rawDesc = "" +
 	"deliver_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tdeliverAt\x127\n" +
 	"\texpire_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bexpireAt\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x05 \x01(\tR\trequestId\"\x9f\x01\n" +
+	"request_id\x18\x05 \x01(\tR\trequestId\x12\x16\n" +
+	"\x06stream\x18\x06 \x01(\tR\x06stream\x12'\n" +
+	"\x0fidempotency_key\x18\a \x01(\tR\x0eidempotencyKey\x12!\n" +
+	"\fordering_key\x18\b \x01(\tR\vorderingKey\"\x9f\x01\n" +
 	"\x12RescheduleResponse\x12#\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tmessageId\x12\x1e\n" +

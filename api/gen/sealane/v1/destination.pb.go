@@ -557,9 +557,9 @@ type Subscribe struct {
 	// Only entries that have each of these attributes, with one of its 1 to 64 strings. In JSON and YAML a single value
 	// needs no list.
 	Attributes map[string]*structpb.ListValue `protobuf:"bytes,3,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// For the profile `customer`: up to 64 types of the catalog, each of which is sent in place of its older versions,
-	// wherever event_types selects one of those. A response also lists the types that event_types names, and the platform's
-	// defaults. Empty: an apply leaves the endpoint's own choices as they are; list the older type to go back.
+	// Up to 64 types of the catalog, each of which is sent in place of the type's other versions. Of any other type the
+	// endpoint gets the version that event_types names, or else the platform's default, which a response lists here too,
+	// or else the oldest. Empty: an apply leaves the endpoint's own choices as they are; list the older type to go back.
 	OptIn         []string `protobuf:"bytes,4,rep,name=opt_in,json=optIn,proto3" json:"opt_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -52,8 +52,10 @@ const (
 	Fate_SKIPPED Fate_Value = 11
 	// There is no message, and what is still stored does not tell why.
 	Fate_NOT_KNOWN Fate_Value = 12
-	// The endpoint takes another version of the event's type.
+	// The entry is one of a pair from before apply version 15, and the endpoint takes the other.
 	Fate_OTHER_VERSION Fate_Value = 13
+	// The event is withdrawn, and was not delivered before that.
+	Fate_WITHDRAWN Fate_Value = 14
 )
 
 // Enum value maps for Fate_Value.
@@ -73,6 +75,7 @@ var (
 		11: "SKIPPED",
 		12: "NOT_KNOWN",
 		13: "OTHER_VERSION",
+		14: "WITHDRAWN",
 	}
 	Fate_Value_value = map[string]int32{
 		"FATE_UNSPECIFIED": 0,
@@ -89,6 +92,7 @@ var (
 		"SKIPPED":          11,
 		"NOT_KNOWN":        12,
 		"OTHER_VERSION":    13,
+		"WITHDRAWN":        14,
 	}
 )
 
@@ -260,10 +264,12 @@ type EventTrace struct {
 	Fates []*EventFate `protobuf:"bytes,8,rep,name=fates,proto3" json:"fates,omitempty"`
 	// There are more than the 1,000 fates that are listed. Name a destination.
 	FatesCapped bool `protobuf:"varint,9,opt,name=fates_capped,json=fatesCapped,proto3" json:"fates_capped,omitempty"`
-	// The scheduled message of a delayed publish. Until that is appended, it is the only fate, and event_id is its ID.
+	// The scheduled message of a delayed publish. Until that is appended, it is the only fate.
 	DelayedMessageId string `protobuf:"bytes,10,opt,name=delayed_message_id,json=delayedMessageId,proto3" json:"delayed_message_id,omitempty"`
 	// Its expire_at. Absent: it has none, or that is no longer known.
-	ExpireAt      *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=expire_at,json=expireAt,proto3" json:"expire_at,omitempty"`
+	ExpireAt *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=expire_at,json=expireAt,proto3" json:"expire_at,omitempty"`
+	// When the withdrawal began that holds for it. Absent: it is not withdrawn.
+	WithdrawnAt   *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=withdrawn_at,json=withdrawnAt,proto3" json:"withdrawn_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -371,6 +377,13 @@ func (x *EventTrace) GetDelayedMessageId() string {
 func (x *EventTrace) GetExpireAt() *timestamppb.Timestamp {
 	if x != nil {
 		return x.ExpireAt
+	}
+	return nil
+}
+
+func (x *EventTrace) GetWithdrawnAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.WithdrawnAt
 	}
 	return nil
 }
@@ -525,7 +538,7 @@ const file_sealane_v1_event_calls_proto_rawDesc = "" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\"r\n" +
 	"\x12TraceEventResponse\x12.\n" +
 	"\x06events\x18\x01 \x03(\v2\x16.sealane.v1.EventTraceR\x06events\x12,\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xf9\x03\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xb8\x04\n" +
 	"\n" +
 	"EventTrace\x12\x1f\n" +
 	"\bevent_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\aeventId\x12\x1c\n" +
@@ -540,7 +553,8 @@ const file_sealane_v1_event_calls_proto_rawDesc = "" +
 	"\ffates_capped\x18\t \x01(\bR\vfatesCapped\x122\n" +
 	"\x12delayed_message_id\x18\n" +
 	" \x01(\tB\x04\x98\xa7&\x01R\x10delayedMessageId\x127\n" +
-	"\texpire_at\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\bexpireAt\"\xbe\x02\n" +
+	"\texpire_at\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\bexpireAt\x12=\n" +
+	"\fwithdrawn_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\vwithdrawnAt\"\xbe\x02\n" +
 	"\tEventFate\x12&\n" +
 	"\vdestination\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12(\n" +
 	"\fsubscription\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\fsubscription\x12*\n" +
@@ -549,8 +563,8 @@ const file_sealane_v1_event_calls_proto_rawDesc = "" +
 	"R\vexplanation\x124\n" +
 	"\amessage\x18\x05 \x01(\v2\x1a.sealane.v1.MessageSummaryR\amessage\x12-\n" +
 	"\awaiting\x18\x06 \x01(\v2\x13.sealane.v1.WaitingR\awaiting\x12&\n" +
-	"\x05stops\x18\a \x03(\v2\x10.sealane.v1.StopR\x05stops\"\xea\x01\n" +
-	"\x04Fate\"\xe1\x01\n" +
+	"\x05stops\x18\a \x03(\v2\x10.sealane.v1.StopR\x05stops\"\xf9\x01\n" +
+	"\x04Fate\"\xf0\x01\n" +
 	"\x05Value\x12\x14\n" +
 	"\x10FATE_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tDELIVERED\x10\x01\x12\v\n" +
@@ -568,7 +582,8 @@ const file_sealane_v1_event_calls_proto_rawDesc = "" +
 	"\x12\v\n" +
 	"\aSKIPPED\x10\v\x12\r\n" +
 	"\tNOT_KNOWN\x10\f\x12\x11\n" +
-	"\rOTHER_VERSION\x10\rB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\rOTHER_VERSION\x10\r\x12\r\n" +
+	"\tWITHDRAWN\x10\x0eB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_event_calls_proto_rawDescOnce sync.Once
@@ -597,20 +612,21 @@ var file_sealane_v1_event_calls_proto_goTypes = []any{
 	(*Stop)(nil),                  // 9: sealane.v1.Stop
 }
 var file_sealane_v1_event_calls_proto_depIdxs = []int32{
-	3, // 0: sealane.v1.TraceEventResponse.events:type_name -> sealane.v1.EventTrace
-	6, // 1: sealane.v1.EventTrace.published_at:type_name -> google.protobuf.Timestamp
-	6, // 2: sealane.v1.EventTrace.erased_at:type_name -> google.protobuf.Timestamp
-	4, // 3: sealane.v1.EventTrace.fates:type_name -> sealane.v1.EventFate
-	6, // 4: sealane.v1.EventTrace.expire_at:type_name -> google.protobuf.Timestamp
-	0, // 5: sealane.v1.EventFate.fate:type_name -> sealane.v1.Fate.Value
-	7, // 6: sealane.v1.EventFate.message:type_name -> sealane.v1.MessageSummary
-	8, // 7: sealane.v1.EventFate.waiting:type_name -> sealane.v1.Waiting
-	9, // 8: sealane.v1.EventFate.stops:type_name -> sealane.v1.Stop
-	9, // [9:9] is the sub-list for method output_type
-	9, // [9:9] is the sub-list for method input_type
-	9, // [9:9] is the sub-list for extension type_name
-	9, // [9:9] is the sub-list for extension extendee
-	0, // [0:9] is the sub-list for field type_name
+	3,  // 0: sealane.v1.TraceEventResponse.events:type_name -> sealane.v1.EventTrace
+	6,  // 1: sealane.v1.EventTrace.published_at:type_name -> google.protobuf.Timestamp
+	6,  // 2: sealane.v1.EventTrace.erased_at:type_name -> google.protobuf.Timestamp
+	4,  // 3: sealane.v1.EventTrace.fates:type_name -> sealane.v1.EventFate
+	6,  // 4: sealane.v1.EventTrace.expire_at:type_name -> google.protobuf.Timestamp
+	6,  // 5: sealane.v1.EventTrace.withdrawn_at:type_name -> google.protobuf.Timestamp
+	0,  // 6: sealane.v1.EventFate.fate:type_name -> sealane.v1.Fate.Value
+	7,  // 7: sealane.v1.EventFate.message:type_name -> sealane.v1.MessageSummary
+	8,  // 8: sealane.v1.EventFate.waiting:type_name -> sealane.v1.Waiting
+	9,  // 9: sealane.v1.EventFate.stops:type_name -> sealane.v1.Stop
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_event_calls_proto_init() }

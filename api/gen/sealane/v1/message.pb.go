@@ -204,7 +204,10 @@ type Message struct {
 	// acted on the message, whatever its state.
 	HadReceiverError bool `protobuf:"varint,39,opt,name=had_receiver_error,json=hadReceiverError,proto3" json:"had_receiver_error,omitempty"`
 	// DeadLetter.covered_by of the current generation.
-	CoveredBy     string `protobuf:"bytes,40,opt,name=covered_by,json=coveredBy,proto3" json:"covered_by,omitempty"`
+	CoveredBy string `protobuf:"bytes,40,opt,name=covered_by,json=coveredBy,proto3" json:"covered_by,omitempty"`
+	// With the payload of a delayed publish, or of an event on its way to a stream: PublishRequest.versions. The size and
+	// the hash of the payload then cover all versions.
+	Versions      map[string][]byte `protobuf:"bytes,41,rep,name=versions,proto3" json:"versions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -517,6 +520,13 @@ func (x *Message) GetCoveredBy() string {
 		return x.CoveredBy
 	}
 	return ""
+}
+
+func (x *Message) GetVersions() map[string][]byte {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
 }
 
 // One line of a listing of messages.
@@ -2202,7 +2212,7 @@ var File_sealane_v1_message_proto protoreflect.FileDescriptor
 const file_sealane_v1_message_proto_rawDesc = "" +
 	"\n" +
 	"\x18sealane/v1/message.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/send_status.proto\x1a\x17sealane/v1/states.proto\"\xdd\x0f\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/send_status.proto\x1a\x17sealane/v1/states.proto\"\xdf\x10\n" +
 	"\aMessage\x12\x14\n" +
 	"\x02id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x02id\x12\"\n" +
 	"\tnamespace\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12&\n" +
@@ -2254,13 +2264,17 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\x0epayload_hidden\x18& \x01(\bR\rpayloadHidden\x12,\n" +
 	"\x12had_receiver_error\x18' \x01(\bR\x10hadReceiverError\x12#\n" +
 	"\n" +
-	"covered_by\x18( \x01(\tB\x04\x98\xa7&\x01R\tcoveredBy\x1a=\n" +
+	"covered_by\x18( \x01(\tB\x04\x98\xa7&\x01R\tcoveredBy\x12C\n" +
+	"\bversions\x18) \x03(\v2!.sealane.v1.Message.VersionsEntryB\x04\x98\xa7&\x02R\bversions\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x89\t\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
+	"\rVersionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\x89\t\n" +
 	"\x0eMessageSummary\x12\x14\n" +
 	"\x02id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x02id\x12&\n" +
 	"\vdestination\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12\x12\n" +
@@ -2477,7 +2491,7 @@ func file_sealane_v1_message_proto_rawDescGZIP() []byte {
 }
 
 var file_sealane_v1_message_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_sealane_v1_message_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_sealane_v1_message_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_sealane_v1_message_proto_goTypes = []any{
 	(WaitCause_Value)(0),          // 0: sealane.v1.WaitCause.Value
 	(*Message)(nil),               // 1: sealane.v1.Message
@@ -2496,92 +2510,94 @@ var file_sealane_v1_message_proto_goTypes = []any{
 	(*WaitCause)(nil),             // 14: sealane.v1.WaitCause
 	nil,                           // 15: sealane.v1.Message.AttributesEntry
 	nil,                           // 16: sealane.v1.Message.HeadersEntry
-	nil,                           // 17: sealane.v1.Evidence.DetailsEntry
-	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
-	(GenerationState_Value)(0),    // 19: sealane.v1.GenerationState.Value
-	(TerminalReason_Value)(0),     // 20: sealane.v1.TerminalReason.Value
-	(GenerationOrigin_Value)(0),   // 21: sealane.v1.GenerationOrigin.Value
-	(DeadlineReason_Value)(0),     // 22: sealane.v1.DeadlineReason.Value
-	(NextAttemptReason_Value)(0),  // 23: sealane.v1.NextAttemptReason.Value
-	(Work_Value)(0),               // 24: sealane.v1.Work.Value
-	(SideEffect_Value)(0),         // 25: sealane.v1.SideEffect.Value
-	(Disposition_Value)(0),        // 26: sealane.v1.Disposition.Value
-	(*durationpb.Duration)(nil),   // 27: google.protobuf.Duration
-	(HistoryEvent_Value)(0),       // 28: sealane.v1.HistoryEvent.Value
-	(*Stop)(nil),                  // 29: sealane.v1.Stop
+	nil,                           // 17: sealane.v1.Message.VersionsEntry
+	nil,                           // 18: sealane.v1.Evidence.DetailsEntry
+	(*timestamppb.Timestamp)(nil), // 19: google.protobuf.Timestamp
+	(GenerationState_Value)(0),    // 20: sealane.v1.GenerationState.Value
+	(TerminalReason_Value)(0),     // 21: sealane.v1.TerminalReason.Value
+	(GenerationOrigin_Value)(0),   // 22: sealane.v1.GenerationOrigin.Value
+	(DeadlineReason_Value)(0),     // 23: sealane.v1.DeadlineReason.Value
+	(NextAttemptReason_Value)(0),  // 24: sealane.v1.NextAttemptReason.Value
+	(Work_Value)(0),               // 25: sealane.v1.Work.Value
+	(SideEffect_Value)(0),         // 26: sealane.v1.SideEffect.Value
+	(Disposition_Value)(0),        // 27: sealane.v1.Disposition.Value
+	(*durationpb.Duration)(nil),   // 28: google.protobuf.Duration
+	(HistoryEvent_Value)(0),       // 29: sealane.v1.HistoryEvent.Value
+	(*Stop)(nil),                  // 30: sealane.v1.Stop
 }
 var file_sealane_v1_message_proto_depIdxs = []int32{
 	15, // 0: sealane.v1.Message.attributes:type_name -> sealane.v1.Message.AttributesEntry
-	18, // 1: sealane.v1.Message.deliver_at:type_name -> google.protobuf.Timestamp
-	18, // 2: sealane.v1.Message.expire_at:type_name -> google.protobuf.Timestamp
-	18, // 3: sealane.v1.Message.accepted_at:type_name -> google.protobuf.Timestamp
-	19, // 4: sealane.v1.Message.state:type_name -> sealane.v1.GenerationState.Value
-	20, // 5: sealane.v1.Message.reason:type_name -> sealane.v1.TerminalReason.Value
+	19, // 1: sealane.v1.Message.deliver_at:type_name -> google.protobuf.Timestamp
+	19, // 2: sealane.v1.Message.expire_at:type_name -> google.protobuf.Timestamp
+	19, // 3: sealane.v1.Message.accepted_at:type_name -> google.protobuf.Timestamp
+	20, // 4: sealane.v1.Message.state:type_name -> sealane.v1.GenerationState.Value
+	21, // 5: sealane.v1.Message.reason:type_name -> sealane.v1.TerminalReason.Value
 	3,  // 6: sealane.v1.Message.generations:type_name -> sealane.v1.Generation
 	10, // 7: sealane.v1.Message.history:type_name -> sealane.v1.HistoryEntry
 	11, // 8: sealane.v1.Message.tombstone:type_name -> sealane.v1.Tombstone
 	12, // 9: sealane.v1.Message.receiver_key:type_name -> sealane.v1.ReceiverKey
 	16, // 10: sealane.v1.Message.headers:type_name -> sealane.v1.Message.HeadersEntry
-	18, // 11: sealane.v1.Message.payload_removed_at:type_name -> google.protobuf.Timestamp
-	18, // 12: sealane.v1.Message.erased_at:type_name -> google.protobuf.Timestamp
+	19, // 11: sealane.v1.Message.payload_removed_at:type_name -> google.protobuf.Timestamp
+	19, // 12: sealane.v1.Message.erased_at:type_name -> google.protobuf.Timestamp
 	13, // 13: sealane.v1.Message.waiting:type_name -> sealane.v1.Waiting
-	18, // 14: sealane.v1.Message.earlier_delivery_at:type_name -> google.protobuf.Timestamp
-	19, // 15: sealane.v1.MessageSummary.state:type_name -> sealane.v1.GenerationState.Value
-	20, // 16: sealane.v1.MessageSummary.reason:type_name -> sealane.v1.TerminalReason.Value
-	18, // 17: sealane.v1.MessageSummary.accepted_at:type_name -> google.protobuf.Timestamp
-	18, // 18: sealane.v1.MessageSummary.deliver_at:type_name -> google.protobuf.Timestamp
-	18, // 19: sealane.v1.MessageSummary.next_attempt_at:type_name -> google.protobuf.Timestamp
-	18, // 20: sealane.v1.MessageSummary.ended_at:type_name -> google.protobuf.Timestamp
-	18, // 21: sealane.v1.MessageSummary.earlier_delivery_at:type_name -> google.protobuf.Timestamp
-	4,  // 22: sealane.v1.MessageSummary.lane_error:type_name -> sealane.v1.LaneError
-	19, // 23: sealane.v1.Generation.state:type_name -> sealane.v1.GenerationState.Value
-	20, // 24: sealane.v1.Generation.reason:type_name -> sealane.v1.TerminalReason.Value
-	21, // 25: sealane.v1.Generation.origin:type_name -> sealane.v1.GenerationOrigin.Value
-	18, // 26: sealane.v1.Generation.created_at:type_name -> google.protobuf.Timestamp
-	18, // 27: sealane.v1.Generation.deliver_at:type_name -> google.protobuf.Timestamp
-	18, // 28: sealane.v1.Generation.expire_at:type_name -> google.protobuf.Timestamp
-	18, // 29: sealane.v1.Generation.deadline:type_name -> google.protobuf.Timestamp
-	22, // 30: sealane.v1.Generation.deadline_reason:type_name -> sealane.v1.DeadlineReason.Value
-	18, // 31: sealane.v1.Generation.next_attempt_at:type_name -> google.protobuf.Timestamp
-	23, // 32: sealane.v1.Generation.next_attempt_reason:type_name -> sealane.v1.NextAttemptReason.Value
-	24, // 33: sealane.v1.Generation.next_work:type_name -> sealane.v1.Work.Value
-	18, // 34: sealane.v1.Generation.first_admitted_at:type_name -> google.protobuf.Timestamp
-	18, // 35: sealane.v1.Generation.ended_at:type_name -> google.protobuf.Timestamp
-	5,  // 36: sealane.v1.Generation.attempts:type_name -> sealane.v1.Attempt
-	18, // 37: sealane.v1.Generation.repinned_at:type_name -> google.protobuf.Timestamp
-	4,  // 38: sealane.v1.Generation.lane_error:type_name -> sealane.v1.LaneError
-	18, // 39: sealane.v1.Attempt.admitted_at:type_name -> google.protobuf.Timestamp
-	6,  // 40: sealane.v1.Attempt.owner:type_name -> sealane.v1.OwnerEpoch
-	18, // 41: sealane.v1.Attempt.deadline:type_name -> google.protobuf.Timestamp
-	24, // 42: sealane.v1.Attempt.work:type_name -> sealane.v1.Work.Value
-	7,  // 43: sealane.v1.Attempt.outcome:type_name -> sealane.v1.Outcome
-	25, // 44: sealane.v1.Attempt.side_effect:type_name -> sealane.v1.SideEffect.Value
-	18, // 45: sealane.v1.Attempt.next_attempt_at:type_name -> google.protobuf.Timestamp
-	9,  // 46: sealane.v1.Attempt.resolutions:type_name -> sealane.v1.Resolution
-	23, // 47: sealane.v1.Attempt.extra:type_name -> sealane.v1.NextAttemptReason.Value
-	25, // 48: sealane.v1.Outcome.side_effect:type_name -> sealane.v1.SideEffect.Value
-	26, // 49: sealane.v1.Outcome.disposition:type_name -> sealane.v1.Disposition.Value
-	27, // 50: sealane.v1.Outcome.retry_after:type_name -> google.protobuf.Duration
-	8,  // 51: sealane.v1.Outcome.evidence:type_name -> sealane.v1.Evidence
-	18, // 52: sealane.v1.Outcome.recorded_at:type_name -> google.protobuf.Timestamp
-	18, // 53: sealane.v1.Evidence.observed_at:type_name -> google.protobuf.Timestamp
-	17, // 54: sealane.v1.Evidence.details:type_name -> sealane.v1.Evidence.DetailsEntry
-	27, // 55: sealane.v1.Evidence.duration:type_name -> google.protobuf.Duration
-	25, // 56: sealane.v1.Resolution.side_effect:type_name -> sealane.v1.SideEffect.Value
-	8,  // 57: sealane.v1.Resolution.evidence:type_name -> sealane.v1.Evidence
-	18, // 58: sealane.v1.Resolution.recorded_at:type_name -> google.protobuf.Timestamp
-	18, // 59: sealane.v1.HistoryEntry.at:type_name -> google.protobuf.Timestamp
-	28, // 60: sealane.v1.HistoryEntry.event:type_name -> sealane.v1.HistoryEvent.Value
-	18, // 61: sealane.v1.Tombstone.removed_at:type_name -> google.protobuf.Timestamp
-	0,  // 62: sealane.v1.Waiting.cause:type_name -> sealane.v1.WaitCause.Value
-	18, // 63: sealane.v1.Waiting.until:type_name -> google.protobuf.Timestamp
-	4,  // 64: sealane.v1.Waiting.lane_error:type_name -> sealane.v1.LaneError
-	29, // 65: sealane.v1.Waiting.stops:type_name -> sealane.v1.Stop
-	66, // [66:66] is the sub-list for method output_type
-	66, // [66:66] is the sub-list for method input_type
-	66, // [66:66] is the sub-list for extension type_name
-	66, // [66:66] is the sub-list for extension extendee
-	0,  // [0:66] is the sub-list for field type_name
+	19, // 14: sealane.v1.Message.earlier_delivery_at:type_name -> google.protobuf.Timestamp
+	17, // 15: sealane.v1.Message.versions:type_name -> sealane.v1.Message.VersionsEntry
+	20, // 16: sealane.v1.MessageSummary.state:type_name -> sealane.v1.GenerationState.Value
+	21, // 17: sealane.v1.MessageSummary.reason:type_name -> sealane.v1.TerminalReason.Value
+	19, // 18: sealane.v1.MessageSummary.accepted_at:type_name -> google.protobuf.Timestamp
+	19, // 19: sealane.v1.MessageSummary.deliver_at:type_name -> google.protobuf.Timestamp
+	19, // 20: sealane.v1.MessageSummary.next_attempt_at:type_name -> google.protobuf.Timestamp
+	19, // 21: sealane.v1.MessageSummary.ended_at:type_name -> google.protobuf.Timestamp
+	19, // 22: sealane.v1.MessageSummary.earlier_delivery_at:type_name -> google.protobuf.Timestamp
+	4,  // 23: sealane.v1.MessageSummary.lane_error:type_name -> sealane.v1.LaneError
+	20, // 24: sealane.v1.Generation.state:type_name -> sealane.v1.GenerationState.Value
+	21, // 25: sealane.v1.Generation.reason:type_name -> sealane.v1.TerminalReason.Value
+	22, // 26: sealane.v1.Generation.origin:type_name -> sealane.v1.GenerationOrigin.Value
+	19, // 27: sealane.v1.Generation.created_at:type_name -> google.protobuf.Timestamp
+	19, // 28: sealane.v1.Generation.deliver_at:type_name -> google.protobuf.Timestamp
+	19, // 29: sealane.v1.Generation.expire_at:type_name -> google.protobuf.Timestamp
+	19, // 30: sealane.v1.Generation.deadline:type_name -> google.protobuf.Timestamp
+	23, // 31: sealane.v1.Generation.deadline_reason:type_name -> sealane.v1.DeadlineReason.Value
+	19, // 32: sealane.v1.Generation.next_attempt_at:type_name -> google.protobuf.Timestamp
+	24, // 33: sealane.v1.Generation.next_attempt_reason:type_name -> sealane.v1.NextAttemptReason.Value
+	25, // 34: sealane.v1.Generation.next_work:type_name -> sealane.v1.Work.Value
+	19, // 35: sealane.v1.Generation.first_admitted_at:type_name -> google.protobuf.Timestamp
+	19, // 36: sealane.v1.Generation.ended_at:type_name -> google.protobuf.Timestamp
+	5,  // 37: sealane.v1.Generation.attempts:type_name -> sealane.v1.Attempt
+	19, // 38: sealane.v1.Generation.repinned_at:type_name -> google.protobuf.Timestamp
+	4,  // 39: sealane.v1.Generation.lane_error:type_name -> sealane.v1.LaneError
+	19, // 40: sealane.v1.Attempt.admitted_at:type_name -> google.protobuf.Timestamp
+	6,  // 41: sealane.v1.Attempt.owner:type_name -> sealane.v1.OwnerEpoch
+	19, // 42: sealane.v1.Attempt.deadline:type_name -> google.protobuf.Timestamp
+	25, // 43: sealane.v1.Attempt.work:type_name -> sealane.v1.Work.Value
+	7,  // 44: sealane.v1.Attempt.outcome:type_name -> sealane.v1.Outcome
+	26, // 45: sealane.v1.Attempt.side_effect:type_name -> sealane.v1.SideEffect.Value
+	19, // 46: sealane.v1.Attempt.next_attempt_at:type_name -> google.protobuf.Timestamp
+	9,  // 47: sealane.v1.Attempt.resolutions:type_name -> sealane.v1.Resolution
+	24, // 48: sealane.v1.Attempt.extra:type_name -> sealane.v1.NextAttemptReason.Value
+	26, // 49: sealane.v1.Outcome.side_effect:type_name -> sealane.v1.SideEffect.Value
+	27, // 50: sealane.v1.Outcome.disposition:type_name -> sealane.v1.Disposition.Value
+	28, // 51: sealane.v1.Outcome.retry_after:type_name -> google.protobuf.Duration
+	8,  // 52: sealane.v1.Outcome.evidence:type_name -> sealane.v1.Evidence
+	19, // 53: sealane.v1.Outcome.recorded_at:type_name -> google.protobuf.Timestamp
+	19, // 54: sealane.v1.Evidence.observed_at:type_name -> google.protobuf.Timestamp
+	18, // 55: sealane.v1.Evidence.details:type_name -> sealane.v1.Evidence.DetailsEntry
+	28, // 56: sealane.v1.Evidence.duration:type_name -> google.protobuf.Duration
+	26, // 57: sealane.v1.Resolution.side_effect:type_name -> sealane.v1.SideEffect.Value
+	8,  // 58: sealane.v1.Resolution.evidence:type_name -> sealane.v1.Evidence
+	19, // 59: sealane.v1.Resolution.recorded_at:type_name -> google.protobuf.Timestamp
+	19, // 60: sealane.v1.HistoryEntry.at:type_name -> google.protobuf.Timestamp
+	29, // 61: sealane.v1.HistoryEntry.event:type_name -> sealane.v1.HistoryEvent.Value
+	19, // 62: sealane.v1.Tombstone.removed_at:type_name -> google.protobuf.Timestamp
+	0,  // 63: sealane.v1.Waiting.cause:type_name -> sealane.v1.WaitCause.Value
+	19, // 64: sealane.v1.Waiting.until:type_name -> google.protobuf.Timestamp
+	4,  // 65: sealane.v1.Waiting.lane_error:type_name -> sealane.v1.LaneError
+	30, // 66: sealane.v1.Waiting.stops:type_name -> sealane.v1.Stop
+	67, // [67:67] is the sub-list for method output_type
+	67, // [67:67] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_message_proto_init() }
@@ -2598,7 +2614,7 @@ func file_sealane_v1_message_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_message_proto_rawDesc), len(file_sealane_v1_message_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1968,11 +1968,11 @@ func (x *Purge) GetDryRun() bool {
 // are set must all match.
 type CancelMessages struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the destination; either this or subscription.
+	// Name of the destination; one of this, subscription and stream.
 	Destination string `protobuf:"bytes,1,opt,name=destination,proto3" json:"destination,omitempty"`
 	// Name of the consumer group.
 	Subscription string `protobuf:"bytes,2,opt,name=subscription,proto3" json:"subscription,omitempty"`
-	// Only of this event type, or of a prefix such as `invoice.*`.
+	// Only of this event type, in any of its versions, or of a prefix such as `invoice.*`.
 	EventType string `protobuf:"bytes,3,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
 	// Only what was submitted or published at or after this time.
 	AcceptedAfter *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=accepted_after,json=acceptedAfter,proto3" json:"accepted_after,omitempty"`
@@ -1991,11 +1991,17 @@ type CancelMessages struct {
 	// They stay marked possible_duplicate.
 	IncludeRestored bool `protobuf:"varint,10,opt,name=include_restored,json=includeRestored,proto3" json:"include_restored,omitempty"`
 	// Every destination of the namespace, in place of destination. Each one that has something to cancel gets an
-	// operation of its own, at rate_per_second. Consumer groups are included with include_held and a filter by type or
-	// time of acceptance. Otherwise the result names those that have a match.
+	// operation of its own, at rate_per_second. With include_held and a filter by type or time of acceptance it is a
+	// withdrawal: it includes consumer groups and delayed publishes, and nothing sends those events again. Otherwise the
+	// result names the groups that have a match.
 	AllDestinations bool `protobuf:"varint,11,opt,name=all_destinations,json=allDestinations,proto3" json:"all_destinations,omitempty"`
 	// The same for every namespace. Needs the role platform too.
 	AllNamespaces bool `protobuf:"varint,12,opt,name=all_namespaces,json=allNamespaces,proto3" json:"all_namespaces,omitempty"`
+	// Name of a stream, whose delayed publishes are cancelled.
+	Stream string `protobuf:"bytes,13,opt,name=stream,proto3" json:"stream,omitempty"`
+	// With the parameters of a withdrawal: take back the withdrawal of the selected events. That sends nothing; a recover
+	// or a seek can then send them.
+	Undo          bool `protobuf:"varint,14,opt,name=undo,proto3" json:"undo,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2110,6 +2116,20 @@ func (x *CancelMessages) GetAllDestinations() bool {
 func (x *CancelMessages) GetAllNamespaces() bool {
 	if x != nil {
 		return x.AllNamespaces
+	}
+	return false
+}
+
+func (x *CancelMessages) GetStream() string {
+	if x != nil {
+		return x.Stream
+	}
+	return ""
+}
+
+func (x *CancelMessages) GetUndo() bool {
+	if x != nil {
+		return x.Undo
 	}
 	return false
 }
@@ -3742,12 +3762,12 @@ type Erase struct {
 	Urgent bool `protobuf:"varint,4,opt,name=urgent,proto3" json:"urgent,omitempty"`
 	// Up to 1,000 entries of any of the namespace's streams. A listing of operations leaves them out.
 	EventIds []string `protobuf:"bytes,5,rep,name=event_ids,json=eventIds,proto3" json:"event_ids,omitempty"`
-	// Up to 1,000 messages that were submitted directly. A listing of operations leaves them out.
+	// Up to 1,000 submitted messages and delayed publishes. A listing of operations leaves them out.
 	MessageIds []string `protobuf:"bytes,6,rep,name=message_ids,json=messageIds,proto3" json:"message_ids,omitempty"`
 	// Input only: erase every entry and message of the namespace that has this attribute, written `name=value`, such as
 	// `user=42`. The operation stores the IDs that were found, as event_ids and message_ids, and never the attribute.
 	Attribute string `protobuf:"bytes,7,opt,name=attribute,proto3" json:"attribute,omitempty"`
-	// Input only, with attribute: ErasureResult.next_page_token of the previous operation.
+	// Input only: ErasureResult.next_page_token of the previous operation.
 	PageToken     string `protobuf:"bytes,8,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3846,11 +3866,11 @@ type ErasureResult struct {
 	Events uint32 `protobuf:"varint,1,opt,name=events,proto3" json:"events,omitempty"`
 	// How many submitted messages it names.
 	Messages uint32 `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"`
-	// More may have the attribute, so the operation ends as COMPLETED_WITH_OUTSTANDING. Repeat the request with a new
+	// More may have the attribute, or be copies, so the operation ends as COMPLETED_WITH_OUTSTANDING. Repeat the request with a new
 	// operation_id and this page_token. Read it once the operation is done.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// The streams to which dead letters of the namespace are or were exported. Such a copy has its attributes inside its
-	// payload, so no erasure matches it.
+	// The streams to which dead letters of the namespace are or were exported. The erasure includes the exports in
+	// them.
 	ExportStreams []string `protobuf:"bytes,4,rep,name=export_streams,json=exportStreams,proto3" json:"export_streams,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4597,7 +4617,7 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\vmessage_ids\x18\x02 \x03(\tB\x04\x98\xa7&\x01R\n" +
 	"messageIds\x12&\n" +
 	"\x0frate_per_second\x18\x03 \x01(\rR\rratePerSecond\x12\x17\n" +
-	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"\xb1\x04\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"\xe3\x04\n" +
 	"\x0eCancelMessages\x12&\n" +
 	"\vdestination\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12(\n" +
 	"\fsubscription\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\fsubscription\x12#\n" +
@@ -4612,7 +4632,9 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x10include_restored\x18\n" +
 	" \x01(\bR\x0fincludeRestored\x12)\n" +
 	"\x10all_destinations\x18\v \x01(\bR\x0fallDestinations\x12%\n" +
-	"\x0eall_namespaces\x18\f \x01(\bR\rallNamespaces\"\x85\x01\n" +
+	"\x0eall_namespaces\x18\f \x01(\bR\rallNamespaces\x12\x1c\n" +
+	"\x06stream\x18\r \x01(\tB\x04\x98\xa7&\x01R\x06stream\x12\x12\n" +
+	"\x04undo\x18\x0e \x01(\bR\x04undo\"\x85\x01\n" +
 	"\rAbandonExport\x124\n" +
 	"\x06filter\x18\x01 \x01(\v2\x1c.sealane.v1.DeadLetterFilterR\x06filter\x12%\n" +
 	"\vmessage_ids\x18\x02 \x03(\tB\x04\x98\xa7&\x01R\n" +

@@ -178,8 +178,11 @@ type CatalogEventType struct {
 	// What an endpoint with http.format is sent, such as `Invoice {{.invoice.number}} was paid.` Up to 1,024 bytes.
 	// Empty: only the type if another version has a text, and otherwise the type and the shortened payload.
 	Text string `protobuf:"bytes,6,opt,name=text,proto3" json:"text,omitempty"`
-	// The older type of which this is a new version. Customers' endpoints get it only if subscribe.opt_in lists it.
-	Replaces      string `protobuf:"bytes,7,opt,name=replaces,proto3" json:"replaces,omitempty"`
+	// The older type of which this is a new version. A publish carries it in PublishRequest.versions.
+	Replaces string `protobuf:"bytes,7,opt,name=replaces,proto3" json:"replaces,omitempty"`
+	// This version need not be published any more, so a publish may begin with the next one. Its older versions must be
+	// retired too. While subscriptions still get it, retiring it needs force.
+	Retired       bool `protobuf:"varint,8,opt,name=retired,proto3" json:"retired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -261,6 +264,13 @@ func (x *CatalogEventType) GetReplaces() string {
 		return x.Replaces
 	}
 	return ""
+}
+
+func (x *CatalogEventType) GetRetired() bool {
+	if x != nil {
+		return x.Retired
+	}
+	return false
 }
 
 // An attribute in the platform's catalog.
@@ -941,7 +951,7 @@ const file_sealane_v1_platform_proto_rawDesc = "" +
 	"created_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12#\n" +
 	"\n" +
 	"created_by\x18  \x01(\tB\x04\x98\xa7&\bR\tcreatedByB\r\n" +
-	"\v_https_only\"\xee\x01\n" +
+	"\v_https_only\"\x88\x02\n" +
 	"\x10CatalogEventType\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12&\n" +
 	"\vdescription\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\vdescription\x12\x1e\n" +
@@ -951,7 +961,8 @@ const file_sealane_v1_platform_proto_rawDesc = "" +
 	"deprecated\x18\x05 \x01(\bR\n" +
 	"deprecated\x12\x18\n" +
 	"\x04text\x18\x06 \x01(\tB\x04\x98\xa7&\x01R\x04text\x12 \n" +
-	"\breplaces\x18\a \x01(\tB\x04\x98\xa7&\x01R\breplaces\"T\n" +
+	"\breplaces\x18\a \x01(\tB\x04\x98\xa7&\x01R\breplaces\x12\x18\n" +
+	"\aretired\x18\b \x01(\bR\aretired\"T\n" +
 	"\x10CatalogAttribute\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12&\n" +
 	"\vdescription\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\vdescription\"\xc3\x01\n" +

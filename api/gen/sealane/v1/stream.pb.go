@@ -423,8 +423,12 @@ type Entry struct {
 	PayloadHidden bool `protobuf:"varint,14,opt,name=payload_hidden,json=payloadHidden,proto3" json:"payload_hidden,omitempty"`
 	// As published.
 	ExpireAt *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=expire_at,json=expireAt,proto3" json:"expire_at,omitempty"`
-	// The versions that its event type had when it was published, oldest first. A customer's endpoint gets one of them.
-	Versions      []string `protobuf:"bytes,16,rep,name=versions,proto3" json:"versions,omitempty"`
+	// The versions that its event type had when it was published, oldest first.
+	Versions []string `protobuf:"bytes,16,rep,name=versions,proto3" json:"versions,omitempty"`
+	// PublishRequest.versions, as published.
+	VersionPayloads map[string][]byte `protobuf:"bytes,17,rep,name=version_payloads,json=versionPayloads,proto3" json:"version_payloads,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The event is withdrawn, so only event_store subscriptions get it.
+	Withdrawn     bool `protobuf:"varint,18,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -571,6 +575,20 @@ func (x *Entry) GetVersions() []string {
 	return nil
 }
 
+func (x *Entry) GetVersionPayloads() map[string][]byte {
+	if x != nil {
+		return x.VersionPayloads
+	}
+	return nil
+}
+
+func (x *Entry) GetWithdrawn() bool {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return false
+}
+
 var File_sealane_v1_stream_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_stream_proto_rawDesc = "" +
@@ -617,7 +635,7 @@ const file_sealane_v1_stream_proto_rawDesc = "" +
 	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12)\n" +
 	"\x10retention_maxlen\x18\x06 \x01(\x04R\x0fretentionMaxlen\x12\x1d\n" +
 	"\aheld_by\x18\a \x01(\tB\x04\x98\xa7&\x01R\x06heldBy\x12\x1c\n" +
-	"\tpublished\x18\b \x01(\x04R\tpublished\"\x8a\x06\n" +
+	"\tpublished\x18\b \x01(\x04R\tpublished\"\xc5\a\n" +
 	"\x05Entry\x12\x1f\n" +
 	"\bentry_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\aentryId\x12\x1e\n" +
 	"\apayload\x18\x02 \x01(\fB\x04\x98\xa7&\x02R\apayload\x12'\n" +
@@ -640,10 +658,15 @@ const file_sealane_v1_stream_proto_rawDesc = "" +
 	"\bevent_id\x18\r \x01(\tB\x04\x98\xa7&\x01R\aeventId\x12%\n" +
 	"\x0epayload_hidden\x18\x0e \x01(\bR\rpayloadHidden\x127\n" +
 	"\texpire_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\bexpireAt\x12 \n" +
-	"\bversions\x18\x10 \x03(\tB\x04\x98\xa7&\x01R\bversions\x1a=\n" +
+	"\bversions\x18\x10 \x03(\tB\x04\x98\xa7&\x01R\bversions\x12W\n" +
+	"\x10version_payloads\x18\x11 \x03(\v2&.sealane.v1.Entry.VersionPayloadsEntryB\x04\x98\xa7&\x02R\x0fversionPayloads\x12\x1c\n" +
+	"\twithdrawn\x18\x12 \x01(\bR\twithdrawn\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
+	"\x14VersionPayloadsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01B9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_stream_proto_rawDescOnce sync.Once
@@ -657,35 +680,37 @@ func file_sealane_v1_stream_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_stream_proto_rawDescData
 }
 
-var file_sealane_v1_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_sealane_v1_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_sealane_v1_stream_proto_goTypes = []any{
 	(*Stream)(nil),                // 0: sealane.v1.Stream
 	(*EventType)(nil),             // 1: sealane.v1.EventType
 	(*PartitionStatus)(nil),       // 2: sealane.v1.PartitionStatus
 	(*Entry)(nil),                 // 3: sealane.v1.Entry
 	nil,                           // 4: sealane.v1.Entry.AttributesEntry
-	(*durationpb.Duration)(nil),   // 5: google.protobuf.Duration
-	(WhenFull_Value)(0),           // 6: sealane.v1.WhenFull.Value
-	(Notifications_Value)(0),      // 7: sealane.v1.Notifications.Value
-	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
+	nil,                           // 5: sealane.v1.Entry.VersionPayloadsEntry
+	(*durationpb.Duration)(nil),   // 6: google.protobuf.Duration
+	(WhenFull_Value)(0),           // 7: sealane.v1.WhenFull.Value
+	(Notifications_Value)(0),      // 8: sealane.v1.Notifications.Value
+	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
 }
 var file_sealane_v1_stream_proto_depIdxs = []int32{
-	5,  // 0: sealane.v1.Stream.idempotency_window:type_name -> google.protobuf.Duration
-	5,  // 1: sealane.v1.Stream.retention_max_age:type_name -> google.protobuf.Duration
-	6,  // 2: sealane.v1.Stream.when_full:type_name -> sealane.v1.WhenFull.Value
+	6,  // 0: sealane.v1.Stream.idempotency_window:type_name -> google.protobuf.Duration
+	6,  // 1: sealane.v1.Stream.retention_max_age:type_name -> google.protobuf.Duration
+	7,  // 2: sealane.v1.Stream.when_full:type_name -> sealane.v1.WhenFull.Value
 	1,  // 3: sealane.v1.Stream.event_types:type_name -> sealane.v1.EventType
-	7,  // 4: sealane.v1.Stream.notifications:type_name -> sealane.v1.Notifications.Value
-	8,  // 5: sealane.v1.Stream.created_at:type_name -> google.protobuf.Timestamp
+	8,  // 4: sealane.v1.Stream.notifications:type_name -> sealane.v1.Notifications.Value
+	9,  // 5: sealane.v1.Stream.created_at:type_name -> google.protobuf.Timestamp
 	2,  // 6: sealane.v1.Stream.partition_status:type_name -> sealane.v1.PartitionStatus
 	4,  // 7: sealane.v1.Entry.attributes:type_name -> sealane.v1.Entry.AttributesEntry
-	8,  // 8: sealane.v1.Entry.published_at:type_name -> google.protobuf.Timestamp
-	8,  // 9: sealane.v1.Entry.erased_at:type_name -> google.protobuf.Timestamp
-	8,  // 10: sealane.v1.Entry.expire_at:type_name -> google.protobuf.Timestamp
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	9,  // 8: sealane.v1.Entry.published_at:type_name -> google.protobuf.Timestamp
+	9,  // 9: sealane.v1.Entry.erased_at:type_name -> google.protobuf.Timestamp
+	9,  // 10: sealane.v1.Entry.expire_at:type_name -> google.protobuf.Timestamp
+	5,  // 11: sealane.v1.Entry.version_payloads:type_name -> sealane.v1.Entry.VersionPayloadsEntry
+	12, // [12:12] is the sub-list for method output_type
+	12, // [12:12] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_stream_proto_init() }
@@ -702,7 +727,7 @@ func file_sealane_v1_stream_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_stream_proto_rawDesc), len(file_sealane_v1_stream_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

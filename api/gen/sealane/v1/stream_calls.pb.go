@@ -504,7 +504,8 @@ type PublishRequest struct {
 	IdempotencyKey string `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	// Entries with the same key share a partition, and a group leases them one at a time.
 	OrderingKey string `protobuf:"bytes,5,opt,name=ordering_key,json=orderingKey,proto3" json:"ordering_key,omitempty"`
-	// Up to 255 bytes of printable ASCII without spaces and `*`, for example `order.created`.
+	// Up to 255 bytes of printable ASCII without spaces and `*`, for example `order.created`. With versions, the
+	// oldest.
 	EventType string `protobuf:"bytes,6,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
 	// What caused this entry, up to 255 bytes of printable ASCII without spaces and `*`. It need not name a stream.
 	OriginStream string `protobuf:"bytes,7,opt,name=origin_stream,json=originStream,proto3" json:"origin_stream,omitempty"`
@@ -524,7 +525,10 @@ type PublishRequest struct {
 	DeliverAt *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=deliver_at,json=deliverAt,proto3" json:"deliver_at,omitempty"`
 	// After this time the event is not sent to an endpoint, or handed to a worker. Later than deliver_at and than now.
 	// Absent: only the lifetimes of the subscribers apply.
-	ExpireAt      *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=expire_at,json=expireAt,proto3" json:"expire_at,omitempty"`
+	ExpireAt *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=expire_at,json=expireAt,proto3" json:"expire_at,omitempty"`
+	// The payload of each newer version of event_type, by its type in the platform's catalog. The limit on a payload holds
+	// for each, and the hard limit for their sum. Every subscription gets one of them, or `payload`.
+	Versions      map[string][]byte `protobuf:"bytes,16,rep,name=versions,proto3" json:"versions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -664,17 +668,24 @@ func (x *PublishRequest) GetExpireAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *PublishRequest) GetVersions() map[string][]byte {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
 // An accepted entry.
 type PublishResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// `<partition>-<offset>`. Empty for a delayed publish, like event_id.
+	// `<partition>-<offset>`. Empty for a delayed publish.
 	EntryId string `protobuf:"bytes,1,opt,name=entry_id,json=entryId,proto3" json:"entry_id,omitempty"`
 	// Where it is in the log, `shard:index`.
 	Position string `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
 	// An earlier publish with the same key was accepted, and this is its response.
 	Deduplicated bool `protobuf:"varint,3,opt,name=deduplicated,proto3" json:"deduplicated,omitempty"`
-	// The entry's Entry.event_id. It can be empty for a deduplicated publish whose key was first used before apply
-	// version 9.
+	// The entry's Entry.event_id, which a delayed publish has at once. It can be empty for a deduplicated publish whose
+	// key was first used before apply version 9, and is for a publish that was delayed before version 15.
 	EventId string `protobuf:"bytes,4,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
 	// What is valid but probably unintended, such as an event type that the platform's catalog lacks. Each
 	// warning begins with its field.
@@ -1614,7 +1625,7 @@ const file_sealane_v1_stream_calls_proto_rawDesc = "" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\"q\n" +
 	"\x13ListStreamsResponse\x12,\n" +
 	"\astreams\x18\x01 \x03(\v2\x12.sealane.v1.StreamR\astreams\x12,\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xdb\x05\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xde\x06\n" +
 	"\x0ePublishRequest\x12\x16\n" +
 	"\x06stream\x18\x01 \x01(\tR\x06stream\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12!\n" +
@@ -1638,10 +1649,14 @@ const file_sealane_v1_stream_calls_proto_rawDesc = "" +
 	"created_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x129\n" +
 	"\n" +
 	"deliver_at\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\tdeliverAt\x127\n" +
-	"\texpire_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\bexpireAt\x1a=\n" +
+	"\texpire_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\bexpireAt\x12D\n" +
+	"\bversions\x18\x10 \x03(\v2(.sealane.v1.PublishRequest.VersionsEntryR\bversions\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
+	"\rVersionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01B\f\n" +
 	"\n" +
 	"_namespace\"\xe0\x01\n" +
 	"\x0fPublishResponse\x12\x1f\n" +
@@ -1719,7 +1734,7 @@ func file_sealane_v1_stream_calls_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_stream_calls_proto_rawDescData
 }
 
-var file_sealane_v1_stream_calls_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_sealane_v1_stream_calls_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_sealane_v1_stream_calls_proto_goTypes = []any{
 	(*ApplyStreamRequest)(nil),    // 0: sealane.v1.ApplyStreamRequest
 	(*ApplyStreamResponse)(nil),   // 1: sealane.v1.ApplyStreamResponse
@@ -1744,43 +1759,45 @@ var file_sealane_v1_stream_calls_proto_goTypes = []any{
 	(*GetEntryResponse)(nil),      // 20: sealane.v1.GetEntryResponse
 	(*EntryMessage)(nil),          // 21: sealane.v1.EntryMessage
 	nil,                           // 22: sealane.v1.PublishRequest.AttributesEntry
-	(*Stream)(nil),                // 23: sealane.v1.Stream
-	(*Warning)(nil),               // 24: sealane.v1.Warning
-	(*Operation)(nil),             // 25: sealane.v1.Operation
-	(*timestamppb.Timestamp)(nil), // 26: google.protobuf.Timestamp
-	(*status.Status)(nil),         // 27: google.rpc.Status
-	(*Entry)(nil),                 // 28: sealane.v1.Entry
+	nil,                           // 23: sealane.v1.PublishRequest.VersionsEntry
+	(*Stream)(nil),                // 24: sealane.v1.Stream
+	(*Warning)(nil),               // 25: sealane.v1.Warning
+	(*Operation)(nil),             // 26: sealane.v1.Operation
+	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
+	(*status.Status)(nil),         // 28: google.rpc.Status
+	(*Entry)(nil),                 // 29: sealane.v1.Entry
 }
 var file_sealane_v1_stream_calls_proto_depIdxs = []int32{
-	23, // 0: sealane.v1.ApplyStreamRequest.stream:type_name -> sealane.v1.Stream
-	24, // 1: sealane.v1.ApplyStreamResponse.coded_warnings:type_name -> sealane.v1.Warning
-	23, // 2: sealane.v1.GetStreamResponse.stream:type_name -> sealane.v1.Stream
-	25, // 3: sealane.v1.DeleteStreamResponse.operation:type_name -> sealane.v1.Operation
-	23, // 4: sealane.v1.ListStreamsResponse.streams:type_name -> sealane.v1.Stream
-	26, // 5: sealane.v1.PublishRequest.submit_by:type_name -> google.protobuf.Timestamp
+	24, // 0: sealane.v1.ApplyStreamRequest.stream:type_name -> sealane.v1.Stream
+	25, // 1: sealane.v1.ApplyStreamResponse.coded_warnings:type_name -> sealane.v1.Warning
+	24, // 2: sealane.v1.GetStreamResponse.stream:type_name -> sealane.v1.Stream
+	26, // 3: sealane.v1.DeleteStreamResponse.operation:type_name -> sealane.v1.Operation
+	24, // 4: sealane.v1.ListStreamsResponse.streams:type_name -> sealane.v1.Stream
+	27, // 5: sealane.v1.PublishRequest.submit_by:type_name -> google.protobuf.Timestamp
 	22, // 6: sealane.v1.PublishRequest.attributes:type_name -> sealane.v1.PublishRequest.AttributesEntry
-	26, // 7: sealane.v1.PublishRequest.created_at:type_name -> google.protobuf.Timestamp
-	26, // 8: sealane.v1.PublishRequest.deliver_at:type_name -> google.protobuf.Timestamp
-	26, // 9: sealane.v1.PublishRequest.expire_at:type_name -> google.protobuf.Timestamp
-	8,  // 10: sealane.v1.PublishBatchRequest.entries:type_name -> sealane.v1.PublishRequest
-	12, // 11: sealane.v1.PublishBatchResponse.results:type_name -> sealane.v1.PublishResult
-	9,  // 12: sealane.v1.PublishResult.published:type_name -> sealane.v1.PublishResponse
-	27, // 13: sealane.v1.PublishResult.error:type_name -> google.rpc.Status
-	14, // 14: sealane.v1.PublishStreamRequest.items:type_name -> sealane.v1.PublishStreamItem
-	8,  // 15: sealane.v1.PublishStreamItem.entry:type_name -> sealane.v1.PublishRequest
-	16, // 16: sealane.v1.PublishStreamResponse.results:type_name -> sealane.v1.PublishStreamResult
-	9,  // 17: sealane.v1.PublishStreamResult.published:type_name -> sealane.v1.PublishResponse
-	27, // 18: sealane.v1.PublishStreamResult.error:type_name -> google.rpc.Status
-	26, // 19: sealane.v1.ListEntriesRequest.published_after:type_name -> google.protobuf.Timestamp
-	26, // 20: sealane.v1.ListEntriesRequest.published_before:type_name -> google.protobuf.Timestamp
-	28, // 21: sealane.v1.ListEntriesResponse.entries:type_name -> sealane.v1.Entry
-	28, // 22: sealane.v1.GetEntryResponse.entry:type_name -> sealane.v1.Entry
-	21, // 23: sealane.v1.GetEntryResponse.messages:type_name -> sealane.v1.EntryMessage
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	27, // 7: sealane.v1.PublishRequest.created_at:type_name -> google.protobuf.Timestamp
+	27, // 8: sealane.v1.PublishRequest.deliver_at:type_name -> google.protobuf.Timestamp
+	27, // 9: sealane.v1.PublishRequest.expire_at:type_name -> google.protobuf.Timestamp
+	23, // 10: sealane.v1.PublishRequest.versions:type_name -> sealane.v1.PublishRequest.VersionsEntry
+	8,  // 11: sealane.v1.PublishBatchRequest.entries:type_name -> sealane.v1.PublishRequest
+	12, // 12: sealane.v1.PublishBatchResponse.results:type_name -> sealane.v1.PublishResult
+	9,  // 13: sealane.v1.PublishResult.published:type_name -> sealane.v1.PublishResponse
+	28, // 14: sealane.v1.PublishResult.error:type_name -> google.rpc.Status
+	14, // 15: sealane.v1.PublishStreamRequest.items:type_name -> sealane.v1.PublishStreamItem
+	8,  // 16: sealane.v1.PublishStreamItem.entry:type_name -> sealane.v1.PublishRequest
+	16, // 17: sealane.v1.PublishStreamResponse.results:type_name -> sealane.v1.PublishStreamResult
+	9,  // 18: sealane.v1.PublishStreamResult.published:type_name -> sealane.v1.PublishResponse
+	28, // 19: sealane.v1.PublishStreamResult.error:type_name -> google.rpc.Status
+	27, // 20: sealane.v1.ListEntriesRequest.published_after:type_name -> google.protobuf.Timestamp
+	27, // 21: sealane.v1.ListEntriesRequest.published_before:type_name -> google.protobuf.Timestamp
+	29, // 22: sealane.v1.ListEntriesResponse.entries:type_name -> sealane.v1.Entry
+	29, // 23: sealane.v1.GetEntryResponse.entry:type_name -> sealane.v1.Entry
+	21, // 24: sealane.v1.GetEntryResponse.messages:type_name -> sealane.v1.EntryMessage
+	25, // [25:25] is the sub-list for method output_type
+	25, // [25:25] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_stream_calls_proto_init() }
@@ -1807,7 +1824,7 @@ func file_sealane_v1_stream_calls_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_stream_calls_proto_rawDesc), len(file_sealane_v1_stream_calls_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

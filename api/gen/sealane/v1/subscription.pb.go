@@ -103,6 +103,9 @@ type Subscription struct {
 	RatePerSecond *uint32 `protobuf:"varint,31,opt,name=rate_per_second,json=ratePerSecond,proto3,oneof" json:"rate_per_second,omitempty"`
 	// stream: the same per minute. Excludes rate_per_second.
 	RatePerMinute *uint32 `protobuf:"varint,32,opt,name=rate_per_minute,json=ratePerMinute,proto3,oneof" json:"rate_per_minute,omitempty"`
+	// stream, push: up to 64 types of the catalog, each of which it gets in place of the type's other versions. Of any
+	// other type it gets the version that event_types names, or else the oldest.
+	OptIn []string `protobuf:"bytes,33,rep,name=opt_in,json=optIn,proto3" json:"opt_in,omitempty"`
 	// Output only. From 1.
 	Version uint32 `protobuf:"varint,40,opt,name=version,proto3" json:"version,omitempty"`
 	// Output only. When this version was made.
@@ -410,6 +413,13 @@ func (x *Subscription) GetRatePerMinute() uint32 {
 		return *x.RatePerMinute
 	}
 	return 0
+}
+
+func (x *Subscription) GetOptIn() []string {
+	if x != nil {
+		return x.OptIn
+	}
+	return nil
 }
 
 func (x *Subscription) GetVersion() uint32 {
@@ -809,7 +819,7 @@ type Delivery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// `<partition>-<offset>`.
 	EntryId string `protobuf:"bytes,1,opt,name=entry_id,json=entryId,proto3" json:"entry_id,omitempty"`
-	// As published; base64 in JSON.
+	// As published, in the version that event_type names; base64 in JSON.
 	Payload []byte `protobuf:"bytes,2,opt,name=payload,proto3" json:"payload,omitempty"`
 	// As published.
 	ContentType string `protobuf:"bytes,3,opt,name=content_type,json=contentType,proto3" json:"content_type,omitempty"`
@@ -842,7 +852,11 @@ type Delivery struct {
 	// See Entry.event_id.
 	EventId string `protobuf:"bytes,17,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
 	// As published. A consumer group gets no entry after this time, but an event_store subscription does.
-	ExpireAt      *timestamppb.Timestamp `protobuf:"bytes,18,opt,name=expire_at,json=expireAt,proto3" json:"expire_at,omitempty"`
+	ExpireAt *timestamppb.Timestamp `protobuf:"bytes,18,opt,name=expire_at,json=expireAt,proto3" json:"expire_at,omitempty"`
+	// event_store: PublishRequest.versions, as published. A consumer group gets only one version.
+	Versions map[string][]byte `protobuf:"bytes,19,rep,name=versions,proto3" json:"versions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// event_store: the event is withdrawn. A consumer group gets no such event.
+	Withdrawn     bool `protobuf:"varint,20,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1003,12 +1017,26 @@ func (x *Delivery) GetExpireAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Delivery) GetVersions() map[string][]byte {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
+func (x *Delivery) GetWithdrawn() bool {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return false
+}
+
 var File_sealane_v1_subscription_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_subscription_proto_rawDesc = "" +
 	"\n" +
 	"\x1dsealane/v1/subscription.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/destination.proto\x1a\x1csealane/v1/send_status.proto\x1a\x16sealane/v1/words.proto\"\xcf\x18\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/destination.proto\x1a\x1csealane/v1/send_status.proto\x1a\x16sealane/v1/words.proto\"\xec\x18\n" +
 	"\fSubscription\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x1c\n" +
 	"\x06stream\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x06stream\x12\x18\n" +
@@ -1050,7 +1078,8 @@ const file_sealane_v1_subscription_proto_rawDesc = "" +
 	"\x11payload_retention\x18\x1d \x01(\v2\x19.google.protobuf.DurationR\x10payloadRetention\x12^\n" +
 	"\x10attribute_values\x18\x1e \x03(\v2-.sealane.v1.Subscription.AttributeValuesEntryB\x04\x98\xa7&\x01R\x0fattributeValues\x12+\n" +
 	"\x0frate_per_second\x18\x1f \x01(\rH\fR\rratePerSecond\x88\x01\x01\x12+\n" +
-	"\x0frate_per_minute\x18  \x01(\rH\rR\rratePerMinute\x88\x01\x01\x12\x18\n" +
+	"\x0frate_per_minute\x18  \x01(\rH\rR\rratePerMinute\x88\x01\x01\x12\x1b\n" +
+	"\x06opt_in\x18! \x03(\tB\x04\x98\xa7&\x01R\x05optIn\x12\x18\n" +
 	"\aversion\x18( \x01(\rR\aversion\x129\n" +
 	"\n" +
 	"created_at\x18) \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\"\n" +
@@ -1127,7 +1156,7 @@ const file_sealane_v1_subscription_proto_rawDesc = "" +
 	"\fleases_ended\x18\x03 \x01(\x04R\vleasesEnded\x12#\n" +
 	"\rdead_lettered\x18\x04 \x01(\x04R\fdeadLettered\x12\x1c\n" +
 	"\tdiscarded\x18\x05 \x01(\x04R\tdiscarded\x12\x18\n" +
-	"\aexpired\x18\x06 \x01(\x04R\aexpired\"\xb1\x06\n" +
+	"\aexpired\x18\x06 \x01(\x04R\aexpired\"\xd2\a\n" +
 	"\bDelivery\x12\x1f\n" +
 	"\bentry_id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\aentryId\x12\x1e\n" +
 	"\apayload\x18\x02 \x01(\fB\x04\x98\xa7&\x02R\apayload\x12'\n" +
@@ -1155,10 +1184,15 @@ const file_sealane_v1_subscription_proto_rawDesc = "" +
 	"\vredelivered\x18\x0f \x01(\bR\vredelivered\x12/\n" +
 	"\x05lease\x18\x10 \x01(\v2\x19.google.protobuf.DurationR\x05lease\x12\x1f\n" +
 	"\bevent_id\x18\x11 \x01(\tB\x04\x98\xa7&\x01R\aeventId\x127\n" +
-	"\texpire_at\x18\x12 \x01(\v2\x1a.google.protobuf.TimestampR\bexpireAt\x1a=\n" +
+	"\texpire_at\x18\x12 \x01(\v2\x1a.google.protobuf.TimestampR\bexpireAt\x12D\n" +
+	"\bversions\x18\x13 \x03(\v2\".sealane.v1.Delivery.VersionsEntryB\x04\x98\xa7&\x02R\bversions\x12\x1c\n" +
+	"\twithdrawn\x18\x14 \x01(\bR\twithdrawn\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
+	"\rVersionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01B9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_subscription_proto_rawDescOnce sync.Once
@@ -1172,7 +1206,7 @@ func file_sealane_v1_subscription_proto_rawDescGZIP() []byte {
 	return file_sealane_v1_subscription_proto_rawDescData
 }
 
-var file_sealane_v1_subscription_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_sealane_v1_subscription_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_sealane_v1_subscription_proto_goTypes = []any{
 	(*Subscription)(nil),          // 0: sealane.v1.Subscription
 	(*SubscriptionConsumer)(nil),  // 1: sealane.v1.SubscriptionConsumer
@@ -1183,43 +1217,45 @@ var file_sealane_v1_subscription_proto_goTypes = []any{
 	nil,                           // 6: sealane.v1.Subscription.AttributeValuesEntry
 	nil,                           // 7: sealane.v1.Subscription.SourcesEntry
 	nil,                           // 8: sealane.v1.Delivery.AttributesEntry
-	(*durationpb.Duration)(nil),   // 9: google.protobuf.Duration
-	(OnUncertain_Value)(0),        // 10: sealane.v1.OnUncertain.Value
-	(WhenExhausted_Value)(0),      // 11: sealane.v1.WhenExhausted.Value
-	(*CircuitPolicy)(nil),         // 12: sealane.v1.CircuitPolicy
-	(*DeadLetterPolicy)(nil),      // 13: sealane.v1.DeadLetterPolicy
-	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
-	(*SendStatus)(nil),            // 15: sealane.v1.SendStatus
-	(*structpb.ListValue)(nil),    // 16: google.protobuf.ListValue
+	nil,                           // 9: sealane.v1.Delivery.VersionsEntry
+	(*durationpb.Duration)(nil),   // 10: google.protobuf.Duration
+	(OnUncertain_Value)(0),        // 11: sealane.v1.OnUncertain.Value
+	(WhenExhausted_Value)(0),      // 12: sealane.v1.WhenExhausted.Value
+	(*CircuitPolicy)(nil),         // 13: sealane.v1.CircuitPolicy
+	(*DeadLetterPolicy)(nil),      // 14: sealane.v1.DeadLetterPolicy
+	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
+	(*SendStatus)(nil),            // 16: sealane.v1.SendStatus
+	(*structpb.ListValue)(nil),    // 17: google.protobuf.ListValue
 }
 var file_sealane_v1_subscription_proto_depIdxs = []int32{
 	5,  // 0: sealane.v1.Subscription.attributes:type_name -> sealane.v1.Subscription.AttributesEntry
-	9,  // 1: sealane.v1.Subscription.lease:type_name -> google.protobuf.Duration
-	10, // 2: sealane.v1.Subscription.on_uncertain:type_name -> sealane.v1.OnUncertain.Value
-	11, // 3: sealane.v1.Subscription.when_exhausted:type_name -> sealane.v1.WhenExhausted.Value
-	9,  // 4: sealane.v1.Subscription.lifetime:type_name -> google.protobuf.Duration
-	12, // 5: sealane.v1.Subscription.circuit:type_name -> sealane.v1.CircuitPolicy
-	13, // 6: sealane.v1.Subscription.dead_letter:type_name -> sealane.v1.DeadLetterPolicy
-	9,  // 7: sealane.v1.Subscription.retention:type_name -> google.protobuf.Duration
-	9,  // 8: sealane.v1.Subscription.payload_retention:type_name -> google.protobuf.Duration
+	10, // 1: sealane.v1.Subscription.lease:type_name -> google.protobuf.Duration
+	11, // 2: sealane.v1.Subscription.on_uncertain:type_name -> sealane.v1.OnUncertain.Value
+	12, // 3: sealane.v1.Subscription.when_exhausted:type_name -> sealane.v1.WhenExhausted.Value
+	10, // 4: sealane.v1.Subscription.lifetime:type_name -> google.protobuf.Duration
+	13, // 5: sealane.v1.Subscription.circuit:type_name -> sealane.v1.CircuitPolicy
+	14, // 6: sealane.v1.Subscription.dead_letter:type_name -> sealane.v1.DeadLetterPolicy
+	10, // 7: sealane.v1.Subscription.retention:type_name -> google.protobuf.Duration
+	10, // 8: sealane.v1.Subscription.payload_retention:type_name -> google.protobuf.Duration
 	6,  // 9: sealane.v1.Subscription.attribute_values:type_name -> sealane.v1.Subscription.AttributeValuesEntry
-	14, // 10: sealane.v1.Subscription.created_at:type_name -> google.protobuf.Timestamp
+	15, // 10: sealane.v1.Subscription.created_at:type_name -> google.protobuf.Timestamp
 	7,  // 11: sealane.v1.Subscription.sources:type_name -> sealane.v1.Subscription.SourcesEntry
 	2,  // 12: sealane.v1.Subscription.positions:type_name -> sealane.v1.SubscriptionPosition
 	3,  // 13: sealane.v1.Subscription.totals:type_name -> sealane.v1.SubscriptionTotals
 	1,  // 14: sealane.v1.Subscription.consumers:type_name -> sealane.v1.SubscriptionConsumer
-	15, // 15: sealane.v1.Subscription.send_status:type_name -> sealane.v1.SendStatus
-	14, // 16: sealane.v1.SubscriptionConsumer.last_call_at:type_name -> google.protobuf.Timestamp
+	16, // 15: sealane.v1.Subscription.send_status:type_name -> sealane.v1.SendStatus
+	15, // 16: sealane.v1.SubscriptionConsumer.last_call_at:type_name -> google.protobuf.Timestamp
 	8,  // 17: sealane.v1.Delivery.attributes:type_name -> sealane.v1.Delivery.AttributesEntry
-	14, // 18: sealane.v1.Delivery.published_at:type_name -> google.protobuf.Timestamp
-	9,  // 19: sealane.v1.Delivery.lease:type_name -> google.protobuf.Duration
-	14, // 20: sealane.v1.Delivery.expire_at:type_name -> google.protobuf.Timestamp
-	16, // 21: sealane.v1.Subscription.AttributeValuesEntry.value:type_name -> google.protobuf.ListValue
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	15, // 18: sealane.v1.Delivery.published_at:type_name -> google.protobuf.Timestamp
+	10, // 19: sealane.v1.Delivery.lease:type_name -> google.protobuf.Duration
+	15, // 20: sealane.v1.Delivery.expire_at:type_name -> google.protobuf.Timestamp
+	9,  // 21: sealane.v1.Delivery.versions:type_name -> sealane.v1.Delivery.VersionsEntry
+	17, // 22: sealane.v1.Subscription.AttributeValuesEntry.value:type_name -> google.protobuf.ListValue
+	23, // [23:23] is the sub-list for method output_type
+	23, // [23:23] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_subscription_proto_init() }
@@ -1239,7 +1275,7 @@ func file_sealane_v1_subscription_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_subscription_proto_rawDesc), len(file_sealane_v1_subscription_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

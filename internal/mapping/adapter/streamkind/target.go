@@ -58,7 +58,7 @@ func payloadOf(r *delivery.Request) []byte {
 	return exportbody.WithoutPayload(r.Payload)
 }
 
-// Publish returns the command for a request, without its partition and the payload's hash. It takes the entry's event
+// Publish returns the command for a request, which definitions.Platform.Label must complete. It takes the entry's event
 // type and origin from the attributes in which a push subscription sends them.
 func Publish(r *delivery.Request) *command.Publish {
 	e := record.StreamEntry{
@@ -69,6 +69,15 @@ func Publish(r *delivery.Request) *command.Publish {
 		TraceState:     r.TraceState,
 		Payload:        payloadOf(r),
 		ExpireAt:       r.ExpireAt,
+		Whole:          !r.Event.Paired,
+		Parts:          r.Event.Parts,
+		Originals:      r.Event.Originals,
+	}
+	if len(e.Parts) > 0 {
+		e.Payload = r.Event.Payload
+	}
+	if r.EventID != "" {
+		e.Originals = e.Originals.With(r.EventID)
 	}
 	for _, a := range r.Attributes {
 		switch label := request.ValidLabel(a.Value); {

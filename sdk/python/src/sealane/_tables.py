@@ -33,6 +33,7 @@ class Reason(StrEnum):
     DESTINATION_TARGET_INVALID = "DESTINATION_TARGET_INVALID"
     DISK_FULL = "DISK_FULL"
     DISK_LOW = "DISK_LOW"
+    EVENT_WITHDRAWN = "EVENT_WITHDRAWN"
     EXPIRE_AT_PASSED = "EXPIRE_AT_PASSED"
     EXPORT_DESTINATION_INVALID = "EXPORT_DESTINATION_INVALID"
     FOREIGN_INCARNATION = "FOREIGN_INCARNATION"
@@ -141,7 +142,7 @@ class Reason(StrEnum):
 
 
 _COUNTS = frozenset({"accepted", "accepted_bytes", "acked", "applied", "attempts", "behind_uncertain", "bytes", "bytes_in_flight", "bytes_written", "cancelled", "count", "created", "dead_lettered", "dead_letters", "delivered", "delivered_bytes", "destinations", "discarded", "dlq_depth", "dropped", "dropped_unread", "entries", "erased", "examined", "expired", "failed", "failed_connections", "free_bytes", "held", "held_cancelled", "held_left", "in_flight", "kept", "lag", "leases_ended", "left_in_streams", "length", "matched", "max_bytes", "max_bytes_in_flight", "max_pending", "max_pending_bytes", "messages", "missed_skipped", "nacked", "not_published", "omitted_objects", "open_attempts", "other", "past_expire_at", "payload_removed", "pending", "pending_bytes", "published", "published_bytes", "replayed", "reserve_bytes", "retention_maxlen", "scheduled", "skipped", "stored_bytes", "succeeded", "superseded", "throttled", "total", "total_bytes", "uncertain", "uncertain_attempts", "unknown", "unrelayed", "waiting"})
-_OPAQUE = frozenset({"attribute_values", "attributes", "details", "encrypted", "extensions", "headers", "labels", "metadata", "params", "previews", "sources"})
+_OPAQUE = frozenset({"attribute_values", "attributes", "details", "encrypted", "extensions", "headers", "labels", "metadata", "params", "previews", "sources", "version_payloads", "versions"})
 
 
 def with_numbers(response: object) -> Any:

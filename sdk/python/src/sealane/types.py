@@ -367,8 +367,14 @@ class CancelBody(TypedDict):
     """What to cancel."""
     generation: NotRequired[int]
     """The generation that must be current, from 1; another one is VERSION_CONFLICT. 0: whichever is current."""
+    idempotency_key: NotRequired[str]
+    """Its idempotency key."""
+    ordering_key: NotRequired[str]
+    """Its ordering key, if it has one."""
     reason: NotRequired[str]
     """For the history, up to 256 bytes; a longer one is cut."""
+    stream: NotRequired[str]
+    """With the next two fields, in place of id: the stream of a delayed publish."""
 
 
 class CancelMessages(TypedDict):
@@ -378,25 +384,29 @@ class CancelMessages(TypedDict):
     accepted_before: NotRequired[datetime | str]
     """Only what was submitted or published before this time."""
     all_destinations: NotRequired[bool]
-    """Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. Consumer groups are included with include_held and a filter by type or time of acceptance. Otherwise the result names those that have a match."""
+    """Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. With include_held and a filter by type or time of acceptance it is a withdrawal: it includes consumer groups and delayed publishes, and nothing sends those events again. Otherwise the result names the groups that have a match."""
     all_namespaces: NotRequired[bool]
     """The same for every namespace. Needs the role platform too."""
     deliver_after: NotRequired[datetime | str]
     """Only messages whose deliver_at is this time or a later one."""
     destination: NotRequired[str]
-    """Name of the destination; either this or subscription."""
+    """Name of the destination; one of this, subscription and stream."""
     dry_run: NotRequired[bool]
     """Only count."""
     event_type: NotRequired[str]
-    """Only of this event type, or of a prefix such as `invoice.*`."""
+    """Only of this event type, in any of its versions, or of a prefix such as `invoice.*`."""
     include_held: NotRequired[bool]
     """Also cancel the entries that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages."""
     include_restored: NotRequired[bool]
     """Also cancel the waiting messages that were restored from a backup, although the old cluster may have sent them. They stay marked possible_duplicate."""
     rate_per_second: NotRequired[int]
     """Messages per second over all shards, up to 100,000. 0 means 1,000."""
+    stream: NotRequired[str]
+    """Name of a stream, whose delayed publishes are cancelled."""
     subscription: NotRequired[str]
     """Name of the consumer group."""
+    undo: NotRequired[bool]
+    """With the parameters of a withdrawal: take back the withdrawal of the selected events. That sends nothing; a recover or a seek can then send them."""
 
 
 class CancelMessagesOutput(TypedDict):
@@ -406,25 +416,29 @@ class CancelMessagesOutput(TypedDict):
     accepted_before: NotRequired[str]
     """Only what was submitted or published before this time."""
     all_destinations: bool
-    """Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. Consumer groups are included with include_held and a filter by type or time of acceptance. Otherwise the result names those that have a match."""
+    """Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. With include_held and a filter by type or time of acceptance it is a withdrawal: it includes consumer groups and delayed publishes, and nothing sends those events again. Otherwise the result names the groups that have a match."""
     all_namespaces: bool
     """The same for every namespace. Needs the role platform too."""
     deliver_after: NotRequired[str]
     """Only messages whose deliver_at is this time or a later one."""
     destination: str
-    """Name of the destination; either this or subscription."""
+    """Name of the destination; one of this, subscription and stream."""
     dry_run: bool
     """Only count."""
     event_type: str
-    """Only of this event type, or of a prefix such as `invoice.*`."""
+    """Only of this event type, in any of its versions, or of a prefix such as `invoice.*`."""
     include_held: bool
     """Also cancel the entries that wait in a stream because the destination is disabled or full. A seek through a portal link then brings back neither those nor the cancelled messages."""
     include_restored: bool
     """Also cancel the waiting messages that were restored from a backup, although the old cluster may have sent them. They stay marked possible_duplicate."""
     rate_per_second: int
     """Messages per second over all shards, up to 100,000. 0 means 1,000."""
+    stream: str
+    """Name of a stream, whose delayed publishes are cancelled."""
     subscription: str
     """Name of the consumer group."""
+    undo: bool
+    """With the parameters of a withdrawal: take back the withdrawal of the selected events. That sends nothing; a recover or a seek can then send them."""
 
 
 class CancelOperation(TypedDict):
@@ -478,7 +492,9 @@ class CatalogEventType(TypedDict):
     name: NotRequired[str]
     """As in PublishRequest.event_type, for example `invoice.paid`. Required."""
     replaces: NotRequired[str]
-    """The older type of which this is a new version. Customers' endpoints get it only if subscribe.opt_in lists it."""
+    """The older type of which this is a new version. A publish carries it in PublishRequest.versions."""
+    retired: NotRequired[bool]
+    """This version need not be published any more, so a publish may begin with the next one. Its older versions must be retired too. While subscriptions still get it, retiring it needs force."""
     schema: NotRequired[str | Mapping[str, object] | Sequence[object]]
     """A JSON Schema of its payloads, written like example. It is shown and never enforced."""
     text: NotRequired[str]
@@ -496,7 +512,9 @@ class CatalogEventTypeOutput(TypedDict):
     name: str
     """As in PublishRequest.event_type, for example `invoice.paid`. Required."""
     replaces: str
-    """The older type of which this is a new version. Customers' endpoints get it only if subscribe.opt_in lists it."""
+    """The older type of which this is a new version. A publish carries it in PublishRequest.versions."""
+    retired: bool
+    """This version need not be published any more, so a publish may begin with the next one. Its older versions must be retired too. While subscriptions still get it, retiring it needs force."""
     schema: str
     """A JSON Schema of its payloads, written like example. It is shown and never enforced."""
     text: str
@@ -1253,7 +1271,7 @@ class Delivery(TypedDict):
     origin_stream: str
     """As published."""
     payload: str
-    """As published; base64 in JSON."""
+    """As published, in the version that event_type names; base64 in JSON."""
     published_at: str
     """When the entry was accepted."""
     receipt: str
@@ -1264,6 +1282,10 @@ class Delivery(TypedDict):
     """W3C trace context of the publisher."""
     tracestate: str
     """Goes with traceparent."""
+    versions: dict[str, str]
+    """event_store: PublishRequest.versions, as published. A consumer group gets only one version."""
+    withdrawn: bool
+    """event_store: the event is withdrawn. A consumer group gets no such event."""
 
 
 class Destination(TypedDict):
@@ -1525,8 +1547,12 @@ class Entry(TypedDict):
     """W3C trace context of the publisher."""
     tracestate: str
     """Goes with traceparent."""
+    version_payloads: dict[str, str]
+    """PublishRequest.versions, as published."""
     versions: list[str]
-    """The versions that its event type had when it was published, oldest first. A customer's endpoint gets one of them."""
+    """The versions that its event type had when it was published, oldest first."""
+    withdrawn: bool
+    """The event is withdrawn, so only event_store subscriptions get it."""
 
 
 class EntryMessage(TypedDict):
@@ -1548,9 +1574,9 @@ class Erase(TypedDict):
     event_ids: NotRequired[list[str]]
     """Up to 1,000 entries of any of the namespace's streams. A listing of operations leaves them out."""
     message_ids: NotRequired[list[str]]
-    """Up to 1,000 messages that were submitted directly. A listing of operations leaves them out."""
+    """Up to 1,000 submitted messages and delayed publishes. A listing of operations leaves them out."""
     page_token: NotRequired[str]
-    """Input only, with attribute: ErasureResult.next_page_token of the previous operation."""
+    """Input only: ErasureResult.next_page_token of the previous operation."""
     stream: NotRequired[str]
     """The name of the stream. An entry ID means the last stream that had the name, and an event ID its own."""
     urgent: NotRequired[bool]
@@ -1568,9 +1594,9 @@ class EraseOutput(TypedDict):
     event_ids: list[str]
     """Up to 1,000 entries of any of the namespace's streams. A listing of operations leaves them out."""
     message_ids: list[str]
-    """Up to 1,000 messages that were submitted directly. A listing of operations leaves them out."""
+    """Up to 1,000 submitted messages and delayed publishes. A listing of operations leaves them out."""
     page_token: str
-    """Input only, with attribute: ErasureResult.next_page_token of the previous operation."""
+    """Input only: ErasureResult.next_page_token of the previous operation."""
     stream: str
     """The name of the stream. An entry ID means the last stream that had the name, and an event ID its own."""
     urgent: bool
@@ -1582,11 +1608,11 @@ class ErasureResult(TypedDict):
     events: int
     """How many entries it names."""
     export_streams: list[str]
-    """The streams to which dead letters of the namespace are or were exported. Such a copy has its attributes inside its payload, so no erasure matches it."""
+    """The streams to which dead letters of the namespace are or were exported. The erasure includes the exports in them."""
     messages: int
     """How many submitted messages it names."""
     next_page_token: str
-    """More may have the attribute, so the operation ends as COMPLETED_WITH_OUTSTANDING. Repeat the request with a new operation_id and this page_token. Read it once the operation is done."""
+    """More may have the attribute, or be copies, so the operation ends as COMPLETED_WITH_OUTSTANDING. Repeat the request with a new operation_id and this page_token. Read it once the operation is done."""
 
 
 ErrorInfo = TypedDict("ErrorInfo", {
@@ -1618,7 +1644,7 @@ class EventFate(TypedDict):
 class EventTrace(TypedDict):
     """One event, and what each reader of its stream has made of it."""
     delayed_message_id: str
-    """The scheduled message of a delayed publish. Until that is appended, it is the only fate, and event_id is its ID."""
+    """The scheduled message of a delayed publish. Until that is appended, it is the only fate."""
     entry_removed: bool
     """The stream no longer has its entry."""
     erased_at: NotRequired[str]
@@ -1639,6 +1665,8 @@ class EventTrace(TypedDict):
     """When it was published or submitted."""
     stream: str
     """Its stream; empty for a message that was submitted to a destination."""
+    withdrawn_at: NotRequired[str]
+    """When the withdrawal began that holds for it. Absent: it is not withdrawn."""
 
 
 class EventType(TypedDict):
@@ -1710,7 +1738,7 @@ class FailedCount(TypedDict):
     """Of those, how many were replayed or are covered; see DeadLetter.covered_by."""
 
 
-type Fate = Literal["FATE_UNSPECIFIED", "DELIVERED", "WAITING", "FAILED", "EXPIRED", "CANCELLED", "ERASED", "FILTERED_OUT", "SWITCHED_OFF", "DISABLED", "CREATED_LATER", "SKIPPED", "NOT_KNOWN", "OTHER_VERSION"]
+type Fate = Literal["FATE_UNSPECIFIED", "DELIVERED", "WAITING", "FAILED", "EXPIRED", "CANCELLED", "ERASED", "FILTERED_OUT", "SWITCHED_OFF", "DISABLED", "CREATED_LATER", "SKIPPED", "NOT_KNOWN", "OTHER_VERSION", "WITHDRAWN"]
 
 
 class FieldChange(TypedDict):
@@ -3232,6 +3260,8 @@ class Message(TypedDict):
     """W3C tracestate that is passed on."""
     trimmed_unknown_attempts: int
     """Attempts that were still UNKNOWN when their generation was removed by retention."""
+    versions: dict[str, str]
+    """With the payload of a delayed publish, or of an event on its way to a stream: PublishRequest.versions. The size and the hash of the payload then cover all versions."""
     waiting: NotRequired[Waiting]
     """What it waits for. Only GetMessage and TraceEvent set it, and only while the message is pending."""
 
@@ -4097,7 +4127,7 @@ class PublishRequest(TypedDict):
     deliver_at: NotRequired[datetime | str]
     """When the entry is appended, up to 366 days ahead. Until then it is a scheduled message. Absent or past: at once."""
     event_type: NotRequired[str]
-    """Up to 255 bytes of printable ASCII without spaces and `*`, for example `order.created`."""
+    """Up to 255 bytes of printable ASCII without spaces and `*`, for example `order.created`. With versions, the oldest."""
     expire_at: NotRequired[datetime | str]
     """After this time the event is not sent to an endpoint, or handed to a worker. Later than deliver_at and than now. Absent: only the lifetimes of the subscribers apply."""
     idempotency_key: NotRequired[str]
@@ -4118,6 +4148,8 @@ class PublishRequest(TypedDict):
     """W3C traceparent. Empty: that of the call, if any."""
     tracestate: NotRequired[str]
     """Goes with traceparent."""
+    versions: NotRequired[dict[str, Payload]]
+    """The payload of each newer version of event_type, by its type in the platform's catalog. The limit on a payload holds for each, and the hard limit for their sum. Every subscription gets one of them, or `payload`."""
 
 
 class PublishResponse(TypedDict):
@@ -4125,9 +4157,9 @@ class PublishResponse(TypedDict):
     deduplicated: bool
     """An earlier publish with the same key was accepted, and this is its response."""
     entry_id: str
-    """`<partition>-<offset>`. Empty for a delayed publish, like event_id."""
+    """`<partition>-<offset>`. Empty for a delayed publish."""
     event_id: str
-    """The entry's Entry.event_id. It can be empty for a deduplicated publish whose key was first used before apply version 9."""
+    """The entry's Entry.event_id, which a delayed publish has at once. It can be empty for a deduplicated publish whose key was first used before apply version 9, and is for a publish that was delayed before version 15."""
     message_id: str
     """Only for a delayed publish: the scheduled message, which can be traced, cancelled and rescheduled."""
     position: str
@@ -4571,8 +4603,14 @@ class RescheduleBody(TypedDict):
     """No attempt starts after this time. Absent: unchanged."""
     generation: NotRequired[int]
     """The generation that must be current, from 1; another one is VERSION_CONFLICT. 0: whichever is current."""
+    idempotency_key: NotRequired[str]
+    """Its idempotency key."""
+    ordering_key: NotRequired[str]
+    """Its ordering key, if it has one."""
     request_id: NotRequired[str]
     """Up to 255 bytes. Repeating a call with the same ID returns the first response. Empty: a repeated call creates another generation."""
+    stream: NotRequired[str]
+    """With the next two fields, in place of id: the stream of a delayed publish."""
 
 
 class RescheduleResponse(TypedDict):
@@ -5488,7 +5526,7 @@ class Subscribe(TypedDict):
     event_types: NotRequired[list[str]]
     """Only these event types, up to 64. `invoice.*` matches every type that begins with `invoice.`. Empty: all."""
     opt_in: NotRequired[list[str]]
-    """For the profile `customer`: up to 64 types of the catalog, each of which is sent in place of its older versions, wherever event_types selects one of those. A response also lists the types that event_types names, and the platform's defaults. Empty: an apply leaves the endpoint's own choices as they are; list the older type to go back."""
+    """Up to 64 types of the catalog, each of which is sent in place of the type's other versions. Of any other type the endpoint gets the version that event_types names, or else the platform's default, which a response lists here too, or else the oldest. Empty: an apply leaves the endpoint's own choices as they are; list the older type to go back."""
     stream: NotRequired[str]
     """A stream of the same namespace. Required. A change starts again at the end of the other stream."""
 
@@ -5500,7 +5538,7 @@ class SubscribeOutput(TypedDict):
     event_types: list[str]
     """Only these event types, up to 64. `invoice.*` matches every type that begins with `invoice.`. Empty: all."""
     opt_in: list[str]
-    """For the profile `customer`: up to 64 types of the catalog, each of which is sent in place of its older versions, wherever event_types selects one of those. A response also lists the types that event_types names, and the platform's defaults. Empty: an apply leaves the endpoint's own choices as they are; list the older type to go back."""
+    """Up to 64 types of the catalog, each of which is sent in place of the type's other versions. Of any other type the endpoint gets the version that event_types names, or else the platform's default, which a response lists here too, or else the oldest. Empty: an apply leaves the endpoint's own choices as they are; list the older type to go back."""
     stream: str
     """A stream of the same namespace. Required. A change starts again at the end of the other stream."""
 
@@ -5563,6 +5601,8 @@ class Subscription(TypedDict):
     """Output only. Age of the oldest entry that is unread, waiting or leased; 0 if there is none. A replayed message counts from its replay. Absent if it is not known."""
     on_uncertain: NotRequired[OnUncertain]
     """stream: what happens after a lease expires. Default: retry."""
+    opt_in: NotRequired[list[str]]
+    """stream, push: up to 64 types of the catalog, each of which it gets in place of the type's other versions. Of any other type it gets the version that event_types names, or else the oldest."""
     origin_stream: NotRequired[str]
     """Only entries with this origin. `user-*` matches every origin that begins with `user-`."""
     owned_by_destination: NotRequired[bool]
@@ -5699,6 +5739,8 @@ class SubscriptionOutput(TypedDict):
     """Output only. Age of the oldest entry that is unread, waiting or leased; 0 if there is none. A replayed message counts from its replay. Absent if it is not known."""
     on_uncertain: OnUncertain
     """stream: what happens after a lease expires. Default: retry."""
+    opt_in: list[str]
+    """stream, push: up to 64 types of the catalog, each of which it gets in place of the type's other versions. Of any other type it gets the version that event_types names, or else the oldest."""
     origin_stream: str
     """Only entries with this origin. `user-*` matches every origin that begins with `user-`."""
     owned_by_destination: bool

@@ -62,6 +62,7 @@ type Command struct {
 	//	*Command_Reencrypt
 	//	*Command_TallyMessages
 	//	*Command_SetPauses
+	//	*Command_Withdraw
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -410,6 +411,15 @@ func (x *Command) GetSetPauses() *SetPauses {
 	return nil
 }
 
+func (x *Command) GetWithdraw() *Withdraw {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_Withdraw); ok {
+			return x.Withdraw
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -584,6 +594,11 @@ type Command_SetPauses struct {
 	SetPauses *SetPauses `protobuf:"bytes,44,opt,name=set_pauses,json=setPauses,proto3,oneof"`
 }
 
+type Command_Withdraw struct {
+	// Withdraws events, or takes that back.
+	Withdraw *Withdraw `protobuf:"bytes,45,opt,name=withdraw,proto3,oneof"`
+}
+
 func (*Command_Submit) isCommand_Kind() {}
 
 func (*Command_Cancel) isCommand_Kind() {}
@@ -651,6 +666,8 @@ func (*Command_Reencrypt) isCommand_Kind() {}
 func (*Command_TallyMessages) isCommand_Kind() {}
 
 func (*Command_SetPauses) isCommand_Kind() {}
+
+func (*Command_Withdraw) isCommand_Kind() {}
 
 // Moves the shard clock and nothing else.
 type Tick struct {
@@ -794,7 +811,7 @@ var File_sealane_log_v1_command_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/command.proto\x12\x0esealane.log.v1\x1a\x1csealane/log/v1/attempt.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/control.proto\x1a sealane/log/v1/destination.proto\x1a\x1bsealane/log/v1/health.proto\x1a\x19sealane/log/v1/keys.proto\x1a\x19sealane/log/v1/lane.proto\x1a\x1csealane/log/v1/message.proto\x1a\x1asealane/log/v1/pause.proto\x1a\x1bsealane/log/v1/stream.proto\"\xc0\x10\n" +
+	"\x1csealane/log/v1/command.proto\x12\x0esealane.log.v1\x1a\x1csealane/log/v1/attempt.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/control.proto\x1a sealane/log/v1/destination.proto\x1a\x1bsealane/log/v1/health.proto\x1a\x19sealane/log/v1/keys.proto\x1a\x19sealane/log/v1/lane.proto\x1a\x1csealane/log/v1/message.proto\x1a\x1asealane/log/v1/pause.proto\x1a\x1bsealane/log/v1/stream.proto\"\xf8\x10\n" +
 	"\aCommand\x120\n" +
 	"\x06submit\x18\x01 \x01(\v2\x16.sealane.log.v1.SubmitH\x00R\x06submit\x120\n" +
 	"\x06cancel\x18\x02 \x01(\v2\x16.sealane.log.v1.CancelH\x00R\x06cancel\x12<\n" +
@@ -837,7 +854,8 @@ const file_sealane_log_v1_command_proto_rawDesc = "" +
 	"\treencrypt\x18* \x01(\v2\x19.sealane.log.v1.ReencryptH\x00R\treencrypt\x12F\n" +
 	"\x0etally_messages\x18+ \x01(\v2\x1d.sealane.log.v1.TallyMessagesH\x00R\rtallyMessages\x12:\n" +
 	"\n" +
-	"set_pauses\x18, \x01(\v2\x19.sealane.log.v1.SetPausesH\x00R\tsetPausesB\x06\n" +
+	"set_pauses\x18, \x01(\v2\x19.sealane.log.v1.SetPausesH\x00R\tsetPauses\x126\n" +
+	"\bwithdraw\x18- \x01(\v2\x18.sealane.log.v1.WithdrawH\x00R\bwithdrawB\x06\n" +
 	"\x04kind\"\x06\n" +
 	"\x04Tick\"#\n" +
 	"\x11RaiseShardVersion\x12\x0e\n" +
@@ -895,6 +913,7 @@ var file_sealane_log_v1_command_proto_goTypes = []any{
 	(*Reencrypt)(nil),          // 32: sealane.log.v1.Reencrypt
 	(*TallyMessages)(nil),      // 33: sealane.log.v1.TallyMessages
 	(*SetPauses)(nil),          // 34: sealane.log.v1.SetPauses
+	(*Withdraw)(nil),           // 35: sealane.log.v1.Withdraw
 }
 var file_sealane_log_v1_command_proto_depIdxs = []int32{
 	4,  // 0: sealane.log.v1.Command.submit:type_name -> sealane.log.v1.Submit
@@ -931,11 +950,12 @@ var file_sealane_log_v1_command_proto_depIdxs = []int32{
 	32, // 31: sealane.log.v1.Command.reencrypt:type_name -> sealane.log.v1.Reencrypt
 	33, // 32: sealane.log.v1.Command.tally_messages:type_name -> sealane.log.v1.TallyMessages
 	34, // 33: sealane.log.v1.Command.set_pauses:type_name -> sealane.log.v1.SetPauses
-	34, // [34:34] is the sub-list for method output_type
-	34, // [34:34] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	35, // 34: sealane.log.v1.Command.withdraw:type_name -> sealane.log.v1.Withdraw
+	35, // [35:35] is the sub-list for method output_type
+	35, // [35:35] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_command_proto_init() }
@@ -988,6 +1008,7 @@ func file_sealane_log_v1_command_proto_init() {
 		(*Command_Reencrypt)(nil),
 		(*Command_TallyMessages)(nil),
 		(*Command_SetPauses)(nil),
+		(*Command_Withdraw)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -460,7 +460,15 @@ func (x *ControlStep) GetOptions() *ControlOptions {
 type ControlOptions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whose side the actor is on, as a record.Party.
-	Party         uint32 `protobuf:"varint,1,opt,name=party,proto3" json:"party,omitempty"`
+	Party uint32 `protobuf:"varint,1,opt,name=party,proto3" json:"party,omitempty"`
+	// The cancellation is a part of a withdrawal.
+	Withdraws bool `protobuf:"varint,2,opt,name=withdraws,proto3" json:"withdraws,omitempty"`
+	// The operation takes a withdrawal back.
+	Undo bool `protobuf:"varint,3,opt,name=undo,proto3" json:"undo,omitempty"`
+	// Further event types that the filter selects, each after a space.
+	OtherVersions string `protobuf:"bytes,4,opt,name=other_versions,json=otherVersions,proto3" json:"other_versions,omitempty"`
+	// The caller has listed the messages of an erasure that also searches.
+	Listed        bool `protobuf:"varint,5,opt,name=listed,proto3" json:"listed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -500,6 +508,34 @@ func (x *ControlOptions) GetParty() uint32 {
 		return x.Party
 	}
 	return 0
+}
+
+func (x *ControlOptions) GetWithdraws() bool {
+	if x != nil {
+		return x.Withdraws
+	}
+	return false
+}
+
+func (x *ControlOptions) GetUndo() bool {
+	if x != nil {
+		return x.Undo
+	}
+	return false
+}
+
+func (x *ControlOptions) GetOtherVersions() string {
+	if x != nil {
+		return x.OtherVersions
+	}
+	return ""
+}
+
+func (x *ControlOptions) GetListed() bool {
+	if x != nil {
+		return x.Listed
+	}
+	return false
 }
 
 // An entry of the stream that the selection names.
@@ -781,9 +817,13 @@ const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\aoptions\x18= \x01(\v2\x1e.sealane.log.v1.ControlOptionsR\aoptionsJ\x04\b\a\x10\bJ\x04\b\b\x10\tJ\x04\b\t\x10\n" +
 	"J\x04\b\n" +
 	"\x10\vJ\x04\b\v\x10\fR\vdestinationR\x04slotR\x02idR\n" +
-	"generationR\aattempt\"&\n" +
+	"generationR\aattempt\"\x97\x01\n" +
 	"\x0eControlOptions\x12\x14\n" +
-	"\x05party\x18\x01 \x01(\rR\x05party\"Y\n" +
+	"\x05party\x18\x01 \x01(\rR\x05party\x12\x1c\n" +
+	"\twithdraws\x18\x02 \x01(\bR\twithdraws\x12\x12\n" +
+	"\x04undo\x18\x03 \x01(\bR\x04undo\x12%\n" +
+	"\x0eother_versions\x18\x04 \x01(\tR\rotherVersions\x12\x16\n" +
+	"\x06listed\x18\x05 \x01(\bR\x06listed\"Y\n" +
 	"\fEntryToErase\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x13\n" +

@@ -118,7 +118,15 @@ type StreamEntry struct {
 	// All versions of its event type, oldest first; empty if the type has no others.
 	Versions []string `protobuf:"bytes,14,rep,name=versions,proto3" json:"versions,omitempty"`
 	// Set in a Relay only: the cluster that this one was restored from may have appended it too.
-	Repeated      bool `protobuf:"varint,15,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	Repeated bool `protobuf:"varint,15,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	// It is a whole event, and not one entry of a pair. From apply version 15, like the rest.
+	Whole bool `protobuf:"varint,16,opt,name=whole,proto3" json:"whole,omitempty"`
+	// The versions that the payload has, one after another, if it has several; see record.PackParts.
+	Parts []byte `protobuf:"bytes,17,opt,name=parts,proto3" json:"parts,omitempty"`
+	// Set in a Relay only: the event ID that it was given before it had an offset.
+	Given []byte `protobuf:"bytes,18,opt,name=given,proto3" json:"given,omitempty"`
+	// What it is a copy of; see stream.Originals.
+	Originals     []byte `protobuf:"bytes,19,opt,name=originals,proto3" json:"originals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -256,6 +264,34 @@ func (x *StreamEntry) GetRepeated() bool {
 		return x.Repeated
 	}
 	return false
+}
+
+func (x *StreamEntry) GetWhole() bool {
+	if x != nil {
+		return x.Whole
+	}
+	return false
+}
+
+func (x *StreamEntry) GetParts() []byte {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
+func (x *StreamEntry) GetGiven() []byte {
+	if x != nil {
+		return x.Given
+	}
+	return nil
+}
+
+func (x *StreamEntry) GetOriginals() []byte {
+	if x != nil {
+		return x.Originals
+	}
+	return nil
 }
 
 // Appends an entry.
@@ -1260,6 +1296,115 @@ func (x *ConsumerCall) GetAgo() int64 {
 	return 0
 }
 
+// Withdraws events, or takes that back; see record.Withdrawal. From apply version 15.
+type Withdraw struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty for all namespaces.
+	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// Orders the withdrawals alike in all shards.
+	Order uint64 `protobuf:"varint,2,opt,name=order,proto3" json:"order,omitempty"`
+	// Patterns of event types, separated by spaces; empty: all.
+	EventTypes string `protobuf:"bytes,3,opt,name=event_types,json=eventTypes,proto3" json:"event_types,omitempty"`
+	// Published at or after.
+	After int64 `protobuf:"varint,4,opt,name=after,proto3" json:"after,omitempty"`
+	// Published before; 0: no bound.
+	Before int64 `protobuf:"varint,5,opt,name=before,proto3" json:"before,omitempty"`
+	// When the operation began.
+	Began int64 `protobuf:"varint,6,opt,name=began,proto3" json:"began,omitempty"`
+	// A customer has ordered it.
+	ByCustomer bool `protobuf:"varint,7,opt,name=by_customer,json=byCustomer,proto3" json:"by_customer,omitempty"`
+	// It takes earlier withdrawals back.
+	Undo          bool `protobuf:"varint,8,opt,name=undo,proto3" json:"undo,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Withdraw) Reset() {
+	*x = Withdraw{}
+	mi := &file_sealane_log_v1_stream_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Withdraw) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Withdraw) ProtoMessage() {}
+
+func (x *Withdraw) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_log_v1_stream_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Withdraw.ProtoReflect.Descriptor instead.
+func (*Withdraw) Descriptor() ([]byte, []int) {
+	return file_sealane_log_v1_stream_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Withdraw) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *Withdraw) GetOrder() uint64 {
+	if x != nil {
+		return x.Order
+	}
+	return 0
+}
+
+func (x *Withdraw) GetEventTypes() string {
+	if x != nil {
+		return x.EventTypes
+	}
+	return ""
+}
+
+func (x *Withdraw) GetAfter() int64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+func (x *Withdraw) GetBefore() int64 {
+	if x != nil {
+		return x.Before
+	}
+	return 0
+}
+
+func (x *Withdraw) GetBegan() int64 {
+	if x != nil {
+		return x.Began
+	}
+	return 0
+}
+
+func (x *Withdraw) GetByCustomer() bool {
+	if x != nil {
+		return x.ByCustomer
+	}
+	return false
+}
+
+func (x *Withdraw) GetUndo() bool {
+	if x != nil {
+		return x.Undo
+	}
+	return false
+}
+
 var File_sealane_log_v1_stream_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_stream_proto_rawDesc = "" +
@@ -1268,7 +1413,7 @@ const file_sealane_log_v1_stream_proto_rawDesc = "" +
 	"\x04Part\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1c\n" +
-	"\tpartition\x18\x03 \x01(\rR\tpartition\"\xec\x03\n" +
+	"\tpartition\x18\x03 \x01(\rR\tpartition\"\xcc\x04\n" +
 	"\vStreamEntry\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\x12\x1d\n" +
@@ -1289,7 +1434,11 @@ const file_sealane_log_v1_stream_proto_rawDesc = "" +
 	"\fpayload_hash\x18\f \x01(\fR\vpayloadHash\x12\x1b\n" +
 	"\texpire_at\x18\r \x01(\x03R\bexpireAt\x12\x1a\n" +
 	"\bversions\x18\x0e \x03(\tR\bversions\x12\x1a\n" +
-	"\brepeated\x18\x0f \x01(\bR\brepeated\"\xde\x01\n" +
+	"\brepeated\x18\x0f \x01(\bR\brepeated\x12\x14\n" +
+	"\x05whole\x18\x10 \x01(\bR\x05whole\x12\x14\n" +
+	"\x05parts\x18\x11 \x01(\fR\x05parts\x12\x14\n" +
+	"\x05given\x18\x12 \x01(\fR\x05given\x12\x1c\n" +
+	"\toriginals\x18\x13 \x01(\fR\toriginals\"\xde\x01\n" +
 	"\aPublish\x12(\n" +
 	"\x04part\x18\x01 \x01(\v2\x14.sealane.log.v1.PartR\x04part\x121\n" +
 	"\x05entry\x18\x02 \x01(\v2\x1b.sealane.log.v1.StreamEntryR\x05entry\x12\x1b\n" +
@@ -1372,7 +1521,18 @@ const file_sealane_log_v1_stream_proto_rawDesc = "" +
 	"\x05calls\x18\x03 \x03(\v2\x1c.sealane.log.v1.ConsumerCallR\x05calls\"4\n" +
 	"\fConsumerCall\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
-	"\x03ago\x18\x02 \x01(\x03R\x03agoB>Z<github.com/sealane/sealane/internal/gen/sealane/log/v1;logv1b\x06proto3"
+	"\x03ago\x18\x02 \x01(\x03R\x03ago\"\xd8\x01\n" +
+	"\bWithdraw\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
+	"\x05order\x18\x02 \x01(\x04R\x05order\x12\x1f\n" +
+	"\vevent_types\x18\x03 \x01(\tR\n" +
+	"eventTypes\x12\x14\n" +
+	"\x05after\x18\x04 \x01(\x03R\x05after\x12\x16\n" +
+	"\x06before\x18\x05 \x01(\x03R\x06before\x12\x14\n" +
+	"\x05began\x18\x06 \x01(\x03R\x05began\x12\x1f\n" +
+	"\vby_customer\x18\a \x01(\bR\n" +
+	"byCustomer\x12\x12\n" +
+	"\x04undo\x18\b \x01(\bR\x04undoB>Z<github.com/sealane/sealane/internal/gen/sealane/log/v1;logv1b\x06proto3"
 
 var (
 	file_sealane_log_v1_stream_proto_rawDescOnce sync.Once
@@ -1386,7 +1546,7 @@ func file_sealane_log_v1_stream_proto_rawDescGZIP() []byte {
 	return file_sealane_log_v1_stream_proto_rawDescData
 }
 
-var file_sealane_log_v1_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_sealane_log_v1_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_sealane_log_v1_stream_proto_goTypes = []any{
 	(*Part)(nil),          // 0: sealane.log.v1.Part
 	(*StreamEntry)(nil),   // 1: sealane.log.v1.StreamEntry
@@ -1401,10 +1561,11 @@ var file_sealane_log_v1_stream_proto_goTypes = []any{
 	(*HoldEntries)(nil),   // 10: sealane.log.v1.HoldEntries
 	(*NoteConsumers)(nil), // 11: sealane.log.v1.NoteConsumers
 	(*ConsumerCall)(nil),  // 12: sealane.log.v1.ConsumerCall
-	(*Attribute)(nil),     // 13: sealane.log.v1.Attribute
+	(*Withdraw)(nil),      // 13: sealane.log.v1.Withdraw
+	(*Attribute)(nil),     // 14: sealane.log.v1.Attribute
 }
 var file_sealane_log_v1_stream_proto_depIdxs = []int32{
-	13, // 0: sealane.log.v1.StreamEntry.attributes:type_name -> sealane.log.v1.Attribute
+	14, // 0: sealane.log.v1.StreamEntry.attributes:type_name -> sealane.log.v1.Attribute
 	0,  // 1: sealane.log.v1.Publish.part:type_name -> sealane.log.v1.Part
 	1,  // 2: sealane.log.v1.Publish.entry:type_name -> sealane.log.v1.StreamEntry
 	0,  // 3: sealane.log.v1.Lease.part:type_name -> sealane.log.v1.Part
@@ -1435,7 +1596,7 @@ func file_sealane_log_v1_stream_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_log_v1_stream_proto_rawDesc), len(file_sealane_log_v1_stream_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,89 @@
+package ingest
+
+import (
+	"context"
+	"crypto/sha256"
+	"maps"
+	"slices"
+
+	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/base/apierr"
+	"github.com/sealane/sealane/internal/mapping/request"
+	"github.com/sealane/sealane/internal/replica/definitions"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/shard/record"
+)
+
+// addVersions makes one entry of all versions of an event. Before apply version 15, an entry stays one of a pair.
+func (p Publisher) addVersions(
+	ctx context.Context, e *envelope, platform *definitions.Platform, m *sealanev1.PublishRequest,
+	entry *record.StreamEntry,
+) error {
+	newer := m.GetVersions()
+	if len(newer) > 0 {
+		if err := p.s.upgrader.Require(ctx, rules.WholeEvents, "versions"); err != nil {
+			return err
+		}
+	} else if platform.VersionsOf(entry.EventType) == nil || !p.takesWholeEvents(e) {
+		platform.Label(entry, false)
+		return nil
+	}
+	if checkVersions(platform, entry.EventType, newer) != nil {
+		// The catalog may have been changed through another node a moment ago.
+		p.s.groups.Control.CatchUp(ctx)
+		var err error
+		if platform, err = p.s.definitions.Platform(); err == nil {
+			err = checkVersions(platform, entry.EventType, newer)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if len(newer) > 0 {
+		payloads := [][]byte{entry.Payload}
+		entry.Parts = stream.Parts{partOf(entry.EventType, entry.Payload)}
+		for _, version := range platform.VersionsOf(entry.EventType) {
+			if payload, given := newer[version]; given {
+				payloads = append(payloads, payload)
+				entry.Parts = append(entry.Parts, partOf(version, payload))
+			}
+		}
+		entry.Payload = slices.Concat(payloads...)
+	}
+	entry.Whole = true
+	platform.Label(entry, true)
+	return nil
+}
+
+func partOf(eventType string, payload []byte) stream.Part {
+	return stream.Part{Type: eventType, Bytes: uint64(len(payload)), Hash: sha256.Sum256(payload)}
+}
+
+// takesWholeEvents reports whether the upgrade to whole events is finished. A request keeps the first answer, so that
+// the upgrade cannot come between the entries of a pair.
+func (p Publisher) takesWholeEvents(e *envelope) bool {
+	if e.wholeEvents == nil {
+		e.wholeEvents = new(p.s.upgrader.Available(rules.WholeEvents))
+	}
+	return *e.wholeEvents
+}
+
+// checkVersions refuses a publish that lacks the oldest version in use, or has what is no newer version of its type.
+func checkVersions(platform *definitions.Platform, oldest string, newer map[string][]byte) error {
+	line := platform.VersionsOf(oldest)
+	at := slices.Index(line, oldest)
+	for _, older := range line[:max(at, 0)] {
+		if !platform.Retired(older) {
+			return apierr.Invalid("event_type", "is %q, a newer version of %q, which is not retired; publish that as "+
+				"event_type and payload, and the newer versions in versions", oldest, older)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(newer)) {
+		if slices.Index(line, name) <= at {
+			return apierr.Invalid("versions", "has %q, which is no newer version of the event_type %q in the "+
+				"platform's catalog", request.Clipped(name), oldest)
+		}
+	}
+	return nil
+}

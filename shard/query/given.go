@@ -1,0 +1,73 @@
+package query
+
+import (
+	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/shard/record"
+)
+
+// DelayedPublish returns the message under which the event with a given ID was accepted, or nil if it is not kept. The
+// reader must be of the partition's shard.
+func DelayedPublish(r record.Reader, p record.Part, id stream.EventID) (found *record.Message, err error) {
+	prefix := record.GivenMessagePrefix(nil, p, id)
+	// The messages that were made of the event are younger, so they come later in the index.
+	err = r.Scan(prefix, record.PrefixEnd(prefix), false, func(k, v []byte) (bool, error) {
+		m, err := EntryMessage(r, k, v)
+		if err != nil || m.Given != id {
+			return true, err
+		}
+		if stream.IsStream(m.Destination) {
+			found = m
+		}
+		return false, nil
+	})
+	return found, err
+}
+
+// Position returns the ID that has the position and the time of an event's entry. That is the event's own ID, unless it
+// is a given one. ok is false if the event is still delayed, or if its shard no longer knows where it was.
+func Position(r record.Reader, p *record.Partition, id stream.EventID) (at stream.EventID, ok bool, err error) {
+	if !id.Entry().IsGiven() {
+		return id, true, nil
+	}
+	offset, err := record.GetRecord(r, record.GivenKey(nil, p, id), record.DecodeGivenOffset)
+	if err != nil {
+		return at, false, err
+	}
+	if offset != nil {
+		e, err := p.Entry(r, *offset)
+		if err != nil {
+			return at, false, err
+		}
+		return stream.NewEventID(p.Namespace, p.Key, stream.EntryID{Partition: p.Partition, Offset: e.Offset}, e.At),
+			true, nil
+	}
+	m, err := DelayedPublish(r, p.Part, id)
+	if err != nil || m == nil || m.Source == nil {
+		return at, false, err
+	}
+	return record.EventID(m.Source, m.Namespace), true, nil
+}
+
+// HolderOfKey returns the delayed publish that has an idempotency key in a partition, or else the event whose entry has
+// it. Both are zero if the key is not known.
+func HolderOfKey(
+	r record.Reader, name record.Part, orderingKey, key string,
+) (delayed record.MessageID, appended stream.EventID, err error) {
+	b, held, err := r.Get(record.DedupKey(nil, name.Namespace, name.Key, orderingKey, key))
+	if held {
+		delayed, _, err = record.DecodeDedup(b)
+	}
+	if err != nil || held {
+		return delayed, appended, err
+	}
+	p, err := OpenPartition(r, name)
+	if err != nil {
+		return delayed, appended, err
+	}
+	entryKey := record.KeyInPartition(p, nil, record.KeyEntryDedup).Text(orderingKey).Text(key)
+	first, err := record.GetRecord(r, entryKey, record.DecodePublished)
+	if first != nil {
+		appended = first.EventID(name)
+	}
+	return delayed, appended, err
+}
