@@ -139,7 +139,7 @@ func (n *Node) startServices() *frontend.Services {
 	// Sweeps run side by side, so that a slow recover does not hold up a cancellation.
 	n.controller.Runner.Add(controlops.CancelSweep, runner.Kind{Step: control.Sweep})
 	n.controller.Runner.Add(controlops.RecoverSweep, runner.Kind{Step: control.Sweep})
-	logs, subscriptions := streams.New(n.cfg, n.groups, n.definitions, n.reader, n.installer, control)
+	logs, subscriptions := streams.New(n.cfg, n.groups, n.definitions, n.reader, n.installer, n.upgrader, control)
 	read.Serve(n.reader, logs.GetStream)
 	read.Serve(n.reader, logs.ListStreams)
 	read.Serve(n.reader, logs.GetEntry)
@@ -160,7 +160,7 @@ func (n *Node) startServices() *frontend.Services {
 		ReusePause:  min(accessapi.ReusePause, cmp.Or(n.cfg.Seams.CleanupEvery, accessapi.ReusePause)),
 	})
 	consumers := consume.New(n.proc, n.groups, n.definitions, n.reader, n.refusing)
-	platform := platformapi.New(n.groups, n.definitions, n.reader, destination)
+	platform := platformapi.New(n.groups, n.definitions, n.reader, n.upgrader, destination)
 	n.controller.Runner.Add(controlops.ApplyEndpointDefaults, runner.Kind{Step: platform.Rollout, Serial: true})
 	s := &frontend.Services{
 		Platform:     platform,

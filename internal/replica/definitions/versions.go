@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -41,6 +42,11 @@ func (p *Platform) VersionsOf(eventType string) []string { return p.versions[eve
 
 // Retired reports whether a version need not be published any more.
 func (p *Platform) Retired(eventType string) bool { return p.types[eventType].GetRetired() }
+
+// PublishesToStream reports whether a destination passes events on to a stream, and therefore gets all their versions.
+func PublishesToStream(d *catalog.Destination) bool {
+	return d.Target != nil && d.Target.Kind == stream.KindStream
+}
 
 // Label completes an entry with the hash of its payload and the versions of its type. Unless the shards have reached
 // apply version 15, which upgraded says, it leaves out what they do not know.

@@ -211,7 +211,7 @@ func (s *Service) plan(ctx context.Context, c *change, base *editBase) (*planned
 	}
 	r := resolve(given, defaults, base.current)
 	d := r.Destination
-	if err := chooseVersions(d.Subscribe, given, defaults, base); err != nil {
+	if err := r.chooseVersions(given, defaults, base); err != nil {
 		return nil, err
 	}
 	if err := s.checkHTTPS(ctx, base, d, r.from(byPlatform)); err != nil {

@@ -39,7 +39,7 @@ func applied(requested *sealanev1.Destination, base *editBase) *sealanev1.Destin
 	if h := d.GetHttp(); h != nil {
 		h.HeaderCase = cmp.Or(h.HeaderCase, was.GetHttp().GetHeaderCase())
 	}
-	if to, own := d.Subscribe, was.GetSubscribe().GetOptIn(); to != nil && strings.EqualFold(d.Profile, was.Profile) {
+	if to, own := d.Subscribe, was.GetSubscribe().GetOptIn(); to != nil && d.GetStream() == nil {
 		// A response lists the endpoint's own choices together with those of other layers.
 		asRead := len(own) > 0 && slices.Equal(to.OptIn, base.current.GetSubscribe().GetOptIn())
 		if len(to.OptIn) == 0 || asRead {
@@ -113,7 +113,7 @@ func withoutCarried(d, defaults *sealanev1.Destination, base *editBase, replaces
 	}
 	given := without(d, carried...)
 	r := resolve(given, defaults, current)
-	_ = chooseVersions(r.Subscribe, given, defaults, base) // plan reports the error
+	_ = r.chooseVersions(given, defaults, base) // plan reports the error
 	usual := r.values()
 	// A default may depend on a field that the request changes, so a value is also compared with what was read.
 	read := slices.Concat(current.GetSetByDefault(), current.GetSetByProfile())

@@ -21,6 +21,7 @@ import (
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
+	"github.com/sealane/sealane/internal/replica/upgrade"
 	"github.com/sealane/sealane/internal/service/destinationapi"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -35,12 +36,16 @@ type Service struct {
 	groups      *group.Set
 	definitions *definitions.Cache
 	reader      *read.Reader
+	upgrader    *upgrade.Upgrader
 	endpoints   *destinationapi.Service
 }
 
 // New returns the service. The caller adds Rollout to the runner of operations.
-func New(groups *group.Set, defs *definitions.Cache, reader *read.Reader, endpoints *destinationapi.Service) *Service {
-	return &Service{groups: groups, definitions: defs, reader: reader, endpoints: endpoints}
+func New(
+	groups *group.Set, defs *definitions.Cache, reader *read.Reader, upgrader *upgrade.Upgrader,
+	endpoints *destinationapi.Service,
+) *Service {
+	return &Service{groups: groups, definitions: defs, reader: reader, upgrader: upgrader, endpoints: endpoints}
 }
 
 // ApplyPlatform stores a new version of the platform's definition, unless the newest version is identical.
@@ -109,8 +114,8 @@ func (s *Service) DeletePlatform(
 			return nil, nil
 		}
 		if hasVersions(last.Settings) {
-			return nil, apierr.Invalid("platform", "has event types with replaces, without which endpoints would get "+
-				"every version; apply it without them first")
+			return nil, apierr.Invalid("platform", "has event types with replaces, without which a publish could not "+
+				"have versions; apply it without them first")
 		}
 		return &catalog.SetPlatform{Delete: true}, nil
 	})

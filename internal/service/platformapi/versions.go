@@ -8,7 +8,8 @@ import (
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/replica/definitions"
-	"github.com/sealane/sealane/internal/service/destinationapi"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/service/streams"
 	"github.com/sealane/sealane/internal/stream"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -40,7 +41,7 @@ func checkVersionsAndAttributes(p *sealanev1.Platform) error {
 		replacedBy[older] = t.Name
 	}
 	chosen := p.GetEndpointDefaults().GetSubscribe().GetOptIn()
-	destinationapi.CheckOptIn(&c, "endpoint_defaults.subscribe.opt_in", chosen, nil,
+	streams.CheckOptIn(&c, "endpoint_defaults.subscribe.opt_in", chosen, nil,
 		func(name string) []string { return versions[name] })
 	return c.Err()
 }
@@ -72,7 +73,7 @@ func (s *Service) changeVersions(ctx context.Context, last, next *sealanev1.Plat
 		}
 	}
 	if hasVersions(next) && !hasVersions(last) {
-		return s.endpoints.PrepareVersions(ctx)
+		return s.upgrader.Require(ctx, rules.WholeEvents, "the first event type with replaces")
 	}
 	return nil
 }

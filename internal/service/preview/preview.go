@@ -112,10 +112,10 @@ func (s *Service) rehearse(ctx context.Context) (*rehearsal, error) {
 	// The services get no ControlService and no Inspector, so they can neither start an operation nor dial a broker.
 	r := &rehearsal{security: s.Security, release: release}
 	r.settled = func(ctx context.Context) bool { return last != nil && installer.Settled(ctx, last) }
-	r.streams, r.subscriptions = streams.New(s.Config, groups, cache, s.Reader, installer, nil)
+	r.streams, r.subscriptions = streams.New(s.Config, groups, cache, s.Reader, installer, s.Upgrader, nil)
 	endpoints := r.subscriptions.Endpoints()
 	r.destinations = destinationapi.New(s.Config, groups, cache, s.Reader, installer, s.Upgrader, endpoints, nil)
-	r.platform = platformapi.New(groups, cache, s.Reader, r.destinations)
+	r.platform = platformapi.New(groups, cache, s.Reader, s.Upgrader, r.destinations)
 	return r, nil
 }
 

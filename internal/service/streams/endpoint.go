@@ -77,7 +77,10 @@ func (s Endpoints) Plan(ctx context.Context, cmd *catalog.ApplyDestination, forc
 	if err != nil {
 		return nil, err
 	}
-	versions := stream.Versions{OptIn: to.OptIn, All: cmd.Spec.Profile != catalog.ProfileCustomer}
+	versions, err := s.endpointVersions(ctx, &cmd.Spec, t.last)
+	if err != nil {
+		return nil, err
+	}
 	spec, err := subscriptionSpec(&c, o, of.Spec.Lane.Spread, versions)
 	spec.Name = t.named.NextKey(of.Spec.Name, name)
 	cmd.Subscription = &spec

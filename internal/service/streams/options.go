@@ -37,9 +37,9 @@ var (
 		stream.Group: strings.Fields(`messages_per_tick blocking_timeout_ms max_retries retry_delay_seconds enable_dlq
 			retention_maxlen lease max_in_flight max_pending on_uncertain when_exhausted lifetime circuit
 			dead_letter retention retry_backoff max_retry_delay_seconds payload_retention rate_per_second
-			rate_per_minute`),
+			rate_per_minute opt_in`),
 		stream.EventStore: strings.Fields("messages_per_tick lease tick_interval position_update_interval"),
-		stream.Push:       strings.Fields("destination retention_maxlen"),
+		stream.Push:       strings.Fields("destination retention_maxlen opt_in"),
 	}
 )
 

@@ -18,6 +18,7 @@ import (
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
+	"github.com/sealane/sealane/internal/replica/upgrade"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -29,15 +30,19 @@ type service struct {
 	definitions *definitions.Cache
 	reader      *read.Reader
 	installer   *destinations.Installer
+	upgrader    *upgrade.Upgrader
 	control     sealanev1.ControlServiceServer
 }
 
 // New returns both services. control carries out deletions.
 func New(
 	cfg *config.Config, groups *group.Set, defs *definitions.Cache, reader *read.Reader,
-	installer *destinations.Installer, control sealanev1.ControlServiceServer,
+	installer *destinations.Installer, upgrader *upgrade.Upgrader, control sealanev1.ControlServiceServer,
 ) (*Streams, *Subscriptions) {
-	s := &service{cfg: cfg, groups: groups, definitions: defs, reader: reader, installer: installer, control: control}
+	s := &service{
+		cfg: cfg, groups: groups, definitions: defs, reader: reader, installer: installer, upgrader: upgrader,
+		control: control,
+	}
 	return &Streams{service: s}, &Subscriptions{service: s}
 }
 

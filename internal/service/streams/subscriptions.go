@@ -121,15 +121,21 @@ func (s *Subscriptions) spec(
 	if err != nil {
 		return d, nil, err
 	}
-	d, err = subscriptionSpec(&c, o, of.Spec.Lane.Spread, stream.Versions{})
+	var to catalog.Version
+	if catalog.ValidObjectName(o.Destination) { // subscriptionSpec refuses any other name
+		if to, err = s.definitions.Destination(ctx, auth.NamespaceOf(ctx), o.Destination); err != nil {
+			return d, nil, apierr.FieldError("destination", err)
+		}
+	}
+	versions, err := s.versionsOf(ctx, o, &to.Spec, t.last)
+	if err != nil {
+		return d, nil, err
+	}
+	d, err = subscriptionSpec(&c, o, of.Spec.Lane.Spread, versions)
 	// Only this value needs a record of being written: a shard cannot tell it from the default, which keeps more.
 	if o.GetDeadLetter().GetRetention().AsDuration() == catalog.DefaultDeadLetterKeep {
 		d.Written = []string{convert.DeadLetterRetention}
 		d.RecordsWritten = true
-	}
-	if err == nil && o.Destination != "" {
-		_, err = s.definitions.Destination(ctx, auth.NamespaceOf(ctx), o.Destination)
-		err = apierr.FieldError("destination", err)
 	}
 	if err == nil && t.last == nil && o.Destination != "" && given.Start == "" {
 		err = s.requireStart(ctx, of)
