@@ -9,6 +9,7 @@ import (
 	"context"
 	"database/sql"
 	_ "embed"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -50,6 +51,8 @@ type Message struct {
 
 	// EventType and OriginStream are what subscriptions filter by. For a stream only.
 	EventType, OriginStream string
+	// Versions has the payload of each newer version of EventType, by its type. For a stream only.
+	Versions map[string][]byte
 
 	// Headers are sent with every attempt. For a destination only, which must allow them.
 	Headers map[string]string
@@ -102,16 +105,15 @@ func embedsTx(value Execer) bool {
 	return isTx && !isPool
 }
 
-// The statements have no RETURNING clause, so that the application needs only the INSERT privilege. insertRow leaves
-// out the column namespace, which may have a default, and which a table of an earlier release lacks.
+// The statement has no RETURNING clause, so that the application needs only the INSERT privilege. It names the columns
+// namespace and versions only if they are set. The first may have a default, and a table of an earlier release lacks
+// them.
 const (
 	insertColumns = `
 INSERT INTO sealane_outbox (id, stream, destination, payload, content_type, ordering_key, attributes,
   traceparent, tracestate, event_type, origin_stream, headers, deliver_at, expire_at`
 	insertValues = `)
 VALUES ($1, nullif($2, ''), nullif($3, ''), coalesce($4::bytea, ''), $5, $6, $7, $8, $9, $10, $11, $12, $13, $14`
-	insertRow      = insertColumns + insertValues + ")"
-	insertNamedRow = insertColumns + ", namespace" + insertValues + ", $15)"
 )
 
 func insert[R any](
@@ -121,20 +123,31 @@ func insert[R any](
 	if err != nil {
 		return "", fmt.Errorf("outbox: ID: %w", err)
 	}
-	statement := insertRow
+	columns, values := insertColumns, insertValues
 	args := []any{
 		id.String(), m.Stream, m.Destination, m.Payload, m.ContentType, m.OrderingKey, jsonObject(m.Attributes),
 		m.Traceparent, m.Tracestate, m.EventType, m.OriginStream, jsonObject(m.Headers),
 		nullTime(m.DeliverAt), nullTime(m.ExpireAt),
 	}
+	add := func(column string, value any) {
+		args = append(args, value)
+		columns += ", " + column
+		values += fmt.Sprint(", $", len(args))
+	}
 	if m.Namespace != nil {
 		if *m.Namespace == "" {
 			return "", errors.New("outbox: Namespace is empty, want a customer's name or nil")
 		}
-		statement = insertNamedRow
-		args = append(args, *m.Namespace)
+		add("namespace", *m.Namespace)
 	}
-	if _, err := exec(ctx, statement, args...); err != nil {
+	if len(m.Versions) > 0 {
+		encoded := map[string]string{}
+		for eventType, payload := range m.Versions {
+			encoded[eventType] = base64.StdEncoding.EncodeToString(payload)
+		}
+		add("versions", jsonObject(encoded))
+	}
+	if _, err := exec(ctx, columns+values+")", args...); err != nil {
 		return "", fmt.Errorf("outbox: insert: %w", err)
 	}
 	return id.String(), nil

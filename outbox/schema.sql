@@ -102,10 +102,8 @@ BEGIN
       FOR EACH STATEMENT EXECUTE FUNCTION sealane_outbox_notify();
   END IF;
 
-  -- The rest adds namespaces, and times for streams. A table without them still has a generated column target.
-  IF NOT is_new AND NOT EXISTS (
-    SELECT FROM pg_attribute WHERE attrelid = 'sealane_outbox'::regclass AND attname = 'target' AND attgenerated <> ''
-  ) THEN
+  -- The rest adds what later releases have brought. A table with the column versions has all of it.
+  IF EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'sealane_outbox'::regclass AND attname = 'versions') THEN
     RETURN;
   END IF;
   BEGIN
@@ -125,6 +123,55 @@ BEGIN
     END LOOP;
     PERFORM set_config('lock_timeout', callers_lock_timeout, true);
 
+    -- A relay of release 0.14 or earlier would publish a row without its versions. So the next_try_at of such a row is
+    -- always 1,000 years ahead, and -infinity counts as the epoch. For that relay the row is never due, and holds back
+    -- the later rows of its ordering key. Newer relays subtract the 1,000 years.
+    ALTER TABLE sealane_outbox
+      ADD COLUMN versions jsonb,
+      ADD COLUMN versions_bytes integer NOT NULL DEFAULT 0,
+      ADD CONSTRAINT trigger_sealane_outbox_versions_is_enabled CHECK (
+        versions IS NULL OR next_try_at > '2900-01-01 00:00Z') NOT VALID;
+    CREATE OR REPLACE FUNCTION sealane_outbox_versions() RETURNS trigger LANGUAGE plpgsql AS $versions$
+    DECLARE
+      problem text;
+    BEGIN
+      NEW.versions := nullif(NEW.versions, '{}');
+      IF NEW.versions IS NOT NULL AND NEW.next_try_at < '2900-01-01 00:00Z' THEN
+        NEW.next_try_at := greatest(NEW.next_try_at, 'epoch') + interval '8766000h';
+      END IF;
+      IF NEW.versions IS NOT DISTINCT FROM OLD.versions THEN
+        RETURN NEW;
+      END IF;
+      NEW.versions_bytes := coalesce(octet_length(NEW.versions::text), 0);
+      IF NEW.stream IS NULL OR NEW.event_type = '' THEN
+        problem := 'versions needs a stream and an event_type';
+      ELSIF jsonb_typeof(NEW.versions) <> 'object' OR NEW.versions @? 'strict $.* ? (@.type() != "string")' THEN
+        problem := 'versions must be an object of payloads in base64';
+      ELSE
+        SELECT CASE
+          WHEN count(*) > 64 OR bool_or(key !~ '^[!-)+-~]{1,255}$')
+            THEN 'versions may have 64 event types, of up to 255 bytes of printable ASCII without spaces and *'
+          WHEN bool_or(base64 !~ '^[A-Za-z0-9+/]*={0,2}$' OR octet_length(base64) % 4 <> 0)
+            THEN 'versions must be an object of payloads in base64'
+          WHEN sum(octet_length(rtrim(base64, '=')) * 3::bigint / 4) + octet_length(NEW.payload) > 16777216
+            THEN 'versions and payload may have 16 MiB together'
+        END INTO problem FROM jsonb_each_text(NEW.versions), replace(value, E'\n', '') base64;
+      END IF;
+      IF problem IS NOT NULL THEN
+        RAISE check_violation USING MESSAGE = 'sealane_outbox: ' || problem, COLUMN = 'versions';
+      END IF;
+      RETURN NEW;
+    END $versions$;
+    CREATE TRIGGER sealane_outbox_versions BEFORE INSERT OR UPDATE OF versions, next_try_at ON sealane_outbox
+      FOR EACH ROW WHEN (NEW.versions IS NOT NULL) EXECUTE FUNCTION sealane_outbox_versions();
+    ALTER TABLE sealane_outbox ENABLE ALWAYS TRIGGER sealane_outbox_versions;
+
+    -- The rest adds namespaces, and times for streams. A table without them still has a generated column target.
+    IF NOT is_new AND NOT EXISTS (
+      SELECT FROM pg_attribute WHERE attrelid = 'sealane_outbox'::regclass AND attname = 'target' AND attgenerated <> ''
+    ) THEN
+      RETURN;
+    END IF;
     -- A relay of release 0.13 or earlier finds rows by their target, and would publish them into its own namespace, and
     -- to a stream without their times. So a row with a namespace has no target, nor has a stream's row with a time.
     -- Every existing row meets these constraints, and need not be read.

@@ -47,17 +47,19 @@ type row struct {
 	Age                      time.Duration
 	Namespace                *string // nil: that of the relay
 	Named                    bool    // the row itself has the namespace
+	Versions                 map[string][]byte
 
 	unreadable string // why the content could not be decoded
 	postponed  bool   // the content was not read, for lack of time
 
 	fresh    bool      // no earlier try can have been accepted
+	tooNew   bool      // the cluster has refused it until its upgrade is finished
 	firstTry time.Time // time of the first try, on this process's clock
 	// submitBy is the deadline after which Sealane refuses the row's next request, which keeps a late retry from
 	// creating a duplicate. It is nil if the row is sent as a possible duplicate.
 	submitBy *time.Time
 	result   result
-	detail   string // the entry or message ID if published, else the error
+	detail   string // the entry, event or message ID if published, else the error
 }
 
 // claim reserves the rows of a batch for timeout, so that other relays skip them, and counts the try. It returns all
@@ -73,7 +75,7 @@ UPDATE sealane_outbox
 SET tries = tries + 1, first_tried_at = coalesce(first_tried_at, now()), next_try_at = now() + $2::interval
 WHERE id = ANY (ARRAY(
   SELECT id FROM sealane_outbox
-  WHERE id = ANY ($1) AND published_at IS NULL AND parked_at IS NULL AND next_try_at <= now()
+  WHERE id = ANY ($1) AND published_at IS NULL AND parked_at IS NULL AND `+b.form.due()+`
   FOR NO KEY UPDATE SKIP LOCKED))
 RETURNING id, tries, seq, first_tried_at = now()`, slices.Concat(b.runs...), timeout)
 	if len(claimed) == 0 {
@@ -146,7 +148,7 @@ func (d *Database) settle(ctx context.Context, rows []row) error {
 	tries, backoffs := make([]int, n), make([]time.Duration, n)
 	untried := make([]bool, n)
 	for i, r := range rows {
-		untried[i] = r.fresh && (r.result == unsent || r.result == absent)
+		untried[i] = r.fresh && (r.result == unsent || r.result == absent || r.tooNew)
 		ids[i] = r.ID
 		results[i] = string(r.result)
 		details[i] = strings.Map(storable, r.detail)

@@ -30,6 +30,7 @@ type form struct {
 	Recorded string // the default of that column, which is the namespace of rows that name none
 	Indexed  bool   // it has the indexes that come with that column
 	Lists    bool   // the table sealane_outbox_relays belongs to it
+	Versions bool   // it has the column versions
 
 	// contested means that relays of two namespaces were seen. Either might be meant by a row that names none.
 	contested bool
@@ -43,6 +44,14 @@ func (f form) namespaceColumn() string {
 	return `NULL::text`
 }
 
+// ifVersions returns an SQL expression that needs the column versions, or its substitute for a table without it.
+func (f form) ifVersions(expression, otherwise string) string {
+	if f.Versions {
+		return expression
+	}
+	return otherwise
+}
+
 // readForm reads the form of the table. A relay gives its identity, and is then counted among the table's relays.
 func (d *Database) readForm(ctx context.Context, self identity) (form, error) {
 	found, err := query[form](ctx, d, `
@@ -53,7 +62,8 @@ SELECT attgenerated = '',
     WHERE adrelid = target.attrelid AND a.attname = 'namespace' AND target.attgenerated = ''), ''),
   (SELECT count(*) FROM pg_index WHERE indisvalid AND indexrelid = ANY (ARRAY(
     SELECT to_regclass(name) FROM unnest($1::text[]) name))) = cardinality($1),
-  attgenerated = '' AND to_regclass('sealane_outbox_relays') IS NOT NULL
+  attgenerated = '' AND to_regclass('sealane_outbox_relays') IS NOT NULL,
+  EXISTS (SELECT FROM pg_attribute WHERE attrelid = target.attrelid AND attname = 'versions')
 FROM pg_attribute target WHERE attrelid = 'sealane_outbox'::regclass AND attname = 'target'`, indexNames())
 	if len(found) == 0 {
 		return form{}, cmp.Or(err, errNoTable)

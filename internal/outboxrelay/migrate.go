@@ -54,7 +54,7 @@ func (d *Database) Init(ctx context.Context, namespace string, progress func(str
 	}
 	defer conn.Close(ctx)
 	var f form
-	for !f.Migrated {
+	for !f.Versions {
 		if _, err := conn.Exec(ctx, readCommitted+";"+outbox.Schema()); err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ func (d *Database) Init(ctx context.Context, namespace string, progress func(str
 			return err
 		}
 		switch {
-		case f.Migrated:
+		case f.Versions:
 		case warning == nil:
 			return errors.New("sealane_outbox was not brought up to date; run this as the table's owner")
 		case warning.Code != lockNotAvailable:

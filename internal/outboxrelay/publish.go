@@ -23,12 +23,18 @@ const (
 // ended. No round after the first begins past the deadline. It reports whether a round was slow.
 func (r *Relay) publishRuns(ctx context.Context, runs [][]*row, deadline time.Time) (slow bool) {
 	for len(runs) > 0 && ctx.Err() == nil {
-		heads := make([]*row, len(runs))
-		for i, run := range runs {
-			heads[i] = run[0]
+		// A node of release 0.14 is sent no part of a call that has versions, so those rows get a call of their own.
+		var plain, versioned []*row
+		for _, run := range runs {
+			if len(run[0].Versions) > 0 {
+				versioned = append(versioned, run[0])
+			} else {
+				plain = append(plain, run[0])
+			}
 		}
 		start := time.Now()
-		r.publish(ctx, heads)
+		r.publish(ctx, plain)
+		r.publish(ctx, versioned)
 		slow = slow || time.Since(start) > slowCall
 		var rest [][]*row
 		for _, run := range runs {
@@ -93,6 +99,7 @@ func (r *Relay) send(ctx context.Context, rows []*row, resend func(*row, *client
 		if err != nil { // the whole call failed, which is no reason to park any row
 			row.result = failed
 			row.detail = describe(err)
+			row.tooNew = needsUpgrade(err)
 			continue
 		}
 		if answers[i].id != "" {
@@ -102,6 +109,7 @@ func (r *Relay) send(ctx context.Context, rows []*row, resend func(*row, *client
 		}
 		row.result = failed
 		row.detail = describe(answers[i].err)
+		row.tooNew = needsUpgrade(answers[i].err)
 		if e, ok := client.AsError(answers[i].err); ok {
 			row.result = row.judge(e)
 			if row.result == absent && e.Metadata["suspended"] != "" {
@@ -143,6 +151,11 @@ func (r *row) judge(e *client.Error) result {
 		return expired
 	}
 	return outcome
+}
+
+func needsUpgrade(err error) bool {
+	e, ok := client.AsError(err)
+	return ok && e.Reason == "UPGRADE_REQUIRED"
 }
 
 func describe(err error) string {

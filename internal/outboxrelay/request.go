@@ -43,7 +43,7 @@ func Remote(c *client.Client) Cluster {
 
 const callTimeout = 15 * time.Second
 
-// answer is Sealane's answer for one row: an entry or message ID, or an error.
+// answer is Sealane's answer for one row: an entry, event or message ID, or an error.
 type answer struct {
 	id  string
 	err error
@@ -110,11 +110,13 @@ func (c Cluster) publish(ctx context.Context, rows []*row) (answers []answer, er
 			ExpireAt:       timestamp(r.ExpireAt),
 			EventType:      r.EventType,
 			OriginStream:   r.OriginStream,
+			Versions:       r.Versions,
 		})
 	}
 	resp, err := c.PublishBatch(ctx, req)
 	for _, r := range resp.GetResults() {
-		id := cmp.Or(r.GetPublished().GetEntryId(), r.GetPublished().GetMessageId())
+		p := r.GetPublished()
+		id := cmp.Or(p.GetEntryId(), p.GetEventId(), p.GetMessageId())
 		answers = append(answers, answer{id, status.ErrorProto(r.GetError())})
 	}
 	return answers, err

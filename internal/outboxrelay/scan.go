@@ -71,20 +71,38 @@ type candidate struct {
 	Ready  bool // not parked, claimed or waiting for its next try
 }
 
-const candidateColumns = `n - 1, id, ` + escapedKey + `,
+// The table keeps the next_try_at of a row with versions 1,000 years ahead, which hides it from relays of release 0.14.
+// These are the values that stand for -infinity and now() there.
+const (
+	versionsUntried = `'epoch'::timestamptz + interval '8766000h'`
+	versionsNow     = `now() + interval '8766000h'`
+)
+
+// due returns the condition for a row whose next try may begin. A relay that has not seen the column versions yet
+// would not read it, and so leaves those rows alone.
+func (f form) due() string {
+	return `(next_try_at <= now() OR ` +
+		f.ifVersions(`next_try_at BETWEEN `+versionsUntried+` AND `+versionsNow, `false`) + `)`
+}
+
+func (f form) candidateColumns() string {
+	return `n - 1, id, ` + escapedKey + `, ` + f.ifVersions(`versions_bytes`, `0`) + ` +
   octet_length(payload) + octet_length(attributes::text) + octet_length(headers::text) + 1024,
-  next_try_at > '-infinity', parked_at IS NOT NULL, parked_at IS NULL AND next_try_at <= now()`
+  next_try_at NOT IN ('-infinity', ` + versionsUntried + `), parked_at IS NOT NULL, parked_at IS NULL AND ` + f.due()
+}
 
 // scanUnkeyed finds due rows without an ordering key, and returns the runs of each page. Each row is a run of its own.
-// First tries and retries each have the page's limit, so that neither kind holds back the other.
-func (d *Database) scanUnkeyed(ctx context.Context, s source, p pages) ([][]run, error) {
+// First tries and retries, with and without versions, each have the page's limit, so that no kind holds back another.
+func (d *Database) scanUnkeyed(ctx context.Context, f form, s source, p pages) ([][]run, error) {
 	due := func(condition string) string {
 		return `(SELECT *` + s.from(unkeyed, `= name`) + ` AND ` + condition + ` ORDER BY next_try_at, seq LIMIT size)`
 	}
 	found, err := query[candidate](ctx, d, `
-SELECT `+candidateColumns+` FROM unnest($1::text[], $2::int[]) WITH ORDINALITY page(name, size, n), LATERAL (
+SELECT `+f.candidateColumns()+` FROM unnest($1::text[], $2::int[]) WITH ORDINALITY page(name, size, n), LATERAL (
   `+due(`next_try_at = '-infinity'`)+`
-  UNION ALL `+due(`next_try_at > '-infinity' AND next_try_at <= now()`)+`) due`, p.names, p.limits)
+  UNION ALL `+due(`next_try_at > '-infinity' AND next_try_at <= now()`)+`
+  UNION ALL `+due(`next_try_at = `+versionsUntried)+`
+  UNION ALL `+due(`next_try_at > `+versionsUntried+` AND next_try_at <= `+versionsNow)+`) due`, p.names, p.limits)
 	return groupRuns(found, len(p.names)), err
 }
 
@@ -102,7 +120,7 @@ func (d *Database) scanKeys(ctx context.Context, f form, part share, p pages) ([
 	}
 	const cursor = `convert_from(decode(after, 'escape'), getdatabaseencoding()) COLLATE "C"`
 	found, err := query[candidate](ctx, d, `
-SELECT `+candidateColumns+` AND (shared = '' OR least(`+firstElsewhere+`) < run.seq IS NOT TRUE)
+SELECT `+f.candidateColumns()+` AND (shared = '' OR least(`+firstElsewhere+`) < run.seq IS NOT TRUE)
 FROM unnest($1::text[], $2::int[], $3::text[], $4::text[]) WITH ORDINALITY page(name, size, after, shared, n),
 (SELECT $6::text AS owner) relay,
 LATERAL (

@@ -154,7 +154,7 @@ func (s *scheduler) scan(ctx context.Context, share share, queues []*queue) (bus
 			keyed.shared = append(keyed.shared, share.sharedTarget(q.name))
 		}
 	}
-	unkeyedRuns, err := s.db.scanUnkeyed(ctx, share.source, all)
+	unkeyedRuns, err := s.db.scanUnkeyed(ctx, s.form, share.source, all)
 	if err != nil {
 		return false, err
 	}

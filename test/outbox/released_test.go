@@ -161,7 +161,7 @@ func checkTakeover(t *testing.T, dump, relay string) {
 	for _, condition := range []string{
 		"payload = 'parked' AND published_id = '0-1'",
 		"payload = 'behind' AND published_id = '0-2'",
-		"payload = 'delayed' AND published_id LIKE 'msg_%'",
+		"payload = 'delayed' AND published_id ~ '^(evt|msg)_'",
 		"payload = 'overdue' AND published_id IS NULL AND last_error LIKE 'expired: %'",
 		"possible_duplicate",
 	} {

@@ -48,10 +48,12 @@ func TestAStreamsRowKeepsItsTimes(t *testing.T) {
 		contains(t, f.text("SELECT last_error FROM sealane_outbox WHERE payload = 'too late'"), "expired: ")
 
 		id := f.text("SELECT published_id FROM sealane_outbox WHERE payload = 'later'")
-		if got := testapi.New(t, f.client).Message(id).DeliverAt.AsTime(); !got.Equal(at) {
+		trace, err := f.client.Query().TraceEvent(t.Context(), &sealanev1.TraceEventRequest{IdOrKey: id})
+		check(t, err)
+		if got := testapi.New(t, f.client).Message(trace.Events[0].DelayedMessageId).DeliverAt.AsTime(); !got.Equal(at) {
 			t.Errorf("the message is due at %s, want %s", got, at)
 		}
-		_, err := f.client.Delivery().Reschedule(t.Context(), &sealanev1.RescheduleRequest{Id: id})
+		_, err = f.client.Delivery().Reschedule(t.Context(), &sealanev1.RescheduleRequest{Id: id})
 		check(t, err)
 		testwait.Until(t, "the delayed entry", func() bool { return len(f.entries()) == 3 })
 		f.wantPayloads("k", "in time now later")
@@ -111,5 +113,5 @@ func TestRowsWithTimesAreHiddenFromOldRelays(t *testing.T) {
 
 	f.startRelay(quickly, nil)
 	f.awaitRows(8, "published_id IS NOT NULL")
-	f.awaitRows(2, "published_id LIKE 'msg_%' AND deliver_at IS NOT NULL")
+	f.awaitRows(2, "published_id LIKE 'evt_%' AND deliver_at IS NOT NULL")
 }
