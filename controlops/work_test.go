@@ -18,7 +18,10 @@ func message(shardNumber uint16, n byte) record.MessageID {
 }
 
 // notRequested are the fields of a Work that a node or the control group fills in.
-var notRequested = []string{"Named", "Latest", "Missed", "Confirms", "AsOf", "NextPage", "Unrelayed", "Dropped", "Party"}
+var notRequested = []string{
+	"Named", "Latest", "Missed", "Confirms", "AsOf", "NextPage", "Unrelayed", "Dropped", "Party", "Withdraws",
+	"OtherVersions", "Listed",
+}
 
 // TestHashCountsEveryParameter: each field of a request changes the hash, whatever the kind, and what is no part of the
 // request does not.

@@ -26,12 +26,13 @@ var storedTimes = map[string][]string{
 		"Health: Since From GoneSince DisabledAt", "Notices: Last", "Cursor: Added", "SolitaryState: DrainSince",
 		"Departure: Since", "Operation: RegisteredAt", "Cursor: ReadableSince KeyReleased",
 		"Pauses: LiftedAt", "FailureTimes: DeadLettered Discarded Expired", "Partition: DroppedAt",
-		"KeptFailures: OrphanedAt",
+		"KeptFailures: OrphanedAt", "Withdrawal: Began", "ShardMeta: Withdrawn",
 	},
 	"it is on a clock that a reset does not set back": {"HoldTime: At", "ShardHolds: From"},
 	"a caller gave it, so it is true": {
 		"Message: DeliverAt ExpireAt", "Generation: ExpireAt", "StreamEntry: ExpireAt", "Generation: RequestedAt", "Grant: ExpiresAt",
-		"Filter: FailedAfter FailedBefore DeliverAfter", "Skip: After Before",
+		"Filter: FailedAfter FailedBefore DeliverAfter", "Skip: After Before", "Withdrawal: After Before",
+		"Published: DeliverAt",
 	},
 	"it is part of an ID, or is compared with one": {
 		"StreamEntry: At", "Source: PublishedAt", "Published: At", "Notification: At", "SlotReport: At",
@@ -60,7 +61,7 @@ var storedTimes = map[string][]string{
 	},
 	"it is not stored": {
 		"ReportHealth: At Since", "EntryFilter: After Before", "Setback: Next", "Entry: Stamp", "RestoreCluster: Began",
-		"SetClockBack: To",
+		"SetClockBack: To", "Publication: At",
 	},
 }
 

@@ -3,13 +3,14 @@ package stream
 import (
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/sealane/sealane/policy"
 )
 
 func TestMatches(t *testing.T) {
-	e := Labels{"order.paid", "shop", []Attribute{{"a", "1"}, {"b", "2"}}, nil}
+	e := Labels{EventType: "order.paid", Origin: "shop", Attributes: []Attribute{{"a", "1"}, {"b", "2"}}}
 	for f, want := range map[*Filter]bool{
 		{}: true,
 		{EventTypes: []string{"user", "order.paid"}}:      true,
@@ -46,14 +47,18 @@ func TestIndexAgreesWithMatches(t *testing.T) {
 		}
 		f.ofEndpoint = r.IntN(2) == 0
 		f.Versions.OptIn = []string{eventType(), eventType()}
+		if exact := pick(append(f.EventTypes, "*")...); !strings.HasSuffix(exact, "*") {
+			f.Versions.Lines = [][]string{{eventType(), exact}}
+		}
 		if x.Set(n, f); r.IntN(4) == 0 {
 			x.Remove(n)
 			f = nil
 		}
 		filters[n] = f
-		e := Labels{eventType(), pick("", "shop", "shop-17", "other"), attributes(), nil}
+		e := Labels{EventType: eventType(), Origin: pick("", "shop", "shop-17", "other"), Attributes: attributes()}
 		if r.IntN(2) == 0 {
 			e.Versions = []string{eventType(), e.EventType, eventType()}
+			e.Whole = r.IntN(2) == 0
 		}
 		var got, want []int
 		x.Match(e, 0, func(n int) { got = append(got, n) })

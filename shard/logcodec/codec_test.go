@@ -75,6 +75,7 @@ func samples() []command.Command {
 		&command.Reencrypt{Epoch: 1, Replacements: []command.Replacement{{Namespace: "ns", Name: "d", Version: 2, Old: "a", New: "b"}}},
 		&command.TallyMessages{Lane: 1, Max: 2},
 		&command.SetPauses{Revision: 1, Changes: []record.Pause{{Namespace: "ns", Stops: true, Keeps: true}}},
+		&command.Withdraw{Namespace: "ns", Order: 1, EventTypes: "a b", After: 2, Before: 3, Began: 4, ByCustomer: true, Undo: true},
 	})...)
 }
 
@@ -111,7 +112,7 @@ func TestSamplesAreFull(t *testing.T) {
 		v := reflect.ValueOf(c).Elem()
 		for i := range v.NumField() {
 			// The samples are of version 7; TestRoundTrip covers the fields that came later.
-			if v.Field(i).IsZero() && v.Type().Field(i).IsExported() && !slices.Contains([]string{"TraceState", "Headers", "CredentialsVersion", "Checkpoint", "PublishedTo", "SeekTo", "Erase", "Entries", "IncludeDelivered", "IgnoreExpireAt", "HeldSince", "Delay", "HasDelay", "FullError", "OvertakeAll", "PreviousIdentity", "Mark", "Limitations", "Release", "Missed", "Confirms", "IncludeHeld", "IncludeRestored", "Party", "SeekParty", "Epoch", "EpochLimit", "Offsets", "Local", "Source", "Delayed", "DeliverAt"}, v.Type().Field(i).Name) {
+			if v.Field(i).IsZero() && v.Type().Field(i).IsExported() && !slices.Contains([]string{"TraceState", "Headers", "CredentialsVersion", "Checkpoint", "PublishedTo", "SeekTo", "Erase", "Entries", "IncludeDelivered", "IgnoreExpireAt", "HeldSince", "Delay", "HasDelay", "FullError", "OvertakeAll", "PreviousIdentity", "Mark", "Limitations", "Release", "Missed", "Confirms", "IncludeHeld", "IncludeRestored", "Party", "SeekParty", "Epoch", "EpochLimit", "Offsets", "Local", "Source", "Delayed", "DeliverAt", "OfEvent"}, v.Type().Field(i).Name) {
 				t.Errorf("the sample of %T leaves out %s", c, v.Type().Field(i).Name)
 			}
 		}
@@ -211,7 +212,7 @@ func generators() map[string]func(t *rapid.T) command.Command {
 		"submit": func(t *rapid.T) command.Command {
 			c := rapid.Make[command.Submit]().Draw(t, "command")
 			c.ID = drawID(t)
-			c.Source, c.Delayed = nil, nil // they are not part of the log
+			c.Source, c.Delayed, c.OfEvent = nil, nil, record.OfEvent{} // they are not part of the log
 			if len(c.Headers) == 0 {
 				c.Headers = nil
 			}

@@ -43,8 +43,11 @@ func streamSamples() []command.Command {
 	}
 }
 
-func TestVersion14EntriesRoundTrip(t *testing.T) {
-	entry := record.StreamEntry{ExpireAt: 4, Repeated: true, Versions: []string{"a", "b"}}
+func TestNewerEntriesRoundTrip(t *testing.T) {
+	entry := record.StreamEntry{
+		ExpireAt: 4, Repeated: true, Versions: []string{"a", "b"}, Whole: true, Originals: stream.Original("x"),
+		Parts: stream.Parts{{Type: "a", Bytes: 6, Hash: hashFrom(7)}, {Type: "b"}}, Given: stream.NewGivenID("ns", "s:", 1, 2, 3),
+	}
 	for _, c := range []command.Command{
 		&command.Publish{Entry: entry, DeliverAt: 5},
 		&command.Relay{Entries: []record.StreamEntry{entry}},

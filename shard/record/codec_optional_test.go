@@ -301,7 +301,7 @@ func version14Codecs() (codecs []recordCodec) {
 	meta := &ShardMeta{Clock: 1, NextLane: 2, Submitted: 3, Contradictions: 4}
 	meta.StableIDsAfter = 613
 	meta.Holds = ShardHolds{From: 614, Skew: 615, Cluster: HoldTime{616, 617}, Restored: true, Namespaces: true}
-	key := Published{1, 2, 3, [...]uint64{4, 5, 6, 7, 8}, 9, NewMessageID(1, 2, 3, [10]byte{4})}
+	key := Published{1, 2, 3, [...]uint64{4, 5, 6, 7, 8}, 9, NewMessageID(1, 2, 3, [10]byte{4}), stream.EventID{}, 0}
 	for _, c := range streamCodecs() {
 		if v, ok := c.full.(*StreamEntry); ok && c.name == "entry" {
 			v.ExpireAt, v.Repeated, v.Versions = 621, true, []string{"a", "b"}

@@ -42,7 +42,7 @@ func lossTimeCodecs() (codecs []recordCodec) {
 		case *Partition:
 			v.DroppedAt = 604
 			v.ReadThrough = 605
-			v.Delays, v.Versioned = true, true
+			v.Delays, v.Paired = true, true
 		default:
 			continue
 		}

@@ -29,6 +29,7 @@ type recordCodec struct {
 
 // firstConstrained names the field of each record from which on most values cannot be stored. The samples cover them.
 var firstConstrained = map[string]string{
+	"Labels": "Whole",
 	"Cursor": "Added", "LaneRecord": "LastDropped", "LeaseInfo": "Term", "Message": "Place",
 	"OperationRecord": "Queued", "Partition": "HiddenUntil", "ShardMeta": "Version", "StreamEntry": "KeyUntil",
 	"TargetRecord": "Counted", "Published": "Delayed",
@@ -111,7 +112,8 @@ func hashFrom(first byte) (h [32]byte) {
 }
 
 var recordCodecs = slices.Concat(plainCodecs, extendedCodecs(), version9Codecs(), version10Codecs(), version11Codecs(),
-	version12Codecs(), version13Codecs(), version14Codecs(), streamCodecs(), historyCodecs(), lossTimeCodecs(), partyCodecs())
+	version12Codecs(), version13Codecs(), version14Codecs(), streamCodecs(), historyCodecs(), lossTimeCodecs(), partyCodecs(),
+	eventCodecs())
 
 func decodeMetaRecord(b []byte) (*ShardMeta, error) {
 	m, err := DecodeMeta(b)
@@ -363,7 +365,9 @@ func fixDestination(d *Destination) {
 func TestGoldenSamplesAreFull(t *testing.T) {
 	for _, c := range recordCodecs {
 		if slices.ContainsFunc(recordCodecs, func(x recordCodec) bool {
-			newest := strings.HasPrefix(x.name, "version 14 ") && reflect.TypeOf(x.full) == reflect.TypeOf(c.full)
+			newest := strings.HasPrefix(x.name, "version 14 ") && !strings.HasPrefix(c.name, "version 15 ") ||
+				strings.HasPrefix(x.name, "version 15 ")
+			newest = newest && reflect.TypeOf(x.full) == reflect.TypeOf(c.full)
 			return newest && x.name != c.name || x.name == "extended "+c.name ||
 				x.name == "version 9 "+c.name || x.name == "version 12 "+c.name ||
 				x.name == strings.Replace(c.name, "extended", "version 9", 1) && x.name != c.name ||

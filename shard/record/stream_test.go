@@ -36,9 +36,10 @@ func streamCodecs() []recordCodec {
 		TraceState: "a=b", PayloadHash: hashFrom(3), PayloadBytes: 5, Payload: []byte("small"),
 		KeyUntil: 4,
 	}
-	key, mark := &Published{1, 2, 3, [...]uint64{4, 5, 6, 7, 8}, 0, MessageID{}}, &RelayMark{1, 2, 3, 4, nil}
+	key, mark := &Published{Offset: 1, Index: 2, Until: 3, Fingerprints: [...]uint64{4, 5, 6, 7, 8}}, &RelayMark{1, 2, 3, 4, nil}
 	const at = 1_700_000_000_000_000_000
-	timed := Published{1, 2, 3, [...]uint64{4, 5, 6, 7, 8}, at, MessageID{}}
+	timed := *key
+	timed.At = at
 	rec := &LeaseRecord{
 		First: NewMessageID(1, 2, at/1_000_000, [10]byte{GroupMarker, 4: 3}), Consumer: "ada", Token: [8]byte{4},
 		Version:   5,

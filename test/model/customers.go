@@ -15,14 +15,20 @@ func (s AddVersion) do(w *World) Answer {
 	return Accepted
 }
 
+// Retire lets a publish leave out the first version of InvoicePaid. Whoever still asks for that gets the second then.
+type Retire struct{}
+
+func (Retire) do(w *World) Answer {
+	w.Platform.Retired = true
+	return Accepted
+}
+
 // ApplyDefaults gives a customer's endpoints the platform's present defaults. Nothing else changes their defaults.
 type ApplyDefaults struct{ For }
 
 func (ApplyDefaults) do(w *World, c *Customer) Answer {
 	for _, t := range c.Targets {
-		if w.Upgraded { // before version 15, they have no default version
-			t.DefaultVersion = w.Platform.DefaultVersion
-		}
+		t.DefaultVersion = w.Platform.DefaultVersion
 	}
 	return Accepted
 }

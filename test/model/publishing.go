@@ -25,13 +25,19 @@ type Publish struct {
 	Event string
 	Content
 	BothVersions bool
+	NewerAlone   bool // it has only the second version
 	KeyOf        string
 }
 
 func (s Publish) do(w *World, c *Customer) Answer {
 	e := w.newEvent(s.Event, s.KeyOf, s.Content)
-	if s.BothVersions {
-		e.Versions = 2
+	switch {
+	case s.NewerAlone && !w.Platform.Retired:
+		return "INVALID_REQUEST"
+	case s.NewerAlone:
+		e.Oldest, e.Newest = 2, 2
+	case s.BothVersions:
+		e.Newest = 2
 	}
 	if w.keyInUse(c, e) {
 		return "IDEMPOTENCY_CONFLICT"
@@ -74,7 +80,7 @@ func (s Submit) do(w *World, c *Customer, t *Target) Answer {
 }
 
 func (w *World) newEvent(name, keyOf string, content Content) *Event {
-	e := &Event{Content: content, Name: name, Key: cmp.Or(keyOf, name), Versions: 1, SentAt: w.Now}
+	e := &Event{Content: content, Name: name, Key: cmp.Or(keyOf, name), Oldest: 1, Newest: 1, SentAt: w.Now}
 	e.At = w.Now.Add(content.Delay)
 	if content.Expiry > 0 {
 		e.ExpireAt = e.At.Add(content.Expiry)
@@ -173,15 +179,15 @@ func (w *World) offer(t *Target, e *Event) *Message {
 
 // versionOf returns the version in which a target takes an event from the stream. It is exactly one: the target's own
 // choice, or else the one that its filter names, or else an endpoint's default, or else the oldest. If the event lacks
-// that version, it is the newest that the event has. Only a Reader gets all.
+// that version, it is the nearest that the event has. Only a Reader gets all.
 func (t *Target) versionOf(e *Event) int {
 	switch {
 	case t.Kind == Reader:
-		return e.Versions
+		return e.Newest
 	case t.Version == 0 && (t.Types == InvoicePaid || t.Kind != Endpoint):
-		return 1
+		return e.Oldest
 	}
-	return min(cmp.Or(t.Version, t.DefaultVersion, 1), e.Versions)
+	return min(max(cmp.Or(t.Version, t.DefaultVersion), e.Oldest), e.Newest)
 }
 
 // selects reports whether a target's filter selects an event. A filter that names a type selects all its versions.

@@ -171,7 +171,7 @@ func (w *World) fate(c *Customer, t *Target, e *Event) string {
 		case m.Former && m.Gone:
 		case m.Had:
 			fates = append(fates, "DELIVERED")
-		case e.Withdrawn() && t.Kind != Reader && m.is(InStream, Skipped, Cancelled, DeadLetter, Expired):
+		case e.Withdrawn() && !e.Erased && t.Kind != Reader && m.is(InStream, Skipped, Cancelled, DeadLetter, Expired):
 			fates = append(fates, "WITHDRAWN")
 		case m.Pending() && t.Disabled:
 			fates = append(fates, "DISABLED")

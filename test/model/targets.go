@@ -76,16 +76,15 @@ type Apply struct {
 
 func (s Apply) do(w *World, c *Customer) Answer {
 	if t := c.Target(s.Target); t != nil {
-		s.Version = cmp.Or(s.Version, t.Version)
+		if t.Kind == Endpoint { // its customer may have chosen in the portal
+			s.Version = cmp.Or(s.Version, t.Version)
+		}
 		t.change(s.Settings)
 		return Accepted
 	}
 	webhooks := slices.DeleteFunc(ByName(c.Targets), func(t *Target) bool { return !t.Kind.Webhook() || t.Deleted })
 	if s.Kind.Webhook() && c.MaxTargets > 0 && len(webhooks) >= c.MaxTargets {
 		return "QUOTA_EXCEEDED"
-	}
-	if s.Kind == Endpoint && !w.Upgraded { // before version 15, the default is written into the endpoint
-		s.Version = cmp.Or(s.Version, w.Platform.DefaultVersion)
 	}
 	t := &Target{Name: s.Target, Kind: s.Kind, Settings: s.Settings, DefaultVersion: w.Platform.DefaultVersion}
 	if former := c.Targets[s.Target]; former != nil {

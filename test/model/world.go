@@ -41,6 +41,7 @@ type Cluster struct {
 // Platform is what all customers share.
 type Platform struct {
 	HasVersions    bool          // the catalog has a second version of the type InvoicePaid
+	Retired        bool          // the first version need not be published any more
 	DefaultVersion int           // for new endpoints; 0 if there is none
 	Grace          time.Duration // for a deleted customer; 0 if it is not written
 }
@@ -68,19 +69,19 @@ type Customer struct {
 // Event is what an application has published to a stream, or submitted to one destination.
 type Event struct {
 	Content
-	Name        string
-	SubmittedTo string // empty if it was published
-	Key         string // its idempotency key
-	Versions    int    // it has the versions from 1 to this
-	SentAt      time.Time
-	At          time.Time // when it entered the stream, or will
-	ExpireAt    time.Time // zero if it has none
-	Delayed     bool      // it has not entered the stream yet
-	Cancelled   bool      // while it was delayed
-	Restored    bool      // it was delayed in the backup from which the cluster was restored
-	WithdrawnBy struct{ Platform, Customer bool }
-	Erased      bool
-	RemovedAt   time.Time // by the stream's retention
+	Name           string
+	SubmittedTo    string // empty if it was published
+	Key            string // its idempotency key
+	Oldest, Newest int    // it has these versions
+	SentAt         time.Time
+	At             time.Time // when it entered the stream, or will
+	ExpireAt       time.Time // zero if it has none
+	Delayed        bool      // it has not entered the stream yet
+	Cancelled      bool      // while it was delayed
+	Restored       bool      // it was delayed in the backup from which the cluster was restored
+	WithdrawnBy    struct{ Platform, Customer bool }
+	Erased         bool
+	RemovedAt      time.Time // by the stream's retention
 }
 
 // The event types. Only InvoicePaid can have a second version.

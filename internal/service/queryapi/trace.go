@@ -176,6 +176,7 @@ func (t *tracer) describeByMessage(ctx context.Context, out *sealanev1.EventTrac
 			out.EntryRemoved = true
 		}
 		out.ExpireAt = convert.Timestamp(g.ExpireAt)
+		out.ErasedAt = convert.Timestamp(m.ErasedAt)
 		all, err := record.GetWithdrawals(v.State, m.Namespace)
 		if w := all.Of(m.Publication()); w != nil {
 			out.WithdrawnAt = convert.Timestamp(w.Began)
@@ -234,7 +235,8 @@ func (t *tracer) addMessages(
 			fate.Explanation += " " + erasedText
 		}
 		undelivered := []sealanev1.Fate_Value{sealanev1.Fate_FAILED, sealanev1.Fate_EXPIRED, sealanev1.Fate_CANCELLED}
-		if out.WithdrawnAt != nil && m.GetEarlierDeliveryAt() == nil && slices.Contains(undelivered, fate.Fate) {
+		withdrawn := out.WithdrawnAt != nil && out.ErasedAt == nil
+		if withdrawn && m.GetEarlierDeliveryAt() == nil && slices.Contains(undelivered, fate.Fate) {
 			fate.Fate = sealanev1.Fate_WITHDRAWN
 			fate.Explanation += " " + withdrawnText
 		}

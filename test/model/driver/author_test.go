@@ -37,14 +37,14 @@ const (
 var weights = map[string]int{
 	"publish": 10, "insert": 10, "submit": 7, "apply": 2, "wait": 3, "receiver": 3, "sign up": 1, "upgrade": 2,
 	"recover": 8, "replay": 10, "replay all": 8, "seek": 4, "resolve": 6, "purge": 10, "repeat": 8, "reschedule": 3,
-	"cancel": 4, "cancel all": 4, "withdraw": 2, "erase": 2, "backup": 1, "restore": 4, "apply file": 6,
+	"cancel": 4, "cancel all": 4, "cancel delayed": 2, "withdraw": 3, "reinstate": 3, "erase": 2, "backup": 1, "restore": 4, "apply file": 6,
 	"pause": 3, "resume": 5, "switch on": 5, "resume customer": 6, "restore customer": 8, "resume cluster": 8,
 }
 
 // needs has the kinds of step that must come before a kind, apart from those that every story has.
 var needs = map[string][]string{
 	"apply file": {"save file", "delete"}, "save file": {"delete"}, "restore": {"backup"},
-	"choose version": {"add version"}, "resume cluster": {"pause cluster"}, "restore customer": {"delete customer"},
+	"retire": {"add version"}, "reinstate": {"withdraw"}, "choose version": {"add version"}, "resume cluster": {"pause cluster"}, "restore customer": {"delete customer"},
 }
 
 func newAuthor(seed uint64, can func(model.Step) bool, departures []model.Departure) *author {
@@ -205,7 +205,7 @@ func describe(w *model.World, s model.Fact) (text string) {
 	for _, m := range c.Targets[s.Target].Messages {
 		if e := c.Event(m.Event); m.Event == s.Event {
 			text = fmt.Sprint(m.State, m.Version, m.Had, m.Gone, m.Former, m.Final, m.Restored, m.Exporting,
-				m.Unknown, e.Withdrawn, e.Erased, e.Delay > 0, e.SubmittedTo != "")
+				m.Unknown, e.Withdrawn(), e.Erased, e.Delay > 0, e.SubmittedTo != "")
 		}
 	}
 	return text

@@ -15,9 +15,8 @@ type screens struct {
 	Messages map[model.Fact][]model.Row // oldest first
 }
 
-func listOf(customer, target string, content payload) model.Fact {
-	what := fmt.Sprint("messages in version ", content.Version)
-	return model.Fact{Customer: customer, Target: target, Event: content.Event, What: what}
+func listOf(customer, target, event string) model.Fact {
+	return model.Fact{Customer: customer, Target: target, Event: event, What: "messages"}
 }
 
 // compare returns the differences between the model and the screens.
@@ -31,13 +30,14 @@ func compare(w *model.World, seen screens) (differences []string) {
 		for _, t := range model.ByName(c.Targets) {
 			t.Notice(seen.Facts[model.Fact{Customer: c.Name, Target: t.Name, What: "disabled"}] == "true")
 			for _, e := range slices.Clone(c.Events) {
-				for version := 1; version <= e.Versions && t.Kind != model.Reader; version++ {
-					f := listOf(c.Name, t.Name, payload{e.Name, version})
-					if err := w.Lists(c, t, e.Name, version, seen.Messages[f]); err != nil {
-						differs(f, "%v", err)
-					}
-					delete(unexpected, f)
+				if t.Kind == model.Reader {
+					break
 				}
+				f := listOf(c.Name, t.Name, e.Name)
+				if err := w.Lists(c, t, e.Name, seen.Messages[f]); err != nil {
+					differs(f, "%v", err)
+				}
+				delete(unexpected, f)
 			}
 		}
 	}
@@ -84,6 +84,8 @@ func traceGuesses(w *model.World, f model.Fact, fate string) bool {
 		return true
 	case "ERASED":
 		return c.Event(f.Event).Erased
+	case "WITHDRAWN":
+		return c.Event(f.Event).Withdrawn()
 	case "EXPIRED":
 		return !c.Event(f.Event).ExpireAt.IsZero()
 	case "FILTERED_OUT":

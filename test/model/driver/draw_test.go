@@ -147,6 +147,7 @@ func (a *author) fit(step model.Step) model.Step {
 			s.Host = workersHost
 			s.Settings = model.Settings{
 				Policy: s.Policy, Filter: s.Filter, Export: s.Export, KeepMessages: s.KeepMessages, KeepFailures: s.KeepFailures,
+				Version: s.Version,
 			}
 		case model.Reader:
 			s.Settings = model.Settings{Host: workersHost, Filter: s.Filter}
@@ -163,6 +164,7 @@ func (a *author) fit(step model.Step) model.Step {
 		return s
 	case model.Publish:
 		s.BothVersions = s.BothVersions && a.world.Platform.HasVersions
+		s.NewerAlone = s.NewerAlone && a.world.Platform.HasVersions && (a.world.Platform.Retired || a.IntN(4) == 0)
 		return s
 	case model.Insert:
 		if a.IntN(3) > 0 || !kinds[s.Target].Webhook() {

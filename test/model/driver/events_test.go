@@ -2,11 +2,11 @@ package driver
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
-	"google.golang.org/grpc/status"
-
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
+	"github.com/sealane/sealane/shard/record"
 	"github.com/sealane/sealane/test/model"
 )
 
@@ -15,53 +15,64 @@ func (c caller) eventStep(step model.Step) model.Answer {
 	event := field(step, "Event")
 	target := field(step, "Target")
 	c.mu.Lock()
-	ids := c.delayed[event]
-	if target != "" {
-		ids = []string{c.messages[model.Fact{Customer: c.namespace, Target: target, Event: event}]}
-	}
+	message := c.messages[model.Fact{Customer: c.namespace, Target: target, Event: event}]
+	sent := c.sent[event]
 	c.mu.Unlock()
-	forEach := func(call func(id string) model.Answer) (answer model.Answer) {
-		for _, id := range ids {
-			answer = call(id)
+	named := func() obj {
+		switch {
+		case target != "":
+			return obj{"id": message}
+		case c.steps%3 == 0 && c.world().Upgraded:
+			return obj{"stream": stream, "idempotency_key": sent["idempotency_key"], "ordering_key": sent["ordering_key"]}
 		}
-		return answer
+		return obj{"id": c.eitherID(event)}
 	}
 	switch s := step.(type) {
 	case model.Publish:
-		requests := []obj{with(request(s.Event, 1, s.KeyOf, s.Content), obj{"stream": stream})}
-		if s.BothVersions {
-			requests = append(requests, with(request(s.Event, 2, s.Event+secondVersion, s.Content), obj{"stream": stream}))
+		versions := map[string][]byte{typeIn(2, s.Type): payload{event, 2}.bytes()}
+		own := obj{"stream": stream, "versions": when(s.BothVersions, versions)}
+		if s.NewerAlone {
+			own = obj{"stream": stream, "event_type": typeIn(2, s.Type), "payload": payload{event, 2}.bytes()}
 		}
-		return c.send(event, requests)
+		return c.send(event, with(request(event, s.KeyOf, s.Content), own))
 	case model.Submit:
-		return c.send(event, []obj{with(request(s.Event, 1, s.KeyOf, s.Content), obj{"destination": target})})
+		return c.send(event, with(request(event, s.KeyOf, s.Content), obj{"destination": target}))
 	case model.Repeat:
-		requests := c.sent[event]
 		if s.Changed != "" {
-			requests = []obj{with(requests[0], obj{s.Changed: otherValue(s.Changed, requests[0])})}
+			sent = with(sent, obj{s.Changed: otherValue(s.Changed, sent)})
 		}
-		return c.send(event, requests)
+		return c.send(event, sent)
 	case model.Cancel:
-		return forEach(func(id string) model.Answer { return call[*sealanev1.CancelResponse](c, obj{"id": id}) })
+		return call[*sealanev1.CancelResponse](c, named())
 	case model.Reschedule:
-		due := now().Add(s.Delay)
-		return forEach(func(id string) model.Answer {
-			return call[*sealanev1.RescheduleResponse](c, obj{"id": id, "deliver_at": due})
-		})
+		return call[*sealanev1.RescheduleResponse](c, with(named(), obj{"deliver_at": now().Add(s.Delay)}))
 	case model.Replay:
-		return c.operate("replay", obj{"message_ids": ids, "allow_duplicate": s.AllowDuplicate})
+		return c.operate("replay", obj{"message_ids": list(message), "allow_duplicate": s.AllowDuplicate})
 	case model.Erase:
 		return c.erase(s)
 	}
 	return ""
 }
 
-func request(event string, version int, key string, content model.Content) obj {
+// eitherID returns the ID of an event, or in every other step that of its delayed publish, while that is kept.
+func (c caller) eitherID(event string) string {
+	w := c.world()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if customer := w.Customers[c.namespace]; c.steps%2 == 0 && customer != nil && customer.Event(event) != nil {
+		if e := customer.Event(event); e.Delayed || w.Within(e.SentAt, day) {
+			return cmp.Or(c.delayed[event], c.eventIDs[event])
+		}
+	}
+	return c.eventIDs[event]
+}
+
+func request(event, key string, content model.Content) obj {
 	due := now().Add(content.Delay)
 	return obj{
-		"payload":         payload{event, version}.bytes(),
+		"payload":         payload{event, 1}.bytes(),
 		"idempotency_key": cmp.Or(key, event),
-		"event_type":      typeIn(version, content.Type),
+		"event_type":      content.Type,
 		"attributes":      obj{"user": content.User, "approver": approver},
 		"ordering_key":    content.OrderingKey,
 		"deliver_at":      when(content.Delay > 0, due),
@@ -74,46 +85,33 @@ func otherValue(field string, request obj) any {
 	if due, delayed := request[field].(time.Time); delayed {
 		return due.Add(time.Minute)
 	}
-	return obj{"payload": []byte("{}"), "event_type": "order.placed", "attributes": obj{"user": "eve"}}[field]
+	return obj{"deliver_at": now().Add(day), "payload": []byte("{}"), "event_type": "order.placed", "attributes": obj{"user": "eve"}}[field]
 }
 
-// send submits or publishes an event. Its versions go in one batch, as the manual says.
-func (c caller) send(event string, requests []obj) model.Answer {
-	var published []*sealanev1.PublishResponse
+// send submits or publishes an event.
+func (c caller) send(event string, request obj) model.Answer {
+	var published *sealanev1.PublishResponse
 	var err error
-	switch {
-	case requests[0]["destination"] != nil:
+	if request["destination"] != nil {
 		var response *sealanev1.SubmitResponse
-		response, err = ask[*sealanev1.SubmitResponse](c, requests[0])
-		published = append(published, &sealanev1.PublishResponse{EventId: response.MessageId, Deduplicated: response.Deduplicated})
-	case len(requests) == 1:
-		published = make([]*sealanev1.PublishResponse, 1)
-		published[0], err = ask[*sealanev1.PublishResponse](c, requests[0])
-	default:
-		var response *sealanev1.PublishBatchResponse
-		response, err = ask[*sealanev1.PublishBatchResponse](c, obj{"entries": requests})
-		for _, result := range response.Results {
-			published = append(published, result.GetPublished())
-			err = cmp.Or(err, status.ErrorProto(result.GetError()))
-		}
+		response, err = ask[*sealanev1.SubmitResponse](c, request)
+		published = &sealanev1.PublishResponse{EventId: response.MessageId, Deduplicated: response.Deduplicated}
+	} else {
+		published, err = ask[*sealanev1.PublishResponse](c, request)
 	}
 	if err != nil {
 		return c.answer(err)
 	}
-	for i, response := range published {
-		c.identify(payload{event, i + 1}, response.EventId)
-	}
-	if published[0].Deduplicated {
+	c.identify(event, published.EventId)
+	if published.Deduplicated {
 		return model.Deduplicated
 	}
-	for i, response := range published {
-		if response.MessageId != "" {
-			c.noteDelayed(payload{event, i + 1}, response.MessageId)
-		}
+	if published.MessageId != "" {
+		c.noteDelayed(event, published.MessageId)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.sent[event] = requests
+	c.sent[event] = request
 	return model.Accepted
 }
 
@@ -121,21 +119,9 @@ func (c caller) erase(s model.Erase) model.Answer {
 	if s.User != "" {
 		return c.operate("erase", obj{"attribute": "user=" + s.User})
 	}
-	var ids []string
-	for _, id := range c.eventIDs[s.Event] {
-		if id != "" {
-			ids = append(ids, id)
-		}
+	id := c.eitherID(s.Event)
+	if strings.HasPrefix(id, record.IDPrefix) {
+		return c.operate("erase", obj{"message_ids": list(id)})
 	}
-	e := &model.Event{}
-	if customer := c.world().Customers[c.namespace]; customer != nil && customer.Event(s.Event) != nil {
-		e = customer.Event(s.Event)
-	}
-	switch {
-	case e.SubmittedTo != "":
-		return c.operate("erase", obj{"message_ids": ids})
-	case e.Delayed || e.Cancelled:
-		return c.operate("erase", obj{"message_ids": c.delayed[s.Event]})
-	}
-	return c.operate("erase", obj{"event_ids": ids})
+	return c.operate("erase", obj{"event_ids": list(id)})
 }

@@ -94,10 +94,10 @@ func (v viewer) entries(name string) (entries []*sealanev1.Entry) {
 func (v viewer) streams() {
 	for _, entry := range v.entries(stream) {
 		if len(entry.Payload) > 0 {
-			v.identify(v.read(entry.Payload), entry.EventId)
+			v.identify(v.readAll(entry.Payload, entry.VersionPayloads).Event, entry.EventId)
 		}
-		if content, known := v.payloads[entry.EventId]; known || entry.ErasedAt == nil {
-			v.say("", content.Event, "can be read in the stream", len(entry.Payload) > 0)
+		if event, known := v.events[entry.EventId]; known || entry.ErasedAt == nil {
+			v.say("", event, "can be read in the stream", len(entry.Payload) > 0)
 		}
 	}
 	readable := slices.DeleteFunc(v.entries(exportStream), func(entry *sealanev1.Entry) bool { return len(entry.Payload) == 0 })
@@ -192,36 +192,35 @@ func (v viewer) messages() {
 			break
 		}
 	}
-	contentOf := func(m *sealanev1.MessageSummary) payload {
-		return cmp.Or(v.payloads[m.Id], v.payloads[m.EventId], payload{Event: m.Id})
-	}
 	slices.SortStableFunc(listed, func(a, b *sealanev1.MessageSummary) int {
-		return cmp.Or(contentOf(a).Version-contentOf(b).Version, a.AcceptedAt.AsTime().Compare(b.AcceptedAt.AsTime()))
+		return a.AcceptedAt.AsTime().Compare(b.AcceptedAt.AsTime())
 	})
 	for _, m := range listed {
-		content := contentOf(m)
+		event := cmp.Or(v.events[m.Id], v.events[m.EventId], m.Id)
 		state := states[m.State]
 		if state == model.Waiting || state == model.Uncertain {
 			v.expect(m.NextAttemptAt)
 		}
 		target := cmp.Or(v.lanes[m.Destination], m.Destination)
 		switch {
-		case slices.Contains(v.delayed[content.Event], m.Id):
+		case m.Destination == stream+":":
 			if m.EndedAt == nil {
-				v.say("", content.Event, "is delayed", true)
+				v.say("", event, "is delayed", true)
 			}
 			continue
 		case strings.Contains(target, ":"):
 			continue // its group was deleted
 		}
 		whole, _ := ask[*sealanev1.GetMessageResponse](v.caller, obj{"id": m.Id, "include_payload": true})
-		body := whole.Message.GetPayload() // nothing if the message has just been removed
-		if len(body) > 0 && v.read(body) != content && content.Version > 0 {
-			v.fail("the message %s of %+v has the payload %s", m.Id, content, body)
+		var content payload
+		if body := whole.Message.GetPayload(); len(body) > 0 { // nothing if the message has just been removed
+			if content = v.read(body); content.Event != event && event != m.Id {
+				v.fail("the message %s of %s has the payload %s", m.Id, event, body)
+			}
 		}
-		v.play.messages[model.Fact{Customer: v.namespace, Target: target, Event: content.Event}] = m.Id
-		at := listOf(v.namespace, target, content)
-		v.Messages[at] = append(v.Messages[at], model.Row{State: state, Marked: m.PossibleDuplicate, Readable: len(body) > 0})
+		v.play.messages[model.Fact{Customer: v.namespace, Target: target, Event: event}] = m.Id
+		at := listOf(v.namespace, target, event)
+		v.Messages[at] = append(v.Messages[at], model.Row{State: state, Marked: m.PossibleDuplicate, Version: content.Version})
 	}
 }
 
@@ -237,17 +236,14 @@ func (v viewer) traces() {
 			continue
 		}
 		fates := map[string][]string{}
-		ids := v.eventIDs[e.Name]
-		for _, id := range ids[:e.Versions] {
-			response, _ := ask[*sealanev1.TraceEventResponse](v.caller, obj{"id_or_key": id}) // an error shows as no fate
-			for _, trace := range response.Events {
-				for _, fate := range trace.Fates {
-					target := cmp.Or(fate.Destination, fate.Subscription)
-					if kinds[target] == model.Group && fate.Message != nil && v.lanes[fate.Message.Destination] == "" {
-						continue // its group was deleted
-					}
-					fates[target] = append(fates[target], fate.Fate.String())
+		response, _ := ask[*sealanev1.TraceEventResponse](v.caller, obj{"id_or_key": v.eitherID(e.Name)})
+		for _, trace := range response.Events { // an error shows as no fate
+			for _, fate := range trace.Fates {
+				target := cmp.Or(fate.Destination, fate.Subscription)
+				if kinds[target] == model.Group && fate.Message != nil && v.lanes[fate.Message.Destination] == "" {
+					continue // its group was deleted
 				}
+				fates[target] = append(fates[target], fate.Fate.String())
 			}
 		}
 		for target, found := range fates {

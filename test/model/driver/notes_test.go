@@ -19,10 +19,10 @@ type notes struct {
 	behaviours         map[string]model.Behaviour
 	file               *sealanev1.Destination
 
-	sent     map[string][]obj      // the requests of each event, one for each version
-	delayed  map[string][]string   // the IDs under which each version of an event waited for its deliver_at
-	eventIDs map[string][2]string  // by event and version
-	payloads map[string]payload    // by the ID of an event, or of a delayed publish
+	sent     map[string]obj        // the request of each event
+	delayed  map[string]string     // the ID of the message under which an event waited for its deliver_at
+	eventIDs map[string]string     // by event
+	events   map[string]string     // by the ID of an event, or of a delayed publish
 	messages map[model.Fact]string // the ID of an event's newest message at a target
 	pending  []input               // what the model has not been told yet
 
@@ -35,10 +35,10 @@ func newNotes() notes {
 		keys:       map[model.For]*sealanev1.CreateApiKeyResponse{},
 		secrets:    map[string][]string{},
 		behaviours: map[string]model.Behaviour{},
-		sent:       map[string][]obj{},
-		delayed:    map[string][]string{},
-		eventIDs:   map[string][2]string{},
-		payloads:   map[string]payload{},
+		sent:       map[string]obj{},
+		delayed:    map[string]string{},
+		eventIDs:   map[string]string{},
+		events:     map[string]string{},
 		messages:   map[model.Fact]string{},
 	}
 }
@@ -60,25 +60,34 @@ func (p *play) read(body []byte) (read payload) {
 	return read
 }
 
+// readAll reads a payload and its newer versions, and returns the newest.
+func (p *play) readAll(body []byte, versions map[string][]byte) payload {
+	oldest := p.read(body)
+	if len(versions) == 0 {
+		return oldest
+	}
+	newer := payload{oldest.Event, 2}
+	if oldest.Version != 1 || len(versions) > 1 || p.read(versions[typeIn(2, model.InvoicePaid)]) != newer {
+		p.fail("nobody has sent %q with the versions %q", body, versions)
+	}
+	return newer
+}
+
 // identify notes the ID under which Sealane has named an event, for the model to judge.
-func (p *play) identify(of payload, id string) {
+func (p *play) identify(event, id string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if id != "" {
-		ids := p.eventIDs[of.Event]
-		ids[of.Version-1] = id
-		p.eventIDs[of.Event] = ids
-		p.payloads[id] = of
-	}
-	p.pending = append(p.pending, func(w *model.World) error { return w.Identify(of.Event, of.Version, id) })
+	p.eventIDs[event] = id
+	p.events[id] = event
+	p.pending = append(p.pending, func(w *model.World) error { return w.Identify(event, id) })
 }
 
 // noteDelayed keeps the ID under which an event waits for its deliver_at.
-func (p *play) noteDelayed(of payload, id string) {
+func (p *play) noteDelayed(event, id string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.delayed[of.Event] = append(p.delayed[of.Event], id)
-	p.payloads[id] = of
+	p.delayed[event] = id
+	p.events[id] = event
 }
 
 // noteSecret keeps a secret that was generated for a target.

@@ -51,7 +51,7 @@ type processes struct {
 	conns []*grpc.ClientConn
 	key   string
 	db    *pgx.Conn
-	rows  map[string]payload // by their IDs
+	rows  map[string]string // by their IDs
 }
 
 func playWithOutbox(t *testing.T, s story, departures []model.Departure, watch ...func(*play)) (failed *failure) {
@@ -78,7 +78,7 @@ func startProcesses(t *testing.T) *processes {
 	t.Cleanup(server.Crash)
 	url := fmt.Sprintf("postgres://app@/postgres?host=%s&port=5432", dir)
 
-	c := &processes{t: t, site: realnode.InitCluster(t, 3), rows: map[string]payload{}}
+	c := &processes{t: t, site: realnode.InitCluster(t, 3), rows: map[string]string{}}
 	c.db, err = pgx.Connect(t.Context(), url)
 	testcheck.NoError(t, err)
 	c.site.CLI("outbox", "init", "--database", url)
@@ -114,7 +114,7 @@ func (c *processes) intercept(_ *play, step model.Step) (model.Answer, bool) {
 	return model.Accepted, true
 }
 
-// insert adds a row for each version of an event.
+// insert adds the row of an event.
 func (c *processes) insert(tx pgx.Tx, s model.Insert) error {
 	row := outbox.Message{Namespace: &s.Customer, Destination: s.Target, OrderingKey: s.OrderingKey}
 	row.Attributes = map[string]string{"user": s.User}
@@ -125,22 +125,17 @@ func (c *processes) insert(tx pgx.Tx, s model.Insert) error {
 	if s.Expiry > 0 {
 		row.ExpireAt = due.Add(s.Expiry)
 	}
-	for version := 1; version == 1 || version == 2 && s.BothVersions; version++ {
-		content := payload{s.Event, version}
-		row.Payload = content.bytes()
-		if s.Target == "" {
-			row.Stream = stream
-			row.EventType = typeIn(version, s.Type)
-		} else {
-			row.Attributes["event-type"] = s.Type
-		}
-		id, err := outbox.Insert(c.t.Context(), tx, row)
-		if err != nil {
-			return err
-		}
-		c.rows[id] = content
+	row.Payload = payload{s.Event, 1}.bytes()
+	if s.Target == "" {
+		row.Stream = stream
+		row.EventType = s.Type
+	} else {
+		row.Attributes["event-type"] = s.Type
 	}
-	return nil
+	//VERSIONS
+	id, err := outbox.Insert(c.t.Context(), tx, row)
+	c.rows[id] = s.Event
+	return err
 }
 
 // look reads the state of each row, and the ID of each message that a row has become.
@@ -153,14 +148,10 @@ func (c *processes) look(p *play, seen screens) {
 	var id, publishedID, state string
 	var toStream, delayed bool
 	_, err := pgx.ForEachRow(rows, []any{&id, &publishedID, &toStream, &delayed, &state}, func() error {
-		content := c.rows[id]
-		seen.Facts[model.Fact{Event: content.Event, What: "row"}] = state // of its last version
-		switch {
-		case publishedID == "", p.payloads[publishedID] == content:
-		case !toStream:
-			p.identify(content, publishedID)
-		case delayed:
-			p.noteDelayed(content, publishedID)
+		event := c.rows[id]
+		seen.Facts[model.Fact{Event: event, What: "row"}] = state
+		if publishedID != "" && p.events[publishedID] != event && (!toStream || delayed) {
+			p.identify(event, publishedID)
 		}
 		return nil
 	})

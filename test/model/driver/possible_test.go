@@ -10,14 +10,14 @@ import (
 
 // allSteps has a value of every kind of step.
 var allSteps = []m.Step{
-	m.AddVersion{}, m.SetGrace{}, m.ApplyDefaults{}, m.PauseCluster{}, m.ResumeCluster{},
+	m.AddVersion{}, m.Retire{}, m.SetGrace{}, m.ApplyDefaults{}, m.PauseCluster{}, m.ResumeCluster{},
 	m.SignUp{}, m.PauseCustomer{}, m.ResumeCustomer{}, m.DeleteCustomer{}, m.RestoreCustomer{},
 	m.RevokeKey{}, m.SetQuota{}, m.KeepEvents{},
 	m.Apply{}, m.ChangeURL{}, m.ChangeFilter{}, m.ChooseVersion{}, m.RotateSecret{}, m.SaveFile{}, m.ApplyFile{},
 	m.Repin{}, m.SwitchOff{}, m.SwitchOn{}, m.Pause{}, m.Resume{}, m.ResetCircuit{}, m.Close{}, m.Delete{},
 	m.Publish{}, m.Submit{}, m.Insert{}, m.Repeat{}, m.Reschedule{}, m.Receiver{},
 	m.Replay{}, m.ReplayAll{}, m.Recover{}, m.Seek{}, m.Resolve{},
-	m.Cancel{}, m.CancelAll{}, m.Withdraw{}, m.Purge{}, m.Erase{},
+	m.Cancel{}, m.CancelDelayed{}, m.CancelAll{}, m.Withdraw{}, m.Reinstate{}, m.Purge{}, m.Erase{},
 	m.Wait{}, m.Kill{}, m.Maintain{}, m.Upgrade{}, m.Backup{}, m.Restore{},
 }
 
@@ -33,6 +33,10 @@ func possible(w *m.World, step m.Step) bool {
 	switch s := step.(type) {
 	case m.SignUp:
 		return s.Customer != m.Own || w.Customers[m.Own] == nil
+	case m.AddVersion:
+		return w.Upgraded // before version 15, an event in two versions is a pair of entries
+	case m.Retire:
+		return w.Platform.HasVersions
 	case m.Insert:
 		return !s.BothVersions || s.Target == "" && versioned(w, s.Content)
 	case m.ApplyFile:
@@ -93,9 +97,9 @@ func expiryRacesRetention(w *m.World) bool {
 	return false
 }
 
-// versioned reports whether an event can be published in both versions, which needs an ordering key.
+// versioned reports whether an event can be published in both versions.
 func versioned(w *m.World, content m.Content) bool {
-	return w.Platform.HasVersions && content.Type == m.InvoicePaid && content.OrderingKey != ""
+	return w.Platform.HasVersions && content.Type == m.InvoicePaid
 }
 
 func possibleFor(w *m.World, c *m.Customer, step m.Step) bool {
@@ -115,12 +119,12 @@ func possibleFor(w *m.World, c *m.Customer, step m.Step) bool {
 		// Nothing says which partition's events get the room in a full queue.
 		return (s.Version == 0 || w.Platform.HasVersions) && (s.Backlog == 0 || c.Partitions <= 1)
 	case m.Publish:
-		return !s.BothVersions || s.KeyOf == "" && versioned(w, s.Content)
+		return !s.BothVersions && !s.NewerAlone || versioned(w, s.Content)
 	case m.Repeat:
 		if e == nil || !w.Remembers(c, e) {
 			return false
 		}
-		changeable := s.Changed == "" || !e.Erased && (e.Delay > 0 || s.Changed != "deliver_at")
+		changeable := s.Changed == "" || !e.Erased && (w.Upgraded || e.SubmittedTo != "" || s.Changed != "deliver_at")
 		return changeable && (e.SubmittedTo == "" || c.Target(e.SubmittedTo) != nil)
 	case m.Cancel, m.Reschedule:
 		if field(step, "Target") == "" {
@@ -128,6 +132,8 @@ func possibleFor(w *m.World, c *m.Customer, step m.Step) bool {
 		}
 		return t != nil && t.Kind.Webhook() && e != nil && c.Newest(t.Name, e.Name) != nil
 	case m.Withdraw:
+		return s.Type != "" || s.Since > 0
+	case m.Reinstate:
 		return s.Type != "" || s.Since > 0
 	case m.Erase:
 		// The ID of a message that retention has removed may be unknown by now.
@@ -171,9 +177,7 @@ func possibleAt(w *m.World, c *m.Customer, t *m.Target, step m.Step) bool {
 	case m.ReplayAll:
 		// A delivery does not say which of two messages of its event it is.
 		twice := func(one *m.Message) bool {
-			return t.Has(func(other *m.Message) bool {
-				return other != one && other.Event == one.Event && other.Version == one.Version
-			})
+			return t.Has(func(other *m.Message) bool { return other != one && other.Event == one.Event })
 		}
 		return t.Kind.Webhook() || t.Kind == m.Group && !t.Has(twice)
 	case m.Pause, m.Repin, m.Resolve, m.CancelAll, m.Purge:
@@ -185,7 +189,8 @@ func possibleAt(w *m.World, c *m.Customer, t *m.Target, step m.Step) bool {
 		})
 		return t.Kind.Webhook() && !undecided && (s.Since == 0 || s.Until < s.Since)
 	case m.ChooseVersion:
-		return t.Kind == m.Endpoint && w.Platform.HasVersions
+		return (t.Kind == m.Endpoint || t.Kind == m.Group) && w.Platform.HasVersions &&
+			(s.By != m.ByLink || s.Version == 2 || !w.Platform.Retired) // the portal offers no retired version
 	case m.ChangeFilter, m.RotateSecret:
 		return t.Kind == m.Endpoint
 	case m.SaveFile:
@@ -211,10 +216,14 @@ func pauseBefore(w *m.World, step m.Step) time.Duration {
 
 // needsVersion15 reports whether an earlier apply version gets a step wrong. It records the stops and seeks of a
 // customer's key as the platform's, sends a deleted target's messages to another host, and lets a user's erasure free an
-// ordering key too early. t may be nil.
+// ordering key too early. It has no ID for a delayed event, and a withdrawal only cancels. t may be nil.
 func needsVersion15(t *m.Target, step m.Step) bool {
-	switch step.(type) {
-	case m.Pause, m.Close, m.CancelAll, m.Withdraw, m.Seek:
+	switch s := step.(type) {
+	case m.Publish:
+		return s.Delay > 0
+	case m.Withdraw, m.Reinstate, m.CancelDelayed:
+		return true
+	case m.Pause, m.Close, m.CancelAll, m.Seek:
 		by := step.(interface{ Who() m.For }).Who().Side()
 		return by != m.ByPlatform && by != m.ByLink
 	case m.Recover, m.ReplayAll, m.Replay:
@@ -227,9 +236,6 @@ func needsVersion15(t *m.Target, step m.Step) bool {
 
 // meetsFault reports whether a step would show a known fault whose wrong result the model does not describe.
 func meetsFault(w *m.World, c *m.Customer, step m.Step) bool {
-	if s, ok := step.(m.Withdraw); ok && s.Type == m.InvoicePaid && w.Departs("selector-names-one-version") {
-		return slices.ContainsFunc(c.Events, func(e *m.Event) bool { return e.Delayed && e.Versions == 2 })
-	}
 	t := c.Target(field(step, "Target"))
 	if !w.Upgraded && needsVersion15(t, step) {
 		return true

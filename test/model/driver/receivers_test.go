@@ -62,7 +62,7 @@ func (p *play) arrivals() []input {
 		r.Secrets = p.signers(q, r.Customer+"/"+r.Target)
 		for behaviour, status := range statuses {
 			if status == q.Answer {
-				p.arrived(q.At, r, q.Body, q.Header.Get("Sealane-Attr-Event-Type"), q.Header.Get("Webhook-Id"), behaviour)
+				p.arrived(q.At, r, p.read(q.Body), q.Header.Get("Sealane-Attr-Event-Type"), q.Header.Get("Webhook-Id"), behaviour)
 			}
 		}
 	}
@@ -84,8 +84,7 @@ func (p *play) signers(q testreceiver.Request, target string) (numbers [2]int) {
 	return numbers
 }
 
-func (p *play) arrived(at time.Time, r model.Request, body []byte, eventType, id string, answer model.Behaviour) {
-	content := p.read(body)
+func (p *play) arrived(at time.Time, r model.Request, content payload, eventType, id string, answer model.Behaviour) {
 	r.Event = content.Event
 	r.Version = content.Version
 	r.Type = eventType
@@ -100,7 +99,7 @@ func (p *play) arrived(at time.Time, r model.Request, body []byte, eventType, id
 		}
 		return nil
 	})
-	p.identify(content, id)
+	p.identify(content.Event, id)
 }
 
 // work has the workers of every group and reader handle all that they can get.
@@ -130,7 +129,8 @@ func (c caller) workOnce(t *model.Target) bool {
 			c.settleLease(obj{"name": t.Name, "receipts": list(d.Receipt)}, answer)
 		}
 		r := model.Request{Host: workersHost, Customer: c.namespace, Target: t.Name, User: d.Attributes["user"]}
-		c.arrived(now(), r, d.Payload, d.EventType, d.EventId, answer)
+		r.Withdrawn = d.Withdrawn
+		c.arrived(now(), r, c.readAll(d.Payload, d.Versions), d.EventType, d.EventId, answer)
 	}
 	if t.Kind == model.Reader {
 		commit := obj{"name": t.Name, "owner_token": read.OwnerToken, "entry_ids": read.ScannedThrough, "release": true}

@@ -70,6 +70,8 @@ func (c caller) platformStep(step model.Step) model.Answer {
 			p.HasVersions = true
 			p.DefaultVersion = s.Default
 		})
+	case model.Retire:
+		return c.changePlatform(func(p *model.Platform) { p.Retired = true })
 	case model.SetGrace:
 		return c.changePlatform(func(p *model.Platform) { p.Grace = s.To })
 	case model.ApplyDefaults:
@@ -117,11 +119,11 @@ func (c caller) platformStep(step model.Step) model.Answer {
 func (c caller) changePlatform(change func(*model.Platform)) model.Answer {
 	p := c.world().Platform
 	change(&p)
-	types := []obj{{"name": model.InvoicePaid}, {"name": model.PriceChanged}}
+	types := []obj{{"name": model.InvoicePaid, "retired": p.Retired}, {"name": model.PriceChanged}}
 	if p.HasVersions {
 		types = append(types, obj{"name": typeIn(2, model.InvoicePaid), "replaces": model.InvoicePaid})
 	}
-	return call[*sealanev1.ApplyPlatformResponse](c, obj{"platform": obj{
+	return call[*sealanev1.ApplyPlatformResponse](c, obj{"force": p.Retired, "platform": obj{
 		"event_types":       types,
 		"endpoint_defaults": obj{"subscribe": obj{"opt_in": list(typeIn(p.DefaultVersion, model.InvoicePaid))}},
 		"deletion_grace":    p.Grace,
@@ -174,6 +176,11 @@ func (c caller) targetStep(step model.Step) model.Answer {
 	case model.ChangeFilter:
 		return update("subscribe.event_types", obj{"subscribe": obj{"event_types": list(s.Types)}})
 	case model.ChooseVersion:
+		if customer := c.world().Customers[c.namespace]; kinds[name] == model.Group && customer.Target(name) != nil {
+			settings := customer.Target(name).Settings
+			settings.Version = s.Version
+			return c.apply(model.Apply{Target: name, Kind: model.Group, Settings: settings})
+		}
 		return update("subscribe.opt_in", obj{"subscribe": obj{"opt_in": list(typeIn(s.Version, model.InvoicePaid))}})
 	case model.SwitchOff:
 		return update("switched_off", obj{"switched_off": true})
@@ -230,6 +237,10 @@ func (c caller) targetStep(step model.Step) model.Answer {
 		return c.cancelAll(s.Selection, with(selector, obj{"include_held": s.IncludeHeld && kinds[name].Webhook()}))
 	case model.Withdraw:
 		return c.cancelAll(s.Selection, obj{"all_destinations": true, "include_held": true})
+	case model.Reinstate:
+		return c.cancelAll(s.Selection, obj{"all_destinations": true, "include_held": true, "undo": true})
+	case model.CancelDelayed:
+		return c.cancelAll(s.Selection, obj{"stream": stream})
 	}
 	return ""
 }
@@ -262,6 +273,7 @@ func (c caller) apply(s model.Apply) model.Answer {
 			"start":        when(s.AtEnd && !c.exists(s.Target), "end"),
 			"event_types":  list(s.Types),
 			"attributes":   obj{"user": s.User},
+			"opt_in":       list(typeIn(s.Version, model.InvoicePaid)),
 			"max_retries":  when(s.Attempts > 0, new(s.Attempts-1)),
 			"lifetime":     s.Lifetime,
 			"on_uncertain": s.OnUnknown,

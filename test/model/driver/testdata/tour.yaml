@@ -1,4 +1,5 @@
 # Every step and every field, in one month of a platform.
+- upgrade: {}
 - add version: {default: 2}
 - set grace: {to: 480h}
 - sign up: {customer: acme, partitions: 1}
@@ -7,10 +8,9 @@
 - apply: {customer: acme, target: billing, kind: endpoint, host: a, types: invoice.*, user: ann, version: 1, export: true}
 - apply: {customer: acme, target: mail, kind: destination, host: b, attempts: 2, lifetime: 240h, on unknown: retry, backlog: 5,
     disable after: 1h, keep messages: 48h, keep payloads: 30m, keep failures: 48h, pinned: true}
-- apply: {customer: acme, target: workers, kind: group, host: office, attempts: 2, lifetime: 240h, types: invoice.*, user: ann,
+- apply: {customer: acme, target: workers, kind: group, version: 2, host: office, attempts: 2, lifetime: 240h, types: invoice.*, user: ann,
     on unknown: retry, keep messages: 48h, keep failures: 48h, export: true, at end: true}
 - apply: {customer: acme, target: projection, kind: reader, host: office}
-- upgrade: {}
 - apply defaults: {customer: acme}
 
 # A day without trouble.
@@ -18,6 +18,9 @@
 - publish: {customer: acme, event: e2, type: invoice.paid, user: ann, ordering key: k1, delay: 45m, expiry: 144h}
 - repeat: {customer: acme, event: e2}
 - reschedule: {customer: acme, event: e2, delay: 48h}
+- reschedule: {customer: acme, event: e2, delay: 48h}
+- reschedule: {customer: acme, event: e2, delay: 48h}
+- cancel delayed: {customer: acme, type: price.changed}
 - submit: {customer: acme, target: mail, event: e3, type: price.changed, user: bob, ordering key: k2, delay: 45m, expiry: 144h}
 - cancel: {customer: acme, target: mail, event: e3}
 - change url: {by: link, customer: acme, target: billing, host: b}
@@ -58,6 +61,9 @@
 - pause cluster: {}
 - withdraw: {customer: acme, type: price.changed}
 - resume cluster: {}
+- reinstate: {customer: acme, type: price.changed}
+- retire: {}
+- publish: {customer: acme, event: e9, type: invoice.paid, user: ann, newer alone: true}
 - erase: {customer: acme, event: e1}
 - erase: {customer: acme, event: e3}
 - erase: {customer: acme, user: bob}

@@ -1,4 +1,4 @@
-# A withdrawal only cancels the waiting messages, so the event can still be sent again.
+# A new group does not get a withdrawn event.
 - sign up: {customer: default}
 - publish: {customer: default, event: e1, type: invoice.paid}
 - withdraw: {customer: default, type: invoice.paid}

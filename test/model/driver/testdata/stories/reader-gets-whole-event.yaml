@@ -1,4 +1,4 @@
-# Workers get each version of an event, and not just one.
+# A reader gets an event once, with all its versions.
 - add version: {}
 - sign up: {customer: default}
 - apply: {customer: default, target: projection, kind: reader, host: office}

@@ -1,4 +1,4 @@
-# An erasure leaves the exported copy of a dead letter readable.
+# An erasure reaches the exported copy of a dead letter.
 - sign up: {customer: acme}
 - apply: {customer: acme, target: mail, kind: destination, host: a, export: true}
 - receiver: {host: a, becomes: refusing}

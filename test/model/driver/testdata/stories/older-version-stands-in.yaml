@@ -1,4 +1,4 @@
-# An endpoint gets nothing if the event lacks the version that it has chosen.
+# An endpoint gets an older version if the event lacks the one that it has chosen.
 - add version: {}
 - sign up: {customer: default}
 - apply: {customer: default, target: billing, kind: endpoint, host: a}

@@ -1,4 +1,4 @@
-# A selector that names a type misses the event's other versions.
+# A selector that names a type selects the event's other versions too.
 - add version: {default: 2}
 - sign up: {customer: acme}
 - pause customer: {customer: acme}

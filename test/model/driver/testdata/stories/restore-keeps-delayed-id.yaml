@@ -1,4 +1,4 @@
-# A delayed event gets another ID after a restore.
+# A delayed event keeps its ID after a restore.
 - sign up: {customer: acme}
 - publish: {customer: acme, event: e1, type: invoice.paid, delay: 45m}
 - backup: {}

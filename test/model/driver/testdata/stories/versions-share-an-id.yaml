@@ -1,4 +1,4 @@
-# Usage counts each version of an event as a publish.
+# All versions of an event have one ID.
 - add version: {}
 - sign up: {customer: acme}
 - publish: {customer: acme, event: e3, type: invoice.paid, ordering key: k1, both versions: true}
