@@ -1,17 +1,13 @@
 package node
 
 import (
-	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/sealane/sealane/internal/base/secret"
-	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/server"
-	"github.com/sealane/sealane/test/support/testnode"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -56,17 +52,6 @@ func (s *streamer) versioned(r *receiver, name, fields, subscribe string) {
 		fmt.Sprintf(`{"http":{"url":"%s/%s"}%s,"subscribe":{"stream":"events"%s}}`, r.URL, name, fields, subscribe))
 }
 
-// publishTypes publishes an event of each type, in order. The payload is the type.
-func (s *streamer) publishTypes(types ...string) (ids []string) {
-	s.t.Helper()
-	for _, name := range types {
-		ids = append(ids, s.publishEntry(&sealanev1.PublishRequest{
-			Stream: "events", EventType: name, Payload: []byte(name), OrderingKey: "k",
-		}).EventId)
-	}
-	return ids
-}
-
 func (s *streamer) receiversOf(eventType string) string {
 	var names []string
 	for _, d := range rest(s, &sealanev1.ListDestinationsResponse{}, "GET destinations?event_type="+eventType, "").Destinations {
@@ -75,34 +60,51 @@ func (s *streamer) receiversOf(eventType string) string {
 	return strings.Join(names, " ")
 }
 
+// publishVersions publishes an event in its versions, oldest first. Each payload is its type.
+func (s *streamer) publishVersions(oldest string, newer ...string) (id string) {
+	s.t.Helper()
+	versions := map[string][]byte{}
+	for _, name := range newer {
+		versions[name] = []byte(name)
+	}
+	return s.publishEntry(&sealanev1.PublishRequest{
+		Stream: "events", EventType: oldest, Payload: []byte(oldest), Versions: versions, OrderingKey: "k",
+	}).EventId
+}
+
 func oneVersionEach(s *streamer, r *receiver) {
 	s.put("platform", `{`+versionedCatalog+`}`)
-	s.put("subscriptions/workers", `{"stream":"events"}`)
+	groups := map[string][2]string{ // the options, and the version that the group gets
+		"workers":   {``, "task.created"},
+		"chosen":    {`,"event_types":["task.created"],"opt_in":["job.created"]`, "job.created"},
+		"by-filter": {`,"event_types":["task.created.v2"]`, "task.created.v2"},
+	}
+	for name, group := range groups {
+		s.put("subscriptions/"+name, `{"stream":"events"`+group[0]+`}`)
+	}
+	s.put("destinations/pushed", `{"http":{"url":"`+r.URL+`/pushed"}}`)
+	s.put("subscriptions/push", `{"stream":"events","destination":"pushed","opt_in":["task.created.v2"]}`)
 	s.versioned(r, "all", ``, ``)
-	s.versioned(r, "archive", `,"profile":"none"`, ``)
+	s.versioned(r, "archive", `,"profile":"none"`, `,"opt_in":["job.created"]`)
 	s.versioned(r, "done", ``, `,"event_types":["task.done"],"opt_in":["task.created.v2"]`)
 	s.versioned(r, "named", ``, `,"event_types":["task.created","task.created.v2"]`)
 	s.versioned(r, "prefix", ``, `,"event_types":["task.*"]`)
 	s.versioned(r, "third", `,"lane":{"spread":2}`, `,"event_types":["task.*"],"opt_in":["job.created"]`)
-	ids := s.publishTypes("task.created", "task.created.v2", "job.created", "task.done")
+	s.publishVersions("task.created", "task.created.v2", "job.created")
+	s.publishVersions("task.done")
 	s.arrives(r, "/all", "task.created", "task.done")
-	s.arrives(r, "/archive", "task.created", "task.created.v2", "job.created", "task.done")
+	s.arrives(r, "/archive", "job.created", "task.done")
 	s.arrives(r, "/done", "task.done")
 	s.arrives(r, "/named", "task.created.v2")
 	s.arrives(r, "/prefix", "task.created", "task.done")
+	s.arrives(r, "/pushed", "task.created.v2", "task.done")
 	s.arrives(r, "/third", "job.created", "task.done")
-	expect(s, "the group's lag", s.subscription("workers").GetLag(), 4)
-	s.fatesAre(ids[1], "all:OTHER_VERSION archive:DELIVERED done:FILTERED_OUT named:DELIVERED prefix:OTHER_VERSION "+
-		"third:OTHER_VERSION workers:WAITING")
-	expect(s, "who still gets the oldest version", s.receiversOf("task.created"), "all archive prefix")
-
-	for _, name := range []string{"task.created", "job.created"} {
-		s.publishEntry(&sealanev1.PublishRequest{
-			Stream: "events", EventType: name, Payload: []byte("later " + name), DeliverAt: after(time.Second),
-		})
+	for name, group := range groups {
+		expect(s, "the version for "+name, string(s.take(name, 1)[0].Payload), group[1])
 	}
-	s.arrives(r, "/all", "task.created", "task.done", "later task.created")
-	s.arrives(r, "/third", "job.created", "task.done", "later job.created")
+	expect(s, "a group's choice", s.subscription("chosen").OptIn, []string{"job.created"})
+	expect(s, "the choice of a group that names a version", len(s.subscription("by-filter").OptIn), 0)
+	expect(s, "who still gets the oldest version", s.receiversOf("task.created"), "all prefix")
 
 	restored := s.backUpAndRestore()
 	expect(restored, "the restored choice", restored.getDestination("third").Subscribe.OptIn, []string{"job.created"})
@@ -112,36 +114,37 @@ func oneVersionEach(s *streamer, r *receiver) {
 
 func versionsInASeekAndARecover(s *streamer, r *receiver) {
 	s.put("platform", `{`+plainCatalog+`}`)
-	s.publishTypes("task.created")
+	s.publishVersions("task.created")
 	s.put("platform", `{`+versionedCatalog+`}`)
-	s.publishTypes("task.created", "task.created.v2")
-	s.versioned(r, "late", ``, `,"opt_in":["task.created.v2"]`)
+	s.publishVersions("task.created", "task.created.v2")
+	s.versioned(r, "late", ``, `,"event_types":["task.created.v2"]`)
 	s.operate(`"seek":{"subscription":"late","to":"beginning"}`)
 	s.arrives(r, "/late", "task.created", "task.created.v2") // the first event has no other version
+	s.put("subscriptions/workers", `{"stream":"events","event_types":["job.created"]}`)
+	expect(s, "what a group gets of the first event", s.take("workers", 1)[0].EventType, "task.created")
 
 	s.put("destinations/hook", fmt.Sprintf(`{"http":{"url":"%s/refuse"},"subscribe":{"stream":"events"}}`, r.URL))
-	failed := s.publishTypes("task.created", "task.created.v2")[0]
-	s.fatesAre(failed, "hook:WAITING late:OTHER_VERSION")
+	failed := s.publishVersions("task.created", "task.created.v2")
+	s.fatesAre(failed, "hook:WAITING late:DELIVERED workers:WAITING")
 	s.versioned(r, "hook", ``, `,"opt_in":["task.created.v2"]`)
 	s.operate(`"recover":{"destination":"hook"}`)
-	s.publishTypes("task.done")
+	s.publishVersions("task.done")
 	s.arrives(r, "/hook", "task.created", "task.done")
 }
 
-// The relay stops between the two versions of an event, because the endpoint's lane is full.
+// The first event has a message when the endpoint changes its version. The second has none, because the lane is full.
 func changeOfVersionInABacklog(s *streamer, r *receiver) {
 	const small = `,"lane":{"max_pending":1}`
 	s.put("platform", `{`+versionedCatalog+`}`)
 	s.versioned(r, "hook", small, `,"event_types":["task.created"]`)
 	s.operate(`"pause_lane":{"destination":"hook"}`)
-	waiting := s.publishTypes("task.created.v2", "task.created", "task.created.v2", "task.created")[2:]
+	for range 2 {
+		s.publishVersions("task.created", "task.created.v2")
+	}
 	pass(time.Second)
 	s.versioned(r, "hook", small, `,"event_types":["task.created.v2"]`)
-	s.fatesAre(waiting[0], "hook:OTHER_VERSION")
-	s.fatesAre(waiting[1], "hook:WAITING")
 	s.operate(`"resume_lane":{"destination":"hook"}`)
-	s.publishTypes("task.created", "task.created.v2")
-	s.arrives(r, "/hook", "task.created", "task.created", "task.created.v2")
+	s.arrives(r, "/hook", "task.created", "task.created.v2")
 }
 
 func defaultVersions(s *streamer, r *receiver) {
@@ -164,7 +167,13 @@ func defaultVersions(s *streamer, r *receiver) {
 	expect(s, "without its own choice", chosen("pinned"), "task.created.v2")
 
 	s.versioned(r, "new", ``, `,"event_types":["job.created"]`)
-	expect(s, "the version that a filter names", chosen("new"), "job.created")
+	s.versioned(r, "oldest", ``, `,"event_types":["task.created"]`)
+	s.publishVersions("task.created", "task.created.v2", "job.created")
+	s.arrives(r, "/new", "job.created")
+	s.arrives(r, "/oldest", "task.created")
+	expect(s, "with a filter that names a newer version", chosen("new"), "")
+	expect(s, "with a filter that names the oldest", chosen("oldest"), "")
+	expect(s, "what the platform has set there", len(s.getDestination("oldest").SetByPlatform), 0)
 	s.versioned(r, "new", ``, ``)
 	expect(s, "after the file is reverted", chosen("new"), "task.created.v2")
 
@@ -191,11 +200,22 @@ func mistakesWithVersions(s *streamer, r *receiver) {
 	s.put("platform?force=true", `{`+versionedCatalog+`}`)
 	s.refused("PUT platform", `{`+plainCatalog+`}`, invalid, `no longer says that "task.created.v2" replaces`)
 	s.refused("DELETE platform", ``, invalid, "has event types with replaces")
-	endpoint := `{"http":{"url":"` + r.URL + `"}%s,"subscribe":{"stream":"events","opt_in":[%s]}}`
-	s.refused("PUT destinations/a", fmt.Sprintf(endpoint, ``, `"task.created.v3"`), invalid, "has no other versions")
-	s.refused("PUT destinations/a", fmt.Sprintf(endpoint, ``, `"task.created","job.created"`), invalid, "list only one")
-	s.refused("PUT destinations/a", fmt.Sprintf(endpoint, `,"profile":"none"`, `"job.created"`), invalid,
-		"only for the profile customer")
+	endpoint := `{"http":{"url":"` + r.URL + `"},"subscribe":{"stream":"events","opt_in":[%s]}}`
+	s.refused("PUT destinations/a", fmt.Sprintf(endpoint, `"task.created.v3"`), invalid, "has no other versions")
+	s.refused("PUT destinations/a", fmt.Sprintf(endpoint, `"task.created","job.created"`), invalid, "list only one")
+	subscription := `{"stream":"events"%s,"opt_in":[%s]}`
+	s.refused("PUT subscriptions/a", fmt.Sprintf(subscription, ``, `"task.done"`), invalid, "has no other versions")
+	s.refused("PUT subscriptions/a", fmt.Sprintf(subscription, ``, `"task.created","job.created"`), invalid,
+		"list only one")
+	s.refused("PUT subscriptions/a", fmt.Sprintf(subscription, `,"type":"event_store"`, `"job.created"`), invalid,
+		"not an option of a subscription of type event_store")
+	s.put("streams/copies", `{}`)
+	s.put("destinations/copy", `{"stream":{"name":"copies"}}`)
+	s.refused("PUT subscriptions/a", fmt.Sprintf(subscription, `,"destination":"copy"`, `"job.created"`), invalid,
+		"publishes to a stream")
+	s.refused("PUT destinations/copy",
+		`{"stream":{"name":"copies"},"subscribe":{"stream":"events","opt_in":["job.created"]}}`, invalid,
+		"publishes to a stream")
 }
 
 func declaredAttributes(s *streamer, r *receiver) {
@@ -214,24 +234,6 @@ func declaredAttributes(s *streamer, r *receiver) {
 	s.warns(erasure.Warnings, `attribute.usr is not in the catalog; the nearest is "user"`)
 }
 
-// The subscriptions from before apply version 14 do not say whose endpoint they serve.
-func TestVersionsForOlderEndpoints(t *testing.T) {
-	key := withClusterKey(t)
-	testnode.Simulate(t, func(t *testnode.T) {
-		c := startCluster(t, 1, key)
-		s, r := c.through(c.IDs()...), newReceiver(t)
-		s.put("streams/events", `{}`)
-		s.versioned(r, "customer", ``, ``)
-		s.versioned(r, "archive", `,"profile":"none"`, ``)
-		s.forgetVersions("archive")
-		s.put("platform", `{`+versionedCatalog+`}`)
-		s.publishTypes("task.created", "task.created.v2", "task.done")
-		s.arrives(r, "/customer", "task.created", "task.done")
-		s.arrives(r, "/archive", "task.created", "task.created.v2", "task.done")
-		expect(s, "the version of the destination", s.getDestination("archive").Version, 1)
-	})
-}
-
 func portalVersions(c *portalCase) {
 	c.with(c.t, "all").put("platform",
 		`{`+versionedCatalog+`,"endpoint_defaults":{"subscribe":{"opt_in":["task.created.v2"]}}}`)
@@ -244,22 +246,4 @@ func portalVersions(c *portalCase) {
 	s.patchDestination("main", `{"subscribe":{"opt_in":["job.created"]}}`)
 	s.put("destinations/main", c.endpoint("events", "/moved", ""))
 	expect(s, "after an update and an apply", s.getDestination("main").Subscribe.OptIn, []string{"job.created"})
-}
-
-// forgetVersions stores an endpoint's subscription without its choice of versions, as releases up to 0.13 did.
-func (s *streamer) forgetVersions(endpoint string) {
-	node := partsOf(s.node().n)
-	last, _, err := catalog.Newest(node.Groups.ControlState(), catalog.DefaultNamespace, endpoint)
-	s.t.Must(err)
-	owned, _, err := catalog.OwnedSubscription(node.Groups.ControlState(), catalog.DefaultNamespace, endpoint)
-	s.t.Must(err)
-	subscription, err := stream.Decode[stream.Subscription](owned.Spec.Target.Spec)
-	s.t.Must(err)
-	expect(s, "the subscription takes all versions", subscription.Filter.Versions.All, true)
-	subscription.Filter.Versions = stream.Versions{}
-	owned.Spec.Target.Spec, err = json.Marshal(subscription)
-	s.t.Must(err)
-	apply := &catalog.ApplyDestination{Namespace: last.Namespace, Spec: last.Spec, Subscription: &owned.Spec}
-	apply.Edit.Version = last.Version + 1
-	applyUnchecked(s.t, node, apply)
 }
