@@ -8,6 +8,7 @@ import (
 
 	"github.com/sealane/sealane/internal/base/secret"
 	"github.com/sealane/sealane/server"
+	"github.com/sealane/sealane/test/support/testnode"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -35,6 +36,7 @@ func TestEventVersions(t *testing.T) {
 		"change":           changeOfVersionInABacklog,
 		"defaults":         defaultVersions,
 		"mistakes":         mistakesWithVersions,
+		"retirement":       retirementOfVersions,
 		"attributes":       declaredAttributes,
 	} {
 		scenarios[name] = func(s *streamer) {
@@ -186,10 +188,13 @@ func defaultVersions(s *streamer, r *receiver) {
 func mistakesWithVersions(s *streamer, r *receiver) {
 	const invalid = "INVALID_REQUEST"
 	for types, words := range map[string]string{
-		`{"name":"b","replaces":"a"}`:                                          `"a", which is not in the catalog`,
-		`{"name":"a","replaces":"a"}`:                                          "do not lead back",
-		`{"name":"a","replaces":"b"},{"name":"b","replaces":"a"}`:              "do not lead back",
-		`{"name":"a"},{"name":"b","replaces":"a"},{"name":"c","replaces":"a"}`: `which "b" replaces already`,
+		`{"name":"b","replaces":"a"}`:                                                         `"a", which is not in the catalog`,
+		`{"name":"a","replaces":"a"}`:                                                         "do not lead back",
+		`{"name":"a","replaces":"b"},{"name":"b","replaces":"a"}`:                             "do not lead back",
+		`{"name":"a"},{"name":"b","replaces":"a"},{"name":"c","replaces":"a"}`:                `which "b" replaces already`,
+		`{"name":"a","retired":true}`:                                                         `no type replaces "a"`,
+		`{"name":"a","retired":true},{"name":"b","replaces":"a","retired":true}`:              `no type replaces "b"`,
+		`{"name":"a"},{"name":"b","replaces":"a","retired":true},{"name":"c","replaces":"b"}`: `"a" is not retired`,
 	} {
 		s.refused("PUT platform", `{"event_types":[`+types+`]}`, invalid, words)
 	}
@@ -216,6 +221,51 @@ func mistakesWithVersions(s *streamer, r *receiver) {
 	s.refused("PUT destinations/copy",
 		`{"stream":{"name":"copies"},"subscribe":{"stream":"events","opt_in":["job.created"]}}`, invalid,
 		"publishes to a stream")
+}
+
+func retirementOfVersions(s *streamer, r *receiver) {
+	retire := func(names ...string) string {
+		catalog := versionedCatalog
+		for _, name := range names {
+			catalog = strings.Replace(catalog, `"name":"`+name+`"`, `"name":"`+name+`","retired":true`, 1)
+		}
+		return `{` + catalog + `}`
+	}
+	s.put("platform", retire())
+	s.put("streams/copies", `{}`)
+	s.put("destinations/copy", `{"stream":{"name":"copies"},"subscribe":{"stream":"events"}}`)
+	s.put("subscriptions/reader", `{"stream":"events","type":"event_store"}`)
+	s.put("subscriptions/workers", `{"stream":"events"}`)
+	s.versioned(r, "done", ``, `,"event_types":["task.done"]`)
+	s.versioned(r, "off", `,"switched_off":true`, ``)
+	s.versioned(r, "second", ``, `,"event_types":["task.created.v2"]`)
+	s.versioned(r, "third", ``, `,"opt_in":["job.created"]`)
+	const users = `still get "task.created" (2): endpoint default/off, subscription default/workers;`
+	s.refused("PUT platform", retire("task.created"), "INVALID_REQUEST", users)
+	s.refused("POST definitions:preview", `{"definitions":[{"apply_platform":{"platform":`+retire("task.created")+`}}]}`,
+		"INVALID_REQUEST", users)
+	s.put("platform?force=true", retire("task.created"))
+	s.publishVersions("task.created.v2", "job.created")
+	expect(s, "what the group gets now", s.take("workers", 1)[0].EventType, "task.created.v2")
+
+	s.put("subscriptions/workers", `{"stream":"events","opt_in":["job.created"]}`)
+	both := retire("task.created", "task.created.v2")
+	s.refused("PUT platform", both, "INVALID_REQUEST", `(2): endpoint default/off, endpoint default/second;`)
+	for _, name := range []string{"off", "second"} {
+		s.patchDestination(name, `{"subscribe":{"opt_in":["job.created"]}}`)
+	}
+	s.put("platform", both)
+}
+
+// Nodes of the previous release would ignore the choice of a group, and could not take the first versions.
+func TestVersionsNeedTheUpgrade(t *testing.T) {
+	testnode.Simulate(t, func(t *testnode.T) {
+		c := startCluster(t, 1, func(cfg *server.Config) { cfg.HoldUpgrade = true })
+		s := c.through(c.IDs()...)
+		s.put("streams/events", `{}`)
+		s.refused("PUT subscriptions/a", `{"stream":"events","opt_in":["job.created"]}`, "UPGRADE_REQUIRED", "opt_in")
+		s.refused("PUT platform?force=true", `{`+versionedCatalog+`}`, "UPGRADE_REQUIRED", "replaces")
+	})
 }
 
 func declaredAttributes(s *streamer, r *receiver) {

@@ -81,7 +81,7 @@ func (s *Service) ApplyPlatform(
 		if out.Unchanged {
 			return nil, nil
 		}
-		if err := s.changeVersions(ctx, last.Settings, next, m.GetForce()); err != nil {
+		if err := s.checkVersionChanges(ctx, last.Settings, next, m.GetForce()); err != nil {
 			return nil, err
 		}
 		spec, err := proto.Marshal(next)

@@ -68,7 +68,7 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 		"theme return_url reveal_secrets renews external_id attributes previews opt_in",
 	"GetCallerResponse": "name namespace roles operations",
 	"Stream":            "name event_types notifications",
-	"CatalogEventType":  "name description example schema deprecated replaces",
+	"CatalogEventType":  "name description example schema deprecated replaces retired",
 	"CatalogAttribute":  "name description",
 	"PortalSettings":    "name logo accent_color docs_url offers aws_principal",
 	"EventType":         "name description",

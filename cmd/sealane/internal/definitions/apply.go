@@ -53,7 +53,7 @@ func ApplyAllCommand(a *cli.App) *cobra.Command {
 		"also move the waiting messages of destinations to the new versions")
 	c.Flags().BoolVar(&flags.force, "force", false,
 		"apply it even if unread entries or dead letters are lost, a replaced signing secret signs again, "+
-			"or an event type's \"replaces\" changes")
+			"an event type's \"replaces\" changes, or a version that is in use is retired")
 	flags.registerDryRun(c)
 	a.ClientFlags(c)
 	return a.ReasonFlag(c)

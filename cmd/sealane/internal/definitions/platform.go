@@ -55,7 +55,7 @@ func platformApply(a *cli.App) *cobra.Command {
 	c.Flags().Uint32Var(&flags.ifVersion, "if-version", 0,
 		"only if this is the newest version; given as 0: only if there is no definition")
 	c.Flags().BoolVar(&flags.force, "force", false,
-		"apply it even if an existing event type's \"replaces\" changes, and with it what endpoints receive")
+		"apply it even if an existing event type's \"replaces\" changes, or a version that is in use is retired")
 	flags.registerDryRun(c)
 	return a.ReasonFlag(c)
 }
