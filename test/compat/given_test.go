@@ -70,6 +70,7 @@ func TestGivenFormsAreInferred(t *testing.T) {
 	must(t, c.Terminate(step(t), m))
 	c.Use(string(current), "--cluster-key", key)
 	must(t, c.Start(step(t)))
+	current.call(t, m.Site.GRPC, "cluster", "upgrade", "--reason", "the catalog has versions")
 	awaitVersion(t, c, rules.Newest)
 	for _, d := range all {
 		got := api.get(d.name)

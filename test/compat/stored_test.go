@@ -78,6 +78,9 @@ func checkOpens(t *testing.T, f *fixture, version rules.Version, cli, current pr
 	node := machine.Start()
 	s = s.at(node.GRPCAddr())
 	s.awaitState("unanswered", "UNCERTAIN")
+	if f.version == rules.Version(rules.EventVersions) && version == rules.Newest { // its catalog has versions
+		current.call(t, node.GRPCAddr(), "cluster", "upgrade", "--reason", "test")
+	}
 	testwait.NoError(t, "the apply version", func() error { return checkVersionAt(node.HTTPAddr(), f.shards(), version) })
 
 	contents := s.contents()

@@ -86,6 +86,7 @@ const (
 	AuthorityEnding   Kind = "authority_ending"
 	InvitationUnused  Kind = "invitation_unused"
 	IssuerFailing     Kind = "issuer_failing"
+	UpgradeHeld       Kind = "upgrade_held"
 )
 
 // Rule holds the severity, scope and remedy that all findings of a kind share.
@@ -249,6 +250,12 @@ var Rules = map[Kind]Rule{
 	PausedByOperator: {
 		Shared: true,
 		Next:   "run `sealane cluster resume --reason TEXT` to send the waiting messages",
+	},
+	UpgradeHeld: {
+		Warning: true,
+		Shared:  true,
+		Next: "deploy publishers that use the field versions, check the subscribers that " +
+			"`sealane cluster upgrade --dry-run` names, and run `sealane cluster upgrade --reason TEXT`",
 	},
 	NamespacesPaused: {
 		Warning: true,

@@ -13,6 +13,7 @@ var added = map[string]bool{
 	"CancelRequest.ordering_key":        true,
 	"CancelRequest.stream":              true,
 	"CatalogEventType.retired":          true,
+	"GetClusterRequest.preview_upgrade": true,
 	"PublishRequest.versions":           true,
 	"RescheduleRequest.idempotency_key": true,
 	"RescheduleRequest.ordering_key":    true,

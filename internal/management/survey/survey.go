@@ -75,7 +75,15 @@ func (sv *Surveyor) describe(ctx context.Context, withState bool) (*sealanev1.Cl
 		return nil, err
 	}
 	out.PausedByOperator = !c.paused.cluster.IsZero()
-	progress := upgrade.Assess(&c.record, c.nodes, c.reports, sv.peers.TooOld())
+	pairs, err := upgrade.PublishesPairs(sv.groups.ControlState(), &c.record)
+	if err != nil {
+		return nil, err
+	}
+	progress := upgrade.Assess(&c.record, c.nodes, c.reports, sv.peers.TooOld(), pairs)
+	if progress.WaitsForPublishers() {
+		c.add(finding.UpgradeHeld, "", "the upgrade does not finish by itself, because the platform's catalog has "+
+			"versions; afterwards a newer version cannot be published alone, and each subscription gets only one")
+	}
 	progress.FailedShards = sv.groups.FailedShards()
 	out.ApplyVersion = uint32(progress.Features)
 	out.UpgradeStatus = progress.String()

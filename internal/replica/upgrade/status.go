@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/sealane/sealane/internal/catalog"
+	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/rules"
 
 	peerv1 "github.com/sealane/sealane/internal/gen/sealane/peer/v1"
@@ -25,13 +26,14 @@ type Status struct {
 	// IDs of the nodes that keep the control group from being raised to the newest version.
 	behind, unreachable, blocking []string
 	tooOld                        []string // those of behind whose release is refused
+	pairs                         bool     // see WaitsForPublishers
 }
 
 // Assess compares the control group's records with the live reports of the nodes, which are keyed by node ID.
 // What a node registered earlier does not count: it may have been rolled back since. tooOld lists the nodes that have
-// no report because their release is refused.
+// no report because their release is refused. pairs is the result of PublishesPairs, and holds the upgrade.
 func Assess(
-	c *catalog.Cluster, nodes []catalog.Node, reports map[string]*peerv1.ReportResponse, tooOld []string,
+	c *catalog.Cluster, nodes []catalog.Node, reports map[string]*peerv1.ReportResponse, tooOld []string, pairs bool,
 ) Status {
 	control := rules.Stored(c.ApplyVersion)
 	s := Status{Features: rules.Stored(c.FeatureVersion), control: control, target: control}
@@ -40,7 +42,7 @@ func Assess(
 	}
 	supported := rules.Newest // by every member
 	marked := rules.Oldest    // the highest apply version that any member's data directory is marked with
-	held := false
+	held := pairs
 	for _, n := range nodes {
 		if n.State == catalog.NodeRemoved {
 			continue
@@ -75,11 +77,29 @@ func Assess(
 	if marked >= rules.Newest {
 		s.blocking = nil
 	}
+	s.pairs = pairs && marked < rules.Newest
 	if len(s.members) > 0 && len(s.unreachable) == 0 {
 		s.target = max(control, supported)
 	}
 	return s
 }
+
+// PublishesPairs reports whether a cluster has versions of event types, and still takes each as a publish of its own.
+// The upgrade breaks such publishers, so only an operator may finish it.
+func PublishesPairs(state catalog.Reader, c *catalog.Cluster) (bool, error) {
+	if rules.Stored(c.ApplyVersion).Has(rules.WholeEvents) {
+		return false, nil
+	}
+	stored, _, err := catalog.GetPlatform(state, 0)
+	if err != nil {
+		return false, err
+	}
+	p, err := definitions.DecodePlatform(stored)
+	return err == nil && len(definitions.VersionsIn(p.Settings.EventTypes)) > 0, err
+}
+
+// WaitsForPublishers reports whether the upgrade is held because of PublishesPairs.
+func (s Status) WaitsForPublishers() bool { return s.pairs }
 
 func (s Status) done() bool { return s.Features >= rules.Newest }
 
@@ -111,6 +131,10 @@ func (s Status) obstacles() string {
 	add("a newer binary on %s", s.behind)
 	add("a response from %s", s.unreachable)
 	add("`sealane cluster upgrade` (--hold-upgrade is set on %s)", s.blocking)
+	if s.pairs {
+		causes = append(causes, "`sealane cluster upgrade` (the platform's catalog has versions, and publishers must "+
+			"first be ready to send them in one publish)")
+	}
 	if len(causes) == 0 {
 		causes = append(causes, "the members to register")
 	}

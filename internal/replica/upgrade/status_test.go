@@ -60,7 +60,7 @@ func TestAssess(t *testing.T) {
 		"held too late":            {floor, floor, n1(newest), held(floor), nil, toNewest},
 	} {
 		cluster := &catalog.Cluster{ApplyVersion: uint32(c.control), FeatureVersion: uint32(c.features)}
-		s := Assess(cluster, nodes, map[string]*peerv1.ReportResponse{"n1": c.n1, "n2": c.n2}, c.tooOld)
+		s := Assess(cluster, nodes, map[string]*peerv1.ReportResponse{"n1": c.n1, "n2": c.n2}, c.tooOld, false)
 		err := s.Require(rules.Rule(newest), "the call")
 		if !errors.Is(err, catalog.ErrUpgradeRequired) || !strings.HasSuffix(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
@@ -72,7 +72,7 @@ func TestAssess(t *testing.T) {
 			t.Errorf("%s: with the old nodes %v: %q", name, c.tooOld, why)
 		}
 	}
-	s := Assess(&catalog.Cluster{ApplyVersion: uint32(newest), FeatureVersion: uint32(newest)}, nodes, nil, nil)
+	s := Assess(&catalog.Cluster{ApplyVersion: uint32(newest), FeatureVersion: uint32(newest)}, nodes, nil, nil, false)
 	if err := s.Require(rules.Rule(newest), "the call"); err != nil || s.String() != "" {
 		t.Errorf("an upgraded cluster: %q, %v", s, err)
 	}

@@ -80,6 +80,10 @@ func (u *Upgrader) Run(ctx context.Context) {
 // when an earlier release began an upgrade and this one is held. It returns an error if there is nothing it can do.
 // raised holds the version to which earlier tries have raised each shard.
 func (u *Upgrader) advance(ctx context.Context, raised map[uint16]rules.Version) (done bool, err error) {
+	// A new leader may not have applied the platform's newest definition yet, which can hold the upgrade.
+	if err := u.groups.Control.Refresh(ctx); err != nil {
+		return false, err
+	}
 	s, err := u.status(ctx)
 	if err != nil {
 		return false, err
@@ -103,7 +107,7 @@ func (u *Upgrader) advance(ctx context.Context, raised map[uint16]rules.Version)
 	return s.target == rules.Newest, nil
 }
 
-// Begin raises the control group to the newest apply version even if hold-upgrade is set. The group's leader then
+// Begin raises the control group to the newest apply version even if the upgrade is held. The group's leader then
 // finishes the upgrade. Any node may call Begin.
 func (u *Upgrader) Begin(ctx context.Context, actor, reason string) error {
 	if err := u.groups.Control.Refresh(ctx); err != nil {
@@ -113,7 +117,7 @@ func (u *Upgrader) Begin(ctx context.Context, actor, reason string) error {
 	if err != nil || s.control >= rules.Newest {
 		return err
 	}
-	s.blocking = nil
+	s.blocking, s.pairs = nil, false
 	if len(s.behind)+len(s.unreachable) > 0 {
 		return fmt.Errorf("%w: %s", catalog.ErrUpgradeRequired, s.obstacles())
 	}
@@ -126,14 +130,15 @@ func (u *Upgrader) Begin(ctx context.Context, actor, reason string) error {
 // below the newest version.
 func (u *Upgrader) status(ctx context.Context) (Status, error) {
 	c, _, err := catalog.GetCluster(u.groups.ControlState())
-	if s := Assess(&c, nil, nil, nil); err != nil || s.control >= rules.Newest {
+	if s := Assess(&c, nil, nil, nil, false); err != nil || s.control >= rules.Newest {
 		return s, err
 	}
 	nodes, err := catalog.Nodes(u.groups.ControlState())
 	if err != nil {
 		return Status{}, err
 	}
-	return Assess(&c, nodes, u.groups.Reports(ctx), u.peers.TooOld()), nil
+	pairs, err := PublishesPairs(u.groups.ControlState(), &c)
+	return Assess(&c, nodes, u.groups.Reports(ctx), u.peers.TooOld(), pairs), err
 }
 
 // raiseControl marks every member's data directory and then raises the control group to the target.

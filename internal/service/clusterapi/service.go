@@ -13,8 +13,10 @@ import (
 	"github.com/sealane/sealane/internal/management/admission"
 	"github.com/sealane/sealane/internal/management/survey"
 	"github.com/sealane/sealane/internal/management/usage"
+	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
+	"github.com/sealane/sealane/internal/rules"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
@@ -25,6 +27,7 @@ type Service struct {
 	sealanev1.UnimplementedClusterServiceServer
 	cfg      *config.Config
 	groups   *group.Set
+	defs     *definitions.Cache
 	reader   *read.Reader
 	surveyor *survey.Surveyor
 	meter    *usage.Meter
@@ -39,12 +42,13 @@ type Service struct {
 
 // New returns the service.
 func New(
-	cfg *config.Config, groups *group.Set, reader *read.Reader, surveyor *survey.Surveyor, meter *usage.Meter,
-	gate *admission.Gate,
+	cfg *config.Config, groups *group.Set, defs *definitions.Cache, reader *read.Reader, surveyor *survey.Surveyor,
+	meter *usage.Meter, gate *admission.Gate,
 ) *Service {
 	return &Service{
 		cfg:      cfg,
 		groups:   groups,
+		defs:     defs,
 		reader:   reader,
 		surveyor: surveyor,
 		meter:    meter,
@@ -59,8 +63,19 @@ const surveyTTL = 500 * time.Millisecond
 
 // GetCluster returns the status of the cluster's nodes and shards.
 func (s *Service) GetCluster(
-	ctx context.Context, _ *sealanev1.GetClusterRequest,
-) (*sealanev1.GetClusterResponse, error) {
+	ctx context.Context, m *sealanev1.GetClusterRequest,
+) (out *sealanev1.GetClusterResponse, err error) {
+	out = &sealanev1.GetClusterResponse{}
+	if out.Cluster, err = s.describe(ctx); err != nil {
+		return nil, err
+	}
+	if m.GetPreviewUpgrade() {
+		out.UpgradeWarnings, err = s.upgradeWarnings(ctx, rules.Version(out.Cluster.ApplyVersion))
+	}
+	return out, err
+}
+
+func (s *Service) describe(ctx context.Context) (*sealanev1.Cluster, error) {
 	// A caller that has just seen an operation end must not get an older status, so a cached survey of the nodes is
 	// reused only if it began at or after this log index. The index is read before waiting for the lock, because it may
 	// advance meanwhile, and each waiting caller could then need a survey of its own.
@@ -72,7 +87,7 @@ func (s *Service) GetCluster(
 		return nil, ctx.Err()
 	}
 	if s.last != nil && s.applied >= seen && time.Since(s.at) < surveyTTL {
-		return &sealanev1.GetClusterResponse{Cluster: redactForCaller(ctx, s.last)}, nil
+		return redactForCaller(ctx, s.last), nil
 	}
 	applied := s.groups.Control.Group.Applied()
 	out, err := s.surveyor.Describe(ctx)
@@ -82,7 +97,7 @@ func (s *Service) GetCluster(
 	s.last = out
 	s.at = time.Now()
 	s.applied = applied
-	return &sealanev1.GetClusterResponse{Cluster: redactForCaller(ctx, out)}, nil
+	return redactForCaller(ctx, out), nil
 }
 
 // redactForCaller hides information about other namespaces from callers who neither administer nor monitor the cluster.

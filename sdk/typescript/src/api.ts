@@ -26,7 +26,7 @@ export class Api {
   }
 
   /** Nodes and shards as the responding node sees them. */
-  getCluster(fields: Record<string, never> = {}, options?: CallOptions): Promise<types.Cluster> {
+  getCluster(fields: types.GetClusterQuery = {}, options?: CallOptions): Promise<types.Cluster> {
     return this.transport.call({ method: "GET", path: "/v1/cluster", variables: [], fields, shape: ["answered_by", "apply_version", "control_group", "findings", "health", "incarnation", "missing_reports", "nodes", "paused", "paused_by_operator", "recovery_point", "replication_factor", "restored", "shards", "tolerated_node_failures", "tolerated_zones", "upgrade_status"], idempotent: true }, options);
   }
 

@@ -206,7 +206,7 @@ export interface ApplyEndpointDefaultsOutput {
 
 /** The parameters of ApplyPlatform. */
 export interface ApplyPlatformQuery {
-  /** Apply it although it changes which type an existing type replaces, and so what endpoints receive. */
+  /** Apply it although it changes which type an existing type replaces, or retires a version that subscriptions get. */
   force?: boolean;
   /** Only if this is the newest version; 0: only if there is no definition. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it. */
   if_version?: number;
@@ -214,7 +214,7 @@ export interface ApplyPlatformQuery {
 
 /** The definition to store. */
 export interface ApplyPlatformRequest {
-  /** Apply it although it changes which type an existing type replaces, and so what endpoints receive. */
+  /** Apply it although it changes which type an existing type replaces, or retires a version that subscriptions get. */
   force?: boolean;
   /** Only if this is the newest version; 0: only if there is no definition. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it. */
   if_version?: number;
@@ -1971,10 +1971,18 @@ export interface GetCallerResponse {
   runs_platform: boolean;
 }
 
+/** The parameters of GetCluster. */
+export interface GetClusterQuery {
+  /** Also return upgrade_warnings. Needs the role monitor or cluster. */
+  preview_upgrade?: boolean;
+}
+
 /** The cluster. */
 export interface GetClusterResponse {
   /** What the responding node knows. */
   cluster?: Cluster;
+  /** With preview_upgrade: the definitions for which finishing the pending upgrade changes what they get. After 1,000, a last warning counts the rest. */
+  upgrade_warnings?: string[];
 }
 
 /** The parameters of GetDeadLetter. */

@@ -24,9 +24,11 @@ const (
 
 // Asks for the cluster.
 type GetClusterRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Also return upgrade_warnings. Needs the role monitor or cluster.
+	PreviewUpgrade bool `protobuf:"varint,1,opt,name=preview_upgrade,json=previewUpgrade,proto3" json:"preview_upgrade,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *GetClusterRequest) Reset() {
@@ -59,13 +61,23 @@ func (*GetClusterRequest) Descriptor() ([]byte, []int) {
 	return file_sealane_v1_cluster_calls_proto_rawDescGZIP(), []int{0}
 }
 
+func (x *GetClusterRequest) GetPreviewUpgrade() bool {
+	if x != nil {
+		return x.PreviewUpgrade
+	}
+	return false
+}
+
 // The cluster.
 type GetClusterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What the responding node knows.
-	Cluster       *Cluster `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Cluster *Cluster `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	// With preview_upgrade: the definitions for which finishing the pending upgrade changes what they get. After 1,000, a
+	// last warning counts the rest.
+	UpgradeWarnings []string `protobuf:"bytes,2,rep,name=upgrade_warnings,json=upgradeWarnings,proto3" json:"upgrade_warnings,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *GetClusterResponse) Reset() {
@@ -101,6 +113,13 @@ func (*GetClusterResponse) Descriptor() ([]byte, []int) {
 func (x *GetClusterResponse) GetCluster() *Cluster {
 	if x != nil {
 		return x.Cluster
+	}
+	return nil
+}
+
+func (x *GetClusterResponse) GetUpgradeWarnings() []string {
+	if x != nil {
+		return x.UpgradeWarnings
 	}
 	return nil
 }
@@ -921,10 +940,12 @@ var File_sealane_v1_cluster_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_cluster_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1esealane/v1/cluster_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/cluster.proto\x1a\x18sealane/v1/content.proto\x1a\x15sealane/v1/disk.proto\"\x13\n" +
-	"\x11GetClusterRequest\"C\n" +
+	"sealane.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/cluster.proto\x1a\x18sealane/v1/content.proto\x1a\x15sealane/v1/disk.proto\"<\n" +
+	"\x11GetClusterRequest\x12'\n" +
+	"\x0fpreview_upgrade\x18\x01 \x01(\bR\x0epreviewUpgrade\"t\n" +
 	"\x12GetClusterResponse\x12-\n" +
-	"\acluster\x18\x01 \x01(\v2\x13.sealane.v1.ClusterR\acluster\"J\n" +
+	"\acluster\x18\x01 \x01(\v2\x13.sealane.v1.ClusterR\acluster\x12/\n" +
+	"\x10upgrade_warnings\x18\x02 \x03(\tB\x04\x98\xa7&\x01R\x0fupgradeWarnings\"J\n" +
 	"\x17CreateInvitationRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"q\n" +

@@ -512,7 +512,7 @@ type ApplyPlatformRequest struct {
 	// Only if this is the newest version; 0: only if there is no definition. Otherwise the call fails with the reason
 	// VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it.
 	IfVersion *uint32 `protobuf:"varint,2,opt,name=if_version,json=ifVersion,proto3,oneof" json:"if_version,omitempty"`
-	// Apply it although it changes which type an existing type replaces, and so what endpoints receive.
+	// Apply it although it changes which type an existing type replaces, or retires a version that subscriptions get.
 	Force         bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

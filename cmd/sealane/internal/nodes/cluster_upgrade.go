@@ -1,6 +1,7 @@
 package nodes
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -16,21 +17,43 @@ import (
 )
 
 func clusterUpgrade(a *cli.App) *cobra.Command {
-	const long = `Raises the cluster to the newest apply version, even if nodes run with --hold-upgrade. Without that flag the cluster
-upgrades itself. Every node must be reachable and run a binary that supports the version.
+	const long = `Raises the cluster to the newest apply version. The cluster does that by itself, unless nodes run with --hold-upgrade,
+or the platform's catalog has versions. Every node must be reachable and run a binary that supports the version.
 
 This cannot be undone: afterwards older binaries refuse the data directories and new backups.`
-	return operations.NewCommand(a, "upgrade", "Finish an upgrade that --hold-upgrade has put off", long, nil,
-		func(cmd *cobra.Command, _ []string) (*sealanev1.CreateOperationRequest, error) {
+	var o operations.Flags
+	var dryRun bool
+	c := &cobra.Command{
+		Use: "upgrade --reason TEXT", Short: "Finish an upgrade that is held", Long: long, Args: cli.Args(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
 			err := a.Call(cmd, func(ctx context.Context, c *client.Client) error {
-				resp, err := c.Cluster().GetCluster(ctx, &sealanev1.GetClusterRequest{})
-				if err != nil {
+				resp, err := c.Cluster().GetCluster(ctx, &sealanev1.GetClusterRequest{PreviewUpgrade: dryRun})
+				switch {
+				case err != nil:
 					return err
+				case dryRun:
+					return printUpgradePreview(a, resp)
 				}
 				return checkSameBinaries(resp.GetCluster().GetNodes())
 			})
-			return operations.Request(&sealanev1.UpgradeCluster{}), err
-		})
+			if err != nil || dryRun {
+				return err
+			}
+			return operations.Start(a, cmd, o, operations.Request(&sealanev1.UpgradeCluster{}))
+		},
+	}
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "name the subscribers that the upgrade affects, and change nothing")
+	o.Register(c)
+	return c
+}
+
+func printUpgradePreview(a *cli.App, resp *sealanev1.GetClusterResponse) error {
+	if a.JSON() {
+		return a.PrintJSON(resp)
+	}
+	fmt.Fprintln(a.Out, cmp.Or(resp.GetCluster().GetUpgradeStatus(), "no upgrade is pending"))
+	_, err := fmt.Fprintln(a.Out, cmp.Or(strings.Join(resp.GetUpgradeWarnings(), "\n"), "no subscriber is affected"))
+	return err
 }
 
 // checkSameBinaries refuses an upgrade while some nodes run an older binary than others. Such a node believes that its

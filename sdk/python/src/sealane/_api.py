@@ -88,9 +88,9 @@ class Api(BlockingBase):
         """The caller's name, namespace and roles. Every role may ask."""
         return cast(types.GetCallerResponse, self._call(GET_CALLER, [], {}))
 
-    def get_cluster(self) -> types.Cluster:
+    def get_cluster(self, **fields: Unpack[types.GetClusterQuery]) -> types.Cluster:
         """Nodes and shards as the responding node sees them."""
-        return cast(types.Cluster, self._call(GET_CLUSTER, [], {}))
+        return cast(types.Cluster, self._call(GET_CLUSTER, [], fields))
 
     def get_disk_usage(self, **fields: Unpack[types.GetDiskUsageQuery]) -> types.GetDiskUsageResponse:
         """Estimates what each namespace, destination, stream and subscription keeps on disk. Role: monitor or cluster."""
@@ -342,9 +342,9 @@ class AsyncApi(AsyncBase):
         """The caller's name, namespace and roles. Every role may ask."""
         return cast(types.GetCallerResponse, await self._call(GET_CALLER, [], {}))
 
-    async def get_cluster(self) -> types.Cluster:
+    async def get_cluster(self, **fields: Unpack[types.GetClusterQuery]) -> types.Cluster:
         """Nodes and shards as the responding node sees them."""
-        return cast(types.Cluster, await self._call(GET_CLUSTER, [], {}))
+        return cast(types.Cluster, await self._call(GET_CLUSTER, [], fields))
 
     async def get_disk_usage(self, **fields: Unpack[types.GetDiskUsageQuery]) -> types.GetDiskUsageResponse:
         """Estimates what each namespace, destination, stream and subscription keeps on disk. Role: monitor or cluster."""

@@ -205,7 +205,7 @@ class ApplyEndpointDefaultsOutput(TypedDict):
 class ApplyPlatformQuery(TypedDict):
     """The parameters of ApplyPlatform."""
     force: NotRequired[bool]
-    """Apply it although it changes which type an existing type replaces, and so what endpoints receive."""
+    """Apply it although it changes which type an existing type replaces, or retires a version that subscriptions get."""
     if_version: NotRequired[int]
     """Only if this is the newest version; 0: only if there is no definition. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it."""
 
@@ -213,7 +213,7 @@ class ApplyPlatformQuery(TypedDict):
 class ApplyPlatformRequest(TypedDict):
     """The definition to store."""
     force: NotRequired[bool]
-    """Apply it although it changes which type an existing type replaces, and so what endpoints receive."""
+    """Apply it although it changes which type an existing type replaces, or retires a version that subscriptions get."""
     if_version: NotRequired[int]
     """Only if this is the newest version; 0: only if there is no definition. Otherwise the call fails with the reason VERSION_MISMATCH, over REST with 412. The headers If-Match and `If-None-Match: *` set it."""
     platform: NotRequired[Platform]
@@ -1944,10 +1944,18 @@ class GetCallerResponse(TypedDict):
     """It has the role platform or all_namespaces, and the platform has a definition."""
 
 
+class GetClusterQuery(TypedDict):
+    """The parameters of GetCluster."""
+    preview_upgrade: NotRequired[bool]
+    """Also return upgrade_warnings. Needs the role monitor or cluster."""
+
+
 class GetClusterResponse(TypedDict):
     """The cluster."""
     cluster: NotRequired[Cluster]
     """What the responding node knows."""
+    upgrade_warnings: NotRequired[list[str]]
+    """With preview_upgrade: the definitions for which finishing the pending upgrade changes what they get. After 1,000, a last warning counts the rest."""
 
 
 class GetDeadLetterQuery(TypedDict):
