@@ -5,11 +5,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chromedp/chromedp"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
-	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/test/support/testchat"
 )
 
@@ -37,16 +38,26 @@ func startTracker(t *testing.T, optIn string) shopper {
 	return shopper{n.browse(n.link("3600s").Url), n}
 }
 
-func (n *node) publishTask(eventType, project, title string) {
-	n.t.Helper()
-	n.ok(n.Publish(n.t.Context(), client.Entry{
+// taskIn returns an event, which has three versions if its type is task.created.
+func taskIn(eventType, project, title string) *sealanev1.PublishRequest {
+	m := &sealanev1.PublishRequest{
 		Stream:         "events",
 		EventType:      eventType,
 		IdempotencyKey: eventType + "/" + title,
 		OrderingKey:    "tasks",
 		Attributes:     map[string]string{"project": project},
 		Payload:        fmt.Appendf(nil, `{"title": %q, "owner": "Grace"}`, title),
-	}))
+	}
+	if eventType == "task.created" {
+		m.Versions = map[string][]byte{"task.created.v2": fmt.Appendf(nil, `{"title": %q, "second": true}`, title)}
+		m.Versions["task.created.v3"] = m.Payload
+	}
+	return m
+}
+
+func (n *node) publishTask(eventType, project, title string) (eventID string) {
+	n.t.Helper()
+	return must(n.Streams().Publish(n.t.Context(), taskIn(eventType, project, title))).EventId
 }
 
 // offers waits until a select has exactly these values, of which one is chosen.
@@ -100,7 +111,7 @@ func TestPortalSlack(t *testing.T) {
 	u.isNotOffered("Rotate secret")
 	u.checkPortal("slack")
 
-	for _, eventType := range []string{"task.created", "task.created.v2", "task.created.v3", "user.joined"} {
+	for _, eventType := range []string{"task.created", "user.joined"} {
 		u.n.publishTask(eventType, "APP", "Draw an icon")
 		u.n.publishTask(eventType, "WEB", "Fix the login")
 	}
@@ -126,9 +137,6 @@ func TestPortalSlack(t *testing.T) {
 	u.sees("Attempt 1: delivered") // the dialog opens the event's page when it is done
 	u.open("events")
 	u.rows(3)
-	u.fill("Event ID or key", "task.created.v2/Fix the login")
-	u.sees("The endpoint gets another version of this event type.")
-	u.checkPortal("other-version")
 }
 
 // The server would give a new endpoint the oldest version, which is deprecated.
@@ -159,6 +167,7 @@ func TestPortalEditsVersions(t *testing.T) {
 	}{
 		{`"opt_in": ["task.created"]`, "task.created", every},
 		{`"event_types": ["task.*"]`, "task.created.v2", current},
+		{`"event_types": ["task.created"]`, "task.created", every},
 		{`"event_types": ["task.created.*"]`, "task.created.v2", current},
 		{`"event_types": ["task.created.v2", "task.created"]`, "task.created.v2", current},
 		{`"event_types": ["user.joined", "task.created.v3"]`, "task.created.v3", current},
@@ -177,16 +186,78 @@ func TestPortalEditsVersions(t *testing.T) {
 		}
 	}
 
-	// The last filter names only the newest version, and would not select an older one.
+	// The last filter names only the newest version.
 	u.click("Edit")
 	u.fill("Version of task.created", "task.created.v2")
 	u.click("Save")
 	u.sees("Send a test event")
-	for _, eventType := range every {
-		u.n.publishTask(eventType, "WEB", "Fix the login")
-	}
+	u.n.publishTask("task.created", "WEB", "Fix the login")
 	u.step("seesRow", "task.created.v2", "Delivered")
 	u.rows(1)
+}
+
+// A filter that names a version overrides the platform's default, which must not surprise the customer.
+func TestPortalGivesTheVersionThatItShows(t *testing.T) {
+	u := startTracker(t, `"task.created.v2"`)
+	u.begin()
+	u.fill("URL", u.n.receiver.URL)
+	u.click("All events")
+	u.click("task.created")
+	u.offers("Version of task.created", "task.created.v2", "task.created.v2", "task.created.v3")
+	u.add("ticked")
+	u.n.publishTask("task.created", "WEB", "Fix the login")
+	u.step("seesRow", "task.created.v2", "Delivered")
+
+	u.n.ok(u.n.Destinations().ApplyDestination(t.Context(), parse(&sealanev1.ApplyDestinationRequest{},
+		`{"destination": {"name": "oldest", "http": {"url": "%s/oldest"},
+			"subscribe": {"stream": "events", "event_types": ["task.created"]}}}`, u.n.receiver.URL)))
+	u.open("endpoints/oldest/edit")
+	u.click("All events")
+	u.offers("Version of task.created", "task.created", "task.created", "task.created.v2", "task.created.v3")
+	u.click("Save")
+	if got := u.shownEndpoint().GetSubscribe().GetOptIn(); !slices.Equal(got, []string{"task.created"}) {
+		t.Errorf("without the filter, opt_in is %q", got)
+	}
+}
+
+func TestPortalDoesNotOfferARetiredVersion(t *testing.T) {
+	u := startTracker(t, "")
+	p := must(u.n.Platform().GetPlatform(t.Context(), &sealanev1.GetPlatformRequest{})).Platform
+	p.EventTypes[0].Retired, p.EventTypes[1].Retired = true, true
+	u.n.ok(u.n.Platform().ApplyPlatform(t.Context(), &sealanev1.ApplyPlatformRequest{Platform: p}))
+	u.run(chromedp.Reload())
+	u.begin()
+	u.sees("A task was added, with its owner.")
+	u.lacks("task.created.v2")
+	u.click("Event types")
+	u.fill("Version", "task.created.v2")
+	u.sees("Retired")
+}
+
+func TestVersionsAndWithdrawalAreShown(t *testing.T) {
+	u := startTracker(t, "")
+	n := u.n
+	n.ok(n.Destinations().ApplyDestination(t.Context(), parse(&sealanev1.ApplyDestinationRequest{},
+		`{"paused": true, "destination": {"name": "hook", "http": {"url": %q}, "subscribe": {"stream": "events"}}}`,
+		n.receiver.URL)))
+	id := n.publishTask("task.created", "WEB", "Fix the login")
+	n.operate("withdraw",
+		`"cancel_messages": {"all_destinations": true, "include_held": true, "event_type": "task.created"}`)
+	u.open("events?find=" + id)
+	u.sees("The provider has withdrawn this event.")
+
+	later := taskIn("task.created", "WEB", "Draw an icon")
+	later.DeliverAt = timestamppb.New(time.Now().Add(time.Hour))
+	delayed := must(n.Streams().Publish(t.Context(), later))
+	admin := n.signIn("admin", "trace?event="+id)
+	admin.seesRow("hook", "Withdrawn")
+	admin.click("In events")
+	admin.sees("Withdrawn", "task.created.v2", `"second": true`)
+	admin.checkLayout("entry-versions")
+	admin.open("trace?event=" + delayed.EventId)
+	admin.sees("Submitted")
+	admin.open("messages/" + delayed.MessageId)
+	admin.sees("task.created.v3", `"second": true`)
 }
 
 func TestPortalKeepsUndeclaredFilter(t *testing.T) {

@@ -78,12 +78,7 @@ func TestEraseByAttribute(t *testing.T) {
 	n := startNode(t, inMemory)
 	n.ok(n.Streams().ApplyStream(t.Context(), parse(&sealanev1.ApplyStreamRequest{},
 		`{"stream": {"name": "events", "partitions": 2}}`)))
-	n.ok(n.Streams().ApplyStream(t.Context(), parse(&sealanev1.ApplyStreamRequest{}, `{"stream": {"name": "failures"}}`)))
-	n.ok(n.Destinations().ApplyDestination(t.Context(), parse(&sealanev1.ApplyDestinationRequest{},
-		`{"destination": {"name": "archive", "stream": {"name": "failures"}}}`)))
-	mail := n.webhook("mail")
-	mail.Destination.DeadLetter = parse(&sealanev1.DeadLetterPolicy{}, `{"export": {"destination": "archive"}}`)
-	n.ok(n.Destinations().ApplyDestination(t.Context(), mail))
+	n.ok(n.Destinations().ApplyDestination(t.Context(), n.webhook("mail")))
 	submitted := map[string]string{}
 	for user, events := range map[string]int{"42": 3, "7": 1} {
 		attributes := map[string]string{"user": user}
@@ -113,14 +108,14 @@ func TestEraseByAttribute(t *testing.T) {
 	u.checkLayout("entries-by-attribute")
 	u.click("Erase by attribute")
 	u.click("Count")
-	u.sees("3 events and 1 submitted message with user=42 would be erased", "They are in: failures")
+	u.sees("3 events and 1 submitted message with user=42 would be erased")
 	u.checkLayout("erase-count")
 	if n.message(submitted["42"]).ErasedAt != nil {
 		t.Error("the count has erased the message")
 	}
 	u.fill("Reason", "ticket 17")
 	u.click("Erase")
-	u.sees("Erased 3 events and 1 submitted message", "They are in: failures")
+	u.sees("Erased 3 events and 1 submitted message")
 	u.checkLayout("erased")
 	u.click("Done")
 	u.until(`user.control("Erase by attribute").closest(".card").innerText.includes("There are none.")`)

@@ -9,7 +9,7 @@ import { closeDialog, Dialog } from "../ui/Dialog";
 import { Form, type IdFor } from "../ui/Form";
 import { Notice } from "../ui/states";
 import { ProgressDialog, ReasonField } from "./OperationDialog";
-import { ExportsNote, Progress } from "./Progress";
+import { Progress } from "./Progress";
 
 export function EraseButton({ attribute = "" }: { attribute?: string }) {
   const action = { label: "Erase by attribute", opens: <EraseDialog initial={attribute} /> };
@@ -83,7 +83,7 @@ function EraseDialog({ initial }: { initial: string }) {
             Their payloads, attributes and keys are removed, and waiting messages are cancelled. This cannot be undone.
             Keep this page open until it is done. The reason is stored, so name no person in it.
           </p>
-          {running ? <Progress operation={running} /> : <ExportsNote operation={counted.last} />}
+          {running && <Progress operation={running} />}
           <ReasonField focused value={reason} onValue={setReason} />
         </Form>
       )}

@@ -82,7 +82,6 @@ export function Progress({ operation }: { operation: Operation }) {
       </ol>
       {open && <ProgressBar operation={operation} />}
       {operation.file_erasure && <FileErasureNote erasure={operation.file_erasure} />}
-      <ExportsNote operation={operation} />
       {recovered ? (
         <RecoverSummary
           result={recovered}
@@ -102,15 +101,6 @@ export function Progress({ operation }: { operation: Operation }) {
       )}
       {error && <Notice tone="bad">{prose(operationError(operation))}</Notice>}
     </>
-  );
-}
-
-export function ExportsNote({ operation: { erasure } }: { operation: Operation }) {
-  if (!erasure?.export_streams.length) return null;
-  return (
-    <Notice tone="warn">
-      Exported dead letters are copies, which this does not erase. They are in: {erasure.export_streams.join(", ")}
-    </Notice>
   );
 }
 

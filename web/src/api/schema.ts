@@ -756,6 +756,7 @@ export type GetCallerResponse = {
 };
 export type GetClusterResponse = {
   cluster?: Cluster;
+  upgrade_warnings: string[];
 };
 export type GetDeadLetterResponse = {
   dead_letter?: DeadLetter;

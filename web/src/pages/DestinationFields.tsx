@@ -110,12 +110,12 @@ export function DestinationFields({ isNew, ...form }: Props & { isNew: boolean }
           <Input {...form} path="lane.max_in_flight" label="Requests in flight" placeholder="32" />
           <Input {...form} path={`lane.rate_per_${unit}`} label={`Requests per ${unit}`} placeholder="No limit" />
         </div>
-        {isDraft(draft.subscribe) && draft.profile === "customer" && (
+        {isDraft(draft.subscribe) && kind !== "stream" && (
           <Input
             {...form}
             path="subscribe.opt_in"
             label="Versions of event types"
-            hint="Separate them with commas. Of any other type, it gets the oldest version."
+            hint="Separate them with commas. Of any other type, it gets the version that its filter names, or else the default."
             list
           />
         )}

@@ -2,11 +2,12 @@ import { api } from "../api/client";
 import { useQuery } from "../api/query";
 import type { EntryMessage, GetEntryResponse } from "../api/schema";
 import { link } from "../lib/router";
+import { State } from "../ui/Badge";
 import { Card, Facts, PageHeader } from "../ui/layout";
-import { HiddenPayload } from "../ui/PayloadCard";
+import { HiddenPayload, Payloads } from "../ui/PayloadCard";
 import { Loaded, Notice } from "../ui/states";
 import { type Column, Table } from "../ui/Table";
-import { Copyable, MessageLink, Payload, Time } from "../ui/values";
+import { Copyable, MessageLink, Time } from "../ui/values";
 import { traceLink } from "./Trace";
 
 const columns: Column<EntryMessage>[] = [
@@ -33,7 +34,7 @@ export function EntryPage({ stream, id }: { stream: string; id: string }) {
         {({ entry, messages }) => (
           <div class="halves">
             {entry ? (
-              <Card title="Content" padded>
+              <Card title="Content" aside={entry.withdrawn && <State of="WITHDRAWN" />} padded>
                 <Facts
                   of={{
                     Published: <Time at={entry.published_at} exact />,
@@ -47,7 +48,16 @@ export function EntryPage({ stream, id }: { stream: string; id: string }) {
                     ...entry.attributes,
                   }}
                 />
-                {entry.payload_hidden ? <HiddenPayload /> : <Payload base64={entry.payload} name={`${stream}-${id}`} />}
+                {entry.payload_hidden ? (
+                  <HiddenPayload />
+                ) : (
+                  <Payloads
+                    base64={entry.payload}
+                    name={`${stream}-${id}`}
+                    type={entry.event_type}
+                    versions={entry.version_payloads}
+                  />
+                )}
               </Card>
             ) : (
               <Notice tone="plain">Retention has removed this entry.</Notice>

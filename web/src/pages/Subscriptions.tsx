@@ -222,6 +222,7 @@ function SubscriptionView({ stored }: { stored: Subscription }) {
             of={{
               Destination: destination && <LaneLink name={destination} />,
               "Event types": subscription.event_types.join(", ") || "All",
+              Versions: subscription.opt_in.join(", "),
               "Rate limit": type === "stream" && rate(subscription),
               Lease: duration(subscription.lease),
               Retries: subscription.max_retries === 2 ** 32 - 1 ? "Unlimited" : subscription.max_retries,

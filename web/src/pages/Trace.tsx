@@ -106,8 +106,8 @@ export function TracePage() {
 }
 
 function Trace({ trace }: { trace: EventTrace }) {
-  const { event_id, stream, idempotency_key, erased_at, delayed_message_id, expire_at } = trace;
-  const appended = stream && event_id !== delayed_message_id;
+  const { event_id, stream, idempotency_key, erased_at, delayed_message_id, expire_at, withdrawn_at } = trace;
+  const appended = stream && !trace.fates.some(({ message }) => message?.id === delayed_message_id);
   const columns = columnsWith(stream, useFateRemedy(trace));
   const entry = trace.entry_removed ? (
     `Retention has removed it from ${stream}`
@@ -125,6 +125,7 @@ function Trace({ trace }: { trace: EventTrace }) {
             "Delayed publish": delayed_message_id && <MessageLink id={delayed_message_id} />,
             Entry: appended && entry,
             Expires: expire_at && <Time at={expire_at} exact />,
+            Withdrawn: withdrawn_at && <Time at={withdrawn_at} exact />,
             Erased: erased_at && <Time at={erased_at} exact />,
           }}
         />

@@ -13,7 +13,7 @@ import { useMay } from "./session";
 import { waitText } from "./stops";
 import { absenceText } from "./words";
 
-/** The endpoints that have no delivery of an event, each with the reason. The list of events shows the others. */
+/** The endpoints that are not sent an event, each with the reason. The list of events shows the others. */
 export function Absences({ idOrKey, endpoint }: { idOrKey: string; endpoint?: string }) {
   const { data: traces = [], error } = useTraces(idOrKey, endpoint);
   const endpoints = useEndpoints();
@@ -37,7 +37,7 @@ export function Absences({ idOrKey, endpoint }: { idOrKey: string; endpoint?: st
   return (
     <>
       {traces.map(({ event_id, event_type, published_at, entry_removed, fates }) => {
-        const absent = fates.filter(({ message }) => !message);
+        const absent = fates.filter(({ message, fate }) => !message || fate === "WITHDRAWN");
         const published = (
           <small>
             Created <Time at={published_at} exact />
@@ -46,7 +46,7 @@ export function Absences({ idOrKey, endpoint }: { idOrKey: string; endpoint?: st
         return (
           absent.length > 0 && (
             <Card key={event_id} title={`Not sent: ${event_type || "this event"}`} aside={published}>
-              <Table rows={absent} id={(row) => row.destination} columns={columns(entry_removed)} />
+              <Table rows={absent} id={(row) => row.message?.id ?? row.destination} columns={columns(entry_removed)} />
             </Card>
           )
         );

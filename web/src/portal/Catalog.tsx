@@ -1,5 +1,6 @@
 import { useState } from "preact/hooks";
 import type { CatalogEventType } from "../api/schema";
+import { words } from "../lib/format";
 import { indentJson } from "../lib/payload";
 import { useParams } from "../lib/router";
 import { Badge } from "../ui/Badge";
@@ -9,7 +10,7 @@ import { Card, PageHeader } from "../ui/layout";
 import { Empty } from "../ui/states";
 import { Code } from "../ui/values";
 import { useCatalog } from "./session";
-import { byType, type Versions } from "./versions";
+import { byType, isOutdated, type Versions } from "./versions";
 
 const findLabel = "Find an event type";
 /** A longer list gets a search box. */
@@ -17,6 +18,8 @@ const fewTypes = 8;
 
 const matching = (types: CatalogEventType[], text = "") =>
   types.filter(({ name, description }) => `${name} ${description}`.toLowerCase().includes(text.trim().toLowerCase()));
+
+const markOf = ({ retired }: CatalogEventType) => (retired ? "retired" : "deprecated");
 
 export function CatalogPage() {
   const catalog = byType(useCatalog());
@@ -46,12 +49,12 @@ export function CatalogPage() {
 }
 
 function Entry({ versions }: { versions: Versions }) {
-  const [shown, setShown] = useState(versions.findLast(({ deprecated }) => !deprecated) ?? versions[0]);
+  const [shown, setShown] = useState(versions.findLast((version) => !isOutdated(version)) ?? versions[0]);
   return (
     <li>
       <div class="inline">
         <h2 class="mono">{versions[0].name}</h2>
-        {shown.deprecated && <Badge tone="warn">Deprecated</Badge>}
+        {isOutdated(shown) && <Badge tone="warn">{words(markOf(shown))}</Badge>}
       </div>
       <VersionChoice label="Version" offered={versions} version={shown} onVersion={setShown} />
     </li>
@@ -68,7 +71,7 @@ type VersionProps = {
 /** Describes a version of a type, and offers the others. */
 export function VersionChoice({ label, offered, version, onVersion }: VersionProps) {
   const { name, description, example, schema, replaces } = version;
-  const options = offered.map(({ name, deprecated }) => [name, deprecated ? `${name} (deprecated)` : name]);
+  const options = offered.map((one) => [one.name, isOutdated(one) ? `${one.name} (${markOf(one)})` : one.name]);
   return (
     <div class="field">
       {(offered.length > 1 || replaces) && (

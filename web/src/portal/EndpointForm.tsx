@@ -25,7 +25,7 @@ import { QueueFields, queueSettings, queueValues } from "./Queue";
 import { useForm } from "./renewal";
 import { Link, useCatalog, useOffer } from "./session";
 import { useSummary } from "./stops";
-import { byType, type Choice, choose, linesOf, selects, upTo, withVersion } from "./versions";
+import { byType, type Choice, choose, linesOf, selects, withVersion } from "./versions";
 
 /** The API's limit for one filter. */
 const maxTypes = 64;
@@ -122,14 +122,14 @@ function Editor({ original }: { original?: Destination }) {
   const event_types = all ? [] : [...new Set([...ticked.filter((type) => known.includes(type)), ...typed])];
   const choices = choicesIn(catalog, event_types, optIn);
   const offered = linesOf(choices, ticked, stored);
-  const isSelected = ({ version, versions }: Choice) => all || selects(event_types, upTo(version, versions));
+  const isSelected = ({ versions }: Choice) => all || selects(event_types, versions);
   const selected = choices.filter((choice) => choice.offered.length && isSelected(choice));
 
-  function setVersion(choice: Choice, version: CatalogEventType) {
-    const { versions } = choice;
+  function setVersion({ versions }: Choice, version: CatalogEventType) {
     set({ optIn: withVersion(optIn, versions, version.name) });
-    // A filter that names only a newer version would not select this one.
-    if (!isSelected({ ...choice, version })) set({ ticked: withVersion(ticked, versions, versions[0].name) });
+    // Of an event that was published as a pair, a filter that names only a newer version would not select this one.
+    const selectsPair = all || selects(event_types, versions.slice(0, versions.indexOf(version) + 1));
+    if (!selectsPair) set({ ticked: withVersion(ticked, versions, versions[0].name) });
   }
 
   function setUrl(url: string) {

@@ -19,7 +19,7 @@ import { Code, Copyable } from "../ui/values";
 import { ChatPreview } from "./Chat";
 import { reason, useCatalog, useMay } from "./session";
 import { hasStop, Outcome } from "./stops";
-import { byType, isRetired, listedIn } from "./versions";
+import { askedBy, byType, isOutdated } from "./versions";
 
 /** A longer operation goes on in the background. */
 const followMs = 5000;
@@ -171,8 +171,8 @@ const testType = "webhook.test";
 
 export function TestDialog({ endpoint: { name, subscribe, http } }: { endpoint: Destination }) {
   const catalog = byType(useCatalog(subscribe?.stream))
-    .filter((versions) => !isRetired(versions))
-    .map((versions) => listedIn(subscribe?.opt_in ?? [], versions) ?? versions[0]);
+    .filter((versions) => !versions.every(isOutdated))
+    .map((versions) => (subscribe && askedBy(subscribe, versions)) ?? versions[0]);
   const [type, setType] = useState(testType);
   const example = catalog.find((one) => one.name === type)?.example;
   async function send(idFor: IdFor) {

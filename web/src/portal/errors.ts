@@ -4,6 +4,7 @@ import type { Status } from "../api/schema";
 /** Refusals whose own text is for a programmer, by their reasons. */
 const refusals: Record<string, string> = {
   DESTINATION_NOT_FOUND: "this endpoint does not exist, or has been deleted",
+  EVENT_WITHDRAWN: "the provider has withdrawn this event",
   LANE_ALREADY_OPEN: "this endpoint has been resumed already",
   LANE_ALREADY_PAUSED: "this endpoint is paused already",
   LANE_BACKLOG_FULL: "too many events are waiting for this endpoint",

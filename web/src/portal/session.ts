@@ -34,7 +34,15 @@ export function useCatalog(stream?: string): CatalogEventType[] {
   const types = new Map(shared.map((type) => [type.name, type]));
   for (const type of streams.flatMap(({ event_types }) => event_types))
     if (!types.has(type.name))
-      types.set(type.name, { ...type, example: "", schema: "", deprecated: false, text: "", replaces: "" });
+      types.set(type.name, {
+        ...type,
+        example: "",
+        schema: "",
+        deprecated: false,
+        retired: false,
+        text: "",
+        replaces: "",
+      });
   return [...types.values()];
 }
 

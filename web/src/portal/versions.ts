@@ -12,13 +12,11 @@ export function byType(catalog: CatalogEventType[]): Versions[] {
   return catalog.filter(({ replaces }) => !replaces).map(from);
 }
 
-export const isRetired = (versions: Versions) => versions.every(({ deprecated }) => deprecated);
+/** Tells whether the provider no longer wants customers to choose a version. */
+export const isOutdated = ({ deprecated, retired }: CatalogEventType) => deprecated || retired;
 
 export const listedIn = (names: string[], versions: CatalogEventType[]) =>
   versions.findLast(({ name }) => names.includes(name));
-
-/** A version takes the place of the older ones, so a filter that selects any of these selects it. */
-export const upTo = (version: CatalogEventType, versions: Versions) => versions.slice(0, versions.indexOf(version) + 1);
 
 const matches = (pattern: string, name: string) =>
   pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === pattern;
@@ -28,29 +26,32 @@ export const selects = (patterns: string[], types: CatalogEventType[]) =>
 
 type Selection = Pick<Subscribe, "event_types" | "opt_in">;
 
-/** The version that an endpoint asks for. The server opts it in to a newer version that its filter names. */
-const askedBy = ({ event_types, opt_in }: Selection, versions: Versions) =>
-  listedIn(opt_in, versions) ?? versions.slice(1).find(({ name }) => event_types.includes(name));
+/** The version that an endpoint asks for: the one in opt_in, or else the newest that its filter names. */
+export const askedBy = ({ event_types, opt_in }: Selection, versions: CatalogEventType[]) =>
+  listedIn(opt_in, versions) ?? listedIn(event_types, versions);
 
 function receivedBy(stored: Selection, versions: Versions) {
-  const version = askedBy(stored, versions) ?? versions[0];
-  return !stored.event_types.length || selects(stored.event_types, upTo(version, versions)) ? version : undefined;
+  const selected = !stored.event_types.length || selects(stored.event_types, versions);
+  return selected ? (askedBy(stored, versions) ?? versions[0]) : undefined;
 }
 
 export type Choice = ReturnType<typeof choose>;
 
 /**
  * Decides which version of a type a form shows. `stored` is absent for a new endpoint, and `defaults` are the
- * provider's choices. `explicit` says that the server would take another version unless opt_in lists this one.
+ * provider's choices. `explicit` says that the server could take another version unless opt_in lists this one.
  */
 export function choose(versions: Versions, form: Selection, stored: Selection | undefined, defaults: string[]) {
   const received = stored && receivedBy(stored, versions);
-  const offered = versions.filter((version) => !version.deprecated || version === received);
-  const asked = askedBy(form, versions);
+  const offered = versions.filter((version) => !isOutdated(version) || version === received);
   const byDefault = listedIn(defaults, versions) ?? versions[0];
-  const preferred = asked ?? received ?? byDefault;
+  // A type is ticked under its oldest name, so that name says nothing of the version that the customer wants.
+  const wished = listedIn(form.opt_in, versions) ?? listedIn(form.event_types, versions.slice(1));
+  const preferred = wished ?? received ?? byDefault;
   const version = offered.includes(preferred) ? preferred : (offered.at(-1) ?? preferred);
-  const explicit = version !== (asked ?? (stored ? versions[0] : byDefault));
+  // While an endpoint asks for a version, the server does not show the default that it would have otherwise.
+  const unasked = stored ? !askedBy(stored, versions) && versions[0] : byDefault;
+  const explicit = version !== (askedBy(form, versions) ?? unasked);
   return { versions, offered, version, explicit };
 }
 
@@ -62,12 +63,14 @@ export const withVersion = (names: string[], versions: Versions, version: string
 
 /**
  * The lines of the list of event types: one for each type, under the name by which the filter selects it. A type whose
- * versions are all deprecated is listed only for an endpoint that names it.
+ * versions are all outdated is listed only for an endpoint that names it.
  */
 export const linesOf = (choices: Choice[], ticked: string[], stored?: Subscribe) =>
   choices
-    .filter(({ versions }) => !isRetired(versions) || listedIn([...ticked, ...(stored?.event_types ?? [])], versions))
+    .filter(
+      ({ versions }) => !versions.every(isOutdated) || listedIn([...ticked, ...(stored?.event_types ?? [])], versions),
+    )
     .map(({ versions, version }) => ({
       ...version,
-      name: (listedIn(ticked, upTo(version, versions)) ?? versions[0]).name,
+      name: (listedIn(ticked, versions) ?? versions[0]).name,
     }));

@@ -67,6 +67,7 @@ export const laneErrorText = (error: LaneError) =>
 const absenceTexts: Partial<Record<Fate, string>> = {
   FILTERED_OUT: "The endpoint's filter did not include this event.",
   OTHER_VERSION: "The endpoint gets another version of this event type.",
+  WITHDRAWN: "The provider has withdrawn this event.",
   SWITCHED_OFF: "The endpoint was switched off.",
   CREATED_LATER: "The endpoint was added after this event.",
   SKIPPED: "It was skipped on request.",

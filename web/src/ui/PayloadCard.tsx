@@ -1,3 +1,4 @@
+import { Fragment } from "preact";
 import { api } from "../api/client";
 import { useQuery } from "../api/query";
 import type { GetMessageResponse, Message } from "../api/schema";
@@ -8,9 +9,23 @@ import { Payload, Time } from "./values";
 
 export const HiddenPayload = () => <p class="muted">Payloads are hidden from you.</p>;
 
+type PayloadsProps = { base64: string; name: string; type: string; versions: Record<string, string> };
+
+/** Shows a payload. If the event has newer versions, each one follows under its type. */
+export function Payloads({ base64, name, type, versions }: PayloadsProps) {
+  const newer = Object.entries(versions).toSorted(([a], [b]) => a.localeCompare(b));
+  if (!newer.length) return <Payload base64={base64} name={name} />;
+  return [[type, base64] as const, ...newer].map(([version, payload]) => (
+    <Fragment key={version}>
+      <h3>{version}</h3>
+      <Payload base64={payload} name={`${name}-${version}`} />
+    </Fragment>
+  ));
+}
+
 // The payload never changes and may be large, so it is not part of the refresh.
 export function PayloadCard({
-  message: { id, content_type, payload_size, payload_removed_at, erased_at, payload_hidden },
+  message: { id, event_type, content_type, payload_size, payload_removed_at, erased_at, payload_hidden },
 }: {
   message: Message;
 }) {
@@ -34,7 +49,11 @@ export function PayloadCard({
       ) : payload_hidden ? (
         <HiddenPayload />
       ) : (
-        <Loaded query={query}>{({ message }) => <Payload base64={message?.payload ?? ""} name={id} />}</Loaded>
+        <Loaded query={query}>
+          {({ message }) => (
+            <Payloads base64={message?.payload ?? ""} name={id} type={event_type} versions={message?.versions ?? {}} />
+          )}
+        </Loaded>
       )}
     </Card>
   );
