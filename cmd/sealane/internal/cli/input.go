@@ -79,16 +79,21 @@ func (a *App) ReadPayload(cmd *cobra.Command, text, path string) ([]byte, error)
 	case inline:
 		return []byte(text), nil
 	case file && path != "-":
-		f, err := os.Open(path)
-		if err != nil {
-			return nil, Usagef("file: %s: %w", path, Cause(err))
-		}
-		defer f.Close()
-		return readPayload("file: "+path, f)
+		return ReadPayloadFile("file", path)
 	case !file && isDevice(a.In):
 		return nil, Usagef("payload is missing: name --payload or --file, or send it to standard input")
 	}
 	return readPayload("standard input", a.In)
+}
+
+// ReadPayloadFile reads a payload from the file that a flag names.
+func ReadPayloadFile(flag, path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, Usagef("%s: %s: %w", flag, path, Cause(err))
+	}
+	defer f.Close()
+	return readPayload(flag+": "+path, f)
 }
 
 // isDevice reports whether r is a device: a terminal, or the null device that schedulers give to their jobs.

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -52,6 +54,8 @@ func messageGet(a *cli.App) *cobra.Command {
 				history.probe = nextProbe(ctx, c, history.m)
 				history.destinationDeleted = lostItsDestination(ctx, c, history.m)
 				history.groupDeleted = lostItsGroup(ctx, c, history.m)
+				history.withdrawn = isWithdrawn(ctx, c, history.m)
+				history.versions = newerVersions(ctx, c, history.m)
 				history.printHistory()
 				return nil
 			})
@@ -79,6 +83,23 @@ func lostItsGroup(ctx context.Context, c *client.Client, m *sealanev1.Message) b
 	return resp.GetRefusalReason() == "SUBSCRIPTION_NOT_FOUND" || resp.GetRefusalReason() == "STREAM_NOT_FOUND"
 }
 
+func isWithdrawn(ctx context.Context, c *client.Client, m *sealanev1.Message) bool {
+	if !endedUndelivered(m) {
+		return false
+	}
+	resp, _ := c.Query().TraceEvent(ctx, &sealanev1.TraceEventRequest{IdOrKey: m.GetId()})
+	return len(resp.GetEvents()) == 1 && resp.GetEvents()[0].GetWithdrawnAt() != nil
+}
+
+// newerVersions returns the types in the versions of a delayed publish. They come only with its payload.
+func newerVersions(ctx context.Context, c *client.Client, m *sealanev1.Message) []string {
+	if !stream.IsStream(m.GetDestination()) {
+		return nil
+	}
+	resp, _ := c.Query().GetMessage(ctx, &sealanev1.GetMessageRequest{Id: m.GetId(), IncludePayload: true})
+	return slices.Sorted(maps.Keys(resp.GetMessage().GetVersions()))
+}
+
 func endedUndelivered(m *sealanev1.Message) bool {
 	return terminal(m.GetState()) && m.GetState() != sealanev1.GenerationState_DELIVERED
 }
@@ -103,17 +124,41 @@ func reason(r sealanev1.TerminalReason_Value) string {
 	return r.String()
 }
 
+const orderingKeyUsage = "with --stream and --idempotency-key: the ordering key of the delayed publish, if it has one"
+
+// namedID returns the argument ID, or "" if flags name a delayed publish by its stream and keys.
+func namedID(cmd *cobra.Command, args []string) (string, error) {
+	if len(args) == 0 && cmd.Flags().Changed("stream") && cmd.Flags().Changed("idempotency-key") {
+		return "", nil
+	}
+	if err := cli.Args("ID")(cmd, args); err != nil {
+		return "", err
+	}
+	return args[0], refuseFlags(cmd, "an ID", "stream", "idempotency-key", "ordering-key")
+}
+
+// refuseFlags fails if one of the flags is given, because it does not go with what the command line also has.
+func refuseFlags(cmd *cobra.Command, with string, flags ...string) error {
+	if i := slices.IndexFunc(flags, cmd.Flags().Changed); i >= 0 {
+		return cli.Usagef("%s does not go with %s", flags[i], with)
+	}
+	return nil
+}
+
 func messageReschedule(a *cli.App) *cobra.Command {
 	req := &sealanev1.RescheduleRequest{}
 	c := &cobra.Command{
-		Use:   "reschedule ID --deliver-at TIME",
+		Use:   "reschedule [ID] --deliver-at TIME",
 		Short: "Reschedule a message that waits for its first attempt or a retry",
-		Args:  cli.Args("ID"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		Long: "Reschedules a message that waits for its first attempt or a retry. A delayed publish can also be named by\n" +
+			"its event ID, or by --stream, --idempotency-key and --ordering-key.",
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if req.Id, err = namedID(cmd, args); err != nil {
+				return err
+			}
 			if req.DeliverAt == nil {
 				return cli.Usagef("deliver-at is missing: name a time, or 0s for at once")
 			}
-			req.Id = args[0]
 			req.RequestId = cmp.Or(req.RequestId, client.NewKey())
 			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
 				resp, err := c.Delivery().Reschedule(ctx, req)
@@ -133,6 +178,9 @@ func messageReschedule(a *cli.App) *cobra.Command {
 			})
 		},
 	}
+	c.Flags().StringVar(&req.Stream, "stream", "", "in place of ID: the stream of a delayed publish")
+	c.Flags().StringVar(&req.IdempotencyKey, "idempotency-key", "", "with --stream: the key of the delayed publish")
+	c.Flags().StringVar(&req.OrderingKey, "ordering-key", "", orderingKeyUsage)
 	c.Flags().Uint32Var(&req.Generation, "generation", 0, "fail unless this generation is the current one; 0: any")
 	a.TimeVar(c.Flags(), &req.DeliverAt, "deliver-at", cli.FromNow, "earliest delivery: a time, or a duration from now")
 	a.TimeVar(c.Flags(), &req.ExpireAt, "expire-at", cli.FromNow,

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -24,6 +25,8 @@ type historyPrinter struct {
 
 	destinationDeleted bool
 	groupDeleted       bool
+	withdrawn          bool
+	versions           []string // the newer versions of a delayed publish
 }
 
 func (s *historyPrinter) line(format string, args ...any) { fmt.Fprintf(s.w, format+"\n", args...) }
@@ -46,7 +49,7 @@ func (s *historyPrinter) printHistory() {
 		s.line("  event      %s", id)
 	}
 	if t := m.GetEventType(); t != "" {
-		s.line("  event type %s", cli.Printable(t))
+		s.line("  event type %s", cli.Printable(t+cli.Prefixed(", and the versions ", strings.Join(s.versions, ", "))))
 	}
 	s.line("  state      %s: %s", m.GetState(), stateText(m))
 	if m.GetReason() > sealanev1.TerminalReason_PUBLISHED { // an ordinary delivery needs no reason
@@ -232,6 +235,8 @@ func (s *historyPrinter) safe() {
 		switch risk := isDoubtful(s.m) || s.mayHaveArrived(); {
 		case s.m.GetErasedAt() != nil:
 			s.line("Nothing can be done: its entry was erased.")
+		case s.withdrawn:
+			s.line("Its event is withdrawn, so nothing sends it again.")
 		case s.m.GetEarlierDeliveryAt() != nil:
 			s.line("Safe: nothing needs to be done. The receiver has it from before the resend.")
 			if replay {

@@ -19,9 +19,8 @@ const listHelp = `Lists messages by destination, newest first in each, or with -
 
 func messageList(a *cli.App) *cobra.Command {
 	var r cli.ReadFlags
-	var accepted cli.Period
-	var state string
-	req := &sealanev1.ListMessagesRequest{}
+	var s selectors
+	req := &s.req
 	page := func(
 		ctx context.Context, c *client.Client, size int32, token string,
 	) ([]*sealanev1.MessageSummary, string, error) {
@@ -36,37 +35,49 @@ func messageList(a *cli.App) *cobra.Command {
 		Table: func(rows []*sealanev1.MessageSummary) *cli.Table { return messageTable(rows, a.Verbose) },
 	}.Command(a, "List messages, or find those of an event")
 	c.Long = listHelp
-	c.PreRunE = func(*cobra.Command, []string) error { return completeListing(req, state, accepted, r) }
+	c.PreRunE = func(*cobra.Command, []string) error {
+		if err := s.parse(); err != nil {
+			return err
+		}
+		return r.Fill(req)
+	}
 	r.Register(c)
-	f := c.Flags()
-	f.StringVar(&req.Destination, "destination", "", "filter by destination")
+	s.register(a, c)
+	c.Flags().BoolVar(&req.NewestFirst, "newest-first", false,
+		"merge the destinations, so that the whole list is newest first")
+	return c
+}
+
+// selectors holds the flags that select messages, for a listing and for a cancellation.
+type selectors struct {
+	req      sealanev1.ListMessagesRequest
+	state    string
+	accepted cli.Period
+}
+
+func (s *selectors) register(a *cli.App, c *cobra.Command) {
+	f, req := c.Flags(), &s.req
+	f.StringVar(&req.Destination, "destination", "", "only those of this destination")
 	f.StringVar(&req.Subscription, "subscription", "", "only those that this consumer group or push subscription made")
-	f.StringVar(&state, "state", "",
+	f.StringVar(&s.state, "state", "",
 		"only in this state: SCHEDULED, IN_FLIGHT, RETRY_WAIT, UNCERTAIN, DELIVERED, DEAD_LETTERED, CANCELLED, EXPIRED")
 	f.StringVar(&req.IdempotencyKey, "idempotency-key", "",
 		"only those submitted with this key, or pushed from an entry that was published with it")
 	f.StringVar(&req.EventId, "event-id", "", "only those of this event, as a publish returned it or a receiver saw it")
 	f.StringVar(&req.EventType, "event-type", "", "only of this event type, or of a prefix such as order.*")
 	f.StringVar(&req.Attribute, "attribute", "", "only those with this attribute, such as user=42")
-	f.BoolVar(&req.NewestFirst, "newest-first", false, "merge the destinations, so that the whole list is newest first")
-	accepted.Register(a, c, "accepted")
+	s.accepted.Register(a, c, "accepted")
 	a.BoundFlags(c, "attempted", &req.AttemptedAfter, &req.AttemptedBefore)
 	f.BoolVar(&req.AttemptFailed, "attempt-failed", false,
 		"only those with an attempt that failed or had an unknown outcome, even if they were delivered later")
-	return c
 }
 
-// completeListing parses the flags for state, consistency and period into a list request.
-func completeListing(
-	req *sealanev1.ListMessagesRequest, state string, accepted cli.Period, r cli.ReadFlags,
-) (err error) {
-	if req.State, err = stateFlag(state); err != nil {
+// parse puts the state and the period into the request.
+func (s *selectors) parse() (err error) {
+	if s.req.State, err = stateFlag(s.state); err != nil {
 		return err
 	}
-	if err := r.Fill(req); err != nil {
-		return err
-	}
-	req.AcceptedAfter, req.AcceptedBefore, err = accepted.Bounds("accepted")
+	s.req.AcceptedAfter, s.req.AcceptedBefore, err = s.accepted.Bounds("accepted")
 	return err
 }
 

@@ -95,6 +95,9 @@ func printTrace(w io.Writer, e *sealanev1.EventTrace, destination string) {
 	if at := e.GetErasedAt(); at != nil {
 		line("  erased     %s", cli.Time(at))
 	}
+	if at := e.GetWithdrawnAt(); at != nil {
+		line("  withdrawn  %s", cli.Time(at))
+	}
 	if e.GetEntryRemoved() {
 		line("  The stream no longer has its entry.")
 	}
@@ -113,7 +116,11 @@ func printTrace(w io.Writer, e *sealanev1.EventTrace, destination string) {
 			line("  %s%s", cli.StopText(s), cli.Prefixed(" ", cli.StopRemedy(s)))
 		}
 		if m := f.GetMessage(); m != nil {
-			line("  %s, %s", m.GetId(), cli.Count(m.GetAttempts(), "attempt"))
+			version := ""
+			if m.GetEventType() != e.GetEventType() {
+				version = m.GetEventType()
+			}
+			line("  %s, %s%s", m.GetId(), cli.Count(m.GetAttempts(), "attempt"), cli.Prefixed(", as ", version))
 		}
 		for _, text := range fateRemedies(e, f) {
 			line("  try: %s", text)
@@ -134,7 +141,7 @@ func fateRemedies(e *sealanev1.EventTrace, f *sealanev1.EventFate) []string {
 	switch fate := f.GetFate(); {
 	case fate == sealanev1.Fate_DELIVERED, fate == sealanev1.Fate_CANCELLED, fate == sealanev1.Fate_ERASED:
 		return nil
-	case m.GetCoveredBy() != "":
+	case m.GetCoveredBy() != "", e.GetWithdrawnAt() != nil:
 		return nil
 	case fate == sealanev1.Fate_OTHER_VERSION, fate == sealanev1.Fate_EXPIRED && m == nil:
 		return nil // a seek would not send it either

@@ -101,6 +101,11 @@ func printCounts(a *cli.App, op *sealanev1.Operation) {
 		printMoves(a, op)
 		return
 	}
+	if op.GetCancelMessages().GetUndo() {
+		fmt.Fprintf(w, "  %s\n", cli.Printable(cmp.Or(op.GetError().GetMessage(),
+			"the withdrawal is taken back; a recover or a seek can send the events")))
+		return
+	}
 	if op.GetCancelMessages() != nil {
 		printUncancelled(w, op)
 	}
@@ -121,6 +126,10 @@ func printCounts(a *cli.App, op *sealanev1.Operation) {
 		if sweepLeftSome(op) {
 			fmt.Fprintf(w, "  no %s matched%s\n", thing, searched(op))
 			printLeftBySweep(a, op)
+			return
+		}
+		if withdraws(op) { // it also holds for events that have no waiting message
+			fmt.Fprintf(w, "  no %s matched%s\n", thing, searched(op))
 			return
 		}
 		fmt.Fprintf(w, "  there was nothing to do: no %s matched%s\n", thing, searched(op))
@@ -166,6 +175,13 @@ func sweepLeftSome(op *sealanev1.Operation) bool {
 		recovery.GetAllDestinations() || recovery.GetAllNamespaces()
 }
 
+// withdraws reports whether a cancellation has the parameters of a withdrawal.
+func withdraws(op *sealanev1.Operation) bool {
+	p := op.GetCancelMessages()
+	return (p.GetAllDestinations() || p.GetAllNamespaces()) && p.GetIncludeHeld() &&
+		(p.GetEventType() != "" || p.GetAcceptedAfter() != nil || p.GetAcceptedBefore() != nil)
+}
+
 // printLeftBySweep says where an operation on all destinations has left something, and what to do about it.
 func printLeftBySweep(a *cli.App, op *sealanev1.Operation) {
 	fmt.Fprintf(a.Out, "  %s\n", cli.Printable(op.GetError().GetMessage()))
@@ -174,12 +190,9 @@ func printLeftBySweep(a *cli.App, op *sealanev1.Operation) {
 	case op.GetCancelMessages() == nil:
 	case op.GetProgress().GetFailed() > 0:
 		try = "after a restore from a backup, add --include-restored"
-	default:
-		try += ". A retry may still send any that are uncertain. Find them with " +
-			"`sealane message list --namespace NAME --state uncertain --event-type TYPE`, end each with " +
-			"`sealane uncertain resolve ID --namespace NAME --verdict dead-letter --reason TEXT`, and " +
-			"`sealane deadletter purge ID --namespace NAME` it, or a recover would send it. " +
-			"Repeat this command until it leaves nothing"
+	case !withdraws(op):
+		try += ". A retry may still send any that are uncertain, unless you withdraw their events: " +
+			"add --include-held, and --event-type or --since"
 	}
 	fmt.Fprintf(a.Out, "  %-8s %s\n", "try", a.Advice(try))
 }

@@ -80,7 +80,7 @@ func TestEachKindOfRefusalGetsAdvice(t *testing.T) {
 	}
 }
 
-func TestWithdrawalThatCancelsNothingSaysWhatItLeaves(t *testing.T) {
+func TestSweepThatCancelsNothingSaysWhatItLeaves(t *testing.T) {
 	op := &sealanev1.Operation{
 		State:      sealanev1.OperationState_COMPLETED_WITH_OUTSTANDING,
 		Parameters: &sealanev1.Operation_CancelMessages{CancelMessages: &sealanev1.CancelMessages{AllNamespaces: true}},
@@ -90,5 +90,19 @@ func TestWithdrawalThatCancelsNothingSaysWhatItLeaves(t *testing.T) {
 	printCounts(&cli.App{Out: &out}, op)
 	if text := out.String(); strings.Contains(text, "nothing to do") || !strings.Contains(text, "acme/hook") || failureOf(op) == nil {
 		t.Errorf("%s%v", text, failureOf(op))
+	}
+}
+
+func TestOnlyAPlainCancellationWarnsOfUncertainMessages(t *testing.T) {
+	for eventType, want := range map[string]bool{"": true, "paid": false} {
+		p := &sealanev1.CancelMessages{AllDestinations: true, IncludeHeld: true, EventType: eventType}
+		var out strings.Builder
+		printCounts(&cli.App{Out: &out}, &sealanev1.Operation{
+			State:      sealanev1.OperationState_COMPLETED_WITH_OUTSTANDING,
+			Parameters: &sealanev1.Operation_CancelMessages{CancelMessages: p},
+		})
+		if strings.Contains(out.String(), "uncertain") != want {
+			t.Errorf("with the event type %q:\n%s", eventType, &out)
+		}
 	}
 }

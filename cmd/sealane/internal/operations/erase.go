@@ -7,7 +7,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -25,7 +24,7 @@ type erasure struct {
 	found      map[string]bool // several dry runs can find the same event
 }
 
-// EraseAll runs an erasure that may take several operations: one by attribute, or one with --all-namespaces.
+// EraseAll runs an erasure in as many operations as it takes, in one namespace or with --all-namespaces in all.
 func EraseAll(a *cli.App, cmd *cobra.Command, o Flags, req *sealanev1.CreateOperationRequest) error {
 	if o.NoWait {
 		return cli.Usagef("attribute and all-namespaces exclude no-wait, since they may take several operations")
@@ -80,7 +79,7 @@ func (e *erasure) inAllNamespaces(ctx context.Context, c *client.Client, req *se
 	return err
 }
 
-// run runs one operation after another in a namespace, until the search for an attribute has reached its end.
+// run runs one operation after another in a namespace, until the search for an attribute or for copies has reached its end.
 func (e *erasure) run(ctx context.Context, c *client.Client, req *sealanev1.CreateOperationRequest) error {
 	req.OperationId = e.id
 	req.GetErase().PageToken = ""
@@ -112,9 +111,7 @@ func (e *erasure) run(ctx context.Context, c *client.Client, req *sealanev1.Crea
 }
 
 func (e *erasure) print(op *sealanev1.Operation) error {
-	// Exported dead letters may have the attribute, although nothing else has.
-	eventful := op.GetProgress().GetMatched() > 0 || len(op.GetErasure().GetExportStreams()) > 0
-	if e.quiet && !eventful {
+	if e.quiet && op.GetProgress().GetMatched() == 0 {
 		return failureOf(op)
 	}
 	e.a.StatusLine("")
@@ -129,11 +126,7 @@ func (e *erasure) print(op *sealanev1.Operation) error {
 
 // printLeftByErasure says what an erasure has not reached.
 func printLeftByErasure(w io.Writer, result *sealanev1.ErasureResult) {
-	if streams := result.GetExportStreams(); len(streams) > 0 {
-		fmt.Fprintf(w, "  %-8s dead letters that were exported to %s are copies, which this does not reach\n",
-			"exports", strings.Join(streams, ", "))
-	}
 	if result.GetNextPageToken() != "" {
-		fmt.Fprintf(w, "  %-8s more may have the attribute, which takes another operation\n", "left")
+		fmt.Fprintf(w, "  %-8s more may have the attribute or be copies, which takes another operation\n", "left")
 	}
 }

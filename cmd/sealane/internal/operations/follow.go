@@ -350,6 +350,8 @@ func failureOf(op *sealanev1.Operation) error {
 		p := op.GetProgress()
 		return fmt.Errorf("%d of %d %s of operation %s failed", failedIn(op), p.GetMatched(),
 			countNoun(op, p.GetMatched()), op.GetOperationId())
+	case op.GetCancelMessages().GetUndo() && sweepLeftSome(op):
+		return fmt.Errorf("operation %s has not taken the withdrawal back", op.GetOperationId())
 	case op.GetCancelMessages() != nil && sweepLeftSome(op) && !isDryRun(op): // fail, so that a script does not resume
 		return fmt.Errorf("operation %s has left messages that may still be sent", op.GetOperationId())
 	}

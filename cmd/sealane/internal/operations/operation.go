@@ -85,9 +85,6 @@ func printOperation(w io.Writer, o *sealanev1.Operation, verbose cli.Verbosity) 
 	if e := o.GetFileErasure(); e != nil {
 		line("  files      %s", fileErasureText(e))
 	}
-	if streams := o.GetErasure().GetExportStreams(); len(streams) > 0 {
-		line("  exports    not reached in %s", strings.Join(streams, ", "))
-	}
 	if e := o.GetError(); e != nil {
 		line("  why        %s", cli.Printable(e.GetMessage()))
 	}

@@ -18,8 +18,9 @@ const streamEraseHelp = `Removes the payload, attributes and keys of entries, an
 was made of them, in an audited operation. Pending messages are cancelled, held exports are abandoned, and readers skip
 the entries. It also works after an entry was trimmed. This cannot be undone. Preview with --dry-run.
 
-ENTRY_ID is PARTITION-OFFSET or an event ID. Each ID is an event ID, or the ID of a submitted message. --attribute
-erases all entries and messages of the namespace that have the attribute, in as many operations as that takes.
+ENTRY_ID is PARTITION-OFFSET or an event ID. Each ID is an event ID, or the ID of a submitted message or a delayed
+publish. --attribute erases all entries and messages of the namespace that have the attribute. Exports and copies in
+the namespace's streams are erased too. The command runs as many operations as that takes, and with --no-wait only one.
 With --all-namespaces, each namespace that is searched gets an operation of its own.
 
 The bytes leave the files of every running node within a day, or with --urgent within minutes;
@@ -54,10 +55,10 @@ func streamErase(a *cli.App) *cobra.Command {
 			if err := operations.Confirm(a, cmd, yes, req, "Erase %s "+what+", for good?"); err != nil {
 				return err
 			}
-			if p.Attribute != "" {
-				return operations.EraseAll(a, cmd, o, req)
+			if o.NoWait && p.Attribute == "" {
+				return operations.Start(a, cmd, o, req)
 			}
-			return operations.Start(a, cmd, o, req)
+			return operations.EraseAll(a, cmd, o, req)
 		},
 	}
 	o.Register(c)

@@ -7,9 +7,11 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
@@ -20,7 +22,7 @@ import (
 const (
 	// previewBytes is how much of a payload fits in a table.
 	previewBytes = 80
-	// maxBrowseBytes is the total payload size at which a listing ends early, since the listing is held in memory.
+	// maxBrowseBytes is the total size at which a listing ends early, since the listing is held in memory.
 	maxBrowseBytes = 64 << 20
 )
 
@@ -53,6 +55,15 @@ func entryPreview(e *sealanev1.Entry) string {
 		return "(hidden)"
 	}
 	return payloadPreview(e.GetPayload())
+}
+
+// typeText names an event's type and its newer versions, and marks a withdrawn event.
+func typeText(eventType string, versions map[string][]byte, withdrawn bool) string {
+	text := strings.Join(append([]string{cmp.Or(eventType, "-")}, slices.Sorted(maps.Keys(versions))...), ",")
+	if withdrawn {
+		text += "(withdrawn)"
+	}
+	return text
 }
 
 func streamRead(a *cli.App) *cobra.Command {
@@ -110,7 +121,7 @@ func browse(
 		}
 		for _, e := range page.GetEntries() {
 			entries = append(entries, e)
-			held += len(e.GetPayload())
+			held += proto.Size(e)
 		}
 		req.After = page.GetNextAfter()
 		if len(page.GetEntries()) == 0 || req.After >= page.GetHead() || len(entries) >= limit ||
@@ -125,8 +136,8 @@ func browse(
 func printEntries(a *cli.App, partition uint32, found *sealanev1.ListEntriesResponse) {
 	t := cli.NewTable("ENTRY", "PUBLISHED", "EVENT TYPE", "ORDERING KEY", "PAYLOAD")
 	for _, e := range found.GetEntries() {
-		t.Add(e.GetEntryId(), cli.Time(e.GetPublishedAt()), cmp.Or(e.GetEventType(), "-"),
-			cmp.Or(e.GetOrderingKey(), "-"),
+		t.Add(e.GetEntryId(), cli.Time(e.GetPublishedAt()),
+			typeText(e.GetEventType(), e.GetVersionPayloads(), e.GetWithdrawn()), cmp.Or(e.GetOrderingKey(), "-"),
 			entryPreview(e))
 	}
 	a.PrintRows(t, len(found.GetEntries()), "no entries", "")
@@ -184,6 +195,9 @@ func entryTable(resp *sealanev1.GetEntryResponse) *cli.Table {
 		if at := e.GetExpireAt(); at != nil {
 			row("expires", cli.Time(at))
 		}
+		if e.GetWithdrawn() {
+			row("withdrawn", "only event_store subscriptions get it")
+		}
 		row("event type", e.GetEventType())
 		row("origin", e.GetOriginStream())
 		row("key", e.GetIdempotencyKey())
@@ -193,6 +207,9 @@ func entryTable(resp *sealanev1.GetEntryResponse) *cli.Table {
 			row("attribute", name+"="+e.GetAttributes()[name])
 		}
 		row("payload", payload)
+		for _, name := range slices.Sorted(maps.Keys(e.GetVersionPayloads())) {
+			row("version", name+"="+payloadText(e.GetVersionPayloads()[name]))
+		}
 	}
 	for _, m := range resp.GetMessages() {
 		row("message", m.GetMessageId()+" of "+m.GetSubscription())

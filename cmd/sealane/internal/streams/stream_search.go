@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
@@ -54,7 +55,7 @@ func searchEntries(
 			}
 			for _, e := range page.GetEntries() {
 				entries = append(entries, e)
-				held += len(e.GetPayload())
+				held += proto.Size(e)
 			}
 			req.PageToken = page.GetNextPageToken()
 			more = page.GetNextPageToken() != ""
@@ -64,7 +65,8 @@ func searchEntries(
 		}
 		t := cli.NewTable("ENTRY", "EVENT ID", "PUBLISHED", "EVENT TYPE", "KEY", "PAYLOAD")
 		for _, e := range entries {
-			t.Add(e.GetEntryId(), e.GetEventId(), cli.Time(e.GetPublishedAt()), cmp.Or(e.GetEventType(), "-"),
+			t.Add(e.GetEntryId(), e.GetEventId(), cli.Time(e.GetPublishedAt()),
+				typeText(e.GetEventType(), e.GetVersionPayloads(), e.GetWithdrawn()),
 				cmp.Or(cli.Printable(e.GetIdempotencyKey()), "-"), entryPreview(e))
 		}
 		a.PrintRows(t, len(entries), fmt.Sprintf("no entries of %s match", req.GetName()), req.GetPageToken())

@@ -142,7 +142,7 @@ func printDelivery(a *cli.App, d *client.Delivery) error {
 	if a.JSON() {
 		return a.PrintLine(d)
 	}
-	_, err := fmt.Fprintln(a.Out, d.GetEntryId(), cli.Printable(cmp.Or(d.GetEventType(), "-")),
+	_, err := fmt.Fprintln(a.Out, d.GetEntryId(), cli.Printable(typeText(d.GetEventType(), d.GetVersions(), d.GetWithdrawn())),
 		payloadText(d.GetPayload()))
 	return err
 }
