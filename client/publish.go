@@ -28,6 +28,9 @@ type Entry struct {
 	OrderingKey string
 	// EventType is a name that subscriptions can filter by, for example order.created.
 	EventType string
+	// Versions has the payload of each newer version of EventType, by its type. Every subscription gets one of them, or
+	// Payload.
+	Versions map[string][]byte
 	// OriginStream names the source that caused the entry. Subscriptions can filter by it.
 	OriginStream string
 	// DeliverAt is when the entry is appended. Until then it is a scheduled message. Zero or past: at once.
@@ -45,7 +48,7 @@ type Entry struct {
 
 // Published is the result of a successful publish: the entry is durable.
 type Published struct {
-	// EntryID is <partition>-<offset>. A delayed publish has a MessageID instead, and no EventID.
+	// EntryID is <partition>-<offset>. A delayed publish has a MessageID instead.
 	EntryID string
 	// MessageID names the scheduled message of a delayed publish, which can be traced, cancelled and rescheduled.
 	MessageID string
@@ -55,7 +58,7 @@ type Published struct {
 	Deduplicated bool
 	// IdempotencyKey is the key that was used.
 	IdempotencyKey string
-	// EventID is the entry's permanent name, which its receivers and message listings show.
+	// EventID is the event's permanent name, which its receivers and message listings show. A delayed publish has it too.
 	EventID string
 	// Warning describes a probable mistake, such as an event type that is not in the platform's catalog.
 	Warning string
@@ -143,6 +146,7 @@ func (c *Client) publishRequest(ctx context.Context, e Entry) *sealanev1.Publish
 		OrderingKey: e.OrderingKey, EventType: e.EventType, OriginStream: e.OriginStream, Attributes: e.Attributes,
 		SubmitBy: timestamppb.New(e.SubmitBy), Traceparent: e.Traceparent, Tracestate: e.Tracestate,
 		Namespace: e.Namespace, DeliverAt: optionalTime(e.DeliverAt), ExpireAt: optionalTime(e.ExpireAt),
+		Versions: e.Versions,
 	}
 }
 

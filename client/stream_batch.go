@@ -42,7 +42,7 @@ func (c *Client) batchLimit() (bytes int, sizeOf func(*item) int) {
 	return maxPackedBytes, payloadSize
 }
 
-func payloadSize(it *item) int { return len(it.req.GetPayload()) }
+func payloadSize(it *item) int { return payloadBytes(it.req) }
 func encodedSize(it *item) int { return proto.Size(it.req) + itemOverhead }
 
 func (c *Client) needsOwnCall(batch []*item) bool {

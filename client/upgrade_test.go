@@ -91,3 +91,21 @@ func TestNamesNamespace(t *testing.T) {
 		}
 	}
 }
+
+func TestOlderNodeIsSentNoVersions(t *testing.T) {
+	cluster := newFakeCluster(t, 1, func(f *fakeCluster) {
+		f.applyVersion = rules.Floor
+		f.supported = rules.Floor
+	})
+	c := cluster.dial(cluster.addrs(), Options{})
+	small := Entry{Stream: "s", EventType: "v1", Versions: map[string][]byte{"v2": nil}}
+	large := Entry{Stream: "s", EventType: "v1", Versions: map[string][]byte{"v2": make([]byte, largeItem)}}
+	_, byCall := c.Publish(t.Context(), small)
+	_, byStream := c.PublishBatch(t.Context(), []Entry{small})
+	_, byBatch := c.PublishBatch(t.Context(), []Entry{large})
+	for way, err := range map[string]error{"call": byCall, "stream": byStream, "batch": byBatch} {
+		if e, ok := AsError(err); !ok || e.Reason != ReasonUpgradeRequired {
+			t.Errorf("%s: %v, want %s", way, err, ReasonUpgradeRequired)
+		}
+	}
+}

@@ -55,6 +55,16 @@ func namedTarget(namespace *string, target string) string {
 	return *namespace + ":" + target
 }
 
+// payloadBytes returns the size of a request's payload in all its versions.
+func payloadBytes(req writeRequest) int {
+	n := len(req.GetPayload())
+	publish, _ := req.(*sealanev1.PublishRequest)
+	for _, payload := range publish.GetVersions() {
+		n += len(payload)
+	}
+	return n
+}
+
 // withSubmitBy returns a copy of req with a new submit_by. A call may still be reading the original.
 func withSubmitBy(req writeRequest, by time.Time) writeRequest {
 	req = proto.CloneOf(req)
@@ -75,7 +85,7 @@ func setSubmitBy(req writeRequest, by *timestamppb.Timestamp) {
 // lost, and break the call of every request that is packed with it.
 func unsendable(req writeRequest) (refusal *Error) {
 	if proto.Size(req) > maxMessageBytes {
-		return tooLarge(len(req.GetPayload()))
+		return tooLarge(payloadBytes(req))
 	}
 	text := func(field, value string) {
 		if !utf8.ValidString(value) {
@@ -106,6 +116,9 @@ func unsendable(req writeRequest) (refusal *Error) {
 	case *sealanev1.PublishRequest:
 		text("stream", r.GetStream())
 		text("origin_stream", r.GetOriginStream())
+		for eventType := range r.GetVersions() {
+			text("versions", eventType)
+		}
 	case *sealanev1.SubmitRequest:
 		text("destination", r.GetDestination())
 		pairs("headers", r.GetHeaders())

@@ -214,7 +214,9 @@ func (g *gateway) bodyLimit(r *http.Request) int64 {
 		return int64(g.cfg.MaxPayloadBytes)
 	case r.URL.Path == "/v1/messages:batch", r.URL.Path == "/v1/entries:batch":
 		return request.MaxBatchBytes/3*4 + 4<<20
-	case r.URL.Path == "/v1/messages", r.URL.Path == "/v1/entries":
+	case r.URL.Path == "/v1/entries": // the node's limit holds for each version, and the hard limit for their sum
+		return config.HardPayloadBytes/3*4 + envelopeBytes
+	case r.URL.Path == "/v1/messages":
 		return int64(g.cfg.MaxPayloadBytes)/3*4 + envelopeBytes
 	case r.URL.Path == platformPath: // the example objects in the platform's definition may be indented
 		return 4 * request.MaxPlatformBytes

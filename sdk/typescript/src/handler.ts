@@ -23,6 +23,10 @@ export class Delivery {
   readonly event_id: string;
   readonly event_type: string;
   readonly payload: Buffer;
+  /** Under follow, the payload of each newer version of event_type. consume gets only one version. */
+  readonly versions: Record<string, Buffer> = {};
+  /** Under follow, the event is withdrawn. consume gets no such event. */
+  readonly withdrawn: boolean;
   readonly content_type: string;
   readonly ordering_key: string;
   readonly origin_stream: string;
@@ -43,6 +47,8 @@ export class Delivery {
     this.event_id = fields.event_id ?? "";
     this.event_type = fields.event_type;
     this.payload = Buffer.from(fields.payload, "base64");
+    for (const [name, text] of Object.entries(fields.versions ?? {})) this.versions[name] = Buffer.from(text, "base64");
+    this.withdrawn = fields.withdrawn ?? false;
     this.content_type = fields.content_type;
     this.ordering_key = fields.ordering_key;
     this.origin_stream = fields.origin_stream;

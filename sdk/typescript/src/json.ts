@@ -11,10 +11,10 @@ export function toJson(whole: unknown, name = ""): string {
   return text;
 }
 
-/** Checks the fields of a message as toJson does, apart from its payload, which may be bytes. */
+/** Checks the fields of a message as toJson does, apart from its payloads, which may be bytes. */
 export function checkFields(message: object): void {
   for (const [name, value] of Object.entries(message)) {
-    if (name !== "payload") refuse(name, lossIn(value));
+    if (name !== "payload" && name !== "versions") refuse(name, lossIn(value));
     // An unset variable must not select another customer.
     if (name === "namespace" && !(typeof value === "string" && value)) {
       throw new TypeError(`namespace is ${JSON.stringify(value)}, want a customer's name`);

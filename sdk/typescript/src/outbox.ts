@@ -3,7 +3,7 @@
 import { checkFields } from "./json.js";
 import { currentTrace, traced } from "./trace.js";
 import type { Payload, Time } from "./types.js";
-import { encodePayload, newKey, timestamp } from "./values.js";
+import { encodePayload, encodeVersions, newKey, timestamp } from "./values.js";
 
 interface Common {
   /** A UUID, which becomes the idempotency key. Default: a new one. */
@@ -24,6 +24,8 @@ interface ForStream {
   stream: string;
   event_type?: string;
   origin_stream?: string;
+  /** The payload of each newer version of event_type, by its type. */
+  versions?: Record<string, Payload>;
 }
 
 interface ForDestination {
@@ -56,6 +58,7 @@ type AnyTransaction = Transaction | KnexTransaction | PostgresTransaction;
 const casts: Record<string, string> = {
   attributes: "::text::jsonb",
   headers: "::text::jsonb",
+  versions: "::text::jsonb",
   deliver_at: "::text::timestamptz",
   expire_at: "::text::timestamptz",
 };
@@ -165,9 +168,11 @@ export async function insert(transaction: AnyTransaction, message: Message): Pro
     headers: JSON.stringify(m.headers ?? {}),
     deliver_at: timestamp(m.deliver_at) ?? null,
     expire_at: timestamp(m.expire_at) ?? null,
-    ...(m.namespace && { namespace: m.namespace }), // the column may have a default, and an older table lacks it
+    // The first of these columns may have a default, and an older table lacks both.
+    ...(m.namespace && { namespace: m.namespace }),
+    ...(m.versions && { versions: JSON.stringify(encodeVersions(m.versions)) }),
   };
-  const unknown = Object.keys(m).find((name) => !Object.hasOwn(row, name));
+  const unknown = Object.keys(m).find((name) => name !== "versions" && !Object.hasOwn(row, name));
   if (unknown) throw new TypeError(`unknown field ${unknown}`);
   const driver = driverOf(transaction);
   if (driver.trusted) {

@@ -5,10 +5,11 @@ import { Client } from "./client.js";
 import { clearTimeout, setTimeout } from "./clock.js";
 import { Delivery, endLease } from "./handler.js";
 import type * as types from "./types.js";
-import { checkOptions, checkRange, encodePayload, onAbort, timestamp } from "./values.js";
+import { checkOptions, checkRange, encodePayload, encodeVersions, onAbort, timestamp } from "./values.js";
 
-export type DeliveryFields = Partial<Omit<Delivery, "payload" | "published_at" | "expire_at" | "json">> & {
+export type DeliveryFields = Partial<Omit<Delivery, "payload" | "versions" | "published_at" | "expire_at" | "json">> & {
   payload?: types.Payload;
+  versions?: Record<string, types.Payload>;
   published_at?: types.Time;
   expire_at?: types.Time;
 };
@@ -21,6 +22,8 @@ export function newDelivery(fields: DeliveryFields = {}): Delivery {
     event_id: fields.event_id ?? "",
     event_type: fields.event_type ?? "",
     payload: payload.toString("base64"),
+    versions: encodeVersions(fields.versions ?? {}),
+    withdrawn: fields.withdrawn ?? false,
     content_type,
     ordering_key: fields.ordering_key ?? "",
     origin_stream: fields.origin_stream ?? "",

@@ -13,7 +13,7 @@ export function newKey(): string {
 }
 
 /** Returns the bytes of a payload and its content type. */
-export function encodePayload(payload: Payload | undefined, contentType = ""): [Buffer, string] {
+export function encodePayload(payload: Payload | undefined, contentType = "", path = "payload"): [Buffer, string] {
   if (payload === undefined || payload === null) return [Buffer.alloc(0), contentType];
   if (typeof payload === "string") return [Buffer.from(payload), contentType];
   if (ArrayBuffer.isView(payload))
@@ -23,7 +23,18 @@ export function encodePayload(payload: Payload | undefined, contentType = ""): [
   if (Symbol.toStringTag in Object(payload) && !("toJSON" in payload)) {
     throw new TypeError(`a payload cannot be ${Object.prototype.toString.call(payload)}; pass bytes, text or JSON`);
   }
-  return [Buffer.from(toJson(payload, "payload")), contentType || "application/json"];
+  return [Buffer.from(toJson(payload, path)), contentType || "application/json"];
+}
+
+/** Encodes each version like a payload, and then in base64. A version that is undefined is left out. */
+export function encodeVersions(versions: Record<string, Payload>): Record<string, string> {
+  const kind = Object.prototype.toString.call(versions);
+  if (kind !== "[object Object]") throw new TypeError(`versions is ${kind}, want an object of payloads by event type`);
+  const encoded: Record<string, string> = {};
+  for (const [name, payload] of Object.entries(versions)) {
+    if (payload !== undefined) encoded[name] = encodePayload(payload, "", `versions.${name}`)[0].toString("base64");
+  }
+  return encoded;
 }
 
 const warned = new Set<string>();

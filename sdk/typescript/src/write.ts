@@ -15,7 +15,7 @@ import { checkFields } from "./json.js";
 import { currentTrace, traced } from "./trace.js";
 import { type CallOptions, hasResults, type Nodes, Pace, type Transport } from "./transport.js";
 import type { PublishRequest, PublishResponse, Status, SubmitRequest, SubmitResponse } from "./types.js";
-import { encodePayload, newKey, respelled, timestamp } from "./values.js";
+import { encodePayload, encodeVersions, newKey, respelled, timestamp } from "./values.js";
 
 const submitBy = 300_000; // leaves room for clocks that differ between client and node
 const maxItems = 1000;
@@ -37,7 +37,7 @@ const decidedAtApply = new Set([
 
 /** A message is durable, and Sealane is responsible for it. */
 export type Accepted = SubmitResponse & { idempotency_key: string };
-/** An entry is durable. A delayed publish has a message_id, and an empty entry_id and event_id. */
+/** An entry is durable. A delayed publish has an event_id and a message_id, and an empty entry_id. */
 export type Published = PublishResponse & { idempotency_key: string };
 /** The answer for one item of a batch. */
 export type Answer<T> = T | NotAcceptedError | MaybeAcceptedError;
@@ -55,6 +55,8 @@ type Results = { results: { submitted?: object; published?: object; error?: Stat
 /** One message, and what its tries have shown so far. */
 class Item {
   readonly request: Request & { payload: string; idempotency_key: string; submit_by: string };
+  /** The length of the payload in all its versions, in base64. */
+  readonly payloadSize: number;
   /** submit_by is the client's choice. */
   readonly chosen: boolean;
   /** A try ended without a verdict, and nothing has settled it since. */
@@ -68,10 +70,12 @@ class Item {
   constructor(fields: Request) {
     checkFields(fields);
     const [payload, content_type] = encodePayload(fields.payload, fields.content_type);
+    const versions = fields.versions && encodeVersions(fields.versions);
     this.chosen = !fields.submit_by;
     this.request = {
       ...fields,
       payload: payload.toString("base64"),
+      versions,
       content_type,
       idempotency_key: fields.idempotency_key || newKey(),
       submit_by: timestamp(fields.submit_by) ?? "",
@@ -79,6 +83,7 @@ class Item {
       expire_at: timestamp(fields.expire_at),
       created_at: timestamp(fields.created_at),
     };
+    this.payloadSize = Object.values(versions ?? {}).reduce((sum, v) => sum + v.length, this.request.payload.length);
   }
 
   /** Records the error of a try, and returns whether another try is worthwhile. */
@@ -111,7 +116,7 @@ function* chunks(items: Item[], nodes: Nodes): Generator<Item[]> {
   let chunk: Item[] = [];
   let size = 0;
   for (const item of items) {
-    const own = nodes.maxBody < Infinity ? item.size() : item.request.payload.length; // the exact size is dear
+    const own = nodes.maxBody < Infinity ? item.size() : item.payloadSize; // the exact size is dear
     size += own;
     // A node may refuse a submit_by that the client chose and accept the caller's, which would then overtake it.
     const mayPass = chunk.at(-1)?.chosen && !item.chosen;

@@ -16,6 +16,10 @@ class Delivery:
         self.event_id: str = fields.get("event_id", "")
         self.event_type: str = fields["event_type"]
         self.payload: bytes = a2b_base64(fields["payload"])
+        self.versions: dict[str, bytes] = {name: a2b_base64(text) for name, text in fields.get("versions", {}).items()}
+        """Under follow, the payload of each newer version of event_type. consume gets only one version."""
+        self.withdrawn: bool = fields.get("withdrawn", False)
+        """Under follow, the event is withdrawn. consume gets no such event."""
         self.content_type: str = fields["content_type"]
         self.ordering_key: str = fields["ordering_key"]
         self.origin_stream: str = fields["origin_stream"]

@@ -6,6 +6,7 @@ import json
 import math
 import os
 import time
+from binascii import b2a_base64
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -107,7 +108,7 @@ to_json = _Encoder(_plain)
 _payload_to_json = _Encoder(_plain_in_payload)
 
 
-def encode_payload(payload: object, content_type: str | None) -> tuple[bytes, str]:
+def encode_payload(payload: object, content_type: str | None, path: str = "payload") -> tuple[bytes, str]:
     """Returns the bytes of a payload and its content type."""
     if payload is None:
         return b"", content_type or ""
@@ -115,7 +116,17 @@ def encode_payload(payload: object, content_type: str | None) -> tuple[bytes, st
         return bytes(payload), content_type or ""
     if isinstance(payload, str):
         return payload.encode(), content_type or ""
-    return _payload_to_json(payload, "payload").encode(), content_type or "application/json"
+    return _payload_to_json(payload, path).encode(), content_type or "application/json"
+
+
+def encode_versions(versions: object) -> dict[str, str]:
+    """Encodes each version like a payload, and then in base64."""
+    if not isinstance(versions, Mapping):
+        raise TypeError(f"versions is a {type(versions).__name__}, want a mapping of event types to payloads")
+    return {
+        name: b2a_base64(encode_payload(payload, None, f"versions.{name}")[0], newline=False).decode()
+        for name, payload in versions.items()
+    }
 
 
 def seconds(duration: str | None) -> float:

@@ -14,7 +14,7 @@ from ._errors import BatchError, MaybeAccepted, NotAccepted, SealaneError
 from ._responses import one_result_each
 from ._tracing import trace_fields, traced
 from ._transport import Pace, Transport
-from ._values import check_namespace, encode_payload, new_key, respelled, timestamp, to_json
+from ._values import check_namespace, encode_payload, encode_versions, new_key, respelled, timestamp, to_json
 
 SUBMIT_BY = 300.0  # leaves room for clocks that differ between client and node
 MAX_ITEMS = 1000
@@ -62,7 +62,7 @@ class Published:
     warnings: tuple[str, ...] = ()
     """What is probably unintended, such as an event type that the platform's catalog lacks."""
     message_id: str = ""
-    """Of a delayed publish, which has no entry_id or event_id yet. It can be traced, cancelled and rescheduled."""
+    """Of a delayed publish, which has no entry_id yet. trace, cancel and reschedule take this or event_id."""
 
 
 type Answers[A] = list[A | NotAccepted | MaybeAccepted]
@@ -116,13 +116,17 @@ PUBLISH: Kind[Published] = Kind(
 class Item:
     """One message, and what its tries have shown so far."""
 
-    __slots__ = ("chosen", "last", "maybe", "moves", "request", "response")
+    __slots__ = ("chosen", "last", "maybe", "moves", "request", "response", "size")
 
     def __init__(self, fields: Mapping[str, Any]) -> None:
         check_namespace(fields)
         self.request = request = respelled(fields)
         payload, request["content_type"] = encode_payload(request.get("payload"), request.get("content_type"))
         request["payload"] = b2a_base64(payload, newline=False).decode()
+        self.size = len(request["payload"])
+        if versions := request.pop("versions", None):
+            request["versions"] = encode_versions(versions)
+            self.size += sum(map(len, request["versions"].values()))
         request["idempotency_key"] = request.get("idempotency_key") or new_key()
         for name in ("submit_by", "deliver_at", "expire_at", "created_at"):
             if isinstance(request.get(name), datetime):
@@ -160,11 +164,11 @@ def _chunks(items: list[Item]) -> Iterator[list[Item]]:
     chunk: list[Item] = []
     size = 0
     for item in items:
-        size += len(item.request["payload"])
+        size += item.size
         if chunk and (len(chunk) == MAX_ITEMS or size > MAX_BYTES or (chunk[-1].chosen and not item.chosen)):
             yield chunk
             chunk = []
-            size = len(item.request["payload"])
+            size = item.size
         chunk.append(item)
     if chunk:
         yield chunk
@@ -226,7 +230,7 @@ class Writer[A: (Accepted, Published)]:
         items = [Item(traced(fields, trace)) for fields in requests]
         chunks = list(_chunks(items))
         for chunk in chunks[1:]:  # a value that cannot be encoded must raise before anything is sent
-            to_json([item.request | {"payload": ""} for item in chunk])
+            to_json([item.request | {"payload": "", "versions": None} for item in chunk])
         await self._send_each(chunks)
         answer = self.kind.answer
         return [answer(i.response, i.request["idempotency_key"]) if i.response else i.failure() for i in items]

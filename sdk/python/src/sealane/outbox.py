@@ -11,7 +11,7 @@ from typing import Any, Protocol, TypedDict, Unpack
 
 from ._databases import execute
 from ._tracing import trace_fields, traced
-from ._values import check_namespace, encode_payload, new_key, timestamp, to_json
+from ._values import check_namespace, encode_payload, encode_versions, new_key, timestamp, to_json
 from .types import Payload
 
 __all__ = ["Message", "insert", "insert_async"]
@@ -33,8 +33,10 @@ class Message(TypedDict, total=False):
     traceparent: str
     tracestate: str
     event_type: str
-    """For a stream only, like origin_stream."""
+    """For a stream only, like origin_stream and versions."""
     origin_stream: str
+    versions: Mapping[str, Payload]
+    """The payload of each newer version of event_type, by its type."""
     headers: Mapping[str, str]
     """For a destination only."""
     deliver_at: datetime
@@ -57,11 +59,9 @@ class AsyncCursor(Protocol):
 # only the INSERT privilege.
 _INSERT = """
 INSERT INTO sealane_outbox (id, stream, destination, payload, attributes, headers, deliver_at, expire_at,
-  content_type, ordering_key, traceparent, tracestate, event_type, origin_stream)
+  content_type, ordering_key, traceparent, tracestate, event_type, origin_stream%s)
 VALUES ({}::uuid, {}, {}, decode({}, 'hex'), {}::jsonb, {}::jsonb, {}::timestamptz, {}::timestamptz,
-  {}, {}, {}, {}, {}, {})"""
-# A row without a namespace leaves out that column, which may have a default, and which an older table lacks.
-_INSERT_NAMED = _INSERT.replace("origin_stream)", "origin_stream, namespace)").removesuffix(")") + ", {})"
+  {}, {}, {}, {}, {}, {}%s)"""
 
 
 def insert(cursor: Cursor | Connection, **message: Unpack[Message]) -> str:
@@ -89,10 +89,18 @@ async def insert_async(cursor: AsyncCursor, **message: Unpack[Message]) -> str:
 
 def _insert(cursor: object, message: Mapping[str, Any]) -> tuple[str, object]:
     row_id, row = _row(message)
-    if "namespace" not in message:
-        return row_id, execute(cursor, _INSERT, row)
     check_namespace(message)
-    return row_id, execute(cursor, _INSERT_NAMED, (*row, message["namespace"]))
+    # These columns are named only if they are set. The first may have a default, and an older table lacks them.
+    columns = values = ""
+    if "namespace" in message:
+        columns += ", namespace"
+        values += ", {}"
+        row += (message["namespace"],)
+    if message.get("versions"):
+        columns += ", versions"
+        values += ", {}::jsonb"
+        row += (to_json(encode_versions(message["versions"])),)
+    return row_id, execute(cursor, _INSERT % (columns, values), row)
 
 
 def _row(message: Mapping[str, Any]) -> tuple[str, tuple[str | None, ...]]:

@@ -18,7 +18,7 @@ from ._client import AsyncClient, Client
 from ._clock import monotonic
 from ._handler import Delivery
 from ._process import current_process
-from ._values import encode_payload, timestamp
+from ._values import encode_payload, encode_versions, timestamp
 from .types import Payload
 
 __all__ = ["DeliveryFields", "DevServer", "delivery"]
@@ -31,6 +31,8 @@ class DeliveryFields(TypedDict, total=False):
     entry_id: str
     event_id: str
     event_type: str
+    versions: Mapping[str, Payload]
+    withdrawn: bool
     content_type: str
     ordering_key: str
     origin_stream: str
@@ -62,6 +64,7 @@ def delivery(payload: Payload | None = None, **fields: Unpack[DeliveryFields]) -
             **fields,
             "attributes": dict(fields.get("attributes", {})),
             "payload": b64encode(data),
+            "versions": encode_versions(fields.get("versions", {})),
             "content_type": content_type,
             "published_at": timestamp(fields.get("published_at") or datetime.now(UTC)),
             "expire_at": timestamp(fields["expire_at"]) if fields.get("expire_at") else None,
