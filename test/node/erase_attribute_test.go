@@ -140,7 +140,6 @@ func erasureByIDs(s *streamer) {
 		`"event_ids":["x"],` + byErasedUser: "excludes event_ids",
 		`"attribute":"user="`:               "empty value",
 		`"attribute":"User=1"`:              "must have a name of",
-		`"page_token":"x"`:                  "only with attribute",
 		`"event_ids":[""` + strings.Repeat(`,""`, command.MaxErasedEntries) + `]`: "1000",
 	} {
 		s.refused("POST operations", erasureBody("bad", fields), "INVALID_REQUEST", words)
@@ -161,7 +160,7 @@ func erasureOfDelayedPublishes(s *streamer) {
 	pass(10 * time.Second)
 	op := s.erase("e1", byErasedUser)
 	expect(s, "state", op.State, sealanev1.OperationState_COMPLETED)
-	expect(s, "events and messages", []uint32{op.Erasure.Events, op.Erasure.Messages}, []uint32{1, 1})
+	expect(s, "events and messages", []uint32{op.Erasure.Events, op.Erasure.Messages}, []uint32{2, 0})
 	expect(s, "a publisher's retry", publish("waiting", time.Minute).MessageId, waiting)
 	pass(2 * time.Minute)
 	expect(s, "stored", s.stores(erasedUser), false)

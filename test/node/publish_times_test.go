@@ -124,11 +124,13 @@ func keysOfDelayedPublishes(s *streamer, _ *receiver) {
 			}
 		}
 		before := s.stream("jobs").GetLength()
-		first := s.publishEntry(request("later", 10*time.Second))
+		later := request("later", 10*time.Second)
+		first := s.publishEntry(later)
 		first.Deduplicated = true
 		for range 2 { // before and after it is appended
+			expect(s, "the response to a repetition", s.jsonOf(s.publishEntry(later)), s.jsonOf(first))
 			for _, due := range []time.Duration{-time.Minute, time.Minute, time.Hour} {
-				expect(s, "the response to a repetition", s.jsonOf(s.publishEntry(request("later", due))), s.jsonOf(first))
+				s.refusesPublish(request("later", due), "reschedule")
 			}
 			other := request("later", time.Minute)
 			other.EventType = "b"
@@ -136,7 +138,8 @@ func keysOfDelayedPublishes(s *streamer, _ *receiver) {
 			pass(15 * time.Second)
 		}
 		now := s.publishEntry(request("now", -time.Minute))
-		expect(s, "a delayed repetition", s.publishEntry(request("now", 10*time.Second)).EventId, now.EventId)
+		expect(s, "a repetition", s.publishEntry(request("now", -time.Second)).EventId, now.EventId)
+		s.refusesPublish(request("now", 10*time.Second), now.EventId)
 		pass(31 * time.Second)
 		expect(s, "entries", s.stream("jobs").GetLength()-before, 2)
 		expect(s, "a repetition after the window", s.publishEntry(request("later", 0)).Deduplicated, false)
@@ -249,7 +252,7 @@ func withdrawalOfDelayedPublishes(s *streamer, _ *receiver) {
 	const cancel = `"cancel_messages":{"all_destinations":true,"event_type":"bad"%s}`
 	s.contains("the result", s.jsonOf(s.outcome(fmt.Sprintf(cancel, ""))), "delayed publishes are included only")
 	s.operate(fmt.Sprintf(cancel, `,"include_held":true`))
-	s.fatesAre(bad.MessageId, ":CANCELLED")
+	s.fatesAre(bad.MessageId, ":WITHDRAWN")
 	s.fatesAre(good.MessageId, ":WAITING")
 }
 
@@ -258,7 +261,7 @@ func delayedPublishAfterARestore(s *streamer, _ *receiver) {
 	s.put("subscriptions/workers", `{"stream":"jobs"}`)
 	expiry := after(time.Hour)
 	request := &sealanev1.PublishRequest{Stream: "jobs", IdempotencyKey: "a", DeliverAt: after(time.Minute), ExpireAt: expiry}
-	id := s.publishEntry(request).MessageId
+	first := s.publishEntry(request)
 	restored := s.backUpAndRestore()
 	pass(2 * time.Minute)
 	expect(restored, "entries before the resume", restored.stream("jobs").GetLength(), 0)
@@ -266,7 +269,8 @@ func delayedPublishAfterARestore(s *streamer, _ *receiver) {
 	job := restored.take("workers", 1)[0]
 	expect(restored, "the job may have run in the old cluster", job.Redelivered, true)
 	expect(restored, "its expire_at", job.ExpireAt.AsTime(), expiry.AsTime())
-	expect(restored, "the response to a repetition", restored.publishEntry(request).MessageId, id)
+	expect(restored, "the response to a repetition", restored.publishEntry(request).MessageId, first.MessageId)
+	expect(restored, "its ID", job.EventId, first.EventId)
 }
 
 func expiryForEndpoints(s *streamer, r *receiver) {

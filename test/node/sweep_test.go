@@ -225,7 +225,7 @@ func TestWithdrawalReachesConsumerGroups(t *testing.T) {
 			s.contains("the event of "+name, taken[0].String(), "good")
 			s.empty(name)
 		}
-		s.fatesAre("bad", "retrying:CANCELLED unaffected:FILTERED_OUT unread:SKIPPED")
+		s.fatesAre("bad", "retrying:WITHDRAWN unaffected:FILTERED_OUT unread:WITHDRAWN")
 	})
 }
 

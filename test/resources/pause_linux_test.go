@@ -43,7 +43,7 @@ func BenchmarkPause(b *testing.B) {
 	delivered := int(p.delivered.Load())
 	report("pause-s", "cluster", "pause")
 	p.forEach(p.customers, p.publish)
-	withdrawn := report("cancel-s", "message", "cancel", "--all-namespaces", "--include-held", "--yes")
+	withdrawn := report("cancel-s", "message", "cancel", "--all-namespaces", "--since", "1h", "--include-held", "--yes")
 	if want := fmt.Sprintf("%d of %[1]d messages", endpointsEach*p.customers); !strings.Contains(withdrawn, want) {
 		b.Errorf("the cancellation did not take %s", want)
 	}

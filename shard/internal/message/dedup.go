@@ -118,10 +118,8 @@ func OtherTime(eventID string) *record.Rejection {
 // context may differ, because a retry is a new span.
 func differingField(c *command.Submit, m *record.Message) string {
 	switch {
-	case c.PayloadHash != m.PayloadHash || uint64(len(c.Payload)) != m.PayloadBytes:
+	case c.PayloadHash != m.PayloadHash || uint64(len(c.Payload)) != m.PayloadBytes || !slices.Equal(c.Parts, m.Parts):
 		return "payload"
-	case !slices.Equal(c.Parts, m.Parts):
-		return "versions"
 	case c.ContentType != m.ContentType:
 		return "content_type"
 	case !slices.Equal(c.Attributes, m.Attributes):

@@ -77,7 +77,7 @@ var outside = map[string]string{
 		CreateOperationRequest.verify_digests CreateOperationRequest.repair_replicas CreateOperationRequest.reset_clock`,
 
 	"It is another way to make a step that the model has.": `
-		Backup Consume SubmitBatch SubmitStream PublishStream
+		Backup Consume SubmitBatch SubmitStream PublishBatch PublishStream
 		CreateOperationRequest.delete_namespace CreateOperationRequest.delete_subscription
 		PublishRequest.namespace SubmitRequest.namespace Destination.name Stream.name Subscription.name
 		ApplyDestinationRequest.paused ApplyDestinationRequest.repin Destination.saved_secrets
@@ -86,7 +86,7 @@ var outside = map[string]string{
 
 	"It can only refuse a call or make it safe to repeat, and then nothing changes.": `
 		ApplyDestinationRequest.if_version ApplyDestinationRequest.request_id ApplyPlatformRequest.if_version
-		ApplyPlatformRequest.force CreateNamespaceRequest.allow_existing Platform.https_only
+		CreateNamespaceRequest.allow_existing Platform.https_only
 		PublishRequest.submit_by PublishRequest.created_at SubmitRequest.submit_by SubmitRequest.created_at
 		LaneLimits.max_pending_bytes Stream.max_bytes CreateOperationRequest.confirms`,
 

@@ -132,7 +132,9 @@ func (c *processes) insert(tx pgx.Tx, s model.Insert) error {
 	} else {
 		row.Attributes["event-type"] = s.Type
 	}
-	//VERSIONS
+	if s.BothVersions {
+		row.Versions = map[string][]byte{typeIn(2, s.Type): payload{s.Event, 2}.bytes()}
+	}
 	id, err := outbox.Insert(c.t.Context(), tx, row)
 	c.rows[id] = s.Event
 	return err
