@@ -42,7 +42,7 @@ func applied(requested *sealanev1.Destination, base *editBase) *sealanev1.Destin
 	if to, own := d.Subscribe, was.GetSubscribe().GetOptIn(); to != nil && d.GetStream() == nil {
 		// A response lists the endpoint's own choices together with those of other layers.
 		asRead := len(own) > 0 && slices.Equal(to.OptIn, base.current.GetSubscribe().GetOptIn())
-		if len(to.OptIn) == 0 || asRead {
+		if len(to.OptIn) == 0 || asRead || repeatsOlderChoice(to, &base.last.Spec) {
 			to.OptIn = own
 		}
 	}

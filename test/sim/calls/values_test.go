@@ -19,7 +19,7 @@ var undrawn = []string{
 	// run.followPreviews takes these from the responses.
 	"confirms", "selector",
 	// These must agree with the catalog of the moment. Package whole covers them.
-	"CatalogEventType.replaces", "Subscribe.opt_in",
+	"CatalogEventType.replaces", "CatalogEventType.retired", "Subscribe.opt_in", "Subscription.opt_in",
 	// Output only.
 	"DeleteNamespace.grace",
 }
