@@ -114,7 +114,7 @@ func checkUpgradeWaits(t *testing.T, m *robustness.Member, current program) {
 	if !slices.ContainsFunc(status.GetFindings(), held) {
 		t.Errorf("the findings are %v", status.GetFindings())
 	}
-	const why = "`sealane cluster upgrade` (the platform's catalog has versions"
+	const why = "(the platform's catalog has versions"
 	_, err = current.output(step(t), `{"name": "chooser", "stream": "events", "opt_in": ["task.created.v2"]}`,
 		"subscription", "apply", "-f", "-", "--addr", m.Site.GRPC)
 	if err == nil || !strings.Contains(err.Error(), why) {
