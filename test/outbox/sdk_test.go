@@ -37,7 +37,8 @@ func TestInsertFromOtherLanguages(t *testing.T) {
 			}
 		}
 		for where, want := range map[string]int{
-			"true": 3, // the row of the rollback is not there
+			"true": 4, // the row of the rollback is not there
+			`versions = '{"paid.v2": "eyJuIjoxfQ==", "paid.v3": "AP8="}'`:                           1,
 			`stream = 'orders' AND event_type = 'order.paid' AND content_type = 'application/json'`: 1,
 			`stream = 'orders' AND origin_stream = 'shop' AND payload = convert_to('é''%s', 'UTF8')
 				AND deliver_at = '2020-01-02 03:04:05Z'`: 1,

@@ -188,7 +188,7 @@ func TestADelayedRowIsNamedByItsID(t *testing.T) {
 	if got := f.text("SELECT published_id FROM sealane_outbox"); got != first.EventId {
 		t.Errorf("published_id is %s, want %s", got, first.EventId)
 	}
-	if got := testapi.New(t, f.client).Message(first.MessageId).DeliverAt.AsTime(); !got.Equal(moved) {
+	if got := testapi.New(t, f.client).Message(first.MessageId).Generations[1].DeliverAt.AsTime(); !got.Equal(moved) {
 		t.Errorf("the event is due at %s, want %s", got, moved)
 	}
 

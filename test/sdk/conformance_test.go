@@ -27,6 +27,8 @@ var scenarios = []struct {
 	{"plain", plainCalls},
 	{"answers", threeAnswers},
 	{"times", publishTimes},
+	{"versions", eventVersions},
+	{"delayed", nameDelayedPublishes},
 	{"results", handlerResults},
 	{"lost-responses", lostReadAndFailedAck},
 	{"stop", cleanStop},

@@ -17,6 +17,7 @@ import (
 	_ "unsafe" // for go:linkname
 
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/sealane/sealane/client"
 
@@ -99,6 +100,19 @@ func runGo(ctx context.Context, c command) error {
 		return floodGo(ctx, api, c)
 	case "drain":
 		return api.Consume(ctx, c.Name, func(context.Context, *client.Delivery) error { return nil }, optionsGo(c)...)
+	case "cancel":
+		e := entryGo(c.Items[0])
+		_, err := api.Delivery().Cancel(ctx, &sealanev1.CancelRequest{
+			Id: c.Name, Stream: e.Stream, IdempotencyKey: e.IdempotencyKey, OrderingKey: e.OrderingKey,
+		})
+		return err
+	case "reschedule":
+		e := entryGo(c.Items[0])
+		_, err := api.Delivery().Reschedule(ctx, &sealanev1.RescheduleRequest{
+			Id: c.Name, Stream: e.Stream, IdempotencyKey: e.IdempotencyKey, OrderingKey: e.OrderingKey,
+			DeliverAt: timestamppb.New(e.DeliverAt),
+		})
+		return err
 	case "replay":
 		return replayGo(ctx, api, c.Name)
 	}
@@ -108,6 +122,10 @@ func runGo(ctx context.Context, c command) error {
 
 func entryGo(i item) client.Entry {
 	e := client.Entry{Stream: i.Stream, Payload: []byte(i.Payload), IdempotencyKey: i.IdempotencyKey, OrderingKey: i.OrderingKey}
+	e.EventType, e.Versions = i.EventType, map[string][]byte{}
+	for name, payload := range i.Versions {
+		e.Versions[name] = []byte(payload)
+	}
 	for field, text := range map[*time.Time]string{&e.SubmitBy: i.SubmitBy, &e.DeliverAt: i.DeliverAt, &e.ExpireAt: i.ExpireAt} {
 		if text != "" {
 			*field = must(time.Parse(time.RFC3339, text))
@@ -180,13 +198,21 @@ func writeGo(ctx context.Context, api *client.Client, c command, batch []item) {
 		}
 	case c.Batch == 1:
 		p, err := api.Publish(ctx, entries[0])
-		reportGo(event{ID: p.EntryID, MessageID: p.MessageID, Key: p.IdempotencyKey, Deduplicated: p.Deduplicated}, err)
+		reportGo(publishedGo(p), err)
 	default:
 		results, _ := api.PublishBatch(ctx, entries) // each result has its own error
 		for _, r := range results {
-			reportGo(event{ID: r.EntryID, MessageID: r.MessageID, Key: r.IdempotencyKey, Deduplicated: r.Deduplicated}, r.Err)
+			reportGo(publishedGo(r.Published), r.Err)
 		}
 	}
+}
+
+func publishedGo(p client.Published) event {
+	e := event{ID: p.EntryID, MessageID: p.MessageID, Key: p.IdempotencyKey, Deduplicated: p.Deduplicated}
+	if p.MessageID != "" {
+		e.EventID = p.EventID
+	}
+	return e
 }
 
 func reportGo(e event, err error) {
@@ -237,9 +263,14 @@ func optionsGo(c command) (options []client.ConsumeOption) {
 }
 
 func handledGo(d *client.Delivery) {
+	var versions []string
+	for name, payload := range d.Versions {
+		versions = append(versions, name+"="+string(payload))
+	}
+	slices.Sort(versions)
 	emit(event{
 		Event: "handled", ID: d.EntryId, Payload: string(d.Payload), MessageID: d.MessageId, Attempt: d.Attempt,
-		ExpireAt: d.ExpireAt.GetSeconds(),
+		ExpireAt: d.ExpireAt.GetSeconds(), Versions: strings.Join(versions, " "), Withdrawn: d.Withdrawn,
 	})
 }
 

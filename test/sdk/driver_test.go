@@ -27,6 +27,7 @@ type command struct {
 	//   - commit: plain reads of an event store until it has Count entries, each reported as handled, and one commit
 	//   - repeat: Count calls of publish, or of submit if the first item has a destination, each with that item. The
 	//     option concurrency is the number of callers. It reports nothing, and the Go driver lacks it.
+	//   - cancel or reschedule: the message whose ID is Name, with the fields of the first item
 	//   - replay (all dead letters of a group), apply (a stream), or the benchmark's flood or drain
 	Do    string `json:"do"`
 	Name  string `json:"name"` // of the subscription or the stream
@@ -68,6 +69,9 @@ type item struct {
 	SubmitBy       string `json:"submit_by,omitempty"` // RFC 3339, like the next two
 	DeliverAt      string `json:"deliver_at,omitempty"`
 	ExpireAt       string `json:"expire_at,omitempty"`
+
+	EventType string            `json:"event_type,omitempty"`
+	Versions  map[string]string `json:"versions,omitempty"`
 }
 
 type event struct {
@@ -83,6 +87,9 @@ type event struct {
 	MessageID    string `json:"message_id"`
 	Attempt      uint32 `json:"attempt"`
 	ExpireAt     int64  `json:"expire_at"` // of a delivery, in Unix seconds
+	EventID      string `json:"event_id"`  // of a delayed publish
+	Versions     string `json:"versions"`  // of a delivery, as sorted TYPE=PAYLOAD with spaces between
+	Withdrawn    bool   `json:"withdrawn"`
 }
 
 // language starts the driver of one client.

@@ -21,7 +21,7 @@ func publishTimes(s *scenario) {
 	s.script("publish", dropped)
 	first := d.run(command{Do: "publish", Items: []item{later}})[0]
 	equal(s.t, "a delayed publish whose response was lost", first,
-		event{Event: "accepted", MessageID: first.MessageID, Key: first.Key, Deduplicated: true})
+		event{Event: "accepted", MessageID: first.MessageID, EventID: first.EventID, Key: first.Key, Deduplicated: true})
 	m := testapi.New(s.t, s.client).Message(first.MessageID)
 	equal(s.t, "its deliver_at", m.DeliverAt.AsTime(), due)
 	equal(s.t, "its expire_at", m.ExpireAt.AsTime(), end)

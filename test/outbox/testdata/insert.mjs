@@ -33,6 +33,8 @@ await outbox.insert(db, {
   payload: "é'%s",
   deliver_at: "2020-01-02T03:04:05Z",
 });
+const versions = { "paid.v2": { n: 1 }, "paid.v3": new Uint8Array([0, 255]) };
+await outbox.insert(db, { namespace: "acme", stream: "orders", event_type: "paid", versions });
 await db.query("COMMIT");
 db.release();
 await pool.end();

@@ -18,6 +18,8 @@ with psycopg.connect(url) as db, db.cursor() as cursor:
         with contextlib.suppress(ValueError):
             outbox.insert(cursor, namespace=empty, stream="orders")
             raise AssertionError("an empty namespace was not refused")
+    versions = {"paid.v2": {"n": 1}, "paid.v3": b"\x00\xff"}
+    outbox.insert(cursor, namespace="acme", stream="orders", event_type="paid", versions=versions)
     outbox.insert(
         cursor,
         id="7D444840-9DC0-41D1-B245-5FFDCE74FAD2",

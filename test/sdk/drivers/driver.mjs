@@ -16,11 +16,12 @@ function connect(c) {
 
 function report(answer, payload) {
   const { idempotency_key: key, reason, field, deduplicated, message, message_id } = answer;
+  const event_id = message_id && answer.event_id;
   if (answer instanceof sealane.MaybeAcceptedError) emit({ event: "maybe", key, reason, message, payload });
   else if (answer instanceof sealane.NotAcceptedError) emit({ event: "refused", reason, field, message, payload });
   else if (answer instanceof Error) throw answer;
   else if (answer.entry_id === undefined) emit({ event: "accepted", id: message_id, key, deduplicated, payload });
-  else emit({ event: "accepted", id: answer.entry_id, message_id, key, deduplicated, payload });
+  else emit({ event: "accepted", id: answer.entry_id, message_id, event_id, key, deduplicated, payload });
 }
 
 function handled(d) {
@@ -31,6 +32,11 @@ function handled(d) {
     message_id: d.message_id,
     attempt: d.attempt,
     expire_at: d.expire_at && Date.parse(d.expire_at) / 1000,
+    versions: Object.entries(d.versions)
+      .map(([name, payload]) => `${name}=${payload}`)
+      .sort()
+      .join(" "),
+    withdrawn: d.withdrawn,
   });
 }
 
@@ -153,6 +159,9 @@ async function run(c, signal) {
       const { progress } = await client.waitOperation(operation_id);
       return emit({ event: "replayed", id: operation_id, payload: progress.applied });
     }
+    case "cancel":
+    case "reschedule":
+      return client[c.do](c.name, { ...c.items[0], payload: undefined });
     case "apply":
       return client.applyStream(c.name, {});
   }

@@ -42,6 +42,7 @@ def report(answer, **more):
         if isinstance(answer, sealane.Published):
             name = answer.entry_id
             more["message_id"] = answer.message_id
+            more["event_id"] = answer.event_id if answer.message_id else ""
         emit(event="accepted", id=name, key=answer.idempotency_key, deduplicated=answer.deduplicated, **more)
 
 
@@ -50,7 +51,14 @@ def act(c, d):
     payload = d.payload.decode()
     expire_at = d.expire_at and int(d.expire_at.timestamp())
     emit(
-        event="handled", id=d.entry_id, payload=payload, message_id=d.message_id, attempt=d.attempt, expire_at=expire_at
+        event="handled",
+        id=d.entry_id,
+        payload=payload,
+        message_id=d.message_id,
+        attempt=d.attempt,
+        expire_at=expire_at,
+        versions=" ".join(f"{name}={data.decode()}" for name, data in sorted(d.versions.items())),
+        withdrawn=d.withdrawn,
     )
     match payload.partition(" ")[0]:
         case "hold":
@@ -129,6 +137,11 @@ def flood(c):
     return [{"stream": c["name"], "payload": b"x" * 256}] * 1000
 
 
+def change(client, c):
+    fields = {name: value for name, value in c["items"][0].items() if name != "payload"}
+    return getattr(client, c["do"])(c["name"], **fields)
+
+
 def write(client, item):
     return client.submit(**item) if "destination" in item else client.publish(**item)
 
@@ -185,6 +198,8 @@ def run_blocking(c):
                 operation = client.create_operation(reason="conformance", replay=replay)
                 operation = client.wait_operation(operation["operation_id"])
                 emit(event="replayed", id=operation["operation_id"], payload=operation["progress"]["applied"])
+            case "cancel" | "reschedule":
+                change(client, c)
             case "apply":
                 client.apply_stream(c["name"], {})
 
@@ -249,6 +264,8 @@ async def run_asyncio(c):
                 operation = await client.create_operation(reason="conformance", replay=replay)
                 operation = await client.wait_operation(operation["operation_id"])
                 emit(event="replayed", id=operation["operation_id"], payload=operation["progress"]["applied"])
+            case "cancel" | "reschedule":
+                await change(client, c)
             case "apply":
                 await client.apply_stream(c["name"], {})
 
