@@ -42,7 +42,9 @@ func TestNoRemedySaysHealthy(t *testing.T) {
 func TestOperationsInRemediesHaveAReason(t *testing.T) {
 	for kind, rule := range Rules {
 		for _, command := range regexp.MustCompile("`sealane cluster ([^`]*)`").FindAllStringSubmatch(rule.Next, -1) {
-			if words := command[1]; words != "status" && words != "disk" && !strings.HasSuffix(words, "--reason TEXT") {
+			words := command[1]
+			onlyReads := words == "status" || words == "disk" || words == "upgrade --dry-run"
+			if !onlyReads && !strings.HasSuffix(words, "--reason TEXT") {
 				t.Errorf("%s: %s would be refused", kind, command[0])
 			}
 		}
