@@ -15,9 +15,6 @@ import (
 	"github.com/sealane/sealane/shard/record"
 )
 
-// nameBatchSize is how many names of definitions are read at a time.
-const nameBatchSize = 256
-
 // FindEvent returns the namespace of an event or a message.
 func (s *Service) FindEvent(ctx context.Context, m *sealanev1.FindEventRequest) (*sealanev1.FindEventResponse, error) {
 	id := strings.TrimSpace(m.GetId())
