@@ -72,7 +72,7 @@ func TestEachEndpointGetsOneVersionUnderOneID(t *testing.T) {
 	testwait.NoError(t, "the restored cluster has sent the backup's events", func() error {
 		delivered := uint64(0)
 		for i := range endpoints {
-			delivered += testapi.New(t, c).Lane(fmt.Sprint("e", i)).GetCounts().GetDelivered()
+			delivered += testapi.New(t, c).Lane(fmt.Sprint("e", i)).GetKept().GetDelivered()
 		}
 		if delivered < uint64(endpoints*inBackup) {
 			return fmt.Errorf("%d of %d are delivered", delivered, endpoints*inBackup)

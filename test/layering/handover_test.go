@@ -34,6 +34,7 @@ var handOvers = map[string]string{
 	"internal/replica/upgrade RaiseVersion":               "the upgrade is finished",
 	"internal/replica/group ResetClock":                   "each group finishes its own reset",
 	"internal/replica/group RaiseVersion":                 "the control group is copied last, so a backup has every shard that it names",
+	"internal/service/operationapi Withdraw":              "the restore lists it among the changes since the backup began, to be repeated",
 	"controlops ControlStep":                              "the operation is cancelled, or shown as outstanding in that shard",
 	"controlops/coordinator ControlStep":                  "as in controlops",
 }

@@ -128,7 +128,7 @@ func (w *World) grace() time.Duration { return cmp.Or(w.Platform.Grace, 7*day) }
 // empty reports whether a deletion would lose nothing: no target, no undelivered message and no event.
 func (c *Customer) empty() bool {
 	for _, t := range c.Targets {
-		if !t.Deleted || t.Has(func(m *Message) bool { return m.Listed() && m.failed() }) {
+		if !t.Deleted || t.Has(func(m *Message) bool { return m.Listed() && m.failed() && !t.covered(m) }) {
 			return false
 		}
 	}

@@ -312,8 +312,13 @@ func filterOf(w *controlops.Work) (words []string) {
 	add(f.ErrorHash != 0 || f.CauseHash != 0, "--selector of one row of a count")
 	add(f.EventType != "", "--event-type %q", f.EventType)
 	add(f.FailedAfter != 0, "--%s-after %s", event, at(f.FailedAfter))
-	add(f.FailedBefore != 0, "--%s-before %s", event, at(f.FailedBefore))
+	before := f.FailedBefore
+	if w.Withdraws && (before == 0 || before > w.AsOf) {
+		before = w.AsOf // or a repeat would also withdraw the events that have been published since
+	}
+	add(before != 0, "--%s-before %s", event, at(before))
 	add(f.DeliverAfter != 0, "--deliver-after %s", at(f.DeliverAfter))
 	add(w.IncludeHeld, "--include-held")
+	add(w.Undo, "--undo")
 	return words
 }

@@ -229,7 +229,11 @@ func (a *absence) explainUnread(pause *sealanev1.Waiting) {
 	case a.rereadsAfterRestore():
 		w := cmp.Or(pause, waits(sealanev1.WaitCause_TURN, 0, "The cluster was restored."))
 		w.Explanation += " The event will be sent unless the destination had a message of it before."
-		a.waitsFor(sealanev1.Fate_WAITING, w)
+		fate := sealanev1.Fate_WAITING
+		if w.GetCause() == sealanev1.WaitCause_DISABLED {
+			fate = sealanev1.Fate_DISABLED
+		}
+		a.waitsFor(fate, w)
 	case a.cursor.Stopped && pause != nil:
 		a.waitsFor(sealanev1.Fate_DISABLED, pause)
 	case pause != nil:

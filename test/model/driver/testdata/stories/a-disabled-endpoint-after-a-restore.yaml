@@ -1,0 +1,17 @@
+# After a restore, an event that a disabled endpoint has yet to read again still has the fate DISABLED.
+- sign up: {customer: bolt}
+- apply: {customer: bolt, target: workers, kind: group, host: office, attempts: 1}
+- apply: {customer: bolt, target: crm, kind: endpoint, host: a, attempts: 2, backlog: 2, disable after: 1s, keep payloads: 30m}
+- receiver: {host: a, becomes: refusing}
+- publish: {customer: bolt, event: e1, type: price.changed, user: bob}
+- apply defaults: {customer: bolt}
+- apply: {customer: bolt, target: workers, kind: group, host: office, attempts: 2, at end: true}
+- publish: {customer: bolt, event: e2, type: price.changed, user: bob}
+- backup: {}
+- replay: {customer: bolt, target: workers, event: e1, allow duplicate: true}
+- cancel all: {by: operator, customer: bolt, target: crm, type: price.changed, since: 72h, include held: true}
+- replay: {by: admin, customer: bolt, target: workers, event: e2, allow duplicate: true}
+- save file: {customer: bolt, target: crm}
+- recover: {customer: bolt, target: crm, since: 72h, until: 10m}
+- restore: {}
+- resume cluster: {}

@@ -1,0 +1,37 @@
+# An expired resend of a delivered message does not keep a customer from being deleted at once.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: workers, kind: group, host: office, attempts: 2, lifetime: 30m, on unknown: hold, at end: true}
+- apply: {by: admin, customer: acme, target: mail, kind: destination, host: a, attempts: 1, lifetime: 240h, on unknown: hold, keep messages: 48h, pinned: true}
+- receiver: {host: office, becomes: failing}
+- resume: {customer: acme, target: mail}
+- delete customer: {customer: acme}
+- reset circuit: {customer: acme, target: mail}
+- apply defaults: {customer: acme}
+- restore customer: {customer: acme}
+- wait: {for: 96h7m}
+- publish: {customer: acme, event: e1, type: price.changed, user: bob, ordering key: k1, delay: 48h}
+- seek: {customer: acme, target: workers, to end: true}
+- pause: {customer: acme, target: workers}
+- publish: {by: admin, customer: acme, event: e2, type: invoice.paid, user: ann, expiry: 144h}
+- replay all: {customer: acme, target: workers, expired: true, allow duplicate: true}
+- submit: {customer: acme, target: mail, event: e3, type: invoice.paid, user: ann, ordering key: k1, expiry: 20m}
+- submit: {by: admin, customer: acme, target: mail, event: e4, type: invoice.paid, user: ann, ordering key: k1, delay: 45m}
+- switch off: {customer: acme, target: mail}
+- delete: {customer: acme, target: workers, force: true}
+- wait: {for: 192h7m}
+- switch on: {customer: acme, target: mail}
+- switch off: {customer: acme, target: mail}
+- cancel: {by: admin, customer: acme, target: mail, event: e4}
+- replay: {customer: acme, target: mail, event: e4, allow duplicate: true}
+- recover: {by: admin, customer: acme, target: mail, since: 10m, include delivered: true}
+- purge: {by: admin, customer: acme, target: mail, type: invoice.paid, expired: true}
+- wait: {for: 768h7m}
+- replay all: {by: admin, customer: acme, target: mail, type: invoice.paid, expired: true, allow duplicate: true}
+- resolve: {by: admin, customer: acme, target: mail, verdict: not-delivered}
+- cancel all: {customer: acme, target: mail, include restored: true, include held: true}
+- save file: {customer: acme, target: mail}
+- reset circuit: {customer: acme, target: mail}
+- pause customer: {customer: acme}
+- purge: {customer: acme, target: mail, type: price.changed, expired: true}
+- delete: {customer: acme, target: mail, force: true}
+- delete customer: {customer: acme}
