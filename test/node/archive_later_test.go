@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -224,6 +225,7 @@ func TestLaterChangesHaveReversalsAndFilters(t *testing.T) {
 
 		o.runAs("withdraw", "", `"cancel_messages":{"all_namespaces":true,"accepted_after":"1999-12-31T00:00:00Z"}`)
 		o.runAs("bad", "globex", `"cancel_messages":{"all_destinations":true,"event_type":"order.*","include_held":true}`)
+		o.runAs("good", "globex", `"cancel_messages":{"all_destinations":true,"event_type":"order.*","include_held":true,"undo":true}`)
 		o.switchOff("globex", "hook", true)
 		o.switchOff("globex", "hook", false)
 		o.runAs("stop", "", `"pause_lane":{"destination":"d"}`)
@@ -237,9 +239,16 @@ func TestLaterChangesHaveReversalsAndFilters(t *testing.T) {
 		t.Pause(3 * time.Minute)
 
 		_, report := c.restore(backup.Goal{Until: point})
-		expect(o.streamer, "the later changes", rowsOf(report.Later), []string{
+		rows, began := rowsOf(report.Later), regexp.MustCompile(`2026-\S+Z`)
+		for i, row := range rows {
+			rows[i] = began.ReplaceAllString(row, "THEN")
+		}
+		expect(o.streamer, "the later changes", rows, []string{
 			"cancellation  messages of all namespaces (--accepted-after 1999-12-31T00:00:00Z), by operation withdraw",
-			`cancellation globex messages of all destinations (--event-type "order.*" --include-held), by operation bad`,
+			`cancellation globex messages of all destinations (--event-type "order.*" --accepted-before THEN --include-held), ` +
+				"by operation bad",
+			`cancellation globex messages of all destinations (--event-type "order.*" --accepted-before THEN --include-held --undo), ` +
+				"by operation good",
 			"change globex destination hook: switched off",
 			"change globex destination hook: switched on",
 			"pause default destination d",

@@ -38,9 +38,9 @@ type calendar struct {
 	leased    map[[32]byte][]string // the messages that the group's worker got, by the hash of their payload
 }
 
-// reminder is an event that was acknowledged in every version.
+// reminder is an event that was acknowledged.
 type reminder struct {
-	key                 string
+	key, id             string
 	deliverAt, expireAt *timestamppb.Timestamp
 }
 
@@ -116,11 +116,8 @@ func (c *calendar) step() {
 	case n < 13:
 		c.work()
 	case n < 16:
-		// The versions of a delayed event are appended one by one, so a change could fall between them.
-		if c.stream().GetScheduled() == 0 {
-			c.count("change a version")
-			c.choose(fickleEndpoint, c.dice.pick(reminderVersions))
-		}
+		c.count("change a version")
+		c.choose(fickleEndpoint, c.dice.pick(reminderVersions))
 	case n < 18:
 		c.recover()
 	case n < 19:
@@ -135,8 +132,8 @@ func (c *calendar) step() {
 	}
 }
 
-// publish publishes an event in both versions. One whose expire_at passes before both are acknowledged is left out of
-// the audit.
+// publish publishes an event in both versions. One whose expire_at passes before it is acknowledged is left out of the
+// audit.
 func (c *calendar) publish() {
 	e := &reminder{key: c.newID()}
 	due := time.Now()
@@ -147,24 +144,21 @@ func (c *calendar) publish() {
 	if c.dice.int(2) > 0 {
 		e.expireAt = timestamppb.New(due.Add(c.dice.span(500, 5000)))
 	}
-	late := false
-	for _, version := range c.dice.shuffled(reminderVersions) {
-		request := &sealanev1.PublishRequest{
-			Stream: calendarStream, EventType: version, Payload: e.payload(version), IdempotencyKey: e.key + version,
-			DeliverAt: e.deliverAt, ExpireAt: e.expireAt,
+	oldest, newer := reminderVersions[0], reminderVersions[1]
+	request := &sealanev1.PublishRequest{
+		Stream: calendarStream, EventType: oldest, Payload: e.payload(oldest), Versions: map[string][]byte{newer: e.payload(newer)},
+		IdempotencyKey: e.key, DeliverAt: e.deliverAt, ExpireAt: e.expireAt,
+	}
+	c.call("publish "+e.key, func(ctx context.Context) error {
+		r, err := c.client.Streams().Publish(ctx, request)
+		if err == nil {
+			e.id = r.GetEventId()
+			c.reminders = append(c.reminders, e)
+		} else if apierr.ReasonOf(status.Convert(err)) == "INVALID_DELIVERY_WINDOW" {
+			return nil
 		}
-		c.call("publish "+request.IdempotencyKey, func(ctx context.Context) error {
-			_, err := c.client.Streams().Publish(ctx, request)
-			if apierr.ReasonOf(status.Convert(err)) == "INVALID_DELIVERY_WINDOW" {
-				late = true
-				return nil
-			}
-			return err
-		})
-	}
-	if !late {
-		c.reminders = append(c.reminders, e)
-	}
+		return err
+	})
 }
 
 // work reads once, and acks about half of what it gets. It returns how many entries that were.

@@ -22,10 +22,9 @@ func (c *calendar) audit() {
 		if c.bad() {
 			return
 		}
-		for _, version := range reminderVersions {
-			c.checkAppended(e, version, entries[string(e.payload(version))])
-			c.checkNotLate(e, c.leased[sha256.Sum256(e.payload(version))])
-		}
+		oldest := e.payload(reminderVersions[0])
+		c.checkAppended(e, entries[string(oldest)])
+		c.checkNotLate(e, c.leased[sha256.Sum256(oldest)])
 		c.checkReceived(e, steadyEndpoint, reminderVersions[:1])
 		c.checkReceived(e, fickleEndpoint, reminderVersions)
 	}
@@ -71,15 +70,17 @@ func (c *calendar) entries() (found map[string][]*sealanev1.Entry) {
 	return found
 }
 
-func (c *calendar) checkAppended(e *reminder, version string, entries []*sealanev1.Entry) {
+func (c *calendar) checkAppended(e *reminder, entries []*sealanev1.Entry) {
 	mayExpireFirst := e.deliverAt != nil && e.expireAt != nil
 	switch {
 	case len(entries) == 0 && mayExpireFirst:
 		c.count("a delayed publish expired")
 	case len(entries) != 1:
-		c.problem("%s was appended %d times", e.payload(version), len(entries))
+		c.problem("%s was appended %d times", e.key, len(entries))
+	case entries[0].GetEventId() != e.id:
+		c.problem("%s was acknowledged as %s, and appended as %v", e.key, e.id, entries[0])
 	case entries[0].GetPublishedAt().AsTime().Before(e.deliverAt.AsTime()):
-		c.problem("%s is due at %s, and was appended as %v", e.payload(version), e.deliverAt.AsTime(), entries[0])
+		c.problem("%s is due at %s, and was appended as %v", e.key, e.deliverAt.AsTime(), entries[0])
 	case e.deliverAt != nil:
 		c.count("a delayed publish was appended")
 	}
