@@ -57,7 +57,7 @@ var storedTimes = map[string][]string{
 		"Namespace: CreatedAt DeletedAt", "Cluster: FoundedAt UpgradedAt", "Restored: Began RestoredAt ResumedAt",
 		"Operation: UpdatedAt",
 		"Node: RegisteredAt RemovedAt", "Audit: At", "Platform: CreatedAt", "Change: At", "Seed: At",
-		"Message: DeliveredAt",
+		"Message: DeliveredAt", "OfEvent: OriginalAt", "StreamEntry: OriginalAt",
 	},
 	"it is not stored": {
 		"ReportHealth: At Since", "EntryFilter: After Before", "Setback: Next", "Entry: Stamp", "RestoreCluster: Began",

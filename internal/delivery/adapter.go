@@ -68,16 +68,19 @@ type Request struct {
 
 // Event is what a stream needs beside the request, in order to make an entry of it.
 type Event struct {
-	Paired    bool   // the message was made of an entry that may be one of a pair
-	Payload   []byte // of all versions
-	Parts     stream.Parts
-	Originals stream.Originals // without the request's own event
+	Paired      bool   // the message was made of an entry that may be one of a pair
+	Payload     []byte // of all versions
+	Parts       stream.Parts
+	Originals   stream.Originals // without the request's own event
+	PublishedAt policy.Time      // see record.Publication; 0 if that is about now
 }
 
 // SetEvent completes a request with what its message keeps of its event. ofEntry says that the message was made of an
 // entry. Of several versions, any target but a stream gets the oldest.
-func (r *Request) SetEvent(e *record.OfEvent, ofEntry bool) {
-	r.Event = Event{Paired: ofEntry && !e.Whole, Payload: r.Payload, Parts: e.Parts, Originals: e.Originals}
+func (r *Request) SetEvent(e *record.OfEvent, ofEntry bool, publishedAt policy.Time) {
+	r.Event = Event{
+		Paired: ofEntry && !e.Whole, Payload: r.Payload, Parts: e.Parts, Originals: e.Originals, PublishedAt: publishedAt,
+	}
 	if len(e.Parts) > 0 {
 		r.Payload = r.Payload[:e.Parts[0].Bytes]
 		r.PayloadHash = e.Parts[0].Hash

@@ -383,7 +383,11 @@ func (c *claim) render(s *command.Submit) {
 		EventID:     s.EventID(),
 		ExpireAt:    s.ExpireAt,
 	}
-	c.delivery.SetEvent(&s.OfEvent, s.Source != nil)
+	var publishedAt policy.Time
+	if s.Source != nil {
+		publishedAt = s.OfEvent.PublishedAt(s.Source.PublishedAt)
+	}
+	c.delivery.SetEvent(&s.OfEvent, s.Source != nil, publishedAt)
 	c.expiring = s.ExpireAt != 0
 	c.prepareAdmission(c.item)
 }
@@ -424,7 +428,7 @@ func (h *Host) loadDelivery(c *claim) bool {
 		EventID:     m.EventID(),
 		ExpireAt:    d.Generation.ExpireAt,
 	}
-	c.delivery.SetEvent(&m.OfEvent, m.Source != nil)
+	c.delivery.SetEvent(&m.OfEvent, m.Source != nil, m.Publication().At)
 	c.prepareAdmission(it)
 	return true
 }

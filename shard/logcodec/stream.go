@@ -8,6 +8,7 @@ import (
 
 	logv1 "github.com/sealane/sealane/internal/gen/sealane/log/v1"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -113,6 +114,7 @@ func entryToLog(m *logv1.StreamEntry, e *record.StreamEntry) *logv1.StreamEntry 
 		Whole:          e.Whole,
 		Parts:          record.PackParts(e.Parts),
 		Originals:      []byte(e.Originals),
+		OriginalAt:     int64(e.OriginalAt),
 	}
 	if !e.Given.IsZero() {
 		m.Given = e.Given[:]
@@ -264,6 +266,7 @@ func (r *streamReader) entry(m *logv1.StreamEntry) record.StreamEntry {
 		Repeated:     m.GetRepeated(),
 		Given:        given,
 		Originals:    stream.Originals(m.GetOriginals()),
+		OriginalAt:   policy.Time(m.GetOriginalAt()),
 	}
 }
 

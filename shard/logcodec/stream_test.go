@@ -45,7 +45,7 @@ func streamSamples() []command.Command {
 
 func TestNewerEntriesRoundTrip(t *testing.T) {
 	entry := record.StreamEntry{
-		ExpireAt: 4, Repeated: true, Versions: []string{"a", "b"}, Whole: true, Originals: stream.Original("x"),
+		ExpireAt: 4, Repeated: true, Versions: []string{"a", "b"}, Whole: true, Originals: stream.Original("x"), OriginalAt: 5,
 		Parts: stream.Parts{{Type: "a", Bytes: 6, Hash: hashFrom(7)}, {Type: "b"}}, Given: stream.NewGivenID("ns", "s:", 1, 2, 3),
 	}
 	for _, c := range []command.Command{

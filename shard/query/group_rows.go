@@ -79,6 +79,7 @@ func DeriveRow(
 		e = e.In(row.Version)
 		m.Given = e.Given
 		m.Originals = e.Originals
+		m.OriginalAt = e.OriginalAt
 		m.Slice = e.Slice
 		m.OrderingKey = e.OrderingKey
 		m.ContentType = e.ContentType

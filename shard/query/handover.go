@@ -42,7 +42,8 @@ type HandedOver struct {
 	ExpireAt                 policy.Time
 	EventID                  string // empty for an export
 	record.OfEvent
-	OfEntry bool // the message was made of an entry
+	OfEntry   bool        // the message was made of an entry
+	Published policy.Time // see record.Publication
 }
 
 // DetailEntryID is the detail in which the evidence of a hand-over names the entry.
@@ -164,7 +165,7 @@ func LoadHandOver(r record.Reader, h *HandOver) (*HandedOver, error) {
 		return &HandedOver{
 			Name: m.ID.String(), OrderingKey: m.OrderingKey, ContentType: m.ContentType, TraceParent: m.TraceParent,
 			TraceState: m.TraceState, Attributes: m.Attributes, Payload: d.Payload, ExpireAt: d.Generation.ExpireAt,
-			EventID: m.EventID(), OfEvent: m.OfEvent, OfEntry: m.Source != nil,
+			EventID: m.EventID(), OfEvent: m.OfEvent, OfEntry: m.Source != nil, Published: m.Publication().At,
 		}, nil
 	}
 	ledger, _, err := GetLedger(r, h.Ref)

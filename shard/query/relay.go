@@ -150,6 +150,6 @@ func SubmitOfEntry(e *record.StreamEntry) *command.Submit {
 		Payload:     e.Payload,
 		PayloadHash: e.PayloadHash,
 		ExpireAt:    e.ExpireAt,
-		OfEvent:     record.OfEvent{Given: e.Given, Originals: e.Originals, Parts: e.Parts},
+		OfEvent:     record.OfEvent{Given: e.Given, Originals: e.Originals, OriginalAt: e.OriginalAt, Parts: e.Parts},
 	}
 }

@@ -213,6 +213,7 @@ const (
 	tagDeliverAt        fieldTag = 239 // Published
 	tagWithdrawals      fieldTag = 240 // ShardMeta
 	tagHasCopies        fieldTag = 241 // Partition
+	tagOriginalAt       fieldTag = 242 // StreamEntry, Message
 )
 
 // Optional adds a field at the current position, unless its value is empty.

@@ -194,8 +194,13 @@ func version12Codecs() (codecs []recordCodec) {
 	mark := &RelayMark{Offset: 1, Highest: 2, Seeks: 3, Restores: 4, Skips: RelaySkips{
 		{Through: 9, EventType: "promo.*", After: 503, Before: 504, From: 5, Seeks: 6, Operation: 7},
 	}}
-	noEmptyList := func(m *RelayMark) { m.Skips = append(RelaySkips(nil), m.Skips...) }
-	codecs = append(codecs, codecOf("version 12 relay mark", mark, noEmptyList, own(EncodeRelayMark), DecodeRelayMark))
+	storable := func(m *RelayMark) {
+		m.Skips = append(RelaySkips(nil), m.Skips...)
+		for i := range m.Skips {
+			m.Skips[i].Through %= withdrawsFlag // no offset is that high
+		}
+	}
+	codecs = append(codecs, codecOf("version 12 relay mark", mark, storable, own(EncodeRelayMark), DecodeRelayMark))
 	for _, c := range version9Codecs() {
 		if v, ok := c.full.(*OperationRecord); ok {
 			v.CutOff = 520

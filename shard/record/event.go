@@ -1,6 +1,8 @@
 package record
 
 import (
+	"cmp"
+
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 )
@@ -39,8 +41,9 @@ func (m *Message) EventID() string { return m.OfEvent.ID(m.ID, m.Source, m.Names
 
 // OfEvent is what a message keeps of its event, beside its content. From apply version 15.
 type OfEvent struct {
-	Given     stream.EventID // zero unless the event was delayed
-	Originals stream.Originals
+	Given      stream.EventID // zero unless the event was delayed
+	Originals  stream.Originals
+	OriginalAt policy.Time // when the event that this is a copy of was published; 0 for any other, and for an export
 	// Whole is set only for a message that is going to be an entry, and says that it is not one of a pair.
 	Whole bool
 	Parts stream.Parts // of the payload of such a message
@@ -57,19 +60,26 @@ func (o *OfEvent) ID(message MessageID, s *Source, namespace string) string {
 	return EventID(s, namespace).String()
 }
 
+// PublishedAt returns the Publication.At of an event whose entry was appended at a time.
+func (o *OfEvent) PublishedAt(appendedAt policy.Time) policy.Time {
+	return cmp.Or(o.OriginalAt, o.Given.PublishedAt(), appendedAt)
+}
+
 func (e *Encoder) ofEvent(o *OfEvent) {
 	e.given(o.Given)
 	e.Optional(tagOriginals, []byte(o.Originals))
 	e.optionalBool(tagWhole, o.Whole)
 	e.Optional(tagParts, PackParts(o.Parts))
+	e.optionalUint(tagOriginalAt, uint64(o.OriginalAt))
 }
 
 func (d *Decoder) ofEvent() OfEvent {
 	return OfEvent{
-		Given:     d.given(),
-		Originals: stream.Originals(d.Optional(tagOriginals)),
-		Whole:     d.optionalBool(tagWhole),
-		Parts:     d.parts(),
+		Given:      d.given(),
+		Originals:  stream.Originals(d.Optional(tagOriginals)),
+		Whole:      d.optionalBool(tagWhole),
+		Parts:      d.parts(),
+		OriginalAt: policy.Time(d.optionalUint(tagOriginalAt, uint64(policy.MaxTime))),
 	}
 }
 

@@ -13,11 +13,12 @@ func eventCodecs() (codecs []recordCodec) {
 	for _, c := range version14Codecs() {
 		switch v := c.full.(type) {
 		case *Message:
-			v.OfEvent = OfEvent{Given: given, Originals: stream.Original("x"), Whole: true, Parts: parts}
+			v.OfEvent = OfEvent{Given: given, Originals: stream.Original("x"), OriginalAt: 11, Whole: true, Parts: parts}
 			v.Slice = Slice{From: 8, Of: 9}
 			c.name = "version 15 message"
 		case *StreamEntry:
 			v.Whole, v.Parts, v.Given, v.Originals = true, parts, given, stream.Original("x")
+			v.OriginalAt = 11
 			c.name = "version 15 entry"
 		case *Published:
 			v.Given, v.DeliverAt = given, 10

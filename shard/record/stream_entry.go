@@ -26,9 +26,10 @@ type StreamEntry struct {
 	// messages are possible duplicates.
 	Repeated bool
 
-	Given     stream.EventID // the event's ID if it was delayed, or else zero; from apply version 15, like Originals
-	Originals stream.Originals
-	Slice     Slice // not stored; see In
+	Given      stream.EventID // the event's ID if it was delayed, or else zero; from apply version 15, like Originals
+	Originals  stream.Originals
+	OriginalAt policy.Time // see OfEvent
+	Slice      Slice       // not stored; see In
 }
 
 // entryOverhead is the Size of an empty entry.
@@ -91,6 +92,7 @@ func (e *Encoder) Entry(v *StreamEntry, payload []byte) {
 	e.Optional(tagParts, PackParts(v.Parts))
 	e.given(v.Given)
 	e.Optional(tagOriginals, []byte(v.Originals))
+	e.optionalUint(tagOriginalAt, uint64(v.OriginalAt))
 	e.Bytes(payload)
 }
 
@@ -135,6 +137,7 @@ func (d *Decoder) Entry() StreamEntry {
 	v.Parts = d.parts()
 	v.Given = d.given()
 	v.Originals = stream.Originals(d.Optional(tagOriginals))
+	v.OriginalAt = policy.Time(d.optionalUint(tagOriginalAt, uint64(policy.MaxTime)))
 	v.Payload = d.take(d.Uint())
 	return v
 }

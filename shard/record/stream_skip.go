@@ -12,22 +12,31 @@ type Skip struct {
 	Through       uint64      // the partition's head when they were cancelled
 	EventType     string      // see stream.Selects
 	After, Before policy.Time // published at or after, and before; 0: no bound
+	Withdraws     bool        // the times bound Publication.At, and not the time of the append
 }
+
+// withdrawsFlag is added to the stored Through, which has only 48 bits.
+const withdrawsFlag = 1 << 62
 
 // MaxSkips bounds the Skips of one cursor, beside one that has all entries.
 const MaxSkips = 16
 
-// Matches reports whether an event type and a time are selected, whatever the offset.
-func (s Skip) Matches(eventType string, at policy.Time) bool {
+// Matches reports whether an event that was appended or submitted at a time is selected, whatever its offset.
+func (s Skip) Matches(p Publication, at policy.Time) bool {
+	if s.Withdraws {
+		at = p.At
+	}
 	inTime := at >= s.After && (s.Before == 0 || at < s.Before)
-	return inTime && stream.Selects(s.EventType, eventType)
+	return inTime && stream.Selects(s.EventType, p.EventType)
 }
 
 // HasAll reports whether every entry up to Through is skipped.
 func (s Skip) HasAll() bool { return s == Skip{Through: s.Through} }
 
 // Has reports whether an entry is skipped.
-func (s Skip) Has(e *StreamEntry) bool { return e.Offset <= s.Through && s.Matches(e.EventType, e.At) }
+func (s Skip) Has(e *StreamEntry) bool {
+	return e.Offset <= s.Through && s.Matches(e.Publication(), e.At)
+}
 
 // Skips are the skips of one cursor, oldest first.
 type Skips []Skip
@@ -55,13 +64,19 @@ func SetSkips(c *Cursor, all Skips) {
 }
 
 func (e *Encoder) skip(s Skip) {
+	if s.Withdraws {
+		s.Through |= withdrawsFlag
+	}
 	e.Uint(s.Through)
 	e.Text(s.EventType)
 	e.times(s.After, s.Before)
 }
 
 func (d *Decoder) skip() Skip {
-	return Skip{Through: d.Uint(), EventType: d.Text(), After: d.Time(), Before: d.Time()}
+	s := Skip{Through: d.Uint(), EventType: d.Text(), After: d.Time(), Before: d.Time()}
+	s.Withdraws = s.Through&withdrawsFlag != 0
+	s.Through &^= withdrawsFlag
+	return s
 }
 
 func decodeSkips(encoded string) (all Skips, err error) {

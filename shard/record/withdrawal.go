@@ -33,27 +33,21 @@ func (w *Withdrawal) Last() policy.Time {
 // Publication is what a withdrawal selects an event by.
 type Publication struct {
 	EventType string
-	At        policy.Time    // when it was appended or submitted
-	Given     stream.EventID // has the time at which a delayed publish was accepted
+	At        policy.Time // when its publisher sent it, which neither a delay nor a copy to another stream changes
 }
 
 // Publication returns what a withdrawal selects the entry by.
-func (e *StreamEntry) Publication() Publication { return Publication{e.EventType, e.At, e.Given} }
+func (e *StreamEntry) Publication() Publication {
+	event := OfEvent{Given: e.Given, OriginalAt: e.OriginalAt}
+	return Publication{e.EventType, event.PublishedAt(e.At)}
+}
 
 // Publication returns what a withdrawal selects the message by.
 func (m *Message) Publication() Publication {
 	if m.Source == nil {
-		return Publication{EventType: m.EventType(), At: m.AcceptedAt}
+		return Publication{m.EventType(), m.AcceptedAt}
 	}
-	return Publication{m.Source.EventType, m.Source.PublishedAt, m.Given}
-}
-
-// TimeAsOf returns the time of an event as it was at another time, when the event may still have been delayed.
-func (p Publication) TimeAsOf(asOf policy.Time) policy.Time {
-	if p.At > asOf && !p.Given.IsZero() {
-		return p.Given.PublishedAt()
-	}
-	return p.At
+	return Publication{m.Source.EventType, m.OfEvent.PublishedAt(m.Source.PublishedAt)}
 }
 
 // Withdrawals is a list in the order of Withdrawal.Order.
@@ -65,8 +59,8 @@ func (all Withdrawals) Of(p Publication) *Withdrawal {
 	var ofPlatform, ofCustomer *Withdrawal
 	for i := range all {
 		w := &all[i]
-		switch at := p.TimeAsOf(w.Began); {
-		case at < w.After || at > w.Last() || !stream.Selects(w.EventTypes, p.EventType):
+		switch {
+		case p.At < w.After || p.At > w.Last() || !stream.Selects(w.EventTypes, p.EventType):
 		case !w.Undo && w.ByCustomer:
 			ofCustomer = w
 		case !w.Undo:

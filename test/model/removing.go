@@ -58,10 +58,15 @@ type Selection struct {
 	Since time.Duration
 	// IncludeRestored adds the messages that were pending in a backup, which the former cluster may have sent.
 	IncludeRestored bool
+	withdraws       bool
 }
 
 func (s Selection) has(w *World, e *Event) bool {
-	return e.named(s.Type) && w.Within(e.acceptedAt(), s.Since)
+	at := e.acceptedAt()
+	if s.withdraws {
+		at = e.SentAt // what is wrong with an event was wrong when it was published, however long it was delayed
+	}
+	return e.named(s.Type) && w.Within(at, s.Since)
 }
 
 // CancelDelayed cancels the selected events that have not entered the stream, and nothing that waits for a target.
@@ -124,6 +129,7 @@ type Withdraw struct {
 
 func (s Withdraw) do(w *World, c *Customer) Answer {
 	s.IncludeRestored = true
+	s.withdraws = true
 	for t, m := range c.messages() {
 		if m.is(Uncertain) && s.has(w, c.Event(m.Event)) && t.Kind != Reader {
 			m.State = Waiting
@@ -152,6 +158,7 @@ type Reinstate struct {
 }
 
 func (s Reinstate) do(w *World, c *Customer) Answer {
+	s.withdraws = true
 	for _, e := range c.Events {
 		if s.has(w, e) {
 			e.WithdrawnBy.Platform = e.WithdrawnBy.Platform && s.Side() != ByPlatform

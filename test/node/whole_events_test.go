@@ -28,6 +28,8 @@ func TestWholeEvents(t *testing.T) {
 		"trimmed":          aGivenIDOutlivesItsEntry,
 		"copies":           erasureReachesCopies,
 		"withdrawal":       aWithdrawalHolds,
+		"times":            aWithdrawalGoesByTheFirstPublish,
+		"repeat":           aRepeatOutlivesTheCatalog,
 		"counts":           aWithdrawalCountsEachMessageOnce,
 	} {
 		scenarios[name] = func(s *streamer) {
@@ -142,7 +144,7 @@ func namesOfADelayedEvent(s *streamer, _ *receiver) {
 		s.awaitLength("jobs", uint64(i+1))
 		s.refused("POST messages/"+id+":cancel", "{"+fields+"}", "ALREADY_TERMINAL", "appended as the event "+out.EventId)
 	}
-	s.refused("POST messages/-:cancel", "{"+fmt.Sprintf(keys, "key/1", "")+"}", "MESSAGE_NOT_FOUND", "ordering key")
+	s.refused("POST messages/-:cancel", "{"+fmt.Sprintf(keys, "key/1", "")+"}", "MESSAGE_NOT_FOUND", "ordering_key")
 	s.refused("POST messages/-:cancel", `{"stream":"jobs"}`, "INVALID_REQUEST", "idempotency_key")
 	foreign := s.publishEntry(&sealanev1.PublishRequest{Stream: "jobs", DeliverAt: after(time.Hour)}).EventId
 	s.customer("acme", "")
@@ -222,6 +224,7 @@ func aWithdrawalHolds(s *streamer, r *receiver) {
 		s.operate(`"seek":{"subscription":"workers","to":"beginning"}`)
 		pass(time.Minute)
 	}
+	s.outcome(fmt.Sprintf(`"recover":{"destination":"failed","message_id":%q}`, s.newestMessage("failed", "DEAD_LETTERED")))
 	sendAgain()
 	s.empty("workers")
 	expect(s, "requests", r.Count(), 0)
@@ -233,12 +236,63 @@ func aWithdrawalHolds(s *streamer, r *receiver) {
 	s.refused("POST operations", operationBody(`"cancel_messages":{"destination":"failed","undo":true}`), "INVALID_REQUEST", "undo")
 	other := strings.Replace(fmt.Sprintf(withdrawal, `,"undo":true`), `"all_namespaces":true,"event_type":"price"`,
 		`"all_destinations":true,"event_type":"other"`, 1)
-	s.contains("an undo of nothing", s.outcome(other).GetError().GetMessage(), "no withdrawal")
+	s.contains("an undo of nothing", s.outcome(other).GetError().GetMessage(), "nothing is taken back")
 	s.operate(fmt.Sprintf(withdrawal, `,"undo":true`))
 	sendAgain()
 	s.arrives(r, "/failed", "wrong3")
 	s.arrives(r, "/uncertain", "wrong1")
 	expect(s, "the job", payloadsOf(s.take("workers", 1)), []string{"wrong1"})
+}
+
+// Neither a delay nor a copy to another stream moves an event into or out of a withdrawal's times.
+func aWithdrawalGoesByTheFirstPublish(s *streamer, r *receiver) {
+	s.put("streams/copies", `{}`)
+	s.put("destinations/copier", `{"stream":{"name":"copies"},"subscribe":{"stream":"events"}}`)
+	s.push("direct", r.URL, "", `"stream":"events"`)
+	s.push("copied", r.URL, "", `"stream":"copies"`)
+	s.put("subscriptions/workers", `{"stream":"events"}`)
+	s.put("subscriptions/copyists", `{"stream":"copies"}`)
+	for _, name := range []string{"copier", "direct", "copied"} {
+		s.operate(fmt.Sprintf(`"pause_lane":{"destination":%q}`, name))
+	}
+	publish := func(text string, delay time.Duration) {
+		m := priced(text)
+		m.DeliverAt = after(delay)
+		s.publishEntry(m)
+		pass(time.Minute)
+	}
+	publish("good", 90*time.Second)
+	from := time.Now().Add(-time.Second)
+	publish("bad", 0)
+	publish("late", 90*time.Second)
+	times := fmt.Sprintf(`,"accepted_after":%q,"accepted_before":%q`, from.Format(time.RFC3339), time.Now().Format(time.RFC3339))
+	pass(time.Minute)
+	s.operate(`"resume_lane":{"destination":"copier"}`)
+	s.awaitLength("copies", 3)
+	pass(time.Second)
+
+	op := s.outcome(fmt.Sprintf(withdrawal, times))
+	expect(s, "cancelled", op.Progress.Applied, 2*4)
+	for endpoint, group := range map[string]string{"direct": "workers", "copied": "copyists"} {
+		s.operate(fmt.Sprintf(`"resume_lane":{"destination":%q}`, endpoint))
+		s.arrives(r, "/"+endpoint, "good1")
+		expect(s, "the job", payloadsOf(s.take(group, 1)), []string{"good1"})
+		s.empty(group)
+	}
+	s.operate(`"seek":{"subscription":"copied","to":"beginning"}`)
+	pass(time.Minute)
+	s.arrives(r, "/copied", "good1", "good1")
+}
+
+func aRepeatOutlivesTheCatalog(s *streamer, _ *receiver) {
+	s.put("platform", strings.Replace(threeVersions, `{"name": "price"}`, `{"name": "price", "retired": true}`, 1))
+	m := &sealanev1.PublishRequest{Stream: "events", EventType: "price.v2", IdempotencyKey: "first"}
+	first := s.publishEntry(m)
+	s.put("platform", threeVersions)
+	pass(time.Second)
+	expect(s, "the ID of a retry", s.publishEntry(m).EventId, first.EventId)
+	m.IdempotencyKey = "second"
+	s.refusesPublish(m, "not retired")
 }
 
 func aWithdrawalCountsEachMessageOnce(s *streamer, r *receiver) {

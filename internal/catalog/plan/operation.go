@@ -134,8 +134,11 @@ func (c *cluster) finish(o *catalog.Operation) {
 		// change.
 		left := t.Skipped > 0 && o.Kind != controlops.ApplyEndpointDefaults && !o.Kind.Sweeps()
 		if o.Kind.Sweeps() && t.Sweep.Left != "" {
-			c.end(o, catalog.OperationOutstanding,
-				fmt.Sprintf("something is left in %d of the destinations: %s", t.Sweep.Incomplete, t.Sweep.Left))
+			left := t.Sweep.Left
+			if !o.Params.Each.Undo { // which visits no destination
+				left = fmt.Sprintf("something is left in %d of the destinations: %s", t.Sweep.Incomplete, left)
+			}
+			c.end(o, catalog.OperationOutstanding, left)
 			return
 		}
 		if t.State != catalog.TargetCompleted || t.Failed > 0 || left {

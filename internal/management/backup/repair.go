@@ -218,7 +218,7 @@ func (m *repairer) publishOf(l *missingEntry) (command.Command, error) {
 		Attributes:  sent.Attributes,
 		EventID:     sent.EventID,
 	}
-	request.SetEvent(&sent.OfEvent, sent.OfEntry)
+	request.SetEvent(&sent.OfEvent, sent.OfEntry, sent.Published)
 	version, err := record.ApplyVersion(m.shardState(l.to.shards[l.Entry.Partition]))
 	if err != nil {
 		return nil, err

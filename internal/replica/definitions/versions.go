@@ -62,6 +62,7 @@ func (p *Platform) Label(e *record.StreamEntry, upgraded bool) {
 	e.Whole = e.Whole && upgraded && len(e.Versions) > 0
 	if !upgraded {
 		e.Originals = ""
+		e.OriginalAt = 0
 	}
 }
 

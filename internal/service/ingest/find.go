@@ -9,6 +9,7 @@ import (
 	"github.com/sealane/sealane/internal/base/auth"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/mapping/request"
+	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/stream"
@@ -56,21 +57,28 @@ func (s *Service) findByKey(ctx context.Context, m naming) (id record.MessageID,
 	if err != nil {
 		return id, nil, err
 	}
-	partition := catalog.SlotOf(m.GetOrderingKey(), m.GetIdempotencyKey(), nil, uint32(len(d.Shards)))
+	id, appended, sh, err := s.holderOfKey(ctx, d, m.GetOrderingKey(), m.GetIdempotencyKey())
+	switch {
+	case err != nil || !id.IsZero():
+		return id, sh, err
+	case !appended.IsZero():
+		return id, sh, inStream(appended)
+	}
+	return id, sh, record.ErrMessageNotFound.With("idempotency_key", "belongs to no event of stream %q with the "+
+		"ordering_key %q", m.GetStream(), m.GetOrderingKey())
+}
+
+// holderOfKey returns the delayed publish or else the appended event that has an idempotency key, and the key's shard.
+func (s *Service) holderOfKey(
+	ctx context.Context, d *definitions.Definition, orderingKey, key string,
+) (delayed record.MessageID, appended stream.EventID, sh *group.Shard, err error) {
+	partition := catalog.SlotOf(orderingKey, key, nil, uint32(len(d.Shards)))
 	sh = d.Shards[partition]
 	err = s.reader.Confirmed(ctx, sh, true, func(v *read.View) (err error) {
-		var appended stream.EventID
-		id, appended, err = query.HolderOfKey(v.State, d.Part(partition), m.GetOrderingKey(), m.GetIdempotencyKey())
-		switch {
-		case err != nil || !id.IsZero():
-			return err
-		case !appended.IsZero():
-			return inStream(appended)
-		}
-		return record.ErrMessageNotFound.With("idempotency_key", "stream %q has no event with this key and the "+
-			"ordering key %q", m.GetStream(), m.GetOrderingKey())
+		delayed, appended, err = query.HolderOfKey(v.State, d.Part(partition), orderingKey, key)
+		return err
 	})
-	return id, sh, err
+	return delayed, appended, sh, err
 }
 
 func (s *Service) findEvent(ctx context.Context, text string) (id record.MessageID, sh *group.Shard, err error) {

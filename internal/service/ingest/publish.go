@@ -164,7 +164,7 @@ func (p Publisher) prepare(
 		return nil, nil, err
 	}
 	entry := &cmd.Entry
-	if err := p.addVersions(ctx, e, d.Platform(), m, entry); err != nil {
+	if err := p.addVersions(ctx, e, d, m, entry); err != nil {
 		return nil, nil, err
 	}
 	entry.TraceParent, entry.TraceState = traceOf(entry.TraceParent, entry.TraceState, e)

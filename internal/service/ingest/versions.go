@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"maps"
 	"slices"
+	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/base/apierr"
@@ -12,15 +13,16 @@ import (
 	"github.com/sealane/sealane/internal/replica/definitions"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/record"
 )
 
 // addVersions makes one entry of all versions of an event. Before apply version 15, an entry stays one of a pair.
 func (p Publisher) addVersions(
-	ctx context.Context, e *envelope, platform *definitions.Platform, m *sealanev1.PublishRequest,
+	ctx context.Context, e *envelope, d *definitions.Definition, m *sealanev1.PublishRequest,
 	entry *record.StreamEntry,
 ) error {
-	newer := m.GetVersions()
+	platform, newer := d.Platform(), m.GetVersions()
 	if len(newer) > 0 {
 		if err := p.s.upgrader.Require(ctx, rules.WholeEvents, "versions"); err != nil {
 			return err
@@ -33,11 +35,13 @@ func (p Publisher) addVersions(
 		// The catalog may have been changed through another node a moment ago.
 		p.s.groups.Control.CatchUp(ctx)
 		var err error
-		if platform, err = p.s.definitions.Platform(); err == nil {
-			err = checkVersions(platform, entry.EventType, newer)
-		}
-		if err != nil {
+		if platform, err = p.s.definitions.Platform(); err != nil {
 			return err
+		}
+		if refusal := checkVersions(platform, entry.EventType, newer); refusal != nil {
+			if err := p.refuseUnlessRepeated(ctx, d, entry, refusal); err != nil {
+				return err
+			}
 		}
 	}
 	if len(newer) > 0 {
@@ -54,6 +58,22 @@ func (p Publisher) addVersions(
 	entry.Whole = true
 	platform.Label(entry, true)
 	return nil
+}
+
+// refuseUnlessRepeated lets a publish go on to its shard if its key is in use. The first call may have been accepted
+// before the catalog was changed or the cluster upgraded, and a refusal would say that it was not.
+func (p Publisher) refuseUnlessRepeated(
+	ctx context.Context, d *definitions.Definition, entry *record.StreamEntry, refusal error,
+) error {
+	if entry.IdempotencyKey == "" {
+		return refusal
+	}
+	delayed, appended, _, err := p.s.holderOfKey(ctx, d, entry.OrderingKey, entry.IdempotencyKey)
+	expired := appended.PublishedAt().Add(d.Spec.IdempotencyWindow) <= policy.Time(time.Now().UnixNano())
+	if err == nil && delayed.IsZero() && expired {
+		return refusal
+	}
+	return err
 }
 
 func partOf(eventType string, payload []byte) stream.Part {

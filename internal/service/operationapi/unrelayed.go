@@ -187,6 +187,7 @@ func (f *feed) unrelayedRange(preview *controlops.Work) command.Missed {
 }
 
 func cancels(w *controlops.Work, e *record.StreamEntry) bool {
-	selected := record.Skip{EventType: w.EventTypes(), After: w.Filter.FailedAfter, Before: w.Filter.FailedBefore}
-	return selected.Matches(e.EventType, e.At)
+	f := &w.Filter
+	selected := record.Skip{EventType: w.EventTypes(), After: f.FailedAfter, Before: f.FailedBefore, Withdraws: w.Withdraws}
+	return selected.Matches(e.Publication(), e.At)
 }

@@ -101,7 +101,7 @@ func (w *sweep) storeWithdrawal(ctx context.Context) error {
 	if i := slices.IndexFunc(results, func(r command.Result) bool { return r.Rejected != nil }); i >= 0 {
 		w.leave(fmt.Sprintf("shard %d has not stored the withdrawal: %s", shards[i].Number, results[i].Rejected.Detail))
 	} else if c.Undo && !slices.ContainsFunc(results, func(r command.Result) bool { return !r.Deduplicated }) {
-		w.leave("no withdrawal that was made here by the caller's side has events of that type and time")
+		w.leave("nothing is taken back, because you have not withdrawn events of that type and time")
 	}
 	return nil
 }

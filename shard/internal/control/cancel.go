@@ -211,7 +211,7 @@ func (p *Page) cancels(m *record.Message, g *record.Generation) bool {
 	}
 	filter := p.skipThrough(0)
 	return g.CreatedIndex <= p.op.FirstIndex && g.DeliverAt >= p.Selection.DeliverAfter &&
-		filter.Matches(m.EventType(), at)
+		filter.Matches(m.Publication(), at)
 }
 
 // countUncancellable counts the selected generations that are in flight or UNCERTAIN. If there are too many to examine,

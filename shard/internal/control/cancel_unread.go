@@ -18,7 +18,9 @@ const entriesPerItem = record.MaxControlScan / record.MaxControlPage
 // skipThrough returns the filter of a cancellation, for the entries up to an offset.
 func (p *Page) skipThrough(offset uint64) record.Skip {
 	s := &p.Selection
-	return record.Skip{Through: offset, EventType: p.EventTypes(), After: s.FailedAfter, Before: s.FailedBefore}
+	return record.Skip{
+		Through: offset, EventType: p.EventTypes(), After: s.FailedAfter, Before: s.FailedBefore, Withdraws: p.Withdraws,
+	}
 }
 
 // unreadRange is the part of a partition that a cancellation has yet to count.

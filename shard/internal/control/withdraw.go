@@ -93,14 +93,15 @@ func (t *Tx) rewindWithdrawals() error {
 	return nil
 }
 
-// refuseWithdrawn refuses to send the message of a withdrawn event again, unless the operation names the message and
+// refuseWithdrawn refuses to send the message of a withdrawn event again, unless a replay names the message and
 // comes from the platform or from the customer that has withdrawn the event.
 func (t *Tx) refuseWithdrawn(p *Page, m *record.Message) (*record.Rejection, error) {
 	w, err := t.WithdrawalOf(m.Namespace, m.Publication())
 	if err != nil || w == nil {
 		return nil, err
 	}
-	if len(p.Selection.Messages) > 0 && (!t.isCustomer(p.Party, p.Actor) || w.ByCustomer && p.Party == record.PartyKey) {
+	byID := p.Action == record.ActionReplay && len(p.Selection.Messages) > 0
+	if byID && (!t.isCustomer(p.Party, p.Actor) || w.ByCustomer && p.Party == record.PartyKey) {
 		return nil, nil
 	}
 	return record.ErrWithdrawn.With("message_id", "%s is of an event that its sender has withdrawn", m.ID), nil

@@ -8,7 +8,7 @@ import (
 // WithdrawalOf returns the withdrawal that holds for an event, or nil. An event that is newer than every withdrawal
 // costs no read.
 func (t *Tx) WithdrawalOf(namespace string, p record.Publication) (*record.Withdrawal, error) {
-	if latest := t.Meta.Withdrawn.Began; latest == 0 || p.TimeAsOf(latest) > latest {
+	if latest := t.Meta.Withdrawn.Began; latest == 0 || p.At > latest {
 		return nil, nil
 	}
 	all, err := record.GetWithdrawals(t.State, namespace)

@@ -194,10 +194,11 @@ func (t *Tx) validateEntry(e *record.StreamEntry) *record.Rejection {
 		return needsVersion("expire_at", rules.PublishTimes)
 	case len(e.Versions) > 0 && !t.Follows(rules.EventVersions):
 		return needsVersion("event_type", rules.EventVersions)
-	case (e.Whole || len(e.Parts) > 0 || e.Originals != "" || !e.Given.IsZero()) && !t.Follows(rules.WholeEvents):
+	case (e.Whole || len(e.Parts) > 0 || e.Originals != "" || e.OriginalAt != 0 || !e.Given.IsZero()) &&
+		!t.Follows(rules.WholeEvents):
 		return needsVersion("versions", rules.WholeEvents)
 	case e.ExpireAt < 0 || len(e.Versions) > stream.MaxVersions || slices.ContainsFunc(e.Versions, tooLong),
-		len(e.Originals) > stream.MaxOriginalsBytes, !validParts(e):
+		len(e.Originals) > stream.MaxOriginalsBytes, e.OriginalAt < 0, e.OriginalAt > policy.MaxTime, !validParts(e):
 		return record.ErrInvalidArgument.With("entry", "is malformed")
 	case len(e.EventType) > record.MaxKeyBytes:
 		return command.TooLong("event_type", record.MaxKeyBytes)

@@ -86,7 +86,10 @@ var shapes = byKey(map[string]string{
 		name="${owner.of}" owner_token after?`,
 	"ConsumeRequest": `credit`,
 	"NackRequest":    `permanent? | release? delay?`,
-	"CommitRequest":  `owner_token`,
+	"CancelRequest":  `id -stream -idempotency_key -ordering_key | stream idempotency_key ordering_key? -id`,
+	"RescheduleRequest": `id deliver_at -stream -idempotency_key -ordering_key |
+		stream idempotency_key ordering_key? deliver_at -id`,
+	"CommitRequest": `owner_token`,
 
 	// Reads.
 	"GetMessageRequest":            readShapes("position", ``),
@@ -104,10 +107,11 @@ var shapes = byKey(map[string]string{
 	"DeadLetterFilter":             `destination? | subscription? | stream?`,
 
 	// Operations.
-	"CreateOperationRequest":           `operation_id reason`,
-	"Replay Purge AbandonExport":       `filter | message_ids`,
-	"Resolve":                          `verdict evidence filter | verdict evidence message_id attempt? generation?`,
-	"CancelMessages":                   `destination | subscription | destination | all_destinations | all_namespaces`,
+	"CreateOperationRequest":     `operation_id reason`,
+	"Replay Purge AbandonExport": `filter | message_ids`,
+	"Resolve":                    `verdict evidence filter | verdict evidence message_id attempt? generation?`,
+	"CancelMessages": `destination -undo | subscription -undo | destination -undo | stream -undo -include_held |
+		all_destinations -undo | all_namespaces -undo | all_destinations event_type include_held undo -dry_run`,
 	"PauseLane ResetCircuit":           `destination | destination | destination="$stream:$subscription"`,
 	"ResumeLane":                       `destination slot? | destination skip_missed`,
 	"CloseLane":                        `destination slot? | destination delete_destination`,

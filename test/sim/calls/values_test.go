@@ -20,6 +20,7 @@ var undrawn = []string{
 	"confirms", "selector",
 	// These must agree with the catalog of the moment. Package whole covers them.
 	"CatalogEventType.replaces", "CatalogEventType.retired", "Subscribe.opt_in", "Subscription.opt_in",
+	"PublishRequest.versions",
 	// Output only.
 	"DeleteNamespace.grace",
 }

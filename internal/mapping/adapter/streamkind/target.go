@@ -72,6 +72,7 @@ func Publish(r *delivery.Request) *command.Publish {
 		Whole:          !r.Event.Paired,
 		Parts:          r.Event.Parts,
 		Originals:      r.Event.Originals,
+		OriginalAt:     r.Event.PublishedAt,
 	}
 	if len(e.Parts) > 0 {
 		e.Payload = r.Event.Payload

@@ -126,7 +126,9 @@ type StreamEntry struct {
 	// Set in a Relay only: the event ID that it was given before it had an offset.
 	Given []byte `protobuf:"bytes,18,opt,name=given,proto3" json:"given,omitempty"`
 	// What it is a copy of; see stream.Originals.
-	Originals     []byte `protobuf:"bytes,19,opt,name=originals,proto3" json:"originals,omitempty"`
+	Originals []byte `protobuf:"bytes,19,opt,name=originals,proto3" json:"originals,omitempty"`
+	// When the event that it is a copy of was published.
+	OriginalAt    int64 `protobuf:"varint,20,opt,name=original_at,json=originalAt,proto3" json:"original_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -292,6 +294,13 @@ func (x *StreamEntry) GetOriginals() []byte {
 		return x.Originals
 	}
 	return nil
+}
+
+func (x *StreamEntry) GetOriginalAt() int64 {
+	if x != nil {
+		return x.OriginalAt
+	}
+	return 0
 }
 
 // Appends an entry.
@@ -1413,7 +1422,7 @@ const file_sealane_log_v1_stream_proto_rawDesc = "" +
 	"\x04Part\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1c\n" +
-	"\tpartition\x18\x03 \x01(\rR\tpartition\"\xcc\x04\n" +
+	"\tpartition\x18\x03 \x01(\rR\tpartition\"\xed\x04\n" +
 	"\vStreamEntry\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\x12\x1d\n" +
@@ -1438,7 +1447,9 @@ const file_sealane_log_v1_stream_proto_rawDesc = "" +
 	"\x05whole\x18\x10 \x01(\bR\x05whole\x12\x14\n" +
 	"\x05parts\x18\x11 \x01(\fR\x05parts\x12\x14\n" +
 	"\x05given\x18\x12 \x01(\fR\x05given\x12\x1c\n" +
-	"\toriginals\x18\x13 \x01(\fR\toriginals\"\xde\x01\n" +
+	"\toriginals\x18\x13 \x01(\fR\toriginals\x12\x1f\n" +
+	"\voriginal_at\x18\x14 \x01(\x03R\n" +
+	"originalAt\"\xde\x01\n" +
 	"\aPublish\x12(\n" +
 	"\x04part\x18\x01 \x01(\v2\x14.sealane.log.v1.PartR\x04part\x121\n" +
 	"\x05entry\x18\x02 \x01(\v2\x1b.sealane.log.v1.StreamEntryR\x05entry\x12\x1b\n" +

@@ -101,6 +101,13 @@ func (m *StreamEntry) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.OriginalAt != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.OriginalAt))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xa0
+	}
 	if len(m.Originals) > 0 {
 		i -= len(m.Originals)
 		copy(dAtA[i:], m.Originals)
@@ -519,6 +526,9 @@ func (m *StreamEntry) SizeVT() (n int) {
 	l = len(m.Originals)
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.OriginalAt != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.OriginalAt))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -1357,6 +1367,25 @@ func (m *StreamEntry) unmarshalVTUnsafeDepth(dAtA []byte, dEpTh int) error {
 			}
 			m.Originals = dAtA[iNdEx:postIndex]
 			iNdEx = postIndex
+		case 20:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field OriginalAt", wireType)
+			}
+			m.OriginalAt = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.OriginalAt |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
