@@ -75,7 +75,7 @@ var rules = []rule{
 	{path: "replication/peer", may: []string{"internal/contract/cause", "replication", "replication/internal/appends"}},
 	{path: "internal/delivery/...", may: []string{
 		"internal/bug", "internal/delivery/...", "internal/phrase/failure", "internal/secrecy/conceal", "internal/secrecy/redact",
-		"policy", "shard/record",
+		"internal/stream", "policy", "shard/record",
 	}},
 	{path: "shard/logcodec", may: append(shardBelow("query"), "controlops", "internal/catalog", "internal/gen/sealane/log/v1")},
 	{path: "shard/host/...", may: append(shardBelow("internal/txn"),

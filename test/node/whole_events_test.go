@@ -330,7 +330,7 @@ func TestAnUrgentErasureClearsTheFilesOfEveryVersionAndCopy(t *testing.T) {
 		m.DeliverAt = after(time.Second)
 		out := s.publishEntry(m)
 		s.awaitLength("dead", 1)
-		time.Sleep(time.Minute) // the state is flushed
+		pass(time.Minute) // the state is flushed
 		texts := []string{name + "1", name + "2", name + "3", base64.RawStdEncoding.EncodeToString([]byte(name + "3"))}
 		for _, text := range texts {
 			s.equal("nodes that store "+text, c.nodesWith(text), "[n1 n2 n3]")
