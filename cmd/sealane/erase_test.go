@@ -27,6 +27,19 @@ func TestEraseGoesOnUntilNothingIsLeft(t *testing.T) {
 	s.prints(t, "", erase, "nothing to do")
 }
 
+func TestEraseOfAnEndpointsMessageNamesItsEvent(t *testing.T) {
+	s := newEndpointScene(t, "ok")
+	s.prints(t, "", "stream publish events --payload ada", "evt_1")
+	s.awaitOutput(t, "trace evt_1", "msg_1")
+	const erase = "stream erase --reason asked --urgent --yes --wait "
+	s.prints(t, "", erase+"msg_1 --operation-id none", "msg_1 is of an entry; erase the event evt_1", "exit 1")
+	outputChecker(t, s.addr)("operation get none", "the bytes", false)
+
+	s.prints(t, "", "message submit d --payload ada", "msg_2")
+	s.prints(t, "", erase+"msg_1 msg_2 --operation-id one", "by the event's ID", "exit 1")
+	s.prints(t, "", "operation get one", "the bytes")
+}
+
 func TestEraseByIDGoesOnUntilNoCopyIsLeft(t *testing.T) {
 	s := newScene(t)
 	s.prints(t, "", "stream apply people", "applied")

@@ -124,7 +124,7 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 	"ReadMetadata":       "status",
 	"Message": "id destination content_type payload_size payload accepted_at generation state reason " +
 		"possible_duplicate generations receiver_key event_id event_type payload_removed_at erased_at waiting " +
-		"earlier_delivery_at had_receiver_error covered_by",
+		"earlier_delivery_at had_receiver_error covered_by withdrawn_at payload_hidden",
 	"ReceiverKey": "name value",
 	"Generation": "number state reason destination_version origin created_at next_attempt_at ended_at attempts " +
 		"repinned_from_version repinned_at lane_error",

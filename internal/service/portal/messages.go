@@ -129,6 +129,15 @@ func keepResponseHeaders(m *sealanev1.Message) {
 	}
 }
 
+// hideWithdrawnPayload removes the payload of a withdrawn event, unless the endpoint may have seen it already.
+func hideWithdrawnPayload(m *sealanev1.Message) {
+	attempted := func(g *sealanev1.Generation) bool { return len(g.GetAttempts()) > 0 }
+	if m.GetWithdrawnAt() != nil && !slices.ContainsFunc(m.GetGenerations(), attempted) {
+		m.Payload = nil
+		m.PayloadHidden = true
+	}
+}
+
 func (c *call) getMessage(m *sealanev1.GetMessageRequest) (*sealanev1.GetMessageResponse, error) {
 	id, err := request.MessageID("id", m.GetId())
 	if err != nil {
@@ -139,6 +148,7 @@ func (c *call) getMessage(m *sealanev1.GetMessageRequest) (*sealanev1.GetMessage
 	if err == nil && catalog.ValidObjectName(name) {
 		if _, err = c.endpoint(name); err == nil {
 			keepResponseHeaders(out.GetMessage())
+			hideWithdrawnPayload(out.GetMessage())
 			return out, nil
 		}
 	}

@@ -7,6 +7,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/delivery"
@@ -207,8 +209,20 @@ func messageOf(v *read.View, mv *query.MessageView, withPayload bool) (out *seal
 		}
 	}
 	out = convert.MessageOf(mv, v.Shard.Number, withPayload)
+	if out.WithdrawnAt, err = withdrawnAt(v, mv.Message); err != nil {
+		return nil, err
+	}
 	if g := GenerationNumber(mv, mv.Message.Current); g != nil && !stream.IsStream(mv.Message.Destination) {
 		out.ReceiverKey, err = ReceiverKey(v, mv.Message, g.Generation)
 	}
 	return out, err
+}
+
+// withdrawnAt returns when the withdrawal of a message's event began, or nil if none holds.
+func withdrawnAt(v *read.View, m *record.Message) (*timestamppb.Timestamp, error) {
+	all, err := record.GetWithdrawals(v.State, m.Namespace)
+	if w := all.Of(m.Publication()); w != nil {
+		return convert.Timestamp(w.Began), nil
+	}
+	return nil, err
 }

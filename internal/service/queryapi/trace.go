@@ -177,10 +177,7 @@ func (t *tracer) describeByMessage(ctx context.Context, out *sealanev1.EventTrac
 		}
 		out.ExpireAt = convert.Timestamp(g.ExpireAt)
 		out.ErasedAt = convert.Timestamp(m.ErasedAt)
-		all, err := record.GetWithdrawals(v.State, m.Namespace)
-		if w := all.Of(m.Publication()); w != nil {
-			out.WithdrawnAt = convert.Timestamp(w.Began)
-		}
+		out.WithdrawnAt, err = withdrawnAt(v, m)
 		return err
 	})
 	return err

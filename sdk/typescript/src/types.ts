@@ -390,7 +390,7 @@ export interface CancelMessages {
   accepted_after?: Time;
   /** Only what was submitted or published before this time. */
   accepted_before?: Time;
-  /** Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. With include_held and a filter by type or time of acceptance it is a withdrawal: it includes consumer groups and delayed publishes, and nothing sends those events again. Otherwise the result names the groups that have a match. */
+  /** Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. With include_held and a filter by type or time of acceptance it is a withdrawal: it includes consumer groups and delayed publishes, and only a replay by a message's ID still sends those events. Otherwise the result names the groups that have a match. */
   all_destinations?: boolean;
   /** The same for every namespace. Needs the role platform too. */
   all_namespaces?: boolean;
@@ -422,7 +422,7 @@ export interface CancelMessagesOutput {
   accepted_after?: string;
   /** Only what was submitted or published before this time. */
   accepted_before?: string;
-  /** Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. With include_held and a filter by type or time of acceptance it is a withdrawal: it includes consumer groups and delayed publishes, and nothing sends those events again. Otherwise the result names the groups that have a match. */
+  /** Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. With include_held and a filter by type or time of acceptance it is a withdrawal: it includes consumer groups and delayed publishes, and only a replay by a message's ID still sends those events. Otherwise the result names the groups that have a match. */
   all_destinations: boolean;
   /** The same for every namespace. Needs the role platform too. */
   all_namespaces: boolean;
@@ -3265,7 +3265,7 @@ export interface Message {
   ordering_key: string;
   /** The payload, only if the request set include_payload and it has not been removed. */
   payload: string;
-  /** The payload, its hash, the headers and the texts of the receiver are left out because the caller has `hide_payloads`. */
+  /** The payload, its hash, the headers and the texts of the receiver are left out because the caller has `hide_payloads`. A portal link also gets no payload of a withdrawn event that has had no attempt. */
   payload_hidden: boolean;
   /** When payload_retention or an erasure removed the payload. Its size is still shown, and unless it was erased its hash. Absent: it is kept. */
   payload_removed_at?: string;
@@ -3299,6 +3299,8 @@ export interface Message {
   versions: Record<string, string>;
   /** What it waits for. Only GetMessage and TraceEvent set it, and only while the message is pending. */
   waiting?: Waiting;
+  /** When the withdrawal of its event began. Absent: the event is not withdrawn. */
+  withdrawn_at?: string;
 }
 
 /** One line of a listing of messages. */

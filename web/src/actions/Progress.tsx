@@ -60,6 +60,7 @@ export function Progress({ operation }: { operation: Operation }) {
   const open = isOpen(operation);
   const recovered = recoverResult(operation);
   const repairs = operation.repair_replicas ? targets.filter(({ note }) => note) : [];
+  const erasedSome = Number(operation.progress?.applied) + Number(operation.progress?.skipped) > 0;
   const finished = targets.filter((target) => target.state === "COMPLETED").length;
   return (
     <>
@@ -81,7 +82,7 @@ export function Progress({ operation }: { operation: Operation }) {
         </li>
       </ol>
       {open && <ProgressBar operation={operation} />}
-      {operation.file_erasure && <FileErasureNote erasure={operation.file_erasure} />}
+      {operation.file_erasure && erasedSome && <FileErasureNote erasure={operation.file_erasure} />}
       {recovered ? (
         <RecoverSummary
           result={recovered}

@@ -34,7 +34,12 @@ const versions = {
   pinned: "The settings that each message had, unless the target has changed",
 };
 
-export function ReplayDialog({ scope, onCreated, expired }: Props & { expired: boolean }) {
+export function ReplayDialog({
+  scope,
+  onCreated,
+  expired,
+  withdrawn,
+}: Props & { expired: boolean; withdrawn?: boolean }) {
   const [version, setVersion] = useState("latest");
   const [duplicates, setDuplicates] = useState(false);
   const [rate, setRate] = useState("100");
@@ -53,6 +58,7 @@ export function ReplayDialog({ scope, onCreated, expired }: Props & { expired: b
         replay: { ...scope, ...options, rate_per_second: Number(rate) },
       }}
     >
+      {withdrawn && <Notice tone="warn">The event is withdrawn. This replay sends it all the same.</Notice>}
       <DryRun result={dryRun} noun="message" verb="sent again" />
       <FilterNote scope={scope} />
       <div class="fields">

@@ -1151,6 +1151,7 @@ export type Message = {
   had_receiver_error: boolean;
   covered_by: string;
   versions: Record<string, string>;
+  withdrawn_at?: string;
 };
 export type MessageSummary = {
   id: string;

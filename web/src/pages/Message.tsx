@@ -46,6 +46,12 @@ function MessageView({ message }: Props) {
       >
         {!tombstone && <Actions message={message} />}
       </PageHeader>
+      {message.withdrawn_at && (
+        <Notice tone="warn">
+          Its event was withdrawn on <Time at={message.withdrawn_at} exact />. Only a replay by a message's ID still
+          sends it.
+        </Notice>
+      )}
       {resending && (
         <Notice tone="good">
           It was delivered on <Time at={message.earlier_delivery_at} exact />. The state above is that of a resend.
@@ -122,6 +128,7 @@ function Actions({ message }: Props) {
   const { may, mayCall } = useRights();
   const changes = state === "SCHEDULED" && !message.subscription;
   const scope = { message_ids: [id] };
+  const replay = <ReplayDialog scope={scope} expired={state === "EXPIRED"} withdrawn={!!message.withdrawn_at} />;
   const ended = ["DEAD_LETTERED", "EXPIRED", "DELIVERED"].includes(state);
   return (
     <>
@@ -139,7 +146,7 @@ function Actions({ message }: Props) {
         </Button>
       )}
       {ended && may("replay") && (
-        <Button look="primary" onClick={() => openDialog(<ReplayDialog scope={scope} expired={state === "EXPIRED"} />)}>
+        <Button look="primary" onClick={() => openDialog(replay)}>
           Replay
         </Button>
       )}

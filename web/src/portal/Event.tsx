@@ -36,7 +36,7 @@ function EventView({ message }: { message: Message }) {
   const stops = waiting?.stops ?? [];
   const hastens =
     ["SCHEDULED", "RETRY_WAIT", "UNCERTAIN"].includes(state) && stops.every(({ cause }) => cause === "DISABLED");
-  const operates = useMay("operate");
+  const operates = useMay("operate") && !message.withdrawn_at;
   const offers = [
     ...useStopOffers(destination, stops),
     operates &&
@@ -52,6 +52,9 @@ function EventView({ message }: { message: Message }) {
       >
         <Actions offers={offers} />
       </PageHeader>
+      {message.withdrawn_at && (
+        <Notice tone="info">The provider has withdrawn this event, so you cannot resend it.</Notice>
+      )}
       {resendText(message) && (
         <Notice tone="info">
           The endpoint accepted this event on <Time at={message.earlier_delivery_at} exact />. {resendText(message)}.

@@ -199,6 +199,7 @@ type Message struct {
 	// of a resend.
 	EarlierDeliveryAt *timestamppb.Timestamp `protobuf:"bytes,37,opt,name=earlier_delivery_at,json=earlierDeliveryAt,proto3" json:"earlier_delivery_at,omitempty"`
 	// The payload, its hash, the headers and the texts of the receiver are left out because the caller has `hide_payloads`.
+	// A portal link also gets no payload of a withdrawn event that has had no attempt.
 	PayloadHidden bool `protobuf:"varint,38,opt,name=payload_hidden,json=payloadHidden,proto3" json:"payload_hidden,omitempty"`
 	// An attempt of any generation, even one that is no longer kept, ended as RECEIVER_ERROR. So the receiver may have
 	// acted on the message, whatever its state.
@@ -207,7 +208,9 @@ type Message struct {
 	CoveredBy string `protobuf:"bytes,40,opt,name=covered_by,json=coveredBy,proto3" json:"covered_by,omitempty"`
 	// With the payload of a delayed publish, or of an event on its way to a stream: PublishRequest.versions. The size and
 	// the hash of the payload then cover all versions.
-	Versions      map[string][]byte `protobuf:"bytes,41,rep,name=versions,proto3" json:"versions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Versions map[string][]byte `protobuf:"bytes,41,rep,name=versions,proto3" json:"versions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// When the withdrawal of its event began. Absent: the event is not withdrawn.
+	WithdrawnAt   *timestamppb.Timestamp `protobuf:"bytes,42,opt,name=withdrawn_at,json=withdrawnAt,proto3" json:"withdrawn_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -525,6 +528,13 @@ func (x *Message) GetCoveredBy() string {
 func (x *Message) GetVersions() map[string][]byte {
 	if x != nil {
 		return x.Versions
+	}
+	return nil
+}
+
+func (x *Message) GetWithdrawnAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.WithdrawnAt
 	}
 	return nil
 }
@@ -2212,7 +2222,7 @@ var File_sealane_v1_message_proto protoreflect.FileDescriptor
 const file_sealane_v1_message_proto_rawDesc = "" +
 	"\n" +
 	"\x18sealane/v1/message.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/send_status.proto\x1a\x17sealane/v1/states.proto\"\xdf\x10\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/send_status.proto\x1a\x17sealane/v1/states.proto\"\x9e\x11\n" +
 	"\aMessage\x12\x14\n" +
 	"\x02id\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x02id\x12\"\n" +
 	"\tnamespace\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12&\n" +
@@ -2265,7 +2275,8 @@ const file_sealane_v1_message_proto_rawDesc = "" +
 	"\x12had_receiver_error\x18' \x01(\bR\x10hadReceiverError\x12#\n" +
 	"\n" +
 	"covered_by\x18( \x01(\tB\x04\x98\xa7&\x01R\tcoveredBy\x12C\n" +
-	"\bversions\x18) \x03(\v2!.sealane.v1.Message.VersionsEntryB\x04\x98\xa7&\x02R\bversions\x1a=\n" +
+	"\bversions\x18) \x03(\v2!.sealane.v1.Message.VersionsEntryB\x04\x98\xa7&\x02R\bversions\x12=\n" +
+	"\fwithdrawn_at\x18* \x01(\v2\x1a.google.protobuf.TimestampR\vwithdrawnAt\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
@@ -2542,62 +2553,63 @@ var file_sealane_v1_message_proto_depIdxs = []int32{
 	13, // 13: sealane.v1.Message.waiting:type_name -> sealane.v1.Waiting
 	19, // 14: sealane.v1.Message.earlier_delivery_at:type_name -> google.protobuf.Timestamp
 	17, // 15: sealane.v1.Message.versions:type_name -> sealane.v1.Message.VersionsEntry
-	20, // 16: sealane.v1.MessageSummary.state:type_name -> sealane.v1.GenerationState.Value
-	21, // 17: sealane.v1.MessageSummary.reason:type_name -> sealane.v1.TerminalReason.Value
-	19, // 18: sealane.v1.MessageSummary.accepted_at:type_name -> google.protobuf.Timestamp
-	19, // 19: sealane.v1.MessageSummary.deliver_at:type_name -> google.protobuf.Timestamp
-	19, // 20: sealane.v1.MessageSummary.next_attempt_at:type_name -> google.protobuf.Timestamp
-	19, // 21: sealane.v1.MessageSummary.ended_at:type_name -> google.protobuf.Timestamp
-	19, // 22: sealane.v1.MessageSummary.earlier_delivery_at:type_name -> google.protobuf.Timestamp
-	4,  // 23: sealane.v1.MessageSummary.lane_error:type_name -> sealane.v1.LaneError
-	20, // 24: sealane.v1.Generation.state:type_name -> sealane.v1.GenerationState.Value
-	21, // 25: sealane.v1.Generation.reason:type_name -> sealane.v1.TerminalReason.Value
-	22, // 26: sealane.v1.Generation.origin:type_name -> sealane.v1.GenerationOrigin.Value
-	19, // 27: sealane.v1.Generation.created_at:type_name -> google.protobuf.Timestamp
-	19, // 28: sealane.v1.Generation.deliver_at:type_name -> google.protobuf.Timestamp
-	19, // 29: sealane.v1.Generation.expire_at:type_name -> google.protobuf.Timestamp
-	19, // 30: sealane.v1.Generation.deadline:type_name -> google.protobuf.Timestamp
-	23, // 31: sealane.v1.Generation.deadline_reason:type_name -> sealane.v1.DeadlineReason.Value
-	19, // 32: sealane.v1.Generation.next_attempt_at:type_name -> google.protobuf.Timestamp
-	24, // 33: sealane.v1.Generation.next_attempt_reason:type_name -> sealane.v1.NextAttemptReason.Value
-	25, // 34: sealane.v1.Generation.next_work:type_name -> sealane.v1.Work.Value
-	19, // 35: sealane.v1.Generation.first_admitted_at:type_name -> google.protobuf.Timestamp
-	19, // 36: sealane.v1.Generation.ended_at:type_name -> google.protobuf.Timestamp
-	5,  // 37: sealane.v1.Generation.attempts:type_name -> sealane.v1.Attempt
-	19, // 38: sealane.v1.Generation.repinned_at:type_name -> google.protobuf.Timestamp
-	4,  // 39: sealane.v1.Generation.lane_error:type_name -> sealane.v1.LaneError
-	19, // 40: sealane.v1.Attempt.admitted_at:type_name -> google.protobuf.Timestamp
-	6,  // 41: sealane.v1.Attempt.owner:type_name -> sealane.v1.OwnerEpoch
-	19, // 42: sealane.v1.Attempt.deadline:type_name -> google.protobuf.Timestamp
-	25, // 43: sealane.v1.Attempt.work:type_name -> sealane.v1.Work.Value
-	7,  // 44: sealane.v1.Attempt.outcome:type_name -> sealane.v1.Outcome
-	26, // 45: sealane.v1.Attempt.side_effect:type_name -> sealane.v1.SideEffect.Value
-	19, // 46: sealane.v1.Attempt.next_attempt_at:type_name -> google.protobuf.Timestamp
-	9,  // 47: sealane.v1.Attempt.resolutions:type_name -> sealane.v1.Resolution
-	24, // 48: sealane.v1.Attempt.extra:type_name -> sealane.v1.NextAttemptReason.Value
-	26, // 49: sealane.v1.Outcome.side_effect:type_name -> sealane.v1.SideEffect.Value
-	27, // 50: sealane.v1.Outcome.disposition:type_name -> sealane.v1.Disposition.Value
-	28, // 51: sealane.v1.Outcome.retry_after:type_name -> google.protobuf.Duration
-	8,  // 52: sealane.v1.Outcome.evidence:type_name -> sealane.v1.Evidence
-	19, // 53: sealane.v1.Outcome.recorded_at:type_name -> google.protobuf.Timestamp
-	19, // 54: sealane.v1.Evidence.observed_at:type_name -> google.protobuf.Timestamp
-	18, // 55: sealane.v1.Evidence.details:type_name -> sealane.v1.Evidence.DetailsEntry
-	28, // 56: sealane.v1.Evidence.duration:type_name -> google.protobuf.Duration
-	26, // 57: sealane.v1.Resolution.side_effect:type_name -> sealane.v1.SideEffect.Value
-	8,  // 58: sealane.v1.Resolution.evidence:type_name -> sealane.v1.Evidence
-	19, // 59: sealane.v1.Resolution.recorded_at:type_name -> google.protobuf.Timestamp
-	19, // 60: sealane.v1.HistoryEntry.at:type_name -> google.protobuf.Timestamp
-	29, // 61: sealane.v1.HistoryEntry.event:type_name -> sealane.v1.HistoryEvent.Value
-	19, // 62: sealane.v1.Tombstone.removed_at:type_name -> google.protobuf.Timestamp
-	0,  // 63: sealane.v1.Waiting.cause:type_name -> sealane.v1.WaitCause.Value
-	19, // 64: sealane.v1.Waiting.until:type_name -> google.protobuf.Timestamp
-	4,  // 65: sealane.v1.Waiting.lane_error:type_name -> sealane.v1.LaneError
-	30, // 66: sealane.v1.Waiting.stops:type_name -> sealane.v1.Stop
-	67, // [67:67] is the sub-list for method output_type
-	67, // [67:67] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	19, // 16: sealane.v1.Message.withdrawn_at:type_name -> google.protobuf.Timestamp
+	20, // 17: sealane.v1.MessageSummary.state:type_name -> sealane.v1.GenerationState.Value
+	21, // 18: sealane.v1.MessageSummary.reason:type_name -> sealane.v1.TerminalReason.Value
+	19, // 19: sealane.v1.MessageSummary.accepted_at:type_name -> google.protobuf.Timestamp
+	19, // 20: sealane.v1.MessageSummary.deliver_at:type_name -> google.protobuf.Timestamp
+	19, // 21: sealane.v1.MessageSummary.next_attempt_at:type_name -> google.protobuf.Timestamp
+	19, // 22: sealane.v1.MessageSummary.ended_at:type_name -> google.protobuf.Timestamp
+	19, // 23: sealane.v1.MessageSummary.earlier_delivery_at:type_name -> google.protobuf.Timestamp
+	4,  // 24: sealane.v1.MessageSummary.lane_error:type_name -> sealane.v1.LaneError
+	20, // 25: sealane.v1.Generation.state:type_name -> sealane.v1.GenerationState.Value
+	21, // 26: sealane.v1.Generation.reason:type_name -> sealane.v1.TerminalReason.Value
+	22, // 27: sealane.v1.Generation.origin:type_name -> sealane.v1.GenerationOrigin.Value
+	19, // 28: sealane.v1.Generation.created_at:type_name -> google.protobuf.Timestamp
+	19, // 29: sealane.v1.Generation.deliver_at:type_name -> google.protobuf.Timestamp
+	19, // 30: sealane.v1.Generation.expire_at:type_name -> google.protobuf.Timestamp
+	19, // 31: sealane.v1.Generation.deadline:type_name -> google.protobuf.Timestamp
+	23, // 32: sealane.v1.Generation.deadline_reason:type_name -> sealane.v1.DeadlineReason.Value
+	19, // 33: sealane.v1.Generation.next_attempt_at:type_name -> google.protobuf.Timestamp
+	24, // 34: sealane.v1.Generation.next_attempt_reason:type_name -> sealane.v1.NextAttemptReason.Value
+	25, // 35: sealane.v1.Generation.next_work:type_name -> sealane.v1.Work.Value
+	19, // 36: sealane.v1.Generation.first_admitted_at:type_name -> google.protobuf.Timestamp
+	19, // 37: sealane.v1.Generation.ended_at:type_name -> google.protobuf.Timestamp
+	5,  // 38: sealane.v1.Generation.attempts:type_name -> sealane.v1.Attempt
+	19, // 39: sealane.v1.Generation.repinned_at:type_name -> google.protobuf.Timestamp
+	4,  // 40: sealane.v1.Generation.lane_error:type_name -> sealane.v1.LaneError
+	19, // 41: sealane.v1.Attempt.admitted_at:type_name -> google.protobuf.Timestamp
+	6,  // 42: sealane.v1.Attempt.owner:type_name -> sealane.v1.OwnerEpoch
+	19, // 43: sealane.v1.Attempt.deadline:type_name -> google.protobuf.Timestamp
+	25, // 44: sealane.v1.Attempt.work:type_name -> sealane.v1.Work.Value
+	7,  // 45: sealane.v1.Attempt.outcome:type_name -> sealane.v1.Outcome
+	26, // 46: sealane.v1.Attempt.side_effect:type_name -> sealane.v1.SideEffect.Value
+	19, // 47: sealane.v1.Attempt.next_attempt_at:type_name -> google.protobuf.Timestamp
+	9,  // 48: sealane.v1.Attempt.resolutions:type_name -> sealane.v1.Resolution
+	24, // 49: sealane.v1.Attempt.extra:type_name -> sealane.v1.NextAttemptReason.Value
+	26, // 50: sealane.v1.Outcome.side_effect:type_name -> sealane.v1.SideEffect.Value
+	27, // 51: sealane.v1.Outcome.disposition:type_name -> sealane.v1.Disposition.Value
+	28, // 52: sealane.v1.Outcome.retry_after:type_name -> google.protobuf.Duration
+	8,  // 53: sealane.v1.Outcome.evidence:type_name -> sealane.v1.Evidence
+	19, // 54: sealane.v1.Outcome.recorded_at:type_name -> google.protobuf.Timestamp
+	19, // 55: sealane.v1.Evidence.observed_at:type_name -> google.protobuf.Timestamp
+	18, // 56: sealane.v1.Evidence.details:type_name -> sealane.v1.Evidence.DetailsEntry
+	28, // 57: sealane.v1.Evidence.duration:type_name -> google.protobuf.Duration
+	26, // 58: sealane.v1.Resolution.side_effect:type_name -> sealane.v1.SideEffect.Value
+	8,  // 59: sealane.v1.Resolution.evidence:type_name -> sealane.v1.Evidence
+	19, // 60: sealane.v1.Resolution.recorded_at:type_name -> google.protobuf.Timestamp
+	19, // 61: sealane.v1.HistoryEntry.at:type_name -> google.protobuf.Timestamp
+	29, // 62: sealane.v1.HistoryEntry.event:type_name -> sealane.v1.HistoryEvent.Value
+	19, // 63: sealane.v1.Tombstone.removed_at:type_name -> google.protobuf.Timestamp
+	0,  // 64: sealane.v1.Waiting.cause:type_name -> sealane.v1.WaitCause.Value
+	19, // 65: sealane.v1.Waiting.until:type_name -> google.protobuf.Timestamp
+	4,  // 66: sealane.v1.Waiting.lane_error:type_name -> sealane.v1.LaneError
+	30, // 67: sealane.v1.Waiting.stops:type_name -> sealane.v1.Stop
+	68, // [68:68] is the sub-list for method output_type
+	68, // [68:68] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	68, // [68:68] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_message_proto_init() }

@@ -1992,8 +1992,8 @@ type CancelMessages struct {
 	IncludeRestored bool `protobuf:"varint,10,opt,name=include_restored,json=includeRestored,proto3" json:"include_restored,omitempty"`
 	// Every destination of the namespace, in place of destination. Each one that has something to cancel gets an
 	// operation of its own, at rate_per_second. With include_held and a filter by type or time of acceptance it is a
-	// withdrawal: it includes consumer groups and delayed publishes, and nothing sends those events again. Otherwise the
-	// result names the groups that have a match.
+	// withdrawal: it includes consumer groups and delayed publishes, and only a replay by a message's ID still sends
+	// those events. Otherwise the result names the groups that have a match.
 	AllDestinations bool `protobuf:"varint,11,opt,name=all_destinations,json=allDestinations,proto3" json:"all_destinations,omitempty"`
 	// The same for every namespace. Needs the role platform too.
 	AllNamespaces bool `protobuf:"varint,12,opt,name=all_namespaces,json=allNamespaces,proto3" json:"all_namespaces,omitempty"`

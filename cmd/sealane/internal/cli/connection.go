@@ -240,6 +240,9 @@ func (a *App) inNamespace(cmd *cobra.Command, c *client.Client) *client.Client {
 // SuggestIn names the namespace for the commands that are suggested from now on, if a command has found it by itself.
 func (a *App) SuggestIn(namespace string) { a.suggestedNamespace = namespace }
 
+// Namespace returns the namespace that the user has chosen, or else default.
+func (a *App) Namespace() string { return cmp.Or(a.namespace, "default") }
+
 // FoundNamespace returns the namespace of SuggestIn, unless it is default, or the user has chosen it.
 func (a *App) FoundNamespace() string {
 	if a.suggestedNamespace == a.namespace || a.suggestedNamespace == "default" {

@@ -54,7 +54,6 @@ func messageGet(a *cli.App) *cobra.Command {
 				history.probe = nextProbe(ctx, c, history.m)
 				history.destinationDeleted = lostItsDestination(ctx, c, history.m)
 				history.groupDeleted = lostItsGroup(ctx, c, history.m)
-				history.withdrawn = isWithdrawn(ctx, c, history.m)
 				history.versions = newerVersions(ctx, c, history.m)
 				history.printHistory()
 				return nil
@@ -81,14 +80,6 @@ func lostItsGroup(ctx context.Context, c *client.Client, m *sealanev1.Message) b
 	req := &sealanev1.PreflightRequest{Id: m.GetId(), Action: sealanev1.IntendedAction_replay}
 	resp, _ := c.Control().Preflight(ctx, req)
 	return resp.GetRefusalReason() == "SUBSCRIPTION_NOT_FOUND" || resp.GetRefusalReason() == "STREAM_NOT_FOUND"
-}
-
-func isWithdrawn(ctx context.Context, c *client.Client, m *sealanev1.Message) bool {
-	if !endedUndelivered(m) {
-		return false
-	}
-	resp, _ := c.Query().TraceEvent(ctx, &sealanev1.TraceEventRequest{IdOrKey: m.GetId()})
-	return len(resp.GetEvents()) == 1 && resp.GetEvents()[0].GetWithdrawnAt() != nil
 }
 
 // newerVersions returns the types in the versions of a delayed publish. They come only with its payload.
@@ -162,7 +153,7 @@ func messageReschedule(a *cli.App) *cobra.Command {
 			req.RequestId = cmp.Or(req.RequestId, client.NewKey())
 			return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
 				resp, err := c.Delivery().Reschedule(ctx, req)
-				return a.Print(resp, err, func() error {
+				return a.Print(resp, adviseOnEvent(ctx, c, req.Id, err), func() error {
 					made := a.Verbose.Detail(" as generation %d at %s", resp.GetGeneration(), resp.GetPosition())
 					// Print no delivery time: the earlier request's time applies, and the response lacks it.
 					if resp.GetDeduplicated() {

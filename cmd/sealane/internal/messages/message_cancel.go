@@ -1,9 +1,11 @@
 package messages
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -11,6 +13,7 @@ import (
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 	"github.com/sealane/sealane/cmd/sealane/internal/operations"
+	"github.com/sealane/sealane/internal/stream"
 )
 
 const cancelHelp = `Cancels one message by its ID, or one delayed publish by its event ID or by --stream, --idempotency-key and
@@ -29,8 +32,9 @@ A message in flight or UNCERTAIN is not cancelled, nor one that arrives after th
 a restore, the receiver may have any message of the old cluster: add --include-restored to cancel those that wait.
 Delivery goes on meanwhile, so pause the lane first if the messages are due. A cancellation cannot be undone.
 
-The last example is a withdrawal: all destinations, --include-held, and a type or a time. Nothing sends those events
-again. The same command with --undo takes that back, after which a recover or a seek can send them.`
+The last example is a withdrawal: all destinations, --include-held, and a type or a time. Only a replay by a
+message's ID still sends those events. The same command with --undo takes the withdrawal back, after which a recover or
+a seek can send them.`
 
 // cancelChoice holds the flags of a cancellation.
 type cancelChoice struct {
@@ -149,10 +153,29 @@ func (p *cancelChoice) start(a *cli.App, cmd *cobra.Command, o operations.Flags)
 func cancelOne(a *cli.App, cmd *cobra.Command, req *sealanev1.CancelRequest) error {
 	return a.Call(cmd, func(ctx context.Context, c *client.Client) error {
 		resp, err := c.Delivery().Cancel(ctx, req)
-		return a.Print(resp, err, func() error {
+		return a.Print(resp, adviseOnEvent(ctx, c, req.Id, err), func() error {
 			_, err = fmt.Fprintf(a.Out, "%s cancelled%s\n", resp.GetMessageId(),
 				a.Verbose.Detail(" in generation %d at %s", resp.GetGeneration(), resp.GetPosition()))
 			return err
 		})
 	})
+}
+
+// adviseOnEvent replaces the advice if a cancellation or a reschedule is about an event that is no longer delayed,
+// because receivers may still wait for that. id is empty if the request has the event's keys.
+func adviseOnEvent(ctx context.Context, c *client.Client, id string, err error) error {
+	if e, ok := client.AsError(err); !ok || e.Reason != client.ReasonAlreadyTerminal {
+		return err
+	}
+	if id != "" && !strings.HasPrefix(id, stream.EventIDPrefix) {
+		resp, _ := c.Query().GetMessage(ctx, &sealanev1.GetMessageRequest{Id: id})
+		m := resp.GetMessage()
+		if !stream.IsStream(m.GetDestination()) || m.GetState() != sealanev1.GenerationState_DELIVERED {
+			return err
+		}
+		id = m.GetEventId()
+	}
+	try := fmt.Sprintf("`sealane trace %s` shows where it still waits; "+
+		"`sealane message cancel --event-id %[1]s --reason TEXT` cancels its waiting messages", cmp.Or(id, "EVENT_ID"))
+	return &cli.AboutError{What: "the event is no longer delayed", Err: err, Try: try}
 }

@@ -25,7 +25,6 @@ type historyPrinter struct {
 
 	destinationDeleted bool
 	groupDeleted       bool
-	withdrawn          bool
 	versions           []string // the newer versions of a delayed publish
 }
 
@@ -235,8 +234,10 @@ func (s *historyPrinter) safe() {
 		switch risk := isDoubtful(s.m) || s.mayHaveArrived(); {
 		case s.m.GetErasedAt() != nil:
 			s.line("Nothing can be done: its entry was erased.")
-		case s.withdrawn:
-			s.line("Its event is withdrawn, so nothing sends it again.")
+		case s.m.GetWithdrawnAt() != nil && replay:
+			s.line("Its event is withdrawn, so only a replay by this message's ID still sends it.")
+		case s.m.GetWithdrawnAt() != nil:
+			s.line("Its event is withdrawn, and this message cannot be replayed.")
 		case s.m.GetEarlierDeliveryAt() != nil:
 			s.line("Safe: nothing needs to be done. The receiver has it from before the resend.")
 			if replay {

@@ -13,6 +13,7 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
+	"github.com/sealane/sealane/internal/stream"
 )
 
 const traceHelp = `Shows what became of an event: for each endpoint and subscription its message, or why there is
@@ -32,9 +33,7 @@ func traceCommand(a *cli.App) *cobra.Command {
 			case err != nil:
 				return err
 			case len(resp.GetEvents()) == 0:
-				return status.Errorf(codes.NotFound, "no event has the ID or key %q here: it was never published, "+
-					"is of another namespace (name that with --namespace), "+
-					"or retention or a restore has removed it; an erased event is found by its ID", args[0])
+				return noSuchEvent(args[0])
 			case a.JSON():
 				return a.PrintJSON(resp)
 			}
@@ -52,6 +51,16 @@ func traceCommand(a *cli.App) *cobra.Command {
 	return c
 }
 
+func noSuchEvent(idOrKey string) error {
+	text := fmt.Sprintf("no event has the ID or key %q here: it was never published, "+
+		"is of another namespace (name that with --namespace), "+
+		"or retention or a restore has removed it; an erased event is found by its ID", idOrKey)
+	if _, isEntry := stream.ParseEntryID(idOrKey); isEntry {
+		text += "\nif it is an entry ID, `sealane stream entry STREAM " + idOrKey + "` shows the entry and its event ID"
+	}
+	return status.Error(codes.NotFound, text)
+}
+
 // traceAnywhere traces an event in the client's namespace, or else in the one that the cluster names for its ID.
 func traceAnywhere(
 	ctx context.Context, a *cli.App, c *client.Client, req *sealanev1.TraceEventRequest,
@@ -66,7 +75,8 @@ func traceAnywhere(
 		return resp, err
 	}
 	owner, unknown := c.Platform().FindEvent(ctx, &sealanev1.FindEventRequest{Id: req.GetIdOrKey()})
-	if unknown != nil { // the text is a key, or the caller may not look into other namespaces
+	// The call fails if the text is a key, or if the caller may not look into other namespaces.
+	if unknown != nil || owner.GetNamespace() == a.Namespace() {
 		return resp, err
 	}
 	fmt.Fprintf(a.Err, "it is an event of the namespace %s\n", owner.GetNamespace())
@@ -84,7 +94,13 @@ func printTrace(w io.Writer, e *sealanev1.EventTrace, destination string) {
 		line("  published  %s to stream %s", cli.Time(e.GetPublishedAt()), e.GetStream())
 	}
 	if id := e.GetDelayedMessageId(); id != "" && id != e.GetEventId() {
-		line("  delayed    as %s until then", id)
+		until := e.GetPublishedAt() // a delayed publish that was appended has no fate of its own
+		for _, f := range e.GetFates() {
+			if f.GetMessage().GetId() == id {
+				until = f.GetMessage().GetDeliverAt()
+			}
+		}
+		line("  delayed    as %s until %s", id, cli.Time(until))
 	}
 	if at := e.GetExpireAt(); at != nil {
 		line("  expires    %s", cli.Time(at))

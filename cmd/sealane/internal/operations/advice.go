@@ -23,6 +23,8 @@ func adviceForKind(op *sealanev1.Operation, reason string) string {
 			"--include-restored cancels the restored ones, and `sealane message list` shows the others"
 	case op.GetReplay() != nil && reason == "SUBSCRIPTION_NOT_FOUND":
 		return deletedGroupAdvice
+	case len(op.GetErase().GetMessageIds()) > 0 && reason == "INVALID_ARGUMENT":
+		return "erase a message that was made of an event by the event's ID, which `sealane message get ID` shows"
 	case op.GetErase() != nil && reason == "MESSAGE_NOT_FOUND":
 		return "it may be in another namespace; --all-namespaces looks in all"
 	}

@@ -212,6 +212,11 @@ func printDetails(a *cli.App, op *sealanev1.Operation) {
 	for i, c := range counts(op, (*sealanev1.OperationTarget).GetRefusals) {
 		fmt.Fprintf(w, "  %-8s %d %s\n", cli.FirstLabel(i, "left"), c.GetCount(), c.GetReason())
 	}
+	for _, t := range op.GetTargets() {
+		if op.GetErase() != nil && t.GetError() != nil {
+			fmt.Fprintf(w, "  %-8s %s\n", "why", cli.Printable(t.GetError().GetMessage()))
+		}
+	}
 	// The advice for a rejected operation is printed with its error.
 	if op.GetState() != sealanev1.OperationState_REJECTED {
 		for i, try := range adviceForRefusals(op) {
@@ -221,7 +226,7 @@ func printDetails(a *cli.App, op *sealanev1.Operation) {
 	if p.GetSkipped() > 0 && op.GetErase() != nil {
 		fmt.Fprintf(w, "  %-8s %d erased before\n", "left", p.GetSkipped())
 	}
-	if e := op.GetFileErasure(); e != nil && p.GetApplied()+p.GetSkipped() > 0 {
+	if e := op.GetFileErasure(); e != nil && erasedSome(op) {
 		fmt.Fprintf(w, "  %-8s %s\n", "files", fileErasureText(e))
 	}
 	if op.GetResumeLane().GetSkipMissed() {

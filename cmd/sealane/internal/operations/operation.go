@@ -82,7 +82,7 @@ func printOperation(w io.Writer, o *sealanev1.Operation, verbose cli.Verbosity) 
 	if o.GetCompletedAt() != nil {
 		line("  ended      %s", cli.Time(o.GetCompletedAt()))
 	}
-	if e := o.GetFileErasure(); e != nil {
+	if e := o.GetFileErasure(); e != nil && erasedSome(o) {
 		line("  files      %s", fileErasureText(e))
 	}
 	if e := o.GetError(); e != nil {
@@ -96,6 +96,11 @@ func printOperation(w io.Writer, o *sealanev1.Operation, verbose cli.Verbosity) 
 			t.Print(w)
 		}
 	}
+}
+
+// erasedSome reports whether an erasure has erased something, or has found it erased before.
+func erasedSome(op *sealanev1.Operation) bool {
+	return op.GetProgress().GetApplied()+op.GetProgress().GetSkipped() > 0
 }
 
 // fileErasureText says which nodes still have erased bytes in their files.

@@ -384,7 +384,7 @@ class CancelMessages(TypedDict):
     accepted_before: NotRequired[datetime | str]
     """Only what was submitted or published before this time."""
     all_destinations: NotRequired[bool]
-    """Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. With include_held and a filter by type or time of acceptance it is a withdrawal: it includes consumer groups and delayed publishes, and nothing sends those events again. Otherwise the result names the groups that have a match."""
+    """Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. With include_held and a filter by type or time of acceptance it is a withdrawal: it includes consumer groups and delayed publishes, and only a replay by a message's ID still sends those events. Otherwise the result names the groups that have a match."""
     all_namespaces: NotRequired[bool]
     """The same for every namespace. Needs the role platform too."""
     deliver_after: NotRequired[datetime | str]
@@ -416,7 +416,7 @@ class CancelMessagesOutput(TypedDict):
     accepted_before: NotRequired[str]
     """Only what was submitted or published before this time."""
     all_destinations: bool
-    """Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. With include_held and a filter by type or time of acceptance it is a withdrawal: it includes consumer groups and delayed publishes, and nothing sends those events again. Otherwise the result names the groups that have a match."""
+    """Every destination of the namespace, in place of destination. Each one that has something to cancel gets an operation of its own, at rate_per_second. With include_held and a filter by type or time of acceptance it is a withdrawal: it includes consumer groups and delayed publishes, and only a replay by a message's ID still sends those events. Otherwise the result names the groups that have a match."""
     all_namespaces: bool
     """The same for every namespace. Needs the role platform too."""
     deliver_after: NotRequired[str]
@@ -3239,7 +3239,7 @@ class Message(TypedDict):
     payload: str
     """The payload, only if the request set include_payload and it has not been removed."""
     payload_hidden: bool
-    """The payload, its hash, the headers and the texts of the receiver are left out because the caller has `hide_payloads`."""
+    """The payload, its hash, the headers and the texts of the receiver are left out because the caller has `hide_payloads`. A portal link also gets no payload of a withdrawn event that has had no attempt."""
     payload_removed_at: NotRequired[str]
     """When payload_retention or an erasure removed the payload. Its size is still shown, and unless it was erased its hash. Absent: it is kept."""
     payload_sha256: str
@@ -3272,6 +3272,8 @@ class Message(TypedDict):
     """With the payload of a delayed publish, or of an event on its way to a stream: PublishRequest.versions. The size and the hash of the payload then cover all versions."""
     waiting: NotRequired[Waiting]
     """What it waits for. Only GetMessage and TraceEvent set it, and only while the message is pending."""
+    withdrawn_at: NotRequired[str]
+    """When the withdrawal of its event began. Absent: the event is not withdrawn."""
 
 
 class MessageSummary(TypedDict):
