@@ -48,6 +48,7 @@ var sampleArguments = map[string]string{
 	"destination update":        "x description=x",
 	"lane close":                "x --yes --reason x",
 	"message preflight":         "x --action replay",
+	"message reschedule":        "x --deliver-at 1h",
 	"message submit":            "x --payload x",
 	"namespace update":          "x --description x",
 	"platform apply-defaults":   "--all --reason x",
