@@ -58,15 +58,15 @@ type Selection struct {
 	Since time.Duration
 	// IncludeRestored adds the messages that were pending in a backup, which the former cluster may have sent.
 	IncludeRestored bool
-	withdraws       bool
 }
 
 func (s Selection) has(w *World, e *Event) bool {
-	at := e.acceptedAt()
-	if s.withdraws {
-		at = e.SentAt // what is wrong with an event was wrong when it was published, however long it was delayed
-	}
-	return e.named(s.Type) && w.Within(at, s.Since)
+	return e.named(s.Type) && w.Within(e.acceptedAt(), s.Since)
+}
+
+// withdraws is has for a withdrawal. What is wrong with an event was wrong at its publish, however long it was delayed.
+func (s Selection) withdraws(w *World, e *Event) bool {
+	return e.named(s.Type) && w.Within(e.SentAt, s.Since)
 }
 
 // CancelDelayed cancels the selected events that have not entered the stream, and nothing that waits for a target.
@@ -92,12 +92,13 @@ type CancelAll struct {
 	IncludeHeld bool
 }
 
-func (s CancelAll) do(w *World, c *Customer, t *Target) Answer {
+func (s CancelAll) do(w *World, c *Customer, t *Target) Answer { return s.cancel(w, c, t, s.has) }
+
+func (s CancelAll) cancel(w *World, c *Customer, t *Target, selects func(*World, *Event) bool) Answer {
 	behind := false
 	for _, m := range t.Messages {
-		e := c.Event(m.Event)
 		switch {
-		case !s.has(w, e):
+		case !selects(w, c.Event(m.Event)):
 		case m.is(Waiting) && (s.IncludeRestored || !m.Restored):
 			w.cancel(c, t, m, s.Side())
 			m.WithHeld = s.IncludeHeld
@@ -129,20 +130,19 @@ type Withdraw struct {
 
 func (s Withdraw) do(w *World, c *Customer) Answer {
 	s.IncludeRestored = true
-	s.withdraws = true
 	for t, m := range c.messages() {
-		if m.is(Uncertain) && s.has(w, c.Event(m.Event)) && t.Kind != Reader {
+		if m.is(Uncertain) && s.withdraws(w, c.Event(m.Event)) && t.Kind != Reader {
 			m.State = Waiting
 			m.MayBeMarked = true
 		}
 	}
 	for _, t := range c.Targets {
 		if t.Kind != Reader {
-			CancelAll{At{For: s.For}, s.Selection, true}.do(w, c, t)
+			CancelAll{At{For: s.For}, s.Selection, true}.cancel(w, c, t, s.withdraws)
 		}
 	}
 	for _, e := range c.Events {
-		if s.has(w, e) {
+		if s.withdraws(w, e) {
 			e.WithdrawnBy.Platform = e.WithdrawnBy.Platform || s.Side() == ByPlatform
 			e.WithdrawnBy.Customer = e.WithdrawnBy.Customer || s.Side() != ByPlatform
 		}
@@ -158,9 +158,8 @@ type Reinstate struct {
 }
 
 func (s Reinstate) do(w *World, c *Customer) Answer {
-	s.withdraws = true
 	for _, e := range c.Events {
-		if s.has(w, e) {
+		if s.withdraws(w, e) {
 			e.WithdrawnBy.Platform = e.WithdrawnBy.Platform && s.Side() != ByPlatform
 			e.WithdrawnBy.Customer = false
 		}

@@ -399,6 +399,9 @@ func (a *absence) maySkip(o *catalog.Operation) bool {
 	at, w, published := a.id.Entry(), o.Work, a.id.PublishedAt()
 	if w.Kind == controlops.CancelMessages {
 		f := &w.Filter
+		if w.Withdraws && a.entry != nil {
+			published = a.entry.Publication().At
+		}
 		inTime := published >= f.FailedAfter && (f.FailedBefore == 0 || published < f.FailedBefore)
 		ofType := a.entry == nil || stream.Selects(w.EventTypes(), a.entry.EventType)
 		if !inTime || !ofType {
