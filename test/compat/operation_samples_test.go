@@ -64,6 +64,8 @@ var operationSamples = []operationSample{
 		id: "cancel-everywhere", hash: "abbb7d56", ignored: "all_destinations",
 		parameters: `"cancel_messages": {"all_namespaces": true, "event_type": "a"}`,
 	},
+	{id: "cancel-delayed", since: 15, ignored: "include_held", parameters: `"cancel_messages": {"stream": "orders"}`},
+	{id: "withdraw", since: 15, parameters: `"cancel_messages": {"all_destinations": true, "event_type": "b", "include_held": true}`},
 	{id: "recover", hash: "56a46212", parameters: `"recover": {"destination": "hook", "since": "2026-01-01T00:00:00Z",
 		"until": "2026-02-01T00:00:00Z", "allow_duplicate": true, "include_delivered": true, "ignore_expire_at": true,
 		"rate_per_second": 5, "dry_run": true}`},

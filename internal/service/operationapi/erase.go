@@ -20,6 +20,9 @@ import (
 func (s *Service) eraseWork(ctx context.Context, m *sealanev1.CreateOperationRequest, r *workReader) error {
 	w := r.w
 	p := m.GetErase()
+	if _, err := parseSearchPlace(p.GetPageToken()); err != nil {
+		return err
+	}
 	if len(p.GetEventIds())+len(p.GetMessageIds()) > 0 || p.GetAttribute() != "" {
 		return s.eraseManyWork(ctx, m, r)
 	}

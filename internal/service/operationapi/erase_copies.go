@@ -60,9 +60,6 @@ func (s *Service) findCopies(
 	for _, id := range w.Messages {
 		wanted.MessageIds = append(wanted.MessageIds, id.String())
 	}
-	if _, err := parseSearchPlace(wanted.PageToken); err != nil {
-		return err
-	}
 	if wanted.PageToken != "" { // the first operation has erased the originals, and the copies may need the room
 		w.Entries, w.Messages = nil, nil
 	}
