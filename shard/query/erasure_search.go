@@ -78,14 +78,13 @@ func (s *ErasureSearch) hasEntry(r record.Reader, p *record.Partition, e *record
 		return false, err
 	}
 	var export struct {
-		MessageID  string            `json:"message_id"`
-		Stream     string            `json:"original_stream"`
-		Entry      string            `json:"original_id"`
-		Attributes map[string]string `json:"attributes"`
+		MessageID  string             `json:"message_id"`
+		Stream     string             `json:"original_stream"`
+		Entry      string             `json:"original_id"`
+		Attributes []record.Attribute `json:"attributes"`
 	}
 	_ = json.Unmarshal(e.Payload, &export) // what is no export names no original
-	value, has := export.Attributes[s.Attribute.Name]
-	return has && value == s.Attribute.Value || s.Originals[stream.Original(export.MessageID)] ||
+	return slices.Contains(export.Attributes, s.Attribute) || s.Originals[stream.Original(export.MessageID)] ||
 		slices.ContainsFunc(s.Events, func(id stream.EventID) bool {
 			return id.PublishedAt() <= e.At && id.Entry().String() == export.Entry && id.BelongsToName(s.Namespace, export.Stream)
 		}), nil
