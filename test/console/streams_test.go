@@ -23,7 +23,8 @@ func TestDelayedPublish(t *testing.T) {
 	delay := func(key string) string {
 		return must(n.Publish(t.Context(), client.Entry{
 			Stream:         "events",
-			EventType:      "task.created.v2",
+			EventType:      "task.created",
+			Versions:       map[string][]byte{"task.created.v2": nil, "task.created.v3": nil},
 			IdempotencyKey: key,
 			DeliverAt:      time.Now().Add(time.Hour),
 			ExpireAt:       time.Now().Add(48 * time.Hour),

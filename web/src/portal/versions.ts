@@ -51,7 +51,7 @@ export function choose(versions: Versions, form: Selection, stored: Selection | 
   const version = offered.includes(preferred) ? preferred : (offered.at(-1) ?? preferred);
   // While an endpoint asks for a version, the server does not show the default that it would have otherwise.
   const unasked = stored ? !askedBy(stored, versions) && versions[0] : byDefault;
-  const explicit = version !== (askedBy(form, versions) ?? unasked);
+  const explicit = versions.length > 1 && version !== (askedBy(form, versions) ?? unasked);
   return { versions, offered, version, explicit };
 }
 
