@@ -41,6 +41,7 @@ var sampleArguments = map[string]string{
 	"cluster add":               "x --peer-addr x:1 --reason x",
 	"cluster add-shards":        "--to 2 --reason x",
 	"cluster set-replicas":      "5 --reason x",
+	"cluster upgrade":           "--reason x",
 	"deadletter abandon-export": "--all --yes --reason x",
 	"deadletter purge":          "--all --yes --reason x",
 	"deadletter replay":         "--all --reason x",
