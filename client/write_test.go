@@ -18,6 +18,8 @@ func TestEveryTextOfAWriteIsChecked(t *testing.T) {
 		for i := range m.Descriptor().Fields().Len() {
 			fd := m.Descriptor().Fields().Get(i)
 			switch {
+			case fd.IsMap() && fd.MapValue().Kind() == protoreflect.BytesKind:
+				m.Mutable(fd).Map().Set(bad.MapKey(), protoreflect.ValueOfBytes(nil))
 			case fd.IsMap():
 				m.Mutable(fd).Map().Set(bad.MapKey(), bad)
 			case fd.Kind() == protoreflect.StringKind:

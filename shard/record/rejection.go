@@ -151,9 +151,8 @@ func Rejections() []*Rejection {
 		ErrOrderingKey, ErrLaneClosed, ErrBacklogFull, ErrMessageNotFound, ErrLaneNotFound, ErrTooLate,
 		ErrAlreadyTerminal, ErrVersionConflict, ErrStale, ErrAttemptNotUncertain, ErrBudgetUsed, ErrOperationConflict,
 		ErrAlreadyOpen, ErrAlreadyPaused, ErrNotSupported, ErrInvalidArgument, ErrOutcomeIllegal, ErrNotReplayable,
-		ErrWithdrawn,
 		ErrAllowDuplicate, ErrHeld, ErrNotHeld, ErrMessageRemoved, ErrStreamNotFound, ErrSubscriptionNotFound,
 		ErrStreamFull, ErrInvalidReceipt, ErrLeaseEnded, ErrAlreadyOwned, ErrNotOwner, ErrOffsetOutOfRange,
-		ErrPayloadRemoved, ErrLaneDisabled, ErrSwitchedOff, ErrExpireAtPassed, ErrNotInPreview,
+		ErrPayloadRemoved, ErrLaneDisabled, ErrSwitchedOff, ErrExpireAtPassed, ErrNotInPreview, ErrWithdrawn,
 	}
 }

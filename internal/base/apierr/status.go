@@ -122,6 +122,7 @@ var rejectionTexts = map[record.Reason]string{
 	record.ErrSubmitByPassed.Reason:       "it is too late for this submit",
 	record.ErrDestinationUnknown.Reason:   "no such destination",
 	record.ErrDeliveryWindow.Reason:       "the times of the delivery are out of bounds",
+	record.ErrWithdrawn.Reason:            "the event is withdrawn",
 	record.ErrOrderingKey.Reason:          "this destination cannot keep an order",
 	record.ErrLaneDisabled.Reason:         "the lane is disabled",
 	record.ErrSwitchedOff.Reason:          "no message is taken",
