@@ -117,7 +117,8 @@ func (u *Upgrader) Begin(ctx context.Context, actor, reason string) error {
 	if err != nil || s.control >= rules.Newest {
 		return err
 	}
-	s.blocking, s.pairs = nil, false
+	s.blocking = nil
+	s.pairs = false
 	if len(s.behind)+len(s.unreachable) > 0 {
 		return fmt.Errorf("%w: %s", catalog.ErrUpgradeRequired, s.obstacles())
 	}

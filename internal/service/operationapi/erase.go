@@ -87,7 +87,10 @@ func (s *Service) eraseWork(ctx context.Context, m *sealanev1.CreateOperationReq
 	}
 	// Only the erasure of a list takes copies and given IDs.
 	w.Entries = []command.EntryToErase{command.EntryToEraseOf(w.Destination, event)}
-	w.Destination, w.Slot, w.Offset, w.AsOf = "", 0, 0, 0
+	w.Destination = ""
+	w.Slot = 0
+	w.Offset = 0
+	w.AsOf = 0
 	return s.findCopies(ctx, m, w, streams, began)
 }
 

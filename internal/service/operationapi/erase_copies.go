@@ -61,7 +61,8 @@ func (s *Service) findCopies(
 		wanted.MessageIds = append(wanted.MessageIds, id.String())
 	}
 	if wanted.PageToken != "" { // the first operation has erased the originals, and the copies may need the room
-		w.Entries, w.Messages = nil, nil
+		w.Entries = nil
+		w.Messages = nil
 	}
 	if len(streams) == 0 {
 		return nil

@@ -80,15 +80,15 @@ func (t *Tx) namespaceStep(p *Page) error {
 	}
 	p.op.Cursor = append([]byte{w.stage}, w.from...)
 	p.op.Done = w.stage >= stages
-	if p.op.Done && t.Meta.Withdrawn.Index != 0 {
+	if !p.op.Done {
+		return nil
+	}
+	if t.Meta.Withdrawn.Index != 0 {
 		if err := t.State.Delete(record.WithdrawalsKey(w.namespace)); err != nil {
 			return err
 		}
 	}
-	if p.op.Done {
-		return t.ForgetNamespaceHold(w.namespace)
-	}
-	return nil
+	return t.ForgetNamespaceHold(w.namespace)
 }
 
 // run continues the current stage, and reports whether the stage is finished.
