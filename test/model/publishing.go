@@ -139,7 +139,7 @@ func (s Reschedule) do(w *World, c *Customer) Answer {
 	case m == nil:
 		e.At = due
 	default:
-		w.rerun(m, w.next())
+		w.rerun(c.Targets[s.Target], m, w.next())
 		m.Due = due
 		m.Rescheduled = w.Now
 	}
@@ -154,6 +154,8 @@ func (w *World) append(c *Customer, e *Event) {
 	c.Events = append(slices.DeleteFunc(c.Events, func(other *Event) bool { return other == e }), e)
 	e.Delayed = false
 	e.At = w.Now
+	e.Turn = w.next()
+	e.Old = !w.Upgraded
 	c.Usage.Published++
 	for _, t := range ByName(c.Targets) {
 		if t.Kind != Destination && !t.Deleted {
@@ -163,7 +165,7 @@ func (w *World) append(c *Customer, e *Event) {
 }
 
 // offer makes an event wait in the stream for a target, or records why the target does not get it.
-func (w *World) offer(t *Target, e *Event) *Message {
+func (w *World) offer(t *Target, e *Event) {
 	m := w.newMessage(t, e)
 	m.Unread = !t.Kind.Webhook()
 	switch {
@@ -174,7 +176,6 @@ func (w *World) offer(t *Target, e *Event) *Message {
 	case e.Erased:
 		m.State = Skipped
 	}
-	return m
 }
 
 // versionOf returns the version in which a target takes an event from the stream. It is exactly one: the target's own
@@ -201,26 +202,38 @@ func matches(pattern, eventType string) bool {
 }
 
 func (w *World) newMessage(t *Target, e *Event) *Message {
-	m := &Message{Event: e.Name, Version: t.versionOf(e), State: InStream, Turn: w.next(), ExpireAt: e.ExpireAt}
+	m := &Message{Event: e.Name, Version: t.versionOf(e), State: InStream, Turn: cmp.Or(e.Turn, w.next()), ExpireAt: e.ExpireAt}
 	m.Made = w.Now
 	m.MayBeMarked = e.Restored
 	t.Messages = append(t.Messages, m)
 	return m
 }
 
-// take moves an event from the stream into a target's queue, if the present filter selects it too.
+// refusal returns why a target will not get an event that waits for it in the stream, or "" if it will. The event must
+// pass the present filter too. A customer's seek does not get what the platform has cancelled or skipped.
+func (t *Target) refusal(e *Event, m *Message) State {
+	switch {
+	case !t.selects(e):
+		return FilteredOut
+	case e.Erased, e.Withdrawn() && t.Kind != Reader, m.Round != 0 && t.withholds(e, *t.SoughtBy):
+		return Skipped
+	}
+	return ""
+}
+
+// Awaits reports whether a message is going to be sent, or tried, without anybody asking for it.
+func (w *World) Awaits(c *Customer, t *Target, m *Message) bool {
+	return m.Queued() || m.inStream() && t.refusal(c.Event(m.Event), m) == ""
+}
+
+// take moves an event from the stream into a target's queue, unless the target refuses it.
 func (w *World) take(c *Customer, t *Target, m *Message) {
-	e := c.Event(m.Event)
 	m.Unread = false
+	m.Unsure = false
 	if !m.inStream() {
 		return
 	}
-	if !t.selects(e) {
-		m.State = FilteredOut
-		return
-	}
-	if e.Withdrawn() && t.Kind != Reader {
-		m.State = Skipped
+	if m.State = t.refusal(c.Event(m.Event), m); m.State != "" {
 		return
 	}
 	w.queue(t, m)
@@ -235,10 +248,11 @@ func (w *World) queue(t *Target, m *Message) {
 	m.Due = w.Now
 }
 
-// Takes reports whether a target takes events from the stream now. A paused endpoint does, and a disabled one does not.
+// Takes reports whether a target takes events from the stream now. A paused endpoint does, and one that is
+// disabled or off does not.
 func (w *World) Takes(c *Customer, t *Target) bool {
 	if t.Kind.Webhook() {
-		return !t.Disabled && !t.Closed && !t.full() && !w.Restored
+		return !t.Disabled && !t.Off && !t.Closed && !t.full() && !w.Restored
 	}
 	return w.Receivers[t.Host] != Away && !w.stopped(c, t) && t.Health.Failures < circuitOpensAt
 }

@@ -41,15 +41,21 @@ func (e *Event) cancel() {
 
 func (w *World) cancel(c *Customer, t *Target, m *Message, by Caller) {
 	w.end(c, t, m, Cancelled)
-	m.Final = by == ByPlatform
+	m.Blocked = by == ByPlatform && w.Upgraded
+	m.Final = m.Final || m.Blocked
 	if m.Lifted {
 		m.ExpireAt = c.Event(m.Event).ExpireAt
 	}
 }
 
 func (w *World) skip(m *Message, by Caller) {
+	m.Final = by == ByPlatform && w.Upgraded
 	m.State = Skipped
-	m.Final = by == ByPlatform
+}
+
+// noteSkip sets Target.MayHaveSkipped before a step, which skips events in the stream if skips is set.
+func (w *World) noteSkip(c *Customer, t *Target, by Caller, skips bool) {
+	t.MayHaveSkipped = t.MayHaveSkipped || skips && by == ByPlatform && !w.Takes(c, t)
 }
 
 // Selection selects events for a cancellation. An empty field selects all.
@@ -96,15 +102,14 @@ func (s CancelAll) do(w *World, c *Customer, t *Target) Answer { return s.cancel
 
 func (s CancelAll) cancel(w *World, c *Customer, t *Target, selects func(*World, *Event) bool) Answer {
 	behind := false
+	w.noteSkip(c, t, s.Side(), s.IncludeHeld || t.Kind == Group)
 	for _, m := range t.Messages {
 		switch {
 		case !selects(w, c.Event(m.Event)):
 		case m.is(Waiting) && (s.IncludeRestored || !m.Restored):
 			w.cancel(c, t, m, s.Side())
-			m.WithHeld = s.IncludeHeld
-		case m.inStream() && (s.IncludeHeld || t.Kind == Group):
+		case m.inStream() && w.Awaits(c, t, m) && (s.IncludeHeld || t.Kind == Group):
 			w.skip(m, s.Side())
-			m.WithHeld = s.IncludeHeld
 		}
 		behind = behind || m.inStream()
 		m.Unread = m.Unread && behind // a group moves past all that it will not get
@@ -151,7 +156,7 @@ func (s Withdraw) do(w *World, c *Customer) Answer {
 }
 
 // Reinstate takes a withdrawal back, but a customer only its own. It sends nothing: what the withdrawal has cancelled or
-// skipped needs a Seek, and what had failed a Recover or a replay.
+// skipped needs a Seek or a Recover with IncludeSkipped, and what had failed a Recover or a replay.
 type Reinstate struct {
 	For
 	Selection

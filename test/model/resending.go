@@ -16,7 +16,13 @@ func (c *Customer) Newest(target, event string) (found *Message) {
 }
 
 // rerun starts a message again, with all its attempts and its whole lifetime. It keeps its ID and its expire_at.
-func (w *World) rerun(m *Message, round int) {
+// A webhook then no longer needs the event from the stream.
+func (w *World) rerun(t *Target, m *Message, round int) {
+	if t.Kind.Webhook() {
+		t.Messages = slices.DeleteFunc(slices.Clone(t.Messages), func(other *Message) bool {
+			return other.Event == m.Event && other.inStream()
+		})
+	}
 	if m.failed() {
 		m.Earlier, m.FailedAt = m.failure(), m.Ended
 		m.Lifted = false
@@ -43,21 +49,48 @@ func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Ti
 // of its failures counts.
 func (t *Target) covered(m *Message) bool {
 	return t.Kind.Webhook() && t.Has(func(other *Message) bool {
-		failedSince := other.failed() && other.Turn > m.Turn
-		return other.Event == m.Event && (other.Had || other.Queued() || failedSince)
+		failedSince := other.failed() && slices.Index(t.Messages, other) > slices.Index(t.Messages, m)
+		return other.Event == m.Event && (other.Had && !other.Outlived || other.Queued() || failedSince)
 	})
 }
 
-// WaitsFor reports whether an event waits for a target. No way of sending again makes a second message of such an event.
+// WaitsFor reports whether an event waits for a target. No way of sending again makes a webhook a second message of such
+// an event.
 func (t *Target) WaitsFor(event string) bool {
-	return t.Has(func(m *Message) bool { return m.Event == event && m.Pending() })
+	return slices.ContainsFunc(t.of(event), (*Message).Pending)
+}
+
+func (t *Target) hasQueued(event string) bool {
+	return slices.ContainsFunc(t.of(event), (*Message).Queued)
+}
+
+// withholds reports whether a caller cannot ask for an event, because the platform has cancelled or skipped it.
+func (t *Target) withholds(e *Event, by Caller) bool {
+	return by != ByPlatform && slices.ContainsFunc(t.of(e.Name), func(m *Message) bool { return m.Final && !m.Former })
+}
+
+// Recorded reports whether Sealane knows what a target has had of an event once the messages are gone. Of the time before
+// the upgrade it knows only which events are older than the target, until that makes a seek.
+func (t *Target) Recorded(e *Event) bool {
+	return !e.Old || !t.Old || len(t.of(e.Name)) == 0 && t.SoughtBy == nil
+}
+
+// again makes a new message of an event in the stream, which the target takes as if it had just been published.
+func (w *World) again(t *Target, e *Event, round int) *Message {
+	for _, m := range t.of(e.Name) {
+		m.Outlived = m.Gone
+	}
+	m := w.newMessage(t, e)
+	m.Round = round
+	m.MayBeMarked = true
+	return m
 }
 
 func (c *Customer) payloadRemoved(m *Message) bool { return m.Emptied || c.Event(m.Event).Erased }
 
 // replayable says whether a message that has ended may be sent again. A withdrawn event needs whoever could take that back.
 func (s At) replayable(c *Customer, t *Target, m *Message, allowDuplicate bool) Answer {
-	delivers := func(other *Message) bool { return other.Event == m.Event && other.Had }
+	delivers := func(other *Message) bool { return other.Event == m.Event && other.Had && !other.Outlived }
 	switch by := c.Event(m.Event).WithdrawnBy; {
 	case c.payloadRemoved(m):
 		return "PAYLOAD_REMOVED"
@@ -65,7 +98,7 @@ func (s At) replayable(c *Customer, t *Target, m *Message, allowDuplicate bool) 
 		return "NOT_REPLAYABLE"
 	case by.Platform && s.Side() != ByPlatform, by.Customer && s.By == ByLink:
 		return "EVENT_WITHDRAWN"
-	case m.is(Cancelled) && m.Final && m.WithHeld && s.Side() != ByPlatform:
+	case m.is(Cancelled) && m.Blocked && s.Side() != ByPlatform, t.Kind.Webhook() && t.hasQueued(m.Event):
 		return "NOT_REPLAYABLE"
 	case (m.Had || m.Unknown || m.Restored || t.Kind.Webhook() && t.Has(delivers)) && !allowDuplicate:
 		return "ALLOW_DUPLICATE_REQUIRED"
@@ -94,7 +127,7 @@ func (s Replay) do(w *World, c *Customer, t *Target) Answer {
 	if s.By == ByLink {
 		m.Policy = t.Policy // the portal resends with the present settings
 	}
-	w.rerun(m, w.next())
+	w.rerun(t, m, w.next())
 	if passed(m.ExpireAt, w.Now) {
 		m.ExpireAt = time.Time{}
 		m.Lifted = true
@@ -114,8 +147,8 @@ type ReplayAll struct {
 func (s ReplayAll) do(w *World, c *Customer, t *Target) Answer {
 	round := w.next()
 	for _, m := range w.failures(c, t, s.Type, s.Expired) {
-		if w.missed(c, t, m) && s.replayable(c, t, m, s.AllowDuplicate) == Accepted {
-			w.rerun(m, round)
+		if s.missed(w, c, t, m) && s.replayable(c, t, m, s.AllowDuplicate) == Accepted {
+			w.rerun(t, m, round)
 		}
 	}
 	return Accepted
@@ -139,21 +172,45 @@ func (e *Event) named(pattern string) bool {
 func (t *Target) Foreign(m *Message) bool { return m.Former && m.Policy.Host != t.Host }
 
 // missed reports whether a failed message is one that its target still lacks, and may get.
-func (w *World) missed(c *Customer, t *Target, m *Message) bool {
-	wanted := !t.covered(m) && !t.Foreign(m) && (t.Kind == Group || !t.WaitsFor(m.Event))
+func (s At) missed(w *World, c *Customer, t *Target, m *Message) bool {
+	cancelled := func(other *Message) bool { return other.Final && !other.is(Skipped) && s.Side() != ByPlatform }
+	wanted := !t.covered(m) && !t.Foreign(m) && !slices.ContainsFunc(t.of(m.Event), cancelled)
 	return wanted && !c.Event(m.Event).Withdrawn() && !passed(m.ExpireAt, w.Now)
 }
 
-// Recover sends a webhook what it has missed of the events between Since and Until, with its present policy. It
-// enables a disabled target, but ends no pause. It makes all retries due, and replays dead letters and expired messages.
-// What may have arrived is sent only with AllowDuplicate, or if the target retries unknown outcomes anyway.
-// IncludeDelivered adds each event that the target has had, for as long as the stream keeps the event. Events that
-// were filtered out, skipped or cancelled were not missed, so they need a Seek.
+// Recover sends a webhook what it has missed of the events of a Type between Since and Until, with its present policy.
+// It enables a disabled target, but ends no pause. It makes all retries due, and replays dead letters and expired
+// messages. What may have arrived is sent only with AllowDuplicate, or if the target retries unknown outcomes anyway.
+//
+// For as long as the stream keeps an event, IncludeDelivered adds it if the target has had it, or may have. IncludeSkipped
+// adds it if the present filter selects it and the target has never had it. Such an event gets a new message.
 type Recover struct {
 	At
 	Since, Until     time.Duration // before now
+	Type             string
 	AllowDuplicate   bool
 	IncludeDelivered bool
+	IncludeSkipped   bool
+}
+
+func (s Recover) selects(w *World, e *Event) bool {
+	return w.Within(e.At, s.Since) && (s.Until == 0 || !w.Within(e.At, s.Until)) && e.named(s.Type) && !e.Withdrawn()
+}
+
+// addsEvent reports whether an event in the stream gets a new message.
+func (s Recover) addsEvent(w *World, t *Target, e *Event) bool {
+	has := func(condition func(*Message) bool) bool { return slices.ContainsFunc(t.of(e.Name), condition) }
+	switch {
+	case !s.selects(w, e), e.Erased, t.Closed, t.WaitsFor(e.Name), passed(e.ExpireAt, w.Now), t.withholds(e, s.Side()):
+		return false
+	case has(func(m *Message) bool { return m.Had && (!m.Gone || m.Round != 0 || t.Recorded(e)) }):
+		return s.IncludeDelivered
+	case !t.selects(e), has(func(m *Message) bool { return m.failed() && !m.Gone && !m.Former }):
+		return false
+	case !t.Recorded(e):
+		return s.IncludeDelivered
+	}
+	return s.IncludeSkipped
 }
 
 func (s Recover) do(w *World, c *Customer, t *Target) Answer {
@@ -161,10 +218,16 @@ func (s Recover) do(w *World, c *Customer, t *Target) Answer {
 	t.Health.Failures = 0
 	duplicates := s.AllowDuplicate || t.policyOf(&Message{State: InStream}).OnUnknown == Retry
 	round := w.next()
-	for _, m := range slices.Backward(t.Messages) { // of an event's messages, the newest is sent
+	byEvent := func(e *Event) bool { return e.inStream() && t.Kind == Endpoint && w.Upgraded }
+	earlier := slices.Clone(t.Messages)
+	for _, e := range c.Events {
+		if byEvent(e) && s.addsEvent(w, t, e) {
+			w.queue(t, w.again(t, e, round))
+		}
+	}
+	for _, m := range slices.Backward(earlier) { // of an event's messages, the newest is sent
 		e := c.Event(m.Event)
-		chosen := w.Within(e.At, s.Since) && (s.Until == 0 || !w.Within(e.At, s.Until)) && !e.Withdrawn()
-		chosen = chosen || m.is(Uncertain) && (m.MayRetry || t.policyOf(m).OnUnknown == Retry) // it has a retry coming
+		chosen := s.selects(w, e) || m.is(Uncertain) && (m.MayRetry || t.policyOf(m).OnUnknown == Retry) // it has a retry coming
 		again := false
 		switch {
 		case m.is(Waiting) && w.outOfTime(c, t, m):
@@ -183,19 +246,15 @@ func (s Recover) do(w *World, c *Customer, t *Target) Answer {
 			if chosen && duplicates {
 				m.Policy = t.Policy
 			}
-		case !chosen, t.WaitsFor(e.Name), passed(m.ExpireAt, w.Now), t.Foreign(m):
-		case m.Had && m.Gone:
-			again = s.IncludeDelivered && e.inStream() && !e.Erased && !t.Closed && !w.Departs("recover-needs-the-message")
+		case !chosen, m.Gone, t.hasQueued(e.Name), passed(m.ExpireAt, w.Now), t.Foreign(m):
 		case m.Had:
-			again = s.IncludeDelivered && s.replayable(c, t, m, true) == Accepted
-		case m.failed() && !m.Gone:
-			again = w.missed(c, t, m) && s.replayable(c, t, m, duplicates) == Accepted
+			again = s.IncludeDelivered && !byEvent(e) && !t.withholds(e, s.Side()) && s.replayable(c, t, m, true) == Accepted
+		case m.failed():
+			again = s.missed(w, c, t, m) && s.replayable(c, t, m, duplicates) == Accepted
 		}
 		if again {
-			w.rerun(m, round)
+			w.rerun(t, m, round)
 			m.Policy = t.Policy
-			m.Gone = false
-			m.Emptied = false
 		}
 	}
 	return Accepted
@@ -207,8 +266,8 @@ func (w *World) Within(at time.Time, span time.Duration) bool {
 }
 
 // Seek makes a target read the events of the last Since again, or all events, or with ToEnd none. It skips the earlier
-// events that wait for it in the stream. Those that it reads pass its present filter, even if they were delivered or
-// skipped before. A customer does not get what the platform has cancelled or skipped.
+// events that wait for it in the stream. Those that it reads need only pass its present filter, even if they were
+// delivered or skipped before. A group does its work again in full, even for an event that it has not settled.
 type Seek struct {
 	At
 	Since time.Duration
@@ -216,41 +275,37 @@ type Seek struct {
 }
 
 func (s Seek) do(w *World, c *Customer, t *Target) Answer {
-	skipped := func(m *Message) bool { return (m.Unread || m.inStream()) && !w.Within(c.Event(m.Event).At, s.Since) }
-	switch {
-	case s.By == ByLink && t.Has(skipped):
-		return "INVALID_REQUEST" // the portal only adds earlier events
-	case t.Off:
+	if t.Off {
 		return "SWITCHED_OFF"
 	}
+	w.noteSkip(c, t, s.Side(), s.ToEnd || s.Since > 0)
 	round := w.next()
 	for _, e := range c.Events {
 		if !e.inStream() {
 			continue
 		}
-		ofEvent := func(m *Message) bool { return m.Event == e.Name }
-		if s.ToEnd || !w.Within(e.At, s.Since) {
-			for _, m := range t.where(ofEvent) {
-				m.Unread = false
-				if m.inStream() {
-					w.skip(m, s.Side())
-				}
+		skips := s.ToEnd || !w.Within(e.At, s.Since)
+		unread := false
+		for _, m := range t.of(e.Name) {
+			m.Unread = m.Unread && !skips
+			m.Unsure = false
+			switch {
+			case m.inStream() && skips:
+				w.skip(m, s.Side())
+			case m.inStream():
+				m.Round = round
+				m.MayBeMarked = true
+				unread = true
 			}
-			continue
 		}
-		if s.Side() != ByPlatform && t.Has(func(m *Message) bool { return ofEvent(m) && m.Final }) {
-			continue
+		if t.Kind == Reader && !skips && !unread {
+			t.Messages = slices.DeleteFunc(t.Messages, func(m *Message) bool { return m.Event == e.Name && m.Queued() })
 		}
-		// Why the target did not get the event before no longer matters.
-		t.Messages = slices.DeleteFunc(t.Messages, func(m *Message) bool {
-			return ofEvent(m) && (t.Kind == Reader || !m.Listed() && (!m.Had || w.Departs("trace-forgets")))
-		})
-		if !t.WaitsFor(e.Name) {
-			m := w.offer(t, e)
-			m.Round = round
-			m.MayBeMarked = true
+		if !skips && !unread && (t.Kind != Endpoint || !t.WaitsFor(e.Name)) {
+			w.again(t, e, round).Unread = !t.Kind.Webhook()
 		}
 	}
+	t.SoughtBy = new(s.Side())
 	return Accepted
 }
 

@@ -135,10 +135,9 @@ func (w *World) show(c *Customer, want map[Fact][]string) {
 		say(t.Name, "", "disabled", t.Disabled)
 		say(t.Name, "", "closed", t.Closed)
 		count := func(condition func(*Message) bool) int { return len(t.where(condition)) }
-		say(t.Name, "", "waiting", count((*Message).Pending))
-		if w.Departs("waiting-leaves-out-the-stream") {
-			say(t.Name, "", "waiting", count((*Message).Queued))
-		}
+		say(t.Name, "", "waiting", count(func(m *Message) bool {
+			return w.Awaits(c, t, m) && (m.Queued() || !passed(m.ExpireAt, w.Now))
+		}))
 		say(t.Name, "", "failed", count(func(m *Message) bool { return m.failed() && !m.Gone && !t.covered(m) }))
 	}
 
@@ -163,26 +162,26 @@ var Fates = []string{
 	"SWITCHED_OFF", "FILTERED_OUT", "CREATED_LATER",
 }
 
-// fate says what has become of an event at a target. It is known for as long as the stream keeps the event.
-func (w *World) fate(c *Customer, t *Target, e *Event) string {
-	var fates []string
-	for _, m := range t.where(func(m *Message) bool { return m.Event == e.Name }) {
-		switch {
-		case m.Former && m.Gone:
+// fate says what has become of an event at a target, according to some of its messages.
+func (w *World) fate(t *Target, e *Event, messages ...*Message) string {
+	fates := []string{"CREATED_LATER"}
+	for _, m := range messages {
+		state := m.State
+		if m.inStream() {
+			state = cmp.Or(t.refusal(e, m), InStream)
+		}
+		switch unsent := slices.Contains([]State{Skipped, Cancelled, DeadLetter, Expired}, state); {
 		case m.Had:
 			fates = append(fates, "DELIVERED")
-		case e.Withdrawn() && !e.Erased && t.Kind != Reader && m.is(InStream, Skipped, Cancelled, DeadLetter, Expired):
+		case e.Withdrawn() && !e.Erased && t.Kind != Reader && unsent:
 			fates = append(fates, "WITHDRAWN")
-		case m.Pending() && t.Disabled:
+		case state != InStream && !m.Queued():
+			fates = append(fates, string(state))
+		case t.Disabled:
 			fates = append(fates, "DISABLED")
-		case m.Pending():
-			fates = append(fates, "WAITING")
 		default:
-			fates = append(fates, string(m.State))
+			fates = append(fates, "WAITING")
 		}
-	}
-	if len(fates) == 0 {
-		return "CREATED_LATER"
 	}
 	return FirstFate(fates)
 }
@@ -192,9 +191,34 @@ func FirstFate(fates []string) string {
 	return slices.MinFunc(fates, func(a, b string) int { return cmp.Compare(slices.Index(Fates, a), slices.Index(Fates, b)) })
 }
 
-// traced returns the right answers of trace.
+// traced returns the right answers of trace, which knows an event's fate for as long as the stream keeps the event. If
+// the target has no message and has missed the event for several reasons, trace names one of them.
 func (w *World) traced(c *Customer, t *Target, e *Event) []any {
-	fates := []any{w.fate(c, t, e)}
+	all := t.of(e.Name)
+	telling := slices.DeleteFunc(slices.Clone(all), func(m *Message) bool {
+		return !m.Had && !m.Listed() && !w.Awaits(c, t, m)
+	})
+	fates := []any{w.fate(t, e, telling...)}
+	if len(telling) == 0 && len(all) > 0 {
+		fates = nil
+		for _, m := range all {
+			fates = append(fates, w.fate(t, e, m))
+		}
+		if all[0].Round != 0 {
+			fates = append(fates, "CREATED_LATER")
+		}
+	}
+	if !t.Recorded(e) || e.Erased {
+		// Without its record or its labels, only the messages that are kept tell that an event was delivered.
+		kept := slices.DeleteFunc(telling, func(m *Message) bool { return m.Gone || m.Had && t.Kind == Reader })
+		if len(kept) > 0 {
+			fates = append(fates, w.fate(t, e, kept...))
+		} else if e.Erased {
+			fates = append(fates, "ERASED")
+		} else {
+			fates = append(fates, "NOT_KNOWN")
+		}
+	}
 	has := func(s State) bool { return t.Has(func(m *Message) bool { return m.Event == e.Name && m.is(s) }) }
 	if e.SubmittedTo != "" && c.Newest(t.Name, e.Name) == nil {
 		return []any{""} // nothing is known of a submitted message once it is removed

@@ -100,7 +100,7 @@ func (w *World) forbidden(c *Customer, t *Target, m *Message) error {
 
 // ahead returns a message that holds up another one with its ordering key, or nil. One that is being retried, or is
 // uncertain, comes first. The others go in the order in which they became due, and then in that of their acceptance.
-// Messages that are sent again keep their order only among themselves.
+// Messages that are sent again keep the order of their events, and only among themselves.
 func (w *World) ahead(c *Customer, t *Target, m *Message) *Message {
 	key := c.Event(m.Event).OrderingKey
 	if key == "" || m.started() {
@@ -161,7 +161,7 @@ func (w *World) Arrive(r Request, answer Behaviour) error {
 		w.take(c, t, waiting[0]) // in an outage, a group takes only the events that it tries
 	}
 	if len(waiting) == 0 || !waiting[0].Queued() {
-		return fmt.Errorf("it does not wait to be sent in this version; its fate is %s", w.fate(c, t, c.Event(r.Event)))
+		return fmt.Errorf("it does not wait to be sent in this version; its fate is %s", w.fate(t, c.Event(r.Event), t.of(r.Event)...))
 	}
 	m := waiting[0]
 	if ahead := w.ahead(c, t, m); ahead != nil && t.mayBeExhausted(ahead) {
@@ -288,7 +288,7 @@ func (w *World) end(c *Customer, t *Target, m *Message, state State) {
 // although its state is Expired. A sender's expire_at and a group's lifetime mean "not late", so they make none.
 func (w *World) deadLetter(t *Target, m *Message) bool {
 	outage := m.failure() == Expired && t.Kind.Webhook() && !passed(m.ExpireAt, m.Ended)
-	return m.failure() == DeadLetter || outage && !w.Departs("expired-is-no-dead-letter")
+	return m.failure() == DeadLetter || outage && w.Upgraded
 }
 
 func actedKey(c *Customer, t *Target, m *Message) string {

@@ -58,6 +58,7 @@ func (s Resume) do(w *World, c *Customer, t *Target) Answer {
 	case t.Closed:
 		return "LANE_CLOSED"
 	}
+	w.noteSkip(c, t, s.Side(), s.SkipMissed)
 	if s.SkipMissed && t.Disabled {
 		for _, m := range t.where((*Message).inStream) {
 			w.skip(m, s.Side())
@@ -113,10 +114,7 @@ type Delete struct {
 
 func (s Delete) do(w *World, c *Customer, t *Target) Answer {
 	exporting := func(m *Message) bool { return m.Exporting }
-	countsErased := t.Filter == Filter{} && w.Departs("erased-event-counts-as-unread")
-	waits := func(m *Message) bool {
-		return m.Pending() || m.Unread && m.is(Skipped) && (countsErased || !c.Event(m.Event).Erased)
-	}
+	waits := func(m *Message) bool { return w.Awaits(c, t, m) }
 	switch {
 	case w.onHold(c, t, s.Side()), t.StaysOff && s.Side() != ByPlatform:
 		return "ON_HOLD"

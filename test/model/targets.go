@@ -87,6 +87,7 @@ func (s Apply) do(w *World, c *Customer) Answer {
 		return "QUOTA_EXCEEDED"
 	}
 	t := &Target{Name: s.Target, Kind: s.Kind, Settings: s.Settings, DefaultVersion: w.Platform.DefaultVersion}
+	t.Old = !w.Upgraded
 	if former := c.Targets[s.Target]; former != nil {
 		t.Messages = former.Messages // a webhook goes on with the history of its name
 	}

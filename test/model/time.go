@@ -89,8 +89,12 @@ func (w *World) settle() {
 			if m.inStream() {
 				m.Version = t.versionOf(c.Event(m.Event))
 			}
-			if (m.inStream() || m.Unread) && w.Takes(c, t) {
+			if (m.inStream() || m.Unread || m.Unsure) && w.Takes(c, t) {
 				w.take(c, t, m)
+			}
+			if m.inStream() && t.Kind == Endpoint && !w.Awaits(c, t, m) {
+				w.take(c, t, m) // an endpoint needs no room to come past an event that it refuses
+				m.Unsure = true
 			}
 			if m.Queued() && w.outOfTime(c, t, m) && !w.Restored {
 				w.expire(c, t, m)

@@ -79,6 +79,8 @@ type Event struct {
 	Delayed        bool      // it has not entered the stream yet
 	Cancelled      bool      // while it was delayed
 	Restored       bool      // it was delayed in the backup from which the cluster was restored
+	Turn           int       // its place in the stream
+	Old            bool      // it entered the stream before the upgrade
 	WithdrawnBy    struct{ Platform, Customer bool }
 	Erased         bool
 	RemovedAt      time.Time // by the stream's retention
@@ -102,7 +104,10 @@ type Target struct {
 
 	Off, Paused, Disabled, Closed, Deleted bool
 	PausedBy, ClosedBy                     Caller
-	StaysOff                               bool // only the platform can switch it on
+	StaysOff                               bool    // only the platform can switch it on
+	SoughtBy                               *Caller // who has made its last seek
+	MayHaveSkipped                         bool    // the platform has skipped a stretch of the stream, which may have had events that it refuses
+	Old                                    bool    // it was created before the upgrade
 
 	Health   Health
 	Messages []*Message // oldest first
@@ -117,7 +122,7 @@ const (
 	Reader      Kind = "reader"      // an event-store subscription: one worker that reads the stream in order
 )
 
-// Message is what has become of one event at one target. Sending an event again after a seek makes a second one.
+// Message is what has become of one event at one target. A seek or a recover may make a second one.
 type Message struct {
 	Event   string
 	Version int // the one that it has, or would get now; a Reader's has all up to this
@@ -139,6 +144,7 @@ type Message struct {
 
 	// What the receiver may have.
 	Had          bool // it was delivered, in this run or an earlier one
+	Outlived     bool // it was Gone when its event was sent again, so it covers no later failure
 	Unknown      bool // an outcome of it is unknown
 	Restored     bool // it was not delivered in the backup from which the cluster was restored
 	MustBeMarked bool // as a possible duplicate, because it was sent when the receiver may already have acted
@@ -150,7 +156,9 @@ type Message struct {
 	FailedAt            time.Time // and when
 	Rescheduled         time.Time // when it last was
 	Lifted              bool      // the present replay has lifted its expire_at, which holds again if the replay is cancelled
-	Final, WithHeld     bool      // the platform has cancelled or skipped it; and has done so with IncludeHeld
+	Final               bool      // the platform has cancelled or skipped it, so a customer cannot ask for its event
+	Blocked             bool      // the platform has cancelled its last run, so a customer cannot even replay it by ID
+	Unsure              bool      // the target did not get the event, and may or may not have come past it
 	Former              bool      // it belongs to a deleted target of this name
 	Exporting, Exported bool      // as a dead letter
 	Emptied             bool      // retention has removed its payload
@@ -286,6 +294,11 @@ func (m *Message) failure() State {
 }
 
 func (m *Message) failed() bool { return m.failure() != "" }
+
+// of returns the messages of an event that are the target's own, or can still be read.
+func (t *Target) of(event string) []*Message {
+	return t.where(func(m *Message) bool { return m.Event == event && !(m.Former && m.Gone) })
+}
 
 // Listed reports whether the message has an ID, and appears in lists.
 func (m *Message) Listed() bool {

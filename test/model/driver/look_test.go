@@ -120,13 +120,17 @@ func (v viewer) targets() {
 		v.definition(d.Name, shown, d.GetSwitchedOff())
 	}
 	for _, d := range must[*sealanev1.ListDestinationSummariesResponse](v.caller, obj{}).Destinations {
-		v.counts(d.Name, d.Name, d.SendStatus, d.Totals.GetPending(), d.Totals.GetDeadLetters(), d.Totals.GetExpired())
+		v.counts(d.Name, d.Name, d.SendStatus, d.Waiting.GetCount(), d.Totals.GetDeadLetters(), d.Totals.GetExpired())
 		for _, target := range d.Lane.GetTargets() {
 			v.expect(target.Circuit.GetOpenUntil())
 		}
 	}
 	for _, s := range must[*sealanev1.ListSubscriptionsResponse](v.caller, obj{}).Subscriptions {
 		if s.OwnedByDestination {
+			shown := model.Fact{Customer: v.namespace, Target: s.Name, What: "waiting"}
+			if own := fmt.Sprint(s.Waiting.GetCount()); own != v.Facts[shown] {
+				v.say(s.Name, "", "waiting according to its subscription", own)
+			}
 			continue
 		}
 		shown := model.Settings{Host: workersHost, Lifetime: s.Lifetime.AsDuration()}
@@ -139,7 +143,7 @@ func (v viewer) targets() {
 			v.lanes[s.Lane] = s.Name
 			expired := obj{"subscription": s.Name, "state": "EXPIRED", "unreplayed": true}
 			letters := must[*sealanev1.ListDeadLettersResponse](v.caller, expired).DeadLetters
-			v.counts(s.Name, s.Lane, s.SendStatus, s.GetPending(), s.GetDlqDepth(), uint64(len(letters)))
+			v.counts(s.Name, s.Lane, s.SendStatus, s.Waiting.GetCount(), s.GetDlqDepth(), uint64(len(letters)))
 		}
 	}
 }

@@ -116,8 +116,8 @@ func (p *play) run(s story) *failure {
 				steps = rest[1:3]
 			}
 			p.steps += len(steps)
-			for _, step := range steps {
-				p.pause(pauseBefore(p.world(), step))
+			if !p.world().Upgraded {
+				p.pause(250 * time.Millisecond) // until the nodes have stored a skip, a later filter can take it back
 			}
 			p.tell(append(p.arrivals(), advance(now()))...)
 			if p.possible(steps...) {

@@ -24,7 +24,7 @@ var allSteps = []m.Step{
 // inPortal has the steps that the portal offers.
 var inPortal = []string{
 	"change url", "change filter", "choose version", "rotate secret", "switch off", "switch on", "pause", "resume",
-	"delete", "replay", "recover", "seek",
+	"delete", "replay", "recover",
 }
 
 // possible reports whether a user could make a step now, and whether its result is defined. A step that is possible may
@@ -58,7 +58,7 @@ func possible(w *m.World, step m.Step) bool {
 	case interface{ Who() m.For }:
 		c := w.Customers[s.Who().Customer]
 		offered := s.Who().By != m.ByLink || slices.Contains(inPortal, kindOf(step)) && kinds[field(step, "Target")] == m.Endpoint
-		return c != nil && offered && possibleFor(w, c, step) && !meetsFault(w, c, step)
+		return c != nil && offered && possibleFor(w, c, step) && (w.Upgraded || !needsVersion15(w, c, step))
 	}
 	return true
 }
@@ -117,7 +117,8 @@ func possibleFor(w *m.World, c *m.Customer, step m.Step) bool {
 		return c.Name != m.Own
 	case m.Apply:
 		// Nothing says which partition's events get the room in a full queue.
-		return (s.Version == 0 || w.Platform.HasVersions) && (s.Backlog == 0 || c.Partitions <= 1)
+		return (s.Version == 0 || w.Platform.HasVersions) && (s.Backlog == 0 || c.Partitions <= 1) &&
+			(t == nil || !isUnsure(t) || s.Filter == t.Filter)
 	case m.Publish:
 		return !s.BothVersions && !s.NewerAlone || versioned(w, s.Content)
 	case m.Repeat:
@@ -134,7 +135,7 @@ func possibleFor(w *m.World, c *m.Customer, step m.Step) bool {
 	case m.Withdraw:
 		return s.Type != "" || s.Since > 0
 	case m.Reinstate:
-		return s.Type != "" || s.Since > 0
+		return (s.Type != "" || s.Since > 0) && !slices.ContainsFunc(m.ByName(c.Targets), isUnsure)
 	case m.Erase:
 		// The ID of a message that retention has removed may be unknown by now.
 		removed := e != nil && e.SubmittedTo != "" && c.Newest(e.SubmittedTo, e.Name) == nil
@@ -168,10 +169,12 @@ func possibleAt(w *m.World, c *m.Customer, t *m.Target, step m.Step) bool {
 	case m.Delete:
 		return true
 	case m.Seek:
-		return t.Kind != m.Destination && (s.By != m.ByLink || !s.ToEnd)
+		// A delivery to a worker does not say which of two messages of its event it is.
+		twice := t.Kind == m.Group && !s.ToEnd && t.Has((*m.Message).Queued)
+		return t.Kind != m.Destination && !twice && !mayBeWithheld(t, s.Side())
 	case m.Replay:
 		found := c.Newest(t.Name, s.Event)
-		return t.Kind != m.Reader && found != nil && (found.Pending() || !t.WaitsFor(s.Event))
+		return t.Kind != m.Reader && found != nil && (found.Pending() || t.Kind.Webhook() || !t.WaitsFor(s.Event))
 	case m.Resume:
 		return t.Kind != m.Reader && (!s.SkipMissed || s.By != m.ByLink && t.Kind.Webhook())
 	case m.ReplayAll:
@@ -187,11 +190,14 @@ func possibleAt(w *m.World, c *m.Customer, t *m.Target, step m.Step) bool {
 		undecided := t.Has(func(message *m.Message) bool {
 			return message.State == m.Uncertain && message.Counted < t.Attempts && t.Attempts <= message.Requests
 		})
+		undecided = undecided || s.IncludeSkipped && mayBeWithheld(t, s.Side())
 		return t.Kind.Webhook() && !undecided && (s.Since == 0 || s.Until < s.Since)
 	case m.ChooseVersion:
 		return (t.Kind == m.Endpoint || t.Kind == m.Group) && w.Platform.HasVersions &&
 			(s.By != m.ByLink || s.Version == 2 || !w.Platform.Retired) // the portal offers no retired version
-	case m.ChangeFilter, m.RotateSecret:
+	case m.ChangeFilter:
+		return t.Kind == m.Endpoint && !isUnsure(t)
+	case m.RotateSecret:
 		return t.Kind == m.Endpoint
 	case m.SaveFile:
 		return t.Kind.Webhook() && s.By == m.ByPlatform && !w.Now.Before(t.OldSecretUntil)
@@ -199,82 +205,67 @@ func possibleAt(w *m.World, c *m.Customer, t *m.Target, step m.Step) bool {
 	return t.Kind.Webhook()
 }
 
-// pauseBefore returns for how long a user waits before a step.
-func pauseBefore(w *m.World, step m.Step) time.Duration {
-	switch kindOf(step) {
-	case "seek":
-		if field(step, "By") == string(m.ByLink) {
-			return 2 * time.Second // the portal refuses to send earlier events more often
-		}
-	case "apply", "change filter", "choose version", "switch on", "backup":
-		if w.Departs("only-the-present-filter-counts") {
-			return 250 * time.Millisecond // until the nodes have stored a skip, a later filter can take it back
-		}
-	}
-	return 0
+// isUnsure reports whether a target has refused an event that it may not have come past, so that nothing says whether a
+// wider filter would still send it.
+func isUnsure(t *m.Target) bool {
+	return t.Has(func(message *m.Message) bool { return message.Unsure })
+}
+
+// mayBeWithheld reports whether a customer asks for events that the target did not select, after the platform has
+// skipped others. A skip covers a stretch of the stream, and the model does not know where that begins.
+func mayBeWithheld(t *m.Target, by m.Caller) bool {
+	unselected := func(message *m.Message) bool { return message.State == m.FilteredOut || message.State == m.SwitchedOff }
+	return by != m.ByPlatform && t.MayHaveSkipped && t.Has(unselected)
 }
 
 // needsVersion15 reports whether an earlier apply version gets a step wrong. It records the stops and seeks of a
 // customer's key as the platform's, sends a deleted target's messages to another host, and lets a user's erasure free an
-// ordering key too early. It has no ID for a delayed event, and a withdrawal only cancels. t may be nil.
-func needsVersion15(t *m.Target, step m.Step) bool {
+// ordering key too early. It has no ID for a delayed event, and a withdrawal only cancels. It judges an event that waits
+// in the stream by the present definition alone, and a seek repeats one that waits in the queue.
+func needsVersion15(w *m.World, c *m.Customer, step m.Step) bool {
 	switch s := step.(type) {
 	case m.Publish:
 		return s.Delay > 0
 	case m.Withdraw, m.Reinstate, m.CancelDelayed:
 		return true
-	case m.Pause, m.Close, m.CancelAll, m.Seek:
-		by := step.(interface{ Who() m.For }).Who().Side()
-		return by != m.ByPlatform && by != m.ByLink
-	case m.Recover, m.ReplayAll, m.Replay:
-		return t != nil && t.Has(func(message *m.Message) bool { return t.Foreign(message) || message.WithHeld })
 	case m.Erase:
-		return field(step, "User") != ""
+		return s.User != ""
 	}
-	return false
-}
-
-// meetsFault reports whether a step would show a known fault whose wrong result the model does not describe.
-func meetsFault(w *m.World, c *m.Customer, step m.Step) bool {
 	t := c.Target(field(step, "Target"))
-	if !w.Upgraded && needsVersion15(t, step) {
-		return true
-	}
 	if t == nil {
 		return false
 	}
-	held := t.Has(func(message *m.Message) bool { return message.State == m.InStream })
-	// A target that is behind, as each is after a restore, puts old events through its filter when it goes on.
-	filtersLate := w.Departs("only-the-present-filter-counts") && t.Kind != m.Destination && (held || !w.Takes(c, t))
-	// So does a target that is restored from a later backup, if its filter was changed just after a backup.
-	skipped := t.Has(func(message *m.Message) bool { return message.State == m.FilteredOut || message.State == m.SwitchedOff })
-	afterBackup := w.Departs("only-the-present-filter-counts") && skipped && w.Backup != nil && w.Within(w.Backup.Clock, 5*time.Minute)
+	by := step.(interface{ Who() m.For }).Who().Side()
+	byKey := by != m.ByPlatform && by != m.ByLink
+	is := func(states ...m.State) bool {
+		return t.Has(func(message *m.Message) bool { return slices.Contains(states, message.State) })
+	}
+	// A target that is behind, as each is after a restore, puts old events through its filter when it goes on. So does
+	// one that is restored from a later backup, if its filter was changed just after a backup.
+	filtersLate := t.Kind != m.Destination && (is(m.InStream) || !w.Takes(c, t) && !t.Off)
+	afterBackup := is(m.FilteredOut, m.SwitchedOff) && w.Backup != nil && w.Within(w.Backup.Clock, 5*time.Minute)
+	repeats := t.Has(func(message *m.Message) bool {
+		return t.Foreign(message) || message.State == m.Cancelled || !message.Pending() && t.WaitsFor(message.Event)
+	})
 	switch s := step.(type) {
+	case m.Pause, m.Close, m.CancelAll:
+		return byKey
 	case m.SwitchOff:
-		return w.Departs("off-drops-held-events") && held
+		return filtersLate
 	case m.SwitchOn:
 		return afterBackup && t.Off
 	case m.ChangeFilter:
 		return filtersLate || afterBackup
 	case m.Apply:
 		return (filtersLate || afterBackup) && s.Filter != t.Filter
-	case m.ChooseVersion:
-		return filtersLate && w.Restored && s.By == m.ByLink
 	case m.Delete:
-		// Before version 15, a deletion lifts the wrong stops.
-		return filtersLate && w.Restored && !s.Force || !w.Upgraded && (t.Paused || t.Disabled || t.Off)
-	case m.Recover, m.ReplayAll:
-		return w.Departs("seek-repeats-waiting-events") && t.Has(func(message *m.Message) bool {
-			return message.Listed() && !message.Pending() && t.WaitsFor(message.Event)
-		})
+		return filtersLate && w.Restored && !s.Force || t.Paused || t.Disabled || t.Off // it lifts the wrong stops
+	case m.Recover:
+		return repeats || s.IncludeSkipped || s.Type != ""
+	case m.ReplayAll, m.Replay:
+		return repeats
 	case m.Seek:
-		return !s.ToEnd && t.Has(func(message *m.Message) bool {
-			repeats := w.Departs("seek-repeats-waiting-events") && message.Queued()
-			undoes := w.Departs("customer-seeks-cancelled-events") && message.Final && s.Side() != m.ByPlatform &&
-				(!message.WithHeld || t.Kind == m.Group)
-			stays := w.Departs("seek-keeps-a-cancellation") && message.State == m.Skipped && message.Unread
-			return (repeats || undoes || stays) && w.Within(c.Event(message.Event).At, s.Since)
-		})
+		return byKey || !s.ToEnd && is(m.Waiting, m.Uncertain, m.Skipped)
 	}
 	return false
 }

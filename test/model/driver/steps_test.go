@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -221,10 +222,10 @@ func (c caller) targetStep(step model.Step) model.Answer {
 	case model.Recover:
 		options := obj{"since": ago(s.Since), "until": ago(s.Until)}
 		options = with(options, obj{"allow_duplicate": s.AllowDuplicate, "include_delivered": s.IncludeDelivered})
+		options = with(options, obj{"include_skipped": s.IncludeSkipped, "event_types": strings.Fields(s.Type)})
 		return c.operate("recover", with(lane, options))
 	case model.Seek:
-		// The portal asks for a time.
-		to := cmp.Or(when(s.ToEnd, "end"), ago(s.Since), when(s.By == model.ByLink, c.began), "beginning")
+		to := cmp.Or(when(s.ToEnd, "end"), ago(s.Since), "beginning")
 		return c.operate("seek", obj{"subscription": name, "to": to})
 	case model.Resolve:
 		return c.operate("resolve", obj{"filter": lane, "verdict": verdicts[s.Verdict]})

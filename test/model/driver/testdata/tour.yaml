@@ -46,7 +46,7 @@
 - reset circuit: {by: operator, customer: acme, target: billing}
 - repin: {customer: acme, target: mail}
 - replay all: {customer: acme, target: workers, type: invoice.paid, allow duplicate: true}
-- recover: {by: link, customer: acme, target: billing, since: 10m, allow duplicate: true, include delivered: true}
+- recover: {by: link, customer: acme, target: billing, since: 10m, type: invoice.paid, allow duplicate: true, include delivered: true, include skipped: true}
 - replay: {customer: acme, target: billing, event: e4, allow duplicate: true}
 - purge: {customer: acme, target: billing, expired: true}
 

@@ -9,4 +9,4 @@
 - cancel all: {customer: acme, target: billing, type: price.changed, include held: true}
 - resume: {by: link, customer: acme, target: billing}
 - recover: {by: link, customer: acme, target: billing}
-- seek: {by: link, customer: acme, target: billing, since: 10m}
+- recover: {by: link, customer: acme, target: billing, since: 10m, include skipped: true}

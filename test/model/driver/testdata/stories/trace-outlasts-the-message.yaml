@@ -1,4 +1,4 @@
-# Trace no longer knows an event's fate after its message is removed or its target is changed.
+# Trace knows an event's fate after its message is removed.
 - sign up: {customer: default}
 - apply: {customer: default, target: workers, kind: group, host: office}
 - publish: {customer: default, event: e1, type: price.changed}

@@ -1,4 +1,4 @@
-# The platform's seek does not undo a cancellation of events that the target had not reached.
+# The platform's seek undoes a cancellation of events that the target had not reached.
 - sign up: {customer: acme}
 - apply: {customer: acme, target: workers, kind: group, host: office}
 - pause: {customer: acme, target: workers}

@@ -1,4 +1,4 @@
-# A seek makes a second message of an event that still waits.
+# A seek makes no second message of an event that still waits.
 - sign up: {customer: bolt}
 - apply: {customer: bolt, target: billing, kind: endpoint, host: b}
 - receiver: {host: b, becomes: gone}

@@ -1,4 +1,4 @@
-# A message that an outage has made expire does not count as a dead letter.
+# A message that an outage has made expire is a dead letter.
 - sign up: {customer: acme}
 - apply: {customer: acme, target: billing, kind: endpoint, host: a}
 - receiver: {host: a, becomes: gone}

@@ -1,4 +1,4 @@
-# The count of waiting events leaves out those that are held in the stream.
+# The count of waiting events has those that are held in the stream.
 - sign up: {customer: default}
 - apply: {customer: default, target: workers, kind: group, host: office}
 - backup: {}

@@ -1,4 +1,4 @@
-# A recover cannot send a delivered event again once retention has removed its message.
+# A recover sends a delivered event again after retention has removed its message.
 - sign up: {customer: acme}
 - apply: {customer: acme, target: billing, kind: endpoint, host: a}
 - publish: {customer: acme, event: e1, type: invoice.paid}

@@ -1,0 +1,12 @@
+# A customer's recover or seek sends no event that the platform has cancelled or skipped.
+- sign up: {customer: acme}
+- apply: {customer: acme, target: billing, kind: endpoint, host: a}
+- pause cluster: {}
+- publish: {customer: acme, event: e2, type: invoice.paid}
+- cancel all: {customer: acme, target: billing}
+- recover: {by: link, customer: acme, target: billing, include skipped: true, include delivered: true}
+- seek: {by: admin, customer: acme, target: billing}
+- resume cluster: {}
+- wait: {for: 192h7m}
+- seek: {by: admin, customer: acme, target: billing}
+- recover: {customer: acme, target: billing, include skipped: true}

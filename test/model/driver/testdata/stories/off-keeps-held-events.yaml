@@ -1,0 +1,11 @@
+# Switching an endpoint off keeps the events that it was holding.
+- sign up: {customer: default}
+- apply: {customer: default, target: billing, kind: endpoint, host: b}
+- backup: {}
+- restore: {}
+- publish: {customer: default, event: e6, type: price.changed}
+- switch off: {customer: default, target: billing}
+- publish: {customer: default, event: e7, type: price.changed}
+- resume cluster: {}
+- switch on: {customer: default, target: billing}
+- recover: {customer: default, target: billing, include skipped: true}
