@@ -81,7 +81,8 @@ type Work struct {
 	// Force deletes a subscription or stream even if it has unsettled work.
 	Force bool `json:"force,omitempty"`
 	// SkipMissed makes resume_lane skip the stream entries that the destination has missed. Missed lists those entries
-	// as they were found at the time of the request; it is not part of the request itself.
+	// as they were found at the time of the request; it is not part of the request itself. For its use
+	// in other kinds, see command.ControlStep.
 	SkipMissed bool             `json:"skip_missed,omitempty"`
 	Missed     []command.Missed `json:"missed,omitempty"`
 	// IncludeHeld makes cancel_messages cancel the entries in Missed too. Unrelayed counts the held entries that stay.
@@ -97,7 +98,8 @@ type Work struct {
 	Offset uint64 `json:"offset,omitempty"`
 	// AsOf is a time at which the entry to erase existed, so that a later entry with the same ID is left alone; see
 	// command.EntryToErase. In an erasure by attribute it is when the search began. With a Filter of dead letters, it
-	// leaves out those that fail later. A withdrawal begins then. It is not part of the request.
+	// leaves out those that fail later. A withdrawal begins then. In a recover it is the time of the oldest kept
+	// event, if retention has removed some that the recover asks for. It is not part of the request.
 	AsOf policy.Time `json:"as_of,omitempty"`
 	// Entries are what an erasure without a Destination erases, beside Messages. They are stored apart like Messages.
 	Entries []command.EntryToErase `json:"-"`
@@ -190,7 +192,11 @@ func (w *Work) Check() *Violation {
 	case w.IncludeHeld && (w.Kind != CancelMessages || len(w.Missed) > command.MaxMissed):
 		return violation("include_held", "covers %d partitions of subscriptions, the limit is %d; seek them instead",
 			len(w.Missed), command.MaxMissed)
-	case len(w.Missed) > command.MaxMissed || len(w.Missed) > 0 && !w.SkipMissed && !w.IncludeHeld:
+	case w.Kind == Recover && len(w.Missed) > command.MaxMissed:
+		return violation("destination", "is fed by %d partitions of subscriptions, the limit is %d; seek them instead",
+			len(w.Missed), command.MaxMissed)
+	case len(w.Missed) > command.MaxMissed,
+		len(w.Missed) > 0 && !w.SkipMissed && !w.IncludeHeld && w.Kind != Recover && w.Kind != Seek:
 		return violation("skip_missed", "covers %d partitions of subscriptions, the limit is %d; seek them instead",
 			len(w.Missed), command.MaxMissed)
 	case w.Kind == Erase && (w.Offset == 0 || w.AllSlots):

@@ -150,7 +150,6 @@ func (n *Node) startServices() *frontend.Services {
 		subscriptions.Endpoints(), control)
 	destination.Inspector = n.inspector
 	queries := queryapi.New(n.groups, n.definitions, n.reader, n.security.Callers, n.proc.Wall, n.refusing)
-	queries.CountUnrelayed = control.CountUnrelayed
 	tenants := accessapi.New(n.log, n.security.Callers, n.groups, n.reader, accessapi.Dependencies{
 		Streams:     logs,
 		Control:     control,
@@ -190,7 +189,6 @@ func (n *Node) startServices() *frontend.Services {
 	}
 	s.Portal = portal.New(n.cfg, n.security, n.groups, n.definitions, n.httpAddress(), portal.Inner{
 		Ring:        n.installer.Ring,
-		Earlier:     subscriptions.Endpoints().Earlier,
 		Refused:     n.relay.QuotaRefused,
 		Delivery:    s.Delivery,
 		Query:       s.Query,

@@ -111,6 +111,8 @@ func (t *tx) apply(c command.Command) (command.Result, error) {
 		return t.DropPayloads(c)
 	case *command.TallyMessages:
 		return t.TallyMessages(c)
+	case *command.ForgetFates:
+		return t.ForgetFates(c)
 	case *command.RemoveVersions:
 		return t.RemoveVersions(c)
 	case *command.EraseDefinitions:

@@ -22,6 +22,12 @@ const noLeader = "the shard has no leader that can be reached; the operation goe
 const noLeaderToCancel = "the shard has no leader that can be reached; " +
 	"the operation is cancelled there when it has, and a page that was on its way may come before"
 
+// slowDestination is a target's detail while a recover waits for its destination.
+const slowDestination = "waits until the destination has sent what it has got so far"
+
+// firstLanePause is the first wait for that. It is about as long as a commit, so that a quick receiver is kept busy.
+const firstLanePause = 2 * time.Millisecond
+
 // target is an operation's work in one shard.
 type target struct {
 	run        *run
@@ -32,6 +38,7 @@ type target struct {
 	begun      chan struct{}           // closed when the shard has answered a first step
 	semaphores []semaphore             // limit concurrent steps in the shard; nil unless the operation is queued
 	lastStep   time.Duration           // how long the last step took, without the wait for the semaphores
+	fed        []record.Ref            // what a recover has handed to the lanes, and they may not have sent yet
 
 	mu      sync.Mutex
 	current catalog.OperationTarget
@@ -129,15 +136,43 @@ func (t *target) step(ctx context.Context, executed, most uint32, end bool) (res
 	if !end {
 		defer context.AfterFunc(t.run.stopping, withdraw)()
 	}
+	c := t.run.order.Step(t.number, t.slots, executed, most, end)
+	if c.Action == record.ActionRecover && !end {
+		if err := t.awaitLanes(ctx, c); err != nil {
+			return res, err
+		}
+	}
 	err = withSemaphores(ctx, t.semaphores, func() (err error) {
 		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 		defer cancel()
 		began := time.Now()
-		res, err = t.run.c.shards.Step(ctx, t.number, t.run.order.Step(t.number, t.slots, executed, most, end))
+		res, err = t.run.c.shards.Step(ctx, t.number, c)
 		t.lastStep = time.Since(began)
 		return err
 	})
+	for _, it := range res.Page {
+		if c.Action == record.ActionRecover && !c.DryRun && it.Refused == "" {
+			t.fed = append(t.fed, it.Ref)
+		}
+	}
 	return res, err
+}
+
+// awaitLanes completes a step of a recover, as soon as the destination has sent enough of the earlier steps.
+func (t *target) awaitLanes(ctx context.Context, c *command.ControlStep) (err error) {
+	for pause := firstLanePause; ctx.Err() == nil; t.run.backOff(ctx, &pause) {
+		read, cancel := context.WithTimeout(ctx, stepTimeout)
+		var ready bool
+		t.fed, ready, err = t.run.c.shards.Feed(read, t.number, t.slots, c, t.fed)
+		cancel()
+		if ready || err != nil {
+			return err
+		}
+		if pause == maxPause {
+			t.set(func(o *catalog.OperationTarget) { o.Detail = slowDestination })
+		}
+	}
+	return ctx.Err()
 }
 
 // noteNoLeader sets the target's detail to say that its shard cannot be reached.

@@ -374,6 +374,17 @@ const (
 
 	// Withdrawals records which events are withdrawn, and keeps those from being sent.
 	Withdrawals Rule = 15
+
+	// Spans records what each subscription has had; see record.Spans. An entry must then pass the filter at its append
+	// too, and nothing that sends again adds to a waiting message or undoes what the platform has skipped.
+	Spans Rule = 15
+
+	// RecoverByEvents lets a recover make messages of the events in a stream, orders what is sent again by its events,
+	// and bounds the time of a dry run.
+	RecoverByEvents Rule = 15
+
+	// OutagesMakeDeadLetters exports and selects as a dead letter what a destination's lifetime has ended.
+	OutagesMakeDeadLetters Rule = 15
 )
 
 // Has reports whether a Raft group at this version follows the rule.

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -8,7 +9,8 @@ import (
 // ControlStep is one page of a control operation in this shard's log. Page n is executed once, provided that n-1 pages
 // were, the operation is not done, and the entry has capacity left. Any other step with the same hash changes nothing
 // and returns the current record. So a step may be repeated, and a new coordinator continues from the record's Steps. A
-// different hash gives ErrOperationConflict. All pages of an operation have the same fields except Step, Max and End.
+// different hash gives ErrOperationConflict. All pages of an operation have the same fields except Step, Max, End and
+// Events.
 type ControlStep struct {
 	OperationID string   // 1 to MaxOperationIDBytes; unique in its namespace
 	Hash        [32]byte // canonical hash of the whole operation
@@ -40,7 +42,10 @@ type ControlStep struct {
 	Erase   EntryToErase
 	Entries []EntryToErase // in the order of SortEntries
 
-	Missed []Missed // ResumeLane, Cancel: the entries that the lanes drop.
+	// Missed has the entries that the lanes drop for ResumeLane and Cancel, those that the lanes have not taken for
+	// Seek, and those that a Recover walks through.
+	Missed []Missed
+	Events *EventPage // Recover
 
 	IncludeDelivered bool // Recover: also replay delivered messages.
 
@@ -75,6 +80,8 @@ type Options struct {
 	OtherVersions string `json:"other_versions,omitempty"`
 	// Listed says that the caller has named the messages of an Erase, although it has searched for their copies.
 	Listed bool `json:"listed,omitempty"`
+	// IncludeSkipped makes a Recover also send the events that the destination selects now and has never had.
+	IncludeSkipped bool `json:"include_skipped,omitempty"`
 }
 
 func (*ControlStep) Kind() record.Kind { return record.KindControlStep }
@@ -147,5 +154,11 @@ type Missed struct {
 	Seeks        uint32 `json:"seeks,omitempty"` // Cursor.Seeks
 	Through      uint64 `json:"through"`         // the partition's head
 	Entries      uint64 `json:"entries"`         // those that the subscription selects
-	After        uint64 `json:"after,omitempty"` // Cancel: the last offset that was relayed
+	After        uint64 `json:"after,omitempty"` // the last offset that was relayed
+}
+
+// Has reports whether an entry is in the range, whichever subscription of its stream has made a message of it.
+func (m Missed) Has(s *record.Source) bool {
+	inPartition := stream.Of(m.Subscription) == stream.Of(s.Subscription) && m.Partition == s.Entry.Partition
+	return inPartition && s.Entry.Offset > m.After && s.Entry.Offset <= m.Through
 }

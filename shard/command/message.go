@@ -42,6 +42,7 @@ type Cancel struct {
 	ID         record.MessageID
 	Generation uint32 // 0: whichever is current
 	Reason     string
+	Party      record.Party // from apply version 15
 }
 
 // Reschedule supersedes the current generation with the next one. RequestID makes a repeated call give the first

@@ -14,7 +14,7 @@ type Remains struct {
 
 	Lanes      []record.LaneRecord
 	Partitions []record.Part
-	Marks      [][]byte // prefixes of relay marks that exist
+	Marks      [][]byte // prefixes of the relay marks, spans and fates that exist
 }
 
 // Gone reports whether the shard has nothing of the definition.
@@ -49,6 +49,9 @@ func (e *Erasure) Remains(r record.Reader) (left Remains, err error) {
 	return left, nil
 }
 
+// perSubscription has the kinds of keys that begin with a lane and a subscription.
+var perSubscription = [...]byte{record.KeyRelayMark, record.KeyLaneSpans, record.KeyFate}
+
 // readLanes finds the definition's lanes, including the lane for exports, and its relay marks.
 func (e *Erasure) readLanes(r record.Reader, left *Remains) error {
 	var marks [][]byte
@@ -59,7 +62,9 @@ func (e *Erasure) readLanes(r record.Reader, left *Remains) error {
 		}
 		left.Needed = left.Needed || l.Counts != record.LaneCounts{}
 		left.Lanes = append(left.Lanes, l)
-		marks = append(marks, record.NewKey(record.KeyRelayMark).Lane(id))
+		for _, kind := range perSubscription {
+			marks = append(marks, record.NewKey(kind).Lane(id))
+		}
 		return nil
 	})
 	if err != nil {
@@ -67,7 +72,9 @@ func (e *Erasure) readLanes(r record.Reader, left *Remains) error {
 	}
 	if e.PushesTo != "" {
 		err = scanLaneNames(r, record.LaneNamePrefix(e.Namespace, e.PushesTo), func(id record.LaneID) error {
-			marks = append(marks, record.NewKey(record.KeyRelayMark).Lane(id).Text(e.Name))
+			for _, kind := range perSubscription {
+				marks = append(marks, record.NewKey(kind).Lane(id).Text(e.Name))
+			}
 			return nil
 		})
 	}

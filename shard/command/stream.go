@@ -87,6 +87,9 @@ type Relay struct {
 	After       uint64       // the mark that this batch continues; 0 if the sender has not learned it
 	Repeats     uint64       // Cursor.Repeats
 	Restored    []uint64     // Partition.Restored
+	Listed      uint64       // Cursor.Listed; from apply version 15, like the next two
+	SoughtAt    policy.Time  // Cursor.ReadableSince
+	Withdrawn   []uint64     // the offsets of the withdrawn entries, which the lane's shard may not know
 	Entries     []record.StreamEntry
 	// Offsets names the entries instead, if this shard has the partition. Their messages share the payloads. The
 	// command may stop early without a rejection; the result's mark says where.

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/sealane/sealane/controlops"
+	logv1 "github.com/sealane/sealane/internal/gen/sealane/log/v1"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -71,6 +72,8 @@ func logValue(zero protoreflect.Value, v reflect.Value) protoreflect.Value {
 		return protoreflect.ValueOfBytes(controlops.PackIDs(v))
 	case []command.EntryToErase:
 		return protoreflect.ValueOfBytes(command.PackEntries(v))
+	case *command.Relay:
+		return protoreflect.ValueOfMessage(relayToLog(v).ProtoReflect())
 	}
 	if m, ok := zero.Interface().(protoreflect.Message); ok {
 		writeFields(m, reflect.Indirect(v))
@@ -102,6 +105,10 @@ func readFields(to reflect.Value, m protoreflect.Message) error {
 
 func readValue(to reflect.Value, f protoreflect.FieldDescriptor, value protoreflect.Value) error {
 	switch {
+	case to.Type() == reflect.TypeFor[*command.Relay]():
+		var r streamReader
+		to.Set(reflect.ValueOf(r.relay(value.Message().Interface().(*logv1.Relay))))
+		return r.err
 	case f.Message() != nil:
 		if to.Kind() == reflect.Pointer {
 			to.Set(reflect.New(to.Type().Elem()))

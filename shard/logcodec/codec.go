@@ -69,9 +69,8 @@ func decodeGeneral(b []byte) (command.Command, error) {
 func toLog(c command.Command) (*logv1.Command, error) {
 	switch c := c.(type) {
 	case *command.Cancel:
-		return &logv1.Command{
-			Kind: &logv1.Command_Cancel{Cancel: &logv1.Cancel{Id: c.ID[:], Generation: c.Generation, Reason: c.Reason}},
-		}, nil
+		v := &logv1.Cancel{Id: c.ID[:], Generation: c.Generation, Reason: c.Reason, Party: uint32(c.Party)}
+		return &logv1.Command{Kind: &logv1.Command_Cancel{Cancel: v}}, nil
 	case *command.Reschedule:
 		return &logv1.Command{Kind: &logv1.Command_Reschedule{Reschedule: &logv1.Reschedule{
 			Id:         c.ID[:],
@@ -150,7 +149,8 @@ func fromLog(m *logv1.Command) (command.Command, error) {
 		return recordOutcomeFromLog(&command.RecordOutcome{}, k.RecordOutcome)
 	case *logv1.Command_Cancel:
 		id, err := idOf(k.Cancel, k.Cancel.Id)
-		return &command.Cancel{ID: id, Generation: k.Cancel.Generation, Reason: k.Cancel.Reason}, err
+		party := record.Party(k.Cancel.Party)
+		return &command.Cancel{ID: id, Generation: k.Cancel.Generation, Reason: k.Cancel.Reason, Party: party}, err
 	case *logv1.Command_Reschedule:
 		return rescheduleFromLog(k.Reschedule)
 	case *logv1.Command_InstallDestination:

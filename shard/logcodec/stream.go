@@ -38,22 +38,10 @@ func streamToLog(c command.Command) (*logv1.Command, error) {
 			Release:  c.Release,
 		}}
 	case *command.Relay:
-		v := &logv1.Relay{
-			Part:        partToLog(c.Part),
-			Destination: c.Destination,
-			Slot:        c.Slot,
-			Seeks:       c.Seeks,
-			SeekId:      c.SeekID,
-			SeekParty:   uint32(c.SeekParty),
-			After:       c.After,
-			Repeats:     c.Repeats,
-			Restored:    c.Restored,
-			Offsets:     c.Offsets,
-		}
-		for i := range c.Entries {
-			v.Entries = append(v.Entries, entryToLog(&logv1.StreamEntry{}, &c.Entries[i]))
-		}
-		m.Kind = &logv1.Command_Relay{Relay: v}
+		m.Kind = &logv1.Command_Relay{Relay: relayToLog(c)}
+	case *command.ForgetFates:
+		v := &logv1.ForgetFates{Part: partToLog(c.Part), Lane: uint32(c.Lane), Through: c.Through}
+		m.Kind = &logv1.Command_ForgetFates{ForgetFates: v}
 	case *command.SaveRelay:
 		v := &logv1.SaveRelay{Part: partToLog(c.Part), Term: c.Term, Through: c.Through, Local: c.Local}
 		for _, u := range c.Cursors {
@@ -163,23 +151,10 @@ func (r *streamReader) command(m *logv1.Command) command.Command {
 			Release:  v.Release,
 		}
 	case *logv1.Command_Relay:
-		v := k.Relay
-		c := &command.Relay{
-			Part:        r.part(v, v.Part),
-			Destination: v.Destination,
-			Slot:        v.Slot,
-			Seeks:       v.Seeks,
-			SeekID:      v.SeekId,
-			SeekParty:   record.Party(v.SeekParty),
-			After:       v.After,
-			Repeats:     v.Repeats,
-			Restored:    v.Restored,
-			Offsets:     v.Offsets,
-		}
-		for _, e := range v.Entries {
-			c.Entries = append(c.Entries, r.entry(e))
-		}
-		return c
+		return r.relay(k.Relay)
+	case *logv1.Command_ForgetFates:
+		v := k.ForgetFates
+		return &command.ForgetFates{Part: r.part(v, v.Part), Lane: record.LaneID(v.Lane), Through: v.Through}
 	case *logv1.Command_SaveRelay:
 		v := k.SaveRelay
 		c := &command.SaveRelay{Part: r.part(v, v.Part), Term: v.Term, Through: v.Through, Local: v.Local}

@@ -16,6 +16,8 @@ type DeadLetterFilter struct {
 	Namespace   string
 	Destination string
 	State       record.GenerationState // DEAD_LETTERED or EXPIRED; StateUnspecified: both
+	// OnlyByState keeps DEAD_LETTERED from selecting the expired generations that count as dead letters.
+	OnlyByState bool
 	Reason      record.TerminalReason
 	ErrorClass  string      // the last one
 	After       policy.Time // failed at or after
@@ -57,6 +59,11 @@ const (
 func (f *DeadLetterFilter) matches(r record.Reader, it *ListItem, need needed) (ok bool, cost int, err error) {
 	if f.ErrorClass != "" && f.ErrorClass != it.ErrorClass || f.Pending && it.Replayed {
 		return false, 1, nil
+	}
+	if it.State == record.StateExpired && f.State == record.StateDeadLettered {
+		if l, _, err := record.GetLane(r, it.Lane); err != nil || !l.IsDeadLetter(it.Reason) {
+			return false, 1, err
+		}
 	}
 	cost = 1
 	if !it.Described && (need >= needError || f.Error != "" || f.EventType != "" || f.ErrorHash != 0) {
@@ -209,7 +216,8 @@ func SelectsReason(f *DeadLetterFilter, reason record.TerminalReason) bool {
 		return false
 	}
 	if reason >= record.FirstExpiry {
-		return f.State != record.StateDeadLettered
+		outage := reason == record.ReasonLifetime && !f.OnlyByState && !stream.IsKey(f.Destination)
+		return f.State != record.StateDeadLettered || outage
 	}
 	return f.State != record.StateExpired
 }

@@ -13,67 +13,6 @@ import (
 // name.
 const AttributeOrigin = "origin-stream"
 
-// RelayedThrough returns the offset through which a lane has taken the entries of a push subscription. The cursor is
-// saved only now and then, and may be behind it.
-func RelayedThrough(r record.Reader, c *record.Cursor, destination string, slot uint32) (uint64, error) {
-	mark, err := RelayMarkOf(r, c, destination, slot)
-	if err != nil || mark == nil || mark.Seeks != c.Seeks {
-		return 0, err
-	}
-	return mark.Offset, nil
-}
-
-// RelayMarkOf reads a lane's mark for a push subscription, or returns nil if the lane has none.
-func RelayMarkOf(r record.Reader, c *record.Cursor, destination string, slot uint32) (*record.RelayMark, error) {
-	l, ok, err := LaneByName(r, c.Namespace, destination, slot)
-	if err != nil || !ok {
-		return nil, err
-	}
-	return record.GetRecord(r, record.RelayMarkKey(nil, l.ID, c.Part), record.DecodeRelayMark)
-}
-
-// CancelledInLane returns a test for the entries of a push subscription that a lane drops because they were cancelled.
-// It returns nil if the lane remembers no cancellation.
-func CancelledInLane(
-	r record.Reader, c *record.Cursor, destination string, slot uint32,
-) (func(*record.StreamEntry) bool, error) {
-	mark, err := RelayMarkOf(r, c, destination, slot)
-	if err != nil || mark == nil || len(mark.Skips) == 0 {
-		return nil, err
-	}
-	return func(e *record.StreamEntry) bool { return mark.Skips.Have(c, e) }, nil
-}
-
-// CountMissed counts the entries that a push subscription has not relayed. It scans them, unless the filter selects all
-// and none was erased. An error from stop ends the scan.
-func CountMissed(r record.Reader, cursor record.Part, stop func() error) (command.Missed, error) {
-	p, err := OpenPartition(r, cursor.Stream())
-	if err != nil {
-		return command.Missed{}, err
-	}
-	c, err := record.GetCursor(r, cursor)
-	if err != nil {
-		return command.Missed{}, err
-	}
-	if c == nil {
-		return command.Missed{}, cursor.NotFound()
-	}
-	m := command.Missed{Subscription: cursor.Key, Partition: cursor.Partition, Seeks: c.Seeks, Through: p.Head}
-	s, err := record.Definition[stream.Subscription](r, cursor)
-	if err != nil || s.Filter.SelectsAll(p.Paired) && p.Erasures == 0 {
-		m.Entries = p.Count(c.Position(p), p.Head)
-		return m, err
-	}
-	filter := s.Filter.With(c.Earlier)
-	err = p.ScanEntries(r, c.Position(p), func(e *record.StreamEntry) (bool, error) {
-		if e.SelectedBy(filter) {
-			m.Entries++
-		}
-		return true, stop()
-	})
-	return m, err
-}
-
 // LocalEndpoint is a push subscription that a publish serves itself.
 type LocalEndpoint struct {
 	Destination string

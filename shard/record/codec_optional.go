@@ -202,7 +202,6 @@ const (
 	tagCoveredBy        fieldTag = 213 // DeadLetter
 	tagCoveredThrough   fieldTag = 214 // LaneRecord
 	tagParty            fieldTag = 230 // LaneRecord, Cursor
-	tagCustomerSkips    fieldTag = 231 // RelayMark
 	tagWholeVersions    fieldTag = 232 // StreamEntry, in place of tagVersions
 	tagParts            fieldTag = 233 // StreamEntry, Message
 	tagGiven            fieldTag = 234 // StreamEntry, Message, Published
@@ -214,6 +213,13 @@ const (
 	tagWithdrawals      fieldTag = 240 // ShardMeta
 	tagHasCopies        fieldTag = 241 // Partition
 	tagOriginalAt       fieldTag = 242 // StreamEntry, Message
+	tagListed           fieldTag = 243 // Cursor, RelayMark
+	tagSought           fieldTag = 244 // Cursor
+	tagFirstRecorded    fieldTag = 245 // Cursor, Partition
+	tagRecoveredEvents  fieldTag = 246 // OperationRecord
+	tagAtLeast          fieldTag = 247 // OperationRecord
+	tagWalk             fieldTag = 248 // OperationRecord
+	tagWalkDone         fieldTag = 249 // OperationRecord
 )
 
 // Optional adds a field at the current position, unless its value is empty.

@@ -29,6 +29,9 @@ func (l *LaneRecord) Orphaned(newest *Destination) bool {
 	return newest.Deleted || l.Leased() && l.Gate == lane.GateClosed
 }
 
+// HadFormerOwner reports whether a message was made for a destination that has been deleted since.
+func (l *LaneRecord) HadFormerOwner(m *Message) bool { return m.AcceptedAt <= l.Kept.OrphanedAt }
+
 // KeptFailures is what a lane records about dead letters and expired generations that outlive the default retention.
 type KeptFailures struct {
 	// DeadLettered and Expired are places in the terminal index. Every generation up to there waits for an operator,

@@ -63,3 +63,6 @@ const KindSetPauses Kind = 44
 
 // KindWithdraw withdraws events or takes that back, from apply version 15.
 const KindWithdraw Kind = 45
+
+// KindForgetFates removes what lanes keep of entries that have left their stream, from apply version 15.
+const KindForgetFates Kind = 46

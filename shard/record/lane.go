@@ -100,16 +100,23 @@ type LaneCounts struct {
 // Pending is the number of generations not yet terminal; of an export lane, of exports not yet settled.
 func (c LaneCounts) Pending() uint64 { return c.Scheduled + c.InFlight + c.Uncertain }
 
-// Unreplayed counts the dead letters and expired generations that are kept, and neither replayed nor covered.
-func (c *LaneCounts) Unreplayed() (deadLetters, expired uint64) {
-	for i, kept := range c.Failed {
-		if FirstFailure+TerminalReason(i) < FirstExpiry {
-			deadLetters += kept - c.Replayed[i]
+// Unreplayed counts the dead letters and the other expired generations that are kept, and neither replayed nor covered.
+func (l *LaneRecord) Unreplayed() (deadLetters, expired uint64) {
+	for i, kept := range l.Counts.Failed {
+		if l.IsDeadLetter(FirstFailure + TerminalReason(i)) {
+			deadLetters += kept - l.Counts.Replayed[i]
 		} else {
-			expired += kept - c.Replayed[i]
+			expired += kept - l.Counts.Replayed[i]
 		}
 	}
 	return deadLetters, expired
+}
+
+// IsDeadLetter reports whether a generation of the lane that has failed for a reason is a dead letter. What a
+// destination's lifetime has ended is one, although its state is EXPIRED. A sender's expire_at and a group's lifetime
+// mean that a late message is not wanted.
+func (l *LaneRecord) IsDeadLetter(why TerminalReason) bool {
+	return why < FirstExpiry || why == ReasonLifetime && !stream.IsKey(l.Destination)
 }
 
 // DeadLetterCount counts the failed generations of a destination for one reason, as kept.

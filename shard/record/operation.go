@@ -55,6 +55,8 @@ type OperationRecord struct {
 	// From apply version 13. Taken is how much of a dry run's count its confirmations have used.
 	Taken uint64       `json:"-"`
 	Moves []CursorMove `json:"-"` // Seek
+
+	Walk Walk `json:"-"` // Recover; from apply version 15
 }
 
 // CursorMove is the position of a partition's cursor before and after a seek: the last offset that counts as read.
@@ -181,6 +183,10 @@ func EncodeOperation(o *OperationRecord) []byte {
 	e.Optional(tagUnread, []byte(o.Unread))
 	e.optionalUint(tagTaken, o.Taken)
 	e.Optional(tagMoves, encodeMoves(o.Moves))
+	e.optionalUints(tagRecoveredEvents, c.Skipped, c.NotKnown, c.LeftUnknown)
+	e.optionalBool(tagAtLeast, c.AtLeast)
+	e.optionalUints(tagWalk, o.Walk.Leg, o.Walk.Offset)
+	e.optionalBool(tagWalkDone, o.Walk.Done)
 	return e.B
 }
 
@@ -237,5 +243,9 @@ func DecodeOperation(b []byte) (*OperationRecord, error) {
 	o.Unread = string(d.Optional(tagUnread))
 	o.Taken = d.optionalUint(tagTaken, maxUint64)
 	o.Moves = d.moves()
+	d.optionalUints(tagRecoveredEvents, &c.Skipped, &c.NotKnown, &c.LeftUnknown)
+	c.AtLeast = d.optionalBool(tagAtLeast)
+	d.optionalUints(tagWalk, &o.Walk.Leg, &o.Walk.Offset)
+	o.Walk.Done = d.optionalBool(tagWalkDone)
 	return o, d.Finish()
 }

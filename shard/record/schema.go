@@ -66,6 +66,9 @@ const (
 	KeyOffsetFloor      byte = 0x2d // -> the offset above which the partitions of a restored shard go on
 	KeyMovedPayload     byte = 0x2e // partition id, offset -> MovedPayload
 	KeyGiven            byte = 0x2f // partition id, given event ID -> the offset of its stored entry
+	KeyCursorSpans      byte = 0x30 // as KeyCursor -> Spans
+	KeyLaneSpans        byte = 0x31 // as KeyRelayMark -> Spans
+	KeyFate             byte = 0x32 // lane, subscription, partition, offset -> Fate
 	KeyByAge            byte = 0x38 // lane, list, since, local id, generation -> nothing
 	KeyHealthDue        byte = 0x4a // time, lane -> nothing
 	KeyRecover          byte = 0x4e // namespace, destination -> RecoverMark

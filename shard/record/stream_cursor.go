@@ -48,6 +48,7 @@ type Cursor struct {
 	Spacing, Turn time.Duration
 	NextLease     policy.Time
 	// ReadableSince is when the group was created or last moved by a seek. No unread entry's lifetime starts earlier.
+	// From apply version 15 a push subscription has the time of its last seek here.
 	// KeyReleased is when an ordering key last became free, and ReleasedKey is that key's OrderHash. The lifetimes of
 	// entries with that key start no earlier than KeyReleased. From apply version 13.
 	ReadableSince, KeyReleased policy.Time
@@ -69,7 +70,11 @@ type Cursor struct {
 	Origin  uint64 // Offset at creation or at the last seek
 	Skipped uint64 // the stored part of Cursor.Dropped: entries that Offset has already skipped; from apply version 9
 
-	SeekParty Party // who has made the last seek; from apply version 15
+	// From apply version 15; see Spans.
+	SeekParty Party  // who has made the last seek
+	Listed    uint64 // the head at the last change of the filter, seek or cancellation
+	Sought    uint64 // the head at the last seek
+	First     uint64 // the first offset after the cursor when it was created; 0 for an older cursor
 }
 
 // GroupTotals count what became of a group's leases and messages in one partition.
@@ -141,6 +146,9 @@ func EncodeCursor(space []byte, c *Cursor) []byte {
 	e.optionalTexts(tagEarlierOptIn, c.Earlier.OptIn)
 	e.optionalUint(tagEarlierBefore, c.Earlier.Before)
 	e.optionalUint(tagParty, uint64(c.SeekParty))
+	e.optionalUint(tagListed, c.Listed)
+	e.optionalUint(tagSought, c.Sought)
+	e.optionalUint(tagFirstRecorded, c.First)
 	return e.B
 }
 
@@ -196,5 +204,8 @@ func DecodeCursorInto(c *Cursor, b []byte) error {
 	c.Earlier.OptIn = d.optionalTexts(tagEarlierOptIn)
 	c.Earlier.Before = d.optionalUint(tagEarlierBefore, maxUint64)
 	c.SeekParty = d.party(tagParty)
+	c.Listed = d.optionalUint(tagListed, maxUint64)
+	c.Sought = d.optionalUint(tagSought, maxUint64)
+	c.First = d.optionalUint(tagFirstRecorded, maxUint64)
 	return d.Finish()
 }

@@ -61,12 +61,11 @@ func (e *StreamEntry) SelectedBy(f *stream.Filter) bool {
 	return !e.Erased() && f.MatchesAt(e.Labels, e.Offset)
 }
 
-// Readable returns a copy of the entry's labels, or nil if the entry was erased, so that readers skip it.
-func Readable(e *StreamEntry) *stream.Labels {
-	if e.Erased() {
-		return nil
-	}
-	return new(e.Labels)
+// Outline returns a copy of an entry without its payload, which is enough to tell who takes it.
+func Outline(e *StreamEntry) *StreamEntry {
+	outline := *e
+	outline.Payload = nil
+	return &outline
 }
 
 // CastAttributes converts between the attributes of messages and those of entries.

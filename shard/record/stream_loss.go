@@ -45,19 +45,6 @@ func (p *Partition) Losses(r Reader, through func(key string) uint64) (all []Los
 	return all, nil
 }
 
-// Unrelayed counts the entries after an offset that a push subscription selects and has not passed. If there are very
-// many, the count may include entries that do not match the filter.
-func (c *Cursor) Unrelayed(r Reader, p *Partition, after uint64) (uint64, error) {
-	rest := *c
-	rest.Offset = max(c.Position(p), after)
-	if rest.Offset >= p.Head {
-		return 0, nil
-	}
-	window := labelWindow{r: r, p: p}
-	loss, err := window.loss(&rest, p.Head)
-	return loss.Entries, err
-}
-
 // Dropped counts the entries that retention has removed ahead of a push subscription since the subscription last kept
 // up, whether or not its filter selects them. The count is 0 if all of them were published before since.
 func (c *Cursor) Dropped(r Reader, p *Partition, since policy.Time) (n uint64, err error) {
@@ -81,8 +68,8 @@ const lossScan = 50_000
 type labelWindow struct {
 	r      Reader
 	p      *Partition
-	after  uint64           // the offset before the first entry in the window
-	labels []*stream.Labels // nil for an erased entry
+	after  uint64         // the offset before the first entry in the window
+	labels []*StreamEntry // see Outline
 }
 
 // end is the offset of the last entry in the window.
@@ -92,11 +79,18 @@ func (w *labelWindow) end() uint64 { return w.p.Forward(w.after, uint64(len(w.la
 // forward, so calls must come in the order of the cursors' positions.
 func (w *labelWindow) loss(c *Cursor, through uint64) (Loss, error) {
 	at := c.Position(w.p)
-	s, err := Definition[stream.Subscription](w.r, c.Part)
+	course, err := ReadCourse(w.r, c, at)
 	if err != nil {
 		return Loss{}, err
 	}
-	if s.Filter.SelectsAll(w.p.Paired) {
+	withdrawn, err := GetWithdrawals(w.r, c.Namespace)
+	if err != nil {
+		return Loss{}, err
+	}
+	if c.Type == stream.EventStore {
+		withdrawn = nil // its reader gets those too
+	}
+	if course.TakesAll(w.p, at) && w.p.Erasures == 0 && len(withdrawn) == 0 {
 		return Loss{Key: c.Key, Entries: w.p.Count(at, through)}, nil
 	}
 	if len(w.labels) == 0 {
@@ -105,7 +99,7 @@ func (w *labelWindow) loss(c *Cursor, through uint64) (Loss, error) {
 	through = w.p.Back(through, 0)
 	if last := min(through, w.p.Forward(w.after, lossScan)); w.end() < last {
 		err = w.p.ScanEntries(w.r, w.end(), func(e *StreamEntry) (bool, error) {
-			w.labels = append(w.labels, Readable(e))
+			w.labels = append(w.labels, Outline(e))
 			return e.Offset < last, nil
 		})
 		if err != nil {
@@ -114,7 +108,7 @@ func (w *labelWindow) loss(c *Cursor, through uint64) (Loss, error) {
 	}
 	loss := Loss{Key: c.Key, AtMost: through > w.end()}
 	for i, end := w.p.Count(w.after, at), w.p.Count(w.after, min(through, w.end())); i < end; i++ {
-		if e := w.labels[i]; e != nil && s.Filter.Matches(*e) {
+		if e := w.labels[i]; course.Takes(e) && !withdrawn.Have(e) {
 			loss.Entries++
 		}
 	}

@@ -8,13 +8,15 @@ type RelayMark struct {
 	Highest  uint64     // the highest Offset that was reached; a seek does not lower it
 	Seeks    uint32     // Cursor.Seeks when the mark was written
 	Restores uint32     // how often this shard had been restored when the mark was written
-	Skips    RelaySkips // from apply version 12
+	Skips    RelaySkips // from apply versions 12 to 14; later ones are in the lane's Spans
+	Listed   uint64     // the entries through this offset are listed ones; see Spans
 }
 
 func EncodeRelayMark(space []byte, m *RelayMark) []byte {
 	e := NewRecordIn(space, 0)
 	e.Uints(m.Offset, m.Highest, uint64(m.Seeks), uint64(m.Restores))
 	e.relaySkips(m.Skips)
+	e.optionalUint(tagListed, m.Listed)
 	return e.B
 }
 
@@ -22,6 +24,7 @@ func DecodeRelayMark(b []byte) (*RelayMark, error) {
 	d := OpenRecord("relay mark", b)
 	m := &RelayMark{Offset: d.Uint(), Highest: d.Uint(), Seeks: d.U32(), Restores: d.U32()}
 	m.Skips = d.relaySkips()
+	m.Listed = d.optionalUint(tagListed, maxUint64)
 	return m, d.Finish()
 }
 

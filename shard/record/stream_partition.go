@@ -78,6 +78,8 @@ type Partition struct {
 	Delays, Paired bool
 	HasCopies      bool // set by the first entry with Originals
 
+	FirstRecorded uint64 // the first offset of apply version 15, from which Spans tell what was given; or 0
+
 	Departed []Departure  // oldest first
 	Resets   []entryReset // oldest first; see EntryTime
 	Gaps     []gap        // oldest first
@@ -127,6 +129,7 @@ func EncodePartition(space []byte, p *Partition) []byte {
 	e.optionalBool(tagDelayed, p.Delays)
 	e.optionalBool(tagVersioned, p.Paired)
 	e.optionalBool(tagHasCopies, p.HasCopies)
+	e.optionalUint(tagFirstRecorded, p.FirstRecorded)
 	return e.B
 }
 
@@ -169,6 +172,7 @@ func DecodePartitionInto(p *Partition, b []byte) error {
 	p.Delays = d.optionalBool(tagDelayed)
 	p.Paired = d.optionalBool(tagVersioned)
 	p.HasCopies = d.optionalBool(tagHasCopies)
+	p.FirstRecorded = d.optionalUint(tagFirstRecorded, maxUint64)
 	return d.Finish()
 }
 

@@ -5,28 +5,35 @@ import (
 	"strings"
 )
 
-// RelaySkip selects the cancelled entries of a push subscription, which a lane must not turn into messages. It is kept
-// after the relay has passed those entries, because a customer may seek back to them.
+// RelaySkip selects the cancelled or skipped entries of a subscription, which must not become messages. It is kept
+// after the cursor has passed those entries, because a customer may seek back to them.
 type RelaySkip struct {
 	Skip
-	From       uint64 // the first offset
-	Seeks      uint32 // Cursor.Seeks when the entries were cancelled
-	Operation  uint64 // identifies the cancellation
-	ByCustomer bool
+	From      uint64 // the first offset
+	Seeks     uint32 // Cursor.Seeks when the entries were cancelled
+	Operation uint64 // identifies the cancellation, in a RelayMark
+
+	// These are stored only in a Spans.
+	ByCustomer  bool
+	OperationID string
 }
 
-// RelaySkips are the skips of one RelayMark, oldest first.
+// RelaySkips are the skips of one RelayMark or Spans, oldest first.
 type RelaySkips []RelaySkip
 
 // Have reports whether an entry must be skipped. A later seek overrides a skip, unless the skip is the platform's and
 // the seek a customer's.
 func (all RelaySkips) Have(c *Cursor, e *StreamEntry) bool {
 	return slices.ContainsFunc(all, func(s RelaySkip) bool {
-		return e.Offset >= s.From && s.Has(e) && (c.Seeks <= s.Seeks || !s.ByCustomer && movedByCustomer(c))
+		return s.Covers(e) && (c.Seeks <= s.Seeks || !s.ByCustomer && c.MovedByCustomer())
 	})
 }
 
-func movedByCustomer(c *Cursor) bool {
+// Covers reports whether the skip selects an entry, whatever has happened since.
+func (s RelaySkip) Covers(e *StreamEntry) bool { return e.Offset >= s.From && s.Has(e) }
+
+// MovedByCustomer reports whether a customer has made the cursor's last seek.
+func (c *Cursor) MovedByCustomer() bool {
 	return c.SeekParty.IsCustomer(strings.TrimPrefix(c.SeekID, c.Namespace+"/"))
 }
 
@@ -56,16 +63,11 @@ func (m *RelayMark) AddSkip(s RelaySkip) bool {
 
 func (e *Encoder) relaySkips(all RelaySkips) {
 	var field Encoder
-	var byCustomer uint64 // one bit for each skip
-	for i, s := range all {
+	for _, s := range all {
 		field.skip(s.Skip)
 		field.Uints(s.From, uint64(s.Seeks), s.Operation)
-		if s.ByCustomer {
-			byCustomer |= 1 << i
-		}
 	}
 	e.Optional(tagRelaySkips, field.B)
-	e.optionalUint(tagCustomerSkips, byCustomer)
 }
 
 func (d *Decoder) relaySkips() (all RelaySkips) {
@@ -76,10 +78,6 @@ func (d *Decoder) relaySkips() (all RelaySkips) {
 	}
 	if field.err != nil {
 		d.fail("malformed skips")
-	}
-	byCustomer := d.optionalUint(tagCustomerSkips, 1<<len(all)-1)
-	for i := range all {
-		all[i].ByCustomer = byCustomer&(1<<i) != 0
 	}
 	return all
 }

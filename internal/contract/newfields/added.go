@@ -15,6 +15,8 @@ var added = map[string]bool{
 	"CatalogEventType.retired":          true,
 	"GetClusterRequest.preview_upgrade": true,
 	"PublishRequest.versions":           true,
+	"Recover.event_types":               true,
+	"Recover.include_skipped":           true,
 	"RescheduleRequest.idempotency_key": true,
 	"RescheduleRequest.ordering_key":    true,
 	"RescheduleRequest.stream":          true,

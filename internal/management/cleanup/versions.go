@@ -20,7 +20,7 @@ type shardDefinition struct {
 	catalog.Name
 }
 
-// removeFromShards removes unused old versions from the shards that this node leads.
+// removeFromShards removes old fates and unused old versions from the shards that this node leads.
 func (c *cleaner) removeFromShards(ctx context.Context) error {
 	due := c.searchDue
 	c.searchDue = map[shardDefinition]uint64{}
@@ -28,7 +28,11 @@ func (c *cleaner) removeFromShards(ctx context.Context) error {
 	if len(led) == 0 {
 		return nil
 	}
-	return c.eachPage(ctx, catalog.WithOldVersions, func(page []catalog.Name) (first error) {
+	var errFates error
+	for i := 0; i < len(led) && c.round%fateRounds == 0; i++ {
+		errFates = cmp.Or(errFates, c.removeFates(ctx, led[i]))
+	}
+	errVersions := c.eachPage(ctx, catalog.WithOldVersions, func(page []catalog.Name) (first error) {
 		for _, name := range page {
 			_, holders, err := c.newestAndHolders(name)
 			first = cmp.Or(first, err)
@@ -43,6 +47,7 @@ func (c *cleaner) removeFromShards(ctx context.Context) error {
 		}
 		return first
 	})
+	return cmp.Or(errFates, errVersions)
 }
 
 func (c *cleaner) newestAndHolders(name catalog.Name) (catalog.Version, []uint16, error) {

@@ -148,7 +148,7 @@ func (ins *Installer) countOlder(
 		err = ins.reader.Confirmed(ctx, ins.groups.ShardOfSlot(v, slot), true, func(view *read.View) error {
 			all = before // the read may be repeated
 			lane, _, err := query.LaneByName(view.State, v.Namespace, v.Spec.Name, slot)
-			deadLetters, expired := lane.Counts.Unreplayed()
+			deadLetters, expired := lane.Unreplayed()
 			all.unreplayed += deadLetters + expired
 			for i := 0; i < len(l.states) && err == nil; i++ {
 				var n uint64

@@ -33,7 +33,7 @@ const (
 type subscriber struct {
 	stored      command.RelayProgress // the subscription's progress as last saved in the shard's state
 	cursor      *record.Cursor        // the subscription's cursor record when it was loaded; not kept up to date
-	filter      *stream.Filter
+	course      record.Course
 	destination string
 	shards      []*group.Shard // the shard of each of the destination's lanes, by slot; nil until looked up
 	owned       bool           // an endpoint owns the subscription, so its destination never changes
@@ -47,8 +47,8 @@ type subscriber struct {
 	marks   map[uint32]uint64 // by slot: the highest offset that the lane has taken
 	busy    bool              // the subscription waits for its turn to send, or has entries in flight to the lanes
 	blocked string
-	// stopped is set while the subscription's destination is disabled. No entries are then scanned or sent for the
-	// subscription, until a WakeRelay command.
+	// stopped is set while the subscription's destination is disabled or switched off. No entries are then scanned or
+	// sent for the subscription, until a WakeRelay command or a new definition.
 	stopped bool
 	pause   time.Duration // backoff after the last refusal
 	retryAt time.Time
@@ -221,8 +221,10 @@ func (f *fanOut) add(state record.Reader, c *record.Cursor) error {
 	s.destination = definition.Destination
 	s.owned = definition.Owned
 	f.subscribers[c.Key] = s
-	s.filter = definition.Filter.With(c.Earlier)
-	f.index.Set(s, s.filter)
+	if s.course, err = record.NewCourse(state, c, &definition.Filter, c.Position(f.p)); err != nil {
+		return err
+	}
+	f.index.Set(s, s.course.Filter)
 	f.fallBehind(s, c.Position(f.p))
 	return nil
 }
@@ -249,14 +251,13 @@ func (f *fanOut) scan(
 	}
 	through = min(through, f.p.Forward(after, scanPage))
 	f.unsaved = true
-	// The lanes check this too, but one in a shard that the namespace has got since does not know the withdrawal.
-	withdrawn, err := record.GetWithdrawals(state, f.part.Namespace)
-	if err != nil {
-		return after, err
-	}
-	err = f.readEntries(state, after, through, func(e *record.StreamEntry) (bool, error) {
-		if !e.Erased() && !withdrawn.Have(e) {
-			f.index.Match(e.Labels, e.Offset, func(s *subscriber) { offer(s, e) })
+	err := f.readEntries(state, after, through, func(e *record.StreamEntry) (bool, error) {
+		if !e.Erased() {
+			f.index.Match(e.Labels, e.Offset, func(s *subscriber) {
+				if s.course.Admits(e) {
+					offer(s, e)
+				}
+			})
 		}
 		after = e.Offset
 		return after < through && f.queued < maxQueued, nil

@@ -111,6 +111,13 @@ func (f *fanOut) available() int {
 
 // send starts a round for each waiting subscription, until the partition's limits are reached.
 func (f *fanOut) send(ctx context.Context, state record.Reader) error {
+	if !f.maySend() {
+		return nil
+	}
+	withdrawn, err := record.GetWithdrawals(state, f.part.Namespace)
+	if err != nil {
+		return err
+	}
 	lookup := f.runner.definitions.NewLookup()
 	for available := f.available(); available > 0 && f.maySend(); {
 		s := f.waiting[0]
@@ -131,6 +138,7 @@ func (f *fanOut) send(ctx context.Context, state record.Reader) error {
 		if err != nil {
 			return err
 		}
+		r.markWithdrawn(withdrawn)
 		f.rounds++
 		f.bytes += r.bytes
 		r.period = f.share.take(r.entries, time.Now())
@@ -166,7 +174,7 @@ func (f *fanOut) newRound(state record.Reader, s *subscriber, most int) (*round,
 			continue
 		}
 		if !s.toStream {
-			queued = queued.In(s.filter.Choose(&queued.Labels))
+			queued = queued.In(s.course.Filter.Choose(&queued.Labels))
 		}
 		if r.entries > 0 && r.bytes+queued.Size() > roundBytes {
 			break
@@ -182,6 +190,16 @@ func (f *fanOut) newRound(state record.Reader, s *subscriber, most int) (*round,
 		b.Entries = append(b.Entries, e)
 	}
 	return r, nil
+}
+
+// markWithdrawn tells the lanes which of the round's entries are withdrawn. A lane in a shard that the namespace has got
+// since the withdrawal does not know of it.
+func (r *round) markWithdrawn(withdrawn record.Withdrawals) {
+	for _, e := range r.s.queue[:r.entries] {
+		for i := 0; i < len(r.batches) && withdrawn.Have(e); i++ {
+			r.batches[i].Withdrawn = append(r.batches[i].Withdrawn, e.Offset)
+		}
+	}
 }
 
 // batchFor returns the round's batch for a slot. If there is none yet, it adds a batch that begins at offset.
@@ -200,6 +218,8 @@ func (f *fanOut) batchFor(r *round, slot uint32, offset uint64) *batch {
 		After:       r.s.marks[slot],
 		Repeats:     c.Repeats,
 		Restored:    f.p.Restored,
+		Listed:      c.Listed,
+		SoughtAt:    c.ReadableSince,
 	}}
 	r.batches = append(r.batches, b)
 	return b
@@ -302,7 +322,8 @@ func (f *fanOut) refused(s *subscriber, offset uint64, why error) {
 	}
 	f.drop(s, len(s.queue))
 	f.fallBehind(s, offset-1)
-	if errors.Is(why, record.ErrLaneDisabled) {
+	// The destination may be switched on a moment after its subscription, which would then not be woken again.
+	if errors.Is(why, record.ErrLaneDisabled) || errors.Is(why, record.ErrSwitchedOff) && s.course.Off {
 		s.stopped = true
 		delete(f.behind, s)
 	}

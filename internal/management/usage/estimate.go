@@ -78,7 +78,7 @@ func measureOf(
 	err := eachLane(func(l *record.LaneRecord) {
 		// Skip export lanes. Their dead letters are counted in the lanes where they failed.
 		_, exports := record.ExportShard(l.Slot)
-		if !exports && kept(&l.Counts) > 0 {
+		if !exports && kept(l) > 0 {
 			part := record.LaneRecord{Namespace: l.Namespace, Destination: l.Destination, Counts: l.Counts}
 			part.Tally = l.Tally
 			counts[l.ID] = part
@@ -105,7 +105,7 @@ func measureOf(
 }
 
 func laneSize(r record.Reader, id record.LaneID, l *record.LaneRecord) (Size, error) {
-	n, tally := kept(&l.Counts), &l.Tally
+	n, tally := kept(l), &l.Tally
 	rows := n - min(n, tally.Messages)
 	known := tally.Bytes + tally.Messages*messageBytes + rows*rowBytes
 	if tally.Complete {
@@ -128,8 +128,9 @@ func laneSize(r record.Reader, id record.LaneID, l *record.LaneRecord) (Size, er
 
 // kept returns how many messages a lane stores. The lane's counters count generations, so replayed and rescheduled
 // generations are left out: they share the payload of a later generation.
-func kept(c *record.LaneCounts) uint64 {
-	deadLetters, expired := c.Unreplayed()
+func kept(l *record.LaneRecord) uint64 {
+	c := &l.Counts
+	deadLetters, expired := l.Unreplayed()
 	ended := func(s record.GenerationState) uint64 { return c.Terminal[s-record.StateDelivered] }
 	return c.Pending() + deadLetters + expired + ended(record.StateDelivered) + ended(record.StateCancelled)
 }

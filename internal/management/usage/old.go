@@ -52,7 +52,7 @@ func (all OldBacklogs) add(o Object, b OldBacklog) {
 
 // AddFailures adds the dead letters and the expired messages that a lane keeps for an operator, if they are old.
 func (all OldBacklogs) AddFailures(v *read.View, l *record.LaneRecord) error {
-	deadLetters, expired := l.Counts.Unreplayed()
+	deadLetters, expired := l.Unreplayed()
 	if deadLetters+expired == 0 || v.Now.Sub(l.CreatedAt) < failuresOldAfter {
 		return nil
 	}

@@ -62,6 +62,8 @@ func storesPayloads(c command.Command) bool {
 		return true
 	case *command.Lease:
 		return !c.Recall
+	case *command.ControlStep:
+		return c.Events != nil && !c.DryRun
 	}
 	return false
 }

@@ -179,8 +179,13 @@ func (f *eventStoreRead) scan(ctx context.Context, v *read.View, partition uint3
 	if err != nil {
 		return err
 	}
+	course, err := record.NewCourse(v.State, c, &f.d.Subscription.Filter, max(from, c.Offset))
+	if err != nil {
+		return err
+	}
 	return p.ScanEntries(v.State, from, func(e *record.StreamEntry) (bool, error) {
-		if e.SelectedBy(&f.d.Subscription.Filter) {
+		// A reader that asks for an offset before its position has made a seek of its own.
+		if e.SelectedBy(course.Filter) && (e.Offset <= c.Offset || course.Admits(e)) {
 			f.size += e.Size()
 			if f.size > convert.ResponseBytes && len(f.out) > 0 {
 				return false, nil

@@ -230,7 +230,11 @@ func (s *Service) Cancel(ctx context.Context, m *sealanev1.CancelRequest) (*seal
 	}
 	// The actor also decides whether a customer sees the reason.
 	reason := strings.TrimSuffix(frozen.Signature(auth.ActorOf(ctx), m.GetReason()), ": ")
-	res, err := r.Do(ctx, replication.Client, &command.Cancel{ID: id, Generation: m.GetGeneration(), Reason: reason})
+	cancel := &command.Cancel{ID: id, Generation: m.GetGeneration(), Reason: reason}
+	if cancel.Party, err = auth.PartyOf(ctx, s.groups.ControlState()); err != nil {
+		return nil, err
+	}
+	res, err := r.Do(ctx, replication.Client, cancel)
 	if err = cmp.Or(err, res.Err()); err != nil {
 		return nil, err
 	}

@@ -2,18 +2,15 @@ package operationapi
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/catalog"
+	"github.com/sealane/sealane/internal/replica/feed"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/stream"
-	"github.com/sealane/sealane/shard/command"
-	"github.com/sealane/sealane/shard/query"
-	"github.com/sealane/sealane/shard/record"
 )
 
 // findMissed sets Work.Missed, the stream entries that a resume with skip_missed skips. The ranges end at the
@@ -30,11 +27,16 @@ func (s *Service) findMissed(ctx context.Context, w *controlops.Work) error {
 	if disabled, err := s.isDisabled(ctx, w.Namespace, w.Destination); err != nil || !disabled {
 		return err
 	}
-	keys, err := catalog.PushesTo(s.groups.ControlState(), w.Namespace, w.Destination)
-	for i := 0; i < len(keys) && err == nil; i++ {
-		err = s.addMissed(ctx, w, keys[i])
-	}
-	return err
+	return s.eachFeed(ctx, w, func(f *feed.Feed) error {
+		missed, err := unrelayedRange(f, nil)
+		if err == nil {
+			missed.Entries, err = f.CountAll()
+		}
+		if missed.Entries > 0 {
+			w.Missed = append(w.Missed, missed)
+		}
+		return err
+	})
 }
 
 func (s *Service) isDisabled(ctx context.Context, namespace, destination string) (bool, error) {
@@ -50,27 +52,6 @@ func (s *Service) isDisabled(ctx context.Context, namespace, destination string)
 		}
 	}
 	return false, nil
-}
-
-func (s *Service) addMissed(ctx context.Context, w *controlops.Work, subscription string) error {
-	d, err := s.definitions.Definition(ctx, catalog.Subscriptions, w.Namespace, stream.Name(subscription))
-	if err != nil {
-		return err
-	}
-	for partition, sh := range d.Shards {
-		var missed command.Missed
-		err := s.reader.Confirmed(ctx, sh, true, func(v *read.View) (err error) {
-			missed, err = query.CountMissed(v.State, d.Part(uint32(partition)), ctx.Err)
-			return err
-		})
-		if err != nil && !errors.Is(err, record.ErrSubscriptionNotFound) {
-			return err
-		}
-		if missed.Entries > 0 {
-			w.Missed = append(w.Missed, missed)
-		}
-	}
-	return nil
 }
 
 // showSkipped reports how many entries an operation makes its destination skip.

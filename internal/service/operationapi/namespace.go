@@ -125,7 +125,7 @@ func (s *Service) countContents(ctx context.Context, name string, has *contents)
 	return wait.Each(shards, func(_ int, sh *group.Shard) error {
 		return s.reader.Confirmed(ctx, sh, true, func(v *read.View) error {
 			err := query.EachLane(v.State, name, func(l *record.LaneRecord) {
-				dead, expired := l.Counts.Unreplayed()
+				dead, expired := l.Unreplayed()
 				has.waiting.Add(l.Counts.Pending())
 				has.failed.Add(dead + expired)
 			})

@@ -2,13 +2,19 @@ package operationapi
 
 import (
 	"context"
-	"math"
+	"slices"
+	"strings"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/catalog"
+	"github.com/sealane/sealane/internal/mapping/convert"
+	"github.com/sealane/sealane/internal/mapping/request"
+	"github.com/sealane/sealane/internal/replica/feed"
 	"github.com/sealane/sealane/internal/replica/read"
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -25,6 +31,20 @@ func (s *Service) recoverWork(ctx context.Context, m *sealanev1.CreateOperationR
 	}
 	if p.GetMessageId() != "" {
 		r.message("message_id", p.GetMessageId())
+	}
+	for _, pattern := range p.GetEventTypes() {
+		if pattern == "" || strings.Contains(pattern, ",") {
+			r.Fail(r.field("event_types"), "has %q, want one type or prefix in each element", request.Clipped(pattern))
+		}
+		r.TypePattern(r.field("event_types"), pattern)
+	}
+	w.Filter.EventType = strings.Join(slices.Compact(slices.Sorted(slices.Values(p.GetEventTypes()))), " ")
+	switch {
+	case len(w.Filter.EventType) > record.MaxKeyBytes:
+		r.Fail(r.field("event_types"), "have %d bytes together, the limit is %d; use prefixes", len(w.Filter.EventType),
+			record.MaxKeyBytes)
+	case p.GetMessageId() != "" && w.IncludeSkipped:
+		r.Fail(r.field("include_skipped"), "excludes message_id, because a skipped event has no message")
 	}
 	if v := checkWork(*w); v != nil && r.Err() == nil {
 		r.Fail(r.field(v.Field), "%s", v.Text)
@@ -43,7 +63,7 @@ func (s *Service) recoverWork(ctx context.Context, m *sealanev1.CreateOperationR
 	if len(w.Messages) > 0 {
 		return s.checkMessageOf(ctx, w, r.field("message_id"))
 	}
-	return s.countUnrelayed(ctx, w)
+	return s.surveyStreams(ctx, w)
 }
 
 // checkMessageOf checks that the single message named by a recover operation belongs to the operation's destination.
@@ -63,43 +83,54 @@ func (s *Service) checkMessageOf(ctx context.Context, w *controlops.Work, field 
 	})
 }
 
-// countUnrelayed sets Work.Unrelayed and Work.Dropped for a recover operation. The entries must be counted here,
-// because they are in the shards of their streams, where the operation does not run.
-func (s *Service) countUnrelayed(ctx context.Context, w *controlops.Work) error {
-	return s.eachFeed(ctx, w, func(f *feed) error {
-		dropped, err := f.cursor.Dropped(f.state, f.partition, w.Filter.FailedAfter)
-		if err != nil {
-			return err
-		}
-		held, err := f.countUnrelayed(ctx)
-		if err != nil {
-			return err
-		}
-		w.Unrelayed += held
+// surveyStreams completes a recover with what the streams of its destination have: the events that wait there, those
+// that retention has removed, and the ranges to walk through. The operation does not run in the streams' shards.
+func (s *Service) surveyStreams(ctx context.Context, w *controlops.Work) error {
+	feeds := feed.NewSet(ctx, s.reader, read.Linearizable)
+	defer feeds.Close()
+	walks := (w.IncludeDelivered || w.IncludeSkipped) && s.upgrader.Available(rules.RecoverByEvents)
+	err := feeds.Into(w.Namespace, w.Destination, func(f *feed.Feed) error {
+		dropped, err := f.Cursor.Dropped(f.View.State, f.Partition, w.Filter.FailedAfter)
 		w.Dropped += dropped
-		return nil
-	})
-}
-
-// CountUnrelayed counts the events that wait for a destination in their streams.
-func (s *Service) CountUnrelayed(ctx context.Context, namespace, destination string) (uint64, error) {
-	w := &controlops.Work{Namespace: namespace, Destination: destination}
-	err := s.countUnrelayed(ctx, w)
-	return w.Unrelayed, err
-}
-
-// relayedThrough returns the highest offset up to which every lane of destination d has taken a push subscription's
-// entries.
-func (s *Service) relayedThrough(ctx context.Context, d *catalog.Version, c *record.Cursor) (lowest uint64, err error) {
-	lowest = math.MaxUint64
-	for slot := uint32(0); slot < d.Spec.Lane.Spread && lowest > c.Offset && err == nil; slot++ {
-		err = s.reader.Confirmed(ctx, s.groups.ShardOfSlot(d, slot), true, func(v *read.View) error {
-			taken, err := query.RelayedThrough(v.State, c, d.Spec.Name, slot)
-			lowest = min(lowest, taken)
+		if err != nil || !walks {
 			return err
-		})
+		}
+		return addRange(w, f)
+	})
+	var waiting sealanev1.Backlog
+	if err == nil {
+		err = feeds.CountInto(&waiting, w.Namespace, w.Destination)
 	}
-	return lowest, err
+	w.Unrelayed = waiting.Count
+	return err
+}
+
+// addRange adds the entries of a partition that are within a recover's times to Work.Missed. It sets Work.AsOf if
+// retention has removed some of those.
+func addRange(w *controlops.Work, f *feed.Feed) (err error) {
+	r, p := f.View.State, f.Partition
+	in := command.Missed{Subscription: f.Cursor.Key, Partition: p.Partition, Through: p.Head}
+	if in.After, err = record.OffsetBefore(p, r, w.Filter.FailedAfter); err != nil {
+		return err
+	}
+	if w.Filter.FailedBefore != 0 {
+		if in.Through, err = record.OffsetBefore(p, r, w.Filter.FailedBefore); err != nil {
+			return err
+		}
+	}
+	if in.After < in.Through {
+		w.Missed = append(w.Missed, in)
+	}
+	if in.After > p.Trimmed || p.Count(0, p.Trimmed) == 0 {
+		return nil
+	}
+	oldest := f.View.Now
+	err = p.ScanEntries(r, p.Trimmed, func(e *record.StreamEntry) (bool, error) {
+		oldest = e.At
+		return false, nil
+	})
+	w.AsOf = max(w.AsOf, oldest)
+	return err
 }
 
 // addRecovered adds a shard's counts to a result.
@@ -113,6 +144,10 @@ func addRecovered(out *sealanev1.RecoverResult, r *record.OperationRecord) *seal
 	out.Waiting += c.Waiting
 	out.Uncertain += c.Uncertain
 	out.Delivered += c.Delivered
+	out.Skipped += c.Skipped
+	out.NotKnown += c.NotKnown
+	out.AtLeast = out.AtLeast || c.AtLeast
+	left.NotKnown += c.LeftUnknown
 	out.Enabled = out.Enabled || c.Enabled > 0
 	out.Paused = out.Paused || c.Paused > 0
 	for _, f := range r.Refusals {
@@ -121,6 +156,8 @@ func addRecovered(out *sealanev1.RecoverResult, r *record.OperationRecord) *seal
 			left.Uncertain += f.Count
 		case record.ErrExpireAtPassed.Reason:
 			left.PastExpireAt += f.Count
+		case record.ErrWithdrawn.Reason:
+			left.Withdrawn += f.Count
 		case record.ErrPayloadRemoved.Reason:
 			left.PayloadRemoved += f.Count - c.Erased
 			left.Erased += c.Erased
@@ -137,6 +174,7 @@ func addRecovered(out *sealanev1.RecoverResult, r *record.OperationRecord) *seal
 func showRecovered(out *sealanev1.Operation, o *catalog.Operation, records []*record.OperationRecord) {
 	sum := &sealanev1.RecoverResult{
 		Unrelayed: o.Work.Unrelayed,
+		KeptSince: convert.Timestamp(o.Work.AsOf),
 		LeftOut:   &sealanev1.RecoverLeftOut{Dropped: o.Work.Dropped},
 	}
 	for i, r := range records {

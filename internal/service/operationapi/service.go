@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
@@ -99,7 +100,7 @@ func (s *Service) create(ctx context.Context, m *sealanev1.CreateOperationReques
 	}
 	if w.Filter.EventType != "" && s.upgrader.Available(rules.WholeEvents) {
 		s.groups.Control.CatchUp(ctx)
-		if w.OtherVersions, err = s.definitions.OtherVersions(w.Filter.EventType); err != nil {
+		if w.OtherVersions, err = s.definitions.OtherVersions(strings.ReplaceAll(w.Filter.EventType, " ", ",")); err != nil {
 			return nil, err
 		}
 	}

@@ -82,6 +82,7 @@ func setWorkParameters(out *sealanev1.Operation, w *controlops.Work) {
 	case *sealanev1.Recover:
 		p.AllDestinations = allDestinations
 		p.AllNamespaces = allNamespaces
+		p.EventTypes = strings.Fields(w.Filter.EventType)
 		p.MessageId = strings.Join(ids, "") // one at most
 	case *sealanev1.Seek:
 		p.Subscription = stream.Name(w.Destination)

@@ -9,7 +9,9 @@ import (
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/replica/definitions"
+	"github.com/sealane/sealane/internal/replica/feed"
 	"github.com/sealane/sealane/internal/replica/read"
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/query"
@@ -57,10 +59,29 @@ func (s *Service) streamWork(ctx context.Context, m *sealanev1.CreateOperationRe
 	if w.Kind == controlops.Seek && d.Options.GetSwitchedOff() {
 		return record.ErrSwitchedOff.With("seek.subscription", "would skip the entries; switch the endpoint on first")
 	}
+	if w.Kind == controlops.Seek && d.Subscription.Type == stream.Push && s.upgrader.Available(rules.Spans) {
+		s.findRelayed(ctx, w, d)
+	}
 	if !w.AllSlots {
 		return s.checkSeek(ctx, r, d)
 	}
 	return nil
+}
+
+// findRelayed tells a seek how far the lanes have taken a push subscription's entries, so that it does not record those
+// as skipped. A lane that does not answer must not hold up the seek, which then goes by the cursor.
+func (s *Service) findRelayed(ctx context.Context, w *controlops.Work, d *definitions.Definition) {
+	ctx, cancel := context.WithTimeout(ctx, unrelayedCountTimeout)
+	defer cancel()
+	feeds := feed.NewSet(ctx, s.reader, read.Linearizable)
+	defer feeds.Close()
+	for number, sh := range d.Shards {
+		if f, err := feeds.Open(sh, d.Part(uint32(number))); err == nil {
+			if unrelayed, err := unrelayedRange(f, nil); err == nil {
+				w.Missed = append(w.Missed, unrelayed)
+			}
+		}
+	}
 }
 
 // checkSeek refuses an entry ID that the shard would reject.

@@ -335,7 +335,7 @@ func (w *sweep) needsPart(ctx context.Context, work, preview *controlops.Work) (
 		if p, err := catalog.GetPause(w.groups.ControlState(), work.Namespace); err != nil || p.Suspended {
 			return false, err
 		}
-		err = w.countUnrelayed(ctx, work)
+		err = w.surveyStreams(ctx, work)
 	} else {
 		err = w.findUnrelayed(ctx, work, preview)
 	}
@@ -351,7 +351,7 @@ func (w *sweep) lanesHaveWork(ctx context.Context, d *catalog.Version, work *con
 		var l record.LaneRecord
 		sh := w.groups.ShardOfSlot(d, slot)
 		l, _, err = w.reader.LaneIn(ctx, sh, d.Namespace, d.Spec.Name, slot, read.Linearizable)
-		dead, expired := l.Counts.Unreplayed()
+		dead, expired := l.Unreplayed()
 		ended := l.Counts.Terminal[record.StateCancelled-record.StateDelivered] + dead + expired
 		missed := ended > 0 || l.Disabled() || work.IncludeDelivered && l.Counts.Terminal[0] > 0
 		needed = l.Counts.Pending() > 0 || work.Kind == controlops.Recover && missed

@@ -2,18 +2,15 @@ package operationapi
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
 	"github.com/sealane/sealane/controlops"
 	"github.com/sealane/sealane/internal/base/apierr"
-	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/replica/group"
+	"github.com/sealane/sealane/internal/replica/feed"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/shard/command"
-	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -38,7 +35,7 @@ func (s *Service) findUnrelayed(ctx context.Context, w, preview *controlops.Work
 		defer cancel()
 	}
 	s.groups.Control.CatchUp(ctx)
-	err := s.eachFeed(ctx, w, func(f *feed) error { return f.addUnrelayed(ctx, w, preview) })
+	err := s.eachFeed(ctx, w, func(f *feed.Feed) error { return addUnrelayed(f, w, preview) })
 	if !w.IncludeHeld {
 		return nil // the count is only a note, so a stream that cannot be read does not stop the cancellation
 	}
@@ -48,118 +45,41 @@ func (s *Service) findUnrelayed(ctx context.Context, w, preview *controlops.Work
 	return err
 }
 
-// feed is one partition of a push subscription, with the entries that its destination has received or cancelled.
-type feed struct {
-	state     record.Reader
-	cursor    *record.Cursor
-	partition *record.Partition
-	relayed   uint64                         // the entries after this offset are unrelayed
-	cancelled func(*record.StreamEntry) bool // nil if no entry is cancelled
-}
-
 // eachFeed calls fn for each partition of each push subscription to an operation's destination.
-func (s *Service) eachFeed(ctx context.Context, w *controlops.Work, fn func(*feed) error) error {
-	control := s.groups.ControlState()
-	d, _, err := catalog.Newest(control, w.Namespace, w.Destination)
-	if err != nil {
-		return err
-	}
-	keys, err := catalog.PushesTo(control, w.Namespace, w.Destination)
-	if err != nil {
-		return err
-	}
-	for _, key := range keys {
-		subscription, _, err := catalog.Newest(control, w.Namespace, key)
-		for i := uint32(0); i < subscription.Spec.Lane.Spread && err == nil; i++ {
-			name := record.Part{Namespace: w.Namespace, Key: key, Partition: i}
-			err = s.readFeed(ctx, &d, name, s.groups.ShardOfSlot(&subscription, i), fn)
-		}
-		if _, gone := errors.AsType[*record.Rejection](err); err != nil && !gone {
-			return err
-		}
-	}
-	return nil
+func (s *Service) eachFeed(ctx context.Context, w *controlops.Work, fn func(*feed.Feed) error) error {
+	feeds := feed.NewSet(ctx, s.reader, read.Linearizable)
+	defer feeds.Close()
+	return feeds.Into(w.Namespace, w.Destination, fn)
 }
 
-func (s *Service) readFeed(
-	ctx context.Context, d *catalog.Version, name record.Part, sh *group.Shard, fn func(*feed) error,
-) error {
-	return s.reader.Confirmed(ctx, sh, true, func(v *read.View) error {
-		c, p, err := query.OpenSubscription(v.State, name)
-		if err != nil {
-			return err
-		}
-		f := &feed{state: v.State, cursor: c, partition: p, relayed: c.Position(p)}
-		if f.relayed >= p.Head {
-			return fn(f)
-		}
-		taken, err := s.relayedThrough(ctx, d, c)
-		if err != nil {
-			return err
-		}
-		f.relayed = max(f.relayed, taken)
-		// Every lane records the same cancelled ranges, so reading the first lane is enough.
-		err = s.reader.Confirmed(ctx, s.groups.ShardOfSlot(d, 0), true, func(lane *read.View) (err error) {
-			f.cancelled, err = query.CancelledInLane(lane.State, c, d.Spec.Name, 0)
-			return err
-		})
-		if err != nil {
-			return err
-		}
-		return fn(f)
-	})
-}
-
-// scanUnrelayed calls fn for each unrelayed entry that the destination is going to get.
-func (f *feed) scanUnrelayed(ctx context.Context, fn func(*record.StreamEntry)) error {
-	s, err := record.Definition[stream.Subscription](f.state, f.cursor.Part)
-	if err != nil || f.relayed >= f.partition.Head {
-		return err
+func addUnrelayed(f *feed.Feed, w, preview *controlops.Work) (err error) {
+	if w.Withdraws {
+		f.IgnoreWithdrawals()
 	}
-	filter := s.Filter.With(f.cursor.Earlier)
-	return f.partition.ScanEntries(f.state, f.relayed, func(e *record.StreamEntry) (bool, error) {
-		if e.SelectedBy(filter) && (f.cancelled == nil || !f.cancelled(e)) {
-			fn(e)
-		}
-		return true, ctx.Err()
-	})
-}
-
-// countUnrelayed counts the unrelayed entries that the destination is going to get.
-func (f *feed) countUnrelayed(ctx context.Context) (n uint64, err error) {
-	if f.cancelled == nil {
-		return f.cursor.Unrelayed(f.state, f.partition, f.relayed)
-	}
-	err = f.scanUnrelayed(ctx, func(*record.StreamEntry) { n++ })
-	return n, err
-}
-
-func (f *feed) addUnrelayed(ctx context.Context, w, preview *controlops.Work) error {
 	var unrelayed command.Missed
 	if w.IncludeHeld {
-		unrelayed = f.unrelayedRange(preview)
+		if unrelayed, err = unrelayedRange(f, preview); err != nil {
+			return err
+		}
 	}
 	shown := unrelayed.Entries
 	unrelayed.Entries = 0
-	var left uint64
-	err := f.scanUnrelayed(ctx, func(e *record.StreamEntry) {
+	err = f.Scan(func(e *record.StreamEntry, waits bool) bool {
 		switch {
-		case !cancels(w, e):
+		case !waits, !cancels(w, e):
 		case e.Offset > unrelayed.After && e.Offset <= unrelayed.Through:
 			unrelayed.Entries++
 		default:
-			left++
+			w.Unrelayed++
 		}
+		return true
 	})
-	if err == nil || ctx.Err() != nil { // after another error, the read may be repeated
-		w.Unrelayed += left
-	}
 	if err != nil {
 		return err
 	}
 	if preview != nil && unrelayed.Entries > shown {
 		return apierr.Invalid("confirms", "names a dry run from before a change of subscription %q; make a new one",
-			stream.Name(f.cursor.Key))
+			stream.Name(f.Cursor.Key))
 	}
 	// Keep a range even if it was relayed since the dry run. It tells the lanes which new messages the dry run counted.
 	if unrelayed.Entries > 0 || shown > 0 {
@@ -170,20 +90,21 @@ func (f *feed) addUnrelayed(ctx context.Context, w, preview *controlops.Work) er
 
 // unrelayedRange returns the offsets that a cancellation may take: those of its dry run, or else all that are unrelayed
 // now.
-func (f *feed) unrelayedRange(preview *controlops.Work) command.Missed {
-	c := f.cursor
+func unrelayedRange(f *feed.Feed, preview *controlops.Work) (command.Missed, error) {
+	c := f.Cursor
 	if preview == nil {
+		passed, err := f.Passed()
 		return command.Missed{
-			Subscription: c.Key, Partition: c.Partition, Seeks: c.Seeks, After: f.relayed, Through: f.partition.Head,
-		}
+			Subscription: c.Key, Partition: c.Partition, Seeks: c.Seeks, After: passed, Through: f.Partition.Head,
+		}, err
 	}
 	i := slices.IndexFunc(preview.Missed, func(m command.Missed) bool {
 		return m.Subscription == c.Key && m.Partition == c.Partition && m.Seeks == c.Seeks
 	})
 	if i < 0 {
-		return command.Missed{}
+		return command.Missed{}, nil
 	}
-	return preview.Missed[i]
+	return preview.Missed[i], nil
 }
 
 func cancels(w *controlops.Work, e *record.StreamEntry) bool {

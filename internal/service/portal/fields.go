@@ -10,7 +10,7 @@ import (
 )
 
 // operationKinds are the operations that a token may create.
-var operationKinds = []string{"pause_lane", "resume_lane", "replay", "recover", "seek"}
+var operationKinds = []string{"pause_lane", "resume_lane", "replay", "recover"}
 
 // endpointFields lists the Destination fields that a token may send and see. It includes output-only fields, so that a
 // definition that was read can be applied again.
@@ -43,7 +43,7 @@ var accepted = fieldsOf(map[protoreflect.Name]string{
 
 	"ListDestinationSummariesRequest": "name_prefix page_size page_token",
 	"ListLanesRequest":                "destination",
-	"ListHistoriesRequest":            "destination since until total_only count_held",
+	"ListHistoriesRequest":            "destination since until total_only",
 	"ListMessagesRequest": "destination state accepted_after accepted_before event_id event_type " +
 		"attempted_after attempted_before attempt_failed idempotency_key pending newest_first page_size page_token",
 	"GetMessageRequest": "id include_payload include_request_headers",
@@ -55,8 +55,7 @@ var accepted = fieldsOf(map[protoreflect.Name]string{
 	"ResumeLane":             "destination skip_missed",
 	"Replay":                 "message_ids version allow_duplicate",
 	"Recover": "destination since until allow_duplicate include_delivered dry_run " +
-		"rate_per_second message_id",
-	"Seek":                "subscription to",
+		"rate_per_second message_id include_skipped event_types",
 	"GetOperationRequest": "id",
 })
 
@@ -98,13 +97,13 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 	"Circuit":                          "phase consecutive_failures open_until last_error_class",
 
 	"Lane": "destination gate gate_actor blocked targets pending disabled failing_since send_status",
-	"DestinationSummary": "name totals lane switched_off attribute_filter send_status certificate_subject " +
+	"DestinationSummary": "name totals waiting lane switched_off attribute_filter send_status certificate_subject " +
 		"certificate_expires_at previous_secret_expires_at",
 	"SendStatus": "state stops new_events",
 	"Stop":       "cause since new_events action error_class error_subclass",
 
 	"ListHistoriesResponse": "histories",
-	"History":               "destination total periods counted_since held",
+	"History":               "destination total periods counted_since",
 	"HistoryPeriod":         "start end coverage open outcomes",
 	"ResponseTimeBucket":    "up_to count",
 	"OutcomeCounts": "succeeded failed throttled unknown failed_connections delivered dead_lettered expired " +
@@ -139,13 +138,14 @@ var shown = fieldsOf(map[protoreflect.Name]string{
 		strings.Join(operationKinds, " "),
 	"OperationProgress": "matched applied skipped failed total recover missed_skipped",
 	"RecoverResult": "dead_lettered expired waiting uncertain delivered unrelayed left_out enabled paused " +
-		"switched_off",
-	"RecoverLeftOut": "uncertain payload_removed erased dropped other past_expire_at",
+		"switched_off skipped not_known at_least kept_since",
+	"RecoverLeftOut": "uncertain payload_removed erased dropped other past_expire_at withdrawn not_known",
+	"Backlog":        "count at_least in_stream",
 	"PauseLane":      "destination",
 	"ResumeLane":     "destination skip_missed",
 	"Replay":         "message_ids allow_duplicate",
-	"Recover":        "destination since until allow_duplicate include_delivered dry_run message_id",
-	"Seek":           "subscription to",
+	"Recover": "destination since until allow_duplicate include_delivered dry_run message_id " +
+		"include_skipped event_types",
 })
 
 // fields is an allow-list of fields, by the name of an API message. A message that is not listed has no allowed fields.

@@ -42,10 +42,9 @@ type allowanceKey struct {
 type limits struct {
 	creating [64]sync.Mutex
 
-	mu        sync.Mutex
-	minute    time.Time
-	taken     map[allowanceKey]int // how often each action was performed in the current minute
-	busyUntil map[string]time.Time // by tenantID: when the namespace's next backfill may start
+	mu     sync.Mutex
+	minute time.Time
+	taken  map[allowanceKey]int // how often each action was performed in the current minute
 }
 
 // lock serializes the creation of a namespace's endpoints on this node, so that no endpoint is added between counting

@@ -64,8 +64,6 @@ func (c *call) createOperation(m *sealanev1.CreateOperationRequest) (*sealanev1.
 		err = c.prepareResend(p.Replay)
 	case *sealanev1.CreateOperationRequest_Recover:
 		err = c.prepareRecover(p.Recover)
-	case *sealanev1.CreateOperationRequest_Seek:
-		err = c.prepareBackfill(m.GetOperationId(), p.Seek)
 	default:
 		err = denied("this operation")
 	}
@@ -105,7 +103,26 @@ func (c *call) prepareRecover(p *sealanev1.Recover) error {
 	if p.GetMessageId() != "" {
 		return c.take(resends)
 	}
+	if p.GetIncludeDelivered() || p.GetIncludeSkipped() {
+		if err := c.checkStorageQuota(); err != nil {
+			c.inner.Refused(c.link.Namespace, err)
+			return err
+		}
+	}
 	return c.take(recovers)
+}
+
+// checkStorageQuota returns an error if the namespace has used up its quota of stored bytes.
+func (c *call) checkStorageQuota() error {
+	limit := c.tenant.Quota.StoredBytes
+	if !limit.Set {
+		return nil
+	}
+	out, err := c.inner.Access.GetNamespace(c.ctx, &sealanev1.GetNamespaceRequest{Name: c.link.Namespace})
+	if use := out.GetNamespace().GetUse().GetStoredBytes(); err == nil && !limit.Allows(use+1) {
+		return c.tenant.Exceeded(catalog.ResourceStoredBytes, use)
+	}
+	return err
 }
 
 func (c *call) getOperation(m *sealanev1.GetOperationRequest) (*sealanev1.GetOperationResponse, error) {

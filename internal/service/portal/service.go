@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
@@ -38,8 +37,6 @@ type Inner struct {
 	Access      sealanev1.AccessServiceServer
 	Control     sealanev1.ControlServiceServer
 	Stream      sealanev1.StreamServiceServer
-	// Earlier counts the events that a seek to a past time would send to an endpoint, and estimates their bytes.
-	Earlier func(ctx context.Context, namespace, name string, since time.Time) (events, bytes uint64, err error)
 	// Refused notifies the platform if err says that a quota was exceeded.
 	Refused func(namespace string, err error)
 	// Ring returns the cluster keys for encryption. A cluster of one node generates a cluster key if it has none.
@@ -70,7 +67,6 @@ func New(
 		definitions: defs,
 		inner:       inner,
 		pageURL:     pageURL(cfg.PortalURL, httpAddress, security.ClientTLS != nil),
-		limits:      limits{busyUntil: map[string]time.Time{}},
 	}
 }
 

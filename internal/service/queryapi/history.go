@@ -65,11 +65,6 @@ func (s *Service) ListHistories(
 			h.CreationId = n.CreationID()
 			h.DeletedAt = convert.Timestamp(n.DeletedAt)
 		}
-		if m.GetCountHeld() {
-			if h.Held, err = s.CountUnrelayed(ctx, auth.NamespaceOf(ctx), r.destination); err != nil {
-				return nil, err
-			}
-		}
 		out.Histories = append(out.Histories, h)
 	}
 	return out, nil
@@ -128,8 +123,6 @@ func (s *Service) historyRequest(m *sealanev1.ListHistoriesRequest) (*historyReq
 	switch {
 	case r.all && r.destination != "":
 		c.Fail("all_namespaces", "excludes destination")
-	case m.GetCountHeld() && r.destination == "":
-		c.Fail("count_held", "needs destination")
 	case !r.all && len(m.GetLabel()) > 0:
 		c.Fail("label", "needs all_namespaces")
 	case !r.all && m.GetNamePrefix() != "":

@@ -138,7 +138,7 @@ func fillOverview(ctx context.Context, out *sealanev1.GetOverviewResponse, views
 		err := query.WalkLanes(v.State, namespace, 0, func(l *record.LaneRecord) (bool, error) {
 			likely.consider(v, l)
 			addTotals(out.Totals, l)
-			if n, _ := l.Counts.Unreplayed(); n > 0 {
+			if n, _ := l.Unreplayed(); n > 0 {
 				deadLetters[l.Destination] += n
 			}
 			return true, old.AddFailures(v, l)
@@ -163,7 +163,7 @@ func addTotals(sum *sealanev1.MessageTotals, l *record.LaneRecord) {
 	if _, exports := record.ExportShard(l.Slot); exports {
 		return
 	}
-	deadLetters, expired := l.Counts.Unreplayed()
+	deadLetters, expired := l.Unreplayed()
 	sum.DeadLetters += deadLetters
 	sum.Expired += expired
 	if l.Delays() {

@@ -33,9 +33,6 @@ type Service struct {
 	now         func() policy.Time // the wall clock
 	draining    <-chan struct{}    // closed when the node begins to stop
 
-	// CountUnrelayed counts the events that wait for a destination in their streams. It must be set before the first
-	// call.
-	CountUnrelayed func(ctx context.Context, namespace, destination string) (uint64, error)
 }
 
 // New returns the service.

@@ -10,7 +10,7 @@ import (
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/mapping/request"
-	"github.com/sealane/sealane/internal/replica/group"
+	"github.com/sealane/sealane/internal/replica/feed"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/service/sendstatus"
 	"github.com/sealane/sealane/shard/query"
@@ -28,7 +28,7 @@ func (s *Service) ListDestinationSummaries(
 	if err != nil {
 		return nil, err
 	}
-	summaries, err := s.summarize(ctx, page)
+	summaries, err := s.summarize(ctx, page, true)
 	if err != nil {
 		return nil, err
 	}
@@ -72,11 +72,13 @@ func (s *Service) destinationPage(
 	})
 }
 
+// summarize describes destinations. With count it also counts what waits for each.
 func (s *Service) summarize(
-	ctx context.Context, page []catalog.Version,
+	ctx context.Context, page []catalog.Version, count bool,
 ) (out []*sealanev1.DestinationSummary, err error) {
 	namespace := auth.NamespaceOf(ctx)
-	views := map[*group.Shard]*read.View{}
+	feeds := feed.NewSet(ctx, s.reader, defaultFreshness)
+	defer feeds.Close()
 	byName := map[string]*sealanev1.DestinationSummary{}
 	finder := sendstatus.For(ctx, s.groups)
 	var lanes []viewedLane
@@ -95,23 +97,26 @@ func (s *Service) summarize(
 		out = append(out, summary)
 		byName[d.Name] = summary
 		for slot := range page[i].Spec.Lane.Spread {
-			sh := s.groups.ShardOfSlot(&page[i], slot)
-			if views[sh] == nil {
-				if views[sh], _, err = s.reader.View(ctx, sh, defaultFreshness); err != nil {
-					return nil, err
-				}
-				defer views[sh].Close()
+			v, err := feeds.View(s.groups.ShardOfSlot(&page[i], slot))
+			if err != nil {
+				return nil, err
 			}
-			l, ok, err := query.LaneByName(views[sh].State, namespace, d.Name, slot)
+			l, ok, err := query.LaneByName(v.State, namespace, d.Name, slot)
 			if err != nil {
 				return nil, err
 			}
 			if ok {
 				addTotals(summary.Totals, &l)
-				lanes = append(lanes, viewedLane{views[sh], &l})
+				lanes = append(lanes, viewedLane{v, &l})
 			} else if summary.SendStatus == nil {
 				stops := finder.Set(&record.LaneRecord{Namespace: namespace, Destination: d.Name}, summary.SwitchedOff)
 				summary.SendStatus = sendstatus.Of(stops, sealanev1.SendState_READY)
+			}
+		}
+		if count {
+			summary.Waiting = &sealanev1.Backlog{Count: summary.Totals.Pending}
+			if err := feeds.CountInto(summary.Waiting, namespace, d.Name); err != nil {
+				return nil, err
 			}
 		}
 	}

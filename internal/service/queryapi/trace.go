@@ -14,6 +14,7 @@ import (
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/phrase/failure"
+	"github.com/sealane/sealane/internal/replica/feed"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/stream"
@@ -35,8 +36,6 @@ type tracer struct {
 	*Service
 	namespace   string
 	destination string // empty: all
-
-	operations []catalog.Operation // of the namespace; read on first use
 }
 
 // TraceEvent says what became of an event, or of each event that was published with a key.
@@ -110,11 +109,13 @@ func isID(text string) bool {
 // trace returns what became of one event, or nil if the namespace knows nothing of it. It reads the stream before the
 // messages, so an event that a cursor has passed has all the messages that it will get from that subscription.
 func (t *tracer) trace(ctx context.Context, id string) (*sealanev1.EventTrace, error) {
+	feeds := feed.NewSet(ctx, t.reader, read.Linearizable)
+	defer feeds.Close()
 	var e *tracedEvent
 	var err error
 	out := &sealanev1.EventTrace{EventId: id}
 	if eventID, ok := stream.ParseEventID(id); ok {
-		if e, err = t.readEvent(ctx, eventID); err != nil || e == nil && !eventID.Entry().IsGiven() {
+		if e, err = t.readEvent(feeds, eventID); err != nil || e == nil && !eventID.Entry().IsGiven() {
 			return nil, err
 		}
 	}

@@ -8,9 +8,10 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/catalog"
 	"github.com/sealane/sealane/internal/mapping/request"
+	"github.com/sealane/sealane/internal/replica/feed"
+	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/stream"
-	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -27,13 +28,11 @@ type tracedEvent struct {
 	id        stream.EventID     // has the position and time of the entry, which a given ID lacks
 	withdrawn *record.Withdrawal // nil unless one holds for the entry
 	streamKey string
-	now       policy.Time
-	partition *record.Partition         // nil if the stream was deleted
-	entry     *record.StreamEntry       // nil if the stream no longer has it
-	lost      bool                      // it was published after the backup that the cluster was restored from
-	cursors   map[string]*record.Cursor // by the key of the subscription
-
-	pauses map[string]*sealanev1.Waiting // of the subscriptions that have not reached the event, by their keys
+	shard     *group.Shard
+	partition *record.Partition   // nil if the stream was deleted
+	entry     *record.StreamEntry // nil if the stream no longer has it
+	lost      bool                // it was published after the backup that the cluster was restored from
+	absences  []*absence
 }
 
 // streams returns the newest version of each stream of the namespace from a key on, deleted streams included.
@@ -59,46 +58,40 @@ func (t *tracer) streams(from string) (found []catalog.Version, err error) {
 	return found, nil
 }
 
-// readEvent reads an event's entry and the cursors of its partition. It returns nil for an event of no stream that the
+// readEvent reads an event's entry and what the subscriptions know of it. It returns nil for an event of no stream that the
 // namespace has, and for one with a given ID whose position is not known.
-func (t *tracer) readEvent(ctx context.Context, id stream.EventID) (*tracedEvent, error) {
+func (t *tracer) readEvent(feeds *feed.Set, id stream.EventID) (*tracedEvent, error) {
 	of, found, err := catalog.StreamOfEvent(t.groups.ControlState(), t.namespace, id)
 	if err != nil || !found {
 		return nil, err
 	}
 	name := record.Part{Namespace: t.namespace, Key: of.Spec.Name, Partition: id.Entry().Home()}
-	e := &tracedEvent{
-		id: id, streamKey: name.Key,
-		cursors: map[string]*record.Cursor{}, pauses: map[string]*sealanev1.Waiting{},
-	}
-	err = t.reader.Confirmed(ctx, t.groups.ShardOfSlot(&of, name.Partition), true, func(v *read.View) error {
-		p, err := query.GetPartition(v.State, name)
-		if err != nil || p == nil || p.Deleted {
-			return err
-		}
-		at, appended, err := query.Position(v.State, p, id)
-		if err != nil || !appended {
-			return err
-		}
-		e.id = at
-		e.now = v.Now
-		e.partition = p
-		if err := e.readEntry(v.State); err != nil {
-			return err
-		}
-		return p.ScanCursors(v.State, func(c *record.Cursor) (more bool, err error) {
-			e.cursors[c.Key] = c
-			shown := t.destination == "" // the trace of one destination has no groups
-			if shown && c.Type != stream.Push && c.Position(p) < at.Entry().Offset {
-				e.pauses[c.Key], err = pauseOf(ctx, v, c)
-			}
-			return true, err
-		})
-	})
-	if e.id.Entry().IsGiven() {
+	e := &tracedEvent{id: id, streamKey: name.Key, shard: t.groups.ShardOfSlot(&of, name.Partition)}
+	v, err := feeds.View(e.shard)
+	if err != nil {
 		return nil, err
 	}
-	return e, err
+	p, err := query.GetPartition(v.State, name)
+	if err != nil {
+		return nil, err
+	}
+	appended := false
+	if p != nil && !p.Deleted {
+		if e.id, appended, err = query.Position(v.State, p, id); err != nil {
+			return nil, err
+		}
+	}
+	switch {
+	case !appended && id.Entry().IsGiven():
+		return nil, nil
+	case !appended:
+		return e, nil
+	}
+	e.partition = p
+	if err := e.readEntry(v.State); err != nil {
+		return nil, err
+	}
+	return e, t.judge(feeds, e)
 }
 
 func (e *tracedEvent) readEntry(r record.Reader) error {

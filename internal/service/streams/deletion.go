@@ -126,15 +126,13 @@ func (s Deletions) unfinishedWork(
 		case now.GetPending() > 0:
 			return now, fmt.Sprintf("%q has %d pending messages; force makes them dead letters", now.Name,
 				now.GetPending()), nil
-		case d.Subscription.Type != stream.Push || now.GetLag() == 0:
+		case d.Subscription.Type != stream.Push || now.Waiting.InStream == 0 && !now.Waiting.AtLeast:
 			return now, "", nil
-		case s.Groups.AwaitsResume.Load(): // while paused, the lag also counts relayed entries and does not fall
-			const text = "%q may not have relayed %d entries; resume the restored cluster first, or force skips them"
-			return now, fmt.Sprintf(text, now.Name, now.GetLag()), nil
-		case now.GetLagSeconds() < time.Since(began).Seconds() && now.Blocked == "":
+		case now.GetLagSeconds() < time.Since(began).Seconds() && now.Blocked == "" && !s.Groups.AwaitsResume.Load():
 			return now, "", nil // it has relayed all that was published before the call
 		case time.Since(began) > relayWait:
-			return now, fmt.Sprintf("%q has not relayed %d entries; force skips them", now.Name, now.GetLag()), nil
+			return now, fmt.Sprintf("%q has not relayed %d entries; force skips them", now.Name,
+				now.Waiting.InStream), nil
 		}
 		if err := wait.Pause(ctx, relayWait/10); err != nil {
 			return nil, "", err

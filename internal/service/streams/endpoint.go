@@ -4,22 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
-	"time"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/internal/base/apierr"
 	"github.com/sealane/sealane/internal/base/config"
 	"github.com/sealane/sealane/internal/catalog"
-	"github.com/sealane/sealane/internal/management/usage"
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/mapping/request"
 	"github.com/sealane/sealane/internal/phrase/warning"
 	"github.com/sealane/sealane/internal/replica/group"
-	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/stream"
-	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -64,10 +59,7 @@ func (s Endpoints) Plan(ctx context.Context, cmd *catalog.ApplyDestination, forc
 	case t.last == nil:
 	case stream.Of(t.named.Key) == of.Spec.Name:
 		o.Start = t.last.Options.Start
-		warnings = append(droppedFilters(t.last.Options, o, "subscribe."), s.refilterWarning(t.last.Options, o)...)
-		if o.SwitchedOff && !t.last.Options.SwitchedOff {
-			warnings = append(warnings, s.backlogWarning(ctx, t.last)...)
-		}
+		warnings = droppedFilters(t.last.Options, o, "subscribe.")
 	default:
 		t.named.Live = false
 		warnings = []string{fmt.Sprintf("subscribe.stream has changed: entries of the stream %q are no longer sent, "+
@@ -137,34 +129,6 @@ func (s Endpoints) Leave(ctx context.Context, namespace, destination string, for
 	return e, err
 }
 
-// Earlier counts the entries that a seek to a time would send to an endpoint, ignoring its filter, and estimates their
-// bytes. It refuses a time that the subscription has not reached yet, because such a seek would skip entries.
-func (s Endpoints) Earlier(
-	ctx context.Context, namespace, name string, since time.Time,
-) (entries, bytes uint64, err error) {
-	d, err := s.definitions.Definition(ctx, catalog.Subscriptions, namespace, name)
-	for i := 0; err == nil && i < len(d.Shards); i++ {
-		var here, size uint64
-		err = s.reader.Confirmed(ctx, d.Shards[i], true, func(v *read.View) error {
-			c, p, err := query.OpenSubscription(v.State, d.Part(uint32(i)))
-			if err != nil {
-				return err
-			}
-			before, err := p.OlderThan(v.State, time.Unix(0, int64(v.Now)).Sub(since)+1, v.Now)
-			if err == nil && before > c.Position(p) {
-				return apierr.Invalid("seek.to",
-					"is later than events that still wait to be sent; recover the endpoint first")
-			}
-			here = p.Count(before, p.Head)
-			size = p.Bytes / max(p.Len(), 1)
-			return err
-		})
-		entries = entries + here
-		bytes = bytes + here*usage.Added(int(size))
-	}
-	return entries, bytes, err
-}
-
 // droppedFilters warns about each filter condition that a change removes from a subscription, since the subscription
 // then selects more entries.
 func droppedFilters(was, next *sealanev1.Subscription, prefix string) (warnings []string) {
@@ -187,18 +151,4 @@ func droppedFilters(was, next *sealanev1.Subscription, prefix string) (warnings 
 		}
 	}
 	return warnings
-}
-
-// refilterWarning warns if a push subscription's filter changes in a restored cluster that is still paused. At the
-// resume, the subscription reads earlier entries again, and selects them by its newest filter.
-func (s *service) refilterWarning(was, next *sealanev1.Subscription) []string {
-	if !s.groups.AwaitsResume.Load() || next.Destination == "" || was.SwitchedOff || next.SwitchedOff {
-		return nil
-	}
-	var c request.Checker // ignored: the callers validate the filters
-	if reflect.DeepEqual(c.Filter(was), c.Filter(next)) {
-		return nil
-	}
-	return []string{"the restored cluster is still paused, so the new filter also selects entries that the old one " +
-		"had skipped; to avoid that, keep the old filter until the cluster is resumed and the lag is 0"}
 }

@@ -41,7 +41,9 @@ var (
 	unsettledMetric = subscriptionMetric("sealane_subscription_oldest_unsettled_seconds",
 		"Age of the oldest entry that is unread, waiting or leased.")
 	pendingMetric = subscriptionMetric("sealane_subscription_pending", "Messages of a group that are not settled.")
-	depthMetric   = subscriptionMetric("sealane_subscription_dlq_depth",
+	waitingMetric = subscriptionMetric("sealane_subscription_waiting",
+		"Events that a subscription or its endpoint will still be sent; a lower bound above 10,000.")
+	depthMetric = subscriptionMetric("sealane_subscription_dlq_depth",
 		"Dead letters of a group that were not replayed.")
 	consumersMetric = subscriptionMetric("sealane_subscription_consumers",
 		"Consumers that called in the last 30 seconds.")
@@ -86,7 +88,7 @@ func (*Collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		lagMetric, ageMetric, unsettledMetric, pendingMetric, depthMetric, consumersMetric, blockedMetric, statusMetric,
 		leasesMetric, failedMetric, failedAgeMetric, lengthMetric, bytesMetric, publishedMetric, droppedMetric,
-		droppedAgeMetric, omittedMetric,
+		droppedAgeMetric, omittedMetric, waitingMetric,
 	} {
 		ch <- d
 	}
@@ -176,6 +178,7 @@ func collectSubscription(ch chan<- prometheus.Metric, t *tally) {
 		gauge(unsettledMetric, s.GetOldestUnsettledSeconds())
 	}
 	gauge(pendingMetric, float64(s.GetPending()))
+	gauge(waitingMetric, float64(s.GetWaiting().GetCount()))
 	gauge(depthMetric, float64(s.GetDlqDepth()))
 	gauge(consumersMetric, float64(s.GetConsumerCount()))
 	gauge(blockedMetric, float64(min(len(s.Blocked), 1)))

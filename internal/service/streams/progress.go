@@ -83,6 +83,9 @@ func (s *Survey) tally(d *definitions.Definition, estimate bool) *tally {
 	}
 	if known {
 		t.finish()
+		if !estimate {
+			out.Waiting = s.waiting(d, t)
+		}
 	} else {
 		out.Status = StatusUnknown
 		out.Totals = nil
@@ -97,6 +100,18 @@ func (s *Survey) tally(d *definitions.Definition, estimate bool) *tally {
 		}
 	}
 	return t
+}
+
+// waiting counts what a subscription will still hand out. The count of an endpoint's own is that of the endpoint.
+func (s *Survey) waiting(d *definitions.Definition, t *tally) *sealanev1.Backlog {
+	b := &sealanev1.Backlog{Count: t.pending}
+	for i := 0; i < len(d.Shards) && t.lag > 0; i++ {
+		s.feeds.Count(b, d.Shards[i], d.Part(uint32(i)))
+	}
+	if d.Subscription.Owned {
+		s.feeds.CountPending(b, d.Namespace, d.Subscription.Destination)
+	}
+	return b
 }
 
 func (t *tally) finish() {

@@ -11,6 +11,7 @@ import (
 	"github.com/sealane/sealane/internal/bug"
 	"github.com/sealane/sealane/internal/mapping/convert"
 	"github.com/sealane/sealane/internal/replica/definitions"
+	"github.com/sealane/sealane/internal/replica/feed"
 	"github.com/sealane/sealane/internal/replica/group"
 	"github.com/sealane/sealane/internal/replica/read"
 	"github.com/sealane/sealane/internal/service/sendstatus"
@@ -36,6 +37,7 @@ const confirmWait = 3 * time.Second
 // linearizable, because a replica that is cut off would report a lag that never changes.
 type Survey struct {
 	finder     sendstatus.Finder
+	feeds      *feed.Set
 	views      map[*group.Shard]*read.View // nil for a shard that cannot be read
 	partitions map[record.Part]*partition
 	preloaded  map[*group.Shard]*records
@@ -58,6 +60,7 @@ type partition struct {
 func NewSurvey(ctx context.Context, reader *read.Reader, of ...*definitions.Definition) *Survey {
 	s := &Survey{views: map[*group.Shard]*read.View{}, partitions: map[record.Part]*partition{}}
 	s.finder = sendstatus.For(ctx, reader.Groups())
+	s.feeds = feed.NewSet(ctx, reader, read.Freshness{Consistency: sealanev1.Consistency_local, Confirm: true})
 	s.closeOnPanic(func() { s.open(ctx, reader, of) })
 	return s
 }
@@ -96,6 +99,7 @@ func (s *Survey) open(ctx context.Context, reader *read.Reader, of []*definition
 				mu.Lock()
 				defer mu.Unlock()
 				s.views[sh] = v
+				s.feeds.Use(v)
 			}
 		})
 	}
@@ -104,6 +108,7 @@ func (s *Survey) open(ctx context.Context, reader *read.Reader, of []*definition
 
 // Close releases the Survey's snapshots of the shards.
 func (s *Survey) Close() {
+	s.feeds.Close()
 	for _, v := range s.views {
 		if v != nil {
 			v.Close()

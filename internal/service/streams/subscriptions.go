@@ -108,7 +108,6 @@ func (s *Subscriptions) spec(
 	c.Object("stream", o.Stream)
 	if t.last != nil && c.Err() == nil {
 		warnings = append(checkImmutableOptions(&c, t.last.Options, o), droppedFilters(t.last.Options, o, "")...)
-		warnings = append(warnings, s.refilterWarning(t.last.Options, o)...)
 		hadRate := t.last.Options.GetRatePerSecond() > 0 || t.last.Options.GetRatePerMinute() > 0
 		if hadRate && given.RatePerSecond == nil && given.RatePerMinute == nil {
 			warnings = append(warnings, "the rate limit was dropped, because an apply replaces the whole definition")

@@ -54,7 +54,7 @@ var actions = [...]action{
 	record.ActionErase:           {check: needsEntry, page: neverRefused((*Tx).eraseStep)},
 	record.ActionCancel:          {check: checkMissed, page: (*Tx).cancelStep, count: countScheduled},
 	record.ActionRecover: {
-		check: needsDestination,
+		check: checkMissed,
 		page:  neverRefused((*Tx).recoverStep),
 		undo:  (*Tx).undoRecover,
 	},

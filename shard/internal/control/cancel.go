@@ -137,7 +137,8 @@ func (t *Tx) cancelListed(p *Page, item indexItem, countRefusal bool) (cancelled
 		return false, nil
 	}
 	if !p.DryRun {
-		if err := t.CancelGeneration(m.ID, g, frozen.Signature(p.Actor, p.Reason), p.OperationID); err != nil {
+		by := frozen.Signature(p.Actor, p.Reason)
+		if err := t.CancelGeneration(m.ID, g, by, p.OperationID, p.Party); err != nil {
 			return false, err
 		}
 		it.State = g.State

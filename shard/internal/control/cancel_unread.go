@@ -1,10 +1,12 @@
 package control
 
 import (
+	"math"
 	"slices"
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -64,6 +66,9 @@ func (t *Tx) skipUnread(p *Page, lanes []*record.LaneRecord) (*record.Rejection,
 		p.op.Total += ranges[i].through - ranges[i].after
 		if !p.DryRun {
 			record.SetSkips(c, append(record.SkipsOf(c), p.skipThrough(ranges[i].through)))
+			if err := t.noteSkippedUnread(p, c, ranges[i]); err != nil {
+				return nil, err
+			}
 		}
 	}
 	p.op.Cursor = encodeUnread(ranges)
@@ -71,6 +76,16 @@ func (t *Tx) skipUnread(p *Page, lanes []*record.LaneRecord) (*record.Rejection,
 		p.op.Unread = string(p.op.Cursor)
 	}
 	return nil, nil
+}
+
+// noteSkippedUnread keeps a cancellation in a group's spans, since the cursor drops the skip once it has passed it.
+func (t *Tx) noteSkippedUnread(p *Page, c *record.Cursor, r unreadRange) error {
+	_, partition, err := t.Subscribed(c.Part, stream.Group)
+	if err != nil {
+		return err
+	}
+	skip := p.skipOf(command.Missed{After: r.after, Through: r.through, Seeks: c.Seeks})
+	return t.ChangeCourse(c, partition, func(s *record.Spans) { s.AddSkip(skip, math.MaxUint64) })
 }
 
 // countSkipped counts one page of the skipped entries, and reports whether it was the last.
@@ -105,12 +120,20 @@ func (t *Tx) countRange(p *Page, r *unreadRange, left *int) error {
 	if i := slices.Index(skips, own); i >= 0 && !p.DryRun {
 		earlier = skips[:i]
 	}
+	course, err := record.NewCourse(t.State, c, &s.Filter, r.after)
+	if err != nil {
+		return err
+	}
+	if course.Spans != nil { // the entries of this cancellation are still to be counted
+		isOwn := func(s record.RelaySkip) bool { return s.OperationID == p.OperationID }
+		course.Spans.Skips = slices.DeleteFunc(course.Spans.Skips, isOwn)
+	}
 	leads := !p.DryRun && c.Position(partition) >= r.after // the cursor has passed all that was counted
 	err = partition.ScanEntries(t.State, r.after, func(e *record.StreamEntry) (bool, error) {
 		if e.Offset > r.through {
 			return false, nil
 		}
-		selected := e.SelectedBy(&s.Filter)
+		selected := course.Takes(e)
 		if selected && own.Has(e) && !earlier.Have(e) {
 			p.op.Matched++
 			p.op.Applied++

@@ -43,7 +43,7 @@
 //	history.go                    removing hourly and daily counts, and moving them after a clock reset
 //	install.go                    installing a version of a definition
 //	trim*.go, remove.go           retention, and the removal of a message's records
-//	cleanup_*.go                  removing delivered payloads, unused versions and deleted definitions
+//	cleanup_*.go                  removing delivered payloads, old fates, unused versions and deleted definitions
 //
 // # Tests
 //

@@ -63,13 +63,17 @@ func (t *Tx) makeNewest(d *record.Destination) error {
 	if err := t.CredentialsInstalled(d); err != nil {
 		return err
 	}
+	previous, err := t.Newest(d.Namespace, d.Name)
+	if err != nil {
+		return err
+	}
 	e := record.NewRecord(10)
 	e.Uint(d.Version)
 	if err := t.State.Set(record.NewestKey(t.KeyBuf(), d.Namespace, d.Name), e.B); err != nil {
 		return err
 	}
 	t.Emit(command.Effect{Kind: command.EffectInstalled, Namespace: d.Namespace, Destination: d.Name})
-	if err := t.Define(d); err != nil {
+	if err := t.Define(d, previous); err != nil {
 		return err
 	}
 	if err := t.BeginFollowing(d); err != nil {

@@ -26,7 +26,7 @@ func (t *Tx) laneStep(p *Page) error {
 		}
 		_, exports := record.ExportShard(l.Slot)
 		if p.Action == record.ActionResumeLane && !p.DryRun && !exports {
-			if err := t.skipMissed(l, p.Missed); err != nil {
+			if err := t.skipMissed(p, l); err != nil {
 				return err
 			}
 		}
@@ -122,14 +122,19 @@ func (t *Tx) laneAction(p *Page, l *record.LaneRecord) *record.Rejection {
 }
 
 // skipMissed moves a lane's relay marks past entries that the lane has not taken, so that a later relay drops them.
-func (t *Tx) skipMissed(l *record.LaneRecord, missed []command.Missed) error {
-	for _, m := range missed {
+func (t *Tx) skipMissed(p *Page, l *record.LaneRecord) error {
+	for _, m := range p.Missed {
 		key := record.NewKey(record.KeyRelayMark).Lane(l.ID).Text(m.Subscription).U32(m.Partition)
 		mark, err := record.GetRecord(t.State, key, record.DecodeRelayMark)
 		if err != nil {
 			return err
 		}
 		mark = cmp.Or(mark, &record.RelayMark{})
+		if t.Follows(rules.Spans) { // the mark skips the entries even if the spans have no room
+			if _, err := t.addLaneSkip(p, l.ID, mark, m, true); err != nil {
+				return err
+			}
+		}
 		restores := uint32(len(t.Workspace.Past))
 		switch {
 		case mark.Restores != restores: // a restore may have given the mark's offsets to other entries
@@ -139,6 +144,7 @@ func (t *Tx) skipMissed(l *record.LaneRecord, missed []command.Missed) error {
 				Seeks:    m.Seeks,
 				Restores: restores,
 				Skips:    mark.Skips,
+				Listed:   mark.Listed,
 			}
 		case mark.Seeks < m.Seeks:
 			mark.Offset = m.Through

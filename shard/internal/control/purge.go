@@ -2,6 +2,7 @@ package control
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/shard/internal/message"
@@ -81,6 +82,12 @@ func (t *Tx) purgeNow(p *Page, m *record.Message, gens []*record.Generation) err
 	}
 	if err := t.removeRecords(m); err != nil {
 		return err
+	}
+	delivered := func(g *record.Generation) bool { return g.State == record.StateDelivered }
+	if m.DeliveredAt == 0 && !slices.ContainsFunc(gens, delivered) {
+		if err := t.NoteUndelivered(m, gens[len(gens)-1]); err != nil {
+			return err
+		}
 	}
 	tombstone := &record.Tombstone{
 		ID:              m.ID,

@@ -11,7 +11,8 @@ import (
 // take. So a recover has two phases. The first puts everything that it will send into a queue and holds back the
 // messages that wait (recover_select.go, recover_queue.go). The second opens the lanes and sends the queue from its
 // front, at the operation's rate (recover_send.go, recover_order.go). Traffic continues throughout, so each message is
-// judged by its state when its turn comes, not by its state when it was queued.
+// judged by its state when its turn comes, not by its state when it was queued. Events that need a new
+// message are added between the phases (recover_events.go).
 
 // recovery is one page of a recover.
 type recovery struct {
@@ -56,16 +57,23 @@ func (t *Tx) recoverStep(p *Page) error {
 			}
 		}
 	}
-	if op.Selected {
-		if err := r.sendPage(); err != nil {
-			return err
-		}
+	if op.Selected && r.walks() {
+		err = r.walkPage()
+	}
+	if err == nil && op.Selected && !r.walks() {
+		err = r.sendPage()
+	}
+	if err != nil {
+		return err
 	}
 	op.Total = op.Matched + op.Queued
-	op.Estimated = !op.Selected
-	op.Done = op.Selected && op.Queued == 0
+	op.Estimated = !op.Selected || r.walks()
+	op.Done = !op.Estimated && op.Queued == 0
 	return r.updateMark()
 }
+
+// walks reports whether the recover has streams left to go through.
+func (r *recovery) walks() bool { return r.p.WalksStreams() && !r.p.op.Walk.Done }
 
 // openLanes lets the destination's lanes send again, except those that an operator has paused or closed.
 func (r *recovery) openLanes() error {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"time"
 
+	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
@@ -48,6 +50,10 @@ func (r *recovery) selectPage() (done bool, err error) {
 	p := r.p
 	if len(p.Selection.Messages) > 0 {
 		return true, r.selectNamed(p.Selection.Messages[0])
+	}
+	if p.DryRun && r.Now.Sub(p.op.FirstAt) > record.DryRunTime && p.op.Steps > 2 && r.Follows(rules.RecoverByEvents) {
+		p.op.Recovered.AtLeast = true
+		return true, nil
 	}
 	lanes, err := r.LanesOf(p.Namespace, p.Selection.Destination)
 	if err != nil {
@@ -139,10 +145,11 @@ func (r *recovery) wants(m *record.Message, g *record.Generation, counted record
 		at = m.Source.PublishedAt
 	}
 	within := at >= s.FailedAfter && (s.FailedBefore == 0 || at < s.FailedBefore)
+	within = within && stream.Selects(r.p.EventTypes(), m.EventType())
 	switch {
 	case g.State.Terminal():
 		missed := record.IsFailure(counted) || g.TerminalReason == record.ReasonErased
-		repeat := counted == record.StateDelivered && r.p.IncludeDelivered
+		repeat := counted == record.StateDelivered && r.p.IncludeDelivered && !r.walked(m)
 		return within && (missed || repeat)
 	case g.OpenInFlight > 0:
 		return g.Ordered || r.outdated(g)

@@ -19,6 +19,11 @@ func (r *recovery) sendPage() error {
 	if err != nil {
 		return err
 	}
+	return r.sendItems(items)
+}
+
+// sendItems sends messages of the queue, until one has to wait.
+func (r *recovery) sendItems(items []indexItem) error {
 	for _, it := range items {
 		m, g, err := r.stillMissed(it.ref)
 		if err != nil {
@@ -30,7 +35,7 @@ func (r *recovery) sendPage() error {
 				return err
 			}
 			if wait {
-				p.op.Waiting = waitsForOutcome
+				r.p.op.Waiting = waitsForOutcome
 				return nil
 			}
 			if err := r.send(m, g); err != nil {
@@ -250,7 +255,7 @@ func (r *recovery) makeDue(m *record.Message, g *record.Generation) error {
 	if err := r.Schedule(m.ID, g, work, r.Now, policy.ReasonOperator.String()); err != nil {
 		return err
 	}
-	if g.Ordered && g.Repeats != 0 {
+	if g.Ordered && (g.Repeats != 0 || m.Source != nil && r.p.WalksStreams()) {
 		if err := r.moveToOriginalPlace(m, g); err != nil {
 			return err
 		}

@@ -75,6 +75,9 @@ func (t *Tx) mayReplay(
 	if g.Withdrawn && t.isCustomer(p.Party, p.Actor) {
 		return nil, record.ErrNotReplayable.With("state", "%s by its sender", g.State), nil
 	}
+	if rej, err := t.refuseByEvent(p, m); rej != nil || err != nil {
+		return nil, rej, err
+	}
 	if rej, err := t.checkTimes(p, m, g); rej != nil || err != nil {
 		return nil, rej, err
 	}
@@ -127,6 +130,24 @@ func (t *Tx) mayReplay(
 		return d, nil, nil
 	}
 	return d, query.CheckBacklog(l, newest, m.PayloadBytes), nil
+}
+
+// refuseByEvent keeps a replay from adding to another waiting message of its event, and a customer's filter from
+// selecting an event that the platform has cancelled.
+func (t *Tx) refuseByEvent(p *Page, m *record.Message) (*record.Rejection, error) {
+	if !t.Follows(rules.Spans) {
+		return nil, nil
+	}
+	if len(p.Selection.Messages) == 0 && t.isCustomer(p.Party, p.Actor) {
+		if withheld, err := t.IsWithheld(m); withheld || err != nil {
+			return record.ErrWithdrawn.With("event", "was cancelled by its sender"), err
+		}
+	}
+	e, err := t.EventOf(m)
+	if e.Waits {
+		return record.ErrNotReplayable.With("state", "another message of the event of %s is waiting", m.ID), err
+	}
+	return nil, err
 }
 
 // refuseFormer keeps a message of a deleted destination from another target that has got the name, unless the

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/sealane/sealane/internal/rules"
+	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/query"
 	"github.com/sealane/sealane/shard/record"
 )
@@ -37,6 +38,9 @@ func (t *Tx) replayOrQueue(p *Page, id record.MessageID) (wait *record.Rejection
 
 // originalPlace returns where a message stood in the order of its key before it was first replayed.
 func (t *Tx) originalPlace(m *record.Message) (string, error) {
+	if m.Source != nil && t.Follows(rules.RecoverByEvents) {
+		return eventPlace(m.Source.PublishedAt, m.Source.Entry.Offset), nil
+	}
 	if m.Place != "" {
 		return m.Place, nil
 	}
@@ -120,4 +124,9 @@ func (t *Tx) trimReplayQueue(operation []byte, most int) (removed int, err error
 		}
 	}
 	return len(items), nil
+}
+
+// eventPlace returns the place of the entry that was appended at a time, for the messages that send it again.
+func eventPlace(at policy.Time, offset uint64) string {
+	return string(record.KeyBuilder(nil).Time(at).U64(offset).U32(0))
 }

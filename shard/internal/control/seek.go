@@ -1,12 +1,14 @@
 package control
 
 import (
+	"math"
 	"slices"
 
 	"github.com/sealane/sealane/internal/phrase/frozen"
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
+	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/internal/streams"
 	"github.com/sealane/sealane/shard/internal/txn"
 	"github.com/sealane/sealane/shard/query"
@@ -66,8 +68,8 @@ func (t *Tx) moveCursors(p *Page, name record.Part, to stream.Start) error {
 		case p.DryRun:
 			p.note(record.OperationItem{Lane: c.Lane}, nil)
 		default:
-			if offset < c.Position(partition) {
-				record.SetSkips(c, nil) // whoever goes back wants to read everything from there on
+			if err := t.noteSeek(p, c, partition, offset); err != nil {
+				return err
 			}
 			c.Repeats = max(c.Repeats, c.Position(partition))
 			c.Offset = offset
@@ -76,7 +78,7 @@ func (t *Tx) moveCursors(p *Page, name record.Part, to stream.Start) error {
 			c.Earlier = stream.EarlierChoice{}
 			c.SeekID = p.OperationID
 			c.SeekParty = p.Party
-			c.Seeks = max(c.Seeks, uint32(len(t.Workspace.Past))*query.RestoredSeeks) + 1
+			c.Seeks = t.nextSeek(c)
 			c.Following = false
 			c.Blocked = ""
 			c.Stopped = false
@@ -86,6 +88,32 @@ func (t *Tx) moveCursors(p *Page, name record.Part, to stream.Start) error {
 		}
 		return nil
 	})
+}
+
+// nextSeek returns the number of a cursor's next seek.
+func (t *Tx) nextSeek(c *record.Cursor) uint32 {
+	return max(c.Seeks, uint32(len(t.Workspace.Past))*query.RestoredSeeks) + 1
+}
+
+// noteSeek records that a cursor is about to move to an offset, and which entries it skips with that.
+func (t *Tx) noteSeek(p *Page, c *record.Cursor, partition *record.Partition, offset uint64) error {
+	passed := c.Position(partition)
+	if offset < passed || t.Follows(rules.Spans) {
+		record.SetSkips(c, nil) // a seek asks for everything from there on
+	}
+	if !t.Follows(rules.Spans) {
+		return nil
+	}
+	for _, m := range p.Missed {
+		if m.Partition == c.Partition && m.Seeks == c.Seeks {
+			passed = max(passed, m.After) // the lanes are ahead of the cursor
+		}
+	}
+	c.Sought = partition.Head
+	c.ReadableSince = t.Now
+	skip := p.skipOf(command.Missed{After: passed, Through: offset, Seeks: t.nextSeek(c)})
+	// The cursor has passed every earlier skip, or no longer heeds it. If none may go, the gap still tells enough.
+	return t.ChangeCourse(c, partition, func(s *record.Spans) { s.AddSkip(skip, math.MaxUint64) })
 }
 
 // dropUnleased is one page of the walk over the ordered messages of the cursors that the seek has moved. It skips a

@@ -64,6 +64,7 @@ func (t *Tx) filter(p *Page) *query.DeadLetterFilter {
 		Namespace:   p.Namespace,
 		Destination: s.Destination,
 		State:       s.State,
+		OnlyByState: !t.Follows(rules.OutagesMakeDeadLetters),
 		Reason:      s.Reason,
 		ErrorClass:  s.ErrorClass,
 		Error:       s.Error,

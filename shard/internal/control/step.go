@@ -76,8 +76,10 @@ func isKnown(c *command.ControlStep) bool {
 		return false
 	case len(c.Entries) > 0 && !c.ErasesMany():
 		return false
-	case len(c.Missed) > 0 && c.Action != record.ActionResumeLane && !c.IncludeHeld:
+	case c.Events != nil && !c.WalksStreams():
 		return false
+	case len(c.Missed) > 0 && !c.IncludeHeld:
+		return c.Action == record.ActionResumeLane || c.Action == record.ActionSeek || c.WalksStreams()
 	}
 	return true
 }

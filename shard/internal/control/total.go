@@ -32,7 +32,9 @@ func (t *Tx) total(p *Page) (n uint64, estimated bool, err error) {
 		if err != nil {
 			return 0, false, err
 		}
-		n += a.count(f, &l.Counts)
+		own := *f
+		own.Destination = l.Destination // the kind of a lane decides which of its failures are dead letters
+		n += a.count(&own, &l.Counts)
 	}
 	return n, estimated, nil
 }

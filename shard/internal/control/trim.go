@@ -310,6 +310,11 @@ func (t *Tx) removeOne(m *record.Message, g *record.Generation) (err error) {
 	if m.Kept > 0 {
 		return t.SaveMessage(m)
 	}
+	if m.DeliveredAt == 0 {
+		if err := t.NoteUndelivered(m, g); err != nil {
+			return err
+		}
+	}
 	return t.removeMessage(m)
 }
 

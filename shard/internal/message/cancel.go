@@ -14,14 +14,16 @@ func (t *Tx) Cancel(c *command.Cancel, operationID string) (command.Result, erro
 	if err != nil || r.Rejected != nil {
 		return r, err
 	}
-	err = t.CancelGeneration(c.ID, g, c.Reason, operationID)
+	err = t.CancelGeneration(c.ID, g, c.Reason, operationID, c.Party)
 	r.State = g.State
 	return r, err
 }
 
 // CancelGeneration ends and saves a pending generation. Only a withdrawal cancels one with an UNKNOWN attempt, which
 // stays in its ledger. by is the signature of whoever has cancelled it, if that is known.
-func (t *Tx) CancelGeneration(id record.MessageID, g *record.Generation, by, operationID string) error {
+func (t *Tx) CancelGeneration(
+	id record.MessageID, g *record.Generation, by, operationID string, party record.Party,
+) error {
 	if g.OpenUnknown > 0 {
 		g.PossibleDuplicate = true
 		g.MayArriveAgain = g.Ordered
@@ -32,6 +34,11 @@ func (t *Tx) CancelGeneration(id record.MessageID, g *record.Generation, by, ope
 	g.GivenUpBy = record.CutDetail(by)
 	if t.Follows(rules.CancellingOperations) {
 		g.CancelledIn = operationID
+	}
+	if party == record.PartyPlatform {
+		if err := t.withhold(id, g); err != nil {
+			return err
+		}
 	}
 	if g.Repeats != 0 {
 		// The cancelled generation was a replay, so its dead letter can be replayed again.

@@ -37,6 +37,8 @@ type Event struct {
 	Progress Progress // of the leader
 	// Elsewhere says that the receiver may get the event through another message, or may have got it.
 	Elsewhere bool
+	// Waits says that another message of the event is pending.
+	Waits bool
 
 	failures []*record.DeadLetter // those that are not replayed, and whose mark may change
 }
@@ -74,7 +76,12 @@ func (t *Tx) EventOf(m *record.Message) (e Event, err error) {
 			if err != nil {
 				return e, err
 			}
+			g, err := t.Current(other)
+			if err != nil {
+				return e, err
+			}
 			e.Elsewhere = e.Elsewhere || reached || progress == Pending
+			e.Waits = e.Waits || !g.State.Terminal()
 		}
 	}
 	return e, nil
@@ -110,49 +117,12 @@ func (t *Tx) progressOf(m *record.Message) (Progress, policy.Time, *record.DeadL
 	return NoProgress, 0, nil, err
 }
 
-// messagesOfEvent returns the messages of m's lane that have its event ID, including m. An entry may have a message in
-// each of thousands of lanes, so the index by entry and the lane's index are intersected by seeking in each in turn.
-func (t *Tx) messagesOfEvent(m *record.Message) (messages []*record.Message, err error) {
+// messagesOfEvent returns the messages of m's lane that have its event ID, including m.
+func (t *Tx) messagesOfEvent(m *record.Message) ([]*record.Message, error) {
 	if m.Source == nil {
 		return []*record.Message{m}, nil
 	}
-	ofEntry := record.EntryMessagePrefix(nil, SourcePart(m), m.Source.Entry.Offset)
-	for from := []byte(nil); ; {
-		id, err := t.firstListed(ofEntry, from)
-		if err != nil || id.IsZero() {
-			return messages, err
-		}
-		local := id.Local()
-		inLane := id
-		if id != m.ID {
-			inLane, err = t.firstListed(record.LaneMessagePrefix(m.Lane), local[:])
-			if err != nil || inLane.IsZero() {
-				return messages, err
-			}
-		}
-		if inLane != id {
-			local = inLane.Local()
-			from = local[:]
-			continue
-		}
-		other, err := t.ExistingMessage(id)
-		if err != nil {
-			return nil, err
-		}
-		if other.Source.PublishedAt == m.Source.PublishedAt { // offsets are used again after a restore
-			messages = append(messages, other)
-		}
-		from = append(local[:], 0)
-	}
-}
-
-// firstListed returns the first ID from a place on, in an index whose keys end in a local ID. It is zero at the end.
-func (t *Tx) firstListed(prefix, from []byte) (id record.MessageID, err error) {
-	err = t.State.Scan(slices.Concat(prefix, from), record.PrefixEnd(prefix), false, func(k, v []byte) (bool, error) {
-		id, err = record.IDFromTail(k[len(prefix):], v)
-		return false, err
-	})
-	return id, err
+	return query.MessagesOfEntry(t.State, m.Lane, SourcePart(m), m.Source.Entry.Offset, m.Source.PublishedAt, m.ID)
 }
 
 // Cover brings the marks of a message's event up to date. It must follow the saving of a generation that has failed,

@@ -41,7 +41,7 @@ func (t *Tx) coverFailure(l *record.LaneRecord, id record.MessageID, g *record.G
 	if !t.Follows(rules.CoveredFailures) || stream.IsKey(l.Destination) {
 		return nil
 	}
-	if deadLetters, expired := l.Counts.Unreplayed(); deadLetters+expired == 1 {
+	if deadLetters, expired := l.Unreplayed(); deadLetters+expired == 1 {
 		l.CoveredThrough = record.AllCovered // no older failure is left to examine
 	}
 	if err := t.SaveGeneration(id, g); err != nil {

@@ -3,6 +3,7 @@ package message
 import (
 	"fmt"
 
+	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/internal/txn"
@@ -33,7 +34,7 @@ func ExportLaneState(x *record.Export) record.GenerationState {
 }
 
 // beginExport starts the export of a dead letter, if its destination names an export destination, and returns that
-// name. An expired generation is exported only if the destination asks for that.
+// name. Any other expired generation is exported only if the destination asks for that.
 func (t *Tx) beginExport(id record.MessageID, g *record.Generation) (to string, err error) {
 	source, err := t.Lane(g.Lane)
 	if err != nil {
@@ -43,7 +44,8 @@ func (t *Tx) beginExport(id record.MessageID, g *record.Generation) (to string, 
 	if err != nil || d == nil || d.ExportTo == "" {
 		return "", err
 	}
-	if g.State == record.StateExpired && !d.ExportExpired {
+	outage := source.IsDeadLetter(g.TerminalReason) && t.Follows(rules.OutagesMakeDeadLetters)
+	if g.State == record.StateExpired && !d.ExportExpired && !outage {
 		return "", nil
 	}
 	l, err := t.ExportLane(source.Namespace, d.ExportTo)

@@ -30,7 +30,7 @@ func (t *Tx) EndIfWithdrawn(id record.MessageID, g *record.Generation) (ended bo
 	if err != nil || w == nil || g.Repeats != 0 && g.CreatedIndex > w.Index {
 		return false, err
 	}
-	return true, t.CancelGeneration(id, g, "", "")
+	return true, t.CancelGeneration(id, g, "", "", record.PartyUnknown)
 }
 
 // decideWithdrawn is decide for an attempt that was in flight when its event was withdrawn, and was not published.
@@ -39,5 +39,5 @@ func (t *Tx) decideWithdrawn(ref record.Ref, g *record.Generation, a *record.Att
 		g.OpenUnknown++
 	}
 	a.Decision = "CANCEL WITHDRAWN"
-	return t.CancelGeneration(ref.ID, g, "", "")
+	return t.CancelGeneration(ref.ID, g, "", "", record.PartyUnknown)
 }

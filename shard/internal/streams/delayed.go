@@ -57,7 +57,7 @@ func (t *Tx) delay(h *txn.CachedPart, c *command.Publish, displaced *record.Mess
 	h.Partition.Delays = true
 	h.Dirty = true
 	submit := submitOfDelayed(c)
-	submit.ID = t.nextMessageID()
+	submit.ID = t.NextMessageID()
 	if t.Follows(rules.GivenIDs) {
 		submit.Given = stream.NewGivenID(c.Namespace, c.Key, c.Partition, t.Meta.Submitted, t.Now)
 	}

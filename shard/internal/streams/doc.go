@@ -40,6 +40,8 @@
 //	consumers.go        the consumers that were seen lately
 //	relay.go            push subscriptions and relay marks
 //	relay_local.go      endpoints in the shard of their stream; a publish that relays for itself
+//	spans.go            recording what a subscription has had
+//	resend.go           the message that a recover makes of an entry
 //	recover.go          keeping a relay behind a recover operation
 //	owner.go            event_store subscriptions
 //	trim.go, unread.go  applying retention; counting unread entries that it removes

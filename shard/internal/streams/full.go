@@ -189,13 +189,13 @@ func (t *Tx) overtakeOverdue(h *txn.CachedPart, s *stream.Stream, size uint64) (
 // overtakeThrough removes the entries through an offset, and counts those that were unread.
 func (t *Tx) overtakeThrough(h *txn.CachedPart, through uint64) error {
 	p := h.Partition
-	var gone []*stream.Labels
+	var gone []*record.StreamEntry
 	err := p.ScanEntries(t.State, 0, func(e *record.StreamEntry) (bool, error) {
 		if e.Offset > through {
 			return false, nil
 		}
 		t.Streams.RoomSpent += removalCost(e)
-		gone = append(gone, record.Readable(e))
+		gone = append(gone, record.Outline(e))
 		return true, t.removeEntry(p, e)
 	})
 	if err != nil {

@@ -47,8 +47,8 @@ func (t *Tx) CheckDefinition(d *record.Destination) (*record.Rejection, error) {
 	return nil, nil
 }
 
-// Define brings partitions and cursors in line with a version that has become the newest.
-func (t *Tx) Define(d *record.Destination) error {
+// Define brings partitions and cursors in line with a version that has become the newest, in place of previous.
+func (t *Tx) Define(d, previous *record.Destination) error {
 	if !stream.IsKey(d.Name) {
 		return nil
 	}
@@ -63,7 +63,7 @@ func (t *Tx) Define(d *record.Destination) error {
 			}
 			h.Cursor = nil
 		default:
-			return t.defineCursor(h, p, d)
+			return t.defineCursor(h, p, d, previous)
 		}
 		return nil
 	})
@@ -76,15 +76,18 @@ func (t *Tx) noteRead(p *record.Partition, c *record.Cursor) {
 	}
 }
 
-func (t *Tx) defineCursor(h *txn.CachedPart, p *record.Partition, d *record.Destination) error {
+func (t *Tx) defineCursor(h *txn.CachedPart, p *record.Partition, d, previous *record.Destination) error {
 	_, s, err := t.SubscriptionDefinition(h.Name)
 	if err != nil {
 		return err
 	}
 	if h.Cursor == nil {
-		if h.Cursor, err = t.newCursor(h.Name, p, d, s); err != nil {
-			return err
-		}
+		h.Cursor, err = t.newCursor(h.Name, p, d, s)
+	} else if previous != nil {
+		err = t.noteFilter(h.Cursor, p, previous, &s.Filter)
+	}
+	if err != nil {
+		return err
 	}
 	h.Cursor.Maxlen = s.Maxlen
 	if h.Cursor.Type == stream.Push && t.Follows(rules.SwitchingOff) {
@@ -107,7 +110,7 @@ func (t *Tx) defineCursor(h *txn.CachedPart, p *record.Partition, d *record.Dest
 
 // redefinePush records what the earlier versions of a push subscription have decided.
 func (t *Tx) redefinePush(c *record.Cursor, p *record.Partition, s *stream.Subscription) error {
-	if c.Off && !s.Filter.None {
+	if c.Off && !s.Filter.None && !t.Follows(rules.Spans) {
 		// The relay may not have passed the last entries from the time when the endpoint was off.
 		c.Offset = p.Head
 	}
@@ -144,6 +147,9 @@ func (t *Tx) newCursor(
 	}
 	if t.Follows(rules.GuardedChanges) {
 		c.Added = t.Now
+	}
+	if t.Follows(rules.Spans) {
+		c.First = offset + 1
 	}
 	if s.Type != stream.Group {
 		return c, nil

@@ -112,10 +112,20 @@ func (w *leasing) takeEntries(filter *stream.Filter) (err error) {
 			return err
 		}
 	}
+	course, err := record.NewCourse(w.State, w.Cursor, filter, w.Cursor.Offset)
+	if err != nil {
+		return err
+	}
 	skips := record.SkipsOf(w.Cursor)
 	defer record.SetSkips(w.Cursor, skips)
 	return record.ScanEntries(w.Partition, w.State, w.Cursor.Offset, decode, func(e *record.StreamEntry) (bool, error) {
-		if !e.SelectedBy(filter) || skips.Have(e) || withdrawn.Have(e) {
+		passes := !course.Takes(e) || skips.Have(e)
+		if !passes {
+			if passes, err = w.passes(e, withdrawn); err != nil {
+				return false, err
+			}
+		}
+		if passes {
 			w.Cursor.Offset = e.Offset
 			w.Streams.Budget -= skipCost
 			return w.Streams.Budget > 0, nil
@@ -135,6 +145,9 @@ func (w *leasing) takeEntries(filter *stream.Filter) (err error) {
 			}
 		}
 		head, err := w.takeEntry(e, version)
+		if err == nil && e.Offset <= w.Cursor.Listed {
+			err = w.noteGiven(w.Lane.ID, w.Cursor.Part, e)
+		}
 		if err != nil {
 			return false, err
 		}
@@ -144,6 +157,17 @@ func (w *leasing) takeEntries(filter *stream.Filter) (err error) {
 		}
 		return w.left > 0 && behindHead < maxQueuedPerLease, nil
 	})
+}
+
+// passes reports whether the group moves past an entry that it selects, because the entry is withdrawn or withheld.
+func (w *leasing) passes(e *record.StreamEntry, withdrawn record.Withdrawals) (bool, error) {
+	if withdrawn.Have(e) {
+		return true, w.notePassed(w.Lane.ID, w.Cursor.Part, e, e.Offset <= w.Cursor.Listed)
+	}
+	if e.Offset > w.Cursor.Sought {
+		return false, nil
+	}
+	return query.Withheld(w.State, w.Lane.ID, w.Cursor, e)
 }
 
 // takeEntry makes a message of an entry, and leases it unless its lifetime is over or it has to wait behind the head

@@ -17,12 +17,12 @@ func (t *Tx) messageOf(
 	from *record.Cursor, e *record.StreamEntry, c *command.Submit, d *record.Destination, l *record.LaneRecord,
 	shared *message.SharedPayload,
 ) (*record.Message, *record.Generation, error) {
-	c.ID = t.nextMessageID()
+	c.ID = t.NextMessageID()
 	return t.namedMessageOf(from, e, c, d, l, shared)
 }
 
-// nextMessageID returns the ID of the next message that is made of an entry.
-func (t *Tx) nextMessageID() record.MessageID {
+// NextMessageID returns the ID of the next message that is made of an entry.
+func (t *Tx) NextMessageID() record.MessageID {
 	// The counter is unique, and it orders the messages of one command, which share their position in the log.
 	serial := [10]byte{record.SerialMarker, record.SerialMarker}
 	binary.BigEndian.PutUint64(serial[2:], t.Meta.Submitted)

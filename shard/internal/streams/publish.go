@@ -124,6 +124,9 @@ func (t *Tx) appendEntry(h *txn.CachedPart, e *record.StreamEntry, key []byte, f
 		record.SkipTo(p, last)
 	}
 	p.Head++
+	if p.FirstRecorded == 0 && t.Follows(rules.Spans) {
+		p.FirstRecorded = p.Head
+	}
 	p.Bytes += e.PayloadBytes
 	p.Paired = p.Paired || e.Paired()
 	p.HasCopies = p.HasCopies || e.Originals != ""

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
@@ -30,11 +31,7 @@ func (t *Tx) Relay(c *command.Relay) (command.Result, error) {
 	if err != nil || rej != nil {
 		return command.Result{Rejected: rej}, err
 	}
-	if len(c.Offsets) > 0 {
-		rej, err = w.takeStored(c)
-	} else {
-		rej, err = w.takeCopies(c)
-	}
+	rej, err = w.takeAll(c)
 	if err != nil {
 		return command.Result{}, err
 	}
@@ -51,37 +48,56 @@ type relaying struct {
 	mark        *record.RelayMark
 	recovering  *recoverGate     // nil until an entry has an ordering key
 	proposedID  record.MessageID // the ID that a publish gives its one message; zero: the next of the counter
+	spans       *record.Spans    // the lane's; nil until an entry is a listed one
+	withdrawn   []uint64         // Relay.Withdrawn
+	resending   bool             // see Resend
 }
 
 // openRelay finds the lane of a batch and its mark, or the reason to refuse the whole batch.
 func (t *Tx) openRelay(c *command.Relay) (w relaying, rej *record.Rejection, err error) {
 	w.Tx = t
-	w.destination, err = t.Newest(c.Namespace, c.Destination)
-	if err != nil {
-		return w, nil, err
-	}
-	if rej := t.CheckSubmit(&command.Submit{Destination: c.Destination}, w.destination); rej != nil {
-		return w, rej, nil
-	}
-	w.lane, err = t.EnsureLane(txn.LaneName{Namespace: c.Namespace, Destination: c.Destination, Slot: c.Slot})
-	if err != nil {
-		return w, nil, err
-	}
-	key := record.RelayMarkKey(t.KeyBuf(), w.lane.ID, c.Part)
-	w.mark, err = record.GetRecord(t.State, key, record.DecodeRelayMark)
-	if err != nil {
-		return w, nil, err
-	}
-	if w.mark == nil {
-		w.mark = &record.RelayMark{}
+	if rej, err := w.openLane(c); rej != nil || err != nil {
+		return w, rej, err
 	}
 	adjustMark(w.mark, c, len(t.Workspace.Past))
 	if c.Seeks != w.mark.Seeks || c.After > w.mark.Offset {
 		return w, record.ErrStale.With("mark", "the batch does not continue offset %d", w.mark.Offset), nil
 	}
-	w.from = record.Cursor{Part: c.Part, Seeks: c.Seeks, SeekID: c.SeekID, Repeats: max(c.Repeats, w.mark.Highest)}
-	w.from.SeekParty = c.SeekParty
-	return w, nil, nil
+	w.from.Repeats = max(c.Repeats, w.mark.Highest)
+	return w, nil, t.ListThrough(w.lane.ID, c.Part, w.mark, c.Listed)
+}
+
+// openLane finds the lane of a batch, and reads its mark.
+func (w *relaying) openLane(c *command.Relay) (rej *record.Rejection, err error) {
+	w.destination, err = w.Newest(c.Namespace, c.Destination)
+	if err != nil {
+		return nil, err
+	}
+	rej = w.CheckSubmit(&command.Submit{Destination: c.Destination}, w.destination)
+	if rej != nil && !(w.resending && rej.Is(record.ErrSwitchedOff)) {
+		return rej, nil
+	}
+	w.lane, err = w.EnsureLane(txn.LaneName{Namespace: c.Namespace, Destination: c.Destination, Slot: c.Slot})
+	if err != nil {
+		return nil, err
+	}
+	w.mark, err = record.GetRecord(w.State, record.RelayMarkKey(w.KeyBuf(), w.lane.ID, c.Part), record.DecodeRelayMark)
+	if w.mark == nil {
+		w.mark = &record.RelayMark{}
+	}
+	w.from = record.Cursor{
+		Part: c.Part, Seeks: c.Seeks, SeekID: c.SeekID, SeekParty: c.SeekParty, ReadableSince: c.SoughtAt,
+	}
+	w.withdrawn = c.Withdrawn
+	return nil, err
+}
+
+// takeAll takes the entries of a batch, until the lane refuses one.
+func (w *relaying) takeAll(c *command.Relay) (*record.Rejection, error) {
+	if len(c.Offsets) > 0 {
+		return w.takeStored(c)
+	}
+	return w.takeCopies(c)
 }
 
 func (w *relaying) saveMark() error {
@@ -121,23 +137,18 @@ func (w *relaying) takeCopies(c *command.Relay) (*record.Rejection, error) {
 
 // take makes a message of one entry and moves the mark to it, unless the lane refuses. See messageOf for shared.
 func (w *relaying) take(e *record.StreamEntry, shared *message.SharedPayload) (*record.Rejection, error) {
-	withdrawal, err := w.WithdrawalOf(w.from.Namespace, e.Publication())
-	if err != nil {
+	listed := e.Offset <= max(w.mark.Listed, w.mark.Highest) && w.Follows(rules.Spans)
+	if passed, err := w.passes(e, listed); passed || err != nil {
+		w.mark.Offset = e.Offset
 		return nil, err
 	}
-	if withdrawal != nil || w.mark.Skips.Have(&w.from, e) {
-		w.mark.Offset = e.Offset
-		return nil, nil
-	}
-	size := uint64(len(e.Payload))
-	if shared != nil {
-		size = shared.Bytes
-	}
-	if rej := cmp.Or(message.CheckEnabled(w.lane), query.CheckBacklog(w.lane, w.destination, size)); rej != nil {
-		return rej, nil
-	}
-	if rej, err := w.checkRecover(e); err != nil || rej != nil {
+	if rej, err := w.refuses(e, shared); err != nil || rej != nil {
 		return rej, err
+	}
+	if listed {
+		if err := w.noteGiven(w.lane.ID, w.from.Part, e); err != nil {
+			return nil, err
+		}
 	}
 	c := w.Workspace.NewSubmit()
 	*c = query.SubmitOfRelayed(e)
@@ -147,7 +158,7 @@ func (w *relaying) take(e *record.StreamEntry, shared *message.SharedPayload) (*
 	c.Whole = w.toStream() && !e.Paired() && w.Follows(rules.WholeEvents)
 	c.ID = w.proposedID
 	if c.ID.IsZero() {
-		c.ID = w.nextMessageID()
+		c.ID = w.NextMessageID()
 	}
 	m, g, err := w.namedMessageOf(&w.from, e, c, w.destination, w.lane, shared)
 	if err != nil {
@@ -166,6 +177,40 @@ func (w *relaying) take(e *record.StreamEntry, shared *message.SharedPayload) (*
 		return nil, w.Cover(m.ID)
 	}
 	return nil, nil
+}
+
+// passes reports whether the lane moves past an entry without a message.
+func (w *relaying) passes(e *record.StreamEntry, listed bool) (bool, error) {
+	withdrawal, err := w.WithdrawalOf(w.from.Namespace, e.Publication())
+	switch {
+	case err != nil:
+		return false, err
+	case withdrawal != nil || slices.Contains(w.withdrawn, e.Offset) || w.mark.Skips.Have(&w.from, e):
+		return true, w.notePassed(w.lane.ID, w.from.Part, e, listed)
+	case !listed:
+		return false, nil
+	case w.spans == nil:
+		if w.spans, err = record.GetSpans(w.State, record.LaneSpansKey(w.lane.ID, w.from.Part)); err != nil {
+			return false, err
+		}
+	}
+	return query.Drops(w.State, w.lane, w.spans.Skips, &w.from, e)
+}
+
+// refuses returns why the lane cannot take an entry now, or nil.
+func (w *relaying) refuses(e *record.StreamEntry, shared *message.SharedPayload) (*record.Rejection, error) {
+	size := uint64(len(e.Payload))
+	if shared != nil {
+		size = shared.Bytes
+	}
+	rej := query.CheckBacklog(w.lane, w.destination, size)
+	if w.resending && (rej == nil || rej.Is(record.ErrBacklogFull)) {
+		return nil, nil
+	}
+	if rej = cmp.Or(message.CheckEnabled(w.lane), rej); rej != nil {
+		return rej, nil
+	}
+	return w.checkRecover(e)
 }
 
 // toStream reports whether the destination publishes to a stream, and so gets all versions of an event.
@@ -188,6 +233,7 @@ func adjustMark(m *record.RelayMark, c *command.Relay, restores int) {
 		}
 		m.Offset = min(m.Offset, head)
 		m.Highest = min(m.Highest, head)
+		m.Listed = min(m.Listed, head)
 		if m.Seeks != c.Seeks {
 			m.Offset = 0
 			m.Seeks = c.Seeks

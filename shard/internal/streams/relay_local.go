@@ -44,7 +44,7 @@ func (w *relaying) takeStored(c *command.Relay) (*record.Rejection, error) {
 			continue
 		case offset > p.Head || p.Skipped(offset):
 			return record.ErrStale.With("offsets", "the partition has no entry %d", offset), nil
-		case w.Streams.ShareSpent >= shareBudget:
+		case w.Streams.ShareSpent >= shareBudget && !w.resending: // whose page bounds its work
 			return nil, nil
 		}
 		e, err := p.Entry(w.State, offset)
@@ -142,7 +142,7 @@ func (t *Tx) serveEndpoint(h *txn.CachedPart, key string, e *record.StreamEntry)
 	}
 	w, rej, err := t.openRelay(&command.Relay{
 		Part: c.Part, Destination: s.Destination, Seeks: c.Seeks, SeekID: c.SeekID, Repeats: c.Repeats,
-		SeekParty: c.SeekParty, Restored: h.Partition.Restored,
+		SeekParty: c.SeekParty, Restored: h.Partition.Restored, Listed: c.Listed,
 	})
 	if err != nil || rej != nil {
 		return false, err

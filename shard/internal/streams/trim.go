@@ -2,7 +2,6 @@ package streams
 
 import (
 	"github.com/sealane/sealane/internal/rules"
-	"github.com/sealane/sealane/internal/stream"
 	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/command"
 	"github.com/sealane/sealane/shard/query"
@@ -80,11 +79,11 @@ func (t *Tx) countDropped(p *record.Partition, dropped uint64) {
 	}
 }
 
-// removeEntries trims the oldest entries, and returns their labels for overtake. It runs after their scan has ended,
+// removeEntries trims the oldest entries, and returns their outlines for overtake. It runs after their scan has ended,
 // because each read within a scan would open an iterator of its own.
-func (t *Tx) removeEntries(p *record.Partition, entries []*record.StreamEntry) (gone []*stream.Labels, err error) {
+func (t *Tx) removeEntries(p *record.Partition, entries []*record.StreamEntry) (gone []*record.StreamEntry, err error) {
 	for _, e := range entries {
-		gone = append(gone, record.Readable(e))
+		gone = append(gone, record.Outline(e))
 		if err := t.removeEntry(p, e); err != nil {
 			return nil, err
 		}

@@ -10,8 +10,8 @@ import (
 )
 
 // overtake moves the cursors of the groups that a trim has passed, and returns how many of the removed entries were
-// unread. gone has the labels of those entries, with nil for an erased one.
-func (t *Tx) overtake(p *record.Partition, c *command.TrimEntries, gone []*stream.Labels) (dropped uint64, err error) {
+// unread. gone has the outlines of those entries.
+func (t *Tx) overtake(p *record.Partition, c *command.TrimEntries, gone []*record.StreamEntry) (dropped uint64, err error) {
 	if c.OvertakeAll {
 		return t.overtakeAll(p, gone)
 	}
@@ -30,7 +30,7 @@ func (t *Tx) overtake(p *record.Partition, c *command.TrimEntries, gone []*strea
 
 // overtakeAll is overtake for a trim that may have passed any subscription. It moves only the cursors of groups; see
 // record.CursorReached.
-func (t *Tx) overtakeAll(p *record.Partition, gone []*stream.Labels) (dropped uint64, err error) {
+func (t *Tx) overtakeAll(p *record.Partition, gone []*record.StreamEntry) (dropped uint64, err error) {
 	if err := t.WriteParts(); err != nil || p.Deleted {
 		return 0, err
 	}
@@ -57,18 +57,26 @@ func (t *Tx) overtakeAll(p *record.Partition, gone []*stream.Labels) (dropped ui
 
 // countUnread counts the entries just removed that a cursor selects and has not passed. It clears them in gone, so that
 // no other cursor counts them again.
-func (t *Tx) countUnread(c *record.Cursor, p *record.Partition, gone []*stream.Labels) (n uint64, err error) {
+func (t *Tx) countUnread(c *record.Cursor, p *record.Partition, gone []*record.StreamEntry) (n uint64, err error) {
 	unpassed := min(p.Count(record.CursorReached(c, p), p.Trimmed), uint64(len(gone)))
 	entries := gone[uint64(len(gone))-unpassed:]
-	if !slices.ContainsFunc(entries, func(e *stream.Labels) bool { return e != nil }) {
+	if !slices.ContainsFunc(entries, func(e *record.StreamEntry) bool { return e != nil }) {
 		return 0, nil
 	}
 	_, s, err := t.SubscriptionDefinition(c.Part)
 	if err != nil {
 		return 0, err
 	}
+	course, err := record.NewCourse(t.State, c, &s.Filter, record.CursorReached(c, p))
+	if err != nil {
+		return 0, err
+	}
 	for i, e := range entries {
-		if e != nil && s.Filter.Matches(*e) {
+		takes := e != nil && !e.Erased() && s.Filter.Matches(e.Labels)
+		if e != nil && t.Follows(rules.Spans) {
+			takes = course.Takes(e)
+		}
+		if takes {
 			n++
 			entries[i] = nil
 		}

@@ -183,6 +183,9 @@ func (t *Tx) writePart(h *CachedPart) error {
 	if err := t.State.Delete(record.CursorKey(t.KeyBuf(), record.KeyCursor, h.Name)); err != nil {
 		return err
 	}
+	if err := t.State.Delete(record.CursorSpansKey(h.Name)); err != nil {
+		return err
+	}
 	return t.State.Delete(record.CursorKey(t.KeyBuf(), record.KeyConsumers, h.Name))
 }
 

@@ -109,9 +109,7 @@ type ListHistoriesRequest struct {
 	// Most rows of a page, 1 to 1,000. 0 means 100. A page also covers at most 10,000 days, of all its rows together.
 	PageSize int32 `protobuf:"varint,11,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// next_page_token of the previous page, unchanged and with the same filters. Empty: the first page.
-	PageToken string `protobuf:"bytes,12,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// With destination: also set History.held.
-	CountHeld     bool `protobuf:"varint,13,opt,name=count_held,json=countHeld,proto3" json:"count_held,omitempty"`
+	PageToken     string `protobuf:"bytes,12,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -230,13 +228,6 @@ func (x *ListHistoriesRequest) GetPageToken() string {
 	return ""
 }
 
-func (x *ListHistoriesRequest) GetCountHeld() bool {
-	if x != nil {
-		return x.CountHeld
-	}
-	return false
-}
-
 // A page of histories. If a shard that may hold a part of it cannot be read, the call fails.
 type ListHistoriesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -324,9 +315,7 @@ type History struct {
 	// Namespace.creation_id, which tells apart customers that had the same name.
 	CreationId string `protobuf:"bytes,9,opt,name=creation_id,json=creationId,proto3" json:"creation_id,omitempty"`
 	// When the namespace was deleted for good, if it was.
-	DeletedAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=deleted_at,json=deletedAt,proto3" json:"deleted_at,omitempty"`
-	// With count_held: the events that wait in their streams at present, as while the destination is disabled or full.
-	Held          uint64 `protobuf:"varint,11,opt,name=held,proto3" json:"held,omitempty"`
+	DeletedAt     *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=deleted_at,json=deletedAt,proto3" json:"deleted_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -429,13 +418,6 @@ func (x *History) GetDeletedAt() *timestamppb.Timestamp {
 		return x.DeletedAt
 	}
 	return nil
-}
-
-func (x *History) GetHeld() uint64 {
-	if x != nil {
-		return x.Held
-	}
-	return 0
 }
 
 // The counts of an hour, a day or a whole range.
@@ -861,7 +843,7 @@ var File_sealane_v1_history_calls_proto protoreflect.FileDescriptor
 const file_sealane_v1_history_calls_proto_rawDesc = "" +
 	"\n" +
 	"\x1esealane/v1/history_calls.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x16sealane/v1/words.proto\"\x82\x04\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/query_calls.proto\x1a\x16sealane/v1/words.proto\"\xf5\x03\n" +
 	"\x14ListHistoriesRequest\x12 \n" +
 	"\vdestination\x18\x01 \x01(\tR\vdestination\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
@@ -878,13 +860,12 @@ const file_sealane_v1_history_calls_proto_rawDesc = "" +
 	" \x01(\v2\x19.google.protobuf.DurationR\x04wait\x12\x1b\n" +
 	"\tpage_size\x18\v \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\f \x01(\tR\tpageToken\x12\x1d\n" +
-	"\n" +
-	"count_held\x18\r \x01(\bR\tcountHeld\"\xa8\x01\n" +
+	"page_token\x18\f \x01(\tR\tpageTokenJ\x04\b\r\x10\x0eR\n" +
+	"count_held\"\xa8\x01\n" +
 	"\x15ListHistoriesResponse\x121\n" +
 	"\thistories\x18\x01 \x03(\v2\x13.sealane.v1.HistoryR\thistories\x12.\n" +
 	"\x05reads\x18\x02 \x03(\v2\x18.sealane.v1.ReadMetadataR\x05reads\x12,\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xc3\x04\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xbb\x04\n" +
 	"\aHistory\x12\"\n" +
 	"\tnamespace\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12&\n" +
 	"\vdestination\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x12/\n" +
@@ -898,11 +879,10 @@ const file_sealane_v1_history_calls_proto_rawDesc = "" +
 	"creationId\x129\n" +
 	"\n" +
 	"deleted_at\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\tdeletedAt\x12\x12\n" +
-	"\x04held\x18\v \x01(\x04R\x04held\x1a9\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\tdeletedAt\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa1\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\b\v\x10\fR\x04held\"\xa1\x02\n" +
 	"\rHistoryPeriod\x120\n" +
 	"\x05start\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05start\x12,\n" +
 	"\x03end\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x03end\x126\n" +

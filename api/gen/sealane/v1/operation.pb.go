@@ -3949,9 +3949,10 @@ type Recover struct {
 	Until *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
 	// Also send what has an unknown outcome. It is implied if the destination is at-least-once.
 	AllowDuplicate bool `protobuf:"varint,4,opt,name=allow_duplicate,json=allowDuplicate,proto3" json:"allow_duplicate,omitempty"`
-	// Also send, once each, the events that the destination has had.
+	// Also send, once each, the events that the destination has had, or may have had, for as long as their stream keeps
+	// them. Each gets a new message.
 	IncludeDelivered bool `protobuf:"varint,5,opt,name=include_delivered,json=includeDelivered,proto3" json:"include_delivered,omitempty"`
-	// Messages that are replayed or made due per second over all shards, up to 100,000. 0 means 100.
+	// The most messages per second over all shards, up to 100,000. 0 means 100. A slower destination sets the pace.
 	RatePerSecond uint32 `protobuf:"varint,6,opt,name=rate_per_second,json=ratePerSecond,proto3" json:"rate_per_second,omitempty"`
 	// Only count.
 	DryRun bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -3964,6 +3965,12 @@ type Recover struct {
 	AllDestinations bool `protobuf:"varint,10,opt,name=all_destinations,json=allDestinations,proto3" json:"all_destinations,omitempty"`
 	// The same for every namespace. Needs the role platform too.
 	AllNamespaces bool `protobuf:"varint,11,opt,name=all_namespaces,json=allNamespaces,proto3" json:"all_namespaces,omitempty"`
+	// Also send the events that the destination's present filter selects and that it has never had: it was off, had
+	// another filter or did not exist yet, or they were skipped or cancelled. A customer does not get those that the
+	// platform has skipped or cancelled.
+	IncludeSkipped bool `protobuf:"varint,12,opt,name=include_skipped,json=includeSkipped,proto3" json:"include_skipped,omitempty"`
+	// Only events of these types, each exact or a prefix that ends in `*`. Like since, it does not limit what still waits.
+	EventTypes    []string `protobuf:"bytes,13,rep,name=event_types,json=eventTypes,proto3" json:"event_types,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4075,6 +4082,20 @@ func (x *Recover) GetAllNamespaces() bool {
 	return false
 }
 
+func (x *Recover) GetIncludeSkipped() bool {
+	if x != nil {
+		return x.IncludeSkipped
+	}
+	return false
+}
+
+func (x *Recover) GetEventTypes() []string {
+	if x != nil {
+		return x.EventTypes
+	}
+	return nil
+}
+
 // What a recover has handed back for sending, by the state in which it found each message. With dry_run: would have.
 type RecoverResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4086,7 +4107,7 @@ type RecoverResult struct {
 	Waiting uint64 `protobuf:"varint,3,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	// UNCERTAIN messages that are sent again.
 	Uncertain uint64 `protobuf:"varint,4,opt,name=uncertain,proto3" json:"uncertain,omitempty"`
-	// Delivered messages that were replayed because of include_delivered.
+	// Delivered events and messages that are sent again because of include_delivered.
 	Delivered uint64 `protobuf:"varint,5,opt,name=delivered,proto3" json:"delivered,omitempty"`
 	// Entries that the destination's subscriptions had not relayed when the recover was requested. They are not part of
 	// OperationProgress.applied, and are counted only for the operation as a whole.
@@ -4098,7 +4119,15 @@ type RecoverResult struct {
 	// An operator has paused the destination, or a slot of it. Nothing is sent there until resume_lane.
 	Paused bool `protobuf:"varint,9,opt,name=paused,proto3" json:"paused,omitempty"`
 	// The destination is switched off now. Nothing is sent until it is switched on.
-	SwitchedOff   bool `protobuf:"varint,10,opt,name=switched_off,json=switchedOff,proto3" json:"switched_off,omitempty"`
+	SwitchedOff bool `protobuf:"varint,10,opt,name=switched_off,json=switchedOff,proto3" json:"switched_off,omitempty"`
+	// Events that the destination had never had, and gets because of include_skipped.
+	Skipped uint64 `protobuf:"varint,11,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	// Events that are sent because of include_delivered, although it is not known whether the destination has had them.
+	NotKnown uint64 `protobuf:"varint,12,opt,name=not_known,json=notKnown,proto3" json:"not_known,omitempty"`
+	// The dry run has stopped counting, so that it could answer within two seconds. There may be more of everything.
+	AtLeast bool `protobuf:"varint,13,opt,name=at_least,json=atLeast,proto3" json:"at_least,omitempty"`
+	// Set if the range begins before the oldest event that a stream still has: when that was published.
+	KeptSince     *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=kept_since,json=keptSince,proto3" json:"kept_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4203,6 +4232,34 @@ func (x *RecoverResult) GetSwitchedOff() bool {
 	return false
 }
 
+func (x *RecoverResult) GetSkipped() uint64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
+}
+
+func (x *RecoverResult) GetNotKnown() uint64 {
+	if x != nil {
+		return x.NotKnown
+	}
+	return 0
+}
+
+func (x *RecoverResult) GetAtLeast() bool {
+	if x != nil {
+		return x.AtLeast
+	}
+	return false
+}
+
+func (x *RecoverResult) GetKeptSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.KeptSince
+	}
+	return nil
+}
+
 // What a recover did not send, by cause.
 type RecoverLeftOut struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4218,7 +4275,11 @@ type RecoverLeftOut struct {
 	// For another reason, which OperationTarget.refusals names.
 	Other uint64 `protobuf:"varint,5,opt,name=other,proto3" json:"other,omitempty"`
 	// Their expire_at has passed. ignore_expire_at sends them.
-	PastExpireAt  uint64 `protobuf:"varint,6,opt,name=past_expire_at,json=pastExpireAt,proto3" json:"past_expire_at,omitempty"`
+	PastExpireAt uint64 `protobuf:"varint,6,opt,name=past_expire_at,json=pastExpireAt,proto3" json:"past_expire_at,omitempty"`
+	// They are withdrawn, or the platform has cancelled or skipped them and a customer has asked.
+	Withdrawn uint64 `protobuf:"varint,7,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	// The destination may have had them, so include_skipped leaves them out. include_delivered sends them.
+	NotKnown      uint64 `protobuf:"varint,8,opt,name=not_known,json=notKnown,proto3" json:"not_known,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4291,6 +4352,20 @@ func (x *RecoverLeftOut) GetOther() uint64 {
 func (x *RecoverLeftOut) GetPastExpireAt() uint64 {
 	if x != nil {
 		return x.PastExpireAt
+	}
+	return 0
+}
+
+func (x *RecoverLeftOut) GetWithdrawn() uint64 {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return 0
+}
+
+func (x *RecoverLeftOut) GetNotKnown() uint64 {
+	if x != nil {
+		return x.NotKnown
 	}
 	return 0
 }
@@ -4752,7 +4827,7 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x06events\x18\x01 \x01(\rR\x06events\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\rR\bmessages\x12,\n" +
 	"\x0fnext_page_token\x18\x03 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\x12+\n" +
-	"\x0eexport_streams\x18\x04 \x03(\tB\x04\x98\xa7&\x01R\rexportStreams\"\xcd\x03\n" +
+	"\x0eexport_streams\x18\x04 \x03(\tB\x04\x98\xa7&\x01R\rexportStreams\"\x9d\x04\n" +
 	"\aRecover\x12&\n" +
 	"\vdestination\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\vdestination\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
@@ -4766,7 +4841,10 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\x10ignore_expire_at\x18\t \x01(\bR\x0eignoreExpireAt\x12)\n" +
 	"\x10all_destinations\x18\n" +
 	" \x01(\bR\x0fallDestinations\x12%\n" +
-	"\x0eall_namespaces\x18\v \x01(\bR\rallNamespaces\"\xce\x02\n" +
+	"\x0eall_namespaces\x18\v \x01(\bR\rallNamespaces\x12'\n" +
+	"\x0finclude_skipped\x18\f \x01(\bR\x0eincludeSkipped\x12%\n" +
+	"\vevent_types\x18\r \x03(\tB\x04\x98\xa7&\x01R\n" +
+	"eventTypes\"\xdb\x03\n" +
 	"\rRecoverResult\x12#\n" +
 	"\rdead_lettered\x18\x01 \x01(\x04R\fdeadLettered\x12\x18\n" +
 	"\aexpired\x18\x02 \x01(\x04R\aexpired\x12\x18\n" +
@@ -4778,14 +4856,21 @@ const file_sealane_v1_operation_proto_rawDesc = "" +
 	"\aenabled\x18\b \x01(\bR\aenabled\x12\x16\n" +
 	"\x06paused\x18\t \x01(\bR\x06paused\x12!\n" +
 	"\fswitched_off\x18\n" +
-	" \x01(\bR\vswitchedOff\"\xc5\x01\n" +
+	" \x01(\bR\vswitchedOff\x12\x18\n" +
+	"\askipped\x18\v \x01(\x04R\askipped\x12\x1b\n" +
+	"\tnot_known\x18\f \x01(\x04R\bnotKnown\x12\x19\n" +
+	"\bat_least\x18\r \x01(\bR\aatLeast\x129\n" +
+	"\n" +
+	"kept_since\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\tkeptSince\"\x80\x02\n" +
 	"\x0eRecoverLeftOut\x12\x1c\n" +
 	"\tuncertain\x18\x01 \x01(\x04R\tuncertain\x12'\n" +
 	"\x0fpayload_removed\x18\x02 \x01(\x04R\x0epayloadRemoved\x12\x16\n" +
 	"\x06erased\x18\x03 \x01(\x04R\x06erased\x12\x18\n" +
 	"\adropped\x18\x04 \x01(\x04R\adropped\x12\x14\n" +
 	"\x05other\x18\x05 \x01(\x04R\x05other\x12$\n" +
-	"\x0epast_expire_at\x18\x06 \x01(\x04R\fpastExpireAt\"x\n" +
+	"\x0epast_expire_at\x18\x06 \x01(\x04R\fpastExpireAt\x12\x1c\n" +
+	"\twithdrawn\x18\a \x01(\x04R\twithdrawn\x12\x1b\n" +
+	"\tnot_known\x18\b \x01(\x04R\bnotKnown\"x\n" +
 	"\x0fDeleteNamespace\x12\"\n" +
 	"\tnamespace\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\tnamespace\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\bR\x03now\x12/\n" +
@@ -4944,12 +5029,13 @@ var file_sealane_v1_operation_proto_depIdxs = []int32{
 	51, // 71: sealane.v1.Recover.since:type_name -> google.protobuf.Timestamp
 	51, // 72: sealane.v1.Recover.until:type_name -> google.protobuf.Timestamp
 	47, // 73: sealane.v1.RecoverResult.left_out:type_name -> sealane.v1.RecoverLeftOut
-	57, // 74: sealane.v1.DeleteNamespace.grace:type_name -> google.protobuf.Duration
-	75, // [75:75] is the sub-list for method output_type
-	75, // [75:75] is the sub-list for method input_type
-	75, // [75:75] is the sub-list for extension type_name
-	75, // [75:75] is the sub-list for extension extendee
-	0,  // [0:75] is the sub-list for field type_name
+	51, // 74: sealane.v1.RecoverResult.kept_since:type_name -> google.protobuf.Timestamp
+	57, // 75: sealane.v1.DeleteNamespace.grace:type_name -> google.protobuf.Duration
+	76, // [76:76] is the sub-list for method output_type
+	76, // [76:76] is the sub-list for method input_type
+	76, // [76:76] is the sub-list for extension type_name
+	76, // [76:76] is the sub-list for extension extendee
+	0,  // [0:76] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_operation_proto_init() }

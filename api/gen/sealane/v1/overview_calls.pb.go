@@ -364,9 +364,9 @@ type MessageTotals struct {
 	Uncertain uint64 `protobuf:"varint,3,opt,name=uncertain,proto3" json:"uncertain,omitempty"`
 	// DELIVERED and still kept.
 	Delivered uint64 `protobuf:"varint,4,opt,name=delivered,proto3" json:"delivered,omitempty"`
-	// DEAD_LETTERED, still kept and not replayed.
+	// Dead letters that are still kept and not replayed, including what a destination's lifetime has ended.
 	DeadLetters uint64 `protobuf:"varint,5,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
-	// EXPIRED, still kept and not replayed: their time ran out before they were delivered. They are not in dead_letters.
+	// Messages that are past their expire_at or their group's lifetime, still kept and not replayed.
 	Expired       uint64 `protobuf:"varint,6,opt,name=expired,proto3" json:"expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -743,7 +743,7 @@ type DestinationSummary struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Where messages go, without credentials.
 	TargetDescription string `protobuf:"bytes,2,opt,name=target_description,json=targetDescription,proto3" json:"target_description,omitempty"`
-	// Sums over its lanes. Its expired messages are counted in totals.expired.
+	// Sums over its lanes.
 	Totals *MessageTotals `protobuf:"bytes,3,opt,name=totals,proto3" json:"totals,omitempty"`
 	// Its first troubled lane, or else its first one. Absent before it has any.
 	Lane *Lane `protobuf:"bytes,4,opt,name=lane,proto3" json:"lane,omitempty"`
@@ -759,8 +759,10 @@ type DestinationSummary struct {
 	CertificateExpiresAt *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=certificate_expires_at,json=certificateExpiresAt,proto3" json:"certificate_expires_at,omitempty"`
 	// Only for a portal link, during a rotation: when the previous signing secret stops signing.
 	PreviousSecretExpiresAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=previous_secret_expires_at,json=previousSecretExpiresAt,proto3" json:"previous_secret_expires_at,omitempty"`
-	unknownFields           protoimpl.UnknownFields
-	sizeCache               protoimpl.SizeCache
+	// What it will still be sent: totals.pending, and the events that wait for it in their streams.
+	Waiting       *Backlog `protobuf:"bytes,11,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DestinationSummary) Reset() {
@@ -859,6 +861,13 @@ func (x *DestinationSummary) GetCertificateExpiresAt() *timestamppb.Timestamp {
 func (x *DestinationSummary) GetPreviousSecretExpiresAt() *timestamppb.Timestamp {
 	if x != nil {
 		return x.PreviousSecretExpiresAt
+	}
+	return nil
+}
+
+func (x *DestinationSummary) GetWaiting() *Backlog {
+	if x != nil {
+		return x.Waiting
 	}
 	return nil
 }
@@ -1035,7 +1044,7 @@ const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"\x05names\x18\x05 \x03(\tR\x05names\"\x94\x01\n" +
 	" ListDestinationSummariesResponse\x12B\n" +
 	"\fdestinations\x18\x01 \x03(\v2\x1e.sealane.v1.DestinationSummaryR\fdestinations\x12,\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xa5\x04\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\rnextPageToken\"\xd4\x04\n" +
 	"\x12DestinationSummary\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x123\n" +
 	"\x12target_description\x18\x02 \x01(\tB\x04\x98\xa7&\x04R\x11targetDescription\x121\n" +
@@ -1048,7 +1057,8 @@ const file_sealane_v1_overview_calls_proto_rawDesc = "" +
 	"\x13certificate_subject\x18\b \x01(\tB\x04\x98\xa7&\x01R\x12certificateSubject\x12P\n" +
 	"\x16certificate_expires_at\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x14certificateExpiresAt\x12W\n" +
 	"\x1aprevious_secret_expires_at\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\x17previousSecretExpiresAt\",\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\x17previousSecretExpiresAt\x12-\n" +
+	"\awaiting\x18\v \x01(\v2\x13.sealane.v1.BacklogR\awaiting\",\n" +
 	"\x12SearchNamesRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\"\x8b\x01\n" +
 	"\x13SearchNamesResponse\x12(\n" +
@@ -1088,6 +1098,7 @@ var file_sealane_v1_overview_calls_proto_goTypes = []any{
 	(*Stop)(nil),                             // 15: sealane.v1.Stop
 	(*timestamppb.Timestamp)(nil),            // 16: google.protobuf.Timestamp
 	(*SendStatus)(nil),                       // 17: sealane.v1.SendStatus
+	(*Backlog)(nil),                          // 18: sealane.v1.Backlog
 }
 var file_sealane_v1_overview_calls_proto_depIdxs = []int32{
 	4,  // 0: sealane.v1.GetOverviewResponse.totals:type_name -> sealane.v1.MessageTotals
@@ -1104,11 +1115,12 @@ var file_sealane_v1_overview_calls_proto_depIdxs = []int32{
 	17, // 11: sealane.v1.DestinationSummary.send_status:type_name -> sealane.v1.SendStatus
 	16, // 12: sealane.v1.DestinationSummary.certificate_expires_at:type_name -> google.protobuf.Timestamp
 	16, // 13: sealane.v1.DestinationSummary.previous_secret_expires_at:type_name -> google.protobuf.Timestamp
-	14, // [14:14] is the sub-list for method output_type
-	14, // [14:14] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	18, // 14: sealane.v1.DestinationSummary.waiting:type_name -> sealane.v1.Backlog
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_overview_calls_proto_init() }

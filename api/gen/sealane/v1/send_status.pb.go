@@ -584,6 +584,71 @@ func (*NewEvents) Descriptor() ([]byte, []int) {
 	return file_sealane_v1_send_status_proto_rawDescGZIP(), []int{4}
 }
 
+// How much will still be sent without anybody asking for it.
+type Backlog struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The pending messages, and the events that wait in a stream. Events that will be skipped are not counted.
+	Count uint64 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	// There may be more: over 10,000 entries wait in a partition and not all of them may be sent, or a shard has not
+	// answered.
+	AtLeast bool `protobuf:"varint,2,opt,name=at_least,json=atLeast,proto3" json:"at_least,omitempty"`
+	// The part of count that waits in a stream.
+	InStream      uint64 `protobuf:"varint,3,opt,name=in_stream,json=inStream,proto3" json:"in_stream,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Backlog) Reset() {
+	*x = Backlog{}
+	mi := &file_sealane_v1_send_status_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Backlog) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Backlog) ProtoMessage() {}
+
+func (x *Backlog) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_v1_send_status_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Backlog.ProtoReflect.Descriptor instead.
+func (*Backlog) Descriptor() ([]byte, []int) {
+	return file_sealane_v1_send_status_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Backlog) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Backlog) GetAtLeast() bool {
+	if x != nil {
+		return x.AtLeast
+	}
+	return false
+}
+
+func (x *Backlog) GetInStream() uint64 {
+	if x != nil {
+		return x.InStream
+	}
+	return 0
+}
+
 var File_sealane_v1_send_status_proto protoreflect.FileDescriptor
 
 const file_sealane_v1_send_status_proto_rawDesc = "" +
@@ -658,7 +723,11 @@ const file_sealane_v1_send_status_proto_rawDesc = "" +
 	"\x04SENT\x10\x01\x12\b\n" +
 	"\x04WAIT\x10\x02\x12\v\n" +
 	"\aSKIPPED\x10\x03\x12\v\n" +
-	"\aREFUSED\x10\x04B9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
+	"\aREFUSED\x10\x04\"W\n" +
+	"\aBacklog\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x19\n" +
+	"\bat_least\x18\x02 \x01(\bR\aatLeast\x12\x1b\n" +
+	"\tin_stream\x18\x03 \x01(\x04R\binStreamB9Z7github.com/sealane/sealane/api/gen/sealane/v1;sealanev1b\x06proto3"
 
 var (
 	file_sealane_v1_send_status_proto_rawDescOnce sync.Once
@@ -673,7 +742,7 @@ func file_sealane_v1_send_status_proto_rawDescGZIP() []byte {
 }
 
 var file_sealane_v1_send_status_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_sealane_v1_send_status_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_sealane_v1_send_status_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_sealane_v1_send_status_proto_goTypes = []any{
 	(StopCause_Value)(0),          // 0: sealane.v1.StopCause.Value
 	(SendState_Value)(0),          // 1: sealane.v1.SendState.Value
@@ -683,14 +752,15 @@ var file_sealane_v1_send_status_proto_goTypes = []any{
 	(*StopCause)(nil),             // 5: sealane.v1.StopCause
 	(*SendState)(nil),             // 6: sealane.v1.SendState
 	(*NewEvents)(nil),             // 7: sealane.v1.NewEvents
-	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
+	(*Backlog)(nil),               // 8: sealane.v1.Backlog
+	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
 }
 var file_sealane_v1_send_status_proto_depIdxs = []int32{
 	1, // 0: sealane.v1.SendStatus.state:type_name -> sealane.v1.SendState.Value
 	4, // 1: sealane.v1.SendStatus.stops:type_name -> sealane.v1.Stop
 	2, // 2: sealane.v1.SendStatus.new_events:type_name -> sealane.v1.NewEvents.Value
 	0, // 3: sealane.v1.Stop.cause:type_name -> sealane.v1.StopCause.Value
-	8, // 4: sealane.v1.Stop.since:type_name -> google.protobuf.Timestamp
+	9, // 4: sealane.v1.Stop.since:type_name -> google.protobuf.Timestamp
 	2, // 5: sealane.v1.Stop.new_events:type_name -> sealane.v1.NewEvents.Value
 	6, // [6:6] is the sub-list for method output_type
 	6, // [6:6] is the sub-list for method input_type
@@ -711,7 +781,7 @@ func file_sealane_v1_send_status_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_v1_send_status_proto_rawDesc), len(file_sealane_v1_send_status_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -127,6 +127,9 @@ type Subscription struct {
 	Lag *uint64 `protobuf:"varint,46,opt,name=lag,proto3,oneof" json:"lag,omitempty"`
 	// Output only. Age of the oldest of them.
 	LagSeconds *float64 `protobuf:"fixed64,47,opt,name=lag_seconds,json=lagSeconds,proto3,oneof" json:"lag_seconds,omitempty"`
+	// Output only. What it will still hand out: the entries after the cursor that it is going to take, and the pending
+	// messages of a group or of the endpoint that owns it.
+	Waiting *Backlog `protobuf:"bytes,70,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	// Output only. Messages of a group that are not settled.
 	Pending *uint64 `protobuf:"varint,48,opt,name=pending,proto3,oneof" json:"pending,omitempty"`
 	// Output only. Dead letters of a group that were not replayed.
@@ -476,6 +479,13 @@ func (x *Subscription) GetLagSeconds() float64 {
 		return *x.LagSeconds
 	}
 	return 0
+}
+
+func (x *Subscription) GetWaiting() *Backlog {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
 }
 
 func (x *Subscription) GetPending() uint64 {
@@ -1036,7 +1046,7 @@ var File_sealane_v1_subscription_proto protoreflect.FileDescriptor
 const file_sealane_v1_subscription_proto_rawDesc = "" +
 	"\n" +
 	"\x1dsealane/v1/subscription.proto\x12\n" +
-	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/destination.proto\x1a\x1csealane/v1/send_status.proto\x1a\x16sealane/v1/words.proto\"\xec\x18\n" +
+	"sealane.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18sealane/v1/content.proto\x1a\x1csealane/v1/destination.proto\x1a\x1csealane/v1/send_status.proto\x1a\x16sealane/v1/words.proto\"\x9b\x19\n" +
 	"\fSubscription\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x98\xa7&\x01R\x04name\x12\x1c\n" +
 	"\x06stream\x18\x02 \x01(\tB\x04\x98\xa7&\x01R\x06stream\x12\x18\n" +
@@ -1089,7 +1099,8 @@ const file_sealane_v1_subscription_proto_rawDesc = "" +
 	"\x06status\x18- \x01(\tB\x04\x98\xa7&\x01R\x06status\x12\x15\n" +
 	"\x03lag\x18. \x01(\x04H\x0eR\x03lag\x88\x01\x01\x12$\n" +
 	"\vlag_seconds\x18/ \x01(\x01H\x0fR\n" +
-	"lagSeconds\x88\x01\x01\x12\x1d\n" +
+	"lagSeconds\x88\x01\x01\x12-\n" +
+	"\awaiting\x18F \x01(\v2\x13.sealane.v1.BacklogR\awaiting\x12\x1d\n" +
 	"\apending\x180 \x01(\x04H\x10R\apending\x88\x01\x01\x12 \n" +
 	"\tdlq_depth\x181 \x01(\x04H\x11R\bdlqDepth\x88\x01\x01\x12*\n" +
 	"\x0econsumer_count\x182 \x01(\rH\x12R\rconsumerCount\x88\x01\x01\x12\x1e\n" +
@@ -1224,8 +1235,9 @@ var file_sealane_v1_subscription_proto_goTypes = []any{
 	(*CircuitPolicy)(nil),         // 13: sealane.v1.CircuitPolicy
 	(*DeadLetterPolicy)(nil),      // 14: sealane.v1.DeadLetterPolicy
 	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
-	(*SendStatus)(nil),            // 16: sealane.v1.SendStatus
-	(*structpb.ListValue)(nil),    // 17: google.protobuf.ListValue
+	(*Backlog)(nil),               // 16: sealane.v1.Backlog
+	(*SendStatus)(nil),            // 17: sealane.v1.SendStatus
+	(*structpb.ListValue)(nil),    // 18: google.protobuf.ListValue
 }
 var file_sealane_v1_subscription_proto_depIdxs = []int32{
 	5,  // 0: sealane.v1.Subscription.attributes:type_name -> sealane.v1.Subscription.AttributesEntry
@@ -1240,22 +1252,23 @@ var file_sealane_v1_subscription_proto_depIdxs = []int32{
 	6,  // 9: sealane.v1.Subscription.attribute_values:type_name -> sealane.v1.Subscription.AttributeValuesEntry
 	15, // 10: sealane.v1.Subscription.created_at:type_name -> google.protobuf.Timestamp
 	7,  // 11: sealane.v1.Subscription.sources:type_name -> sealane.v1.Subscription.SourcesEntry
-	2,  // 12: sealane.v1.Subscription.positions:type_name -> sealane.v1.SubscriptionPosition
-	3,  // 13: sealane.v1.Subscription.totals:type_name -> sealane.v1.SubscriptionTotals
-	1,  // 14: sealane.v1.Subscription.consumers:type_name -> sealane.v1.SubscriptionConsumer
-	16, // 15: sealane.v1.Subscription.send_status:type_name -> sealane.v1.SendStatus
-	15, // 16: sealane.v1.SubscriptionConsumer.last_call_at:type_name -> google.protobuf.Timestamp
-	8,  // 17: sealane.v1.Delivery.attributes:type_name -> sealane.v1.Delivery.AttributesEntry
-	15, // 18: sealane.v1.Delivery.published_at:type_name -> google.protobuf.Timestamp
-	10, // 19: sealane.v1.Delivery.lease:type_name -> google.protobuf.Duration
-	15, // 20: sealane.v1.Delivery.expire_at:type_name -> google.protobuf.Timestamp
-	9,  // 21: sealane.v1.Delivery.versions:type_name -> sealane.v1.Delivery.VersionsEntry
-	17, // 22: sealane.v1.Subscription.AttributeValuesEntry.value:type_name -> google.protobuf.ListValue
-	23, // [23:23] is the sub-list for method output_type
-	23, // [23:23] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	16, // 12: sealane.v1.Subscription.waiting:type_name -> sealane.v1.Backlog
+	2,  // 13: sealane.v1.Subscription.positions:type_name -> sealane.v1.SubscriptionPosition
+	3,  // 14: sealane.v1.Subscription.totals:type_name -> sealane.v1.SubscriptionTotals
+	1,  // 15: sealane.v1.Subscription.consumers:type_name -> sealane.v1.SubscriptionConsumer
+	17, // 16: sealane.v1.Subscription.send_status:type_name -> sealane.v1.SendStatus
+	15, // 17: sealane.v1.SubscriptionConsumer.last_call_at:type_name -> google.protobuf.Timestamp
+	8,  // 18: sealane.v1.Delivery.attributes:type_name -> sealane.v1.Delivery.AttributesEntry
+	15, // 19: sealane.v1.Delivery.published_at:type_name -> google.protobuf.Timestamp
+	10, // 20: sealane.v1.Delivery.lease:type_name -> google.protobuf.Duration
+	15, // 21: sealane.v1.Delivery.expire_at:type_name -> google.protobuf.Timestamp
+	9,  // 22: sealane.v1.Delivery.versions:type_name -> sealane.v1.Delivery.VersionsEntry
+	18, // 23: sealane.v1.Subscription.AttributeValuesEntry.value:type_name -> google.protobuf.ListValue
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_sealane_v1_subscription_proto_init() }

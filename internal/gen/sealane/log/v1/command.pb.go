@@ -63,6 +63,7 @@ type Command struct {
 	//	*Command_TallyMessages
 	//	*Command_SetPauses
 	//	*Command_Withdraw
+	//	*Command_ForgetFates
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -420,6 +421,15 @@ func (x *Command) GetWithdraw() *Withdraw {
 	return nil
 }
 
+func (x *Command) GetForgetFates() *ForgetFates {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ForgetFates); ok {
+			return x.ForgetFates
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -599,6 +609,11 @@ type Command_Withdraw struct {
 	Withdraw *Withdraw `protobuf:"bytes,45,opt,name=withdraw,proto3,oneof"`
 }
 
+type Command_ForgetFates struct {
+	// Removes what a lane keeps of entries that have left their stream.
+	ForgetFates *ForgetFates `protobuf:"bytes,46,opt,name=forget_fates,json=forgetFates,proto3,oneof"`
+}
+
 func (*Command_Submit) isCommand_Kind() {}
 
 func (*Command_Cancel) isCommand_Kind() {}
@@ -668,6 +683,8 @@ func (*Command_TallyMessages) isCommand_Kind() {}
 func (*Command_SetPauses) isCommand_Kind() {}
 
 func (*Command_Withdraw) isCommand_Kind() {}
+
+func (*Command_ForgetFates) isCommand_Kind() {}
 
 // Moves the shard clock and nothing else.
 type Tick struct {
@@ -811,7 +828,7 @@ var File_sealane_log_v1_command_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/command.proto\x12\x0esealane.log.v1\x1a\x1csealane/log/v1/attempt.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/control.proto\x1a sealane/log/v1/destination.proto\x1a\x1bsealane/log/v1/health.proto\x1a\x19sealane/log/v1/keys.proto\x1a\x19sealane/log/v1/lane.proto\x1a\x1csealane/log/v1/message.proto\x1a\x1asealane/log/v1/pause.proto\x1a\x1bsealane/log/v1/stream.proto\"\xf8\x10\n" +
+	"\x1csealane/log/v1/command.proto\x12\x0esealane.log.v1\x1a\x1csealane/log/v1/attempt.proto\x1a\x1csealane/log/v1/cleanup.proto\x1a\x1csealane/log/v1/control.proto\x1a sealane/log/v1/destination.proto\x1a\x1bsealane/log/v1/health.proto\x1a\x19sealane/log/v1/keys.proto\x1a\x19sealane/log/v1/lane.proto\x1a\x1csealane/log/v1/message.proto\x1a\x1asealane/log/v1/pause.proto\x1a\x1bsealane/log/v1/stream.proto\"\xba\x11\n" +
 	"\aCommand\x120\n" +
 	"\x06submit\x18\x01 \x01(\v2\x16.sealane.log.v1.SubmitH\x00R\x06submit\x120\n" +
 	"\x06cancel\x18\x02 \x01(\v2\x16.sealane.log.v1.CancelH\x00R\x06cancel\x12<\n" +
@@ -855,7 +872,8 @@ const file_sealane_log_v1_command_proto_rawDesc = "" +
 	"\x0etally_messages\x18+ \x01(\v2\x1d.sealane.log.v1.TallyMessagesH\x00R\rtallyMessages\x12:\n" +
 	"\n" +
 	"set_pauses\x18, \x01(\v2\x19.sealane.log.v1.SetPausesH\x00R\tsetPauses\x126\n" +
-	"\bwithdraw\x18- \x01(\v2\x18.sealane.log.v1.WithdrawH\x00R\bwithdrawB\x06\n" +
+	"\bwithdraw\x18- \x01(\v2\x18.sealane.log.v1.WithdrawH\x00R\bwithdraw\x12@\n" +
+	"\fforget_fates\x18. \x01(\v2\x1b.sealane.log.v1.ForgetFatesH\x00R\vforgetFatesB\x06\n" +
 	"\x04kind\"\x06\n" +
 	"\x04Tick\"#\n" +
 	"\x11RaiseShardVersion\x12\x0e\n" +
@@ -914,6 +932,7 @@ var file_sealane_log_v1_command_proto_goTypes = []any{
 	(*TallyMessages)(nil),      // 33: sealane.log.v1.TallyMessages
 	(*SetPauses)(nil),          // 34: sealane.log.v1.SetPauses
 	(*Withdraw)(nil),           // 35: sealane.log.v1.Withdraw
+	(*ForgetFates)(nil),        // 36: sealane.log.v1.ForgetFates
 }
 var file_sealane_log_v1_command_proto_depIdxs = []int32{
 	4,  // 0: sealane.log.v1.Command.submit:type_name -> sealane.log.v1.Submit
@@ -951,11 +970,12 @@ var file_sealane_log_v1_command_proto_depIdxs = []int32{
 	33, // 32: sealane.log.v1.Command.tally_messages:type_name -> sealane.log.v1.TallyMessages
 	34, // 33: sealane.log.v1.Command.set_pauses:type_name -> sealane.log.v1.SetPauses
 	35, // 34: sealane.log.v1.Command.withdraw:type_name -> sealane.log.v1.Withdraw
-	35, // [35:35] is the sub-list for method output_type
-	35, // [35:35] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	36, // 35: sealane.log.v1.Command.forget_fates:type_name -> sealane.log.v1.ForgetFates
+	36, // [36:36] is the sub-list for method output_type
+	36, // [36:36] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_command_proto_init() }
@@ -1009,6 +1029,7 @@ func file_sealane_log_v1_command_proto_init() {
 		(*Command_TallyMessages)(nil),
 		(*Command_SetPauses)(nil),
 		(*Command_Withdraw)(nil),
+		(*Command_ForgetFates)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -238,7 +238,9 @@ type ControlStep struct {
 	// Erase without a stream in the selection: the entries, as command.PackEntries writes them. From apply version 14.
 	Entries []byte `protobuf:"bytes,53,opt,name=entries,proto3" json:"entries,omitempty"`
 	// From apply version 15.
-	Options       *ControlOptions `protobuf:"bytes,61,opt,name=options,proto3" json:"options,omitempty"`
+	Options *ControlOptions `protobuf:"bytes,61,opt,name=options,proto3" json:"options,omitempty"`
+	// Recover: what the walk through the streams has found. From apply version 15.
+	Events        *EventPage `protobuf:"bytes,62,opt,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -455,6 +457,177 @@ func (x *ControlStep) GetOptions() *ControlOptions {
 	return nil
 }
 
+func (x *ControlStep) GetEvents() *EventPage {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
+// A part of a recover's walk through the streams of its destination.
+type EventPage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Counts the ranges in missed, and within each the shard's slots.
+	Leg uint32 `protobuf:"varint,1,opt,name=leg,proto3" json:"leg,omitempty"`
+	// In the order of their offsets.
+	Found []*FoundEvent `protobuf:"bytes,2,rep,name=found,proto3" json:"found,omitempty"`
+	// The last offset that was examined.
+	Through uint64 `protobuf:"varint,3,opt,name=through,proto3" json:"through,omitempty"`
+	// The walk ends with this page.
+	Last bool `protobuf:"varint,4,opt,name=last,proto3" json:"last,omitempty"`
+	// It ends early, because a dry run has used up its time.
+	Cut bool `protobuf:"varint,5,opt,name=cut,proto3" json:"cut,omitempty"`
+	// The subscription and the lane, with the entries that this shard lacks.
+	Batch         *Relay `protobuf:"bytes,6,opt,name=batch,proto3" json:"batch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EventPage) Reset() {
+	*x = EventPage{}
+	mi := &file_sealane_log_v1_control_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EventPage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EventPage) ProtoMessage() {}
+
+func (x *EventPage) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_log_v1_control_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EventPage.ProtoReflect.Descriptor instead.
+func (*EventPage) Descriptor() ([]byte, []int) {
+	return file_sealane_log_v1_control_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *EventPage) GetLeg() uint32 {
+	if x != nil {
+		return x.Leg
+	}
+	return 0
+}
+
+func (x *EventPage) GetFound() []*FoundEvent {
+	if x != nil {
+		return x.Found
+	}
+	return nil
+}
+
+func (x *EventPage) GetThrough() uint64 {
+	if x != nil {
+		return x.Through
+	}
+	return 0
+}
+
+func (x *EventPage) GetLast() bool {
+	if x != nil {
+		return x.Last
+	}
+	return false
+}
+
+func (x *EventPage) GetCut() bool {
+	if x != nil {
+		return x.Cut
+	}
+	return false
+}
+
+func (x *EventPage) GetBatch() *Relay {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
+// An event that a recover sends, or counts as left out.
+type FoundEvent struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its offset.
+	Offset uint64 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
+	// When it was appended; nanoseconds since the epoch.
+	At int64 `protobuf:"varint,2,opt,name=at,proto3" json:"at,omitempty"`
+	// Its ordering key.
+	OrderingKey string `protobuf:"bytes,3,opt,name=ordering_key,json=orderingKey,proto3" json:"ordering_key,omitempty"`
+	// Why it is listed, as a command.Finding.
+	As            uint32 `protobuf:"varint,4,opt,name=as,proto3" json:"as,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FoundEvent) Reset() {
+	*x = FoundEvent{}
+	mi := &file_sealane_log_v1_control_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FoundEvent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FoundEvent) ProtoMessage() {}
+
+func (x *FoundEvent) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_log_v1_control_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FoundEvent.ProtoReflect.Descriptor instead.
+func (*FoundEvent) Descriptor() ([]byte, []int) {
+	return file_sealane_log_v1_control_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *FoundEvent) GetOffset() uint64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *FoundEvent) GetAt() int64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
+func (x *FoundEvent) GetOrderingKey() string {
+	if x != nil {
+		return x.OrderingKey
+	}
+	return ""
+}
+
+func (x *FoundEvent) GetAs() uint32 {
+	if x != nil {
+		return x.As
+	}
+	return 0
+}
+
 // What an operation hands to each of its steps unchanged, as in command.Options. The options of apply version 14 are
 // fields of ControlStep and of OperationWork instead.
 type ControlOptions struct {
@@ -468,14 +641,16 @@ type ControlOptions struct {
 	// Further event types that the filter selects, each after a space.
 	OtherVersions string `protobuf:"bytes,4,opt,name=other_versions,json=otherVersions,proto3" json:"other_versions,omitempty"`
 	// The caller has listed the messages of an erasure that also searches.
-	Listed        bool `protobuf:"varint,5,opt,name=listed,proto3" json:"listed,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Listed bool `protobuf:"varint,5,opt,name=listed,proto3" json:"listed,omitempty"`
+	// A recover also sends the events that its destination has never had.
+	IncludeSkipped bool `protobuf:"varint,6,opt,name=include_skipped,json=includeSkipped,proto3" json:"include_skipped,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ControlOptions) Reset() {
 	*x = ControlOptions{}
-	mi := &file_sealane_log_v1_control_proto_msgTypes[1]
+	mi := &file_sealane_log_v1_control_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -487,7 +662,7 @@ func (x *ControlOptions) String() string {
 func (*ControlOptions) ProtoMessage() {}
 
 func (x *ControlOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_control_proto_msgTypes[1]
+	mi := &file_sealane_log_v1_control_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -500,7 +675,7 @@ func (x *ControlOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlOptions.ProtoReflect.Descriptor instead.
 func (*ControlOptions) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_control_proto_rawDescGZIP(), []int{1}
+	return file_sealane_log_v1_control_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ControlOptions) GetParty() uint32 {
@@ -538,6 +713,13 @@ func (x *ControlOptions) GetListed() bool {
 	return false
 }
 
+func (x *ControlOptions) GetIncludeSkipped() bool {
+	if x != nil {
+		return x.IncludeSkipped
+	}
+	return false
+}
+
 // An entry of the stream that the selection names.
 type EntryToErase struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -553,7 +735,7 @@ type EntryToErase struct {
 
 func (x *EntryToErase) Reset() {
 	*x = EntryToErase{}
-	mi := &file_sealane_log_v1_control_proto_msgTypes[2]
+	mi := &file_sealane_log_v1_control_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -565,7 +747,7 @@ func (x *EntryToErase) String() string {
 func (*EntryToErase) ProtoMessage() {}
 
 func (x *EntryToErase) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_control_proto_msgTypes[2]
+	mi := &file_sealane_log_v1_control_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -578,7 +760,7 @@ func (x *EntryToErase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryToErase.ProtoReflect.Descriptor instead.
 func (*EntryToErase) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_control_proto_rawDescGZIP(), []int{2}
+	return file_sealane_log_v1_control_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *EntryToErase) GetPartition() uint32 {
@@ -643,7 +825,7 @@ type ControlSelection struct {
 
 func (x *ControlSelection) Reset() {
 	*x = ControlSelection{}
-	mi := &file_sealane_log_v1_control_proto_msgTypes[3]
+	mi := &file_sealane_log_v1_control_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -655,7 +837,7 @@ func (x *ControlSelection) String() string {
 func (*ControlSelection) ProtoMessage() {}
 
 func (x *ControlSelection) ProtoReflect() protoreflect.Message {
-	mi := &file_sealane_log_v1_control_proto_msgTypes[3]
+	mi := &file_sealane_log_v1_control_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -668,7 +850,7 @@ func (x *ControlSelection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlSelection.ProtoReflect.Descriptor instead.
 func (*ControlSelection) Descriptor() ([]byte, []int) {
-	return file_sealane_log_v1_control_proto_rawDescGZIP(), []int{3}
+	return file_sealane_log_v1_control_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ControlSelection) GetMessages() [][]byte {
@@ -787,7 +969,7 @@ var File_sealane_log_v1_control_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\n" +
-	"\x1csealane/log/v1/control.proto\x12\x0esealane.log.v1\x1a\x1bsealane/log/v1/health.proto\x1a\x1csealane/log/v1/message.proto\"\xe3\a\n" +
+	"\x1csealane/log/v1/control.proto\x12\x0esealane.log.v1\x1a\x1bsealane/log/v1/health.proto\x1a\x1csealane/log/v1/message.proto\x1a\x1bsealane/log/v1/stream.proto\"\x96\b\n" +
 	"\vControlStep\x12!\n" +
 	"\foperation_id\x18\x01 \x01(\tR\voperationId\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\x12\x14\n" +
@@ -814,16 +996,31 @@ const file_sealane_log_v1_control_proto_rawDesc = "" +
 	"\finclude_held\x183 \x01(\bR\vincludeHeld\x12)\n" +
 	"\x10include_restored\x184 \x01(\bR\x0fincludeRestored\x12\x18\n" +
 	"\aentries\x185 \x01(\fR\aentries\x128\n" +
-	"\aoptions\x18= \x01(\v2\x1e.sealane.log.v1.ControlOptionsR\aoptionsJ\x04\b\a\x10\bJ\x04\b\b\x10\tJ\x04\b\t\x10\n" +
+	"\aoptions\x18= \x01(\v2\x1e.sealane.log.v1.ControlOptionsR\aoptions\x121\n" +
+	"\x06events\x18> \x01(\v2\x19.sealane.log.v1.EventPageR\x06eventsJ\x04\b\a\x10\bJ\x04\b\b\x10\tJ\x04\b\t\x10\n" +
 	"J\x04\b\n" +
 	"\x10\vJ\x04\b\v\x10\fR\vdestinationR\x04slotR\x02idR\n" +
-	"generationR\aattempt\"\x97\x01\n" +
+	"generationR\aattempt\"\xbc\x01\n" +
+	"\tEventPage\x12\x10\n" +
+	"\x03leg\x18\x01 \x01(\rR\x03leg\x120\n" +
+	"\x05found\x18\x02 \x03(\v2\x1a.sealane.log.v1.FoundEventR\x05found\x12\x18\n" +
+	"\athrough\x18\x03 \x01(\x04R\athrough\x12\x12\n" +
+	"\x04last\x18\x04 \x01(\bR\x04last\x12\x10\n" +
+	"\x03cut\x18\x05 \x01(\bR\x03cut\x12+\n" +
+	"\x05batch\x18\x06 \x01(\v2\x15.sealane.log.v1.RelayR\x05batch\"g\n" +
+	"\n" +
+	"FoundEvent\x12\x16\n" +
+	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12\x0e\n" +
+	"\x02at\x18\x02 \x01(\x03R\x02at\x12!\n" +
+	"\fordering_key\x18\x03 \x01(\tR\vorderingKey\x12\x0e\n" +
+	"\x02as\x18\x04 \x01(\rR\x02as\"\xc0\x01\n" +
 	"\x0eControlOptions\x12\x14\n" +
 	"\x05party\x18\x01 \x01(\rR\x05party\x12\x1c\n" +
 	"\twithdraws\x18\x02 \x01(\bR\twithdraws\x12\x12\n" +
 	"\x04undo\x18\x03 \x01(\bR\x04undo\x12%\n" +
 	"\x0eother_versions\x18\x04 \x01(\tR\rotherVersions\x12\x16\n" +
-	"\x06listed\x18\x05 \x01(\bR\x06listed\"Y\n" +
+	"\x06listed\x18\x05 \x01(\bR\x06listed\x12'\n" +
+	"\x0finclude_skipped\x18\x06 \x01(\bR\x0eincludeSkipped\"Y\n" +
 	"\fEntryToErase\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x13\n" +
@@ -889,30 +1086,36 @@ func file_sealane_log_v1_control_proto_rawDescGZIP() []byte {
 }
 
 var file_sealane_log_v1_control_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_sealane_log_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_sealane_log_v1_control_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_sealane_log_v1_control_proto_goTypes = []any{
 	(ControlAction)(0),       // 0: sealane.log.v1.ControlAction
 	(ResolveVerdict)(0),      // 1: sealane.log.v1.ResolveVerdict
 	(*ControlStep)(nil),      // 2: sealane.log.v1.ControlStep
-	(*ControlOptions)(nil),   // 3: sealane.log.v1.ControlOptions
-	(*EntryToErase)(nil),     // 4: sealane.log.v1.EntryToErase
-	(*ControlSelection)(nil), // 5: sealane.log.v1.ControlSelection
-	(*Missed)(nil),           // 6: sealane.log.v1.Missed
-	(GenerationState)(0),     // 7: sealane.log.v1.GenerationState
+	(*EventPage)(nil),        // 3: sealane.log.v1.EventPage
+	(*FoundEvent)(nil),       // 4: sealane.log.v1.FoundEvent
+	(*ControlOptions)(nil),   // 5: sealane.log.v1.ControlOptions
+	(*EntryToErase)(nil),     // 6: sealane.log.v1.EntryToErase
+	(*ControlSelection)(nil), // 7: sealane.log.v1.ControlSelection
+	(*Missed)(nil),           // 8: sealane.log.v1.Missed
+	(*Relay)(nil),            // 9: sealane.log.v1.Relay
+	(GenerationState)(0),     // 10: sealane.log.v1.GenerationState
 }
 var file_sealane_log_v1_control_proto_depIdxs = []int32{
-	0, // 0: sealane.log.v1.ControlStep.action:type_name -> sealane.log.v1.ControlAction
-	1, // 1: sealane.log.v1.ControlStep.verdict:type_name -> sealane.log.v1.ResolveVerdict
-	5, // 2: sealane.log.v1.ControlStep.selection:type_name -> sealane.log.v1.ControlSelection
-	4, // 3: sealane.log.v1.ControlStep.erase:type_name -> sealane.log.v1.EntryToErase
-	6, // 4: sealane.log.v1.ControlStep.missed:type_name -> sealane.log.v1.Missed
-	3, // 5: sealane.log.v1.ControlStep.options:type_name -> sealane.log.v1.ControlOptions
-	7, // 6: sealane.log.v1.ControlSelection.state:type_name -> sealane.log.v1.GenerationState
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	0,  // 0: sealane.log.v1.ControlStep.action:type_name -> sealane.log.v1.ControlAction
+	1,  // 1: sealane.log.v1.ControlStep.verdict:type_name -> sealane.log.v1.ResolveVerdict
+	7,  // 2: sealane.log.v1.ControlStep.selection:type_name -> sealane.log.v1.ControlSelection
+	6,  // 3: sealane.log.v1.ControlStep.erase:type_name -> sealane.log.v1.EntryToErase
+	8,  // 4: sealane.log.v1.ControlStep.missed:type_name -> sealane.log.v1.Missed
+	5,  // 5: sealane.log.v1.ControlStep.options:type_name -> sealane.log.v1.ControlOptions
+	3,  // 6: sealane.log.v1.ControlStep.events:type_name -> sealane.log.v1.EventPage
+	4,  // 7: sealane.log.v1.EventPage.found:type_name -> sealane.log.v1.FoundEvent
+	9,  // 8: sealane.log.v1.EventPage.batch:type_name -> sealane.log.v1.Relay
+	10, // 9: sealane.log.v1.ControlSelection.state:type_name -> sealane.log.v1.GenerationState
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_control_proto_init() }
@@ -922,13 +1125,14 @@ func file_sealane_log_v1_control_proto_init() {
 	}
 	file_sealane_log_v1_health_proto_init()
 	file_sealane_log_v1_message_proto_init()
+	file_sealane_log_v1_stream_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_log_v1_control_proto_rawDesc), len(file_sealane_log_v1_control_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -737,7 +737,13 @@ type Relay struct {
 	// In place of entries, if this shard has the partition: their offsets. From apply version 10.
 	Offsets []uint64 `protobuf:"varint,10,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
 	// Who has made the last seek, as a record.Party. From apply version 15.
-	SeekParty     uint32 `protobuf:"varint,11,opt,name=seek_party,json=seekParty,proto3" json:"seek_party,omitempty"`
+	SeekParty uint32 `protobuf:"varint,11,opt,name=seek_party,json=seekParty,proto3" json:"seek_party,omitempty"`
+	// The head at the last change of the cursor's course. From apply version 15, like the next two.
+	Listed uint64 `protobuf:"varint,12,opt,name=listed,proto3" json:"listed,omitempty"`
+	// The time of the last seek; nanoseconds since the epoch.
+	SoughtAt int64 `protobuf:"varint,13,opt,name=sought_at,json=soughtAt,proto3" json:"sought_at,omitempty"`
+	// The offsets of the entries that are withdrawn.
+	Withdrawn     []uint64 `protobuf:"varint,14,rep,packed,name=withdrawn,proto3" json:"withdrawn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -847,6 +853,27 @@ func (x *Relay) GetSeekParty() uint32 {
 		return x.SeekParty
 	}
 	return 0
+}
+
+func (x *Relay) GetListed() uint64 {
+	if x != nil {
+		return x.Listed
+	}
+	return 0
+}
+
+func (x *Relay) GetSoughtAt() int64 {
+	if x != nil {
+		return x.SoughtAt
+	}
+	return 0
+}
+
+func (x *Relay) GetWithdrawn() []uint64 {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return nil
 }
 
 // Stores the positions of a partition's push subscriptions.
@@ -1414,6 +1441,70 @@ func (x *Withdraw) GetUndo() bool {
 	return false
 }
 
+// Removes what a lane keeps of entries that have left their stream. From apply version 15.
+type ForgetFates struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The subscription's cursor.
+	Part *Part `protobuf:"bytes,1,opt,name=part,proto3" json:"part,omitempty"`
+	// The lane.
+	Lane uint32 `protobuf:"varint,2,opt,name=lane,proto3" json:"lane,omitempty"`
+	// The last offset.
+	Through       uint64 `protobuf:"varint,3,opt,name=through,proto3" json:"through,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForgetFates) Reset() {
+	*x = ForgetFates{}
+	mi := &file_sealane_log_v1_stream_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForgetFates) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForgetFates) ProtoMessage() {}
+
+func (x *ForgetFates) ProtoReflect() protoreflect.Message {
+	mi := &file_sealane_log_v1_stream_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForgetFates.ProtoReflect.Descriptor instead.
+func (*ForgetFates) Descriptor() ([]byte, []int) {
+	return file_sealane_log_v1_stream_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *ForgetFates) GetPart() *Part {
+	if x != nil {
+		return x.Part
+	}
+	return nil
+}
+
+func (x *ForgetFates) GetLane() uint32 {
+	if x != nil {
+		return x.Lane
+	}
+	return 0
+}
+
+func (x *ForgetFates) GetThrough() uint64 {
+	if x != nil {
+		return x.Through
+	}
+	return 0
+}
+
 var File_sealane_log_v1_stream_proto protoreflect.FileDescriptor
 
 const file_sealane_log_v1_stream_proto_rawDesc = "" +
@@ -1486,7 +1577,7 @@ const file_sealane_log_v1_stream_proto_rawDesc = "" +
 	"\bconsumer\x18\x04 \x01(\tR\bconsumer\x12\x14\n" +
 	"\x05fence\x18\x05 \x01(\x04R\x05fence\x12\x16\n" +
 	"\x06offset\x18\x06 \x01(\x04R\x06offset\x12\x18\n" +
-	"\arelease\x18\a \x01(\bR\arelease\"\xd2\x02\n" +
+	"\arelease\x18\a \x01(\bR\arelease\"\xa5\x03\n" +
 	"\x05Relay\x12(\n" +
 	"\x04part\x18\x01 \x01(\v2\x14.sealane.log.v1.PartR\x04part\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +
@@ -1500,7 +1591,10 @@ const file_sealane_log_v1_stream_proto_rawDesc = "" +
 	"\aoffsets\x18\n" +
 	" \x03(\x04R\aoffsets\x12\x1d\n" +
 	"\n" +
-	"seek_party\x18\v \x01(\rR\tseekParty\"\xb2\x01\n" +
+	"seek_party\x18\v \x01(\rR\tseekParty\x12\x16\n" +
+	"\x06listed\x18\f \x01(\x04R\x06listed\x12\x1b\n" +
+	"\tsought_at\x18\r \x01(\x03R\bsoughtAt\x12\x1c\n" +
+	"\twithdrawn\x18\x0e \x03(\x04R\twithdrawn\"\xb2\x01\n" +
 	"\tSaveRelay\x12(\n" +
 	"\x04part\x18\x01 \x01(\v2\x14.sealane.log.v1.PartR\x04part\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x18\n" +
@@ -1543,7 +1637,11 @@ const file_sealane_log_v1_stream_proto_rawDesc = "" +
 	"\x05began\x18\x06 \x01(\x03R\x05began\x12\x1f\n" +
 	"\vby_customer\x18\a \x01(\bR\n" +
 	"byCustomer\x12\x12\n" +
-	"\x04undo\x18\b \x01(\bR\x04undoB>Z<github.com/sealane/sealane/internal/gen/sealane/log/v1;logv1b\x06proto3"
+	"\x04undo\x18\b \x01(\bR\x04undo\"e\n" +
+	"\vForgetFates\x12(\n" +
+	"\x04part\x18\x01 \x01(\v2\x14.sealane.log.v1.PartR\x04part\x12\x12\n" +
+	"\x04lane\x18\x02 \x01(\rR\x04lane\x12\x18\n" +
+	"\athrough\x18\x03 \x01(\x04R\athroughB>Z<github.com/sealane/sealane/internal/gen/sealane/log/v1;logv1b\x06proto3"
 
 var (
 	file_sealane_log_v1_stream_proto_rawDescOnce sync.Once
@@ -1557,7 +1655,7 @@ func file_sealane_log_v1_stream_proto_rawDescGZIP() []byte {
 	return file_sealane_log_v1_stream_proto_rawDescData
 }
 
-var file_sealane_log_v1_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_sealane_log_v1_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_sealane_log_v1_stream_proto_goTypes = []any{
 	(*Part)(nil),          // 0: sealane.log.v1.Part
 	(*StreamEntry)(nil),   // 1: sealane.log.v1.StreamEntry
@@ -1573,10 +1671,11 @@ var file_sealane_log_v1_stream_proto_goTypes = []any{
 	(*NoteConsumers)(nil), // 11: sealane.log.v1.NoteConsumers
 	(*ConsumerCall)(nil),  // 12: sealane.log.v1.ConsumerCall
 	(*Withdraw)(nil),      // 13: sealane.log.v1.Withdraw
-	(*Attribute)(nil),     // 14: sealane.log.v1.Attribute
+	(*ForgetFates)(nil),   // 14: sealane.log.v1.ForgetFates
+	(*Attribute)(nil),     // 15: sealane.log.v1.Attribute
 }
 var file_sealane_log_v1_stream_proto_depIdxs = []int32{
-	14, // 0: sealane.log.v1.StreamEntry.attributes:type_name -> sealane.log.v1.Attribute
+	15, // 0: sealane.log.v1.StreamEntry.attributes:type_name -> sealane.log.v1.Attribute
 	0,  // 1: sealane.log.v1.Publish.part:type_name -> sealane.log.v1.Part
 	1,  // 2: sealane.log.v1.Publish.entry:type_name -> sealane.log.v1.StreamEntry
 	0,  // 3: sealane.log.v1.Lease.part:type_name -> sealane.log.v1.Part
@@ -1588,11 +1687,12 @@ var file_sealane_log_v1_stream_proto_depIdxs = []int32{
 	0,  // 9: sealane.log.v1.TrimEntries.part:type_name -> sealane.log.v1.Part
 	0,  // 10: sealane.log.v1.NoteConsumers.part:type_name -> sealane.log.v1.Part
 	12, // 11: sealane.log.v1.NoteConsumers.calls:type_name -> sealane.log.v1.ConsumerCall
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	0,  // 12: sealane.log.v1.ForgetFates.part:type_name -> sealane.log.v1.Part
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_sealane_log_v1_stream_proto_init() }
@@ -1607,7 +1707,7 @@ func file_sealane_log_v1_stream_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sealane_log_v1_stream_proto_rawDesc), len(file_sealane_log_v1_stream_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
