@@ -350,6 +350,26 @@ export interface AuditRecord {
   reason: string;
 }
 
+/** How much will still be sent without anybody asking for it. */
+export interface Backlog {
+  /** There may be more: over 10,000 entries wait in a partition and not all of them may be sent, or a shard has not answered. */
+  at_least?: boolean;
+  /** The pending messages, and the events that wait in a stream. Events that will be skipped are not counted. */
+  count?: number | string;
+  /** The part of count that waits in a stream. */
+  in_stream?: number | string;
+}
+
+/** How much will still be sent without anybody asking for it. */
+export interface BacklogOutput {
+  /** There may be more: over 10,000 entries wait in a partition and not all of them may be sent, or a shard has not answered. */
+  at_least: boolean;
+  /** The pending messages, and the events that wait in a stream. Events that will be skipped are not counted. */
+  count: string;
+  /** The part of count that waits in a stream. */
+  in_stream: string;
+}
+
 /** Detail of an invalid request. */
 export interface BadRequest {
   "@type": "type.googleapis.com/google.rpc.BadRequest";
@@ -1500,8 +1520,10 @@ export interface DestinationSummary {
   switched_off: boolean;
   /** Where messages go, without credentials. */
   target_description: string;
-  /** Sums over its lanes. Its expired messages are counted in totals.expired. */
+  /** Sums over its lanes. */
   totals?: MessageTotals;
+  /** What it will still be sent: totals.pending, and the events that wait for it in their streams. */
+  waiting?: BacklogOutput;
 }
 
 /** The causes. - DISABLED_CAUSE_UNSPECIFIED: Not stated. - FAILING: It failed for circuit.disable_after with no delivery. - GONE: It answered nothing but 410 for circuit.disable_after_gone, or a chat service says that its webhook was deleted. */
@@ -2250,8 +2272,6 @@ export interface History {
   description: string;
   /** As in the request. */
   destination: string;
-  /** With count_held: the events that wait in their streams at present, as while the destination is disabled or full. */
-  held: string;
   /** Namespace.labels. */
   labels: Record<string, string>;
   /** The namespace. */
@@ -2959,8 +2979,6 @@ export interface ListHistoriesQuery {
   all_namespaces?: boolean;
   /** How fresh the response must be. Unset: position where any are given, else linearizable for usage and local for hours. - CONSISTENCY_UNSPECIFIED: `position` where the request names one. Otherwise like `local`, but including all that the responding node has acknowledged or reported as done, as long as a replica that has it can be reached. - local: What the responding replica has applied. May be old; the answer says how far it is. - position: At least as new as the position in the request. Any replica can answer. - linearizable: At least as new as the moment the request arrived; confirmed by the leader with a quorum. */
   consistency?: "CONSISTENCY_UNSPECIFIED" | "local" | "position" | "linearizable";
-  /** With destination: also set History.held. */
-  count_held?: boolean;
   /** Read this destination's hours, which are kept for 8 days. Empty: read days of usage, which are kept for 400 days. A portal link must name one of its endpoints, and may add only since, until and total_only. */
   destination?: string;
   /** With all_namespaces: only those with all of these labels, each written `key=value`, or `key` for any value. */
@@ -3361,11 +3379,11 @@ export interface MessageSummary {
 
 /** Generations by state. */
 export interface MessageTotals {
-  /** DEAD_LETTERED, still kept and not replayed. */
+  /** Dead letters that are still kept and not replayed, including what a destination's lifetime has ended. */
   dead_letters: string;
   /** DELIVERED and still kept. */
   delivered: string;
-  /** EXPIRED, still kept and not replayed: their time ran out before they were delivered. They are not in dead_letters. */
+  /** Messages that are past their expire_at or their group's lifetime, still kept and not replayed. */
   expired: string;
   /** IN_FLIGHT. */
   in_flight: string;
@@ -4346,13 +4364,17 @@ export interface Recover {
   destination?: string;
   /** Only count. */
   dry_run?: boolean;
+  /** Only events of these types, each exact or a prefix that ends in `*`. Like since, it does not limit what still waits. */
+  event_types?: string[];
   /** Also send what is past its expire_at, and give the replayed messages none. */
   ignore_expire_at?: boolean;
-  /** Also send, once each, the events that the destination has had. */
+  /** Also send, once each, the events that the destination has had, or may have had, for as long as their stream keeps them. Each gets a new message. */
   include_delivered?: boolean;
+  /** Also send the events that the destination's present filter selects and that it has never had: it was off, had another filter or did not exist yet, or they were skipped or cancelled. A customer does not get those that the platform has skipped or cancelled. */
+  include_skipped?: boolean;
   /** Only this message of the destination, so that one which waits for a retry is sent now. */
   message_id?: string;
-  /** Messages that are replayed or made due per second over all shards, up to 100,000. 0 means 100. */
+  /** The most messages per second over all shards, up to 100,000. 0 means 100. A slower destination sets the pace. */
   rate_per_second?: number;
   /** Only messages that were published or submitted at or after this time. A scheduled message counts from its deliver_at. Absent: all that are kept. What still waits to be sent is included whatever its age. */
   since?: Time;
@@ -4366,6 +4388,8 @@ export interface RecoverLeftOut {
   dropped: string;
   /** They were erased with their entries. */
   erased: string;
+  /** The destination may have had them, so include_skipped leaves them out. include_delivered sends them. */
+  not_known: string;
   /** For another reason, which OperationTarget.refusals names. */
   other: string;
   /** Their expire_at has passed. ignore_expire_at sends them. */
@@ -4374,6 +4398,8 @@ export interface RecoverLeftOut {
   payload_removed: string;
   /** The receiver may already have them. allow_duplicate sends them. */
   uncertain: string;
+  /** They are withdrawn, or the platform has cancelled or skipped them and a customer has asked. */
+  withdrawn: string;
 }
 
 /** Sends what a destination has missed, on its newest version. It enables a disabled destination, resets its circuits, replays dead letters and expired messages, and makes waiting retries due with their ids unchanged. Entries that were published while it was disabled are relayed. Messages with the same ordering key are sent in their original order. It never lifts an operator's pause. */
@@ -4388,13 +4414,17 @@ export interface RecoverOutput {
   destination: string;
   /** Only count. */
   dry_run: boolean;
+  /** Only events of these types, each exact or a prefix that ends in `*`. Like since, it does not limit what still waits. */
+  event_types: string[];
   /** Also send what is past its expire_at, and give the replayed messages none. */
   ignore_expire_at: boolean;
-  /** Also send, once each, the events that the destination has had. */
+  /** Also send, once each, the events that the destination has had, or may have had, for as long as their stream keeps them. Each gets a new message. */
   include_delivered: boolean;
+  /** Also send the events that the destination's present filter selects and that it has never had: it was off, had another filter or did not exist yet, or they were skipped or cancelled. A customer does not get those that the platform has skipped or cancelled. */
+  include_skipped: boolean;
   /** Only this message of the destination, so that one which waits for a retry is sent now. */
   message_id: string;
-  /** Messages that are replayed or made due per second over all shards, up to 100,000. 0 means 100. */
+  /** The most messages per second over all shards, up to 100,000. 0 means 100. A slower destination sets the pace. */
   rate_per_second: number;
   /** Only messages that were published or submitted at or after this time. A scheduled message counts from its deliver_at. Absent: all that are kept. What still waits to be sent is included whatever its age. */
   since?: string;
@@ -4404,18 +4434,26 @@ export interface RecoverOutput {
 
 /** What a recover has handed back for sending, by the state in which it found each message. With dry_run: would have. */
 export interface RecoverResult {
+  /** The dry run has stopped counting, so that it could answer within two seconds. There may be more of everything. */
+  at_least: boolean;
   /** Dead letters that were replayed. */
   dead_lettered: string;
-  /** Delivered messages that were replayed because of include_delivered. */
+  /** Delivered events and messages that are sent again because of include_delivered. */
   delivered: string;
   /** The destination was disabled, and the recover enabled it. */
   enabled: boolean;
   /** Expired messages that were replayed. */
   expired: string;
+  /** Set if the range begins before the oldest event that a stream still has: when that was published. */
+  kept_since?: string;
   /** What it did not send. */
   left_out?: RecoverLeftOut;
+  /** Events that are sent because of include_delivered, although it is not known whether the destination has had them. */
+  not_known: string;
   /** An operator has paused the destination, or a slot of it. Nothing is sent there until resume_lane. */
   paused: boolean;
+  /** Events that the destination had never had, and gets because of include_skipped. */
+  skipped: string;
   /** The destination is switched off now. Nothing is sent until it is switched on. */
   switched_off: boolean;
   /** UNCERTAIN messages that are sent again. */
@@ -5688,6 +5726,8 @@ export interface Subscription {
   type?: string;
   /** Output only. From 1. */
   version?: number;
+  /** Output only. What it will still hand out: the entries after the cursor that it is going to take, and the pending messages of a group or of the endpoint that owns it. */
+  waiting?: Backlog;
   /** stream: what happens when the retries are exhausted and a lease had expired. Default: dead_letter. */
   when_exhausted?: WhenExhausted;
 }
@@ -5826,6 +5866,8 @@ export interface SubscriptionOutput {
   type: string;
   /** Output only. From 1. */
   version: number;
+  /** Output only. What it will still hand out: the entries after the cursor that it is going to take, and the pending messages of a group or of the endpoint that owns it. */
+  waiting?: BacklogOutput;
   /** stream: what happens when the retries are exhausted and a lease had expired. Default: dead_letter. */
   when_exhausted: WhenExhausted;
 }

@@ -348,6 +348,26 @@ class AuditRecord(TypedDict):
     """As the caller gave it."""
 
 
+class Backlog(TypedDict):
+    """How much will still be sent without anybody asking for it."""
+    at_least: NotRequired[bool]
+    """There may be more: over 10,000 entries wait in a partition and not all of them may be sent, or a shard has not answered."""
+    count: NotRequired[int | str]
+    """The pending messages, and the events that wait in a stream. Events that will be skipped are not counted."""
+    in_stream: NotRequired[int | str]
+    """The part of count that waits in a stream."""
+
+
+class BacklogOutput(TypedDict):
+    """How much will still be sent without anybody asking for it."""
+    at_least: bool
+    """There may be more: over 10,000 entries wait in a partition and not all of them may be sent, or a shard has not answered."""
+    count: str
+    """The pending messages, and the events that wait in a stream. Events that will be skipped are not counted."""
+    in_stream: str
+    """The part of count that waits in a stream."""
+
+
 BadRequest = TypedDict("BadRequest", {
     "@type": 'Literal["type.googleapis.com/google.rpc.BadRequest"]',
     "field_violations": 'list[FieldViolation]',
@@ -1477,7 +1497,9 @@ class DestinationSummary(TypedDict):
     target_description: str
     """Where messages go, without credentials."""
     totals: NotRequired[MessageTotals]
-    """Sums over its lanes. Its expired messages are counted in totals.expired."""
+    """Sums over its lanes."""
+    waiting: NotRequired[BacklogOutput]
+    """What it will still be sent: totals.pending, and the events that wait for it in their streams."""
 
 
 type DisabledCause = Literal["DISABLED_CAUSE_UNSPECIFIED", "FAILING", "GONE"]
@@ -2223,8 +2245,6 @@ class History(TypedDict):
     """Namespace.description. Like the fields below, it is set only in usage, and only for the role platform."""
     destination: str
     """As in the request."""
-    held: str
-    """With count_held: the events that wait in their streams at present, as while the destination is disabled or full."""
     labels: dict[str, str]
     """Namespace.labels."""
     namespace: str
@@ -2932,8 +2952,6 @@ class ListHistoriesQuery(TypedDict):
     """Read the usage of every namespace, and of those that were deleted since the range began. Excludes destination. Role: platform."""
     consistency: NotRequired[Literal["CONSISTENCY_UNSPECIFIED", "local", "position", "linearizable"]]
     """How fresh the response must be. Unset: position where any are given, else linearizable for usage and local for hours. - CONSISTENCY_UNSPECIFIED: `position` where the request names one. Otherwise like `local`, but including all that the responding node has acknowledged or reported as done, as long as a replica that has it can be reached. - local: What the responding replica has applied. May be old; the answer says how far it is. - position: At least as new as the position in the request. Any replica can answer. - linearizable: At least as new as the moment the request arrived; confirmed by the leader with a quorum."""
-    count_held: NotRequired[bool]
-    """With destination: also set History.held."""
     destination: NotRequired[str]
     """Read this destination's hours, which are kept for 8 days. Empty: read days of usage, which are kept for 400 days. A portal link must name one of its endpoints, and may add only since, until and total_only."""
     label: NotRequired[list[str]]
@@ -3335,11 +3353,11 @@ class MessageSummary(TypedDict):
 class MessageTotals(TypedDict):
     """Generations by state."""
     dead_letters: str
-    """DEAD_LETTERED, still kept and not replayed."""
+    """Dead letters that are still kept and not replayed, including what a destination's lifetime has ended."""
     delivered: str
     """DELIVERED and still kept."""
     expired: str
-    """EXPIRED, still kept and not replayed: their time ran out before they were delivered. They are not in dead_letters."""
+    """Messages that are past their expire_at or their group's lifetime, still kept and not replayed."""
     in_flight: str
     """IN_FLIGHT."""
     pending: str
@@ -4322,14 +4340,18 @@ class Recover(TypedDict):
     """Name of the destination."""
     dry_run: NotRequired[bool]
     """Only count."""
+    event_types: NotRequired[list[str]]
+    """Only events of these types, each exact or a prefix that ends in `*`. Like since, it does not limit what still waits."""
     ignore_expire_at: NotRequired[bool]
     """Also send what is past its expire_at, and give the replayed messages none."""
     include_delivered: NotRequired[bool]
-    """Also send, once each, the events that the destination has had."""
+    """Also send, once each, the events that the destination has had, or may have had, for as long as their stream keeps them. Each gets a new message."""
+    include_skipped: NotRequired[bool]
+    """Also send the events that the destination's present filter selects and that it has never had: it was off, had another filter or did not exist yet, or they were skipped or cancelled. A customer does not get those that the platform has skipped or cancelled."""
     message_id: NotRequired[str]
     """Only this message of the destination, so that one which waits for a retry is sent now."""
     rate_per_second: NotRequired[int]
-    """Messages that are replayed or made due per second over all shards, up to 100,000. 0 means 100."""
+    """The most messages per second over all shards, up to 100,000. 0 means 100. A slower destination sets the pace."""
     since: NotRequired[datetime | str]
     """Only messages that were published or submitted at or after this time. A scheduled message counts from its deliver_at. Absent: all that are kept. What still waits to be sent is included whatever its age."""
     until: NotRequired[datetime | str]
@@ -4342,6 +4364,8 @@ class RecoverLeftOut(TypedDict):
     """Entries that the stream's retention removed before they were relayed. Some may not have matched the filter. They are counted only for the operation as a whole."""
     erased: str
     """They were erased with their entries."""
+    not_known: str
+    """The destination may have had them, so include_skipped leaves them out. include_delivered sends them."""
     other: str
     """For another reason, which OperationTarget.refusals names."""
     past_expire_at: str
@@ -4350,6 +4374,8 @@ class RecoverLeftOut(TypedDict):
     """payload_retention has removed their payloads."""
     uncertain: str
     """The receiver may already have them. allow_duplicate sends them."""
+    withdrawn: str
+    """They are withdrawn, or the platform has cancelled or skipped them and a customer has asked."""
 
 
 class RecoverOutput(TypedDict):
@@ -4364,14 +4390,18 @@ class RecoverOutput(TypedDict):
     """Name of the destination."""
     dry_run: bool
     """Only count."""
+    event_types: list[str]
+    """Only events of these types, each exact or a prefix that ends in `*`. Like since, it does not limit what still waits."""
     ignore_expire_at: bool
     """Also send what is past its expire_at, and give the replayed messages none."""
     include_delivered: bool
-    """Also send, once each, the events that the destination has had."""
+    """Also send, once each, the events that the destination has had, or may have had, for as long as their stream keeps them. Each gets a new message."""
+    include_skipped: bool
+    """Also send the events that the destination's present filter selects and that it has never had: it was off, had another filter or did not exist yet, or they were skipped or cancelled. A customer does not get those that the platform has skipped or cancelled."""
     message_id: str
     """Only this message of the destination, so that one which waits for a retry is sent now."""
     rate_per_second: int
-    """Messages that are replayed or made due per second over all shards, up to 100,000. 0 means 100."""
+    """The most messages per second over all shards, up to 100,000. 0 means 100. A slower destination sets the pace."""
     since: NotRequired[str]
     """Only messages that were published or submitted at or after this time. A scheduled message counts from its deliver_at. Absent: all that are kept. What still waits to be sent is included whatever its age."""
     until: NotRequired[str]
@@ -4380,18 +4410,26 @@ class RecoverOutput(TypedDict):
 
 class RecoverResult(TypedDict):
     """What a recover has handed back for sending, by the state in which it found each message. With dry_run: would have."""
+    at_least: bool
+    """The dry run has stopped counting, so that it could answer within two seconds. There may be more of everything."""
     dead_lettered: str
     """Dead letters that were replayed."""
     delivered: str
-    """Delivered messages that were replayed because of include_delivered."""
+    """Delivered events and messages that are sent again because of include_delivered."""
     enabled: bool
     """The destination was disabled, and the recover enabled it."""
     expired: str
     """Expired messages that were replayed."""
+    kept_since: NotRequired[str]
+    """Set if the range begins before the oldest event that a stream still has: when that was published."""
     left_out: NotRequired[RecoverLeftOut]
     """What it did not send."""
+    not_known: str
+    """Events that are sent because of include_delivered, although it is not known whether the destination has had them."""
     paused: bool
     """An operator has paused the destination, or a slot of it. Nothing is sent there until resume_lane."""
+    skipped: str
+    """Events that the destination had never had, and gets because of include_skipped."""
     switched_off: bool
     """The destination is switched off now. Nothing is sent until it is switched on."""
     uncertain: str
@@ -5663,6 +5701,8 @@ class Subscription(TypedDict):
     """`stream` (a consumer group), `event_store` or `push`; fixed at creation. Default: `push` with a destination, else `stream`."""
     version: NotRequired[int]
     """Output only. From 1."""
+    waiting: NotRequired[Backlog]
+    """Output only. What it will still hand out: the entries after the cursor that it is going to take, and the pending messages of a group or of the endpoint that owns it."""
     when_exhausted: NotRequired[WhenExhausted]
     """stream: what happens when the retries are exhausted and a lease had expired. Default: dead_letter."""
 
@@ -5801,6 +5841,8 @@ class SubscriptionOutput(TypedDict):
     """`stream` (a consumer group), `event_store` or `push`; fixed at creation. Default: `push` with a destination, else `stream`."""
     version: int
     """Output only. From 1."""
+    waiting: NotRequired[BacklogOutput]
+    """Output only. What it will still hand out: the entries after the cursor that it is going to take, and the pending messages of a group or of the endpoint that owns it."""
     when_exhausted: WhenExhausted
     """stream: what happens when the retries are exhausted and a lease had expired. Default: dead_letter."""
 
