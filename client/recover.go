@@ -8,8 +8,9 @@ import (
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 )
 
-// Recover sends what a destination has missed, and waits until the operation is done. The counts are in the operation's
-// Progress.Recover. A cancelled operation is returned without an error, so check its State.
+// Recover sends what a destination has missed, and waits until the operation is done, which takes as long as the
+// receiver needs. The counts are in the operation's Progress.Recover. A cancelled operation is returned without an
+// error, so check its State.
 //
 // operationID makes it safe to repeat the call; if it is empty, a new ID is generated. If ctx ends first, the operation
 // goes on, and its last seen state is returned with the error. To show progress, use CreateOperation and

@@ -65,7 +65,7 @@ func TestCommonFailuresAreExplained(t *testing.T) {
 		}
 	}
 	s.says(t, "trace k --destination choosy", "invoice.paid", "left out by the filter, which is user.*", "first apply a filter",
-		"subscription seek choosy", "--reason TEXT")
+		"recover choosy --include-skipped", "--reason TEXT")
 	s.says(t, "stream publish events --idempotency-key untyped --payload x", "published")
 	s.says(t, "trace untyped --destination choosy", "It has no type, so it is left out by the filter, which is user.*")
 	s.stdin = s.real("{name: choosy, profile: none, http: {url: http://SINK/ok}, subscribe: {stream: events}}")

@@ -147,8 +147,8 @@ func TestDryRunsSayWhatWouldHappen(t *testing.T) {
 	says("deadletter purge --all", "COMPLETED")
 
 	mustRun(t, addr, "", "message submit hook --payload x --deliver-at 1h")
-	says("destination delete hook", "refused without --force: 1 pending")
-	says("destination delete hook --force", "would not be sent: 1 pending")
+	says("destination delete hook", "refused without --force: 1 waiting, 0 of them in a stream")
+	says("destination delete hook --force", "would not be sent: 1 waiting")
 
 	mustRun(t, addr, "", "stream apply events")
 	mustRun(t, addr, strings.Replace(idleHook, "hook", "billing", 1), "destination apply -f -")
@@ -159,7 +159,7 @@ func TestDryRunsSayWhatWouldHappen(t *testing.T) {
 	mustRun(t, addr, "", "lane close billing --reason r --yes")
 	says("lane resume billing", "Would be refused")
 	mustRun(t, addr, "", "stream publish events --payload x")
-	says("destination delete billing", "1 not yet relayed")
+	says("destination delete billing", "1 waiting, 1 of them in a stream")
 }
 
 func TestCommandOfAGroupIsSuggested(t *testing.T) {

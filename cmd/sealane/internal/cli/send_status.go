@@ -65,6 +65,14 @@ var actionEffects = map[string]string{
 	"recover":           "enables it, and sends what it has missed",
 }
 
+// Backlog formats how much waits for a destination or a subscription, or "-" if that is not known.
+func Backlog(b *sealanev1.Backlog) string {
+	if b == nil {
+		return "-"
+	}
+	return AtLeast(b.GetCount(), b.GetAtLeast())
+}
+
 // StopRemedy returns the command for a stop with what it does, or "".
 func StopRemedy(s *sealanev1.Stop) string {
 	command := Printable(s.GetCommand())

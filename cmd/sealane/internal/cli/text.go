@@ -64,6 +64,14 @@ func Optional[N uint32 | uint64](n *N) string {
 	return Number(*n)
 }
 
+// AtLeast formats a count, and says so if there may be more.
+func AtLeast(n uint64, more bool) string {
+	if more {
+		return "at least " + Number(n)
+	}
+	return Number(n)
+}
+
 func YesNo(b bool) string {
 	if b {
 		return "yes"

@@ -5,8 +5,6 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	sealanev1 "github.com/sealane/sealane/api/gen/sealane/v1"
 	"github.com/sealane/sealane/client"
@@ -17,7 +15,7 @@ import (
 const deleteHelp = `Deletes a destination. Its history and dead letters stay for their retention, and its name can be applied again.
 The subscription of an endpoint goes with it.
 
-Without --force it is refused while messages are pending or held, or entries are not relayed. With --force, one audited
+Without --force it is refused while messages are pending or held, or events wait for it. With --force, one audited
 operation deletes it and turns its backlog into dead letters: unsent messages get the reason LANE_CLOSED, attempts in
 flight are waited for, and uncertain messages are given up in your name.`
 
@@ -50,7 +48,11 @@ func destinationDelete(a *cli.App) *cobra.Command {
 			if err := operations.PlanGate(ctx, a, c, "delete", args[0], nil); err != nil {
 				return err
 			}
-			if err := warnOfBacklog(ctx, a, c, args[0], force); err != nil {
+			effect := "the deletion would be refused without --force"
+			if force {
+				effect = "the backlog would not be sent"
+			}
+			if err := warnOfBacklog(ctx, a, c, args[0], effect); err != nil {
 				return err
 			}
 			return warnOfExports(ctx, a, c, args[0])
@@ -58,39 +60,13 @@ func destinationDelete(a *cli.App) *cobra.Command {
 	})
 }
 
-// warnOfBacklog says what a deletion would do about the work that waits for a destination.
-func warnOfBacklog(ctx context.Context, a *cli.App, c *client.Client, name string, force bool) error {
-	var pending uint64
-	for l, err := range c.Lanes(ctx, &sealanev1.ListLanesRequest{Destination: name}) {
-		if err != nil {
-			return err
-		}
-		pending += l.GetPending()
+// warnOfBacklog says what a command would do about all that waits for a destination, if anything does.
+func warnOfBacklog(ctx context.Context, a *cli.App, c *client.Client, name, effect string) error {
+	summary, err := cli.SummaryOf(ctx, c, name)
+	if b := summary.GetWaiting(); b.GetCount() > 0 || b.GetAtLeast() {
+		a.Warnf("%s: %s waiting, %d of them in a stream", effect, cli.Backlog(b), b.GetInStream())
 	}
-	unrelayed := countUnrelayed(ctx, a, c, name)
-	effect := "the deletion would be refused without --force"
-	if force {
-		effect = "the backlog would not be sent"
-	}
-	if pending+unrelayed > 0 {
-		a.Warnf("%s: %d pending, and %d not yet relayed from the stream", effect, pending, unrelayed)
-	}
-	return nil
-}
-
-// countUnrelayed returns how many entries wait in the stream of an endpoint, or 0 for another destination.
-func countUnrelayed(ctx context.Context, a *cli.App, c *client.Client, name string) uint64 {
-	found, err := c.Subscriptions().GetSubscription(ctx, &sealanev1.GetSubscriptionRequest{Name: name})
-	if err != nil && status.Code(err) != codes.NotFound { // an endpoint's subscription has the endpoint's name
-		a.Warnf("the entries that wait in its stream could not be counted: %v", err)
-	}
-	if s := found.GetSubscription(); s.GetDestination() == name {
-		if s.Lag == nil {
-			a.Warnf("the entries that wait in its stream could not be counted: a partition cannot be read")
-		}
-		return s.GetLag()
-	}
-	return 0
+	return err
 }
 
 // warnOfExports names a destination whose export would prevent a deletion, even with --force.

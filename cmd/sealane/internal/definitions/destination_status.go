@@ -10,6 +10,10 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
+const statusHelp = `Counts the messages that are kept. WAITING is what will still be sent: the pending messages, and the
+events that wait in a stream. DEAD LETTERS includes what the destination's lifetime has ended, and EXPIRED counts the
+messages that are past their expire_at. Both leave out what was replayed.`
+
 func destinationStatus(a *cli.App) *cobra.Command {
 	var c *cobra.Command
 	page := func(
@@ -33,7 +37,7 @@ func destinationStatus(a *cli.App) *cobra.Command {
 	}.Command(a, "Count the messages of one destination or of all, by state")
 	c.Use = "status [NAME]"
 	c.Args = statusArgs
-	c.Long = "Counts the messages that are kept. Dead letters and expired messages that were replayed are left out."
+	c.Long = statusHelp
 	return c
 }
 
@@ -57,10 +61,10 @@ func summaryOf(ctx context.Context, c *client.Client, name string) ([]*sealanev1
 }
 
 func summaryTable(rows []*sealanev1.DestinationSummary) *cli.Table {
-	t := cli.NewTable("NAME", "PENDING", "UNCERTAIN", "DELIVERED", "DEAD LETTERS", "EXPIRED", "STATE", "WHY")
+	t := cli.NewTable("NAME", "WAITING", "UNCERTAIN", "DELIVERED", "DEAD LETTERS", "EXPIRED", "STATE", "WHY")
 	for _, d := range rows {
 		n, status := d.GetTotals(), d.GetSendStatus()
-		t.Add(d.GetName(), cli.Number(n.GetPending()), cli.Number(n.GetUncertain()), cli.Number(n.GetDelivered()),
+		t.Add(d.GetName(), cli.Backlog(d.GetWaiting()), cli.Number(n.GetUncertain()), cli.Number(n.GetDelivered()),
 			cli.Number(n.GetDeadLetters()), cli.Number(n.GetExpired()), cli.SendState(status),
 			cli.WhyNotSending(status, d.GetLane()))
 	}

@@ -12,12 +12,13 @@ import (
 )
 
 const offHelp = `Switches a destination off. Nothing is sent to it, submits are refused, and an endpoint skips the
-events of its stream. Messages that already wait are kept, and are sent when it is switched on.
+events that are published while it is off. Messages and events that already wait are kept, and are sent when it is
+switched on.
 
 To keep new messages for later instead, use "sealane lane pause".`
 
-const onHelp = `Switches a destination on. An endpoint gets the events that are published from now on.
-"sealane subscription seek NAME --to TIME" sends earlier ones.`
+const onHelp = `Switches a destination on. An endpoint gets what waits for it, and the events that are published from
+now on. "sealane recover NAME --include-skipped --since TIME" sends those that were published while it was off.`
 
 // destinationSwitch builds the command off or the command on.
 func destinationSwitch(a *cli.App, off bool) *cobra.Command {
@@ -55,14 +56,12 @@ func destinationSwitch(a *cli.App, off bool) *cobra.Command {
 
 // planSwitch prints what switching a destination would affect, for --dry-run.
 func planSwitch(ctx context.Context, a *cli.App, c *client.Client, name string, off bool) error {
-	if !off {
-		return operations.PlanGate(ctx, a, c, "switch on", name, nil)
+	verb, effect := "switch on", "its backlog would be sent, unless something else stops it"
+	if off {
+		verb, effect = "switch off", "its backlog would be kept until it is switched on"
 	}
-	if err := operations.PlanGate(ctx, a, c, "switch off", name, nil); err != nil {
+	if err := operations.PlanGate(ctx, a, c, verb, name, nil); err != nil {
 		return err
 	}
-	if n := countUnrelayed(ctx, a, c, name); n > 0 {
-		a.Warnf("it would also skip the events that wait in its stream by then; there are up to %d now", n)
-	}
-	return nil
+	return warnOfBacklog(ctx, a, c, name, effect)
 }

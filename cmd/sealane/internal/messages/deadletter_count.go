@@ -108,6 +108,12 @@ func sumPages(
 			if err != nil {
 				return nil, err
 			}
+			if len(states) > 1 && state == sealanev1.GenerationState_DEAD_LETTERED {
+				// Both states select what a destination's lifetime has ended, so it would be counted twice.
+				page.Groups = slices.DeleteFunc(page.Groups, func(g *sealanev1.DeadLetterGroup) bool {
+					return g.GetReason() == sealanev1.TerminalReason_LIFETIME
+				})
+			}
 			sum.add(page)
 			show(fmt.Sprintf("%d dead letters examined", sum.examined))
 		}

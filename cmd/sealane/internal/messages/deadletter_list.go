@@ -16,7 +16,9 @@ import (
 )
 
 const deadLetterListHelp = `Lists dead letters with their errors, newest first. The same flags select dead letters
-for count, replay and purge. A replay or purge leaves out what was replayed before, and so does --unreplayed.`
+for count, replay and purge. A replay or purge leaves out what was replayed before, and so does --unreplayed.
+
+What a destination's lifetime has ended is a dead letter. Other expired messages need --state EXPIRED.`
 
 func deadLetterList(a *cli.App) *cobra.Command {
 	var r cli.ReadFlags

@@ -13,7 +13,8 @@ history is kept, and so are its deliver_at and expire_at.
 
 Give message IDs, or select dead letters by destination, consumer group, stream, error, event type,
 failure reason and time; --all selects all. Preview with --dry-run. A delivered message can also be sent
-again, by its ID. A filter selects expired messages only with --state EXPIRED.
+again, by its ID. What a destination's lifetime has ended is a dead letter, although its state is EXPIRED.
+A filter selects other expired messages only with --state EXPIRED.
 
 Messages that are past their expire_at are left out without --ignore-expire-at. An EXPIRED message that
 you select by its ID, or with --state EXPIRED --failed-for EXPIRE_AT, is sent without that flag.
@@ -28,7 +29,8 @@ them, when and why is kept. Dead letters that wait for export are skipped. This 
 The entry that a message was made of stays in its stream; "sealane stream erase" removes both.
 
 Give message IDs, or select dead letters with the same flags as for replay; --all selects all. Preview
-with --dry-run. A filter leaves out what was replayed: purge such a message by its ID.`
+with --dry-run. Dead letters include what a destination's lifetime has ended, as in a long outage. A filter
+leaves out what was replayed: purge such a message by its ID.`
 
 // deadLetterChoice holds the flags that select dead letters.
 type deadLetterChoice struct {
@@ -43,7 +45,8 @@ func (d *deadLetterChoice) flags(a *cli.App, c *cobra.Command) {
 	f.StringVar(&d.destination, "destination", "", "filter by destination")
 	f.StringVar(&d.subscription, "subscription", "", "filter by consumer group")
 	f.StringVar(&d.stream, "stream", "", "filter by the stream that the consumer groups read")
-	f.StringVar(&d.state, "state", "", "DEAD_LETTERED (default) or EXPIRED")
+	f.StringVar(&d.state, "state", "",
+		"DEAD_LETTERED (default; includes what a destination's lifetime has ended) or EXPIRED")
 	f.StringVar(&d.failure, "failed-for", "",
 		"only those that failed for this reason, for example EXHAUSTED or PERMANENT_FAILURE")
 	f.StringVar(&d.class, "error-class", "", "only with this last error class, for example TIMEOUT")

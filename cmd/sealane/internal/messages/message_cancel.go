@@ -33,8 +33,8 @@ a restore, the receiver may have any message of the old cluster: add --include-r
 Delivery goes on meanwhile, so pause the lane first if the messages are due. A cancellation cannot be undone.
 
 The last example is a withdrawal: all destinations, --include-held, and a type or a time. Only a replay by a
-message's ID still sends those events. The same command with --undo takes the withdrawal back, after which a recover or
-a seek can send them.`
+message's ID still sends those events. The same command with --undo takes the withdrawal back, after which
+"sealane recover --include-skipped", or a seek of a consumer group, can send them.`
 
 // cancelChoice holds the flags of a cancellation.
 type cancelChoice struct {

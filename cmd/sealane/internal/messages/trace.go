@@ -155,26 +155,36 @@ func fateRemedies(e *sealanev1.EventTrace, f *sealanev1.EventFate) []string {
 	destination := cmp.Or(f.GetDestination(), e.GetStream()+":"+f.GetSubscription()) // a group has no destination
 	list := remedies(f.GetWaiting(), destination, class)
 	switch fate := f.GetFate(); {
-	case fate == sealanev1.Fate_DELIVERED, fate == sealanev1.Fate_CANCELLED, fate == sealanev1.Fate_ERASED:
+	case fate == sealanev1.Fate_DELIVERED, fate == sealanev1.Fate_CANCELLED && m != nil, fate == sealanev1.Fate_ERASED:
 		return nil
 	case m.GetCoveredBy() != "", e.GetWithdrawnAt() != nil:
 		return nil
-	case fate == sealanev1.Fate_OTHER_VERSION, fate == sealanev1.Fate_EXPIRED && m == nil:
-		return nil // a seek would not send it either
+	case fate == sealanev1.Fate_OTHER_VERSION, fate == sealanev1.Fate_EXPIRED && m == nil && e.GetExpireAt() != nil:
+		return nil // it would be left out again
 	case m != nil && (terminal(m.GetState()) || f.GetWaiting().GetCause() == sealanev1.WaitCause_DECISION):
 		return append(list, fmt.Sprintf("`sealane message get %s` says how to send it again", m.GetId()))
 	case m == nil && f.GetWaiting() == nil && fate != sealanev1.Fate_NOT_KNOWN && !e.GetEntryRemoved():
 		if fate == sealanev1.Fate_FILTERED_OUT {
 			list = append(list, "if the event is wanted, first apply a filter that includes it")
 		}
-		return append(list, fmt.Sprintf("`sealane subscription seek %s --to %s --dry-run` counts this event and all "+
-			"later ones; --reason TEXT in place of --dry-run sends those that match the filter, delivered or not",
-			f.GetSubscription(), cli.Time(e.GetPublishedAt())))
+		return append(list, resendAdvice(e, f))
 	}
 	return list
 }
 
-// receiverOf also names a push subscription, because a destination may have several, and a seek needs that name.
+// resendAdvice names the command that sends an event of which a receiver has no message.
+func resendAdvice(e *sealanev1.EventTrace, f *sealanev1.EventFate) string {
+	published := cli.Time(e.GetPublishedAt())
+	if f.GetDestination() != "" {
+		return fmt.Sprintf("`sealane recover %s --include-skipped --since %s --dry-run` counts this event and all "+
+			"that was missed since; --reason TEXT in place of --dry-run sends them", f.GetDestination(), published)
+	}
+	return fmt.Sprintf("`sealane subscription seek %s --to %s --dry-run` counts this event and all later ones; "+
+		"--reason TEXT in place of --dry-run sends those that match the filter, delivered or not",
+		f.GetSubscription(), published)
+}
+
+// receiverOf also names a push subscription, because a destination may have several.
 func receiverOf(f *sealanev1.EventFate) string {
 	name := cmp.Or(f.GetDestination(), f.GetSubscription())
 	if f.GetSubscription() == "" || f.GetSubscription() == name {

@@ -103,8 +103,8 @@ func printCounts(a *cli.App, op *sealanev1.Operation) {
 	}
 	if op.GetCancelMessages().GetUndo() {
 		fmt.Fprintf(w, "  %s\n", cli.Printable(cmp.Or(op.GetError().GetMessage(),
-			"the withdrawal is taken back; a recover or a seek can send the events that a stream has, and those "+
-				"that were still delayed must be published again under new keys")))
+			"the withdrawal is taken back; recover --include-skipped, or a seek of a group, can send the events that "+
+				"a stream has, and those that were still delayed must be published again under new keys")))
 		return
 	}
 	if op.GetCancelMessages() != nil {

@@ -118,8 +118,8 @@ func noteReplayed(ctx context.Context, a *cli.App, c *client.Client, f *sealanev
 	}
 }
 
-// NoteExpired says how many expired messages a filter leaves out only because it names no state. After a long outage
-// those may be all that failed. With unreplayed, messages that were replayed are not counted.
+// NoteExpired says how many expired messages a filter leaves out only because it names no state. With unreplayed,
+// messages that were replayed are not counted.
 func NoteExpired(ctx context.Context, a *cli.App, c *client.Client, f *sealanev1.DeadLetterFilter, unreplayed bool) {
 	if f.GetState() != sealanev1.GenerationState_STATE_UNSPECIFIED || f.GetSelector() != "" { // a selector has a state
 		return
@@ -127,6 +127,9 @@ func NoteExpired(ctx context.Context, a *cli.App, c *client.Client, f *sealanev1
 	expired := proto.CloneOf(f)
 	expired.State = sealanev1.GenerationState_EXPIRED
 	count := quickCount(ctx, c, expired, func(g *sealanev1.DeadLetterGroup) uint64 {
+		if g.GetReason() == sealanev1.TerminalReason_LIFETIME && !stream.IsSubscription(g.GetDestination()) {
+			return 0 // these are dead letters, which the filter does select
+		}
 		if unreplayed {
 			return g.GetKept() - g.GetReplayed()
 		}
@@ -146,13 +149,10 @@ func quickCount(
 	for _, g := range page.GetGroups() {
 		sum += of(g)
 	}
-	switch {
-	case err != nil || sum == 0:
+	if err != nil || sum == 0 {
 		return ""
-	case page.GetNextPageToken() != "":
-		return "at least " + cli.Number(sum)
 	}
-	return cli.Number(sum)
+	return cli.AtLeast(sum, page.GetNextPageToken() != "")
 }
 
 // warnOfFewerReplicas warns if a removal leaves too few nodes for five replicas. It says nothing if the read fails.

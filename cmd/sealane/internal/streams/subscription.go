@@ -105,11 +105,12 @@ func subscriptionList(a *cli.App) *cobra.Command {
 		resp, err := c.Subscriptions().ListSubscriptions(ctx, &req)
 		return resp.GetSubscriptions(), resp.GetNextPageToken(), err
 	}
-	head := []string{"NAME", "VERSION", "STREAM", "TYPE", "PROFILE", "DESTINATION", "LAG", "STATUS"}
+	head := []string{"NAME", "VERSION", "STREAM", "TYPE", "PROFILE", "DESTINATION", "WAITING", "LAG", "STATUS"}
 	table := cli.Columns(head, func(s *sealanev1.Subscription) []string {
 		return []string{
 			s.GetName(), cli.Number(s.GetVersion()), s.GetStream(), s.GetType(), cmp.Or(s.GetProfile(), "-"),
-			cmp.Or(s.GetDestination(), s.GetLane(), "-"), cli.Optional(s.Lag), s.GetStatus(),
+			cmp.Or(s.GetDestination(), s.GetLane(), "-"), cli.Backlog(s.GetWaiting()), cli.Optional(s.Lag),
+			s.GetStatus(),
 		}
 	})
 	notes := func(_ context.Context, _ *client.Client, rows []*sealanev1.Subscription) {
@@ -133,8 +134,8 @@ func subscriptionGet(a *cli.App) *cobra.Command {
 			s, err := getSubscription(ctx, c, args[0])
 			return a.Print(s, err, func() error {
 				fmt.Fprintf(a.Out, "# version %d, applied %s\n", s.GetVersion(), cli.Time(s.GetCreatedAt()))
-				fmt.Fprintf(a.Out, "# status %s, lag %s%s\n", s.GetStatus(), cli.Optional(s.Lag),
-					cli.Prefixed(", lane ", s.GetLane()))
+				fmt.Fprintf(a.Out, "# status %s, waiting %s, lag %s%s\n", s.GetStatus(), cli.Backlog(s.GetWaiting()),
+					cli.Optional(s.Lag), cli.Prefixed(", lane ", s.GetLane()))
 				if reason := s.GetStatusReason(); reason != "" {
 					fmt.Fprintf(a.Out, "# %s\n", cli.Printable(a.Advice(reason)))
 				}
@@ -213,7 +214,9 @@ func profileTable(profiles []*sealanev1.Subscription) *cli.Table {
 const seekHelp = `Moves a subscription's cursor, in an audited operation. Moving back delivers entries again, and moving forward skips
 them. Messages that wait behind an ordering key are cancelled if they will be read again, or if the seek is to the end;
 other pending messages stay. An entry ID names the next entry to read, and moves only its own partition. The
-result has the earlier positions, and the commands that go back to them.`
+result has the earlier positions, and the commands that go back to them.
+
+To send an endpoint earlier events, use "sealane recover" with --include-skipped or --include-delivered.`
 
 func subscriptionSeek(a *cli.App) *cobra.Command {
 	const places = "beginning, end, an entry ID, a past time in RFC 3339, or a duration from now like -1h"
@@ -243,7 +246,7 @@ func subscriptionSeek(a *cli.App) *cobra.Command {
 }
 
 const subscriptionDeleteHelp = `Deletes a subscription, in an audited operation. Without --force it is refused while it
-has unread entries or pending messages, and if retention would then remove entries that another subscription has not
+has waiting events or pending messages, and if retention would then remove entries that another subscription has not
 read. Its dead letters stay for their retention.`
 
 func subscriptionDelete(a *cli.App) *cobra.Command {

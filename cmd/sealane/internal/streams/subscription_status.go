@@ -13,10 +13,11 @@ import (
 	"github.com/sealane/sealane/cmd/sealane/internal/cli"
 )
 
-const statusHelp = `Shows how far subscriptions are behind. LAG counts the entries after the cursor, filtered ones included, and OLDEST is
-the age of the first of them. PENDING counts a group's unsettled messages. UNSETTLED is the age of the oldest entry that
-is unread, waiting or leased. "-" means that a number cannot be read. With a name, it also shows each partition and
-each consumer.`
+const statusHelp = `Shows how far subscriptions are behind. WAITING counts what will still be handed out: the entries that
+a subscription is going to take, and the pending messages of a group or an endpoint. LAG counts the entries after the
+cursor, filtered ones included, and OLDEST is the age of the first of them. PENDING counts a group's unsettled messages.
+UNSETTLED is the age of the oldest entry that is unread, waiting or leased. "-" means that a number cannot be read. With
+a name, it also shows each partition and each consumer.`
 
 func subscriptionStatus(a *cli.App) *cobra.Command {
 	var stream string
@@ -106,7 +107,7 @@ func statusOf(s *sealanev1.Subscription) string {
 
 func printLag(a *cli.App, rows []*sealanev1.Subscription) {
 	w := a.Advising(a.Out)
-	t := cli.NewTable("NAME", "TYPE", "STREAM", "LAG", "OLDEST", "PENDING", "DEAD LETTERS", "CONSUMERS",
+	t := cli.NewTable("NAME", "TYPE", "STREAM", "WAITING", "LAG", "OLDEST", "PENDING", "DEAD LETTERS", "CONSUMERS",
 		"UNSETTLED", "STATUS")
 	pushed := false
 	for _, s := range rows {
@@ -115,8 +116,8 @@ func printLag(a *cli.App, rows []*sealanev1.Subscription) {
 			pending, dead = "*", "*"
 			pushed = true
 		}
-		t.Add(s.GetName(), s.GetType(), s.GetStream(), cli.Optional(s.Lag), age(s.LagSeconds), pending, dead,
-			cli.Optional(s.ConsumerCount), age(s.OldestUnsettledSeconds), statusOf(s))
+		t.Add(s.GetName(), s.GetType(), s.GetStream(), cli.Backlog(s.GetWaiting()), cli.Optional(s.Lag),
+			age(s.LagSeconds), pending, dead, cli.Optional(s.ConsumerCount), age(s.OldestUnsettledSeconds), statusOf(s))
 	}
 	t.Print(w)
 	fmt.Fprintln(w, lagTotals(rows))
