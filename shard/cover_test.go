@@ -126,7 +126,7 @@ func (s *oneEvent) wouldSend(a record.ControlAction, includeDelivered bool) (nam
 
 func (s *oneEvent) failed() int {
 	l := s.lane()
-	deadLetters, expired := l.Counts.Unreplayed()
+	deadLetters, expired := l.Unreplayed()
 	return int(deadLetters + expired)
 }
 
@@ -206,7 +206,7 @@ func TestCoverOutlivesItsMessage(t *testing.T) {
 }
 
 func TestReplayOfACoveredMessageIsAPossibleDuplicate(t *testing.T) {
-	for _, steps := range []string{"seek b", "seek b, deliver b", "seek b, deliver b, trim"} {
+	for _, steps := range []string{"seek b, deliver b", "seek b, deliver b, trim"} {
 		s := newOneEvent(t, rules.Newest)
 		s.do("publish a, fail a, " + steps)
 		refused := s.must(s.named(record.ActionReplay, "a")).Page[0].Refused
@@ -216,6 +216,14 @@ func TestReplayOfACoveredMessageIsAPossibleDuplicate(t *testing.T) {
 		noError(t, err)
 		wantText(t, steps+": marked", g.PossibleDuplicate, "true")
 	}
+}
+
+func TestReplayAddsToNoWaitingMessageOfItsEvent(t *testing.T) {
+	s := newOneEvent(t, rules.Newest)
+	s.do("publish a, fail a, seek b")
+	replay := s.named(record.ActionReplay, "a")
+	replay.AllowDuplicate = true
+	wantText(t, "refused", s.must(replay).Page[0].Refused, string(record.ErrNotReplayable.Reason))
 }
 
 func TestCoveredDeadLetterStaysWhileItsCoverIsPending(t *testing.T) {

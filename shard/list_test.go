@@ -179,7 +179,8 @@ func TestListDeadLetters(t *testing.T) {
 }
 
 func fits(f *query.DeadLetterFilter, it query.ListItem, names map[record.LaneID]string) bool {
-	return (f.Destination == "" || f.Destination == names[it.Lane]) && (f.State == 0 || f.State == it.State) && (f.Reason == 0 || f.Reason == it.Reason) &&
+	outage := f.State == record.StateDeadLettered && it.Reason == record.ReasonLifetime
+	return (f.Destination == "" || f.Destination == names[it.Lane]) && (f.State == 0 || f.State == it.State || outage) && (f.Reason == 0 || f.Reason == it.Reason) &&
 		(f.ErrorClass == "" || f.ErrorClass == it.ErrorClass) && (f.After == 0 || it.At >= f.After) && (f.Before == 0 || it.At < f.Before) && !(f.Pending && it.Replayed)
 }
 

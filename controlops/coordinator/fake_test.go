@@ -128,6 +128,10 @@ func (f *fake) Propose(ctx context.Context, c catalog.Command) (r catalog.Result
 	return r, err
 }
 
+func (*fake) Feed(context.Context, uint16, []uint32, *command.ControlStep, []record.Ref) ([]record.Ref, bool, error) {
+	return nil, true, nil
+}
+
 func (f *fake) Step(ctx context.Context, number uint16, c *command.ControlStep) (r command.Result, err error) {
 	<-time.After(f.roundTrip)
 	for f.waits(number) { // held back, as a proposal without a leader is, and taken when there is one

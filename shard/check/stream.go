@@ -36,6 +36,7 @@ func (c *checker) streams() {
 	c.read(record.OffsetFloor(c.r))
 	c.definedParts()
 	c.relayMarks()
+	c.spansAndFates()
 	c.groupLanes()
 	c.consumers()
 	c.byAge()

@@ -2,6 +2,8 @@ package check
 
 import (
 	"bytes"
+	"encoding/json"
+	"slices"
 
 	"github.com/sealane/sealane/internal/rules"
 	"github.com/sealane/sealane/internal/stream"
@@ -55,6 +57,27 @@ func (c *checker) relayMarks() {
 		c.read(record.DecodeRelayMark(v))
 		if l := c.laneInKey(k, 1); l == nil || l.Leased() {
 			c.report("relay mark %x has no lane that sends", k)
+		}
+	})
+}
+
+// spansAndFates checks that what is recorded of subscriptions can be read, and belongs to a cursor or a lane.
+func (c *checker) spansAndFates() {
+	c.eachRecord(record.KeyCursorSpans, record.DecodeSpans, func(k []byte, s *record.Spans) {
+		cursor := c.read(record.GetRecord(c.r, append([]byte{record.KeyCursor}, k[1:]...), record.DecodeCursor))
+		malformed := func(f record.PastFilter) bool { return !json.Valid([]byte(f.Filter)) }
+		if cursor == nil || cursor.Listed == 0 || slices.ContainsFunc(s.Filters, malformed) {
+			c.report("the spans %x have no cursor that refers to them, or a malformed filter", k)
+		}
+	})
+	c.eachRecord(record.KeyLaneSpans, record.DecodeSpans, func(k []byte, _ *record.Spans) {
+		if l := c.laneInKey(k, 1); l == nil || l.Leased() {
+			c.report("the spans %x have no lane that sends", k)
+		}
+	})
+	c.eachRecord(record.KeyFate, record.DecodeFate, func(k []byte, _ *record.Fate) {
+		if _, _, _, ok := record.ParseFateKey(k); !ok || c.laneInKey(k, 1) == nil {
+			c.report("the fate %x has no lane", k)
 		}
 	})
 }

@@ -76,6 +76,7 @@ func samples() []command.Command {
 		&command.TallyMessages{Lane: 1, Max: 2},
 		&command.SetPauses{Revision: 1, Changes: []record.Pause{{Namespace: "ns", Stops: true, Keeps: true}}},
 		&command.Withdraw{Namespace: "ns", Order: 1, EventTypes: "a b", After: 2, Before: 3, Began: 4, ByCustomer: true, Undo: true},
+		&command.ForgetFates{Part: record.Part{Namespace: "ns", Key: "s:d", Partition: 1}, Lane: 2, Through: 3},
 	})...)
 }
 
@@ -112,7 +113,7 @@ func TestSamplesAreFull(t *testing.T) {
 		v := reflect.ValueOf(c).Elem()
 		for i := range v.NumField() {
 			// The samples are of version 7; TestRoundTrip covers the fields that came later.
-			if v.Field(i).IsZero() && v.Type().Field(i).IsExported() && !slices.Contains([]string{"TraceState", "Headers", "CredentialsVersion", "Checkpoint", "PublishedTo", "SeekTo", "Erase", "Entries", "IncludeDelivered", "IgnoreExpireAt", "HeldSince", "Delay", "HasDelay", "FullError", "OvertakeAll", "PreviousIdentity", "Mark", "Limitations", "Release", "Missed", "Confirms", "IncludeHeld", "IncludeRestored", "Party", "SeekParty", "Epoch", "EpochLimit", "Offsets", "Local", "Source", "Delayed", "DeliverAt", "OfEvent"}, v.Type().Field(i).Name) {
+			if v.Field(i).IsZero() && v.Type().Field(i).IsExported() && !slices.Contains([]string{"TraceState", "Headers", "CredentialsVersion", "Checkpoint", "PublishedTo", "SeekTo", "Erase", "Entries", "IncludeDelivered", "IgnoreExpireAt", "HeldSince", "Delay", "HasDelay", "FullError", "OvertakeAll", "PreviousIdentity", "Mark", "Limitations", "Release", "Missed", "Confirms", "IncludeHeld", "IncludeRestored", "Party", "SeekParty", "Epoch", "EpochLimit", "Offsets", "Local", "Source", "Delayed", "DeliverAt", "OfEvent", "Events", "Listed", "SoughtAt", "Withdrawn"}, v.Type().Field(i).Name) {
 				t.Errorf("the sample of %T leaves out %s", c, v.Type().Field(i).Name)
 			}
 		}
@@ -290,6 +291,7 @@ func generators() map[string]func(t *rapid.T) command.Command {
 			if len(c.Missed) == 0 {
 				c.Missed = nil
 			}
+			c.Events = nil      // TestNewerEntriesRoundTrip has it
 			c.Erase.Stream = "" // the selection names it
 			if len(c.Entries) == 0 {
 				c.Entries = nil

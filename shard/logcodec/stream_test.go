@@ -50,7 +50,13 @@ func TestNewerEntriesRoundTrip(t *testing.T) {
 	}
 	for _, c := range []command.Command{
 		&command.Publish{Entry: entry, DeliverAt: 5},
-		&command.Relay{Entries: []record.StreamEntry{entry}},
+		&command.Relay{Entries: []record.StreamEntry{entry}, Listed: 1, SoughtAt: 2, Withdrawn: []uint64{3}},
+		&command.Cancel{ID: sampleID, Party: record.PartyPlatform},
+		&command.ControlStep{IncludeSkipped: true, Events: &command.EventPage{
+			Leg: 1, Through: 2, Last: true, Cut: true, Batch: &command.Relay{Slot: 3, Entries: []record.StreamEntry{entry}},
+			Found: []command.FoundEvent{{Offset: 4, At: 5, OrderingKey: "k", As: command.FoundLate}},
+		}},
+		&command.ControlStep{Events: &command.EventPage{Leg: 1}},
 	} {
 		b, err := logcodec.Append(nil, c)
 		must(t, err)

@@ -116,7 +116,9 @@ func version9Codecs() (codecs []recordCodec) {
 			v.PayloadRemovedAt, v.SharedIn, v.ErasedAt, v.KeyHash = 300, 303, 309, [16]byte{31}
 		case *OperationRecord:
 			v.LeftInStreams = 310
-			v.Recovered = RecoverCounts{320, 321, 322, 323, 324, 325, 326, 327}
+			v.Recovered = RecoverCounts{
+				DeadLettered: 320, Expired: 321, Waiting: 322, Uncertain: 323, Delivered: 324, Erased: 325, Enabled: 326, Paused: 327,
+			}
 		case *Destination:
 			v.PayloadRetention, v.FollowNewest = 301, true
 			v.Circuit.DisableAfter, v.Circuit.DisableAfterGone, v.Circuit.NotifyAfter, v.Limits.RatePerMinute = 320, 321, 322, 323
@@ -198,6 +200,7 @@ func version12Codecs() (codecs []recordCodec) {
 		m.Skips = append(RelaySkips(nil), m.Skips...)
 		for i := range m.Skips {
 			m.Skips[i].Through %= withdrawsFlag // no offset is that high
+			m.Skips[i].ByCustomer, m.Skips[i].OperationID = false, ""
 		}
 	}
 	codecs = append(codecs, codecOf("version 12 relay mark", mark, storable, own(EncodeRelayMark), DecodeRelayMark))

@@ -13,7 +13,7 @@ func partyCodecs() []recordCodec {
 		}
 	}
 	cursor.SeekParty = PartyKey
-	mark := &RelayMark{Offset: 1, Highest: 2, Seeks: 3, Restores: 4, Skips: RelaySkips{{From: 5}, {From: 6, ByCustomer: true}}}
+	mark := &RelayMark{Offset: 1, Highest: 2, Seeks: 3, Restores: 4, Skips: RelaySkips{{From: 5}}, Listed: 6}
 	return []recordCodec{
 		codecOf("lane with a party", l, func(v *LaneRecord) { *v = *l }, own(EncodeLane), DecodeLane),
 		codecOf("cursor with a party", &cursor, func(v *Cursor) { *v = cursor }, own(EncodeCursor), DecodeCursor),

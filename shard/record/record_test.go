@@ -32,7 +32,7 @@ var firstConstrained = map[string]string{
 	"Labels": "Whole",
 	"Cursor": "Added", "LaneRecord": "LastDropped", "LeaseInfo": "Term", "Message": "Place",
 	"OperationRecord": "Queued", "Partition": "HiddenUntil", "ShardMeta": "Version", "StreamEntry": "KeyUntil",
-	"TargetRecord": "Counted", "Published": "Delayed",
+	"TargetRecord": "Counted", "Published": "Delayed", "RelayMark": "Listed",
 }
 
 // constrainedInGeneration lists such fields of a Generation, where they stand among the others of their subject.

@@ -36,7 +36,7 @@ func streamCodecs() []recordCodec {
 		TraceState: "a=b", PayloadHash: hashFrom(3), PayloadBytes: 5, Payload: []byte("small"),
 		KeyUntil: 4,
 	}
-	key, mark := &Published{Offset: 1, Index: 2, Until: 3, Fingerprints: [...]uint64{4, 5, 6, 7, 8}}, &RelayMark{1, 2, 3, 4, nil}
+	key, mark := &Published{Offset: 1, Index: 2, Until: 3, Fingerprints: [...]uint64{4, 5, 6, 7, 8}}, &RelayMark{1, 2, 3, 4, nil, 0}
 	const at = 1_700_000_000_000_000_000
 	timed := *key
 	timed.At = at
@@ -77,6 +77,19 @@ func streamCodecs() []recordCodec {
 			e.Entry(v, v.Payload)
 			return e.B
 		}, DecodeEntry),
+		codecOf("spans", &Spans{
+			Filters: []PastFilter{{1, `{"none":true}`}}, Gaps: []OffsetRange{{2, 3}}, Forgotten: 4,
+			Skips: RelaySkips{{Skip: Skip{Through: 6, EventType: "a.*", After: 7}, From: 5, Seeks: 8, ByCustomer: true, OperationID: "op"}},
+		}, func(s *Spans) {
+			nilIfEmpty(&s.Filters)
+			nilIfEmpty(&s.Gaps)
+			nilIfEmpty((*[]RelaySkip)(&s.Skips))
+			for i := range s.Skips {
+				s.Skips[i].Operation = 0
+				s.Skips[i].Through %= 1 << 48
+			}
+		}, EncodeSpans, DecodeSpans),
+		codecOf("fate", &Fate{Given: 1, Undelivered: 2, Ended: StateExpired, Withheld: true}, nil, EncodeFate, DecodeFate),
 		codecOf("entry dedup", key, func(v *Published) { *v = *key },
 			func(v *Published) []byte { return v.Encode(nil) }, DecodePublished),
 		codecOf("version 9 partition", &Partition{

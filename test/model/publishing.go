@@ -226,6 +226,9 @@ func (w *World) Awaits(c *Customer, t *Target, m *Message) bool {
 	return m.Queued() || m.inStream() && t.refusal(c.Event(m.Event), m) == ""
 }
 
+// tooLate reports whether an event's expire_at has passed while it waited in the stream.
+func (w *World) tooLate(m *Message) bool { return m.inStream() && passed(m.ExpireAt, w.Now) }
+
 // take moves an event from the stream into a target's queue, unless the target refuses it.
 func (w *World) take(c *Customer, t *Target, m *Message) {
 	m.Unread = false

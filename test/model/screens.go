@@ -135,9 +135,7 @@ func (w *World) show(c *Customer, want map[Fact][]string) {
 		say(t.Name, "", "disabled", t.Disabled)
 		say(t.Name, "", "closed", t.Closed)
 		count := func(condition func(*Message) bool) int { return len(t.where(condition)) }
-		say(t.Name, "", "waiting", count(func(m *Message) bool {
-			return w.Awaits(c, t, m) && (m.Queued() || !passed(m.ExpireAt, w.Now))
-		}))
+		say(t.Name, "", "waiting", count(func(m *Message) bool { return w.Awaits(c, t, m) && !w.tooLate(m) }))
 		say(t.Name, "", "failed", count(func(m *Message) bool { return m.failed() && !m.Gone && !t.covered(m) }))
 	}
 

@@ -114,7 +114,7 @@ type Delete struct {
 
 func (s Delete) do(w *World, c *Customer, t *Target) Answer {
 	exporting := func(m *Message) bool { return m.Exporting }
-	waits := func(m *Message) bool { return w.Awaits(c, t, m) }
+	waits := func(m *Message) bool { return w.Awaits(c, t, m) && (t.Kind != Endpoint || !w.tooLate(m)) }
 	switch {
 	case w.onHold(c, t, s.Side()), t.StaysOff && s.Side() != ByPlatform:
 		return "ON_HOLD"

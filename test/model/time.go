@@ -191,7 +191,7 @@ const forever = 100 * 365 * day
 // failureKeptFor returns for how long a dead letter or an expired message is kept. By default it stays until somebody has
 // dealt with it, but a customer's webhook keeps it for only 30 days, so that a dead one keeps no personal data for ever.
 func (w *World) failureKeptFor(c *Customer, t *Target, m *Message) time.Duration {
-	dealtWith := !m.failed() || m.Exported || c.Event(m.Event).Erased || t.covered(m) || m.Former
+	dealtWith := !m.failed() || m.Exported || c.Event(m.Event).Erased || t.covered(m) || t.Deleted
 	meant := m.is(Expired) && (passed(m.ExpireAt, m.Ended) || m.Policy.Lifetime > 0)
 	switch {
 	case w.protected(c):

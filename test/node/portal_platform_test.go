@@ -162,9 +162,9 @@ func platformPaused(c *platformCase) {
 func platformEarlier(c *platformCase) {
 	u := c.customer
 	since := func(ago time.Duration) string {
-		return `"seek": {"subscription": "hook", "to": "` + time.Now().Add(-ago).Format(time.RFC3339) + `"}`
+		return `"recover": {"destination": "hook", "include_skipped": true, "since": "` + time.Now().Add(-ago).Format(time.RFC3339) + `"}`
 	}
-	c.admin.fill("events", 700, func(_ int, m *sealanev1.PublishRequest) { m.EventType = "old" })
+	c.admin.fill("events", 7, func(_ int, m *sealanev1.PublishRequest) { m.EventType = "old" })
 	time.Sleep(5 * time.Minute)
 	for i := range 20 {
 		c.admin.publish("events", fmt.Sprint(i), "Sealane-Event-Type", fmt.Sprint("t.", i%10), "Sealane-Ordering-Key", "k")
@@ -180,14 +180,12 @@ func platformEarlier(c *platformCase) {
 	u.refused("POST operations", operationBody(since(time.Minute)), "QUOTA_EXCEEDED", "stored_bytes")
 	c.platform.awaitTold("alerts", "_namespace", "quota.exceeded")
 	setQuota(`"stored_bytes": 10000000`)
-	u.refused("POST operations", operationBody(since(time.Hour)), "PORTAL_LIMIT", "600 earlier events at once, and there are 720")
-	u.refused("POST operations", operationBody(`"seek": {"subscription": "hook", "to": "end"}`), "INVALID_REQUEST", "past time")
+	u.refused("POST operations", operationBody(`"seek": {"subscription": "hook", "to": "beginning"}`), "NOT_FOR_PORTAL", "seek")
 	u.refused("POST operations", operationBody(strings.Replace(since(0), "hook", "hidden", 1)), "DESTINATION_NOT_FOUND", "hidden")
 	request := operationBody(since(time.Minute))
 	u.complete("POST operations", request)
 	u.complete("POST operations", request) // as after a lost response
 	u.arrives(c.receiver, "/ok", "3", "13")
-	u.refused("POST operations", operationBody(since(time.Minute)), "PORTAL_LIMIT", "try again in")
 	time.Sleep(20 * time.Second)
 	u.operate(since(time.Minute))
 }

@@ -215,6 +215,8 @@ func (e *troubled) provider() *streamer {
 	return e.with(e.t, e.with(e.t, "all").newKey(e.namespace, "provider", tenantRoles+" platform").Text)
 }
 
+const recoverEverything = `"recover":{"destination":"hook","include_skipped":true,"include_delivered":true}`
+
 func seekAnHourBack() string {
 	return fmt.Sprintf(`"seek":{"subscription":"hook","to":%q}`, time.Now().Add(-time.Hour).Format(time.RFC3339))
 }
@@ -234,8 +236,9 @@ func cancelWhileDisabled(t *testnode.T) {
 	expect(s, "recovered", e.customer.outcome(`"recover":{"destination":"hook"}`).Progress.Recover.Unrelayed, 3)
 	expect(s, "after the recover", e.delivered("promo.spring"), 0)
 	expect(s, "the fate afterwards", s.traces(id)[0].Fates[0].Fate, sealanev1.Fate_SKIPPED)
-	e.customer.operate(seekAnHourBack())
-	expect(s, "after the customer's seek", e.delivered("promo.spring"), 0)
+	again := e.customer.outcome(recoverEverything).Progress.Recover
+	expect(s, "left out", again.LeftOut.Withdrawn, 10)
+	expect(s, "after the customer's recover of everything", e.delivered("promo.spring"), 0)
 	expect(s, "the other events, twice", e.delivered("receipt,promo.late"), 6)
 	s.operate(seekAnHourBack())
 	expect(s, "after an operator's seek", e.delivered("promo.spring"), 10)
@@ -249,7 +252,7 @@ func cancelWhilePaused(t *testnode.T) {
 	e.publishMany("promo.spring", 10)
 	expect(s, "cancelled", s.outcome(`"cancel_messages":{`+heldPromotions+`}`).Progress.Applied, 10)
 	e.customer.operate(`"resume_lane":{"destination":"hook"}`)
-	e.customer.operate(seekAnHourBack())
+	e.customer.operate(recoverEverything)
 	expect(s, "the cancelled events", e.delivered("promo.spring"), 0)
 	expect(s, "an event that was not cancelled", e.delivered("promo.old"), 2)
 }

@@ -27,13 +27,12 @@ func TestTrace(t *testing.T) {
 	}
 	scenarios := map[string]func(*streamer){}
 	for name, scenario := range map[string]func(*streamer, *receiver){
-		"stays true": reasonsStayTrue, "keys": traceByKey, "not known": traceAfterAPurge, "waits": whatMessagesWaitFor,
+		"stays true": reasonsStayTrue, "keys": traceByKey, "purge": traceAfterAPurge, "waits": whatMessagesWaitFor,
 		"off": offMeansOff, "off and waiting": offHoldsWaitingMessages, "groups": traceOfGroups, "restore": skipsSurviveARestore,
 		"content is gone": noSeekForWhatIsGone, "unknown outcome": traceOfAnUnknownOutcome, "off and behind": offNamesTheBacklog,
-		"later changes": firstRefusalCounts, "name used again": traceOfARecreatedGroup,
+		"later changes": traceOfLaterChanges, "name used again": traceOfARecreatedGroup,
 		"push name used again": traceOfARecreatedSubscription, "seek after a restore": traceOfASeekAfterARestore,
 		"pauses": traceNamesAPause, "seeks": traceNamesTheSeekThatSkipped,
-		"cancellation and seeks":      traceNamesACancellationBeforeSeeks,
 		"refused connection":          traceOfARefusedConnection,
 		"failed resend":               traceOfAFailedResend,
 		"an expiry without a failure": traceOfAnExpiryWithoutAFailure,
@@ -131,7 +130,7 @@ func traceBesideAWrongClock(t *testnode.T, group string, step time.Duration) {
 	reasonsStayTrue(s, newReceiver(t))
 }
 
-func firstRefusalCounts(s *streamer, r *receiver) {
+func traceOfLaterChanges(s *streamer, r *receiver) {
 	s.put("streams/events", `{}`)
 	for _, name := range []string{"off", "picky"} {
 		s.putDestination(name, endpointBody(r.URL, `"stream": "events"`, `, "lane": {"max_pending": 1}`))
@@ -143,14 +142,16 @@ func firstRefusalCounts(s *streamer, r *receiver) {
 	pass(5 * time.Second)
 	s.setOff("off", true)
 	s.patchDestination("picky", `{"subscribe": {"event_types": ["first"]}}`)
-	s.caughtUp("off")
 	s.caughtUp("picky")
+	s.fatesAre(id, "off:WAITING picky:FILTERED_OUT")
 
 	s.setOff("off", false)
 	s.patchDestination("off", `{"subscribe": {"event_types": ["second"]}}`)
 	s.patchDestination("picky", `{"subscribe": {"event_types": ["second"]}}`)
-	s.fatesAre(id, "off:SWITCHED_OFF picky:FILTERED_OUT")
-	s.contains("the filter", s.traces(id)[0].Fates[1].Explanation, "filter, which was first")
+	s.fatesAre(id, "off:FILTERED_OUT picky:FILTERED_OUT")
+	s.contains("the filter", s.traces(id)[0].Fates[1].Explanation, "filter, which is second")
+	s.patchDestination("picky", `{"subscribe": {"event_types": null}}`)
+	s.contains("a filter in between", s.traces(id)[0].Fates[1].Explanation, "a filter that was set while it waited")
 }
 
 func traceOfARecreatedGroup(s *streamer, _ *receiver) {
@@ -227,9 +228,8 @@ func traceAfterAPurge(s *streamer, r *receiver) {
 	s.fatesAre(id, "hook:DELIVERED")
 	s.operate(fmt.Sprintf(`"purge": {"message_ids": [%q]}`, s.traces(id)[0].Fates[0].Message.Id))
 	s.patchDestination("hook", `{"subscribe": {"event_types": ["other"]}}`)
-	s.fatesAre(id, "hook:NOT_KNOWN")
+	s.fatesAre(id, "hook:DELIVERED")
 
-	// A purge that ended before the publish cannot have removed a message of the event.
 	s.put("subscriptions/workers", `{"stream": "events", "start": "end"}`)
 	pass(time.Second)
 	later := s.publish("events", "y").EventId
@@ -245,12 +245,14 @@ func noSeekForWhatIsGone(s *streamer, r *receiver) {
 	s.operate(fmt.Sprintf(`"erase": {"stream": "events", "entry_id": %q}`, erased))
 	s.fatesAre(erased, "off:ERASED young:ERASED")
 
-	for _, advice := range []string{"seek sends", "must be published again"} {
-		s.fatesAre(aged, "off:SWITCHED_OFF young:CREATED_LATER")
-		for _, fate := range s.traces(aged)[0].Fates {
-			s.contains("the advice for "+fate.Destination, fate.Explanation, advice)
-		}
-		pass(2 * time.Minute)
+	s.fatesAre(aged, "off:SWITCHED_OFF young:CREATED_LATER")
+	for _, fate := range s.traces(aged)[0].Fates {
+		s.contains("the advice for "+fate.Destination, fate.Explanation, "include_skipped sends it")
+	}
+	pass(2 * time.Minute)
+	s.fatesAre(aged, "off:NOT_KNOWN young:CREATED_LATER")
+	for _, fate := range s.traces(aged)[0].Fates {
+		s.contains("the explanation for "+fate.Destination, fate.Explanation, "retention has removed")
 	}
 }
 
@@ -283,19 +285,16 @@ func offNamesTheBacklog(s *streamer, r *receiver) {
 	s.fill("events", 6)
 	pass(5 * time.Second)
 	s.warns(s.patchDestination("idle", `{"switched_off": true}`).Warnings)
-	warnings := s.patchDestination("full", `{"switched_off": true}`).Warnings
-	s.warns(warnings, "wait in the stream (up to 6)")
-
-	s.caughtUp("full")
+	s.warns(s.patchDestination("full", `{"switched_off": true}`).Warnings)
+	s.fill("events", 3)
+	s.equal("waiting", s.subscription("full").Waiting.Count, 8)
 	s.warns(s.patchDestination("full", `{"switched_off": true}`).Warnings, "was already set")
 	s.warns(s.patchDestination("full", `{"switchedOff": true}`).Warnings, "was already set")
 	s.warns(s.patchDestination("full", `{"lane": {"max_pending": 2}}`).Warnings)
 	s.setOff("full", false)
 	s.operate(`"resume_lane": {"destination": "full"}`)
-	_, to, _ := strings.Cut(warnings[0], "subscription to ")
-	s.operate(fmt.Sprintf(`"seek": {"subscription": "full", "to": %q}`, to))
 	pass(time.Minute)
-	s.equal("the messages after the advised seek", s.states("full"), "map[DELIVERED:8]")
+	s.equal("the messages", s.states("full"), "map[DELIVERED:8]")
 }
 
 func TestOffNamesTheBacklogByTheClockOfItsShard(t *testing.T) {
@@ -347,11 +346,11 @@ func traceOfGroups(s *streamer, _ *receiver) {
 	s.put("subscriptions/cancelled", `{"stream": "jobs"}`)
 	id := s.publish("jobs", "x").EventId
 	s.equal("ack", s.settle("acked:ack", "", s.take("acked", 1)...), "ok")
-	s.operate(`"cancel_messages": {"subscription": "cancelled"}`)
+	s.complete("POST operations", `{"operation_id": "stop", "reason": "test", "cancel_messages": {"subscription": "cancelled"}}`)
 	s.operate(`"seek": {"subscription": "sought", "to": "end"}`)
 	s.fatesAre(id, "acked:DELIVERED cancelled:SKIPPED idle:WAITING sought:SKIPPED")
 	s.operate(`"seek": {"subscription": "cancelled", "to": "end"}`)
-	s.contains("the first cause", s.traces(id)[0].Fates[1].Explanation, "cancel_messages")
+	s.contains("the first cause", s.traces(id)[0].Fates[1].Explanation, "the operation stop.")
 
 	s.operate(`"purge": {"filter": {"error": "matches nothing"}}`)
 	s.operate(`"seek": {"subscription": "acked", "to": "beginning"}`)
@@ -385,21 +384,6 @@ func traceNamesTheSeekThatSkipped(s *streamer, _ *receiver) {
 		}
 		s.contains(fmt.Sprint(c.seeks), s.traces(event.EventId)[0].Fates[0].Explanation, fmt.Sprintf("seek-%d-%d", round, c.skipped))
 	}
-}
-
-func traceNamesACancellationBeforeSeeks(s *streamer, _ *receiver) {
-	s.put("streams/jobs", `{}`)
-	s.put("subscriptions/workers", `{"stream": "jobs"}`)
-	s.publish("jobs", "earlier")
-	event := s.publish("jobs", "x")
-	s.operate(`"cancel_messages": {"subscription": "workers"}`)
-	afterTwoSeeks := func() string {
-		s.operate(fmt.Sprintf(`"seek": {"subscription": "workers", "to": %q}`, event.EntryId))
-		s.operate(`"seek": {"subscription": "workers", "to": "end"}`)
-		return s.traces(event.EventId)[0].Fates[0].Explanation
-	}
-	s.contains("after forward seeks", afterTwoSeeks(), "(cancel_messages) or by the operation")
-	s.equal("the cancellation counts after a seek back", strings.Contains(afterTwoSeeks(), "cancel_messages"), false)
 }
 
 // skipsSurviveARestore has one endpoint in its stream's shard, and others with lanes in all shards.

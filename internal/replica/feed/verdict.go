@@ -18,7 +18,7 @@ type Verdict struct {
 	Earlier   bool // the subscription began after it
 	Withdrawn bool
 	Withheld  bool              // the platform has cancelled or skipped it
-	Skip      *record.RelaySkip // the first that selects it, or nil
+	Skip      *record.RelaySkip // the first that selects it since a seek last asked for it, or nil
 }
 
 // Judge returns the verdict on an entry of the feed's partition.
@@ -39,10 +39,13 @@ func (f *Feed) Judge(e *record.StreamEntry) (v Verdict, err error) {
 	v.Withdrawn = f.withdrawn.Have(e)
 	v.Withheld = v.Fate.Withheld
 	skips := slices.Concat(l.mark.Skips, l.spans.Skips, f.spans().Skips)
-	for i, skip := range slices.Backward(skips) {
-		if skip.Covers(e) {
+	for i, skip := range skips {
+		if !skip.Covers(e) {
+			continue
+		}
+		v.Withheld = v.Withheld || !skip.ByCustomer
+		if v.Skip == nil || skip.Seeks > v.Skip.Seeks {
 			v.Skip = &skips[i]
-			v.Withheld = v.Withheld || !skip.ByCustomer
 		}
 	}
 	v.Earlier = e.Offset < c.First || c.First == 0 && c.Seeks == 0 && e.Offset <= c.Origin

@@ -59,15 +59,26 @@ func (gs *Set) StartHosts() error {
 	return nil
 }
 
-// lead makes the shard's Host start delivering for a leadership term. While Hosts are held it only remembers the term.
+// lead makes the shard's Host start delivering for a leadership term. While Hosts are held, or the replica is still being
+// opened, it only remembers the term.
 func (r *Replica) lead(term uint64) {
 	r.leadership.Lock()
 	defer r.leadership.Unlock()
-	if r.mustWait() {
+	if r.mustWait() || !r.opened {
 		r.waiting = term
 		return
 	}
 	r.Host.Lead(term)
+}
+
+// finishOpening lets the Host lead. A group with one voter may elect it before the replica has the group to propose to.
+func (r *Replica) finishOpening() {
+	r.leadership.Lock()
+	r.opened = true
+	r.leadership.Unlock()
+	if !r.mustWait() {
+		r.resume()
+	}
 }
 
 func (r *Replica) depose() {

@@ -214,6 +214,7 @@ func (gs *Set) openReplica(sh *Shard, voters []string) error {
 	sh.Ref.Host.Store(r.Host)
 	sh.Ref.Local.Store(r.Group)
 	sh.Replica.Store(r)
+	r.finishOpening()
 	gs.guardDisk(r)
 	gs.rejoinIfLost(sh.Ref.Number, r.Group)
 	if !r.filled.Load() {

@@ -52,6 +52,7 @@ type Replica struct {
 	mustWait   func() bool // see Set.hostsMustWait
 	leadership sync.Mutex  // Host is notified of one change at a time
 	waiting    uint64      // the term in which Host will lead once it may; 0: none
+	opened     bool        // Group is set
 
 	circuits metrics.Circuits // the last seen phase of each circuit breaker; apply goroutine only
 

@@ -51,7 +51,11 @@ func shardResultOf(r *command.Result) (*peerv1.ShardResult, error) {
 		return out, nil
 	}
 	var err error
-	out.Operation, err = json.Marshal(r.Operation)
+	step := forwardedStep{OperationRecord: r.Operation}
+	if r.Operation.Action == record.ActionRecover && !r.Operation.DryRun {
+		step.Page = r.Page
+	}
+	out.Operation, err = json.Marshal(step)
 	return out, err
 }
 
@@ -87,7 +91,10 @@ func shardResult(kind record.Kind, m *peerv1.CommandResult) (any, error) {
 		r.Stream.FirstPublishedAt = policy.Time(in.GetFirstPublishedAt())
 	}
 	if b := in.GetOperation(); len(b) > 0 {
-		if err := json.Unmarshal(b, &r.Operation); err != nil {
+		var step forwardedStep
+		err := json.Unmarshal(b, &step)
+		r.Operation, r.Page = step.OperationRecord, step.Page
+		if err != nil {
 			return nil, fmt.Errorf("record of an operation: %w", err)
 		}
 	}
@@ -172,4 +179,10 @@ func catalogResult(m *peerv1.CommandResult) (any, error) {
 	}
 	t.Result.Err = fmt.Errorf("%w: %s", apierr.ErrPeer, t.Text)
 	return &t.Result, nil
+}
+
+// forwardedStep is the result of a step of an operation. Only a recover needs the items of its page, to pace itself.
+type forwardedStep struct {
+	*record.OperationRecord
+	Page []record.OperationItem `json:",omitempty"`
 }

@@ -32,7 +32,7 @@ func (s *Service) findMissed(ctx context.Context, w *controlops.Work) error {
 		if err == nil {
 			missed.Entries, err = f.CountAll()
 		}
-		if missed.Entries > 0 {
+		if missed.After < missed.Through {
 			w.Missed = append(w.Missed, missed)
 		}
 		return err

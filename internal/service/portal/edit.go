@@ -158,12 +158,7 @@ func (c *call) change(
 	if err != nil {
 		return nil, err
 	}
-	// A restored cluster puts earlier events through the filter again when it is resumed. A wider filter would send the
-	// customer events that the endpoint had skipped.
 	changes.KeepOrder(d.Subscribe, current.GetSubscribe())
-	if field := changedFilter(current.GetSubscribe(), d.Subscribe); field != "" && c.groups.AwaitsResume.Load() {
-		return nil, forbidden(field, "cannot be changed until the provider resumes deliveries")
-	}
 	ofKind := webhookPaths
 	if d.GetSqs() != nil {
 		ofKind = queuePaths

@@ -74,17 +74,3 @@ func (d *draft) filters(want filterMap) (all filterMap, marks []string, err erro
 	}
 	return all, marks, nil
 }
-
-// changedFilter returns the field in which two subscriptions select other events, or "".
-func changedFilter(a, b *sealanev1.Subscribe) string {
-	same := func(x, y *structpb.ListValue) bool { return filterMark("", x) == filterMark("", y) }
-	switch {
-	case !slices.Equal(a.GetEventTypes(), b.GetEventTypes()):
-		return "subscribe.event_types"
-	case !slices.Equal(a.GetOptIn(), b.GetOptIn()):
-		return "subscribe.opt_in"
-	case !maps.EqualFunc(a.GetAttributes(), b.GetAttributes(), same):
-		return "subscribe.attributes"
-	}
-	return ""
-}

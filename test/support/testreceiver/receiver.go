@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -64,6 +65,8 @@ func (q Request) SignedBy(secrets ...string) error {
 type Receiver struct {
 	// URL is where Start serves the receiver.
 	URL string
+
+	delay atomic.Int64
 
 	mu       sync.Mutex
 	script   Script
@@ -136,8 +139,12 @@ func OnlyHashes(q *Request) bool {
 
 func (r *Receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	answer, changed := r.record(read(req))
+	time.Sleep(time.Duration(r.delay.Load()))
 	respond(w, req, answer, changed)
 }
+
+// Delay makes every answer from now on take this long.
+func (r *Receiver) Delay(d time.Duration) { r.delay.Store(int64(d)) }
 
 // Record records a request that another handler answers, such as with a body. That handler can read the request again.
 func (r *Receiver) Record(req *http.Request) {
