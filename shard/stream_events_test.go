@@ -25,7 +25,7 @@ func inVersions(payloads ...string) *command.Publish {
 	c.Entry.Versions = paidVersions
 	c.Entry.Whole = true
 	for i, payload := range payloads {
-		part := stream.Part{Type: paidVersions[i], Bytes: uint64(len(payload)), Hash: sha256.Sum256([]byte(payload))}
+		part := stream.Part{Type: paidVersions[i], Bytes: uint32(len(payload)), Hash: sha256.Sum256([]byte(payload))}
 		c.Entry.Parts = append(c.Entry.Parts, part)
 	}
 	return c

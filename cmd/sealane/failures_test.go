@@ -71,7 +71,7 @@ func TestCommonFailuresAreExplained(t *testing.T) {
 	s.stdin = s.real("{name: choosy, profile: none, http: {url: http://SINK/ok}, subscribe: {stream: events}}")
 	s.says(t, "destination apply -f -", "applied")
 	s.says(t, "subscription seek choosy --to earliest --reason wanted --wait", "reads up to 2 events again")
-	s.says(t, "trace k --destination choosy", "DELIVERED", "It was sent after a seek, a replay or a restore")
+	s.says(t, "trace k --destination choosy", "DELIVERED", "after a seek or a restore")
 	s.says(t, "overview", "refusing  failing", "answered 401", "down  failing", "refused the connection", "paused  paused")
 	s.says(t, "destination status", "failing", "paused")
 	s.says(t, "message list", "the receiver answered 401", "the receiver did not answer in time")

@@ -68,7 +68,7 @@ func newestOf(versions, names []string) int {
 // Part is one version within the payload of an event.
 type Part struct {
 	Type  string
-	Bytes uint64
+	Bytes uint32
 	Hash  [32]byte // SHA-256
 }
 
@@ -79,7 +79,7 @@ type Parts []Part
 // Start returns where the version with an index begins.
 func (p Parts) Start(index int) (n uint64) {
 	for _, part := range p[:index] {
-		n += part.Bytes
+		n += uint64(part.Bytes)
 	}
 	return n
 }

@@ -121,7 +121,7 @@ func (w *jsonText) deadLetter(m *record.Message, l *record.DeadLetter) {
 	}
 	size := m.PayloadBytes
 	if len(m.Parts) > 0 {
-		size = m.Parts[0].Bytes
+		size = uint64(m.Parts[0].Bytes)
 	}
 	w.number("payload_size", size)
 }

@@ -1,7 +1,10 @@
 package query
 
 import (
+	"slices"
+
 	"github.com/sealane/sealane/internal/stream"
+	"github.com/sealane/sealane/policy"
 	"github.com/sealane/sealane/shard/record"
 )
 
@@ -48,26 +51,38 @@ func Position(r record.Reader, p *record.Partition, id stream.EventID) (at strea
 	return record.EventID(m.Source, m.Namespace), true, nil
 }
 
-// HolderOfKey returns the delayed publish that has an idempotency key in a partition, or else the event whose entry has
-// it. Both are zero if the key is not known.
-func HolderOfKey(
-	r record.Reader, name record.Part, orderingKey, key string,
-) (delayed record.MessageID, appended stream.EventID, err error) {
+// PublishOfKey is what has an idempotency key of a partition: a delayed publish, or else an appended event.
+type PublishOfKey struct {
+	Delayed  record.MessageID
+	Appended stream.EventID
+	Until    policy.Time // the end of the key's window, which its record may outlast; 0 if the key is not known
+}
+
+// HolderOfKey finds the holder of an idempotency key. The window of a delayed publish does not end while it waits.
+func HolderOfKey(r record.Reader, name record.Part, orderingKey, key string) (h PublishOfKey, err error) {
 	b, held, err := r.Get(record.DedupKey(nil, name.Namespace, name.Key, orderingKey, key))
-	if held {
-		delayed, _, err = record.DecodeDedup(b)
+	if err != nil {
+		return h, err
 	}
-	if err != nil || held {
-		return delayed, appended, err
+	if held {
+		if h.Delayed, h.Until, err = record.DecodeDedup(b); err != nil {
+			return h, err
+		}
+		v, err := GetOutline(r, h.Delayed)
+		pending := func(g GenerationView) bool { return !g.Generation.State.Terminal() }
+		if v != nil && slices.ContainsFunc(v.Generations, pending) {
+			h.Until = policy.MaxTime
+		}
+		return h, err
 	}
 	p, err := OpenPartition(r, name)
 	if err != nil {
-		return delayed, appended, err
+		return h, err
 	}
 	entryKey := record.KeyInPartition(p, nil, record.KeyEntryDedup).Text(orderingKey).Text(key)
 	first, err := record.GetRecord(r, entryKey, record.DecodePublished)
 	if first != nil {
-		appended = first.EventID(name)
+		h.Appended, h.Until = first.EventID(name), first.Until
 	}
-	return delayed, appended, err
+	return h, err
 }

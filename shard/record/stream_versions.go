@@ -22,7 +22,7 @@ func (e *StreamEntry) In(version int) *StreamEntry {
 	one.Slice = Slice{From: e.Parts.Start(version), Of: e.PayloadBytes}
 	one.EventType = part.Type
 	one.PayloadHash = part.Hash
-	one.PayloadBytes = part.Bytes
+	one.PayloadBytes = uint64(part.Bytes)
 	one.Payload = nil
 	if uint64(len(e.Payload)) == e.PayloadBytes {
 		one.Payload = e.Payload[one.Slice.From:][:part.Bytes:part.Bytes]
@@ -43,7 +43,7 @@ func PackParts(parts stream.Parts) []byte {
 	var e Encoder
 	for _, part := range parts {
 		e.Text(part.Type)
-		e.Uint(part.Bytes)
+		e.U32(part.Bytes)
 		e.Raw(part.Hash[:])
 	}
 	return e.B
@@ -53,7 +53,7 @@ func PackParts(parts stream.Parts) []byte {
 func UnpackParts(b []byte) (parts stream.Parts, err error) {
 	d := Decoder{B: b, What: "versions of a payload"}
 	for len(d.B) > 0 && d.err == nil {
-		part := stream.Part{Type: d.Text(), Bytes: uint64(d.U32())}
+		part := stream.Part{Type: d.Text(), Bytes: d.U32()}
 		d.Fixed(part.Hash[:])
 		parts = append(parts, part)
 	}

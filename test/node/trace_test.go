@@ -29,7 +29,7 @@ func TestTrace(t *testing.T) {
 	for name, scenario := range map[string]func(*streamer, *receiver){
 		"stays true": reasonsStayTrue, "keys": traceByKey, "purge": traceAfterAPurge, "waits": whatMessagesWaitFor,
 		"off": offMeansOff, "off and waiting": offHoldsWaitingMessages, "groups": traceOfGroups, "restore": skipsSurviveARestore,
-		"content is gone": noSeekForWhatIsGone, "unknown outcome": traceOfAnUnknownOutcome, "off and behind": offNamesTheBacklog,
+		"content is gone": noSeekForWhatIsGone, "unknown outcome": traceOfAnUnknownOutcome, "off and behind": offKeepsTheBacklog,
 		"later changes": traceOfLaterChanges, "name used again": traceOfARecreatedGroup,
 		"push name used again": traceOfARecreatedSubscription, "seek after a restore": traceOfASeekAfterARestore,
 		"pauses": traceNamesAPause, "seeks": traceNamesTheSeekThatSkipped,
@@ -275,7 +275,7 @@ func traceOfAnUnknownOutcome(s *streamer, r *receiver) {
 	s.contains("after an erasure", s.traces(held)[0].Fates[0].Explanation, "the receiver may have seen it")
 }
 
-func offNamesTheBacklog(s *streamer, r *receiver) {
+func offKeepsTheBacklog(s *streamer, r *receiver) {
 	s.put("streams/events", `{}`)
 	s.putDestination("full", endpointBody(r.URL, `"stream": "events"`, `, "lane": {"max_pending": 2}`))
 	s.putDestination("idle", endpointBody(r.URL, `"stream": "events"`))
@@ -301,7 +301,7 @@ func TestOffNamesTheBacklogByTheClockOfItsShard(t *testing.T) {
 	testnode.Simulate(t, func(t *testnode.T) {
 		m := t.NewMachine("n1", t.WithClusterKey())
 		m.Clock.Step(-time.Hour, 0)
-		offNamesTheBacklog(newStreamer(t, m.Start()), newReceiver(t))
+		offKeepsTheBacklog(newStreamer(t, m.Start()), newReceiver(t))
 	})
 }
 

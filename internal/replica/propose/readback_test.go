@@ -85,10 +85,6 @@ func (f *filler) fill(v reflect.Value, name string) {
 	case *record.MessageID:
 		*field = record.NewMessageID(rapid.Uint64().Draw(t, name), rapid.Uint16().Draw(t, name),
 			rapid.Int64().Draw(t, name), rapid.Make[[10]byte]().Draw(t, name))
-	case *stream.Part: // its size is that of a payload
-		*field = stream.Part{Bytes: rapid.Uint64Range(0, record.MaxPayloadBytes).Draw(t, name)}
-		f.fill(v.FieldByName("Type"), "Type")
-		f.fill(v.FieldByName("Hash"), "Hash")
 	case *record.Details:
 		anyBytes := rapid.SliceOf(rapid.Byte())
 		raw := record.Attribute{Name: string(anyBytes.Draw(t, name)), Value: string(anyBytes.Draw(t, name))}

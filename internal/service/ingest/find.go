@@ -57,7 +57,8 @@ func (s *Service) findByKey(ctx context.Context, m naming) (id record.MessageID,
 	if err != nil {
 		return id, nil, err
 	}
-	id, appended, sh, err := s.holderOfKey(ctx, d, m.GetOrderingKey(), m.GetIdempotencyKey())
+	holder, sh, err := s.holderOfKey(ctx, d, m.GetOrderingKey(), m.GetIdempotencyKey())
+	id, appended := holder.Delayed, holder.Appended
 	switch {
 	case err != nil || !id.IsZero():
 		return id, sh, err
@@ -71,14 +72,14 @@ func (s *Service) findByKey(ctx context.Context, m naming) (id record.MessageID,
 // holderOfKey returns the delayed publish or else the appended event that has an idempotency key, and the key's shard.
 func (s *Service) holderOfKey(
 	ctx context.Context, d *definitions.Definition, orderingKey, key string,
-) (delayed record.MessageID, appended stream.EventID, sh *group.Shard, err error) {
+) (holder query.PublishOfKey, sh *group.Shard, err error) {
 	partition := catalog.SlotOf(orderingKey, key, nil, uint32(len(d.Shards)))
 	sh = d.Shards[partition]
 	err = s.reader.Confirmed(ctx, sh, true, func(v *read.View) (err error) {
-		delayed, appended, err = query.HolderOfKey(v.State, d.Part(partition), orderingKey, key)
+		holder, err = query.HolderOfKey(v.State, d.Part(partition), orderingKey, key)
 		return err
 	})
-	return delayed, appended, sh, err
+	return holder, sh, err
 }
 
 func (s *Service) findEvent(ctx context.Context, text string) (id record.MessageID, sh *group.Shard, err error) {

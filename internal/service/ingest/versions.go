@@ -68,16 +68,15 @@ func (p Publisher) refuseUnlessRepeated(
 	if entry.IdempotencyKey == "" {
 		return refusal
 	}
-	delayed, appended, _, err := p.s.holderOfKey(ctx, d, entry.OrderingKey, entry.IdempotencyKey)
-	expired := appended.PublishedAt().Add(d.Spec.IdempotencyWindow) <= policy.Time(time.Now().UnixNano())
-	if err == nil && delayed.IsZero() && expired {
+	holder, _, err := p.s.holderOfKey(ctx, d, entry.OrderingKey, entry.IdempotencyKey)
+	if err == nil && holder.Until < policy.Time(time.Now().UnixNano()) {
 		return refusal
 	}
 	return err
 }
 
 func partOf(eventType string, payload []byte) stream.Part {
-	return stream.Part{Type: eventType, Bytes: uint64(len(payload)), Hash: sha256.Sum256(payload)}
+	return stream.Part{Type: eventType, Bytes: uint32(len(payload)), Hash: sha256.Sum256(payload)}
 }
 
 // takesWholeEvents reports whether the upgrade to whole events is finished. A request keeps the first answer, so that

@@ -20,7 +20,7 @@ func (s *Service) warnOfResend(ctx context.Context, m *sealanev1.CreateOperation
 		return nil
 	}
 	return []string{"a delivered message is sent again with the same webhook-id, so a receiver that drops repeated " +
-		"IDs will ignore it; to have it processed again, submit it as a new message"}
+		"IDs will ignore it; to have it processed again, publish or submit it anew"}
 }
 
 func (s *Service) resendsWithSameID(ctx context.Context, m *sealanev1.CreateOperationRequest) bool {

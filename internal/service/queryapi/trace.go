@@ -313,7 +313,8 @@ func repeatText(m *sealanev1.MessageSummary) string {
 	if m.GetPossibleDuplicate() && m.GetEarlierDeliveryAt() == nil {
 		text = " It may have arrived more than once."
 		if m.GetAttempts() < 2 {
-			text = " It was sent after a seek, a replay or a restore, so it may also have arrived before."
+			text = " It was sent by a recover or a replay, or after a seek or a restore, " +
+				"so it may also have arrived before."
 		}
 	}
 	if m.GetAttempts() < 2 || m.GetLastErrorClass() == "" {

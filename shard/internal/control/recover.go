@@ -67,6 +67,9 @@ func (t *Tx) recoverStep(p *Page) error {
 		return err
 	}
 	op.Total = op.Matched + op.Queued
+	if r.walks() {
+		op.Total = 0 // nobody knows how many events are to come
+	}
 	op.Estimated = !op.Selected || r.walks()
 	op.Done = !op.Estimated && op.Queued == 0
 	return r.updateMark()

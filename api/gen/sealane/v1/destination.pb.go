@@ -2946,7 +2946,7 @@ type DeadLetterExportPolicy struct {
 	MaxAttempts uint32 `protobuf:"varint,2,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
 	// A stream to publish them to, in place of a destination.
 	Stream string `protobuf:"bytes,3,opt,name=stream,proto3" json:"stream,omitempty"`
-	// Also export the messages that expire from now on.
+	// Also export the messages that expire by their expire_at, or by the lifetime of a group, from now on.
 	IncludeExpired *bool `protobuf:"varint,4,opt,name=include_expired,json=includeExpired,proto3,oneof" json:"include_expired,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache

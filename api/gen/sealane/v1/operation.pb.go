@@ -1471,7 +1471,8 @@ type DeadLetterFilter struct {
 	FailedAfter *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=failed_after,json=failedAfter,proto3" json:"failed_after,omitempty"`
 	// Failed before this time.
 	FailedBefore *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=failed_before,json=failedBefore,proto3" json:"failed_before,omitempty"`
-	// DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both.
+	// DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED, and for abandon_export both. What a destination's lifetime has
+	// ended is selected by either.
 	State GenerationState_Value `protobuf:"varint,6,opt,name=state,proto3,enum=sealane.v1.GenerationState_Value" json:"state,omitempty"`
 	// Only of this consumer group. Excludes destination.
 	Subscription string `protobuf:"bytes,7,opt,name=subscription,proto3" json:"subscription,omitempty"`

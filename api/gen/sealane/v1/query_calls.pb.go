@@ -543,7 +543,7 @@ type ListDeadLettersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only of this destination. Empty: all.
 	Destination string `protobuf:"bytes,1,opt,name=destination,proto3" json:"destination,omitempty"`
-	// DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED.
+	// DEAD_LETTERED or EXPIRED. Unset: DEAD_LETTERED. What a destination's lifetime has ended is selected by either.
 	State GenerationState_Value `protobuf:"varint,2,opt,name=state,proto3,enum=sealane.v1.GenerationState_Value" json:"state,omitempty"`
 	// Only with this reason. Unset: all.
 	Reason TerminalReason_Value `protobuf:"varint,3,opt,name=reason,proto3,enum=sealane.v1.TerminalReason_Value" json:"reason,omitempty"`
